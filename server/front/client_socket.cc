@@ -2,16 +2,13 @@
 #include "server/front/client_socket.h"
 
 #include <arpa/inet.h>
-#include <fcntl.h>
 #include <linux/tcp.h>
 #include <netinet/in.h>
 #include <sys/ioctl.h>
-#include <unistd.h>
+#include <sys/socket.h>
 
 #include <algorithm>
 #include <chrono>
-#include <cstring>
-#include <optional>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -38,15 +35,11 @@ constexpr uint64_t kEncryptedFactor = 3;
 constexpr size_t kAroundRequest = 256;
 constexpr size_t kRequestPerByte = 64;
 
-std::optional<sockaddr_storage> PeerOf(int file) {
+// "127.0.0.1:7000", "[::1]:7000"; empty: not over TCP.
+std::string PeerOf(int file) {
   sockaddr_storage address = {};
   socklen_t size = sizeof(address);
-  if (getpeername(file, reinterpret_cast<sockaddr*>(&address), &size) != 0) return std::nullopt;
-  return address;
-}
-
-// "127.0.0.1:7000", "[::1]:7000"; empty: not over TCP.
-std::string TextOf(const sockaddr_storage& address) {
+  if (getpeername(file, reinterpret_cast<sockaddr*>(&address), &size) != 0) return "";
   char host[INET6_ADDRSTRLEN] = {};
   if (address.ss_family == AF_INET) {
     const auto& v4 = reinterpret_cast<const sockaddr_in&>(address);
@@ -66,44 +59,34 @@ std::string TextOf(const sockaddr_storage& address) {
 }  // namespace
 
 std::shared_ptr<ClientSocket> ClientSocket::Of(int file, bool encrypted) {
-  const std::optional<sockaddr_storage> address = PeerOf(file);
-  if (!address.has_value() || TextOf(*address).empty()) return nullptr;
-  return std::shared_ptr<ClientSocket>(new ClientSocket(file, *address, encrypted));
+  std::string peer = PeerOf(file);
+  if (peer.empty()) return nullptr;
+  return std::shared_ptr<ClientSocket>(new ClientSocket(file, std::move(peer), encrypted));
 }
 
-ClientSocket::ClientSocket(int file, const sockaddr_storage& address, bool encrypted)
-    : file_(file),
-      address_(address),
-      peer_(TextOf(address)),
-      small_talk_factor_(encrypted ? kEncryptedFactor : 1) {}
+ClientSocket::ClientSocket(int file, std::string peer, bool encrypted)
+    : socket_(file), peer_(std::move(peer)), small_talk_factor_(encrypted ? kEncryptedFactor : 1) {}
 
 void ClientSocket::NoteRequest(size_t bytes) {
   taken_.fetch_add(bytes + bytes / kRequestPerByte + kAroundRequest, std::memory_order_relaxed);
 }
 
 bool ClientSocket::Shut() const {
-  // The number may be another file's by now. The copy stays what it is while it is looked at.
-  const int copy = fcntl(file_, F_DUPFD_CLOEXEC, 0);
-  if (copy < 0) return false;
-  const std::optional<sockaddr_storage> address = PeerOf(copy);
-  const bool is_it =
-      address.has_value() && std::memcmp(&*address, &address_, sizeof(address_)) == 0;
   // Resets it. After a shutdown a client could keep it open that does not read: gRPC may have
   // stopped reading, too.
   sockaddr nobody = {};
   nobody.sa_family = AF_UNSPEC;
-  const bool shut = is_it && connect(copy, &nobody, sizeof(nobody)) == 0;
-  close(copy);
-  return shut;
+  return socket_.IfThere(
+      [&nobody](int file) { return connect(file, &nobody, sizeof(nobody)) == 0; });
 }
 
 ClientSocket::Seen ClientSocket::Look(const CancelBounds& bounds, double seconds) {
   tcp_info info = {};
   socklen_t size = sizeof(info);
-  if (getsockopt(file_, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return {};
+  if (getsockopt(socket_.file(), IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return {};
   const uint64_t received = info.tcpi_bytes_received;
   int unread = 0;
-  if (ioctl(file_, FIONREAD, &unread) != 0) return {};
+  if (ioctl(socket_.file(), FIONREAD, &unread) != 0) return {};
   const uint64_t read = received - std::min(received, static_cast<uint64_t>(unread));
   const bool is_left = unread > 0 && read == read_;
   unread_seconds_ = is_left ? unread_seconds_ + seconds : 0;

@@ -10,8 +10,6 @@
 // end. Who may open its file is the operator's choice.
 #pragma once
 
-#include <sys/socket.h>
-
 #include <atomic>
 #include <condition_variable>
 #include <cstdint>
@@ -23,6 +21,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/string_view.h"
+#include "server/front/known_socket.h"
 #include "src/base/limits.h"
 
 namespace holdfast::server {
@@ -43,7 +42,7 @@ struct CancelBounds {
   size_t per_second = 1'000;
 };
 
-// One connection's. Its file is gRPC's, which closes it when it likes.
+// One connection's, whose file is gRPC's.
 class ClientSocket {
  public:
   // Of a connection that was just accepted; null: not over TCP.
@@ -70,10 +69,9 @@ class ClientSocket {
   Seen Look(const CancelBounds& bounds, double seconds);
 
  private:
-  ClientSocket(int file, const sockaddr_storage& address, bool encrypted);
+  ClientSocket(int file, std::string peer, bool encrypted);
 
-  const int file_;
-  const sockaddr_storage address_;
+  const KnownSocket socket_;
   const std::string peer_;
   const uint64_t small_talk_factor_;
   std::atomic<uint64_t> taken_{0};

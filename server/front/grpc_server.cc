@@ -5,11 +5,14 @@
 #include <grpcpp/server.h>
 #include <grpcpp/server_builder.h>
 
+#include <sys/socket.h>
+
 #include <optional>
 
+#include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
-#include "server/front/accepted_files.h"
 #include "server/front/connection_acceptor.h"
+#include "server/front/known_socket.h"
 #include "server/front/services.h"
 #include "server/front/tls_credentials.h"
 #include "server/open_files.h"
@@ -69,12 +72,15 @@ class Serving final : public GrpcServer {
     acceptor_.reset();
     sockets_.clear();
     health_->EndWatches();
-    const Repeater cut(2 * limit, [this] { files_.Cut(); });
+    const Repeater cut(2 * limit, [this] { CutClients(); });
     server_->Shutdown(gpr_time_from_millis(Millis(limit), GPR_TIMESPAN));
   }
 
  private:
   void StartAccepting();
+  // gRPC closes a connection at a shutdown, but not before the client has read what was written
+  // last, and one that stands still never does. What it reads or writes fails after this.
+  void CutClients() const;
 
   Connections& clients_;
   const bool has_tls_;
@@ -85,7 +91,8 @@ class Serving final : public GrpcServer {
   std::unique_ptr<grpc::Server> server_;
   std::vector<ListenSocket> sockets_;
   std::vector<std::string> addresses_;
-  AcceptedFiles files_;  // the acceptor's, while there is one
+  // By number. The acceptor's, while there is one.
+  absl::flat_hash_map<int, KnownSocket> accepted_;
   std::optional<ConnectionAcceptor> acceptor_;
 };
 
@@ -116,13 +123,19 @@ void Serving::StartAccepting() {
   const auto on_connection = [this, tcp = std::move(tcp)](int listener, int file) {
     const bool is_tcp = tcp.contains(listener);
     clients_.Add(file, is_tcp && has_tls_);
-    files_.Add(file);
+    accepted_.insert_or_assign(file, KnownSocket(file));
     grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters connection;
     connection.listener_fd = listener;
     connection.fd = file;
     (is_tcp ? tcp_connections_ : unix_connections_)->HandleNewConnection(&connection);
   };
   acceptor_.emplace(std::move(listeners), FilesForConnections(), on_connection);
+}
+
+void Serving::CutClients() const {
+  for (const auto& [file, socket] : accepted_) {
+    socket.IfThere([](int copy) { return shutdown(copy, SHUT_RDWR) == 0; });
+  }
 }
 
 }  // namespace
