@@ -9,7 +9,10 @@
 namespace holdfast::server {
 namespace {
 
+// Many answers take long, and what others send meanwhile would wait for them.
 constexpr size_t kFewAnswers = 8;
+// Each to a call of its own: whoever reads from the connections need not be woken to give it.
+constexpr size_t kMostAnswers = 128;
 // After so many the store is asked every so many times only, by its power of two.
 constexpr int kMostWaitsInVain = 10;
 
@@ -64,24 +67,24 @@ void EngineLoop::Impl::HelpHere(bool helps) {
   if (!helps) Wake();  // for what it has left
 }
 
-void EngineLoop::Impl::WorkHere(bool alone) {
+void EngineLoop::Impl::WorkHere(bool alone, size_t together) {
   posted_here_ = false;
-  if (!alone || brings_answers_) return loop_.TurnHere();
+  worth_waiting_ = alone ? kFewAnswers : std::min(together, kMostAnswers);
+  if (worth_waiting_ < 2 || brings_answers_) return loop_.TurnHere();
   if (not_worth_waiting_ > 0) {
     --not_worth_waiting_;
     return loop_.TurnHere();
   }
   will_wait_ = true;
-  const bool came = loop_.TurnAndWaitHere([this] { return WillAnswerSoon(); });
+  const bool came = loop_.TurnAndWaitHere([this] { return WillAnswerSoon(); }, /*at_once=*/alone);
   will_wait_ = false;
   if (std::exchange(has_to_tell_, false)) loop_.TurnHere();
   waits_in_vain_ = came ? 0 : std::min(waits_in_vain_ + 1, kMostWaitsInVain);
   not_worth_waiting_ = came ? 0 : 1 << waits_in_vain_;
 }
 
-// Many answers take long, and what others send meanwhile would wait for them.
 bool EngineLoop::Impl::WillAnswerSoon() const {
-  return unanswered_ > 0 && unanswered_ <= kFewAnswers;
+  return unanswered_ > 0 && unanswered_ <= worth_waiting_;
 }
 
 void EngineLoop::Impl::Run(std::promise<absl::Status>* started) {
@@ -127,7 +130,7 @@ uint64_t EngineLoop::NewChannel() {
 }
 bool EngineLoop::Post(Batch batch) { return impl_->Post(std::move(batch), /*always=*/false); }
 void EngineLoop::HelpHere(bool helps) { impl_->HelpHere(helps); }
-void EngineLoop::WorkHere(bool alone) { impl_->WorkHere(alone); }
+void EngineLoop::WorkHere(bool alone, size_t together) { impl_->WorkHere(alone, together); }
 bool EngineLoop::HasWorkHere() { return impl_->HasWorkHere(); }
 void EngineLoop::PostUnrefusable(Batch batch) { impl_->Post(std::move(batch), /*always=*/true); }
 void EngineLoop::InTurn(std::function<void()> fn) { impl_->InTurn(std::move(fn)); }

@@ -101,9 +101,10 @@ class EngineLoop {
   // must not sleep while there is work for it here.
   void HelpHere(bool helps);
   bool HasWorkHere();
-  // Works off what was posted, or waits for the store's answer where that will not be long; where
-  // nobody else comes (`alone`) both at once. Not to be called with a lock that a sink takes.
-  void WorkHere(bool alone);
+  // Works off what was posted. Where that will not be long it waits for the store's answers, too:
+  // for a few if nobody else comes (`alone`), else for those to as many calls as came `together`.
+  // Not to be called with a lock that a sink takes.
+  void WorkHere(bool alone, size_t together);
 
   // Has `fn` called within a turn, soon, if there still is one. Any thread; in the order of the
   // calls.

@@ -47,7 +47,7 @@ class EngineLoop::Impl final : public StoreListener {
   bool Post(Batch batch, bool always);
   void InTurn(std::function<void()> fn);
   void HelpHere(bool helps);
-  void WorkHere(bool alone);
+  void WorkHere(bool alone, size_t together);
   void WakeForMore();
   bool HasWorkHere() { return posted_here_; }
 
@@ -95,6 +95,7 @@ class EngineLoop::Impl final : public StoreListener {
   std::atomic<bool> posted_here_{false};  // by that one, and not worked off yet
 
   // That one's alone.
+  size_t worth_waiting_ = 0;  // so many answers
   int waits_in_vain_ = 0;
   int not_worth_waiting_ = 0;    // so many times from now on
   bool brings_answers_ = false;  // of the store, so it would wait for itself

@@ -31,7 +31,7 @@ class GrpcThread final : public GrpcQueue, private OtherWork {
   void Begin() override { loop_->HelpHere(true); }
   void End() override { loop_->HelpHere(false); }
   bool HasWork() override { return loop_->HasWorkHere(); }
-  void Work(bool alone) override { loop_->WorkHere(alone); }
+  void Work(bool alone, size_t together) override { loop_->WorkHere(alone, together); }
 
   EngineLoop* const loop_;
   grpc::ServerBuilder builder_;

@@ -84,7 +84,7 @@ void SharedLoop::TurnHere() {
   if (NextTimerMs() < wakes_at_ms_) Wake();
 }
 
-bool SharedLoop::TurnAndWaitHere(const std::function<bool()>& expects) {
+bool SharedLoop::TurnAndWaitHere(const std::function<bool()>& expects, bool at_once) {
   if (!LockTurn()) return false;
   const std::lock_guard<std::mutex> lock(turn_mutex_, std::adopt_lock);
   uv_update_time(&loop_);
@@ -94,7 +94,7 @@ bool SharedLoop::TurnAndWaitHere(const std::function<bool()>& expects) {
     Watch(/*by_own_thread=*/false);
     int waits = 0;
     do {
-      came = WaitForEvent();
+      came = WaitForEvent(at_once);
       Turn(/*with_events=*/true);
     } while (came && ++waits < kMostWaits && expects());
     Watch(/*by_own_thread=*/true);
@@ -105,16 +105,16 @@ bool SharedLoop::TurnAndWaitHere(const std::function<bool()>& expects) {
 
 // Going to sleep and being woken takes as long as a store on the same machine. So it looks again
 // and again at first, for as long as that helps.
-bool SharedLoop::WaitForEvent() {
+bool SharedLoop::WaitForEvent(bool at_once) {
   pollfd events{uv_backend_fd(&loop_), POLLIN, 0};
-  if (waits_without_look_ == 0) {
+  if (at_once && waits_without_look_ == 0) {
     const MachineClock clock;
     for (const BootTime end = clock.Now() + kLook; clock.Now() < end;) {
       if (poll(&events, 1, 0) > 0) return true;
     }
     waits_without_look_ = kWaitsWithoutLook;
   }
-  --waits_without_look_;
+  if (at_once) --waits_without_look_;
   return ppoll(&events, 1, &kLongestWait, nullptr) > 0;
 }
 

@@ -40,8 +40,8 @@ class SharedLoop {
   void TurnHere();
   // The same, and waits for what comes of it: while `expects` says so after a turn, for the loop's
   // next event, to make the turn for it, too. Meanwhile the loop's own thread sleeps on. Gives up
-  // soon; false: nothing came.
-  bool TurnAndWaitHere(const std::function<bool()>& expects);
+  // soon; false: nothing came. `at_once`: it will hardly take longer than to go to sleep.
+  bool TurnAndWaitHere(const std::function<bool()>& expects, bool at_once);
   void Stop();
 
  private:
@@ -49,7 +49,7 @@ class SharedLoop {
   // With turn_mutex_ held.
   void Turn(bool with_events);
   void Watch(bool by_own_thread);
-  bool WaitForEvent();
+  bool WaitForEvent(bool at_once);
   // When the next timer is due, by uv_now(); at once where libuv has something else to do.
   uint64_t NextTimerMs() const;
 

@@ -10,15 +10,17 @@ namespace holdfast::server {
 namespace {
 
 // The first of them waits for the last.
-constexpr size_t kMostTogether = 32;
-// Whoever got an answer asks for more after this, if it was the only one.
+constexpr size_t kMostTogether = 128;
+// Whoever got an answer asks for more after this, if it was the only one. Where many got one gRPC
+// may take as long to read what they all ask for next, before it completes the first of it.
 constexpr absl::Duration kShortest = absl::Microseconds(20);
+constexpr size_t kFewTogether = 8;
 
 class NoWork final : public OtherWork {
   void Begin() override {}
   void End() override {}
   bool HasWork() override { return false; }
-  void Work(bool /*alone*/) override {}
+  void Work(bool /*alone*/, size_t /*together*/) override {}
 };
 
 }  // namespace
@@ -53,18 +55,20 @@ void CompletionThread::Run() {
   bool ok = false;
   bool alone = false;
   size_t since_work = 0;
+  size_t last_together = 0;
   for (;;) {
     const bool may_wait = !work_->HasWork();
     const BootTime asked = may_wait ? clock.Now() : BootTime();
     const Queue::NextStatus next = queue_->AsyncNext(&tag, &ok, may_wait ? whenever : at_once);
     if (next == Queue::SHUTDOWN) return work_->End();
-    if (may_wait && since_work == 0 && clock.Now() - asked > kShortest) alone = true;
+    const bool may_be_alone = may_wait && since_work == 0 && last_together <= kFewTogether;
+    if (may_be_alone && clock.Now() - asked > kShortest) alone = true;
     if (next == Queue::GOT_EVENT) static_cast<Tag*>(tag)->OnComplete(ok);
     if (!work_->HasWork()) continue;
     if (next == Queue::GOT_EVENT && !alone && ++since_work < kMostTogether) continue;
-    work_->Work(alone);
+    work_->Work(alone, since_work);
     alone = false;
-    since_work = 0;
+    last_together = std::exchange(since_work, 0);
   }
 }
 

@@ -8,6 +8,7 @@
 
 #include <grpcpp/completion_queue.h>
 
+#include <cstddef>
 #include <memory>
 #include <thread>
 
@@ -21,8 +22,8 @@ class OtherWork {
   virtual void End() = 0;
   // Whether there is any work. Then the thread does not sleep.
   virtual bool HasWork() = 0;
-  // `alone`: nobody else seems to want anything now.
-  virtual void Work(bool alone) = 0;
+  // `alone`: nobody else seems to want anything now. Else so many completions came together.
+  virtual void Work(bool alone, size_t together) = 0;
 
  protected:
   ~OtherWork() = default;

@@ -89,11 +89,34 @@ class LateStore final : public Store {
   YesStore store_{absl::OkStatus(), /*tells=*/false};
 };
 
+// Its answers come with the loop's next events, as a server's do.
+class RemoteStore final : public Store {
+ public:
+  explicit RemoteStore(uv_loop_s* loop) : loop_(loop) {}
+
+  absl::Status Start(StoreListener* listener) override {
+    uv_async_init(loop_, &answer_,
+                  [](uv_async_t* answer) { static_cast<YesStore*>(answer->data)->Flush(); });
+    answer_.data = &store_;
+    return store_.Start(listener);
+  }
+  void Submit(StoreRequest request) override { store_.Submit(std::move(request)); }
+  void Flush() override { uv_async_send(&answer_); }
+  std::string Describe() const override { return "remote:"; }
+  void Stop() override { uv_close(reinterpret_cast<uv_handle_t*>(&answer_), nullptr); }
+
+ private:
+  uv_loop_s* const loop_;
+  uv_async_t answer_{};
+  YesStore store_{absl::OkStatus()};
+};
+
 class Collector final : public EventSink {
  public:
   bool Deliver(absl::Span<engine::Event> events) override {
     const std::lock_guard<std::mutex> lock(mutex_);
     ++calls_;
+    last_on_ = std::this_thread::get_id();
     for (engine::Event& event : events) events_.push_back(std::move(event));
     changed_.notify_all();
     return true;
@@ -107,23 +130,29 @@ class Collector final : public EventSink {
     const std::lock_guard<std::mutex> lock(mutex_);
     return calls_;
   }
+  std::thread::id last_on() {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    return last_on_;
+  }
 
  private:
   std::mutex mutex_;
   std::condition_variable changed_;
   std::vector<engine::Event> events_;
   size_t calls_ = 0;
+  std::thread::id last_on_;
 };
 
 class EngineLoopTest : public testing::Test {
  protected:
   std::unique_ptr<EngineLoop> MakeLoop(absl::Status store_start = absl::OkStatus()) {
+    return MakeLoopOn([store_start](uv_loop_s*) -> absl::StatusOr<std::unique_ptr<Store>> {
+      return std::make_unique<YesStore>(store_start);
+    });
+  }
+  std::unique_ptr<EngineLoop> MakeLoopOn(StoreFactory store) {
     return std::make_unique<EngineLoop>(
-        engine::EngineOptions(),
-        [store_start](uv_loop_s*) -> absl::StatusOr<std::unique_ptr<Store>> {
-          return std::make_unique<YesStore>(store_start);
-        },
-        &ids_, clock_,
+        engine::EngineOptions(), std::move(store), &ids_, clock_,
         EngineLoop::Hooks{[this](bool serving) { serving_ = serving; },
                           [this](const engine::DrainDone&) { drained_.set_value(); }});
   }
@@ -215,6 +244,33 @@ TEST_F(EngineLoopTest, ANudgeMakesATurnUnlessTheThreadIsStuck) {
   for (int i = 0; i < 1000; ++i) EXPECT_EQ(loop->Nudge(), stuck_at);
   sink->go_on.set_value();
   turns_after(stuck_at);
+  loop->Stop();
+}
+
+// Whoever reads from the connections has nobody to wake for an answer. The loop's own thread may be
+// in a turn just then, and sees to it.
+TEST_F(EngineLoopTest, CallsThatCameTogetherAreAnsweredByWhoTookThem) {
+  auto loop = MakeLoopOn([](uv_loop_s* uv) -> absl::StatusOr<std::unique_ptr<Store>> {
+    return std::make_unique<RemoteStore>(uv);
+  });
+  ASSERT_TRUE(loop->Start().ok());
+  loop->HelpHere(true);
+  constexpr uint64_t kCalls = 20;
+  int answered_here = 0;
+  for (uint64_t round = 0; round < 100; ++round) {
+    auto sink = std::make_shared<Collector>();
+    const uint64_t channel = loop->NewChannel();
+    Batch batch{channel, sink, {}};
+    for (uint64_t i = 0; i < kCalls; ++i) {
+      batch.commands.push_back(Acquire(channel, round * kCalls + i));
+    }
+    ASSERT_TRUE(loop->Post(std::move(batch)));
+    loop->WorkHere(/*alone=*/false, /*together=*/kCalls);
+    sink->WaitFor(kCalls);
+    if (sink->last_on() == std::this_thread::get_id()) ++answered_here;
+  }
+  EXPECT_GT(answered_here, 0);
+  loop->HelpHere(false);
   loop->Stop();
 }
 

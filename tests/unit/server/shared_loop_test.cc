@@ -76,7 +76,7 @@ TEST_F(SharedLoopTest, ATimerOfSuchATurnIsSeenToByTheLoopsThread) {
 // Whoever sees it first has it.
 TEST_F(SharedLoopTest, AnEventIsWorkedOffByWhoWaitsForItOrByTheLoopsThread) {
   uv_async_send(&event_);
-  loop_.TurnAndWaitHere([] { return true; });
+  loop_.TurnAndWaitHere([] { return true; }, /*at_once=*/true);
   const std::thread::id on = event_on_.get_future().get();
   EXPECT_TRUE(on == std::this_thread::get_id() || on == thread_.get_id());
 }
