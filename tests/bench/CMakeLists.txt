@@ -6,19 +6,20 @@ list(FILTER shared EXCLUDE REGEX "_bench\\.cc$")
 file(GLOB files CONFIGURE_DEPENDS *_bench.cc)
 list(FILTER files EXCLUDE REGEX "engine_instructions") # which sees no daemon, and the insides of one
 set(libraries holdfast_proto holdfast_base holdfast_store_redis hiredis CLI11::CLI11
-  nlohmann_json::nlohmann_json)
+  nlohmann_json::nlohmann_json allocator)
 add_library(bench_loads STATIC ${shared})
 target_link_libraries(bench_loads PUBLIC ${libraries} PRIVATE holdfast_options)
 _holdfast_precompile(bench_loads ${libraries})
 
 add_library(bench_echo STATIC echo/server.cc)
-target_link_libraries(bench_echo PUBLIC holdfast_proto PRIVATE holdfast_options)
+target_link_libraries(bench_echo PUBLIC holdfast_proto allocator PRIVATE holdfast_options)
 _holdfast_precompile(bench_echo holdfast_proto)
 holdfast_bench(echo_server SOURCES echo/echo_server.cc DEPS bench_echo holdfast_proto)
 holdfast_bench(relay_server SOURCES echo/relay_server.cc DEPS bench_echo bench_loads ${libraries})
 add_custom_target(bench_programs DEPENDS holdfastd echo_server relay_server)
 holdfast_bench(peer_client SOURCES peers/cpp/client.cc DEPS bench_loads ${libraries})
-add_dependencies(bench_programs peer_client)
+holdfast_bench(one_load SOURCES profile/one_load.cc DEPS bench_loads ${libraries})
+add_dependencies(bench_programs peer_client one_load)
 if(TARGET holdfast_python_stubs) # for the peers in Python
   add_dependencies(bench_programs holdfast_python_stubs)
 endif()

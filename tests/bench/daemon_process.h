@@ -38,6 +38,7 @@ class DaemonProcess {
   const std::string& unix_address() const { return addresses_[0]; }
   const std::string& tcp_address() const { return addresses_[1]; }
 
+  pid_t pid() const { return pid_; }
   // From /proc; 0 when it has ended.
   double ResidentKb() const;
   double CpuSeconds() const;

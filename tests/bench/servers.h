@@ -48,6 +48,8 @@ class Servers {
   const DaemonProcess& on_redis() const { return *on_redis_; }
   const DaemonProcess& on_redis_tcp() const { return *on_redis_tcp_; }
   const DaemonProcess& embedded() const { return *embedded_; }
+  const DaemonProcess& echo() const { return *echo_; }
+  const DaemonProcess& relay() const { return *relay_; }
   testing::RedisServer& redis() const { return *redis_; }
   Transport over_unix() const;
   Transport over_tcp() const;

@@ -15,6 +15,7 @@ constexpr int kSessionTtlSeconds = 600;
 }  // namespace
 
 std::shared_ptr<grpc::Channel> Connect(const std::string& address) {
+  StopSearchForDeadlocks();
   grpc::ChannelArguments arguments;
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   return grpc::CreateCustomChannel(address, grpc::InsecureChannelCredentials(), arguments);
@@ -59,7 +60,7 @@ void Loop::After(absl::Duration time, std::function<void()> then) {
 Stream::Stream(Loop* loop, const std::shared_ptr<grpc::Channel>& channel, Handler handler)
     : loop_(loop), handler_(std::move(handler)), stub_(v1::LockService::NewStub(channel)) {
   context_.set_wait_for_ready(true);
-  v1::SessionOpen& open = *next_.mutable_open();
+  v1::SessionOpen& open = *unsent_.emplace_back()->mutable_open();
   open.set_protocol(1);
   open.set_client_name("bench");
   open.mutable_ttl()->set_seconds(kSessionTtlSeconds);
@@ -86,29 +87,26 @@ Stream::~Stream() {
 }
 
 v1::SessionCommand& Stream::Add() {
-  v1::SessionCommand& command = *next_.add_commands();
+  if (unsent_.empty() || unsent_.back()->commands_size() == int{limits::kMaxCommandsPerMessage}) {
+    unsent_.emplace_back();
+  }
+  v1::SessionCommand& command = *unsent_.back()->add_commands();
   command.set_request_id(++last_id_);
   return command;
 }
 
 void Stream::Flush() {
-  if (writing_ || closing_ || next_.commands_size() == 0) return;
+  if (writing_ || closing_ || unsent_.empty()) return;
   writing_ = true;
-  outgoing_.Swap(&next_);
-  next_.Clear();
-  // What is too much for one message follows when that is written.
-  constexpr int kMost = int{limits::kMaxCommandsPerMessage};
-  while (outgoing_.commands_size() > kMost) {
-    next_.mutable_commands()->AddAllocated(outgoing_.mutable_commands()->ReleaseLast());
-  }
-  std::reverse(next_.mutable_commands()->pointer_begin(), next_.mutable_commands()->pointer_end());
   ++under_way_;
-  rpc_->Write(outgoing_, &written_);
+  rpc_->Write(*unsent_.front(), &written_);  // made into bytes at once
+  unsent_.pop_front();
 }
 
 void Stream::Read() {
   ++under_way_;
-  rpc_->Read(&incoming_, &read_);
+  incoming_.Reset();
+  rpc_->Read(&*incoming_, &read_);
 }
 
 void Stream::Break() {
@@ -118,10 +116,8 @@ void Stream::Break() {
 void Stream::OnStarted(bool ok) {
   --under_way_;
   if (!ok || closing_) return Break();
-  writing_ = true;
-  outgoing_.Swap(&next_);
-  ++under_way_;
-  rpc_->Write(outgoing_, &written_);
+  writing_ = false;
+  Flush();
   Read();
 }
 
@@ -136,7 +132,7 @@ void Stream::OnRead(bool ok) {
   --under_way_;
   if (!ok) return Break();
   if (closing_) return Read();
-  for (const v1::SessionEvent& event : incoming_.events()) {
+  for (const v1::SessionEvent& event : incoming_->events()) {
     if (event.has_opened()) {
       opened_ = true;
     } else {

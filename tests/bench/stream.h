@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A session as lean as gRPC allows: one thread, one completion queue for all streams of a load, and
-// messages that are used again. What a load measures should be the daemon.
+// messages in arenas. What a load measures should be the daemon.
 #pragma once
 
 #include <grpcpp/grpcpp.h>
 
 #include <cstdint>
 #include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <string>
@@ -16,6 +17,7 @@
 #include "absl/time/time.h"
 #include "holdfast/v1/lock.grpc.pb.h"
 #include "src/base/clock.h"
+#include "tests/bench/lean_grpc.h"
 
 namespace holdfast::bench {
 
@@ -89,13 +91,12 @@ class Stream {
   Step read_{this, &Stream::OnRead};
   Step written_{this, &Stream::OnWritten};
   int under_way_ = 0;
-  bool writing_ = false;
+  bool writing_ = true;  // or not started yet
   bool opened_ = false;
   bool closing_ = false;
   uint64_t last_id_ = 0;
-  v1::SessionRequest next_;
-  v1::SessionRequest outgoing_;
-  v1::SessionResponse incoming_;
+  std::list<InArena<v1::SessionRequest>> unsent_;
+  InArena<v1::SessionResponse> incoming_;
 };
 
 }  // namespace holdfast::bench

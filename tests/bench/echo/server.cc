@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/bench/echo/server.h"
 
-#include <google/protobuf/arena.h>
 #include <grpcpp/grpcpp.h>
 
 #include <cstdio>
@@ -11,6 +10,7 @@
 #include <vector>
 
 #include "holdfast/v1/lock.grpc.pb.h"
+#include "tests/bench/lean_grpc.h"
 
 namespace holdfast::bench {
 namespace {
@@ -129,7 +129,8 @@ class SessionEcho {
 
   void Read() {
     ++under_way_;
-    call_.Read(&incoming_, &read_);
+    incoming_.Reset();
+    call_.Read(&*incoming_, &read_);
   }
 
   void OnRead(bool ok) {
@@ -137,8 +138,8 @@ class SessionEcho {
       ended_ = true;
       return End();
     }
-    if (incoming_.has_open()) next_->add_events()->mutable_opened()->set_session_id(kId);
-    for (const v1::SessionCommand& command : incoming_.commands()) {
+    if (incoming_->has_open()) next_->add_events()->mutable_opened()->set_session_id(kId);
+    for (const v1::SessionCommand& command : incoming_->commands()) {
       v1::SessionReply& reply = *next_->add_events()->mutable_reply();
       reply.set_request_id(command.request_id());
       if (command.has_acquire()) {
@@ -161,8 +162,7 @@ class SessionEcho {
     writing_ = true;
     ++under_way_;
     call_.Write(*next_, &written_);  // made into bytes at once
-    memory_.Reset();
-    next_ = google::protobuf::Arena::CreateMessage<v1::SessionResponse>(&memory_);
+    next_.Reset();
   }
 
   void OnWritten(bool ok) {
@@ -191,15 +191,14 @@ class SessionEcho {
   bool writing_ = false;
   bool ended_ = false;
   bool finishing_ = false;
-  v1::SessionRequest incoming_;
-  google::protobuf::Arena memory_;
-  v1::SessionResponse* next_ =
-      google::protobuf::Arena::CreateMessage<v1::SessionResponse>(&memory_);
+  InArena<v1::SessionRequest> incoming_;
+  InArena<v1::SessionResponse> next_;
 };
 
 }  // namespace
 
 int Serve(const std::vector<std::string>& addresses, Behind& behind) {
+  StopSearchForDeadlocks();
   Service service;
   grpc::ServerBuilder builder;
   builder.RegisterService(&service);
