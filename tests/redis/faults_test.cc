@@ -110,6 +110,21 @@ TEST_F(FaultsTest, KilledConnectionsAreAnsweredHonestlyAndComeBack) {
   EXPECT_GT(lost, 0) << "no request was in flight when its connection was killed";
 }
 
+TEST_F(FaultsTest, AWriteThatFailsInTheMiddleOfATurnLeavesEachRequestOneAnswer) {
+  server_->Run({"CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes"});
+  std::vector<uint64_t> ids;
+  for (int i = 0; i < 1000; ++i) {
+    ids.push_back(client_->Submit(Acquire(Hold(absl::StrCat("k", i), "a"))));
+  }
+  client_->store().Flush();
+  for (const uint64_t id : ids) {
+    ASSERT_EQ(As<StoreFailure>(client_->Wait(id)).kind, StoreFailureKind::kUnreachable);
+  }
+  ASSERT_TRUE(client_->WaitEvent(Kind::kUp).has_value());
+  EXPECT_EQ(KeysLeft(), 0);
+  As<Granted>(client_->Ask(Acquire(Hold("fresh", "b"))));
+}
+
 TEST_F(FaultsTest, NothingThatLayUnreadIsCarriedOutLater) {
   client_.reset();
   RedisStoreOptions options = NoGrace();

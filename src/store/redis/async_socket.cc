@@ -95,6 +95,10 @@ void AsyncSocket::Flush() {
   if (poll->socket != nullptr) in_io_ = false;
 }
 
+void AsyncSocket::WriteAhead() {
+  if (context_ != nullptr && dirty_ && !in_callback()) redisBufferWrite(&context_->c, nullptr);
+}
+
 bool AsyncSocket::Append(absl::string_view wire, redisCallbackFn* fn, void* data) {
   return context_ != nullptr &&
          redisAsyncFormattedCommand(context_, fn, data, wire.data(), wire.size()) == REDIS_OK;

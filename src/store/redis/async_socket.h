@@ -54,6 +54,9 @@ class AsyncSocket {
 
   // Writes what was appended. In a reply callback it is a no-op: output goes out after it anyway.
   void Flush();
+  // Writes what can be written now, with a Flush() to follow: that one finds what went wrong, this
+  // calls nobody.
+  void WriteAhead();
 
   // Closes now, or right after the reply callback that calls this.
   void Close(std::string why);

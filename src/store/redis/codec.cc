@@ -141,7 +141,9 @@ void EncodePassOn(const PassOnOp& op, StringPacker* out) {
 void EncodeKnown(const Renewal& renewal, int64_t from, const Renewal* before, StringPacker* out) {
   using namespace renew_value;
   const RenewOp& op = *renewal.op;
-  InPlace(out, kKnown).Put(kKnown, renewal.known.Text(op.hold)).End(kTill);
+  renewal.known.Spell(op.hold, [out](const auto&... parts) {
+    InPlace(out, kKnown).Put(kKnown, parts...).End(kTill);
+  });
   if (before != nullptr && before->op->lease == op.lease) {
     out->Nothing(1);
   } else {
@@ -318,9 +320,7 @@ void EncodeRenew(absl::Span<const Renewal> renewals, int64_t from, const std::st
   for (const Renewal& renewal : renewals) {
     using namespace renew_value;
     layout.PutLockKey(renewal.op->hold.name, out);
-    InPlace(&packers->ops, kHold)
-        .Put(kHold, absl::StrCat(field::kHold, renewal.op->hold.hold_id))
-        .End(kKnown);
+    InPlace(&packers->ops, kHold).Put(kHold, field::kHold, renewal.op->hold.hold_id).End(kKnown);
     if (renewal.known.granted != 0) {
       EncodeKnown(renewal, from, before, &packers->ops);
       before = &renewal;

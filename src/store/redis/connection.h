@@ -87,6 +87,10 @@ class Connection final : private AsyncSocket::Listener {
   void Flush() {
     if (socket_ != nullptr) socket_->Flush();
   }
+  // Begins with that before the turn ends. Nobody is called from within.
+  void WriteAhead() {
+    if (socket_ != nullptr) socket_->WriteAhead();
+  }
 
   // Gives this connection up and tries anew. For servers that are not what they should be, too.
   void Break(std::string why) { socket_->Close(std::move(why)); }

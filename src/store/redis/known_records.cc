@@ -4,8 +4,6 @@
 #include <limits>
 
 #include "absl/hash/hash.h"
-#include "absl/strings/str_cat.h"
-#include "src/store/redis/key_layout.h"
 
 namespace holdfast::redis {
 namespace {
@@ -36,11 +34,6 @@ KnownRecord KnownRecord::From(const RenewalNote& note) {
 
 RenewalNote KnownRecord::Note() const {
   return {static_cast<uint64_t>(granted) << 16 | fields, uint64_t{lease} << 32 | max_hold};
-}
-
-std::string KnownRecord::Text(const HoldRef& hold) const {
-  return absl::StrCat("1\x1f", granted, "\x1f", lease_mark::kEndsWithKey, lease, "\x1f", max_hold,
-                      "\x1f", "0\x1f", hold.epoch, "\x1f", hold.session);
 }
 
 KnownRecord KnownRecords::Find(absl::string_view hold_id) const {

@@ -7,12 +7,12 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <string>
 
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "src/base/large_map.h"
 #include "src/base/store_types.h"
+#include "src/store/redis/key_layout.h"
 
 namespace holdfast::redis {
 
@@ -40,8 +40,12 @@ struct KnownRecord {
   static KnownRecord From(const RenewalNote& note);
   RenewalNote Note() const;
 
-  // As it stands in Redis (key_layout.h).
-  std::string Text(const HoldRef& hold) const;
+  // As it stands in Redis (key_layout.h): calls `join` with the parts, as for absl::StrCat.
+  template <typename Join>
+  auto Spell(const HoldRef& hold, Join join) const {
+    return join("1\x1f", granted, "\x1f", lease_mark::kEndsWithKey, lease, "\x1f", max_hold, "\x1f",
+                "0\x1f", hold.epoch, "\x1f", hold.session);
+  }
   // Whether a renewal changes nothing but the key's expiry.
   bool Allows(int64_t deadline) const {
     return granted != 0 && deadline - granted <= int64_t{lease};

@@ -239,6 +239,7 @@ class RedisStore : public Store,
   std::vector<StoreRequest> flushing_;  // kept for its memory
   Backlog backlog_;                     // while the server has enough to do
   std::unique_ptr<Command> batch_;      // acquires and releases, or renewals, that go out together
+  size_t unwritten_work_ = 0;           // of batches that the connection has not been told to write
 };
 
 }  // namespace holdfast::redis

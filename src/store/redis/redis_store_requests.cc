@@ -25,11 +25,19 @@ constexpr size_t kFewRequests = 8;  // for which a call has room from the start
 // What the server has to do at a time: so long does a request wait there at most that comes last,
 // about 10 ms. It is enough for a server a millisecond away to be busy all the time.
 constexpr size_t kWorkInFlight = 4 * kWorkPerCall;
+// So much is written without waiting for the rest of a turn's. What the server reads in one piece
+// it answers in one, and the daemon and it would work by turns.
+constexpr size_t kWorkPerWrite = kWorkPerCall;
 constexpr size_t kWorkOfLook = 16;
 constexpr size_t kWorkOfForce = 64;
 // Whoever stands in a line comes back to it every kWakeRetry. So long after the last one did, the
 // daemon gives no sign of life for it any more.
 constexpr absl::Duration kStandsFor = absl::Seconds(15);
+
+// As their instructions are to each other (docs/performance.md).
+constexpr size_t WorkOfRenewals(size_t count) { return std::max<size_t>(count * 2 / 3, 1); }
+static_assert(WorkOfRenewals(limits::kRenewalsAtOnce) <= kWorkInFlight,
+              "what has waited in the watchdog's line need not in the backlog, too");
 
 StoreFailure Refused(std::string why) { return {StoreFailureKind::kOther, false, std::move(why)}; }
 
@@ -61,6 +69,7 @@ void RedisStore::Flush() {
   SendBatch();
   if (!up_) return;
   acknowledgements_.Ask();
+  unwritten_work_ = 0;
   connection_.Flush();
   subscriber_.Flush();
 }
@@ -139,27 +148,33 @@ void RedisStore::Dispatch(StoreRequest&& request) {
 // Requests of one turn share calls, in their order.
 void RedisStore::AddToBatch(Script script, StoreRequest&& request) {
   const bool renewal = script == Script::kRenew;
-  const size_t limit = renewal ? limits::kRenewalsPerCall : kWorkPerCall;
-  const size_t work = renewal ? 1 : crowds_.WorkOf(request, NameOf(request));
+  const size_t work = renewal ? 0 : crowds_.WorkOf(request, NameOf(request));
   const int slot = layout_.SlotOf(NameOf(request));
   if (batch_ != nullptr) {
-    const bool full = batch_->work + work > limit;
+    const bool full = renewal ? batch_->requests.size() >= limits::kRenewalsPerCall
+                              : batch_->work + work > kWorkPerCall;
     // A waiter's attempt goes with the release in front of it, so that nobody comes between them.
     const bool follows = full && !renewal && FollowsRelease(batch_->requests.back(), request);
     const bool other_kind = (batch_->script == Script::kRenew) != renewal;
     if (other_kind || batch_->slot != slot || (full && !follows)) SendBatch();
+    if (unwritten_work_ >= kWorkPerWrite) {
+      unwritten_work_ = 0;
+      connection_.WriteAhead();
+    }
   }
   if (batch_ == nullptr) {
     batch_ = std::make_unique<Command>(script);
     batch_->slot = slot;
     batch_->requests.reserve(std::clamp(flushing_.size(), kFewRequests, kWorkPerCall));
   }
-  batch_->work += work;
   batch_->requests.push_back(std::move(request));
+  batch_->work = renewal ? WorkOfRenewals(batch_->requests.size()) : batch_->work + work;
 }
 
 void RedisStore::SendBatch() {
-  if (batch_ != nullptr) Send(std::move(batch_));
+  if (batch_ == nullptr) return;
+  unwritten_work_ += batch_->work;
+  Send(std::move(batch_));
 }
 
 void RedisStore::StandInLine(int slot) {

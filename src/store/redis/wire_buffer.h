@@ -19,7 +19,7 @@ class WireBuffer {
 
   // So many more at the end, for the caller to write.
   char* Extend(size_t bytes) {
-    if (room_.size() - size_ < bytes) room_.resize(std::max(size_ + bytes, 2 * room_.size()));
+    if (room_.size() - size_ < bytes) Grow(bytes);
     char* const at = room_.data() + size_;
     size_ += bytes;
     return at;
@@ -35,6 +35,11 @@ class WireBuffer {
   absl::string_view bytes() const { return {room_.data(), size_}; }
 
  private:
+  // Rare, and would keep Extend from being inlined.
+  [[gnu::noinline]] void Grow(size_t bytes) {
+    room_.resize(std::max(size_ + bytes, 2 * room_.size()));
+  }
+
   template <typename Part>
   static char* Copy(const Part& part, char* to) {
     if (part.size() > 0) memcpy(to, part.data(), part.size());

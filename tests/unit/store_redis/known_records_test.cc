@@ -10,7 +10,8 @@ constexpr int64_t kGranted = 1'790'000'000'000;
 
 TEST(KnownRecordsTest, TheRecordReadsAsItStandsInRedis) {
   const KnownRecord record{.granted = kGranted, .lease = 30'000, .max_hold = 180'000, .fields = 4};
-  EXPECT_EQ(record.Text({{"default", "k"}, "owner", "id", "session", 7}),
+  const auto join = [](const auto&... parts) { return absl::StrCat(parts...); };
+  EXPECT_EQ(record.Spell({{"default", "k"}, "owner", "id", "session", 7}, join),
             "1\x1f"
             "1790000000000\x1f"
             "030000\x1f"
