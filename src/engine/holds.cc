@@ -67,7 +67,7 @@ Hold& Holds::Add(const Waiter& waiter, const HoldRef& asked, const Granted& gran
   auto owned = std::make_unique<Hold>();
   Hold& hold = *owned;
   const Session& session = *sessions_.Find(waiter.session);
-  hold.id = turn_.NewRecordId();
+  hold.id = ++last_id_;
   hold.session = &session;
   hold.key = waiter.key;
   SharedText& latest_owner = session.latest_owner.mine();

@@ -112,6 +112,7 @@ class Holds {
   const Sessions& sessions_;
   Announcer& announcer_;
   Steps& steps_;
+  LocalId last_id_ = 0;  // without gaps, so that those of one time lie side by side in holds_
   All holds_;
   LargeIndex<Hold*, NameOf> by_name_;
 };

@@ -16,6 +16,7 @@
 namespace holdfast::engine {
 
 // Numbers records within one engine, in the order in which they began; never reused, 0 is none.
+// Holds are counted apart from all others.
 using LocalId = uint64_t;
 
 struct Turn {

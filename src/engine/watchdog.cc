@@ -7,44 +7,17 @@
 
 #include "src/base/limits.h"
 #include "src/engine/reclaim.h"
+#include "src/engine/renewal_times.h"
 
 namespace holdfast::engine {
 namespace {
 
-// Renewals of one lease fall on common ticks, so that many go to the store in one call; where there
-// are very many holds, on more ticks, so that the store has them one after the other and not in
-// heaps.
-constexpr int64_t kTicksPerLease = 64;
-constexpr int64_t kHoldsPerTick = 32;  // that have one lease, and are renewed thrice in it
-constexpr size_t kManyHolds = kTicksPerLease * kHoldsPerTick;
 // Before a renewal that failed is tried again.
 constexpr absl::Duration kMaxRenewalPause = absl::Seconds(1);
 // At holds that waited, for each answer, unless it was the last one.
 constexpr int kMostLooks = 64;
 
 absl::Duration PauseOf(const Hold& hold) { return std::min(hold.lease() / 10, kMaxRenewalPause); }
-
-// `holds`: how many there are.
-BootTime NextRenewal(const Hold& hold, BootTime from, size_t holds) {
-  const int64_t lease = absl::ToInt64Nanoseconds(hold.lease());
-  const int64_t ticks = std::max(kTicksPerLease, static_cast<int64_t>(holds) / kHoldsPerTick);
-  const int64_t tick = std::max<int64_t>(lease / ticks, 1);
-  const int64_t due = from.nanos() + lease / 3;
-  return BootTime::FromNanos(due / tick * tick);
-}
-
-// The first one of a hold. Where there are very many, they may have been taken in one go: so the
-// first is spread over half of the time that it has, or all would always come in one heap. Those
-// that lie together in memory stay so.
-BootTime FirstRenewal(const Hold& hold, BootTime from, size_t holds) {
-  if (holds < kManyHolds) return NextRenewal(hold, from, holds);
-  constexpr uint64_t kTogether = 64;
-  constexpr uint64_t kGolden = 0x9E37'79B9'7F4A'7C15;  // multiples of it are far from each other
-  constexpr int kBits = 10;
-  const uint64_t part = hold.id / kTogether * kGolden >> (64 - kBits);
-  return NextRenewal(hold, from - hold.lease() / 6 / (1 << kBits) * static_cast<int64_t>(part),
-                     holds);
-}
 
 std::optional<Renewed> RenewedBy(const StoreReply& reply) {
   if (const auto* renewed = std::get_if<Renewed>(&reply.result)) return *renewed;
@@ -63,10 +36,14 @@ bool WasForced(const Hold& hold, const Renewed& renewed, BootTime now) {
 
 }  // namespace
 
+BootTime Watchdog::DueAfter(const Hold& hold, BootTime last) const {
+  return NextRenewal(last, hold.lease_ns, hold.id, holds_.all().size());
+}
+
 void Watchdog::Watch(const Hold& hold, BootTime sent, const RenewalNote& note) {
   hold.renewal.mine().note = note;
   if (!hold.renewal->under_way) {
-    hold.renewal.mine().at = FirstRenewal(hold, sent, holds_.all().size());
+    hold.renewal.mine().at = DueAfter(hold, sent);
     hold.renewal.mine().waits = false;
   }
   Arm(hold);
@@ -76,12 +53,12 @@ void Watchdog::Arm(const Hold& hold) {
   BootTime due = hold.lease_end;
   if (!hold.lost) {
     due = std::min(ValidUntil(hold), hold.terms->feeding.end);
-    if (hold.renewal->under_way) {
+    if (hold.renewal->under_way || hold.renewal->waits) {
       // It will be where the next renewal is due: so it need not be moved there when this one is
-      // answered.
-      const BootTime next = NextRenewal(hold, hold.renewal->at, holds_.all().size());
+      // sent or answered.
+      const BootTime next = DueAfter(hold, hold.renewal->at);
       if (next > turn_.now) due = std::min(due, next);
-    } else if (!hold.being_released() && !hold.renewal->waits) {
+    } else if (!hold.being_released()) {
       due = std::min(due, hold.renewal->at);
     }
   }
@@ -107,6 +84,7 @@ void Watchdog::Look(const Hold& hold) {
                               : hold.at_max_hold()         ? LossReason::kMaxHold
                                                            : LossReason::kLeaseExpired;
     holds_.Lose(hold, reason, /*gone=*/false);
+    if (holds_.Find(id) == nullptr) return;  // nobody knew of it
   } else if (!hold.renewal->under_way && hold.renewal->at <= turn_.now && !hold.being_released()) {
     if (under_way_ >= turn_.options.renewals_at_once) {
       Postpone(hold);
@@ -115,8 +93,7 @@ void Watchdog::Look(const Hold& hold) {
            /*reclaims=*/false);
     }
   }
-  // One that nobody knew of is gone by now.
-  if (holds_.Find(id) != nullptr) Arm(hold);
+  Arm(hold);
 }
 
 void Watchdog::Postpone(const Hold& hold) {
@@ -189,8 +166,7 @@ void Watchdog::NoteRenewed(ForRenewal asked, const StoreReply& reply) {
     if (hold->lost) return CutLease(*hold, {});
     if (!Extend(*hold, sent, *renewed)) return;
     renewal.note = renewed->note;
-    renewal.at = hold->at_max_hold() ? hold->terms->max_hold_end
-                                     : NextRenewal(*hold, sent, holds_.all().size());
+    renewal.at = hold->at_max_hold() ? hold->terms->max_hold_end : DueAfter(*hold, sent);
   } else if (std::holds_alternative<HoldGone>(reply.result) || no_lock) {
     // A release under way has ended it: its own answer follows.
     if (hold->lost || (hold->being_released() && !no_lock)) return;

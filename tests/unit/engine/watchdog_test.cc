@@ -261,6 +261,22 @@ TEST(Watchdog, WhatWasTakenInOneGoIsNotRenewedInOne) {
   EXPECT_LT(most, kHolds / 3);
 }
 
+TEST(Watchdog, WhatHadToWaitTogetherIsNotRenewedInOneGoFromThenOn) {
+  constexpr int kHolds = 10'000;
+  EngineRig rig;
+  rig.Open(1);
+  for (int n = 0; n < kHolds; ++n) rig.Take(1, rig.MakeAcquire(absl::StrCat("k", n), kAlice));
+  rig.HoldUp();
+  PassPinging(rig, 1, absl::Seconds(22));  // all are due, and then once more
+  rig.LetGo();
+  for (int second = 0; second < 30; ++second) {
+    const int64_t before = rig.renewals();
+    PassPinging(rig, 1, absl::Seconds(1));
+    EXPECT_LT(rig.renewals() - before, kHolds / 7) << second;
+  }
+  EXPECT_EQ(rig.Count<Lost>(1), 0);
+}
+
 TEST(Watchdog, RenewalsBeyondABoundWaitAndSessionsTakeTurns) {
   EngineOptions options;
   options.renewals_at_once = 2;
