@@ -9,7 +9,7 @@ JOBS := $(shell nproc)
 SEEDS ?= 10000
 FAILOVERS ?= 50
 
-.PHONY: help run build test test-sanitizers sim model torture bench bench-instructions lint format image check-image deb check-deb check-deploy clean
+.PHONY: help run build test test-sanitizers sim model torture bench bench-instructions bench-profile lint format image check-image deb check-deb check-deploy clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
@@ -57,6 +57,12 @@ bench-instructions: ## whether a hot path costs more instructions than it did
 	@scripts/install-deps build test bench
 	@scripts/build dev bench_programs
 	@/usr/bin/python3 tests/bench/instructions.py
+
+bench-profile: ## where the time goes under each load; as root
+	@scripts/install-deps build test perf
+	@scripts/build dev bench_programs
+	@scripts/build release holdfastd
+	@HOLDFAST_BIN=build-release/bin /usr/bin/python3 tests/bench/profile/where.py
 
 lint: ## formatting, contract, layout and clang-tidy
 	@scripts/lint

@@ -2,6 +2,7 @@
 //
 // What it costs to keep many keys, and whether pairs cost more beside them.
 #include <algorithm>
+#include <csignal>
 #include <cstdio>
 #include <cstdlib>
 
@@ -65,16 +66,17 @@ struct Holding {
     return absl::OkStatus();
   }
 
-  // Redis' CPU for a renewal that looks at nothing but whether the lock is there.
+  // Redis' CPU for a renewal that looks at nothing but whether the lock is there. The daemon stands
+  // still meanwhile, and is late afterwards.
   absl::StatusOr<double> PlainRenewalSeconds(int count, absl::Duration lease) const {
-    const MachineClock clock;
-    const BootTime begin = clock.Now();
+    kill(servers.daemon->pid(), SIGSTOP);
     const double before = CpuSeconds(*servers.redis);
     const absl::Status status = RenewPlainly({servers.redis->socket_path(), 0}, count,
                                              HeldKeys::NameInRedis, kFieldOfEach, lease);
+    const double spent = CpuSeconds(*servers.redis) - before;
+    kill(servers.daemon->pid(), SIGCONT);
     if (!status.ok()) return status;
-    const double own = cores.redis * absl::ToDoubleSeconds(clock.Now() - begin);
-    return (CpuSeconds(*servers.redis) - before - own) / count;
+    return spent / count;
   }
 
   // CPU for a pair, without what the held keys cost meanwhile.
@@ -124,7 +126,7 @@ void AddHeld(Plan& plan) {
     if (status.ok()) status = many.Begin(plan, "many-keys", count);
     if (!status.ok()) return status;
 
-    // In a third of the lease each is renewed once. The first time they come as they were taken.
+    // In a third of the lease each is renewed once. The first time some are late for the taking.
     const absl::Duration lease = plan.sizes().held_lease;
     const RedisPlace place = {many.servers.redis->socket_path(), 0};
     auto lateness = RenewalLateness(place, count, lease, lease / 3);
@@ -138,10 +140,6 @@ void AddHeld(Plan& plan) {
     const double seconds = absl::ToDoubleSeconds(clock.Now() - begin);
     many.cores = {(after.daemon - before.daemon) / seconds, (after.redis - before.redis) / seconds};
     daemon.Measured(many.cores.daemon * 1e6 / many.held);
-    const auto floor = many.PlainRenewalSeconds(count, lease);
-    if (!floor.ok()) return floor.status();
-    redis.Measured(many.cores.redis * 1e6 / many.held,
-                   *floor * 1e6 / absl::ToDoubleSeconds(lease / 3));
     late.Measured(absl::ToDoubleMilliseconds(*lateness));
     memory.Measured(many.bytes_per_key);
 
@@ -152,6 +150,10 @@ void AddHeld(Plan& plan) {
       if (!value.ok()) return value.status();
       cost.Measured(*value, *floor);
     }
+    const auto floor = many.PlainRenewalSeconds(count, lease);
+    if (!floor.ok()) return floor.status();
+    redis.Measured(many.cores.redis * 1e6 / many.held,
+                   *floor * 1e6 / absl::ToDoubleSeconds(lease / 3));
     return absl::OkStatus();
   });
 }

@@ -21,7 +21,7 @@ namespace holdfast::bench {
 struct Sizes {
   absl::Duration span = absl::Seconds(1);  // of a round's throughput; latency has half of it
   int idle_sessions = 2000;
-  int held_grants = 100'000;
+  int held_grants = 1'000'000;
   absl::Duration held_lease = absl::Seconds(30);
   int many_sessions = 10'000;
 };

@@ -77,9 +77,8 @@ int main(int argc, char** argv) {
                  "how many sessions take turns; 0: leaves that out")
       ->check(CLI::Range(0, 100'000))
       ->capture_default_str();
-  app.add_option(
-         "--held-grants", arguments.sizes.held_grants,
-         "how many keys are held to see what that costs, a million, say; 0: leaves that out")
+  app.add_option("--held-grants", arguments.sizes.held_grants,
+                 "how many keys are held to see what that costs; 0: leaves that out")
       ->check(CLI::Range(0, 2'500'000))
       ->capture_default_str();
   app.add_option("--held-lease-ms", arguments.held_lease_ms, "their lease")

@@ -40,8 +40,11 @@ absl::Status Measure(const DaemonProcess& server, const std::function<Count()>& 
   const double begin = now();
   const Count count = load();
   if (!count.ok()) return count.status();
-  const nlohmann::json said = {{"begin", begin},     {"end", now()},          {"count", *count},
-                               {"client", getpid()}, {"server", server.pid()}};
+  const nlohmann::json said = {{"begin", begin},
+                               {"end", now()},
+                               {"count", *count},
+                               {"client", getpid()},
+                               {"server", server.pid()}};
   std::puts(said.dump().c_str());
   return absl::OkStatus();
 }
@@ -56,7 +59,8 @@ Count CountOf(const Run& run, const std::string& address) {
         Crowd({address}, static_cast<size_t>(run.size), v1::ORDERING_BARGING, run.span());
     return crowd.ok() ? Count(static_cast<double>(crowd->gap_micros.size())) : crowd.status();
   }
-  const auto pairs = (run.load == "unary" ? UnaryPairs : StreamPairs)(address, run.size, run.span());
+  const auto pairs =
+      (run.load == "unary" ? UnaryPairs : StreamPairs)(address, run.size, run.span());
   return pairs.ok() ? Count(pairs->count) : pairs.status();
 }
 
