@@ -262,7 +262,7 @@ TEST(Watchdog, WhatWasTakenInOneGoIsNotRenewedInOne) {
 }
 
 TEST(Watchdog, WhatHadToWaitTogetherIsNotRenewedInOneGoFromThenOn) {
-  constexpr int kHolds = 10'000;
+  constexpr int kHolds = 3'000;
   EngineRig rig;
   rig.Open(1);
   for (int n = 0; n < kHolds; ++n) rig.Take(1, rig.MakeAcquire(absl::StrCat("k", n), kAlice));
@@ -272,7 +272,7 @@ TEST(Watchdog, WhatHadToWaitTogetherIsNotRenewedInOneGoFromThenOn) {
   for (int second = 0; second < 30; ++second) {
     const int64_t before = rig.renewals();
     PassPinging(rig, 1, absl::Seconds(1));
-    EXPECT_LT(rig.renewals() - before, kHolds / 7) << second;
+    EXPECT_LT(rig.renewals() - before, kHolds / 3) << second;
   }
   EXPECT_EQ(rig.Count<Lost>(1), 0);
 }

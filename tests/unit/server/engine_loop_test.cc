@@ -150,7 +150,7 @@ class EngineLoopTest : public testing::Test {
       return std::make_unique<YesStore>(store_start);
     });
   }
-  std::unique_ptr<EngineLoop> MakeLoopOn(StoreFactory store) {
+  std::unique_ptr<EngineLoop> MakeLoopOn(EngineLoop::StoreFactory store) {
     return std::make_unique<EngineLoop>(
         engine::EngineOptions(), std::move(store), &ids_, clock_,
         EngineLoop::Hooks{[this](bool serving) { serving_ = serving; },
