@@ -25,12 +25,13 @@ constexpr size_t kMaxCommandsPerTurn = 1024;
 // Who has much under way is served in two parts: while the store works on the first the next is
 // taken in, and while the client reads one the store has the other. Else they would all wait for
 // each other, by turns. What follows upon a part comes together again, and is not to be parted once
-// more: so there is a least size, larger where there is more, and largest for a store that answers
-// at once, where only the client and the daemon take turns.
+// more: so there is a least size, larger where there is more.
 constexpr size_t kLeastPart = 32;
 constexpr size_t kFewCommands = 128;
 constexpr size_t kLeastOfMany = 128;
-constexpr size_t kLeastAtOnce = 256;
+// Where the store answers at once, only client and daemon take turns. So many stay in the
+// processor's cache from request to answer.
+constexpr size_t kPartAtOnce = 96;
 constexpr size_t kMinCommandsPerTurn = CommandQueue::kPortion;
 constexpr absl::Duration kShortTurn = absl::Milliseconds(3);
 constexpr absl::Duration kLongTurn = absl::Milliseconds(6);
@@ -86,9 +87,10 @@ void EngineLoop::Impl::OnStoreEvent(StoreEvent event) {
 }
 
 size_t EngineLoop::Impl::PartOf(size_t waiting) const {
+  if (answers_at_once_) return kPartAtOnce;
   if (unanswered_ > waiting / 2) return waiting;  // the store has the other part
   if (waiting <= kFewCommands) return std::max(waiting / 2, kLeastPart);
-  return std::max(waiting / 2, answers_at_once_ ? kLeastAtOnce : kLeastOfMany);
+  return std::max(waiting / 2, kLeastOfMany);
 }
 
 void EngineLoop::Impl::TakeCommands() {

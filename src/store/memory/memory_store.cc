@@ -10,7 +10,6 @@
 #include <variant>
 #include <vector>
 
-#include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "src/base/status.h"
@@ -116,8 +115,10 @@ class MemoryStore final : public Store, public table::TableObserver {
   std::unique_ptr<table::TokenCounter> tokens_;
   std::unique_ptr<table::LockTable> table_;
   std::vector<StoreRequest> pending_;
-  // What the keys that this batch changed were before it.
-  absl::flat_hash_map<KeyName, std::optional<table::KeyRecord>> before_;
+  // What the keys that this batch changed were before it. In its order: what was taken together has
+  // its rows together.
+  std::vector<std::pair<KeyName, std::optional<table::KeyRecord>>> before_;
+  absl::flat_hash_set<KeyName> changed_;  // those keys
   absl::flat_hash_set<KeyName> subscribed_;
   std::string daemon_;  // of whoever has a place in line
   BootTime grace_until_;
@@ -193,7 +194,7 @@ void MemoryStore::Flush() {
   if (timer_ == nullptr) return;
   const BootTime now = options_.clock->Now();
   // A reply or an event may make the listener submit more: that is the next batch.
-  const std::vector<StoreRequest> batch = std::exchange(pending_, {});
+  std::vector<StoreRequest> batch = std::exchange(pending_, {});
   // Whoever stands in a line here is a waiter of this very daemon.
   if (!daemon_.empty()) table_->Beat(daemon_, now);
   Outcome out;
@@ -222,6 +223,8 @@ void MemoryStore::Flush() {
     event.news = std::make_shared<const KeyNews>(std::move(news));
     listener_->OnStoreEvent(std::move(event));
   }
+  batch.clear();
+  if (pending_.empty()) pending_.swap(batch);  // for its memory
   ArmTimer(now);
 }
 
@@ -237,6 +240,7 @@ absl::Status MemoryStore::CarryOutTogether(Requests requests, BootTime now, size
                                            Outcome& out) {
   const size_t answered = out.replies.size();
   out.replies.reserve(answered + requests.size());
+  changed_.reserve(requests.size());
   for (size_t i = 0; i < requests.size(); ++i) {
     if (out.IsHopeless(requests[i])) {
       out.replies.push_back(Refusal(requests[i], out.message));
@@ -255,6 +259,7 @@ absl::Status MemoryStore::CarryOutTogether(Requests requests, BootTime now, size
     out.replies.erase(out.replies.begin() + static_cast<ptrdiff_t>(answered), out.replies.end());
     return status;
   }
+  if (out.freed.empty()) out.freed.swap(freed);
   std::move(freed.begin(), freed.end(), std::back_inserter(out.freed));
   std::move(news.begin(), news.end(), std::back_inserter(out.news));
   return status;
@@ -298,8 +303,9 @@ std::optional<StoreReply> MemoryStore::CarryOut(const StoreRequest& request, Boo
 }
 
 void MemoryStore::BeforeChange(const KeyName& name, const table::KeyRecord* before) {
-  const auto [it, is_first] = before_.try_emplace(name);
-  if (is_first && before != nullptr) it->second = *before;
+  if (!changed_.insert(name).second) return;
+  before_.emplace_back(name, std::nullopt);
+  if (before != nullptr) before_.back().second = *before;
 }
 
 absl::Status MemoryStore::Persist() {
@@ -314,6 +320,7 @@ absl::Status MemoryStore::Persist() {
   absl::Status status = changes.empty() ? absl::OkStatus() : folder_->Write(changes);
   if (!status.ok()) UndoChanges();
   before_.clear();
+  changed_.clear();
   return status;
 }
 

@@ -17,7 +17,7 @@ constexpr int64_t kFormatOfParts = 4;
 constexpr char kFirstByte = 0x08;
 
 void Set(const table::HoldRecord& hold, stored::Hold& to) {
-  to.set_owner(hold.owner);
+  to.mutable_owner()->assign(hold.owner.data(), hold.owner.size());
   to.set_hold_id(hold.hold_id);
   to.set_session(hold.session);
   to.set_epoch(static_cast<int64_t>(hold.epoch));

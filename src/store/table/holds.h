@@ -6,12 +6,14 @@
 // Threading: none; one thread at a time, the copies included.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <initializer_list>
 #include <iterator>
 #include <memory>
 #include <utility>
-#include <vector>
+
+#include "absl/container/inlined_vector.h"
 
 namespace holdfast::table {
 
@@ -73,7 +75,8 @@ class SharedHolds {
   }
   template <typename Which>
   void RemoveIf(const Which& which) {
-    std::erase_if(holds_, [&](const Shared& hold) { return which(*hold); });
+    const auto is_meant = [&](const Shared& hold) { return which(*hold); };
+    holds_.erase(std::remove_if(holds_.begin(), holds_.end(), is_meant), holds_.end());
   }
 
   // The same object as long as nobody has changed the hold.
@@ -88,7 +91,7 @@ class SharedHolds {
   }
 
  private:
-  std::vector<Shared> holds_;
+  absl::InlinedVector<Shared, 1> holds_;
 };
 
 }  // namespace holdfast::table

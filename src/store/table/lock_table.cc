@@ -18,6 +18,8 @@ using Result = decltype(StoreReply::result);
 
 namespace {
 
+constexpr size_t kLatestNames = 2048;
+
 Result NoAnswer() { return Failure(StoreFailureKind::kOther, "this has no answer"); }
 
 Result NoLock() {
@@ -304,6 +306,7 @@ Result LockTable::Do(const InspectOp& op, BootTime now) {
 }
 
 Result LockTable::Do(const ListOp& op, BootTime now) {
+  SortLatestNames();
   const std::string& start = std::max(op.prefix, op.cursor);
   auto it = names_.lower_bound(KeyName{op.ns, start});
   if (it != names_.end() && it->key == op.cursor) ++it;  // the last one of the last page
@@ -365,13 +368,23 @@ std::pair<LockTable::Entry*, bool> LockTable::Make(const KeyName& name) {
   if (is_new) {
     it->second = std::make_unique<Entry>();
     it->second->number = ++last_number_;
-    names_.insert(name);
+    if (latest_names_.size() == kLatestNames) SortLatestNames();
+    latest_names_.push_back(name);
   }
   return {it->second.get(), is_new};
 }
 
+void LockTable::SortLatestNames() {
+  for (KeyName& name : latest_names_) {
+    const auto it = entries_.find(name);
+    if (it == entries_.end() || std::exchange(it->second->is_sorted, true)) continue;
+    names_.insert(std::move(name));
+  }
+  latest_names_.clear();
+}
+
 void LockTable::Remove(Entries::iterator at) {
-  names_.erase(at->first);
+  if (at->second->is_sorted) names_.erase(at->first);
   entries_.erase(at);
 }
 
@@ -428,7 +441,7 @@ void LockTable::Index(const KeyName& name, Entry& entry) {
   entry.keeps_back = KeepsBack(entry.record);
   kept_keys_ += entry.keeps_back ? 1 : 0;
   entry.due = DueOf(entry.record);
-  expiries_.try_emplace({entry.due, entry.number}, name);
+  expiries_.try_emplace(expiries_.end(), {entry.due, entry.number}, name);  // mostly the latest
 }
 
 }  // namespace holdfast::table

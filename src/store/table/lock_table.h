@@ -99,6 +99,7 @@ class LockTable {
     uint64_t number = 0;      // of the entries that there were
     BootTime due;             // with it, its place in expiries_
     bool keeps_back = false;  // and counted in kept_keys_
+    bool is_sorted = false;   // into names_
   };
   using Entries = LargeMap<KeyName, std::unique_ptr<Entry>>;
 
@@ -141,6 +142,7 @@ class LockTable {
   KeyRecord& BeginChange(const KeyName& name);
   // And whether it is new.
   std::pair<Entry*, bool> Make(const KeyName& name);
+  void SortLatestNames();
   void Remove(Entries::iterator at);
   void EndChange(const KeyName& name, BootTime now, bool permit_freed = false);
   void Index(const KeyName& name, Entry& entry);
@@ -151,7 +153,9 @@ class LockTable {
   BootTime grace_until_;
   Entries entries_;
   uint64_t last_number_ = 0;
-  absl::btree_set<KeyName> names_;  // of the entries, for List
+  // Of the entries, for List. The latest are not sorted in yet: most are gone before that is done.
+  absl::btree_set<KeyName> names_;
+  std::vector<KeyName> latest_names_;
   // One for each entry. By number, because many end at the same moment, and names are long.
   absl::btree_map<std::pair<BootTime, uint64_t>, KeyName> expiries_;
   absl::flat_hash_set<KeyName> no_locks_;
