@@ -21,7 +21,7 @@ class Idle final : public OtherWork {
   void Begin() override {}
   void End() override {}
   bool HasWork() override { return false; }
-  void Work(bool /*alone*/) override {}
+  void Work(bool /*alone*/, size_t /*together*/) override {}
 };
 
 class ReflectionServiceTest : public testing::Test {

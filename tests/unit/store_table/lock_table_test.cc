@@ -333,5 +333,24 @@ TEST_F(LockTableTest, AListingComesInKeyOrderAndBoundedSteps) {
   EXPECT_EQ(pages, 3);
 }
 
+TEST_F(LockTableTest, AListingHasWhatIsHeldNowHoweverManyCameAndWent) {
+  const auto take = [&](const std::string& key) { Do<Granted>(Take(Ref("alice", "h", key))); };
+  const auto end = [&](const std::string& key) {
+    Do<Forced>(ForceOp{Ref("alice", "h", key).name, "", /*immediate=*/true});
+  };
+  for (const char* key : {"old", "gone", "again"}) take(key);
+  for (int i = 0; i < 5000; ++i) {
+    take("brief");
+    end("brief");
+  }
+  for (const char* key : {"gone", "again"}) end(key);
+  for (const char* key : {"new", "again"}) take(key);
+
+  const ListPage page = Do<ListPage>(ListOp{.ns = "default", .prefix = "", .cursor = ""});
+  std::vector<std::string> keys;
+  for (const KeyReport& report : page.keys) keys.push_back(report.name.key);
+  EXPECT_EQ(keys, (std::vector<std::string>{"again", "new", "old"}));
+}
+
 }  // namespace
 }  // namespace holdfast::table
