@@ -66,7 +66,7 @@ bool Read(const json& object, const char* field, Mode& out) {
   return true;
 }
 
-bool Read(const json& object, const char* field, std::vector<SharedText>& out) {
+bool Read(const json& object, const char* field, decltype(table::HoldRecord::ops)& out) {
   const auto it = object.find(field);
   if (it == object.end() || !it->is_array()) return false;
   for (const json& item : *it) {

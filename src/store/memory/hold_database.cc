@@ -63,6 +63,14 @@ int PutBytes(MDB_txn* txn, MDB_dbi dbi, uint64_t row, absl::string_view bytes) {
   return mdb_put(txn, dbi, &key, &value, 0);
 }
 
+int Delete(MDB_cursor* cursor, uint64_t row) {
+  MDB_val key = Val(&row, sizeof row);
+  const int code = mdb_cursor_get(cursor, &key, nullptr, MDB_SET);
+  // A row that a failed transaction was to write is known here only.
+  if (code == MDB_NOTFOUND) return 0;
+  return code != 0 ? code : mdb_cursor_del(cursor, 0);
+}
+
 // LMDB reads through a map of the file; a file that was cut short would end the process there.
 bool IsWhole(MDB_env* env, const std::string& path) {
   MDB_envinfo info{};
@@ -92,7 +100,7 @@ absl::StatusOr<std::unique_ptr<HoldDatabase>> HoldDatabase::Open(const std::stri
   if (code == 0) code = mdb_dbi_open(txn.get(), nullptr, MDB_INTEGERKEY, &dbi);
   if (code == 0) code = mdb_txn_commit(txn.release());
   if (code != 0) return Failed(path, code);
-  return std::unique_ptr<HoldDatabase>(new HoldDatabase(std::move(env), dbi, path));
+  return std::unique_ptr<HoldDatabase>(new HoldDatabase(std::move(env), dbi));
 }
 
 absl::StatusOr<std::unique_ptr<HoldDatabase>> HoldDatabase::Create(const std::string& path,
@@ -179,15 +187,27 @@ absl::Status HoldDatabase::Write(const std::vector<Change>& changes) {
 
 absl::Status HoldDatabase::TryWrite(const std::vector<Change>& changes) {
   plan_.clear();
+  const uint64_t first_new_row = next_row_;
   for (const Change& change : changes) Plan(change);
   const size_t wanted = PagesWanted();
   // To end all holds of a key may take a copy of each page that they are on.
   const bool has_room = wanted == 0 || HasPages(wanted + kPagesForFrees + most_parts_ / 2);
   Txn txn;
   if (const int code = Begin(env_.get(), 0, txn); code != 0) return Failed("LMDB", code);
+  MDB_cursor* cursor = nullptr;  // ends with the transaction
+  if (const int code = mdb_cursor_open(txn.get(), dbi_, &cursor); code != 0) {
+    return Failed("LMDB", code);
+  }
+  // Backwards: to close a gap LMDB moves all that came into the page later.
+  for (auto change = plan_.rbegin(); change != plan_.rend(); ++change) {
+    if (change->to != What::kNothing) continue;
+    if (const int code = Delete(cursor, change->row); code != 0) return Failed("LMDB", code);
+  }
   for (const RowChange& change : plan_) {
+    if (change.to == What::kNothing) continue;
     if (!has_room && TakesRoom(txn.get(), change)) return Failed("LMDB", MDB_MAP_FULL);
-    if (absl::Status status = Put(txn.get(), change); !status.ok()) return status;
+    const int code = Put(cursor, change, /*is_last=*/change.row >= first_new_row);
+    if (code != 0) return Failed("LMDB", code);
   }
   if (const int code = mdb_txn_commit(txn.release()); code != 0) return Failed("LMDB", code);
   for (const RowChange& change : plan_) Learn(change);
@@ -254,8 +274,9 @@ bool HoldDatabase::HasPages(size_t wanted) const {
   MDB_envinfo info{};
   MDB_stat stat{};
   struct statvfs disk {};
+  int file = -1;
   if (mdb_env_info(env_.get(), &info) != 0 || mdb_env_stat(env_.get(), &stat) != 0 ||
-      statvfs(path_.c_str(), &disk) != 0) {
+      mdb_env_get_fd(env_.get(), &file) != 0 || fstatvfs(file, &disk) != 0) {
     return true;  // then the write itself will tell
   }
   const uint64_t in_map = info.me_mapsize / stat.ms_psize;
@@ -290,25 +311,20 @@ size_t HoldDatabase::Take(const RowChange& change) {
 }
 
 bool HoldDatabase::TakesRoom(MDB_txn* txn, const RowChange& change) {
-  if (change.to == What::kNothing) return false;
   MDB_val key = Val(&change.row, sizeof change.row);
   MDB_val before{};
   if (mdb_get(txn, dbi_, &key, &before) != 0) return true;
+  // It grows by what a hold leaves behind, whose own row goes; a new hold is refused for its row.
+  if (change.to == What::kKeyWithoutHolds) return false;
   return Take(change) > before.mv_size;
 }
 
-absl::Status HoldDatabase::Put(MDB_txn* txn, const RowChange& change) {
+int HoldDatabase::Put(MDB_cursor* cursor, const RowChange& change, bool is_last) {
   MDB_val key = Val(&change.row, sizeof change.row);
-  if (change.to == What::kNothing) {
-    const int code = mdb_del(txn, dbi_, &key, nullptr);
-    // A row that a failed transaction was to write is known here only.
-    return code == 0 || code == MDB_NOTFOUND ? absl::OkStatus() : Failed("LMDB", code);
-  }
   MDB_val value = Val(nullptr, Take(change));
-  const int code = mdb_put(txn, dbi_, &key, &value, MDB_RESERVE);
-  if (code != 0) return Failed("LMDB", code);
-  encoder_.WriteTo(value.mv_data);  // into the page that the transaction will write
-  return absl::OkStatus();
+  const int code = mdb_cursor_put(cursor, &key, &value, MDB_RESERVE | (is_last ? MDB_APPEND : 0));
+  if (code == 0) encoder_.WriteTo(value.mv_data);  // into the page that the transaction will write
+  return code;
 }
 
 // What is written now.

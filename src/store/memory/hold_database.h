@@ -60,8 +60,7 @@ class HoldDatabase {
   };
   using Env = std::unique_ptr<MDB_env, CloseEnv>;
 
-  HoldDatabase(Env env, MDB_dbi dbi, std::string path)
-      : env_(std::move(env)), dbi_(dbi), path_(std::move(path)) {}
+  HoldDatabase(Env env, MDB_dbi dbi) : env_(std::move(env)), dbi_(dbi) {}
   static absl::StatusOr<std::unique_ptr<HoldDatabase>> Open(const std::string& path,
                                                             size_t max_bytes);
 
@@ -91,8 +90,9 @@ class HoldDatabase {
   size_t PagesWanted() const;
   // Prepares the encoder; answers the bytes.
   size_t Take(const RowChange& change);
-  absl::Status Put(MDB_txn* txn, const RowChange& change);
-  // Whether a row is new, or longer than before.
+  // Answers LMDB's code. `is_last`: no row in the file has so high a number.
+  int Put(MDB_cursor* cursor, const RowChange& change, bool is_last);
+  // Whether a row is new, or has holds and is longer than before.
   bool TakesRoom(MDB_txn* txn, const RowChange& change);
   void Learn(const RowChange& change);
   // Whether so many pages can be had, in the file or behind it.
@@ -100,7 +100,6 @@ class HoldDatabase {
 
   const Env env_;
   const MDB_dbi dbi_;
-  const std::string path_;
   // A name can be longer than an LMDB key: each key has a row number while it is held. Row 0 is the
   // mark of the boot.
   LargeMap<KeyName, Rows> rows_;

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/container/inlined_vector.h"
 #include "src/base/clock.h"
 #include "src/base/store_types.h"
 #include "src/store/table/holds.h"
@@ -38,7 +39,7 @@ struct HoldRecord {
   absl::Duration release_delay;                  // and so long after an abnormal end
   SharedText note;
   // The last op ids, oldest first, at most limits::kOpsPerHold; empty: an undone one.
-  std::vector<SharedText> ops;
+  absl::InlinedVector<SharedText, 1> ops;
   std::vector<OpOfAttempt> others_ops = {};  // those of `ops` of which it has to be known
 
   friend bool operator==(const HoldRecord&, const HoldRecord&) = default;

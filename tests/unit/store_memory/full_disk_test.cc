@@ -92,7 +92,7 @@ TEST_F(FullDiskTest, AKeyThatManyHoldIsWrittenHoldByHoldAndCanEndAtOnce) {
   int readers = 0;
   while (std::holds_alternative<Granted>(Do(reader(readers)).result)) ++readers;
   ASSERT_GT(readers, 40);
-  Do(Give(reader(3).hold));
+  EXPECT_TRUE(std::holds_alternative<Released>(Do(Give(reader(3).hold)).result));
   Do(RenewOp{reader(4).hold, absl::Seconds(60), Mode::kShared});
   Kill();
   Pass(absl::Seconds(55));
