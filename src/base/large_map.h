@@ -94,6 +94,10 @@ class InParts {
     return FindIn<const_iterator>(parts_, key);
   }
   template <typename Key = key_type>
+  void prefetch(const Key& key) const {
+    parts_[PartOf(Hash(key))].prefetch(key);
+  }
+  template <typename Key = key_type>
   bool contains(const Key& key) const {
     return find(key) != end();
   }

@@ -418,7 +418,7 @@ struct DrainDone {
 
 struct Event {
   uint64_t channel = 0;
-  std::variant<SessionOpened, Reply, Pong, Lost, Contended, Watched, Draining, EndStream, DrainDone>
+  std::variant<Reply, SessionOpened, Pong, Lost, Contended, Watched, Draining, EndStream, DrainDone>
       body;
 };
 

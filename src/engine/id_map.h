@@ -85,6 +85,8 @@ class IdMap {
     const auto it = earlier_.find(id);
     return it == earlier_.end() ? nullptr : &RecordAt(it);
   }
+  // It is about to be looked for.
+  void Prefetch(LocalId id) const { earlier_.prefetch(id); }
   // Under an id that none had before.
   void Add(LocalId id, Record record) {
     while (latest_[PlaceOf(id)].id != 0 && places() < kMostPlaces) Grow();

@@ -19,7 +19,7 @@ engine::Reply& Outbox::NewReply(ReplyTo to) {
   } else {
     Event& event = out_.events.emplace_back();
     event.channel = to.channel;
-    reply = &event.body.emplace<engine::Reply>();
+    reply = &std::get<engine::Reply>(event.body);  // as which each begins
   }
   reply->request_id = to.request_id;
   return *reply;

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/engine/timers.h"
 
+#include <iterator>
+
 namespace holdfast::engine {
 
 void Timers::Place(LocalId session, Lane& lane, BootTime before) {
@@ -20,7 +22,10 @@ void Timers::Arm(const Timer& timer, BootTime at, BootTime* armed) {
   Lane& lane = lanes_[timer.session];
   const BootTime before = lane.entries.empty() ? BootTime::Infinite() : lane.entries.begin()->first;
   if (!armed->is_infinite()) lane.entries.erase(EntryOf(timer, *armed));
-  lane.entries.insert(lane.entries.end(), EntryOf(timer, at));  // mostly the latest
+  // Mostly it is the latest, but for the session's own.
+  auto next = lane.entries.end();
+  if (!lane.entries.empty() && std::prev(next)->first > at) --next;
+  lane.entries.insert(next, EntryOf(timer, at));
   *armed = at;
   Place(timer.session, lane, before);
 }

@@ -5,6 +5,7 @@
 #include <optional>
 #include <utility>
 
+#include "absl/container/inlined_vector.h"
 #include "src/base/limits.h"
 #include "src/engine/reclaim.h"
 #include "src/engine/renewal_times.h"
@@ -16,6 +17,8 @@ namespace {
 constexpr absl::Duration kMaxRenewalPause = absl::Seconds(1);
 // At holds that waited, for each answer, unless it was the last one.
 constexpr int kMostLooks = 64;
+// So many stay in the processor's cache.
+constexpr size_t kHoldsInCache = 4096;
 
 absl::Duration PauseOf(const Hold& hold) { return std::min(hold.lease() / 10, kMaxRenewalPause); }
 
@@ -65,7 +68,29 @@ void Watchdog::Arm(const Hold& hold) {
   timers_.Arm({TimerKind::kHold, hold.id, hold.session->id}, due, &hold.renewal.mine().timer_at);
 }
 
+// Nobody has touched them since their last renewal. One after the other, each would wait for memory
+// five times; so the waits overlap (group prefetching: Chen, Ailamaki, Gibbons and Mowry, 2004).
+void Watchdog::PrefetchFrom(LocalId first) const {
+  absl::InlinedVector<const Hold*, limits::kRenewalsPerCall> holds;
+  for (LocalId i = first; i < first + limits::kRenewalsPerCall; ++i) holds_.all().Prefetch(i);
+  for (LocalId i = first; i < first + limits::kRenewalsPerCall; ++i) {
+    const Hold* const hold = holds_.Find(i);
+    if (hold == nullptr) continue;
+    holds.push_back(hold);
+    __builtin_prefetch(&hold->lease_end);
+    __builtin_prefetch(&hold->told_to);
+    __builtin_prefetch(&hold->key->name.ns);
+    __builtin_prefetch(&hold->key->holds);
+  }
+  for (const Hold* hold : holds) {
+    __builtin_prefetch(hold->owner.data());
+    __builtin_prefetch(hold->key->name.key.data());
+  }
+}
+
 void Watchdog::OnTimer(LocalId id) {
+  // Those that follow are due with it (renewal_times.h).
+  if (id % limits::kRenewalsPerCall == 0 && holds_.all().size() > kHoldsInCache) PrefetchFrom(id);
   const Hold* hold = holds_.Find(id);
   if (hold == nullptr) return;
   hold->renewal.mine().timer_at = BootTime::Infinite();

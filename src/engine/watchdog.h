@@ -41,6 +41,7 @@ class Watchdog {
   size_t under_way() const { return under_way_; }
 
  private:
+  void PrefetchFrom(LocalId first) const;
   BootTime DueAfter(const Hold& hold, BootTime last) const;
   void Look(const Hold& hold);
   void Postpone(const Hold& hold);
