@@ -85,6 +85,10 @@ std::string HowToReach(absl::string_view trouble, bool tls, bool named) {
   if (says("is not in peer certificate")) {
     return "If it is the right one, say with --tls-server-name which name its certificate has.";
   }
+  if (says("stopped answering") || says("did not answer") || says("Deadline Exceeded")) {
+    return "holdfastd or its store may be stopped or overloaded, or the network drops what is sent "
+           "there: see its log, and check --address (or HOLDFAST_ADDRESS).";
+  }
   // It hangs up without a word of what it expects.
   const bool hung_up = says("failed to connect") && says("Socket closed");
   if (hung_up && !tls) {

@@ -10,6 +10,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/ascii.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "client/cli/advice.h"
 #include "client/cli/exit_codes.h"
@@ -60,6 +61,15 @@ constexpr char kRunFooter[] =
     "stays "
     "taken\n"
     "for as long, and for 10s at least, instead of being free at once.";
+
+// CLI::Range says of "5s" that it is not between 1 and 3600.
+std::function<std::string(const std::string&)> WholeNumber(int64_t least, int64_t most) {
+  return [=](const std::string& text) {
+    int64_t number = 0;
+    if (absl::SimpleAtoi(text, &number) && number >= least && number <= most) return std::string();
+    return absl::StrCat("must be a whole number from ", least, " to ", most, ", not ", text);
+  };
+}
 
 // A check for CLI11: empty, or what is wrong.
 std::string Complaint(const absl::Status& status) {
@@ -135,7 +145,7 @@ class Definer {
                     },
                     "hold one of N permits: at most so many at once; all must say the same N")
                 ->type_name("N")
-                ->check(CLI::Range(1U, limits::kMaxPermitLimit).description("")));
+                ->check(WholeNumber(1, limits::kMaxPermitLimit)));
     app_->add_flag("--fifo", to->fifo,
                    "wait strictly in order of arrival, at whichever daemon the others wait");
   }
@@ -213,11 +223,11 @@ void DefineRun(CLI::App* app, RunOptions* to) {
       ->type_name("WHAT");
   app->add_option("--retry", to->retry, "run a command that fails again, up to N times")
       ->type_name("N")
-      ->check(CLI::Range(0, kMaxRetries).description(""));
+      ->check(WholeNumber(0, kMaxRetries));
   app->add_option("--conflict-exit-code", to->conflict_exit_code,
                   "what to exit with when the lock cannot be had (default 124)")
       ->type_name("N")
-      ->check(CLI::Range(0, 255).description(""));
+      ->check(WholeNumber(0, 255));
   define.Note([to](std::string text) { to->note = std::move(text); },
               "what others see of the holder (default: user@host, process and program)");
   app->formatter(std::make_shared<RunFormatter>());
@@ -261,14 +271,14 @@ void DefineCheckToken(CLI::App* app, CheckTokenOptions* to) {
   app->add_option("TOKEN", to->token, "a fencing token, as a grant said")
       ->type_name("")
       ->required()
-      ->check(CLI::Range(int64_t{1}, limits::kMaxToken).description(""));
+      ->check(WholeNumber(1, limits::kMaxToken));
   app->footer("Exits with 0 where the key is held under this token now, else with 125.");
 }
 
 void DefineBench(CLI::App* app, BenchOptions* to) {
   app->add_option("--seconds", to->seconds, "how long to measure (default 5)")
       ->type_name("N")
-      ->check(CLI::Range(1, kMaxBenchSeconds).description(""));
+      ->check(WholeNumber(1, kMaxBenchSeconds));
   app->footer(
       "Keeps the daemon and its store as busy as one client can, on keys that nobody else has.");
 }

@@ -4,6 +4,7 @@
 import json
 import os
 import shlex
+import socket
 import subprocess
 
 import pytest
@@ -107,6 +108,12 @@ def test_bench_measures_the_daemon_and_leaves_nothing_behind(daemon, client):
 def test_bench_says_why_it_cannot_measure(folder):
     nobody = holdfast(f"unix://{folder}/nobody.sock", "bench", "--seconds=1")
     assert nobody.returncode == 69 and "holdfastd" in nobody.stderr
+
+
+def test_nobody_is_told_to_start_a_daemon_that_is_only_silent():
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        ran = holdfast(f"127.0.0.1:{silent.getsockname()[1]}", "run", "k", "--", "true")
+    assert ran.returncode == 69 and "overloaded" in ran.stderr and "Start it" not in ran.stderr
 
 
 def test_ping_says_how_long_a_grace_period_lasts(folder):

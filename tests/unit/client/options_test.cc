@@ -183,6 +183,11 @@ TEST_F(OptionsTest, WrongUsageIsSaidAndExits64) {
   }
 }
 
+TEST_F(OptionsTest, WhatIsNoNumberIsNotCalledOutOfRange) {
+  EXPECT_EQ(Refused({"bench", "--seconds=5s"}), kExitUsage);
+  EXPECT_THAT(err_.str(), HasSubstr("--seconds: must be a whole number from 1 to 3600, not 5s"));
+}
+
 TEST_F(OptionsTest, AnUnknownCommandIsNamedAndSoIsTheNearest) {
   EXPECT_EQ(Refused({"--address", "db:7420", "relase", "k"}), kExitUsage);
   EXPECT_THAT(err_.str(), HasSubstr("relase is no command. Did you mean release?"));
