@@ -32,6 +32,12 @@ if(HOLDFAST_SANITIZE)
   add_link_options(-fsanitize=address,undefined)
 endif()
 
+# GCC clears a record of a few hundred bytes with `rep stos`, which takes longer to start than libc's
+# memset to finish. Not for development: clang-tidy reads those commands, and does not know the option.
+if(CMAKE_BUILD_TYPE STREQUAL Release AND CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+  add_compile_options(-mstringop-strategy=libcall -fno-plt)
+endif()
+
 # What is packaged is laid out for what it does most: scripts/build makes it twice, first so that it
 # records how it runs.
 set(HOLDFAST_PROFILE "" CACHE STRING "'record' how the programs run, beside their object files, or 'use' that")

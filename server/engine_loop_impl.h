@@ -53,15 +53,17 @@ class EngineLoop::Impl final : public StoreListener {
 
   void OnStoreReply(StoreReply reply) override {
     --unanswered_;
-    engine_.OnStoreReply(std::move(reply), clock_.Now());
+    engine_.OnStoreReply(std::move(reply), ToldAt());
   }
   void OnStoreEvent(StoreEvent event) override;
+  void OnTogether(bool begins) override { told_at_ = begins ? clock_.Now() : BootTime::Infinite(); }
 
   std::atomic<uint64_t> next_channel{1};  // 0 is the engine's own
   std::atomic<uint64_t> turns{0};
   std::string store_description;  // written before Start() returns
 
  private:
+  BootTime ToldAt() const { return told_at_.is_infinite() ? clock_.Now() : told_at_; }
   bool WillAnswerSoon() const;
   void Run(std::promise<absl::Status>* started);
   absl::Status StartStore(uv_loop_t* loop);
@@ -112,10 +114,11 @@ class EngineLoop::Impl final : public StoreListener {
   bool answers_at_once_ = false;  // the store, within Flush()
   bool full_turn_ = false;        // more commands wait than this turn took
   BootTime turn_began_ = BootTime::Infinite();
-  engine::Output out_;                 // kept for its memory
-  std::vector<engine::Event> events_;  // of this turn
-  std::vector<uint64_t> closed_;       // in this turn
-  std::vector<uint64_t> taken_;        // the same, of batches that want to be told
+  BootTime told_at_ = BootTime::Infinite();  // of what the store is telling together
+  engine::Output out_;                       // kept for its memory
+  std::vector<engine::Event> events_;        // of this turn
+  std::vector<uint64_t> closed_;             // in this turn
+  std::vector<uint64_t> taken_;              // the same, of batches that want to be told
   std::optional<engine::DrainDone> drained_;
   BootTime armed_for_ = BootTime::Infinite();
   std::optional<bool> serving_;

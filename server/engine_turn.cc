@@ -29,9 +29,9 @@ constexpr size_t kMaxCommandsPerTurn = 1024;
 constexpr size_t kLeastPart = 32;
 constexpr size_t kFewCommands = 128;
 constexpr size_t kLeastOfMany = 128;
-// Where the store answers at once, only client and daemon take turns. So many stay in the
-// processor's cache from request to answer.
-constexpr size_t kPartAtOnce = 96;
+// Where the store answers at once, each part costs it a transaction, and parts never grow together
+// again: so no small one is cut off from many.
+constexpr size_t kLeastAtOnce = 96;
 constexpr size_t kMinCommandsPerTurn = CommandQueue::kPortion;
 constexpr absl::Duration kShortTurn = absl::Milliseconds(3);
 constexpr absl::Duration kLongTurn = absl::Milliseconds(6);
@@ -83,11 +83,13 @@ void EngineLoop::Impl::OnStoreEvent(StoreEvent event) {
     case StoreEvent::Kind::kAudience:
       break;
   }
-  engine_.OnStoreEvent(event, clock_.Now());
+  engine_.OnStoreEvent(event, ToldAt());
 }
 
 size_t EngineLoop::Impl::PartOf(size_t waiting) const {
-  if (answers_at_once_) return kPartAtOnce;
+  if (answers_at_once_ && waiting >= kLeastAtOnce) {
+    return waiting < 2 * kLeastAtOnce ? waiting : waiting / 2;
+  }
   if (unanswered_ > waiting / 2) return waiting;  // the store has the other part
   if (waiting <= kFewCommands) return std::max(waiting / 2, kLeastPart);
   return std::max(waiting / 2, kLeastOfMany);

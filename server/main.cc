@@ -20,12 +20,13 @@
 // How jemalloc is to go about it (jemalloc(3)). What a crowd of clients needed goes back to the
 // system soon, on a thread of jemalloc's own: glibc's malloc_trim would keep all others from the
 // heap. Two threads do nearly all of the work: more arenas would only keep more memory back. A
-// thread keeps as many small pieces at hand as one turn frees and the next one wants.
+// thread keeps as many small pieces at hand as one turn frees and the next one wants, and does
+// not look for spare ones several times in a turn.
 extern "C" {
 extern const char* const malloc_conf;
 const char* const malloc_conf =
     "narenas:2,background_thread:true,dirty_decay_ms:1000,muzzy_decay_ms:0,"
-    "tcache_nslots_small_max:1024,lg_tcache_nslots_mul:4";
+    "tcache_nslots_small_max:1024,lg_tcache_nslots_mul:4,tcache_gc_incr_bytes:4194304";
 }
 
 namespace {

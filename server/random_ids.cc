@@ -5,7 +5,9 @@
 
 #include <array>
 #include <cerrno>
+#include <cstdint>
 #include <cstdlib>
+#include <cstring>
 
 namespace holdfast::server {
 namespace {
@@ -13,6 +15,7 @@ namespace {
 constexpr size_t kIdChars = 26;
 constexpr size_t kShortIdChars = 15;
 constexpr char kAlphabet[] = "abcdefghijklmnopqrstuvwxyz234567";
+constexpr size_t kCharsPerWord = 6;
 
 constexpr size_t kBytesPerCall = 4096;
 
@@ -20,9 +23,12 @@ constexpr size_t kBytesPerCall = 4096;
 // thread's own so that no two ids share any.
 class RandomBytes {
  public:
-  unsigned char Next() {
+  uint32_t NextWord() {
     if (used_ == bytes_.size()) Fill();
-    return bytes_[used_++];
+    uint32_t word = 0;
+    memcpy(&word, &bytes_[used_], sizeof word);
+    used_ += sizeof word;
+    return word;
   }
 
  private:
@@ -43,9 +49,12 @@ class RandomBytes {
 template <size_t size>
 SharedText RandomChars() {
   thread_local RandomBytes random;
-  std::array<char, size> id;
-  for (char& c : id) c = kAlphabet[random.Next() & 31];
-  return absl::string_view(id.data(), id.size());
+  std::array<char, size + kCharsPerWord> id;
+  for (size_t at = 0; at < size; at += kCharsPerWord) {
+    uint32_t word = random.NextWord();
+    for (size_t i = 0; i < kCharsPerWord; ++i, word >>= 5) id[at + i] = kAlphabet[word & 31];
+  }
+  return absl::string_view(id.data(), size);
 }
 
 }  // namespace

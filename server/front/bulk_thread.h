@@ -22,8 +22,8 @@ inline constexpr size_t kLargeAnswerBytes = size_t{16} << 10;
 // The same of a stream's message, which is many short answers: they take more room than work.
 inline constexpr size_t kLargeMessageBytes = size_t{256} << 10;
 
-// A message that comes in and has more: a hundred commands, some tenths of a millisecond.
-inline constexpr size_t kLargeRequestBytes = size_t{8} << 10;
+// A message that comes in and has more: two hundred commands, some tenths of a millisecond.
+inline constexpr size_t kLargeRequestBytes = size_t{16} << 10;
 
 class BulkThread {
  public:

@@ -61,6 +61,25 @@ class StoreListener {
   virtual ~StoreListener() = default;
   virtual void OnStoreReply(StoreReply reply) = 0;
   virtual void OnStoreEvent(StoreEvent event) = 0;
+  // See ToldTogether.
+  virtual void OnTogether(bool /*begins*/) {}
+};
+
+// All that the store tells while this lives had happened when it was made, and is told without a
+// pause: the listener need not read its clock for each. A store may do without it.
+class ToldTogether {
+ public:
+  explicit ToldTogether(StoreListener* listener) : listener_(listener) {
+    if (listener_ != nullptr) listener_->OnTogether(true);
+  }
+  ~ToldTogether() {
+    if (listener_ != nullptr) listener_->OnTogether(false);
+  }
+  ToldTogether(const ToldTogether&) = delete;
+  ToldTogether& operator=(const ToldTogether&) = delete;
+
+ private:
+  StoreListener* const listener_;
 };
 
 class Store {

@@ -210,7 +210,10 @@ void MemoryStore::Flush() {
   }
   MindGrace(now);
   Announce(now);
-  for (StoreReply& reply : out.replies) listener_->OnStoreReply(std::move(reply));
+  if (!out.replies.empty()) {
+    const ToldTogether together(listener_);
+    for (StoreReply& reply : out.replies) listener_->OnStoreReply(std::move(reply));
+  }
   for (table::LockTable::Freed& freed : out.freed) {
     if (!subscribed_.contains(freed.name)) continue;
     StoreEvent wake = Event(StoreEvent::Kind::kWake, "");

@@ -21,6 +21,7 @@ bool IsUnfit(const Result& result) {
 }  // namespace
 
 Pipeline::Verdict RedisStore::OnAnswer(std::unique_ptr<Command> command, const redisReply& reply) {
+  const ToldTogether together(listener_);
   if (IsError(&reply)) return OnErrorAnswer(std::move(command), reply);
   if (command->script == Script::kInspect) return OnLookAnswer(std::move(command), reply);
   if (command->script == Script::kRenew) return OnRenewAnswer(std::move(command), reply);

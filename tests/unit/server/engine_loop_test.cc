@@ -14,6 +14,7 @@
 
 #include "server/random_ids.h"
 #include "src/base/status.h"
+#include "tests/support/fake_clocks.h"
 
 namespace holdfast::server {
 namespace {
@@ -51,6 +52,7 @@ class YesStore final : public Store {
   }
   std::string Describe() const override { return "yes:"; }
   void Stop() override {}
+  StoreListener* listener() const { return listener_; }
 
  private:
   const absl::Status start_;
@@ -143,7 +145,7 @@ class Collector final : public EventSink {
   std::thread::id last_on_;
 };
 
-class EngineLoopTest : public testing::Test {
+class EngineLoopTest : public ::testing::Test {
  protected:
   std::unique_ptr<EngineLoop> MakeLoop(absl::Status store_start = absl::OkStatus()) {
     return MakeLoopOn([store_start](uv_loop_s*) -> absl::StatusOr<std::unique_ptr<Store>> {
@@ -331,6 +333,27 @@ TEST_F(EngineLoopTest, DrainingEndsEveryStreamBeforeItIsDone) {
   EXPECT_FALSE(serving_);
 }
 
+TEST_F(EngineLoopTest, NoSmallPartIsCutOffForAStoreThatAnswersAtOnce) {
+  testing::FakeClock clock;  // no turn is slow
+  clock.now = clock_.Now();
+  const auto loop = std::make_unique<EngineLoop>(
+      engine::EngineOptions(),
+      [](uv_loop_s*) -> std::unique_ptr<Store> {
+        return std::make_unique<YesStore>(absl::OkStatus());
+      },
+      &ids_, clock, EngineLoop::Hooks());
+  ASSERT_TRUE(loop->Start().ok());
+  const auto sink = std::make_shared<Collector>();
+  const uint64_t channel = loop->NewChannel();
+  ASSERT_TRUE(loop->Post({channel, sink, {Open(channel), Acquire(channel, 1)}}));
+  sink->WaitFor(2);
+  Batch batch{channel, nullptr, {}};
+  for (uint64_t n = 2; n < 2 + 100; ++n) batch.commands.push_back(Acquire(channel, n));
+  ASSERT_TRUE(loop->Post(std::move(batch)));
+  sink->WaitFor(2 + 100);
+  EXPECT_EQ(sink->calls(), 2u);
+}
+
 TEST_F(EngineLoopTest, PostingAfterTheEndIsHarmless) {
   auto loop = MakeLoop();
   ASSERT_TRUE(loop->Start().ok());
@@ -348,7 +371,7 @@ TEST(RandomIds, AreOf26CharactersAndDiffer) {
   EXPECT_NE(ids.NewShortId(), ids.NewShortId());
 
   // More than one call to the kernel fetches, and on two threads.
-  constexpr size_t kEach = 100;
+  constexpr size_t kEach = 1000;
   std::set<std::string> of_thread;
   std::set<std::string> all = {one};
   std::thread other([&] {
@@ -358,6 +381,41 @@ TEST(RandomIds, AreOf26CharactersAndDiffer) {
   other.join();
   all.merge(of_thread);
   EXPECT_EQ(all.size(), 1 + 2 * kEach);
+}
+
+TEST(RandomIds, NoCharacterSaysAnythingOfTheNext) {
+  RandomIds ids;
+  std::vector<std::set<std::string>> pairs(25);
+  for (int i = 0; i < 40'000; ++i) {  // one of them is missing once in 10^12 runs
+    const std::string id = ids.NewId();
+    for (size_t at = 0; at < pairs.size(); ++at) pairs[at].insert(id.substr(at, 2));
+  }
+  for (const auto& seen : pairs) EXPECT_EQ(seen.size(), 32u * 32);
+}
+
+TEST_F(EngineLoopTest, WhatIsToldTogetherHasOneTimeAndWhatComesLaterItsOwn) {
+  struct CountingClock final : Clock {
+    BootTime Now() const override { return BootTime::FromNanos(++looks); }
+    mutable int64_t looks = 0;
+  } clock;
+  auto store = std::make_unique<YesStore>(absl::OkStatus());
+  const YesStore& yes = *store;
+  EngineLoop loop({}, [&](uv_loop_s*) -> std::unique_ptr<Store> { return std::move(store); }, &ids_,
+                  clock, {});
+  ASSERT_TRUE(loop.Start().ok());
+  std::promise<void> done;
+  loop.InTurn([&] {
+    const int64_t before = clock.looks;
+    {
+      const ToldTogether together(yes.listener());
+      for (const uint64_t id : {1, 2, 3}) yes.listener()->OnStoreReply({id, Released()});
+    }
+    EXPECT_EQ(clock.looks, before + 1);
+    yes.listener()->OnStoreReply({4, Released()});
+    EXPECT_EQ(clock.looks, before + 2);
+    done.set_value();
+  });
+  done.get_future().get();
 }
 
 TEST_F(EngineLoopTest, ThereIsRoomAgainWhenTheEngineHasTakenABatch) {
