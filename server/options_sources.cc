@@ -131,6 +131,8 @@ absl::StatusOr<Given> ReadFile(const std::string& path) {
     return ReadMapping(YAML::LoadFile(path), path);
   } catch (const YAML::BadFile&) {
     return UsageError(absl::StrCat("--config: cannot read the file '", path, "'"));
+  } catch (const std::ios_base::failure& error) {
+    return UsageError(absl::StrCat("--config: cannot read '", path, "': ", error.code().message()));
   } catch (const YAML::Exception& error) {
     return UsageError(absl::StrCat(path, ":", error.mark.line + 1, ": not YAML: ", error.msg));
   }

@@ -86,6 +86,10 @@ absl::StatusOr<std::unique_ptr<Store>> MakeMemory(const StoreOptions& options, u
   memory.empty_means_lost = options.empty_state_grace;
   memory.clock = parts.clock;
   memory.wall_clock = parts.wall_clock;
+  memory.on_cannot_write = [folder = memory.folder](const std::string& why) {
+    LogError("requests are refused because they cannot be written down: see that the disk has room",
+             {{"folder", folder}, {"detail", why}});
+  };
   return MakeMemoryStore(std::move(memory), loop);
 }
 

@@ -150,7 +150,7 @@ std::string Explain(const absl::Status& status, const GlobalOptions& global) {
     case Reason::kGracePeriod:
       return absl::StrCat("the daemon at ", address, " grants no locks yet: ", words, ".", later);
     case Reason::kDraining:
-      return absl::StrCat("the daemon at ", address, " is shutting down: ", words, ".", later);
+      return absl::StrCat("the daemon at ", address, " says: ", words, ".", later);
     case Reason::kNotOwner:
       return absl::StrCat(words, ". `holdfast inspect KEY` shows who holds it.");
     case Reason::kLeaseExpired:

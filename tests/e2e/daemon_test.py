@@ -118,6 +118,7 @@ def test_two_daemons_on_one_state_folder_are_refused(memory, folder):
     (["--store=etcd:x"], ["etcd://HOST:PORT"]),
     (["--namespace=Big"], ["--namespace", "'Big'"]),
     (["--no-grace=perhaps"], ["--no-grace", "true or false"]),
+    (["--config=/"], ["--config", "directory"]),
     (["--config=/no/such/file"], ["/no/such/file"])])
 def test_a_wrong_option_is_exit_code_64_and_one_line_that_helps(arguments, said):
     refused = run(*arguments)

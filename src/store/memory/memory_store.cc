@@ -35,6 +35,7 @@ constexpr absl::Duration kLongestTimer = absl::Seconds(1);
 constexpr size_t kRefusedTakes = 64;
 constexpr size_t kRefusedOthers = 256;
 constexpr size_t kTriedTogether = 64;
+constexpr absl::Duration kWarningPause = absl::Minutes(1);
 
 // What came of a turn's requests, as far as it is written.
 struct Outcome {
@@ -122,6 +123,7 @@ class MemoryStore final : public Store, public table::TableObserver {
   absl::flat_hash_set<KeyName> subscribed_;
   std::string daemon_;  // of whoever has a place in line
   BootTime grace_until_;
+  BootTime next_warning_;
   bool in_grace_ = false;
   bool sweep_failed_ = false;         // try again with the next timer only
   std::optional<std::string> story_;  // until kUp was announced
@@ -280,6 +282,10 @@ void MemoryStore::CarryOutWhatFits(Requests requests, BootTime now, Outcome& out
   const bool takes = std::holds_alternative<AcquireOp>(requests[0].op);
   ++(takes ? out.refused_takes : out.refused_others);
   out.message = std::string(status.message());
+  if (options_.on_cannot_write && now >= next_warning_) {
+    next_warning_ = now + kWarningPause;
+    options_.on_cannot_write(out.message);
+  }
   out.replies.push_back(Refusal(requests[0], out.message));
 }
 

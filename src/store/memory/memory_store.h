@@ -17,6 +17,7 @@
 
 #include <uv.h>
 
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -38,6 +39,8 @@ struct MemoryStoreOptions {
   // Both must outlive the store.
   const Clock* clock = nullptr;
   const WallClock* wall_clock = nullptr;
+  // Hears why requests are refused, once a minute at most. May be empty.
+  std::function<void(const std::string& why)> on_cannot_write;
   // For tests: the running boot's id (empty: the kernel's), and how big the file of holds may grow.
   std::string boot_id;
   size_t max_bytes = size_t{4} << 30;

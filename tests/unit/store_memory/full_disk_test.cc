@@ -107,6 +107,18 @@ TEST_F(FullDiskTest, AKeyThatManyHoldIsWrittenHoldByHoldAndCanEndAtOnce) {
   EXPECT_TRUE(std::get<KeyReport>(Do(InspectOp{{"default", "crowd"}}).result).free());
 }
 
+TEST_F(FullDiskTest, ItIsSaidOnceAMinute) {
+  int said = 0;
+  options_.on_cannot_write = [&](const std::string&) { ++said; };
+  Start();
+  Fill();
+  Do(Big("new"));
+  EXPECT_EQ(said, 1);
+  Pass(absl::Minutes(1));
+  Fill();
+  EXPECT_EQ(said, 2);
+}
+
 TEST_F(FullDiskTest, EveryKeyCanBeGivenBack) {
   Start();
   const int taken = Fill();
