@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// The Go client that compare.py measures: redsync HOST:PORT [MILLISECONDS BETWEEN TWO ATTEMPTS]. ../README.md says what a
-// line asks for and what is answered.
+// The Go client that compare.py measures: redsync HOST:PORT [MILLISECONDS BETWEEN TWO ATTEMPTS], or redsync holdfast
+// ADDRESS for Holdfast's library. ../README.md says what a line asks for and what is answered.
 package main
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"os"
@@ -16,19 +17,39 @@ import (
 	"github.com/go-redsync/redsync/v4"
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 	"github.com/redis/go-redis/v9"
+
+	"holdfast.example/holdfast"
 )
 
-type client struct {
-	redis *redis.Client
-	locks *redsync.Redsync
+type client interface {
+	take(key string) (release func() error)
+	Close() error
 }
 
 func connect() client {
+	if os.Args[1] == "holdfast" {
+		c, err := holdfast.New(holdfast.Config{Addresses: os.Args[2:]})
+		check(err)
+		return holdfastClient{c}
+	}
 	connection := redis.NewClient(&redis.Options{Addr: os.Args[1], PoolSize: 64})
-	return client{connection, redsync.New(goredis.NewPool(connection))}
+	return redsyncClient{connection, redsync.New(goredis.NewPool(connection))}
 }
 
-func (c client) take(key string) *redsync.Mutex {
+type holdfastClient struct{ *holdfast.Client }
+
+func (c holdfastClient) take(key string) func() error {
+	lock, err := c.Acquire(context.Background(), key)
+	check(err)
+	return lock.Release
+}
+
+type redsyncClient struct {
+	*redis.Client
+	locks *redsync.Redsync
+}
+
+func (c redsyncClient) take(key string) func() error {
 	options := []redsync.Option{redsync.WithExpiry(30 * time.Second), redsync.WithTries(math.MaxInt32)}
 	if len(os.Args) > 2 {
 		pause, _ := strconv.Atoi(os.Args[2])
@@ -36,13 +57,13 @@ func (c client) take(key string) *redsync.Mutex {
 	}
 	mutex := c.locks.NewMutex(key, options...)
 	check(mutex.Lock())
-	return mutex
+	return func() error {
+		_, err := mutex.Unlock()
+		return err
+	}
 }
 
-func give(mutex *redsync.Mutex) {
-	_, err := mutex.Unlock()
-	check(err)
-}
+func give(release func() error) { check(release()) }
 
 func check(err error) {
 	if err != nil {
@@ -54,7 +75,7 @@ func check(err error) {
 // Each of count clients does its work, with connections of its own or all with one pool.
 func many(count int, shared bool, work func(c client, number int)) {
 	common := connect()
-	defer common.redis.Close()
+	defer common.Close()
 	var all sync.WaitGroup
 	for number := range count {
 		all.Add(1)
@@ -63,7 +84,7 @@ func many(count int, shared bool, work func(c client, number int)) {
 			own := common
 			if !shared {
 				own = connect()
-				defer own.redis.Close()
+				defer own.Close()
 			}
 			work(own, number)
 		}()

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package holdfast
+
+import (
+	"cmp"
+	"crypto/tls"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Config configures a [Client]. An empty field takes the environment variable or default shown.
+type Config struct {
+	// Addresses lists daemons on one store as HOST:PORT or unix:///path. They are tried in order.
+	// HOLDFAST_ADDRESS (comma-separated), or 127.0.0.1:7420.
+	Addresses []string
+	// Namespace contains the client's keys. HOLDFAST_NAMESPACE, or the daemon's default.
+	Namespace string
+	// Name appears in `holdfast sessions`. The default is the program's name.
+	Name string
+
+	// TTL is how long the daemon keeps the locks of a silent client. The default is 10 s.
+	TTL time.Duration
+	// ReconnectGrace lets locks survive a broken connection or a daemon restart. In exchange, they
+	// stay held for this long if the process is killed. It is off by default.
+	ReconnectGrace time.Duration
+	// ConnectTimeout is how long to try to reach a daemon. Once the client has connected, an acquire
+	// keeps trying for its whole wait if that is longer. The default is 5 s.
+	ConnectTimeout time.Duration
+
+	// TLSCA is a PEM file that enables TLS for TCP addresses and verifies the daemon. HOLDFAST_TLS_CA.
+	TLSCA string
+	// TLSCert and TLSKey are PEM files for mutual TLS, read for each connection.
+	// HOLDFAST_TLS_CERT and HOLDFAST_TLS_KEY.
+	TLSCert, TLSKey string
+	// TLSServerName is the name in the daemon's certificate. HOLDFAST_TLS_SERVER_NAME, or the host.
+	TLSServerName string
+	// TLS replaces the four fields above.
+	TLS *tls.Config
+
+	// Token is a bearer token. It requires TLS, loopback or a Unix socket. HOLDFAST_AUTH_TOKEN.
+	Token string
+	// TokenFile holds a bearer token and is read for each call. It overrides Token. HOLDFAST_AUTH_TOKEN_FILE.
+	TokenFile string
+
+	// Logger receives warnings about lost locks and broken connections. The default is [slog.Default].
+	Logger *slog.Logger
+}
+
+func (c Config) resolve() (Config, error) {
+	c.Addresses = slices.Clone(c.Addresses)
+	if len(c.Addresses) == 0 {
+		for address := range strings.SplitSeq(cmp.Or(os.Getenv("HOLDFAST_ADDRESS"), "127.0.0.1:7420"), ",") {
+			c.Addresses = append(c.Addresses, strings.TrimSpace(address))
+		}
+	}
+	c.Namespace = cmp.Or(c.Namespace, os.Getenv("HOLDFAST_NAMESPACE"))
+	c.Name = cmp.Or(c.Name, fmt.Sprintf("%.30s (Go)", strings.ToValidUTF8(filepath.Base(os.Args[0]), "?")))
+	c.TTL = cmp.Or(c.TTL, 10*time.Second)
+	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, 5*time.Second)
+	c.TLSCA = cmp.Or(c.TLSCA, os.Getenv("HOLDFAST_TLS_CA"))
+	c.TLSCert = cmp.Or(c.TLSCert, os.Getenv("HOLDFAST_TLS_CERT"))
+	c.TLSKey = cmp.Or(c.TLSKey, os.Getenv("HOLDFAST_TLS_KEY"))
+	c.TLSServerName = cmp.Or(c.TLSServerName, os.Getenv("HOLDFAST_TLS_SERVER_NAME"))
+	c.Logger = cmp.Or(c.Logger, slog.Default())
+	if c.Token == "" && c.TokenFile == "" {
+		c.Token, c.TokenFile = os.Getenv("HOLDFAST_AUTH_TOKEN"), os.Getenv("HOLDFAST_AUTH_TOKEN_FILE")
+	}
+	if min(c.TTL, c.ReconnectGrace, c.ConnectTimeout) < 0 {
+		return c, fmt.Errorf("%w: TTL, ReconnectGrace and ConnectTimeout must not be negative", ErrInvalidArgument)
+	}
+	return c, cmp.Or(checkText("namespace", c.Namespace, 64), checkText("name", c.Name, 128))
+}

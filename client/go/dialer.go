@@ -1,0 +1,188 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package holdfast
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+)
+
+const (
+	maxResponseBytes = 64 << 20
+	// A fixed window turns off gRPC's bandwidth probes, which add a ping to most round trips.
+	windowBytes = 1 << 20
+)
+
+// dialer connects to the configured daemons, staying with one until it fails.
+type dialer struct {
+	config    Config
+	token     bearerToken
+	failures  atomic.Uint64 // selects the address
+	connected atomic.Bool   // whether any daemon has ever responded
+}
+
+func newDialer(config Config) (*dialer, error) {
+	d := &dialer{config: config, token: bearerToken{config.Token, config.TokenFile}}
+	for _, address := range config.Addresses {
+		if _, err := d.transport(address); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrInvalidArgument, err)
+		}
+	}
+	if d.token.isSet() {
+		if _, err := d.token.read(); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrInvalidArgument, err)
+		}
+	}
+	return d, nil
+}
+
+// with runs use on a new connection, so that a load balancer can pick another daemon each time.
+func (d *dialer) with(use func(*grpc.ClientConn) error) error {
+	turn := d.failures.Load()
+	address := d.config.Addresses[turn%uint64(len(d.config.Addresses))]
+	conn, err := d.dial(address)
+	if err != nil {
+		// The settings were valid at first: the files may be in the middle of a rotation.
+		err = fmt.Errorf("%w: %w", ErrUnavailable, err)
+	} else {
+		defer conn.Close()
+		err = use(conn)
+	}
+	if err == nil {
+		return nil
+	}
+	d.failures.CompareAndSwap(turn, turn+1)
+	return fmt.Errorf("%w (daemon %s)", err, address)
+}
+
+// attemptTimeout leaves time for the other addresses if one is silent.
+func (d *dialer) attemptTimeout() time.Duration {
+	total := d.config.ConnectTimeout
+	return max(total/time.Duration(len(d.config.Addresses)), min(total, time.Second))
+}
+
+func (d *dialer) dial(address string) (*grpc.ClientConn, error) {
+	transport, err := d.transport(address)
+	if err != nil {
+		return nil, err
+	}
+	options := []grpc.DialOption{
+		grpc.WithTransportCredentials(transport),
+		grpc.WithNoProxy(),
+		grpc.WithDisableRetry(),
+		grpc.WithStaticStreamWindowSize(windowBytes),
+		grpc.WithStaticConnWindowSize(windowBytes),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponseBytes)),
+	}
+	if d.token.isSet() {
+		options = append(options, grpc.WithPerRPCCredentials(d.token))
+	}
+	if !isUnix(address) {
+		address = "passthrough:///" + address
+	}
+	return grpc.NewClient(address, options...)
+}
+
+func isUnix(address string) bool {
+	path, ok := strings.CutPrefix(address, "unix:///")
+	return ok && path != ""
+}
+
+func (d *dialer) transport(address string) (credentials.TransportCredentials, error) {
+	if isUnix(address) {
+		return insecure.NewCredentials(), nil
+	}
+	host, port, _ := net.SplitHostPort(address)
+	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || host == "" || strings.ContainsAny(host, "/ ") {
+		return nil, fmt.Errorf("address %q is neither HOST:PORT nor unix:///path", address)
+	}
+	switch c := d.config; {
+	case c.TLS != nil:
+		return credentials.NewTLS(c.TLS), nil
+	case c.TLSCA != "":
+		return loadTLS(c)
+	case c.TLSCert != "" || c.TLSKey != "":
+		return nil, errors.New("TLSCert and TLSKey require TLSCA")
+	case d.token.isSet() && host != "localhost" && !net.ParseIP(host).IsLoopback():
+		return nil, fmt.Errorf("a bearer token for %s requires TLS", address)
+	}
+	return insecure.NewCredentials(), nil
+}
+
+func loadTLS(c Config) (credentials.TransportCredentials, error) {
+	pem, err := os.ReadFile(c.TLSCA)
+	if err != nil {
+		return nil, fmt.Errorf("TLSCA: %w", err)
+	}
+	config := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: c.TLSServerName}
+	if !config.RootCAs.AppendCertsFromPEM(pem) {
+		return nil, fmt.Errorf("TLSCA: no PEM certificate in %s", c.TLSCA)
+	}
+	if c.TLSCert != "" || c.TLSKey != "" {
+		pair, err := tls.LoadX509KeyPair(c.TLSCert, c.TLSKey)
+		if err != nil {
+			return nil, fmt.Errorf("TLSCert and TLSKey: %w", err)
+		}
+		config.Certificates = []tls.Certificate{pair}
+	}
+	return credentials.NewTLS(config), nil
+}
+
+// bearerToken implements [credentials.PerRPCCredentials].
+type bearerToken struct{ value, file string }
+
+func (t bearerToken) isSet() bool { return t != bearerToken{} }
+
+func (t bearerToken) read() (string, error) {
+	token := t.value
+	if t.file != "" {
+		content, err := os.ReadFile(t.file)
+		if err != nil {
+			return "", fmt.Errorf("token file: %w", err)
+		}
+		token = string(content)
+	}
+	token = strings.TrimSpace(token)
+	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		return "", errors.New("the bearer token must be one word of printable ASCII")
+	}
+	return token, nil
+}
+
+func (t bearerToken) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	token, err := t.read()
+	if err != nil {
+		return nil, status.Error(codes.Unauthenticated, err.Error())
+	}
+	return map[string]string{"authorization": "Bearer " + token}, nil
+}
+
+// RequireTransportSecurity defers to dialer.transport, which also permits local plaintext.
+func (bearerToken) RequireTransportSecurity() bool { return false }
+
+// backoff pauses for up to a second, with jitter. It returns false if ctx ends first.
+func backoff(ctx context.Context, attempt int, limit time.Duration) bool {
+	half := min(25*time.Millisecond<<min(attempt, 5), 500*time.Millisecond)
+	select {
+	case <-time.After(min(half+rand.N(half), limit)):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

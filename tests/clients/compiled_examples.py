@@ -1,0 +1,72 @@
+# SPDX-License-Identifier: Apache-2.0
+"""compiled_examples.py go|java|cpp: installs a library outside the checkout and runs its README's examples.
+
+The first example is a whole program. The others are function bodies that are given a client.
+Each must print a fencing token.
+"""
+
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+
+
+def blocks(page, language):
+    return re.findall(rf"^```{language}\n(.*?)^```", (ROOT / page).read_text(encoding="utf-8"), re.MULTILINE | re.DOTALL)
+
+
+def write(path, text):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(text, encoding="utf-8")
+
+
+def shell(script, folder, **env):
+    env = {**os.environ, "HOLDFAST": str(ROOT), **env}
+    done = subprocess.run(["bash", "-ec", script], cwd=folder, env=env, text=True, stdout=subprocess.PIPE, check=False)
+    assert done.returncode == 0, f"{script}\n{done.stdout}"
+    return done.stdout
+
+
+def expect_tokens(command, folder, **env):
+    output = shell(command, folder, **env)
+    assert re.search(r"fencing token [1-9]\d*", output), f"{command} printed {output!r}"
+
+
+GO_FRAGMENTS = """package main
+import ("context"; "errors"; "fmt"; "os"; "time"; "holdfast.example/holdfast")
+var examples = map[string]func(context.Context, *holdfast.Client) error{%s}
+func main() {
+    client, err := holdfast.New(holdfast.Config{})
+    if err == nil { err = examples[os.Args[1]](context.Background(), client) }
+    if err != nil { panic(err) }
+}"""
+
+
+def go(folder):
+    program, *fragments = blocks("client/go/README.md", "go") + blocks("README.md", "go")
+    repository = folder / "holdfast.git"
+    shutil.copytree(ROOT / "client/go", repository / "client/go")
+    shell("git init -qb main; git add .; git -c user.name=test -c user.email=test@example.org commit -qm test", repository)
+    env = {
+        "HOLDFAST": str(repository), "REPO": "git.example/holdfast.git", "GIT_ALLOW_PROTOCOL": "file:https",
+        "GIT_CONFIG_COUNT": "1", "GIT_CONFIG_KEY_0": f"url.file://{folder}/.insteadOf", "GIT_CONFIG_VALUE_0": "https://git.example/",
+    }
+    for number, install in enumerate(blocks("client/go/README.md", "sh")):
+        app = folder / f"app{number}"
+        write(app / "main.go", program)
+        expect_tokens(f"go mod init app\n{install}\ngo run .", app, **env)
+    bodies = (f'"{i}": func(ctx context.Context, client *holdfast.Client) error {{\n{body}}},' for i, body in enumerate(fragments))
+    write(app / "main.go", GO_FRAGMENTS % "".join(bodies))
+    shell("go build", app, **env)
+    for i in range(len(fragments)):
+        expect_tokens(f"./app {i}", app)
+
+
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory(prefix="holdfast-") as scratch:
+        {"go": go}[sys.argv[1]](pathlib.Path(scratch))

@@ -1,0 +1,244 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Command driver exposes the Go library to the shared suite; see ../README.md.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"os"
+	"sync"
+	"time"
+
+	"holdfast.example/holdfast"
+)
+
+type object map[string]any
+
+func (o object) text(name string) string {
+	value, _ := o[name].(string)
+	return value
+}
+
+func (o object) number(name string) int {
+	value, _ := o[name].(float64)
+	return int(value)
+}
+
+func (o object) millis(name string) time.Duration {
+	return time.Duration(o.number(name)) * time.Millisecond
+}
+
+func (o object) texts(name string) (texts []string) {
+	values, _ := o[name].([]any)
+	for _, value := range values {
+		texts = append(texts, value.(string))
+	}
+	return texts
+}
+
+var clients, locks sync.Map
+
+func lookup[T any](from *sync.Map, name string) *T {
+	value, _ := from.Load(name)
+	found, _ := value.(*T)
+	return found
+}
+
+func handle(ctx context.Context, r object) (object, error) {
+	client, lock := lookup[holdfast.Client](&clients, r.text("client")), lookup[holdfast.Lock](&locks, r.text("lock"))
+	switch r.text("op") {
+	case "connect":
+		return object{}, connect(r)
+	case "close":
+		return object{}, client.Close()
+	case "acquire":
+		return acquire(ctx, client, r)
+	case "release":
+		return object{}, lock.Release()
+	case "check":
+		return object{"held": lock.Err() == nil}, nil
+	case "await_loss":
+		<-lock.Context().Done()
+		loss := describe(context.Cause(lock.Context()))
+		delete(loss, "error")
+		return loss, nil
+	case "heartbeat":
+		return object{}, lock.Heartbeat(ctx)
+	case "nest":
+		return nest(ctx, client, r)
+	case "siblings":
+		return siblings(ctx, client, r)
+	case "burst":
+		return burst(ctx, client, r)
+	case "campaign":
+		leadership, err := client.Campaign(ctx, r.text("key"), r.text("value"))
+		if err != nil {
+			return nil, err
+		}
+		return keep(r, leadership.Lock), nil
+	case "observe":
+		return observe(ctx, client, r)
+	}
+	return nil, fmt.Errorf("unknown op %q", r.text("op"))
+}
+
+func connect(r object) error {
+	client, err := holdfast.New(holdfast.Config{
+		Addresses: r.texts("addresses"), Namespace: r.text("namespace"), TTL: r.millis("ttl_ms"),
+		ReconnectGrace: r.millis("reconnect_grace_ms"), ConnectTimeout: r.millis("connect_timeout_ms"),
+		TLSCA: r.text("tls_ca"), TLSCert: r.text("tls_cert"), TLSKey: r.text("tls_key"),
+		TLSServerName: r.text("tls_server_name"), Token: r.text("token"), TokenFile: r.text("token_file"),
+	})
+	clients.Store(r.text("client"), client)
+	return err
+}
+
+func keep(r object, lock *holdfast.Lock) object {
+	locks.Store(r.text("lock"), lock)
+	return object{"tokens": lock.Tokens(), "owner": lock.Owner()}
+}
+
+func acquire(ctx context.Context, client *holdfast.Client, r object) (object, error) {
+	options := []holdfast.Option{holdfast.WithOwner(r.text("owner")), holdfast.WithNote(r.text("note"))}
+	for name, option := range map[string]func(time.Duration) holdfast.Option{
+		"wait_ms": holdfast.WithWait, "lease_ms": holdfast.WithLease, "max_hold_ms": holdfast.WithMaxHold,
+		"min_hold_ms": holdfast.WithMinHold, "heartbeat_ms": holdfast.WithHeartbeat,
+	} {
+		if r[name] != nil {
+			options = append(options, option(r.millis(name)))
+		}
+	}
+	switch r.text("mode") {
+	case "shared":
+		options = append(options, holdfast.WithShared())
+	case "permit":
+		options = append(options, holdfast.WithPermits(uint32(r.number("limit"))))
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if r["cancel_after_us"] != nil {
+		time.AfterFunc(time.Duration(r.number("cancel_after_us"))*time.Microsecond, cancel)
+	}
+	lock, err := client.AcquireAll(ctx, r.texts("keys"), options...)
+	if err != nil {
+		return nil, err
+	}
+	return keep(r, lock), nil
+}
+
+func nest(ctx context.Context, client *holdfast.Client, r object) (object, error) {
+	result := object{}
+	return result, client.WithLock(ctx, r.text("key"), func(_ context.Context, outer *holdfast.Lock) error {
+		inner, err := outer.Reenter()
+		if err != nil {
+			return err
+		}
+		err = inner.Release()
+		result["tokens"], result["held"] = []int64{outer.Token(), inner.Token()}, outer.Err() == nil
+		return err
+	})
+}
+
+func parallel(count int, work func(i int) error) error {
+	failures := make([]error, count)
+	var group sync.WaitGroup
+	for i := range count {
+		group.Go(func() { failures[i] = work(i) })
+	}
+	group.Wait()
+	return errors.Join(failures...)
+}
+
+func siblings(ctx context.Context, client *holdfast.Client, r object) (object, error) {
+	results := make([]any, r.number("count"))
+	return object{"results": results}, client.WithLock(ctx, r.text("key"), func(ctx context.Context, _ *holdfast.Lock) error {
+		return parallel(len(results), func(i int) error {
+			lock, err := client.Acquire(ctx, r.text("key"), holdfast.WithWait(r.millis("wait_ms")))
+			if err != nil {
+				results[i] = describe(err)["error"]
+				return nil
+			}
+			results[i] = "acquired"
+			return lock.Release()
+		})
+	})
+}
+
+func burst(ctx context.Context, client *holdfast.Client, r object) (object, error) {
+	held := make([]*holdfast.Lock, r.number("count"))
+	err := parallel(len(held), func(i int) (err error) {
+		held[i], err = client.Acquire(ctx, fmt.Sprint(r.text("prefix"), i), holdfast.WithWait(time.Minute))
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return object{"acquired": len(held)}, parallel(len(held), func(i int) error { return held[i].Release() })
+}
+
+func observe(ctx context.Context, client *holdfast.Client, r object) (object, error) {
+	var values []string
+	for leader, err := range client.Observe(ctx, r.text("key")) {
+		if err != nil {
+			return nil, err
+		}
+		if leader.Token != 0 {
+			values = append(values, leader.Value)
+		}
+		if leader.Value == r.text("until") {
+			break
+		}
+	}
+	return object{"values": values}, nil
+}
+
+func describe(err error) object {
+	result := object{"error": "other", "message": err.Error()}
+	for name, kind := range map[string]error{
+		"busy": holdfast.ErrBusy, "lost": holdfast.ErrLost, "unavailable": holdfast.ErrUnavailable,
+		"invalid_argument": holdfast.ErrInvalidArgument, "self_wait": holdfast.ErrSelfWait,
+		"unauthenticated": holdfast.ErrUnauthenticated, "permission_denied": holdfast.ErrPermissionDenied,
+		"resource_exhausted": holdfast.ErrResourceExhausted,
+	} {
+		if errors.Is(err, kind) {
+			result["error"] = name
+		}
+	}
+	if errors.Is(err, context.Canceled) {
+		result["error"] = "cancelled"
+	}
+	if lost, ok := errors.AsType[*holdfast.LostError](err); ok {
+		result["reason"] = lost.Reason
+	}
+	return result
+}
+
+func main() {
+	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
+	var writing sync.Mutex
+	for {
+		var request object
+		if err := in.Decode(&request); errors.Is(err, io.EOF) {
+			return
+		} else if err != nil {
+			log.Fatal(err)
+		}
+		go func() {
+			response, err := handle(context.Background(), request)
+			if err != nil {
+				response = describe(err)
+			}
+			response["id"] = request["id"]
+			writing.Lock()
+			defer writing.Unlock()
+			if err := out.Encode(response); err != nil {
+				log.Fatal(err)
+			}
+		}()
+	}
+}
