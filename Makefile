@@ -9,7 +9,7 @@ JOBS := $(shell nproc)
 SEEDS ?= 10000
 FAILOVERS ?= 50
 
-.PHONY: help run build test test-sanitizers sim model torture bench bench-instructions bench-profile lint format image check-image deb check-deb check-deploy clean
+.PHONY: help run build test test-sanitizers sim model torture bench bench-instructions bench-profile docs lint format image check-image deb check-deb check-deploy clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
@@ -63,6 +63,9 @@ bench-profile: ## where the time goes under each load; as root
 	@scripts/build dev bench_programs
 	@scripts/build release holdfastd
 	@HOLDFAST_BIN=build-release/bin /usr/bin/python3 tests/bench/profile/where.py
+
+docs: build ## regenerate the configuration and CLI references
+	@scripts/generate_reference.py
 
 lint: ## formatting, contract, layout and clang-tidy
 	@scripts/lint

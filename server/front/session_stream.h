@@ -19,7 +19,7 @@
 // timeout of one, so then it was the peer; else the client counts as silent and has its ttl. Behind
 // a proxy only a half-close counts as the client's word. A client that lives on after its
 // connection was closed is no exception: it counts its session as over from that moment
-// (docs/clients.md).
+// (docs/protocol.md).
 #pragma once
 
 #include <grpcpp/support/byte_buffer.h>

@@ -27,7 +27,7 @@ class StoreEnvironment {
   virtual bool moves_keys() const { return false; }
   // Whether several stores that it makes are daemons on the same data.
   virtual bool shared() const { return true; }
-  // What a store may refuse or leave out; docs/stores.md says so of each that does.
+  // What a store may refuse or leave out; docs/stores/ says so of each that does.
   virtual bool has_permits() const { return true; }
   virtual bool has_lines() const { return true; }
   virtual bool tells_in_order() const { return true; }  // those who watch

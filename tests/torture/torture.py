@@ -3,7 +3,7 @@
 """Breaks a Redis behind Sentinel, a ZooKeeper or an etcd again and again, and counts keys that two hold at once: with Holdfast, and
 on Redis with the plain lock that most programs have, under the same faults.
 
-See README.md. Exit code 1: a line of the table is not what docs/stores.md promises of it, or in many failovers the plain lock gave
+See README.md. Exit code 1: a line of the table is not what docs/guarantees.md promises of it, or in many failovers the plain lock gave
 no key to two, so that nothing was provoked.
 """
 

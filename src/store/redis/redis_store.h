@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A Store kept in one Redis server. What lies there is described in
-// docs/redis.md and in the scripts; the rules for incarnations and grace are in
+// key_layout.h and in the scripts; the rules for incarnations and grace are in
 // opening.h and scripts/open.lua.
 //
 //   auto store = MakeRedisStore({.url = "redis://127.0.0.1", ...}, loop);

@@ -34,7 +34,7 @@ constexpr size_t kWorkOfForce = 64;
 // daemon gives no sign of life for it any more.
 constexpr absl::Duration kStandsFor = absl::Seconds(15);
 
-// As their instructions are to each other (docs/performance.md).
+// As their instructions are to each other (tests/bench/instructions.txt).
 constexpr size_t WorkOfRenewals(size_t count) { return std::max<size_t>(count * 2 / 3, 1); }
 static_assert(WorkOfRenewals(limits::kRenewalsAtOnce) <= kWorkInFlight,
               "what has waited in the watchdog's line need not in the backlog, too");

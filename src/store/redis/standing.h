@@ -2,8 +2,8 @@
 //
 // Whether this life of the daemon is known wherever it would be missed: a grace period may end
 // early on a promoted server once every daemon that its data knows has reclaimed, so nothing is
-// granted before each replica whose data may count as fresh has the daemon's entry (docs/design.md,
-// "Failover"; tests/model is the proof).
+// granted before each replica whose data may count as fresh has the daemon's entry
+// (docs/store-internals.md, "Failover"; tests/model is the proof).
 //
 // Pure: no connection, no clock.
 #pragma once

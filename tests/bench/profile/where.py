@@ -3,7 +3,7 @@
 """Says where the processors' time goes under each load: microseconds for a pair, a grant or a renewal.
 
 Samples the whole machine with perf, which takes root or kernel.perf_event_paranoid=0. A sample counts for the function
-that it falls in, not for who called that. docs/performance.md reads the table.
+that it falls in, not for who called that. Figures are microseconds per pair, grant or renewal.
 """
 
 import argparse

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # The sentinels, and their name for the primary. HOLDFAST_REPLICATION=acked:N closes the gap that a partition leaves, where
-# N is all replicas that may be promoted, and has its price: docs/stores.md.
+# N is all replicas that may be promoted, and has its price: docs/stores/sentinel.md.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 secretGenerator:

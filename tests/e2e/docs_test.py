@@ -1,0 +1,110 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The manual's links resolve, its commands work, and its references match the programs."""
+
+import os
+import pathlib
+import re
+import shlex
+import subprocess
+import sys
+
+import pytest
+
+from support.daemon import BIN, Daemon
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+PROGRAMS = os.path.abspath(BIN)
+MANUAL = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]
+FENCE = re.compile(r"^```(\w*)\n(.*?)^```", re.MULTILINE | re.DOTALL)
+
+
+def pages():
+    for folder, children, files in os.walk(ROOT):
+        children[:] = [name for name in children if not re.match(r"\.|build|node_modules|target|dist", name)]
+        yield from (pathlib.Path(folder, name) for name in files if name.endswith(".md"))
+
+
+def text_of(page):
+    return (ROOT / page).read_text(encoding="utf-8")
+
+
+def blocks(page, language):
+    return [code for kind, code in FENCE.findall(text_of(page)) if kind == language]
+
+
+def commands(page, program):
+    lines = "".join(blocks(page, "sh")).replace("\\\n", "").replace("build/bin/", "").splitlines()
+    return [line for line in lines if line.startswith(program + " ")]
+
+
+def links(page):
+    for link in re.findall(r"\]\(([^)\s]+)\)", FENCE.sub("", text_of(page))):
+        if "://" not in link:
+            path, _, anchor = link.partition("#")
+            yield (page.parent / path).resolve() if path else page, anchor
+
+
+def anchors(page):
+    headings = re.findall(r"^#+ (.*)", FENCE.sub("", text_of(page)), re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def broken_links(page):
+    return [(path, anchor) for path, anchor in links(page) if not path.exists() or (anchor and anchor not in anchors(path))]
+
+
+def shell(command, folder, address=""):
+    env = {**os.environ, "PATH": f"{PROGRAMS}:{os.environ['PATH']}", "HOLDFAST_ADDRESS": address}
+    return subprocess.check_output(["sh", "-ec", command], cwd=folder, env=env, text=True, timeout=60)
+
+
+def test_a_missing_file_or_heading_is_a_broken_link(tmp_path):
+    page = tmp_path / "a.md"
+    page.write_text("# The `top`\n[a](#the-top) [b](#bottom) [c](c.md)")
+    assert broken_links(page) == [(page, "bottom"), (tmp_path / "c.md", "")]
+
+
+def test_all_links_resolve():
+    assert {page: broken for page in pages() if (broken := broken_links(page))} == {}
+
+
+def test_every_page_is_one_click_from_the_readme():
+    assert set(ROOT.glob("docs/**/*.md")) - {path for path, _ in links(ROOT / "README.md")} == set()
+
+
+def test_make_targets_exist():
+    named = {target for page in MANUAL for target in re.findall(r"`make ([a-z-]+)", text_of(page))}
+    named |= {command.split()[1] for page in MANUAL for command in commands(page, "make")}
+    assert "run" in named
+    assert named - set(re.findall(r"^([a-z-]+):", text_of("Makefile"), re.MULTILINE)) == set()
+
+
+def test_the_references_are_current():
+    subprocess.run([sys.executable, ROOT / "scripts/generate_reference.py", "--check"], check=True)
+
+
+@pytest.mark.parametrize("page", ["README.md", "docs/getting-started.md"])
+def test_shell_examples_run(page, memory, folder):
+    with Daemon(memory) as daemon:
+        assert re.search(r"fencing token \d+", shell("\n".join(commands(page, "holdfast")), folder, daemon.address))
+
+
+def test_store_urls_are_valid(folder):
+    examples = [command for page in ROOT.glob("docs/stores/*.md") for command in commands(page, "holdfastd")]
+    assert examples
+    for command in examples:
+        shell(f"{command} --check-config", folder)
+
+
+def test_the_protoc_example_generates_stubs(tmp_path):
+    (tmp_path / "proto").symlink_to(ROOT / "proto")
+    shell(blocks("docs/protocol.md", "sh")[0], tmp_path)
+    assert (tmp_path / "stubs/holdfast/v1/lock_pb2_grpc.py").exists()
+
+
+def test_the_documented_redis_permissions_suffice(redis_server, folder):
+    redis_server.client.execute_command(*shlex.split(blocks("docs/stores/redis.md", "redis")[0]))
+    with Daemon(redis_server.url.replace("://", "://holdfast:PASSWORD@"), "--no-grace") as daemon:
+        waiting = ["holdfast acquire busy --lease=500ms", "holdfast run busy --fifo --wait=30s -- true"]
+        shell("\n".join(commands("docs/getting-started.md", "holdfast") + waiting), folder, daemon.address)
+    assert [denied["object"] for denied in redis_server.client.acl_log() if "config" not in denied["object"]] == []
