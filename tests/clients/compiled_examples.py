@@ -2,7 +2,7 @@
 """compiled_examples.py go|java|cpp: installs a library outside the checkout and runs its README's examples.
 
 The first example is a whole program. The others are function bodies that are given a client.
-Each must print a fencing token.
+Each that takes a lock must print its fencing token.
 """
 
 import os
@@ -67,6 +67,29 @@ def go(folder):
         expect_tokens(f"./app {i}", app)
 
 
+JAVA_POM = """<project><modelVersion>4.0.0</modelVersion><groupId>app</groupId><artifactId>app</artifactId><version>1</version>
+<dependencies>%s</dependencies></project>"""
+JAVA_FRAGMENTS = """import example.holdfast.*; import example.holdfast.shedlock.*; import java.time.*; import net.javacrumbs.shedlock.core.*;
+class Fragments {
+  public static void main(String[] args) throws Exception { try (HoldfastClient client = HoldfastClient.create()) { %s } }
+}"""
+
+
+def java(folder):
+    page = "client/java/README.md"
+    program, *fragments = blocks(page, "java")
+    dependency = blocks(page, "xml")[0]
+    write(folder / "pom.xml", JAVA_POM % (dependency + dependency.replace("holdfast-client", "holdfast-shedlock")))
+    write(folder / "Main.java", program)
+    write(folder / "Fragments.java", JAVA_FRAGMENTS % "".join(f'{{\n{body}}} System.out.println("---");' for body in fragments))
+    shell(blocks(page, "sh")[0], folder)
+    shell("mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory=lib", folder)
+    run = "java -XX:TieredStopAtLevel=1 -cp 'lib/*' "
+    expect_tokens(run + "Main.java", folder)
+    for body, output in zip(fragments, shell(run + "Fragments.java", folder).split("---")[:-1], strict=True):
+        assert ("fencing token" in body) == ("fencing token" in output), output
+
+
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory(prefix="holdfast-") as scratch:
-        {"go": go}[sys.argv[1]](pathlib.Path(scratch))
+        {"go": go, "java": java}[sys.argv[1]](pathlib.Path(scratch))

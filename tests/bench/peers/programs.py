@@ -55,7 +55,9 @@ def java(kind):
         raise Missing("there is no JDK here")
     copy = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
     _install("java", ["pom.xml"], "mvn", "-q", "-B", f"-Dmaven.repo.local={_CACHE / 'maven'}", copy, f"-DoutputDirectory={_DEPS / 'redisson'}")
-    return lambda address: ["java", "-cp", f"{_DEPS / 'redisson'}/*", str(_HERE / "java/Client.java"), kind, address]
+    subprocess.run([_ROOT / "tests/clients/java/task", "build"], check=True)
+    library = (_ROOT / "build/clients/java/classpath").read_text().strip()
+    return lambda address: ["java", "-cp", f"{_DEPS / 'redisson'}/*:{library}", str(_HERE / "java/Client.java"), kind, address]
 
 
 def holdfast():

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The Java client that compare.py measures: Client RLock|RFairLock HOST:PORT. ../README.md says what a line asks for
+// The Java client that compare.py measures: Client RLock|RFairLock|holdfast HOST:PORT. ../README.md says what a line asks for
 // and what is answered.
 
+import example.holdfast.HoldfastClient;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
@@ -16,13 +17,24 @@ import org.redisson.config.Config;
 
 public class Client {
   interface Work {
-    void run(RedissonClient client, int number) throws Exception;
+    void run(Locks client, int number) throws Exception;
   }
 
-  private static boolean fair;
+  interface Take {
+    AutoCloseable take(String key) throws Exception;
+  }
+
+  record Locks(Take taker, Runnable closer) {}
+
+  private static String kind;
   private static String address;
 
-  private static RedissonClient connect(int connections) {
+  private static Locks connect(int connections) throws Exception {
+    if (kind.equals("holdfast")) {
+      HoldfastClient client = HoldfastClient.builder().addresses(address).build();
+      client.acquire("connect").close();
+      return new Locks(client::acquire, client::close);
+    }
     Config config = new Config();
     config.setThreads(2).setNettyThreads(2);
     config.useSingleServer()
@@ -31,18 +43,23 @@ public class Client {
         .setConnectionPoolSize(connections)
         .setSubscriptionConnectionMinimumIdleSize(1)
         .setSubscriptionConnectionPoolSize(connections);
-    return Redisson.create(config);
+    RedissonClient client = Redisson.create(config);
+    return new Locks(key -> take(client, key)::unlock, () -> client.shutdown(0, 1, TimeUnit.SECONDS));
+  }
+
+  private static AutoCloseable take(Locks client, String key) throws Exception {
+    return client.taker().take(key);
   }
 
   private static RLock take(RedissonClient client, String key) {
-    RLock lock = fair ? client.getFairLock(key) : client.getLock(key);
+    RLock lock = kind.equals("RFairLock") ? client.getFairLock(key) : client.getLock(key);
     lock.lock(30, TimeUnit.SECONDS);
     return lock;
   }
 
   /** Each of `count` threads does its work, with a client of its own or all with one. */
   private static void many(int count, boolean shared, Work work) throws Exception {
-    List<RedissonClient> clients = new ArrayList<>();
+    List<Locks> clients = new ArrayList<>();
     for (int i = 0; i < (shared ? 1 : count); ++i) clients.add(connect(shared ? Math.min(count, 32) : 1));
     List<Thread> threads = new ArrayList<>();
     for (int i = 0; i < count; ++i) {
@@ -58,7 +75,7 @@ public class Client {
     }
     for (Thread thread : threads) thread.start();
     for (Thread thread : threads) thread.join();
-    for (RedissonClient client : clients) client.shutdown(0, 1, TimeUnit.SECONDS);
+    for (Locks client : clients) client.closer().run();
   }
 
   // Redisson takes its time to connect, which is not measured: a load begins when its first client does.
@@ -78,7 +95,7 @@ public class Client {
     many(1, true, (client, number) -> {
       while (goesOn(seconds)) {
         long sent = System.nanoTime();
-        take(client, "alone").unlock();
+        take(client, "alone").close();
         times.add(1e6 * since(sent));
       }
     });
@@ -89,7 +106,7 @@ public class Client {
   private static String pairs(double seconds) throws Exception {
     AtomicLong done = new AtomicLong();
     many(64, true, (client, number) -> {
-      for (; goesOn(seconds); done.incrementAndGet()) take(client, "own-" + number).unlock();
+      for (; goesOn(seconds); done.incrementAndGet()) take(client, "own-" + number).close();
     });
     return done.get() / seconds + " " + done.get();
   }
@@ -104,11 +121,11 @@ public class Client {
     last = -1;
     many(16, false, (client, number) -> {
       while (goesOn(seconds)) {
-        RLock lock = take(client, "one");
+        AutoCloseable lock = take(client, "one");
         if (last >= 0 && last != number) ++handoffs;
         last = number;
         ++grants;
-        lock.unlock();
+        lock.close();
       }
     });
     return handoffs / seconds + " " + grants;
@@ -117,12 +134,12 @@ public class Client {
   private static String use(double seconds) throws Exception {
     many(8, false, (client, number) -> {
       while (goesOn(seconds)) {
-        RLock lock = take(client, "used");
+        AutoCloseable lock = take(client, "used");
         double granted = since(begun.get());
         Thread.sleep(10);
         held += Math.max(Math.min(since(begun.get()), seconds) - granted, 0);
         ++grants;
-        lock.unlock();
+        lock.close();
         Thread.sleep(20);
       }
     });
@@ -130,7 +147,7 @@ public class Client {
   }
 
   public static void main(String[] args) throws Exception {
-    fair = args[0].equals("RFairLock");
+    kind = args[0];
     address = args[1];
     for (Scanner lines = new Scanner(System.in); lines.hasNext(); ) {
       String load = lines.next();

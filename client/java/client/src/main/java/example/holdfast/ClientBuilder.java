@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package example.holdfast;
+
+import io.grpc.netty.shaded.io.netty.util.concurrent.DefaultThreadFactory;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.Executor;
+import java.util.concurrent.Executors;
+
+/** Configures a {@link HoldfastClient}. What is not set takes the environment variable or default shown. */
+public final class ClientBuilder {
+  private static final Executor CALLBACKS =
+      Executors.newCachedThreadPool(new DefaultThreadFactory("holdfast-callback", true));
+
+  private List<String> addresses = List.of(env("ADDRESS").orElse("127.0.0.1:7420").split(","));
+  private String namespace = env("NAMESPACE").orElse("");
+  private String name = "java " + ProcessHandle.current().pid();
+  private Duration ttl = Duration.ofSeconds(10);
+  private Duration reconnectGrace = Duration.ZERO;
+  private Duration connectTimeout = Duration.ofSeconds(5);
+  private Path tlsCa = envPath("TLS_CA");
+  private Path tlsCert = envPath("TLS_CERT");
+  private Path tlsKey = envPath("TLS_KEY");
+  private String tlsServerName = env("TLS_SERVER_NAME").orElse(null);
+  private String token = env("AUTH_TOKEN").orElse(null);
+  private Path tokenFile = envPath("AUTH_TOKEN_FILE");
+
+  ClientBuilder() {}
+
+  /** Daemons on one store as HOST:PORT or unix:///path. HOLDFAST_ADDRESS (comma-separated), or 127.0.0.1:7420. */
+  public ClientBuilder addresses(String... addresses) {
+    this.addresses = List.of(addresses);
+    return this;
+  }
+
+  /** The namespace of the client's keys. HOLDFAST_NAMESPACE, or the daemon's default. */
+  public ClientBuilder namespace(String namespace) {
+    this.namespace = namespace;
+    return this;
+  }
+
+  /** The name that {@code holdfast sessions} shows. */
+  public ClientBuilder name(String name) {
+    this.name = name;
+    return this;
+  }
+
+  /** How long the daemon keeps the locks of a silent client. The default is 10 s. */
+  public ClientBuilder ttl(Duration ttl) {
+    this.ttl = ttl;
+    return this;
+  }
+
+  /**
+   * Lets locks survive a broken connection or a daemon restart. In exchange, they stay held for this long if the
+   * process is killed. It is off by default.
+   */
+  public ClientBuilder reconnectGrace(Duration reconnectGrace) {
+    this.reconnectGrace = reconnectGrace;
+    return this;
+  }
+
+  /**
+   * How long to try to reach a daemon. Once the client has connected, an acquire keeps trying for its whole wait if
+   * that is longer. The default is 5 s.
+   */
+  public ClientBuilder connectTimeout(Duration connectTimeout) {
+    this.connectTimeout = connectTimeout;
+    return this;
+  }
+
+  /** A PEM file that enables TLS for TCP addresses and verifies the daemon. HOLDFAST_TLS_CA. */
+  public ClientBuilder tlsCa(Path ca) {
+    tlsCa = ca;
+    return this;
+  }
+
+  /** PEM files for mutual TLS, with the key in PKCS #8. HOLDFAST_TLS_CERT and HOLDFAST_TLS_KEY. */
+  public ClientBuilder tlsIdentity(Path cert, Path key) {
+    tlsCert = cert;
+    tlsKey = key;
+    return this;
+  }
+
+  /** The name in the daemon's certificate. HOLDFAST_TLS_SERVER_NAME, or the host. */
+  public ClientBuilder tlsServerName(String serverName) {
+    tlsServerName = serverName;
+    return this;
+  }
+
+  /** A bearer token. It requires TLS, loopback or a Unix socket. HOLDFAST_AUTH_TOKEN. */
+  public ClientBuilder token(String token) {
+    this.token = token;
+    tokenFile = null;
+    return this;
+  }
+
+  /** A file with a bearer token, read for each call. HOLDFAST_AUTH_TOKEN_FILE. */
+  public ClientBuilder tokenFile(Path tokenFile) {
+    this.tokenFile = tokenFile;
+    return this;
+  }
+
+  /**
+   * Creates the client, which connects on first use.
+   *
+   * @throws InvalidArgumentException if a setting or a file is invalid
+   */
+  public HoldfastClient build() {
+    if (addresses.isEmpty() || ttl.isZero() || connectTimeout.isZero()) {
+      throw new InvalidArgumentException("a client needs an address, a positive ttl and a positive connect timeout");
+    }
+    return new HoldfastClient(new Settings(
+        addresses.stream().map(String::strip).toList(),
+        Wire.checkText("namespace", namespace, 64),
+        Wire.checkText("name", name, 128),
+        Wire.checkDuration("ttl", ttl),
+        Wire.checkDuration("reconnect grace", reconnectGrace),
+        Wire.checkDuration("connect timeout", connectTimeout),
+        new Credentials(tlsCa, tlsCert, tlsKey, tlsServerName, token, tokenFile),
+        CALLBACKS));
+  }
+
+  private static Optional<String> env(String name) {
+    return Optional.ofNullable(System.getenv("HOLDFAST_" + name)).filter(value -> !value.isEmpty());
+  }
+
+  private static Path envPath(String name) {
+    return env(name).map(Path::of).orElse(null);
+  }
+}

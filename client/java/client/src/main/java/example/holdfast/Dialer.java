@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package example.holdfast;
+
+import io.grpc.CallOptions;
+import io.grpc.ClientCall;
+import io.grpc.ManagedChannel;
+import io.grpc.Metadata;
+import io.grpc.MethodDescriptor;
+import io.grpc.netty.shaded.io.grpc.netty.NettyChannelBuilder;
+import io.grpc.netty.shaded.io.netty.channel.ChannelOption;
+import io.grpc.netty.shaded.io.netty.channel.EventLoopGroup;
+import io.grpc.netty.shaded.io.netty.channel.nio.NioEventLoopGroup;
+import io.grpc.netty.shaded.io.netty.channel.socket.nio.NioDomainSocketChannel;
+import io.grpc.netty.shaded.io.netty.channel.socket.nio.NioSocketChannel;
+import io.grpc.netty.shaded.io.netty.util.concurrent.DefaultThreadFactory;
+import java.io.IOException;
+import java.net.UnixDomainSocketAddress;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+
+/** Owns the client's I/O thread and connects to the daemons, staying with one until it fails. Thread-safe. */
+final class Dialer {
+  private static final Pattern HOST_AND_PORT = Pattern.compile("(\\[[0-9a-fA-F:.]+]|[^:/\\[\\]\\s]+):([1-9]\\d{0,4})");
+  private static final String UNIX = "unix://";
+  private static final int MAX_RESPONSE_BYTES = 64 << 20;
+
+  final Settings settings;
+  @SuppressWarnings("deprecation") // its replacement is missing from the Netty of older gRPC versions
+  private final EventLoopGroup loop = new NioEventLoopGroup(1, new DefaultThreadFactory("holdfast-io", true));
+  private final AtomicInteger current = new AtomicInteger();
+  private volatile boolean everConnected;
+
+  Dialer(Settings settings) {
+    this.settings = settings;
+    try {
+      settings.credentials().headers();
+      // Validates the settings, and loads gRPC before any timeout runs. An unused channel does not connect.
+      settings.addresses().forEach(address -> channel(address).shutdownNow());
+    } catch (RuntimeException e) {
+      close();
+      throw e;
+    }
+  }
+
+  /** A new connection each time, so that a load balancer can pick another daemon. */
+  final class Connection {
+    private final int index = current.get();
+    final String address = settings.addresses().get(index);
+    private final ManagedChannel channel = channel(address);
+
+    <Q, R> ClientCall<Q, R> start(MethodDescriptor<Q, R> method, Q first, ClientCall.Listener<R> listener) {
+      Metadata headers = settings.credentials().headers();
+      ClientCall<Q, R> call = channel.newCall(method, CallOptions.DEFAULT.withExecutor(Dialer.this::execute));
+      call.start(listener, headers);
+      call.sendMessage(first);
+      call.request(2);
+      return call;
+    }
+
+    void responded() {
+      everConnected = true;
+    }
+
+    void close() {
+      channel.shutdownNow();
+    }
+
+    void fail() {
+      close();
+      current.compareAndSet(index, (index + 1) % settings.addresses().size());
+    }
+  }
+
+  Connection connect() {
+    return new Connection();
+  }
+
+  /** Short for a client that has never connected, whose address is probably wrong. */
+  long retryPeriod(long wait) {
+    return Math.max(everConnected ? wait : 0, settings.connectTimeout());
+  }
+
+  /** A pause of up to a second, with jitter. */
+  static long backoff(int attempt) {
+    long half = TimeUnit.MILLISECONDS.toNanos(Math.min(25 << Math.min(attempt, 5), 500));
+    return half + ThreadLocalRandom.current().nextLong(half);
+  }
+
+  void execute(Runnable task) {
+    try {
+      loop.execute(task);
+    } catch (RejectedExecutionException e) {
+      // The client is closed, and has failed everything that waited.
+    }
+  }
+
+  Future<?> schedule(Runnable task, long delay) {
+    try {
+      return loop.schedule(task, delay, TimeUnit.NANOSECONDS);
+    } catch (RejectedExecutionException e) {
+      return CompletableFuture.failedFuture(e);
+    }
+  }
+
+  void close() {
+    loop.shutdownGracefully(100, 1000, TimeUnit.MILLISECONDS);
+  }
+
+  private ManagedChannel channel(String address) {
+    try {
+      return (address.matches(UNIX + "/.+") ? unix(address) : tcp(address))
+          .eventLoopGroup(loop)
+          .directExecutor()
+          .disableRetry()
+          .proxyDetector(target -> null)
+          // A fixed window turns off gRPC's bandwidth probes, which add a ping to most round trips.
+          .flowControlWindow(NettyChannelBuilder.DEFAULT_FLOW_CONTROL_WINDOW)
+          .maxInboundMessageSize(MAX_RESPONSE_BYTES)
+          .build();
+    } catch (IOException | IllegalArgumentException e) {
+      throw new InvalidArgumentException("cannot set up a connection to " + address + ": " + e.getMessage());
+    }
+  }
+
+  private static NettyChannelBuilder unix(String address) {
+    return NettyChannelBuilder.forAddress(UnixDomainSocketAddress.of(address.substring(UNIX.length())))
+        .usePlaintext()
+        .channelType(NioDomainSocketChannel.class, UnixDomainSocketAddress.class)
+        .withOption(ChannelOption.SO_KEEPALIVE, null)
+        .overrideAuthority("localhost");
+  }
+
+  private NettyChannelBuilder tcp(String address) throws IOException {
+    Matcher parts = HOST_AND_PORT.matcher(address);
+    if (!parts.matches() || Integer.parseInt(parts.group(2)) > 65_535) {
+      throw new InvalidArgumentException("address '" + address + "' is neither HOST:PORT nor unix:///path");
+    }
+    Credentials credentials = settings.credentials();
+    NettyChannelBuilder builder = NettyChannelBuilder
+        .forAddress(parts.group(1), Integer.parseInt(parts.group(2)), credentials.transport(parts.group(1)))
+        .channelType(NioSocketChannel.class);
+    return credentials.serverName() == null ? builder : builder.overrideAuthority(credentials.serverName());
+  }
+}

@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package example.holdfast;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.Executor;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * A held lock on one or more keys. Thread-safe; any thread may release it.
+ *
+ * <p>Close it even if it was lost: that lets the next owner start before the lease ends.
+ */
+public final class HeldLock implements AutoCloseable {
+  private static final Logger LOG = LoggerFactory.getLogger(HoldfastClient.class);
+
+  final List<Hold> holds = new ArrayList<>(1); // complete before the lock is published
+  final LockRequest request;
+  /** Completes when the release begins. */
+  final CompletableFuture<Void> released = new CompletableFuture<>();
+  private final ClientSession session;
+  private final Executor executor;
+  private final CompletableFuture<LockLostException> lost = new CompletableFuture<>();
+
+  HeldLock(ClientSession session, LockRequest request, Executor executor) {
+    this.session = session;
+    this.request = request;
+    this.executor = executor;
+  }
+
+  public List<String> keys() {
+    return request.keys();
+  }
+
+  /**
+   * The fencing token of the first key. The protected resource should reject a token smaller than the largest it has
+   * seen. A semaphore's token is only an identifier.
+   */
+  public long token() {
+    return holds.get(0).grant.getFencingToken();
+  }
+
+  /** The fencing tokens in the order of the keys. */
+  public List<Long> tokens() {
+    return holds.stream().map(hold -> hold.grant.getFencingToken()).toList();
+  }
+
+  /** The secret with which another task or service can reenter the lock; see {@link LockOptions#withOwner}. */
+  public String owner() {
+    return holds.get(0).grant.getOwner();
+  }
+
+  /** Reads the clock and does no I/O, so it is right even just after a pause of the process. */
+  public boolean isHeld() {
+    return loss() == null && !released.isDone();
+  }
+
+  /**
+   * Checks the lock as {@link #isHeld} does.
+   *
+   * @throws LockLostException if it was lost
+   * @throws IllegalStateException if it was released
+   */
+  public void ensureHeld() {
+    LockLostException loss = loss();
+    if (released.isDone()) {
+      throw new IllegalStateException(this + " was released");
+    }
+    if (loss != null) {
+      throw loss;
+    }
+  }
+
+  /** Completes when the lock is lost, and never if it is released first. */
+  public CompletableFuture<LockLostException> whenLost() {
+    return lost.copy();
+  }
+
+  /** Reports progress on a lock acquired with {@link LockOptions#withHeartbeat}. Throws as {@link #ensureHeld}. */
+  public void heartbeat() {
+    ensureHeld();
+    join(session.feed(this));
+    ensureHeld();
+  }
+
+  /**
+   * Releases the lock, also in an interrupted thread. Further calls do nothing.
+   *
+   * @throws LockLostException if it was lost before
+   * @throws UnavailableException if the daemon is silent for 10 s; the release continues in the background
+   */
+  @Override
+  public void close() {
+    join(startRelease());
+  }
+
+  /** The non-blocking form of {@link #close}. */
+  public CompletableFuture<Void> releaseAsync() {
+    return startRelease().whenCompleteAsync((result, failure) -> { }, executor).thenApply(result -> null);
+  }
+
+  @Override
+  public String toString() {
+    return "lock " + keys() + " with token " + token();
+  }
+
+  CompletableFuture<?> startRelease() {
+    return released.complete(null) ? session.release(this) : released;
+  }
+
+  LockLostException loss() {
+    return session.lossOf(this);
+  }
+
+  void notifyLoss(LockLostException loss) {
+    executor.execute(() -> lost.complete(loss));
+    executor.execute(() -> LOG.warn("{}", loss.getMessage()));
+  }
+
+  /** Waits without interruption, and throws a failure as it is. */
+  static <T> T join(CompletableFuture<T> future) {
+    try {
+      return future.join();
+    } catch (CompletionException e) {
+      throw rethrown(e.getCause());
+    }
+  }
+
+  /** Replaces the I/O thread's stack trace with the caller's. */
+  static RuntimeException rethrown(Throwable failure) {
+    return (RuntimeException) failure.fillInStackTrace();
+  }
+}

@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package example.holdfast;
+
+import holdfast.v1.Requests.AcquireRequest;
+import holdfast.v1.Session.KnownHold;
+import holdfast.v1.Types.Grant;
+import java.util.ArrayList;
+import java.util.List;
+
+/** One owner's share of one key in a session. Guarded by the session's monitor. */
+final class Hold {
+  final Grant grant;
+  final HoldValidity validity;
+  final List<HeldLock> locks = new ArrayList<>(1);
+  long longestLease;
+  int returning; // unanswered releases and acknowledgements
+  private final AcquireRequest terms;
+  private LossReason lossReason;
+  private String lossDetail;
+
+  Hold(Grant grant, AcquireRequest terms, long sent, long now) {
+    this.grant = grant;
+    this.terms = terms;
+    validity = new HoldValidity(sent, now, grant);
+  }
+
+  boolean isLost() {
+    return lossReason != null;
+  }
+
+  /** A new exception each time, because try-with-resources cannot suppress one in itself. */
+  LockLostException loss() {
+    return new LockLostException(grant.getKey(), lossReason, lossDetail);
+  }
+
+  void lose(LossReason reason, String detail) {
+    if (!isLost()) {
+      lossReason = reason;
+      lossDetail = reason == LossReason.MAX_HOLD
+          ? "it reached its max hold, 3 minutes by default; see LockOptions.withMaxHold"
+          : detail;
+      locks.forEach(lock -> lock.notifyLoss(loss()));
+    }
+  }
+
+  void check(long now) {
+    if (now >= validity.until() && !locks.isEmpty()) {
+      lose(validity.atMaxHold() ? LossReason.MAX_HOLD : LossReason.LEASE_EXPIRED, "no renewal was confirmed in time");
+    }
+  }
+
+  KnownHold known() {
+    return KnownHold.newBuilder()
+        .setNamespace(grant.getNamespace())
+        .setKey(grant.getKey())
+        .setOwner(grant.getOwner())
+        .setHoldId(grant.getHoldId())
+        .setMode(grant.getMode())
+        .setLimit(terms.getLimit())
+        .setFeed(terms.getFeed())
+        .setLease(Wire.duration(longestLease))
+        .build();
+  }
+}

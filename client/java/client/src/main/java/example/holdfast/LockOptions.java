@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package example.holdfast;
+
+import holdfast.v1.Requests.AcquireRequest;
+import holdfast.v1.Types.Mode;
+import holdfast.v1.Types.Ordering;
+import java.time.Duration;
+
+/** How to acquire a lock. Immutable: each {@code with} method returns a copy. */
+public final class LockOptions {
+  private static final LockOptions DEFAULTS = new LockOptions(AcquireRequest.getDefaultInstance(), BootClock.FOREVER);
+
+  final AcquireRequest template;
+  final long waitNanos;
+
+  private LockOptions(AcquireRequest template, long waitNanos) {
+    this.template = template;
+    this.waitNanos = waitNanos;
+  }
+
+  /** An exclusive lock with an unlimited wait, and the daemon's lease (30 s) and max hold (3 minutes). */
+  public static LockOptions defaults() {
+    return DEFAULTS;
+  }
+
+  /** Gives up after this time. Zero tries once. */
+  public LockOptions withWait(Duration wait) {
+    return new LockOptions(template, Wire.checkDuration("wait", wait));
+  }
+
+  /** Takes the read side of a read-write lock. An exclusive lock is the write side. */
+  public LockOptions withShared() {
+    return with(template.toBuilder().setMode(Mode.MODE_SHARED).clearLimit());
+  }
+
+  /** Takes one of a semaphore's permits. All users of the key must give the same limit. */
+  public LockOptions withPermits(int limit) {
+    return with(template.toBuilder().setMode(Mode.MODE_PERMIT).setLimit(limit));
+  }
+
+  /** Waits in order of arrival across daemons. */
+  public LockOptions withFifo() {
+    return with(template.toBuilder().setOrdering(Ordering.ORDERING_FIFO));
+  }
+
+  /** Sets how long the lock outlives a dead daemon. */
+  public LockOptions withLease(Duration lease) {
+    return with(template.toBuilder().setLease(Wire.duration(Wire.checkDuration("lease", lease))));
+  }
+
+  /** Sets when the lock is lost despite renewals. Zero means never. */
+  public LockOptions withMaxHold(Duration maxHold) {
+    return with(template.toBuilder().setMaxHold(Wire.duration(Wire.checkDuration("max hold", maxHold))));
+  }
+
+  /** Keeps the key locked for this long after the grant, even if it is released sooner. */
+  public LockOptions withMinHold(Duration minHold) {
+    return with(template.toBuilder().setMinHold(Wire.duration(Wire.checkDuration("min hold", minHold))));
+  }
+
+  /** Loses the lock unless {@link HeldLock#heartbeat} is called at least this often. */
+  public LockOptions withHeartbeat(Duration interval) {
+    return with(template.toBuilder().setFeed(Wire.duration(Wire.checkDuration("heartbeat", interval))));
+  }
+
+  /** Acts as the {@link HeldLock#owner} of another lock, possibly from another process. */
+  public LockOptions withOwner(String owner) {
+    return with(template.toBuilder().setOwner(Wire.checkText("owner", owner, 256)));
+  }
+
+  /** Describes the holder to operators and to other clients. */
+  public LockOptions withNote(String note) {
+    return with(template.toBuilder().setNote(Wire.checkText("note", note, 1024)));
+  }
+
+  /** Sets the W3C trace context. The default is the current OpenTelemetry span, if there is one. */
+  public LockOptions withTraceparent(String traceparent) {
+    return with(template.toBuilder().setTraceparent(Wire.checkText("traceparent", traceparent, 256)));
+  }
+
+  private LockOptions with(AcquireRequest.Builder changed) {
+    return new LockOptions(changed.build(), waitNanos);
+  }
+}

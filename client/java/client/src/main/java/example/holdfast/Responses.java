@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package example.holdfast;
+
+import io.grpc.ClientCall;
+import io.grpc.Metadata;
+import io.grpc.MethodDescriptor;
+import io.grpc.Status;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Supplier;
+
+/** The responses to one request, read with a timeout. gRPC's flow control bounds the queue. */
+final class Responses<R> extends ClientCall.Listener<R> {
+  private final BlockingQueue<Supplier<R>> queue = new LinkedBlockingQueue<>();
+  private final String address;
+  private final ClientCall<?, R> call;
+
+  <Q> Responses(Dialer.Connection connection, MethodDescriptor<Q, R> method, Q request) {
+    address = connection.address;
+    call = connection.start(method, request, this);
+    call.halfClose();
+  }
+
+  /** Returns null after the timeout, and throws if the call has ended. */
+  R poll(long timeoutNanos) throws InterruptedException {
+    Supplier<R> next = queue.poll(timeoutNanos, TimeUnit.NANOSECONDS);
+    return next == null ? null : next.get();
+  }
+
+  R take(long timeoutNanos) throws InterruptedException {
+    R response = poll(timeoutNanos);
+    if (response == null) {
+      throw new UnavailableException("daemon " + address + ": no response");
+    }
+    return response;
+  }
+
+  @Override
+  public void onMessage(R response) {
+    queue.add(() -> {
+      call.request(1);
+      return response;
+    });
+  }
+
+  @Override
+  public void onClose(Status status, Metadata trailers) {
+    queue.add(() -> {
+      throw Wire.exception(Wire.error(address, status, trailers));
+    });
+  }
+}

@@ -1,0 +1,211 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import example.holdfast.ClientBuilder;
+import example.holdfast.HeldLock;
+import example.holdfast.HoldfastClient;
+import example.holdfast.HoldfastException;
+import example.holdfast.InvalidArgumentException;
+import example.holdfast.LeaderObserver;
+import example.holdfast.LockBusyException;
+import example.holdfast.LockLostException;
+import example.holdfast.LockOptions;
+import example.holdfast.PermissionDeniedException;
+import example.holdfast.ResourceExhaustedException;
+import example.holdfast.SelfWaitException;
+import example.holdfast.UnauthenticatedException;
+import example.holdfast.UnavailableException;
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Executor;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
+import java.util.function.Function;
+import java.util.stream.IntStream;
+
+/** Exposes the Java library to the shared suite; see ../README.md. */
+public final class Driver {
+  private static final ObjectMapper JSON = new ObjectMapper();
+  private static final Executor NEW_THREAD = task -> new Thread(task).start();
+  private static final Map<String, HoldfastClient> CLIENTS = new ConcurrentHashMap<>();
+  private static final Map<String, HeldLock> LOCKS = new ConcurrentHashMap<>();
+  private static final Map<Class<?>, String> ERRORS = Map.of(
+      LockBusyException.class, "busy",
+      LockLostException.class, "lost",
+      UnavailableException.class, "unavailable",
+      InvalidArgumentException.class, "invalid_argument",
+      InterruptedException.class, "cancelled",
+      SelfWaitException.class, "self_wait",
+      UnauthenticatedException.class, "unauthenticated",
+      PermissionDeniedException.class, "permission_denied",
+      ResourceExhaustedException.class, "resource_exhausted");
+
+  private final JsonNode request;
+  private final Map<String, Object> response = new HashMap<>();
+  private final HoldfastClient client;
+  private LockOptions options = LockOptions.defaults();
+
+  private Driver(JsonNode request) {
+    this.request = request;
+    client = CLIENTS.get(text("client"));
+  }
+
+  public static void main(String[] args) throws IOException {
+    BufferedReader in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
+    for (String line = in.readLine(); line != null; line = in.readLine()) {
+      NEW_THREAD.execute(new Driver(JSON.readTree(line))::respond);
+    }
+    System.exit(0);
+  }
+
+  private void respond() {
+    try {
+      handle();
+    } catch (RuntimeException | InterruptedException e) {
+      Throwable cause = e instanceof CompletionException ? e.getCause() : e;
+      response.put("error", ERRORS.getOrDefault(cause.getClass(), "other"));
+      describe(cause);
+    }
+    response.put("id", request.get("id"));
+    System.out.println(JSON.valueToTree(response).toString());
+  }
+
+  private void describe(Throwable failure) {
+    response.put("message", failure.toString());
+    if (failure instanceof LockLostException loss) {
+      response.put("reason", loss.reason());
+    }
+  }
+
+  private void handle() throws InterruptedException {
+    HeldLock lock = LOCKS.get(text("lock"));
+    ifMillis("wait_ms", wait -> options = options.withWait(wait));
+    switch (text("op")) {
+      case "connect" -> connect();
+      case "close" -> client.close();
+      case "acquire" -> acquire();
+      case "release" -> lock.close();
+      case "check" -> response.put("held", lock.isHeld());
+      case "await_loss" -> describe(lock.whenLost().join());
+      case "heartbeat" -> lock.heartbeat();
+      case "nest" -> nest();
+      case "siblings" -> siblings();
+      case "burst" -> burst();
+      case "campaign" -> keep(client.campaign(text("key"), text("value")));
+      case "observe" -> observe();
+      default -> throw new IllegalArgumentException("unknown op " + text("op"));
+    }
+  }
+
+  private String text(String name) {
+    return request.path(name).asText();
+  }
+
+  private String[] texts(String name) {
+    return JSON.convertValue(request.get(name), String[].class);
+  }
+
+  private void ifSet(String name, Consumer<String> use) {
+    if (request.hasNonNull(name)) {
+      use.accept(text(name));
+    }
+  }
+
+  private void ifMillis(String name, Consumer<Duration> use) {
+    ifSet(name, value -> use.accept(Duration.ofMillis(Long.parseLong(value))));
+  }
+
+  private void connect() {
+    ClientBuilder builder = HoldfastClient.builder();
+    ifSet("addresses", unused -> builder.addresses(texts("addresses")));
+    ifSet("namespace", builder::namespace);
+    ifMillis("ttl_ms", builder::ttl);
+    ifMillis("reconnect_grace_ms", builder::reconnectGrace);
+    ifMillis("connect_timeout_ms", builder::connectTimeout);
+    ifSet("tls_ca", path -> builder.tlsCa(Path.of(path)));
+    ifSet("tls_cert", path -> builder.tlsIdentity(Path.of(path), Path.of(text("tls_key"))));
+    ifSet("tls_server_name", builder::tlsServerName);
+    ifSet("token", builder::token);
+    ifSet("token_file", path -> builder.tokenFile(Path.of(path)));
+    CLIENTS.put(text("client"), builder.build());
+  }
+
+  private void acquire() throws InterruptedException {
+    options = switch (text("mode")) {
+      case "shared" -> options.withShared();
+      case "permit" -> options.withPermits(request.path("limit").asInt());
+      default -> options;
+    };
+    ifMillis("lease_ms", value -> options = options.withLease(value));
+    ifMillis("max_hold_ms", value -> options = options.withMaxHold(value));
+    ifMillis("min_hold_ms", value -> options = options.withMinHold(value));
+    ifMillis("heartbeat_ms", value -> options = options.withHeartbeat(value));
+    ifSet("cancel_after_us", delay -> CompletableFuture
+        .delayedExecutor(Long.parseLong(delay), TimeUnit.MICROSECONDS, Runnable::run)
+        .execute(Thread.currentThread()::interrupt));
+    keep(client.acquireAll(List.of(texts("keys")), options.withOwner(text("owner")).withNote(text("note"))));
+  }
+
+  private void keep(HeldLock lock) {
+    LOCKS.put(text("lock"), lock);
+    response.put("tokens", lock.tokens());
+    response.put("owner", lock.owner());
+  }
+
+  private void nest() throws InterruptedException {
+    try (HeldLock outer = client.acquire(text("key"))) {
+      try (HeldLock inner = client.acquire(text("key"))) {
+        response.put("tokens", List.of(outer.token(), inner.token()));
+      }
+      response.put("held", outer.isHeld());
+    }
+  }
+
+  private <T> List<T> parallel(Function<Integer, CompletableFuture<T>> start) {
+    List<CompletableFuture<T>> started = IntStream.range(0, request.get("count").asInt()).boxed().map(start).toList();
+    return started.stream().map(CompletableFuture::join).toList();
+  }
+
+  private void siblings() throws InterruptedException {
+    try (HeldLock parent = client.acquire(text("key"))) {
+      response.put("results", parallel(i -> CompletableFuture.supplyAsync(this::sibling, NEW_THREAD)));
+    }
+  }
+
+  private String sibling() {
+    try (HeldLock lock = client.acquire(text("key"), options)) {
+      return "acquired";
+    } catch (HoldfastException | InterruptedException e) {
+      return ERRORS.getOrDefault(e.getClass(), "other");
+    }
+  }
+
+  private void burst() {
+    options = options.withWait(Duration.ofMinutes(1));
+    List<HeldLock> locks = parallel(i -> client.acquireAsync(text("prefix") + i, options));
+    response.put("acquired", locks.stream().filter(HeldLock::isHeld).count());
+    parallel(i -> locks.get(i).releaseAsync());
+  }
+
+  private void observe() throws InterruptedException {
+    List<String> values = new ArrayList<>();
+    try (LeaderObserver observer = client.observe(text("key"))) {
+      while (!values.contains(text("until"))) {
+        observer.next().ifPresent(leader -> values.add(leader.value()));
+      }
+    }
+    response.put("values", values);
+  }
+}
