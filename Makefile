@@ -5,7 +5,8 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-JOBS := $(shell nproc)
+# Two ctest slots per core, because most tests wait (see holdfast_test_properties).
+JOBS := $(shell echo $$((2 * $$(nproc))))
 SEEDS ?= 10000
 FAILOVERS ?= 50
 
@@ -89,4 +90,4 @@ check-deploy: build ## check what lies in deploy/
 	@scripts/check-deploy
 
 clean: ## remove what was built (not .deps)
-	@rm -rf build build-release build-asan
+	@rm -rf build build-debug build-release build-asan

@@ -14,15 +14,21 @@ if(NOT CMAKE_BUILD_TYPE)
 endif()
 
 # The cache works across checkouts (paths below the source tree count as relative) and with
-# precompiled headers (which need the sloppiness).
+# precompiled headers (which need the sloppiness). Depend mode saves a preprocessor run on a miss.
 find_program(HOLDFAST_CCACHE ccache)
 if(HOLDFAST_CCACHE)
   set(CMAKE_CXX_COMPILER_LAUNCHER
-      env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1
+      env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 CCACHE_DEPEND=1
       CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime
       ${HOLDFAST_CCACHE})
 endif()
 add_compile_options(-ffile-prefix-map=${CMAKE_SOURCE_DIR}/=)
+
+# Releases keep the default linker, with which link-time optimisation is measured.
+find_program(mold_program mold NO_CACHE)
+if(mold_program AND NOT CMAKE_BUILD_TYPE STREQUAL Release)
+  add_link_options(-fuse-ld=mold)
+endif()
 
 # hiredis asks its users for it; precompiled headers need it to be the same everywhere.
 add_compile_definitions(_FILE_OFFSET_BITS=64)
@@ -58,3 +64,5 @@ add_library(holdfast_options INTERFACE)
 target_include_directories(holdfast_options INTERFACE ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR}/generated)
 target_compile_options(holdfast_options INTERFACE -Wall -Wextra -Wpedantic -Wconversion
                        $<$<BOOL:${HOLDFAST_WERROR}>:-Werror>)
+# GCC takes the sources that a unity file includes for headers.
+target_compile_options(holdfast_options INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)

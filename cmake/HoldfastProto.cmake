@@ -15,6 +15,7 @@ function(holdfast_proto_library name)
   set(out ${CMAKE_BINARY_DIR}/generated/proto)
   file(MAKE_DIRECTORY ${out})
   set(sources)
+  set(stubs)
   foreach(proto IN LISTS ARG_PROTOS)
     file(RELATIVE_PATH path ${CMAKE_CURRENT_SOURCE_DIR} ${proto})
     string(REGEX REPLACE "\\.proto$" "" stem ${path})
@@ -26,7 +27,14 @@ function(holdfast_proto_library name)
       DEPENDS ${ARG_PROTOS}
       VERBATIM)
     list(APPEND sources ${generated})
+    # Our stubs share most of their template instances. Message sources have colliding local names.
+    if(stem MATCHES "^holdfast/")
+      set_source_files_properties(${out}/${stem}.grpc.pb.cc PROPERTIES HEADER_FILE_ONLY ON)
+      list(APPEND stubs ${stem}.grpc.pb.cc)
+    endif()
   endforeach()
+  holdfast_unity_file(${out}/${name}_stubs.cc ${stubs})
+  list(APPEND sources ${out}/${name}_stubs.cc)
 
   add_library(${name} STATIC ${sources})
   target_include_directories(${name} SYSTEM PUBLIC ${out})
@@ -34,9 +42,7 @@ function(holdfast_proto_library name)
   # -w silences everything; -Wpedantic is there because GCC's precompiled headers depend on it, and our
   # own code shares these.
   target_compile_options(${name} PRIVATE -Wpedantic -w)
-  target_precompile_headers(${name} PRIVATE
-    <chrono> <functional> <map> <memory> <mutex> <optional> <string> <string_view> <unordered_map>
-    <variant> <vector> <google/protobuf/duration.pb.h> <google/protobuf/message.h> <grpcpp/grpcpp.h>)
+  holdfast_precompile(${name} gRPC::grpc++)
 endfunction()
 
 # holdfast_private_messages(NAME file.proto)

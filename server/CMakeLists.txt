@@ -5,6 +5,5 @@ holdfast_library(holdfast_server RECURSE EXCLUDE main.cc
        holdfast_store_versioned holdfast_store_zookeeper holdfast_store_etcd
        holdfast_proto holdfast_base gRPC::grpc++ spdlog::spdlog CLI11::CLI11
        yaml-cpp::yaml-cpp nlohmann_json::nlohmann_json PkgConfig::libuv PkgConfig::libsystemd)
-set_source_files_properties(version.cc PROPERTIES
-  COMPILE_DEFINITIONS HOLDFAST_VERSION="${PROJECT_VERSION}" SKIP_PRECOMPILE_HEADERS ON)
+target_compile_definitions(holdfast_server PRIVATE HOLDFAST_VERSION="${PROJECT_VERSION}")
 holdfast_program(holdfastd SOURCE main.cc DEPS holdfast_server allocator)

@@ -19,7 +19,7 @@ namespace {
 using client::FromMessage;
 using nlohmann::json;
 
-int64_t Millis(const google::protobuf::Duration& duration) {
+int64_t WholeMillis(const google::protobuf::Duration& duration) {
   return absl::ToInt64Milliseconds(FromMessage(duration));
 }
 
@@ -31,14 +31,14 @@ std::string Times(uint32_t n, absl::string_view one) {
   return absl::StrCat(n, " ", one, n == 1 ? "" : "s");
 }
 
-json ToJson(const v1::SessionInfo& session) {
+json SessionJson(const v1::SessionInfo& session) {
   return {{"session_id", session.session_id()},
           {"client_name", session.client_name()},
           {"principal", session.principal()},
           {"peer", session.peer()},
-          {"age_ms", Millis(session.age())},
-          {"since_last_ping_ms", Millis(session.since_last_ping())},
-          {"ttl_ms", Millis(session.ttl())},
+          {"age_ms", WholeMillis(session.age())},
+          {"since_last_ping_ms", WholeMillis(session.since_last_ping())},
+          {"ttl_ms", WholeMillis(session.ttl())},
           {"holds", session.holds()},
           {"waiting", session.waiting()},
           {"connected", session.connected()},
@@ -124,8 +124,10 @@ int Execute(const GlobalOptions& global, const SessionsOptions& /*options*/) {
   const Report report(global);
   const auto channel = client::Connect(global.address, global.tls);
   if (!channel.ok()) return report.Failure(channel.status());
-  const absl::Status status = client::Client(*channel).ListSessions(
-      [&](const v1::SessionInfo& session) { report.Answer(ToJson(session), TextOf(session)); });
+  const absl::Status status =
+      client::Client(*channel).ListSessions([&](const v1::SessionInfo& session) {
+        report.Answer(SessionJson(session), TextOf(session));
+      });
   return status.ok() ? kExitOk : report.Failure(status);
 }
 
@@ -147,7 +149,7 @@ int Execute(const GlobalOptions& global, const CloseSessionOptions& options) {
   report.Answer({{"closed", true},
                  {"session_id", options.session_id},
                  {"ended", answer->ended()},
-                 {"free_within_ms", Millis(answer->free_within())}},
+                 {"free_within_ms", WholeMillis(answer->free_within())}},
                 absl::StrCat(text, "\n"));
   return kExitOk;
 }
@@ -181,7 +183,7 @@ int Execute(const GlobalOptions& global, const ForceReleaseOptions& options) {
                  {"ended", answer->ended()},
                  {"overlap_possible", answer->overlap_possible()},
                  {"holders", json::array()}};
-  if (answer->has_free_within()) object["free_within_ms"] = Millis(answer->free_within());
+  if (answer->has_free_within()) object["free_within_ms"] = WholeMillis(answer->free_within());
   for (const v1::Holder& holder : answer->holders()) object["holders"].push_back(ToJson(holder));
   report.Answer(object, TextOf(options.key, *answer));
   const bool stays = answer->ended() == 0 && answer->holders_size() > 0;

@@ -15,7 +15,7 @@ namespace {
 // The deadline may have been set earlier by a command line that was stopped right after it.
 constexpr absl::Duration kLookEvery = absl::Milliseconds(200);
 // How long a killed process may take before the guard looks after its orders again.
-constexpr absl::Duration kPatience = absl::Milliseconds(200);
+constexpr absl::Duration kGuardTimeout = absl::Milliseconds(200);
 
 int EndsOfChildren() {
   sigset_t child;
@@ -42,7 +42,7 @@ void GuardDuty::Do() {
     Wait();
     TellEnds(ReapChildren(watched_));
     if (has_order_) TakeOrder();
-    if (KillAt() <= clock_.Now()) KillAll(clock_.Now() + kPatience);
+    if (KillAt() <= clock_.Now()) KillAll(clock_.Now() + kGuardTimeout);
   }
 }
 

@@ -58,8 +58,8 @@ struct Described {
 };
 
 // `lease`: as asked for.
-Described Describe(const GlobalOptions& global, const v1::Grant& grant,
-                   std::optional<absl::Duration> lease, absl::Duration remaining) {
+Described DescribeGrant(const GlobalOptions& global, const v1::Grant& grant,
+                        std::optional<absl::Duration> lease, absl::Duration remaining) {
   json object = ToJson(grant);
   object["acquired"] = true;
   object["valid_for_ms"] = absl::ToInt64Milliseconds(remaining);
@@ -84,7 +84,7 @@ void AnswerGrants(const Report& report, const GlobalOptions& global,
   json locks = json::array();
   std::string text;
   for (const v1::Grant& grant : grants) {
-    Described one = Describe(global, grant, lease, Remaining(sent, client::TimesOf(grant)));
+    Described one = DescribeGrant(global, grant, lease, Remaining(sent, client::TimesOf(grant)));
     absl::StrAppend(&text, one.text);
     locks.push_back(std::move(one.object));
   }

@@ -14,7 +14,7 @@ namespace holdfast::cli {
 namespace {
 
 // For a daemon that does not answer, beyond the time that is measured.
-constexpr absl::Duration kPatience = absl::Seconds(10);
+constexpr absl::Duration kPairTimeout = absl::Seconds(10);
 
 }  // namespace
 
@@ -37,7 +37,7 @@ absl::StatusOr<PairFigures> PairLoad::Run(absl::Duration span) {
     const std::chrono::nanoseconds nanos(absl::ToInt64Nanoseconds(limit));
     return changed_.wait_for(lock, nanos, [&] { return until || link_ended_; });
   };
-  if (!wait(span + kPatience, over_)) {
+  if (!wait(span + kPairTimeout, over_)) {
     failure_ = absl::UnavailableError("the daemon has stopped answering");
   }
   lock.unlock();

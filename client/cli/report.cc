@@ -23,7 +23,7 @@ int64_t Millis(const google::protobuf::Duration& duration) {
   return absl::ToInt64Milliseconds(FromMessage(duration));
 }
 
-std::string ReasonOf(const v1::AcquireResponse& answer) {
+std::string RefusalReason(const v1::AcquireResponse& answer) {
   const std::string name = v1::NotAcquiredReason_Name(answer.reason());
   const absl::string_view prefix = "NOT_ACQUIRED_REASON_";
   return name.substr(std::min(prefix.size(), name.size()));
@@ -100,7 +100,7 @@ int Report::Failure(const absl::Status& status) const {
 void Report::Busy(const std::string& key, const v1::AcquireResponse& answer) const {
   json object = {{"acquired", false},
                  {"key", key},
-                 {"reason", ReasonOf(answer)},
+                 {"reason", RefusalReason(answer)},
                  {"queue_length", answer.queue_length()},
                  {"holders", json::array()}};
   std::string text = absl::StrCat(key, " is busy");

@@ -17,7 +17,7 @@ namespace holdfast::cli {
 namespace {
 
 // How long the processes that a killed guard left behind may take to end.
-constexpr absl::Duration kPatience = absl::Seconds(1);
+constexpr absl::Duration kEventTimeout = absl::Seconds(1);
 
 }  // namespace
 
@@ -94,7 +94,7 @@ void Supervisor::OnGuardGone() {
     while (!command.ended && waitpid(command_, &command.status, 0) < 0 && errno == EINTR) {
     }
   } else {
-    EndDescendants(clock_.Now() + kPatience, clock_, command);
+    EndDescendants(clock_.Now() + kEventTimeout, clock_, command);
   }
   if (!ended_) outcome_.exit_code = ExitCodeOf(command.status);
   outcome_.interrupted = ended_ = none_left_ = true;

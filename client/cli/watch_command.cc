@@ -25,7 +25,7 @@ std::string KindName(v1::WatchEventKind kind) {
   return Lower(v1::WatchEventKind_Name(kind), "WATCH_EVENT_KIND_");
 }
 
-json ToJson(const v1::WatchEvent& event) {
+json EventJson(const v1::WatchEvent& event) {
   json object = {{"event", KindName(event.kind())}};
   if (event.kind() == v1::WATCH_EVENT_KIND_GAP) return object;
   object["key"] = event.key();
@@ -80,7 +80,7 @@ int Execute(const GlobalOptions& global, const WatchOptions& options) {
   const absl::Status status = client::Client(*channel).Watch(
       request, [&] { report.Note("watching", "watching; end it with ctrl-c"); },
       [&](const v1::WatchEvent& event) {
-        report.Answer(ToJson(event), TextOf(event));
+        report.Answer(EventJson(event), TextOf(event));
         return true;
       });
   return status.ok() ? kExitOk : report.Failure(status);

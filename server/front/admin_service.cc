@@ -16,7 +16,7 @@ template <class Base>
 using Calls = v1::AdminService::WithRawMethod_ForceRelease<
     v1::AdminService::WithRawMethod_ListSessions<v1::AdminService::WithRawMethod_CloseSession<
         v1::AdminService::WithRawMethod_Drain<v1::AdminService::WithRawMethod_Diagnose<Base>>>>>;
-using Methods = Calls<v1::AdminService::Service>;
+using AdminMethods = Calls<v1::AdminService::Service>;
 
 // What an operator does to others is worth a line, whatever comes of it.
 void LogForced(const engine::ForceRelease& command, const std::string& peer) {
@@ -27,21 +27,21 @@ void LogForced(const engine::ForceRelease& command, const std::string& peer) {
            {"peer", peer}});
 }
 
-class AdminService final : public ServiceOf<Methods> {
+class AdminService final : public ServiceOf<AdminMethods> {
  public:
   explicit AdminService(const Front& front) : front_(front) {}
 
   void Serve(grpc::ServerCompletionQueue* queue) override {
-    ServeUnary(queue, &Methods::RequestForceRelease,
+    ServeUnary(queue, &AdminMethods::RequestForceRelease,
                [this](auto call) { ForceRelease(std::move(call)); });
-    ServeUnary(queue, &Methods::RequestCloseSession,
+    ServeUnary(queue, &AdminMethods::RequestCloseSession,
                [this](auto call) { CloseSession(std::move(call)); });
-    ServeUnary(queue, &Methods::RequestDrain, [this](auto call) { Drain(std::move(call)); });
-    ServeUnary(queue, &Methods::RequestDiagnose, [](auto call) {
+    ServeUnary(queue, &AdminMethods::RequestDrain, [this](auto call) { Drain(std::move(call)); });
+    ServeUnary(queue, &AdminMethods::RequestDiagnose, [](auto call) {
       const grpc::Status status = ToGrpcStatus(Unsupported("diagnose"), call->context);
       ShortCall::Fail(std::move(call), status);
     });
-    ServeWriter(queue, &Methods::RequestListSessions, [this](auto call) {
+    ServeWriter(queue, &AdminMethods::RequestListSessions, [this](auto call) {
       auto listing = ListSessions(call->request);
       PagedCall::Start(front_, std::move(call), std::move(listing));
     });

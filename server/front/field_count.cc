@@ -15,7 +15,7 @@ using google::protobuf::io::CodedInputStream;
 
 constexpr size_t kBytesOfField = 2;  // at least
 // Messages of ours nest three deep.
-constexpr int kMaxDepth = 8;
+constexpr int kMaxCountedDepth = 8;
 
 struct Counter {
   CodedInputStream* input;
@@ -34,7 +34,8 @@ struct Counter {
       const FieldDescriptor* const field =
           type.FindFieldByNumber(WireFormatLite::GetTagFieldNumber(tag));
       const bool message = field != nullptr && field->type() == FieldDescriptor::TYPE_MESSAGE &&
-                           wire == WireFormatLite::WIRETYPE_LENGTH_DELIMITED && depth < kMaxDepth;
+                           wire == WireFormatLite::WIRETYPE_LENGTH_DELIMITED &&
+                           depth < kMaxCountedDepth;
       if (message ? !CountInner(*field->message_type(), depth)
                   : !WireFormatLite::SkipField(input, tag)) {
         return false;

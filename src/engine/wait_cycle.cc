@@ -9,15 +9,15 @@ namespace holdfast::engine {
 namespace {
 
 // A waiter on the way from the start, and what is still to be tried from it.
-struct Step {
+struct PathStep {
   LocalId waiter = 0;
   std::vector<WaitEdge> edges;
   size_t next = 0;  // the one before it is the way to the next step
 };
 
-WaitCycle CycleOf(const std::vector<Step>& path) {
+WaitCycle CycleOf(const std::vector<PathStep>& path) {
   WaitCycle cycle;
-  for (const Step& step : path) {
+  for (const PathStep& step : path) {
     cycle.waiters.push_back(step.waiter);
     if (!step.edges[step.next - 1].certain) cycle.doubtful.push_back(step.waiter);
   }
@@ -32,10 +32,10 @@ std::optional<WaitCycle> FindCycle(LocalId start,
   if (*budget == 0) return std::nullopt;
   --*budget;
   absl::flat_hash_set<LocalId> seen = {start};
-  std::vector<Step> path;
-  path.push_back(Step{start, edges_of(start)});
+  std::vector<PathStep> path;
+  path.push_back(PathStep{start, edges_of(start)});
   while (!path.empty()) {
-    Step& step = path.back();
+    PathStep& step = path.back();
     if (step.next == step.edges.size()) {
       path.pop_back();
       continue;
@@ -44,7 +44,8 @@ std::optional<WaitCycle> FindCycle(LocalId start,
     if (to == start) return CycleOf(path);
     if (*budget == 0) return std::nullopt;
     --*budget;
-    if (path.size() < max_length && seen.insert(to).second) path.push_back(Step{to, edges_of(to)});
+    if (path.size() < max_length && seen.insert(to).second)
+      path.push_back(PathStep{to, edges_of(to)});
   }
   return std::nullopt;
 }

@@ -7,13 +7,14 @@ file(GLOB files CONFIGURE_DEPENDS *_bench.cc)
 list(FILTER files EXCLUDE REGEX "engine_instructions") # which sees no daemon, and the insides of one
 set(libraries holdfast_proto holdfast_base holdfast_store_redis hiredis CLI11::CLI11
   nlohmann_json::nlohmann_json allocator)
-add_library(bench_loads STATIC ${shared})
+holdfast_unity_sources(units bench_loads ${shared})
+add_library(bench_loads STATIC ${units})
 target_link_libraries(bench_loads PUBLIC ${libraries} PRIVATE holdfast_options)
-_holdfast_precompile(bench_loads ${libraries})
+holdfast_precompile(bench_loads ${libraries})
 
 add_library(bench_echo STATIC echo/server.cc)
 target_link_libraries(bench_echo PUBLIC holdfast_proto allocator PRIVATE holdfast_options)
-_holdfast_precompile(bench_echo holdfast_proto)
+holdfast_precompile(bench_echo holdfast_proto)
 holdfast_bench(echo_server SOURCES echo/echo_server.cc DEPS bench_echo holdfast_proto)
 holdfast_bench(relay_server SOURCES echo/relay_server.cc DEPS bench_echo bench_loads ${libraries})
 add_custom_target(bench_programs DEPENDS holdfastd echo_server relay_server)
@@ -33,6 +34,7 @@ holdfast_bench(engine_instructions_bench SOURCES engine_instructions_bench.cc
 add_dependencies(bench_programs engine_instructions_bench)
 
 # That it runs, not how fast.
+add_custom_target(bench_smoke_programs ALL DEPENDS speed_bench echo_server relay_server)
 add_test(NAME bench_smoke COMMAND speed_bench --rounds 1 --round-ms 20 --idle-sessions 20
   --many-sessions 20 --held-grants 1000 --held-lease-ms 1500)
 holdfast_test_properties(bench_smoke LABEL bench TIMEOUT 60)

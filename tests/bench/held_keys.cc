@@ -12,12 +12,12 @@ constexpr int kKeysPerSession = 50'000;
 constexpr int kInFlightPerSession = 256;
 constexpr absl::Duration kLongest = absl::Minutes(2);
 
-std::string KeyName(int key) { return absl::StrCat("bench:held:", key); }
+std::string HeldKeyName(int key) { return absl::StrCat("bench:held:", key); }
 
 }  // namespace
 
 std::string HeldKeys::NameInRedis(int key) {
-  return absl::StrCat("holdfast:default:", KeyName(key));
+  return absl::StrCat("holdfast:default:", HeldKeyName(key));
 }
 
 absl::Status HeldKeys::Take(const std::string& address, int count, absl::Duration lease) {
@@ -56,7 +56,7 @@ absl::Status HeldKeys::Take(const std::string& address, int count, absl::Duratio
 void HeldKeys::Acquire(Session& session) {
   if (session.next == session.end || clock_.Now() >= limit_) return;
   v1::AcquireRequest& acquire = *session.stream->Add().mutable_acquire();
-  acquire.set_key(KeyName(session.next++));
+  acquire.set_key(HeldKeyName(session.next++));
   acquire.mutable_lease()->set_seconds(absl::ToInt64Seconds(lease_));
   acquire.mutable_lease()->set_nanos(
       static_cast<int32_t>(absl::ToInt64Nanoseconds(lease_ % absl::Seconds(1))));

@@ -30,16 +30,19 @@ std::string CallOf(const std::string& sha, absl::string_view key) {
 
 // One asynchronous connection, and the smallest loop there is: what the answers of one read bring
 // about goes out in one write.
-class PairsLoad {
+class RedisPairsLoad {
  public:
-  PairsLoad(redisAsyncContext* context, const Scripts& scripts, int in_flight) : context_(context) {
+  RedisPairsLoad(redisAsyncContext* context, const Scripts& scripts, int in_flight)
+      : context_(context) {
     for (int i = 0; i < in_flight; ++i) {
       const std::string key = absl::StrCat("bench:floor:", i);
       pairs_.push_back({this, {CallOf(scripts.acquire, key), CallOf(scripts.release, key)}, 0});
     }
     context_->ev.data = this;
-    context_->ev.addWrite = [](void* self) { static_cast<PairsLoad*>(self)->writing_ = true; };
-    context_->ev.delWrite = [](void* self) { static_cast<PairsLoad*>(self)->writing_ = false; };
+    context_->ev.addWrite = [](void* self) { static_cast<RedisPairsLoad*>(self)->writing_ = true; };
+    context_->ev.delWrite = [](void* self) {
+      static_cast<RedisPairsLoad*>(self)->writing_ = false;
+    };
   }
 
   absl::StatusOr<double> Run(absl::Duration span) {
@@ -59,7 +62,7 @@ class PairsLoad {
 
  private:
   struct Pair {
-    PairsLoad* load;
+    RedisPairsLoad* load;
     std::array<std::string, 2> wires;  // acquire, release
     size_t next;
   };
@@ -73,7 +76,7 @@ class PairsLoad {
   static void OnReply(redisAsyncContext*, void* data, void* of) {
     auto* reply = static_cast<redisReply*>(data);
     Pair& pair = *static_cast<Pair*>(of);
-    PairsLoad& load = *pair.load;
+    RedisPairsLoad& load = *pair.load;
     --load.busy_;
     const bool acquired = pair.next == 0;
     if (reply == nullptr || reply->integer != (acquired ? -1 : 1)) {
@@ -107,7 +110,7 @@ absl::StatusOr<double> RedisPairsPerSecond(const RedisPlace& place, int in_fligh
   redisAsyncContext* context = place.path.empty() ? redisAsyncConnect("127.0.0.1", place.port)
                                                   : redisAsyncConnectUnix(place.path.c_str());
   if (context == nullptr || context->err != 0) return RedisFailed("cannot connect");
-  PairsLoad load(context, {*acquire, *release}, in_flight);
+  RedisPairsLoad load(context, {*acquire, *release}, in_flight);
   const absl::StatusOr<double> result = load.Run(span);
   redisAsyncFree(context);
   return result;

@@ -7,7 +7,7 @@ namespace holdfast::bench {
 namespace {
 
 constexpr int kStreamsPerConnection = 100;
-constexpr int kInFlight = 10;
+constexpr int kRingInFlight = 10;
 
 }  // namespace
 
@@ -38,7 +38,7 @@ absl::Status SessionRing::Open(const std::string& address, int sessions) {
 absl::StatusOr<double> SessionRing::Run(absl::Duration span) {
   count_ = 0;
   end_ = clock_.Now() + span;
-  for (int i = 0; i < kInFlight; ++i) Acquire();
+  for (int i = 0; i < kRingInFlight; ++i) Acquire();
   const absl::Status status = loop_.RunUntil([this] { return busy_ == 0 || !failure_.ok(); });
   if (!status.ok()) return status;
   if (!failure_.ok()) return failure_;

@@ -6,7 +6,7 @@
 namespace holdfast::testing {
 namespace {
 
-constexpr absl::Duration kShort = absl::Milliseconds(150);
+constexpr absl::Duration kShortTime = absl::Milliseconds(150);
 constexpr absl::Duration kDelay = absl::Milliseconds(400);
 
 class DelayTest : public StoreTest {
@@ -51,24 +51,24 @@ TEST_P(DelayTest, AHoldThatEndsAbnormallyKeepsTheKeyBack) {
 
 TEST_P(DelayTest, ALeaseThatRanOutKeepsTheKeyBack) {
   AcquireOp op = Delayed(Hold("k", "a"));
-  op.lease = kShort;
+  op.lease = kShortTime;
   const BootTime before = loop_.clock().Now();
   Expect<Granted>(op);
   const absl::Duration free_in = Expect<Busy>(Acquire(Hold("k", "b"))).free_in;
-  EXPECT_GT(free_in, kShort);
-  EXPECT_LE(free_in, kShort + kDelay);
+  EXPECT_GT(free_in, kShortTime);
+  EXPECT_LE(free_in, kShortTime + kDelay);
   ASSERT_TRUE(loop_.RunUntil([&] { return Look().holders.empty(); }));
-  EXPECT_LT(loop_.clock().Now() - before, kShort + kDelay) << "kept back, but held by nobody";
+  EXPECT_LT(loop_.clock().Now() - before, kShortTime + kDelay) << "kept back, but held by nobody";
   EXPECT_FALSE(Look().free());
   EXPECT_FALSE(Expect<HoldGone>(Release(op.hold)).held_by_other);
   EXPECT_TRUE(Expect<Busy>(Delayed(Hold("k", "a"))).holders.empty()) << "not even to its owner";
   AcquireWhenFree(Acquire(Hold("k", "b")), absl::Seconds(5));
-  EXPECT_GE(loop_.clock().Now() - before, kShort + kDelay - kClockTolerance);
+  EXPECT_GE(loop_.clock().Now() - before, kShortTime + kDelay - kClockTolerance);
 }
 
 TEST_P(DelayTest, ARenewalMovesTheDelayOn) {
   AcquireOp op = Delayed(Hold("k", "a"));
-  op.lease = kShort;
+  op.lease = kShortTime;
   Expect<Granted>(op);
   EXPECT_EQ(Expect<Renewed>(RenewOp{op.hold, absl::Seconds(20)}).lease_remaining,
             absl::Seconds(20));
@@ -107,7 +107,7 @@ TEST_P(DelayTest, ADeadPermitStaysTaken) {
   AcquireOp op = Delayed(Hold("k", "a"));
   op.mode = Mode::kPermit;
   op.limit = 2;
-  op.lease = kShort;
+  op.lease = kShortTime;
   const BootTime before = loop_.clock().Now();
   Expect<Granted>(op);
   op.hold = Hold("k", "b");
@@ -117,7 +117,7 @@ TEST_P(DelayTest, ADeadPermitStaysTaken) {
   op.hold = Hold("k", "c");
   EXPECT_LE(Expect<Busy>(op).free_in, kDelay);
   AcquireWhenFree(op, absl::Seconds(5));
-  EXPECT_GE(loop_.clock().Now() - before, kShort + kDelay - kClockTolerance);
+  EXPECT_GE(loop_.clock().Now() - before, kShortTime + kDelay - kClockTolerance);
   Expect<Released>(Release(Hold("k", "b"), ReleaseKind::kAll));
   op.hold = Hold("k", "d");
   Expect<Busy>(op);

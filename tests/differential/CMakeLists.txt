@@ -2,5 +2,5 @@
 # More lists: HOLDFAST_DIFFERENTIAL_LISTS=N build/bin/tests/differential
 file(GLOB sources CONFIGURE_DEPENDS *.cc)
 holdfast_test(differential LABEL differential
-  SOURCES ${sources} ${CMAKE_SOURCE_DIR}/tests/support/redis_server.cc
-  DEPS holdfast_store_memory holdfast_store_redis TIMEOUT 300)
+  SOURCES ${sources}
+  DEPS test_support holdfast_store_memory holdfast_store_redis TIMEOUT 300)

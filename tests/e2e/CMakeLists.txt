@@ -27,7 +27,7 @@ foreach(file IN LISTS files)
   get_filename_component(name ${file} NAME_WE)
   string(REGEX REPLACE "_test$" "" name ${name})
   add_test(NAME e2e_${name} COMMAND ${HOLDFAST_PYTHON} -m pytest -q -p no:cacheprovider ${file})
-  holdfast_test_properties(e2e_${name} LABEL e2e TIMEOUT 180
+  holdfast_test_properties(e2e_${name} LABEL e2e TIMEOUT 360
     ENVIRONMENT PYTHONPATH=${python_stubs} PYTHONDONTWRITEBYTECODE=1)
 endforeach()
 

@@ -12,7 +12,7 @@ namespace {
 
 using ::testing::IsSupersetOf;
 
-constexpr char kKey[] = "t:default:k";
+constexpr char kModeKey[] = "t:default:k";
 
 class RedisModesTest : public RedisTest {
  protected:
@@ -34,7 +34,7 @@ class RedisModesTest : public RedisTest {
   }
   int64_t Ttl() {
     int64_t ttl = 0;
-    EXPECT_TRUE(absl::SimpleAtoi(server_->Get({"PTTL", kKey}), &ttl));
+    EXPECT_TRUE(absl::SimpleAtoi(server_->Get({"PTTL", kModeKey}), &ttl));
     return ttl;
   }
 
@@ -50,7 +50,7 @@ TEST_F(RedisModesTest, ReadersAreOneHashOfOwnersToCounts) {
   again.hold.hold_id = "second";
   again.note = "note";
   As<Granted>(client_->Ask(again));
-  const std::vector<std::string> fields = Fields(kKey);
+  const std::vector<std::string> fields = Fields(kModeKey);
   EXPECT_THAT(fields, IsSupersetOf(
                           {std::string("a-of-sixteen-bytes=1"), std::string("b-of-sixteen-bytes=2"),
                            std::string("#m=s"), absl::StrCat("#t=", granted.token),
@@ -58,17 +58,17 @@ TEST_F(RedisModesTest, ReadersAreOneHashOfOwnersToCounts) {
   EXPECT_EQ(fields.size(), 4u + 3 * 2 + 1);
   EXPECT_GT(Ttl(), 15'000) << "the latest deadline";
   As<Released>(client_->Ask(Release(Hold("k", "a"))));
-  EXPECT_EQ(Field(kKey, "a-of-sixteen-bytes"), "(nil)");
+  EXPECT_EQ(Field(kModeKey, "a-of-sixteen-bytes"), "(nil)");
   As<Released>(client_->Ask(Release(Hold("k", "b"))));
-  EXPECT_EQ(Field(kKey, "b-of-sixteen-bytes"), "1");
+  EXPECT_EQ(Field(kModeKey, "b-of-sixteen-bytes"), "1");
   EXPECT_TRUE(As<Released>(client_->Ask(Release(again.hold))).freed);
   EXPECT_EQ(KeysLeft(), 0);
 }
 
 TEST_F(RedisModesTest, PermitsSayTheirLimit) {
   As<Granted>(client_->Ask(Permit("a", 7)));
-  EXPECT_EQ(Field(kKey, "#m"), "p7");
-  EXPECT_EQ(Field(kKey, "#t"), "(nil)");
+  EXPECT_EQ(Field(kModeKey, "#m"), "p7");
+  EXPECT_EQ(Field(kModeKey, "#t"), "(nil)");
   EXPECT_TRUE(As<Released>(client_->Ask(Release(Hold("k", "a"), ReleaseKind::kAll))).freed);
   EXPECT_EQ(KeysLeft(), 0);
 }
@@ -76,19 +76,19 @@ TEST_F(RedisModesTest, PermitsSayTheirLimit) {
 TEST_F(RedisModesTest, ReadersAndPermitsKeepForeignProgramsOut) {
   for (const AcquireOp& op : {Read("a"), Permit("a", 3)}) {
     As<Granted>(client_->Ask(op));
-    EXPECT_EQ(server_->Get({"EXISTS", kKey}), "1");
-    EXPECT_EQ(server_->Get({"HEXISTS", kKey, "foreigner"}), "0");
+    EXPECT_EQ(server_->Get({"EXISTS", kModeKey}), "1");
+    EXPECT_EQ(server_->Get({"HEXISTS", kModeKey, "foreigner"}), "0");
     As<Released>(client_->Ask(Release(op.hold)));
-    EXPECT_EQ(server_->Get({"EXISTS", kKey}), "0");
+    EXPECT_EQ(server_->Get({"EXISTS", kModeKey}), "0");
   }
 }
 
 TEST_F(RedisModesTest, AForeignLockKeepsReadersAndPermitsOut) {
-  server_->Run({"HINCRBY", kKey, "foreigner", "1"});
-  server_->Run({"PEXPIRE", kKey, "20000"});
+  server_->Run({"HINCRBY", kModeKey, "foreigner", "1"});
+  server_->Run({"PEXPIRE", kModeKey, "20000"});
   EXPECT_TRUE(As<Busy>(client_->Ask(Read("a"))).holders.at(0).foreign);
   EXPECT_TRUE(As<Busy>(client_->Ask(Permit("a", 3))).holders.at(0).foreign);
-  server_->Run({"DEL", kKey});
+  server_->Run({"DEL", kModeKey});
   As<Granted>(client_->Ask(Read("a")));
 }
 
@@ -96,13 +96,13 @@ TEST_F(RedisModesTest, AForeignLockKeepsReadersAndPermitsOut) {
 // writer.
 TEST_F(RedisModesTest, TheirRecordsAreNotThoseOfExclusiveHolds) {
   As<Granted>(client_->Ask(Read("a")));
-  EXPECT_EQ(Field(kKey, "#hhold-a-s1").substr(0, 2), "m1");
+  EXPECT_EQ(Field(kModeKey, "#hhold-a-s1").substr(0, 2), "m1");
 }
 
 TEST_F(RedisModesTest, AnOwnerThatWasRemovedFromOutsideHoldsNothing) {
   As<Granted>(client_->Ask(Read("a")));
   As<Granted>(client_->Ask(Read("b")));
-  server_->Run({"HDEL", kKey, "a-of-sixteen-bytes"});
+  server_->Run({"HDEL", kModeKey, "a-of-sixteen-bytes"});
   RenewOp renew{Hold("k", "a"), absl::Seconds(20)};
   for (const Mode hint : {Mode::kShared, Mode::kExclusive}) {
     renew.mode = hint;
@@ -135,7 +135,7 @@ TEST_F(RedisModesTest, TheHashOutlivesTheLeaseByTheReleaseDelay) {
   AcquireOp op = Acquire(Hold("k", "a"), absl::Seconds(2), "op");
   op.release_delay = absl::Seconds(7);
   As<Granted>(client_->Ask(op));
-  EXPECT_EQ(Field(kKey, "#d"), "7000");
+  EXPECT_EQ(Field(kModeKey, "#d"), "7000");
   EXPECT_GT(Ttl(), 8'000);
   EXPECT_LE(Ttl(), 9'000);
   As<Renewed>(client_->Ask(RenewOp{op.hold, absl::Seconds(10)}));
@@ -143,7 +143,7 @@ TEST_F(RedisModesTest, TheHashOutlivesTheLeaseByTheReleaseDelay) {
   As<Released>(client_->Ask(Release(op.hold, ReleaseKind::kAll)));
   EXPECT_GT(Ttl(), 6'000);
   EXPECT_LE(Ttl(), 7'000);
-  EXPECT_EQ(Fields(kKey).size(), 1u);
+  EXPECT_EQ(Fields(kModeKey).size(), 1u);
 }
 
 TEST_F(RedisModesTest, ReadersRenewAndReleaseWhenRedisIsFull) {

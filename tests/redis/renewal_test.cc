@@ -13,7 +13,7 @@ namespace {
 using ::testing::HasSubstr;
 using ::testing::Not;
 
-constexpr char kKey[] = "t:default:k";
+constexpr char kRenewedKey[] = "t:default:k";
 
 class RenewalTest : public RedisTest {
  protected:
@@ -33,7 +33,7 @@ class RenewalTest : public RedisTest {
   }
   int64_t Left() {
     int64_t ms = 0;
-    EXPECT_TRUE(absl::SimpleAtoi(server_->Get({"PTTL", kKey}), &ms));
+    EXPECT_TRUE(absl::SimpleAtoi(server_->Get({"PTTL", kRenewedKey}), &ms));
     return ms;
   }
 
@@ -99,9 +99,9 @@ TEST_F(RenewalTest, ALaterHoldOfTheOwnerKeepsItsEndAndItsReleaseDelay) {
 }
 
 TEST_F(RenewalTest, WhatSomebodyElseHasTakenIsNotRenewed) {
-  server_->Run({"HDEL", kKey, hold_.owner});
+  server_->Run({"HDEL", kRenewedKey, hold_.owner});
   EXPECT_FALSE(std::holds_alternative<Renewed>(Renew()));
-  server_->Run({"DEL", kKey});
+  server_->Run({"DEL", kRenewedKey});
   As<Granted>(client_->Ask(Acquire(Hold("k", "b"), absl::Seconds(5))));
   EXPECT_TRUE(As<HoldGone>(Renew()).held_by_other);
   EXPECT_LE(Left(), 5'000);

@@ -21,7 +21,7 @@ using versioned::Version;
 using Kind = versioned::Reply::Kind;
 
 // An answer may take 3 s, an election 2 s, and this machine is busy.
-constexpr absl::Duration kSoon = absl::Seconds(30);
+constexpr absl::Duration kEtcdTimeout = absl::Seconds(30);
 
 class EtcdFaults : public ::testing::Test {
  protected:
@@ -73,7 +73,7 @@ TEST_F(EtcdFaults, NothingIsLostOrDoneTwiceWhenTheLeaderDies) {
           }
           return reached;
         },
-        kSoon);
+        kEtcdTimeout);
   };
   ASSERT_TRUE(all_reach(10));
   for (int round = 0; round < 2; ++round) {
@@ -104,7 +104,7 @@ TEST_F(EtcdFaults, WithoutAMajorityRequestsAreAnsweredUntilItIsBack) {
   }
   EXPECT_FALSE(client_->up);
   ASSERT_TRUE(cluster_->Launch(0));
-  ASSERT_TRUE(loop_.RunUntil([&] { return client_->up; }, kSoon));
+  ASSERT_TRUE(loop_.RunUntil([&] { return client_->up; }, kEtcdTimeout));
   EXPECT_NE(client_->Read("k").now.value, "");
 }
 
@@ -132,15 +132,15 @@ TEST_F(EtcdFaults, ASilentMemberIsLeftAndWhatItHadIsNeverCarriedOut) {
                                 });
     }
     ASSERT_TRUE(loop_.RunUntil([&] { return answered == kChanges; }));
-    ASSERT_TRUE(loop_.RunUntil([&] { return client_->up; }, kSoon));
+    ASSERT_TRUE(loop_.RunUntil([&] { return client_->up; }, kEtcdTimeout));
     std::map<std::string, Version> seen;
     for (int i = 0; i < kChanges; ++i) {
       const std::string name = absl::StrCat(key, i);
       seen[name] = client_->Read(name).now.version;
     }
     cluster_->Continue(member);
-    ASSERT_TRUE(loop_.RunUntil([&] { return cluster_->IsWhole(); }, kSoon));
-    ASSERT_TRUE(loop_.RunUntil([&] { return client_->up; }, kSoon));
+    ASSERT_TRUE(loop_.RunUntil([&] { return cluster_->IsWhole(); }, kEtcdTimeout));
+    ASSERT_TRUE(loop_.RunUntil([&] { return client_->up; }, kEtcdTimeout));
     for (const auto& [name, version] : seen) {
       const Reply reply = client_->Read(name);
       ASSERT_EQ(reply.kind, Kind::kDone) << reply.failure.message;

@@ -4,4 +4,4 @@ file(GLOB sources CONFIGURE_DEPENDS *.cc)
 holdfast_test(sim LABEL sim SOURCES ${sources} DEPS holdfast_engine holdfast_store_memory TIMEOUT 300)
 # Sanitizers make a schedule five times as long.
 target_compile_definitions(sim PRIVATE HOLDFAST_SIM_DEFAULT_SEEDS=$<IF:$<BOOL:${HOLDFAST_SANITIZE}>,10000,100000>)
-set_tests_properties(sim PROPERTIES PROCESSORS 2)
+set_tests_properties(sim PROPERTIES PROCESSORS 4)

@@ -24,11 +24,11 @@ extern char** environ;
 namespace holdfast::testing {
 namespace {
 
-constexpr absl::Duration kPatience = absl::Seconds(30);
+constexpr absl::Duration kEtcdTimeout = absl::Seconds(30);
 
 bool WaitUntil(const std::function<bool()>& done) {
   const MachineClock clock;
-  const BootTime limit = clock.Now() + kPatience;
+  const BootTime limit = clock.Now() + kEtcdTimeout;
   while (!done()) {
     if (clock.Now() > limit) return false;
     poll(nullptr, 0, 10);

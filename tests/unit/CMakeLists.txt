@@ -2,7 +2,7 @@
 # One program a floor: links are slow, and a floor's tests may reach no further than the floor does.
 function(unit_tests floor)
   file(GLOB sources CONFIGURE_DEPENDS ${floor}/*_test.cc)
-  holdfast_test(unit_${floor} LABEL unit SOURCES ${sources} DEPS ${ARGN} TIMEOUT 60)
+  holdfast_test(unit_${floor} LABEL unit SOURCES ${sources} DEPS ${ARGN} TIMEOUT 180)
 endfunction()
 
 unit_tests(base holdfast_base)
@@ -13,9 +13,7 @@ unit_tests(store_memory holdfast_store_memory)
 unit_tests(store_redis holdfast_store_redis)
 unit_tests(store_redlock holdfast_store_redlock holdfast_store_table)
 unit_tests(store_etcd holdfast_store_etcd)
-unit_tests(store_versioned holdfast_store_versioned)
-target_sources(unit_store_versioned PRIVATE ${CMAKE_SOURCE_DIR}/tests/support/local_service.cc
-  ${CMAKE_SOURCE_DIR}/tests/support/test_loop.cc)
+unit_tests(store_versioned holdfast_store_versioned test_support)
 unit_tests(store_zookeeper holdfast_store_zookeeper)
 unit_tests(server holdfast_server)
 unit_tests(client holdfast_client holdfast_cli)

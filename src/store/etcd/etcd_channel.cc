@@ -13,7 +13,7 @@
 namespace holdfast::etcd {
 namespace {
 
-constexpr size_t kMostBytes = size_t{1} << 20;
+constexpr size_t kMaxFileBytes = size_t{1} << 20;
 // A few records of the largest size; a listing that has more asks for fewer.
 constexpr int kMostBytesOfAnswer = 32 << 20;
 constexpr int kPingMillis = 10'000;  // etcd refuses more than one in 5 s
@@ -22,10 +22,10 @@ constexpr int kPingLimitMillis = 3'000;
 absl::StatusOr<PemFile> Read(absl::string_view option, const std::string& path) {
   PemFile read{absl::StrCat("store URL: ", option, " file ", path), ""};
   std::ifstream file(path, std::ios::binary);
-  read.text.resize(kMostBytes + 1);
+  read.text.resize(kMaxFileBytes + 1);
   file.read(read.text.data(), static_cast<std::streamsize>(read.text.size()));
   read.text.resize(static_cast<size_t>(file.gcount()));
-  if (file.bad() || read.text.empty() || read.text.size() > kMostBytes) {
+  if (file.bad() || read.text.empty() || read.text.size() > kMaxFileBytes) {
     return absl::InvalidArgumentError(
         absl::StrCat(read.where, ": it cannot be read, is empty or too long"));
   }

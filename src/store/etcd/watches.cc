@@ -8,7 +8,7 @@
 namespace holdfast::etcd {
 namespace {
 
-constexpr int kMostLogins = 2;  // for one watch
+constexpr int kMaxWatchLogins = 2;  // for one watch
 
 }  // namespace
 
@@ -107,7 +107,7 @@ void Watches::OnBegun(Lane& lane, const rpc::WatchResponse& response) {
   Leave(watch);
   const grpc::Status why(grpc::StatusCode::PERMISSION_DENIED, response.cancel_reason());
   const bool again = VerdictOn(why) == Verdict::kTokenRefused && calls_->has_login() &&
-                     watch->refused_tokens++ < kMostLogins;
+                     watch->refused_tokens++ < kMaxWatchLogins;
   if (!again) return OnRefused(watch, why);
   const auto begin = [this, watch, refused = &lane] {
     if (lane_.get() == refused) OpenLane();

@@ -26,7 +26,7 @@ namespace {
 using nlohmann::json;
 
 // 1: the records are CBOR.
-constexpr int64_t kFormat = 2;
+constexpr int64_t kFolderFormat = 2;
 constexpr char kHeader[] = "state.json";
 constexpr char kTokens[] = "tokens";
 constexpr char kHolds[] = "holds.lmdb";
@@ -205,10 +205,11 @@ absl::Status StateFolder::ReadHeader(Header* found) const {
   absl::Status unreadable = absl::NotFoundError("state.json cannot be read");
   if (!object.is_object()) return unreadable;
   const auto format = Number(object, "format");
-  if (format.has_value() && *format > kFormat) {
-    return Fail(Reason::kUnsupported, "store",
-                absl::StrCat("the state folder ", options_.path, " has format ", *format,
-                             ", this holdfastd knows up to ", kFormat, ": use the newer one"));
+  if (format.has_value() && *format > kFolderFormat) {
+    return Fail(
+        Reason::kUnsupported, "store",
+        absl::StrCat("the state folder ", options_.path, " has format ", *format,
+                     ", this holdfastd knows up to ", kFolderFormat, ": use the newer one"));
   }
   const auto boot = object.find("boot_id");
   const auto opened = Number(object, "opened_at_ns");
@@ -228,7 +229,7 @@ absl::Status StateFolder::ReadHeader(Header* found) const {
 }
 
 absl::Status StateFolder::WriteHeader(const Header& header) const {
-  const json object = {{"format", kFormat},
+  const json object = {{"format", kFolderFormat},
                        {"boot_id", header.boot_id},
                        {"opened_at_ns", header.opened_at.nanos()},
                        {"grace_until_ns", header.grace_until.nanos()},

@@ -36,7 +36,7 @@ std::string Text(const redisReply& row, size_t i) {
 Mode ModeAt(const redisReply& row, size_t i) { return static_cast<Mode>(Int(row, i)); }
 
 // The code of a row, or of an answer that is a number alone; -1: it has none.
-int64_t CodeOf(const redisReply& reply) {
+int64_t ReplyCode(const redisReply& reply) {
   const redisReply* code = &reply;
   if (reply.type == REDIS_REPLY_ARRAY && reply.elements > 0) code = reply.element[kCodeCell];
   return code->type == REDIS_REPLY_INTEGER ? code->integer : -1;
@@ -72,7 +72,7 @@ std::vector<Place> DecodeLine(const redisReply& places) {
   return line;
 }
 
-int64_t LimitMillis(absl::Duration d) {
+int64_t SentLimitMillis(absl::Duration d) {
   return d == absl::InfiniteDuration()
              ? -1
              : std::max<int64_t>(1,
@@ -80,17 +80,17 @@ int64_t LimitMillis(absl::Duration d) {
 }
 
 Granted FreshGrant(const AcquireOp& op, int64_t token) {
-  const absl::Duration max_hold = FromMillis(LimitMillis(op.max_hold));
+  const absl::Duration max_hold = FromMillis(SentLimitMillis(op.max_hold));
   const absl::Duration lease = absl::Ceil(op.lease, absl::Milliseconds(1));
   return {op.hold.hold_id, token, 1, 1, std::min(lease, max_hold), max_hold, false};
 }
 
 StoreFailure DecodeFailure(const redisReply& row) {
-  if (CodeOf(row) == answer::kRefused && HasCells(row, refused_row::kShape)) {
+  if (ReplyCode(row) == answer::kRefused && HasCells(row, refused_row::kShape)) {
     return Refusal(Text(row, refused_row::kWords), Flag(row, refused_row::kMaybeApplied));
   }
   if (!HasCells(row, kBare)) return Unexpected(row);
-  switch (CodeOf(row)) {
+  switch (ReplyCode(row)) {
     case answer::kNoLock:
       return NoLock();
     case answer::kOutOfMemory:
@@ -139,7 +139,7 @@ Outcome DecodeOutcome(const redisReply& reply, size_t requests) {
     outcome.alone = &reply;
     return outcome;
   }
-  const int64_t code = CodeOf(reply);
+  const int64_t code = ReplyCode(reply);
   if (code == answer::kNewIncarnation && HasCells(reply, new_incarnation_row::kShape)) {
     outcome.kind = Outcome::Kind::kNewIncarnation;
     outcome.grace = Span(reply, new_incarnation_row::kGrace);
@@ -165,7 +165,7 @@ Result DecodeAcquire(const redisReply& row, const AcquireOp& op, int64_t expecte
   }
   if (IsToken(row)) return FreshGrant(op, row.integer);
   if (row.type != REDIS_REPLY_ARRAY) return Unexpected(row);
-  switch (CodeOf(row)) {
+  switch (ReplyCode(row)) {
     case answer::kFreshlyGrantedBesideOthers: {
       if (!HasCells(row, fresh_row::kShape)) return Unexpected(row);
       Granted granted = FreshGrant(op, Int(row, fresh_row::kToken));
@@ -193,7 +193,7 @@ Result DecodeAcquire(const redisReply& row, const AcquireOp& op, int64_t expecte
 }
 
 Result DecodeRelease(const redisReply& row) {
-  const int64_t code = CodeOf(row);
+  const int64_t code = ReplyCode(row);
   if (row.type == REDIS_REPLY_INTEGER) {
     // Nothing more to say of it.
     if (code == answer::kReleased || code == answer::kPassedOn) {
@@ -210,7 +210,7 @@ Result DecodeRelease(const redisReply& row) {
 }
 
 Result DecodeForce(const redisReply& reply, std::string* more) {
-  if (CodeOf(reply) != answer::kForced) return DecodeFailure(reply);
+  if (ReplyCode(reply) != answer::kForced) return DecodeFailure(reply);
   using namespace forced_row;
   if (!HasCells(reply, kShape)) return Unexpected(reply);
   auto holders = DecodeHolders(*reply.element[kHolders], ModeAt(reply, kMode));
@@ -221,7 +221,8 @@ Result DecodeForce(const redisReply& reply, std::string* more) {
 
 RenewOutcome DecodeRenewOutcome(const redisReply& reply, size_t ops) {
   RenewOutcome outcome;
-  if (CodeOf(reply) == answer::kNewIncarnation && reply.elements == new_incarnation_row::kCells) {
+  if (ReplyCode(reply) == answer::kNewIncarnation &&
+      reply.elements == new_incarnation_row::kCells) {
     outcome.call = DecodeOutcome(reply, ops);
     return outcome;
   }
@@ -273,7 +274,7 @@ Result DecodeRenewal(absl::Span<redisReply* const> cells) {
   row.type = REDIS_REPLY_ARRAY;
   row.elements = cells.size();
   row.element = const_cast<redisReply**>(cells.data());
-  switch (CodeOf(row)) {
+  switch (ReplyCode(row)) {
     case answer::kRenewed:
       if (!HasCells(row, renewed_row::kShape)) return Unexpected(row);
       return Renewed{Span(row, renewed_row::kLeaseLeft), Span(row, renewed_row::kMaxHoldLeft)};
@@ -289,7 +290,7 @@ Result DecodeRenewal(absl::Span<redisReply* const> cells) {
 }
 
 LookedAt DecodeReport(const redisReply& reply, KeyName name, std::string* more) {
-  if (CodeOf(reply) == answer::kNoLock || CodeOf(reply) == answer::kRefused)
+  if (ReplyCode(reply) == answer::kNoLock || ReplyCode(reply) == answer::kRefused)
     return DecodeFailure(reply);
   using namespace report_row;
   const bool with_line = HasCells(reply, kShapeWithLine);
@@ -357,7 +358,7 @@ StoreFailure NoLock() {
 StoreFailure Unexpected(const redisReply& reply) {
   std::string text = absl::StrCat("unexpected answer from Redis (type ", reply.type);
   if (reply.type == REDIS_REPLY_ARRAY) {
-    absl::StrAppend(&text, ", code ", CodeOf(reply), ", ", reply.elements, " cells");
+    absl::StrAppend(&text, ", code ", ReplyCode(reply), ", ", reply.elements, " cells");
   }
   absl::StrAppend(&text, ")", reply.str == nullptr ? "" : ": ");
   if (reply.str != nullptr) absl::StrAppend(&text, absl::string_view(reply.str, reply.len));

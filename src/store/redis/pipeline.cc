@@ -11,7 +11,7 @@ namespace {
 // After that many refusals a script is sent as text, which no flush can come in front of.
 constexpr int kAttemptsByDigest = 2;
 
-const KeyName* NameOf(const StoreRequest& request) {
+const KeyName* NameOrNull(const StoreRequest& request) {
   if (const auto* op = std::get_if<AcquireOp>(&request.op)) return &op->hold.name;
   if (const auto* op = std::get_if<ReleaseOp>(&request.op)) return &op->hold.name;
   if (const auto* op = std::get_if<PassOnOp>(&request.op)) return &op->name;
@@ -148,7 +148,7 @@ bool Pipeline::OrderBroken() const {
 void Pipeline::ForKeys(const Command& command,
                        const std::function<void(const std::string&)>& fn) const {
   for (const StoreRequest& request : command.requests) {
-    if (const KeyName* name = NameOf(request)) fn(layout_.LockKey(*name));
+    if (const KeyName* name = NameOrNull(request)) fn(layout_.LockKey(*name));
   }
 }
 

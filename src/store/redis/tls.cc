@@ -21,7 +21,7 @@ std::string OpenSslError() {
   return text;
 }
 
-bool IsAddress(const std::string& host) {
+bool IsIpAddress(const std::string& host) {
   unsigned char buffer[sizeof(in6_addr)];
   return inet_pton(AF_INET, host.c_str(), buffer) == 1 ||
          inet_pton(AF_INET6, host.c_str(), buffer) == 1;
@@ -66,7 +66,7 @@ TlsContext::~TlsContext() { SSL_CTX_free(ctx_); }
 absl::Status TlsContext::Begin(redisContext* context) const {
   SSL* ssl = SSL_new(ctx_);
   if (ssl == nullptr) return Fail(Reason::kStoreError, "", OpenSslError());
-  if (IsAddress(host_)) {
+  if (IsIpAddress(host_)) {
     X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host_.c_str());
   } else {
     SSL_set1_host(ssl, host_.c_str());

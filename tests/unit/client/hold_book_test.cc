@@ -15,7 +15,7 @@ using ::testing::IsEmpty;
 
 constexpr absl::Duration kMargin = absl::Milliseconds(610);  // of 30 s
 
-BootTime At(absl::Duration since_boot) { return BootTime() + since_boot; }
+BootTime AfterBoot(absl::Duration since_boot) { return BootTime() + since_boot; }
 
 v1::Grant GrantOf(const std::string& hold_id, absl::Duration lease = absl::Seconds(30)) {
   v1::Grant grant;
@@ -30,13 +30,13 @@ v1::Grant GrantOf(const std::string& hold_id, absl::Duration lease = absl::Secon
 class HoldBookTest : public ::testing::Test {
  protected:
   // Opened at 100 s with a ttl of 10 s.
-  HoldBook book_{SessionValidity(At(absl::Seconds(100)), absl::Seconds(10), kMargin)};
+  HoldBook book_{SessionValidity(AfterBoot(absl::Seconds(100)), absl::Seconds(10), kMargin)};
 };
 
 TEST_F(HoldBookTest, NoHoldOutlivesTheSession) {
-  book_.OnGrant(At(absl::Seconds(101)), GrantOf("h"), At(absl::Seconds(101)));
-  const BootTime end = At(absl::Seconds(110) - kMargin);
-  EXPECT_EQ(book_.ValidUntil("h", At(absl::Seconds(102))), end);
+  book_.OnGrant(AfterBoot(absl::Seconds(101)), GrantOf("h"), AfterBoot(absl::Seconds(101)));
+  const BootTime end = AfterBoot(absl::Seconds(110) - kMargin);
+  EXPECT_EQ(book_.ValidUntil("h", AfterBoot(absl::Seconds(102))), end);
   EXPECT_EQ(book_.NextDeadline(), end);
   EXPECT_TRUE(book_.IsHeld("h", end - absl::Nanoseconds(1)));
   EXPECT_FALSE(book_.IsHeld("h", end));
@@ -46,74 +46,79 @@ TEST_F(HoldBookTest, NoHoldOutlivesTheSession) {
 }
 
 TEST_F(HoldBookTest, PongsKeepSessionAndHoldsAlive) {
-  book_.OnGrant(At(absl::Seconds(101)), GrantOf("h"), At(absl::Seconds(101)));
+  book_.OnGrant(AfterBoot(absl::Seconds(101)), GrantOf("h"), AfterBoot(absl::Seconds(101)));
   for (int s = 103; s <= 190; s += 3) {
-    book_.OnPong(At(absl::Seconds(s)), absl::Seconds(20), At(absl::Seconds(s + 1)));
+    book_.OnPong(AfterBoot(absl::Seconds(s)), absl::Seconds(20), AfterBoot(absl::Seconds(s + 1)));
   }
-  EXPECT_TRUE(book_.IsHeld("h", At(absl::Seconds(195))));
+  EXPECT_TRUE(book_.IsHeld("h", AfterBoot(absl::Seconds(195))));
   EXPECT_THAT(book_.TakeLost(), IsEmpty());
 }
 
 TEST_F(HoldBookTest, APongSpeaksOnlyForWhatWasGrantedBeforeItsPingWasSent) {
-  book_.OnGrant(At(absl::Seconds(101)), GrantOf("h", absl::Seconds(2)), At(absl::Seconds(102)));
-  const BootTime end = book_.ValidUntil("h", At(absl::Seconds(102)));
+  book_.OnGrant(AfterBoot(absl::Seconds(101)), GrantOf("h", absl::Seconds(2)),
+                AfterBoot(absl::Seconds(102)));
+  const BootTime end = book_.ValidUntil("h", AfterBoot(absl::Seconds(102)));
   // Sent and answered before the grant, and overtaken by it.
-  book_.OnPong(At(absl::Milliseconds(101'500)), absl::Seconds(30), At(absl::Seconds(102)));
-  EXPECT_EQ(book_.ValidUntil("h", At(absl::Seconds(102))), end);
-  book_.OnPong(At(absl::Milliseconds(102'500)), absl::Seconds(2), At(absl::Milliseconds(102'600)));
-  EXPECT_GT(book_.ValidUntil("h", At(absl::Milliseconds(102'600))), end);
+  book_.OnPong(AfterBoot(absl::Milliseconds(101'500)), absl::Seconds(30),
+               AfterBoot(absl::Seconds(102)));
+  EXPECT_EQ(book_.ValidUntil("h", AfterBoot(absl::Seconds(102))), end);
+  book_.OnPong(AfterBoot(absl::Milliseconds(102'500)), absl::Seconds(2),
+               AfterBoot(absl::Milliseconds(102'600)));
+  EXPECT_GT(book_.ValidUntil("h", AfterBoot(absl::Milliseconds(102'600))), end);
 }
 
 TEST_F(HoldBookTest, APongAfterTheEndDoesNotBringAHoldBack) {
-  book_.OnGrant(At(absl::Seconds(101)), GrantOf("h"), At(absl::Seconds(101)));
+  book_.OnGrant(AfterBoot(absl::Seconds(101)), GrantOf("h"), AfterBoot(absl::Seconds(101)));
   // The program was stopped; the pong of a ping from before waits for it.
-  book_.OnPong(At(absl::Seconds(103)), absl::Seconds(30), At(absl::Seconds(111)));
-  EXPECT_FALSE(book_.IsHeld("h", At(absl::Seconds(111))));
+  book_.OnPong(AfterBoot(absl::Seconds(103)), absl::Seconds(30), AfterBoot(absl::Seconds(111)));
+  EXPECT_FALSE(book_.IsHeld("h", AfterBoot(absl::Seconds(111))));
   EXPECT_TRUE(book_.session_over());
 }
 
 TEST_F(HoldBookTest, AGrantThatWasOnItsWayTooLongIsLostAtOnce) {
-  book_.OnPong(At(absl::Seconds(109)), std::nullopt, At(absl::Seconds(109)));
-  book_.OnGrant(At(absl::Seconds(105)), GrantOf("h", absl::Seconds(1)), At(absl::Seconds(110)));
-  EXPECT_FALSE(book_.IsHeld("h", At(absl::Seconds(110))));
+  book_.OnPong(AfterBoot(absl::Seconds(109)), std::nullopt, AfterBoot(absl::Seconds(109)));
+  book_.OnGrant(AfterBoot(absl::Seconds(105)), GrantOf("h", absl::Seconds(1)),
+                AfterBoot(absl::Seconds(110)));
+  EXPECT_FALSE(book_.IsHeld("h", AfterBoot(absl::Seconds(110))));
   EXPECT_THAT(book_.TakeLost(), ElementsAre("h"));
 }
 
 TEST_F(HoldBookTest, TheDaemonsWordOutlivesNothing) {
-  book_.OnGrant(At(absl::Seconds(101)), GrantOf("h"), At(absl::Seconds(101)));
+  book_.OnGrant(AfterBoot(absl::Seconds(101)), GrantOf("h"), AfterBoot(absl::Seconds(101)));
   book_.OnLost("h", v1::LOSS_REASON_FORCED);
   book_.OnLost("unknown", v1::LOSS_REASON_FORCED);
-  EXPECT_FALSE(book_.IsHeld("h", At(absl::Seconds(101))));
-  EXPECT_TRUE(book_.LossOf("h", At(absl::Seconds(101)))->told);
-  book_.OnPong(At(absl::Seconds(103)), absl::Seconds(30), At(absl::Seconds(103)));
-  EXPECT_EQ(book_.LossOf("h", At(absl::Seconds(120)))->reason, v1::LOSS_REASON_FORCED);
+  EXPECT_FALSE(book_.IsHeld("h", AfterBoot(absl::Seconds(101))));
+  EXPECT_TRUE(book_.LossOf("h", AfterBoot(absl::Seconds(101)))->told);
+  book_.OnPong(AfterBoot(absl::Seconds(103)), absl::Seconds(30), AfterBoot(absl::Seconds(103)));
+  EXPECT_EQ(book_.LossOf("h", AfterBoot(absl::Seconds(120)))->reason, v1::LOSS_REASON_FORCED);
 }
 
 TEST_F(HoldBookTest, WhenTheSessionEndsAllIsLostAtOnceWhoeverEndedIt) {
-  book_.OnGrant(At(absl::Seconds(101)), GrantOf("a"), At(absl::Seconds(101)));
-  book_.OnGrant(At(absl::Seconds(101)), GrantOf("b"), At(absl::Seconds(101)));
+  book_.OnGrant(AfterBoot(absl::Seconds(101)), GrantOf("a"), AfterBoot(absl::Seconds(101)));
+  book_.OnGrant(AfterBoot(absl::Seconds(101)), GrantOf("b"), AfterBoot(absl::Seconds(101)));
   book_.OnSessionEnd("the connection was reset", /*told=*/false);
-  EXPECT_FALSE(book_.IsHeld("a", At(absl::Seconds(101))));
-  EXPECT_EQ(book_.LossOf("b", At(absl::Seconds(101)))->message, "the connection was reset");
-  EXPECT_FALSE(book_.LossOf("b", At(absl::Seconds(101)))->told);
+  EXPECT_FALSE(book_.IsHeld("a", AfterBoot(absl::Seconds(101))));
+  EXPECT_EQ(book_.LossOf("b", AfterBoot(absl::Seconds(101)))->message, "the connection was reset");
+  EXPECT_FALSE(book_.LossOf("b", AfterBoot(absl::Seconds(101)))->told);
   EXPECT_THAT(book_.TakeLost(), ElementsAre("a", "b"));
   EXPECT_EQ(book_.NextDeadline(), BootTime::Infinite());
 }
 
 TEST_F(HoldBookTest, AReentryNeedsAsManyReleases) {
-  book_.OnGrant(At(absl::Seconds(101)), GrantOf("h"), At(absl::Seconds(101)));
-  book_.OnGrant(At(absl::Seconds(102)), GrantOf("h"), At(absl::Seconds(102)));
+  book_.OnGrant(AfterBoot(absl::Seconds(101)), GrantOf("h"), AfterBoot(absl::Seconds(101)));
+  book_.OnGrant(AfterBoot(absl::Seconds(102)), GrantOf("h"), AfterBoot(absl::Seconds(102)));
   book_.OnRelease("h");
-  EXPECT_TRUE(book_.IsHeld("h", At(absl::Seconds(103))));
+  EXPECT_TRUE(book_.IsHeld("h", AfterBoot(absl::Seconds(103))));
   book_.OnRelease("h");
-  EXPECT_FALSE(book_.IsHeld("h", At(absl::Seconds(103))));
-  EXPECT_FALSE(book_.LossOf("h", At(absl::Seconds(103))).has_value());
+  EXPECT_FALSE(book_.IsHeld("h", AfterBoot(absl::Seconds(103))));
+  EXPECT_FALSE(book_.LossOf("h", AfterBoot(absl::Seconds(103))).has_value());
 }
 
 TEST_F(HoldBookTest, TheShortestLeaseIsThatOfHoldsThatLive) {
   EXPECT_EQ(book_.ShortestLease(), std::nullopt);
-  book_.OnGrant(At(absl::Seconds(101)), GrantOf("a"), At(absl::Seconds(101)));
-  book_.OnGrant(At(absl::Seconds(101)), GrantOf("b", absl::Seconds(3)), At(absl::Seconds(101)));
+  book_.OnGrant(AfterBoot(absl::Seconds(101)), GrantOf("a"), AfterBoot(absl::Seconds(101)));
+  book_.OnGrant(AfterBoot(absl::Seconds(101)), GrantOf("b", absl::Seconds(3)),
+                AfterBoot(absl::Seconds(101)));
   EXPECT_EQ(book_.ShortestLease(), absl::Seconds(3));
   book_.OnLost("b", v1::LOSS_REASON_FORCED);
   EXPECT_EQ(book_.ShortestLease(), absl::Seconds(30));
@@ -126,33 +131,36 @@ v1::SessionOpened Kept(const std::vector<v1::Grant>& grants) {
 }
 
 TEST_F(HoldBookTest, WhatAResumeKeptCountsAsGrantedAnew) {
-  book_.OnGrant(At(absl::Seconds(101)), GrantOf("h", absl::Seconds(6)), At(absl::Seconds(101)));
-  book_.OnResumed(At(absl::Seconds(106)), Kept({GrantOf("h", absl::Seconds(5))}),
-                  At(absl::Seconds(106)));
-  const BootTime end = At(absl::Seconds(111) - SafetyMargin(absl::Seconds(5)));
-  EXPECT_EQ(book_.ValidUntil("h", At(absl::Seconds(107))), end);
+  book_.OnGrant(AfterBoot(absl::Seconds(101)), GrantOf("h", absl::Seconds(6)),
+                AfterBoot(absl::Seconds(101)));
+  book_.OnResumed(AfterBoot(absl::Seconds(106)), Kept({GrantOf("h", absl::Seconds(5))}),
+                  AfterBoot(absl::Seconds(106)));
+  const BootTime end = AfterBoot(absl::Seconds(111) - SafetyMargin(absl::Seconds(5)));
+  EXPECT_EQ(book_.ValidUntil("h", AfterBoot(absl::Seconds(107))), end);
   book_.OnRelease("h");
-  EXPECT_FALSE(book_.IsHeld("h", At(absl::Seconds(107)))) << "it was acquired once";
+  EXPECT_FALSE(book_.IsHeld("h", AfterBoot(absl::Seconds(107)))) << "it was acquired once";
 }
 
 TEST_F(HoldBookTest, AResumeDoesNotBringBackWhatWasOverBefore) {
-  book_.OnGrant(At(absl::Seconds(101)), GrantOf("h", absl::Seconds(2)), At(absl::Seconds(101)));
-  book_.OnResumed(At(absl::Milliseconds(102'900)), Kept({GrantOf("h")}), At(absl::Seconds(104)));
-  EXPECT_FALSE(book_.IsHeld("h", At(absl::Seconds(104))));
+  book_.OnGrant(AfterBoot(absl::Seconds(101)), GrantOf("h", absl::Seconds(2)),
+                AfterBoot(absl::Seconds(101)));
+  book_.OnResumed(AfterBoot(absl::Milliseconds(102'900)), Kept({GrantOf("h")}),
+                  AfterBoot(absl::Seconds(104)));
+  EXPECT_FALSE(book_.IsHeld("h", AfterBoot(absl::Seconds(104))));
   EXPECT_THAT(book_.TakeLost(), ElementsAre("h"));
 }
 
 TEST_F(HoldBookTest, WhatAResumeLostIsLostForTheDaemonsReason) {
-  book_.OnGrant(At(absl::Seconds(101)), GrantOf("h"), At(absl::Seconds(101)));
+  book_.OnGrant(AfterBoot(absl::Seconds(101)), GrantOf("h"), AfterBoot(absl::Seconds(101)));
   v1::SessionOpened opened;
   opened.add_lost()->set_hold_id("h");
   opened.mutable_lost(0)->set_reason(v1::LOSS_REASON_FORCED);
-  book_.OnResumed(At(absl::Seconds(102)), opened, At(absl::Seconds(102)));
-  EXPECT_EQ(book_.LossOf("h", At(absl::Seconds(102)))->reason, v1::LOSS_REASON_FORCED);
+  book_.OnResumed(AfterBoot(absl::Seconds(102)), opened, AfterBoot(absl::Seconds(102)));
+  EXPECT_EQ(book_.LossOf("h", AfterBoot(absl::Seconds(102)))->reason, v1::LOSS_REASON_FORCED);
 }
 
 TEST_F(HoldBookTest, TheNextDaemonIsToldOfAllUnderWhichSomebodyMayWork) {
-  const BootTime now = At(absl::Seconds(101));
+  const BootTime now = AfterBoot(absl::Seconds(101));
   book_.OnGrant(now, GrantOf("held"), now, {.limit = 3, .feed = absl::Seconds(4)});
   book_.OnGrant(now, GrantOf("lost"), now);
   book_.OnGrant(now, GrantOf("released"), now);
@@ -173,7 +181,7 @@ TEST_F(HoldBookTest, TheNextDaemonIsToldOfAllUnderWhichSomebodyMayWork) {
 
 TEST_F(HoldBookTest, TheFirstToEndIsOneThatLives) {
   EXPECT_EQ(book_.FirstToEnd(), "");
-  const BootTime now = At(absl::Seconds(101));
+  const BootTime now = AfterBoot(absl::Seconds(101));
   book_.OnGrant(now, GrantOf("long"), now);
   book_.OnGrant(now, GrantOf("short", absl::Seconds(3)), now);
   EXPECT_EQ(book_.FirstToEnd(), "short");

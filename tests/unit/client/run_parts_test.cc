@@ -17,7 +17,7 @@ using ::testing::IsEmpty;
 using ::testing::Not;
 using ::testing::StartsWith;
 
-BootTime At(absl::Duration since_boot) { return BootTime() + since_boot; }
+BootTime BootPlus(absl::Duration since_boot) { return BootTime() + since_boot; }
 
 std::vector<std::string> OwnersAround(const Environment& environment, const std::string& key) {
   std::vector<std::string> owners;
@@ -32,27 +32,28 @@ TEST(StopPlan, TheCommandHasAQuarterOfWhatRunsOutFirst) {
 }
 
 TEST(StopPlan, KillComesBeforeTheEndOfTheValidity) {
-  const StopTimes plan = PlanStop(At(absl::Seconds(100)), absl::Seconds(2));
-  EXPECT_EQ(plan.term_at, At(absl::Seconds(98)));
-  EXPECT_EQ(plan.kill_at, At(absl::Seconds(100) - absl::Milliseconds(250)));
-  const StopTimes tight = PlanStop(At(absl::Seconds(100)), absl::Milliseconds(25));
+  const StopTimes plan = PlanStop(BootPlus(absl::Seconds(100)), absl::Seconds(2));
+  EXPECT_EQ(plan.term_at, BootPlus(absl::Seconds(98)));
+  EXPECT_EQ(plan.kill_at, BootPlus(absl::Seconds(100) - absl::Milliseconds(250)));
+  const StopTimes tight = PlanStop(BootPlus(absl::Seconds(100)), absl::Milliseconds(25));
   EXPECT_LT(tight.term_at, tight.kill_at);
-  EXPECT_LT(tight.kill_at, At(absl::Seconds(100)));
+  EXPECT_LT(tight.kill_at, BootPlus(absl::Seconds(100)));
 }
 
 TEST(StopPlan, ADeclaredLossStopsAtOnce) {
   const StopTimes plan =
-      PlanStopNow(At(absl::Seconds(50)), At(absl::Seconds(100)), absl::Seconds(2));
-  EXPECT_EQ(plan.term_at, At(absl::Seconds(50)));
-  EXPECT_EQ(plan.kill_at, At(absl::Seconds(52)));
-  EXPECT_EQ(PlanStopNow(At(absl::Seconds(99)), At(absl::Seconds(100)), absl::Seconds(2)).kill_at,
-            At(absl::Seconds(100) - absl::Milliseconds(250)));
+      PlanStopNow(BootPlus(absl::Seconds(50)), BootPlus(absl::Seconds(100)), absl::Seconds(2));
+  EXPECT_EQ(plan.term_at, BootPlus(absl::Seconds(50)));
+  EXPECT_EQ(plan.kill_at, BootPlus(absl::Seconds(52)));
+  EXPECT_EQ(PlanStopNow(BootPlus(absl::Seconds(99)), BootPlus(absl::Seconds(100)), absl::Seconds(2))
+                .kill_at,
+            BootPlus(absl::Seconds(100) - absl::Milliseconds(250)));
 }
 
 TEST(StopPlan, AfterTheEndThereIsNoTimeForTerm) {
   const StopTimes plan =
-      PlanStopNow(At(absl::Seconds(200)), At(absl::Seconds(100)), absl::Seconds(2));
-  EXPECT_EQ(plan.kill_at, At(absl::Seconds(200)));
+      PlanStopNow(BootPlus(absl::Seconds(200)), BootPlus(absl::Seconds(100)), absl::Seconds(2));
+  EXPECT_EQ(plan.kill_at, BootPlus(absl::Seconds(200)));
 }
 
 TEST(Nesting, TheCommandIsToldAboutItsLock) {

@@ -6,7 +6,7 @@
 namespace holdfast::engine {
 namespace {
 
-constexpr absl::Duration kWait = absl::Seconds(5);
+constexpr absl::Duration kSetWait = absl::Seconds(5);
 
 TEST(AcquireAll, KeysThatNobodyHereWantsGoToTheStoreTogetherHoweverLongItTakes) {
   EngineRig rig;
@@ -58,7 +58,7 @@ TEST(AcquireAll, AWaitingSetOutlivesABrokenStore) {
   EngineRig rig;
   rig.Open(2);
   rig.HoldUp();
-  const uint64_t request = rig.Tell(2, MakeSet({"a", "b"}, kWait));
+  const uint64_t request = rig.Tell(2, MakeSet({"a", "b"}, kSetWait));
   rig.Down(/*carry_out=*/true);
   rig.LetGo();
   rig.Pass(absl::Seconds(1));
@@ -76,11 +76,11 @@ TEST(AcquireAll, AWaitingSetOutlivesAStoreWithoutRoom) {
         return take != nullptr && take->hold.name.key == "b";
       },
       StoreFailureKind::kOutOfMemory);
-  const uint64_t request = rig.Tell(2, MakeSet({"a", "b"}, kWait));
+  const uint64_t request = rig.Tell(2, MakeSet({"a", "b"}, kSetWait));
   EXPECT_EQ(rig.Answers(2, request), 0);
   EXPECT_GT(rig.refusals(), 0);
   rig.AcceptAll();
-  rig.Pass(kWait / 2);
+  rig.Pass(kSetWait / 2);
   EXPECT_TRUE(rig.Answer<AllGranted>(2, request).has_value());
 }
 

@@ -26,7 +26,7 @@ TEST(BulkThreadTest, ConnectionsTakeTurnsAndEachHasItsAnswersInOrder) {
   for (const char* answer : {"b1", "b2"}) bulk->Post(2, [&, answer] { done.push_back(answer); });
   begin.set_value();
   bulk.reset();  // finishes what there is
-  EXPECT_THAT(done, testing::ElementsAre("a1", "b1", "a2", "b2", "a3"));
+  EXPECT_THAT(done, ::testing::ElementsAre("a1", "b1", "a2", "b2", "a3"));
 }
 
 }  // namespace

@@ -11,7 +11,7 @@
 namespace holdfast::server {
 namespace {
 
-class ByteBudgetTest : public testing::Test {
+class ByteBudgetTest : public ::testing::Test {
  protected:
   std::shared_ptr<ByteBudget> MakeBudget() {
     return std::make_shared<ByteBudget>(

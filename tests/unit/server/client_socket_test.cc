@@ -16,7 +16,7 @@ namespace holdfast::server {
 namespace {
 
 // Both ends of a connection over loopback; the daemon's end is watched.
-class ClientSocketTest : public testing::Test {
+class ClientSocketTest : public ::testing::Test {
  protected:
   ClientSocketTest() {
     const int listener = socket(AF_INET, SOCK_STREAM, 0);

@@ -26,7 +26,7 @@ class Ended final : public grpc::ServerGenericBidiReactor {
 };
 
 // Notes the connection of each call.
-class Service final : public grpc::CallbackGenericService {
+class IdleService final : public grpc::CallbackGenericService {
  public:
   grpc::ServerGenericBidiReactor* CreateReactor(
       grpc::GenericCallbackServerContext* context) override {
@@ -72,10 +72,10 @@ class Client {
 
 // Over a Unix socket all clients have the same address.
 TEST(ConnectionsTest, CallsShareThatOfTheirConnectionAndNoOther) {
-  std::string folder = testing::TempDir() + "hf_XXXXXX";
+  std::string folder = ::testing::TempDir() + "hf_XXXXXX";
   ASSERT_NE(mkdtemp(folder.data()), nullptr);
   const std::string address = "unix:" + folder + "/s";
-  Service service;
+  IdleService service;
   grpc::ServerBuilder builder;
   builder.AddListeningPort(address, grpc::InsecureServerCredentials());
   builder.RegisterCallbackGenericService(&service);
@@ -98,7 +98,7 @@ TEST(ConnectionsTest, CallsShareThatOfTheirConnectionAndNoOther) {
 // A connection that is to be closed is found by what gRPC calls its other end.
 TEST(ConnectionsTest, TheSocketOfACallIsFound) {
   for (const char* address : {"127.0.0.1:0", "[::1]:0"}) {
-    Service service;
+    IdleService service;
     grpc::ServerBuilder builder;
     int port = 0;
     builder.AddListeningPort(address, grpc::InsecureServerCredentials(), &port);

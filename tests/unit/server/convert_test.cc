@@ -47,7 +47,7 @@ TEST(Durations, ThatAreMalformedNameTheirField) {
     const auto read = FromMessage(true, bad, "wait");
     EXPECT_EQ(ReasonOf(read.status()), Reason::kInvalidField) << bad.ShortDebugString();
     EXPECT_EQ(FieldOf(read.status()), "wait");
-    EXPECT_THAT(std::string(read.status().message()), testing::StartsWith("wait must "));
+    EXPECT_THAT(std::string(read.status().message()), ::testing::StartsWith("wait must "));
   }
   EXPECT_TRUE(FromMessage(true, Span(315'576'000'000, 999'999'999), "wait").ok());
 }

@@ -46,7 +46,7 @@ TEST(Decode, RefusesARequestOfVeryManyFieldsUnparsed) {
   for (const int number : {keys, kUnknown}) {
     const absl::Status status = Decode(Bytes(Empty(number, 4'000'000)), request);
     EXPECT_EQ(status.code(), absl::StatusCode::kInvalidArgument);
-    EXPECT_THAT(status.message(), testing::HasSubstr("AcquireAllRequest must have at most 1024"));
+    EXPECT_THAT(status.message(), ::testing::HasSubstr("AcquireAllRequest must have at most 1024"));
     EXPECT_EQ(request.keys_size(), 0);
   }
   // Groups, which unpack into what they hold.
@@ -86,7 +86,7 @@ TEST(Decode, CountsWhatLiesInsideTheCommandsOfAMessageToo) {
     v1::SessionRequest request;
     std::vector<BadCommand> bad;
     const absl::Status status = DecodeSession(Bytes(text), request, bad);
-    EXPECT_THAT(status.message(), testing::HasSubstr("SessionRequest must have at most 262144"));
+    EXPECT_THAT(status.message(), ::testing::HasSubstr("SessionRequest must have at most 262144"));
     EXPECT_EQ(request.commands_size(), 0);
     EXPECT_TRUE(bad.empty());
   }

@@ -13,12 +13,12 @@
 namespace holdfast::server {
 namespace {
 
-using testing::HasSubstr;
-using testing::StartsWith;
+using ::testing::HasSubstr;
+using ::testing::StartsWith;
 
-class UnixSocketTest : public testing::Test {
+class UnixSocketTest : public ::testing::Test {
  protected:
-  UnixSocketTest() : folder_(testing::TempDir() + "hf_XXXXXX") { (void)mkdtemp(folder_.data()); }
+  UnixSocketTest() : folder_(::testing::TempDir() + "hf_XXXXXX") { (void)mkdtemp(folder_.data()); }
   ~UnixSocketTest() override {
     unlink(path().c_str());
     rmdir(folder_.c_str());

@@ -15,8 +15,8 @@
 namespace holdfast::server {
 namespace {
 
-using testing::ElementsAre;
-using testing::HasSubstr;
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
 using Variables = std::map<std::string, std::string>;
 
 absl::StatusOr<Options> Load(const std::vector<std::string>& arguments,
@@ -35,7 +35,7 @@ std::string Failure(const std::vector<std::string>& arguments, const Variables& 
 class ConfigFile {
  public:
   explicit ConfigFile(const std::string& text)
-      : path_(testing::TempDir() + "holdfast_options_test.yaml") {
+      : path_(::testing::TempDir() + "holdfast_options_test.yaml") {
     std::ofstream(path_) << text;
   }
   ~ConfigFile() { std::remove(path_.c_str()); }
@@ -195,7 +195,7 @@ TEST(ConfigFileErrors, NameFileAndLine) {
   const auto failure = [](const std::string& text) {
     const ConfigFile file(text);
     const std::string message = Failure({file.flag()});
-    EXPECT_THAT(message, testing::StartsWith(file.path() + ":"));
+    EXPECT_THAT(message, ::testing::StartsWith(file.path() + ":"));
     return message.substr(file.path().size());
   };
   EXPECT_EQ(failure("# one\n\nmax-leas: 3s\n"),
@@ -289,7 +289,7 @@ TEST(StoreUrls, AreMaskedWhereverASecretMayStand) {
 TEST(StoreUrls, OfZooKeeperAreCheckedAndMasked) {
   EXPECT_TRUE(CheckStoreUrl("zookeeper://a,b:2182,c/locks").ok());
   EXPECT_THAT(std::string(CheckStoreUrl("zookeeper://u:hunter2@a:no").message()),
-              testing::AllOf(HasSubstr("port"), testing::Not(HasSubstr("hunter2"))));
+              ::testing::AllOf(HasSubstr("port"), ::testing::Not(HasSubstr("hunter2"))));
   EXPECT_EQ(MaskStoreUrl("zookeeper://u:pw@a,b/locks"), "zookeeper://u:***@a,b/locks");
 }
 
@@ -301,11 +301,11 @@ TEST(StoreUrls, OfARedlockNameThreeToSevenDifferentServers) {
   EXPECT_THAT(why("redlock:redis://a,redis://b,redis+sentinel://c/x"),
               HasSubstr("redis://, rediss:// or redis+unix://"));
   EXPECT_THAT(why("redlock:redis://a,redis://b,redis://u:hunter2@c:no"),
-              testing::Not(HasSubstr("hunter2")));
+              ::testing::Not(HasSubstr("hunter2")));
 }
 
 TEST(StoreUrls, AreRefusedWithWhatIsAllowed) {
-  EXPECT_THAT(Failure({"--store=redis://u:hunter2@host:no"}), testing::Not(HasSubstr("hunter2")));
+  EXPECT_THAT(Failure({"--store=redis://u:hunter2@host:no"}), ::testing::Not(HasSubstr("hunter2")));
   EXPECT_THAT(Failure({"--store=postgres://h"}), HasSubstr("memory:"));
   EXPECT_THAT(Failure({"--store=memory:relative"}), HasSubstr("memory:/absolute/folder"));
 }
@@ -316,9 +316,9 @@ TEST(StoreUrls, OfAnUnknownSchemeGetTheListAndTheNearest) {
     EXPECT_THAT(HelpText(), HasSubstr(absl::StrCat(scheme, ":"))) << "the help of --store";
     EXPECT_EQ(CheckStoreUrl(scheme).ok(), false) << "a scheme ends with a colon";
   }
-  EXPECT_THAT(Failure({"--store=postgres://h"}), testing::Not(HasSubstr("did you mean")));
+  EXPECT_THAT(Failure({"--store=postgres://h"}), ::testing::Not(HasSubstr("did you mean")));
   EXPECT_THAT(Failure({"--store=reddis://h"}), HasSubstr("(did you mean redis:?)"));
-  EXPECT_THAT(Failure({"--store=mem:/x"}), testing::Not(HasSubstr("mem:/x (")));
+  EXPECT_THAT(Failure({"--store=mem:/x"}), ::testing::Not(HasSubstr("mem:/x (")));
   EXPECT_THAT(Failure({"--store=redis-unix:///s"}), HasSubstr("(did you mean redis+unix:?)"));
 }
 

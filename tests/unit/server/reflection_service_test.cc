@@ -24,7 +24,7 @@ class Idle final : public OtherWork {
   void Work(bool /*alone*/, size_t /*together*/) override {}
 };
 
-class ReflectionServiceTest : public testing::Test {
+class ReflectionServiceTest : public ::testing::Test {
  protected:
   ReflectionServiceTest() : service_(MakeReflectionService({"holdfast.v1.LockService"})) {
     grpc::ServerBuilder builder;

@@ -14,7 +14,7 @@ namespace holdfast::server {
 namespace {
 
 // A loop that runs on a thread of its own, and counts its turns.
-class SharedLoopTest : public testing::Test {
+class SharedLoopTest : public ::testing::Test {
  protected:
   void SetUp() override {
     std::promise<void> first_turn;

@@ -12,13 +12,13 @@ namespace {
 using Kind = SlotTrouble::Kind;
 
 // The answer as it comes over the wire.
-class Reply {
+class SlotsReply {
  public:
-  explicit Reply(const std::string& wire) : reader_(redisReaderCreate(), redisReaderFree) {
+  explicit SlotsReply(const std::string& wire) : reader_(redisReaderCreate(), redisReaderFree) {
     redisReaderFeed(reader_.get(), wire.data(), wire.size());
     redisReaderGetReply(reader_.get(), &reply_);
   }
-  ~Reply() { freeReplyObject(reply_); }
+  ~SlotsReply() { freeReplyObject(reply_); }
   const redisReply& operator*() const { return *static_cast<redisReply*>(reply_); }
 
  private:
@@ -27,7 +27,7 @@ class Reply {
 };
 
 TEST(SlotMap, SaysWhoHasWhatAndWhoElseCanBeAsked) {
-  const Reply reply(
+  const SlotsReply reply(
       "*2\r\n"
       "*4\r\n:0\r\n:99\r\n*3\r\n$2\r\nh1\r\n:7000\r\n$1\r\na\r\n*3\r\n$2\r\nh2\r\n:7001\r\n$"
       "1\r\nb\r\n"
@@ -48,7 +48,7 @@ TEST(SlotMap, WhatIsNoneIsRefused) {
                            "*1\r\n*3\r\n:5\r\n:4\r\n*3\r\n$1\r\nh\r\n:1\r\n$1\r\na\r\n",
                            "*1\r\n*3\r\n:0\r\n:1\r\n*2\r\n$1\r\nh\r\n:1\r\n"}) {
     SlotMap map;
-    EXPECT_FALSE(ParseSlotMap(*Reply(wire), {"asked", 1}, &map)) << wire;
+    EXPECT_FALSE(ParseSlotMap(*SlotsReply(wire), {"asked", 1}, &map)) << wire;
   }
 }
 

@@ -28,7 +28,7 @@ namespace {
 constexpr size_t kServers = 5;
 constexpr size_t kDaemons = 2;
 constexpr size_t kOwners = 3;  // of each daemon
-constexpr absl::Duration kMaxLease = absl::Seconds(10);
+constexpr absl::Duration kChaosMaxLease = absl::Seconds(10);
 constexpr absl::Duration kLease = absl::Seconds(6);
 constexpr int kSteps = 4'000;
 
@@ -175,7 +175,7 @@ class Schedule {
         stores.push_back(std::move(link));
       }
       RedlockOptions options;
-      options.max_lease = kMaxLease;
+      options.max_lease = kChaosMaxLease;
       options.random = [run] { return run->chance_(); };
       options.clock = &run->clock_;
       store = std::make_unique<Redlock>(options, std::move(stores), [this](auto callback) {
@@ -225,7 +225,7 @@ class Schedule {
   void Forget(size_t server) {
     for (const auto& daemon : daemons_) daemon->links[server]->Break();
     servers_[server]->Empty();
-    servers_[server]->grace_until = clock_.now + kMaxLease;
+    servers_[server]->grace_until = clock_.now + kChaosMaxLease;
     servers_[server]->table->SetGrace(servers_[server]->grace_until);
     for (const auto& daemon : daemons_) daemon->links[server]->Connect();
   }

@@ -13,7 +13,7 @@
 namespace holdfast::redis {
 namespace {
 
-constexpr absl::Duration kAskEvery = absl::Seconds(1);
+constexpr absl::Duration kMapRefreshInterval = absl::Seconds(1);
 constexpr absl::Duration kSoon = absl::Milliseconds(50);
 
 // A line of CLUSTER INFO.
@@ -37,7 +37,7 @@ MapKeeper::MapKeeper(const RedisUrl& url, Connection::Options options, uv_loop_t
 
 Connection::Options MapKeeper::OptionsOf(Connection::Options options) {
   options.url = url_.At(url_.seeds[0]);
-  options.max_pause = kAskEvery;
+  options.max_pause = kMapRefreshInterval;
   options.find = [this](const Connection::Found& found) {
     found(url_.At(servers_[next_++ % servers_.size()]));
   };
@@ -63,7 +63,7 @@ void MapKeeper::OnDisconnected(const std::string& why) {
 
 void MapKeeper::Ask() {
   soon_ = false;
-  timer_.Start(kAskEvery);
+  timer_.Start(kMapRefreshInterval);
   connection_.Call({"CLUSTER", "INFO"}, [this](const redisReply* reply) {
     const absl::string_view info = TextOf(reply);
     is_whole_ = ValueOf(info, "cluster_state") == "ok";

@@ -11,7 +11,7 @@ namespace {
 constexpr absl::Duration kFirstPause = absl::Milliseconds(2);
 constexpr absl::Duration kLongestPause = absl::Milliseconds(50);
 // So long a caller who does not wait for the key waits for its slot. Most failovers take longer.
-constexpr absl::Duration kPatience = absl::Seconds(2);
+constexpr absl::Duration kGateTimeout = absl::Seconds(2);
 
 }  // namespace
 
@@ -152,7 +152,7 @@ void SlotGate::OnTimer() {
     if (slot.pauses && slot.retry_at > now) continue;
     pausing_.erase(number);
     const Why why = std::exchange(slot.pauses, std::nullopt).value_or(Why::kMoving);
-    if (slot.in_flight == 0 && now - slot.pauses_since > kPatience) {
+    if (slot.in_flight == 0 && now - slot.pauses_since > kGateTimeout) {
       slot.pause = absl::ZeroDuration();
       host_.GiveUp(TakeAll(slot), why);
     }
