@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/byte_size.h"
 
+#include <cmath>
 #include <cstdint>
 #include <limits>
 
-#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 
 namespace holdfast::server {
 namespace {
@@ -20,14 +21,26 @@ constexpr Unit kUnits[] = {
 
 }  // namespace
 
+bool ParseCount(absl::string_view text, size_t* count) {
+  constexpr double kLargestExact = 0x1p53;
+  double number = 0;
+  if (text.find_first_of("0123456789") != 0 ||
+      text.find_first_not_of("0123456789.eE+") != absl::string_view::npos ||
+      !absl::SimpleAtod(text, &number) || number > kLargestExact || number != std::floor(number)) {
+    return false;
+  }
+  *count = static_cast<size_t>(number);
+  // "1.000" means one to some and a thousand to others.
+  return text.find('.') == absl::string_view::npos ||
+         text.find_first_of("eE") != absl::string_view::npos;
+}
+
 absl::StatusOr<size_t> ParseByteSize(absl::string_view text) {
   for (const Unit& unit : kUnits) {
-    if (!absl::EndsWith(text, unit.name)) continue;
-    const absl::string_view digits = text.substr(0, text.size() - unit.name.size());
-    uint64_t number = 0;
-    const bool plain = digits.find_first_not_of("0123456789") == absl::string_view::npos;
-    if (!plain || !absl::SimpleAtoi(digits, &number) ||
-        number > std::numeric_limits<size_t>::max() / unit.bytes) {
+    absl::string_view digits = absl::StripSuffix(text, "B");  // Kubernetes writes 4Mi
+    if (!absl::ConsumeSuffix(&digits, absl::StripSuffix(unit.name, "B"))) continue;
+    size_t number = 0;
+    if (!ParseCount(digits, &number) || number > std::numeric_limits<size_t>::max() / unit.bytes) {
       break;
     }
     return number * unit.bytes;

@@ -11,6 +11,9 @@
 
 namespace holdfast::server {
 
+// A whole number, also in the form 1e+06, in which Helm renders large values.
+bool ParseCount(absl::string_view text, size_t* count);
+
 // INVALID_ARGUMENT where `text` is no size or does not fit.
 absl::StatusOr<size_t> ParseByteSize(absl::string_view text);
 

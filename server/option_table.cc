@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/option_table.h"
 
+#include <unistd.h>
+
 #include <array>
 
 #include "absl/strings/ascii.h"
@@ -10,6 +12,7 @@
 #include "absl/strings/str_replace.h"
 #include "server/byte_size.h"
 #include "server/store_factory.h"
+#include "server/store_spelling.h"
 #include "src/base/count_text.h"
 #include "src/base/durations.h"
 #include "src/base/limits.h"
@@ -26,8 +29,9 @@ constexpr size_t kMaxAckedReplicas = 100;
 absl::Status NotAllowed(absl::string_view rule) { return absl::InvalidArgumentError(rule); }
 
 absl::Status SetSwitch(absl::string_view value, bool& to) {
-  if (value != "true" && value != "false") return NotAllowed("true or false");
-  to = value == "true";
+  to = absl::EqualsIgnoreCase(value, "on");
+  if (!to && !absl::EqualsIgnoreCase(value, "off") && !absl::SimpleAtob(value, &to))
+    return NotAllowed("true or false");
   return absl::OkStatus();
 }
 
@@ -46,7 +50,20 @@ absl::Status SetDuration(absl::string_view value, absl::Duration min, absl::Dura
   return absl::OkStatus();
 }
 
-absl::Status SetListen(absl::string_view value, Options& options) {
+// Expands ":7420" (all interfaces) and "unix:/path".
+std::string CanonicalAddress(absl::string_view text) {
+  if (text.rfind(':') == 0) {
+    const bool has_ipv6 = access("/proc/net/if_inet6", F_OK) == 0;
+    return absl::StrCat(has_ipv6 ? "[::]" : "0.0.0.0", text);
+  }
+  if (absl::StartsWith(text, "unix:/") && !absl::StartsWith(text, "unix://"))
+    return absl::StrCat("unix://", text.substr(text.find('/')));
+  return std::string(text);
+}
+
+absl::Status SetListen(absl::string_view text, Options& options) {
+  const std::string address = CanonicalAddress(text);
+  const absl::string_view value = address;
   constexpr absl::string_view kRule =
       "HOST:PORT such as 127.0.0.1:7420 or [::1]:7420 (port 0: any free one), or "
       "unix:///absolute/path";
@@ -93,8 +110,7 @@ absl::Status SetMaxUnsent(absl::string_view value, Options& options) {
 // How many of something that clients ask for there may be.
 absl::Status SetBound(absl::string_view value, size_t& to) {
   size_t count = 0;
-  const bool digits = value.find_first_not_of("0123456789") == absl::string_view::npos;
-  if (!digits || !absl::SimpleAtoi(value, &count) || count < 1 || count > limits::kMaxMaxRecords) {
+  if (!ParseCount(value, &count) || count < 1 || count > limits::kMaxMaxRecords) {
     return NotAllowed(
         absl::StrCat("a number from 1 to ", CountText(limits::kMaxMaxRecords), ", without commas"));
   }
@@ -121,10 +137,11 @@ absl::Status SetRedisPrefix(absl::string_view value, Options& options) {
   return absl::OkStatus();
 }
 
-absl::Status SetLogLevel(absl::string_view value, Options& options) {
+absl::Status SetLogLevel(absl::string_view text, Options& options) {
+  const std::string value = absl::AsciiStrToLower(text);
   constexpr std::array<absl::string_view, 4> kNames = {"error", "warn", "info", "debug"};
   for (size_t i = 0; i < kNames.size(); ++i) {
-    if (value == kNames[i]) {
+    if ((value == "warning" ? "warn" : value) == kNames[i]) {
       options.log_level = static_cast<LogLevel>(i);
       return absl::OkStatus();
     }
@@ -168,19 +185,22 @@ std::string LogLevelName(LogLevel level) {
   return kNames.at(static_cast<size_t>(level));
 }
 
-absl::Status SetOrdering(absl::string_view value, Options& options) {
+absl::Status SetOrdering(absl::string_view text, Options& options) {
+  const std::string value = absl::AsciiStrToLower(text);
   if (value != "barging" && value != "fifo") return NotAllowed("barging or fifo");
   options.default_fifo = value == "fifo";
   return absl::OkStatus();
 }
 
-absl::Status SetEmptyState(absl::string_view value, Options& options) {
+absl::Status SetEmptyState(absl::string_view text, Options& options) {
+  const std::string value = absl::AsciiStrToLower(text);
   if (value != "new" && value != "grace") return NotAllowed("new or grace");
   options.empty_state_grace = value == "grace";
   return absl::OkStatus();
 }
 
-absl::Status SetReplication(absl::string_view value, Options& options) {
+absl::Status SetReplication(absl::string_view text, Options& options) {
+  const std::string value = absl::AsciiStrToLower(text);
   constexpr absl::string_view kAcked = "acked:";
   options.acked_replicas = 0;
   if (value == "async") return absl::OkStatus();
@@ -192,7 +212,8 @@ absl::Status SetReplication(absl::string_view value, Options& options) {
   return NotAllowed(absl::StrCat("async, or acked:N with N from 1 to ", kMaxAckedReplicas));
 }
 
-absl::Status SetLogFormat(absl::string_view value, Options& options) {
+absl::Status SetLogFormat(absl::string_view text, Options& options) {
+  const std::string value = absl::AsciiStrToLower(text);
   if (value != "text" && value != "json") return NotAllowed("text or json");
   options.log_format = value == "json" ? LogFormat::kJson : LogFormat::kText;
   return absl::OkStatus();
@@ -225,11 +246,14 @@ const OptionSpec kTable[] = {
      [](const Options& o) { return File(o.tls_client_ca); }},
     {"store", "URL", kEverywhere, false,
      "where the locks are kept: memory:, memory:/state/folder, redis://, rediss://, redis+unix://, "
-     "redis+sentinel://, redis+cluster://, rediss+cluster://, redlock:URL,URL,URL, zookeeper://, "
+     "redis+sentinel://, rediss+sentinel://, redis+cluster://, rediss+cluster://, "
+     "redlock:URL,URL,URL, zookeeper://, "
      "etcd:// or etcds://",
      [](absl::string_view v, Options& o) {
-       o.store = std::string(v);
-       return CheckStoreUrl(v);
+       const absl::StatusOr<std::string> url = CanonicalStoreUrl(v);
+       if (!url.ok()) return url.status();
+       o.store = *url;
+       return CheckStoreUrl(o.store);
      },
      [](const Options& o) { return std::vector<std::string>{MaskStoreUrl(o.store)}; }},
     {"namespace", "NAME", kEverywhere, false, "the namespace of requests that name none",

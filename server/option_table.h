@@ -52,6 +52,9 @@ using Given = std::map<const OptionSpec*, GivenValues>;
 // INVALID_ARGUMENT about `option`, for people.
 absl::Status OptionError(const OptionSpec& option, absl::string_view message);
 
+// Rejected input as it may be quoted: cut short if it could hold a password.
+std::string Redacted(absl::string_view text);
+
 // Reads one source. The last two skip what may not stand there; an unknown key is an error that
 // suggests the nearest one.
 absl::StatusOr<Given> ReadFlags(const std::vector<std::string>& arguments);

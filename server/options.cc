@@ -3,6 +3,8 @@
 
 #include <cstdlib>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "server/option_table.h"
 #include "server/store_factory.h"
@@ -11,9 +13,38 @@
 namespace holdfast::server {
 namespace {
 
-// The value as it may be shown.
-std::string Shown(const OptionSpec& option, const std::string& value) {
-  return option.name == "store" ? MaskStoreUrl(value) : value;
+// White space in the store URL and spaces in the prefix can decide where the locks are.
+absl::string_view Trimmed(const OptionSpec& option, absl::string_view value) {
+  if (option.name == "store") return value;
+  if (option.name == "redis-prefix") return value.substr(0, value.find_last_not_of("\r\n") + 1);
+  return absl::StripAsciiWhitespace(value);
+}
+
+bool Sets(const Given& given, absl::string_view name) {
+  for (const auto& [option, values] : given) {
+    if (option->name == name) return true;
+  }
+  return false;
+}
+
+// An empty variable counts as unset. For these two, that would silently select other locks.
+absl::Status CheckEmptyVariables(const Environment& environment, const Given& flags,
+                                 const Given& file, const Options& options) {
+  if (environment("HOLDFAST_STORE") == "" && !Sets(flags, "store") && !Sets(file, "store")) {
+    return Fail(Reason::kInvalidField, "store",
+                "HOLDFAST_STORE is empty, so this daemon would share no locks with others. Set a "
+                "store URL, or HOLDFAST_STORE=memory: to keep the embedded store");
+  }
+  const bool redis =
+      absl::StartsWith(options.store, "redis") || absl::StartsWith(options.store, "redlock");
+  if (environment("HOLDFAST_REDIS_PREFIX") == "" && redis && !Sets(flags, "redis-prefix") &&
+      !options.redis_prefix.empty()) {
+    return Fail(Reason::kInvalidField, "redis-prefix",
+                absl::StrCat("HOLDFAST_REDIS_PREFIX is empty, which earlier releases ignored. "
+                             "Unset it to keep the prefix '",
+                             options.redis_prefix, "', or pass --redis-prefix= for no prefix"));
+  }
+  return absl::OkStatus();
 }
 
 absl::Status Apply(const Given& given, Options& options) {
@@ -25,9 +56,13 @@ absl::Status Apply(const Given& given, Options& options) {
           *option, absl::StrCat(said.where, " takes one value, but has ", said.values.size()));
     }
     for (const std::string& value : said.values) {
-      const absl::Status status = option->set(value, options);
+      const absl::Status status = option->set(Trimmed(*option, value), options);
       if (status.ok()) continue;
-      return OptionError(*option, absl::StrCat(said.where, ": '", Shown(*option, value),
+      if (option->name == "store") {
+        // Any part of a malformed URL may be a password, so none is quoted.
+        return OptionError(*option, absl::StrCat(said.where, " is not valid: ", status.message()));
+      }
+      return OptionError(*option, absl::StrCat(said.where, ": '", Redacted(value),
                                                "' is not allowed; allowed: ", status.message()));
     }
   }
@@ -35,6 +70,13 @@ absl::Status Apply(const Given& given, Options& options) {
 }
 
 }  // namespace
+
+std::string Redacted(absl::string_view text) {
+  const bool suspect =
+      absl::StrContains(text, '@') || absl::StrContains(absl::AsciiStrToLower(text), "password=");
+  return suspect ? absl::StrCat(text.substr(0, text.find_first_of(":=@")), "***")
+                 : std::string(text);
+}
 
 std::optional<std::string> ProcessEnvironment(const std::string& name) {
   const char* value = std::getenv(name.c_str());
@@ -60,16 +102,17 @@ absl::StatusOr<Options> PutTogether(const std::vector<std::string>& arguments,
   options = Options();
   status = Apply(*variables, options);
   if (status.ok()) status = Apply(*flags, options);
-  if (!status.ok() || options.config.empty())
-    return status.ok() ? absl::StatusOr<Options>(options) : status;
+  if (!status.ok()) return status;
 
-  const absl::StatusOr<Given> file = ReadFile(options.config);
+  const absl::StatusOr<Given> file = options.config.empty() ? Given() : ReadFile(options.config);
   if (!file.ok()) return file.status();
   options = Options();
   for (const Given* source : {&*file, &*variables, &*flags}) {
     status = Apply(*source, options);
     if (!status.ok()) return status;
   }
+  status = CheckEmptyVariables(environment, *flags, *file, options);
+  if (!status.ok()) return status;
   return options;
 }
 

@@ -57,7 +57,7 @@ absl::StatusOr<Given> ReadMapping(const YAML::Node& root, const std::string& pat
     const std::string& key = entry.first.Scalar();
     const OptionSpec* option = FindFileKey(key);
     if (option == nullptr) {
-      return UsageError(absl::StrCat(at, "unknown option '", key, "'",
+      return UsageError(absl::StrCat(at, "unknown option '", Redacted(key), "'",
                                      DidYouMean(key, "", OptionScope::kEverywhere)));
     }
     const std::string where = absl::StrCat(at, key);
@@ -93,12 +93,12 @@ absl::StatusOr<Given> ReadFlags(const std::vector<std::string>& arguments) {
   }
   for (const std::string& extra : app.remaining()) {
     if (extra.compare(0, 1, "-") != 0) {
-      return UsageError(
-          absl::StrCat("unexpected argument '", extra, "': holdfastd takes options only"));
+      return UsageError(absl::StrCat("unexpected argument '", Redacted(extra),
+                                     "': holdfastd takes options only"));
     }
     const std::string name = extra.substr(0, extra.find('='));
     const size_t word = std::min(name.find_first_not_of('-'), name.size());
-    return UsageError(absl::StrCat("unknown option '", name, "'",
+    return UsageError(absl::StrCat("unknown option '", Redacted(name), "'",
                                    DidYouMean(name.substr(word), "--", OptionScope::kFlagOnly),
                                    "; --help lists all"));
   }
@@ -128,13 +128,25 @@ absl::StatusOr<Given> ReadEnvironment(const Environment& environment) {
 
 absl::StatusOr<Given> ReadFile(const std::string& path) {
   try {
-    return ReadMapping(YAML::LoadFile(path), path);
+    const std::vector<YAML::Node> documents = YAML::LoadAllFromFile(path);
+    for (size_t i = 1; i < documents.size(); ++i) {
+      if (documents[i].IsNull()) continue;
+      return UsageError(
+          absl::StrCat(path, ":", documents[i].Mark().line + 1,
+                       ": a second YAML document, which earlier releases ignored. Delete it to "
+                       "keep the settings in use, or merge it into the first"));
+    }
+    return documents.empty() ? Given() : ReadMapping(documents[0], path);
   } catch (const YAML::BadFile&) {
     return UsageError(absl::StrCat("--config: cannot read the file '", path, "'"));
   } catch (const std::ios_base::failure& error) {
     return UsageError(absl::StrCat("--config: cannot read '", path, "': ", error.code().message()));
   } catch (const YAML::Exception& error) {
-    return UsageError(absl::StrCat(path, ":", error.mark.line + 1, ": not YAML: ", error.msg));
+    const char* const hint = error.msg == YAML::ErrorMsg::MAP_VALUE
+                                 ? "; quote a value that ends in a colon, as in store: \"memory:\""
+                                 : "";
+    return UsageError(
+        absl::StrCat(path, ":", error.mark.line + 1, ": not YAML: ", error.msg, hint));
   }
 }
 

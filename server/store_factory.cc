@@ -209,6 +209,7 @@ constexpr StoreScheme kSchemes[] = {
     {"rediss", "rediss://HOST:PORT/DB", IsServer, MakeRedis},
     {"redis+unix", "redis+unix:///path/to/socket", IsSocket, MakeRedis},
     {"redis+sentinel", "redis+sentinel://HOST:PORT,HOST:PORT/NAME/DB", IsServer, MakeRedis},
+    {"rediss+sentinel", "rediss+sentinel://HOST:PORT,HOST:PORT/NAME/DB", IsServer, MakeRedis},
     {"redis+cluster", "redis+cluster://HOST:PORT,HOST:PORT/", IsServer, MakeRedis},
     {"rediss+cluster", "rediss+cluster://HOST:PORT,HOST:PORT/", IsServer, MakeRedis},
     {"redlock", "redlock:redis://HOST,redis://HOST,redis://HOST", IsList, MakeRedlock},
@@ -231,8 +232,8 @@ std::string WhatIsAllowed(absl::string_view why) {
   for (const StoreScheme& scheme : kSchemes) forms.push_back(scheme.form);
   const absl::string_view last = forms.back();
   forms.pop_back();
-  return absl::StrCat(absl::StrJoin(forms, ", "), " or ", last, why.empty() ? "" : " (", why,
-                      why.empty() ? "" : ")");
+  return absl::StrCat("expected ", absl::StrJoin(forms, ", "), " or ", last,
+                      why.empty() ? "" : " (", why, why.empty() ? "" : ")");
 }
 
 std::string NearestScheme(absl::string_view name) {

@@ -43,7 +43,7 @@ std::vector<absl::string_view> ServersOfRedlock(absl::string_view url) {
   size_t begin = 0;
   for (size_t comma = url.find(','); comma != absl::string_view::npos;
        comma = url.find(',', comma + 1)) {
-    if (!BeginsWithScheme(url.substr(comma + 1))) continue;
+    if (!BeginsWithScheme(absl::StripLeadingAsciiWhitespace(url.substr(comma + 1)))) continue;
     servers.push_back(url.substr(begin, comma - begin));
     begin = comma + 1;
   }

@@ -122,8 +122,8 @@ TEST(Options, ErrorsSayWhereWhatAndWhatIsAllowed) {
       "3m or 1h");
   EXPECT_THAT(Failure({}, {{"HOLDFAST_LOG_LEVEL", "loud"}}),
               "HOLDFAST_LOG_LEVEL: 'loud' is not allowed; allowed: error, warn, info or debug");
-  for (const char* listen : {"7420", "127.0.0.1:", "127.0.0.1:65536", ":7420", "::1:7420",
-                             "unix://relative", "unix:///folder/", "a b:1"}) {
+  for (const char* listen : {"7420", "127.0.0.1:", "127.0.0.1:65536", "::1:7420", "unix://relative",
+                             "unix:///folder/", "a b:1"}) {
     EXPECT_THAT(Failure({std::string("--listen=") + listen}), HasSubstr("HOST:PORT")) << listen;
   }
   EXPECT_THAT(Failure({"--namespace=Upper"}), HasSubstr("a-z"));
@@ -136,8 +136,8 @@ TEST(Options, ErrorsSayWhereWhatAndWhatIsAllowed) {
   for (const char* option :
        {"max-waiters", "max-waiters-per-session", "max-holds", "max-holds-per-session",
         "max-calls-per-connection", "max-cancels-per-second"}) {
-    for (const char* number :
-         {"", "0", "-1", "+1", " 1", "1,000", "1e3", "none", "10000001", "99999999999999999999"}) {
+    for (const char* number : {"", "0", "-1", "+1", "1.000", "1,000", "1.5e0", "none", "10000001",
+                               "99999999999999999999"}) {
       EXPECT_THAT(Failure({absl::StrCat("--", option, "=", number)}),
                   HasSubstr("from 1 to 10,000,000"))
           << number;
