@@ -35,8 +35,10 @@ PEERS = [
     ("node redlock, 1 ms", "redis", lambda: programs.node("redlock", "1")),
     ("redis-semaphore", "redis", lambda: programs.node("redis-semaphore")),
     ("redis-semaphore, 1 ms", "redis", lambda: programs.node("redis-semaphore", "1")),
+    ("Holdfast for Go", "holdfast", programs.go_library),
     ("redsync", "redis", programs.go),
     ("redsync, 1 ms", "redis", lambda: programs.go("1")),
+    ("Holdfast for Java", "holdfast", lambda: programs.java("holdfast")),
     ("Redisson RLock", "redis", lambda: programs.java("RLock")),
     ("Redisson RFairLock", "redis", lambda: programs.java("RFairLock")),
     ("etcd's lock", "etcd", lambda: programs.python("etcd")),
@@ -84,8 +86,8 @@ def redis_cpu(redis):
 
 def measure(peers, redis, options):
     """By name and load: a figure for each round."""
-    for peer in peers.values():
-        peer.ask("pairs", 0.3)  # the first time is slow, in Java above all
+    for name, peer in peers.items():
+        peer.ask("pairs", 20 if "Java" in name or "Redisson" in name else 0.3)  # the first time is slow, in Java above all
     figures = {name: {load: [] for load, _ in LOADS} for name in peers}
     for number in range(options.rounds):
         print(f"round {number + 1} of {options.rounds}", file=sys.stderr, flush=True)

@@ -44,10 +44,21 @@ def node(kind, *pause):
     return lambda address: ["node", str(_HERE / "node/client.js"), kind, address, *pause]
 
 
+def _go_program():
+    program = str(_DEPS / "redsync")
+    if subprocess.run([_ROOT / "scripts/go", "build", "-o", program, "."], cwd=_HERE / "go", check=False).returncode:
+        raise Missing("go build failed")
+    return program
+
+
 def go(*pause):
-    folders = {"GOMODCACHE": str(_CACHE / "go-mod"), "GOCACHE": str(_CACHE / "go-build"), "GOFLAGS": "-modcacherw -buildvcs=false"}
-    _install("go", ["go.sum", "main.go"], "go", "build", "-o", str(_DEPS / "redsync"), ".", env=folders)
-    return lambda address: [str(_DEPS / "redsync"), address, *pause]
+    program = _go_program()
+    return lambda address: [program, address, *pause]
+
+
+def go_library():
+    program = _go_program()
+    return lambda address: [program, "holdfast", address]
 
 
 def java(kind):

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"runtime"
 	"slices"
 	"strconv"
 	"sync"
@@ -156,8 +157,30 @@ func use(span time.Duration) (float64, int) {
 	return 100 * held.Seconds() / span.Seconds(), grants
 }
 
+func memory(time.Duration) (float64, int) {
+	c := connect()
+	defer c.Close()
+	heapAfter := func(pairs int) float64 {
+		var all sync.WaitGroup
+		for number := range 500 {
+			all.Go(func() {
+				for i := number; i < pairs; i += 500 {
+					give(c.take(fmt.Sprint("once-", i)))
+				}
+			})
+		}
+		all.Wait()
+		runtime.GC()
+		var stats runtime.MemStats
+		runtime.ReadMemStats(&stats)
+		return float64(stats.HeapAlloc) / 1024
+	}
+	warm := heapAfter(10_000)
+	return heapAfter(1_000_000) - warm, 1_000_000
+}
+
 func main() {
-	loads := map[string]func(time.Duration) (float64, int){"alone": alone, "pairs": pairs, "handoff": handoff, "use": use}
+	loads := map[string]func(time.Duration) (float64, int){"alone": alone, "pairs": pairs, "handoff": handoff, "use": use, "memory": memory}
 	for {
 		var load string
 		var seconds float64

@@ -8,6 +8,7 @@ import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
 import java.util.Scanner;
+import java.util.concurrent.CyclicBarrier;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 import org.redisson.Redisson;
@@ -146,6 +147,21 @@ public class Client {
     return 100 * held / seconds + " " + grants;
   }
 
+  private static String memory() throws Exception {
+    List<Long> heap = new ArrayList<>();
+    CyclicBarrier sample = new CyclicBarrier(200, () -> {
+      System.gc();
+      heap.add(Runtime.getRuntime().totalMemory() - Runtime.getRuntime().freeMemory());
+    });
+    many(200, true, (client, number) -> {
+      for (int pairs : List.of(10_000, 1_000_000)) {
+        for (int i = number; i < pairs; i += 200) take(client, "once-" + i).close();
+        sample.await();
+      }
+    });
+    return (heap.get(1) - heap.get(0)) / 1024 + " 1000000";
+  }
+
   public static void main(String[] args) throws Exception {
     kind = args[0];
     address = args[1];
@@ -159,6 +175,7 @@ public class Client {
         case "alone" -> alone(seconds);
         case "pairs" -> pairs(seconds);
         case "handoff" -> handoff(seconds);
+        case "memory" -> memory();
         default -> use(seconds);
       });
     }
