@@ -10,7 +10,7 @@ JOBS := $(shell echo $$((2 * $$(nproc))))
 SEEDS ?= 10000
 FAILOVERS ?= 50
 
-.PHONY: help run build test test-sanitizers sim model torture bench bench-instructions bench-profile docs lint format image check-image deb check-deb check-deploy clean
+.PHONY: help run build test test-clients test-sanitizers sim model torture bench bench-instructions bench-profile docs lint format image check-image deb check-deb check-deploy clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
@@ -25,6 +25,11 @@ test: ## build everything and run all tests
 	@scripts/install-deps build test
 	@scripts/build dev
 	@ctest --preset dev -j $(JOBS)
+	@tests/clients/run
+
+test-clients: build ## test the client libraries, or only LANGS="go java"
+	@scripts/install-deps test
+	@tests/clients/run $(LANGS)
 
 test-sanitizers: ## the same tests with AddressSanitizer and UndefinedBehaviorSanitizer
 	@scripts/install-deps build test

@@ -1,0 +1,57 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Fixtures: one driver for each language in LANGS, and fresh daemons and clients for each test."""
+
+import contextlib
+import tempfile
+
+import pytest
+
+from drivers import LANGUAGES, Client, Driver
+from support.daemon import Daemon
+from support.lossy_proxy import LossyProxy
+from support.redis_server import RedisServer
+
+
+@pytest.fixture(scope="session", params=LANGUAGES)
+def driver(request):
+    running = Driver(request.param)
+    yield running
+    running.close()
+
+
+@pytest.fixture
+def stack():
+    with contextlib.ExitStack() as exits:
+        yield exits
+
+
+@pytest.fixture
+def folder(stack):
+    return stack.enter_context(tempfile.TemporaryDirectory(prefix="holdfast-"))
+
+
+@pytest.fixture
+def daemon(stack, folder):
+    return stack.enter_context(Daemon(f"memory:{folder}/state", listen=f"unix://{folder}/daemon"))
+
+
+@pytest.fixture
+def two_daemons(stack, folder):
+    redis = stack.enter_context(RedisServer(folder))
+    return [stack.enter_context(Daemon(redis.url, "--no-grace", "--drain-limit=2m")) for _ in range(2)]
+
+
+@pytest.fixture
+def proxy(stack, folder, daemon):
+    return stack.enter_context(contextlib.closing(LossyProxy(f"{folder}/proxy", daemon.address.removeprefix("unix://"))))
+
+
+@pytest.fixture
+def connect(driver, stack):
+    def make(*addresses, **options):
+        client = Client(driver)
+        client.call("connect", addresses=addresses, **{"connect_timeout_ms": 30_000, **options})
+        stack.callback(client.call, "close")
+        return client
+
+    return make

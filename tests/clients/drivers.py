@@ -1,0 +1,69 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The runner's side of the driver protocol in README.md."""
+
+import concurrent.futures
+import itertools
+import json
+import os
+import pathlib
+import subprocess
+import threading
+
+HERE = pathlib.Path(__file__).resolve().parent
+LANGUAGES = os.environ["LANGS"].split()
+# The runner's own stubs would shadow the Python library.
+TASK_ENV = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
+TIMEOUT = 60
+
+
+class Driver:
+    def __init__(self, language):
+        self.process = subprocess.Popen([HERE / language / "task", "driver"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                        text=True, env={**TASK_ENV, "GORACE": "halt_on_error=1"})
+        self.ids = itertools.count(1)
+        self._pending = {}
+        self._writing = threading.Lock()
+        threading.Thread(target=self._read, daemon=True).start()
+
+    def _read(self):
+        for line in self.process.stdout:
+            response = json.loads(line)
+            self._pending.pop(response["id"]).set_result(response)
+        for future in self._pending.values():
+            future.set_exception(AssertionError("the driver exited"))
+
+    def start(self, **request):
+        request["id"] = next(self.ids)
+        future = self._pending[request["id"]] = concurrent.futures.Future()
+        with self._writing:
+            print(json.dumps(request), file=self.process.stdin, flush=True)
+        return future
+
+    def close(self):
+        self.process.kill()
+        self.process.wait()
+
+
+class Client:
+    """A lock is named after its first key unless `lock` is given."""
+
+    def __init__(self, driver):
+        self._driver = driver
+        self._name = f"client{next(driver.ids)}"
+
+    def start(self, op, *keys, lock=None, **fields):
+        if op == "acquire":
+            fields = {"keys": keys, "wait_ms": 0, **fields}
+        if op in ("nest", "siblings", "campaign", "observe"):
+            fields["key"] = keys[0]
+        if op in ("acquire", "campaign", "release", "check", "await_loss", "heartbeat"):
+            fields["lock"] = f"{self._name}/{lock or keys[0]}"
+        return self._driver.start(op=op, client=self._name, **fields)
+
+    def call(self, op, *keys, **fields):
+        response = self.start(op, *keys, **fields).result(TIMEOUT)
+        assert "error" not in response, response
+        return response
+
+    def error(self, op, *keys, **fields):
+        return self.start(op, *keys, **fields).result(TIMEOUT).get("error")

@@ -1,0 +1,17 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Each library's own tests, and its README's examples from the installed package."""
+
+import subprocess
+
+import pytest
+
+from drivers import HERE, LANGUAGES, TASK_ENV
+from support.daemon import Daemon
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+@pytest.mark.parametrize("task", ["test", "package"])
+def test_task(language, task, folder):
+    with Daemon(f"memory:{folder}/state", "--max-lease=10m") as daemon:
+        env = {**TASK_ENV, "HOLDFAST_ADDRESS": daemon.address}
+        subprocess.run([HERE / language / "task", task], env=env, check=True, timeout=900)
