@@ -227,25 +227,22 @@ constexpr OptionScope kFlagOnly = OptionScope::kFlagOnly;
 
 const OptionSpec kTable[] = {
     {"listen", "ADDRESS", kEverywhere, true,
-     "where to serve: HOST:PORT or unix:///path; repeatable; does not count where systemd hands "
-     "over "
-     "sockets",
+     "address to listen on: HOST:PORT or unix:///path; repeatable; ignored under systemd socket "
+     "activation",
      SetListen, [](const Options& o) { return o.listen; }, [](Options& o) { o.listen.clear(); }},
     {"tls-cert", "FILE", kEverywhere, false,
-     "the certificate for TLS (PEM), with those that vouch for it; for all TCP addresses, never "
-     "for "
-     "Unix sockets",
+     "PEM certificate chain; enables TLS on all TCP addresses",
      [](absl::string_view v, Options& o) { return SetFile(v, o.tls_cert); },
      [](const Options& o) { return File(o.tls_cert); }},
-    {"tls-key", "FILE", kEverywhere, false, "its private key (PEM, without a password)",
+    {"tls-key", "FILE", kEverywhere, false, "unencrypted PEM private key of the certificate",
      [](absl::string_view v, Options& o) { return SetFile(v, o.tls_key); },
      [](const Options& o) { return File(o.tls_key); }},
     {"tls-client-ca", "FILE", kEverywhere, false,
-     "the authorities (PEM) of which TLS clients must have a certificate",
+     "CA bundle used to verify clients; makes client certificates mandatory",
      [](absl::string_view v, Options& o) { return SetFile(v, o.tls_client_ca); },
      [](const Options& o) { return File(o.tls_client_ca); }},
     {"store", "URL", kEverywhere, false,
-     "where the locks are kept: memory:, memory:/state/folder, redis://, rediss://, redis+unix://, "
+     "lock store: memory:, memory:/state/folder, redis://, rediss://, redis+unix://, "
      "redis+sentinel://, rediss+sentinel://, redis+cluster://, rediss+cluster://, "
      "redlock:URL,URL,URL, zookeeper://, "
      "etcd:// or etcds://",
@@ -256,89 +253,83 @@ const OptionSpec kTable[] = {
        return CheckStoreUrl(o.store);
      },
      [](const Options& o) { return std::vector<std::string>{MaskStoreUrl(o.store)}; }},
-    {"namespace", "NAME", kEverywhere, false, "the namespace of requests that name none",
-     SetNamespace, [](const Options& o) { return std::vector<std::string>{o.default_namespace}; }},
-    {"redis-prefix", "TEXT", kEverywhere, false, "what every key in Redis begins with",
-     SetRedisPrefix, [](const Options& o) { return std::vector<std::string>{o.redis_prefix}; }},
-    {"max-lease", "DURATION", kEverywhere, false,
-     "the longest lease that a client may ask for, and the length of a grace period",
+    {"namespace", "NAME", kEverywhere, false, "default namespace", SetNamespace,
+     [](const Options& o) { return std::vector<std::string>{o.default_namespace}; }},
+    {"redis-prefix", "TEXT", kEverywhere, false, "prefix of all Redis keys", SetRedisPrefix,
+     [](const Options& o) { return std::vector<std::string>{o.redis_prefix}; }},
+    {"max-lease", "DURATION", kEverywhere, false, "maximum lease, and the length of a grace period",
      [](absl::string_view v, Options& o) {
        return SetDuration(v, limits::kMinLease, limits::kMaxMaxLease, "", o.max_lease);
      },
      [](const Options& o) { return std::vector<std::string>{DurationText(o.max_lease)}; }},
-    {"default-max-hold", "DURATION", kEverywhere, false,
-     "how long a hold may live where the request does not say; 0: no limit",
+    {"default-max-hold", "DURATION", kEverywhere, false, "default maximum hold time; 0: no limit",
      [](absl::string_view v, Options& o) {
        return SetDuration(v, limits::kMinLease, limits::kMaxMaxHold, "no limit",
                           o.default_max_hold);
      },
      [](const Options& o) { return std::vector<std::string>{DurationText(o.default_max_hold)}; }},
     {"default-ordering", "ORDERING", kEverywhere, false,
-     "who is served first where the request does not say: barging (a newcomer may take a free key) "
-     "or fifo (strictly in order of arrival, over all daemons)",
+     "default wait order: barging (a new request may take a free key) or fifo (order of arrival "
+     "across daemons; on Redlock, within one)",
      SetOrdering,
      [](const Options& o) {
        return std::vector<std::string>{o.default_fifo ? "fifo" : "barging"};
      }},
     {"no-grace", "", kEverywhere, false,
-     "nobody holds locks on this store: skip its grace period at start",
+     "skip the grace period at start; safe only if no locks are held",
      [](absl::string_view v, Options& o) { return SetSwitch(v, o.no_grace); },
      [](const Options& o) { return Switch(o.no_grace); }},
     {"empty-state", "WHAT", kEverywhere, false,
-     "what a missing or empty state folder of the embedded store means: new (the first start: "
-     "grant "
-     "at once) or grace (a restart may have thrown it away: wait as long as the longest lease)",
+     "meaning of an empty state directory for the embedded store: new (grant at once) or grace "
+     "(state may be lost; wait for --max-lease)",
      SetEmptyState,
      [](const Options& o) {
        return std::vector<std::string>{o.empty_state_grace ? "grace" : "new"};
      }},
     {"replication", "HOW", kEverywhere, false,
-     "when a grant or renewal counts on a Redis with replicas: async (at once) or acked:N (when N "
-     "replicas have it; safe under partitions where N is all that may be promoted)",
+     "Redis replication: async, or acked:N to wait for N replicas; prevents split-brain if N is "
+     "all promotable replicas",
      SetReplication,
      [](const Options& o) {
        const std::string acked = absl::StrCat("acked:", o.acked_replicas);
        return std::vector<std::string>{o.acked_replicas == 0 ? "async" : acked};
      }},
     {"behind-proxy", "", kEverywhere, false,
-     "a proxy stands before the daemon: a closed connection does not prove that a client is gone",
+     "keep a session's locks for its TTL after its connection closes",
      [](absl::string_view v, Options& o) { return SetSwitch(v, o.behind_proxy); },
      [](const Options& o) { return Switch(o.behind_proxy); }},
     {"max-unsent", "SIZE", kEverywhere, false,
-     "how much may be ready for one stream, or for all other calls of a connection, that its "
-     "client "
-     "does not take; then no more is done for it, and a session that takes nothing for its ttl "
-     "ends",
+     "limit on unread responses for each stream, and for a connection's other calls; a session "
+     "that reads nothing for its TTL ends",
      SetMaxUnsent,
      [](const Options& o) { return std::vector<std::string>{ByteSizeText(o.max_unsent_bytes)}; }},
     {"max-calls-per-connection", "NUMBER", kEverywhere, false,
-     "how many calls a client may have under way on one connection, sessions and waits among them; "
-     "the next one waits in the client until another has ended",
+     "concurrent calls on a connection, including sessions; further calls wait in the client",
      [](absl::string_view v, Options& o) { return SetBound(v, o.max_calls_per_connection); },
      [](const Options& o) { return Bound(o.max_calls_per_connection); }},
     {"max-cancels-per-second", "NUMBER", kEverywhere, false,
-     "how many calls a second a client may begin and cancel on one connection, beside "
-     "--max-calls-per-connection at once, before that is closed",
+     "rate of cancelled calls at which a connection is closed, after a burst of "
+     "--max-calls-per-connection",
      [](absl::string_view v, Options& o) { return SetBound(v, o.max_cancels_per_second); },
      [](const Options& o) { return Bound(o.max_cancels_per_second); }},
     {"max-waiters", "NUMBER", kEverywhere, false,
-     "how many requests may wait at this daemon, bare leases' among them",
+     "maximum waiting requests, including sessionless ones",
      [](absl::string_view v, Options& o) { return SetBound(v, o.max_waiters); },
      [](const Options& o) { return Bound(o.max_waiters); }},
     {"max-waiters-per-session", "NUMBER", kEverywhere, false,
-     "how many of them may be one session's",
+     "maximum waiting requests of one session",
      [](absl::string_view v, Options& o) { return SetBound(v, o.max_waiters_per_session); },
      [](const Options& o) { return Bound(o.max_waiters_per_session); }},
     {"max-holds", "NUMBER", kEverywhere, false,
-     "how many keys the sessions of this daemon may hold; bare leases do not count",
+     "maximum holds of all sessions; sessionless locks do not count",
      [](absl::string_view v, Options& o) { return SetBound(v, o.max_holds); },
      [](const Options& o) { return Bound(o.max_holds); }},
-    {"max-holds-per-session", "NUMBER", kEverywhere, false, "how many keys one session may hold",
+    {"max-holds-per-session", "NUMBER", kEverywhere, false, "maximum holds of one session",
      [](absl::string_view v, Options& o) { return SetBound(v, o.max_holds_per_session); },
      [](const Options& o) { return Bound(o.max_holds_per_session); }},
     {"release-delay", "RULE", kEverywhere, true,
-     "NAMESPACE:PREFIX=DURATION: keep these keys back so long when a holder died or lost its lock, "
-     "for resources that cannot check tokens; repeatable",
+     "NAMESPACE:PREFIX=DURATION: keep matching keys locked after a crash or loss, for resources "
+     "that cannot check fencing tokens; repeatable",
      SetReleaseDelay, ReleaseDelayTexts, [](Options& o) { o.release_delays.clear(); }},
     {"log-level", "LEVEL", kEverywhere, false, "error, warn, info or debug", SetLogLevel,
      [](const Options& o) { return std::vector<std::string>{LogLevelName(o.log_level)}; }},
@@ -347,7 +338,7 @@ const OptionSpec kTable[] = {
        return std::vector<std::string>{o.log_format == LogFormat::kJson ? "json" : "text"};
      }},
     {"drain-limit", "DURATION", kEverywhere, false,
-     "how long SIGTERM waits for holders before what they hold is lost",
+     "how long a graceful shutdown waits for locks to be released",
      [](absl::string_view v, Options& o) {
        return SetDuration(v, absl::Milliseconds(1), kMaxDrainLimit, "do not wait", o.drain_limit);
      },
@@ -355,16 +346,16 @@ const OptionSpec kTable[] = {
     {"config", "FILE", kFlagOrEnv, false, "a YAML file with any of the options above",
      [](absl::string_view v, Options& o) { return SetFile(v, o.config); },
      [](const Options& o) { return File(o.config); }},
-    {"check-config", "", kFlagOnly, false, "check the configuration and end",
+    {"check-config", "", kFlagOnly, false, "validate the configuration and exit",
      [](absl::string_view v, Options& o) { return SetSwitch(v, o.check_config); },
      [](const Options& o) { return Switch(o.check_config); }},
-    {"print-config", "", kFlagOnly, false, "print the configuration in force, as a file, and end",
+    {"print-config", "", kFlagOnly, false, "print the effective configuration as YAML and exit",
      [](absl::string_view v, Options& o) { return SetSwitch(v, o.print_config); },
      [](const Options& o) { return Switch(o.print_config); }},
-    {"version", "", kFlagOnly, false, "print the version and end",
+    {"version", "", kFlagOnly, false, "print the version and exit",
      [](absl::string_view v, Options& o) { return SetSwitch(v, o.version); },
      [](const Options& o) { return Switch(o.version); }},
-    {"help", "", kFlagOnly, false, "print this and end",
+    {"help", "", kFlagOnly, false, "print this help and exit",
      [](absl::string_view v, Options& o) { return SetSwitch(v, o.help); },
      [](const Options& o) { return Switch(o.help); }},
 };

@@ -56,8 +56,10 @@ std::vector<std::string> MisspeltVariables(absl::Span<const std::string> names) 
 
 std::string HelpText() {
   std::string text =
-      "holdfastd: coordinates locks between programs, on a store that you run already\n\n"
-      "Usage: holdfastd [--OPTION=VALUE ...]\n\n";
+      "holdfastd: the daemon of the Holdfast distributed lock service\n"
+      "\n"
+      "Usage: holdfastd [--OPTION=VALUE ...]\n"
+      "\n";
   const Options defaults;
   for (const OptionSpec& option : OptionTable()) {
     std::string left = absl::StrCat("  ", option.flag());
@@ -70,13 +72,13 @@ std::string HelpText() {
   }
   absl::StrAppend(
       &text,
-      "\nEach option but the last four is also an environment variable, HOLDFAST_MAX_LEASE for\n"
-      "--max-lease (several values separated by commas), and each before --config is a key of "
-      "the\n"
-      "YAML file, `max-lease: 60s`. A flag outweighs a variable, a variable the file.\n"
-      "Exit codes: 0 drained after SIGTERM or SIGINT; 64 wrong options; 69 the store, "
-      "an\n"
-      "address or a TLS file cannot be used.\n");
+      "\n"
+      "Options up to --config are also environment variables, such as HOLDFAST_MAX_LEASE for\n"
+      "--max-lease; separate repeated values with commas. Options before --config are also YAML\n"
+      "keys, such as `max-lease: 60s`. Flags override variables, which override the file.\n"
+      "\n"
+      "Exit codes: 0 graceful shutdown; 64 invalid options; 69 unusable store, address or TLS\n"
+      "file.\n");
   return text;
 }
 
