@@ -155,7 +155,7 @@ def tree_files():
     folders = ("proto", "src", "server", "client", "tests", "examples", "cmake", "scripts", ".ci")
     for folder in folders:
         for path in sorted((ROOT / folder).rglob("*")):
-            if path.is_file() and not {"node_modules", "__pycache__", "target"} & set(path.relative_to(ROOT).parts):
+            if path.is_file() and not {"node_modules", "__pycache__", "target", "dist"} & set(path.relative_to(ROOT).parts):
                 yield path
 
 

@@ -31,6 +31,7 @@ PEERS = [
     ("redis-py, 1 ms", "redis", lambda: programs.python("redis-py", "1")),
     ("a loop, 50 ms", "redis", lambda: programs.python("loop", "50")),
     ("a loop, 1 ms", "redis", lambda: programs.python("loop", "1")),
+    ("Holdfast for Node", "holdfast", lambda: programs.node("holdfast")),
     ("node redlock", "redis", lambda: programs.node("redlock")),
     ("node redlock, 1 ms", "redis", lambda: programs.node("redlock", "1")),
     ("redis-semaphore", "redis", lambda: programs.node("redis-semaphore")),

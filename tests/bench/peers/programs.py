@@ -40,6 +40,8 @@ def python(kind, *pause):
 
 
 def node(kind, *pause):
+    if kind == "holdfast":
+        subprocess.run([_ROOT / "tests/clients/node/task", "build"], check=True)
     _install("node", ["package-lock.json"], "npm", "ci", "--no-fund", "--no-audit", "--ignore-scripts", "--loglevel=error")
     return lambda address: ["node", str(_HERE / "node/client.js"), kind, address, *pause]
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The Node clients that compare.py measures: client.js redlock|redis-semaphore HOST:PORT [MILLISECONDS BETWEEN TWO
+// The Node clients that compare.py measures: client.js holdfast|redlock|redis-semaphore HOST:PORT [MILLISECONDS BETWEEN TWO
 // ATTEMPTS]. ../README.md says what a line asks for and what is answered.
 'use strict';
 const Redis = require('ioredis');
@@ -13,6 +13,10 @@ const sleep = (seconds) => new Promise((done) => setTimeout(done, 1000 * seconds
 
 // A client with a connection: take(key) resolves to what gives the key back.
 const kinds = {
+  'holdfast': (client) => async (key) => {
+    const lock = await client.acquire(key);
+    return () => lock.release();
+  },
   'redlock': (redis) => {
     const options = {retryCount: -1, ...(pause && {retryDelay: Number(pause), retryJitter: 0})};
     const redlock = new Redlock([redis], options);
@@ -29,12 +33,16 @@ const kinds = {
   },
 };
 
+function connect() {
+  return kind === 'holdfast' ? new (require('../../../../client/node').Client)({address}) : new Redis(`redis://${address}`);
+}
+
 // `count` clients do their `work` until all are done, with a connection each or all with one.
 async function many(count, work, shared) {
-  const connections = Array.from({length: shared ? 1 : count}, () => new Redis(`redis://${address}`));
+  const connections = Array.from({length: shared ? 1 : count}, connect);
   const clients = connections.map(kinds[kind]);
   await Promise.all(Array.from({length: count}, (_, number) => work(clients[number % clients.length], number)));
-  for (const connection of connections) connection.disconnect();
+  for (const connection of connections) await (kind === 'holdfast' ? connection.close() : connection.disconnect());
 }
 
 const loads = {
@@ -59,6 +67,24 @@ const loads = {
       for (; now() < end; ++done) await (await take(`own-${number}`))();
     }, true);
     return [done / seconds, done];
+  },
+
+  // The growth of live memory in KiB between the first tenth of `count` pairs and the last, on distinct keys.
+  async memory(count) {
+    require('v8').setFlagsFromString('--expose-gc');
+    const collect = require('vm').runInNewContext('gc');
+    const used = [];
+    let begun = 0;
+    await many(64, async (take) => {
+      while (begun < count) {
+        if (++begun === Math.ceil(count / 10) || begun === count) {
+          collect();
+          used.push(process.memoryUsage().heapUsed);
+        }
+        await (await take(`key-${begun}`))();
+      }
+    }, true);
+    return [(used[1] - used[0]) / 1024, count];
   },
 
   async handoff(seconds) {

@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: Apache-2.0
+import {readFileSync} from 'node:fs';
+import type {Socket} from 'node:net';
+import * as grpc from '@grpc/grpc-js';
+import {InvalidArgumentError, UnauthenticatedError} from './errors';
+import type {ClientOptions, TlsOptions} from './options';
+import {checkNumber} from './request';
+
+const UNIX = /^unix:\/\/\/./;
+const TCP = /^(?:\[[\da-f:.]+\]|[^\s:/[\]]+):(\d+)$/i;
+const LOOPBACK = /^(localhost|127(\.(25[0-5]|2[0-4]\d|1?\d?\d)){3}|\[::1\]):/i;
+
+export interface Connection {
+  address: string;
+  rpc: grpc.Client;
+  sockets: Set<Socket>;
+}
+
+/** The variable `HOLDFAST_<name>`. An empty one counts as unset. */
+export function env(name: string): string | undefined {
+  return process.env[`HOLDFAST_${name}`] || undefined;
+}
+
+/** Holds the credentials and one connection, and moves to the next address when that one fails. */
+export class Connector {
+  readonly addresses: readonly string[];
+  readonly timeoutMs: number;
+  /** Whether any daemon has ever responded. */
+  reached = false;
+  readonly #tls?: TlsOptions;
+  readonly #token?: string;
+  readonly #tokenFile?: string;
+  #current?: Connection;
+  #next = 0;
+
+  constructor(options: ClientOptions) {
+    const address = options.address ?? env('ADDRESS') ?? '127.0.0.1:7420';
+    this.addresses = String(address).split(',').map((part) => part.trim());
+    this.timeoutMs = checkNumber('connectTimeoutMs', options.connectTimeoutMs ?? 5000, 1, 2 ** 31 - 1);
+    this.#token = options.authToken ?? env('AUTH_TOKEN');
+    this.#tokenFile = options.authTokenFile ?? (options.authToken === undefined ? env('AUTH_TOKEN_FILE') : undefined);
+    const {ca = env('TLS_CA'), cert = env('TLS_CERT'), key = env('TLS_KEY'), serverName = env('TLS_SERVER_NAME')} =
+      options.tls ?? {};
+    if (options.tls || ca || cert || key) this.#tls = {ca, cert, key, serverName};
+    for (const each of this.addresses) this.#checkAddress(each);
+  }
+
+  connect(): Connection {
+    if (this.#current) return this.#current;
+    const address = this.addresses[this.#next++ % this.addresses.length];
+    const isUnix = UNIX.test(address);
+    const tls = isUnix ? undefined : this.#tls;
+    const sockets = new Set<Socket>();
+    const rpc = new grpc.Client(isUnix ? address : `dns:${address}`, trackSockets(credentials(tls), sockets), {
+      'grpc.enable_http_proxy': 0,
+      'grpc.enable_retries': 0,
+      'grpc.enable_channelz': 0,
+      'grpc.service_config_disable_resolution': 1,
+      'grpc.max_receive_message_length': 64 << 20,
+      // A shared subchannel would hand back the connection that has just failed.
+      'grpc.use_local_subchannel_pool': 1,
+      ...(tls?.serverName && {'grpc.ssl_target_name_override': tls.serverName}),
+    });
+    return (this.#current = {address, rpc, sockets});
+  }
+
+  isCurrent(connection: Connection): boolean {
+    return connection === this.#current;
+  }
+
+  /** Starts no more calls on the connection. Running calls continue. */
+  discard(connection = this.#current): void {
+    if (connection !== this.#current) return;
+    this.#current = undefined;
+    connection?.rpc.close();
+  }
+
+  /** The metadata for one new call. */
+  metadata(): grpc.Metadata {
+    const metadata = new grpc.Metadata();
+    if (!this.#token && !this.#tokenFile) return metadata;
+    let token = this.#token ?? '';
+    try {
+      if (this.#tokenFile) token = readFileSync(this.#tokenFile, 'utf8');
+    } catch (error) {
+      throw new UnauthenticatedError(`cannot read the token file: ${(error as Error).message}`);
+    }
+    // gRPC's own check would put the token into its message.
+    if (!/^[!-~]+$/.test(token.trim())) throw new UnauthenticatedError('the bearer token is empty or not printable ASCII');
+    metadata.set('authorization', `Bearer ${token.trim()}`);
+    return metadata;
+  }
+
+  #checkAddress(address: string): void {
+    if (UNIX.test(address)) return;
+    const port = Number(TCP.exec(address)?.[1]);
+    if (!(port > 0 && port < 65536)) {
+      throw new InvalidArgumentError(`invalid address ${JSON.stringify(address)}: use HOST:PORT or unix:///path`);
+    }
+    if ((this.#token || this.#tokenFile) && !this.#tls && !LOOPBACK.test(address)) {
+      throw new InvalidArgumentError(`a bearer token needs TLS to reach ${address}: set tls.ca or HOLDFAST_TLS_CA`);
+    }
+  }
+}
+
+function credentials(tls?: TlsOptions): grpc.ChannelCredentials {
+  if (!tls) return grpc.credentials.createInsecure();
+  const read = (path?: string): Buffer | null => (path ? readFileSync(path) : null);
+  try {
+    return grpc.credentials.createSsl(read(tls.ca), read(tls.key), read(tls.cert));
+  } catch (error) {
+    throw new InvalidArgumentError(`invalid TLS configuration: ${(error as Error).message}`);
+  }
+}
+
+/** The credentials' connector is the only place where grpc-js exposes a channel's sockets. */
+function trackSockets(channel: grpc.ChannelCredentials, sockets: Set<Socket>): grpc.ChannelCredentials {
+  const create = channel._createSecureConnector.bind(channel);
+  channel._createSecureConnector = (...parameters) => {
+    const connector = create(...parameters);
+    const connect = connector.connect.bind(connector);
+    connector.connect = (socket) => {
+      sockets.add(socket.once('close', () => sockets.delete(socket)));
+      return connect(socket);
+    };
+    return connector;
+  };
+  return channel;
+}

@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/** The base of every error from this library. */
+export class HoldfastError extends Error {
+  constructor(
+    message: string,
+    /** The protocol's reason without its prefix, such as `WAIT_EXPIRED` or `FORCED`. */
+    readonly reason = 'UNSPECIFIED',
+    /** When a retry may succeed, if the daemon knows. */
+    readonly retryAfterMs?: number,
+  ) {
+    super(message);
+    this.name = new.target.name;
+  }
+}
+
+/** Another owner holds the lock. `reason` is `BUSY`, `WAIT_EXPIRED` or `DEADLOCK`. */
+export class LockBusyError extends HoldfastError {}
+/** The lock ended before it was released, so work done under it may have overlapped with another holder's. */
+export class LockLostError extends HoldfastError {}
+/** The call would wait for a lock that an enclosing `withLock` holds. */
+export class SelfWaitError extends HoldfastError {}
+/** No daemon is reachable, or its store is not. */
+export class UnavailableError extends HoldfastError {}
+/** A key or option is invalid. */
+export class InvalidArgumentError extends HoldfastError {}
+/** The bearer token is missing, unreadable or rejected. */
+export class UnauthenticatedError extends HoldfastError {}
+/** The caller may not use this key or namespace. */
+export class PermissionDeniedError extends HoldfastError {}
+/** A quota or limit is reached. See `retryAfterMs`. */
+export class ResourceExhaustedError extends HoldfastError {}

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+import type {ServiceError} from '@grpc/grpc-js';
+import {backoffMs, now, pause} from './clock';
+import type {Connection, Connector} from './connector';
+import {HoldfastError, UnavailableError} from './errors';
+import {fromStatus} from './status';
+import {eventKind, INSPECT, type InspectResponse, toNumber, WATCH, type WatchResponse} from './wire';
+
+/** A watch has no heartbeat. Inspecting the key this often detects a dead connection. */
+const PROBE_MS = 10_000;
+
+export interface Leader {
+  /** The value that the leader campaigned with. */
+  value: string;
+  /** The fencing token of its term. */
+  token: number;
+}
+
+/** Follows one election's leader across connections. */
+export class Observer {
+  #lostHoldId?: string;
+
+  constructor(
+    private readonly connector: Connector,
+    private readonly namespace: string,
+    private readonly key: string,
+    private readonly signal: AbortSignal,
+  ) {}
+
+  async *leaders(): AsyncGenerator<Leader | undefined, void> {
+    const {connector, signal} = this;
+    const deadline = now() + connector.timeoutMs;
+    let token: number | undefined = -1;
+    for (let attempt = 1; !signal.aborted; attempt++) {
+      const connection = connector.connect();
+      try {
+        for await (const leader of this.#watch(connection)) {
+          connector.reached = true;
+          attempt = 0;
+          if (leader?.token !== token) yield leader;
+          token = leader?.token;
+        }
+      } catch (cause) {
+        if (signal.aborted) return;
+        const error = cause instanceof HoldfastError ? cause : fromStatus(cause as ServiceError, connection.address);
+        if (!(error instanceof UnavailableError)) throw error;
+        connector.discard(connection);
+        if (!connector.reached && now() >= deadline && attempt >= connector.addresses.length) throw error;
+      }
+      await pause(backoffMs(attempt), signal);
+    }
+  }
+
+  async *#watch(connection: Connection): AsyncGenerator<Leader | undefined, void> {
+    const {connector, namespace, key, signal} = this;
+    const call = connection.rpc.makeServerStreamRequest(...WATCH, {namespace, prefix: key}, connector.metadata());
+    call.on('error', () => undefined); // The final cancel has no reader.
+    const cancel = (): void => call.cancel();
+    const opening = setTimeout(cancel, connector.timeoutMs);
+    const probe = setInterval(() => void this.#inspect(connection).catch(cancel), PROBE_MS);
+    signal.addEventListener('abort', cancel);
+    const stop = (): void => clearInterval(probe);
+    call.on('status', stop);
+    try {
+      for await (const {events} of call as AsyncIterable<WatchResponse>) {
+        clearTimeout(opening);
+        let changed = events.length === 0;
+        for (const event of events) {
+          const kind = eventKind(event.kind);
+          // A lost hold stays in the store until its holder has stopped, and no event follows that.
+          if (event.key === key && kind === 'LOST') this.#lostHoldId = event.holdId;
+          changed ||= kind === 'GAP' || (event.key === key && kind !== 'WAITING');
+        }
+        if (changed) yield await this.#inspect(connection);
+      }
+    } finally {
+      clearTimeout(opening);
+      signal.removeEventListener('abort', cancel);
+      cancel();
+    }
+  }
+
+  async #inspect(connection: Connection): Promise<Leader | undefined> {
+    const {connector, namespace, key} = this;
+    if (!connector.isCurrent(connection)) throw new UnavailableError('the connection was replaced');
+    const response = await new Promise<InspectResponse | undefined>((resolve, reject) => {
+      const options = {deadline: Date.now() + connector.timeoutMs};
+      connection.rpc.makeUnaryRequest(...INSPECT, {namespace, key}, connector.metadata(), options, (error, value) =>
+        error ? reject(error) : resolve(value));
+    });
+    const holder = response?.state?.holders.find(({holdId}) => holdId !== this.#lostHoldId);
+    return holder && {value: holder.note, token: toNumber(holder.fencingToken)};
+  }
+}

@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: Apache-2.0
+// The protocol's messages, with the fields that this library uses.
+import {type INamespace, Root} from 'protobufjs/light';
+import schema from './schema.json';
+
+type Int64 = number | {toNumber(): number};
+
+export interface Duration {
+  seconds: Int64;
+  nanos: number;
+}
+
+export interface Terms {
+  namespace?: string;
+  owner?: string;
+  lease?: Duration;
+  wait?: Duration;
+  maxHold?: Duration;
+  minHold?: Duration;
+  feed?: Duration;
+  ordering?: number;
+  note?: string;
+  traceparent?: string;
+  commandId?: string;
+}
+
+export interface KeyAndMode {
+  key: string;
+  mode: number;
+  limit?: number;
+}
+
+export interface HoldName {
+  namespace: string;
+  key: string;
+  owner: string;
+  holdId: string;
+}
+
+export interface Command {
+  requestId?: number;
+  acquire?: Terms & KeyAndMode & {waitedBefore?: Duration};
+  acquireAll?: Terms & {keys: KeyAndMode[]};
+  release?: HoldName & {commandId: string};
+  feed?: {holdId: string};
+  lostAck?: {holdId: string};
+  cancel?: {cancelledRequestId: number};
+  ping?: object;
+}
+
+export interface Grant extends HoldName {
+  mode: number;
+  fencingToken: Int64;
+  lease: Duration | null;
+  waited: Duration | null;
+  maxHoldRemaining: Duration | null;
+  safetyMargin: Duration | null;
+  leaseClass: number;
+}
+
+export interface Failure {
+  code: number;
+  reason?: number;
+  message: string;
+  retryAfter?: Duration | null;
+}
+
+export interface Reply {
+  requestId: Int64;
+  acquire: {grant: Grant | null; reason: number} | null;
+  acquireAll: {grants: Grant[]; reason: number; busyKey: string} | null;
+  error: Failure | null;
+}
+
+export interface Pong {
+  requestId: Int64;
+  validFor: Duration | null;
+  classes: {leaseClass: number; validFor: Duration | null; safetyMargin: Duration | null}[];
+}
+
+export interface Lost {
+  holdId: string;
+  reason: number;
+}
+
+export interface Opened {
+  sessionId: string;
+  resumeSecret: Uint8Array;
+  ttl: Duration | null;
+  lease: Duration | null;
+  safetyMargin: Duration | null;
+  kept: Grant[];
+  lost: Lost[];
+}
+
+export interface SessionResponse {
+  events: {opened: Opened | null; reply: Reply | null; pong: Pong | null; lost: Lost | null; draining: object | null}[];
+}
+
+export interface WatchResponse {
+  events: {kind: number; key: string; holdId: string}[];
+}
+
+export interface InspectResponse {
+  state: {holders: {holdId: string; note: string; fencingToken: Int64}[]} | null;
+}
+
+const root = Root.fromJSON(schema as unknown as INamespace);
+
+type Method<Response> = [path: string, encode: (request: object) => Buffer, decode: (bytes: Buffer) => Response];
+
+function method<Response>(name: string): Method<Response> {
+  const request = root.lookupType(`${name}Request`);
+  const response = root.lookupType(`${name}Response`);
+  return [
+    `/holdfast.v1.LockService/${name}`,
+    (message) => request.encode(message).finish() as Buffer,
+    (bytes) => response.decode(bytes) as Response,
+  ];
+}
+
+/** Maps an enum's numbers to names without the prefix. Values of a newer daemon become `UNSPECIFIED`. */
+function names(type: string, prefix: string): (value?: number) => string {
+  const values: Partial<Record<number, string>> = root.lookupEnum(type).valuesById;
+  return (value = 0) => values[value]?.slice(prefix.length) ?? 'UNSPECIFIED';
+}
+
+export const SESSION = method<SessionResponse>('Session');
+export const WATCH = method<WatchResponse>('Watch');
+export const INSPECT = method<InspectResponse>('Inspect');
+export const lossReason = names('LossReason', 'LOSS_REASON_');
+export const errorReason = names('ErrorReason', 'ERROR_REASON_');
+export const busyReason = names('NotAcquiredReason', 'NOT_ACQUIRED_REASON_');
+export const eventKind = names('WatchEventKind', 'WATCH_EVENT_KIND_');
+export const MODES = {exclusive: 1, shared: 2, permit: 3};
+export const ORDERINGS = {fifo: 1, barging: 2};
+export const MAX_WAIT_MS = 24 * 3_600_000;
+
+export function decodeFailure(bytes: Buffer): Failure {
+  return root.lookupType('Error').decode(bytes) as unknown as Failure;
+}
+
+export function toNumber(value: Int64): number {
+  return typeof value === 'number' ? value : value.toNumber();
+}
+
+export function toMs(duration?: Duration | null): number {
+  return duration ? toNumber(duration.seconds) * 1000 + duration.nanos / 1e6 : 0;
+}
+
+export function toDuration(ms: number): Duration {
+  return {seconds: Math.floor(ms / 1000), nanos: Math.floor((ms % 1000) * 1e6)};
+}

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+// The Node library's driver. See ../README.md.
+import {once} from 'node:events';
+import {createInterface} from 'node:readline';
+import {Client} from '../../../client/node/dist/index.js';
+
+const ERRORS = {
+  LockBusyError: 'busy',
+  LockLostError: 'lost',
+  UnavailableError: 'unavailable',
+  InvalidArgumentError: 'invalid_argument',
+  AbortError: 'cancelled',
+  SelfWaitError: 'self_wait',
+  UnauthenticatedError: 'unauthenticated',
+  PermissionDeniedError: 'permission_denied',
+  ResourceExhaustedError: 'resource_exhausted',
+};
+const kind = (error) => ERRORS[error.name] ?? 'other';
+const times = (count, work) => Promise.all(Array.from({length: count}, (_, index) => work(index)));
+const clients = new Map();
+const locks = new Map();
+
+/** Timers have millisecond resolution, which is too coarse to cross a grant. */
+function abortAfter(microseconds) {
+  const controller = new AbortController();
+  const end = performance.now() + microseconds / 1000;
+  const poll = () => (performance.now() < end ? setImmediate(poll) : controller.abort());
+  setImmediate(poll);
+  return controller.signal;
+}
+
+function keep(name, lock) {
+  if (!lock) return {error: 'busy'};
+  locks.set(name, lock);
+  return {tokens: lock.tokens, owner: lock.owner};
+}
+
+const operations = {
+  connect(r) {
+    clients.set(r.client, new Client({
+      address: r.addresses, namespace: r.namespace, ttlMs: r.ttl_ms, reconnectGraceMs: r.reconnect_grace_ms,
+      connectTimeoutMs: r.connect_timeout_ms, authToken: r.token, authTokenFile: r.token_file,
+      tls: r.tls_ca && {ca: r.tls_ca, cert: r.tls_cert, key: r.tls_key, serverName: r.tls_server_name},
+    }));
+  },
+  close: (_, client) => client.close(),
+  acquire: async (r, client) => keep(r.lock, await client[r.wait_ms ? 'acquire' : 'tryAcquire'](r.keys, {
+    waitMs: r.wait_ms, mode: r.mode, limit: r.limit, leaseMs: r.lease_ms, maxHoldMs: r.max_hold_ms,
+    minHoldMs: r.min_hold_ms, heartbeatMs: r.heartbeat_ms, owner: r.owner, note: r.note,
+    signal: r.cancel_after_us === undefined ? undefined : abortAfter(r.cancel_after_us),
+  })),
+  release: (r) => locks.get(r.lock).release(),
+  check: (r) => ({held: locks.get(r.lock).held}),
+  heartbeat: (r) => locks.get(r.lock).heartbeat(),
+  async await_loss(r) {
+    const {signal} = locks.get(r.lock);
+    if (!signal.aborted) await once(signal, 'abort');
+    return {reason: signal.reason.reason, message: signal.reason.message};
+  },
+  nest: (r, client) => client.withLock(r.key, async (outer) => {
+    const inner = outer.reenter();
+    await inner.release();
+    return {tokens: [outer.token, inner.token], held: outer.held};
+  }),
+  siblings: (r, client) => client.withLock(r.key, async () => ({
+    results: await times(r.count, () => client.withLock(r.key, {waitMs: r.wait_ms}, () => 'acquired').catch(kind)),
+  })),
+  async burst(r, client) {
+    const held = await times(r.count, (index) => client.acquire(r.prefix + index, {waitMs: 60_000}));
+    await Promise.all(held.map((lock) => lock.release()));
+    return {acquired: held.length};
+  },
+  campaign: async (r, client) => keep(r.lock, await client.campaign(r.key, r.value)),
+  async observe(r, client) {
+    const values = [];
+    for await (const leader of client.observe(r.key)) {
+      if (leader) values.push(leader.value);
+      if (leader?.value === r.until) break;
+    }
+    return {values};
+  },
+};
+
+createInterface({input: process.stdin}).on('close', () => process.exit()).on('line', async (line) => {
+  const request = JSON.parse(line);
+  let response;
+  try {
+    response = await operations[request.op](request, clients.get(request.client));
+  } catch (error) {
+    response = {error: kind(error), reason: error.reason, message: error.message};
+  }
+  console.log(JSON.stringify({id: request.id, ...response}));
+});

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+// Follows the README outside the checkout: its install commands, then each example.
+import assert from 'node:assert/strict';
+import {execFileSync} from 'node:child_process';
+import {cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync} from 'node:fs';
+import {tmpdir} from 'node:os';
+import {resolve} from 'node:path';
+
+const readme = readFileSync('client/node/README.md', 'utf8');
+const folder = mkdtempSync(`${tmpdir()}/holdfast-node-`);
+const [checkout, cwd] = [`${folder}/checkout`, `${folder}/app`];
+const env = {...process.env, HOLDFAST: checkout, npm_config_audit: 'false', npm_config_prefer_offline: 'true', npm_config_loglevel: 'error'};
+const run = (file, ...args) => execFileSync(file, args, {cwd, env, encoding: 'utf8', timeout: 600_000});
+
+function blocks(language) {
+  const found = [...readme.matchAll(new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, 'gs'))].map((match) => match[1]);
+  assert.ok(found.length, `the README has no ${language} block`);
+  return found;
+}
+
+try {
+  for (const path of ['proto', 'client/node']) {
+    cpSync(path, `${checkout}/${path}`, {recursive: true, filter: (file) => !/(node_modules|dist|schema\.json)$/.test(file)});
+  }
+  mkdirSync(cwd);
+  writeFileSync(`${cwd}/package.json`, '{"private": true}');
+  run('bash', '-ec', blocks('sh')[0]);
+  rmSync(checkout, {recursive: true});
+
+  // These never close their client, so they also show that an idle one lets the process exit.
+  for (const code of blocks('js')) assert.match(run('node', '--input-type=module', '-e', code), /fencing token \d+/);
+  assert.equal(run('node', '-e', "new (require('holdfast-client').Client)().withLock('k', (lock) => console.log(lock.held))"), 'true\n');
+  for (const code of blocks('ts')) {
+    writeFileSync(`${cwd}/example.mts`, code);
+    run(resolve('client/node/node_modules/.bin/tsc'), '--strict', '--skipLibCheck', '--target', 'es2022', '--module', 'node16', 'example.mts');
+    assert.match(run('node', 'example.mjs'), /fencing tokens \[ \d+, \d+ \]/);
+  }
+} finally {
+  rmSync(folder, {recursive: true});
+}
