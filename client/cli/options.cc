@@ -27,40 +27,31 @@ constexpr int kMaxRetries = 1'000'000;
 constexpr int kMaxBenchSeconds = 3600;
 
 constexpr char kAbout[] =
-    "Hold a lock for as long as the work takes.\n"
+    "Command-line client of the Holdfast distributed lock service.\n"
     "\n"
-    "  holdfast run nightly-backup -- backup.sh     one at a time, wherever it is started";
+    "Example: holdfast run nightly-backup -- backup.sh";
 
 constexpr char kFooter[] =
-    "Durations are written as 250ms, 5s, 3m, 1h.\n"
+    "Durations are written as 250ms, 5s, 3m or 1h.\n"
     "\n"
-    "Exit codes of run: the command's own (128+n where signal n ended it); 124 the lock is busy or "
-    "the\n"
-    "wait ran out; 125 the lock was lost; 126, 127 the command cannot be run or found; 69 no "
-    "daemon, or\n"
-    "it cannot serve now; 64 wrong usage.";
+    "Exit codes of run: the command's own (128+N after signal N); 124 lock busy or wait timed\n"
+    "out; 125 lock lost; 126 command not executable; 127 command not found; 69 daemon\n"
+    "unavailable; 64 usage error.";
 
 constexpr char kRunFooter[] =
-    "The command is given HOLDFAST_TOKEN (the fencing token), HOLDFAST_KEY and HOLDFAST_OWNER; "
-    "with\n"
-    "several keys these are the first one's, and HOLDFAST_TOKENS has a line for each: its token, "
-    "a\n"
-    "space, the key. The loss of one of the locks counts as the loss of all. The command runs in\n"
-    "a process group of its own; TERM, INT, HUP and QUIT are passed on to all of it, USR1 and USR2 "
-    "to the\n"
-    "command only. If the lock is lost, or this program is killed or stopped, everything that the\n"
-    "command started is ended before anybody else can have the lock, also what has a process group "
-    "of its\n"
-    "own (except with --on-lost=continue). Not reached: what other programs start for it (at, "
-    "systemd-run,\n"
-    "containers, ssh), and processes of another user (sudo).\n"
+    "The command receives HOLDFAST_TOKEN (the fencing token), HOLDFAST_KEY and HOLDFAST_OWNER\n"
+    "for the first key. HOLDFAST_TOKENS has a line 'TOKEN KEY' for each key. The command runs\n"
+    "in its own process group. TERM, INT, HUP and QUIT are forwarded to the group, USR1 and\n"
+    "USR2 to the command only.\n"
     "\n"
-    "Say --reconnect-grace for work that is long, or dear to begin anew: without it a restart of "
-    "the daemon\n"
-    "ends the command. Its price: where this program is killed, and not told to end, the lock "
-    "stays "
-    "taken\n"
-    "for as long, and for 10s at least, instead of being free at once.";
+    "If any key is lost, or holdfast is killed or stopped, the command and its descendants\n"
+    "are terminated (see --on-lost). They can still overlap with the next holder after a\n"
+    "connection reset or a deletion in the store. Work started through at, systemd-run,\n"
+    "containers, ssh or sudo is not terminated.\n"
+    "\n"
+    "A daemon restart stops the command. For jobs that are expensive to restart, set\n"
+    "--reconnect-grace. If holdfast is then killed with KILL, the lock stays held for that\n"
+    "long, and for at least 10s.";
 
 // CLI::Range says of "5s" that it is not between 1 and 3600.
 std::function<std::string(const std::string&)> WholeNumber(int64_t least, int64_t most) {
@@ -104,13 +95,12 @@ class Definer {
     return app_->add_option(name, *to, help)->type_name(type);
   }
   CLI::Option* Key(std::string* to) {
-    return Text("KEY", to, "the name of the lock", "")
-        ->required()
-        ->check(Check([](const std::string& text) { return CheckKey(text); }));
+    return Text("KEY", to, "lock name", "")->required()->check(Check([](const std::string& text) {
+      return CheckKey(text);
+    }));
   }
   void MoreKeys(std::vector<std::string>* to) {
-    app_->add_option("--key", *to,
-                     "another lock to be held together with it, all or none (again for each)")
+    app_->add_option("--key", *to, "additional key to acquire, all or none; repeatable")
         ->type_name("KEY")
         ->allow_extra_args(false)
         ->take_all()
@@ -118,10 +108,10 @@ class Definer {
   }
   // Names a hold: the owner is a secret, so the environment is the better place for it.
   void Hold(std::string* owner, std::string* hold_id) {
-    Text("--owner", owner, "who holds it, as acquire printed it", "OWNER")
+    Text("--owner", owner, "owner printed by acquire", "OWNER")
         ->required()
         ->envname("HOLDFAST_OWNER");
-    Text("--hold-id", hold_id, "which hold, as acquire printed it", "ID")
+    Text("--hold-id", hold_id, "hold id printed by acquire", "ID")
         ->required()
         ->envname("HOLDFAST_HOLD_ID");
   }
@@ -136,18 +126,18 @@ class Definer {
       is_mode(app_->add_flag_callback(
           name, [to, mode] { to->mode = mode; }, help));
     };
-    flag("--shared", v1::MODE_SHARED, "hold it together with others who ask for --shared: to read");
+    flag("--shared", v1::MODE_SHARED, "take a read lock");
     is_mode(app_->add_option_function<uint32_t>(
                     "--permits",
                     [to](uint32_t permits) {
                       to->mode = v1::MODE_PERMIT;
                       to->permits = permits;
                     },
-                    "hold one of N permits: at most so many at once; all must say the same N")
+                    "take one of a semaphore's N permits; all clients must give the same N")
                 ->type_name("N")
                 ->check(WholeNumber(1, limits::kMaxPermitLimit)));
     app_->add_flag("--fifo", to->fifo,
-                   "wait strictly in order of arrival, at whichever daemon the others wait");
+                   "wait in order of arrival across daemons (on Redlock, within one)");
   }
   void Note(std::function<void(std::string)> set, const std::string& help) {
     app_->add_option_function<std::string>("--note", std::move(set), help)
@@ -168,7 +158,7 @@ class Definer {
 void DefineGlobal(CLI::App* app, GlobalOptions* to) {
   to->address = client::kDefaultAddress;
   app->add_option("--address", to->address,
-                  "where the daemon is: HOST:PORT or unix:///path (default 127.0.0.1:7420)")
+                  "daemon address: HOST:PORT or unix:///path (default 127.0.0.1:7420)")
       ->type_name("ADDR")
       ->envname("HOLDFAST_ADDRESS");
   const auto tls = [app](const char* option, std::string* file, const char* help) {
@@ -176,18 +166,17 @@ void DefineGlobal(CLI::App* app, GlobalOptions* to) {
     std::replace(variable.begin(), variable.end(), '-', '_');
     return app->add_option(option, *file, help)->type_name("FILE")->envname(variable);
   };
-  tls("--tls-ca", &to->tls.ca,
-      "speak TLS with a daemon for which one of these authorities vouches");
-  tls("--tls-cert", &to->tls.cert, "our certificate, where the daemon asks for one");
-  tls("--tls-key", &to->tls.key, "its private key");
+  tls("--tls-ca", &to->tls.ca, "CA bundle used to verify the daemon; enables TLS");
+  tls("--tls-cert", &to->tls.cert, "client certificate for mutual TLS");
+  tls("--tls-key", &to->tls.key, "private key of the client certificate");
   tls("--tls-server-name", &to->tls.server_name,
-      "the name in the daemon's certificate (default: the address's host)")
+      "name expected in the daemon's certificate (default: the host)")
       ->type_name("NAME");
-  app->add_option("--namespace", to->ns, "the keys' namespace (default: the daemon's)")
+  app->add_option("--namespace", to->ns, "key namespace (default: the daemon's)")
       ->type_name("NAME")
       ->envname("HOLDFAST_NAMESPACE")
       ->check(Definer::Check([](const std::string& text) { return CheckNamespace(text); }));
-  app->add_flag("--json", to->json, "answers and errors as JSON, one object a line");
+  app->add_flag("--json", to->json, "print results and errors as JSON Lines");
 }
 
 void DefineRun(CLI::App* app, RunOptions* to) {
@@ -196,17 +185,14 @@ void DefineRun(CLI::App* app, RunOptions* to) {
   define.MoreKeys(&to->more_keys);
   define.Mode(&to->mode);
   define.Duration("--wait", &to->wait,
-                  "how long to wait for the lock, and for a daemon that is starting (default 5s; "
-                  "0: not at all)");
+                  "timeout for reaching the daemon and acquiring (default 5s; 0: try once)");
   define.Duration("--lease", &to->lease,
-                  "how long the lock outlives a silent holder (default: the daemon's, 30s)");
-  define.Duration("--max-hold", &to->max_hold,
-                  "the longest that it may be held (default: no limit)");
+                  "how long the lock outlives an unresponsive holder (default 30s)");
+  define.Duration("--max-hold", &to->max_hold, "maximum hold time (default: no limit)");
   define.Duration("--at-least", &to->at_least,
-                  "keep the lock at least so long, so that clocks that differ start no second run");
+                  "minimum hold time, which prevents a second run due to clock skew");
   define.Duration("--reconnect-grace", &to->reconnect_grace,
-                  "keep the lock, and the command running, while the daemon is restarted: so long "
-                  "at most, say 20s (default: not at all; see below)");
+                  "keep the lock through a daemon restart, for example 20s (default: off)");
   const auto on_lost = [to](const std::string& text) {
     static const std::map<std::string, OnLost> kChoices = {
         {"term", OnLost::kTerm}, {"kill", OnLost::kKill}, {"continue", OnLost::kContinue}};
@@ -218,18 +204,17 @@ void DefineRun(CLI::App* app, RunOptions* to) {
   };
   app->add_option_function<std::string>(
          "--on-lost", on_lost,
-         "what becomes of the command when the lock is lost: term (and then kill; default), "
-         "kill, or continue")
+         "action when the lock is lost: term (TERM, then KILL; default), kill or continue")
       ->type_name("WHAT");
-  app->add_option("--retry", to->retry, "run a command that fails again, up to N times")
+  app->add_option("--retry", to->retry, "retry a failed command up to N times")
       ->type_name("N")
       ->check(WholeNumber(0, kMaxRetries));
   app->add_option("--conflict-exit-code", to->conflict_exit_code,
-                  "what to exit with when the lock cannot be had (default 124)")
+                  "exit code if the lock is busy (default 124)")
       ->type_name("N")
       ->check(WholeNumber(0, 255));
   define.Note([to](std::string text) { to->note = std::move(text); },
-              "what others see of the holder (default: user@host, process and program)");
+              "description of the holder (default: user@host, process and program)");
   app->formatter(std::make_shared<RunFormatter>());
   app->footer(kRunFooter);
 }
@@ -239,25 +224,22 @@ void DefineAcquire(CLI::App* app, AcquireOptions* to) {
   define.Key(&to->key);
   define.MoreKeys(&to->more_keys);
   define.Mode(&to->mode);
-  define.Duration("--wait", &to->wait, "how long to wait for the lock (default: not at all)");
+  define.Duration("--wait", &to->wait, "timeout for acquiring (default: try once)");
   define.Duration("--lease", &to->lease,
-                  "how long the lock lasts unless it is renewed (default: the daemon's, 30s)");
-  define.Duration("--max-hold", &to->max_hold,
-                  "the longest that it may be held (default: no limit)");
+                  "time until the lock expires unless renewed (default 30s)");
+  define.Duration("--max-hold", &to->max_hold, "maximum hold time (default: no limit)");
   define
       .Text("--owner", &to->owner,
-            "who holds it: at least 16 bytes that nobody can guess (default: the daemon makes one)",
-            "OWNER")
+            "owner secret of at least 16 unguessable bytes (default: generated)", "OWNER")
       ->check(Definer::Check([](const std::string& text) { return CheckOwner(text); }));
-  define.Note([to](std::string text) { to->note = std::move(text); },
-              "what others see of the holder");
+  define.Note([to](std::string text) { to->note = std::move(text); }, "description of the holder");
 }
 
 void DefineRenew(CLI::App* app, RenewOptions* to) {
   Definer define(app);
   define.Key(&to->key);
   define.Hold(&to->owner, &to->hold_id);
-  define.Duration("--lease", &to->lease, "how long it lasts from now on (default: as before)");
+  define.Duration("--lease", &to->lease, "new lease, counted from now (default: unchanged)");
 }
 
 void DefineRelease(CLI::App* app, ReleaseOptions* to) {
@@ -268,24 +250,23 @@ void DefineRelease(CLI::App* app, ReleaseOptions* to) {
 
 void DefineCheckToken(CLI::App* app, CheckTokenOptions* to) {
   Definer(app).Key(&to->key);
-  app->add_option("TOKEN", to->token, "a fencing token, as a grant said")
+  app->add_option("TOKEN", to->token, "fencing token to check")
       ->type_name("")
       ->required()
       ->check(WholeNumber(1, limits::kMaxToken));
-  app->footer("Exits with 0 where the key is held under this token now, else with 125.");
+  app->footer("Exits with 0 if the key is held under this token, otherwise with 125.");
 }
 
 void DefineBench(CLI::App* app, BenchOptions* to) {
-  app->add_option("--seconds", to->seconds, "how long to measure (default 5)")
+  app->add_option("--seconds", to->seconds, "duration of the benchmark (default 5)")
       ->type_name("N")
       ->check(WholeNumber(1, kMaxBenchSeconds));
-  app->footer(
-      "Keeps the daemon and its store as busy as one client can, on keys that nobody else has.");
+  app->footer("Puts one client's full load on the daemon and its store, using its own keys.");
 }
 
 void DefineCloseSession(CLI::App* app, CloseSessionOptions* to) {
   Definer define(app);
-  define.Text("SESSION", &to->session_id, "its id, as `holdfast sessions` shows it", "")
+  define.Text("SESSION", &to->session_id, "session id shown by `holdfast sessions`", "")
       ->required()
       ->check(Definer::Check([](const std::string& text) {
         return CheckId(text, "session id", limits::kMaxSessionIdBytes);
@@ -295,19 +276,21 @@ void DefineCloseSession(CLI::App* app, CloseSessionOptions* to) {
 void DefineDrain(CLI::App* app, DrainOptions* to) {
   Definer(app).Duration("--limit", &to->limit,
                         "how long to wait for holders (default: the daemon's --drain-limit)");
-  app->footer("Does not wait for the daemon's end. What SIGTERM does on its machine.");
+  app->footer("Equivalent to SIGTERM. Returns without waiting for the daemon to exit.");
 }
 
 void DefineForceRelease(CLI::App* app, ForceReleaseOptions* to) {
   Definer define(app);
   define.Key(&to->key);
-  define.Text("--hold-id", &to->hold_id, "only this hold, as inspect --json shows it", "ID")
+  define
+      .Text("--hold-id", &to->hold_id, "release only this hold, as shown by inspect --json", "ID")
       ->check(Definer::Check([](const std::string& text) {
         return CheckId(text, "hold id", limits::kMaxHoldIdBytes);
       }));
   app->add_flag("--immediate", to->immediate,
-                "do not wait until the holder has stopped: two may work for a while");
-  define.Note([to](std::string text) { to->note = std::move(text); }, "why, for the daemon's log");
+                "do not wait for the holder to stop; it may overlap with the next holder");
+  define.Note([to](std::string text) { to->note = std::move(text); },
+              "reason to record in the daemon's log");
 }
 
 // The names of all commands.
@@ -360,38 +343,36 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   const auto command = [&](const char* name, const char* help) {
     return app.add_subcommand(name, help)->fallthrough();
   };
-  CLI::App* const run_app = command("run", "hold a lock while a command runs");
+  CLI::App* const run_app = command("run", "run a command under a lock");
   DefineRun(run_app, &run);
   CLI::App* const acquire_app =
-      command("acquire", "take a lock that you renew and release yourself");
+      command("acquire", "acquire a sessionless lock, which you renew and release yourself");
   DefineAcquire(acquire_app, &acquire);
-  CLI::App* const renew_app = command("renew", "make an acquired lock last longer");
+  CLI::App* const renew_app = command("renew", "extend the lease of a sessionless lock");
   DefineRenew(renew_app, &renew);
-  CLI::App* const release_app = command("release", "give an acquired lock back");
+  CLI::App* const release_app = command("release", "release a sessionless lock");
   DefineRelease(release_app, &release);
-  CLI::App* const inspect_app = command("inspect", "show who holds a lock");
+  CLI::App* const inspect_app = command("inspect", "show a lock's holders and waiters");
   Definer(inspect_app).Key(&inspect.key);
-  CLI::App* const list_app = command("ls", "list the locks that are held");
-  list_app->add_option("PREFIX", list.prefix, "only keys that begin with it");
-  CLI::App* const watch_app = command("watch", "show what happens to locks, as it happens");
-  watch_app->add_option("PREFIX", watch.prefix, "only keys that begin with it");
+  CLI::App* const list_app = command("ls", "list held locks");
+  list_app->add_option("PREFIX", list.prefix, "key prefix to match");
+  CLI::App* const watch_app = command("watch", "stream lock events");
+  watch_app->add_option("PREFIX", watch.prefix, "key prefix to match");
   watch_app->footer(
-      "Tells of all daemons on the same store. A line `gap` says that some events may be missing.");
+      "Covers all daemons on the store. A `gap` line means that events may be missing.");
   CLI::App* const check_token_app =
-      command("check-token", "ask whether a fencing token is still the current one");
+      command("check-token", "check whether a fencing token is current");
   DefineCheckToken(check_token_app, &check_token);
-  CLI::App* const sessions_app = command("sessions", "list the clients of the daemon");
+  CLI::App* const sessions_app = command("sessions", "list the daemon's sessions");
   CLI::App* const close_session_app =
-      command("close-session", "end a client's session, and what it holds");
+      command("close-session", "close a session and release its locks");
   DefineCloseSession(close_session_app, &close_session);
-  CLI::App* const force_release_app =
-      command("force-release", "take a lock away from whoever holds it");
+  CLI::App* const force_release_app = command("force-release", "release another client's lock");
   DefineForceRelease(force_release_app, &force_release);
-  CLI::App* const drain_app =
-      command("drain", "have the daemon end when its holders have finished");
+  CLI::App* const drain_app = command("drain", "shut the daemon down gracefully");
   DefineDrain(drain_app, &drain);
-  CLI::App* const ping_app = command("ping", "ask whether the daemon is there and can serve");
-  CLI::App* const bench_app = command("bench", "measure how fast the daemon grants locks");
+  CLI::App* const ping_app = command("ping", "check that the daemon can grant locks");
+  CLI::App* const bench_app = command("bench", "measure lock latency and throughput");
   DefineBench(bench_app, &bench);
 
   const std::vector<std::string> names = CommandNames(app);
