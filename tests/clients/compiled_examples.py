@@ -69,7 +69,8 @@ def go(folder):
 
 JAVA_POM = """<project><modelVersion>4.0.0</modelVersion><groupId>app</groupId><artifactId>app</artifactId><version>1</version>
 <dependencies>%s</dependencies></project>"""
-JAVA_FRAGMENTS = """import example.holdfast.*; import example.holdfast.shedlock.*; import java.time.*; import net.javacrumbs.shedlock.core.*;
+JAVA_FRAGMENTS = """import example.holdfast.*; import example.holdfast.shedlock.*;
+import java.time.*; import net.javacrumbs.shedlock.core.*;
 class Fragments {
   public static void main(String[] args) throws Exception { try (HoldfastClient client = HoldfastClient.create()) { %s } }
 }"""

@@ -16,7 +16,7 @@ final class Call {
   final LockRequest request; // of an acquire
   final long wait;
   final Hold hold; // of the other kinds
-  /** Completes under the monitor, so user code must not depend on it. Done early if the caller gave up. */
+  /** Can complete under the monitor, so user code must not depend on it. Done early if the caller gave up. */
   final CompletableFuture<HeldLock> result = new CompletableFuture<>();
   String commandId = "";
   long requestId; // zero until sent

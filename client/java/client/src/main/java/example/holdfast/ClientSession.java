@@ -45,6 +45,7 @@ final class ClientSession {
   private final CallTable calls;
   private final Map<String, Hold> holds = new HashMap<>();
   private final NavigableMap<Long, Long> pings = new TreeMap<>(); // send times of the unanswered ones
+  private final List<Runnable> completions = new ArrayList<>(); // used by the I/O thread only
   private SessionOpened opened; // the latest; null before the first
   private SessionValidity validity;
   private boolean online; // the current stream has been opened
@@ -158,7 +159,15 @@ final class ClientSession {
   }
 
   /** Applies a message. Returns false if the session must move to another stream. */
-  synchronized boolean receive(SessionResponse response) {
+  boolean receive(SessionResponse response) {
+    boolean stays = apply(response);
+    // Callers woken under the monitor would queue up on it, and then send their next commands one by one.
+    completions.forEach(Runnable::run);
+    completions.clear();
+    return stays;
+  }
+
+  private synchronized boolean apply(SessionResponse response) {
     long now = advance();
     for (SessionEvent event : response.getEventsList()) {
       if (ended) {
@@ -293,7 +302,7 @@ final class ClientSession {
     if (failure != null) {
       call.result.completeExceptionally(failure);
     } else if (!call.isAcquire()) {
-      call.result.complete(null);
+      completions.add(() -> call.result.complete(null));
     } else if (reply.getAcquire().hasGrant()) {
       onGranted(call, List.of(reply.getAcquire().getGrant()), now);
     } else if (reply.getAcquireAll().getGrantsCount() > 0) {
@@ -326,9 +335,11 @@ final class ClientSession {
     if (loss != null) {
       call.result.completeExceptionally(loss);
     }
-    if (!call.result.complete(lock)) {
-      release(lock); // it arrived expired, or crossed the cancel
-    }
+    completions.add(() -> {
+      if (!call.result.complete(lock)) {
+        release(lock); // it arrived expired, or crossed the cancel
+      }
+    });
   }
 
   /** Returns what an error reply means to the caller, which may be nothing. */
