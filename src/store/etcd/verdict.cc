@@ -17,7 +17,9 @@ bool Says(const grpc::Status& status, absl::string_view words) {
 
 Verdict VerdictOn(const grpc::Status& status) {
   if (status.ok()) return Verdict::kDone;
-  if (Says(status, "invalid auth token") || Says(status, "revision of auth store is old")) {
+  // "user name is empty": authentication was enabled after this connection was opened.
+  if (Says(status, "invalid auth token") || Says(status, "user name is empty") ||
+      Says(status, "revision of auth store is old")) {
     return Verdict::kTokenRefused;
   }
   if (Says(status, "requested lease not found")) return Verdict::kLeaseGone;

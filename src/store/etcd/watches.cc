@@ -106,8 +106,8 @@ void Watches::OnBegun(Lane& lane, const rpc::WatchResponse& response) {
   }
   Leave(watch);
   const grpc::Status why(grpc::StatusCode::PERMISSION_DENIED, response.cancel_reason());
-  const bool again = VerdictOn(why) == Verdict::kTokenRefused && calls_->has_login() &&
-                     watch->refused_tokens++ < kMaxWatchLogins;
+  // Some versions report a missing or expired token on a watch as "permission denied".
+  const bool again = calls_->has_login() && watch->refused_tokens++ < kMaxWatchLogins;
   if (!again) return OnRefused(watch, why);
   const auto begin = [this, watch, refused = &lane] {
     if (lane_.get() == refused) OpenLane();

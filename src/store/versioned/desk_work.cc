@@ -20,6 +20,13 @@ constexpr size_t kMaxAtWork = 64;
 constexpr absl::Duration kWatchAfter = absl::Milliseconds(300);
 // Each time somebody else has written, so the key is in motion all the while.
 constexpr int kMaxTries = 1'000;
+// Every change rewrites the whole record, and ZooKeeper keeps its last 500 transactions on the
+// heap.
+constexpr size_t kMaxBytesForNewHold = size_t{256} << 10;
+
+size_t HoldCount(const KeyState& state) {
+  return state.record.has_value() ? state.record->holds.size() : 0;
+}
 
 // Whether somebody who does not hold the key could get it beside those who do.
 bool CanBeJoined(const KeyState& state, BootTime now) {
@@ -110,7 +117,8 @@ void VersionedStore::Write(Desk& desk) {
     change.value = EncodeState(desk.step.state, now, desk.step_moments, new_tag_);
     change.keep = KeepFor(desk.step.state, now);
   }
-  if (change.value.size() > kMaxStateBytes) {
+  const bool adds_holds = HoldCount(desk.step.state) > HoldCount(desk.state);
+  if (change.value.size() > (adds_holds ? kMaxBytesForNewHold : kMaxStateBytes)) {
     if (desk.at_work.size() == 1) {
       return Refuse(desk, {.kind = StoreFailureKind::kLimit,
                            .maybe_applied = false,

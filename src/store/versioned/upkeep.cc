@@ -26,6 +26,7 @@ void VersionedStore::SetAlarm(Desk& desk, BootTime at) {
 }
 
 void VersionedStore::Forget(Desk& desk) {
+  if (desk.watched) service_->Unwatch(desk.name);
   SetAlarm(desk, BootTime::Infinite());
   if (desk.remembered) --remembered_;
   if (desk.looked_after && looked_after_ > 0) --looked_after_;

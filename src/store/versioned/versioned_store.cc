@@ -174,6 +174,7 @@ void VersionedStore::OnServiceDown(const std::string& detail) {
   subscriptions_ = 0;
   for (const auto& [name, desk] : desks_) {
     desk->subscribed = desk->watched = desk->looked_after = false;
+    desk->as_of = 0;  // a restored or emptied service comes back with lower revisions
   }
   Tell(StoreEvent::Kind::kDown, detail);
 }

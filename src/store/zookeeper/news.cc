@@ -10,40 +10,27 @@
 #include "src/store/zookeeper/zookeeper_service_impl.h"
 
 namespace holdfast::zookeeper {
-namespace {
-
-// Whoever listens and is further behind misses some.
-constexpr absl::Duration kNewsKept = absl::Seconds(30);
-constexpr size_t kDroppedAtOnce = 128;
-
-}  // namespace
 
 using versioned::OnReply;
 using versioned::Reply;
-
-void ZooKeeperService::Post(Session* session, std::string news,
-                            std::function<void(const Outcome&)> on_outcome) {
-  Transaction transaction;
-  transaction.Check(fence_);
-  transaction.Create(paths_.NextNews(), std::move(news), ZOO_EPHEMERAL_SEQUENTIAL);
-  Run(session, transaction, [this, on_outcome = std::move(on_outcome)](const Outcome& outcome) {
-    if (outcome.code == ZOK) published_.push_back({outcome.created, clock_->Now()});
-    if (outcome.code == ZNONODE) LoseSession();
-    on_outcome(outcome);
-  });
-}
 
 void ZooKeeperService::Publish(std::string news, OnReply on_reply) {
   changes_.push_back(
       [this, news = std::move(news), on_reply = std::move(on_reply)](Session* session) {
         if (session == nullptr) return on_reply(Unreachable());
-        Post(session, news, [on_reply](const Outcome& outcome) {
-          on_reply(outcome.code == ZOK ? Reply() : Failed(outcome.code));
+        Transaction transaction;
+        transaction.Check(fence_);
+        if (!publisher_->Attach(news, &transaction)) return on_reply(Reply());
+        Run(session, transaction, [this, bytes = news.size(), on_reply](const Outcome& outcome) {
+          if (IsUnreachable(outcome.code)) return on_reply(Failed(outcome.code));
+          if (!publisher_->Complete(bytes, 1, outcome) || outcome.code == ZOK)
+            return on_reply(Reply());
+          if (outcome.code == ZNONODE) LoseSession();
+          on_reply(Failed(outcome.code));
         });
       });
 }
 
-// Each time it publishes nothing, to know where the others are.
 void ZooKeeperService::Listen(OnReply on_reply) {
   changes_.push_back([this, on_reply = std::move(on_reply)](Session* session) {
     if (session == nullptr) return on_reply(Unreachable());
@@ -51,14 +38,10 @@ void ZooKeeperService::Listen(OnReply on_reply) {
       listening_ = absl::StrCat(paths_.Listening(), "/", NewId());
       session->Create(listening_, ZOO_EPHEMERAL, nullptr);
     }
-    Post(session, "", [this, on_reply](const Outcome& outcome) {
-      const std::optional<int32_t> number = Paths::NumberOfNews(outcome.created);
-      if (outcome.code != ZOK || !number.has_value()) return on_reply(Failed(outcome.code));
-      if (news_.reads()) {
-        news_.Reached(*number);
-      } else if (!listening_.empty()) {
-        news_.Begin(connection_.session(), listener_, *number);
-      }
+    CatchUp(session);
+    session->Exists(paths_.NewsFolder(), false, [this, session, on_reply](const Answer& parent) {
+      if (parent.code != ZOK && parent.code != ZNONODE) return on_reply(Failed(parent.code));
+      if (!news_.reads() && !listening_.empty()) news_.Begin(session, listener_, parent.stat);
       on_reply(Reply());
     });
   });
@@ -66,7 +49,7 @@ void ZooKeeperService::Listen(OnReply on_reply) {
 
 void ZooKeeperService::Unlisten() {
   changes_.push_back([this](Session* session) {
-    news_.End();
+    news_.Cancel();
     if (session != nullptr && !listening_.empty()) session->Delete(listening_, nullptr);
     listening_.clear();
   });
@@ -79,20 +62,6 @@ void ZooKeeperService::CountAudience() {
     if (audience_ == listening) return;
     audience_ = listening;
     listener_->OnAudience(listening);
-  });
-}
-
-void ZooKeeperService::DropOldNews() {
-  Transaction transaction;
-  while (!published_.empty() && transaction.steps.size() < kDroppedAtOnce &&
-         clock_->Now() - published_.front().at > kNewsKept) {
-    transaction.Delete(published_.front().path, -1);
-    published_.pop_front();
-  }
-  if (transaction.steps.empty()) return;
-  // What that leaves because one was gone already goes with the session.
-  connection_.session()->Run(transaction, [this](const Outcome& outcome) {
-    if (outcome.code == ZOK) DropOldNews();
   });
 }
 

@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "src/store/zookeeper/event_publisher.h"
+
 namespace holdfast::zookeeper {
 namespace {
 
@@ -12,19 +14,22 @@ constexpr int32_t kMostAtOnce = 64;
 int32_t Plus(int32_t number, int32_t more) {
   return static_cast<int32_t>(static_cast<uint32_t>(number) + static_cast<uint32_t>(more));
 }
-bool IsBehind(int32_t a, int32_t b) {
-  return static_cast<int32_t>(static_cast<uint32_t>(a) - static_cast<uint32_t>(b)) > 0;
-}
 
 }  // namespace
 
-void NewsReader::Begin(Session* session, versioned::ServiceListener* listener, int32_t last) {
-  End();
+void NewsReader::Begin(Session* session, versioned::ServiceListener* listener,
+                       const struct Stat& parent) {
+  Cancel();
   session_ = session;
   listener_ = listener;
-  reached_ = last;
-  next_ = Plus(last, 1);
+  parent_ = parent;
+  next_ = static_cast<int32_t>(NextSequenceNumber(parent));
   Await();
+}
+
+void NewsReader::Cancel() {
+  if (waits_) session_->RemoveWatch(NextPath());
+  End();
 }
 
 void NewsReader::End() {
@@ -40,8 +45,6 @@ OnAnswer NewsReader::Now(std::function<void(const Answer&)> fn) {
   };
 }
 
-bool NewsReader::KnowsLater() const { return !IsBehind(next_, reached_); }
-
 void NewsReader::Read() {
   gap_ = false;
   for (int32_t i = 0; i < window_; ++i) {
@@ -54,12 +57,15 @@ void NewsReader::Read() {
 }
 
 void NewsReader::OnRead(int32_t number, bool is_last, const Answer& answer) {
-  if (answer.code == ZOK && IsBehind(number, reached_)) reached_ = number;
   if (answer.code == ZNONODE) gap_ = true;
   if (answer.code == ZOK && !gap_) {
     next_ = Plus(number, 1);
     const uint64_t life = life_;
-    if (!answer.data.empty()) listener_->OnNews(answer.data, answer.stat.czxid);
+    if (answer.data == kEventsDropped) {
+      listener_->OnNewsMissed();
+    } else if (!answer.data.empty()) {
+      listener_->OnNews(answer.data, answer.stat.czxid);
+    }
     if (life != life_) return;
   }
   if (!is_last) return;
@@ -68,34 +74,43 @@ void NewsReader::OnRead(int32_t number, bool is_last, const Answer& answer) {
   if (answer.code == ZOK) Read();
 }
 
+// The parent is read first: an event that it counts and that is missing afterwards was deleted.
 void NewsReader::Await() {
-  session_->Exists(paths_->News(next_), true,
-                   Now([this](const Answer& answer) { OnAwaited(answer); }));
+  session_->Exists(paths_->NewsFolder(), true, Now([this](const Answer& answer) {
+                     if (answer.code == ZOK) OnParent(answer.stat);
+                   }));
+  session_->Exists(
+      NextPath(), true,
+      [this, session = session_, life = life_, path = NextPath()](const Answer& answer) {
+        if (life == life_) return OnAwaited(answer);
+        if (!reads() || path != NextPath()) session->RemoveWatch(path);
+      });
+}
+
+void NewsReader::OnParent(const struct Stat& parent) {
+  if (parent.czxid != parent_.czxid) return SkipTo(parent);
+  parent_ = parent;
 }
 
 void NewsReader::OnAwaited(const Answer& answer) {
   if (answer.code == ZOK) return Read();
   if (answer.code != ZNONODE) return;
-  if (!KnowsLater()) {
-    waits_ = true;
-    return;
-  }
-  // It was removed before it was read, and so may be others.
-  next_ = Plus(reached_, 1);
-  const uint64_t life = life_;
-  listener_->OnNewsMissed();
-  if (life == life_) Await();
+  waits_ = true;
+  if (next_ >= 0 && next_ < NextSequenceNumber(parent_)) SkipTo(parent_);
 }
 
-void NewsReader::Reached(int32_t number) {
-  if (!IsBehind(number, reached_)) return;
-  reached_ = number;
-  if (!waits_ || !KnowsLater()) return;
-  waits_ = false;
-  Await();
+void NewsReader::SkipTo(const struct Stat& parent) {
+  Begin(session_, listener_, parent);
+  listener_->OnNewsMissed();
 }
 
 bool NewsReader::OnNodeChanged(const std::string& path) {
+  if (session_ != nullptr && path == paths_->NewsFolder()) {
+    session_->Exists(path, true, Now([this](const Answer& answer) {
+                       if (answer.code == ZOK) SkipTo(answer.stat);
+                     }));
+    return true;
+  }
   if (session_ == nullptr || path != paths_->News(next_)) return false;
   if (waits_) {
     waits_ = false;

@@ -20,13 +20,13 @@ class NewsReader {
   // `paths` outlives it.
   explicit NewsReader(const Paths* paths) : paths_(paths) {}
 
-  // Tells `listener` what comes behind `last`, which is there.
-  void Begin(Session* session, versioned::ServiceListener* listener, int32_t last);
+  // Reports the events published after their parent node was in this state.
+  void Begin(Session* session, versioned::ServiceListener* listener, const struct Stat& parent);
+  void Cancel();
+  // As Cancel(), when the session is gone.
   void End();
   bool reads() const { return session_ != nullptr; }
 
-  // One with that number is there: none in front of it is still to come.
-  void Reached(int32_t number);
   // Whether that was for it.
   bool OnNodeChanged(const std::string& path);
 
@@ -34,8 +34,10 @@ class NewsReader {
   void Read();
   void OnRead(int32_t number, bool is_last, const Answer& answer);
   void Await();
+  void OnParent(const struct Stat& parent);
   void OnAwaited(const Answer& answer);
-  bool KnowsLater() const;
+  void SkipTo(const struct Stat& parent);
+  std::string NextPath() const { return paths_->News(next_); }
   // Calls `fn` unless it ended or began anew meanwhile.
   OnAnswer Now(std::function<void(const Answer&)> fn);
 
@@ -44,10 +46,10 @@ class NewsReader {
   versioned::ServiceListener* listener_ = nullptr;
   uint64_t life_ = 0;
   int32_t next_ = 0;
-  int32_t reached_ = 0;  // the greatest that is known to have been there
-  int32_t window_ = 1;   // so many are asked for at once
-  bool gap_ = false;     // one of these was not there
-  bool waits_ = false;   // for the next one's event
+  struct Stat parent_ = {};  // as last read
+  int32_t window_ = 1;       // so many are asked for at once
+  bool gap_ = false;         // one of these was not there
+  bool waits_ = false;       // for the next one's event
 };
 
 }  // namespace holdfast::zookeeper

@@ -55,7 +55,7 @@ std::optional<std::string> DecodeName(absl::string_view encoded) {
 }
 
 std::vector<std::string> Paths::Folders() const {
-  return {Fences(), root_ + "/news", Listening(), Signs(), Clock()};
+  return {Fences(), NewsFolder(), Listening(), Signs(), Clock()};
 }
 
 std::vector<std::string> Paths::FoldersToMake() const {

@@ -42,6 +42,7 @@ class Paths {
   std::string Listening() const { return root_ + "/listening"; }
   std::string Signs() const { return root_ + "/signs"; }
   std::string Clock() const { return root_ + "/clock"; }
+  std::string NewsFolder() const { return root_ + "/news"; }
   // What ZooKeeper completes with a number that grows by one with each.
   std::string NextNews() const { return root_ + "/news/n-"; }
   std::string News(int32_t number) const;

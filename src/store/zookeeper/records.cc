@@ -63,11 +63,15 @@ void ZooKeeperService::Send(Session* session, const WritePtr& write) {
     ++tag.version;
     next.tag = tag.ToString();
   }
-  if (!change.news.empty()) {
-    transaction.Create(paths_.NextNews(), change.news, ZOO_EPHEMERAL_SEQUENTIAL);
-  }
-  Run(session, transaction,
-      [this, write, next](const Outcome& outcome) { OnWritten(write, next, outcome); });
+  const size_t event_step = transaction.steps.size();
+  const bool has_event = !change.news.empty() && publisher_->Attach(change.news, &transaction);
+  Run(session, transaction, [=, this](const Outcome& outcome) {
+    if (has_event && !IsUnreachable(outcome.code) &&
+        !publisher_->Complete(write->change.news.size(), event_step, outcome)) {
+      return Send(session, write);  // now without the event
+    }
+    OnWritten(write, next, outcome);
+  });
 }
 
 void ZooKeeperService::OnWritten(const WritePtr& write, const Version& next,
@@ -81,7 +85,6 @@ void ZooKeeperService::OnWritten(const WritePtr& write, const Version& next,
       ages_.Note(outcome.stat.mzxid, clock_->Now());
     }
     reply.now.as_of = ages_.latest();
-    if (!write->change.news.empty()) published_.push_back({outcome.created, clock_->Now()});
     return write->on_reply(std::move(reply));
   }
   if (outcome.code == ZNONODE && outcome.failed_step == 0) {
@@ -151,27 +154,40 @@ void ZooKeeperService::Read(const KeyName& name, OnReply on_reply) {
 }
 
 void ZooKeeperService::Watch(const KeyName& name, OnReply on_reply) {
-  reads_.push_back([this, name, on_reply = std::move(on_reply)](Session* session) {
-    if (session == nullptr) return on_reply(Unreachable());
-    const std::string path = paths_.Record(name);
-    watched_[path] = {.name = name};
+  const std::string path = paths_.Record(name);
+  watched_[path] = {.name = name};
+  reads_.push_back([this, path, on_reply = std::move(on_reply)](Session* session) {
+    if (session == nullptr) {
+      watched_.erase(path);
+      return on_reply(Unreachable());
+    }
     Look(session, path, true, [this, path, on_reply](Reply reply) {
       const auto it = watched_.find(path);
       if (it != watched_.end()) it->second.told = reply.now.version;
+      RemoveUnusedWatch(path);
       on_reply(std::move(reply));
     });
   });
 }
 
-// What ZooKeeper still tells of it once is for nobody.
-void ZooKeeperService::Unwatch(const KeyName& name) { watched_.erase(paths_.Record(name)); }
+void ZooKeeperService::Unwatch(const KeyName& name) {
+  const std::string path = paths_.Record(name);
+  watched_.erase(path);
+  RemoveUnusedWatch(path);
+}
+
+// A watch on a key that is never used again would otherwise last as long as the session.
+void ZooKeeperService::RemoveUnusedWatch(const std::string& path) {
+  if (connection_.session() != nullptr && !watched_.contains(path))
+    connection_.session()->RemoveWatch(path);
+}
 
 void ZooKeeperService::OnRecordEvent(const std::string& path) {
   if (!watched_.contains(path)) return;
   Look(connection_.session(), path, true, [this, path](const Reply& reply) {
     const auto it = watched_.find(path);
     if (reply.kind == Reply::Kind::kFailed) return LoseSession();  // and the watch with it
-    if (it == watched_.end()) return;
+    if (it == watched_.end()) return RemoveUnusedWatch(path);
     if (std::exchange(it->second.told, reply.now.version) == reply.now.version) return;
     listener_->OnRecordChanged(KeyName(it->second.name), reply.now);
   });

@@ -66,6 +66,8 @@ class Session final : public std::enable_shared_from_this<Session> {
   void Create(const std::string& path, int mode, OnAnswer on_answer);
   void Set(const std::string& path, OnAnswer on_answer);  // to nothing, whatever it says
   void Delete(const std::string& path, OnAnswer on_answer);
+  // Cancels what Get() or Exists() set up, at the server and in the client.
+  void RemoveWatch(const std::string& path);
   void Run(const Transaction& transaction, OnOutcome on_outcome);
 
   // After requests that were not made from within a callback.

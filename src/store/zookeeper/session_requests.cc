@@ -123,6 +123,15 @@ void Session::Delete(const std::string& path, OnAnswer on_answer) {
   });
 }
 
+void Session::RemoveWatch(const std::string& path) {
+  if (!takes_requests()) return;
+  asked_ = true;
+  const void_completion_t ignore = [](int, const void*) {};
+  // The client declares a pointer to a completion, but calls the argument itself.
+  zoo_aremove_all_watches(handle_, path.c_str(), ZWATCHTYPE_DATA, /*local=*/0,
+                          reinterpret_cast<void_completion_t*>(ignore), nullptr);
+}
+
 void Session::Run(const Transaction& transaction, OnOutcome on_outcome) {
   constexpr size_t kLongestSequence = 12;
   using Kind = Transaction::Step::Kind;

@@ -21,7 +21,7 @@ void ZooKeeperService::OnUpkeep() {
   const double part = static_cast<double>(random_() % 1024) / 1023.0;
   upkeep_.Start(upkeep_interval_ * (0.5 + part));
   ReadClock();
-  DropOldNews();
+  publisher_->Maintain();
   ForgetOldRecords();
   connection_.session()->Flush();
 }

@@ -77,6 +77,7 @@ void ZooKeeperService::OnOpened(const Answer& fence, bool made_folders) {
   }
   connection_.Healthy();
   up_ = true;
+  publisher_.emplace(session, &paths_, clock_);
   told_.clear();
   ages_ = {};
   ages_.Note(fence.stat.czxid, clock_->Now());
@@ -106,7 +107,7 @@ void ZooKeeperService::OnDisconnected(const std::string& why) {
   upkeep_.Stop();
   news_.End();
   watched_.clear();
-  published_.clear();
+  publisher_.reset();
   listening_.clear();
   audience_.reset();
   signs_.clear();

@@ -17,6 +17,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "src/store/uv_timer.h"
 #include "src/store/zookeeper/connection.h"
+#include "src/store/zookeeper/event_publisher.h"
 #include "src/store/zookeeper/listing.h"
 #include "src/store/zookeeper/news_reader.h"
 #include "src/store/zookeeper/paths.h"
@@ -86,13 +87,12 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
   // Reads a record, and watches it for one change.
   void Look(Session* session, const std::string& path, bool watch,
             const versioned::OnReply& on_reply);
+  void RemoveUnusedWatch(const std::string& path);
   void OnRecordEvent(const std::string& path);
   versioned::Snapshot SnapshotOf(const std::string& data, const struct Stat& stat, BootTime asked);
 
   // ---- news.cc
-  void Post(Session* session, std::string news, std::function<void(const Outcome&)> on_outcome);
   void CountAudience();
-  void DropOldNews();
 
   // ---- upkeep.cc
   void OnUpkeep();
@@ -123,11 +123,7 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
   RevisionAges ages_;
   absl::flat_hash_map<std::string, Watched> watched_;  // by path
   NewsReader news_;
-  struct Published {
-    std::string path;
-    BootTime at;
-  };
-  std::deque<Published> published_;
+  std::optional<EventPublisher> publisher_;
   std::string listening_;  // the node that says so; empty: does not listen
   std::optional<bool> audience_;
   absl::flat_hash_map<std::string, std::string> signs_;  // their nodes, by daemon

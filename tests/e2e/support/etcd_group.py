@@ -44,8 +44,8 @@ class EtcdGroup:
     def go_on(self, port):
         self._programs[port].go_on()
 
-    def start(self, port):
-        self._start(port, "existing")
+    def start(self, port, state="existing"):
+        self._start(port, state)
 
     def start_again(self, port):
         self.start(port)

@@ -5,7 +5,7 @@ import grpc
 from holdfast.v1 import lock_pb2, lock_pb2_grpc, requests_pb2
 
 from support.channels import channel_to
-from support.requests import acquire_all_request, acquire_request, outcome, refusal_of, with_durations
+from support.requests import Refused, acquire_all_request, acquire_request, outcome, refusal_of, with_durations
 from support.waiting import until
 
 
@@ -65,6 +65,13 @@ class UnaryClient:
     def wait_queue(self, key, length, within=5):
         """Until so many stand in line."""
         until(lambda: self.inspect(key).queue_length == length, within, f"{length} wait for {key}")
+
+    def is_granted(self, key):
+        """Whether one attempt gets the key. An error counts as no."""
+        try:
+            return self.try_acquire(key).HasField("grant")
+        except Refused:
+            return False
 
     def close(self):
         self.channel.close()

@@ -60,6 +60,13 @@ class ZooKeeperGroup:
         with self._client() as client:
             return list(self._below(client, "/holdfast/records"))
 
+    def metric(self, name):
+        return int(re.search(rf"^zk_{name}\s+(\d+)", self._say(self.leader(), b"mntr"), re.M)[1])
+
+    def delete(self, path):
+        with self._client() as client:
+            client.delete(path, recursive=True)
+
     def delete_records(self):
         with self._client() as client:
             client.delete("/holdfast/records", recursive=True)

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <deque>
+#include <string>
+
+#include "src/base/clock.h"
+#include "src/store/zookeeper/paths.h"
+#include "src/store/zookeeper/session.h"
+
+namespace holdfast::zookeeper {
+
+// Published in place of dropped events. It is not a valid event encoding.
+inline constexpr char kEventsDropped[] = "\xff";
+
+// The number that ZooKeeper will give the next sequential child of a node.
+inline int64_t NextSequenceNumber(const struct Stat& parent) {
+  // cversion counts creations and deletions, modulo 2^32.
+  return (static_cast<uint32_t>(parent.cversion) + static_cast<uint32_t>(parent.numChildren)) / 2;
+}
+
+// Bounds the ephemeral nodes that carry one session's watch events. ZooKeeper deletes a session's
+// nodes in one transaction, and cannot read its own log back if their paths exceed jute.maxbuffer.
+// Events beyond the bound are dropped, and watchers are notified of the gap.
+//
+// It also recreates the parent node before its 32-bit sequence counter runs out.
+class EventPublisher {
+ public:
+  // All arguments outlive it, and it outlives the session's callbacks.
+  EventPublisher(Session* session, const Paths* paths, const Clock* clock)
+      : session_(*session), paths_(*paths), clock_(*clock) {}
+
+  // Appends the event as the last step, or drops it and returns false.
+  bool Attach(const std::string& event, Transaction* transaction);
+  // Must follow each successful Attach(). `step` is the event's index in the transaction. Returns
+  // false if the transaction failed because of the event; Attach() then drops events for a while.
+  bool Complete(size_t event_bytes, size_t step, const Outcome& outcome);
+  // Call every few seconds.
+  void Maintain();
+
+ private:
+  struct Node {
+    std::string path;
+    size_t cost;
+    BootTime created;
+  };
+
+  size_t CostOf(size_t event_bytes) const;
+  void Trim();
+  void ReportGap();
+  void Recover();
+  void RecreateParent();
+
+  Session& session_;
+  const Paths& paths_;
+  const Clock& clock_;
+  std::deque<Node> nodes_;
+  size_t stored_ = 0;  // both in units of CostOf()
+  size_t in_flight_ = 0;
+  bool paused_ = false;
+  bool gap_ = false;
+};
+
+}  // namespace holdfast::zookeeper
