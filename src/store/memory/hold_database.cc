@@ -14,6 +14,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "src/base/status.h"
+#include "src/store/memory/file_check.h"
 
 namespace holdfast::memory {
 namespace {
@@ -121,6 +122,7 @@ absl::StatusOr<std::unique_ptr<HoldDatabase>> HoldDatabase::Load(
     const std::string& path, absl::string_view boot_id, size_t max_bytes,
     std::vector<NamedRecord>* records) {
   if (access(path.c_str(), R_OK | W_OK) != 0) return Failed(path, errno);
+  if (IsDamagedDatabase(path)) return Failed(path, MDB_CORRUPTED);
   auto database = Open(path, max_bytes);
   if (!database.ok()) return database;
   absl::Status status = (*database)->ReadAll(boot_id, records);

@@ -30,6 +30,7 @@ constexpr int64_t kFolderFormat = 2;
 constexpr char kHeader[] = "state.json";
 constexpr char kTokens[] = "tokens";
 constexpr char kHolds[] = "holds.lmdb";
+constexpr char kDamagedHolds[] = "holds.lmdb.damaged";
 constexpr char kLock[] = "lock";
 // That are named; the others are counted.
 constexpr size_t kKeysInStory = 10;
@@ -178,7 +179,9 @@ std::string StateFolder::LoadHolds(const Header& found, std::vector<NamedRecord>
   auto holds = HoldDatabase::Load(PathOf(kHolds), options_.boot_id, options_.max_bytes, records);
   if (!holds.ok()) {
     records->clear();
-    return absl::StrCat("what was held cannot be read: ", holds.status().message());
+    const bool kept = rename(PathOf(kHolds).c_str(), PathOf(kDamagedHolds).c_str()) == 0;
+    return absl::StrCat("what was held cannot be read: ", holds.status().message(),
+                        kept ? absl::StrCat("; moved to ", kDamagedHolds) : "");
   }
   holds_ = *std::move(holds);
   return "";
