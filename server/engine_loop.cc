@@ -100,6 +100,7 @@ void EngineLoop::Impl::Run(std::promise<absl::Status>* started) {
     });
     store_->Stop();
   }
+  probe_.reset();
   sinks_.clear();
   portions_.clear();
   queue_.Clear();
@@ -113,6 +114,7 @@ absl::Status EngineLoop::Impl::StartStore(uv_loop_t* loop) {
   absl::StatusOr<std::unique_ptr<Store>> store = make_store_(loop);
   if (!store.ok()) return store.status();
   store_ = *std::move(store);
+  probe_.emplace(loop, store_.get(), ids_.NewId());
   store_description = store_->Describe();
   return store_->Start(this);
 }
@@ -134,6 +136,8 @@ void EngineLoop::WorkHere(bool alone, size_t together) { impl_->WorkHere(alone, 
 bool EngineLoop::HasWorkHere() { return impl_->HasWorkHere(); }
 void EngineLoop::PostUnrefusable(Batch batch) { impl_->Post(std::move(batch), /*always=*/true); }
 void EngineLoop::InTurn(std::function<void()> fn) { impl_->InTurn(std::move(fn)); }
+void EngineLoop::EndGrace() { impl_->EndGrace(); }
+
 uint64_t EngineLoop::Nudge() {
   impl_->Wake();
   return impl_->turns.load(std::memory_order_relaxed);

@@ -110,6 +110,9 @@ class EngineLoop {
   // calls.
   void InTurn(std::function<void()> fn);
 
+  // See Store::EndGrace. Any thread.
+  void EndGrace();
+
   // Wakes the thread, and says how many turns it has made so far: more at the next call, if it is
   // alive. Any thread.
   uint64_t Nudge();

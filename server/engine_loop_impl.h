@@ -19,6 +19,7 @@
 #include "server/command_queue.h"
 #include "server/engine_loop.h"
 #include "server/shared_loop.h"
+#include "server/write_probe.h"
 #include "src/base/limits.h"
 
 namespace holdfast::server {
@@ -33,6 +34,7 @@ class EngineLoop::Impl final : public StoreListener {
   Impl(engine::EngineOptions options, StoreFactory make_store, IdSource* ids, const Clock& clock,
        Hooks hooks)
       : make_store_(std::move(make_store)),
+        ids_(*ids),
         clock_(clock),
         hooks_(std::move(hooks)),
         queue_(limits::kMaxQueuedCommands),
@@ -46,12 +48,16 @@ class EngineLoop::Impl final : public StoreListener {
   void Wake() { loop_.Wake(); }
   bool Post(Batch batch, bool always);
   void InTurn(std::function<void()> fn);
+  void EndGrace() {
+    InTurn([this] { store_->EndGrace(); });
+  }
   void HelpHere(bool helps);
   void WorkHere(bool alone, size_t together);
   void WakeForMore();
   bool HasWorkHere() { return posted_here_; }
 
   void OnStoreReply(StoreReply reply) override {
+    if (probe_.has_value() && probe_->Observe(reply)) return;
     --unanswered_;
     engine_.OnStoreReply(std::move(reply), ToldAt());
   }
@@ -82,6 +88,7 @@ class EngineLoop::Impl final : public StoreListener {
   void ArmTimer(BootTime now);
 
   const StoreFactory make_store_;
+  IdSource& ids_;
   const Clock& clock_;
   const Hooks hooks_;
 
@@ -108,6 +115,7 @@ class EngineLoop::Impl final : public StoreListener {
   uv_timer_t timer_{};
   engine::Engine engine_;
   std::unique_ptr<Store> store_;
+  std::optional<WriteProbe> probe_;
   absl::flat_hash_map<uint64_t, std::shared_ptr<EventSink>> sinks_;
   std::vector<CommandQueue::Portion> portions_;  // kept for its memory
   size_t commands_per_turn_;

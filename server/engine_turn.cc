@@ -219,7 +219,8 @@ void EngineLoop::Impl::EndAllStreams() {
 
 void EngineLoop::Impl::NoticeServing(BootTime now) {
   const engine::EngineStatus status = engine_.status();
-  const bool serving = status.store_up && status.grace_until <= now && !status.draining;
+  const bool serving =
+      status.store_up && status.grace_until <= now && !status.draining && !probe_->refusing();
   if (serving_ == serving) return;
   serving_ = serving;
   if (hooks_.on_serving) hooks_.on_serving(serving);

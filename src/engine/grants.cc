@@ -186,6 +186,7 @@ void Grants::Tell(const Waiter& waiter, const Step& step, const Granted& granted
 void Grants::OnBusy(const Key& key, const Step& step, Busy busy) {
   const TakeStep& take = *step.take();
   const bool by_first = take.kind == TakeKind::kTry;
+  const bool foreign = std::ranges::any_of(busy.holders, &HolderState::foreign);
   if (by_first || !busy.holders.empty()) {
     holds_.NoteInStore(key, std::move(busy.holders), step.sent);
   }
@@ -204,7 +205,8 @@ void Grants::OnBusy(const Key& key, const Step& step, Busy busy) {
   if (!by_first) return;
   if (busy.handed_to.empty() || busy.handed_to == turn_.daemon) {
     const absl::Duration until_free = busy.free_in + kAfterExpiry;
-    wakeups_.RetryAt(key, turn_.now + std::min(until_free, limits::kWakeRetry));
+    wakeups_.RetryAt(
+        key, turn_.now + std::min(until_free, foreign ? wakeups_.NextPoll() : limits::kWakeRetry));
   } else {
     places_.NoteHandedTo(key, busy.handed_to, busy.free_in);
     wakeups_.RetryAt(key, turn_.now + limits::kWakeRetry);

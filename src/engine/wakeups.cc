@@ -13,6 +13,14 @@ void Wakeups::RetryAt(const Key& key, BootTime at) {
   timers_.Arm({TimerKind::kKey, key.id}, at, &mine.timer_at);
 }
 
+absl::Duration Wakeups::NextPoll() {
+  constexpr absl::Duration kInterval = absl::Milliseconds(100);
+  constexpr absl::Duration kSpacing = absl::Milliseconds(1);  // over all keys, to spare the store
+  last_poll_ =
+      std::clamp(last_poll_ + kSpacing, turn_.now + kInterval, turn_.now + limits::kWakeRetry);
+  return last_poll_ - turn_.now;
+}
+
 void Wakeups::OnTimer(LocalId id) {
   const Key* const key = keys_.Find(id);
   if (key == nullptr) return;

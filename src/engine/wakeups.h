@@ -27,6 +27,8 @@ class Wakeups {
 
   // Instead of the time that was said before.
   void RetryAt(const Key& key, BootTime at);
+  // The delay before the next attempt on a key whose holder announces no release.
+  absl::Duration NextPoll();
   void OnTimer(LocalId key);
   // Hears of the key's releases, where others may do them.
   void Subscribe(const Key& key);
@@ -41,6 +43,7 @@ class Wakeups {
   Timers& timers_;
   const Keys& keys_;
   Steps& steps_;
+  BootTime last_poll_;
 };
 
 }  // namespace holdfast::engine

@@ -98,6 +98,10 @@ class Store {
   // Sends what was submitted. Called once at the end of each turn of the loop.
   virtual void Flush() = 0;
 
+  // Ends the current grace period, because an operator vouches that no forgotten lock is in use.
+  // kGrace follows on success. Later grace periods are not affected.
+  virtual void EndGrace() {}
+
   // For the log and for people: "redis://127.0.0.1:6379/0", without secrets.
   virtual std::string Describe() const = 0;
 

@@ -38,7 +38,7 @@ def test_a_lock_is_a_hash_of_owner_to_count_that_expires(redis_server, client, n
     client.acquire("k", owner=OWNER, lease=20)
     fields = redis_server.client.hgetall(name("k"))
     assert fields[OWNER.encode()] == b"2"
-    assert all(f == OWNER.encode() or f.startswith(b"#") for f in fields)
+    assert all(f in (OWNER.encode(), b"mode") or f.startswith(b"#") for f in fields)
     assert 19_000 < redis_server.client.pttl(name("k")) <= 20_000
     assert int(fields[b"#t"]) == client.inspect("k").fencing_token
 

@@ -87,6 +87,10 @@ class MemoryStore final : public Store, public table::TableObserver {
   absl::Status Start(StoreListener* listener) override;
   void Submit(StoreRequest request) override { pending_.push_back(std::move(request)); }
   void Flush() override;
+  void EndGrace() override {
+    grace_until_ = BootTime();
+    table_->SetGrace(grace_until_);
+  }
   std::string Describe() const override { return absl::StrCat("memory:", options_.folder); }
   void Stop() override;
 

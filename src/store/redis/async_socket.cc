@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/redis/async_socket.h"
 
+#include <cstring>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -132,8 +133,10 @@ void AsyncSocket::OnFreed(void* data) {
   auto* self = static_cast<AsyncSocket*>(data);
   std::string why = std::move(self->why_);
   const bool by_us = !why.empty();
+  // For a TLS failure hiredis reports errno, which is 0.
+  if (why.empty() && self->tls_ != nullptr) why = TakeTlsError();
   if (why.empty() && self->context_->errstr != nullptr) why = self->context_->errstr;
-  if (why.empty()) why = "the connection was closed";
+  if (why.empty() || why == std::strerror(0)) why = "the connection was closed";
   self->context_ = nullptr;
   self->in_io_ = false;
   self->armed_ = 0;

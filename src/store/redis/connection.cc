@@ -145,12 +145,12 @@ void Connection::Connect() {
     if (alive.expired() || stopped_ || pausing_ || attempt != attempts_) return;
     if (!found.ok()) return Ended(std::string(found.status().message()));
     server_ = *std::move(found);
-    if (tls_ != nullptr) tls_->set_host(server_.host);
     ConnectToServer();
   });
 }
 
 void Connection::ConnectToServer() {
+  if (tls_ != nullptr) tls_->Prepare(server_);
   const RedisUrl& url = server_;
   if (url.transport == RedisUrl::Transport::kUnix) {
     absl::Status status = socket_->ConnectUnix(url.path);
@@ -328,6 +328,8 @@ void Connection::OnSilenceCheck() {
     return silence_timer_.Start(std::min(kSilenceCheck, options_.reply_timeout / 4));
   }
   // Replies may lie unread because this loop was held up: look once more after it has read.
+  if (suspect_ && tls_ != nullptr && !connected_)
+    return Break(WhyNoTls("the handshake timed out, as it does on a port without TLS"));
   if (suspect_) return Break(WhyTooSlow(server_, "a reply", options_.reply_timeout));
   suspect_ = true;
   silence_timer_.Start(absl::Milliseconds(1));

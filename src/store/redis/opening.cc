@@ -34,6 +34,10 @@ Opening::Opening(Connection* connection, const KeyLayout& layout, ScriptSet* scr
 void Opening::Begin(const Done& done) {
   client_id_ = 0;
   incarnation_.clear();
+  own_address_.clear();
+  connection_->Call({"CLIENT", "INFO"}, [this](const redisReply* reply) {
+    own_address_ = ParseOwnAddress(TextOf(reply));
+  });
   AskWho([this, done] {
     connection_->Call({"CLIENT", "ID"}, [this, done](const redisReply* reply) {
       if (reply == nullptr) return;
@@ -127,13 +131,14 @@ void Opening::Open(const Done& done) {
   const std::string left = absl::StrCat(absl::ToInt64Milliseconds(now - left_at_));
   const std::optional<int64_t> clock_ms = server_clock_.Expect(now);
   const RedisUrl& at = connection_->server();
-  connection_->Call({"EVAL", scripts_->open_text(), "3", layout_.state_key(), layout_.DaemonsKey(),
-                     layout_.ReplicasKey(), incarnation_, no_grace_ ? kYes : "", before_, left,
-                     absl::StrCat(token_), life_, absl::StrCat(at.host, ":", at.port),
-                     clock_ms.has_value() ? absl::StrCat(*clock_ms) : ""},
-                    [this, now, done](const redisReply* reply) {
-                      if (reply != nullptr) Judge(*reply, now, done);
-                    });
+  connection_->Call(
+      {"EVAL", scripts_->open_text(), "3", layout_.state_key(), layout_.DaemonsKey(),
+       layout_.ReplicasKey(), incarnation_, no_grace_ ? kYes : "", before_, left,
+       absl::StrCat(token_), life_, absl::StrCat(at.host, ":", at.port, " ", own_address_),
+       clock_ms.has_value() ? absl::StrCat(*clock_ms) : ""},
+      [this, now, done](const redisReply* reply) {
+        if (reply != nullptr) Judge(*reply, now, done);
+      });
 }
 
 void Opening::Judge(const redisReply& reply, BootTime sent, const Done& done) {

@@ -82,6 +82,8 @@ class Opening {
   bool no_grace_;
   Meet meet_;
 
+  // Behind a DNS name or a proxy, the former primary listed the server under this address.
+  std::string own_address_;
   ServerInfo server_;
   std::string refused_;  // why it does not let us ask or load scripts; "": it does
   std::string incarnation_;

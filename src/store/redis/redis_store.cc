@@ -8,6 +8,7 @@
 #include "src/base/status.h"
 #include "src/store/redis/cluster/cluster_store.h"
 #include "src/store/redis/redis_store_impl.h"
+#include "src/store/redis/unreachable.h"
 
 namespace holdfast {
 namespace redis {
@@ -30,7 +31,7 @@ RedisStore::RedisStore(RedisStoreOptions options, RedisUrl url, uv_loop_t* loop)
       clock_(*options_.clock),
       sentinels_(MakeSentinels(loop)),
       layout_(options_.prefix, url_.db, url_.node),
-      scripts_(options_.max_lease, url_.db, url_.node),
+      scripts_(options_.max_lease, url_.db, url_.node, options_.prefix.empty()),
       connection_(ServerOptions(), loop, clock_, this),
       registration_(options_.max_lease, options_.random(), &connection_, loop, clock_,
                     {[this] { WriteEntry(); }, [this] { OnStanding(); }}),
@@ -145,6 +146,7 @@ void RedisStore::GoOn(const Opening::Outcome& opened) {
     subscriber_.set_sharded(scripts_.sharded());
     down_detail_.clear();
     connection_.Healthy();
+    if (sentinels_ != nullptr) sentinels_->OnPrimaryUp();
     if (has_granted_) subscriber_.SubscribeForced();
     Emit({StoreEvent::Kind::kUp, {}, {}, Describe()});
   }
@@ -168,6 +170,7 @@ void RedisStore::AskWho() {
 void RedisStore::OnDisconnected(const std::string& why) {
   const bool was_up = std::exchange(up_, false);
   if (was_up && has_granted_) opening_.NoteLeft();
+  if (sentinels_ != nullptr) sentinels_->OnPrimaryDown();
   opened_.reset();
   patience_timer_.Stop();
   registration_.OnDisconnected();
@@ -213,6 +216,15 @@ void RedisStore::TellGrace(const std::string& why) {
   Emit({StoreEvent::Kind::kGrace, {}, remaining, unknown > of_server ? kMissingReplica : why});
 }
 
+void RedisStore::EndGrace() {
+  if (!up_) return;
+  connection_.Call({"EVAL", scripts_.end_grace_text(), "1", layout_.state_key(), marker_},
+                   [this](const redisReply* reply) {
+                     if (IsError(reply)) Log(LogLevel::kWarn, WhyUnfit("EVAL", TextOf(reply)));
+                   });
+  WriteEntry();  // its response carries the remaining grace
+}
+
 void RedisStore::OnGraceTimer() {
   const absl::Duration left = grace_until_ - clock_.Now();
   if (left > absl::ZeroDuration()) return grace_timer_.Start(left);
@@ -241,6 +253,11 @@ void RedisStore::OnForced(const KeyName& name, absl::string_view hold_id) {
 }
 
 void RedisStore::OnSubscriptionLost(uint64_t request_id) { AnswerUnreachable(request_id, false); }
+
+void RedisStore::OnWatchRefused(uint64_t request_id, const std::string& why) {
+  starting_watches_.erase(request_id);
+  Tell(request_id, StoreFailure{StoreFailureKind::kRefused, false, why});
+}
 
 void RedisStore::Answer(uint64_t id, Result&& result) {
   // A wire answer that nobody understands is a fault of ours, or of who wrote into the data.

@@ -44,6 +44,7 @@ class RedisStore : public Store,
   absl::Status Start(StoreListener* listener) override;
   void Submit(StoreRequest request) override { queue_.push_back(std::move(request)); }
   void Flush() override;
+  void EndGrace() override;
   std::string Describe() const override { return url_.Describe(); }
   void Stop() override;
 
@@ -161,6 +162,7 @@ class RedisStore : public Store,
     if (!OnWatchSubscribed(request_id)) Answer(request_id, Subscribed{});
   }
   void OnSubscriptionLost(uint64_t request_id) override;
+  void OnWatchRefused(uint64_t request_id, const std::string& why) override;
   void OnWake(const KeyName& name, absl::string_view daemon) override;
   void OnForced(const KeyName& name, absl::string_view hold_id) override;
 

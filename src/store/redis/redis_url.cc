@@ -131,6 +131,7 @@ absl::StatusOr<RedisUrl> ParseRedisUrl(absl::string_view text) {
 RedisUrl RedisUrl::At(const RedisAddress& address) const {
   RedisUrl url = *this;
   url.host = address.host;
+  url.hostname = address.hostname;
   url.port = address.port;
   url.sentinels.clear();
   url.seeds.clear();

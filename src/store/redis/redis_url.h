@@ -24,14 +24,19 @@ struct RedisAddress {
   std::string host;  // a name or an address, an IPv6 address without its brackets
   int port = 0;
 
-  friend bool operator==(const RedisAddress&, const RedisAddress&) = default;
+  std::string hostname =
+      {};  // that a cluster node announces; its certificate may name this instead
+  friend bool operator==(const RedisAddress& a, const RedisAddress& b) {
+    return a.host == b.host && a.port == b.port;
+  }
 };
 
 struct RedisUrl {
   enum class Transport { kTcp, kTls, kUnix };
 
   Transport transport = Transport::kTcp;
-  std::string host;  // a name or an address, an IPv6 address without its brackets
+  std::string host;      // a name or an address, an IPv6 address without its brackets
+  std::string hostname;  // as in RedisAddress
   int port = 6379;
   std::string path;  // of the socket
   std::string user;

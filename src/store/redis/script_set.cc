@@ -55,6 +55,11 @@ void ScriptSet::Build(const ServerInfo& server) {
   const WordTexts words = WordsOf(max_lease_, database_, node_, wide, sharded_);
   const auto assemble = [&](std::string_view source, absl::string_view shebang) {
     std::string text(shebang);
+    if (unprefixed_) {
+      text += "local redis = (function()\n";
+      AppendFilledIn(View(scripts::kRedisson), words, &text);
+      text += "end)()\n";
+    }
     AppendWithParts(View(source), words, !node_.empty(), &text);
     return text;
   };
@@ -70,6 +75,7 @@ void ScriptSet::Build(const ServerInfo& server) {
   set(Script::kWatch, scripts::kWatch, full);
   set(Script::kRegistry, scripts::kRegistry, full);
   open_ = assemble(scripts::kOpen, full);
+  end_grace_ = assemble(scripts::kEndGrace, full);
   if (node_.empty()) return;
   open_slot_ = assemble(scripts::kOpenSlot, full);
   meet_ = assemble(scripts::kMeet, full);

@@ -27,8 +27,12 @@ class ScriptSet {
   // All are part of the scripts: `max_lease` is the grace that they open, and channels are named
   // after the database or the cluster's node. Where there is a node, parts are used that are for a
   // cluster (scripts/*_in_cluster.lua).
-  explicit ScriptSet(absl::Duration max_lease, int database = 0, std::string node = "")
-      : max_lease_(max_lease), database_(database), node_(std::move(node)) {}
+  explicit ScriptSet(absl::Duration max_lease, int database = 0, std::string node = "",
+                     bool unprefixed = false)
+      : max_lease_(max_lease),
+        database_(database),
+        node_(std::move(node)),
+        unprefixed_(unprefixed) {}
 
   // Builds the texts for a server of that version: from 7 on a script says what it needs (renewing,
   // releasing and looking work when Redis is full). The digests are forgotten.
@@ -46,6 +50,7 @@ class ScriptSet {
 
   // Runs once per connection and is sent as text.
   const std::string& open_text() const { return open_; }
+  const std::string& end_grace_text() const { return end_grace_; }
   // In a cluster, for each slot and for the server.
   const std::string& open_slot_text() const { return open_slot_; }
   const std::string& meet_text() const { return meet_; }
@@ -62,10 +67,12 @@ class ScriptSet {
   const absl::Duration max_lease_;
   const int database_;
   const std::string node_;
+  const bool unprefixed_;  // see scripts/redisson.lua
   bool sharded_ = false;
   bool knows_greater_ = false;
   std::array<Entry, kAllScripts.size()> entries_;
   std::string open_;
+  std::string end_grace_;
   std::string open_slot_;
   std::string meet_;
   std::string renew_alone_;

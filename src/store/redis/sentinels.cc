@@ -12,6 +12,7 @@ namespace holdfast::redis {
 namespace {
 
 constexpr absl::Duration kAskEvery = absl::Seconds(1);
+constexpr absl::Duration kRotateAfter = absl::Seconds(2);
 constexpr absl::string_view kSwitch = "+switch-master";
 
 }  // namespace
@@ -27,21 +28,29 @@ Sentinels::Sentinels(const RedisUrl& url, const Connection::Options& options, uv
     : url_(url),
       on_switch_(std::move(on_switch)),
       asking_(
-          OptionsOf(options), loop, clock, [this] { Ask(); },
+          OptionsOf(options, 0), loop, clock, [this] { Ask(); },
           [this](const std::string& why) { OnAskingFailed(why); }),
       listening_(
-          OptionsOf(options), loop, clock,
+          OptionsOf(options, 1), loop, clock,
           [this] {
             listening_.connection().Healthy();
             listening_.connection().Subscribe(kSwitch, this);
           },
           [](const std::string&) {}),
-      ask_timer_(loop, [this] { Ask(); }) {}
+      ask_timer_(loop, [this] { Ask(); }),
+      rotate_timer_(loop, [this] {
+        if (asking_.connection().connected())
+          asking_.connection().Break("the primary that it names cannot be used");
+      }) {}
 
-Connection::Options Sentinels::OptionsOf(Connection::Options options) {
+void Sentinels::OnPrimaryDown() {
+  if (url_.sentinels.size() > 1 && !rotate_timer_.active()) rotate_timer_.Start(kRotateAfter);
+}
+
+Connection::Options Sentinels::OptionsOf(Connection::Options options, size_t first) {
   options.is_sentinel = true;
-  options.find = [this](const Connection::Found& found) {
-    found(url_.SentinelAt(url_.sentinels[next_++ % url_.sentinels.size()]));
+  options.find = [this, next = first](const Connection::Found& found) mutable {
+    found(url_.SentinelAt(url_.sentinels[next++ % url_.sentinels.size()]));
   };
   return options;
 }
@@ -55,6 +64,7 @@ void Sentinels::Stop() {
   if (std::exchange(stopped_, true)) return;
   waiting_.clear();
   ask_timer_.Stop();
+  rotate_timer_.Stop();
   asking_.connection().Stop();
   listening_.connection().Stop();
 }

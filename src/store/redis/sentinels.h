@@ -35,6 +35,10 @@ class Sentinels final : private ReplyHandler {
   // Where the primary is. The answer comes when a sentinel has one, or none of them did.
   void Find(Connection::Found found);
 
+  // While the primary stays unusable the sentinels are asked in turn, because one may be stale.
+  void OnPrimaryDown();
+  void OnPrimaryUp() { rotate_timer_.Stop(); }
+
  private:
   // One connection that comes back, each time to the next sentinel.
   class Link final : private Connection::Owner {
@@ -52,7 +56,7 @@ class Sentinels final : private ReplyHandler {
     Connection connection_;
   };
 
-  Connection::Options OptionsOf(Connection::Options options);
+  Connection::Options OptionsOf(Connection::Options options, size_t first);
   void Ask();
   void OnAnswer(const redisReply* reply);
   void OnAskingFailed(const std::string& why);
@@ -65,7 +69,7 @@ class Sentinels final : private ReplyHandler {
   Link asking_;
   Link listening_;
   UvTimer ask_timer_;
-  size_t next_ = 0;      // of the sentinels, to connect to
+  UvTimer rotate_timer_;
   size_t failures_ = 0;  // since somebody waits for an answer
   bool asked_ = false;
   bool stopped_ = false;

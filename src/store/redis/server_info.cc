@@ -6,6 +6,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 
@@ -46,6 +47,14 @@ std::string ServerInfo::NodeIncarnation() const {
   return absl::StrCat(run_id, ":", former_repl_id, ":", former_offset);
 }
 
+std::string ParseOwnAddress(absl::string_view client_info) {
+  for (absl::string_view field : absl::StrSplit(client_info, ' ')) {
+    if (absl::ConsumePrefix(&field, "laddr="))
+      return absl::StrReplaceAll(field, {{"[", ""}, {"]", ""}});
+  }
+  return "";
+}
+
 void ParseInfo(absl::string_view text, ServerInfo* info) {
   for (absl::string_view line : absl::StrSplit(text, '\n')) {
     const std::pair<absl::string_view, absl::string_view> field =
@@ -54,7 +63,7 @@ void ParseInfo(absl::string_view text, ServerInfo* info) {
       info->run_id = std::string(field.second);
     } else if (field.first == "master_replid") {
       info->repl_id = std::string(field.second);
-    } else if (field.first == "redis_mode") {
+    } else if (field.first == "redis_mode" || field.first == "server_mode") {
       info->in_cluster = field.second == "cluster";
     } else if (field.first == "master_replid2") {
       info->former_repl_id = std::string(field.second);

@@ -41,6 +41,9 @@ struct ServerInfo {
   bool was_promoted() const { return former_offset != "-1"; }
 };
 
+// The server's end of the connection, from CLIENT INFO, in the form of Replica::address; or empty.
+std::string ParseOwnAddress(absl::string_view client_info);
+
 // Reads the sections "server" and "replication" of INFO, given one after the other or at once.
 void ParseInfo(absl::string_view text, ServerInfo* info);
 

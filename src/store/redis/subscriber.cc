@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 
@@ -12,6 +13,17 @@ namespace {
 
 // A connection that only listens would not notice that its server is gone.
 constexpr absl::Duration kPingEvery = absl::Seconds(2);
+
+constexpr absl::Duration kPollInterval = absl::Milliseconds(100);
+constexpr size_t kKeysPerPoll = 100;
+constexpr absl::Duration kRetryAfterDenial = absl::Seconds(30);
+constexpr char kChannelsDenied[] =
+    "the Redis user may not subscribe to channels, so waiters poll and watch is unavailable; grant "
+    "the ACL rules &PREFIX* (by default &holdfast:*) and +@pubsub";
+
+bool IsDenial(absl::string_view error) {
+  return absl::StrContains(error, "NOPERM") || absl::StrContains(error, "unknown command");
+}
 
 }  // namespace
 
@@ -23,7 +35,8 @@ Subscriber::Subscriber(Connection::Options options, uv_loop_t* loop, const Clock
       layout_(layout),
       log_(std::move(log)),
       listener_(listener),
-      ping_timer_(loop, [this] { Ping(); }) {}
+      ping_timer_(loop, [this] { Ping(); }),
+      poll_timer_(loop, [this] { Poll(); }) {}
 
 Subscriber::~Subscriber() { Stop(); }
 
@@ -52,15 +65,18 @@ void Subscriber::Request(const std::string& channel_name, Channel* channel, uint
   if (live) return listener_->OnSubscribed(request_id);
   channel->requests.push_back(request_id);
   Want(channel_name, channel);
+  if (denied_until_.has_value()) AnswerWithoutServer(channel);
+}
+
+void Subscriber::Connect() {
+  Connection::Owner* const self = this;
+  connection_ = std::make_unique<Connection>(options_, loop_, clock_, self);
+  absl::Status status = connection_->Start();
+  if (!status.ok()) log_(LogLevel::kError, absl::StrCat("redis: ", status.ToString()));
 }
 
 void Subscriber::Want(const std::string& channel_name, Channel* channel) {
-  if (connection_ == nullptr) {
-    Connection::Owner* const self = this;
-    connection_ = std::make_unique<Connection>(options_, loop_, clock_, self);
-    absl::Status status = connection_->Start();
-    if (!status.ok()) log_(LogLevel::kError, absl::StrCat("redis: ", status.ToString()));
-  }
+  if (connection_ == nullptr) Connect();
   if (!channel->wanted) {
     channel->wanted = true;
     if (connection_->connected()) SendSubscribe(channel_name, channel);
@@ -107,8 +123,6 @@ void Subscriber::Flush() {
 }
 
 void Subscriber::OnConnected() {
-  connection_->Healthy();
-  last_failure_.clear();
   asked_.clear();
   connection_->Call({"CLIENT", "SETNAME", "holdfast-wakeups"}, [](const redisReply*) {});
   if (sharded_) connection_->BeginStream(this);
@@ -120,7 +134,9 @@ void Subscriber::OnConnected() {
 
 void Subscriber::OnDisconnected(const std::string& why) {
   ping_timer_.Stop();
-  if (why != last_failure_) {
+  if (IsDenial(why)) {
+    StartPolling();
+  } else if (why != last_failure_) {
     log_(LogLevel::kWarn, absl::StrCat("redis: the connection for wake-ups is down: ", why));
     last_failure_ = why;
   }
@@ -140,6 +156,8 @@ void Subscriber::OnDisconnected(const std::string& why) {
 
 // A confirmation, a message, or the answer to an UNSUBSCRIBE: [kind, channel, ...].
 void Subscriber::OnReply(const redisReply* reply) {
+  if (IsError(reply) && IsDenial(TextOf(reply)))
+    return connection_->Break(std::string(TextOf(reply)));
   if (IsError(reply)) return OnRefused();
   if (reply->type != REDIS_REPLY_ARRAY || reply->elements < 3) return;
   const absl::string_view kind = TextOf(reply->element[0]);
@@ -188,6 +206,8 @@ void Subscriber::OnRefused() {
 }
 
 void Subscriber::OnConfirmed(const std::string& channel_name) {
+  connection_->Healthy();
+  last_failure_.clear();
   if (!asked_.empty()) asked_.pop_front();
   const auto it = channels_.find(channel_name);
   if (it == channels_.end()) return;
@@ -207,6 +227,43 @@ void Subscriber::OnConfirmed(const std::string& channel_name) {
     listener_->OnNewsGap();
   } else if (wake && kind == Channel::Kind::kKey) {
     listener_->OnWake(name, "");
+  }
+}
+
+void Subscriber::StartPolling() {
+  if (!std::exchange(logged_denial_, true)) log_(LogLevel::kWarn, kChannelsDenied);
+  connection_->Stop();
+  denied_until_ = clock_.Now() + kRetryAfterDenial;
+  poll_timer_.Start(kPollInterval);
+  for (auto& [channel_name, channel] : channels_) AnswerWithoutServer(&channel);
+}
+
+void Subscriber::AnswerWithoutServer(Channel* channel) {
+  channel->confirmed_before = true;
+  for (const uint64_t id : std::exchange(channel->requests, {})) {
+    if (channel->kind == Channel::Kind::kNews) {
+      listener_->OnWatchRefused(id, kChannelsDenied);
+    } else {
+      listener_->OnSubscribed(id);
+    }
+  }
+}
+
+void Subscriber::Poll() {
+  if (clock_.Now() >= *denied_until_) {
+    denied_until_.reset();
+    return Connect();
+  }
+  poll_timer_.Start(kPollInterval);
+  if (to_poll_.empty()) {
+    for (const auto& [channel_name, channel] : channels_) {
+      if (channel.kind == Channel::Kind::kKey) to_poll_.push_back(channel_name);
+    }
+  }
+  for (size_t i = 0; i < kKeysPerPoll && !to_poll_.empty(); ++i) {
+    const auto it = channels_.find(to_poll_.back());
+    to_poll_.pop_back();
+    if (it != channels_.end()) OnMessage(it->second, "");
   }
 }
 
@@ -234,6 +291,8 @@ void Subscriber::Clear() {
 }
 
 void Subscriber::Stop() {
+  poll_timer_.Stop();
+  denied_until_.reset();
   ping_timer_.Stop();
   if (connection_ != nullptr) connection_->Stop();
 }

@@ -2,7 +2,8 @@
 //
 // The store's second connection: it hears which keys were released, and what operators did. It
 // begins with the first subscription. When it breaks it comes back, subscribes again, and reports
-// every key as woken, because a release may have been missed.
+// every key as woken, because a release may have been missed. If the server denies subscriptions,
+// it wakes the keys on a timer instead.
 #pragma once
 
 #include <deque>
@@ -26,6 +27,8 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
     virtual ~Listener() = default;
     virtual void OnSubscribed(uint64_t request_id) = 0;
     virtual void OnSubscriptionLost(uint64_t request_id) = 0;
+    // In place of OnSubscribed() after SubscribeNews().
+    virtual void OnWatchRefused(uint64_t request_id, const std::string& why) = 0;
     // `daemon`: whom alone it is for; empty: everybody.
     virtual void OnWake(const KeyName& name, absl::string_view daemon) = 0;
     // An operator ended holds of the key, or fixed their end: `hold_id`, or all where it is empty.
@@ -82,6 +85,10 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
   void OnUnsubscribed(const std::string& channel_name);
   void OnRefused();
   void Ping();
+  void Connect();
+  void StartPolling();
+  void Poll();
+  void AnswerWithoutServer(Channel* channel);
 
   const Connection::Options options_;
   uv_loop_t* const loop_;
@@ -91,6 +98,10 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
   Listener* const listener_;
   std::unique_ptr<Connection> connection_;  // null: nobody has subscribed
   UvTimer ping_timer_;
+  UvTimer poll_timer_;
+  std::optional<BootTime> denied_until_;  // set while polling
+  bool logged_denial_ = false;
+  std::vector<std::string> to_poll_;  // the channels left in this round
   absl::flat_hash_map<std::string, Channel> channels_;
   bool sharded_ = false;
   std::deque<std::string> asked_;  // sharded: subscriptions that are not answered

@@ -23,17 +23,23 @@ class TlsContext {
   static absl::StatusOr<std::unique_ptr<TlsContext>> Create(const RedisUrl& url);
   ~TlsContext();
 
-  // Whose certificate it has to be; at first the URL's host.
-  void set_host(const std::string& host) { host_ = host; }
+  // Sets the server of the next handshake, and reloads the files if they changed. If they are
+  // unusable, as in the middle of a rotation, the old ones stay in use.
+  void Prepare(const RedisUrl& server);
 
   // Begins the handshake on a context whose socket is connected.
   absl::Status Begin(redisContext* context) const;
 
  private:
-  TlsContext(ssl_ctx_st* ctx, std::string host) : ctx_(ctx), host_(std::move(host)) {}
+  explicit TlsContext(ssl_ctx_st* ctx) : ctx_(ctx) {}
 
-  ssl_ctx_st* const ctx_;  // owned
+  ssl_ctx_st* ctx_;  // owned
   std::string host_;
+  std::string hostname_;
+  std::string file_versions_;
 };
+
+// Why OpenSSL last failed on this thread; empty if it did not. Clears the error.
+std::string TakeTlsError();
 
 }  // namespace holdfast::redis

@@ -76,6 +76,11 @@ std::string WhyNoConnection(const RedisUrl& url, absl::string_view error, bool c
   if (url.transport == RedisUrl::Transport::kTls && !connected) {
     return WhyNoTls(error);
   }
+  if (!connected && (SaysErrno(error, ECONNRESET) || absl::StrContains(error, "closed"))) {
+    return StrCat("the connection fails: ", error, " (", url.Describe(),
+                  "); the port may need TLS (rediss://), or be a proxy such as twemproxy, which "
+                  "lacks SELECT, INFO and SCRIPT");
+  }
   if (!connected) {
     return StrCat("the connection fails: ", error, " (", url.Describe(), ")");
   }

@@ -73,6 +73,7 @@ class Member final : private StoreListener {
   bool watched() const { return watched_; }
   // How long it grants nothing new.
   absl::Duration grace() const;
+  void EndGrace() { store_->EndGrace(); }
 
  private:
   struct Debt {

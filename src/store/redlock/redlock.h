@@ -35,6 +35,9 @@ class Redlock final : public Store, private Member::Owner {
   absl::Status Start(StoreListener* listener) override;
   void Submit(StoreRequest request) override { queue_.push_back(std::move(request)); }
   void Flush() override;
+  void EndGrace() override {
+    for (const auto& member : members_) member->EndGrace();
+  }
   std::string Describe() const override;
   void Stop() override;
 

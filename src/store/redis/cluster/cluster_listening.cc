@@ -92,6 +92,11 @@ bool ClusterListening::OnReply(const StoreReply& reply) {
       }
       break;
     case Purpose::Kind::kWatch:
+      if (const auto* failure = std::get_if<StoreFailure>(&reply.result);
+          failure != nullptr && failure->kind == StoreFailureKind::kRefused &&
+          starting_.erase(purpose.id) > 0) {
+        host_.Answer(purpose.id, *failure);
+      }
       AnswerWatch(purpose.id);
       break;
     case Purpose::Kind::kWatchAgain:

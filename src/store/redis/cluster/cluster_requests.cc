@@ -168,10 +168,20 @@ void ClusterStore::LearnGrace(absl::Duration remaining, const std::string& why) 
   if (up_) Emit({StoreEvent::Kind::kGrace, {}, remaining, why});
 }
 
+void ClusterStore::EndGrace() {
+  if (!up_ || grace_until_ <= clock_.Now()) return;
+  grace_was_ended_ = true;
+  vouched_at_ = clock_.Now();
+  for (ClusterNode* node : AllUp()) node->store().CloseSlots();
+  grace_until_ = BootTime();
+  grace_timer_.Start(absl::ZeroDuration());
+}
+
 NodeStore::SlotPast ClusterStore::PastOf(int slot, const NodeStore& store) const {
   NodeStore::SlotPast past;
   // First, so that what was whole then is still whole for longer.
-  if (options_.no_grace) past.vouched = clock_.Now() - vouched_at_.value_or(clock_.Now());
+  if (options_.no_grace || grace_was_ended_)
+    past.vouched = clock_.Now() - vouched_at_.value_or(clock_.Now());
   past.whole_for = absl::InfiniteDuration();
   past.node_whole_for = store.past().WholeFor();
   const SlotRoute& route = routes_[static_cast<size_t>(slot)];

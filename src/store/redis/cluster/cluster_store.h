@@ -37,6 +37,7 @@ class ClusterStore final : public Store,
   absl::Status Start(StoreListener* listener) override;
   void Submit(StoreRequest request) override { queue_.push_back(std::move(request)); }
   void Flush() override;
+  void EndGrace() override;
   std::string Describe() const override { return url_.Describe(); }
   void Stop() override;
 
@@ -99,7 +100,8 @@ class ClusterStore final : public Store,
   SlotHistory history_;
   ClusterListening listening_;
   UvTimer grace_timer_;
-  UvTimer homeless_timer_;  // makes a turn of the loop, which ends with Flush()
+  UvTimer homeless_timer_;        // makes a turn of the loop, which ends with Flush()
+  bool grace_was_ended_ = false;  // by an operator, at vouched_at_
   BootTime grace_until_;
   absl::flat_hash_set<std::string> known_ids_;  // of servers: one may come back at another address
   std::optional<BootTime> vouched_at_;          // the operator said that nobody holds

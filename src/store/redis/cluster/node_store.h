@@ -65,6 +65,8 @@ class NodeStore final : public RedisStore, private SlotGate::Host {
 
   // The slot is another's. The cluster's HandOver() follows, maybe at once.
   void Leave(int slot) { gate_.Leave(slot); }
+  // Each slot is opened again before its next use.
+  void CloseSlots() { gate_.CloseAll(); }
   // Opens the slot soon, if it is in use, before anybody asks for it. So its marker names this
   // server, and what others lose later does not matter to it.
   void LookAfter(int slot);

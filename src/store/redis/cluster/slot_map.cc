@@ -21,6 +21,10 @@ bool ParseNode(const redisReply& reply, const RedisAddress& asked, NodePlace* no
   if (reply.element[1]->type != REDIS_REPLY_INTEGER) return false;
   node->address = {Text(*reply.element[0]), static_cast<int>(reply.element[1]->integer)};
   if (node->address.host.empty() || node->address.host == "?") node->address.host = asked.host;
+  for (size_t i = 0; reply.elements > 3 && i + 1 < reply.element[3]->elements; i += 2) {
+    redisReply** const metadata = reply.element[3]->element;
+    if (Text(*metadata[i]) == "hostname") node->address.hostname = Text(*metadata[i + 1]);
+  }
   node->id = Text(*reply.element[2]);
   return !node->id.empty() && node->address.port > 0;
 }

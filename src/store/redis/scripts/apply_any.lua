@@ -85,6 +85,10 @@ local function carry_any(lock, values, found, wide)
   local kind, narrow, what = request.kind, wide and view_of(lock, request) or nil, nil
   if wide and not narrow then found = try('HGETALL', lock) end
   if found.err then
+-- #include common_string_lock
+    found = string_lock(lock) or found
+  end
+  if found.err then
     return find(found.err, 'WRONGTYPE', 1, true) and {ANSWER_NO_LOCK} or {ANSWER_REFUSED, found.err, 0}, nil, found
   elseif kind == KIND_ACQUIRE then
     what = taking()

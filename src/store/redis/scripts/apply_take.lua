@@ -63,7 +63,8 @@ local function take_held(key, ask, all, crowd)
   if v.total > 0 or v.kept > now then
     if #v.dead > 0 then settle(key, v) end
     -- Without room for the mark the wake-up comes from the waiter's own clock.
-    if flag(FLAG_WILL_WAIT) and not v.waits and not flag(FLAG_ONLY_REENTRY) then try('HSET', key, FIELD_WAITS, 1) end
+    local foreign = v.foreign > 0 and #v.holds == 0 -- polled for: its program may count the fields
+    if flag(FLAG_WILL_WAIT) and not foreign and not v.waits and not flag(FLAG_ONLY_REENTRY) then try('HSET', key, FIELD_WAITS, 1) end
     if flag(FLAG_ONLY_REENTRY) and v.total == 0 then return row_not_yours() end
     local free_in = latest(v) - now
     return row_busy(free_in < math.huge and free_in or -1, v.total > 0 and holders(v, MAX_HOLDERS) or {}, MODE_EXCLUSIVE,

@@ -6,5 +6,9 @@ local function losses()
   for _, command in ipairs({'flushall', 'flushdb', 'swapdb', 'debug', 'config|resetstat'}) do
     text = text .. (string.match(stats, 'cmdstat_' .. command .. ':calls=(%d+)') or '0') .. ' '
   end
+  -- Appended only once used, so that the text equals that of earlier releases.
+  for _, command in ipairs({'cluster|flushslot', 'sflush'}) do
+    text = text .. (string.match(stats, 'cmdstat_' .. command .. ':calls=([1-9]%d*,)') or '')
+  end
   return text
 end

@@ -50,6 +50,10 @@ for i, key in ipairs(KEYS) do
   if shown >= enough then break end
   local crowd = try_crowd(key)
   local all = crowd and {} or redis.pcall('HGETALL', key)
+  if all.err and ARGV[LOOK_ARG_LINE] then -- a listing would show every cache entry
+-- #include common_string_lock
+    all = string_lock(key) or all
+  end
   local several = not all.err and is_many(all)
   local v = not crowd and not all.err and not several and view(key, all)
   if crowd then

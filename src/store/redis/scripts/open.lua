@@ -53,7 +53,7 @@ local replicas = redis.call('HGETALL', KEYS[REPLICAS])
 for i = 1, #replicas, 2 do
   local listed_at = string.find(replicas[i], ':', 1, true) and tonumber(replicas[i + 1]) or 0
   dated = math.max(dated, listed_at)
-  if replicas[i] == ARGV[OPEN_ADDRESS] then listed_itself = listed_at end
+  if string.find(' ' .. ARGV[OPEN_ADDRESS] .. ' ', ' ' .. replicas[i] .. ' ', 1, true) then listed_itself = listed_at end
   if replicas[i] == REPLICAS_OF then listed_by = replicas[i + 1] end
 end
 

@@ -1,0 +1,125 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Redis as operators set it up and change it: ACLs, certificates, sentinels, limits."""
+
+import contextlib
+import pathlib
+
+import pytest
+
+from support.certificates import Authority, put
+from support.cli import holdfast
+from support.daemon import Daemon
+from support.process import Program
+from support.redis_server import RedisServer
+from support.requests import outcome
+from support.sentinel_group import free_ports
+from support.unary_client import UnaryClient
+from support.waiting import stays, until
+
+
+def tls_options(port, authority, names="IP:127.0.0.1"):
+    cert, key = authority.issue(f"server{port}", names)
+    files = f"--tls-cert-file {cert} --tls-key-file {key} --tls-ca-cert-file {authority.file}"
+    return f"--bind 127.0.0.1 --tls-port {port} {files}".split()
+
+
+def sentinel(folder, name, primary, *options):
+    config = pathlib.Path(folder, f"{name}.conf")
+    config.write_text(f"sentinel monitor main 127.0.0.1 {primary} 2\n")
+    return Program(["redis-server", config, "--bind", "127.0.0.1", *options, "--sentinel"])
+
+
+@contextlib.contextmanager
+def one_node_cluster(folder, bus, *options):
+    cluster = f"--bind 127.0.0.1 --cluster-enabled yes --cluster-port {bus} --cluster-announce-ip 127.0.0.1"
+    with RedisServer(folder, *cluster.split(), *options) as server:
+        server.client.execute_command("CLUSTER ADDSLOTSRANGE", 0, 16383)
+        until(lambda: server.client.cluster("INFO")["cluster_state"] == "ok", 15, "the cluster is up")
+        yield server
+
+
+def assert_grants(url):
+    with Daemon(url, "--no-grace") as daemon, UnaryClient(daemon.address) as client:
+        assert client.acquire("k", wait=10).fencing_token
+
+
+@pytest.mark.parametrize("scheme", ["redis", "redis+cluster"])
+def test_a_user_without_channels_polls_and_is_warned_once(folder, scheme):
+    port, bus = free_ports(2)
+    options = ["--bind", "127.0.0.1", "--port", port]
+    url = f"{scheme}://app:pw@127.0.0.1:{port}"
+    with RedisServer(folder, *options) if scheme == "redis" else one_node_cluster(folder, bus, *options) as server:
+        server.client.execute_command("ACL SETUSER app on >pw ~holdfast:* resetchannels +@all")
+        with Daemon(url, "--no-grace") as one, Daemon(url, "--no-grace") as two:
+            with UnaryClient(one.address) as holder, UnaryClient(two.address) as other:
+                grant = holder.acquire("k")
+                waiter = other.begin_acquire("k", wait=4)
+                two.log.wait_for("&holdfast:*", 3)
+                holder.release(grant)
+                assert outcome(waiter.result(10)) == "ACQUIRED"
+            assert "&holdfast:*" in holdfast(one.address, "watch").stderr
+            before = server.client.info("stats")["total_connections_received"]
+            stays(lambda: server.client.info("stats")["total_connections_received"] == before, 1, "no reconnects")
+            assert two.log.text().count("&holdfast:*") == 1
+
+
+def test_renewed_tls_files_are_used_without_a_restart(folder):
+    (port,) = free_ports(1)
+    old, new = Authority(folder, "old"), Authority(folder, "new")
+    cert, key = old.issue("client")
+    url = f"rediss://127.0.0.1:{port}?cacert={old.file}&cert={cert}&key={key}"
+    with RedisServer(folder, *tls_options(port, new)), Daemon(url, "--no-grace", ready=False) as daemon:
+        daemon.log.wait_for("certificate verify failed", 10)
+        for source, target in zip((new.file, *new.issue("client")), (old.file, cert, key), strict=True):
+            put(source, target)
+        daemon.wait_serving()
+
+
+def test_a_mismatch_of_tls_and_port_is_named(folder):
+    plain, secure = free_ports(2)
+    with RedisServer(folder, "--port", plain, *tls_options(secure, Authority(folder))):
+        with Daemon(f"rediss://127.0.0.1:{plain}", ready=False) as daemon:
+            daemon.log.wait_for("the port is one for TLS", 15)
+        with Daemon(f"redis://127.0.0.1:{secure}", ready=False) as daemon:
+            daemon.log.wait_for("may need TLS", 15)
+
+
+def test_sentinel_over_tls(folder):
+    port, watcher = free_ports(2)
+    ca = Authority(folder)
+    cert, key = ca.issue("client")
+    options = ["--port", 0, "--tls-replication", "yes", *tls_options(watcher, ca)]
+    with RedisServer(folder, *tls_options(port, ca)), sentinel(folder, "s", port, *options):
+        assert_grants(f"rediss+sentinel://127.0.0.1:{watcher}/main?cacert={ca.file}&cert={cert}&key={key}")
+
+
+def test_a_cluster_certificate_must_name_the_address_or_the_announced_hostname(folder):
+    port, bus = free_ports(2)
+    ca = Authority(folder)
+    url = f"rediss+cluster://localhost:{port}?cacert={ca.file}"
+    options = ["--tls-cluster", "yes", "--tls-auth-clients", "no", *tls_options(port, ca, "DNS:localhost")]
+    with one_node_cluster(folder, bus, *options) as server:
+        server.client.config_set("cluster-announce-hostname", "other.localhost")
+        with Daemon(url, "--no-grace", ready=False) as daemon:
+            daemon.log.wait_for("certificate verify failed", 15)
+        server.client.config_set("cluster-announce-hostname", "localhost")
+        assert_grants(url)
+
+
+def test_a_stale_sentinel_is_passed_over(folder):
+    primary, dead, stale, good = free_ports(4)
+    with RedisServer(folder, "--bind", "127.0.0.1", "--port", primary):
+        with sentinel(folder, "a", dead, "--port", stale) as first, sentinel(folder, "b", primary, "--port", good):
+            first.out.wait_for("+monitor", 10)
+            assert_grants(f"redis+sentinel://127.0.0.1:{stale},127.0.0.1:{good}/main")
+
+
+@pytest.mark.parametrize("setting", ["min-replicas-to-write", "maxmemory"])
+def test_health_follows_a_store_that_refuses_all_grants(redis_server, setting):
+    with Daemon(redis_server.url, "--no-grace") as daemon, UnaryClient(daemon.address) as client:
+        redis_server.client.config_set(setting, 1)
+        assert not client.is_granted("k")
+        until(lambda: daemon.health() == "NOT_SERVING", 10, "health reports it")
+        assert holdfast(daemon.address, "ping").returncode == 69
+        redis_server.client.config_set(setting, 0)
+        daemon.wait_serving()
