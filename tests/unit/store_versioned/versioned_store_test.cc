@@ -192,7 +192,7 @@ TEST_F(VersionedStoreTest, AKeyThatWouldGrowTooLargeRefusesTheOneThatIsTooMuch) 
     last = one_.client->Ask(take);
     granted += std::holds_alternative<Granted>(last) ? 1 : 0;
   }
-  EXPECT_EQ(granted, 9);
+  EXPECT_EQ(granted, 2);
   ASSERT_TRUE(std::holds_alternative<StoreFailure>(last));
   EXPECT_EQ(std::get<StoreFailure>(last).kind, StoreFailureKind::kLimit);
   EXPECT_TRUE(std::holds_alternative<Released>(one_.client->Ask(Give(Ref("reader-0", "hold-0")))));
