@@ -10,7 +10,7 @@ JOBS := $(shell echo $$((2 * $$(nproc))))
 SEEDS ?= 10000
 FAILOVERS ?= 50
 
-.PHONY: help run build test test-clients test-sanitizers sim model torture bench bench-instructions bench-profile docs lint format image check-image deb check-deb check-deploy clean
+.PHONY: help run build test test-clients test-sanitizers test-upgrade mutation sim model torture bench bench-instructions bench-profile docs lint format image check-image deb check-deb check-deploy clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
@@ -37,16 +37,29 @@ test-sanitizers: ## the same tests with AddressSanitizer and UndefinedBehaviorSa
 	@ctest --preset asan -j $(JOBS)
 
 sim: ## the simulator, over SEEDS random schedules
-	@scripts/build dev sim
+	@scripts/build dev sim sim_fleet
 	@HOLDFAST_SIM_SEEDS='$(SEEDS)' build/bin/tests/sim
+	@HOLDFAST_SIM_SEEDS='$(SEEDS)' build/bin/tests/sim_fleet
+
+test-upgrade: ## the previous release's CLI, data and daemon against today's
+	@scripts/install-deps build test
+	@scripts/build dev holdfastd holdfast holdfast_python_stubs
+	@previous=$$(scripts/build-previous); HOLDFAST_PREVIOUS_BIN=$$previous PYTHONPATH=tests/e2e:build/python \
+	  /usr/bin/python3 -B -m pytest -q -p no:cacheprovider -p conftest tests/upgrade
+
+mutation: ## plant small faults one at a time; the tests must catch each
+	@scripts/install-deps build test
+	@scripts/build-hiredis
+	@/usr/bin/python3 -B tests/mutation/run.py
 
 model: ## check the model of failover, with and without each of its rules
 	@scripts/install-deps model
 	@tests/model/check
 
-torture: ## kill the primary of a replicated Redis, count keys that two hold
+torture: ## break real stores and daemons, and check that no key has two holders
 	@scripts/install-deps build test
 	@scripts/build dev
+	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/torture/mixed.py
 	@/usr/bin/python3 tests/torture/torture.py --failovers='$(FAILOVERS)' --replication=async --replication=acked:1 --replication=acked:2 --partitions=5 --leader-deaths=10
 
 bench: export HOLDFAST_BIN = build-release/bin

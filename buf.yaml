@@ -19,3 +19,5 @@ lint:
 breaking:
   use:
     - FILE
+  except: # the previous release has no go_package, so no Go code can depend on it
+    - FILE_SAME_GO_PACKAGE

@@ -172,8 +172,11 @@ absl::StatusOr<std::unique_ptr<Store>> MakeZooKeeper(const StoreOptions& options
   absl::StatusOr<std::unique_ptr<versioned::RecordService>> service =
       MakeZooKeeperService({.url = options.url, .clock = parts.clock, .random = random}, loop);
   if (!service.ok()) return service.status();
-  return MakeVersionedStore(
-      {.service = *std::move(service), .clock = parts.clock, .random = random}, loop);
+  return MakeVersionedStore({.service = *std::move(service),
+                             .clock = parts.clock,
+                             .random = random,
+                             .wall_clock = parts.wall_clock},
+                            loop);
 }
 
 absl::StatusOr<std::unique_ptr<Store>> MakeEtcd(const StoreOptions& options, uv_loop_s* loop,
@@ -187,8 +190,11 @@ absl::StatusOr<std::unique_ptr<Store>> MakeEtcd(const StoreOptions& options, uv_
   absl::StatusOr<std::unique_ptr<versioned::RecordService>> service = MakeEtcdService(
       {.url = options.url, .clock = parts.clock, .random = random, .queue = parts.grpc}, loop);
   if (!service.ok()) return service.status();
-  return MakeVersionedStore(
-      {.service = *std::move(service), .clock = parts.clock, .random = random}, loop);
+  return MakeVersionedStore({.service = *std::move(service),
+                             .clock = parts.clock,
+                             .random = random,
+                             .wall_clock = parts.wall_clock},
+                            loop);
 }
 
 bool IsFolderOrNothing(absl::string_view rest) { return rest.empty() || rest.front() == '/'; }

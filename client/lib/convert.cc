@@ -28,9 +28,20 @@ GrantTimes TimesOf(const v1::Grant& grant) {
   GrantTimes times{.waited = FromMessage(grant.waited()),
                    .lease = FromMessage(grant.lease()),
                    .max_hold_remaining = std::nullopt,
-                   .safety_margin = FromMessage(grant.safety_margin())};
+                   .safety_margin = FromMessage(grant.safety_margin()),
+                   .lease_class = grant.lease_class()};
   if (grant.has_max_hold_remaining()) {
     times.max_hold_remaining = FromMessage(grant.max_hold_remaining());
+  }
+  return times;
+}
+
+PongTimes TimesOf(const v1::Pong& pong) {
+  PongTimes times;
+  if (pong.has_valid_for()) times.valid_for = FromMessage(pong.valid_for());
+  for (const v1::LeaseClassValidity& entry : pong.classes()) {
+    times.classes.push_back(
+        {entry.lease_class(), FromMessage(entry.valid_for()), FromMessage(entry.safety_margin())});
   }
   return times;
 }

@@ -10,6 +10,7 @@
 #include "absl/time/time.h"
 #include "client/lib/validity.h"
 #include "google/protobuf/duration.pb.h"
+#include "holdfast/v1/session.pb.h"
 #include "holdfast/v1/types.pb.h"
 
 namespace holdfast::client {
@@ -18,6 +19,7 @@ google::protobuf::Duration ToMessage(absl::Duration duration);
 absl::Duration FromMessage(const google::protobuf::Duration& duration);
 
 GrantTimes TimesOf(const v1::Grant& grant);
+PongTimes TimesOf(const v1::Pong& pong);
 
 // With the daemon's reason, field and retry_after (src/base/status.h).
 absl::Status StatusOf(const v1::Error& error);

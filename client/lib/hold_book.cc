@@ -19,6 +19,7 @@ v1::KnownHold KnownBy(const v1::Grant& grant, const HoldTerms& terms) {
   known.set_mode(grant.mode());
   known.set_limit(terms.limit);
   if (terms.feed > absl::ZeroDuration()) *known.mutable_feed() = ToMessage(terms.feed);
+  if (terms.lease > absl::ZeroDuration()) *known.mutable_lease() = ToMessage(terms.lease);
   return known;
 }
 
@@ -30,6 +31,9 @@ void HoldBook::OnGrant(BootTime sent, const v1::Grant& grant, BootTime now,
   const auto it = holds_.find(grant.hold_id());
   if (it != holds_.end() && it->second.count > 0 && !it->second.loss.has_value()) {
     it->second.count += 1;
+    if (terms.lease > it->second.validity.lease()) {
+      *it->second.known.mutable_lease() = ToMessage(terms.lease);
+    }
     it->second.validity.OnGrantAgain(sent, TimesOf(grant));
     return;
   }
@@ -40,14 +44,13 @@ void HoldBook::OnGrant(BootTime sent, const v1::Grant& grant, BootTime now,
   Advance(now);  // it may have been on its way for longer than its lease
 }
 
-void HoldBook::OnPong(BootTime sent, std::optional<absl::Duration> valid_for, BootTime now) {
+void HoldBook::OnPong(BootTime sent, const PongTimes& pong, BootTime now) {
   Advance(now);
   if (session_over_) return;
   session_.OnPong(sent);
-  if (!valid_for.has_value()) return;
   for (auto& [id, hold] : holds_) {
     // The daemon may have answered the ping before it granted a later one.
-    if (!hold.loss.has_value() && hold.heard < sent) hold.validity.OnPong(sent, *valid_for);
+    if (!hold.loss.has_value() && hold.heard < sent) hold.validity.OnPong(sent, pong);
   }
 }
 
@@ -174,7 +177,7 @@ std::optional<absl::Duration> HoldBook::ShortestLease() const {
   std::optional<absl::Duration> shortest;
   for (const auto& [id, hold] : holds_) {
     if (!IsLive(hold)) continue;
-    shortest = std::min(shortest.value_or(absl::InfiniteDuration()), hold.validity.lease());
+    shortest = std::min(shortest.value_or(absl::InfiniteDuration()), hold.validity.first_lease());
   }
   return shortest;
 }

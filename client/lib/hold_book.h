@@ -23,6 +23,7 @@ namespace holdfast::client {
 struct HoldTerms {
   uint32_t limit = 0;
   absl::Duration feed;
+  absl::Duration lease = {};  // 0: the session's
 };
 
 class HoldBook {
@@ -33,7 +34,10 @@ class HoldBook {
   void OnGrant(BootTime sent, const v1::Grant& grant, BootTime now, const HoldTerms& terms = {});
   // An answered ping. Without `valid_for` it speaks for the session only; with it, also for the
   // holds whose grant had been heard when it was sent.
-  void OnPong(BootTime sent, std::optional<absl::Duration> valid_for, BootTime now);
+  void OnPong(BootTime sent, std::optional<absl::Duration> valid_for, BootTime now) {
+    OnPong(sent, PongTimes{valid_for, {}}, now);
+  }
+  void OnPong(BootTime sent, const PongTimes& pong, BootTime now);
   // The daemon says so.
   void OnLost(const std::string& hold_id, v1::LossReason reason);
   // The session was taken up again by an `open` that was sent at `sent`: with `kept` it is as if

@@ -93,6 +93,7 @@ class SessionCore final : private Link::Listener {
   bool IsStuck(BootTime now) const;
   BootTime StuckAt() const;
   void PingIfDue(BootTime now);
+  void Ping(BootTime now);
   BootTime NextPing() const;
   BootTime NextLook() const;
 

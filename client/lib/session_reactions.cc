@@ -20,13 +20,14 @@ std::vector<Granted> GrantsOf(const v1::SessionCommand& asked, const v1::Session
   std::vector<Granted> grants;
   if (reply.has_acquire() && reply.acquire().has_grant()) {
     const v1::AcquireRequest& one = asked.acquire();
-    grants.push_back({&reply.acquire().grant(), {one.limit(), FromMessage(one.feed())}});
+    grants.push_back({&reply.acquire().grant(),
+                      {one.limit(), FromMessage(one.feed()), FromMessage(one.lease())}});
   }
   const v1::AcquireAllRequest& all = asked.acquire_all();
   const int count = std::min(reply.acquire_all().grants_size(), all.keys_size());
   for (int i = 0; i < count; ++i) {
-    grants.push_back(
-        {&reply.acquire_all().grants(i), {all.keys(i).limit(), FromMessage(all.feed())}});
+    grants.push_back({&reply.acquire_all().grants(i),
+                      {all.keys(i).limit(), FromMessage(all.feed()), FromMessage(all.lease())}});
   }
   return grants;
 }
@@ -100,7 +101,8 @@ void SessionCore::OnOpened(v1::SessionOpened& opened, BootTime now) {
   if (book_.has_value()) {
     events_.push_back({.kind = SessionEvent::Kind::kBack, .hold_id = {}, .limit = {}});
     book_->OnResumed(open_sent_, opened, now);
-    return timer_.Wake();  // pings are due again
+    Ping(now);  // confirms the resume
+    return timer_.Wake();
   }
   opened_.Swap(&opened);
   const absl::Duration ttl = FromMessage(opened_.ttl());
@@ -146,9 +148,9 @@ void SessionCore::OnPong(const v1::Pong& pong, BootTime now) {
   const auto it = pings_.find(pong.request_id());
   if (it == pings_.end()) return;
   const BootTime planned = NextPing();
-  valid_for_.reset();
-  if (pong.has_valid_for()) valid_for_ = FromMessage(pong.valid_for());
-  book_->OnPong(it->second, valid_for_, now);
+  const PongTimes times = TimesOf(pong);
+  valid_for_ = times.valid_for;
+  book_->OnPong(it->second, times, now);
   if (NextPing() < planned) timer_.Wake();
   pings_.erase(pings_.begin(), std::next(it));  // an older one that comes later says less
 }

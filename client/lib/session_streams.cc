@@ -156,7 +156,10 @@ BootTime SessionCore::StuckAt() const {
 }
 
 void SessionCore::PingIfDue(BootTime now) {
-  if (NextPing() > now) return;
+  if (NextPing() <= now) Ping(now);
+}
+
+void SessionCore::Ping(BootTime now) {
   v1::SessionCommand ping;
   ping.mutable_ping();
   ping.set_request_id(commands_.NewRequestId());

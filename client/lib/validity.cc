@@ -11,7 +11,9 @@ constexpr absl::Duration kShortestPingInterval = absl::Milliseconds(20);
 }  // namespace
 
 HoldValidity::HoldValidity(BootTime sent, const GrantTimes& grant)
-    : lease_(grant.lease),
+    : lease_class_(grant.lease_class),
+      first_lease_(grant.lease),
+      lease_(grant.lease),
       margin_(grant.safety_margin),
       lease_until_(sent + (grant.waited + grant.lease - grant.safety_margin)) {
   if (grant.max_hold_remaining.has_value()) {
@@ -21,6 +23,7 @@ HoldValidity::HoldValidity(BootTime sent, const GrantTimes& grant)
 
 void HoldValidity::OnGrantAgain(BootTime sent, const GrantTimes& grant) {
   const HoldValidity again(sent, grant);
+  lease_class_ = again.lease_class_;
   lease_ = std::max(lease_, again.lease_);
   margin_ = std::max(margin_, again.margin_);
   lease_until_ = std::max(lease_until_, again.lease_until_);
@@ -30,6 +33,14 @@ void HoldValidity::OnGrantAgain(BootTime sent, const GrantTimes& grant) {
 
 void HoldValidity::OnPong(BootTime sent, absl::Duration valid_for) {
   lease_until_ = std::max(lease_until_, sent + (valid_for - margin_));
+}
+
+void HoldValidity::OnPong(BootTime sent, const PongTimes& pong) {
+  if (lease_class_ == 0 && pong.valid_for.has_value()) return OnPong(sent, *pong.valid_for);
+  for (const PongTimes::Class& entry : pong.classes) {
+    if (entry.lease_class != lease_class_) continue;
+    lease_until_ = std::max(lease_until_, sent + (entry.valid_for - entry.safety_margin));
+  }
 }
 
 BootTime HoldValidity::until() const { return std::min(lease_until_, max_until_); }

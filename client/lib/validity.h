@@ -9,7 +9,9 @@
 // clocks need not run alike.
 #pragma once
 
+#include <cstdint>
 #include <optional>
+#include <vector>
 
 #include "absl/time/time.h"
 #include "src/base/clock.h"
@@ -22,6 +24,18 @@ struct GrantTimes {
   absl::Duration lease;
   std::optional<absl::Duration> max_hold_remaining;  // nullopt: no limit
   absl::Duration safety_margin;
+  uint32_t lease_class = 0;  // 0: the daemon has no lease classes
+};
+
+// What a pong says about time.
+struct PongTimes {
+  struct Class {
+    uint32_t lease_class = 0;
+    absl::Duration valid_for;
+    absl::Duration safety_margin;
+  };
+  std::optional<absl::Duration> valid_for;
+  std::vector<Class> classes;
 };
 
 // One hold's validity.
@@ -34,13 +48,19 @@ class HoldValidity {
   void OnGrantAgain(BootTime sent, const GrantTimes& grant);
   // A ping that was sent at `sent` was answered, with the least remaining lease of all holds.
   void OnPong(BootTime sent, absl::Duration valid_for);
+  // The same by the entry of its lease class, if it has one.
+  void OnPong(BootTime sent, const PongTimes& pong);
 
   // From here on the hold is not to be relied on. Never moves back.
   BootTime until() const;
   // How long the lease is: what a holder plans its last moments by.
   absl::Duration lease() const { return lease_; }
+  // The lease of its first grant, which limits what pongs report.
+  absl::Duration first_lease() const { return first_lease_; }
 
  private:
+  uint32_t lease_class_;
+  absl::Duration first_lease_;
   absl::Duration lease_;
   absl::Duration margin_;
   BootTime lease_until_;

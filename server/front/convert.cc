@@ -131,7 +131,8 @@ absl::StatusOr<engine::OpenSession> ToOpenSession(v1::SessionOpen&& open, engine
          .hold_id = hold.hold_id(),
          .mode = *mode,
          .limit = hold.limit(),
-         .feed = durations.OrZero(hold.has_feed(), hold.feed(), "resume.holds.feed")});
+         .feed = durations.OrZero(hold.has_feed(), hold.feed(), "resume.holds.feed"),
+         .lease = durations.Optional(hold.has_lease(), hold.lease(), "resume.holds.lease")});
   }
   if (!durations.status().ok()) return durations.status();
   return command;

@@ -142,6 +142,12 @@ struct EventToMessage {
     if (pong.valid_for.has_value()) {
       ToMessage(*pong.valid_for, *to.mutable_pong()->mutable_valid_for());
     }
+    for (const engine::LeaseClassValidity& validity : pong.classes) {
+      v1::LeaseClassValidity& entry = *to.mutable_pong()->add_classes();
+      entry.set_lease_class(validity.lease_class);
+      ToMessage(validity.valid_for, *entry.mutable_valid_for());
+      ToMessage(validity.safety_margin, *entry.mutable_safety_margin());
+    }
   }
   void operator()(const engine::Lost& lost) { ToMessage(lost, *to.mutable_lost()); }
   void operator()(const engine::Contended& contended) {
@@ -174,6 +180,7 @@ void ToMessage(const engine::Grant& grant, v1::Grant& message) {
     ToMessage(*grant.max_hold_remaining, *message.mutable_max_hold_remaining());
   }
   message.set_session_id(grant.session_id);
+  message.set_lease_class(grant.lease_class);
   ToMessage(SafetyMargin(grant.lease), *message.mutable_safety_margin());
 }
 

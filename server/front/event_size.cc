@@ -93,6 +93,8 @@ size_t EstimatedBytes(const engine::Event& event) {
   size_t bytes = sizeof(event) + kFields;
   if (const auto* reply = std::get_if<engine::Reply>(&event.body)) {
     bytes += BytesOf(*reply);
+  } else if (const auto* pong = std::get_if<engine::Pong>(&event.body)) {
+    bytes += pong->classes.size() * sizeof(engine::LeaseClassValidity);
   } else if (const auto* lost = std::get_if<engine::Lost>(&event.body)) {
     bytes += BytesOf(lost->name) + lost->owner.size();
   } else if (const auto* contended = std::get_if<engine::Contended>(&event.body)) {

@@ -6,9 +6,11 @@
 #include <algorithm>
 #include <array>
 
+#include "absl/hash/hash.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "server/random_ids.h"
+#include "src/base/epoch.h"
 #include "src/base/limits.h"
 
 namespace holdfast::server {
@@ -18,15 +20,7 @@ constexpr size_t kRandomBytes = 26;  // of RandomIds::NewId(): 128 bits
 constexpr size_t kEpochBytes = 8;
 constexpr size_t kDigestBytes = 18;  // 24 characters
 
-// Seconds since 2024, and beside them what tells two of the same second apart.
-constexpr int kBitsBesideSeconds = 20;
-
-uint64_t EpochOf(int64_t unix_millis, absl::string_view random) {
-  const int64_t seconds = (unix_millis - limits::kTokenEpochUnixMillis) / 1000;
-  uint64_t beside = 0;
-  for (const char c : random.substr(0, 4)) beside = beside * 32 + static_cast<uint64_t>(c % 32);
-  return (static_cast<uint64_t>(std::max<int64_t>(seconds, 1)) << kBitsBesideSeconds) + beside;
-}
+constexpr uint32_t kEpochSpread = uint32_t{1} << 24;
 
 std::string DigestOf(absl::string_view text) {
   std::array<unsigned char, SHA256_DIGEST_LENGTH> digest;
@@ -51,13 +45,12 @@ std::string ResumeSecret::Encode() const {
   return encoded;
 }
 
-ResumeSecret ResumeSecret::Next(const WallClock& clock) const {
-  return {random, std::max(epoch + 1, EpochOf(clock.UnixMillis(), RandomIds().NewShortId()))};
+ResumeSecret ResumeSecret::Next() const {
+  const auto spread = static_cast<uint32_t>(absl::HashOf(RandomIds().NewShortId()) % kEpochSpread);
+  return {random, OfferedEpoch(epoch, spread)};
 }
 
-ResumeSecret NewResumeSecret(const WallClock& clock) {
-  return ResumeSecret{RandomIds().NewId(), 0}.Next(clock);
-}
+ResumeSecret NewResumeSecret() { return {RandomIds().NewId(), OfferedEpoch(0, 0)}; }
 
 std::optional<ResumeSecret> ReadResumeSecret(absl::string_view encoded,
                                              absl::string_view session_id) {
@@ -66,7 +59,8 @@ std::optional<ResumeSecret> ReadResumeSecret(absl::string_view encoded,
   for (const char c : encoded.substr(kRandomBytes)) {
     secret.epoch = secret.epoch << 8 | static_cast<unsigned char>(c);
   }
-  if (secret.epoch >= limits::kMaxEpoch || secret.SessionId() != session_id) return std::nullopt;
+  const bool in_range = secret.epoch > kFixedEpoch && secret.epoch < limits::kMaxEpoch / 2;
+  if (!in_range || secret.SessionId() != session_id) return std::nullopt;
   return secret;
 }
 

@@ -10,7 +10,6 @@
 #include <string>
 
 #include "absl/strings/string_view.h"
-#include "src/base/clock.h"
 
 namespace holdfast::server {
 
@@ -23,12 +22,11 @@ struct ResumeSecret {
   // secret.
   std::string OwnerOf(const std::string& command_id) const;
   std::string Encode() const;
-  // Of the same session, for its next `opened`: later than any that was made before, here or at
-  // another daemon whose clock shows about the same.
-  ResumeSecret Next(const WallClock& clock) const;
+  // The secret to offer in response to a resume with this one (src/base/epoch.h).
+  ResumeSecret Next() const;
 };
 
-ResumeSecret NewResumeSecret(const WallClock& clock);
+ResumeSecret NewResumeSecret();
 // Nothing: it is not one of that session's.
 std::optional<ResumeSecret> ReadResumeSecret(absl::string_view encoded,
                                              absl::string_view session_id);

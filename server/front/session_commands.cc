@@ -139,6 +139,10 @@ absl::Status SessionStream::OnMessage(grpc::ByteBuffer& received, bool& posted) 
   }
   Batch batch = TakeCommands(message, bad, bytes);
   if (!opening) {
+    if (std::exchange(unconfirmed_, false)) {
+      front_.loop->PostUnrefusable(
+          {channel_, nullptr, {engine::ConfirmResume{channel_}}, connection_->lane});
+    }
     batch.tell_taken = true;
     posted = PostCommands(std::move(batch));
     return absl::OkStatus();
@@ -169,8 +173,8 @@ absl::Status SessionStream::OnOpen(v1::SessionRequest& message) {
   if (!open.ok()) return open.status();
   if (open->reconnect_grace > absl::ZeroDuration()) {
     open->earlier_epoch = secret.epoch;
-    const MachineWallClock clock;
-    secret_ = secret.random.empty() ? NewResumeSecret(clock) : secret.Next(clock);
+    unconfirmed_ = open->resume;
+    secret_ = secret.random.empty() ? NewResumeSecret() : secret.Next();
     open->session_id = secret_->SessionId();
     open->epoch = secret_->epoch;
   }

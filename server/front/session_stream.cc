@@ -263,7 +263,7 @@ void OpenedToMessage(const Front& front, const engine::SessionOpened& opened,
   to.set_daemon_id(front.daemon_id);
   ToMessage(opened.ttl, *to.mutable_ttl());
   ToMessage(opened.lease, *to.mutable_lease());
-  ToMessage(SafetyMargin(opened.lease), *to.mutable_safety_margin());
+  ToMessage(opened.safety_margin, *to.mutable_safety_margin());
   ToMessage(limits::kMinLease, *to.mutable_min_lease());
   ToMessage(front.max_lease, *to.mutable_max_lease());
   ToMessage(limits::kMaxWait, *to.mutable_max_wait());

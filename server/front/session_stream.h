@@ -116,8 +116,9 @@ class SessionStream final : public CallOver<SessionTransport>,
   BootTime received_;  // when the message at hand was noticed
   IdRanges request_ids_;
   bool open_seen_ = false;
-  Batch early_;             // commands that came with `open`: posted when the session has its id
-  std::string session_id_;  // empty until it is opened
+  bool unconfirmed_ = false;  // a resume, and no message has followed `opened`
+  Batch early_;               // commands that came with `open`: posted when the session has its id
+  std::string session_id_;    // empty until it is opened
   std::optional<ResumeSecret> secret_;  // of a session that can be taken up again
 
   // The writing side's, while writing_ says that a write is under way.

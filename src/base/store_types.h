@@ -19,14 +19,15 @@
 
 namespace holdfast {
 
-// Names one hold and who claims it. A store changes a hold only where owner,
-// hold_id, session and epoch are all those of its record.
+// Names one hold and who claims it. A store changes a hold only if owner, hold_id and session match
+// its record and the epoch is not below the record's. An acquire, reclaim or renewal raises the
+// record's epoch to its own, which fences out the previous daemon (src/base/epoch.h).
 struct HoldRef {
   KeyName name;
   SharedText owner;
   SharedText hold_id;
   SharedText session;  // empty: a bare lease
-  uint64_t epoch = 1;  // below kMaxEpoch; greater with each daemon that takes the session up
+  uint64_t epoch = 1;  // below kMaxEpoch; grows with each resume
 };
 
 // A place in a key's line, which all daemons on a store share.
@@ -54,6 +55,7 @@ struct Reclaim {
 //  * Free key: a new ownership with a new token, and a hold with `hold_id`.
 //  * Held by `owner`: the hold with the same `session` (whatever its id) gets
 //    count + 1 and at least this lease, or a new hold joins; the token stays.
+//  * Held by `owner` in the same session under a greater epoch: HoldGone; nothing changes.
 //  * Held by others: SHARED joins SHARED (and its token), PERMIT joins PERMIT of the same limit
 //    while fewer owners than that hold; each permit has a number of its own for a token.
 //  * Held by `owner` in another mode: SHARED re-enters a hold that is EXCLUSIVE and stays so; all
@@ -87,9 +89,6 @@ struct AcquireOp {
   bool will_wait = false;    // on Busy: leave a mark, so that a release wakes subscribers
   bool others_wait = false;  // on Granted of a new ownership: leave that mark as well
   bool untold = false;       // on Granted: those who watch are not told; a TellOp may follow
-  // The owner's hold of this session under a smaller epoch is taken up first: it gets this one, and
-  // whoever names the earlier one finds it gone.
-  bool takes_up = false;
   // SHARED, one of several stores that keep a hold together: nobody joins a new ownership before
   // they have agreed on its token (RenewOp::agreed). Granted::more_fit says whether that is so.
   bool will_agree = false;
@@ -159,7 +158,8 @@ struct RenewOp {
   Mode mode = Mode::kExclusive;  // as the caller remembers it: a hint that saves the store time
   // Several stores keep the hold together: this is its count, and the token of its ownership (0:
   // the one that it has), whatever this store knows; and no later ownership of any key has a
-  // smaller token. Not of PERMIT.
+  // smaller token. A PERMIT takes only the count. The engine also uses it to restore a count that
+  // a failover has lost.
   std::optional<Reclaim> agreed = std::nullopt;
   RenewalNote note = {};
 };
@@ -178,7 +178,16 @@ struct ForceOp {
   // Not `immediate`: each ends after that at the latest, too. What a renewal has won that counts no
   // more is taken back so.
   absl::Duration within = absl::InfiniteDuration();
+  // Not `immediate`: recorded in holds of resumable sessions, and reported by Granted::revoked.
+  LossReason reason = LossReason::kForced;
+  // Set by a daemon that revokes a hold of its own: nothing happens if the hold has a greater
+  // epoch.
+  std::optional<uint64_t> epoch = std::nullopt;
 };
+
+// A store records a revocation among the hold's op ids, as this prefix and the reason's number.
+// Older releases read it as an op that nobody asks for, so the stored formats are unchanged.
+inline constexpr char kRevocationOp[] = "!";
 
 struct InspectOp {
   KeyName name;
@@ -224,6 +233,8 @@ struct TellOp {
 // is over. So a grace period may end early, once each daemon has said that. Has no answer.
 struct ReclaimedOp {
   uint64_t forgets = 0;  // how many kForgot had come until then
+  // Except for holds that this daemon no longer serves: their clients may rely on them so long.
+  absl::Duration unclaimed_for = {};
 };
 
 struct StoreRequest {
@@ -281,6 +292,8 @@ struct Granted {
   // first in line. Taking a key once more says nothing of turns: it neither counts nor ends them.
   // A store may leave it out where the request has no place.
   bool others_first = false;
+  // The hold belongs to a resumable session and was revoked (ForceOp): it is only running out.
+  std::optional<LossReason> revoked = std::nullopt;
   RenewalNote note = {};
 };
 
@@ -418,6 +431,7 @@ struct StoreEvent {
   SharedText hold_id = {};  // kForced
   bool watched = false;
   std::shared_ptr<const KeyNews> news = nullptr;
+  SharedText server_id = {};  // kUp: identifies the server process, if the store has only one
 };
 
 }  // namespace holdfast

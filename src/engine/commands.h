@@ -50,6 +50,7 @@ struct Grant {
   absl::Duration waited;
   std::optional<absl::Duration> max_hold_remaining;
   SharedText session_id;
+  uint8_t lease_class = 0;  // 0: a sessionless lock
   // For the engine itself:
   bool new_hold = false;    // it did not join one that was there
   SharedText op_id = {};    // what the store calls the attempt
@@ -66,6 +67,7 @@ struct KnownHold {
   Mode mode = Mode::kExclusive;
   uint32_t limit = 0;
   absl::Duration feed;
+  std::optional<absl::Duration> lease = std::nullopt;
 };
 
 // An unset optional means the default; fields not named here mean what they
@@ -80,15 +82,20 @@ struct OpenSession {
   absl::Duration reconnect_grace;
   // Nobody has it who does not know the session's secret; empty: the engine makes one.
   SharedText session_id;
-  uint64_t epoch = 1;   // greater with each resume: who resumes next says it as `earlier_epoch`
-  bool resume = false;  // `session_id` is to be taken up again, by whom it belongs to
-  uint64_t earlier_epoch = 0;
+  uint64_t epoch = 1;            // of the new secret (src/base/epoch.h)
+  bool resume = false;           // `session_id` is to be taken up again, by whom it belongs to
+  uint64_t earlier_epoch = 0;    // resume: of the secret that the client presents
   std::vector<KnownHold> known;  // resume: all that its client holds
 };
 
 // All that the earlier streams of a resumed session left unanswered was sent again on this one:
 // what was not is taken back, and so is what nobody knows that the session holds. Not answered.
 struct Resumed {
+  uint64_t channel = 0;
+};
+
+// The client has sent a message after it received `opened`, so it uses this stream. No response.
+struct ConfirmResume {
   uint64_t channel = 0;
 };
 
@@ -257,9 +264,10 @@ struct Drain {
   absl::Duration limit;
 };
 
-using Command = std::variant<OpenSession, Resumed, Acquire, AcquireAll, Renew, Release, Undo, Feed,
-                             Cancel, LostAck, Ping, Inspect, List, Watch, ListSessions,
-                             CloseSession, ForceRelease, ChannelClosed, SlowReader, Drain>;
+using Command =
+    std::variant<OpenSession, Resumed, ConfirmResume, Acquire, AcquireAll, Renew, Release, Undo,
+                 Feed, Cancel, LostAck, Ping, Inspect, List, Watch, ListSessions, CloseSession,
+                 ForceRelease, ChannelClosed, SlowReader, Drain>;
 
 // ---- Events ---------------------------------------------------------------
 
@@ -366,9 +374,16 @@ struct Reply {
       result;
 };
 
+struct LeaseClassValidity {
+  uint32_t lease_class = 0;
+  absl::Duration valid_for;
+  absl::Duration safety_margin;
+};
+
 struct Pong {
   uint64_t request_id = 0;
   std::optional<absl::Duration> valid_for;
+  std::vector<LeaseClassValidity> classes = {};
 };
 
 using holdfast::LossReason;
@@ -385,6 +400,7 @@ struct SessionOpened {
   SharedText session_id;
   absl::Duration ttl;
   absl::Duration lease;
+  absl::Duration safety_margin = {};
   // After a resume, of what its client named: what the session still holds, and what it does not.
   // Each lease counts from when the command was received.
   std::vector<Grant> kept = {};

@@ -6,6 +6,7 @@
 
 #include "src/base/limits.h"
 #include "src/base/lock_modes.h"
+#include "src/engine/key_holders.h"
 
 namespace holdfast::engine {
 namespace {
@@ -168,7 +169,7 @@ void Deadlocks::OnHolders(LocalId id, BootTime asked, StoreReply* reply) {
   key->look().mine().under_way = false;
   auto* report = std::get_if<KeyReport>(&reply->result);
   if (report == nullptr || asked < key->in_store()->asked) return;
-  holds_.NoteInStore(*key, std::move(report->holders), asked);
+  KeyHolders::NoteInStore(*key, std::move(report->holders), asked);
   BreakCyclesOfHolders(*key);
 }
 

@@ -9,6 +9,7 @@
 #include "src/base/lock_modes.h"
 #include "src/base/status.h"
 #include "src/engine/answer_times.h"
+#include "src/engine/key_holders.h"
 #include "src/engine/store_trouble.h"
 
 namespace holdfast::engine {
@@ -66,7 +67,9 @@ bool MayBeOurs(const Step& step, const Granted& granted) {
   return !granted.replayed || step.maybe_applied;
 }
 
-void Describe(const Granted& granted, const Step& step, const Waiter& waiter, Grant* grant) {
+void Describe(const Granted& granted, const Step& step, const Waiter& waiter, const Hold* hold,
+              Grant* grant) {
+  if (hold != nullptr) grant->lease_class = hold->lease_class;
   grant->name = step.ref.name;
   grant->owner = step.ref.owner;
   grant->hold_id = granted.hold_id;
@@ -114,10 +117,11 @@ void Grants::OnGranted(const Key& key, const Step& step, const Granted& granted)
   }
   const Waiter& waiter = *take.waiter;
   if (take.kind != TakeKind::kReplay && IsSpoilt(waiter, step, granted)) return;
-  holds_.LoseReplaced(key, step.ref.owner, granted.mode);
+  // A hold that was taken over can be stale data, which a reclaim is about to replace.
+  if (!waiter.is_brought) holds_.LoseReplaced(key, step.ref.owner, granted.mode);
   Tell(waiter, step, granted);
   scheduler_.NoteTaken(key);
-  holds_.NoteInStore(key, {}, key.in_store()->asked);
+  KeyHolders::NoteInStore(key, {}, key.in_store()->asked);
   if (take.kind != TakeKind::kReplay) places_.NoteGranted(waiter, take, granted);
   queue_.Remove(waiter);
   agenda_.NoteTried(key);
@@ -141,18 +145,21 @@ bool Grants::IsSpoilt(const Waiter& waiter, const Step& step, const Granted& gra
   const Key& key = *waiter.key;
   const BootTime lease_end = step.sent + granted.lease_remaining;
   const Hold* hold = holds_.Of(waiter.session, key, step.ref.owner);
-  const bool lost = hold != nullptr && hold->lost;
+  const bool lost = granted.revoked.has_value() || (hold != nullptr && hold->lost);
   const bool too_late = lease_end - SafetyMargin(waiter.lease) <= turn_.now;
   // It joined a hold that this engine is giving back behind it, and none that its session brings.
   const bool joined_ended = waiter.session != 0 && granted.hold_id != step.ref.hold_id &&
                             holds_.Named(granted.hold_id) == nullptr &&
                             (!waiter.takes_up || IsGivenBack(key, granted.hold_id));
-  if (!too_late && !joined_ended && !lost) return false;
+  const bool orphan = queue_.IsOrphan(waiter);
+  if (!too_late && !joined_ended && !lost && !orphan) return false;
   if (MayBeOurs(step, granted)) Undo(key, step);
   if (lost) {
-    watchdog_.CutLease(*hold, {});
+    if (hold != nullptr) watchdog_.CutLease(*hold, {});
     queue_.Answer(waiter, Fail(Reason::kLeaseExpired, "owner",
                                "the owner's hold of this key was lost meanwhile"));
+  } else if (orphan) {
+    queue_.Answer(waiter, absl::UnavailableError("the session has no stream; resume it first"));
   } else if (joined_ended || (waiter.waits() && waiter.deadline > turn_.now)) {
     steps_.AddTake(waiter, step.take()->kind);
   } else {
@@ -167,10 +174,12 @@ void Grants::Tell(const Waiter& waiter, const Step& step, const Granted& granted
   if (waiter.session != 0) {
     hold = &holds_.Record(waiter, step.ref, granted, step.sent);
     watchdog_.Watch(*hold, step.sent, granted.note);
+    // Little may be left of a lease that another daemon began.
+    if (granted.replayed && waiter.takes_up && !waiter.is_brought) watchdog_.RenewNow(*hold);
   }
   if (!waiter.log_key.empty()) {
     LoggedAnswer logged{Grant(), step.sent, hold == nullptr ? 0 : hold->id, {}};
-    Describe(granted, step, waiter, &std::get<Grant>(logged.answer));
+    Describe(granted, step, waiter, hold, &std::get<Grant>(logged.answer));
     retries_.Finish(waiter.log_key, std::move(logged), hold, waiter.callers.size());
   }
   for (const Caller& caller : waiter.callers) {
@@ -178,7 +187,7 @@ void Grants::Tell(const Waiter& waiter, const Step& step, const Granted& granted
       outbox_.NoteTold(*hold, caller.to.channel);
     }
     Grant& told = std::get<Grant>(outbox_.NewReply(caller.to).result);  // as which each begins
-    Describe(granted, step, waiter, &told);
+    Describe(granted, step, waiter, hold, &told);
     CountFor(caller, step.sent, &told);
   }
 }
@@ -188,13 +197,13 @@ void Grants::OnBusy(const Key& key, const Step& step, Busy busy) {
   const bool by_first = take.kind == TakeKind::kTry;
   const bool foreign = std::ranges::any_of(busy.holders, &HolderState::foreign);
   if (by_first || !busy.holders.empty()) {
-    holds_.NoteInStore(key, std::move(busy.holders), step.sent);
+    KeyHolders::NoteInStore(key, std::move(busy.holders), step.sent);
   }
   places_.NoteEntered(key, take);
   if (take.waiter != nullptr) {
     queue_.NoteGrace(*take.waiter, false);
     places_.NoteRefused(*take.waiter, take);
-    if (take.waiter->waits()) {
+    if (take.waiter->waits() && take.waiter->in_line) {
       announcer_.TellWaiting(*take.waiter);
     } else {
       queue_.Answer(*take.waiter, queue_.Refusal(*take.waiter, NotAcquiredReason::kBusy));
@@ -220,7 +229,7 @@ void Grants::OnGrace(const Key& key, const Step& step, absl::Duration remaining)
   places_.NoteEntered(key, take);
   if (take.waiter != nullptr) {
     queue_.NoteGrace(*take.waiter, true);
-    if (take.waiter->waits()) {
+    if (take.waiter->waits() && take.waiter->in_line) {
       announcer_.TellWaiting(*take.waiter);
     } else {
       queue_.Answer(*take.waiter, turn_.InGrace());

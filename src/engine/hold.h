@@ -29,6 +29,8 @@ struct Renewal {
   bool under_way = false;
   bool reclaims = false;  // it puts the hold back, which the store did not have
   bool waits = false;     // it is due, and the store has enough of them to do
+  bool again = false;     // another is due as soon as this one is answered
+  bool revokes = false;   // the hold is lost, and the store has not recorded that yet
 };
 
 // Its worker has promised to feed it.
@@ -41,7 +43,6 @@ struct Feeding {
 // What few holds have.
 struct HoldTerms {
   uint32_t limit = 0;  // PERMIT
-  uint64_t epoch = 1;
   SharedText note;
   BootTime min_hold_end;
   BootTime max_hold_end = BootTime::Infinite();  // the store lets no renewal go past that
@@ -66,21 +67,27 @@ struct Hold {
   Rare<HoldTerms> terms;
   uint32_t seen_in = 0;  // the store's life (Turn) that last showed it
   Mode mode = Mode::kExclusive;
+  uint8_t lease_class = 0;                       // of its first lease
   LossReason loss = LossReason::kSessionClosed;  // why it is lost
   // Its client was told that it is over; it is given back on lost_ack, or forgotten at lease_end.
   bool lost : 1 = false;
   bool contended : 1 = false;  // its client was told that somebody waits
   // Part of an AcquireAll that is not complete: its client knows nothing of it.
   bool partial : 1 = false;
+  bool taken_over : 1 = false;  // by a resume: only the store knows its note and its age
+  bool reentered : 1 = false;   // so older data may show another count
 
   Owned<Renewal, Watchdog> renewal;
   Owned<uint64_t, Outbox> told_to;  // the latest channel that heard that it is held
 
-  HoldRef ref() const { return {key->name, owner, hold_id, session->session_id, terms->epoch}; }
+  HoldRef ref() const { return {key->name, owner, hold_id, session->session_id, session->epoch}; }
   absl::Duration lease() const { return absl::Nanoseconds(lease_ns); }
   bool being_released() const { return releasing >= count; }
-  // The store has cut its lease to max hold: renewals cannot move it any more.
-  bool at_max_hold() const { return lease_end + absl::Milliseconds(2) >= terms->max_hold_end; }
+  // The store has cut its lease to max hold: renewals cannot move it any more. The two times come
+  // from different responses, so they differ by the store's latency.
+  bool at_max_hold() const {
+    return lease_end.nanos() >= terms->max_hold_end.nanos() - SafetyMarginNs(lease_ns) / 2;
+  }
 };
 
 }  // namespace holdfast::engine

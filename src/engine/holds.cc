@@ -12,20 +12,45 @@ namespace {
 
 // How many commands a hold keeps from being forgotten while it lives.
 constexpr size_t kPinnedCommands = 64;
-// The holds of a session that has more than a few are looked through for their soonest end at most
-// every so often: who holds very much and pings all the time does not keep the others waiting.
-constexpr int64_t kFewHolds = 256;
-constexpr absl::Duration kRestPerHold = absl::Microseconds(2);
-constexpr absl::Duration kLongestRest = absl::Milliseconds(200);
+// Whether pongs speak for it.
+bool IsReported(const Hold& hold) { return !hold.partial && !hold.lost && !hold.being_released(); }
 
-void SetTerms(const Acquire& command, uint64_t epoch, BootTime max_hold_end, Hold* hold) {
+LeaseEnds::Entry LeaseEndOf(const Hold& hold) {
+  return {hold.lease_class, hold.lease_end, SafetyMarginNs(hold.lease_ns), hold.at_max_hold()};
+}
+
+// Keeps the session's LeaseEnds right while a hold changes.
+class Reindex {
+ public:
+  Reindex(const Hold& hold, LeaseEnds& ends) : hold_(hold), ends_(ends) {
+    if (IsReported(hold_)) ends_.Remove(LeaseEndOf(hold_));
+  }
+  ~Reindex() {
+    if (IsReported(hold_)) ends_.Add(LeaseEndOf(hold_));
+  }
+  Reindex(const Reindex&) = delete;
+  Reindex& operator=(const Reindex&) = delete;
+
+ private:
+  const Hold& hold_;
+  LeaseEnds& ends_;
+};
+
+void MoveLeaseEnd(Hold& hold, BootTime lease_end, const Turn& turn) {
+  // After a failover the store may show the hold with an earlier deadline than its client knows.
+  const bool covers_promise =
+      lease_end.nanos() >= hold.lease_end.nanos() - SafetyMarginNs(hold.lease_ns) / 2;
+  if (covers_promise) hold.seen_in = turn.store_life;
+  hold.lease_end = std::max(hold.lease_end, lease_end);
+}
+
+void SetTerms(const Acquire& command, BootTime max_hold_end, Hold* hold) {
   const bool has_min_hold = command.min_hold > absl::ZeroDuration();
-  const bool has_some = command.limit > 0 || epoch > 1 || !command.note.empty() || has_min_hold ||
-                        !max_hold_end.is_infinite();
+  const bool has_some =
+      command.limit > 0 || !command.note.empty() || has_min_hold || !max_hold_end.is_infinite();
   if (!has_some) return;
   HoldTerms& terms = hold->terms.Make();
   terms.limit = command.limit;
-  terms.epoch = epoch;
   terms.note = command.note;
   if (has_min_hold) terms.min_hold_end = hold->granted + command.min_hold;
   // A re-entry does not move it: where it has come nearer, the next renewal finds that.
@@ -77,7 +102,11 @@ Hold& Holds::Add(const Waiter& waiter, const HoldRef& asked, const Granted& gran
   hold.mode = granted.mode;
   hold.granted = sent;
   hold.partial = waiter.of_set;
-  SetTerms(waiter.command, asked.epoch, sent + granted.max_hold_remaining, &hold);
+  hold.taken_over = waiter.is_brought;
+  hold.lease_class = LeaseClassOf(absl::ToInt64Nanoseconds(waiter.lease));
+  hold.lost = granted.revoked.has_value();
+  if (hold.lost) hold.loss = *granted.revoked;
+  SetTerms(waiter.command, sent + granted.max_hold_remaining, &hold);
   by_name_.insert(&hold);
   session.holds.mine().Append(hold.id);
   sessions_.held.mine().Add(session.connection);
@@ -90,21 +119,23 @@ const Hold& Holds::Record(const Waiter& waiter, const HoldRef& asked, const Gran
                           BootTime sent) {
   const auto known = by_name_.find(granted.hold_id);
   Hold& hold = known == by_name_.end() ? Add(waiter, asked, granted, sent) : **known;
+  const Reindex reindex(hold, hold.session->lease_ends.mine());
   if (!waiter.of_set) hold.partial = false;
+  if (granted.hold_count > 1) hold.reentered = true;
   hold.token = granted.token;
   hold.count = granted.hold_count;
   hold.lease_ns = std::max(hold.lease_ns, absl::ToInt64Nanoseconds(waiter.lease));
-  Extend(hold, sent + granted.lease_remaining);
-  if (waiter.command.feed > absl::ZeroDuration()) Feed(hold, waiter.command.feed);
-  EndOfHolds& soonest = hold.session->soonest_end.mine();
-  soonest.at = std::min(soonest.at, hold.lease_end);
+  MoveLeaseEnd(hold, sent + granted.lease_remaining, turn_);
+  if (waiter.command.feed > absl::ZeroDuration()) {
+    Feed(hold, waiter.command.feed);
+    if (waiter.is_brought) hold.terms.Make().feeding.from = 1;
+  }
   return hold;
 }
 
 void Holds::Extend(const Hold& hold, BootTime lease_end) {
-  Hold& mine = Mine(hold);
-  mine.seen_in = turn_.store_life;
-  mine.lease_end = std::max(mine.lease_end, lease_end);
+  const Reindex reindex(hold, hold.session->lease_ends.mine());
+  MoveLeaseEnd(Mine(hold), lease_end, turn_);
 }
 
 void Holds::Feed(const Hold& hold, absl::Duration promised) {
@@ -119,15 +150,14 @@ void Holds::Feed(const Hold& hold, absl::Duration promised) {
 
 void Holds::Complete(const Hold& hold, BootTime max_hold_end) {
   Hold& mine = Mine(hold);
+  const Reindex reindex(hold, hold.session->lease_ends.mine());
   mine.partial = false;
   if (max_hold_end < hold.terms->max_hold_end) mine.terms.Make().max_hold_end = max_hold_end;
-  // From now on it counts into its session's soonest end.
-  BootTime& soonest = hold.session->soonest_end.mine().at;
-  soonest = std::min(soonest, hold.lease_end);
 }
 
 void Holds::SetCount(const Hold& hold, uint32_t count) {
   Hold& mine = Mine(hold);
+  const Reindex reindex(hold, hold.session->lease_ends.mine());
   mine.count = count;
   if (count < hold.terms->feeding.from) mine.terms.Make().feeding = {};
 }
@@ -139,37 +169,77 @@ bool Holds::Pin(const Hold& hold, const SharedText& log_key) {
   return true;
 }
 
-void Holds::EndRelease(const Hold& hold) {
-  if (hold.releasing == 0) return;
-  --Mine(hold).releasing;
-  BootTime& soonest = hold.session->soonest_end.mine().at;
-  soonest = std::min(soonest, hold.lease_end);
+void Holds::BeginRelease(const Hold& hold) {
+  const Reindex reindex(hold, hold.session->lease_ends.mine());
+  ++Mine(hold).releasing;
+}
+
+void Holds::EndRelease(const Hold& hold, std::optional<uint32_t> left) {
+  const Reindex reindex(hold, hold.session->lease_ends.mine());
+  Hold& mine = Mine(hold);
+  if (hold.releasing > 0) --mine.releasing;
+  if (left == 0U) mine.count = 0;
+}
+
+void Holds::NotifyLoss(const Hold& hold, LossReason reason) {
+  const Session& session = *hold.session;
+  if (session.channel != 0) {
+    outbox_.Send(session.channel,
+                 Lost{hold.key->name, hold.owner, hold.hold_id, hold.token, reason});
+  }
+  if (!session.resumable()) return;
+  auto& losses = session.losses.mine();
+  if (losses.size() >= limits::kMaxHoldsToResume) losses.clear();
+  losses.try_emplace(hold.hold_id, reason);
 }
 
 void Holds::Lose(const Hold& hold, LossReason reason, bool gone) {
   // Nobody was told that it was held. Its set finds out when it looks for completeness.
   if (hold.partial) return gone ? Drop(hold) : GiveBack(hold);
-  if (hold.session->channel != 0) {
-    outbox_.Send(hold.session->channel,
-                 Lost{hold.key->name, hold.owner, hold.hold_id, hold.token, reason});
-  }
+  NotifyLoss(hold, reason);
   Hold& mine = Mine(hold);
   mine.loss = reason;
   announcer_.TellLost(hold, reason);
-  if (gone) return Drop(hold);
+  if (gone) return hold.session->resumable() ? Abandon(hold) : Drop(hold);
+  const Reindex reindex(hold, hold.session->lease_ends.mine());
   mine.lost = true;
 }
 
-void Holds::GiveBack(const Hold& hold, LossReason reason) {
-  if (!hold.lost) Mine(hold).loss = reason;
+void Holds::LoseMissing(const Hold& hold, const HoldGone& gone) {
+  const Session& session = *hold.session;
+  const bool may_have_moved = session.resumable() && (gone.owner_count > 0 || session.channel == 0);
+  if (!may_have_moved || hold.partial) return Lose(hold, LossReason::kStoreLostIt, /*gone=*/true);
+  // Watchers get no event: the lock is still held, or its release was published.
+  NotifyLoss(hold, gone.owner_count > 0 ? LossReason::kTakenOver : LossReason::kStoreLostIt);
+  Abandon(hold);
+}
+
+void Holds::Acknowledge(const Hold& hold) {
+  // The client's own clock may have ended it.
+  if (!hold.lost) Mine(hold).loss = LossReason::kLeaseExpired;
   announcer_.TellEnd(hold);
-  steps_.GiveBack(*hold.key, hold);
+  steps_.GiveBack(hold, hold.session->epoch);
+  hold.session->losses.mine().erase(hold.hold_id);
+  Drop(hold);
+}
+
+void Holds::GiveBack(const Hold& hold) {
+  const Session& session = *hold.session;
+  // A resumable session may live on at another daemon. If it does not, the store publishes the end.
+  if (!session.resumable() || hold.lost || hold.partial) announcer_.TellEnd(hold);
+  steps_.GiveBack(hold, CleanupEpoch(session.epoch));
+  session.confirmed() ? Drop(hold) : Abandon(hold);
+}
+
+void Holds::Abandon(const Hold& hold) {
+  turn_.abandoned_until = std::max(turn_.abandoned_until, hold.lease_end);
   Drop(hold);
 }
 
 void Holds::Drop(const Hold& hold) {
   const Key& key = *hold.key;
   const Session& session = *hold.session;
+  if (IsReported(hold)) session.lease_ends.mine().Remove(LeaseEndOf(hold));
   key.holds.mine().erase(&hold);
   session.holds.mine().erase(hold.id);
   sessions_.held.mine().Remove(session.connection);
@@ -202,35 +272,6 @@ bool Holds::IsOver(const Hold& hold) {
   return false;
 }
 
-void Holds::NoteInStore(const Key& key, std::vector<HolderState> holders, BootTime asked) {
-  key.in_store().mine() = {std::move(holders), asked};
-}
-
-void Holds::ForgetInStore(const Key& key, absl::string_view hold_id) {
-  if (key.in_store()->holders.empty()) return;
-  std::erase_if(key.in_store().mine().holders,
-                [&](const HolderState& holder) { return holder.hold_id == hold_id; });
-}
-
-std::vector<HolderState> Holds::HoldersOf(const Key& key) const {
-  // Beside readers and permits of ours there may be others: the store knows all of them.
-  std::vector<HolderState> holders;
-  const std::vector<HolderState>& in_store = key.in_store()->holders;
-  if (key.holds->empty() || (!HeldAlone(key) && !in_store.empty())) {
-    const size_t count = std::min(in_store.size(), limits::kMaxHoldersInAnswer);
-    holders.assign(in_store.begin(), in_store.begin() + static_cast<int>(count));
-    return holders;
-  }
-  for (const Hold* hold : *key.holds) {
-    if (holders.size() == limits::kMaxHoldersInAnswer) break;
-    holders.push_back(HolderState{hold->owner, hold->hold_id, hold->session->session_id, hold->mode,
-                                  hold->count, hold->terms->note, turn_.now - hold->granted,
-                                  std::max(hold->lease_end - turn_.now, absl::ZeroDuration()),
-                                  false});
-  }
-  return holders;
-}
-
 void Holds::TellContended(const Key& key) {
   for (const Hold* hold : *key.holds) {
     const Session* const session = hold->session;
@@ -238,22 +279,6 @@ void Holds::TellContended(const Key& key) {
     Mine(*hold).contended = true;
     outbox_.Send(session->channel, Contended{hold->key->name, hold->hold_id});
   }
-}
-
-BootTime Holds::SoonestEnd(const Session& session) const {
-  EndOfHolds& soonest = session.soonest_end.mine();
-  if (turn_.now < soonest.next_look) return soonest.at;
-  soonest.at = BootTime::Infinite();
-  for (const LocalId id : *session.holds) {
-    const Hold& hold = *Find(id);
-    // Max hold bounds this hold alone, by what its grant said.
-    if (hold.partial || hold.lost || hold.being_released() || hold.at_max_hold()) continue;
-    soonest.at = std::min(soonest.at, hold.lease_end);
-  }
-  const auto count = static_cast<int64_t>(session.holds->size());
-  soonest.next_look =
-      count <= kFewHolds ? turn_.now : turn_.now + std::min(kRestPerHold * count, kLongestRest);
-  return soonest.at;
 }
 
 }  // namespace holdfast::engine

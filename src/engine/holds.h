@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What sessions of this engine hold, and who else holds a key as the store last said. Owns the
+// What sessions of this engine hold. Owns the
 // records of holds; ends them, and tells their clients. Renewing them in time is the watchdog's
 // business (watchdog.h).
 //
@@ -69,8 +69,9 @@ class Holds {
   // The command is remembered as long as the hold lives; false: it has enough of them.
   bool Pin(const Hold& hold, const SharedText& log_key);
   // A count is on its way back to the store, and is not any more.
-  void BeginRelease(const Hold& hold) { ++Mine(hold).releasing; }
-  void EndRelease(const Hold& hold);
+  void BeginRelease(const Hold& hold);
+  // With `left` 0 the caller drops the hold next.
+  void EndRelease(const Hold& hold, std::optional<uint32_t> left = std::nullopt);
   // As the store says, after something was given back.
   void SetCount(const Hold& hold, uint32_t count);
 
@@ -78,9 +79,15 @@ class Holds {
   // Tells its client. `gone`: the store does not have it any more; else it is kept from renewal
   // until lost_ack or the end of its lease.
   void Lose(const Hold& hold, LossReason reason, bool gone);
-  // Its client says that it has stopped working under it, or nobody can say so any more: the store
-  // gives it back. Where it was not lost, those who watch hear that reason.
-  void GiveBack(const Hold& hold, LossReason reason = LossReason::kSessionClosed);
+  // Its client has stopped working under it: releases it in the store.
+  void Acknowledge(const Hold& hold);
+  // Releases it without a request by its client. After an unconfirmed resume that has no effect in
+  // the store (CleanupEpoch).
+  void GiveBack(const Hold& hold);
+  // Stops serving it and leaves it to its lease. Its client may still rely on it.
+  void Abandon(const Hold& hold);
+  // The store did not find it. In a resumable session another daemon may have taken it over.
+  void LoseMissing(const Hold& hold, const HoldGone& gone);
   // The store does not have it any more.
   void Drop(const Hold& hold);
   // The store has granted the key in a way that leaves no room for holds of other owners: those
@@ -90,19 +97,13 @@ class Holds {
   // closed it is lost first.
   bool IsOver(const Hold& hold);
 
-  // ---- Who holds a key
-  void NoteInStore(const Key& key, std::vector<HolderState> holders, BootTime asked);
-  void ForgetInStore(const Key& key, absl::string_view hold_id);
-  std::vector<HolderState> HoldersOf(const Key& key) const;
   void TellContended(const Key& key);
-
-  // The soonest end of a session's holds, as a pong tells it; infinite: none.
-  BootTime SoonestEnd(const Session& session) const;
 
  private:
   // They are const for other parts only.
   static Hold& Mine(const Hold& hold) { return const_cast<Hold&>(hold); }
   Hold& Add(const Waiter& waiter, const HoldRef& asked, const Granted& granted, BootTime sent);
+  void NotifyLoss(const Hold& hold, LossReason reason);
 
   Turn& turn_;
   Agenda& agenda_;

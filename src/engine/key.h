@@ -22,6 +22,7 @@ namespace holdfast::engine {
 class Agenda;
 class Deadlocks;
 class Holds;
+class KeyHolders;
 class Keys;
 class Places;
 class Queue;

@@ -71,6 +71,7 @@ bool Operators::CloseMore(Chore& chore) {
       chore.next = hold.id + 1;
       if (hold.partial) return true;  // nobody was told of it, and it is being undone
       if (!hold.lost) holds_.Lose(hold, LossReason::kSessionClosed, /*gone=*/false);
+      watchdog_.Revoke(hold);
       // Of a client that cannot be told, the session ends first.
       const BootTime over =
           session->channel != 0 ? hold.lease_end : std::min(hold.lease_end, session->ends());
@@ -109,7 +110,7 @@ void Operators::TakeAway(const KeyName& name, absl::string_view hold_id, bool im
       continue;
     }
     if (!hold->lost) holds_.Lose(*hold, LossReason::kForced, /*gone=*/false);
-    if (immediate) holds_.GiveBack(*hold);
+    immediate ? holds_.GiveBack(*hold) : watchdog_.Revoke(*hold);
   }
 }
 

@@ -5,6 +5,7 @@
 #include <iterator>
 
 #include "src/base/status.h"
+#include "src/engine/key_holders.h"
 #include "src/engine/store_trouble.h"
 
 namespace holdfast::engine {
@@ -171,6 +172,14 @@ void Queue::ForgetEarlierStreams(const Waiter& waiter, uint64_t channel) {
   if (waiter.callers.empty()) Remove(waiter);
 }
 
+bool Queue::IsOrphan(const Waiter& waiter) const {
+  if (waiter.epoch == kFixedEpoch || sessions_.Find(waiter.session)->channel != 0) return false;
+  return waiter.of_set ||
+         std::none_of(waiter.callers.begin(), waiter.callers.end(), [&](const Caller& caller) {
+           return callers_.EndsAlone(caller.to, waiter.id);
+         });
+}
+
 void Queue::OnTimer(LocalId id) {
   const Waiter* const waiter = Find(id);
   if (waiter == nullptr) return;
@@ -202,7 +211,7 @@ void Queue::Expire(const Waiter& waiter) {
 NotAcquired Queue::Refusal(const Waiter& waiter, NotAcquiredReason reason) const {
   const Key& key = *waiter.key;
   const size_t others = key.queue()->waiters.size() - (waiter.in_line ? 1 : 0);
-  return NotAcquired{reason, holds_.HoldersOf(key), static_cast<uint32_t>(others), {}};
+  return NotAcquired{reason, KeyHolders::Of(key, turn_.now), static_cast<uint32_t>(others), {}};
 }
 
 engine::Answer Queue::BusyAnswer(const Waiter& waiter) const {

@@ -77,6 +77,9 @@ class Queue {
   void OnChannelClosed(uint64_t channel);
   // Its session's streams before that one cannot hear an answer any more.
   void ForgetEarlierStreams(const Waiter& waiter, uint64_t channel);
+  // Whether it came on a broken stream of a resumable session. Its client sends it again, maybe to
+  // another daemon, and may even have released the lock there already.
+  bool IsOrphan(const Waiter& waiter) const;
   void OnTimer(LocalId id);
   // Its time is over.
   void Expire(const Waiter& waiter);

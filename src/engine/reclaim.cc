@@ -4,6 +4,32 @@
 #include <algorithm>
 
 namespace holdfast::engine {
+namespace {
+
+// Whether the client may have moved on without the store showing it: this daemon's resume was never
+// confirmed, or the store has lost data since the stream broke.
+bool MayHaveMovedUnseen(const Session& session, const Turn& turn) {
+  return session.channel == 0 && session.resumable() &&
+         (!session.confirmed() || session.broke_in != turn.store_life);
+}
+
+absl::Duration LeaseToRequest(const Hold& hold, const Turn& turn) {
+  const bool for_nobody = MayHaveMovedUnseen(*hold.session, turn);
+  if (!for_nobody && hold.seen_in == turn.store_life) return hold.lease();
+  const absl::Duration promised =
+      std::clamp(hold.lease_end - turn.now, absl::Milliseconds(1), turn.options.max_lease);
+  return for_nobody ? promised : std::max(promised, hold.lease());
+}
+
+// Whether a request of the owner is pending, which the store may have counted already.
+bool CountIsChanging(const Hold& hold) {
+  const StepList& steps = hold.key->steps()->list;
+  return hold.releasing > 0 || std::any_of(steps.begin(), steps.end(), [&](const Step& step) {
+           return step.ref.owner == hold.owner;
+         });
+}
+
+}  // namespace
 
 bool MayBeForgotten(const Hold& hold, const Turn& turn) {
   return hold.seen_in != turn.store_life && !hold.partial && !hold.lost &&
@@ -18,13 +44,24 @@ bool HoldsForSure(const Key& key, absl::string_view owner, const Turn& turn) {
   });
 }
 
+RenewOp Renewing(const Hold& hold, const Turn& turn) {
+  RenewOp op{hold.ref(), LeaseToRequest(hold, turn), hold.mode, std::nullopt, hold.renewal->note};
+  // A promoted replica, or one server of a Redlock, may have missed a re-entry or its release.
+  const bool may_differ = hold.reentered || (hold.taken_over && hold.seen_in != turn.store_life);
+  const bool knows_count = hold.session->confirmed() || hold.seen_in != turn.store_life;
+  if (may_differ && knows_count && !CountIsChanging(hold)) {
+    op.agreed = Reclaim{.token = 0, .count = hold.count};
+  }
+  return op;
+}
+
 AcquireOp Reclaiming(const Hold& hold, const Turn& turn) {
   AcquireOp op;
   op.hold = hold.ref();
   op.mode = hold.mode;
   op.limit = hold.terms->limit;
   op.untold = true;
-  op.lease = hold.lease();
+  op.lease = LeaseToRequest(hold, turn);
   op.max_hold = hold.terms->max_hold_end - turn.now;
   op.min_hold = std::max(hold.terms->min_hold_end - turn.now, absl::ZeroDuration());
   op.release_delay = turn.options.ReleaseDelayOf(hold.key->name);

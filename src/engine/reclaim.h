@@ -21,6 +21,9 @@ bool MayBeForgotten(const Hold& hold, const Turn& turn);
 // Whether the owner has the key by a hold that the store's present life has shown.
 bool HoldsForSure(const Key& key, absl::string_view owner, const Turn& turn);
 
+// The next renewal of a hold. After a loss of data it also restores the deadline and the count.
+RenewOp Renewing(const Hold& hold, const Turn& turn);
+
 // What puts it back, as far as it is not on its way to its end.
 AcquireOp Reclaiming(const Hold& hold, const Turn& turn);
 

@@ -19,7 +19,8 @@ void Reclaims::Check() {
   while (!expected_.empty() && IsSettled(expected_.front())) expected_.pop_front();
   if (!expected_.empty()) return;
   state_ = State::kIdle;
-  outbox_.Tell(ReclaimedOp{forgets_});
+  outbox_.Tell(
+      ReclaimedOp{forgets_, std::max(turn_.abandoned_until - turn_.now, absl::ZeroDuration())});
 }
 
 }  // namespace holdfast::engine

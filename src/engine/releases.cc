@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "src/base/status.h"
 #include "src/engine/claims.h"
+#include "src/engine/key_holders.h"
 #include "src/engine/loss.h"
 #include "src/engine/reclaim.h"
 #include "src/engine/store_trouble.h"
@@ -38,7 +39,7 @@ void Releases::Handle(Release&& command) {
     // Who gives the last of it back has stopped working. An inner release may have crossed the
     // loss.
     const absl::Status lost = LostStatus(hold->loss);
-    if (hold->count == 1) holds_.GiveBack(*hold);
+    if (hold->count == 1) holds_.Acknowledge(*hold);
     return outbox_.Reply(caller.to, lost);
   }
   if (hold == nullptr && !turn_.store_up) {
@@ -58,7 +59,7 @@ void Releases::Handle(Release&& command) {
   HoldRef ref{std::move(command.name), std::move(command.owner), std::move(command.hold_id), "", 1};
   if (hold != nullptr) {
     ref.session = hold->session->session_id;
-    ref.epoch = hold->terms->epoch;
+    ref.epoch = hold->session->epoch;
   }
   steps_.AddRelease(key, hold, std::move(ref), std::move(release),
                     turn_.OpIdOf("r", command.command_id));
@@ -89,12 +90,21 @@ void Releases::FinishUnknown(const ReleaseStep& release) {
 
 void Releases::OnReleased(const Key& key, const Step& step, const StoreReply& reply) {
   const Hold* hold = holds_.Find(step.hold);
-  if (hold != nullptr) holds_.EndRelease(*hold);
+  const auto* released = std::get_if<Released>(&reply.result);
+  if (hold != nullptr && released != nullptr && released->hold_count == 0 && hold->count > 1 &&
+      MayBeForgotten(*hold, turn_)) {
+    // The store had lost a re-entry, so the client still holds the lock.
+    holds_.EndRelease(*hold);
+    return OnGone(step, HoldGone{false, released->owner_count}, hold);
+  }
+  if (hold != nullptr) {
+    holds_.EndRelease(*hold,
+                      released != nullptr ? std::optional(released->hold_count) : std::nullopt);
+  }
   if (const auto* gone = std::get_if<HoldGone>(&reply.result)) {
     OnGone(step, *gone, hold);
     return agenda_.NoteMayBeFree(key);
   }
-  const auto* released = std::get_if<Released>(&reply.result);
   if (released == nullptr) {
     const auto* failure = std::get_if<StoreFailure>(&reply.result);
     Refuse(*step.release(), failure != nullptr ? StatusOf(*failure) : HoldIsOver());
@@ -107,7 +117,7 @@ void Releases::OnReleased(const Key& key, const Step& step, const StoreReply& re
   Finish(*step.release(), ReleaseAnswer{released->owner_count});
   if (hold != nullptr) holds_.SetCount(*hold, released->hold_count);
   if (hold != nullptr && released->hold_count == 0) holds_.Drop(*hold);
-  if (released->hold_count == 0) holds_.ForgetInStore(key, step.ref.hold_id);
+  if (released->hold_count == 0) KeyHolders::ForgetInStore(key, step.ref.hold_id);
   if (released->freed) agenda_.NoteMayBeFree(key);
   NoteNextTurn(key, *released);
 }
@@ -128,7 +138,7 @@ void Releases::OnGone(const Step& step, const HoldGone& gone, const Hold* hold) 
   // Of a bare lease nobody can know: an earlier attempt may have ended it, or its own time.
   if (step.hold == 0 && step.maybe_applied) return FinishUnknown(*step.release());
   Refuse(*step.release(), StatusOf(gone));
-  if (hold != nullptr && !hold->lost) holds_.Lose(*hold, LossReason::kStoreLostIt, /*gone=*/true);
+  if (hold != nullptr && !hold->lost) holds_.LoseMissing(*hold, gone);
 }
 
 // Nobody else could have had the key since: what is left is put back by the hold's next renewal.
@@ -206,7 +216,7 @@ void Releases::Undo(const Grant& grant) {
   const Hold* hold = bare ? nullptr : holds_.Named(grant.hold_id);
   // Lost meanwhile, and given back then.
   if (!bare && (hold == nullptr || hold->lost || hold->session->ending)) return;
-  const uint64_t epoch = bare ? 1 : hold->terms->epoch;
+  const uint64_t epoch = bare ? 1 : hold->session->epoch;
   steps_.Undo(keys_.Of(grant.name),
               HoldRef{grant.name, grant.owner, grant.hold_id, grant.session_id, epoch}, grant.op_id,
               hold, /*granted=*/true);

@@ -6,6 +6,7 @@
 
 #include "src/engine/answer_times.h"
 #include "src/engine/claims.h"
+#include "src/engine/hold_id.h"
 #include "src/engine/loss.h"
 #include "src/engine/reclaim.h"
 #include "src/engine/store_trouble.h"
@@ -49,7 +50,8 @@ void Renewals::Handle(const Renew& command) {
     return outbox_.Reply(caller.to, can);
   }
   RenewOp op;
-  op.lease = command.lease.value_or(std::min(turn_.options.default_lease, turn_.options.max_lease));
+  op.lease =
+      command.lease.value_or(std::min(LeaseOfHoldId(command.hold_id), turn_.options.max_lease));
   op.hold = HoldRef{command.name, command.owner, command.hold_id, "", 1};
   if (hold != nullptr) {
     op.hold = hold->ref();
@@ -155,7 +157,7 @@ void Renewals::Handle(const LostAck& command) {
   }
   // Also where only the client's own clock says that it is lost.
   if (const Hold* hold = OwnHold(command.head, command.hold_id)) {
-    holds_.GiveBack(*hold, LossReason::kLeaseExpired);
+    holds_.Acknowledge(*hold);
   }
   outbox_.Reply(to, LostAckAnswer{});
 }

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "src/base/status.h"
+#include "src/engine/loss.h"
 #include "src/engine/reclaim.h"
 #include "src/engine/store_trouble.h"
 
@@ -27,7 +28,8 @@ Grant GrantOf(const Hold& hold, BootTime received) {
               .lease = std::max(hold.lease_end - received, absl::ZeroDuration()),
               .waited = absl::ZeroDuration(),
               .max_hold_remaining = std::nullopt,
-              .session_id = hold.session->session_id};
+              .session_id = hold.session->session_id,
+              .lease_class = hold.lease_class};
   if (!hold.terms->max_hold_end.is_infinite()) {
     grant.max_hold_remaining = std::max(hold.terms->max_hold_end - received, absl::ZeroDuration());
   }
@@ -36,7 +38,7 @@ Grant GrantOf(const Hold& hold, BootTime received) {
 
 // Asks the store for one that the session brings.
 std::unique_ptr<Waiter> WaiterFor(const Session& session, const KnownHold& known, uint64_t question,
-                                  SharedText op_id, BootTime now) {
+                                  Turn& turn) {
   auto waiter = std::make_unique<Waiter>();
   waiter->command.head.connection = session.connection;
   waiter->command.name = known.name;
@@ -49,12 +51,25 @@ std::unique_ptr<Waiter> WaiterFor(const Session& session, const KnownHold& known
   waiter->replay_only = true;
   waiter->is_brought = true;
   waiter->replayed_hold = known.hold_id;
-  waiter->op_id = std::move(op_id);
-  waiter->lease = session.lease;
+  waiter->op_id = turn.NewOpId();
+  waiter->lease = std::min(std::max(known.lease.value_or(session.lease), limits::kMinLease),
+                           turn.options.max_lease);
   waiter->max_hold = absl::InfiniteDuration();
-  waiter->deadline = now;
-  waiter->callers = {Caller{{kResumeChannel, question}, now}};
+  waiter->deadline = turn.now;
+  waiter->callers = {Caller{{kResumeChannel, question}, turn.now}};
   return waiter;
+}
+
+// Whether the last `opened` that the client received came from this record of the session.
+bool ReturnsTo(const Session& session, const OpenSession& command) {
+  const auto& offered = session.told_epochs;
+  return TentativeEpoch(command.earlier_epoch) == session.epoch ||
+         std::find(offered.begin(), offered.end(), command.earlier_epoch) != offered.end();
+}
+
+LossReason RememberedLoss(const Session& session, const SharedText& hold_id) {
+  const auto found = session.losses->find(hold_id);
+  return found != session.losses->end() ? found->second : LossReason::kLeaseExpired;
 }
 
 }  // namespace
@@ -63,52 +78,84 @@ void Resumes::Handle(OpenSession command) {
   std::vector<KnownHold> known = std::move(command.known);
   const BootTime received = command.head.received;
   const Session* session = sessions_.LatestNamed(command.session_id);
-  if (session != nullptr && session->ending && !session->holds->empty()) {
-    return outbox_.Send(command.head.reply_to.channel,
-                        EndStream{Fail(Reason::kSessionExpired, "resume.session_id",
-                                       "the session has just ended: its holds are over")});
+  const uint64_t channel = command.head.reply_to.channel;
+  const uint64_t epoch = TentativeEpoch(command.earlier_epoch);
+  if (session != nullptr && epoch < session->epoch)
+    return outbox_.Send(channel, EndStream{TakenOver()});
+  const bool returns = session != nullptr && ReturnsTo(*session, command);
+  if (returns && session->ending && !session->holds->empty() && session->confirmed()) {
+    return outbox_.Send(channel, EndStream{Fail(Reason::kSessionExpired, "resume.session_id",
+                                                "the session has just ended: its holds are over")});
   }
-  if (session != nullptr && session->ending) session = nullptr;
-  const bool is_from_here =
-      session != nullptr && std::count(session->told_epochs.begin(), session->told_epochs.end(),
-                                       command.earlier_epoch) > 0;
-  if (is_from_here) {
-    if (session->channel != 0) outbox_.Send(session->channel, EndStream{TakenOver()});
+  if (returns && !session->ending) {
+    // Of two attempts with one secret, the first may be the live one. Then its client tries again.
+    const absl::Status why =
+        epoch > session->epoch
+            ? TakenOver()
+            : absl::UnavailableError(
+                  "another attempt to resume this session has arrived; resume again");
+    if (session->channel != 0) outbox_.Send(session->channel, EndStream{why});
     sessions_.Attach(*session, command);
   } else {
     if (session != nullptr) Leave(*session);
     session = &sessions_.Open(std::move(command));
   }
-  AskForAll(*session, std::move(known), is_from_here, received);
+  AskForAll(*session, std::move(known), received);
 }
 
-void Resumes::AskForAll(const Session& session, std::vector<KnownHold> known, bool is_from_here,
-                        BootTime received) {
+void Resumes::Handle(const ConfirmResume& command) {
+  const Session* const session = sessions_.OfChannel(command.channel);
+  if (session == nullptr || session->ending || session->confirmed()) return;
+  sessions_.Confirm(*session);
+  for (const LocalId id : *session->holds) watchdog_.RenewNow(*holds_.Find(id));
+}
+
+void Resumes::AskForAll(const Session& session, std::vector<KnownHold> known, BootTime received) {
   auto resuming = std::make_unique<Resuming>();
-  resuming->answer = SessionOpened{session.session_id, session.ttl, session.lease};
+  resuming->answer = session.Describe();
   resuming->received = received;
   resuming->unanswered = known.size();
   session.resuming.mine() = std::move(resuming);
-  for (KnownHold& one : known) {
-    const Hold* const hold = holds_.Named(one.hold_id);
-    const bool is_its = hold != nullptr && hold->session == &session && hold->owner == one.owner &&
-                        hold->key->name == one.name && !hold->partial;
-    if (is_from_here && is_its) outbox_.NoteTold(*hold, session.channel);
-    if (is_from_here && (!is_its || hold->lost || hold->being_released())) {
-      NoteLost(session, one, is_its && hold->lost ? hold->loss : LossReason::kLeaseExpired);
-      continue;
-    }
-    const uint64_t question = ++last_question_;
-    const Question& asked =
-        questions_.try_emplace(question, Question{session.id, session.channel, std::move(one)})
-            .first->second;
-    if (is_from_here) {
-      outbox_.Ask(RenewOp{hold->ref(), hold->lease(), hold->mode}, ForResume{question});
-    } else {
-      takes_.Start(WaiterFor(session, asked.known, question, turn_.NewOpId(), turn_.now));
-    }
+  for (KnownHold& one : known) Ask(session, std::move(one));
+  for (const LocalId id : *session.holds) {
+    const Hold& hold = *holds_.Find(id);
+    // A renewal in flight has the previous epoch, so its failure means nothing.
+    if (hold.renewal->under_way) watchdog_.RenewNow(hold);
+    // The client could not feed a hold whose grant it has not received.
+    if (*hold.told_to < session.channel) holds_.Feed(hold);
   }
   TellWhenKnown(session);
+}
+
+void Resumes::Ask(const Session& session, KnownHold known) {
+  const Hold* const hold = holds_.Named(known.hold_id);
+  const LossReason remembered = RememberedLoss(session, known.hold_id);
+  if (hold != nullptr) {
+    const bool is_its = hold->session == &session && hold->owner == known.owner &&
+                        hold->key->name == known.name && !hold->partial;
+    if (!is_its) return NoteLost(session, known, remembered);
+    outbox_.NoteTold(*hold, session.channel);
+    if (hold->lost) return NoteLost(session, known, hold->loss);
+    if (hold->being_released()) return NoteLost(session, known, remembered);
+  } else if (IsRevocation(remembered) || session.closing) {
+    return NoteLost(session, known, session.closing ? LossReason::kSessionClosed : remembered);
+  }
+  const uint64_t question = ++last_question_;
+  if (hold != nullptr) {
+    outbox_.Ask(Renewing(*hold, turn_), ForResume{question});
+  } else {
+    takes_.Start(WaiterFor(session, known, question, turn_));
+  }
+  questions_.try_emplace(question, Question{session.id, session.channel, std::move(known)});
+}
+
+void Resumes::AskIfRevoked(const Hold& hold, Question question) {
+  AcquireOp look;
+  look.hold = hold.ref();
+  look.lease = hold.lease();
+  look.replay_only = look.vouched = true;
+  outbox_.Ask(std::move(look), ForResume{++last_question_});
+  questions_.try_emplace(last_question_, std::move(question));
 }
 
 const Session* Resumes::TakeAnswered(uint64_t question, Question* asked) {
@@ -128,11 +175,20 @@ void Resumes::OnRenewed(const ForResume& question, BootTime sent, const StoreRep
   if (const auto* renewed = std::get_if<Renewed>(&reply.result)) {
     const bool is_held = hold != nullptr && !hold->lost && watchdog_.Extend(*hold, sent, *renewed);
     if (session == nullptr) return;
+    if (is_held && hold->at_max_hold()) return AskIfRevoked(*hold, std::move(asked));
     if (is_held) return Keep(*session, *hold);
-    NoteLost(*session, asked.known, LossReason::kForced);
+    NoteLost(*session, asked.known, RememberedLoss(*session, asked.known.hold_id));
     return TellWhenKnown(*session);
   }
   if (session == nullptr) return;
+  if (const auto* stored = std::get_if<Granted>(&reply.result)) {
+    if (hold != nullptr && !hold->lost) {
+      if (!stored->revoked.has_value()) return Keep(*session, *hold);
+      holds_.Lose(*hold, *stored->revoked, /*gone=*/false);
+    }
+    NoteLost(*session, asked.known, RememberedLoss(*session, asked.known.hold_id));
+    return TellWhenKnown(*session);
+  }
   if (!std::holds_alternative<HoldGone>(reply.result)) {
     const auto* failure = std::get_if<StoreFailure>(&reply.result);
     return NoteFailure(*session,
@@ -141,8 +197,8 @@ void Resumes::OnRenewed(const ForResume& question, BootTime sent, const StoreRep
   // The store has lost data: the hold is about to be put back.
   if (hold != nullptr && MayBeForgotten(*hold, turn_))
     return NoteFailure(*session, turn_.InGrace());
-  if (hold != nullptr) holds_.Lose(*hold, LossReason::kTakenOver, /*gone=*/true);
-  NoteLost(*session, asked.known, LossReason::kTakenOver);
+  if (hold != nullptr) holds_.LoseMissing(*hold, std::get<HoldGone>(reply.result));
+  NoteLost(*session, asked.known, RememberedLoss(*session, asked.known.hold_id));
   TellWhenKnown(*session);
 }
 
@@ -150,17 +206,15 @@ void Resumes::OnAnswer(Reply reply) {
   Question asked;
   const Session* const session = TakeAnswered(reply.request_id, &asked);
   if (session == nullptr) return;
-  if (const auto* grant = std::get_if<Grant>(&reply.result)) {
-    const Hold& hold = *holds_.Named(grant->hold_id);
-    outbox_.NoteTold(hold, session->channel);
-    watchdog_.RenewNow(hold);
-    return Keep(*session, hold);
+  if (std::holds_alternative<Grant>(reply.result)) {
+    Ask(*session, std::move(asked.known));  // it is this daemon's now
+    return TellWhenKnown(*session);
   }
   const auto* status = std::get_if<absl::Status>(&reply.result);
   if (status != nullptr && ReasonOf(*status) != Reason::kLeaseExpired) {
     return NoteFailure(*session, *status);
   }
-  NoteLost(*session, asked.known, LossReason::kLeaseExpired);
+  NoteLost(*session, asked.known, RememberedLoss(*session, asked.known.hold_id));
   TellWhenKnown(*session);
 }
 
@@ -202,9 +256,10 @@ void Resumes::Leave(const Session& session) {
     if (hold.partial) {
       holds_.GiveBack(hold);
     } else {
-      holds_.Drop(hold);
+      holds_.Abandon(hold);
     }
   }
+  if (session.ending) return;
   sessions_.BeginEnding(session, TakenOver(), /*leaves_holds=*/true);
   chores_.Begin({.kind = Chore::Kind::kEndSession, .session = session.id});
 }

@@ -1,15 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sessions that are taken up again by another stream: after theirs broke, after they were at
-// another daemon, or after this one was restarted.
 //
-// The client names what it holds, and is told what of that it still has once the store has
-// confirmed it: while its stream was broken it may have been at another daemon, whose answer was
-// lost. What the session has of this daemon stays (its place in line, the answers to its commands);
-// what it brings is taken up in the store, under a greater epoch, from which moment its earlier
-// daemon can neither renew nor give it back.
+// Resumes a session on a new stream, at the same daemon or at another one.
 //
-// What the client does not know of is taken back (Resumed), so that nothing is held for nobody: it
-// has sent again by then what it had no answer to.
+// The client names its holds. Each is taken over and renewed in the store under the attempt's
+// tentative epoch, which fences out the previous daemon, and `opened` reports the results. When the
+// client confirms, the holds move to a greater epoch, which fences out its abandoned attempts
+// (src/base/epoch.h).
+//
+// A session that returns to the same daemon keeps its queue entries and recorded responses. What
+// the client neither names nor sends again is released (Resumed).
 #pragma once
 
 #include "src/base/large_map.h"
@@ -43,6 +42,7 @@ class Resumes {
   // Of a valid command with `resume`, for which there is room.
   void Handle(OpenSession command);
   void Handle(const Resumed& command);
+  void Handle(const ConfirmResume& command);
   // A hold of this daemon's was renewed.
   void OnRenewed(const ForResume& asked, BootTime sent, const StoreReply& reply);
   // One that the session brings was taken up, or not.
@@ -57,8 +57,11 @@ class Resumes {
     KnownHold known;
   };
 
-  void AskForAll(const Session& session, std::vector<KnownHold> known, bool is_from_here,
-                 BootTime received);
+  void AskForAll(const Session& session, std::vector<KnownHold> known, BootTime received);
+  // Finds out whether the session still has the hold.
+  void Ask(const Session& session, KnownHold known);
+  // A renewal shows a forced release only by an earlier max hold, so not during the last lease.
+  void AskIfRevoked(const Hold& hold, Question question);
   // Null: its stream has broken meanwhile, or it was taken up once more.
   const Session* TakeAnswered(uint64_t question, Question* asked);
   // Each is the answer to one question.

@@ -32,6 +32,7 @@ void Router::Handle(Command&& command, BootTime now) {
                    [&](LostAck&& c) { p.renewals.Handle(c); },
                    [&](OpenSession&& c) { p.session_life.Handle(std::move(c)); },
                    [&](Resumed&& c) { p.resumes.Handle(c); },
+                   [&](ConfirmResume&& c) { p.resumes.Handle(c); },
                    [&](Ping&& c) { p.session_life.Handle(c); },
                    [&](Cancel&& c) { p.session_life.Handle(c); },
                    [&](ChannelClosed&& c) { p.session_life.Handle(c); },

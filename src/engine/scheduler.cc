@@ -23,6 +23,17 @@ ReleaseKind KindOf(const Step& step) {
   return std::holds_alternative<GiveBackStep>(step.what) ? ReleaseKind::kAll : ReleaseKind::kUndo;
 }
 
+// A resume raises the session's epoch while its steps are queued.
+uint64_t EpochToSend(const Step& step, const Sessions& sessions) {
+  if (step.ref.epoch == kFixedEpoch || std::holds_alternative<GiveBackStep>(step.what)) {
+    return step.ref.epoch;
+  }
+  const Session* const session = sessions.LatestNamed(step.ref.session);
+  const bool same_record = session != nullptr && session->first_epoch <= step.ref.epoch;
+  const uint64_t epoch = same_record ? session->epoch : step.ref.epoch;
+  return std::holds_alternative<UndoStep>(step.what) ? CleanupEpoch(epoch) : epoch;
+}
+
 }  // namespace
 
 void Scheduler::Settle(const Agenda::DueKey& due) {
@@ -127,7 +138,10 @@ bool Scheduler::SkipProbe(const Key& key, const Step& probe) {
 bool Scheduler::RefuseOverBound(const Step& step) {
   const Waiter* const waiter = step.take() == nullptr ? nullptr : step.take()->waiter;
   if (waiter == nullptr) return false;
-  const absl::Status room = bounds_.RoomToTake(*waiter);
+  // What an unconfirmed resume takes cannot be undone (CleanupEpoch).
+  const bool abandoned = queue_.IsOrphan(*waiter) && !sessions_.Find(waiter->session)->confirmed();
+  const absl::Status room =
+      abandoned ? absl::UnavailableError("the resume was abandoned") : bounds_.RoomToTake(*waiter);
   if (room.ok()) return false;
   queue_.Answer(*waiter, room);
   return true;
@@ -166,6 +180,7 @@ void Scheduler::Send(const Key& key, StepAt at) {
     // Of a hold with a record everything else that happens to it comes after this step.
     auto& release = request.op.emplace<ReleaseOp>();
     release.hold = at->ref;
+    release.hold.epoch = EpochToSend(*at, sessions_);
     release.kind = KindOf(*at);
     release.op_id = at->op_id;
     release.repeated = at->maybe_applied && at->hold == 0;
@@ -186,6 +201,7 @@ void Scheduler::SendTake(const Key& key, StepAt at) {
   StoreRequest& request = outbox_.AskForStep(key);
   AcquireOp& take = std::get<AcquireOp>(request.op);  // as which each begins
   take.hold = at->ref;
+  take.hold.epoch = EpochToSend(*at, sessions_);
   take.mode = waiter.command.mode;
   take.limit = waiter.command.limit;
   take.refuse_reentry = waiter.command.reentry == Reentry::kRefuse;
@@ -195,7 +211,6 @@ void Scheduler::SendTake(const Key& key, StepAt at) {
   take.only_reentry = take.only_reentry || take.vouched;
   take.vouched = take.vouched || waiter.is_brought;
   take.replay_only = kind == TakeKind::kReplay;
-  take.takes_up = waiter.takes_up;
   take.will_wait = waiter.waits() || waiting > 1;
   take.others_wait = waiting > 1;
   take.untold = waiter.of_set;

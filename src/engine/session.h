@@ -8,12 +8,16 @@
 #include <string>
 
 #include "absl/container/btree_set.h"
+#include "absl/container/flat_hash_map.h"
 #include "absl/container/inlined_vector.h"
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "src/base/clock.h"
+#include "src/base/epoch.h"
+#include "src/base/limits.h"
 #include "src/engine/commands.h"
 #include "src/engine/id_list.h"
+#include "src/engine/lease_ends.h"
 #include "src/engine/owned.h"
 #include "src/engine/turn.h"
 
@@ -26,13 +30,6 @@ class Resumes;
 class Sets;
 
 using IdSet = absl::btree_set<LocalId>;
-
-// Of the holds that count into `valid_for`, the soonest end, as of the last look at all of them or
-// earlier than that; and when a look is due again.
-struct EndOfHolds {
-  BootTime at = BootTime::Infinite();
-  BootTime next_look;
-};
 
 // A session whose client is told what it still holds when the store has said so.
 struct Resuming {
@@ -51,16 +48,18 @@ struct Session {
   SharedText principal;
   std::string client_name;
   std::string peer;
-  absl::Duration ttl;              // zero: the stream alone stands for it
-  absl::Duration reconnect_grace;  // zero: it cannot be taken up again
-  uint64_t epoch = 1;              // of what it takes
+  absl::Duration ttl;                  // zero: the stream alone stands for it
+  absl::Duration reconnect_grace;      // zero: it cannot be taken up again
+  uint64_t epoch = kFixedEpoch;        // of its requests to the store
+  uint64_t first_epoch = kFixedEpoch;  // smaller ones belong to an earlier record of the session
   // That its client may come back with, the latest last. Another one: it was at another daemon.
   absl::InlinedVector<uint64_t, 2> told_epochs;
-  bool was_elsewhere = false;  // the store may know holds of its under smaller epochs
+  bool resumed = false;  // another daemon may have taken or renewed holds for it
   absl::Duration lease;
   BootTime opened;
   BootTime last_ping;
-  BootTime broke_at;  // where `channel` is 0
+  BootTime broke_at;      // where `channel` is 0
+  uint32_t broke_in = 0;  // Turn::store_life at that time
   BootTime timer_at = BootTime::Infinite();
   bool closing = false;       // an operator's wish: it ends with its last hold
   bool ending = false;        // it counts as ended, and is worked through
@@ -68,7 +67,9 @@ struct Session {
   absl::Status end_status;    // what its stream is told then; OK: there is none any more
 
   Owned<IdList, Holds> holds;
-  Owned<EndOfHolds, Holds> soonest_end;
+  Owned<LeaseEnds, Holds> lease_ends;
+  // Why recent holds ended, by hold id, for a client that missed the notification and resumes.
+  Owned<absl::flat_hash_map<SharedText, LossReason>, Holds> losses;
   Owned<SharedText, Holds> latest_owner;  // mostly there is one: its holds share the text
   Owned<IdList, Queue> waiters;
   Owned<IdList, Sets> sets;     // AcquireAlls that are not answered yet
@@ -76,6 +77,12 @@ struct Session {
   Owned<std::unique_ptr<Resuming>, Resumes> resuming;  // null: its client has been told
 
   bool resumable() const { return reconnect_grace > absl::ZeroDuration(); }
+  bool confirmed() const { return !IsTentative(epoch); }
+  SessionOpened Describe() const {
+    // The part of a reconnect grace beyond the ttl adds only the drift of two clocks.
+    const absl::Duration drift = std::max(reconnect_grace - ttl, absl::ZeroDuration()) / 500;
+    return {session_id, ttl, lease, SafetyMargin(ttl) + drift};
+  }
   // Its client counts on it for the longer of ttl and reconnect_grace, from its last ping on.
   BootTime ends() const {
     if (channel == 0 && resumable()) return std::max(last_ping + ttl, broke_at + reconnect_grace);

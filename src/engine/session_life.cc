@@ -21,7 +21,7 @@ void SessionLife::Handle(OpenSession command) {
   if (!valid.ok()) return outbox_.Send(command.head.reply_to.channel, EndStream{valid});
   if (command.resume) return resumes_.Handle(std::move(command));
   const Session& session = sessions_.Open(std::move(command));
-  outbox_.Send(session.channel, SessionOpened{session.session_id, session.ttl, session.lease});
+  outbox_.Send(session.channel, session.Describe());
 }
 
 void SessionLife::Handle(const Ping& command) {
@@ -29,12 +29,9 @@ void SessionLife::Handle(const Ping& command) {
   // Ended meanwhile: its stream is being ended too.
   if (session == nullptr || session->ending) return;
   sessions_.NotePing(*session, command.head.received);
-  std::optional<absl::Duration> valid_for;
-  const BootTime end = holds_.SoonestEnd(*session);
-  if (!end.is_infinite()) {
-    valid_for = std::max(end - command.head.received, absl::ZeroDuration());
-  }
-  outbox_.Send(session->channel, Pong{command.head.reply_to.request_id, valid_for});
+  Pong pong{command.head.reply_to.request_id, std::nullopt};
+  session->lease_ends->Report(command.head.received, &pong);
+  outbox_.Send(session->channel, std::move(pong));
 }
 
 void SessionLife::Handle(const Cancel& command) {
@@ -50,7 +47,9 @@ void SessionLife::Handle(const ChannelClosed& command) {
   }
   const bool may_live = command.how == StreamEnd::kFellSilent;
   const bool has_ttl = session->ttl > absl::ZeroDuration();
-  const bool may_return = session->resumable() && command.how != StreamEnd::kFinished;
+  // A client may also half-close an attempt that it has abandoned.
+  const bool may_return =
+      session->resumable() && (command.how != StreamEnd::kFinished || !session->confirmed());
   sessions_.NoteChannelGone(*session);
   if (session->ending) return;
   // Another daemon takes it up, before its leases end.
@@ -78,8 +77,11 @@ void SessionLife::OnTimer(LocalId id) {
   const Session* session = sessions_.Find(id);
   if (session == nullptr || session->ending) return;
   if (session->ends() > turn_.now) return sessions_.Arm(*session);  // it pinged since
-  End(*session, Fail(Reason::kSessionExpired, "",
-                     "the session's ttl passed without a ping: its holds are over"));
+  // Without a ttl, only the leases limit how long the client relies on its holds.
+  End(*session,
+      Fail(Reason::kSessionExpired, "",
+           "the session's ttl passed without a ping: its holds are over"),
+      /*leaves_holds=*/session->ttl == absl::ZeroDuration());
 }
 
 void SessionLife::End(const Session& session, const absl::Status& why, bool leaves_holds) {
@@ -117,7 +119,7 @@ bool SessionLife::EndMore(const Chore& chore) {
                                        LossReason::kSessionClosed});
   }
   if (session.leaves_holds && !hold.partial) {
-    holds_.Drop(hold);
+    holds_.Abandon(hold);
   } else {
     holds_.GiveBack(hold);
   }

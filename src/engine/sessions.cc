@@ -25,9 +25,10 @@ const Session& Sessions::Open(OpenSession command) {
   session.id = turn_.NewRecordId();
   session.session_id =
       command.session_id.empty() ? turn_.ids->NewShortId() : std::move(command.session_id);
-  session.epoch = command.epoch;
+  session.epoch = command.resume ? TentativeEpoch(command.earlier_epoch) : command.epoch;
+  session.first_epoch = session.epoch;
   session.told_epochs = {command.epoch};
-  session.was_elsewhere = command.resume;
+  session.resumed = command.resume;
   session.reconnect_grace = command.reconnect_grace;
   session.connection = command.head.connection;
   session.channel = command.head.reply_to.channel;
@@ -126,6 +127,7 @@ void Sessions::NoteChannelGone(const Session& session) {
   Session& mine = *sessions_.at(session.id);
   mine.channel = 0;
   mine.broke_at = turn_.now;
+  mine.broke_in = turn_.store_life;
 }
 
 void Sessions::Attach(const Session& session, const OpenSession& command) {
@@ -134,10 +136,16 @@ void Sessions::Attach(const Session& session, const OpenSession& command) {
   mine.channel = command.head.reply_to.channel;
   mine.peer = command.peer;
   mine.last_ping = std::max(mine.last_ping, command.head.received);
+  mine.resumed = true;
+  mine.epoch = TentativeEpoch(command.earlier_epoch);
   mine.told_epochs.push_back(command.epoch);
   if (mine.told_epochs.size() > kToldEpochs) mine.told_epochs.erase(mine.told_epochs.begin());
   by_channel_[mine.channel] = session.id;
   Arm(session);
+}
+
+void Sessions::Confirm(const Session& session) {
+  sessions_.at(session.id)->epoch = session.told_epochs.back();
 }
 
 void Sessions::BeginClosing(const Session& session) { sessions_.at(session.id)->closing = true; }
@@ -154,7 +162,8 @@ void Sessions::Forget(const Session& session) {
   timers_.Disarm({TimerKind::kSession, session.id, session.id}, session.timer_at);
   if (session.channel != 0) by_channel_.erase(session.channel);
   // One that came back meanwhile, from another daemon, has the name now.
-  if (const auto named = by_name_.find(session.session_id); named->second == session.id) {
+  if (const auto named = by_name_.find(session.session_id);
+      named != by_name_.end() && named->second == session.id) {
     by_name_.erase(named);
   }
   order_.erase(session.id);

@@ -53,6 +53,8 @@ class Sessions {
   void NoteChannelGone(const Session& session);
   // Another stream stands for it from now on; nothing more is sent to the earlier one.
   void Attach(const Session& session, const OpenSession& command);
+  // The client uses the current stream: the epoch offered on it replaces the tentative one.
+  void Confirm(const Session& session);
   void BeginClosing(const Session& session);
   // `why` is what its stream is told; OK: there is none.
   // `leaves_holds`: they are not given back, but not renewed either.

@@ -5,6 +5,7 @@
 #include <iterator>
 #include <utility>
 
+#include "src/engine/hold_id.h"
 #include "src/engine/store_trouble.h"
 
 namespace holdfast::engine {
@@ -22,6 +23,9 @@ void MakeTake(Step& step, const Turn& turn, const Waiter& waiter, TakeKind kind)
   step.ref.name = waiter.command.name;
   step.ref.owner = waiter.command.owner;
   step.ref.hold_id = waiter.replayed_hold.empty() ? turn.ids->NewShortId() : waiter.replayed_hold;
+  if (waiter.session == 0 && waiter.replayed_hold.empty()) {
+    step.ref.hold_id = SessionlessHoldId(step.ref.hold_id, waiter.lease);
+  }
   step.ref.session = waiter.command.session_id;
   step.ref.epoch = waiter.epoch;
   step.op_id = waiter.op_id;
@@ -111,10 +115,12 @@ void Steps::TakeOneOff(const Key& key, const Step& undo, LocalId hold) {
   step.drop_at = undo.drop_at;
 }
 
-void Steps::GiveBack(const Key& key, const Hold& hold) {
+void Steps::GiveBack(const Hold& hold, uint64_t epoch) {
+  const Key& key = *hold.key;
   Step& step = *Insert(key, List(key).end());
   step.what = GiveBackStep{};
   step.ref = hold.ref();
+  step.ref.epoch = epoch;
   step.op_id = turn_.NewOpId();
   step.drop_at = LeaseIsOver(turn_, &hold);
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/engine/store_health.h"
 
+#include "src/engine/loss.h"
+
 namespace holdfast::engine {
 
 void StoreHealth::OnUp() {
@@ -61,7 +63,8 @@ bool StoreHealth::ReclaimOneHold(Chore& chore) {
   const Hold* hold = holds_.Find(id);
   if (hold == nullptr) return true;
   reclaims_.Expect(*hold);
-  watchdog_.RenewNow(*hold);
+  // The store may have lost a revocation too.
+  hold->lost&& IsRevocation(hold->loss) ? watchdog_.Revoke(*hold) : watchdog_.RenewNow(*hold);
   return true;
 }
 

@@ -114,9 +114,7 @@ void Takes::Start(std::unique_ptr<Waiter> owned) {
   const Key& key = keys_.Of(owned->command.name);
   if (const Session* const session = sessions_.Find(owned->session)) {
     owned->epoch = session->epoch;
-    // What it took elsewhere and nobody renews is over by then.
-    owned->takes_up =
-        session->was_elsewhere && turn_.now < session->opened + turn_.options.max_lease;
+    owned->takes_up = session->resumed;
   }
   if (const absl::Status room = RoomFor(*owned, key); !room.ok()) {
     outbox_.Reply(owned->callers[0].to, room);

@@ -38,6 +38,9 @@ struct Turn {
   StoreFailure store_down{StoreFailureKind::kUnreachable, false, ""};  // why it is not up
   BootTime grace_until;
 
+  // Until when a client may rely on a hold that this daemon no longer serves. Set by Holds.
+  BootTime abandoned_until;
+
   // Set by Drain. What began up to `drained_to` and still waits is over.
   bool draining = false;
   LocalId drained_to = 0;

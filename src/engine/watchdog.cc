@@ -7,6 +7,7 @@
 
 #include "absl/container/inlined_vector.h"
 #include "src/base/limits.h"
+#include "src/engine/loss.h"
 #include "src/engine/reclaim.h"
 #include "src/engine/renewal_times.h"
 
@@ -64,6 +65,8 @@ void Watchdog::Arm(const Hold& hold) {
     } else if (!hold.being_released()) {
       due = std::min(due, hold.renewal->at);
     }
+  } else if (hold.renewal->revokes && !hold.renewal->under_way) {
+    due = std::min(due, hold.renewal->at);
   }
   timers_.Arm({TimerKind::kHold, hold.id, hold.session->id}, due, &hold.renewal.mine().timer_at);
 }
@@ -103,18 +106,23 @@ void Watchdog::Look(const Hold& hold) {
   if (hold.lost) {
     // Nobody can rely on it any more. The store may keep it a little longer where the answer to a
     // renewal was lost.
-    if (hold.lease_end <= turn_.now) return holds_.GiveBack(hold);
+    if (hold.lease_end <= turn_.now) {
+      // Another daemon may have promised more than this one knows.
+      return hold.session->resumed ? holds_.Drop(hold) : holds_.GiveBack(hold);
+    }
+    if (hold.renewal->revokes && hold.renewal->at <= turn_.now) Revoke(hold);
   } else if (ValidUntil(hold) <= turn_.now || hold.terms->feeding.end <= turn_.now) {
     const LossReason reason = ValidUntil(hold) > turn_.now ? LossReason::kFeedMissed
                               : hold.at_max_hold()         ? LossReason::kMaxHold
                                                            : LossReason::kLeaseExpired;
     holds_.Lose(hold, reason, /*gone=*/false);
     if (holds_.Find(id) == nullptr) return;  // nobody knew of it
+    if (reason == LossReason::kFeedMissed) Revoke(hold);
   } else if (!hold.renewal->under_way && hold.renewal->at <= turn_.now && !hold.being_released()) {
     if (under_way_ >= turn_.options.renewals_at_once) {
       Postpone(hold);
     } else {
-      Send(hold, RenewOp{hold.ref(), hold.lease(), hold.mode, std::nullopt, hold.renewal->note},
+      Send(hold, Renewing(hold, turn_),
            /*reclaims=*/false);
     }
   }
@@ -145,6 +153,7 @@ void Watchdog::Send(const Hold& hold, Op&& op, bool reclaims) {
   ++under_way_;
   renewal.under_way = true;
   renewal.waits = false;
+  renewal.again = false;
   renewal.at = turn_.now;
   renewal.reclaims = reclaims;
   outbox_.Ask(std::forward<Op>(op), ForRenewal{hold.id, ++renewal.number});
@@ -157,10 +166,10 @@ bool Watchdog::Extend(const Hold& hold, BootTime sent, const Renewed& renewed) {
   return false;
 }
 
-void Watchdog::OnGone(const Hold& hold, bool reclaimed) {
+void Watchdog::OnGone(const Hold& hold, const HoldGone& gone, bool reclaimed) {
   Renewal& renewal = hold.renewal.mine();
   if (reclaimed || !MayBeForgotten(hold, turn_)) {
-    return holds_.Lose(hold, LossReason::kStoreLostIt, /*gone=*/true);
+    return holds_.LoseMissing(hold, gone);
   }
   if (hold.releasing > 0) {  // how often it is held then, the answer says
     renewal.at = turn_.now + PauseOf(hold);
@@ -187,15 +196,23 @@ void Watchdog::NoteRenewed(ForRenewal asked, const StoreReply& reply) {
   if (holds_.IsOver(*hold)) return;
   const auto* failure = std::get_if<StoreFailure>(&reply.result);
   const bool no_lock = failure != nullptr && failure->kind == StoreFailureKind::kWrongType;
-  if (const std::optional<Renewed> renewed = RenewedBy(reply)) {
+  const auto* gone = std::get_if<HoldGone>(&reply.result);
+  if (renewal.revokes) {
+    renewal.revokes = !std::holds_alternative<Forced>(reply.result);
+    renewal.at = failure != nullptr ? turn_.now + PauseOf(*hold) : turn_.now;
+  } else if (const std::optional<Renewed> renewed = RenewedBy(reply)) {
     if (hold->lost) return CutLease(*hold, {});
     if (!Extend(*hold, sent, *renewed)) return;
     renewal.note = renewed->note;
     renewal.at = hold->at_max_hold() ? hold->terms->max_hold_end : DueAfter(*hold, sent);
-  } else if (std::holds_alternative<HoldGone>(reply.result) || no_lock) {
+    if (hold->seen_in != turn_.store_life) renewal.at = turn_.now + PauseOf(*hold);
+    if (renewal.again) renewal.at = turn_.now;
+  } else if (gone != nullptr && renewal.again && !hold->lost) {
+    renewal.at = turn_.now;  // the request may have had an outdated epoch
+  } else if (gone != nullptr || no_lock) {
     // A release under way has ended it: its own answer follows.
     if (hold->lost || (hold->being_released() && !no_lock)) return;
-    return OnGone(*hold, renewal.reclaims || no_lock);
+    return OnGone(*hold, no_lock ? HoldGone() : *gone, renewal.reclaims || no_lock);
   } else {
     renewal.at = turn_.store_up ? turn_.now + PauseOf(*hold) : BootTime::Infinite();
   }
@@ -208,12 +225,25 @@ void Watchdog::ResumeRenewal(const Hold& hold) {
 }
 
 void Watchdog::RenewNow(const Hold& hold) {
+  hold.renewal.mine().again = hold.renewal->under_way;
   if (hold.lost || hold.renewal->under_way) return;
   hold.renewal.mine().at = turn_.now;
   Arm(hold);
 }
 
+void Watchdog::Revoke(const Hold& hold) {
+  if (!hold.session->resumable()) return;
+  hold.renewal.mine().revokes = true;
+  if (hold.renewal->under_way) return;
+  ForceOp revoke{hold.key->name, hold.hold_id, /*immediate=*/false};
+  revoke.reason = hold.loss;
+  revoke.epoch = hold.session->epoch;
+  Send(hold, std::move(revoke), /*reclaims=*/false);
+}
+
 void Watchdog::CutLease(const Hold& hold, Callers callers) {
+  // Another daemon may have taken it over, and promised the longer lease to the client.
+  if (hold.session->resumable()) return outbox_.ReplyAll(callers, LostStatus(hold.loss));
   ForceOp cut{hold.key->name, hold.hold_id, /*immediate=*/false};
   cut.within = std::max(hold.lease_end - turn_.now, absl::Milliseconds(1));
   outbox_.Ask(std::move(cut), ForCut{std::move(callers), hold.loss});

@@ -37,6 +37,9 @@ class Watchdog {
   // the loss after that.
   void CutLease(const Hold& hold, Callers callers);
 
+  // Records in the store that a hold of a resumable session is lost, and retries until that is
+  // done, so that a resume at another daemon does not revive it.
+  void Revoke(const Hold& hold);
   // How many the store has not answered.
   size_t under_way() const { return under_way_; }
 
@@ -50,7 +53,7 @@ class Watchdog {
   template <typename Op>
   void Send(const Hold& hold, Op&& op, bool reclaims);
   // The store does not have it.
-  void OnGone(const Hold& hold, bool reclaimed);
+  void OnGone(const Hold& hold, const HoldGone& gone, bool reclaimed);
 
   Turn& turn_;
   Outbox& outbox_;

@@ -185,17 +185,6 @@ TEST_P(AcquireTest, TwoSessionsOfOneOwnerHoldTogether) {
   EXPECT_EQ(Expect<Busy>(Acquire(Hold("k", "b"))).holders.size(), 2u);
 }
 
-TEST_P(AcquireTest, AnotherEpochOfASessionDoesNotTouchItsHold) {
-  Expect<Granted>(Acquire(Hold("k", "a")));
-  AcquireOp later = Acquire(Hold("k", "a"));
-  later.hold.epoch = 2;
-  later.hold.hold_id = "hold-of-epoch-2";
-  const Granted granted = Expect<Granted>(later);
-  EXPECT_EQ(granted.hold_id, "hold-of-epoch-2");
-  EXPECT_EQ(granted.hold_count, 1u);
-  EXPECT_EQ(granted.owner_count, 2u);
-}
-
 TEST_P(AcquireTest, AHoldIdInUseIsRefused) {
   Expect<Granted>(Acquire(Hold("k", "a", "s1")));
   AcquireOp other = Acquire(Hold("k", "a", "s2"));

@@ -76,7 +76,7 @@ TEST_P(ReleaseTest, OnlyTheHolderReleases) {
   HoldRef no_session = Hold("k", "a");
   no_session.session = "";
   HoldRef wrong_epoch = Hold("k", "a");
-  wrong_epoch.epoch = 2;
+  wrong_epoch.epoch = 0;
   for (const HoldRef& wrong : {wrong_owner, wrong_id, wrong_session, no_session, wrong_epoch}) {
     for (ReleaseKind kind : {ReleaseKind::kOne, ReleaseKind::kAll, ReleaseKind::kUndo}) {
       // An undo goes by owner, session and command: it need not know which hold it joined.

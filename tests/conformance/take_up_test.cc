@@ -29,7 +29,6 @@ class TakeUpTest : public StoreTest {
     op.hold.epoch = epoch;
     op.op_id = "";
     op.replay_only = true;
-    op.takes_up = true;
     return op;
   }
   std::vector<Mode> AllModes() const {
@@ -94,6 +93,41 @@ TEST_P(TakeUpTest, AnotherSessionsHoldIsLeftAlone) {
   Expect<Renewed>(RenewOp{first.hold, absl::Seconds(20)});
 }
 
+TEST_P(TakeUpTest, ARenewalWithAGreaterEpochFencesOutEveryEarlierRequest) {
+  for (const Mode mode : AllModes()) {
+    AcquireOp stale = Take("a", mode);
+    stale.hold.epoch = 3;
+    Expect<Granted>(stale);
+    const HoldRef live = TakeUp(stale, 4).hold;
+    Expect<Renewed>(RenewOp{live, absl::Seconds(20), mode});
+
+    Expect<HoldGone>(RenewOp{stale.hold, absl::Seconds(20), mode});
+    Expect<HoldGone>(Release(stale.hold, ReleaseKind::kAll));
+    EXPECT_EQ(Expect<Forced>(ForceOp{.name = live.name, .hold_id = live.hold_id, .epoch = 3}).holds,
+              0u);
+    stale.op_id = "late";
+    stale.hold.hold_id = "another";
+    Expect<HoldGone>(stale);
+    EXPECT_TRUE(Expect<Released>(Release(live)).freed);
+  }
+}
+
+TEST_P(TakeUpTest, ATakeoverReportsTheFirstReasonForARevocation) {
+  for (const Mode mode : AllModes()) {
+    AcquireOp first = Take("a", mode);
+    first.hold.epoch = 2;
+    Expect<Granted>(first);
+    EXPECT_EQ(Expect<Granted>(TakeUp(first, 3)).revoked, std::nullopt);
+    Expect<Forced>(ForceOp{.name = first.hold.name,
+                           .hold_id = first.hold.hold_id,
+                           .reason = LossReason::kFeedMissed,
+                           .epoch = 3});
+    Expect<Forced>(ForceOp{first.hold.name, ""});
+    EXPECT_EQ(Expect<Granted>(TakeUp(first, 5)).revoked, LossReason::kFeedMissed);
+    EXPECT_TRUE(Expect<Released>(Release(TakeUp(first, 6).hold, ReleaseKind::kAll)).freed);
+  }
+}
+
 TEST_P(TakeUpTest, WhatIsGoneStaysGone) {
   const AcquireOp first = Take("a");
   EXPECT_FALSE(Expect<HoldGone>(TakeUp(first, 2)).held_by_other);
@@ -107,7 +141,6 @@ TEST_P(TakeUpTest, ACommandSentAgainElsewhereIsRunOnce) {
   AcquireOp again = first;
   again.hold.epoch = 2;
   again.hold.hold_id = "another";
-  again.takes_up = true;
   const Granted same = Expect<Granted>(again);
   EXPECT_EQ(same.token, granted.token);
   EXPECT_EQ(same.hold_id, granted.hold_id);

@@ -5,3 +5,5 @@ holdfast_test(sim LABEL sim SOURCES ${sources} DEPS holdfast_engine holdfast_sto
 # Sanitizers make a schedule five times as long.
 target_compile_definitions(sim PRIVATE HOLDFAST_SIM_DEFAULT_SEEDS=$<IF:$<BOOL:${HOLDFAST_SANITIZE}>,10000,100000>)
 set_tests_properties(sim PROPERTIES PROCESSORS 4)
+
+add_subdirectory(fleet)

@@ -45,6 +45,8 @@ inline constexpr Method<rpc::DeleteRangeRequest, rpc::DeleteRangeResponse> kDele
 inline constexpr Method<rpc::TxnRequest, rpc::TxnResponse> kTxn{"/etcdserverpb.KV/Txn"};
 inline constexpr Method<rpc::LeaseGrantRequest, rpc::LeaseGrantResponse> kLeaseGrant{
     "/etcdserverpb.Lease/LeaseGrant"};
+inline constexpr Method<rpc::LeaseTimeToLiveRequest, rpc::LeaseTimeToLiveResponse> kLeaseTimeToLive{
+    "/etcdserverpb.Lease/LeaseTimeToLive"};
 inline constexpr Method<rpc::AuthenticateRequest, rpc::AuthenticateResponse> kAuthenticate{
     "/etcdserverpb.Auth/Authenticate"};
 

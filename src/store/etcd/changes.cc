@@ -70,12 +70,15 @@ void Changes::FindLease(Work work) {
   if (change.value.empty() && change.news.empty()) return ready_.push_back(std::move(work));
   const absl::Duration keep = change.value.empty() ? kNewsKept : change.keep;
   work.lease = leases_->AtHand(keep);
+  work.lease_age = leases_->AgeFor(keep);
   if (work.lease != 0) return ready_.push_back(std::move(work));
-  leases_->Find(keep, [this, work = std::move(work)](const grpc::Status& status, int64_t lease) {
-    if (!status.ok()) return work.on_reply(NotDone(status));
-    ready_.push_back(work);
-    ready_.back().lease = lease;
-  });
+  leases_->Find(keep,
+                [this, keep, work = std::move(work)](const grpc::Status& status, int64_t lease) {
+                  if (!status.ok()) return work.on_reply(NotDone(status));
+                  ready_.push_back(work);
+                  ready_.back().lease = lease;
+                  ready_.back().lease_age = leases_->AgeFor(keep);
+                });
 }
 
 Changes::Batch Changes::NextBatch() {
@@ -125,7 +128,7 @@ void Changes::AddTo(rpc::TxnRequest* request, const Work& work, size_t number) c
     if (change.value.empty()) {
       request->add_success()->mutable_request_delete_range()->set_key(key);
     } else {
-      AddPutTo(request, key, Pack(change.value, number), work.lease);
+      AddPutTo(request, key, Pack(Stamp(change.value, work.lease_age), number), work.lease);
     }
   }
   // A transaction writes no key twice.

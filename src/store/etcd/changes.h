@@ -51,6 +51,7 @@ class Changes {
     versioned::OnReply on_reply;
     bool news_only = false;  // it is about no record
     int64_t lease = 0;
+    absl::Duration lease_age = {};
     int refusals = 0;
   };
   using Batch = std::vector<Work>;

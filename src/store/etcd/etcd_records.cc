@@ -14,9 +14,17 @@ using versioned::OnReply;
 using versioned::Reply;
 using versioned::Snapshot;
 
+OnReply EtcdService::WithAge(OnReply on_reply) {
+  return [this, on_reply = std::move(on_reply)](Reply reply) {
+    if (reply.now.timer == 0 || !up_) return on_reply(std::move(reply));
+    const auto kept = std::make_shared<Reply>(std::move(reply));
+    connection_->ages.Fill({&kept->now}, [kept, on_reply] { on_reply(std::move(*kept)); });
+  };
+}
+
 void EtcdService::Commit(versioned::Change change, OnReply on_reply) {
   if (!up_) return AnswerUnreachable(std::move(on_reply));
-  connection_->changes->Commit(std::move(change), std::move(on_reply));
+  connection_->changes->Commit(std::move(change), WithAge(std::move(on_reply)));
 }
 
 void EtcdService::Read(const KeyName& name, OnReply on_reply) {
@@ -25,7 +33,8 @@ void EtcdService::Read(const KeyName& name, OnReply on_reply) {
   request.set_key(names_.Record(name));
   connection_->calls.Ask(
       kRange, std::move(request),
-      [on_reply = std::move(on_reply)](const grpc::Status& status, rpc::RangeResponse& response) {
+      [on_reply = WithAge(std::move(on_reply))](const grpc::Status& status,
+                                                rpc::RangeResponse& response) {
         if (!status.ok()) return on_reply(Failed(status));
         on_reply({.now = SnapshotOf(response.kvs(), response.header().revision())});
       });
@@ -97,7 +106,10 @@ void EtcdService::List(const std::string& ns, const std::string& prefix, const s
                                 SnapshotOf(record, response.header().revision()));
     }
     if (response.more()) page.next_cursor = page.records.back().first.key;
-    on_page(std::move(page));
+    const auto kept = std::make_shared<versioned::Page>(std::move(page));
+    std::vector<Snapshot*> snapshots;
+    for (auto& [name, snapshot] : kept->records) snapshots.push_back(&snapshot);
+    connection_->ages.Fill(snapshots, [kept, on_page] { on_page(std::move(*kept)); });
   };
   connection_->calls.Ask(kRange, std::move(request), on_answer);
 }

@@ -18,6 +18,7 @@
 #include "src/store/etcd/key_names.h"
 #include "src/store/etcd/leases.h"
 #include "src/store/etcd/own_queue.h"
+#include "src/store/etcd/record_ages.h"
 #include "src/store/etcd/watches.h"
 
 namespace holdfast::etcd {
@@ -51,10 +52,12 @@ class EtcdService final : public versioned::RecordService {
                Completions* completions, const Clock* clock, const Calls::OnBroken& on_broken)
         : server(std::move(to)),
           calls(std::move(channel), completions, std::move(login), on_broken),
-          leases(&calls, clock) {}
+          leases(&calls, clock),
+          ages(&calls, clock) {}
     const std::string server;
     Calls calls;
     Leases leases;
+    RecordAges ages;
     // A member that has not noticed yet that its leader is gone loses what it is asked, so the
     // steps until the fence stands are asked again and again. Null: that is over.
     std::function<void()> ask_again;
@@ -92,6 +95,8 @@ class EtcdService final : public versioned::RecordService {
            const OnStatus& fn, int lost_leases = 0);
 
   // ---- etcd_records.cc
+  // Adds the age of the record to a reply before it passes that on.
+  versioned::OnReply WithAge(versioned::OnReply on_reply);
   void List(const std::string& ns, const std::string& prefix, const std::string& cursor,
             size_t most, const std::function<void(versioned::Page)>& on_page);
 

@@ -56,12 +56,17 @@ void Leases::Grant(int64_t seconds) {
                 granted.asking = false;
                 if (status.ok()) {
                   granted.lease = response.id();
+                  granted.requested = asked;
                   granted.good_until = asked + given_out;
                   granted.renew_at = asked + given_out / 2;
                 }
                 const int64_t lease = granted.lease;
                 for (const OnLease& fn : std::exchange(granted.waiting, {})) fn(status, lease);
               });
+}
+
+absl::Duration Leases::AgeFor(absl::Duration keep) {
+  return clock_->Now() - shelves_[ShelfFor(keep)].requested;
 }
 
 void Leases::Forget(int64_t lease) {

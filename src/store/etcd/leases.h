@@ -32,6 +32,8 @@ class Leases {
   // Answers one at once or later.
   void Find(absl::Duration keep, OnLease on_lease);
 
+  // An upper bound of the age of the lease that was just returned for `keep`.
+  absl::Duration AgeFor(absl::Duration keep);
   // etcd does not know it any more.
   void Forget(int64_t lease);
 
@@ -39,6 +41,7 @@ class Leases {
   // Of one length, a power of two of seconds.
   struct Shelf {
     int64_t lease = 0;
+    BootTime requested;
     BootTime renew_at;    // from then on the next one is asked for,
     BootTime good_until;  // and from then on this one is not given out any more
     bool asking = false;

@@ -19,6 +19,10 @@ inline constexpr size_t kMostInTransaction = 64;
 
 std::string Pack(std::string value, size_t number);
 
+// Puts the age of a record's lease in front of its value (record_ages.h). It is encoded as protobuf
+// field 15, which older releases skip. SnapshotOf removes it.
+std::string Stamp(const std::string& value, absl::Duration lease_age);
+
 // What Pack() was given, and the revision of the write.
 struct Unpacked {
   std::string value;

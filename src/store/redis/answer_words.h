@@ -83,9 +83,10 @@ enum Cell : size_t {
   kMode,
   kMoreFit,      // others may join
   kOthersFirst,  // somebody else is first in line
+  kRevoked,      // a LossReason, or 0
   kCells
 };
-inline constexpr absl::string_view kShape = "nksnnttbmbb";
+inline constexpr absl::string_view kShape = "nksnnttbmbbn";
 }  // namespace granted_row
 
 namespace busy_row {
@@ -207,28 +208,31 @@ enum Cell : size_t {
   kNow,
   kWhy,
   kMarker,
-  kEarly,     // the grace may end early
-  kUpToDate,  // the daemon's entry was there, and as new as the data
-  kAge,       // ms for which no replica had been listed: so old the data was
-  kBlind,     // ms for which replicas may have fresh data that are not in the list
-  kReplicas,  // those that were listed lately
+  kEarly,       // the grace may end early
+  kUpToDate,    // the daemon's entry was there, and as new as the data
+  kAge,         // ms for which no replica had been listed: so old the data was
+  kBlind,       // ms for which replicas may have fresh data that are not in the list
+  kReplicas,    // those that were listed lately
+  kMaxLease,    // ms: the greatest among the daemons
+  kAnnouncing,  // ms until the other daemons have read that of this one
   kCells
 };
-inline constexpr absl::string_view kShape = "nttssbbtta";
+inline constexpr absl::string_view kShape = "nttssbbttatt";
 }  // namespace opened_row
 
 namespace registry_row {
-enum Cell : size_t { kNow = 1, kGrace, kEarly, kBlind, kReplicas, kCells };
-inline constexpr absl::string_view kShape = "nttbta";
+enum Cell : size_t { kNow = 1, kGrace, kEarly, kBlind, kReplicas, kMaxLease, kCells };
+inline constexpr absl::string_view kShape = "nttbtat";
 }  // namespace registry_row
 
 namespace met_row {  // of meet.lua
 enum Cell : size_t {
   kWholeFor = 1,  // ms in which the server has lost no data
   kLosses,        // how often before, as text
+  kMaxLease,      // ms: the greatest among the daemons
   kCells
 };
-inline constexpr absl::string_view kShape = "nts";
+inline constexpr absl::string_view kShape = "ntst";
 }  // namespace met_row
 
 static_assert(met_row::kShape.size() == met_row::kCells);

@@ -211,7 +211,6 @@ std::string FlagsOf(const AcquireOp& op) {
   if (op.place.number > 0) AppendFlag(flag::kPlace, op.place.number, &flags);
   if (op.waited > absl::ZeroDuration()) AppendFlag(flag::kWaited, Millis(op.waited), &flags);
   if (op.untold) flags += flag::kUntold;
-  if (op.takes_up) flags += flag::kTakesUp;
   if (op.will_agree && ShareToken(op.mode)) flags += flag::kWillAgree;
   absl::StrAppend(&flags, MarkOf(op.mode));
   if (RulesOf(op.mode).limited) absl::StrAppend(&flags, op.limit);
@@ -296,6 +295,8 @@ void EncodeForce(const ForceOp& op, const std::string& after, const std::string&
       .Put(force_arg::kImmediate, op.immediate ? kYes : "")
       .Put(force_arg::kWithin, bounded ? absl::StrCat(Millis(op.within)) : "")
       .Put(force_arg::kAfter, after)
+      .Put(force_arg::kRevocation, absl::StrCat(kRevocationOp, static_cast<int>(op.reason)))
+      .Put(force_arg::kEpoch, op.epoch.has_value() ? absl::StrCat(*op.epoch) : "")
       .End(force_arg::kEnd);
 }
 

@@ -115,10 +115,19 @@ Result DecodeGone(const redisReply& row) {
 Result DecodeGranted(const redisReply& row) {
   using namespace granted_row;
   if (!HasCells(row, kShape)) return Unexpected(row);
-  return Granted{Text(row, kHoldId),     Int(row, kToken),      Count(row, kOwnerCount),
-                 Count(row, kHoldCount), Span(row, kLeaseLeft), Span(row, kMaxHoldLeft),
-                 Flag(row, kReplayed),   ModeAt(row, kMode),    Flag(row, kMoreFit),
-                 Flag(row, kOthersFirst)};
+  std::optional<LossReason> revoked;
+  if (Int(row, kRevoked) != 0) revoked = static_cast<LossReason>(Int(row, kRevoked));
+  return Granted{Text(row, kHoldId),
+                 Int(row, kToken),
+                 Count(row, kOwnerCount),
+                 Count(row, kHoldCount),
+                 Span(row, kLeaseLeft),
+                 Span(row, kMaxHoldLeft),
+                 Flag(row, kReplayed),
+                 ModeAt(row, kMode),
+                 Flag(row, kMoreFit),
+                 Flag(row, kOthersFirst),
+                 revoked};
 }
 
 Result DecodeBusy(const redisReply& row) {

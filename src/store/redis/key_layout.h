@@ -146,7 +146,9 @@ inline constexpr absl::string_view kToken = "token";  // the last one
 // A short form of the marker, if no grace period runs and nobody watches; whoever begins either
 // empties it. So one look shows that a request need not mind the rest of the state.
 inline constexpr absl::string_view kCalm = "calm";
-inline constexpr absl::string_view kMaxLease = "max_lease";  // ms, the longest ever
+inline constexpr absl::string_view kMaxLease = "max_lease";  // ms, the greatest among the daemons
+// When the running daemons will have read a raised kMaxLease.
+inline constexpr absl::string_view kMaxLeaseKnown = "max_lease_known";
 inline constexpr absl::string_view kWatchedUntil = "watch";  // somebody watches
 // The grace period may end before its time, but not before this (an earlier one did not end early);
 // empty: it may not.
@@ -163,6 +165,8 @@ inline constexpr absl::string_view kOf = "of";        // the replication id of w
 namespace node_field {
 inline constexpr absl::string_view kSince = "since";    // nothing was lost since then
 inline constexpr absl::string_view kLosses = "losses";  // before
+// Until when state_field::kMaxLease in this record is in force, unless a daemon confirms it.
+inline constexpr absl::string_view kMaxLeaseUntil = "max_lease_until";
 }  // namespace node_field
 
 // While a script changes a lock that ends sooner, it ends that much later.

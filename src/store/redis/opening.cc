@@ -126,7 +126,8 @@ void Opening::Open(const Done& done) {
   static_assert(registry_key::kDaemons == 2 && registry_key::kReplicas == 3 &&
                 call_arg::kMarker == 1 && open_arg::kNoGrace == 2 && open_arg::kBefore == 3 &&
                 open_arg::kLeft == 4 && open_arg::kToken == 5 && open_arg::kLife == 6 &&
-                open_arg::kAddress == 7 && open_arg::kClock == 8 && open_arg::kEnd == 9);
+                open_arg::kAddress == 7 && open_arg::kClock == 8 && open_arg::kLastMarker == 9 &&
+                open_arg::kMaxLease == 10 && open_arg::kEnd == 11);
   const BootTime now = clock_.Now();
   const std::string left = absl::StrCat(absl::ToInt64Milliseconds(now - left_at_));
   const std::optional<int64_t> clock_ms = server_clock_.Expect(now);
@@ -135,7 +136,8 @@ void Opening::Open(const Done& done) {
       {"EVAL", scripts_->open_text(), "3", layout_.state_key(), layout_.DaemonsKey(),
        layout_.ReplicasKey(), incarnation_, no_grace_ ? kYes : "", before_, left,
        absl::StrCat(token_), life_, absl::StrCat(at.host, ":", at.port, " ", own_address_),
-       clock_ms.has_value() ? absl::StrCat(*clock_ms) : ""},
+       clock_ms.has_value() ? absl::StrCat(*clock_ms) : "", marker_,
+       absl::StrCat(absl::ToInt64Milliseconds(max_lease_))},
       [this, now, done](const redisReply* reply) {
         if (reply != nullptr) Judge(*reply, now, done);
       });
@@ -171,7 +173,9 @@ void Opening::Judge(const redisReply& reply, BootTime sent, const Done& done) {
       .entry = {.new_opening = another,
                 .up_to_date = reply.element[opened_row::kUpToDate]->integer != 0,
                 .blind = absl::Milliseconds(reply.element[opened_row::kBlind]->integer),
-                .replicas = TextsOf(*reply.element[opened_row::kReplicas])},
+                .replicas = TextsOf(*reply.element[opened_row::kReplicas]),
+                .max_lease = absl::Milliseconds(reply.element[opened_row::kMaxLease]->integer),
+                .announcing = absl::Milliseconds(reply.element[opened_row::kAnnouncing]->integer)},
       .sent = sent});
 }
 

@@ -62,6 +62,11 @@ class Opening {
   // Was granted: no later one will be smaller, whatever the next server knows.
   void NoteToken(int64_t token) { token_ = std::max(token_, token); }
   int64_t token() const { return token_; }
+  // Of the server in use; empty if it hides it.
+  const std::string& run_id() const { return old_run_id_; }
+  // The greatest --max-lease among the daemons, as the store last reported it. If the store loses
+  // its data, the grace period lasts at least that long.
+  void NoteMaxLease(absl::Duration greatest) { max_lease_ = greatest; }
 
  private:
   void AskWho(const std::function<void()>& then);
@@ -94,6 +99,7 @@ class Opening {
   std::string marker_;  // and its marker
   BootTime left_at_;
   int64_t token_ = 0;
+  absl::Duration max_lease_;
 };
 
 }  // namespace holdfast::redis

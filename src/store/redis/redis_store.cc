@@ -18,6 +18,8 @@ namespace {
 constexpr absl::Duration kGraceTolerance = absl::Milliseconds(50);
 // Sentinels name the next primary before it is one, and holders' leases run meanwhile.
 constexpr absl::Duration kPauseInFailover = absl::Milliseconds(300);
+constexpr char kRaisedMaxLease[] =
+    "this daemon has a greater --max-lease than the others, which have to read it first";
 constexpr char kMissingReplica[] =
     "a replica that was there a moment ago does not know this daemon, and might be promoted";
 constexpr absl::Duration kPatienceWithReplicas = absl::Milliseconds(300);
@@ -120,6 +122,7 @@ void RedisStore::OnConnected() {
 void RedisStore::OnOpened(absl::StatusOr<Opening::Outcome> outcome) {
   if (!outcome.ok()) return connection_.Break(std::string(outcome.status().message()));
   if (!has_registry()) return GoOn(*outcome);
+  NoteMaxLease(outcome->entry.max_lease);
   repl_id_ = outcome->repl_id;
   has_replicas_ = !outcome->entry.replicas.empty();
   acknowledgements_.ExpectSame(has_replicas_ ? repl_id_ : "");
@@ -148,7 +151,9 @@ void RedisStore::GoOn(const Opening::Outcome& opened) {
     connection_.Healthy();
     if (sentinels_ != nullptr) sentinels_->OnPrimaryUp();
     if (has_granted_) subscriber_.SubscribeForced();
-    Emit({StoreEvent::Kind::kUp, {}, {}, Describe()});
+    StoreEvent up{StoreEvent::Kind::kUp, {}, {}, Describe()};
+    up.server_id = opening_.run_id();
+    Emit(std::move(up));
   }
   if (opened.forgot) Forget(opened);
   LearnGrace(opened.grace, opened.why);
@@ -213,7 +218,9 @@ void RedisStore::TellGrace(const std::string& why) {
   if (known && absl::AbsDuration(until - grace_until_) < kGraceTolerance) return;
   grace_until_ = until;
   grace_timer_.Start(remaining);
-  Emit({StoreEvent::Kind::kGrace, {}, remaining, unknown > of_server ? kMissingReplica : why});
+  const char* const own =
+      registration_.standing().IsAnnouncing(now) ? kRaisedMaxLease : kMissingReplica;
+  Emit({StoreEvent::Kind::kGrace, {}, remaining, unknown > of_server ? own : why});
 }
 
 void RedisStore::EndGrace() {

@@ -74,6 +74,8 @@ class RedisStore : public Store,
   void AnswerUnreachable(uint64_t id, bool maybe_applied);
   void Emit(StoreEvent event);
   void Log(LogLevel level, absl::string_view message) const;
+  // The greatest --max-lease among the daemons, as the store reports it.
+  void NoteMaxLease(absl::Duration greatest);
   // What waits for replicas does not count.
   void RefuseUnacknowledged(const std::string& why);
   // Waiters of this daemon stand in lines: it has to give signs of life.
@@ -207,6 +209,7 @@ class RedisStore : public Store,
   std::string marker_;
   std::string down_detail_;
   BootTime refusal_logged_;
+  absl::Duration greatest_max_lease_;
   BootTime grace_until_;  // the beginning of time: none is known
   BootTime server_grace_until_;
   // Opened, and about to be told so: it counts in a moment.

@@ -6,6 +6,7 @@
 #include <limits>
 #include <utility>
 
+#include "src/base/durations.h"
 #include "src/store/redis/answer_shape.h"
 #include "src/store/redis/redis_store_impl.h"
 
@@ -38,11 +39,23 @@ Pipeline::Verdict RedisStore::OnRegistryAnswer(std::unique_ptr<Command> command,
   Standing::Entry entry;
   entry.blind = absl::Milliseconds(reply.element[kBlind]->integer);
   entry.replicas = TextsOf(*reply.element[kReplicas]);
+  entry.max_lease = absl::Milliseconds(reply.element[kMaxLease]->integer);
+  NoteMaxLease(entry.max_lease);
   has_replicas_ = !entry.replicas.empty();
   acknowledgements_.ExpectSame(has_replicas_ ? repl_id_ : "");
   registration_.OnWritten(entry, early && grace > absl::ZeroDuration(), command->sent);
   LearnGrace(grace, "every daemon has reclaimed what it held");
   return {};
+}
+
+void RedisStore::NoteMaxLease(absl::Duration greatest) {
+  opening_.NoteMaxLease(greatest);
+  const bool is_news = std::exchange(greatest_max_lease_, greatest) != greatest;
+  if (!is_news || greatest < options_.max_lease + absl::Milliseconds(1)) return;
+  Log(LogLevel::kWarn,
+      absl::StrCat("another daemon on this store has --max-lease=", DurationText(greatest),
+                   " and this one has ", DurationText(options_.max_lease),
+                   "; grace periods follow the greater value. Use the same value on all daemons"));
 }
 
 void RedisStore::NoteChange(const StoreRequest& request, BootTime sent, const Result& result) {
@@ -98,6 +111,7 @@ void RedisStore::ReleaseOnceMore() {
 void RedisStore::NoteReclaimed(const ReclaimedOp& op) {
   if (!has_registry()) return;
   has_reclaimed_ = op.forgets == forgets_;
+  rest_ends_ = std::max(rest_ends_, clock_.Now() + op.unclaimed_for);
   SayReclaimed();
 }
 

@@ -18,7 +18,9 @@ constexpr absl::Duration kHurry = absl::Milliseconds(100);
 Registration::Registration(absl::Duration max_lease, uint64_t life, Connection* connection,
                            uv_loop_t* loop, const Clock& clock, Host host)
     : max_lease_(max_lease),
-      life_(absl::StrFormat("%016x", life)),
+      life_(
+          absl::StrFormat("%016x:%d", life,
+                          absl::ToInt64Milliseconds(absl::Ceil(max_lease, absl::Milliseconds(1))))),
       connection_(*connection),
       clock_(clock),
       host_(std::move(host)),

@@ -30,7 +30,7 @@ class Registration {
   Registration(absl::Duration max_lease, uint64_t life, Connection* connection, uv_loop_t* loop,
                const Clock& clock, Host host);
 
-  // A random name of this life: another one never takes its entry for its own.
+  // The name of this instance in the registry: a random id, a colon, and its max lease in ms.
   const std::string& life() const { return life_; }
   const Standing& standing() const { return standing_; }
 

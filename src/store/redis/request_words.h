@@ -46,18 +46,22 @@ enum Place : size_t {
   kImmediate,                 // kYes: they are over now
   kWithin,                    // ms until they are over at the latest; empty: when they are
   kAfter,                     // the hold after which to go on, as the last answer said; or empty
+  kRevocation,                // the op id that records the reason
+  kEpoch,                     // holds of a greater epoch are left alone; or empty
   kEnd
 };
 }
 namespace open_arg {
 enum Place : size_t {
   kNoGrace = call_arg::kNext,  // kYes: nobody holds, says the operator
-  kBefore,   // the incarnation that this life of the daemon was connected to last; empty: none
-  kLeft,     // ms since then
-  kToken,    // the greatest that it has seen
-  kLife,     // of the daemon
-  kAddress,  // of the server, as its primary had it listed
-  kClock,    // ms since 1970 by the clock of the server before; empty: there was none
+  kBefore,      // the incarnation that this life of the daemon was connected to last; empty: none
+  kLeft,        // ms since then
+  kToken,       // the greatest that it has seen
+  kLife,        // of the daemon
+  kAddress,     // of the server, as its primary had it listed
+  kClock,       // ms since 1970 by the clock of the server before; empty: there was none
+  kLastMarker,  // that this daemon used last, with its opening; or empty
+  kMaxLease,    // ms: the greatest among the daemons under that marker
   kEnd
 };
 }
@@ -79,6 +83,7 @@ enum Place : size_t {
   kSeen,                            // since it last saw the slot's marker somewhere
   kVouched,                         // since the operator vouched that nobody holds
   kToken,                           // the greatest that it has seen
+  kMaxLease,                        // ms: the greatest among the daemons
   kEnd
 };
 }
@@ -203,7 +208,6 @@ inline constexpr char kLeaves = 'L';      // the line
 inline constexpr char kPlace = 'F';       // and the number of its FIFO place
 inline constexpr char kWaited = 'B';      // and since how many ms, where not from now on
 inline constexpr char kUntold = 'q';      // who watches is not told
-inline constexpr char kTakesUp = 'U';     // the owner's hold of the session under an earlier epoch
 inline constexpr char kWillAgree = 'A';   // on the token, before others join
 inline constexpr char kDelay = 'D';       // and the release delay, ms
 inline constexpr char kReclaim = 'C';     // and how often it is held,

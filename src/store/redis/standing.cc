@@ -9,6 +9,8 @@ void Standing::OnWritten(const Entry& entry, BootTime sent) {
   const bool paused = HasPaused(sent) && !entry.up_to_date;
   if (paused) known_ = false;
   written_ = sent;
+  if (entry.max_lease > absl::ZeroDuration()) span_ = entry.max_lease;
+  if (entry.new_opening) announced_ = sent + entry.announcing;
   if (paused || entry.new_opening) {
     counts_ = false;
     since_ = sent;
@@ -41,6 +43,7 @@ void Standing::OnLeft() {
 }
 
 void Standing::Settle(BootTime now) {
+  if (IsAnnouncing(now)) return;
   const bool all_have_it = missing_.empty() && (known_ || now >= blind_until_);
   counts_ = counts_ || all_have_it || now >= since_ + span_ + 2 * kClockSkew;
   known_ = known_ || counts_;
@@ -50,7 +53,7 @@ absl::Duration Standing::Remaining(BootTime now) const {
   if (Counts(now)) return absl::ZeroDuration();
   const BootTime aged = since_ + span_ + 2 * kClockSkew;
   const BootTime then = missing_.empty() ? std::min(aged, blind_until_) : aged;
-  return std::max(then - now, absl::Milliseconds(1));
+  return std::max(std::max(then, announced_) - now, absl::Milliseconds(1));
 }
 
 }  // namespace holdfast::redis

@@ -37,9 +37,11 @@ class Standing {
     bool up_to_date = false;            // it was there, and as new as the data
     absl::Duration blind;               // replicas may have fresh data that are not among these:
     std::vector<std::string> replicas;  // those that were listed lately, by address and port
+    absl::Duration max_lease = {};      // the greatest among the daemons
+    absl::Duration announcing = {};     // until the others have read it, if this daemon raised it
   };
 
-  explicit Standing(absl::Duration max_lease) : span_(max_lease) {}
+  explicit Standing(absl::Duration max_lease) : pause_(PauseAfter(max_lease)), span_(max_lease) {}
 
   void OnWritten(const Entry& entry, BootTime sent);
   // After the entry was written the server has said so of itself and its replicas.
@@ -55,12 +57,15 @@ class Standing {
   bool IsKnown(BootTime now) const { return known_ && !HasPaused(now); }
   // Until it counts at the latest, if nothing goes wrong.
   absl::Duration Remaining(BootTime now) const;
+  bool IsAnnouncing(BootTime now) const { return now < announced_; }
   bool waits_for_replicas() const { return !counts_ && !missing_.empty(); }
 
  private:
-  bool HasPaused(BootTime now) const { return now > written_ + PauseAfter(span_); }
+  bool HasPaused(BootTime now) const { return now > written_ + pause_; }
 
-  const absl::Duration span_;
+  const absl::Duration pause_;
+  absl::Duration span_;  // the greatest max lease among the daemons
+  BootTime announced_;
   bool counts_ = false;
   bool known_ = false;
   BootTime written_;  // last

@@ -7,6 +7,7 @@
 #include "absl/strings/str_replace.h"
 #include "src/base/key_news.h"
 #include "src/base/limits.h"
+#include "src/base/store_types.h"
 #include "src/store/redis/answer_words.h"
 #include "src/store/redis/codec.h"
 #include "src/store/redis/key_layout.h"
@@ -97,12 +98,17 @@ absl::Span<const Word> SharedWords() {
       {"FORCE_IMMEDIATE", LuaIndex(force_arg::kImmediate), Side::kBoth},
       {"FORCE_WITHIN", LuaIndex(force_arg::kWithin), Side::kBoth},
       {"FORCE_AFTER", LuaIndex(force_arg::kAfter), Side::kBoth},
+      {"FORCE_REVOCATION", LuaIndex(force_arg::kRevocation), Side::kBoth},
+      {"FORCE_EPOCH", LuaIndex(force_arg::kEpoch), Side::kBoth},
       {"OPEN_NO_GRACE", LuaIndex(open_arg::kNoGrace), Side::kBoth},
       {"OPEN_BEFORE", LuaIndex(open_arg::kBefore), Side::kBoth},
       {"OPEN_LEFT", LuaIndex(open_arg::kLeft), Side::kBoth},
       {"OPEN_TOKEN", LuaIndex(open_arg::kToken), Side::kBoth},
       {"OPEN_LIFE", LuaIndex(open_arg::kLife), Side::kBoth},
       {"OPEN_ADDRESS", LuaIndex(open_arg::kAddress), Side::kBoth},
+      {"OPEN_LAST_MARKER", LuaIndex(open_arg::kLastMarker), Side::kBoth},
+      {"OPEN_MAX_LEASE", LuaIndex(open_arg::kMaxLease), Side::kBoth},
+      {"SLOT_MAX_LEASE", LuaIndex(slot_arg::kMaxLease), Side::kBoth},
       {"OPEN_CLOCK", LuaIndex(open_arg::kClock), Side::kBoth},
       {"REGISTRY_LIFE", LuaIndex(registry_arg::kLife), Side::kBoth},
       {"REGISTRY_RECLAIMED", LuaIndex(registry_arg::kReclaimed), Side::kBoth},
@@ -177,7 +183,9 @@ absl::Span<const Word> SharedWords() {
       {"STATE_TOKEN", LuaString(state_field::kToken), Side::kScripts},
       {"STATE_CALM", LuaString(state_field::kCalm), Side::kScripts},
       {"STATE_WATCHED_UNTIL", LuaString(state_field::kWatchedUntil), Side::kScripts},
-      {"STATE_MAX_LEASE", LuaString(state_field::kMaxLease), Side::kScripts},
+      {"STATE_MAX_LEASE", LuaString(state_field::kMaxLease), Side::kBoth},
+      {"STATE_MAX_LEASE_KNOWN", LuaString(state_field::kMaxLeaseKnown), Side::kScripts},
+      {"NODE_MAX_LEASE_UNTIL", LuaString(node_field::kMaxLeaseUntil), Side::kScripts},
       {"STATE_FORMAT", LuaString(state_field::kFormat), Side::kScripts},
       {"STATE_EARLY", LuaString(state_field::kEarly), Side::kScripts},
       {"NODE_SINCE", LuaString(node_field::kSince), Side::kScripts},
@@ -194,7 +202,6 @@ absl::Span<const Word> SharedWords() {
       {"FLAG_ENTERS", Letter(flag::kEnters), Side::kBoth},
       {"FLAG_OTHERS_WAIT", Letter(flag::kOthersWait), Side::kBoth},
       {"FLAG_UNTOLD", Letter(flag::kUntold), Side::kBoth},
-      {"FLAG_TAKES_UP", Letter(flag::kTakesUp), Side::kBoth},
       {"FLAG_WILL_AGREE", Letter(flag::kWillAgree), Side::kBoth},
       {"FLAG_GOES_TO_END", Letter(flag::kGoesToEnd), Side::kBoth},
       {"FLAG_PLACE", Letter(flag::kPlace), Side::kBoth},
@@ -244,6 +251,7 @@ WordTexts WordsOf(absl::Duration max_lease, int database, absl::string_view node
       {"LOST_BY_FORCE", LuaNumber(LossReason::kForced)},
       {"LOST_BY_SESSION", LuaNumber(LossReason::kSessionClosed)},
       {"LOST_BY_STORE", LuaNumber(LossReason::kStoreLostIt)},
+      {"REVOCATION_PATTERN", absl::StrCat("'\\31", kRevocationOp, "(%d)\\31'")},
       {"OPS_PER_HOLD", absl::StrCat(limits::kOpsPerHold)},
       {"TOKEN_EPOCH", absl::StrCat(limits::kTokenEpochUnixMillis)},
       {"TOKENS_PER_MILLI", absl::StrCat(limits::kTokensPerMilli)},

@@ -64,6 +64,7 @@ void Member::OnStoreEvent(StoreEvent event) {
   if (event.kind == StoreEvent::Kind::kUp || event.kind == StoreEvent::Kind::kDown) {
     up_ = event.kind == StoreEvent::Kind::kUp;
     down_ = !up_;
+    if (up_) server_id_ = event.server_id;
     watched_ = false;
   }
   if (event.kind == StoreEvent::Kind::kGrace) grace_until_ = clock_.Now() + event.remaining;

@@ -70,6 +70,8 @@ class Member final : private StoreListener {
 
   bool up() const { return up_; }
   bool is_known_down() const { return down_; }  // else it may be about to come
+  // As of the last connection; empty: unknown.
+  const SharedText& server_id() const { return server_id_; }
   bool watched() const { return watched_; }
   // How long it grants nothing new.
   absl::Duration grace() const;
@@ -95,6 +97,7 @@ class Member final : private StoreListener {
   bool down_ = false;
   bool watched_ = false;
   bool has_unsent_ = false;
+  SharedText server_id_;
   BootTime grace_until_;
   uint64_t next_id_ = 1;
   absl::flat_hash_map<uint64_t, Done> asked_;

@@ -24,6 +24,20 @@ constexpr absl::Duration kGraceTolerance = absl::Milliseconds(50);
 constexpr int64_t kShortestPauseMs = 5;
 constexpr int64_t kLongestPauseMs = 50;
 
+// Names two members that are one server process, which would have two votes; empty: there are none.
+std::string FindDuplicate(const std::vector<std::unique_ptr<Member>>& members) {
+  for (size_t i = 0; i < members.size(); ++i) {
+    const SharedText& id = members[i]->server_id();
+    for (size_t j = 0; j < i && !id.empty(); ++j) {
+      if (members[j]->server_id() != id) continue;
+      return absl::StrCat(members[j]->Describe(), " and ", members[i]->Describe(),
+                          " are the same server (run id ", id,
+                          "); a Redlock needs independent servers");
+    }
+  }
+  return "";
+}
+
 }  // namespace
 
 Redlock::Redlock(RedlockOptions options, std::vector<std::unique_ptr<Store>> servers,
@@ -115,7 +129,8 @@ void Redlock::MindHealth(const std::string& detail) {
   grace_detail_ = detail;
   const auto is_down = [](const auto& member) { return member->is_known_down(); };
   const auto downs = static_cast<size_t>(std::count_if(members_.begin(), members_.end(), is_down));
-  if (ups >= quorum) {
+  const std::string duplicate = FindDuplicate(members_);
+  if (ups >= quorum && duplicate.empty()) {
     // At the start all are waited for: what is locked before the last of them has come is at fewer
     // servers than it could be.
     if (up_ || (!started_ && ups + downs < members_.size())) return;
@@ -124,7 +139,11 @@ void Redlock::MindHealth(const std::string& detail) {
   }
   why_down_ = absl::StrCat(ups, " of ", members_.size(), " servers can be reached, ", quorum,
                            " are needed; ", detail);
-  if (downs <= members_.size() - quorum) return;  // the others are about to come
+  if (!duplicate.empty()) {
+    why_down_ = duplicate;
+  } else if (downs <= members_.size() - quorum) {
+    return;  // the others are about to come
+  }
   if (std::exchange(up_, false)) FailAll();
   Emit({StoreEvent::Kind::kDown, {}, {}, why_down_});
 }
@@ -153,6 +172,7 @@ void Redlock::FailAll() {
   std::vector<uint64_t> open;
   for (const auto& [id, attempt] : attempts_) open.push_back(id);
   for (const auto& [id, question] : questions_) open.push_back(id);
+  std::sort(open.begin(), open.end());
   for (const uint64_t id : open) {
     if (const auto it = attempts_.find(id); it != attempts_.end()) {
       it->second->votes.closed = true;

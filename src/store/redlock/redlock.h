@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "src/store/redlock/alarm.h"
+#include "src/store/alarm.h"
 #include "src/store/redlock/member.h"
 #include "src/store/redlock/mending.h"
 #include "src/store/redlock/redlock_store.h"

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "src/base/epoch.h"
 #include "src/store/redlock/redlock.h"
 
 namespace holdfast::redlock {
@@ -39,6 +40,12 @@ RenewOp ToKeep(const AcquireOp& op, const Agreement& agreement) {
   keep.hold.hold_id = agreement.hold_id;
   keep.agreed = Reclaim{agreement.token, agreement.count};
   return keep;
+}
+
+ReleaseOp UndoOf(const AcquireOp& op) {
+  ReleaseOp undo{op.hold, ReleaseKind::kUndo, op.op_id};
+  undo.hold.epoch = CleanupEpoch(op.hold.epoch);
+  return undo;
 }
 
 // What a vote may have taken there, now or when it comes, is to be given back.
@@ -125,13 +132,14 @@ void Redlock::JudgeVote(Attempt& attempt, const Votes::Vote& vote) {
   part = Part::kOut;
   if (attempt.op.replay_only) return;
   if (MayHaveTaken(vote.result)) {
-    members_[vote.member]->Owe(ReleaseOp{attempt.op.hold, ReleaseKind::kUndo, attempt.op.op_id});
+    members_[vote.member]->Owe(UndoOf(attempt.op));
   }
   MendSoon(attempt, vote.member);
 }
 
 void Redlock::AskToAgree(uint64_t id, Attempt& attempt, size_t member) {
-  if (attempt.op.replay_only) {  // that changes nothing
+  // A replay changes nothing, but a takeover must leave a quorum with the same count.
+  if (attempt.op.replay_only && attempt.agreement.count == 1) {
     attempt.parts[member] = Part::kAgrees;
     return;
   }
@@ -201,7 +209,7 @@ void Redlock::Lose(Attempt& attempt) {
     if (!MayHaveTaken(vote.result)) undone[vote.member] = false;
   }
   for (size_t i = 0; i < members_.size(); ++i) {
-    if (undone[i]) members_[i]->Owe(ReleaseOp{op.hold, ReleaseKind::kUndo, op.op_id});
+    if (undone[i]) members_[i]->Owe(UndoOf(op));
   }
   NoteBlockers(op.hold.name, attempt.votes);
   Result refusal = attempt.granted

@@ -333,6 +333,7 @@ Granted GrantOf(const Agreement& agreement, const Votes& votes) {
   granted.lease_remaining = OfQuorum(all, votes.quorum(), &Granted::lease_remaining);
   granted.max_hold_remaining = OfQuorum(all, votes.quorum(), &Granted::max_hold_remaining);
   granted.replayed = OfQuorum(all, 1, &Granted::replayed);  // who remembers it is right
+  granted.revoked = OfQuorum(all, 1, &Granted::revoked);
   granted.mode = MostCommon(all, &Granted::mode);
   granted.more_fit = ShareToken(granted.mode);
   return granted;

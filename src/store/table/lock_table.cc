@@ -106,19 +106,21 @@ Result LockTable::Do(const AcquireOp& op, BootTime now) {
   return result;
 }
 
-void LockTable::TakeUp(KeyRecord* record, const HoldRef& ref, BootTime now) {
-  const HoldRecord* const earlier = FindEarlier(record, ref);
-  if (earlier == nullptr) return;
+const HoldRecord* LockTable::TakeOver(KeyRecord* record, const HoldRef& ref, BootTime now) {
+  const HoldRecord* const found = FindHold(record, ref, /*any_id=*/true);
+  if (found == nullptr || found->epoch == ref.epoch) return found;
   BeginChange(ref.name);
-  record->holds.Change(*earlier).epoch = ref.epoch;
+  HoldRecord& hold = record->holds.Change(*found);
+  hold.epoch = ref.epoch;
   EndChange(ref.name, now);
+  return &hold;
 }
 
 Result LockTable::Attempt(const AcquireOp& op, BootTime now) {
   const HoldRef& ref = op.hold;
   KeyRecord* record = Settle(ref.name, now);
-  if (op.takes_up) TakeUp(record, ref, now);
-  const HoldRecord* const mine = FindHold(record, ref, /*any_id=*/true);
+  const HoldRecord* const mine = TakeOver(record, ref, now);
+  if (mine == nullptr && IsSuperseded(record, ref)) return GoneFrom(record, ref.owner);
   if (mine != nullptr && Remembers(*mine, op.op_id)) {
     if (!op.replay_only && !IsOf(*mine, op.op_id, ref.hold_id)) {
       BeginChange(ref.name);
@@ -242,12 +244,13 @@ Result LockTable::Do(const RenewOp& op, BootTime now) {
   if (hold == nullptr) return GoneFrom(record, op.hold.owner);
   const BootTime max_hold_end = hold->max_hold_end;
   const BootTime deadline = Prolonged(*hold, op.lease, now);
-  if (deadline != hold->deadline || op.agreed.has_value()) {
+  if (deadline != hold->deadline || hold->epoch != op.hold.epoch || op.agreed.has_value()) {
     BeginChange(op.hold.name);
     HoldRecord& changed = record->holds.Change(*hold);
     changed.deadline = deadline;
+    changed.epoch = op.hold.epoch;
+    if (op.agreed.has_value()) changed.count = op.agreed->count;
     if (op.agreed.has_value() && !RulesOf(record->mode).limited) {
-      changed.count = op.agreed->count;
       if (op.agreed->token != 0) record->token = op.agreed->token;
       record->token_is_open = false;
       tokens_->NoteUsed(op.agreed->token);
@@ -262,6 +265,7 @@ Result LockTable::Do(const ForceOp& op, BootTime now) {
   KeyRecord* const record = Settle(op.name, now);
   if (record == nullptr) return forced;
   const auto is_meant = [&](const HoldRecord& hold) {
+    if (op.epoch.has_value() && hold.epoch > *op.epoch) return false;
     return op.hold_id.empty() || hold.hold_id == op.hold_id;
   };
   forced.holders = HoldersOf(*record, limits::kMaxHoldersInAnswer, now, is_meant);
@@ -274,6 +278,7 @@ Result LockTable::Do(const ForceOp& op, BootTime now) {
     forced.holds++;
     hold.deadline = std::min(hold.deadline, now + op.within);
     hold.max_hold_end = hold.deadline;
+    Revoke(hold, op.reason);
     over = std::max(over, EndOf(hold));
   }
   if (op.immediate) {

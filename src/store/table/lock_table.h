@@ -117,7 +117,8 @@ class LockTable {
   Result Do(const TellOp& op, BootTime now);
   Result Do(const ReclaimedOp& op, BootTime now);
 
-  void TakeUp(KeyRecord* record, const HoldRef& ref, BootTime now);
+  // The owner's hold in this session, raised to the epoch of `ref`; null: there is none to reach.
+  const HoldRecord* TakeOver(KeyRecord* record, const HoldRef& ref, BootTime now);
   // Without its place in line.
   Result Attempt(const AcquireOp& op, BootTime now);
   void LeaveLine(const AcquireOp& op, Granted& granted, BootTime now);

@@ -67,7 +67,7 @@ Result LockTable::Do(const PassOnOp& op, BootTime now) {
     record->writer_until = BootTime();
     freed_.push_back({op.name, ""});
   }
-  const bool kept = record != nullptr && record->reserved == daemon;
+  const bool kept = record != nullptr && !daemon.empty() && record->reserved == daemon;
   if (kept && !lines_.HasAny(op.name, daemon)) EndReservation(op.name, now);
   Released released;
   released.freed = Find(op.name) == nullptr;

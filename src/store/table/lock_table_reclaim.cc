@@ -10,10 +10,10 @@ namespace holdfast::table {
 
 LockTable::Result LockTable::PutBack(const AcquireOp& op, BootTime now) {
   const HoldRef& ref = op.hold;
-  const KeyRecord* const found = Settle(ref.name, now);
-  if (const HoldRecord* there = FindHold(found, ref, /*any_id=*/false)) {
-    return GrantOf(*found, *there, now, true);
-  }
+  KeyRecord* const found = Settle(ref.name, now);
+  const HoldRecord* const there = TakeOver(found, ref, now);
+  if (there != nullptr && there->hold_id == ref.hold_id) return GrantOf(*found, *there, now, true);
+  if (there == nullptr && IsSuperseded(found, ref)) return GoneFrom(found, ref.owner);
   if (now >= grace_until_) return GoneFrom(found, ref.owner);
   const bool has_room = found != nullptr && HasRoomFor(*found, op);
   if (found != nullptr && !has_room) {

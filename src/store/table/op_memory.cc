@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "absl/strings/str_cat.h"
+#include "src/base/epoch.h"
 #include "src/base/limits.h"
 
 namespace holdfast::table {
@@ -64,6 +66,19 @@ bool IsOf(const HoldRecord& hold, const SharedText& op_id, const SharedText& att
 void Share(HoldRecord& hold, const SharedText& op_id) {
   ForgetOther(hold, op_id);
   hold.others_ops.push_back({op_id, ""});
+}
+
+void Revoke(HoldRecord& hold, LossReason reason) {
+  if (hold.epoch == kFixedEpoch || RevocationOf(hold).has_value()) return;
+  Remember(hold, absl::StrCat(kRevocationOp, static_cast<int>(reason)), hold.hold_id);
+}
+
+std::optional<LossReason> RevocationOf(const HoldRecord& hold) {
+  if (hold.epoch == kFixedEpoch) return std::nullopt;
+  for (const absl::string_view op : hold.ops) {
+    if (op.size() == 2 && op[0] == kRevocationOp[0]) return static_cast<LossReason>(op[1] - '0');
+  }
+  return std::nullopt;
 }
 
 }  // namespace holdfast::table

@@ -7,6 +7,7 @@
 
 #include <string>
 
+#include "src/base/store_types.h"
 #include "src/store/table/lock_record.h"
 
 namespace holdfast::table {
@@ -27,5 +28,10 @@ bool IsOf(const HoldRecord& hold, const SharedText& op_id, const SharedText& att
 
 // Another attempt is told of it.
 void Share(HoldRecord& hold, const SharedText& op_id);
+
+// Records why a hold of a resumable session was revoked, for the daemon at which it is resumed. The
+// first reason stays.
+void Revoke(HoldRecord& hold, LossReason reason);
+std::optional<LossReason> RevocationOf(const HoldRecord& hold);
 
 }  // namespace holdfast::table

@@ -67,23 +67,21 @@ std::optional<StoreFailure> Hindrance(const KeyRecord& record, const HoldRef& ho
 
 const HoldRecord* FindHold(const KeyRecord* record, const HoldRef& ref, bool any_id) {
   if (record == nullptr) return nullptr;
+  const HoldRecord* earlier = nullptr;
   for (const HoldRecord& hold : record->holds) {
-    if (hold.owner == ref.owner && hold.session == ref.session && hold.epoch == ref.epoch &&
-        (any_id || hold.hold_id == ref.hold_id)) {
-      return &hold;
-    }
+    if (hold.owner != ref.owner || hold.session != ref.session) continue;
+    if (!any_id && hold.hold_id != ref.hold_id) continue;
+    if (hold.epoch == ref.epoch) return &hold;
+    if (hold.epoch < ref.epoch) earlier = &hold;
   }
-  return nullptr;
+  return earlier;
 }
 
-const HoldRecord* FindEarlier(const KeyRecord* record, const HoldRef& ref) {
-  if (record == nullptr) return nullptr;
-  for (const HoldRecord& hold : record->holds) {
-    if (hold.owner == ref.owner && hold.session == ref.session && hold.epoch < ref.epoch) {
-      return &hold;
-    }
-  }
-  return nullptr;
+bool IsSuperseded(const KeyRecord* record, const HoldRef& ref) {
+  return record != nullptr &&
+         std::any_of(record->holds.begin(), record->holds.end(), [&](const HoldRecord& hold) {
+           return hold.epoch > ref.epoch && hold.owner == ref.owner && hold.session == ref.session;
+         });
 }
 
 uint32_t CountOf(const KeyRecord* record, const SharedText& owner) {
@@ -192,7 +190,8 @@ Granted GrantOf(const KeyRecord& record, const HoldRecord& hold, BootTime now, b
           .max_hold_remaining = hold.max_hold_end - now,
           .replayed = replayed,
           .mode = record.mode,
-          .more_fit = HasRoom(record, record.mode)};
+          .more_fit = HasRoom(record, record.mode),
+          .revoked = RevocationOf(hold)};
 }
 
 Busy BusyOf(const KeyRecord& record, Mode mode, BootTime now) {

@@ -20,10 +20,10 @@ StoreFailure Failure(StoreFailureKind kind, std::string message);
 // Why the key cannot get this hold as well, if it cannot.
 std::optional<StoreFailure> Hindrance(const KeyRecord& record, const HoldRef& hold);
 
+// The hold that `ref` may change: one of its own epoch, or else of a smaller one.
 const HoldRecord* FindHold(const KeyRecord* record, const HoldRef& ref, bool any_id);
-// The hold of that owner and session under a smaller epoch.
-const HoldRecord* FindEarlier(const KeyRecord* record, const HoldRef& ref);
-
+// Whether the owner holds the key in this session under a greater epoch.
+bool IsSuperseded(const KeyRecord* record, const HoldRef& ref);
 uint32_t CountOf(const KeyRecord* record, const SharedText& owner);
 
 // Of the permit that the owner holds.

@@ -83,6 +83,7 @@ void VersionedStore::Work(Desk& desk) {
 void VersionedStore::Try(Desk& desk, bool fresh) {
   const BootTime now = clock_->Now();
   const StepView view{.now = now,
+                      .moments = desk.moments,
                       .told = audience_ || listening_,
                       .no_lock = desk.no_lock,
                       .lives = [&](const SharedText& daemon) { return signs_.Lives(daemon, now); }};
@@ -114,7 +115,7 @@ void VersionedStore::Write(Desk& desk) {
   desk.step_moments = desk.moments;
   // A key that came and went in one step is written all the same: its tokens are the write's.
   if (!desk.step.state.empty() || desk.step.new_tokens) {
-    change.value = EncodeState(desk.step.state, now, desk.step_moments, new_tag_);
+    change.value = EncodeState(desk.step.state, CodecNow(), desk.step_moments, new_tag_);
     change.keep = KeepFor(desk.step.state, now);
   }
   const bool adds_holds = HoldCount(desk.step.state) > HoldCount(desk.state);
@@ -171,7 +172,7 @@ void VersionedStore::Learn(Desk& desk, const Snapshot& now) {
   if (now.version == desk.version && (now.version.exists() || desk.state.empty())) return;
   if (now.as_of != 0 && now.as_of < desk.as_of) return;
   const KeyState before = std::exchange(desk.state, {});
-  auto state = DecodeState(now.value, now.version.revision, clock_->Now() - now.age, desk.moments);
+  auto state = DecodeState(now, CodecNow(), desk.moments);
   desk.no_lock = !state.has_value();
   if (state.has_value()) desk.state = *std::move(state);
   desk.version = now.version;

@@ -61,6 +61,12 @@ struct Snapshot {
   // At least so long before the request this state was written. It saves whoever sees a record for
   // the first time waiting for all that it says; 0 is always right.
   absl::Duration age = {};
+  // The same by the wall clock of the service, which may have been set. 0: unknown.
+  absl::Duration wall_age = {};
+  // For a service that needs another request to learn `age`: the state was written no later than
+  // `written_after` after the service started its timer number `timer`. 0: there is none.
+  int64_t timer = 0;
+  absl::Duration written_after = {};
 };
 
 struct Change {

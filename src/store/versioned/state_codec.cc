@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <utility>
 
+#include "absl/container/flat_hash_map.h"
 #include "src/base/limits.h"
 #include "src/store/table/record_numbers.h"
 #include "src/store/table/record_rules.h"
@@ -15,13 +16,14 @@ namespace holdfast::versioned {
 namespace {
 
 constexpr int64_t kFormat = 1;
+constexpr absl::Duration kWallClockAllowance = absl::Seconds(1);
 
 // Moments as they are written: equal ones have one tag, and keep the one that they had.
 class Writer {
  public:
   Writer(BootTime now, const Moments& before, const std::function<uint64_t()>& new_tag)
-      : now_(now), new_tag_(new_tag) {
-    for (const auto& [tag, time] : before) tags_.emplace(time.nanos(), tag);
+      : now_(now), before_(before), new_tag_(new_tag) {
+    for (const auto& [tag, moment] : before) tags_.emplace(LatestOf(moment).nanos(), tag);
   }
 
   // Unset moments are not written.
@@ -36,12 +38,14 @@ class Writer {
     if (is_new) it->second = new_tag_();
     to->set_left_ns(time.nanos() - now_.nanos());
     to->set_tag(it->second);
-    written_.emplace(it->second, time);
+    const auto known = before_.find(it->second);
+    written_.emplace(it->second, known != before_.end() ? known->second : ExactTime{time});
   }
   Moments Take() { return std::move(written_); }
 
  private:
   const BootTime now_;
+  const Moments& before_;
   const std::function<uint64_t()>& new_tag_;
   absl::flat_hash_map<int64_t, uint64_t> tags_;
   Moments written_;
@@ -49,20 +53,22 @@ class Writer {
 
 class Reader {
  public:
-  Reader(BootTime seen, const Moments& before) : seen_(seen), before_(before) {}
+  Reader(BootTime seen, absl::Duration age, const Moments& before)
+      : seen_(seen), age_(age), before_(before) {}
 
   BootTime Get(const stored::Time& from) {
     if (from.tag() == 0) return from.left_ns() == INT64_MAX ? BootTime::Infinite() : BootTime();
-    BootTime time = seen_ + absl::Nanoseconds(from.left_ns());
+    Moment moment = UpperBound{seen_ + (absl::Nanoseconds(from.left_ns()) - age_)};
     const auto known = before_.find(from.tag());
-    if (known != before_.end()) time = std::min(time, known->second);
-    const auto [it, is_new] = read_.emplace(from.tag(), time);
-    return it->second;
+    if (known != before_.end() && LatestOf(known->second) <= LatestOf(moment))
+      moment = known->second;
+    return LatestOf(read_.emplace(from.tag(), moment).first->second);
   }
   Moments Take() { return std::move(read_); }
 
  private:
   const BootTime seen_;
+  const absl::Duration age_;
   const Moments& before_;
   Moments read_;
 };
@@ -168,21 +174,30 @@ bool ReadLine(const stored::Record& from, BootTime seen, KeyState& state) {
   return true;
 }
 
+// A wall clock can be set. So the service's counts only as far as the wall clocks of the writer and
+// the reader confirm it.
+absl::Duration AgeOf(const Snapshot& snapshot, const stored::Record& record, CodecTime time) {
+  if (record.written_unix_ms() <= 0 || time.unix_millis <= 0) return snapshot.age;
+  const absl::Duration by_daemons = absl::Milliseconds(time.unix_millis - record.written_unix_ms());
+  return std::max(snapshot.age, std::min(snapshot.wall_age, by_daemons) - kWallClockAllowance);
+}
+
 }  // namespace
 
-std::string EncodeState(const KeyState& state, BootTime now, Moments& moments,
+std::string EncodeState(const KeyState& state, CodecTime time, Moments& moments,
                         const std::function<uint64_t()>& new_tag) {
-  Writer times(now, moments, new_tag);
+  Writer times(time.now, moments, new_tag);
   stored::Record to;
   to.set_format(kFormat);
   if (state.record.has_value()) WriteRecord(*state.record, times, to);
-  WriteLine(state, now, to);
+  WriteLine(state, time.now, to);
+  to.set_written_unix_ms(time.unix_millis);
   moments = times.Take();
   return to.SerializeAsString();
 }
 
-std::optional<KeyState> DecodeState(absl::string_view bytes, int64_t revision, BootTime seen,
-                                    Moments& moments) {
+std::optional<KeyState> DecodeState(const Snapshot& snapshot, CodecTime time, Moments& moments) {
+  const std::string& bytes = snapshot.value;
   KeyState state;
   if (bytes.empty()) {
     moments.clear();
@@ -191,12 +206,13 @@ std::optional<KeyState> DecodeState(absl::string_view bytes, int64_t revision, B
   stored::Record from;
   if (!from.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return std::nullopt;
   if (from.format() != kFormat) return std::nullopt;
-  Reader times(seen, moments);
+  const absl::Duration age = AgeOf(snapshot, from, time);
+  Reader times(time.now, age, moments);
   if (from.mode() != 0) {
-    state.record = ReadRecord(from, revision, times);
-    if (!table::IsInRange(*state.record, seen)) return std::nullopt;
+    state.record = ReadRecord(from, snapshot.version.revision, times);
+    if (!table::IsInRange(*state.record, time.now)) return std::nullopt;
   }
-  if (!ReadLine(from, seen, state)) return std::nullopt;
+  if (!ReadLine(from, time.now - age, state)) return std::nullopt;
   moments = times.Take();
   return state;
 }

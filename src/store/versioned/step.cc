@@ -38,6 +38,43 @@ void SetTokens(std::vector<HolderState>& holders, int64_t revision) {
   for (HolderState& holder : holders) holder.token = TokenOf(holder.token, revision);
 }
 
+// Turns an upper bound into a moment of this daemon's own. Any other value gets a new tag when the
+// record is written, and then no daemon sees it pass earlier.
+ExactTime Adopt(BootTime time, const Moments& moments) {
+  while (IsUpperBound(moments, time)) time = time - absl::Nanoseconds(1);
+  return {time};
+}
+
+// The lease that may be promised for a hold that was just granted or renewed.
+absl::Duration PromiseLease(table::LockTable& table, const KeyName& name, const SharedText& hold_id,
+                            const StepView& view) {
+  table::KeyRecord record = *table.Find(name);
+  size_t place = 0;
+  while (record.holds[place].hold_id != hold_id) ++place;
+  table::HoldRecord& hold = record.holds.Change(place);
+  // Adopting lengthens a hold by the uncertainty of the bound. The max hold limits how often.
+  if (hold.max_hold_end <= view.now) return absl::ZeroDuration();
+  const ExactTime deadline = Adopt(hold.deadline, view.moments);
+  hold.deadline = deadline.time;
+  // The engine reads a max hold that comes nearer as a forced release, so a session's must be
+  // exact.
+  if (!hold.session.empty()) hold.max_hold_end = Adopt(hold.max_hold_end, view.moments).time;
+  table.Restore(name, std::move(record));
+  return deadline.time - view.now;
+}
+
+// The lock table computes with upper bounds, but its responses are read as lower bounds.
+void BackPromise(table::LockTable& table, const StoreRequest& request, const StepView& view,
+                 StoreReply& reply) {
+  if (auto* granted = std::get_if<Granted>(&reply.result)) {
+    const HoldRef& hold = std::get<AcquireOp>(request.op).hold;
+    granted->lease_remaining = PromiseLease(table, hold.name, granted->hold_id, view);
+  } else if (auto* renewed = std::get_if<Renewed>(&reply.result)) {
+    const HoldRef& hold = std::get<RenewOp>(request.op).hold;
+    renewed->lease_remaining = PromiseLease(table, hold.name, hold.hold_id, view);
+  }
+}
+
 }  // namespace
 
 Step CarryOut(const KeyName& name, const KeyState& before, absl::Span<const Asked> requests,
@@ -56,6 +93,7 @@ Step CarryOut(const KeyName& name, const KeyState& before, absl::Span<const Aske
       continue;
     }
     StoreReply reply = table.Apply(asked.request, view.now, asked.followed);
+    if (!view.moments.empty()) BackPromise(table, asked.request, view, reply);
     if (asked.request.id != 0) step.replies.push_back(std::move(reply));
   }
   if (const table::KeyRecord* record = table.Find(name)) step.state.record = *record;

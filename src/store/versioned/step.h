@@ -32,8 +32,9 @@ struct Step {
 
 struct StepView {
   BootTime now;
-  bool told = false;     // somebody watches
-  bool no_lock = false;  // what is stored is none
+  const Moments& moments;  // of the state that goes in
+  bool told = false;       // somebody watches
+  bool no_lock = false;    // what is stored is none
   std::function<bool(const SharedText& daemon)> lives;
 };
 

@@ -20,9 +20,9 @@ constexpr absl::Duration kLongestTimer = absl::Seconds(1);
 
 void VersionedStore::SetAlarm(Desk& desk, BootTime at) {
   if (desk.alarm == at) return;
-  if (!desk.alarm.is_infinite()) alarms_.erase({desk.alarm, &desk});
+  if (!desk.alarm.is_infinite()) alarms_.erase({desk.alarm, desk.name});
   desk.alarm = at;
-  if (!at.is_infinite()) alarms_.insert({at, &desk});
+  if (!at.is_infinite()) alarms_.insert({at, desk.name});
 }
 
 void VersionedStore::Forget(Desk& desk) {
@@ -38,15 +38,7 @@ void VersionedStore::ArmTimer() {
   const BootTime now = clock_->Now();
   BootTime next = subscriptions_ > 0 ? next_beat_ : BootTime::Infinite();
   if (!alarms_.empty()) next = std::min(next, alarms_.begin()->first);
-  if (next.is_infinite()) {
-    uv_timer_stop(timer_);
-    return;
-  }
-  const absl::Duration delay = std::clamp(next - now, absl::Milliseconds(1), kLongestTimer);
-  uv_timer_start(
-      timer_, [](uv_timer_t* timer) { static_cast<VersionedStore*>(timer->data)->OnTimer(); },
-      static_cast<uint64_t>(absl::ToInt64Milliseconds(absl::Ceil(delay, absl::Milliseconds(1)))),
-      0);
+  if (!next.is_infinite()) timer_->Set(std::min(next - now, kLongestTimer));
 }
 
 void VersionedStore::OnTimer() {
@@ -54,7 +46,7 @@ void VersionedStore::OnTimer() {
   for (size_t i = 0; i < kAlarmsPerTurn && !alarms_.empty(); ++i) {
     const auto [at, due] = *alarms_.begin();
     if (at > now) break;
-    Desk& desk = *due;
+    Desk& desk = DeskOf(due);
     SetAlarm(desk, BootTime::Infinite());
     if (!desk.idle()) continue;
     if (desk.remembered || !up_) {

@@ -6,6 +6,7 @@
 
 #include "src/base/limits.h"
 #include "src/store/table/record_rules.h"
+#include "src/store/uv_alarm.h"
 #include "src/store/versioned/news_codec.h"
 #include "src/store/versioned/versioned_store_impl.h"
 
@@ -36,26 +37,27 @@ const KeyName* KeyOf(const StoreRequest& request) {
 
 }  // namespace
 
-VersionedStore::VersionedStore(VersionedStoreOptions options, uv_loop_t* loop)
+VersionedStore::VersionedStore(VersionedStoreOptions options, MakeAlarm make_alarm)
     : service_(std::move(options.service)),
       clock_(options.clock),
+      wall_clock_(options.wall_clock),
       random_(std::move(options.random)),
       new_tag_(
           [this, last = random_()]() mutable { return last == UINT64_MAX ? last = 1 : ++last; }),
-      loop_(loop) {}
+      make_alarm_(std::move(make_alarm)) {}
+
+CodecTime VersionedStore::CodecNow() const {
+  return {clock_->Now(), wall_clock_ != nullptr ? wall_clock_->UnixMillis() : 0};
+}
 
 absl::Status VersionedStore::Start(StoreListener* listener) {
   listener_ = listener;
-  timer_ = new uv_timer_t;
-  uv_timer_init(loop_, timer_);
-  timer_->data = this;
+  timer_ = make_alarm_([this] { OnTimer(); });
   return service_->Start(this);
 }
 
 void VersionedStore::Stop() {
   if (timer_ == nullptr) return;
-  uv_close(reinterpret_cast<uv_handle_t*>(timer_),
-           [](uv_handle_t* handle) { delete reinterpret_cast<uv_timer_t*>(handle); });
   timer_ = nullptr;
   service_->Stop();
   pending_.clear();
@@ -108,8 +110,7 @@ void VersionedStore::Ask(uint64_t id, const ListOp& op) {
     for (const auto& [name, snapshot] : page.records) {
       const auto it = desks_.find(name);
       Moments moments = it != desks_.end() ? it->second->moments : Moments();
-      const auto state =
-          DecodeState(snapshot.value, snapshot.version.revision, now - snapshot.age, moments);
+      const auto state = DecodeState(snapshot, CodecNow(), moments);
       if (!state.has_value() || !state->record.has_value()) continue;
       KeyReport report = table::ReportOf(name, *state->record, limits::kMaxHoldersInAnswer, now);
       if (!report.free()) answer.keys.push_back(std::move(report));
@@ -229,7 +230,11 @@ void VersionedStore::Wake(const KeyName& name, const std::string& daemon) {
 }  // namespace versioned
 
 std::unique_ptr<Store> MakeVersionedStore(VersionedStoreOptions options, uv_loop_t* loop) {
-  return std::make_unique<versioned::VersionedStore>(std::move(options), loop);
+  return MakeVersionedStore(std::move(options), UvAlarms(loop));
+}
+
+std::unique_ptr<Store> MakeVersionedStore(VersionedStoreOptions options, MakeAlarm make_alarm) {
+  return std::make_unique<versioned::VersionedStore>(std::move(options), std::move(make_alarm));
 }
 
 }  // namespace holdfast

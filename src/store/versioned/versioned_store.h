@@ -8,8 +8,8 @@
 // acquire and a release cost one write each, and requests of one key that come meanwhile share the
 // next.
 //
-// Clocks: a hold ends for everybody when its time has passed on his own clock since he first saw it
-// (state_codec.h), never earlier than for its holder. No clock is compared with another machine's.
+// Clocks: a daemon counts a hold's time from when it first saw it, less the age that the service
+// reports (moments.h), so a hold never ends for others before it ends for its holder.
 //
 // Nothing is forgotten while a majority of the service's servers lives, so there are no
 // incarnations and no grace periods: kForgot and kGrace never come.
@@ -21,6 +21,7 @@
 #include <memory>
 
 #include "src/base/clock.h"
+#include "src/store/alarm.h"
 #include "src/store/store.h"
 #include "src/store/versioned/record_service.h"
 
@@ -28,11 +29,14 @@ namespace holdfast {
 
 struct VersionedStoreOptions {
   std::unique_ptr<versioned::RecordService> service;
-  const Clock* clock = nullptr;      // must outlive the store
-  std::function<uint64_t()> random;  // tags must differ between daemons
+  const Clock* clock = nullptr;           // must outlive the store
+  std::function<uint64_t()> random;       // tags must differ between daemons
+  const WallClock* wall_clock = nullptr;  // null: Snapshot::wall_age is not used
 };
 
 // `loop` must outlive the store; its thread is the store's, and the service's.
 std::unique_ptr<Store> MakeVersionedStore(VersionedStoreOptions options, uv_loop_t* loop);
+// The same with timers of the caller's, for a simulation.
+std::unique_ptr<Store> MakeVersionedStore(VersionedStoreOptions options, MakeAlarm make_alarm);
 
 }  // namespace holdfast

@@ -22,7 +22,7 @@ namespace holdfast::versioned {
 
 class VersionedStore final : public Store, public ServiceListener {
  public:
-  VersionedStore(VersionedStoreOptions options, uv_loop_t* loop);
+  VersionedStore(VersionedStoreOptions options, MakeAlarm make_alarm);
   ~VersionedStore() override { Stop(); }
 
   absl::Status Start(StoreListener* listener) override;
@@ -45,6 +45,7 @@ class VersionedStore final : public Store, public ServiceListener {
   void Ask(uint64_t id, const WatchOp& op);
   void EndSubscription(const KeyName& name);
   void EndWatching();
+  CodecTime CodecNow() const;
   void Answer(uint64_t id, decltype(StoreReply::result) result);
   void Tell(StoreEvent::Kind kind, const std::string& detail);
   void Wake(const KeyName& name, const std::string& daemon);
@@ -82,16 +83,17 @@ class VersionedStore final : public Store, public ServiceListener {
 
   const std::unique_ptr<RecordService> service_;
   const Clock* const clock_;
+  const WallClock* const wall_clock_;
   const std::function<uint64_t()> random_;
   const std::function<uint64_t()> new_tag_;
-  uv_loop_t* const loop_;
-  uv_timer_t* timer_ = nullptr;  // freed by the loop after it was closed
+  const MakeAlarm make_alarm_;
+  std::unique_ptr<Alarm> timer_;  // null before Start() and after Stop()
   StoreListener* listener_ = nullptr;
   bool up_ = false;
 
   std::vector<StoreRequest> pending_;
   LargeMap<KeyName, std::unique_ptr<Desk>> desks_;
-  absl::btree_set<std::pair<BootTime, Desk*>> alarms_;
+  absl::btree_set<std::pair<BootTime, KeyName>> alarms_;
   size_t remembered_ = 0;  // desks that are
   size_t looked_after_ = 0;
 

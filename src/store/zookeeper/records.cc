@@ -140,6 +140,7 @@ Snapshot ZooKeeperService::SnapshotOf(const std::string& data, const struct Stat
   snapshot.version = {stat.mzxid, RecordTag{stat.version, record->marker}.ToString()};
   snapshot.value = std::move(record->value);
   snapshot.age = ages_.AgeOf(stat.mzxid, asked);
+  snapshot.wall_age = leader_clock_.AgeOf(stat.mzxid, stat.mtime, asked);
   ages_.Note(stat.mzxid, clock_->Now());
   snapshot.as_of = ages_.latest();
   return snapshot;

@@ -29,15 +29,20 @@ void ZooKeeperService::OnUpkeep() {
 // Whoever has no revisions of his own to tell ages by needs others'. One node is written for all,
 // by whoever finds that nobody did since the last look.
 void ZooKeeperService::ReadClock() {
-  const auto note = [this](const Answer& answer) {
+  connection_.session()->Exists(paths_.Clock(), false, [this](const Answer& answer) {
+    if (answer.code != ZOK) return;
+    const bool stands = std::exchange(clock_seen_, answer.stat.mzxid) == answer.stat.mzxid;
+    ages_.Note(clock_seen_, clock_->Now());
+    if (stands || leader_clock_.NeedsSample(clock_->Now())) WriteClock();
+  });
+}
+
+void ZooKeeperService::WriteClock() {
+  connection_.session()->Set(paths_.Clock(), [this, sent = clock_->Now()](const Answer& answer) {
     if (answer.code != ZOK) return;
     clock_seen_ = answer.stat.mzxid;
     ages_.Note(clock_seen_, clock_->Now());
-  };
-  connection_.session()->Exists(paths_.Clock(), false, [this, note](const Answer& answer) {
-    const bool stands = answer.code == ZOK && answer.stat.mzxid == clock_seen_;
-    note(answer);
-    if (stands) connection_.session()->Set(paths_.Clock(), note);
+    leader_clock_.NoteWrite(clock_seen_, answer.stat.mtime, sent, clock_->Now());
   });
 }
 

@@ -78,6 +78,7 @@ void ZooKeeperService::OnOpened(const Answer& fence, bool made_folders) {
   connection_.Healthy();
   up_ = true;
   publisher_.emplace(session, &paths_, clock_);
+  WriteClock();
   told_.clear();
   ages_ = {};
   ages_.Note(fence.stat.czxid, clock_->Now());

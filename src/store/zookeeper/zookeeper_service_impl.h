@@ -18,6 +18,7 @@
 #include "src/store/uv_timer.h"
 #include "src/store/zookeeper/connection.h"
 #include "src/store/zookeeper/event_publisher.h"
+#include "src/store/zookeeper/leader_clock.h"
 #include "src/store/zookeeper/listing.h"
 #include "src/store/zookeeper/news_reader.h"
 #include "src/store/zookeeper/paths.h"
@@ -97,6 +98,7 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
   // ---- upkeep.cc
   void OnUpkeep();
   void ReadClock();
+  void WriteClock();
   void ForgetOldRecords();
 
   const Paths paths_;
@@ -118,6 +120,8 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
   std::vector<Request> changes_;
   std::vector<Request> reads_;
   bool caught_up_ = false;  // by a transaction of this turn
+
+  LeaderClock leader_clock_;
 
   // Of this session.
   RevisionAges ages_;

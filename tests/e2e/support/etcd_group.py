@@ -60,6 +60,10 @@ class EtcdGroup:
         keys = [base64.b64decode(kv["key"]).decode() for kv in found.get("kvs", [])]
         return [key for key in keys if "!" not in key]
 
+    def put(self, values):
+        for key, value in values.items():
+            self._ask(self.leader(), "kv/put", {"key": _text(key.encode()), "value": _text(value)})
+
     def delete_records(self):
         for key in self.records():
             self._ask(self.leader(), "kv/deleterange", {"key": _text(key.encode())})

@@ -67,6 +67,11 @@ class ZooKeeperGroup:
         with self._client() as client:
             client.delete(path, recursive=True)
 
+    def put(self, values):
+        with self._client() as client:
+            for path, value in sorted(values.items()):
+                client.create(path, value, makepath=True)
+
     def delete_records(self):
         with self._client() as client:
             client.delete("/holdfast/records", recursive=True)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Sessions that outlive their stream: taken up at the same daemon, and at another one.
+#include "src/base/epoch.h"
 #include "tests/unit/engine/engine_rig.h"
 
 namespace holdfast::engine {
@@ -27,7 +28,7 @@ class Resume : public ::testing::Test {
     OpenSession open;
     open.reconnect_grace = kGrace;
     open.session_id = kSession;
-    open.epoch = earlier + 1;
+    open.epoch = OfferedEpoch(earlier, static_cast<uint32_t>(channel));
     open.resume = true;
     open.earlier_epoch = earlier;
     open.known = std::move(known);
@@ -41,12 +42,12 @@ class Resume : public ::testing::Test {
 };
 
 TEST_F(Resume, KeepsWhatItHolds) {
-  Open(1, 5);
+  Open(1, 6);
   const Grant grant = rig_.Take(1, rig_.MakeAcquire("k", kAlice));
   Break(1);
   rig_.Pass(absl::Seconds(15));
   EXPECT_EQ(rig_.OwnerOf("k"), kAlice);
-  const SessionOpened opened = TakeUp(2, 5, {As(grant)});
+  const SessionOpened opened = TakeUp(2, 6, {As(grant)});
   EXPECT_EQ(opened.session_id, kSession);
   ASSERT_EQ(opened.kept.size(), 1);
   EXPECT_EQ(opened.kept[0].token, grant.token);
@@ -57,28 +58,28 @@ TEST_F(Resume, KeepsWhatItHolds) {
 }
 
 TEST_F(Resume, AfterTheGraceAllIsLost) {
-  Open(1, 5);
+  Open(1, 6);
   const Grant grant = rig_.Take(1, rig_.MakeAcquire("k", kAlice));
   Break(1);
   rig_.Pass(kGrace - absl::Milliseconds(1));
   EXPECT_EQ(rig_.OwnerOf("k"), kAlice);
   rig_.Pass(absl::Milliseconds(1));
   EXPECT_EQ(rig_.OwnerOf("k"), "");
-  const SessionOpened opened = TakeUp(2, 5, {As(grant)});
+  const SessionOpened opened = TakeUp(2, 6, {As(grant)});
   EXPECT_TRUE(opened.kept.empty());
   ASSERT_EQ(opened.lost.size(), 1);
   EXPECT_EQ(opened.lost[0].hold_id, grant.hold_id);
 }
 
 TEST_F(Resume, AnOrderlyEndFreesAtOnce) {
-  Open(1, 5);
+  Open(1, 6);
   rig_.Take(1, rig_.MakeAcquire("k", kAlice));
   rig_.Do(ChannelClosed{1, StreamEnd::kFinished});
   EXPECT_EQ(rig_.OwnerOf("k"), "");
 }
 
 TEST_F(Resume, ASilentClientHasItsGraceFromItsLastPing) {
-  Open(1, 5);
+  Open(1, 6);
   rig_.Take(1, rig_.MakeAcquire("k", kAlice));
   rig_.Pass(kGrace - absl::Milliseconds(1));
   EXPECT_EQ(rig_.OwnerOf("k"), kAlice);
@@ -87,11 +88,11 @@ TEST_F(Resume, ASilentClientHasItsGraceFromItsLastPing) {
 }
 
 TEST_F(Resume, WhatTheClientDoesNotKnowOfIsGivenBack) {
-  Open(1, 5);
+  Open(1, 6);
   rig_.Take(1, rig_.MakeAcquire("k", kAlice));
   const Grant known = rig_.Take(1, rig_.MakeAcquire("a", kAlice));
   Break(1);
-  TakeUp(2, 5, {As(known)}, /*sends_again=*/false);
+  TakeUp(2, 6, {As(known)}, /*sends_again=*/false);
   EXPECT_EQ(rig_.OwnerOf("k"), kAlice);
   rig_.Do(Resumed{2});
   EXPECT_EQ(rig_.OwnerOf("k"), "");
@@ -99,12 +100,12 @@ TEST_F(Resume, WhatTheClientDoesNotKnowOfIsGivenBack) {
 }
 
 TEST_F(Resume, ACommandWhoseAnswerWasLostIsAnsweredAgain) {
-  Open(1, 5);
+  Open(1, 6);
   Acquire acquire = rig_.MakeAcquire("k", kAlice);
   acquire.command_id = "c1";
   const Grant grant = rig_.Take(1, acquire);
   Break(1);
-  TakeUp(2, 5, {}, /*sends_again=*/false);
+  TakeUp(2, 6, {}, /*sends_again=*/false);
   const Grant again = rig_.Take(2, acquire);
   EXPECT_EQ(again.hold_id, grant.hold_id);
   EXPECT_EQ(again.hold_count, 1);
@@ -115,7 +116,7 @@ TEST_F(Resume, ACommandWhoseAnswerWasLostIsAnsweredAgain) {
 TEST_F(Resume, AWaiterKeepsItsPlaceIfItIsSentAgain) {
   rig_.Open(7);
   const Grant first = rig_.Take(7, rig_.MakeAcquire("k", kCarol));
-  Open(1, 5);
+  Open(1, 6);
   Acquire waits = rig_.MakeAcquire("k", kAlice);
   waits.wait = absl::Seconds(60);
   waits.command_id = "c1";
@@ -124,7 +125,7 @@ TEST_F(Resume, AWaiterKeepsItsPlaceIfItIsSentAgain) {
   behind.wait = absl::Seconds(60);
   rig_.Ask(7, behind);
   Break(1);
-  TakeUp(2, 5, {}, /*sends_again=*/false);
+  TakeUp(2, 6, {}, /*sends_again=*/false);
   const uint64_t again = rig_.Ask(2, waits);
   rig_.Do(Resumed{2});
   rig_.GiveUp(7, first);
@@ -135,23 +136,23 @@ TEST_F(Resume, AWaiterKeepsItsPlaceIfItIsSentAgain) {
 TEST_F(Resume, AWaiterThatIsNotSentAgainIsGone) {
   rig_.Open(7);
   const Grant first = rig_.Take(7, rig_.MakeAcquire("k", kCarol));
-  Open(1, 5);
+  Open(1, 6);
   Acquire waits = rig_.MakeAcquire("k", kAlice);
   waits.wait = absl::Seconds(60);
   rig_.Ask(1, waits);
   AcquireAll set = MakeSet({"a", "k"}, absl::Seconds(60), kAlice);
   rig_.Tell(1, set);
   Break(1);
-  TakeUp(2, 5, {});
+  TakeUp(2, 6, {});
   rig_.GiveUp(7, first);
   EXPECT_EQ(rig_.OwnerOf("k"), "");
   EXPECT_EQ(rig_.OwnerOf("a"), "");
 }
 
 TEST_F(Resume, OfTwoStreamsTheLaterWins) {
-  Open(1, 5);
+  Open(1, 6);
   const Grant grant = rig_.Take(1, rig_.MakeAcquire("k", kAlice));
-  const SessionOpened opened = TakeUp(2, 5, {As(grant)});
+  const SessionOpened opened = TakeUp(2, 6, {As(grant)});
   EXPECT_EQ(opened.kept.size(), 1);
   EXPECT_EQ(ReasonOf(rig_.Find<EndStream>(1)->status), Reason::kTakenOver);
   Break(1);  // which is no word of the session's any more
@@ -162,15 +163,15 @@ TEST_F(Resume, OfTwoStreamsTheLaterWins) {
 }
 
 TEST_F(Resume, ARefusingStoreEndsTheStreamAndNothingElse) {
-  Open(1, 5);
+  Open(1, 6);
   const Grant grant = rig_.Take(1, rig_.MakeAcquire("k", kAlice));
   Break(1);
   rig_.RefuseAll();
-  TakeUp(2, 5, {As(grant)});
+  TakeUp(2, 6, {As(grant)});
   EXPECT_EQ(rig_.Count<SessionOpened>(2), 0);
   EXPECT_EQ(ReasonOf(rig_.Find<EndStream>(2)->status), Reason::kStoreRefused);
   rig_.AcceptAll();
-  EXPECT_EQ(TakeUp(3, 5, {As(grant)}).kept.size(), 1);
+  EXPECT_EQ(TakeUp(3, 6, {As(grant)}).kept.size(), 1);
 }
 
 // The store knows holds of an earlier life of the daemon, or of another one.
@@ -198,13 +199,14 @@ class ResumeElsewhere : public Resume {
 };
 
 TEST_F(ResumeElsewhere, TakesItsHoldsUp) {
-  const Granted taken = TakeElsewhere("k", 5);
+  const Granted taken = TakeElsewhere("k", 6);
   rig_.Pass(absl::Seconds(25));
-  const SessionOpened opened = TakeUp(1, 5, {Known("k"), Known("a")});
+  const SessionOpened opened = TakeUp(1, 6, {Known("k"), Known("a")});
   ASSERT_EQ(opened.kept.size(), 1);
   EXPECT_EQ(opened.kept[0].token, taken.token);
   EXPECT_EQ(opened.lost.size(), 1);
-  EXPECT_FALSE(ReleasesElsewhere("k", 5));
+  EXPECT_FALSE(ReleasesElsewhere("k", 6));
+  rig_.Do(ConfirmResume{1});
   rig_.Tell(1, Ping{});
   rig_.Pass(absl::Seconds(8));
   EXPECT_EQ(rig_.OwnerOf("k"), kAlice);  // renewed in time, though little was left
@@ -214,8 +216,8 @@ TEST_F(ResumeElsewhere, TakesItsHoldsUp) {
 }
 
 TEST_F(ResumeElsewhere, AnUnansweredCommandFindsWhatItGot) {
-  TakeElsewhere("k", 5, "ac1");
-  TakeUp(1, 5, {}, /*sends_again=*/false);
+  TakeElsewhere("k", 6, "ac1");
+  TakeUp(1, 6, {}, /*sends_again=*/false);
   Acquire acquire = rig_.MakeAcquire("k", kAlice);
   acquire.command_id = "c1";
   const Grant grant = rig_.Take(1, acquire);
@@ -241,12 +243,13 @@ TEST_F(ResumeElsewhere, WaitersStandWhereTheyStood) {
     };
     const uint64_t newcomer = wait(other, kBob, 0);
     const uint64_t mine = ++last_channel;
-    TakeUp(mine, 5, {}, /*sends_again=*/false);
+    TakeUp(mine, 6, {}, /*sends_again=*/false);
     const std::string owners[] = {std::string(20, 'x'), std::string(20, 'y'), std::string(20, 'z')};
     const uint64_t second = wait(mine, owners[0], 20);
     const uint64_t third = wait(mine, owners[1], 10);
     const uint64_t earliest = wait(mine, owners[2], 30);
     rig_.Do(Resumed{mine});
+    rig_.Do(ConfirmResume{mine});
     rig_.GiveUp(other, first);
     for (const uint64_t request : {earliest, second, third}) {
       const auto grant = rig_.Answer<Grant>(mine, request);
@@ -268,38 +271,79 @@ TEST_F(ResumeElsewhere, OnlyWhoCanComeBackMayHaveWaitedBefore) {
 }
 
 TEST_F(ResumeElsewhere, ComingBackItFindsWhatItTookThere) {
-  Open(1, 5);
+  Open(1, 6);
   const Grant grant = rig_.Take(1, rig_.MakeAcquire("a", kAlice));
   Break(1);
-  TakeElsewhere("k", 9);  // and gave the first one back
+  TakeElsewhere("k", 20);  // and gave the first one back
   ReleaseOp there;
-  there.hold = HoldRef{{"default", "a"}, kAlice, grant.hold_id, kSession, 5};
+  there.hold = HoldRef{{"default", "a"}, kAlice, grant.hold_id, kSession, 6};
   there.kind = ReleaseKind::kAll;
   rig_.table().Apply(StoreRequest{1, there}, rig_.now());
-  const SessionOpened opened = TakeUp(2, 9, {Known("k")});
+  const SessionOpened opened = TakeUp(2, 20, {Known("k")});
   EXPECT_EQ(opened.kept.size(), 1);
   rig_.Pass(absl::Seconds(1));
   EXPECT_EQ(rig_.OwnerOf("k"), kAlice);
 }
 
-// An answer of the other daemon's was lost, so the client comes with the secret that is known here.
+// The client has confirmed a resume at another daemon, and an attempt that it abandoned arrives
+// here.
 TEST_F(ResumeElsewhere, WhatAnotherDaemonHasTakenUpIsLostHere) {
-  Open(1, 5);
+  Open(1, 6);
   const Grant grant = rig_.Take(1, rig_.MakeAcquire("k", kAlice));
   Break(1);
   AcquireOp there;
   there.hold = HoldRef{{"default", "k"}, kAlice, grant.hold_id, kSession, 8};
-  there.replay_only = there.takes_up = true;
+  there.replay_only = true;
   ASSERT_TRUE(std::holds_alternative<Granted>(
       rig_.table().Apply(StoreRequest{1, there}, rig_.now()).result));
-  const SessionOpened opened = TakeUp(2, 5, {As(grant)});
+  const SessionOpened opened = TakeUp(2, 6, {As(grant)});
   EXPECT_TRUE(opened.kept.empty());
   ASSERT_EQ(opened.lost.size(), 1);
   EXPECT_EQ(opened.lost[0].reason, LossReason::kTakenOver);
 }
 
+TEST_F(Resume, AnAbandonedAttemptDoesNotDisplaceAConfirmedOne) {
+  Open(1, 6);
+  const Grant grant = rig_.Take(1, rig_.MakeAcquire("k", kAlice));
+  TakeUp(2, 6, {As(grant)});
+  rig_.Do(ConfirmResume{2});
+  rig_.Take(2, rig_.MakeAcquire("a", kAlice));
+  TakeUp(3, 6, {As(grant)});
+  EXPECT_EQ(ReasonOf(rig_.Find<EndStream>(3).value_or(EndStream()).status), Reason::kTakenOver);
+  EXPECT_EQ(rig_.Count<EndStream>(2), 0);
+  EXPECT_EQ(rig_.OwnerOf("a"), kAlice);
+}
+
+TEST_F(ResumeElsewhere, AnUnconfirmedTakeoverNeitherFreesNorProlongsAHold) {
+  TakeElsewhere("k", 6);
+  TakeUp(1, 6, {Known("k")});
+  rig_.Do(ChannelClosed{1, StreamEnd::kFinished});
+  rig_.Pass(absl::Milliseconds(29'999));
+  EXPECT_EQ(rig_.OwnerOf("k"), kAlice);
+  rig_.Pass(absl::Milliseconds(1));
+  EXPECT_EQ(rig_.OwnerOf("k"), "");
+}
+
+TEST_F(ResumeElsewhere, AHoldKeepsItsOwnLease) {
+  TakeElsewhere("k", 6);
+  KnownHold known = Known("k");
+  known.lease = absl::Seconds(50);
+  EXPECT_EQ(TakeUp(1, 6, {known}).kept.at(0).lease, absl::Seconds(50));
+}
+
+TEST_F(Resume, AHoldLeftByADrainKeepsTheGracePeriodOpen) {
+  Open(1, 6);
+  rig_.Take(1, rig_.MakeAcquire("k", kAlice));
+  Break(1);
+  rig_.Do(Drain{rig_.now(), absl::Seconds(5)});
+  rig_.Pass(absl::Seconds(1));
+  rig_.engine().OnStoreEvent({StoreEvent::Kind::kForgot, {}, {}, ""}, rig_.now());
+  const Output out = rig_.engine().TakeOutput();
+  EXPECT_EQ(std::get<ReclaimedOp>(out.requests.at(0).op).unclaimed_for, absl::Seconds(29));
+}
+
 TEST_F(Resume, ADrainLeavesItToTheNextDaemon) {
-  Open(1, 5);
+  Open(1, 6);
   rig_.Take(1, rig_.MakeAcquire("k", kAlice));
   rig_.Open(7);
   rig_.Take(7, rig_.MakeAcquire("a", kBob));
@@ -314,7 +358,7 @@ TEST_F(Resume, ADrainLeavesItToTheNextDaemon) {
 }
 
 TEST_F(Resume, AtADrainWithoutItsClientItHoldsNothingUp) {
-  Open(1, 5);
+  Open(1, 6);
   rig_.Take(1, rig_.MakeAcquire("k", kAlice));
   Break(1);
   rig_.Do(Drain{rig_.now(), absl::Seconds(5)});

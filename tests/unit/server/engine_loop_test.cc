@@ -6,6 +6,7 @@
 
 #include <atomic>
 #include <condition_variable>
+#include <fstream>
 #include <future>
 #include <mutex>
 #include <set>
@@ -102,14 +103,20 @@ class RemoteStore final : public Store {
     answer_.data = &store_;
     return store_.Start(listener);
   }
-  void Submit(StoreRequest request) override { store_.Submit(std::move(request)); }
-  void Flush() override { uv_async_send(&answer_); }
+  void Submit(StoreRequest request) override {
+    asked_ = true;
+    store_.Submit(std::move(request));
+  }
+  void Flush() override {
+    if (std::exchange(asked_, false)) uv_async_send(&answer_);
+  }
   std::string Describe() const override { return "remote:"; }
   void Stop() override { uv_close(reinterpret_cast<uv_handle_t*>(&answer_), nullptr); }
 
  private:
   uv_loop_s* const loop_;
   uv_async_t answer_{};
+  bool asked_ = false;
   YesStore store_{absl::OkStatus()};
 };
 
@@ -251,27 +258,34 @@ TEST_F(EngineLoopTest, ANudgeMakesATurnUnlessTheThreadIsStuck) {
 
 // Whoever reads from the connections has nobody to wake for an answer. The loop's own thread may be
 // in a turn just then, and sees to it.
+bool IsAsleep(pid_t thread) {
+  std::string status;
+  std::getline(std::ifstream(absl::StrCat("/proc/self/task/", thread, "/stat")), status);
+  return status.at(status.rfind(')') + 2) == 'S';
+}
+
 TEST_F(EngineLoopTest, CallsThatCameTogetherAreAnsweredByWhoTookThem) {
-  auto loop = MakeLoopOn([](uv_loop_s* uv) -> absl::StatusOr<std::unique_ptr<Store>> {
+  pid_t loop_thread = 0;
+  auto loop = MakeLoopOn([&](uv_loop_s* uv) -> absl::StatusOr<std::unique_ptr<Store>> {
+    loop_thread = gettid();
     return std::make_unique<RemoteStore>(uv);
   });
   ASSERT_TRUE(loop->Start().ok());
+  // While the loop's own thread is in an iteration, it does the work itself.
+  std::promise<void> running;
+  loop->InTurn([&] { running.set_value(); });
+  running.get_future().wait();
+  while (!IsAsleep(loop_thread)) std::this_thread::yield();
   loop->HelpHere(true);
   constexpr uint64_t kCalls = 20;
-  int answered_here = 0;
-  for (uint64_t round = 0; round < 100; ++round) {
-    auto sink = std::make_shared<Collector>();
-    const uint64_t channel = loop->NewChannel();
-    Batch batch{channel, sink, {}};
-    for (uint64_t i = 0; i < kCalls; ++i) {
-      batch.commands.push_back(Acquire(channel, round * kCalls + i));
-    }
-    ASSERT_TRUE(loop->Post(std::move(batch)));
-    loop->WorkHere(/*alone=*/false, /*together=*/kCalls);
-    sink->WaitFor(kCalls);
-    if (sink->last_on() == std::this_thread::get_id()) ++answered_here;
-  }
-  EXPECT_GT(answered_here, 0);
+  auto sink = std::make_shared<Collector>();
+  const uint64_t channel = loop->NewChannel();
+  Batch batch{channel, sink, {}};
+  for (uint64_t i = 0; i < kCalls; ++i) batch.commands.push_back(Acquire(channel, i));
+  ASSERT_TRUE(loop->Post(std::move(batch)));
+  loop->WorkHere(/*alone=*/false, /*together=*/kCalls);
+  sink->WaitFor(kCalls);
+  EXPECT_EQ(sink->last_on(), std::this_thread::get_id());
   loop->HelpHere(false);
   loop->Stop();
 }

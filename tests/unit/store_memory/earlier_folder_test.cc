@@ -147,5 +147,28 @@ TEST_F(KilledDaemonsFolderTest, HasHoldsThatAreRenewedAndReleased) {
   }
 }
 
+// "readers" is large enough to be stored in parts (record format 4).
+TEST_F(MemoryStoreTest, AFolderOfReleaseC72b093OpensWhole) {
+  const char* root = std::getenv("HOLDFAST_ROOT");
+  std::filesystem::copy(
+      absl::StrCat(root == nullptr ? "." : root, "/tests/unit/store_memory/c72b093_folder"),
+      options_.folder);
+  options_.boot_id = "503d9bdc-c64e-4800-b41b-72a74eff62db";
+  clock_.now = BootTime::FromNanos(1'555'529'536'721) + absl::Seconds(2);
+  Start();
+  const auto look = [&](const std::string& key) {
+    return std::get<KeyReport>(Do(InspectOp{{"default", key}}).result);
+  };
+  EXPECT_EQ(look("readers").holds, 40u);
+  EXPECT_EQ(look("permit").limit, 2u);
+  EXPECT_GT(look("min-hold").kept_for, absl::Minutes(9));
+  for (const std::string key : {"exclusive", "shared", "permit"}) {
+    const HolderState holder = look(key).holders.at(0);
+    EXPECT_EQ(holder.note, key);
+    Do(Give(Ref(holder.owner, holder.hold_id, key), ReleaseKind::kOne));
+    EXPECT_GT(Token(Ref("carol", "new", key)), holder.token);
+  }
+}
+
 }  // namespace
 }  // namespace holdfast::memory

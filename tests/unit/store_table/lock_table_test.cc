@@ -194,7 +194,7 @@ TEST_F(LockTableTest, UndoTakesBackWhatItNamesAndNothingElse) {
 TEST_F(LockTableTest, NobodyElseRenewsOrReleases) {
   Do<Granted>(Take(Ref("alice", "hold", "key", "s1")));
   HoldRef wrong_epoch = Ref("alice", "hold", "key", "s1");
-  wrong_epoch.epoch = 2;
+  wrong_epoch.epoch = 0;
   for (const HoldRef& wrong :
        {Ref("bob", "hold", "key", "s1"), Ref("alice", "other", "key", "s1"),
         Ref("alice", "hold", "key", "s2"), Ref("alice", "hold", "other", "s1"), wrong_epoch}) {

@@ -196,6 +196,7 @@ NodeStore::SlotPast ClusterStore::PastOf(int slot, const NodeStore& store) const
   past.left = history_.LostFor(slot);
   past.seen = history_.SeenFor(slot);
   past.token = token_;
+  past.max_lease = history_.max_lease();
   return past;
 }
 

@@ -71,6 +71,7 @@ class ClusterStore final : public Store,
   void OnAnswerOf(int slot, bool marked) override;
   void OnElsewhere(int slot, const RedisAddress& address) override;
   void OnDoubt() override { map_keeper_.AskSoon(); }
+  void OnMaxLease(absl::Duration greatest) override { history_.NoteMaxLease(greatest); }
   void HandOver(int slot, std::vector<StoreRequest> requests) override;
   void HandOverLines(int slot, const std::string& life) override;
   void LookFor(const NodeStore& store, const KeyName& name) override;

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "src/base/status.h"
@@ -51,6 +52,16 @@ void NodePast::MeetAgain(int slot, Done done) {
                    });
 }
 
+void NodePast::ReadMaxLease(int slot, std::function<void()> done) {
+  connection_.Call({"HGET", layout_.OfSlot(slot).NodeKey(), state_field::kMaxLease},
+                   [this, done = std::move(done)](const redisReply* reply) {
+                     int64_t millis = 0;
+                     if (reply == nullptr || !absl::SimpleAtoi(TextOf(reply), &millis)) return;
+                     max_lease_ = absl::Milliseconds(millis);
+                     done();
+                   });
+}
+
 void NodePast::Learn(const redisReply& reply, const Done& done) {
   if (!HasCells(reply, met_row::kShape)) {
     // The record's slot has gone. The next one that is opened here takes it.
@@ -65,6 +76,7 @@ void NodePast::Learn(const redisReply& reply, const Done& done) {
   // What is known can only be found to be too good, but for the first time.
   whole_since_ = losses_.empty() ? since : std::max(whole_since_, since);
   losses_ = losses;
+  max_lease_ = absl::Milliseconds(reply.element[met_row::kMaxLease]->integer);
   done(absl::OkStatus());
 }
 

@@ -45,6 +45,10 @@ class NodePast {
   absl::Duration WholeFor() const { return clock_.Now() - whole_since_; }
   // How often it has become another, or has lost data.
   uint32_t lives() const { return lives_; }
+  // The greatest --max-lease among the daemons, as the record last showed it.
+  absl::Duration max_lease() const { return max_lease_; }
+  // Reads only that value, which costs less than MeetAgain.
+  void ReadMaxLease(int slot, std::function<void()> done);
   bool was_replica() const { return promoted_; }
 
  private:
@@ -61,6 +65,7 @@ class NodePast {
   std::string losses_;  // empty: not known
   BootTime whole_since_;
   uint32_t lives_ = 0;
+  absl::Duration max_lease_;
 };
 
 }  // namespace holdfast::redis

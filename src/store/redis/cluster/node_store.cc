@@ -63,12 +63,18 @@ void NodeStore::Meet(const ServerInfo& server, const Opening::Done& done) {
   });
   past_.Meet(server, cluster_.AnySlotOf(*this), [this, done](const absl::Status& met) {
     if (!met.ok()) return done(met);
+    ReportMaxLease();
     tick_timer_.Start(kAskEvery);
     Opening::Outcome outcome;
     outcome.marker = past_.incarnation();
     outcome.why = "each hash slot has a grace of its own";
     done(std::move(outcome));
   });
+}
+
+void NodeStore::ReportMaxLease() {
+  NoteMaxLease(past_.max_lease());
+  cluster_.OnMaxLease(past_.max_lease());
 }
 
 void NodeStore::OnTick() {
@@ -83,6 +89,7 @@ void NodeStore::OnTick() {
   if (asked && ++ticks_ % kTicksPerMeeting == 0 && slot != kNoSlot) {
     past_.MeetAgain(slot, [](const absl::Status&) {});
   }
+  if (asked && slot != kNoSlot) past_.ReadMaxLease(slot, [this] { ReportMaxLease(); });
   connection_.Flush();
 }
 
@@ -233,18 +240,19 @@ void NodeStore::OpenMore() {
 void NodeStore::OpenSlot(int slot) {
   static_assert(call_arg::kMarker == 1 && slot_arg::kNodeWholeFor == 2 &&
                 slot_arg::kWholeFor == 3 && slot_arg::kLosses == 4 && slot_arg::kLeft == 5 &&
-                slot_arg::kSeen == 6 && slot_arg::kVouched == 7 && slot_arg::kToken == 8);
+                slot_arg::kSeen == 6 && slot_arg::kVouched == 7 && slot_arg::kToken == 8 &&
+                slot_arg::kMaxLease == 9);
   const SlotPast past = cluster_.PastOf(slot, *this);
   const bool known = !open_slot_sha_.empty();
-  connection_.Call(
-      {known ? "EVALSHA" : "EVAL", known ? open_slot_sha_ : scripts_.open_slot_text(), "1",
-       layout_.OfSlot(slot).state_key(), past_.incarnation(),
-       absl::StrCat(absl::ToInt64Milliseconds(past.node_whole_for)),
-       absl::StrCat(absl::ToInt64Milliseconds(past.whole_for)), past_.losses(), MillisOr(past.left),
-       MillisOr(past.seen), MillisOr(past.vouched), absl::StrCat(past.token)},
-      [this, slot](const redisReply* reply) {
-        if (reply != nullptr) OnMarker(slot, *reply);
-      });
+  connection_.Call({known ? "EVALSHA" : "EVAL", known ? open_slot_sha_ : scripts_.open_slot_text(),
+                    "1", layout_.OfSlot(slot).state_key(), past_.incarnation(),
+                    absl::StrCat(absl::ToInt64Milliseconds(past.node_whole_for)),
+                    absl::StrCat(absl::ToInt64Milliseconds(past.whole_for)), past_.losses(),
+                    MillisOr(past.left), MillisOr(past.seen), MillisOr(past.vouched),
+                    absl::StrCat(past.token), MillisOr(past.max_lease)},
+                   [this, slot](const redisReply* reply) {
+                     if (reply != nullptr) OnMarker(slot, *reply);
+                   });
 }
 
 void NodeStore::OnMarker(int slot, const redisReply& reply) {

@@ -28,6 +28,7 @@ class NodeStore final : public RedisStore, private SlotGate::Host {
     std::optional<absl::Duration> seen;     // since this daemon last saw its marker somewhere
     std::optional<absl::Duration> vouched;  // since the operator vouched that nobody holds
     int64_t token = 0;                      // the greatest that this daemon has seen
+    absl::Duration max_lease;               // the greatest among the daemons
   };
 
   class Cluster {
@@ -45,6 +46,8 @@ class NodeStore final : public RedisStore, private SlotGate::Host {
     virtual void OnElsewhere(int slot, const RedisAddress& address) = 0;
     // The map of the slots may be wrong.
     virtual void OnDoubt() = 0;
+    // A node reports the greatest --max-lease among the daemons.
+    virtual void OnMaxLease(absl::Duration greatest) = 0;
     // For whoever has the slot now. Nothing of it is in flight here.
     virtual void HandOver(int slot, std::vector<StoreRequest> requests) = 0;
     // So do the lines in which this life of the daemon stands.
@@ -103,6 +106,7 @@ class NodeStore final : public RedisStore, private SlotGate::Host {
   void SkipSlot(std::unique_ptr<Command> command);
   void Refuse(const Command& command, const std::string& why);
   void OnTick();
+  void ReportMaxLease();
   void OpenMore();
 
   Cluster& cluster_;

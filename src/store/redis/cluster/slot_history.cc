@@ -51,4 +51,11 @@ bool SlotHistory::Opened(int slot, uint32_t server, const std::string& marker, b
   return is_news;
 }
 
+void SlotHistory::NoteMaxLease(absl::Duration reported) {
+  const BootTime now = clock_.Now();
+  if (reported < max_lease_ && now < max_lease_seen_ + 2 * max_lease_) return;
+  max_lease_ = reported;
+  max_lease_seen_ = now;
+}
+
 }  // namespace holdfast::redis

@@ -39,6 +39,11 @@ class SlotHistory {
   // Since the last of these; nullopt: there was none.
   std::optional<absl::Duration> SeenFor(int slot) const;
 
+  // A server reports the greatest --max-lease among the daemons. A smaller value replaces a greater
+  // one only after the greater one's leases have ended: the server may have lost its record.
+  void NoteMaxLease(absl::Duration reported);
+  absl::Duration max_lease() const { return max_lease_; }
+
  private:
   struct Use {
     uint32_t server = 0;  // 0: never
@@ -54,6 +59,8 @@ class SlotHistory {
   };
 
   const Clock& clock_;
+  absl::Duration max_lease_;
+  BootTime max_lease_seen_;
   std::vector<Use> uses_;        // by slot
   std::vector<Server> servers_;  // by number
   uint32_t forgettings_ = 0;     // how often holds had to be put back

@@ -16,6 +16,15 @@ local function next_token()
   last_token = token
   return token
 end
+-- The owner's hold in the session of the acquire `ask`, raised to its epoch; or nil, and whether a greater epoch has it.
+local function take_over(lock, v, ask)
+  local h, _, superseded = find_hold(v, ask.owner, ask.who)
+  if h and h.who ~= ask.who then
+    h.who = ask.who
+    call('HSET', lock, FIELD_HOLD .. h.id, record(h))
+  end
+  return h, superseded
+end
 -- #include common_is_many
 local op_parts
 local function known_ops()
@@ -45,7 +54,7 @@ local function single()
 -- #include apply_hold
 -- #include apply_again
 -- #include apply_give
-    single_parts = {take_again = take_again, give = give, taken_up = taken_up}
+    single_parts = {take_again = take_again, give = give}
   end
   return single_parts
 end

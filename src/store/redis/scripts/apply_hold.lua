@@ -1,6 +1,6 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- What a request of apply.lua does to a hold, whether one owner has the key or several may.
--- Needs: call, find, known_ops, match, now, prolonged, record, remembers, sub.
+-- Needs: find, known_ops, now, prolonged, record, remembers, sub.
 
 -- A hold that the acquire `ask` begins, without a count yet.
 local function new_hold(ask)
@@ -18,19 +18,6 @@ local function remember(h, op, attempt)
     h.ops = sub(h.ops, find(h.ops, '\31', 1, true) + 1) -- the oldest one
   elseif parts > OPS_PER_HOLD and known_ops().count(h) > OPS_PER_HOLD then
     known_ops().forget_oldest(h)
-  end
-end
-
--- The owner's hold of the same session under an earlier epoch, from now on under that of `who`; nil: there is none.
-local function taken_up(key, v, owner, who)
-  local epoch, session = match(who, '^(%d+)(\31.*)$')
-  for _, h in ipairs(v.holds) do
-    local earlier, its = match(h.who, '^(%d+)(\31.*)$')
-    if (h.owner or v.owner) == owner and its == session and tonumber(earlier) < tonumber(epoch) then
-      h.who = who
-      call('HSET', key, FIELD_HOLD .. h.id, record(h))
-      return h
-    end
   end
 end
 

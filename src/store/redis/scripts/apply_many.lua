@@ -1,6 +1,6 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Acquires and releases of a key that several may have.
--- Needs: call, find, format, known_ops, match, next_token, now, reclaimed, sub, try, apply_hold, common_answers,
+-- Needs: call, find, format, known_ops, match, next_token, now, reclaimed, sub, take_over, try, apply_hold, common_answers,
 -- common_holders, common_many, common_many_settle, common_modes, common_record, common_renewal.
 
 -- Sets in `v` the mode that an acquire asks for, with its mark and limit.
@@ -82,8 +82,8 @@ local function take_many(key, ask, all, crowd)
   local function flag(letter) return find(flags, letter, 1, true) ~= nil end
   local v = crowd or view_many(all)
   if not v then return {ANSWER_NO_LOCK} end
-  local mine = find_hold(v, owner, ask.who)
-  if flag(FLAG_TAKES_UP) then mine = mine or taken_up(key, v, owner, ask.who) end
+  local mine, superseded = take_over(key, v, ask)
+  if superseded then return row_gone(true, v.counts[owner]) end
   if mine and remembers(mine, ask.op) then
 -- #include apply_share_op
     return granted_many(v, mine, 1)

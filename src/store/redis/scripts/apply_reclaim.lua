@@ -1,6 +1,6 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- A hold that was there before data was lost stands there again (Reclaim in src/base/store_types.h).
--- Needs: call, few, find_hold, format, is_many, last_token, many, match, reclaimed, take_first, take_held, view, view_of,
+-- Needs: call, few, format, is_many, last_token, many, match, reclaimed, take_first, take_held, take_over, view, view_of,
 -- common_answers, common_beside.
 
 -- The greatest token under which the key is held; infinite where a program holds it that knows of none.
@@ -36,8 +36,8 @@ local function put_back(lock, claim, found, narrow, times, under)
   local v = narrow or is_many(found) and many().whole(found) or view(lock, found)
   if not v then return {ANSWER_NO_LOCK} end
   -- Another hold of its session's is one that has ended since.
-  local there = find_hold(v, owner, claim.who)
-  if there and there.id == claim.id then return as_it_is(lock, claim) end
+  local there, superseded = take_over(lock, v, claim)
+  if superseded or there and there.id == claim.id then return as_it_is(lock, claim) end
   reclaimed = under
   local row
   if there then

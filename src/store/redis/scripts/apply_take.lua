@@ -1,7 +1,7 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- An acquire of a key that nobody or one owner has, beyond the common case.
 -- Needs: alive, call, few, find, format, grace, is_many, known_ops, last_token, lines, many, match, next_token, now, now_text, owed,
--- reclaimed, single, sub, tell, try, view_of, common_answers, common_beside, common_holders, common_renewal, common_settle,
+-- reclaimed, single, sub, take_over, tell, try, view_of, common_answers, common_beside, common_holders, common_renewal, common_settle,
 -- common_view.
 
 -- Nobody has the key: an ownership in whichever mode is asked for.
@@ -39,8 +39,8 @@ local function take_held(key, ask, all, crowd)
   local function granted(h, replayed)
     return row_granted(h, tonumber(v.token or 0), v.total, replayed, MODE_EXCLUSIVE, 0)
   end
-  local mine = find_hold(v, owner, ask.who)
-  if flag(FLAG_TAKES_UP) then mine = mine or single().taken_up(key, v, owner, ask.who) end
+  local mine, superseded = take_over(key, v, ask)
+  if superseded then return row_gone(true, v.total) end
   if mine and remembers(mine, ask.op) then
 -- #include apply_share_op
     return granted(mine, 1)

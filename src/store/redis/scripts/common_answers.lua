@@ -3,8 +3,10 @@
 -- from the start. decode.cc knows the same kinds, and takes no row with other cells.
 -- Needs: now.
 local function row_granted(h, token, owner_count, replayed, mode, more_fit)
+  -- A revoked hold ends at its max hold, so others need no search.
+  local revoked = h.deadline == h.max_hold_end and string.match('\31' .. h.ops, REVOCATION_PATTERN)
   return {ANSWER_GRANTED, token, h.id, owner_count, h.count, h.deadline - now, h.max_hold_end > 0 and h.max_hold_end - now or -1,
-    replayed, mode, more_fit, 0} -- the last: others_first (mind_line)
+    replayed, mode, more_fit, 0, revoked and revoked + 0 or 0} -- the 0: others_first (mind_line)
 end
 
 local function row_busy(free_in, rows, mode, handed_to)

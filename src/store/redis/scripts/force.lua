@@ -1,7 +1,7 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- An operator ends holds, or fixes their end.
 -- KEYS: STATE, FIRST_LOCK
--- ARGV: MARKER, FORCE_HOLD_ID, FORCE_IMMEDIATE, FORCE_WITHIN, FORCE_AFTER
+-- ARGV: MARKER, FORCE_HOLD_ID, FORCE_IMMEDIATE, FORCE_WITHIN, FORCE_AFTER, FORCE_REVOCATION, FORCE_EPOCH
 -- Answers ANSWER_FORCED, how many, ms until they are over (-1: never), holders, mode, after which hold to go on; or
 -- ANSWER_NO_LOCK, or ANSWER_NEW_INCARNATION, now, grace ms.
 local few = 24 -- fields of a lock that is read whole at once
@@ -24,13 +24,26 @@ end
 -- #include common_settle
 -- #include common_holders
 local lock, chosen, at_once = KEYS[FIRST_LOCK], ARGV[FORCE_HOLD_ID], ARGV[FORCE_IMMEDIATE] == YES
-local within = tonumber(ARGV[FORCE_WITHIN])
+local within, epoch = tonumber(ARGV[FORCE_WITHIN]), tonumber(ARGV[FORCE_EPOCH])
+
+local function epoch_of(h) return tonumber(match(h.who, '^%d+')) end
+
+local function is_meant(h) return (chosen == '' or h.id == chosen) and not (epoch and epoch_of(h) > epoch) end
+
+-- Records the reason among the ops of a resumable session's hold. The first reason stays.
+local function note_revocation(h)
+  local ops = call('HGET', lock, FIELD_OPS .. h.id) or ''
+  if match('\31' .. ops, REVOCATION_PATTERN) then return end
+  local _, count = string.gsub(ops, '\31', '')
+  if count >= OPS_PER_HOLD then ops = match(ops, '\31(.*)$') end
+  call('HSET', lock, FIELD_OPS .. h.id, ops .. ARGV[FORCE_REVOCATION] .. '\31')
+end
 
 -- Parts the holds into those that are meant and the others.
 local function part(holds)
   local meant, others = {}, {}
   for _, h in ipairs(holds) do
-    local to = (chosen == '' or h.id == chosen) and meant or others
+    local to = is_meant(h) and meant or others
     to[#to + 1] = h
   end
   return meant, others
@@ -41,6 +54,7 @@ local function fix_end(h)
   if within then h.deadline = math.min(h.deadline, now + within) end
   h.max_hold_end = h.deadline
   call('HSET', lock, FIELD_HOLD .. h.id, record(h))
+  if epoch_of(h) > 1 then note_revocation(h) end
   return ends(h)
 end
 
@@ -57,7 +71,7 @@ local function answer(count, over, rows, mode, more, before, after, others)
     send()
   end
   -- Whose hold it was is told at once. A daemon that cuts one of its own knows.
-  if count > 0 and not within then redis.pcall('PUBLISH', prefix .. BESIDE_FORCED, chosen .. '\31' .. lock) end
+  if count > 0 and not within and not epoch then redis.pcall('PUBLISH', prefix .. BESIDE_FORCED, chosen .. '\31' .. lock) end
   return {ANSWER_FORCED, count, over < math.huge and over - now or -1, rows, mode, more or ''}
 end
 

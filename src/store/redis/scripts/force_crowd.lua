@@ -1,7 +1,7 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- The same as force_many of a key that many have, by its index: what is done has to do with the holds that are meant, and
 -- of more than some the rest is for the next call. Each function answers false where the index does not say enough.
--- Needs: answer, at_once, call, chosen, fix_end, lock, now, watched, within, common_crowd, common_holders, common_many,
+-- Needs: answer, at_once, call, chosen, fix_end, is_meant, lock, now, watched, within, common_crowd, common_holders, common_many,
 -- common_many_settle, common_crowd_next, common_publish, common_record.
 local at_a_time = 32 -- holds whose end is fixed in one call
 
@@ -13,7 +13,7 @@ local function force_one_of_crowd()
   if not v then return false end
   local rows, over, mine, place = {}, now, nil, nil
   for i, h in ipairs(v.holds) do
-    if h.id == chosen then mine, place = h, i end
+    if is_meant(h) then mine, place = h, i end
   end
   if v.others + #v.holds == (mine and 1 or 0) then return false end -- what is kept back is not all in the view
   if mine then

@@ -3,17 +3,21 @@
 -- holds may live that the data does not know: it has lost them, or the daemon was told of them elsewhere.
 -- KEYS: STATE, DAEMONS, REPLICAS
 -- ARGV: MARKER (of the server, without an opening), OPEN_NO_GRACE, OPEN_BEFORE, OPEN_LEFT, OPEN_TOKEN, OPEN_LIFE, OPEN_ADDRESS,
--- OPEN_CLOCK
+-- OPEN_CLOCK, OPEN_LAST_MARKER, OPEN_MAX_LEASE
 -- Answers ANSWER_DONE (ANSWER_NEWER_FORMAT: data of a newer format), grace ms, now, why, the marker, whether the grace may
 -- end early, whether the daemon's entry was there and up to date, how old the data was in ms, blind ms, the replicas listed
--- lately.
+-- lately, the greatest max lease, ms until the other daemons have read it.
 local state, inc, before = KEYS[STATE], ARGV[MARKER], ARGV[OPEN_BEFORE]
-local st = redis.call('HMGET', state, STATE_FORMAT, STATE_INCARNATION, STATE_GRACE, STATE_MAX_LEASE, STATE_TOKEN, STATE_OPENING, STATE_EARLY)
+local st = redis.call('HMGET', state, STATE_FORMAT, STATE_INCARNATION, STATE_GRACE, STATE_MAX_LEASE, STATE_TOKEN, STATE_OPENING, STATE_EARLY,
+  STATE_MAX_LEASE_KNOWN)
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
-if st[1] and (tonumber(st[1]) or math.huge) > FORMAT then return {ANSWER_NEWER_FORMAT, 0, now, st[1], '', 0, 0, 0, 0, {}} end
+if st[1] and (tonumber(st[1]) or math.huge) > FORMAT then return {ANSWER_NEWER_FORMAT, 0, now, st[1], '', 0, 0, 0, 0, {}, 0, 0} end
 
-local span = math.max(tonumber(st[4] or 0) or 0, MAX_LEASE)
+local stored_span = tonumber(st[4] or 0) or 0
+-- The store may have lost the greatest max lease with the rest of its data, so each daemon remembers it.
+local lost_since = ARGV[OPEN_LAST_MARKER] ~= '' and ARGV[OPEN_LAST_MARKER] ~= inc .. '/' .. (st[6] or '')
+local span = math.max(stored_span, MAX_LEASE, lost_since and tonumber(ARGV[OPEN_MAX_LEASE]) or 0)
 local grace = tonumber(st[3] or 0) or now + span -- what cannot be read may have been anything
 local why = 'same incarnation'
 local grace_before = grace
@@ -73,7 +77,7 @@ local function doubt_of_daemons()
 end
 
 local life, holds_until, reclaimed = ARGV[OPEN_LIFE], 0, before == '' and st[6]
-local daemons = redis.call('HGETALL', KEYS[DAEMONS])
+local daemons, others = redis.call('HGETALL', KEYS[DAEMONS]), false
 for i = 1, #daemons, 2 do
   local until_then, last_reclaimed = string.match(daemons[i + 1], '^(%d+) (.*)$')
   until_then = tonumber(until_then or 0)
@@ -81,6 +85,8 @@ for i = 1, #daemons, 2 do
     holds_until, reclaimed = until_then, last_reclaimed
   elseif until_then <= now then
     redis.call('HDEL', KEYS[DAEMONS], daemons[i])
+  else
+    others = true
   end
 end
 -- The data that was promoted is as old as its newest list, whatever has been listed since.
@@ -105,6 +111,9 @@ if st[2] ~= inc then
     end
   end
 end
+if st[2] == inc and span > stored_span and grace > 0 and (lost_since or grace > now) then
+  grace, why, early = grace + span - stored_span, 'a daemon has a greater --max-lease', false
+end
 local granted_elsewhere = before ~= '' and before ~= inc and now - ARGV[OPEN_LEFT] + span or 0
 -- Where it has an entry, an early end has waited for it.
 if granted_elsewhere > math.max(grace, now) and not (early and up_to_date) then
@@ -121,7 +130,13 @@ redis.call('HSET', state, STATE_FORMAT, FORMAT, STATE_INCARNATION, inc, STATE_GR
 if tonumber(ARGV[OPEN_TOKEN]) > (tonumber(st[5] or 0) or math.huge) then
   redis.call('HSET', state, STATE_TOKEN, ARGV[OPEN_TOKEN])
 end
+-- The other daemons read a raised value with their next heartbeat (registration.cc has the interval).
+local known_at = tonumber(st[8] or 0) or 0
+if others and MAX_LEASE > stored_span then
+  known_at = now + math.max(math.ceil(stored_span / 10), 1000)
+  redis.call('HSET', state, STATE_MAX_LEASE_KNOWN, string.format(INT, known_at))
+end
 reclaimed = before == '' or reclaimed == opening
 -- #include common_registry
 return {ANSWER_DONE, math.max(0, grace - now), now, why, inc .. '/' .. opening, early and 1 or 0, up_to_date and 1 or 0,
-  now - dated, blind, listed}
+  now - dated, blind, listed, span, span == MAX_LEASE and math.max(0, known_at - now) or 0}

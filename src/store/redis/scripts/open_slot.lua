@@ -6,7 +6,7 @@
 -- ARGV: MARKER (of the server, without an opening), SLOT_NODE_WHOLE_FOR and SLOT_WHOLE_FOR (ms since this server, and since
 -- any of the cluster, may have lost something), SLOT_LOSSES (of this server, when that was known), SLOT_LEFT (ms since this
 -- daemon lost another server that had the slot; or empty), SLOT_SEEN (ms since it saw the marker; or empty), SLOT_VOUCHED (ms since the operator vouched that nobody holds; or
--- empty), SLOT_TOKEN
+-- empty), SLOT_TOKEN, SLOT_MAX_LEASE (ms: the greatest that any node has reported lately)
 -- Answers as open.lua; or ANSWER_NEW_INCARNATION, now, 0: the server has lost data since it was met.
 local state, inc, state_key = KEYS[STATE], ARGV[MARKER], KEYS[STATE]
 -- #include common_unmoved
@@ -15,7 +15,7 @@ local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 if st[1] and (tonumber(st[1]) or math.huge) > FORMAT then return {ANSWER_NEWER_FORMAT, 0, now, st[1], ''} end
 
-local span = math.max(tonumber(st[4] or 0) or 0, MAX_LEASE)
+local span = math.max(tonumber(st[4] or 0) or 0, MAX_LEASE, tonumber(ARGV[SLOT_MAX_LEASE]))
 local grace = tonumber(st[3] or 0) or now + span -- what cannot be read may have been anything
 local why, grace_before = 'same incarnation', grace
 if st[2] ~= inc then

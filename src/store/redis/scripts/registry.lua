@@ -4,7 +4,7 @@
 -- KEYS: STATE, DAEMONS, REPLICAS
 -- ARGV: MARKER, REGISTRY_LIFE, REGISTRY_RECLAIMED, REGISTRY_LEAVES (ms until it holds nothing any more, then it is
 -- forgotten; or nothing)
--- Answers ANSWER_DONE, now, grace ms, whether it may end early, blind ms, the replicas listed lately; or
+-- Answers ANSWER_DONE, now, grace ms, whether it may end early, blind ms, the replicas listed lately, the greatest max lease; or
 -- ANSWER_NEW_INCARNATION, now, grace ms.
 local state_key, life, reclaimed = KEYS[STATE], ARGV[REGISTRY_LIFE], ARGV[REGISTRY_RECLAIMED] == YES
 local time = redis.call('TIME')
@@ -17,8 +17,22 @@ local opening, grace, early = st[2], tonumber(st[3] or 0) or 0, tonumber(st[5] o
 local span, dated = math.max(tonumber(st[4] or 0) or 0, MAX_LEASE), now
 if ARGV[REGISTRY_LEAVES] ~= '' then
   redis.call('HSET', KEYS[DAEMONS], life, string.format(INT, now + ARGV[REGISTRY_LEAVES]) .. ' ')
-  return {ANSWER_DONE, now, 0, 0, 0, {}}
+  return {ANSWER_DONE, now, 0, 0, 0, {}, span}
 end
+
+-- The greatest max lease of the daemons that may still hold something. It ends the name of each; older releases omit it.
+local function greatest_in_use()
+  local greatest, entries = MAX_LEASE, redis.call('HGETALL', KEYS[DAEMONS])
+  for i = 1, #entries, 2 do
+    if tonumber(string.match(entries[i + 1], '^%d+') or 0) > now then
+      greatest = math.max(greatest, tonumber(string.match(entries[i], ':(%d+)$') or span))
+      if greatest >= span then break end
+    end
+  end
+  return greatest
+end
+if span > MAX_LEASE and grace <= now then span = greatest_in_use() end
+if span ~= tonumber(st[4] or 0) then redis.pcall('HSET', state_key, STATE_MAX_LEASE, string.format(INT, span)) end
 -- Said once, it stays; and only with a new word there is something to look for.
 local has_said = string.sub(redis.call('HGET', KEYS[DAEMONS], life) or '', -#opening) == opening
 local newly = reclaimed and not has_said
@@ -40,4 +54,4 @@ if early and newly and grace > now then
     redis.call('HSET', state_key, STATE_GRACE, string.format(INT, grace))
   end
 end
-return {ANSWER_DONE, now, math.max(0, grace - now), early and 1 or 0, blind, listed}
+return {ANSWER_DONE, now, math.max(0, grace - now), early and 1 or 0, blind, listed, span}

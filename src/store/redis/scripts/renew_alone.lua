@@ -17,13 +17,13 @@ local h
 if got[1] and got[2] then
   if got[4] then h = parse_many(id, got[1]) else h = hold_of(id, match(got[1], RECORD_PATTERN)) end
 end
-if not h or h.who ~= who or h.deadline <= now or h.owner and h.owner ~= owner then
+if not h or (epoch_lead(who, h) or -1) < 0 or h.deadline <= now or h.owner and h.owner ~= owner then
   return {ANSWER_HOLD_GONE, call('EXISTS', key), 0}
 end
 if not got[4] then h.delay = whole(got[3] or '0', MAX_NUMBER) or 0 end
 local left = call('PTTL', key)
 if h.with_key and left >= 0 and now + left < h.deadline then h.deadline = now + left end
-h.deadline = prolonged(h.deadline, h.max_hold_end, lease)
+h.who, h.deadline = who, prolonged(h.deadline, h.max_hold_end, lease)
 call('HSET', key, FIELD_HOLD .. id, record(h))
 if got[4] then call('HDEL', key, FIELD_CROWD) end -- the index, which knows an earlier end, counts no more
 if left < ends(h) - now then call('PEXPIREAT', key, format(INT, ends(h))) end

@@ -24,8 +24,8 @@ end
 local function renew_one_of_many(key, owner, id, who, lease)
   local got = redis.pcall('HMGET', key, FIELD_HOLD .. id, owner, FIELD_CROWD)
   local h = type(got[1]) == 'string' and parse_many(id, got[1])
-  if not h or h.owner ~= owner or h.who ~= who or h.deadline <= now or not got[2] then return false end
-  h.deadline = prolonged(h.deadline, h.max_hold_end, lease)
+  if not h or h.owner ~= owner or (epoch_lead(who, h) or -1) < 0 or h.deadline <= now or not got[2] then return false end
+  h.who, h.deadline = who, prolonged(h.deadline, h.max_hold_end, lease)
   call('HSET', key, FIELD_HOLD .. id, record(h))
   local taken, index = ends(h), got[3] and beside(BESIDE_ENDS, key)
   if index then
@@ -73,7 +73,7 @@ local function renew(key, all, owner, id, who, lease)
     if #v.dead > 0 or (#all > 0 and v.total == 0 and v.kept <= now) then settle(key, v) end
     return answer(ANSWER_HOLD_GONE, v.total > 0 and 1 or 0, v.owner == owner and v.total or 0)
   end
-  h.deadline = prolonged(h.deadline, h.max_hold_end, lease)
+  h.who, h.deadline = who, prolonged(h.deadline, h.max_hold_end, lease)
   settle(key, v, {FIELD_HOLD .. id, record(h)})
   answer_renewed(h.deadline, h.max_hold_end)
 end

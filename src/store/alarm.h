@@ -8,7 +8,7 @@
 
 #include "absl/time/time.h"
 
-namespace holdfast::redlock {
+namespace holdfast {
 
 class Alarm {
  public:
@@ -20,4 +20,4 @@ class Alarm {
 // Makes one that calls `ring`.
 using MakeAlarm = std::function<std::unique_ptr<Alarm>(std::function<void()> ring)>;
 
-}  // namespace holdfast::redlock
+}  // namespace holdfast

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "src/engine/key_holders.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "src/base/limits.h"
+#include "src/engine/holds.h"
+
+namespace holdfast::engine {
+
+void KeyHolders::NoteInStore(const Key& key, std::vector<HolderState> holders, BootTime asked) {
+  key.in_store().mine() = {std::move(holders), asked};
+}
+
+void KeyHolders::ForgetInStore(const Key& key, absl::string_view hold_id) {
+  if (key.in_store()->holders.empty()) return;
+  std::erase_if(key.in_store().mine().holders,
+                [&](const HolderState& holder) { return holder.hold_id == hold_id; });
+}
+
+std::vector<HolderState> KeyHolders::Of(const Key& key, BootTime now) {
+  // Beside readers and permits of ours there may be others: the store knows all of them.
+  std::vector<HolderState> holders;
+  const std::vector<HolderState>& in_store = key.in_store()->holders;
+  if (key.holds->empty() ||
+      ((!HeldAlone(key) || key.holds->front()->taken_over) && !in_store.empty())) {
+    const size_t count = std::min(in_store.size(), limits::kMaxHoldersInAnswer);
+    holders.assign(in_store.begin(), in_store.begin() + static_cast<int>(count));
+    return holders;
+  }
+  for (const Hold* hold : *key.holds) {
+    if (holders.size() == limits::kMaxHoldersInAnswer) break;
+    holders.push_back(HolderState{hold->owner, hold->hold_id, hold->session->session_id, hold->mode,
+                                  hold->count, hold->terms->note, now - hold->granted,
+                                  std::max(hold->lease_end - now, absl::ZeroDuration()), false});
+  }
+  return holders;
+}
+
+}  // namespace holdfast::engine

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The soonest lease ends of one session's holds, by lease class, so that a pong costs the same
+// however many locks the session holds. Holds are counted in buckets a small fraction of their
+// lease wide. A reported end is never later than the true one, and earlier by at most that width.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "src/base/clock.h"
+#include "src/engine/commands.h"
+
+namespace holdfast::engine {
+
+// Leases of one class differ by less than an eighth. Never 0.
+uint8_t LeaseClassOf(int64_t lease_ns);
+
+class LeaseEnds {
+ public:
+  struct Entry {
+    uint8_t lease_class = 0;
+    BootTime end;
+    int64_t margin_ns = 0;
+    // The lease reaches the max hold, which the client applies itself: it limits no other hold.
+    bool is_final = false;
+  };
+
+  void Add(const Entry& entry);
+  // The entry must be equal to one that was added.
+  void Remove(const Entry& entry);
+  // Sets the validity in the response to a ping that was received at `received`.
+  void Report(BootTime received, Pong* pong) const;
+
+ private:
+  struct Bucket {
+    uint64_t key = 0;  // the class, then the time; final leases come last in their class
+    size_t holds = 0;
+    BootTime end;  // the earliest; of final leases, the latest
+    int64_t margin_ns = 0;
+  };
+
+  std::vector<Bucket> buckets_;  // sorted by key
+};
+
+}  // namespace holdfast::engine

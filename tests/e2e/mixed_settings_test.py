@@ -1,0 +1,64 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Settings that would weaken mutual exclusion: different --max-lease values, and one Redis listed twice."""
+import os
+
+import pytest
+from support.daemon import Daemon
+from support.redis_cluster import RedisCluster
+from support.redis_server import RedisServer
+from support.requests import Refused, outcome
+from support.unary_client import UnaryClient
+from support.waiting import until
+
+
+def grants_within(daemon, wait):
+    with UnaryClient(daemon.address) as client:
+        try:
+            return outcome(client.try_acquire("k", wait=wait, lease=1)) == "ACQUIRED"
+        except Refused:
+            return False
+
+
+@pytest.mark.parametrize("loss", ["restart", "flush"])
+@pytest.mark.parametrize("leases", [("60s", "1s"), ("1s", "60s")])
+def test_the_grace_period_follows_the_greatest_max_lease(redis_server, leases, loss):
+    with Daemon(redis_server.url, "--no-grace", f"--max-lease={leases[0]}") as first, \
+            Daemon(redis_server.url, f"--max-lease={leases[1]}") as second:
+        long, short = (first, second) if leases[0] == "60s" else (second, first)
+        short.log.wait_for("--max-lease=1m", 10)
+        assert grants_within(long, 5)
+        long.kill()
+        (redis_server.restart if loss == "restart" else redis_server.client.flushall)()
+        assert not grants_within(short, 3)
+
+
+def test_the_grace_period_of_a_cluster_follows_it_too(folder):
+    cluster = RedisCluster(folder)
+    try:
+        with Daemon(cluster.url, "--no-grace", "--max-lease=1s") as short, Daemon(cluster.url, "--no-grace") as long:
+            short.log.wait_for("--max-lease=1m", 10)
+            assert grants_within(long, 5)
+            long.kill()
+            cluster.ask(cluster.owner_of(cluster.slot_of("k")), "FLUSHALL")
+            assert not grants_within(short, 3)
+    finally:
+        cluster.close()
+
+
+def test_a_lowered_max_lease_applies_when_the_last_greater_one_has_left(redis_server):
+    with Daemon(redis_server.url, "--no-grace") as long, Daemon(redis_server.url, "--max-lease=1s") as short:
+        long.program.signal(15)
+        long.program.wait()
+        until(lambda: redis_server.client.hget("holdfast:#state", "max_lease") == b"1000", 10, "the value is lowered")
+        redis_server.client.flushall()
+        assert grants_within(short, 20)
+
+
+def test_a_redlock_refuses_one_server_under_two_names(folder, redis_server):
+    os.symlink(redis_server.socket, f"{folder}/alias.sock")
+    os.mkdir(f"{folder}/other")
+    with RedisServer(f"{folder}/other") as other:
+        url = f"redlock:{redis_server.url},redis+unix://{folder}/alias.sock,{other.url}"
+        with Daemon(url, "--no-grace", ready=False) as daemon:
+            daemon.log.wait_for("are the same server (run id", 10)
+            assert not grants_within(daemon, 0)

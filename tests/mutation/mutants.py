@@ -1,0 +1,34 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Small faults, each of which breaks a guarantee: (name, suite, file, original text, replacement)."""
+
+# A test program and its filter.
+FLEET = ("sim_fleet", "*Promises*")
+SIM = ("sim", "*Promise*")
+REDIS = ("conformance", "*/Redis")
+GRACE = ("redis", "*Grace*")
+
+MUTANTS = [
+    ("upper-bound-promised", FLEET, "step.cc", "if (!view.moments.empty()) BackPromise", "if (false) BackPromise"),
+    ("drain-ends-grace", FLEET, "holds.cc", "std::max(turn_.abandoned_until, hold.lease_end)", "BootTime()"),
+    ("late-resume", FLEET, "resumes.cc", "epoch < session->epoch", "false"),
+    ("unconfirmed-resume-frees", FLEET, "sessions.cc",
+     "command.resume ? TentativeEpoch(command.earlier_epoch) : command.epoch", "command.epoch"),
+    ("former-daemon-renews", FLEET, "reclaim.cc", "= MayHaveMovedUnseen(*hold.session, turn);", "= false;"),
+    ("lower-epoch-wins-reclaim", FLEET, "record_rules.cc",
+     "if (hold.epoch < ref.epoch) earlier", "if (hold.epoch < ref.epoch && !hold.ops.empty()) earlier"),
+    ("resume-revives", FLEET, "holds.cc", "hold.lost = granted.revoked.has_value();", ""),
+    ("short-lease-limits-long", FLEET, "validity.cc", "lease_class_ == 0 && ", ""),
+    ("pong-overpromises", FLEET, "lease_ends.cc", "first->end - received", "first->end - received + absl::Seconds(1)"),
+    ("redlock-token-shrinks", FLEET, "votes.cc", "return OfQuorum(granted, 1, &Granted::token);", "return granted[0]->token;"),
+    ("grant-in-grace", SIM, "lock_table.cc", "if (now < grace_until_) return InGrace", "if (false) return InGrace"),
+    ("renewal-passes-max-hold", SIM, "record_rules.cc", "std::min(now + lease, hold.max_hold_end)", "now + lease"),
+    ("lua-stale-epoch-writes", REDIS, "common_renewal.lua", "lead and lead > 0 then", "lead then"),
+    ("lua-takeover-not-stored", REDIS, "apply_any.lua", "call('HSET', lock, FIELD_HOLD .. h.id, record(h))", ""),
+    ("lua-anyone-releases", REDIS, "apply_whole.lua", " and sub(record, third + 3) == who", ""),
+    ("lua-no-max-hold", REDIS, "common_cut.lua", "then deadline = max_hold_end end", "then end"),
+    ("lua-lease-shrinks", REDIS, "common_prolonged.lua", "deadline > before and deadline or before", "deadline"),
+    ("lua-retry-counts-twice", REDIS, "apply_take.lua", "mine and remembers(mine, ask.op)", "false"),
+    ("lua-one-permit-too-many", REDIS, "apply_many.lua", "taken < v.limit", "taken <= v.limit"),
+    ("lua-revocation-forgotten", REDIS, "force.lua", "then note_revocation(h) end", "then end"),
+    ("lua-grant-in-grace", GRACE, "apply.lua", "in_grace = grace > now", "in_grace = false"),
+]

@@ -1,0 +1,73 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Plants the named mutants, or all, one at a time in a copy of the tree. See README.md."""
+import os
+import pathlib
+import re
+import subprocess
+import sys
+
+from mutants import MUTANTS
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+COPY = ROOT / "build-mutation"
+
+
+def copy_tree():
+    """Unchanged files keep their timestamps, so the build stays incremental. Returns the product's files."""
+    names = subprocess.check_output(["git", "ls-files", "-co", "--exclude-standard"], cwd=ROOT, text=True).splitlines()
+    for stale in [path for top in ("src", "server", "client", "tests") for path in (COPY / top).rglob("*.*")]:
+        if stale.is_file() and not (ROOT / stale.relative_to(COPY)).exists():
+            stale.unlink()
+    for name in names:
+        content, target = (ROOT / name).read_bytes(), COPY / name
+        if not target.exists() or target.read_bytes() != content:
+            target.parent.mkdir(parents=True, exist_ok=True)
+            target.write_bytes(content)
+    if not (COPY / ".deps").exists():
+        (COPY / ".deps").symlink_to(ROOT / ".deps")
+    return [COPY / name for name in names if name.startswith(("src/", "client/lib/"))]
+
+
+def failure_of(suite):
+    """Builds and runs the suite. Returns its first failure, or None if it passes."""
+    program, pattern = suite
+    built = subprocess.run(["ninja", "-C", COPY / "build", program], capture_output=True, text=True, check=False)
+    if built.returncode:
+        sys.exit(built.stdout)
+    ran = subprocess.run([COPY / "build/bin/tests" / program, f"--gtest_filter={pattern}", "--gtest_break_on_failure"],
+                         cwd=COPY, env={**os.environ, "HOLDFAST_SIM_SEEDS": "10000"}, stdin=subprocess.DEVNULL,
+                         capture_output=True, text=True, errors="replace", timeout=1800, check=False)
+    if ran.returncode == 0:
+        return None
+    return (re.findall(r"^.*; replay with .*|^seed \d+: .*", ran.stdout, re.M) or re.findall(r"RUN +\] (.*)", ran.stdout))[-1]
+
+
+def main():
+    chosen = [mutant for mutant in MUTANTS if mutant[0] in sys.argv[1:] or len(sys.argv) == 1]
+    if len(chosen) < len(sys.argv) - 1:
+        sys.exit("unknown mutant; the names are in mutants.py")
+    files = copy_tree()
+    # A mutant then recompiles one source instead of its folder.
+    separate = "|".join(sorted({f"/{mutant[2]}$" for mutant in MUTANTS}))
+    subprocess.run(["cmake", "--preset", "dev", "-DHOLDFAST_WERROR=OFF", "-DCMAKE_CXX_FLAGS_RELWITHDEBINFO=-O1 -DNDEBUG",
+                    f"-DHOLDFAST_SEPARATE={separate}"], cwd=COPY, stdout=subprocess.DEVNULL, check=True)
+    for suite in sorted({mutant[1] for mutant in chosen}):
+        if failure := failure_of(suite):
+            sys.exit(f"{suite[0]} fails without a mutant: {failure}")
+    survivors = []
+    for name, suite, file, old, new in chosen:
+        paths = [path for path in files if path.name == file and path.read_text().count(old) == 1]
+        if len(paths) != 1:
+            sys.exit(f"{name}: {old!r} does not occur exactly once in {file}")
+        original = paths[0].read_text()
+        paths[0].write_text(original.replace(old, new))
+        failure = failure_of(suite)
+        paths[0].write_text(original)
+        print(f"{name:<26} {suite[0]:<12} {failure or 'SURVIVED'}", flush=True)
+        if failure is None:
+            survivors.append(name)
+    sys.exit(f"survived: {', '.join(survivors)}" if survivors else 0)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,86 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Mixes store faults with daemon kills, drains and resumes, and checks the clients' history. See README.md."""
+import argparse
+import json
+import pathlib
+import random
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+
+from movers import Ledger, Mover
+from support.daemon import Daemon
+from support.waiting import boot_now, boot_to, until
+from topologies import KEYS, TOPOLOGIES
+
+HERE = pathlib.Path(__file__).resolve().parent
+LEASE = 5
+CLIENTS = 6
+ROW = "{:<10} {:>12} {:>13} {:>13} {:>7} {:>7} {:>12} {:>12}"
+
+
+def restart_daemons(daemons, stop):
+    """Kills or drains one daemon after another. Returns how many."""
+    restarts = 0
+    while not stop.wait(random.uniform(2, 8)):
+        daemon = random.choice(daemons)
+        daemon.program.signal(random.choice([signal.SIGKILL, signal.SIGTERM]))
+        daemon.program.wait(30)
+        daemon.restart(ready=False)
+        restarts += 1
+    return restarts
+
+
+def wait_for_grants(ledger):
+    wanted = ledger.count("acquire") + 10
+    until(lambda: ledger.count("acquire") >= wanted, 120, "locks are granted")
+    boot_to(boot_now() + 1)
+
+
+def run(topology, faults, histories):
+    """Prints one row, and returns whether the locks were safe."""
+    ledger, stop = Ledger(), threading.Event()
+    with ExitStack() as stack:
+        folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="holdfast-"))
+        url, fault = stack.enter_context(TOPOLOGIES[topology](folder))
+        daemons = [stack.enter_context(Daemon(url, f"--max-lease={LEASE}s", "--drain-limit=1s",
+                                              listen=f"unix://{folder}/{n}.sock"))
+                   for n in range(1 if topology == "embedded" else 3)]
+        movers = [Mover([daemon.address for daemon in daemons], KEYS, LEASE, ledger, stop) for _ in range(CLIENTS)]
+        pool = stack.enter_context(ThreadPoolExecutor(CLIENTS + 1))
+        stack.callback(stop.set)
+        running = [pool.submit(mover.run) for mover in movers]
+        restarts = pool.submit(restart_daemons, daemons, stop)
+        wait_for_grants(ledger)
+        for number in range(faults):
+            fault(number)
+            wait_for_grants(ledger)
+    for client in running:
+        client.result()
+    history = histories / f"{topology}.json"
+    history.write_text(json.dumps(ledger.history))
+    with history.open() as source:
+        checked = subprocess.run([HERE.parents[1] / "scripts/go", "-C", HERE / "checker", "run", "."], stdin=source, check=False)
+    print(ROW.format(topology, faults, restarts.result(), sum(mover.kept for mover in movers), ledger.count("acquire"),
+                     ledger.count("write"), ledger.lost_updates(), "NO" if checked.returncode else "yes"), flush=True)
+    return checked.returncode == 0 and ledger.lost_updates() == 0
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--faults", type=int, default=12, help="store faults on each topology")
+    parser.add_argument("--topology", action="append", choices=TOPOLOGIES, help="repeatable; default: all")
+    parser.add_argument("--histories", type=pathlib.Path, default="build/torture", help="where histories are written")
+    options = parser.parse_args()
+    options.histories.mkdir(parents=True, exist_ok=True)
+    print(ROW.format("", "store faults", "daemon faults", "resumed holds", "grants", "writes", "lost updates", "linearizable"))
+    unsafe = [name for name in options.topology or TOPOLOGIES if not run(name, options.faults, options.histories)]
+    sys.exit(f"unsafe: {', '.join(unsafe)}" if unsafe else 0)
+
+
+if __name__ == "__main__":
+    main()

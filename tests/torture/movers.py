@@ -1,0 +1,97 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Clients that resume their sessions at any daemon while they increment counters under locks."""
+import random
+import threading
+from collections import Counter
+from contextlib import suppress
+
+from support.raw_session import RawSession
+from support.requests import Refused, outcome
+from support.waiting import boot_now
+
+
+class Ledger:
+    """Counters that only the locks protect, and the history for checker/."""
+
+    def __init__(self):
+        self.mutex = threading.Lock()
+        self.counters = Counter()
+        self.history = []
+
+    def record(self, kind, hold, call, returned):
+        self.history.append({"kind": kind, "key": hold.key, "token": hold.token,
+                             "call": int(call * 1e9), "return": int(returned * 1e9)})
+
+    def count(self, kind):
+        return sum(event["kind"] == kind for event in list(self.history))
+
+    def lost_updates(self):
+        return self.count("write") - self.counters.total()
+
+
+class Mover:
+    def __init__(self, addresses, keys, lease, ledger, stop):
+        self._addresses, self._keys, self._lease, self._ledger, self._stop = addresses, keys, lease, ledger, stop
+        self._session = None
+        self._away_until = 0
+        self.kept = 0  # holds that a resume kept
+
+    def run(self):
+        while not self._stop.wait(0.02):
+            with suppress(Refused, TimeoutError):
+                self._stay_connected()
+                if not self._session.ended.done():
+                    self._lock_once()
+        self._session.close()
+
+    def _stay_connected(self):
+        session = self._session
+        if session and not session.ended.done() and (session.draining.done() or random.random() < 0.02):
+            session.break_off()
+            session.ended.result(10)
+            self._away_until = boot_now() + random.choice([0, 0, self._lease / 2])
+        if session and (not session.ended.done() or boot_now() < self._away_until):
+            return
+        resumes = session if session and boot_now() < session.clock.until else None
+        if resumes:
+            resumes.unanswered().clear()  # this client has given those commands up
+        self._session = self._open(resumes)
+        self.kept += len(self._session.opened.kept)
+        if session:
+            session.close()
+        if random.random() < 0.7:
+            self._session.ping()
+        if resumes and random.random() < 0.3:
+            self._open(resumes, pings=False).close()  # an abandoned attempt, arriving late
+
+    def _open(self, resumes, **options):
+        return RawSession(random.choice(self._addresses), resumes=resumes, acks=False, ttl=3, lease=self._lease,
+                          reconnect_grace=self._lease, **options)
+
+    def _lock_once(self):
+        called = boot_now()
+        response = self._session.try_acquire(random.choice(self._keys), wait=1)
+        if outcome(response) != "ACQUIRED":
+            return
+        hold = self._session.holds[response.grant.hold_id]
+        if hold.is_valid(granted := boot_now()):
+            self._ledger.record("acquire", hold, called, granted)
+            last_use = self._work(hold, granted)
+            self._ledger.record("release", hold, last_use, last_use)
+        hold = self._session.holds.get(hold.hold_id, hold)
+        self._session.release(hold)
+
+    def _work(self, hold, last_use):
+        """Reads, waits and writes for a while. Returns when it last relied on the lock."""
+        for _ in range(random.choice([1, 1, 5, 5, 60])):
+            value = self._ledger.counters[hold.key]
+            self._stop.wait(0.03)
+            with suppress(Refused, TimeoutError):
+                self._stay_connected()
+            with self._ledger.mutex:
+                if not hold.is_valid(now := boot_now()) or hold.hold_id not in self._session.holds:
+                    break
+                self._ledger.counters[hold.key] = value + 1
+                self._ledger.record("write", hold, now, now)
+            hold, last_use = self._session.holds[hold.hold_id], now
+        return last_use

@@ -1,0 +1,98 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The previous release (in HOLDFAST_PREVIOUS_BIN) and today's code work together. The fixtures are those of tests/e2e."""
+import json
+import os
+import pathlib
+import signal
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+
+import pytest
+from support.daemon import BIN, Daemon
+from support.etcd_group import EtcdGroup
+from support.process import Program
+from support.raw_session import RawSession
+from support.redis_server import RedisServer
+from support.requests import outcome
+from support.unary_client import UnaryClient
+from support.waiting import stays
+from support.zookeeper_group import ZooKeeperGroup
+
+PREVIOUS = os.environ["HOLDFAST_PREVIOUS_BIN"]
+SERVERS = {"redis": RedisServer, "zookeeper": ZooKeeperGroup, "etcd": EtcdGroup}
+MODES = {"exclusive": {}, "shared": {"mode": "MODE_SHARED"}, "permit": {"mode": "MODE_PERMIT", "limit": 2}}
+both_ways = pytest.mark.parametrize("releases", [(PREVIOUS, BIN), (BIN, PREVIOUS)], ids=["upgrade", "rollback"])
+
+
+@pytest.fixture(params=["embedded", *SERVERS])
+def url(request, folder):
+    if request.param == "embedded":
+        yield f"memory:{folder}/state"
+        return
+    with SERVERS[request.param](folder) as server:
+        yield server.url
+
+
+def previous_cli(daemon, *arguments):
+    return [f"{PREVIOUS}/holdfast", f"--address={daemon.address}", *arguments]
+
+
+def test_the_previous_cli_works_with_todays_daemon(url):
+    with Daemon(url, "--no-grace") as daemon:
+        def run(*arguments):
+            return subprocess.run(previous_cli(daemon, *arguments), capture_output=True, text=True, timeout=30, check=False)
+
+        grant = json.loads(run("--json", "acquire", "k", "--lease=40s").stdout)
+        grant = grant.get("grant", grant)
+        claim = ["k", f"--owner={grant['owner']}", f"--hold-id={grant['hold_id']}"]
+        assert run("run", "k", "--wait=0s", "--", "true").returncode == 124
+        for command in (["ping"], ["inspect", "k"], ["ls"], ["sessions"], ["renew", *claim], ["release", *claim]):
+            done = run(*command)
+            assert done.returncode == 0, done.stderr
+        assert run("run", "k", "--", "sh", "-c", "exit 7").returncode == 7
+
+
+@both_ways
+def test_locks_and_a_running_job_survive_a_change_of_release(url, folder, releases):
+    listen = f"unix://{folder}/daemon.sock"
+    with ExitStack() as stack:
+        before = stack.enter_context(Daemon(url, "--no-grace", listen=listen, programs=releases[0]))
+        with UnaryClient(listen) as client:
+            grants = {key: client.acquire(key, lease=50, note=key, **mode) for key, mode in MODES.items()}
+        job = stack.enter_context(Program(previous_cli(
+            before, "run", "job", "--lease=6s", "--reconnect-grace=20s", "--", "sh", "-c", "echo started; sleep 8")))
+        job.out.wait_for("started", 10)
+        before.program.signal(signal.SIGTERM)
+        assert before.program.wait() == 0
+        stack.enter_context(Daemon(url, listen=listen, programs=releases[1]))
+        client = stack.enter_context(UnaryClient(listen))
+        for key, grant in grants.items():
+            assert [holder.note for holder in client.try_acquire(key).holders] == [key]
+            client.renew(grant)
+            assert client.release(grant) == 0
+            assert client.acquire(key).fencing_token > grant.fencing_token
+        assert job.wait(30) == 0, job.err.text()
+
+
+@both_ways
+def test_a_mixed_pair_shares_locks_and_sessions(shared_store, folder, releases):
+    with ExitStack() as stack:
+        pair = [stack.enter_context(Daemon(shared_store, "--no-grace", programs=programs)) for programs in releases]
+        counter = pathlib.Path(folder, "counter")
+        counter.write_text("0")
+        increment = ["run", "n", "--wait=60s", "--", "sh", "-c", 'n=$(cat "$0"); sleep 0.02; echo $((n + 1)) >"$0"', counter]
+        with ThreadPoolExecutor(4) as pool:
+            list(pool.map(lambda daemon: subprocess.run(previous_cli(daemon, *increment), check=True), pair * 10))
+        assert int(counter.read_text()) == 20
+
+        session = stack.enter_context(RawSession(pair[0].address, lease=3, reconnect_grace=10))
+        holds = [session.acquire(key, **mode) for key, mode in MODES.items()]
+        for daemon, other in (reversed(pair), pair):
+            session.break_off()
+            session = stack.enter_context(RawSession(daemon.address, resumes=session))
+            assert len(session.opened.kept) == len(holds)
+            stays(session.holds[holds[0].hold_id].is_valid, 3.5, "the lock is renewed")
+            with UnaryClient(other.address) as client:
+                assert all(outcome(client.try_acquire(key)) != "ACQUIRED" for key in MODES)
+        assert [session.release(session.holds[hold.hold_id]) for hold in holds] == [0, 0, 0]
