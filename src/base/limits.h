@@ -94,6 +94,8 @@ inline constexpr size_t kMaxQueuedCommands = 1'048'576;  // on the way into one 
 inline constexpr size_t kStepsPerTurn = 128;  // of one client's end, say, before others' turn
 // Of one engine. The others wait here, where they cost little and their order can still change.
 inline constexpr size_t kRenewalsAtOnce = 384;
+// StoreEvent::window: enough to keep a store busy, and little for a renewal to wait behind.
+inline constexpr size_t kStoreWindow = 128;
 inline constexpr size_t kRenewalsPerCall = 48;  // more holds Redis for longer than it saves
 
 // Watching.

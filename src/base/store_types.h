@@ -432,6 +432,9 @@ struct StoreEvent {
   bool watched = false;
   std::shared_ptr<const KeyNews> news = nullptr;
   SharedText server_id = {};  // kUp: identifies the server process, if the store has only one
+  // kUp: how many acquires and releases to have in flight; 0: the store schedules them fairly
+  // itself.
+  size_t window = 0;
 };
 
 }  // namespace holdfast

@@ -80,7 +80,20 @@ absl::Status Bounds::RoomToHold(const Session& session, bool count_tries) const 
 
 absl::Status Bounds::RoomToTake(const Waiter& waiter) const {
   if (waiter.session == 0 || *waiter.is_trying) return absl::OkStatus();
-  absl::Status room = RoomToHold(*sessions_.Find(waiter.session), /*count_tries=*/true);
+  const Session& session = *sessions_.Find(waiter.session);
+  // What an unconfirmed resume takes cannot be undone (CleanupEpoch).
+  if (session.channel == 0 && !session.confirmed()) {
+    return absl::UnavailableError("the session has no stream; resume it first");
+  }
+  absl::Status room = RoomToHold(session, /*count_tries=*/true);
+  // Sessions with fewer holds than the average are not the cause.
+  if (turn_.now < turn_.overloaded_until && !waiter.is_brought &&
+      session.holds->size() >= holds_.all().size() / sessions_.all().size()) {
+    room =
+        Fail(Reason::kLimitReached, "renewals",
+             "renewals are running late, so new locks are refused; retry later, hold fewer locks "
+             "or use longer leases");
+  }
   const bool reenters =
       !room.ok() && holds_.Of(waiter.session, *waiter.key, waiter.command.owner) != nullptr;
   return reenters ? absl::OkStatus() : room;

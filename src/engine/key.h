@@ -130,7 +130,7 @@ struct Key {
   auto queue() const { return Of<Queue, &KeyWork::queue>(); }
   auto places() const { return Of<Places, &KeyWork::places>(); }
   auto tries() const { return Of<Scheduler, &KeyWork::tries>(); }
-  auto in_store() const { return Of<Holds, &KeyWork::in_store>(); }
+  auto in_store() const { return Of<KeyHolders, &KeyWork::in_store>(); }
   auto handed_on() const { return Of<Places, &KeyWork::handed_on>(); }
   auto wakeups() const { return Of<Wakeups, &KeyWork::wakeups>(); }
   auto look() const { return Of<Deadlocks, &KeyWork::look>(); }

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "src/base/limits.h"
-#include "src/engine/holds.h"
+#include "src/engine/hold.h"
 
 namespace holdfast::engine {
 
@@ -24,7 +24,8 @@ std::vector<HolderState> KeyHolders::Of(const Key& key, BootTime now) {
   std::vector<HolderState> holders;
   const std::vector<HolderState>& in_store = key.in_store()->holders;
   if (key.holds->empty() ||
-      ((!HeldAlone(key) || key.holds->front()->taken_over) && !in_store.empty())) {
+      ((!RulesOf(key.holds->front()->mode).alone || key.holds->front()->taken_over) &&
+       !in_store.empty())) {
     const size_t count = std::min(in_store.size(), limits::kMaxHoldersInAnswer);
     holders.assign(in_store.begin(), in_store.begin() + static_cast<int>(count));
     return holders;

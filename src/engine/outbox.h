@@ -129,6 +129,9 @@ class Outbox {
   void Tell(decltype(StoreRequest::op) op);
   // Whose step the answered request was; null: nobody's, or it was answered before.
   const Key* TakeStep(uint64_t request);
+  bool HasRoomForStep() const {
+    return turn_.store_window == 0 || steps_.size() < turn_.store_window;
+  }
   // What it was for else; nothing: it was answered before.
   std::optional<InFlight> TakeInFlight(uint64_t request);
   // One that is under way.

@@ -57,6 +57,7 @@ void Router::OnStoreReply(StoreReply&& reply, BootTime now) {
   }
   if (const Key* const key = p.outbox.TakeStep(reply.id)) {
     OnStepAnswered(*key, reply);
+    p.scheduler.SendQueued();
     return Finish();
   }
   std::optional<InFlight> asked = p.outbox.TakeInFlight(reply.id);
@@ -92,7 +93,7 @@ void Router::OnStoreEvent(const StoreEvent& event, BootTime now) {
   Begin(now);
   switch (event.kind) {
     case StoreEvent::Kind::kUp:
-      parts_.store_health.OnUp();
+      parts_.store_health.OnUp(event.window);
       parts_.watching.Resume();
       break;
     case StoreEvent::Kind::kDown:

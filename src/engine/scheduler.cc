@@ -14,20 +14,10 @@ namespace {
 // So many steps of a key are done with at once without the store; the others after a turn.
 constexpr uint32_t kSkippedAtOnce = 256;
 
-bool GivesBack(const Step& step) {
-  return step.take() == nullptr && !std::holds_alternative<PassOnStep>(step.what);
-}
-
-ReleaseKind KindOf(const Step& step) {
-  if (std::holds_alternative<ReleaseStep>(step.what)) return ReleaseKind::kOne;
-  return std::holds_alternative<GiveBackStep>(step.what) ? ReleaseKind::kAll : ReleaseKind::kUndo;
-}
-
 // A resume raises the session's epoch while its steps are queued.
 uint64_t EpochToSend(const Step& step, const Sessions& sessions) {
-  if (step.ref.epoch == kFixedEpoch || std::holds_alternative<GiveBackStep>(step.what)) {
-    return step.ref.epoch;
-  }
+  const bool fixed = step.ref.epoch == kFixedEpoch;
+  if (fixed || std::holds_alternative<GiveBackStep>(step.what)) return step.ref.epoch;
   const Session* const session = sessions.LatestNamed(step.ref.session);
   const bool same_record = session != nullptr && session->first_epoch <= step.ref.epoch;
   const uint64_t epoch = same_record ? session->epoch : step.ref.epoch;
@@ -59,6 +49,12 @@ void Scheduler::OnTimer(LocalId id) {
   key->tries().mine().skipped = 0;
   agenda_.NoteChange(*key);
   wakeups_.OnTimer(id);
+}
+
+void Scheduler::SendQueued() {
+  while (!queued_.empty() && outbox_.HasRoomForStep()) {
+    if (const Key* const key = keys_.Find(queued_.Pop())) SendNext(*key);
+  }
 }
 
 void Scheduler::TryNext(const Key& key) {
@@ -100,6 +96,7 @@ void Scheduler::SendNext(const Key& key) {
   // The attempt that went with a release which was refused.
   if (list.size() > 1 && std::next(list.begin())->in_flight()) return;
   const StepAt first = list.begin();
+  if (!outbox_.HasRoomForStep()) return queued_.Push(first->ref.session, key.id, GivesBack(*first));
   Send(key, first);
   if (!HandsOver(key, *first) || !bounds_.RoomToTake(*key.queue()->head()).ok()) return;
   // Release and grant are one step: nobody comes between them, and it costs one round trip. Those
@@ -138,10 +135,7 @@ bool Scheduler::SkipProbe(const Key& key, const Step& probe) {
 bool Scheduler::RefuseOverBound(const Step& step) {
   const Waiter* const waiter = step.take() == nullptr ? nullptr : step.take()->waiter;
   if (waiter == nullptr) return false;
-  // What an unconfirmed resume takes cannot be undone (CleanupEpoch).
-  const bool abandoned = queue_.IsOrphan(*waiter) && !sessions_.Find(waiter->session)->confirmed();
-  const absl::Status room =
-      abandoned ? absl::UnavailableError("the resume was abandoned") : bounds_.RoomToTake(*waiter);
+  const absl::Status room = bounds_.RoomToTake(*waiter);
   if (room.ok()) return false;
   queue_.Answer(*waiter, room);
   return true;

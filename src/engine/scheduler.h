@@ -11,6 +11,7 @@
 #include "src/base/store_types.h"
 #include "src/engine/agenda.h"
 #include "src/engine/bounds.h"
+#include "src/engine/fair_queue.h"
 #include "src/engine/keys.h"
 #include "src/engine/outbox.h"
 #include "src/engine/places.h"
@@ -46,6 +47,8 @@ class Scheduler {
   // nothing is going on with it any more.
   void Settle(const Agenda::DueKey& due);
   void OnTimer(LocalId key);
+  // After each response to a step: sends steps that waited for room at the store.
+  void SendQueued();
 
   // ---- Answers of the store to steps, in two halves around the part whose step it was
   // The step, alone; none: it will be repeated, or is nobody's any more.
@@ -84,6 +87,7 @@ class Scheduler {
   Places& places_;
   Queue& queue_;
   Wakeups& wakeups_;
+  FairQueue queued_;
 };
 
 }  // namespace holdfast::engine

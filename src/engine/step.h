@@ -78,6 +78,15 @@ struct Step {
   const ReleaseStep* release() const { return std::get_if<ReleaseStep>(&what); }
 };
 
+inline bool GivesBack(const Step& step) {
+  return step.take() == nullptr && !std::holds_alternative<PassOnStep>(step.what);
+}
+
+inline ReleaseKind KindOf(const Step& step) {
+  if (std::holds_alternative<ReleaseStep>(step.what)) return ReleaseKind::kOne;
+  return std::holds_alternative<GiveBackStep>(step.what) ? ReleaseKind::kAll : ReleaseKind::kUndo;
+}
+
 using StepList = std::list<Step>;
 using StepAt = StepList::const_iterator;
 

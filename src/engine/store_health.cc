@@ -5,7 +5,8 @@
 
 namespace holdfast::engine {
 
-void StoreHealth::OnUp() {
+void StoreHealth::OnUp(size_t window) {
+  turn_.store_window = window;
   turn_.store_up = true;
   chores_.Begin({.kind = Chore::Kind::kStoreUp});
   if (reclaims_.is_listing()) chores_.Begin({.kind = Chore::Kind::kReclaim});

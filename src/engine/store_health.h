@@ -31,7 +31,7 @@ class StoreHealth {
         scheduler_(*scheduler),
         reclaims_(*reclaims) {}
 
-  void OnUp();
+  void OnUp(size_t window);
   void OnDown(const std::string& why);
   void OnForgot();
   void OnGrace(absl::Duration remaining);

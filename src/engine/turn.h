@@ -37,6 +37,8 @@ struct Turn {
   uint32_t store_life = 1;  // another one may lack holds of before: MayBeForgotten (reclaim.h)
   StoreFailure store_down{StoreFailureKind::kUnreachable, false, ""};  // why it is not up
   BootTime grace_until;
+  size_t store_window = 0;    // StoreEvent::window
+  BootTime overloaded_until;  // renewals ran late; set by Watchdog
 
   // Until when a client may rely on a hold that this daemon no longer serves. Set by Holds.
   BootTime abandoned_until;

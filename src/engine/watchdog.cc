@@ -18,6 +18,9 @@ namespace {
 constexpr absl::Duration kMaxRenewalPause = absl::Seconds(1);
 // At holds that waited, for each answer, unless it was the last one.
 constexpr int kMostLooks = 64;
+// A renewal this late leaves half of the lease to recover, during which new locks are refused.
+constexpr int64_t kLatePartOfLease = 6;
+constexpr absl::Duration kOverloadPause = absl::Seconds(1);
 // So many stay in the processor's cache.
 constexpr size_t kHoldsInCache = 4096;
 
@@ -119,6 +122,10 @@ void Watchdog::Look(const Hold& hold) {
     if (holds_.Find(id) == nullptr) return;  // nobody knew of it
     if (reason == LossReason::kFeedMissed) Revoke(hold);
   } else if (!hold.renewal->under_way && hold.renewal->at <= turn_.now && !hold.being_released()) {
+    const bool late =
+        turn_.now.nanos() - hold.renewal->at.nanos() > hold.lease_ns / kLatePartOfLease;
+    if (late && holds_.all().size() > limits::kRenewalsAtOnce)
+      turn_.overloaded_until = turn_.now + kOverloadPause;
     if (under_way_ >= turn_.options.renewals_at_once) {
       Postpone(hold);
     } else {

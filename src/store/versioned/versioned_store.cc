@@ -216,6 +216,7 @@ void VersionedStore::Tell(StoreEvent::Kind kind, const std::string& detail) {
   StoreEvent event;
   event.kind = kind;
   event.detail = detail;
+  event.window = limits::kStoreWindow;
   listener_->OnStoreEvent(std::move(event));
 }
 

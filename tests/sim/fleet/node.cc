@@ -115,7 +115,12 @@ void Node::OnStoreReply(StoreReply reply) {
   engine_.OnStoreReply(std::move(reply), process_.Now());
 }
 
-void Node::OnStoreEvent(StoreEvent event) { engine_.OnStoreEvent(event, process_.Now()); }
+void Node::OnStoreEvent(StoreEvent event) {
+  // With three keys, only a tiny window is ever full.
+  if (event.kind == StoreEvent::Kind::kUp)
+    event.window = static_cast<size_t>(world_->Between(0, 2));
+  engine_.OnStoreEvent(event, process_.Now());
+}
 
 void Node::Submit(StoreRequest request) {
   std::visit(

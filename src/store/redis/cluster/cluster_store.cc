@@ -192,7 +192,9 @@ void ClusterStore::NoteUp(const std::string& detail) {
     why_down_.clear();
     if (!vouched_at_.has_value()) vouched_at_ = clock_.Now();
   }
-  Emit({StoreEvent::Kind::kUp, {}, {}, detail});
+  StoreEvent up{StoreEvent::Kind::kUp, {}, {}, detail};
+  up.window = 2 * limits::kStoreWindow;  // requests for new slots bypass the backlog of their node
+  Emit(std::move(up));
   const absl::Duration grace = grace_until_ - clock_.Now();
   if (grace > absl::ZeroDuration()) {
     Emit({StoreEvent::Kind::kGrace, {}, grace, "a server of the cluster may have lost data"});
