@@ -27,10 +27,11 @@ struct Renewal {
   RenewalNote note = {};                     // as the store said with the latest one
   uint16_t number = 0;                       // tells the latest ones apart
   bool under_way = false;
-  bool reclaims = false;  // it puts the hold back, which the store did not have
-  bool waits = false;     // it is due, and the store has enough of them to do
-  bool again = false;     // another is due as soon as this one is answered
-  bool revokes = false;   // the hold is lost, and the store has not recorded that yet
+  bool reclaims = false;    // it puts the hold back, which the store did not have
+  bool waits = false;       // it is due, and the store has enough of them to do
+  bool sets_count = false;  // it also writes the count that this daemon knows
+  bool again = false;       // another is due as soon as this one is answered
+  bool revokes = false;     // the hold is lost, and the store has not recorded that yet
 };
 
 // Its worker has promised to feed it.

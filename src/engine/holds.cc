@@ -40,7 +40,8 @@ void MoveLeaseEnd(Hold& hold, BootTime lease_end, const Turn& turn) {
   // After a failover the store may show the hold with an earlier deadline than its client knows.
   const bool covers_promise =
       lease_end.nanos() >= hold.lease_end.nanos() - SafetyMarginNs(hold.lease_ns) / 2;
-  if (covers_promise) hold.seen_in = turn.store_life;
+  const bool has_count = !hold.reentered || hold.renewal->sets_count || hold.seen_in == 0;
+  if (covers_promise && has_count) hold.seen_in = turn.store_life;
   hold.lease_end = std::max(hold.lease_end, lease_end);
 }
 

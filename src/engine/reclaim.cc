@@ -6,13 +6,6 @@
 namespace holdfast::engine {
 namespace {
 
-// Whether the client may have moved on without the store showing it: this daemon's resume was never
-// confirmed, or the store has lost data since the stream broke.
-bool MayHaveMovedUnseen(const Session& session, const Turn& turn) {
-  return session.channel == 0 && session.resumable() &&
-         (!session.confirmed() || session.broke_in != turn.store_life);
-}
-
 absl::Duration LeaseToRequest(const Hold& hold, const Turn& turn) {
   const bool for_nobody = MayHaveMovedUnseen(*hold.session, turn);
   if (!for_nobody && hold.seen_in == turn.store_life) return hold.lease();
@@ -42,6 +35,11 @@ bool HoldsForSure(const Key& key, absl::string_view owner, const Turn& turn) {
     return hold->owner == owner && hold->seen_in == turn.store_life && !hold->lost &&
            !hold->being_released() && turn.now < hold->lease_end;
   });
+}
+
+bool MayHaveMovedUnseen(const Session& session, const Turn& turn) {
+  return session.channel == 0 && session.resumable() &&
+         (!session.confirmed() || session.broke_in != turn.store_life);
 }
 
 RenewOp Renewing(const Hold& hold, const Turn& turn) {

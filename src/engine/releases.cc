@@ -91,11 +91,12 @@ void Releases::FinishUnknown(const ReleaseStep& release) {
 void Releases::OnReleased(const Key& key, const Step& step, const StoreReply& reply) {
   const Hold* hold = holds_.Find(step.hold);
   const auto* released = std::get_if<Released>(&reply.result);
-  if (hold != nullptr && released != nullptr && released->hold_count == 0 && hold->count > 1 &&
+  if (hold != nullptr && hold->reentered && released != nullptr && !released->unchanged &&
       MayBeForgotten(*hold, turn_)) {
-    // The store had lost a re-entry, so the client still holds the lock.
+    // The store may have lost a re-entry or a release, so this daemon's count is the right one.
     holds_.EndRelease(*hold);
-    return OnGone(step, HoldGone{false, released->owner_count}, hold);
+    if (hold->count == 1 && released->hold_count > 0) steps_.GiveBack(*hold, hold->session->epoch);
+    return OnGone(step, HoldGone{false, released->owner_count - released->hold_count}, hold);
   }
   if (hold != nullptr) {
     holds_.EndRelease(*hold,

@@ -129,8 +129,9 @@ void Watchdog::Look(const Hold& hold) {
     if (under_way_ >= turn_.options.renewals_at_once) {
       Postpone(hold);
     } else {
-      Send(hold, Renewing(hold, turn_),
-           /*reclaims=*/false);
+      RenewOp renewal = Renewing(hold, turn_);
+      hold.renewal.mine().sets_count = renewal.agreed.has_value();
+      Send(hold, std::move(renewal), /*reclaims=*/false);
     }
   }
   Arm(hold);
@@ -182,6 +183,7 @@ void Watchdog::OnGone(const Hold& hold, const HoldGone& gone, bool reclaimed) {
     renewal.at = turn_.now + PauseOf(hold);
     return Arm(hold);
   }
+  renewal.sets_count = true;
   Send(hold, Reclaiming(hold, turn_), /*reclaims=*/true);
   Arm(hold);
 }
@@ -211,6 +213,7 @@ void Watchdog::NoteRenewed(ForRenewal asked, const StoreReply& reply) {
     if (hold->lost) return CutLease(*hold, {});
     if (!Extend(*hold, sent, *renewed)) return;
     renewal.note = renewed->note;
+    renewal.sets_count = false;
     renewal.at = hold->at_max_hold() ? hold->terms->max_hold_end : DueAfter(*hold, sent);
     if (hold->seen_in != turn_.store_life) renewal.at = turn_.now + PauseOf(*hold);
     if (renewal.again) renewal.at = turn_.now;
@@ -239,9 +242,11 @@ void Watchdog::RenewNow(const Hold& hold) {
 }
 
 void Watchdog::Revoke(const Hold& hold) {
-  if (!hold.session->resumable()) return;
-  hold.renewal.mine().revokes = true;
-  if (hold.renewal->under_way) return;
+  // The feeds of a client that has moved go to its new daemon.
+  const bool doubtful =
+      hold.loss == LossReason::kFeedMissed && MayHaveMovedUnseen(*hold.session, turn_);
+  hold.renewal.mine().revokes = hold.session->resumable() && !doubtful;
+  if (!hold.renewal->revokes || hold.renewal->under_way) return;
   ForceOp revoke{hold.key->name, hold.hold_id, /*immediate=*/false};
   revoke.reason = hold.loss;
   revoke.epoch = hold.session->epoch;
