@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/front/grpc_server.h"
+#include "server/grpc_server.h"
 
 #include <grpcpp/security/server_credentials.h>
 #include <grpcpp/server.h>
@@ -11,12 +11,12 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
-#include "server/front/connection_acceptor.h"
-#include "server/front/known_socket.h"
 #include "server/front/services.h"
-#include "server/front/tls_credentials.h"
-#include "server/open_files.h"
-#include "server/repeater.h"
+#include "server/net/connection_acceptor.h"
+#include "server/net/known_socket.h"
+#include "server/net/tls_credentials.h"
+#include "server/process/open_files.h"
+#include "server/process/repeater.h"
 #include "server/standard/health_service.h"
 #include "server/standard/reflection_service.h"
 

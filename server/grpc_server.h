@@ -9,10 +9,10 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "server/config/tls_files.h"
 #include "server/front/front.h"
-#include "server/front/listen_socket.h"
-#include "server/grpc_thread.h"
-#include "server/tls_files.h"
+#include "server/loop/grpc_thread.h"
+#include "server/net/listen_socket.h"
 
 namespace holdfast::server {
 

@@ -12,10 +12,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/mutex.h"
+#include "server/config/options.h"
+#include "server/config/tls_files.h"
 #include "server/daemon.h"
-#include "server/options.h"
-#include "server/tls_files.h"
-#include "server/version.h"
+#include "server/process/version.h"
 
 // How jemalloc is to go about it (jemalloc(3)). What a crowd of clients needed goes back to the
 // system soon, on a thread of jemalloc's own: glibc's malloc_trim would keep all others from the

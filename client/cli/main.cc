@@ -7,8 +7,8 @@
 #include <variant>
 #include <vector>
 
-#include "client/cli/commands.h"
-#include "client/cli/options.h"
+#include "client/cli/commands/commands.h"
+#include "client/cli/common/options.h"
 
 int main(int argc, char** argv) {
   using namespace holdfast::cli;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/front/convert.h"
+#include "server/codec/convert.h"
 
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"

@@ -17,7 +17,7 @@
 #include "holdfast/v1/lock.pb.h"
 #include "holdfast/v1/requests.pb.h"
 #include "holdfast/v1/session.pb.h"
-#include "src/engine/commands.h"
+#include "src/engine/api/commands.h"
 
 namespace holdfast::server {
 

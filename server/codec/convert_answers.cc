@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The way out: answers, events and errors as messages.
-#include "server/front/convert.h"
+#include "server/codec/convert.h"
 #include "src/base/limits.h"
 #include "src/base/names.h"
 #include "src/base/status.h"

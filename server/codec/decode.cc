@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/front/decode.h"
+#include "server/codec/decode.h"
 
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/unknown_field_set.h>
@@ -10,7 +10,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "server/front/field_count.h"
+#include "server/codec/field_count.h"
 #include "src/base/limits.h"
 #include "src/base/names.h"
 #include "src/base/status.h"

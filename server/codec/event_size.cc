@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/front/event_size.h"
+#include "server/codec/event_size.h"
 
 #include <variant>
 #include <vector>

@@ -7,7 +7,7 @@
 
 #include <cstddef>
 
-#include "src/engine/commands.h"
+#include "src/engine/api/commands.h"
 
 namespace holdfast::server {
 

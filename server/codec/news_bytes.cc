@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/front/news_bytes.h"
+#include "server/codec/news_bytes.h"
 
 #include <utility>
 
 #include "holdfast/v1/lock.pb.h"
-#include "server/front/convert.h"
+#include "server/codec/convert.h"
 
 namespace holdfast::server {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/byte_size.h"
+#include "server/config/byte_size.h"
 
 #include <cmath>
 #include <cstdint>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/option_table.h"
+#include "server/config/option_table.h"
 
 #include <unistd.h>
 
@@ -10,9 +10,9 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
-#include "server/byte_size.h"
-#include "server/store_factory.h"
-#include "server/store_spelling.h"
+#include "server/config/byte_size.h"
+#include "server/config/store_factory.h"
+#include "server/config/store_spelling.h"
 #include "src/base/count_text.h"
 #include "src/base/durations.h"
 #include "src/base/limits.h"

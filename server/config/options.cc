@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/options.h"
+#include "server/config/options.h"
 
 #include <cstdlib>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "server/option_table.h"
-#include "server/store_factory.h"
+#include "server/config/option_table.h"
+#include "server/config/store_factory.h"
 #include "src/base/status.h"
 
 namespace holdfast::server {

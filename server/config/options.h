@@ -19,8 +19,8 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "absl/types/span.h"
-#include "server/front/client_socket.h"
-#include "server/log.h"
+#include "server/config/connection_limits.h"
+#include "server/process/log.h"
 #include "src/base/limits.h"
 #include "src/engine/engine.h"
 

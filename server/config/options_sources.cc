@@ -8,7 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "server/option_table.h"
+#include "server/config/option_table.h"
 #include "src/base/empty_values.h"
 #include "src/base/status.h"
 

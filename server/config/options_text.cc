@@ -10,9 +10,9 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
-#include "server/option_table.h"
-#include "server/store_factory.h"
-#include "server/version.h"
+#include "server/config/option_table.h"
+#include "server/config/store_factory.h"
+#include "server/process/version.h"
 #include "src/base/edit_distance.h"
 
 namespace holdfast::server {

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/reload.h"
+#include "server/config/reload.h"
 
 #include <string>
 #include <vector>
 
 #include "absl/strings/str_join.h"
-#include "server/log.h"
-#include "server/systemd.h"
+#include "server/process/log.h"
+#include "server/process/systemd.h"
 
 namespace holdfast::server {
 namespace {

@@ -4,8 +4,8 @@
 #include <functional>
 
 #include "absl/status/statusor.h"
-#include "server/options.h"
-#include "server/tls_files.h"
+#include "server/config/options.h"
+#include "server/config/tls_files.h"
 
 namespace holdfast::server {
 

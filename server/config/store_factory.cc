@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/store_factory.h"
+#include "server/config/store_factory.h"
 
 #include <algorithm>
 #include <cstdlib>
@@ -10,14 +10,14 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "server/log.h"
+#include "server/process/log.h"
 #include "src/base/edit_distance.h"
 #include "src/base/status.h"
 #include "src/store/etcd/etcd_service.h"
 #include "src/store/etcd/etcd_url.h"
 #include "src/store/memory/memory_store.h"
+#include "src/store/redis/net/redis_url.h"
 #include "src/store/redis/redis_store.h"
-#include "src/store/redis/redis_url.h"
 #include "src/store/redlock/redlock_store.h"
 #include "src/store/versioned/versioned_store.h"
 #include "src/store/zookeeper/zookeeper_service.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/store_spelling.h"
+#include "server/config/store_spelling.h"
 
 #include <map>
 #include <set>
@@ -12,7 +12,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
-#include "server/store_factory.h"
+#include "server/config/store_factory.h"
 #include "src/store/url.h"
 
 namespace holdfast::server {

@@ -10,7 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
-#include "server/store_factory.h"
+#include "server/config/store_factory.h"
 
 namespace holdfast::server {
 namespace {

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/tls_files.h"
+#include "server/config/tls_files.h"
 
 #include <fstream>
 #include <iterator>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "server/log.h"
+#include "server/process/log.h"
 #include "src/base/status.h"
 
 namespace holdfast::server {

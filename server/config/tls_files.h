@@ -11,8 +11,8 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "server/options.h"
-#include "server/repeater.h"
+#include "server/config/options.h"
+#include "server/process/repeater.h"
 #include "src/base/pem.h"
 
 namespace holdfast::server {

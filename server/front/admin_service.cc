@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "holdfast/v1/admin.grpc.pb.h"
-#include "server/front/convert.h"
-#include "server/front/decode.h"
+#include "server/codec/convert.h"
+#include "server/codec/decode.h"
 #include "server/front/encode_result.h"
 #include "server/front/paged_call.h"
 #include "server/front/services.h"
 #include "server/front/unary_call.h"
-#include "server/log.h"
+#include "server/process/log.h"
 #include "server/rpc/short_call.h"
 
 namespace holdfast::server {

@@ -15,9 +15,9 @@
 #include <string>
 
 #include "absl/container/flat_hash_map.h"
-#include "server/byte_budget.h"
 #include "server/front/bulk_thread.h"
-#include "server/front/client_socket.h"
+#include "server/loop/byte_budget.h"
+#include "server/net/client_socket.h"
 #include "src/base/shared_text.h"
 
 struct grpc_auth_context;

@@ -3,8 +3,8 @@
 // The bytes of a unary call's answer.
 #pragma once
 
-#include "server/front/convert.h"
-#include "server/front/decode.h"
+#include "server/codec/convert.h"
+#include "server/codec/decode.h"
 #include "server/front/unary_call.h"
 
 namespace holdfast::server {

@@ -2,7 +2,7 @@
 #include "server/front/front.h"
 
 #include "absl/strings/str_cat.h"
-#include "server/front/convert.h"
+#include "server/codec/convert.h"
 #include "src/base/status.h"
 
 namespace holdfast::server {

@@ -12,10 +12,11 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
-#include "server/engine_loop.h"
+#include "server/codec/news_bytes.h"
+#include "server/config/connection_limits.h"
 #include "server/front/bulk_thread.h"
 #include "server/front/connection.h"
-#include "server/front/news_bytes.h"
+#include "server/loop/engine_loop.h"
 #include "src/base/clock.h"
 #include "src/base/limits.h"
 
@@ -39,10 +40,6 @@ struct Front {
   // daemon's own limit.
   std::function<void(std::optional<absl::Duration> limit)> drain = nullptr;
 };
-
-// After so long without an answer to its pings a connection is closed by our side. TCP gives up on
-// unacknowledged data after the same time (listen_socket.cc).
-inline constexpr absl::Duration kKeepaliveTimeout = absl::Seconds(20);
 
 // Answers stay well below the 4 MiB that gRPC's clients accept by default.
 inline constexpr size_t kMaxAnswerBytes = 1 << 20;

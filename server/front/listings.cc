@@ -7,8 +7,8 @@
 
 #include "holdfast/v1/admin.pb.h"
 #include "holdfast/v1/lock.pb.h"
-#include "server/front/convert.h"
-#include "server/front/decode.h"
+#include "server/codec/convert.h"
+#include "server/codec/decode.h"
 #include "server/front/paged_call.h"
 
 namespace holdfast::server {

@@ -3,8 +3,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "holdfast/v1/lock.grpc.pb.h"
-#include "server/front/convert.h"
-#include "server/front/decode.h"
+#include "server/codec/convert.h"
+#include "server/codec/decode.h"
 #include "server/front/encode_result.h"
 #include "server/front/paged_call.h"
 #include "server/front/session_stream.h"

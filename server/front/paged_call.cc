@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/front/paged_call.h"
 
-#include "server/front/event_size.h"
+#include "server/codec/event_size.h"
 #include "src/base/status.h"
 
 namespace holdfast::server {

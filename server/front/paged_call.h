@@ -10,8 +10,8 @@
 #include <optional>
 
 #include "absl/status/statusor.h"
-#include "server/engine_loop.h"
 #include "server/front/front.h"
+#include "server/loop/engine_loop.h"
 #include "server/rpc/server_call.h"
 
 namespace holdfast::server {

@@ -9,7 +9,7 @@
 #include "absl/hash/hash.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
-#include "server/random_ids.h"
+#include "server/process/random_ids.h"
 #include "src/base/epoch.h"
 #include "src/base/limits.h"
 

@@ -4,7 +4,7 @@
 #include <google/protobuf/arena.h>
 
 #include "absl/strings/str_cat.h"
-#include "server/front/convert.h"
+#include "server/codec/convert.h"
 #include "server/front/session_stream.h"
 #include "src/base/limits.h"
 #include "src/base/names.h"

@@ -4,9 +4,9 @@
 #include <google/protobuf/arena.h>
 
 #include "absl/strings/str_cat.h"
-#include "server/front/convert.h"
-#include "server/front/event_size.h"
-#include "server/log.h"
+#include "server/codec/convert.h"
+#include "server/codec/event_size.h"
+#include "server/process/log.h"
 #include "src/base/limits.h"
 #include "src/base/status.h"
 

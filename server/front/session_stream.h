@@ -32,11 +32,11 @@
 #include <vector>
 
 #include "holdfast/v1/session.pb.h"
-#include "server/engine_loop.h"
-#include "server/front/decode.h"
+#include "server/codec/decode.h"
 #include "server/front/front.h"
 #include "server/front/id_ranges.h"
 #include "server/front/resume_secret.h"
+#include "server/loop/engine_loop.h"
 #include "server/rpc/server_call.h"
 
 namespace holdfast::server {

@@ -10,10 +10,10 @@
 #include <memory>
 #include <vector>
 
-#include "server/engine_loop.h"
 #include "server/front/front.h"
+#include "server/loop/engine_loop.h"
 #include "server/rpc/server_call.h"
-#include "src/engine/commands.h"
+#include "src/engine/api/commands.h"
 
 namespace holdfast::server {
 

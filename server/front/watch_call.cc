@@ -4,9 +4,9 @@
 #include <vector>
 
 #include "holdfast/v1/lock.pb.h"
-#include "server/front/convert.h"
-#include "server/front/decode.h"
-#include "server/front/event_size.h"
+#include "server/codec/convert.h"
+#include "server/codec/decode.h"
+#include "server/codec/event_size.h"
 
 namespace holdfast::server {
 

@@ -11,8 +11,8 @@
 #include <mutex>
 #include <optional>
 
-#include "server/engine_loop.h"
 #include "server/front/front.h"
+#include "server/loop/engine_loop.h"
 #include "server/rpc/server_call.h"
 
 namespace holdfast::server {

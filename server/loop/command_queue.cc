@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/command_queue.h"
+#include "server/loop/command_queue.h"
 
 #include <algorithm>
 #include <utility>

@@ -14,7 +14,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/types/span.h"
-#include "server/engine_loop.h"
+#include "server/loop/engine_loop.h"
 
 namespace holdfast::server {
 

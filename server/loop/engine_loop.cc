@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/engine_loop.h"
+#include "server/loop/engine_loop.h"
 
 #include <algorithm>
 #include <utility>
 
-#include "server/engine_loop_impl.h"
+#include "server/loop/engine_loop_impl.h"
 
 namespace holdfast::server {
 namespace {

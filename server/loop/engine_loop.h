@@ -26,9 +26,9 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
-#include "server/byte_budget.h"
+#include "server/loop/byte_budget.h"
 #include "src/base/clock.h"
-#include "src/engine/commands.h"
+#include "src/engine/api/commands.h"
 #include "src/engine/engine.h"
 #include "src/store/store.h"
 

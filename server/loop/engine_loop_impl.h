@@ -16,10 +16,10 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "server/command_queue.h"
-#include "server/engine_loop.h"
-#include "server/shared_loop.h"
-#include "server/write_probe.h"
+#include "server/loop/command_queue.h"
+#include "server/loop/engine_loop.h"
+#include "server/loop/shared_loop.h"
+#include "server/loop/write_probe.h"
 #include "src/base/limits.h"
 
 namespace holdfast::server {

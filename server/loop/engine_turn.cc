@@ -4,8 +4,8 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
-#include "server/engine_loop_impl.h"
-#include "server/log.h"
+#include "server/loop/engine_loop_impl.h"
+#include "server/process/log.h"
 #include "src/base/durations.h"
 #include "src/base/status.h"
 

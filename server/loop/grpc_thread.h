@@ -6,7 +6,7 @@
 
 #include <grpcpp/server_builder.h>
 
-#include "server/engine_loop.h"
+#include "server/loop/engine_loop.h"
 #include "server/rpc/completion_thread.h"
 #include "src/base/grpc_queue.h"
 

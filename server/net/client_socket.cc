@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/front/client_socket.h"
+#include "server/net/client_socket.h"
 
 #include <arpa/inet.h>
 #include <linux/tcp.h>
@@ -14,7 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
-#include "server/log.h"
+#include "server/process/log.h"
 
 namespace holdfast::server {
 namespace {

@@ -21,7 +21,8 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/string_view.h"
-#include "server/front/known_socket.h"
+#include "server/config/connection_limits.h"
+#include "server/net/known_socket.h"
 #include "src/base/limits.h"
 
 namespace holdfast::server {
@@ -35,12 +36,6 @@ inline constexpr uint64_t kMaxUnansweredBytes = uint64_t{2} << 20;
 // For how long gRPC may leave what it sent where it is. It does so where a client does not read
 // what it is told of its streams, and keeps all that is unfinished of them as long as that lasts.
 inline constexpr double kMaxUnreadSeconds = 10;
-
-// Of one connection. Many may end together for a reason, as many as may be under way.
-struct CancelBounds {
-  size_t at_once = limits::kDefaultMaxCallsPerConnection;
-  size_t per_second = 1'000;
-};
 
 // One connection's, whose file is gRPC's.
 class ClientSocket {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/front/known_socket.h"
+#include "server/net/known_socket.h"
 
 #include <fcntl.h>
 #include <sys/socket.h>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/front/listen_socket.h"
+#include "server/net/listen_socket.h"
 
 #include <fcntl.h>
 #include <netdb.h>
@@ -18,7 +18,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "server/front/front.h"
+#include "server/config/connection_limits.h"
 
 namespace holdfast::server {
 namespace {

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/listeners.h"
+#include "server/net/listeners.h"
 
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "server/log.h"
-#include "server/systemd.h"
+#include "server/process/log.h"
+#include "server/process/systemd.h"
 
 namespace holdfast::server {
 namespace {

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "server/front/listen_socket.h"
+#include "server/net/listen_socket.h"
 
 namespace holdfast::server {
 

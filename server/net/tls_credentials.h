@@ -5,7 +5,7 @@
 
 #include <memory>
 
-#include "server/tls_files.h"
+#include "server/config/tls_files.h"
 
 namespace holdfast::server {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/open_files.h"
+#include "server/process/open_files.h"
 
 #include <sys/resource.h>
 

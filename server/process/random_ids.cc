@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/random_ids.h"
+#include "server/process/random_ids.h"
 
 #include <sys/random.h>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/repeater.h"
+#include "server/process/repeater.h"
 
 #include <utility>
 

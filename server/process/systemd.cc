@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/systemd.h"
+#include "server/process/systemd.h"
 
 #include <systemd/sd-daemon.h>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/version.h"
+#include "server/process/version.h"
 
 namespace holdfast::server {
 

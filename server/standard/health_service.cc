@@ -3,7 +3,7 @@
 
 #include <utility>
 
-#include "server/front/decode.h"
+#include "server/codec/decode.h"
 #include "server/rpc/short_call.h"
 
 namespace holdfast::server {

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "grpc/reflection/v1alpha/reflection.grpc.pb.h"
-#include "server/front/decode.h"
+#include "server/codec/decode.h"
 
 namespace holdfast::server {
 namespace {

@@ -22,9 +22,9 @@
 #include "src/base/clock.h"
 #include "src/base/ids.h"
 #include "src/base/store_types.h"
-#include "src/engine/commands.h"
-#include "src/engine/engine_options.h"
-#include "src/engine/output.h"
+#include "src/engine/api/commands.h"
+#include "src/engine/api/engine_options.h"
+#include "src/engine/api/output.h"
 
 namespace holdfast::engine {
 

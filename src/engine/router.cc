@@ -3,7 +3,7 @@
 
 #include <utility>
 
-#include "src/engine/loss.h"
+#include "src/engine/api/loss.h"
 
 namespace holdfast::engine {
 namespace {

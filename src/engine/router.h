@@ -7,7 +7,7 @@
 #include "src/base/clock.h"
 #include "src/base/ids.h"
 #include "src/base/store_types.h"
-#include "src/engine/commands.h"
+#include "src/engine/api/commands.h"
 #include "src/engine/parts.h"
 
 namespace holdfast::engine {

@@ -23,7 +23,7 @@ constexpr double kLateMs = 1000;
 constexpr double kBytes = 400;
 constexpr double kCostRatio = 1.3;
 constexpr int kFewKeys = 1000;
-constexpr absl::string_view kFieldOfEach = "#t";  // src/store/redis/key_layout.h
+constexpr absl::string_view kFieldOfEach = "#t";  // src/store/redis/protocol/key_layout.h
 constexpr int kInFlight = 64;
 constexpr int kMostHolds = 10'000'000;  // that a daemon can be told
 

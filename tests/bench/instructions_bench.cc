@@ -265,7 +265,7 @@ void CountCrowds(Server& server, Rows& rows, Mode mode, const std::string& name)
   });
 }
 
-// With an index (src/store/redis/key_layout.h).
+// With an index (src/store/redis/protocol/key_layout.h).
 void CountLargeCrowds(Server& server, Rows& rows, Mode mode, const std::string& name) {
   const auto attempt = [&](int n) {
     AcquireOp op = Attempt(name, n);

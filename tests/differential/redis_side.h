@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "src/store/redis/codec.h"
-#include "src/store/redis/script_set.h"
+#include "src/store/redis/protocol/codec.h"
+#include "src/store/redis/scripting/script_set.h"
 #include "tests/differential/lists.h"
 
 struct redisContext;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A renewal that goes by what the grant or the one before has written
-// (src/store/redis/known_records.h) minds all that another would.
+// (src/store/redis/protocol/known_records.h) minds all that another would.
 #include <gmock/gmock.h>
 
 #include "absl/strings/numbers.h"

@@ -34,12 +34,12 @@ def part_of(file, names):
 
 
 def includes(path):
-    return re.findall(r'#include "src/engine/(\w+)\.h"', path.read_text(encoding="utf-8"))
+    return re.findall(r'#include "src/engine/(?:\w+/)?(\w+)\.h"', path.read_text(encoding="utf-8"))
 
 
 def floor_faults(names):
     rank = {name: n for n, name in enumerate(names)}
-    for path in sorted(ENGINE.glob("*.*")):
+    for path in sorted(ENGINE.rglob("*.*")):
         own = part_of(path.stem, names) if path.suffix == ".cc" else path.stem
         if path.suffix not in (".h", ".cc") or own in TOP:
             continue
@@ -51,7 +51,7 @@ def floor_faults(names):
 
 
 def circle_faults():
-    graph = {path.stem: includes(path) for path in ENGINE.glob("*.h")}
+    graph = {path.stem: includes(path) for path in ENGINE.rglob("*.h")}
     done = set()
 
     def walk(name, way):
@@ -68,9 +68,9 @@ def circle_faults():
 
 def size_faults(names):
     for name in [*names, "router"]:
-        files = [path for path in ENGINE.glob(f"{name}*.*") if part_of(path.stem, names) == name]
+        files = [path for path in ENGINE.rglob(f"{name}*.*") if part_of(path.stem, names) == name]
         lines = sum(not line.startswith("#include") for path in files for line in path.read_text(encoding="utf-8").splitlines())
-        header = re.sub(r"//.*", "", (ENGINE / f"{name}.h").read_text(encoding="utf-8"))
+        header = re.sub(r"//.*", "", next(ENGINE.rglob(f"{name}.h")).read_text(encoding="utf-8"))
         body = header[header.rindex("\nstruct " if name == "turn" else "\nclass "):]
         methods = len(re.findall(r"^  [^\s{}].*?\w+\((?:.|\n)*?\)(?: const)?(?:;| \{)", body, re.M))
         if lines > MOST_LINES or methods > MOST_METHODS:

@@ -16,7 +16,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 # (files that it is about, files that it is not about, what no line may match, why, a line that does)
 INCLUDES = [
     (r"src/", None, r'"(server|client|tests)/', "src/ lies below server/, client/ and tests/",
-     'src/base/a.h: #include "server/options.h"'),
+     'src/base/a.h: #include "server/config/options.h"'),
     (r"src/base/", None, r'"src/(engine|store)/', "base is the lowest floor",
      'src/base/a.h: #include "src/store/store.h"'),
     (r"src/engine/", None, r'"src/store/', "the engine knows no store; shared types lie in src/base/",
@@ -55,8 +55,8 @@ INCLUDES = [
      'src/store/zookeeper/a.cc: #include "src/store/versioned/versioned_store.h"'),
     (r"server/", None, r'"client/', "the server knows no client",
      'server/main.cc: #include "client/lib/client.h"'),
-    (r"server/", r"server/store_factory\.cc", r'"src/store/\w+/',
-     "only server/store_factory.cc knows which stores there are",
+    (r"server/", r"server/config/store_factory\.cc", r'"src/store/\w+/',
+     "only server/config/store_factory.cc knows which stores there are",
      'server/main.cc: #include "src/store/memory/memory_store.h"'),
     (r"client/", None, r'"(server|src/(engine|store))/',
      "a client sees the contract and src/base/ only",
@@ -98,6 +98,15 @@ EDGES = {
     "holdfast_cli": "holdfast_client holdfast_base CLI11::CLI11 nlohmann_json::nlohmann_json",
 }
 
+# The subfolders of a component, lowest first; "." is the component's own folder. Each includes only itself and earlier ones.
+LAYERS = {
+    "src/engine": "api support records core holding waiting requests multikey observe lifecycle .",
+    "src/store/redis": "net protocol scripting failover watch node cluster .",
+    "server": "process config rpc loop net codec standard front .",
+    "client/cli": "common process run commands .",
+}
+GENERATED = {"src/store/redis/embedded_scripts.h"}
+
 LICENCE = "SPDX-License-Identifier: Apache-2.0"
 
 
@@ -117,6 +126,20 @@ def line_faults(path, line):
             yield why
 
 
+def layer_faults(path, text):
+    for component, layers in LAYERS.items():
+        if not path.startswith(f"{component}/"):
+            continue
+        order = [pathlib.PurePath(component, layer) for layer in layers.split()]
+        own = pathlib.PurePath(path).parent
+        if own not in order:
+            yield f"{path}: its folder is missing from LAYERS"
+            continue
+        for header in re.findall(rf'#include "({component}/.*)"', text):
+            if header not in GENERATED and pathlib.PurePath(header).parent not in order[:order.index(own) + 1]:
+                yield f"{path}: {header} is in a higher layer"
+
+
 def file_faults(path, text):
     lines = text.splitlines()
     if not any(LICENCE in line for line in lines[:2]):
@@ -124,6 +147,7 @@ def file_faults(path, text):
     if path.endswith(".h") and "#pragma once" not in lines:
         yield f"{path}:1: a header has `#pragma once`"
     if path.endswith((".h", ".cc")):
+        yield from layer_faults(path, text)
         for number, line in enumerate(lines, 1):
             for why in line_faults(path, line):
                 yield f"{path}:{number}: {why}: {line.strip()}"
@@ -165,11 +189,13 @@ def main():
         if rule[3] not in line_faults(path, line):
             sys.exit(f"layout: the rule does not catch its own example: {rule[4]}")
 
-    if not list(store_faults(["new"], {"server/store_factory.cc": '#include "src/store/newer/store.h"'})):
+    if not list(layer_faults("server/loop/a.cc", '#include "server/front/front.h"')):
+        sys.exit("layout: the rule of layers does not catch an upward include")
+    if not list(store_faults(["new"], {"server/config/store_factory.cc": '#include "src/store/newer/store.h"'})):
         sys.exit("layout: the rule of stores does not catch a missing one")
 
     stores = [folder.parent.name for folder in sorted((ROOT / "src/store").glob("*/CMakeLists.txt"))]
-    readers = ("server/store_factory.cc", "tests/conformance/stores.cc")
+    readers = ("server/config/store_factory.cc", "tests/conformance/stores.cc")
     faults = list(store_faults(stores, {path: (ROOT / path).read_text(encoding="utf-8") for path in readers}))
     for file in tree_files():
         path = file.relative_to(ROOT).as_posix()

@@ -116,7 +116,7 @@ def needs_of(text, files, included):
 
 
 def in_cluster(files):
-    """Some parts have another form there (src/store/redis/script_set.cc)."""
+    """Some parts have another form there (src/store/redis/scripting/script_set.cc)."""
     return {name: files.get(name + IN_CLUSTER, text) for name, text in files.items() if not name.endswith(IN_CLUSTER)}
 
 
@@ -152,7 +152,7 @@ def check_rules():
 
 def main():
     check_rules()
-    files = {path.stem: path.read_text() for path in sorted(SCRIPTS.glob("*.lua"))}
+    files = {path.stem: path.read_text() for path in sorted(SCRIPTS.rglob("*.lua"))}
     alone = {name: text for name, text in files.items() if not name.endswith(IN_CLUSTER)}
     found = sorted({*faults(alone), *faults(in_cluster(files), included_in(files))})
     print("\n".join(found) or "scripts: clean")

@@ -12,7 +12,7 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 REDIS = ROOT / "src/store/redis"
-TABLE = REDIS / "words.cc"
+TABLE = REDIS / "scripting/words.cc"
 
 SCRIPT_WORD = re.compile(r'\{"([A-Z0-9_]+)",\s')
 ROW = re.compile(r'\{"([A-Z0-9_]+)",\s*\w+\(?([\w:]*k[A-Z]\w*)\)?,\s*Side::k(\w+)\}')
@@ -98,14 +98,14 @@ def check_rules():
 
 def main():
     check_rules()
-    lua = {path: code_of(path, path.read_text()) for path in sorted((REDIS / "scripts").glob("*.lua"))}
+    lua = {path: code_of(path, path.read_text()) for path in sorted((REDIS / "scripts").rglob("*.lua"))}
     own = {TABLE.name}
     cpp = [code_of(path, path.read_text()) for path in sorted(REDIS.rglob("*.*"))
            if path.suffix in (".cc", ".h") and path.name not in own and not path.name.endswith("_words.h")]
     faults = list(word_faults(TABLE.read_text(), lua.values(), cpp))
     faults += unsaid_faults(TABLE.read_text(), lua.values())
-    faults += letter_faults((REDIS / "request_words.h").read_text(), (REDIS / "key_layout.h").read_text())
-    for header in sorted([*REDIS.glob("*_words.h"), REDIS / "key_layout.h", REDIS / "news_codec.h"]):
+    faults += letter_faults((REDIS / "protocol/request_words.h").read_text(), (REDIS / "protocol/key_layout.h").read_text())
+    for header in sorted([*REDIS.rglob("*_words.h"), REDIS / "protocol/key_layout.h", REDIS / "protocol/news_codec.h"]):
         faults += [f"{header.name}: {fault}" for fault in value_faults(header.read_text())]
     for path, text in lua.items():
         faults += bare_row_faults(path.name, text)

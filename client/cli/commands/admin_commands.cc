@@ -4,10 +4,10 @@
 #include <nlohmann/json.hpp>
 
 #include "absl/strings/str_cat.h"
-#include "client/cli/commands.h"
-#include "client/cli/exit_codes.h"
-#include "client/cli/quote.h"
-#include "client/cli/report.h"
+#include "client/cli/commands/commands.h"
+#include "client/cli/common/exit_codes.h"
+#include "client/cli/common/quote.h"
+#include "client/cli/common/report.h"
 #include "client/lib/client.h"
 #include "client/lib/convert.h"
 #include "client/lib/endpoint.h"

@@ -5,10 +5,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "client/cli/commands.h"
-#include "client/cli/exit_codes.h"
-#include "client/cli/pair_load.h"
-#include "client/cli/report.h"
+#include "client/cli/commands/commands.h"
+#include "client/cli/commands/pair_load.h"
+#include "client/cli/common/exit_codes.h"
+#include "client/cli/common/report.h"
 #include "client/lib/endpoint.h"
 
 namespace holdfast::cli {

@@ -3,7 +3,7 @@
 // The commands. Each does what its options say and answers the exit code.
 #pragma once
 
-#include "client/cli/options.h"
+#include "client/cli/common/options.h"
 
 namespace holdfast::cli {
 

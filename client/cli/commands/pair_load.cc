@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/pair_load.h"
+#include "client/cli/commands/pair_load.h"
 
 #include <unistd.h>
 

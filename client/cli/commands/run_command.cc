@@ -9,14 +9,14 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "client/cli/child.h"
-#include "client/cli/commands.h"
-#include "client/cli/exit_codes.h"
-#include "client/cli/nesting.h"
-#include "client/cli/report.h"
-#include "client/cli/signals.h"
-#include "client/cli/supervisor.h"
-#include "client/cli/take_lock.h"
+#include "client/cli/commands/commands.h"
+#include "client/cli/common/exit_codes.h"
+#include "client/cli/common/report.h"
+#include "client/cli/process/child.h"
+#include "client/cli/process/signals.h"
+#include "client/cli/run/nesting.h"
+#include "client/cli/run/supervisor.h"
+#include "client/cli/run/take_lock.h"
 #include "client/lib/session.h"
 #include "src/base/status.h"
 

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/advice.h"
+#include "client/cli/common/advice.h"
 
 #include <algorithm>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "client/cli/quote.h"
+#include "client/cli/common/quote.h"
 #include "src/base/edit_distance.h"
 
 namespace holdfast::cli {

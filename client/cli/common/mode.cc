@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/mode.h"
+#include "client/cli/common/mode.h"
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/options.h"
+#include "client/cli/common/options.h"
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
@@ -12,8 +12,8 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "client/cli/advice.h"
-#include "client/cli/exit_codes.h"
+#include "client/cli/common/advice.h"
+#include "client/cli/common/exit_codes.h"
 #include "client/lib/endpoint.h"
 #include "src/base/durations.h"
 #include "src/base/empty_values.h"

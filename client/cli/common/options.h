@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "client/cli/mode.h"
+#include "client/cli/common/mode.h"
 #include "client/lib/endpoint.h"
 
 namespace holdfast::cli {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/quote.h"
+#include "client/cli/common/quote.h"
 
 #include <algorithm>
 

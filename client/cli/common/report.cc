@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/report.h"
+#include "client/cli/common/report.h"
 
 #include <iostream>
 #include <nlohmann/json.hpp>
 
 #include "absl/strings/str_cat.h"
-#include "client/cli/advice.h"
-#include "client/cli/exit_codes.h"
-#include "client/cli/mode.h"
-#include "client/cli/quote.h"
+#include "client/cli/common/advice.h"
+#include "client/cli/common/exit_codes.h"
+#include "client/cli/common/mode.h"
+#include "client/cli/common/quote.h"
 #include "client/lib/convert.h"
 #include "src/base/durations.h"
 #include "src/base/status.h"

@@ -9,7 +9,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
-#include "client/cli/options.h"
+#include "client/cli/common/options.h"
 #include "holdfast/v1/lock.pb.h"
 
 namespace holdfast::cli {

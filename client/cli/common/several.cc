@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/several.h"
+#include "client/cli/common/several.h"
 
 #include <utility>
 

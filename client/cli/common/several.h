@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "client/cli/mode.h"
+#include "client/cli/common/mode.h"
 #include "holdfast/v1/requests.pb.h"
 
 namespace holdfast::cli {

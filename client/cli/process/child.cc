@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/child.h"
+#include "client/cli/process/child.h"
 
 #include <fcntl.h>
 #include <sys/prctl.h>
@@ -12,8 +12,8 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "client/cli/exit_codes.h"
-#include "client/cli/terminal.h"
+#include "client/cli/common/exit_codes.h"
+#include "client/cli/process/terminal.h"
 
 namespace holdfast::cli {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/descendants.h"
+#include "client/cli/process/descendants.h"
 
 #include <dirent.h>
 #include <fcntl.h>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/guard.h"
+#include "client/cli/process/guard.h"
 
 #include <fcntl.h>
 #include <poll.h>
@@ -12,7 +12,7 @@
 #include <new>
 #include <utility>
 
-#include "client/cli/guard_duty.h"
+#include "client/cli/process/guard_duty.h"
 
 namespace holdfast::cli {
 

@@ -20,7 +20,7 @@
 #include <optional>
 
 #include "absl/status/statusor.h"
-#include "client/cli/child.h"
+#include "client/cli/process/child.h"
 #include "src/base/clock.h"
 
 namespace holdfast::cli {

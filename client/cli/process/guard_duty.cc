@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/guard_duty.h"
+#include "client/cli/process/guard_duty.h"
 
 #include <poll.h>
 #include <signal.h>

@@ -6,9 +6,9 @@
 
 #include <atomic>
 
-#include "client/cli/child.h"
-#include "client/cli/descendants.h"
-#include "client/cli/guard.h"
+#include "client/cli/process/child.h"
+#include "client/cli/process/descendants.h"
+#include "client/cli/process/guard.h"
 #include "client/lib/boot_timer.h"
 #include "src/base/clock.h"
 

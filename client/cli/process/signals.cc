@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/signals.h"
+#include "client/cli/process/signals.h"
 
 #include <sys/signalfd.h>
 #include <unistd.h>
 
-#include "client/cli/exit_codes.h"
+#include "client/cli/common/exit_codes.h"
 
 namespace holdfast::cli {
 

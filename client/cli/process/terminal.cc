@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/terminal.h"
+#include "client/cli/process/terminal.h"
 
 #include <unistd.h>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/nesting.h"
+#include "client/cli/run/nesting.h"
 
 #include <unistd.h>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/stop_plan.h"
+#include "client/cli/run/stop_plan.h"
 
 #include <algorithm>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/supervisor.h"
+#include "client/cli/run/supervisor.h"
 
 #include <poll.h>
 
@@ -9,10 +9,10 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "client/cli/advice.h"
-#include "client/cli/descendants.h"
-#include "client/cli/exit_codes.h"
-#include "client/cli/terminal.h"
+#include "client/cli/common/advice.h"
+#include "client/cli/common/exit_codes.h"
+#include "client/cli/process/descendants.h"
+#include "client/cli/process/terminal.h"
 #include "client/lib/convert.h"
 
 namespace holdfast::cli {

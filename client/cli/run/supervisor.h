@@ -12,12 +12,12 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "client/cli/guard.h"
-#include "client/cli/nesting.h"
-#include "client/cli/options.h"
-#include "client/cli/report.h"
-#include "client/cli/signals.h"
-#include "client/cli/stop_plan.h"
+#include "client/cli/common/options.h"
+#include "client/cli/common/report.h"
+#include "client/cli/process/guard.h"
+#include "client/cli/process/signals.h"
+#include "client/cli/run/nesting.h"
+#include "client/cli/run/stop_plan.h"
 #include "client/lib/boot_timer.h"
 #include "client/lib/session.h"
 

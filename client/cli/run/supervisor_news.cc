@@ -7,10 +7,10 @@
 #include <cerrno>
 
 #include "absl/strings/str_cat.h"
-#include "client/cli/child.h"
-#include "client/cli/descendants.h"
-#include "client/cli/supervisor.h"
-#include "client/cli/terminal.h"
+#include "client/cli/process/child.h"
+#include "client/cli/process/descendants.h"
+#include "client/cli/process/terminal.h"
+#include "client/cli/run/supervisor.h"
 #include "src/base/durations.h"
 
 namespace holdfast::cli {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/take_lock.h"
+#include "client/cli/run/take_lock.h"
 
 #include <poll.h>
 #include <pwd.h>
@@ -13,8 +13,8 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "client/cli/nesting.h"
-#include "client/cli/report.h"
+#include "client/cli/common/report.h"
+#include "client/cli/run/nesting.h"
 #include "client/lib/backoff.h"
 #include "client/lib/client.h"
 #include "client/lib/convert.h"

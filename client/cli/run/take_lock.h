@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "client/cli/options.h"
-#include "client/cli/several.h"
-#include "client/cli/signals.h"
+#include "client/cli/common/options.h"
+#include "client/cli/common/several.h"
+#include "client/cli/process/signals.h"
 #include "client/lib/boot_timer.h"
 #include "client/lib/session.h"
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/engine_options.h"
+#include "src/engine/api/engine_options.h"
 
 #include "absl/strings/match.h"
 

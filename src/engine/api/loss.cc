@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/loss.h"
+#include "src/engine/api/loss.h"
 
 #include "absl/strings/str_cat.h"
 #include "src/base/status.h"

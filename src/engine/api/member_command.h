@@ -3,7 +3,7 @@
 // An AcquireAll is carried out as one acquire for each of its keys.
 #pragma once
 
-#include "src/engine/commands.h"
+#include "src/engine/api/commands.h"
 
 namespace holdfast::engine {
 

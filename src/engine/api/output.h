@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "src/base/store_types.h"
-#include "src/engine/commands.h"
+#include "src/engine/api/commands.h"
 
 namespace holdfast::engine {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/store_trouble.h"
+#include "src/engine/api/store_trouble.h"
 
 #include <string>
 

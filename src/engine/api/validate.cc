@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/validate.h"
+#include "src/engine/api/validate.h"
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
 #include "src/base/durations.h"
 #include "src/base/lock_modes.h"
 #include "src/base/status.h"
-#include "src/engine/member_command.h"
+#include "src/engine/api/member_command.h"
 
 namespace holdfast::engine {
 namespace {

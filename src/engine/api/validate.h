@@ -5,8 +5,8 @@
 #pragma once
 
 #include "absl/status/status.h"
-#include "src/engine/commands.h"
-#include "src/engine/engine_options.h"
+#include "src/engine/api/commands.h"
+#include "src/engine/api/engine_options.h"
 
 namespace holdfast::engine {
 

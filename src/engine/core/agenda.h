@@ -9,8 +9,8 @@
 #include <utility>
 #include <vector>
 
-#include "src/engine/callers.h"
-#include "src/engine/key.h"
+#include "src/engine/records/key.h"
+#include "src/engine/support/callers.h"
 
 namespace holdfast::engine {
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/announcer.h"
+#include "src/engine/core/announcer.h"
 
 #include <utility>
 
-#include "src/engine/key.h"
+#include "src/engine/records/key.h"
 
 namespace holdfast::engine {
 namespace {

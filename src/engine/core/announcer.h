@@ -6,10 +6,10 @@
 #pragma once
 
 #include "src/base/key_news.h"
-#include "src/engine/hold.h"
-#include "src/engine/outbox.h"
-#include "src/engine/turn.h"
-#include "src/engine/waiter.h"
+#include "src/engine/core/outbox.h"
+#include "src/engine/records/hold.h"
+#include "src/engine/records/waiter.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

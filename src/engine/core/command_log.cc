@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/command_log.h"
+#include "src/engine/core/command_log.h"
 
 #include <utility>
 

@@ -23,8 +23,8 @@
 
 #include "src/base/clock.h"
 #include "src/base/large_map.h"
-#include "src/engine/commands.h"
-#include "src/engine/turn.h"
+#include "src/engine/api/commands.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/keys.h"
+#include "src/engine/core/keys.h"
 
 #include <utility>
 

@@ -8,9 +8,9 @@
 
 #include "src/base/large_map.h"
 #include "src/base/names.h"
-#include "src/engine/id_map.h"
-#include "src/engine/key.h"
-#include "src/engine/turn.h"
+#include "src/engine/records/key.h"
+#include "src/engine/support/id_map.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/outbox.h"
+#include "src/engine/core/outbox.h"
 
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
 #include "src/base/status.h"
-#include "src/engine/hold.h"
+#include "src/engine/records/hold.h"
 
 namespace holdfast::engine {
 

@@ -12,12 +12,12 @@
 #include "absl/types/span.h"
 #include "src/base/large_map.h"
 #include "src/base/store_types.h"
-#include "src/engine/agenda.h"
-#include "src/engine/callers.h"
-#include "src/engine/commands.h"
-#include "src/engine/id_map.h"
-#include "src/engine/output.h"
-#include "src/engine/turn.h"
+#include "src/engine/api/commands.h"
+#include "src/engine/api/output.h"
+#include "src/engine/core/agenda.h"
+#include "src/engine/support/callers.h"
+#include "src/engine/support/id_map.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

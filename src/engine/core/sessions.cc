@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/sessions.h"
+#include "src/engine/core/sessions.h"
 
 #include <algorithm>
 #include <utility>

@@ -12,12 +12,12 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
-#include "src/engine/commands.h"
-#include "src/engine/owned.h"
-#include "src/engine/session.h"
-#include "src/engine/shares.h"
-#include "src/engine/timers.h"
-#include "src/engine/turn.h"
+#include "src/engine/api/commands.h"
+#include "src/engine/records/session.h"
+#include "src/engine/support/owned.h"
+#include "src/engine/support/shares.h"
+#include "src/engine/support/timers.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/steps.h"
+#include "src/engine/core/steps.h"
 
 #include <algorithm>
 #include <iterator>
 #include <utility>
 
-#include "src/engine/hold_id.h"
-#include "src/engine/store_trouble.h"
+#include "src/engine/api/hold_id.h"
+#include "src/engine/api/store_trouble.h"
 
 namespace holdfast::engine {
 namespace {

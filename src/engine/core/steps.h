@@ -11,14 +11,14 @@
 
 #include "src/base/large_map.h"
 #include "src/base/store_types.h"
-#include "src/engine/agenda.h"
-#include "src/engine/command_log.h"
-#include "src/engine/hold.h"
-#include "src/engine/key.h"
-#include "src/engine/outbox.h"
-#include "src/engine/step.h"
-#include "src/engine/turn.h"
-#include "src/engine/waiter.h"
+#include "src/engine/core/agenda.h"
+#include "src/engine/core/command_log.h"
+#include "src/engine/core/outbox.h"
+#include "src/engine/records/hold.h"
+#include "src/engine/records/key.h"
+#include "src/engine/records/step.h"
+#include "src/engine/records/waiter.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

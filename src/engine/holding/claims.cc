@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/claims.h"
+#include "src/engine/holding/claims.h"
 
 #include "src/base/status.h"
 

@@ -6,7 +6,7 @@
 #include "absl/status/status.h"
 #include "src/base/names.h"
 #include "src/base/store_types.h"
-#include "src/engine/hold.h"
+#include "src/engine/records/hold.h"
 
 namespace holdfast::engine {
 

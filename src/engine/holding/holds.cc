@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/holds.h"
+#include "src/engine/holding/holds.h"
 
 #include <algorithm>
 #include <utility>

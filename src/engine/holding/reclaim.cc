@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/reclaim.h"
+#include "src/engine/holding/reclaim.h"
 
 #include <algorithm>
 

@@ -8,9 +8,9 @@
 #include <string>
 
 #include "src/base/store_types.h"
-#include "src/engine/hold.h"
-#include "src/engine/key.h"
-#include "src/engine/turn.h"
+#include "src/engine/records/hold.h"
+#include "src/engine/records/key.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/reclaims.h"
+#include "src/engine/holding/reclaims.h"
 
 namespace holdfast::engine {
 

@@ -7,9 +7,9 @@
 #include <cstdint>
 #include <deque>
 
-#include "src/engine/holds.h"
-#include "src/engine/outbox.h"
-#include "src/engine/turn.h"
+#include "src/engine/core/outbox.h"
+#include "src/engine/holding/holds.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

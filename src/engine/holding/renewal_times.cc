@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/renewal_times.h"
+#include "src/engine/holding/renewal_times.h"
 
 #include <algorithm>
 #include <bit>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/watchdog.h"
+#include "src/engine/holding/watchdog.h"
 
 #include <algorithm>
 #include <optional>
@@ -7,9 +7,9 @@
 
 #include "absl/container/inlined_vector.h"
 #include "src/base/limits.h"
-#include "src/engine/loss.h"
-#include "src/engine/reclaim.h"
-#include "src/engine/renewal_times.h"
+#include "src/engine/api/loss.h"
+#include "src/engine/holding/reclaim.h"
+#include "src/engine/holding/renewal_times.h"
 
 namespace holdfast::engine {
 namespace {

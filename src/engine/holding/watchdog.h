@@ -8,10 +8,10 @@
 #pragma once
 
 #include "src/base/store_types.h"
-#include "src/engine/holds.h"
-#include "src/engine/outbox.h"
-#include "src/engine/timers.h"
-#include "src/engine/turn.h"
+#include "src/engine/core/outbox.h"
+#include "src/engine/holding/holds.h"
+#include "src/engine/support/timers.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

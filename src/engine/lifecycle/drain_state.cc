@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/drain_state.h"
+#include "src/engine/lifecycle/drain_state.h"
 
 namespace holdfast::engine {
 namespace {

@@ -5,17 +5,17 @@
 // can take up, which are left to it. Owns how far it is.
 #pragma once
 
-#include "src/engine/chores.h"
-#include "src/engine/commands.h"
-#include "src/engine/holds.h"
-#include "src/engine/keys.h"
-#include "src/engine/outbox.h"
-#include "src/engine/queue.h"
-#include "src/engine/session_life.h"
-#include "src/engine/sessions.h"
-#include "src/engine/sets.h"
-#include "src/engine/timers.h"
-#include "src/engine/turn.h"
+#include "src/engine/api/commands.h"
+#include "src/engine/core/keys.h"
+#include "src/engine/core/outbox.h"
+#include "src/engine/core/sessions.h"
+#include "src/engine/holding/holds.h"
+#include "src/engine/lifecycle/session_life.h"
+#include "src/engine/multikey/sets.h"
+#include "src/engine/support/chores.h"
+#include "src/engine/support/timers.h"
+#include "src/engine/support/turn.h"
+#include "src/engine/waiting/queue.h"
 
 namespace holdfast::engine {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/operators.h"
+#include "src/engine/lifecycle/operators.h"
 
 #include <algorithm>
 #include <iterator>
@@ -7,8 +7,8 @@
 
 #include "src/base/limits.h"
 #include "src/base/status.h"
-#include "src/engine/store_trouble.h"
-#include "src/engine/validate.h"
+#include "src/engine/api/store_trouble.h"
+#include "src/engine/api/validate.h"
 
 namespace holdfast::engine {
 

@@ -5,17 +5,17 @@
 #pragma once
 
 #include "src/base/store_types.h"
-#include "src/engine/agenda.h"
-#include "src/engine/chores.h"
-#include "src/engine/commands.h"
-#include "src/engine/holds.h"
-#include "src/engine/keys.h"
-#include "src/engine/outbox.h"
-#include "src/engine/session_life.h"
-#include "src/engine/sessions.h"
-#include "src/engine/sets.h"
-#include "src/engine/turn.h"
-#include "src/engine/watchdog.h"
+#include "src/engine/api/commands.h"
+#include "src/engine/core/agenda.h"
+#include "src/engine/core/keys.h"
+#include "src/engine/core/outbox.h"
+#include "src/engine/core/sessions.h"
+#include "src/engine/holding/holds.h"
+#include "src/engine/holding/watchdog.h"
+#include "src/engine/lifecycle/session_life.h"
+#include "src/engine/multikey/sets.h"
+#include "src/engine/support/chores.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/resumes.h"
+#include "src/engine/lifecycle/resumes.h"
 
 #include <algorithm>
 #include <memory>
 #include <utility>
 
 #include "src/base/status.h"
-#include "src/engine/loss.h"
-#include "src/engine/reclaim.h"
-#include "src/engine/store_trouble.h"
+#include "src/engine/api/loss.h"
+#include "src/engine/api/store_trouble.h"
+#include "src/engine/holding/reclaim.h"
 
 namespace holdfast::engine {
 namespace {

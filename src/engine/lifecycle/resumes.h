@@ -12,16 +12,16 @@
 #pragma once
 
 #include "src/base/large_map.h"
-#include "src/engine/chores.h"
-#include "src/engine/commands.h"
-#include "src/engine/holds.h"
-#include "src/engine/outbox.h"
-#include "src/engine/queue.h"
-#include "src/engine/sessions.h"
-#include "src/engine/sets.h"
-#include "src/engine/takes.h"
-#include "src/engine/turn.h"
-#include "src/engine/watchdog.h"
+#include "src/engine/api/commands.h"
+#include "src/engine/core/outbox.h"
+#include "src/engine/core/sessions.h"
+#include "src/engine/holding/holds.h"
+#include "src/engine/holding/watchdog.h"
+#include "src/engine/multikey/sets.h"
+#include "src/engine/requests/takes.h"
+#include "src/engine/support/chores.h"
+#include "src/engine/support/turn.h"
+#include "src/engine/waiting/queue.h"
 
 namespace holdfast::engine {
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/session_life.h"
+#include "src/engine/lifecycle/session_life.h"
 
 #include <algorithm>
 #include <utility>
 
 #include "src/base/limits.h"
 #include "src/base/status.h"
-#include "src/engine/validate.h"
+#include "src/engine/api/validate.h"
 
 namespace holdfast::engine {
 

@@ -4,17 +4,17 @@
 // calls. Owns nothing: the sessions are in sessions.h.
 #pragma once
 
-#include "src/engine/agenda.h"
-#include "src/engine/chores.h"
-#include "src/engine/commands.h"
-#include "src/engine/holds.h"
-#include "src/engine/outbox.h"
-#include "src/engine/queue.h"
-#include "src/engine/resumes.h"
-#include "src/engine/sessions.h"
-#include "src/engine/sets.h"
-#include "src/engine/turn.h"
-#include "src/engine/watching.h"
+#include "src/engine/api/commands.h"
+#include "src/engine/core/agenda.h"
+#include "src/engine/core/outbox.h"
+#include "src/engine/core/sessions.h"
+#include "src/engine/holding/holds.h"
+#include "src/engine/lifecycle/resumes.h"
+#include "src/engine/multikey/sets.h"
+#include "src/engine/observe/watching.h"
+#include "src/engine/support/chores.h"
+#include "src/engine/support/turn.h"
+#include "src/engine/waiting/queue.h"
 
 namespace holdfast::engine {
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/store_health.h"
+#include "src/engine/lifecycle/store_health.h"
 
-#include "src/engine/loss.h"
+#include "src/engine/api/loss.h"
 
 namespace holdfast::engine {
 

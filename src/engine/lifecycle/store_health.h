@@ -5,15 +5,15 @@
 #pragma once
 
 #include "src/base/store_types.h"
-#include "src/engine/agenda.h"
-#include "src/engine/chores.h"
-#include "src/engine/holds.h"
-#include "src/engine/keys.h"
-#include "src/engine/reclaims.h"
-#include "src/engine/scheduler.h"
-#include "src/engine/steps.h"
-#include "src/engine/turn.h"
-#include "src/engine/watchdog.h"
+#include "src/engine/core/agenda.h"
+#include "src/engine/core/keys.h"
+#include "src/engine/core/steps.h"
+#include "src/engine/holding/holds.h"
+#include "src/engine/holding/reclaims.h"
+#include "src/engine/holding/watchdog.h"
+#include "src/engine/support/chores.h"
+#include "src/engine/support/turn.h"
+#include "src/engine/waiting/scheduler.h"
 
 namespace holdfast::engine {
 

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/acquire_set.h"
+#include "src/engine/multikey/acquire_set.h"
 
 #include <utility>
 
 #include "src/base/status.h"
-#include "src/engine/answer_times.h"
+#include "src/engine/support/answer_times.h"
 
 namespace holdfast::engine {
 

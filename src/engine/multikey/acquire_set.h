@@ -11,9 +11,9 @@
 #include "absl/time/time.h"
 #include "src/base/clock.h"
 #include "src/base/limits.h"
-#include "src/engine/callers.h"
-#include "src/engine/commands.h"
-#include "src/engine/turn.h"
+#include "src/engine/api/commands.h"
+#include "src/engine/support/callers.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

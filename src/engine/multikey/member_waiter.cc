@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/member_waiter.h"
+#include "src/engine/multikey/member_waiter.h"
 
 #include <algorithm>
 
 #include "src/base/limits.h"
-#include "src/engine/member_command.h"
+#include "src/engine/api/member_command.h"
 
 namespace holdfast::engine {
 

@@ -6,8 +6,8 @@
 #include <memory>
 
 #include "src/base/clock.h"
-#include "src/engine/acquire_set.h"
-#include "src/engine/waiter.h"
+#include "src/engine/multikey/acquire_set.h"
+#include "src/engine/records/waiter.h"
 
 namespace holdfast::engine {
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/sets.h"
+#include "src/engine/multikey/sets.h"
 
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "src/base/status.h"
-#include "src/engine/member_command.h"
-#include "src/engine/validate.h"
+#include "src/engine/api/member_command.h"
+#include "src/engine/api/validate.h"
 
 namespace holdfast::engine {
 

@@ -6,10 +6,10 @@
 
 #include "src/base/limits.h"
 #include "src/base/status.h"
-#include "src/engine/answer_times.h"
-#include "src/engine/member_waiter.h"
-#include "src/engine/sets.h"
-#include "src/engine/validate.h"
+#include "src/engine/api/validate.h"
+#include "src/engine/multikey/member_waiter.h"
+#include "src/engine/multikey/sets.h"
+#include "src/engine/support/answer_times.h"
 
 namespace holdfast::engine {
 

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/inspection.h"
+#include "src/engine/observe/inspection.h"
 
 #include <algorithm>
 #include <utility>
 
 #include "absl/functional/function_ref.h"
 #include "src/base/limits.h"
-#include "src/engine/store_trouble.h"
-#include "src/engine/validate.h"
-#include "src/engine/waiter.h"
+#include "src/engine/api/store_trouble.h"
+#include "src/engine/api/validate.h"
+#include "src/engine/records/waiter.h"
 
 namespace holdfast::engine {
 namespace {

@@ -5,10 +5,10 @@
 #pragma once
 
 #include "src/base/store_types.h"
-#include "src/engine/commands.h"
-#include "src/engine/keys.h"
-#include "src/engine/outbox.h"
-#include "src/engine/turn.h"
+#include "src/engine/api/commands.h"
+#include "src/engine/core/keys.h"
+#include "src/engine/core/outbox.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/watches.h"
+#include "src/engine/observe/watches.h"
 
 #include <algorithm>
 #include <utility>

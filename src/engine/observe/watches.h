@@ -10,8 +10,8 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "src/base/key_news.h"
-#include "src/engine/commands.h"
-#include "src/engine/shares.h"
+#include "src/engine/api/commands.h"
+#include "src/engine/support/shares.h"
 
 namespace holdfast::engine {
 

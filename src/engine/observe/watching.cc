@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/watching.h"
+#include "src/engine/observe/watching.h"
 
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
 #include "src/base/status.h"
-#include "src/engine/store_trouble.h"
-#include "src/engine/validate.h"
+#include "src/engine/api/store_trouble.h"
+#include "src/engine/api/validate.h"
 
 namespace holdfast::engine {
 

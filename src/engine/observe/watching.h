@@ -5,11 +5,11 @@
 #pragma once
 
 #include "src/base/store_types.h"
-#include "src/engine/announcer.h"
-#include "src/engine/commands.h"
-#include "src/engine/outbox.h"
-#include "src/engine/turn.h"
-#include "src/engine/watches.h"
+#include "src/engine/api/commands.h"
+#include "src/engine/core/announcer.h"
+#include "src/engine/core/outbox.h"
+#include "src/engine/observe/watches.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

@@ -9,11 +9,11 @@
 #include "absl/time/time.h"
 #include "src/base/clock.h"
 #include "src/base/store_types.h"
-#include "src/engine/key.h"
-#include "src/engine/owned.h"
-#include "src/engine/rare.h"
-#include "src/engine/session.h"
-#include "src/engine/turn.h"
+#include "src/engine/records/key.h"
+#include "src/engine/records/session.h"
+#include "src/engine/support/owned.h"
+#include "src/engine/support/rare.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

@@ -11,11 +11,11 @@
 
 #include "src/base/clock.h"
 #include "src/base/store_types.h"
-#include "src/engine/hold_list.h"
-#include "src/engine/owned.h"
-#include "src/engine/rare.h"
-#include "src/engine/step.h"
-#include "src/engine/turn.h"
+#include "src/engine/records/hold_list.h"
+#include "src/engine/records/step.h"
+#include "src/engine/support/owned.h"
+#include "src/engine/support/rare.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

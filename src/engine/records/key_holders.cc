@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/key_holders.h"
+#include "src/engine/records/key_holders.h"
 
 #include <algorithm>
 #include <utility>
 
 #include "src/base/limits.h"
-#include "src/engine/hold.h"
+#include "src/engine/records/hold.h"
 
 namespace holdfast::engine {
 

@@ -6,7 +6,7 @@
 
 #include <vector>
 
-#include "src/engine/key.h"
+#include "src/engine/records/key.h"
 
 namespace holdfast::engine {
 

@@ -15,11 +15,11 @@
 #include "src/base/clock.h"
 #include "src/base/epoch.h"
 #include "src/base/limits.h"
-#include "src/engine/commands.h"
-#include "src/engine/id_list.h"
-#include "src/engine/lease_ends.h"
-#include "src/engine/owned.h"
-#include "src/engine/turn.h"
+#include "src/engine/api/commands.h"
+#include "src/engine/support/id_list.h"
+#include "src/engine/support/lease_ends.h"
+#include "src/engine/support/owned.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

@@ -11,8 +11,8 @@
 
 #include "src/base/clock.h"
 #include "src/base/store_types.h"
-#include "src/engine/callers.h"
-#include "src/engine/turn.h"
+#include "src/engine/support/callers.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

@@ -9,11 +9,11 @@
 #include "absl/container/inlined_vector.h"
 #include "absl/time/time.h"
 #include "src/base/clock.h"
-#include "src/engine/callers.h"
-#include "src/engine/commands.h"
-#include "src/engine/owned.h"
-#include "src/engine/step.h"
-#include "src/engine/turn.h"
+#include "src/engine/api/commands.h"
+#include "src/engine/records/step.h"
+#include "src/engine/support/callers.h"
+#include "src/engine/support/owned.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/grants.h"
+#include "src/engine/requests/grants.h"
 
 #include <algorithm>
 #include <utility>
@@ -8,9 +8,9 @@
 #include "src/base/limits.h"
 #include "src/base/lock_modes.h"
 #include "src/base/status.h"
-#include "src/engine/answer_times.h"
-#include "src/engine/key_holders.h"
-#include "src/engine/store_trouble.h"
+#include "src/engine/api/store_trouble.h"
+#include "src/engine/records/key_holders.h"
+#include "src/engine/support/answer_times.h"
 
 namespace holdfast::engine {
 namespace {

@@ -6,19 +6,19 @@
 #pragma once
 
 #include "src/base/store_types.h"
-#include "src/engine/agenda.h"
-#include "src/engine/announcer.h"
-#include "src/engine/deadlocks.h"
-#include "src/engine/holds.h"
-#include "src/engine/outbox.h"
-#include "src/engine/places.h"
-#include "src/engine/queue.h"
-#include "src/engine/retries.h"
-#include "src/engine/scheduler.h"
-#include "src/engine/steps.h"
-#include "src/engine/turn.h"
-#include "src/engine/wakeups.h"
-#include "src/engine/watchdog.h"
+#include "src/engine/core/agenda.h"
+#include "src/engine/core/announcer.h"
+#include "src/engine/core/outbox.h"
+#include "src/engine/core/steps.h"
+#include "src/engine/holding/holds.h"
+#include "src/engine/holding/watchdog.h"
+#include "src/engine/requests/retries.h"
+#include "src/engine/support/turn.h"
+#include "src/engine/waiting/deadlocks.h"
+#include "src/engine/waiting/places.h"
+#include "src/engine/waiting/queue.h"
+#include "src/engine/waiting/scheduler.h"
+#include "src/engine/waiting/wakeups.h"
 
 namespace holdfast::engine {
 

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/releases.h"
+#include "src/engine/requests/releases.h"
 
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "src/base/status.h"
-#include "src/engine/claims.h"
-#include "src/engine/key_holders.h"
-#include "src/engine/loss.h"
-#include "src/engine/reclaim.h"
-#include "src/engine/store_trouble.h"
-#include "src/engine/validate.h"
+#include "src/engine/api/loss.h"
+#include "src/engine/api/store_trouble.h"
+#include "src/engine/api/validate.h"
+#include "src/engine/holding/claims.h"
+#include "src/engine/holding/reclaim.h"
+#include "src/engine/records/key_holders.h"
 
 namespace holdfast::engine {
 

@@ -5,17 +5,17 @@
 #pragma once
 
 #include "src/base/store_types.h"
-#include "src/engine/agenda.h"
-#include "src/engine/holds.h"
-#include "src/engine/keys.h"
-#include "src/engine/outbox.h"
-#include "src/engine/places.h"
-#include "src/engine/queue.h"
-#include "src/engine/retries.h"
-#include "src/engine/sessions.h"
-#include "src/engine/steps.h"
-#include "src/engine/turn.h"
-#include "src/engine/wakeups.h"
+#include "src/engine/core/agenda.h"
+#include "src/engine/core/keys.h"
+#include "src/engine/core/outbox.h"
+#include "src/engine/core/sessions.h"
+#include "src/engine/core/steps.h"
+#include "src/engine/holding/holds.h"
+#include "src/engine/requests/retries.h"
+#include "src/engine/support/turn.h"
+#include "src/engine/waiting/places.h"
+#include "src/engine/waiting/queue.h"
+#include "src/engine/waiting/wakeups.h"
 
 namespace holdfast::engine {
 

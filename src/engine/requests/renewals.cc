@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/renewals.h"
+#include "src/engine/requests/renewals.h"
 
 #include <algorithm>
 #include <utility>
 
-#include "src/engine/answer_times.h"
-#include "src/engine/claims.h"
-#include "src/engine/hold_id.h"
-#include "src/engine/loss.h"
-#include "src/engine/reclaim.h"
-#include "src/engine/store_trouble.h"
-#include "src/engine/validate.h"
+#include "src/engine/api/hold_id.h"
+#include "src/engine/api/loss.h"
+#include "src/engine/api/store_trouble.h"
+#include "src/engine/api/validate.h"
+#include "src/engine/holding/claims.h"
+#include "src/engine/holding/reclaim.h"
+#include "src/engine/support/answer_times.h"
 
 namespace holdfast::engine {
 namespace {

@@ -5,12 +5,12 @@
 #pragma once
 
 #include "src/base/store_types.h"
-#include "src/engine/holds.h"
-#include "src/engine/outbox.h"
-#include "src/engine/retries.h"
-#include "src/engine/sessions.h"
-#include "src/engine/turn.h"
-#include "src/engine/watchdog.h"
+#include "src/engine/core/outbox.h"
+#include "src/engine/core/sessions.h"
+#include "src/engine/holding/holds.h"
+#include "src/engine/holding/watchdog.h"
+#include "src/engine/requests/retries.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

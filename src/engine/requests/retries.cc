@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/retries.h"
+#include "src/engine/requests/retries.h"
 
 #include <utility>
 
 #include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
 #include "src/base/status.h"
-#include "src/engine/answer_times.h"
-#include "src/engine/member_command.h"
+#include "src/engine/api/member_command.h"
+#include "src/engine/support/answer_times.h"
 
 namespace holdfast::engine {
 namespace {

@@ -9,11 +9,11 @@
 #include <optional>
 #include <string>
 
-#include "src/engine/callers.h"
-#include "src/engine/command_log.h"
-#include "src/engine/holds.h"
-#include "src/engine/outbox.h"
-#include "src/engine/turn.h"
+#include "src/engine/core/command_log.h"
+#include "src/engine/core/outbox.h"
+#include "src/engine/holding/holds.h"
+#include "src/engine/support/callers.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/takes.h"
+#include "src/engine/requests/takes.h"
 
 #include <algorithm>
 #include <utility>
@@ -8,7 +8,7 @@
 #include "src/base/limits.h"
 #include "src/base/lock_modes.h"
 #include "src/base/status.h"
-#include "src/engine/validate.h"
+#include "src/engine/api/validate.h"
 
 namespace holdfast::engine {
 

@@ -8,7 +8,7 @@
 #include "absl/time/time.h"
 #include "src/base/clock.h"
 #include "src/base/limits.h"
-#include "src/engine/callers.h"
+#include "src/engine/support/callers.h"
 
 namespace holdfast::engine {
 

@@ -11,8 +11,8 @@
 
 #include "absl/container/btree_set.h"
 #include "src/base/large_map.h"
-#include "src/engine/callers.h"
-#include "src/engine/turn.h"
+#include "src/engine/support/callers.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

@@ -5,7 +5,7 @@
 
 #include "absl/container/inlined_vector.h"
 #include "src/base/clock.h"
-#include "src/engine/commands.h"
+#include "src/engine/api/commands.h"
 
 namespace holdfast::engine {
 

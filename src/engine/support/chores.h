@@ -14,8 +14,8 @@
 
 #include "absl/time/time.h"
 #include "src/base/clock.h"
-#include "src/engine/callers.h"
-#include "src/engine/turn.h"
+#include "src/engine/support/callers.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

@@ -10,7 +10,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "src/base/shared_text.h"
-#include "src/engine/turn.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

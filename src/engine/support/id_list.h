@@ -8,7 +8,7 @@
 #include <cstddef>
 #include <vector>
 
-#include "src/engine/turn.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "src/base/large_map.h"
-#include "src/engine/turn.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

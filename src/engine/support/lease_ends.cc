@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/lease_ends.h"
+#include "src/engine/support/lease_ends.h"
 
 #include <algorithm>
 #include <bit>

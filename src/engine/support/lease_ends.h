@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "src/base/clock.h"
-#include "src/engine/commands.h"
+#include "src/engine/api/commands.h"
 
 namespace holdfast::engine {
 

@@ -10,7 +10,7 @@
 
 #include <utility>
 
-#include "src/engine/rare.h"
+#include "src/engine/support/rare.h"
 
 namespace holdfast::engine {
 

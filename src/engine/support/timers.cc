@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/timers.h"
+#include "src/engine/support/timers.h"
 
 #include <iterator>
 

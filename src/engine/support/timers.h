@@ -17,7 +17,7 @@
 #include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
 #include "src/base/clock.h"
-#include "src/engine/turn.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/turn.h"
+#include "src/engine/support/turn.h"
 
 #include <algorithm>
 #include <charconv>
@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "src/base/durations.h"
 #include "src/base/status.h"
-#include "src/engine/store_trouble.h"
+#include "src/engine/api/store_trouble.h"
 
 namespace holdfast::engine {
 

@@ -11,7 +11,7 @@
 #include "src/base/clock.h"
 #include "src/base/ids.h"
 #include "src/base/store_types.h"
-#include "src/engine/engine_options.h"
+#include "src/engine/api/engine_options.h"
 
 namespace holdfast::engine {
 

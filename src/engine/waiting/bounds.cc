@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/bounds.h"
+#include "src/engine/waiting/bounds.h"
 
 #include <utility>
 

@@ -6,12 +6,12 @@
 #pragma once
 
 #include "absl/status/status.h"
-#include "src/engine/holds.h"
-#include "src/engine/key.h"
-#include "src/engine/sessions.h"
-#include "src/engine/shares.h"
-#include "src/engine/turn.h"
-#include "src/engine/waiter.h"
+#include "src/engine/core/sessions.h"
+#include "src/engine/holding/holds.h"
+#include "src/engine/records/key.h"
+#include "src/engine/records/waiter.h"
+#include "src/engine/support/shares.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

@@ -13,14 +13,14 @@
 
 #include "absl/container/btree_map.h"
 #include "src/base/store_types.h"
-#include "src/engine/holds.h"
-#include "src/engine/keys.h"
-#include "src/engine/outbox.h"
-#include "src/engine/queue.h"
-#include "src/engine/sessions.h"
-#include "src/engine/timers.h"
-#include "src/engine/turn.h"
-#include "src/engine/wait_cycle.h"
+#include "src/engine/core/keys.h"
+#include "src/engine/core/outbox.h"
+#include "src/engine/core/sessions.h"
+#include "src/engine/holding/holds.h"
+#include "src/engine/support/timers.h"
+#include "src/engine/support/turn.h"
+#include "src/engine/waiting/queue.h"
+#include "src/engine/waiting/wait_cycle.h"
 
 namespace holdfast::engine {
 

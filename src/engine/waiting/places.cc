@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/places.h"
+#include "src/engine/waiting/places.h"
 
 #include <utility>
 
 #include "src/base/limits.h"
 #include "src/base/lock_modes.h"
-#include "src/engine/holds.h"
+#include "src/engine/holding/holds.h"
 
 namespace holdfast::engine {
 namespace {

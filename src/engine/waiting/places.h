@@ -8,12 +8,12 @@
 #include <string>
 
 #include "src/base/store_types.h"
-#include "src/engine/agenda.h"
-#include "src/engine/keys.h"
-#include "src/engine/steps.h"
-#include "src/engine/timers.h"
-#include "src/engine/turn.h"
-#include "src/engine/waiter.h"
+#include "src/engine/core/agenda.h"
+#include "src/engine/core/keys.h"
+#include "src/engine/core/steps.h"
+#include "src/engine/records/waiter.h"
+#include "src/engine/support/timers.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/queue.h"
+#include "src/engine/waiting/queue.h"
 
 #include <algorithm>
 #include <iterator>
 
 #include "src/base/status.h"
-#include "src/engine/key_holders.h"
-#include "src/engine/store_trouble.h"
+#include "src/engine/api/store_trouble.h"
+#include "src/engine/records/key_holders.h"
 
 namespace holdfast::engine {
 namespace {

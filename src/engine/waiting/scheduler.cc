@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/scheduler.h"
-#include "src/engine/reclaim.h"
+#include "src/engine/waiting/scheduler.h"
+#include "src/engine/holding/reclaim.h"
 
 #include <algorithm>
 #include <iterator>

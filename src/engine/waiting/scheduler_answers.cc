@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "src/base/limits.h"
-#include "src/engine/scheduler.h"
-#include "src/engine/store_trouble.h"
+#include "src/engine/api/store_trouble.h"
+#include "src/engine/waiting/scheduler.h"
 
 namespace holdfast::engine {
 namespace {

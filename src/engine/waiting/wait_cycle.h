@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
-#include "src/engine/turn.h"
+#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/wakeups.h"
+#include "src/engine/waiting/wakeups.h"
 
-#include "src/engine/holds.h"
+#include "src/engine/holding/holds.h"
 
 namespace holdfast::engine {
 

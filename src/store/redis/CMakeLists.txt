@@ -3,7 +3,7 @@ holdfast_library(holdfast_store_redis RECURSE
   DEPS holdfast_store holdfast_base hiredis PkgConfig::libuv)
 
 # scripts/apply.lua is scripts::kApply of "src/store/redis/embedded_scripts.h".
-file(GLOB scripts CONFIGURE_DEPENDS scripts/*.lua)
+file(GLOB_RECURSE scripts CONFIGURE_DEPENDS scripts/*.lua)
 embed_files(holdfast_store_redis
   HEADER src/store/redis/embedded_scripts.h
   NAMESPACE holdfast::redis::scripts

@@ -19,31 +19,11 @@
 #include "absl/status/statusor.h"
 #include "src/base/clock.h"
 #include "src/base/limits.h"
-#include "src/store/redis/log.h"
+#include "src/store/redis/net/log.h"
+#include "src/store/redis/node/options.h"
 #include "src/store/store.h"
 
 namespace holdfast {
-
-struct RedisStoreOptions {
-  std::string url;
-  std::string prefix = "holdfast:";
-  // How long grace lasts. No lease may be longer.
-  absl::Duration max_lease = limits::kDefaultMaxLease;
-  // The operator vouches that nobody holds: the first successful start of this process opens no
-  // grace period and ends one that runs. Later ones open it all the same.
-  bool no_grace = false;
-  // How many replicas must have a grant or a renewal before it counts; 0: none.
-  size_t acked_replicas = 0;
-  std::string daemon_id;  // for the log
-  // For the pauses between attempts, and to name a server that hides its run id.
-  std::function<uint64_t()> random;
-  const Clock* clock = nullptr;  // outlives the store
-  redis::LogFunction log;        // may be empty
-
-  absl::Duration connect_timeout = absl::Seconds(2);
-  // So long without any reply while one is due, and the connection counts as broken.
-  absl::Duration reply_timeout = absl::Seconds(2);
-};
 
 // INVALID_ARGUMENT where the URL is wrong. The store runs on `loop`, which has to run once more
 // after the store's end, until its closed handles are gone.

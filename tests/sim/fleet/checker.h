@@ -12,7 +12,7 @@
 #include <optional>
 #include <string>
 #include <vector>
-#include "src/engine/commands.h"
+#include "src/engine/api/commands.h"
 #include "tests/sim/fleet/backend.h"
 
 namespace holdfast::sim::fleet {

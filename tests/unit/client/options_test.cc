@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/options.h"
+#include "client/cli/common/options.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -7,8 +7,8 @@
 #include <cstdlib>
 #include <sstream>
 
-#include "client/cli/advice.h"
-#include "client/cli/exit_codes.h"
+#include "client/cli/common/advice.h"
+#include "client/cli/common/exit_codes.h"
 #include "client/lib/endpoint.h"
 
 namespace holdfast::cli {

@@ -4,9 +4,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "client/cli/nesting.h"
-#include "client/cli/quote.h"
-#include "client/cli/stop_plan.h"
+#include "client/cli/common/quote.h"
+#include "client/cli/run/nesting.h"
+#include "client/cli/run/stop_plan.h"
 
 namespace holdfast::cli {
 namespace {

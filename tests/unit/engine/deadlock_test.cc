@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/wait_cycle.h"
+#include "src/engine/waiting/wait_cycle.h"
 
 #include <gmock/gmock.h>
 

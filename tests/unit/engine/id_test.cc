@@ -6,8 +6,8 @@
 #include <set>
 #include <vector>
 
-#include "src/engine/id_list.h"
-#include "src/engine/id_map.h"
+#include "src/engine/support/id_list.h"
+#include "src/engine/support/id_map.h"
 
 namespace holdfast::engine {
 namespace {

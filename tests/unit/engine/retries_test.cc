@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/base/limits.h"
-#include "src/engine/command_log.h"
+#include "src/engine/core/command_log.h"
 #include "tests/unit/engine/engine_rig.h"
 
 namespace holdfast::engine {

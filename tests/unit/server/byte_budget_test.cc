@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/byte_budget.h"
+#include "server/loop/byte_budget.h"
 
 #include <gtest/gtest.h>
 

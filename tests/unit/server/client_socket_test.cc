@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/front/client_socket.h"
+#include "server/net/client_socket.h"
 
 #include <arpa/inet.h>
 #include <gtest/gtest.h>

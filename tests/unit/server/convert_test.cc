@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/front/convert.h"
+#include "server/codec/convert.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/front/decode.h"
+#include "server/codec/decode.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

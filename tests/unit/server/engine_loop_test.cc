@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/engine_loop.h"
+#include "server/loop/engine_loop.h"
 
 #include <gtest/gtest.h>
 #include <uv.h>
@@ -13,7 +13,7 @@
 #include <string>
 #include <thread>
 
-#include "server/random_ids.h"
+#include "server/process/random_ids.h"
 #include "src/base/status.h"
 #include "tests/support/fake_clocks.h"
 

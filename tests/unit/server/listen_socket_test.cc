@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/front/listen_socket.h"
+#include "server/net/listen_socket.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/front/news_bytes.h"
+#include "server/codec/news_bytes.h"
 
 #include <gtest/gtest.h>
 

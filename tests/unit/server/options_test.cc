@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/options.h"
+#include "server/config/options.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -9,8 +9,8 @@
 #include <map>
 
 #include "absl/strings/str_cat.h"
-#include "server/option_table.h"
-#include "server/store_factory.h"
+#include "server/config/option_table.h"
+#include "server/config/store_factory.h"
 
 namespace holdfast::server {
 namespace {

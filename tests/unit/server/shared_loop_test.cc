@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/shared_loop.h"
+#include "server/loop/shared_loop.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/backlog.h"
+#include "src/store/redis/scripting/backlog.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

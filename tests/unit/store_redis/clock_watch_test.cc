@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/clock_watch.h"
+#include "src/store/redis/failover/clock_watch.h"
 
 #include <gtest/gtest.h>
 

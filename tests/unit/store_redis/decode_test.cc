@@ -12,7 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
 #include "src/base/lock_modes.h"
-#include "src/store/redis/codec.h"
+#include "src/store/redis/protocol/codec.h"
 
 namespace holdfast::redis {
 namespace {

@@ -4,8 +4,8 @@
 // flags otherwise, every answer would stay right, and each of these requests take the long way.
 #include <gtest/gtest.h>
 
-#include "src/store/redis/codec.h"
-#include "src/store/redis/request_words.h"
+#include "src/store/redis/protocol/codec.h"
+#include "src/store/redis/protocol/request_words.h"
 
 namespace holdfast::redis {
 namespace {

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/hash_slot.h"
+#include "src/store/redis/protocol/hash_slot.h"
 
 #include <gtest/gtest.h>
 
 #include "absl/strings/str_cat.h"
-#include "src/store/redis/key_layout.h"
+#include "src/store/redis/protocol/key_layout.h"
 
 namespace holdfast::redis {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/known_records.h"
+#include "src/store/redis/protocol/known_records.h"
 
 #include <gtest/gtest.h>
 

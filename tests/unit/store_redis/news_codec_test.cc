@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/news_codec.h"
+#include "src/store/redis/protocol/news_codec.h"
 
 #include <gtest/gtest.h>
 

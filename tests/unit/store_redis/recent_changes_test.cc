@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/recent_changes.h"
+#include "src/store/redis/failover/recent_changes.h"
 
 #include <gtest/gtest.h>
 

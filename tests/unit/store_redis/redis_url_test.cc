@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/redis_url.h"
+#include "src/store/redis/net/redis_url.h"
 
 #include <gmock/gmock.h>
 

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // What a server loads: the scripts' words are replaced whole, and none is left over.
-#include "src/store/redis/script_text.h"
+#include "src/store/redis/scripting/script_text.h"
 
 #include <gtest/gtest.h>
 
 #include <string>
 
-#include "src/store/redis/script_set.h"
-#include "src/store/redis/words.h"
+#include "src/store/redis/scripting/script_set.h"
+#include "src/store/redis/scripting/words.h"
 
 namespace holdfast::redis {
 namespace {

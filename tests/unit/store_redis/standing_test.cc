@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Whether replicas whose data counts as fresh know this daemon.
-#include "src/store/redis/standing.h"
+#include "src/store/redis/failover/standing.h"
 
 #include <gtest/gtest.h>
 

@@ -5,8 +5,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "src/base/shared_text.h"
-#include "src/store/redis/resp_writer.h"
-#include "src/store/redis/string_packer.h"
+#include "src/store/redis/net/resp_writer.h"
+#include "src/store/redis/protocol/string_packer.h"
 
 namespace holdfast::redis {
 namespace {

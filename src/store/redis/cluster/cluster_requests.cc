@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "src/store/redis/cluster/cluster_store.h"
-#include "src/store/redis/request_name.h"
+#include "src/store/redis/protocol/request_name.h"
 
 namespace holdfast::redis {
 namespace {

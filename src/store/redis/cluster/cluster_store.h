@@ -21,7 +21,8 @@
 #include "src/store/redis/cluster/map_keeper.h"
 #include "src/store/redis/cluster/node_store.h"
 #include "src/store/redis/cluster/slot_history.h"
-#include "src/store/redis/redis_store.h"
+#include "src/store/redis/node/options.h"
+#include "src/store/store.h"
 
 namespace holdfast::redis {
 

@@ -8,7 +8,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "src/store/redis/unreachable.h"
+#include "src/store/redis/net/unreachable.h"
 
 namespace holdfast::redis {
 namespace {

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "src/store/redis/cluster/slot_map.h"
-#include "src/store/redis/connection.h"
+#include "src/store/redis/net/connection.h"
 #include "src/store/uv_timer.h"
 
 namespace holdfast::redis {

@@ -8,11 +8,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "src/base/status.h"
-#include "src/store/redis/answer_shape.h"
-#include "src/store/redis/answer_words.h"
 #include "src/store/redis/cluster/slot_map.h"
-#include "src/store/redis/request_words.h"
-#include "src/store/redis/unreachable.h"
+#include "src/store/redis/net/unreachable.h"
+#include "src/store/redis/protocol/answer_shape.h"
+#include "src/store/redis/protocol/answer_words.h"
+#include "src/store/redis/protocol/request_words.h"
 
 namespace holdfast::redis {
 

@@ -11,10 +11,10 @@
 
 #include "absl/status/status.h"
 #include "src/base/clock.h"
-#include "src/store/redis/connection.h"
-#include "src/store/redis/key_layout.h"
-#include "src/store/redis/script_set.h"
-#include "src/store/redis/server_info.h"
+#include "src/store/redis/net/connection.h"
+#include "src/store/redis/net/server_info.h"
+#include "src/store/redis/protocol/key_layout.h"
+#include "src/store/redis/scripting/script_set.h"
 
 namespace holdfast::redis {
 

@@ -5,9 +5,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "src/base/status.h"
-#include "src/store/redis/answer_shape.h"
-#include "src/store/redis/request_name.h"
-#include "src/store/redis/unreachable.h"
+#include "src/store/redis/net/unreachable.h"
+#include "src/store/redis/protocol/answer_shape.h"
+#include "src/store/redis/protocol/request_name.h"
 
 namespace holdfast::redis {
 namespace {

@@ -14,7 +14,7 @@
 #include "src/store/redis/cluster/node_past.h"
 #include "src/store/redis/cluster/slot_gate.h"
 #include "src/store/redis/cluster/slot_map.h"
-#include "src/store/redis/redis_store_impl.h"
+#include "src/store/redis/node/redis_store_impl.h"
 
 namespace holdfast::redis {
 

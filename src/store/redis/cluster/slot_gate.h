@@ -17,8 +17,8 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "src/base/clock.h"
-#include "src/store/redis/key_layout.h"
-#include "src/store/redis/pipeline.h"
+#include "src/store/redis/protocol/key_layout.h"
+#include "src/store/redis/scripting/pipeline.h"
 #include "src/store/uv_timer.h"
 
 namespace holdfast::redis {

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "src/base/clock.h"
-#include "src/store/redis/hash_slot.h"
+#include "src/store/redis/protocol/hash_slot.h"
 
 namespace holdfast::redis {
 

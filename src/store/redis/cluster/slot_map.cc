@@ -6,7 +6,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
-#include "src/store/redis/hash_slot.h"
+#include "src/store/redis/protocol/hash_slot.h"
 
 namespace holdfast::redis {
 namespace {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/strings/string_view.h"
-#include "src/store/redis/redis_url.h"
+#include "src/store/redis/net/redis_url.h"
 
 struct redisReply;
 

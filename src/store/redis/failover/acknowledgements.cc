@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/acknowledgements.h"
+#include "src/store/redis/failover/acknowledgements.h"
 
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "src/store/redis/codec.h"
-#include "src/store/redis/server_info.h"
+#include "src/store/redis/net/server_info.h"
+#include "src/store/redis/protocol/codec.h"
 
 namespace holdfast::redis {
 namespace {

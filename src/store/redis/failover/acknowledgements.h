@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "src/base/store_types.h"
-#include "src/store/redis/connection.h"
+#include "src/store/redis/net/connection.h"
 
 namespace holdfast::redis {
 

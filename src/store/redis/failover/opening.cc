@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/opening.h"
+#include "src/store/redis/failover/opening.h"
 
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "src/base/status.h"
-#include "src/store/redis/answer_shape.h"
-#include "src/store/redis/answer_words.h"
-#include "src/store/redis/request_words.h"
-#include "src/store/redis/unreachable.h"
+#include "src/store/redis/net/unreachable.h"
+#include "src/store/redis/protocol/answer_shape.h"
+#include "src/store/redis/protocol/answer_words.h"
+#include "src/store/redis/protocol/request_words.h"
 
 namespace holdfast::redis {
 namespace {

@@ -13,13 +13,13 @@
 
 #include "absl/status/statusor.h"
 #include "src/base/clock.h"
-#include "src/store/redis/clock_watch.h"
-#include "src/store/redis/connection.h"
-#include "src/store/redis/key_layout.h"
-#include "src/store/redis/log.h"
-#include "src/store/redis/script_set.h"
-#include "src/store/redis/server_info.h"
-#include "src/store/redis/standing.h"
+#include "src/store/redis/failover/clock_watch.h"
+#include "src/store/redis/failover/standing.h"
+#include "src/store/redis/net/connection.h"
+#include "src/store/redis/net/log.h"
+#include "src/store/redis/net/server_info.h"
+#include "src/store/redis/protocol/key_layout.h"
+#include "src/store/redis/scripting/script_set.h"
 
 namespace holdfast::redis {
 

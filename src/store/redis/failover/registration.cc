@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/registration.h"
+#include "src/store/redis/failover/registration.h"
 
 #include <algorithm>
 #include <utility>

@@ -13,8 +13,8 @@
 #include <utility>
 
 #include "src/base/clock.h"
-#include "src/store/redis/connection.h"
-#include "src/store/redis/standing.h"
+#include "src/store/redis/failover/standing.h"
+#include "src/store/redis/net/connection.h"
 #include "src/store/uv_timer.h"
 
 namespace holdfast::redis {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/standing.h"
+#include "src/store/redis/failover/standing.h"
 
 #include <algorithm>
 

@@ -15,19 +15,10 @@
 
 #include "absl/time/time.h"
 #include "src/base/clock.h"
-#include "src/store/redis/server_info.h"
+#include "src/store/redis/net/server_info.h"
+#include "src/store/redis/protocol/timing.h"
 
 namespace holdfast::redis {
-
-// A daemon that did not write its entry for so long has paused. An entry is written for two longest
-// leases and twice that ahead: so one that a replica has, with data that still counts as fresh,
-// covers all that is granted until then.
-inline absl::Duration PauseAfter(absl::Duration max_lease) {
-  return std::max(max_lease / 3, absl::Seconds(3));
-}
-// By how much the clocks of servers may differ, and theirs from the daemon's while a server is
-// down.
-inline constexpr absl::Duration kClockSkew = absl::Seconds(1);
 
 class Standing {
  public:

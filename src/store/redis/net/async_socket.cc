@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/async_socket.h"
+#include "src/store/redis/net/async_socket.h"
 
 #include <cstring>
 #include <utility>

@@ -14,7 +14,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
-#include "src/store/redis/tls.h"
+#include "src/store/redis/net/tls.h"
 
 namespace holdfast::redis {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/connection.h"
+#include "src/store/redis/net/connection.h"
 
 #include <arpa/inet.h>
 #include <netdb.h>
@@ -9,8 +9,8 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "src/store/redis/login.h"
-#include "src/store/redis/unreachable.h"
+#include "src/store/redis/net/login.h"
+#include "src/store/redis/net/unreachable.h"
 
 namespace holdfast::redis {
 namespace {

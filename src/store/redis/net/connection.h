@@ -15,9 +15,9 @@
 #include <vector>
 
 #include "src/base/clock.h"
-#include "src/store/redis/async_socket.h"
-#include "src/store/redis/redis_url.h"
-#include "src/store/redis/resp_writer.h"
+#include "src/store/redis/net/async_socket.h"
+#include "src/store/redis/net/redis_url.h"
+#include "src/store/redis/net/resp_writer.h"
 #include "src/store/uv_timer.h"
 
 namespace holdfast::redis {

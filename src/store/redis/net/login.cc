@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/login.h"
+#include "src/store/redis/net/login.h"
 
 #include <fstream>
 #include <string>

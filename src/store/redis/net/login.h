@@ -5,7 +5,7 @@
 #pragma once
 
 #include "absl/status/status.h"
-#include "src/store/redis/redis_url.h"
+#include "src/store/redis/net/redis_url.h"
 
 namespace holdfast::redis {
 

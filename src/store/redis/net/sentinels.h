@@ -12,8 +12,8 @@
 #include <string>
 #include <vector>
 
-#include "src/store/redis/connection.h"
-#include "src/store/redis/redis_url.h"
+#include "src/store/redis/net/connection.h"
+#include "src/store/redis/net/redis_url.h"
 #include "src/store/uv_timer.h"
 
 namespace holdfast::redis {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/server_info.h"
+#include "src/store/redis/net/server_info.h"
 
 #include <utility>
 

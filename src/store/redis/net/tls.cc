@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/tls.h"
+#include "src/store/redis/net/tls.h"
 
 #include <arpa/inet.h>
 #include <hiredis/hiredis.h>
@@ -11,7 +11,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "src/base/status.h"
-#include "src/store/redis/unreachable.h"
+#include "src/store/redis/net/unreachable.h"
 
 namespace holdfast::redis {
 namespace {

@@ -10,7 +10,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "src/store/redis/redis_url.h"
+#include "src/store/redis/net/redis_url.h"
 
 struct redisContext;
 struct ssl_ctx_st;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/unreachable.h"
+#include "src/store/redis/net/unreachable.h"
 
 #include <cerrno>
 #include <cstring>

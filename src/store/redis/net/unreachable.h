@@ -12,7 +12,7 @@
 
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
-#include "src/store/redis/redis_url.h"
+#include "src/store/redis/net/redis_url.h"
 
 namespace holdfast::redis {
 

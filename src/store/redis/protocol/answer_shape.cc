@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/answer_shape.h"
+#include "src/store/redis/protocol/answer_shape.h"
 
 #include <hiredis/hiredis.h>
 

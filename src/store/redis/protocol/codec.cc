@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/codec.h"
+#include "src/store/redis/protocol/codec.h"
 
 #include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
-#include "src/store/redis/in_place.h"
-#include "src/store/redis/request_name.h"
-#include "src/store/redis/request_words.h"
+#include "src/store/redis/protocol/in_place.h"
+#include "src/store/redis/protocol/request_name.h"
+#include "src/store/redis/protocol/request_words.h"
 
 namespace holdfast::redis {
 namespace {

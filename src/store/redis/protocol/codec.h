@@ -12,12 +12,12 @@
 
 #include "absl/types/span.h"
 #include "src/base/store_types.h"
-#include "src/store/redis/answer_words.h"
-#include "src/store/redis/key_layout.h"
-#include "src/store/redis/known_records.h"
-#include "src/store/redis/request_words.h"
-#include "src/store/redis/resp_writer.h"
-#include "src/store/redis/string_packer.h"
+#include "src/store/redis/net/resp_writer.h"
+#include "src/store/redis/protocol/answer_words.h"
+#include "src/store/redis/protocol/key_layout.h"
+#include "src/store/redis/protocol/known_records.h"
+#include "src/store/redis/protocol/request_words.h"
+#include "src/store/redis/protocol/string_packer.h"
 
 struct redisReply;
 

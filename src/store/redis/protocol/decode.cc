@@ -12,10 +12,10 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
-#include "src/store/redis/answer_shape.h"
-#include "src/store/redis/answer_words.h"
-#include "src/store/redis/codec.h"
-#include "src/store/redis/unreachable.h"
+#include "src/store/redis/net/unreachable.h"
+#include "src/store/redis/protocol/answer_shape.h"
+#include "src/store/redis/protocol/answer_words.h"
+#include "src/store/redis/protocol/codec.h"
 
 namespace holdfast::redis {
 namespace {

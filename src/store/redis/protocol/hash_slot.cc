@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/hash_slot.h"
+#include "src/store/redis/protocol/hash_slot.h"
 
 #include <array>
 #include <cstdint>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/key_layout.h"
+#include "src/store/redis/protocol/key_layout.h"
 
 #include <algorithm>
 #include <cstdlib>

@@ -52,7 +52,7 @@
 #include "absl/types/span.h"
 #include "src/base/lock_modes.h"
 #include "src/base/names.h"
-#include "src/store/redis/hash_slot.h"
+#include "src/store/redis/protocol/hash_slot.h"
 
 namespace holdfast::redis {
 

@@ -12,7 +12,7 @@
 #include "absl/time/time.h"
 #include "src/base/large_map.h"
 #include "src/base/store_types.h"
-#include "src/store/redis/key_layout.h"
+#include "src/store/redis/protocol/key_layout.h"
 
 namespace holdfast::redis {
 

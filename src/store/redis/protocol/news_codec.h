@@ -9,7 +9,7 @@
 
 #include "absl/strings/string_view.h"
 #include "src/base/key_news.h"
-#include "src/store/redis/key_layout.h"
+#include "src/store/redis/protocol/key_layout.h"
 
 namespace holdfast::redis {
 

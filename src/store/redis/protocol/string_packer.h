@@ -10,7 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
-#include "src/store/redis/wire_buffer.h"
+#include "src/store/redis/net/wire_buffer.h"
 
 namespace holdfast::redis {
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/backlog.h"
+#include "src/store/redis/scripting/backlog.h"
 
 #include <utility>
 
-#include "src/store/redis/request_name.h"
+#include "src/store/redis/protocol/request_name.h"
 
 namespace holdfast::redis {
 namespace {

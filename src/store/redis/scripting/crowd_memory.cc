@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/crowd_memory.h"
+#include "src/store/redis/scripting/crowd_memory.h"
 
 namespace holdfast::redis {
 namespace {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/pipeline.h"
+#include "src/store/redis/scripting/pipeline.h"
 
 #include <utility>
 
-#include "src/store/redis/codec.h"
+#include "src/store/redis/protocol/codec.h"
 
 namespace holdfast::redis {
 namespace {

@@ -16,9 +16,9 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "src/base/store_types.h"
-#include "src/store/redis/connection.h"
-#include "src/store/redis/key_layout.h"
-#include "src/store/redis/script_set.h"
+#include "src/store/redis/net/connection.h"
+#include "src/store/redis/protocol/key_layout.h"
+#include "src/store/redis/scripting/script_set.h"
 
 namespace holdfast::redis {
 

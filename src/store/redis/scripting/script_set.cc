@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/script_set.h"
+#include "src/store/redis/scripting/script_set.h"
 
 #include <cstdlib>
 #include <string_view>
@@ -9,7 +9,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "src/store/redis/embedded_scripts.h"
-#include "src/store/redis/words.h"
+#include "src/store/redis/scripting/words.h"
 
 namespace holdfast::redis {
 namespace {

@@ -11,7 +11,7 @@
 
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
-#include "src/store/redis/server_info.h"
+#include "src/store/redis/net/server_info.h"
 
 namespace holdfast::redis {
 

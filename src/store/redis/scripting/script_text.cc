@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/script_text.h"
+#include "src/store/redis/scripting/script_text.h"
 
 #include <algorithm>
 #include <cstdio>

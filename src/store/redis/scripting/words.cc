@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/words.h"
+#include "src/store/redis/scripting/words.h"
 
 #include <vector>
 
@@ -8,13 +8,13 @@
 #include "src/base/key_news.h"
 #include "src/base/limits.h"
 #include "src/base/store_types.h"
-#include "src/store/redis/answer_words.h"
-#include "src/store/redis/codec.h"
-#include "src/store/redis/key_layout.h"
-#include "src/store/redis/known_records.h"
-#include "src/store/redis/news_codec.h"
-#include "src/store/redis/request_words.h"
-#include "src/store/redis/standing.h"
+#include "src/store/redis/protocol/answer_words.h"
+#include "src/store/redis/protocol/codec.h"
+#include "src/store/redis/protocol/key_layout.h"
+#include "src/store/redis/protocol/known_records.h"
+#include "src/store/redis/protocol/news_codec.h"
+#include "src/store/redis/protocol/request_words.h"
+#include "src/store/redis/protocol/timing.h"
 
 namespace holdfast::redis {
 namespace {

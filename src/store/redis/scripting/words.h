@@ -10,7 +10,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "absl/types/span.h"
-#include "src/store/redis/script_text.h"
+#include "src/store/redis/scripting/script_text.h"
 
 namespace holdfast::redis {
 

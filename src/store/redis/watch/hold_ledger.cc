@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/hold_ledger.h"
+#include "src/store/redis/watch/hold_ledger.h"
 
 #include <algorithm>
 

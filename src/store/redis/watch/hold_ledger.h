@@ -13,7 +13,7 @@
 #include "src/base/clock.h"
 #include "src/base/large_map.h"
 #include "src/base/store_types.h"
-#include "src/store/redis/news_codec.h"
+#include "src/store/redis/protocol/news_codec.h"
 
 namespace holdfast::redis {
 

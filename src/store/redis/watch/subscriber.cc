@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/subscriber.h"
+#include "src/store/redis/watch/subscriber.h"
 
 #include <optional>
 #include <utility>

@@ -14,9 +14,9 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "src/base/names.h"
-#include "src/store/redis/connection.h"
-#include "src/store/redis/key_layout.h"
-#include "src/store/redis/log.h"
+#include "src/store/redis/net/connection.h"
+#include "src/store/redis/net/log.h"
+#include "src/store/redis/protocol/key_layout.h"
 
 namespace holdfast::redis {
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/write_probe.h"
+#include "server/loop/write_probe.h"
 
 #include <utility>
 
-#include "server/log.h"
+#include "server/process/log.h"
 #include "src/base/limits.h"
 
 namespace holdfast::server {

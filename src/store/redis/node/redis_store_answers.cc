@@ -7,7 +7,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
-#include "src/store/redis/redis_store_impl.h"
+#include "src/store/redis/node/redis_store_impl.h"
 
 namespace holdfast::redis {
 namespace {

@@ -6,9 +6,9 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "src/store/redis/news_codec.h"
-#include "src/store/redis/redis_store_impl.h"
-#include "src/store/redis/request_name.h"
+#include "src/store/redis/node/redis_store_impl.h"
+#include "src/store/redis/protocol/news_codec.h"
+#include "src/store/redis/protocol/request_name.h"
 
 namespace holdfast::redis {
 namespace {

@@ -10,21 +10,22 @@
 #include <string>
 #include <vector>
 
-#include "src/store/redis/acknowledgements.h"
-#include "src/store/redis/backlog.h"
-#include "src/store/redis/clock_watch.h"
-#include "src/store/redis/codec.h"
-#include "src/store/redis/connection.h"
-#include "src/store/redis/crowd_memory.h"
-#include "src/store/redis/hold_ledger.h"
-#include "src/store/redis/known_records.h"
-#include "src/store/redis/opening.h"
-#include "src/store/redis/pipeline.h"
-#include "src/store/redis/recent_changes.h"
-#include "src/store/redis/redis_store.h"
-#include "src/store/redis/registration.h"
-#include "src/store/redis/sentinels.h"
-#include "src/store/redis/subscriber.h"
+#include "src/store/redis/failover/acknowledgements.h"
+#include "src/store/redis/failover/clock_watch.h"
+#include "src/store/redis/failover/opening.h"
+#include "src/store/redis/failover/recent_changes.h"
+#include "src/store/redis/failover/registration.h"
+#include "src/store/redis/net/connection.h"
+#include "src/store/redis/net/sentinels.h"
+#include "src/store/redis/node/options.h"
+#include "src/store/redis/protocol/codec.h"
+#include "src/store/redis/protocol/known_records.h"
+#include "src/store/redis/scripting/backlog.h"
+#include "src/store/redis/scripting/crowd_memory.h"
+#include "src/store/redis/scripting/pipeline.h"
+#include "src/store/redis/watch/hold_ledger.h"
+#include "src/store/redis/watch/subscriber.h"
+#include "src/store/store.h"
 
 namespace holdfast::redis {
 

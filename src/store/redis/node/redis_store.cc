@@ -1,17 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/redis_store.h"
 
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "src/base/durations.h"
 #include "src/base/status.h"
-#include "src/store/redis/cluster/cluster_store.h"
-#include "src/store/redis/redis_store_impl.h"
-#include "src/store/redis/unreachable.h"
+#include "src/store/redis/net/unreachable.h"
+#include "src/store/redis/node/redis_store_impl.h"
 
-namespace holdfast {
-namespace redis {
+namespace holdfast::redis {
 namespace {
 
 // Estimates of a grace period's end that differ by less are the same one.
@@ -311,19 +308,4 @@ void RedisStore::Log(LogLevel level, absl::string_view message) const {
                           options_.daemon_id, ": ", message));
 }
 
-}  // namespace redis
-
-absl::StatusOr<std::unique_ptr<Store>> MakeRedisStore(RedisStoreOptions options, uv_loop_t* loop) {
-  absl::StatusOr<redis::RedisUrl> url = redis::ParseRedisUrl(options.url);
-  if (!url.ok()) return url.status();
-  if (!url->seeds.empty()) {
-    // A key's own hash tag has to be the first.
-    if (options.prefix.find('{') != std::string::npos) {
-      return Fail(Reason::kInvalidField, "redis-prefix", "a prefix in a cluster has no braces");
-    }
-    return std::make_unique<redis::ClusterStore>(std::move(options), *url, loop);
-  }
-  return std::make_unique<redis::RedisStore>(std::move(options), *std::move(url), loop);
-}
-
-}  // namespace holdfast
+}  // namespace holdfast::redis

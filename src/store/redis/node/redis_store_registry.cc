@@ -7,8 +7,8 @@
 #include <utility>
 
 #include "src/base/durations.h"
-#include "src/store/redis/answer_shape.h"
-#include "src/store/redis/redis_store_impl.h"
+#include "src/store/redis/node/redis_store_impl.h"
+#include "src/store/redis/protocol/answer_shape.h"
 
 namespace holdfast::redis {
 

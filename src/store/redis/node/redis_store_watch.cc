@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "src/store/redis/news_codec.h"
-#include "src/store/redis/redis_store_impl.h"
+#include "src/store/redis/node/redis_store_impl.h"
+#include "src/store/redis/protocol/news_codec.h"
 
 namespace holdfast::redis {
 namespace {

@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+#include <utility>
+
+#include "src/base/status.h"
+#include "src/store/redis/cluster/cluster_store.h"
+#include "src/store/redis/node/redis_store_impl.h"
+#include "src/store/redis/redis_store.h"
+
+namespace holdfast {
+
+absl::StatusOr<std::unique_ptr<Store>> MakeRedisStore(RedisStoreOptions options, uv_loop_t* loop) {
+  absl::StatusOr<redis::RedisUrl> url = redis::ParseRedisUrl(options.url);
+  if (!url.ok()) return url.status();
+  if (!url->seeds.empty()) {
+    // A key's own hash tag has to be the first.
+    if (options.prefix.find('{') != std::string::npos) {
+      return Fail(Reason::kInvalidField, "redis-prefix", "a prefix in a cluster has no braces");
+    }
+    return std::make_unique<redis::ClusterStore>(std::move(options), *url, loop);
+  }
+  return std::make_unique<redis::RedisStore>(std::move(options), *std::move(url), loop);
+}
+
+}  // namespace holdfast

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The settings of a Redis store.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "src/base/clock.h"
+#include "src/base/limits.h"
+#include "src/store/redis/net/log.h"
+
+namespace holdfast {
+
+struct RedisStoreOptions {
+  std::string url;
+  std::string prefix = "holdfast:";
+  // How long grace lasts. No lease may be longer.
+  absl::Duration max_lease = limits::kDefaultMaxLease;
+  // The operator vouches that nobody holds: the first successful start of this process opens no
+  // grace period and ends one that runs. Later ones open it all the same.
+  bool no_grace = false;
+  // How many replicas must have a grant or a renewal before it counts; 0: none.
+  size_t acked_replicas = 0;
+  std::string daemon_id;  // for the log
+  // For the pauses between attempts, and to name a server that hides its run id.
+  std::function<uint64_t()> random;
+  const Clock* clock = nullptr;  // outlives the store
+  redis::LogFunction log;        // may be empty
+
+  absl::Duration connect_timeout = absl::Seconds(2);
+  // So long without any reply while one is due, and the connection counts as broken.
+  absl::Duration reply_timeout = absl::Seconds(2);
+};
+
+}  // namespace holdfast

@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Times on which the failover scripts and the daemon must agree.
+#pragma once
+
+#include <algorithm>
+
+#include "absl/time/time.h"
+
+namespace holdfast::redis {
+
+// A daemon that did not write its entry for so long has paused. An entry is written for two longest
+// leases and twice that ahead: so one that a replica has, with data that still counts as fresh,
+// covers all that is granted until then.
+inline absl::Duration PauseAfter(absl::Duration max_lease) {
+  return std::max(max_lease / 3, absl::Seconds(3));
+}
+// By how much the clocks of servers may differ, and theirs from the daemon's while a server is
+// down.
+inline constexpr absl::Duration kClockSkew = absl::Seconds(1);
+
+}  // namespace holdfast::redis
