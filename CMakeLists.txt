@@ -2,6 +2,11 @@
 cmake_minimum_required(VERSION 3.25)
 project(holdfast VERSION 0.1.0 LANGUAGES C CXX)
 
+option(HOLDFAST_CLIENT_ONLY "Build and install only the C++ client library" OFF)
+if(HOLDFAST_CLIENT_ONLY)
+  set(CMAKE_POSITION_INDEPENDENT_CODE ON) # for users who link it into a shared library
+  set(HOLDFAST_WERROR OFF) # their compiler may be newer than ours
+endif()
 option(HOLDFAST_TESTS "Build the tests and benchmarks" ON)
 option(HOLDFAST_SANITIZE "Build with AddressSanitizer and UndefinedBehaviorSanitizer" OFF)
 option(HOLDFAST_WERROR "Treat warnings as errors" ON)
@@ -19,6 +24,12 @@ include(HoldfastEmbed)
 # Every floor names the floors below it; nothing else may be linked. tests/unit/layout_test.py knows
 # the same edges and fails when one is added here only.
 add_subdirectory(proto)
+if(HOLDFAST_CLIENT_ONLY)
+  add_subdirectory(src/base)
+  add_subdirectory(client/lib)
+  add_subdirectory(client/cpp)
+  return()
+endif()
 add_subdirectory(src)
 add_subdirectory(server)
 add_subdirectory(client)

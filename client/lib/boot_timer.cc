@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/lib/boot_timer.h"
 
+#ifdef __linux__
+
 #include <poll.h>
 #include <sys/eventfd.h>
 #include <sys/timerfd.h>
@@ -58,3 +60,30 @@ void BootTimer::Drain() {
 }
 
 }  // namespace holdfast::client
+
+#else
+
+#include <algorithm>
+
+namespace holdfast::client {
+
+BootTimer::BootTimer() = default;
+BootTimer::~BootTimer() = default;
+
+void BootTimer::WaitUntil(BootTime until) {
+  // This wait may not count a suspend, so it is kept short.
+  const absl::Duration span = std::min(until - MachineClock().Now(), absl::Milliseconds(250));
+  std::unique_lock lock(mutex_);
+  wake_.wait_for(lock, absl::ToChronoNanoseconds(span), [this] { return woken_; });
+  woken_ = false;
+}
+
+void BootTimer::Wake() {
+  const std::lock_guard lock(mutex_);
+  woken_ = true;
+  wake_.notify_one();
+}
+
+}  // namespace holdfast::client
+
+#endif

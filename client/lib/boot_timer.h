@@ -5,6 +5,9 @@
 // machine was suspended.
 #pragma once
 
+#include <condition_variable>
+#include <mutex>
+
 #include "src/base/clock.h"
 
 namespace holdfast::client {
@@ -21,6 +24,7 @@ class BootTimer {
   // Ends a wait, or the next one. Any thread.
   void Wake();
 
+#ifdef __linux__
   // For a poll() of one's own: sets when timer_fd() becomes readable. The other one does after
   // Wake().
   void Arm(BootTime until);
@@ -32,6 +36,12 @@ class BootTimer {
  private:
   const int timer_fd_;
   const int wake_fd_;
+#else
+ private:
+  std::mutex mutex_;
+  std::condition_variable wake_;
+  bool woken_ = false;
+#endif
 };
 
 }  // namespace holdfast::client

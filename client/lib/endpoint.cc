@@ -4,12 +4,16 @@
 #include <grpcpp/create_channel.h>
 #include <grpcpp/security/credentials.h>
 
+#include <algorithm>
 #include <fstream>
 #include <iterator>
+#include <vector>
 
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "client/lib/bearer_token.h"
 #include "src/base/pem.h"
 #include "src/base/status.h"
 
@@ -32,6 +36,17 @@ bool IsHostAndPort(absl::string_view address) {
 bool IsUnixPath(absl::string_view address) {
   return absl::StartsWith(address, kUnixScheme) && address.size() > kUnixScheme.size() + 1 &&
          address[kUnixScheme.size()] == '/';
+}
+
+bool IsLoopback(absl::string_view address) {
+  const absl::string_view host = address.substr(0, address.rfind(':'));
+  if (host == "localhost" || host == "[::1]") return true;
+  const std::vector<absl::string_view> parts = absl::StrSplit(host, '.');
+  const auto is_byte = [](absl::string_view part) {
+    uint32_t byte = 0;
+    return absl::SimpleAtoi(part, &byte) && byte < 256 && part == absl::StrCat(byte);
+  };
+  return parts.size() == 4 && parts[0] == "127" && std::all_of(parts.begin(), parts.end(), is_byte);
 }
 
 absl::StatusOr<PemFile> Read(const char* option, const std::string& path) {
@@ -76,7 +91,8 @@ absl::StatusOr<std::shared_ptr<grpc::ChannelCredentials>> Credentials(const TlsO
 }  // namespace
 
 absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(absl::string_view address,
-                                                       const TlsOptions& tls) {
+                                                       const TlsOptions& tls,
+                                                       const AuthOptions& auth) {
   if (!IsUnixPath(address) && !IsHostAndPort(address)) {
     return Fail(Reason::kInvalidField, "address",
                 absl::StrCat("'", address, "' is no address: HOST:PORT, such as ", kDefaultAddress,
@@ -92,7 +108,18 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(absl::string_view address
   const absl::StatusOr<std::shared_ptr<grpc::ChannelCredentials>> credentials =
       Credentials(IsUnixPath(address) ? TlsOptions() : tls);
   if (!credentials.ok()) return credentials.status();
-  return grpc::CreateCustomChannel(std::string(address), *credentials, arguments);
+  std::vector<InterceptorFactory> interceptors;
+  if (!auth.token.empty() || !auth.token_file.empty()) {
+    if (tls.ca.empty() && !IsUnixPath(address) && !IsLoopback(address)) {
+      return Fail(Reason::kInvalidField, "token",
+                  absl::StrCat("a bearer token for ", address, " requires TLS"));
+    }
+    absl::StatusOr<InterceptorFactory> bearer = BearerTokenInterceptor(auth);
+    if (!bearer.ok()) return bearer.status();
+    interceptors.push_back(*std::move(bearer));
+  }
+  return grpc::experimental::CreateCustomChannelWithInterceptors(
+      std::string(address), *credentials, arguments, std::move(interceptors));
 }
 
 }  // namespace holdfast::client

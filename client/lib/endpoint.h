@@ -23,10 +23,17 @@ struct TlsOptions {
   std::string server_name;  // whom the daemon's certificate names; empty: the address's host
 };
 
+// A bearer token for every call. It requires TLS, loopback or a Unix socket.
+struct AuthOptions {
+  std::string token;
+  std::string token_file;  // read for each call; overrides `token`
+};
+
 // A channel to the daemon, with a connection of its own; it connects when it is first used. A Unix
 // socket is never encrypted, whatever `tls` says. INVALID_ARGUMENT where `address` has none of the
 // forms, and with what is wrong with a file, which it calls by its option ("--tls-ca").
 absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(absl::string_view address,
-                                                       const TlsOptions& tls = {});
+                                                       const TlsOptions& tls = {},
+                                                       const AuthOptions& auth = {});
 
 }  // namespace holdfast::client

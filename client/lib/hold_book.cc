@@ -105,7 +105,10 @@ void HoldBook::Check(const std::string& hold_id, Hold& hold, BootTime now) {
     Lose(hold_id, hold, {.reason = v1::LOSS_REASON_SESSION_CLOSED, .message = {}});
   }
   if (hold.validity.until() <= now) {
-    Lose(hold_id, hold, {.reason = v1::LOSS_REASON_LEASE_EXPIRED, .message = {}});
+    Lose(hold_id, hold,
+         {.reason = v1::LOSS_REASON_LEASE_EXPIRED,
+          .message = {},
+          .at_max_hold = hold.validity.at_max_hold()});
   }
 }
 

@@ -37,20 +37,22 @@ absl::StatusOr<std::unique_ptr<Session>> Session::Open(std::shared_ptr<grpc::Cha
   return std::unique_ptr<Session>(new Session(std::move(core)));
 }
 
-absl::StatusOr<v1::AcquireResponse> Session::Acquire(v1::AcquireRequest request) {
+absl::StatusOr<v1::AcquireResponse> Session::Acquire(v1::AcquireRequest request,
+                                                     const std::stop_token& stop) {
   const absl::Duration span = FromMessage(request.wait()) + core_->options().patience;
   v1::SessionCommand command;
   *command.mutable_acquire() = std::move(request);
-  auto reply = Checked(core_->Call(std::move(command), span));
+  auto reply = Checked(core_->Call(std::move(command), span, stop));
   if (!reply.ok()) return reply.status();
   return std::move(*reply->mutable_acquire());
 }
 
-absl::StatusOr<v1::AcquireAllResponse> Session::AcquireAll(v1::AcquireAllRequest request) {
+absl::StatusOr<v1::AcquireAllResponse> Session::AcquireAll(v1::AcquireAllRequest request,
+                                                           const std::stop_token& stop) {
   const absl::Duration span = FromMessage(request.wait()) + core_->options().patience;
   v1::SessionCommand command;
   *command.mutable_acquire_all() = std::move(request);
-  auto reply = Checked(core_->Call(std::move(command), span));
+  auto reply = Checked(core_->Call(std::move(command), span, stop));
   if (!reply.ok()) return reply.status();
   return std::move(*reply->mutable_acquire_all());
 }
@@ -81,6 +83,8 @@ absl::Status Session::LostAck(const std::string& hold_id) {
   command.mutable_lost_ack()->set_hold_id(hold_id);
   return Checked(core_->Call(std::move(command), core_->options().patience)).status();
 }
+
+void Session::PostLostAck(const std::string& hold_id) { core_->PostLostAck(hold_id); }
 
 void Session::Close() { core_->Close(); }
 

@@ -39,6 +39,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <stop_token>
 #include <string>
 
 #include "absl/status/statusor.h"
@@ -57,6 +58,8 @@ struct Loss {
   bool told = false;
   // What ended the stream, for people, where that was the loss.
   std::string message;
+  // Whether it was the max hold that ended by this side's clock.
+  bool at_max_hold = false;
 };
 
 struct SessionEvent {
@@ -104,10 +107,12 @@ class Session {
   Session& operator=(const Session&) = delete;
 
   // Not getting a busy key is an answer (OUTCOME_NOT_ACQUIRED). Blocks up to the request's wait,
-  // and `patience`; a grant that comes later than that is given back.
-  absl::StatusOr<v1::AcquireResponse> Acquire(v1::AcquireRequest request);
+  // and `patience`; a grant that comes later than that is given back. `stop` cancels it likewise.
+  absl::StatusOr<v1::AcquireResponse> Acquire(v1::AcquireRequest request,
+                                              const std::stop_token& stop = {});
   // The same for several keys, all or nothing. Each of the grants is a hold of its own.
-  absl::StatusOr<v1::AcquireAllResponse> AcquireAll(v1::AcquireAllRequest request);
+  absl::StatusOr<v1::AcquireAllResponse> AcquireAll(v1::AcquireAllRequest request,
+                                                    const std::stop_token& stop = {});
   // Gives one acquire back. From the call on the hold of a single acquire is not held any more.
   // COMMAND_FORGOTTEN: it is over, but the first answer was lost with a stream, so nobody knows
   // whether by this.
@@ -117,6 +122,8 @@ class Session {
   // Work under a lost hold has stopped: lets the daemon grant the key before the hold's time is
   // over.
   absl::Status LostAck(const std::string& hold_id);
+  // LostAck without waiting for the response.
+  void PostLostAck(const std::string& hold_id);
 
   // Whether the hold may be relied on at this moment.
   bool IsHeld(const std::string& hold_id);

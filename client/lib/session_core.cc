@@ -81,19 +81,25 @@ void SessionCore::Close() {
     changed_.wait(lock, [&] { return link_ended_; });
   }
   if (state_ != State::kOver) End(absl::OkStatus());
-  changed_.notify_all();
+  WakeWaiters();
 }
 
-absl::StatusOr<v1::SessionReply> SessionCore::Call(v1::SessionCommand command,
-                                                   absl::Duration span) {
+absl::StatusOr<v1::SessionReply> SessionCore::Call(v1::SessionCommand command, absl::Duration span,
+                                                   const std::stop_token& stop) {
+  // Declared before the lock: its destructor waits for a running callback.
+  const std::stop_callback on_stop(stop, [this] {
+    const Lock stopping(mutex_);
+    WakeWaiters();
+  });
+  const bool is_acquire = command.has_acquire() || command.has_acquire_all();
   Lock lock(mutex_);
   if (state_ == State::kOver || closing_) return WhyOver();
-  if (resumable() && commands_.full()) {
+  // A refused release would leave its hold renewed.
+  if (is_acquire && resumable() && commands_.full()) {
     return Fail(Reason::kLimitReached, "in_flight",
                 absl::StrCat("a session with a reconnect_grace may have ", CommandBook::kMost,
                              " commands without an answer"));
   }
-  const bool is_acquire = command.has_acquire() || command.has_acquire_all();
   if (command.has_release()) book_->OnRelease(command.release().hold_id());
   if (command.has_lost_ack()) book_->OnLostAck(command.lost_ack().hold_id());
   const uint64_t id = commands_.Begin(std::move(command), clock_.Now());
@@ -102,7 +108,7 @@ absl::StatusOr<v1::SessionReply> SessionCore::Call(v1::SessionCommand command,
   lock = Lock(mutex_);
   CommandBook::Entry& entry = *commands_.Find(id);
   WaitPatiently(lock, span, [&] {
-    return entry.reply.has_value() || state_ == State::kOver ||
+    return entry.reply.has_value() || stop.stop_requested() || state_ == State::kOver ||
            (is_acquire && book_->session_over());
   });
   if (entry.reply.has_value()) {
@@ -114,8 +120,19 @@ absl::StatusOr<v1::SessionReply> SessionCore::Call(v1::SessionCommand command,
   const bool over = is_acquire && book_->session_over();
   if (commands_.GiveUp(id)) Cancel(id);
   Flush(std::move(lock));
+  if (stop.stop_requested()) return Fail(Reason::kCancelled, "", "stop was requested");
   if (over) return absl::UnavailableError("the session ended while the command waited");
   return NoAnswer("a command", span);
+}
+
+void SessionCore::PostLostAck(const std::string& hold_id) {
+  Lock lock(mutex_);
+  if (state_ == State::kOver || closing_) return;
+  v1::SessionCommand command;
+  command.mutable_lost_ack()->set_hold_id(hold_id);
+  book_->OnLostAck(hold_id);
+  commands_.Begin(std::move(command), clock_.Now(), /*awaited=*/false);
+  Flush(std::move(lock));
 }
 
 absl::Status SessionCore::WhyOver() const {
@@ -124,11 +141,20 @@ absl::Status SessionCore::WhyOver() const {
 
 void SessionCore::WaitPatiently(Lock& lock, absl::Duration span,
                                 const std::function<bool()>& is_over) {
+  const auto waiter = waiters_.emplace(waiters_.end());
+  waiter->is_over = &is_over;
   while (!is_over() && span > absl::ZeroDuration()) {
     const absl::Duration step = std::min(span, kPatienceStep);
     const BootTime start = clock_.Now();
-    changed_.wait_for(lock, Chrono(step));
+    waiter->wake.wait_for(lock, Chrono(step));
     span -= std::min(clock_.Now() - start, 2 * step);
+  }
+  waiters_.erase(waiter);
+}
+
+void SessionCore::WakeWaiters() {
+  for (Waiter& waiter : waiters_) {
+    if ((*waiter.is_over)()) waiter.wake.notify_one();
   }
 }
 
@@ -157,7 +183,7 @@ void SessionCore::Tell(Lock lock) {
     }
   }
   const std::vector<SessionEvent> events = std::exchange(events_, {});
-  changed_.notify_all();
+  WakeWaiters();
   lock.unlock();
   if (!options_.on_event) return;
   for (const SessionEvent& event : events) options_.on_event(event);

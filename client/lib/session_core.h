@@ -8,6 +8,7 @@
 
 #include <condition_variable>
 #include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -39,7 +40,9 @@ class SessionCore final : private Link::Listener {
 
   // Sends a command and waits for its reply at most `span`. Where none came: UNAVAILABLE, and an
   // acquire is taken back.
-  absl::StatusOr<v1::SessionReply> Call(v1::SessionCommand command, absl::Duration span);
+  absl::StatusOr<v1::SessionReply> Call(v1::SessionCommand command, absl::Duration span,
+                                        const std::stop_token& stop = {});
+  void PostLostAck(const std::string& hold_id);
 
   std::optional<v1::KnownHold> KnownAs(const std::string& hold_id);
   bool IsHeld(const std::string& hold_id);
@@ -61,9 +64,16 @@ class SessionCore final : private Link::Listener {
     kOver,  // for good
   };
 
+  // Each has its own condition variable, so that a reply wakes one of a thousand callers.
+  struct Waiter {
+    const std::function<bool()>* is_over = nullptr;
+    std::condition_variable wake;
+  };
+
   // ---- Callers (session_core.cc)
   // Until `is_over`, or until this process has been waiting for `span`.
   void WaitPatiently(Lock& lock, absl::Duration span, const std::function<bool()>& is_over);
+  void WakeWaiters();
   absl::Status WhyOver() const;
   void Cancel(uint64_t request_id);
   // These let go of the lock: sends what is queued; tells the listener what happened.
@@ -104,8 +114,9 @@ class SessionCore final : private Link::Listener {
   v1::SessionOpened opened_;  // written once, before Open returns
 
   std::mutex mutex_;
-  std::condition_variable changed_;  // who waits: Open, Call and the destructor
+  std::condition_variable changed_;  // who waits: Close
   // Guarded by mutex_.
+  std::list<Waiter> waiters_;
   State state_ = State::kAway;
   std::shared_ptr<Link> link_;  // also after its end, until the next one
   bool link_ended_ = true;      // it will call no more

@@ -53,6 +53,9 @@ class HoldValidity {
 
   // From here on the hold is not to be relied on. Never moves back.
   BootTime until() const;
+  // Whether the max hold determines until(). The last lease is cut to the max hold but counted from
+  // another request, so the two can differ slightly.
+  bool at_max_hold() const { return max_until_ <= lease_until_ + margin_; }
   // How long the lease is: what a holder plans its last moments by.
   absl::Duration lease() const { return lease_; }
   // The lease of its first grant, which limits what pongs report.

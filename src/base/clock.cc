@@ -25,7 +25,11 @@ absl::Duration operator-(BootTime a, BootTime b) {
 
 BootTime MachineClock::Now() const {
   timespec ts{};
+#ifdef CLOCK_BOOTTIME
   clock_gettime(CLOCK_BOOTTIME, &ts);
+#else
+  clock_gettime(CLOCK_MONOTONIC, &ts);  // counts sleep on macOS
+#endif
   return BootTime::FromNanos(int64_t{ts.tv_sec} * 1'000'000'000 + ts.tv_nsec);
 }
 

@@ -91,6 +91,40 @@ def java(folder):
         assert ("fencing token" in body) == ("fencing token" in output), output
 
 
+CPP_PROJECT = """cmake_minimum_required(VERSION 3.25)
+project(app)
+add_executable(app main.cc)
+%s
+add_executable(fragments fragments.cc)
+target_link_libraries(fragments holdfast::holdfast)"""
+CPP_FRAGMENTS = """#include <holdfast/lock_client.h>
+#include <iostream>
+#if defined(GOOGLE_PROTOBUF_VERSION) || defined(GPR_PLATFORM_STRING)
+#error the public headers include protobuf or gRPC
+#endif
+absl::Status (*examples[])(holdfast::LockClient&) = {%s};
+int main(int, char** argv) {
+  auto client = holdfast::LockClient::Create();
+  return !examples[std::stoi(argv[1])](client.value()).ok();
+}"""
+
+
+def cpp(folder):
+    page = "client/cpp/README.md"
+    program, *fragments = blocks(page, "cpp")
+    env = {"PREFIX": str(folder / "prefix"), "CMAKE_BUILD_TYPE": "None", "CMAKE_GENERATOR": "Ninja"}
+    shell(blocks(page, "sh")[0], folder, **env)
+    cache = (folder / "holdfast-build/CMakeCache.txt").read_text(encoding="utf-8")
+    assert not re.search("hiredis|zookeeper|lmdb|libuv|spdlog|GTest", cache)
+    shutil.rmtree(folder / "holdfast-build")
+    write(folder / "CMakeLists.txt", CPP_PROJECT % blocks(page, "cmake")[0])
+    write(folder / "main.cc", program)
+    write(folder / "fragments.cc", CPP_FRAGMENTS % ",".join(f"[](holdfast::LockClient& client) {{\n{body}}}" for body in fragments))
+    expect_tokens('cmake -B out -DCMAKE_PREFIX_PATH="$PREFIX"; cmake --build out; out/app', folder, **env)
+    for i in range(len(fragments)):
+        expect_tokens(f"out/fragments {i}", folder)
+
+
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory(prefix="holdfast-") as scratch:
-        {"go": go, "java": java}[sys.argv[1]](pathlib.Path(scratch))
+        {"go": go, "java": java, "cpp": cpp}[sys.argv[1]](pathlib.Path(scratch))

@@ -95,6 +95,7 @@ EDGES = {
                        " spdlog::spdlog CLI11::CLI11 yaml-cpp::yaml-cpp nlohmann_json::nlohmann_json"
                        " PkgConfig::libuv PkgConfig::libsystemd",
     "holdfast_client": "holdfast_proto holdfast_base gRPC::grpc++",
+    "holdfast_lock": "holdfast_client",
     "holdfast_cli": "holdfast_client holdfast_base CLI11::CLI11 nlohmann_json::nlohmann_json",
 }
 

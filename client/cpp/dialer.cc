@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/cpp/dialer.h"
+
+#include <algorithm>
+#include <condition_variable>
+#include <cstdlib>
+#include <mutex>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_split.h"
+#include "src/base/names.h"
+
+namespace holdfast::client {
+namespace {
+
+void DefaultFrom(const char* variable, std::string& value) {
+  const char* const text = std::getenv(variable);
+  if (value.empty() && text != nullptr) value = text;
+}
+
+}  // namespace
+
+Dialer::Dialer(ClientOptions options) : options_(std::move(options)) {
+  if (options_.addresses.empty()) {
+    std::string list;
+    DefaultFrom("HOLDFAST_ADDRESS", list);
+    if (list.empty()) list = kDefaultAddress;
+    for (const absl::string_view address : absl::StrSplit(list, ',')) {
+      options_.addresses.emplace_back(absl::StripAsciiWhitespace(address));
+    }
+  }
+  DefaultFrom("HOLDFAST_NAMESPACE", options_.key_namespace);
+  DefaultFrom("HOLDFAST_TLS_CA", options_.tls_ca);
+  DefaultFrom("HOLDFAST_TLS_CERT", options_.tls_cert);
+  DefaultFrom("HOLDFAST_TLS_KEY", options_.tls_key);
+  DefaultFrom("HOLDFAST_TLS_SERVER_NAME", options_.tls_server_name);
+  if (options_.token.empty() && options_.token_file.empty()) {
+    DefaultFrom("HOLDFAST_AUTH_TOKEN", options_.token);
+    DefaultFrom("HOLDFAST_AUTH_TOKEN_FILE", options_.token_file);
+  }
+}
+
+absl::Status Dialer::Validate() const {
+  if (options_.ttl.count() <= 0 || options_.connect_timeout.count() <= 0 ||
+      options_.reconnect_grace.count() < 0) {
+    return absl::InvalidArgumentError(
+        "ttl and connect_timeout must be positive, and reconnect_grace not negative");
+  }
+  absl::Status status;
+  if (!options_.key_namespace.empty()) status = CheckNamespace(options_.key_namespace);
+  for (size_t turn = 0; turn < options_.addresses.size(); ++turn) {
+    status.Update(Dial(turn).status());
+  }
+  return status;
+}
+
+const std::string& Dialer::address(size_t turn) const {
+  return options_.addresses[turn % options_.addresses.size()];
+}
+
+absl::StatusOr<std::shared_ptr<grpc::Channel>> Dialer::Dial(size_t turn) const {
+  return Connect(address(turn),
+                 {options_.tls_ca, options_.tls_cert, options_.tls_key, options_.tls_server_name},
+                 {options_.token, options_.token_file});
+}
+
+absl::Duration Dialer::AttemptTimeout() const {
+  const absl::Duration total = absl::FromChrono(options_.connect_timeout);
+  return std::max(total / std::ssize(options_.addresses), std::min(total, absl::Seconds(1)));
+}
+
+absl::Duration Dialer::RetryPeriod(absl::Duration wait) const {
+  return std::max(ever_connected_ ? wait : absl::ZeroDuration(),
+                  absl::FromChrono(options_.connect_timeout));
+}
+
+void Pause(absl::Duration span, const std::stop_token& stop) {
+  std::mutex mutex;
+  std::unique_lock lock(mutex);
+  std::condition_variable_any().wait_for(lock, stop, absl::ToChronoNanoseconds(span),
+                                         [] { return false; });
+}
+
+}  // namespace holdfast::client

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <atomic>
+#include <memory>
+#include <stop_token>
+#include <string>
+
+#include "client/lib/endpoint.h"
+#include "holdfast/options.h"
+
+namespace holdfast::client {
+
+// Connects to the configured daemons. Thread-safe.
+class Dialer {
+ public:
+  // Fills empty options from the environment.
+  explicit Dialer(ClientOptions options);
+  absl::Status Validate() const;
+
+  const ClientOptions& options() const { return options_; }
+  // Successive turns cycle through the addresses.
+  const std::string& address(size_t turn) const;
+  absl::StatusOr<std::shared_ptr<grpc::Channel>> Dial(size_t turn) const;
+
+  // Leaves time for the other addresses if one is silent.
+  absl::Duration AttemptTimeout() const;
+  // Short for a client that has never connected, whose address is probably wrong.
+  absl::Duration RetryPeriod(absl::Duration wait) const;
+  void NoteConnected() { ever_connected_ = true; }
+
+ private:
+  ClientOptions options_;
+  std::atomic<bool> ever_connected_ = false;
+};
+
+// Waits between two attempts, unless stop is requested.
+void Pause(absl::Duration span, const std::stop_token& stop);
+
+}  // namespace holdfast::client

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/cpp/failures.h"
+
+#include "absl/strings/cord.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "src/base/status.h"
+
+namespace holdfast {
+namespace {
+
+constexpr char kBusyTag[] = "holdfast/busy";
+constexpr char kLostTag[] = "holdfast/lost";
+constexpr char kSelfWaitTag[] = "holdfast/self-wait";
+constexpr char kDeadlock[] = "deadlock";
+
+absl::Status Tagged(absl::Status status, absl::string_view tag, absl::string_view value = "") {
+  status.SetPayload(tag, absl::Cord(value));
+  return status;
+}
+
+std::string TagValue(const absl::Status& status, absl::string_view tag) {
+  return std::string(status.GetPayload(tag).value_or(absl::Cord()));
+}
+
+}  // namespace
+
+bool IsBusy(const absl::Status& status) { return status.GetPayload(kBusyTag).has_value(); }
+bool IsSelfWait(const absl::Status& status) { return status.GetPayload(kSelfWaitTag).has_value(); }
+bool IsLost(const absl::Status& status) { return status.GetPayload(kLostTag).has_value(); }
+std::string LostReason(const absl::Status& status) { return TagValue(status, kLostTag); }
+
+std::optional<std::chrono::milliseconds> RetryAfter(const absl::Status& status) {
+  const std::optional<absl::Duration> after = RetryAfterOf(status);
+  if (!after.has_value()) return std::nullopt;
+  return absl::ToChronoMilliseconds(absl::Ceil(*after, absl::Milliseconds(1)));
+}
+
+namespace client {
+
+absl::Status BusyError(const std::string& key, v1::NotAcquiredReason reason) {
+  const bool deadlock = reason == v1::NOT_ACQUIRED_REASON_DEADLOCK;
+  return Tagged(absl::AlreadyExistsError(absl::StrCat(
+                    "lock '", key, "' is busy", deadlock ? ", and waiting would deadlock" : "")),
+                kBusyTag, deadlock ? kDeadlock : "");
+}
+
+absl::Status SelfWaitError(absl::string_view message) {
+  return Tagged(absl::FailedPreconditionError(message), kSelfWaitTag);
+}
+
+absl::Status LostError(const std::string& key, const Loss& loss) {
+  v1::LossReason reason = loss.at_max_hold ? v1::LOSS_REASON_MAX_HOLD : loss.reason;
+  if (!v1::LossReason_IsValid(reason)) reason = v1::LOSS_REASON_UNSPECIFIED;
+  const std::string name(absl::StripPrefix(v1::LossReason_Name(reason), "LOSS_REASON_"));
+  std::string message = absl::StrCat("lock '", key, "' was lost: ", name);
+  if (reason == v1::LOSS_REASON_MAX_HOLD) {
+    message += " (it reached its max hold, 3 minutes by default; see LockOptions::max_hold)";
+  } else if (!loss.message.empty()) {
+    absl::StrAppend(&message, " (", loss.message, ")");
+  }
+  return Tagged(absl::AbortedError(message), kLostTag, name);
+}
+
+absl::Status StoppedError() {
+  return absl::CancelledError("stop was requested, or the client was closed");
+}
+
+bool IsDeadlock(const absl::Status& status) { return TagValue(status, kBusyTag) == kDeadlock; }
+
+bool RetiresSession(const absl::Status& status) {
+  switch (ReasonOf(status)) {
+    case Reason::kDraining:
+    case Reason::kSessionNotFound:
+    case Reason::kSessionExpired:
+    case Reason::kSessionClosed:
+    case Reason::kSlowReader:
+    case Reason::kTakenOver:
+      return true;
+    case Reason::kUnspecified:  // from the transport
+      return absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status) ||
+             absl::IsInternal(status) || absl::IsUnknown(status) || absl::IsCancelled(status);
+    default:
+      return false;
+  }
+}
+
+absl::Status PublicError(const absl::Status& status) {
+  switch (ReasonOf(status)) {
+    case Reason::kUpgradeRefused:
+      return SelfWaitError(status.message());
+    case Reason::kLimitMismatch:
+    case Reason::kModeMismatch:
+      return absl::InvalidArgumentError(status.message());
+    default:
+      return RetiresSession(status) ? absl::UnavailableError(status.message()) : status;
+  }
+}
+
+}  // namespace client
+}  // namespace holdfast

@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Makes the statuses that holdfast/errors.h recognizes.
+#pragma once
+
+#include <string>
+
+#include "absl/status/status.h"
+#include "client/lib/session.h"
+#include "holdfast/errors.h"
+
+namespace holdfast::client {
+
+absl::Status BusyError(const std::string& key, v1::NotAcquiredReason reason);
+absl::Status SelfWaitError(absl::string_view message);
+absl::Status LostError(const std::string& key, const Loss& loss);
+absl::Status StoppedError();
+
+bool IsDeadlock(const absl::Status& status);
+// Whether new acquires need another session.
+bool RetiresSession(const absl::Status& status);
+// Maps a failure of a session or a call to the documented kinds.
+absl::Status PublicError(const absl::Status& status);
+
+}  // namespace holdfast::client

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The C++ client of the Holdfast distributed lock service.
+//
+//   absl::StatusOr<holdfast::Lock> lock = client.Acquire("order:1001", {.wait = 5s});
+//   if (!lock.ok()) return lock.status();
+//   Submit(lock->token(), lock->stop_token());
+//   return lock->Release();
+//
+// The daemon renews a lock while the process lives, up to its max hold of 3 minutes by default.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "holdfast/errors.h"
+#include "holdfast/lock.h"
+#include "holdfast/options.h"
+
+namespace holdfast {
+
+struct Leader {
+  std::string value;
+  int64_t token = 0;  // identifies the term
+};
+
+// Receives nullopt while there is no leader. Returns whether to continue.
+using LeaderCallback = std::function<bool(const std::optional<Leader>&)>;
+
+// Acquires locks over one shared session, which it replaces if it ends. Thread-safe: create one
+// for the whole process. After a failed or cancelled acquire, nothing stays held.
+class LockClient {
+ public:
+  // Validates the options. The client connects on first use.
+  static absl::StatusOr<LockClient> Create(ClientOptions options = {});
+
+  LockClient(LockClient&&) noexcept;
+  LockClient& operator=(LockClient&&) noexcept;
+  ~LockClient();
+
+  absl::StatusOr<Lock> Acquire(const std::string& key, LockOptions options = {});
+  // Fails with IsBusy instead of waiting for another holder.
+  absl::StatusOr<Lock> TryAcquire(const std::string& key, LockOptions options = {});
+  // 1 to 16 keys, all or none, without deadlock in any order. The lock is lost if any key is.
+  absl::StatusOr<Lock> AcquireAll(const std::vector<std::string>& keys, LockOptions options = {});
+
+  // Waits until the caller leads the election, and publishes `value` to observers. Candidates are
+  // elected in order of arrival. Leadership has no max hold: release the lock to resign.
+  absl::StatusOr<Lock> Campaign(const std::string& election, std::string value,
+                                std::stop_token stop = {});
+  // Reports the current leader and then each change, on the calling thread. It reconnects by
+  // itself, and can miss terms that ended meanwhile. OK once `on_change` returns false.
+  absl::Status Observe(const std::string& election, const LeaderCallback& on_change,
+                       const std::stop_token& stop = {});
+
+  // Releases all locks, which report themselves as lost, and cancels waiting calls. The
+  // destructor does the same, but must not run while calls are in progress.
+  void Close();
+
+ private:
+  struct Parts;
+  explicit LockClient(std::unique_ptr<Parts> parts);
+
+  std::unique_ptr<Parts> parts_;
+};
+
+}  // namespace holdfast

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <mutex>
+
+#include "client/cpp/shared_session.h"
+
+namespace holdfast::client {
+
+// What is behind a Lock: a claim, and its session until the release. Thread-safe.
+class LockState {
+ public:
+  LockState(std::shared_ptr<SharedSession> session, std::shared_ptr<Claim> claim);
+
+  const Claim& claim() const { return *claim_; }
+  // Set it before the lock is returned to its user.
+  void set_on_release(std::function<void()> on_release);
+
+  absl::Status Check() { return WhileHeld(&SharedSession::Check); }
+  absl::Status Heartbeat() { return WhileHeld(&SharedSession::Feed); }
+  absl::Status Release();
+
+ private:
+  absl::Status WhileHeld(absl::Status (SharedSession::*action)(Claim&));
+
+  const std::shared_ptr<Claim> claim_;
+  std::function<void()> on_release_;
+  std::mutex mutex_;
+  std::shared_ptr<SharedSession> session_;  // guarded by mutex_; null once released
+};
+
+}  // namespace holdfast::client

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/cpp/session_pool.h"
+
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "client/cpp/failures.h"
+#include "client/lib/backoff.h"
+
+namespace holdfast::client {
+
+SessionPool::SessionPool(Dialer& dialer)
+    : dialer_(dialer), thread_([this](const std::stop_token& stop) { Run(stop); }) {}
+
+absl::StatusOr<std::shared_ptr<SharedSession>> SessionPool::Get(const std::stop_token& stop) {
+  std::unique_lock lock(monitor_->mutex);
+  if (current_ != nullptr && !current_->retired()) return current_;
+  wanted_ = true;
+  monitor_->changed.notify_all();
+  const uint64_t round = rounds_;
+  if (!monitor_->changed.wait(lock, stop, [&] { return rounds_ != round; })) return StoppedError();
+  if (current_ != nullptr) return current_;
+  return last_failure_.ok() ? absl::UnavailableError("the session ended at once") : last_failure_;
+}
+
+void SessionPool::Close() {
+  std::call_once(close_once_, [this] {
+    thread_.request_stop();
+    thread_.join();
+    for (const std::weak_ptr<SharedSession>& weak : sessions_) {
+      if (const auto session = weak.lock()) session->Close();
+    }
+  });
+}
+
+void SessionPool::Run(const std::stop_token& stop) {
+  std::unique_lock lock(monitor_->mutex);
+  const auto has_work = [&] { return current_ == nullptr ? wanted_ : current_->retired(); };
+  while (monitor_->changed.wait(lock, stop, has_work) && !stop.stop_requested()) {
+    if (std::shared_ptr<SharedSession> retired = std::exchange(current_, nullptr)) {
+      lock.unlock();
+      retired.reset();  // closing waits for the session's threads, which take the monitor
+      lock.lock();
+      continue;
+    }
+    lock.unlock();
+    auto opened = OpenAny(stop);
+    lock.lock();
+    last_failure_ = opened.status();
+    current_ = std::move(opened).value_or(nullptr);
+    wanted_ = false;
+    ++rounds_;
+    monitor_->changed.notify_all();
+  }
+}
+
+absl::StatusOr<std::shared_ptr<SharedSession>> SessionPool::OpenAny(const std::stop_token& stop) {
+  std::erase_if(sessions_, [](const auto& weak) { return weak.expired(); });
+  absl::Status status = StoppedError();
+  for (size_t left = dialer_.options().addresses.size(); left > 0 && !stop.stop_requested();
+       --left) {
+    auto session = std::make_shared<SharedSession>([monitor = monitor_] {
+      const std::lock_guard lock(monitor->mutex);
+      monitor->changed.notify_all();
+    });
+    const size_t turn = turn_++;
+    status = Open(*session, turn);
+    if (status.ok()) {
+      dialer_.NoteConnected();
+      sessions_.push_back(session);
+      return session;
+    }
+    if (!absl::IsUnavailable(status)) return status;
+    status = absl::UnavailableError(
+        absl::StrCat("daemon ", dialer_.address(turn), ": ", status.message()));
+  }
+  Pause(Backoff::kFirst, stop);  // limits the dial rate, however many callers retry
+  return status;
+}
+
+absl::Status SessionPool::Open(SharedSession& session, size_t turn) const {
+  auto channel = dialer_.Dial(turn);
+  // The options were valid at first: the files may be in the middle of a rotation.
+  if (!channel.ok()) return absl::UnavailableError(channel.status().message());
+  SessionOptions options;
+  options.client_name = dialer_.options().name;
+  options.ttl = absl::FromChrono(dialer_.options().ttl);
+  options.open_timeout = dialer_.AttemptTimeout();
+  options.reconnect_grace = absl::FromChrono(dialer_.options().reconnect_grace);
+  // A copy, because the session can outlive the client.
+  options.reconnect = [dialer = std::make_shared<Dialer>(dialer_.options()), turn]() mutable {
+    return dialer->Dial(++turn);
+  };
+  return session.Open(*std::move(channel), std::move(options));
+}
+
+}  // namespace holdfast::client

@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <condition_variable>
+#include <memory>
+#include <mutex>
+#include <stop_token>
+#include <thread>
+#include <vector>
+
+#include "client/cpp/dialer.h"
+#include "client/cpp/shared_session.h"
+
+namespace holdfast::client {
+
+// Provides the session for new acquires. Its own thread opens sessions, so that callers can stop
+// waiting, and drops a retired one, so that an idle client does not delay a drain. Thread-safe.
+class SessionPool {
+ public:
+  explicit SessionPool(Dialer& dialer);
+  ~SessionPool() { Close(); }
+
+  // If there is no usable session, waits for one attempt at each address.
+  absl::StatusOr<std::shared_ptr<SharedSession>> Get(const std::stop_token& stop);
+  // Closes all sessions. The caller must stop the calls of Get.
+  void Close();
+
+ private:
+  // Sessions keep it alive, because a lock's session can outlive the pool.
+  struct Monitor {
+    std::mutex mutex;
+    std::condition_variable_any changed;  // awaited by Get and Run
+  };
+
+  void Run(const std::stop_token& stop);
+  absl::StatusOr<std::shared_ptr<SharedSession>> OpenAny(const std::stop_token& stop);
+  absl::Status Open(SharedSession& session, size_t turn) const;
+
+  Dialer& dialer_;
+  const std::shared_ptr<Monitor> monitor_ = std::make_shared<Monitor>();
+  std::once_flag close_once_;
+
+  // Guarded by the monitor.
+  std::shared_ptr<SharedSession> current_;
+  bool wanted_ = false;
+  uint64_t rounds_ = 0;
+  absl::Status last_failure_;
+
+  // Used by the thread only, until it is joined.
+  std::vector<std::weak_ptr<SharedSession>> sessions_;
+  size_t turn_ = 0;
+  std::jthread thread_;
+};
+
+}  // namespace holdfast::client

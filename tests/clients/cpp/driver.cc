@@ -1,0 +1,214 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Exposes the C++ library to the shared suite; see ../README.md.
+#include <condition_variable>
+#include <cstdlib>
+#include <iostream>
+#include <map>
+#include <mutex>
+#include <nlohmann/json.hpp>
+#include <thread>
+
+#include "absl/strings/ascii.h"
+#include "holdfast/lock_client.h"
+
+namespace {
+
+using holdfast::Lock;
+using holdfast::LockClient;
+using nlohmann::json;
+using Response = absl::StatusOr<json>;
+using Strings = std::vector<std::string>;
+
+template <typename T>
+class Registry {
+ public:
+  void Put(const std::string& name, T value) {
+    auto shared = std::make_shared<T>(std::move(value));
+    const std::lock_guard lock(mutex_);
+    entries_[name].swap(shared);
+  }
+  std::shared_ptr<T> Get(const std::string& name) {
+    const std::lock_guard lock(mutex_);
+    return entries_[name];
+  }
+
+ private:
+  std::mutex mutex_;
+  std::map<std::string, std::shared_ptr<T>> entries_;
+};
+
+Registry<LockClient> clients;
+Registry<Lock> locks;
+
+std::optional<std::chrono::milliseconds> Millis(const json& request, const char* name) {
+  if (!request.contains(name)) return std::nullopt;
+  return std::chrono::milliseconds(request[name].get<int64_t>());
+}
+
+std::string KindOf(const absl::Status& status) {
+  if (holdfast::IsBusy(status)) return "busy";
+  if (holdfast::IsLost(status)) return "lost";
+  if (holdfast::IsSelfWait(status)) return "self_wait";
+  if (absl::IsFailedPrecondition(status) || absl::IsUnimplemented(status)) return "other";
+  return absl::AsciiStrToLower(absl::StatusCodeToString(status.code()));
+}
+
+json Describe(const absl::Status& status) {
+  return {{"message", std::string(status.message())}, {"reason", holdfast::LostReason(status)}};
+}
+
+Response Unless(const absl::Status& status, const json& result = json::object()) {
+  if (!status.ok()) return status;
+  return Response(absl::in_place, result);
+}
+
+Response Ok(const json& result = json::object()) { return Unless(absl::OkStatus(), result); }
+
+void AwaitStop(const std::stop_token& stop, std::chrono::microseconds limit) {
+  std::mutex mutex;
+  std::unique_lock lock(mutex);
+  std::condition_variable_any().wait_for(lock, stop, limit, [] { return false; });
+}
+
+Response Connect(const json& request) {
+  const holdfast::ClientOptions defaults;
+  auto client = LockClient::Create({
+      .addresses = request.value("addresses", Strings()),
+      .key_namespace = request.value("namespace", ""),
+      .ttl = Millis(request, "ttl_ms").value_or(defaults.ttl),
+      .reconnect_grace = Millis(request, "reconnect_grace_ms").value_or(defaults.reconnect_grace),
+      .connect_timeout = Millis(request, "connect_timeout_ms").value_or(defaults.connect_timeout),
+      .tls_ca = request.value("tls_ca", ""),
+      .tls_cert = request.value("tls_cert", ""),
+      .tls_key = request.value("tls_key", ""),
+      .tls_server_name = request.value("tls_server_name", ""),
+      .token = request.value("token", ""),
+      .token_file = request.value("token_file", ""),
+  });
+  if (!client.ok()) return client.status();
+  clients.Put(request["client"], *std::move(client));
+  return Ok();
+}
+
+Response Keep(const json& request, absl::StatusOr<Lock> lock) {
+  if (!lock.ok()) return lock.status();
+  const json result = {{"tokens", lock->tokens()}, {"owner", lock->owner()}};
+  locks.Put(request["lock"], *std::move(lock));
+  return Ok(result);
+}
+
+Response Acquire(LockClient& client, const json& request) {
+  std::stop_source cancel;
+  holdfast::LockOptions options{
+      .wait = Millis(request, "wait_ms"),
+      .stop = cancel.get_token(),
+      .shared = request.value("mode", "") == "shared",
+      .lease = Millis(request, "lease_ms"),
+      .max_hold = Millis(request, "max_hold_ms"),
+      .min_hold = Millis(request, "min_hold_ms"),
+      .heartbeat = Millis(request, "heartbeat_ms"),
+      .owner = request.value("owner", ""),
+      .note = request.value("note", ""),
+  };
+  if (request.value("mode", "") == "permit") options.permits = request.value("limit", 0U);
+  std::jthread canceller;
+  if (request.contains("cancel_after_us")) {
+    canceller = std::jthread([&](const std::stop_token& done) {
+      AwaitStop(done, std::chrono::microseconds(request.value("cancel_after_us", 0)));
+      cancel.request_stop();
+    });
+  }
+  return Keep(request, client.AcquireAll(request.value("keys", Strings()), options));
+}
+
+Response Nest(LockClient& client, const std::string& key) {
+  const auto outer = client.Acquire(key);
+  auto inner = outer.ok() ? client.Acquire(key) : outer.status();
+  if (!inner.ok()) return inner.status();
+  const absl::Status released = inner->Release();
+  return Unless(released,
+                {{"tokens", {outer->token(), inner->token()}}, {"held", outer->Check().ok()}});
+}
+
+std::vector<absl::StatusOr<Lock>> InParallel(
+    size_t count, const std::function<absl::StatusOr<Lock>(size_t)>& acquire) {
+  std::vector<absl::StatusOr<Lock>> results(count);
+  std::vector<std::jthread> threads(count);
+  for (size_t i = 0; i < count; ++i) threads[i] = std::jthread([&, i] { results[i] = acquire(i); });
+  threads.clear();
+  return results;
+}
+
+Response Siblings(LockClient& client, const json& request) {
+  const auto parent = client.Acquire(request["key"]);
+  const auto child = [&](size_t) {
+    return client.Acquire(request["key"], {.wait = Millis(request, "wait_ms")});
+  };
+  Strings results;
+  for (const auto& lock : InParallel(request["count"], child)) {
+    results.push_back(lock.ok() ? "acquired" : KindOf(lock.status()));
+  }
+  return Unless(parent.status(), {{"results", results}});
+}
+
+Response Burst(LockClient& client, const json& request) {
+  auto held = InParallel(request["count"], [&](size_t i) {
+    return client.Acquire(request.value("prefix", "") + std::to_string(i),
+                          {.wait = std::chrono::minutes(1)});
+  });
+  absl::Status status;
+  for (auto& lock : held) status.Update(lock.ok() ? lock->Release() : lock.status());
+  return Unless(status, {{"acquired", held.size()}});
+}
+
+Response Observe(LockClient& client, const json& request) {
+  Strings values;
+  const absl::Status status = client.Observe(request["key"], [&](const auto& leader) {
+    if (leader) values.push_back(leader->value);
+    return !leader || leader->value != request.value("until", "");
+  });
+  return Unless(status, {{"values", values}});
+}
+
+Response Handle(const json& request) {
+  const std::string op = request["op"];
+  const std::shared_ptr<LockClient> client = clients.Get(request.value("client", ""));
+  const std::shared_ptr<Lock> lock = locks.Get(request.value("lock", ""));
+  if (op == "connect") return Connect(request);
+  if (op == "acquire") return Acquire(*client, request);
+  if (op == "release") return Unless(lock->Release());
+  if (op == "check") return Ok({{"held", lock->Check().ok()}});
+  if (op == "heartbeat") return Unless(lock->Heartbeat());
+  if (op == "nest") return Nest(*client, request["key"]);
+  if (op == "siblings") return Siblings(*client, request);
+  if (op == "burst") return Burst(*client, request);
+  if (op == "campaign") return Keep(request, client->Campaign(request["key"], request["value"]));
+  if (op == "observe") return Observe(*client, request);
+  if (op == "await_loss") {
+    AwaitStop(lock->stop_token(), std::chrono::hours(1));
+    return Ok(Describe(lock->Check()));
+  }
+  if (op != "close") return absl::UnimplementedError("unknown op " + op);
+  client->Close();
+  return Ok();
+}
+
+void Respond(const json& request) {
+  const Response result = Handle(request);
+  json response = result.ok() ? *result : Describe(result.status());
+  if (!result.ok()) response["error"] = KindOf(result.status());
+  response["id"] = request["id"];
+  static std::mutex writing;
+  const std::lock_guard lock(writing);
+  std::cout << response << std::endl;
+}
+
+}  // namespace
+
+int main() {
+  for (std::string line; std::getline(std::cin, line);) {
+    std::thread(Respond, json::parse(line)).detach();
+  }
+  std::_Exit(0);  // requests may still be using the registries
+}

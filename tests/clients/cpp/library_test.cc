@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The shared validity vectors, and what is particular to C++. Needs a daemon in HOLDFAST_ADDRESS.
+#include <gtest/gtest.h>
+
+#include <fstream>
+#include <future>
+#include <nlohmann/json.hpp>
+#include <thread>
+
+#include "client/lib/convert.h"
+#include "client/lib/endpoint.h"
+#include "client/lib/hold_book.h"
+#include "holdfast/lock_client.h"
+
+namespace holdfast::client {
+namespace {
+
+using nlohmann::json;
+using namespace std::chrono_literals;
+
+json Vectors(const char* group) {
+  json vectors = json::parse(std::ifstream("tests/clients/validity.json")).at(group);
+  EXPECT_FALSE(vectors.empty());
+  return vectors;
+}
+
+absl::Duration Ms(const json& value) { return absl::Milliseconds(value.get<int64_t>()); }
+BootTime At(const json& value) { return BootTime() + Ms(value); }
+std::optional<absl::Duration> OptionalMs(const json& object, const char* name) {
+  return object.contains(name) ? std::optional(Ms(object[name])) : std::nullopt;
+}
+
+void Replay(const json& step, HoldBook& book) {
+  if (step["op"] == "pong") {
+    PongTimes pong{OptionalMs(step, "valid_for"), {}};
+    for (const json& entry : step["classes"]) {
+      pong.classes.push_back({entry["lease_class"], Ms(entry["valid_for"]), Ms(entry["margin"])});
+    }
+    return book.OnPong(At(step["sent"]), pong, At(step["at"]));
+  }
+  v1::SessionOpened opened;
+  v1::Grant& grant = *opened.add_kept();
+  grant.set_hold_id("hold");
+  grant.set_lease_class(step["lease_class"]);
+  *grant.mutable_waited() = ToMessage(Ms(step["waited"]));
+  *grant.mutable_lease() = ToMessage(Ms(step["lease"]));
+  *grant.mutable_safety_margin() = ToMessage(Ms(step["margin"]));
+  if (const auto remaining = OptionalMs(step, "max_hold_remaining")) {
+    *grant.mutable_max_hold_remaining() = ToMessage(*remaining);
+  }
+  if (step["op"] == "kept") return book.OnResumed(At(step["sent"]), opened, At(step["at"]));
+  book.OnGrant(At(step["sent"]), grant, At(step["at"]));
+}
+
+TEST(ValidityVectors, Holds) {
+  for (const json& vector : Vectors("holds")) {
+    HoldBook book(SessionValidity({}, {}, {}));
+    for (const json& step : vector["steps"]) {
+      Replay(step, book);
+      const BootTime expected = At(step["until"]) > At(step["at"]) ? At(step["until"]) : BootTime();
+      EXPECT_EQ(book.ValidUntil("hold", At(step["at"])), expected) << vector["name"];
+    }
+  }
+}
+
+TEST(ValidityVectors, Sessions) {
+  for (const json& vector : Vectors("sessions")) {
+    const absl::Duration span = std::max(Ms(vector["ttl"]), Ms(vector["reconnect_grace"]));
+    HoldBook book(SessionValidity(At(vector["sent"]), span, Ms(vector["margin"])));
+    EXPECT_EQ(book.NextDeadline(), At(vector["until"])) << vector["name"];
+    for (const json& pong : vector["pongs"]) {
+      book.OnPong(At(pong["sent"]), PongTimes(), At(pong["at"]));
+      const bool over = At(pong["until"]) <= At(pong["at"]);
+      EXPECT_EQ(book.NextDeadline(), over ? BootTime::Infinite() : At(pong["until"]))
+          << vector["name"];
+    }
+  }
+}
+
+TEST(ValidityVectors, PingIntervals) {
+  for (const json& vector : Vectors("ping_intervals")) {
+    EXPECT_EQ(PingInterval(Ms(vector["ttl"]), OptionalMs(vector, "shortest_lease"),
+                           OptionalMs(vector, "valid_for")),
+              Ms(vector["interval"]));
+  }
+}
+
+// A channel does not connect before its first call, and none is made here.
+TEST(BearerToken, NeedsTlsExceptOnThisMachine) {
+  for (const char* local : {"127.0.0.1:1", "localhost:1", "[::1]:1", "unix:///nowhere"}) {
+    EXPECT_TRUE(Connect(local, {}, {"secret", ""}).ok()) << local;
+  }
+  for (const char* remote : {"locks.invalid:1", "127.0.0.1.invalid:1", "127.0.0.invalid:1"}) {
+    EXPECT_TRUE(absl::IsInvalidArgument(Connect(remote, {}, {"secret", ""}).status())) << remote;
+  }
+  EXPECT_FALSE(Connect("localhost:1", {}, {"two\nlines", ""}).ok());
+  EXPECT_FALSE(Connect("localhost:1", {}, {"", "tests"}).ok());
+}
+
+class LockTest : public testing::Test {
+ protected:
+  bool IsFree() { return client_.TryAcquire(key_, {.reentrant = false}).ok(); }
+
+  LockClient client_ = LockClient::Create({.connect_timeout = 1min}).value();
+  const std::string key_ = testing::UnitTest::GetInstance()->current_test_info()->name();
+};
+
+TEST_F(LockTest, MovingTransfersAndAssigningReleases) {
+  Lock kept;
+  {
+    Lock first = client_.Acquire(key_).value();
+    kept = std::move(first);
+  }
+  EXPECT_FALSE(IsFree());
+  const std::stop_token stop = kept.stop_token();
+  kept = Lock();
+  EXPECT_TRUE(stop.stop_requested());
+  EXPECT_FALSE(kept.Check().ok());
+  EXPECT_TRUE(IsFree());
+}
+
+TEST_F(LockTest, ANewThreadDoesNotInheritFromAFinishedOne) {
+  Lock kept;
+  std::thread([&] { kept = client_.Acquire(key_).value(); }).join();
+  std::thread([&] { EXPECT_TRUE(IsBusy(client_.TryAcquire(key_).status())); }).join();
+}
+
+TEST_F(LockTest, ANonReentrantLockExcludesItsOwnThread) {
+  const Lock lock = client_.Acquire(key_, {.reentrant = false}).value();
+  EXPECT_TRUE(IsBusy(client_.TryAcquire(key_).status()));
+}
+
+TEST_F(LockTest, AReaderCannotUpgrade) {
+  const Lock lock = client_.Acquire(key_, {.shared = true}).value();
+  EXPECT_TRUE(IsSelfWait(client_.Acquire(key_).status()));
+}
+
+TEST_F(LockTest, ALockThatOutlivesItsClientIsLost) {
+  Lock lock = LockClient::Create()->Acquire(key_).value();
+  EXPECT_TRUE(lock.stop_token().stop_requested());
+  EXPECT_EQ(LostReason(lock.Release()), "SESSION_CLOSED");
+  EXPECT_TRUE(client_.Acquire(key_, {.wait = 20s}).ok());
+}
+
+TEST_F(LockTest, AStopCallbackSeesTheReasonAndReentryFails) {
+  const Lock lock = client_.Acquire(key_, {.max_hold = 1s}).value();
+  std::promise<std::string> reason;
+  const std::stop_callback on_loss(lock.stop_token(),
+                                   [&] { reason.set_value(LostReason(lock.Check())); });
+  EXPECT_EQ(reason.get_future().get(), "MAX_HOLD");
+  EXPECT_TRUE(IsLost(client_.Acquire(key_).status()));
+}
+
+TEST_F(LockTest, CloseCancelsObserversAndAcquires) {
+  EXPECT_TRUE(absl::IsCancelled(client_.Observe(key_, [&](const std::optional<Leader>&) {
+    client_.Close();
+    return true;
+  })));
+  EXPECT_TRUE(absl::IsCancelled(client_.Acquire(key_).status()));
+}
+
+}  // namespace
+}  // namespace holdfast::client
