@@ -1,0 +1,61 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A client's settings."""
+
+import os
+import sys
+from collections.abc import Sequence
+from typing import TypedDict
+
+from ._request import Seconds, check_seconds, check_text
+from .errors import InvalidArgumentError
+
+File = str | os.PathLike[str]
+
+
+class ClientOptions(TypedDict, total=False):
+    """The keyword arguments of a client. A missing one takes the variable or default shown."""
+
+    namespace: str  #: HOLDFAST_NAMESPACE, or the daemon's default.
+    name: str  #: Appears in `holdfast sessions`. Default: the program's name.
+    ttl: Seconds  #: How long the daemon keeps the locks of a silent client. Default: 10 s.
+    #: Lets locks survive a broken connection or a daemon restart. In exchange, they stay held for this long
+    #: if the process is killed. Default: off.
+    reconnect_grace: Seconds
+    #: How long to try to reach a daemon. Once the client has connected, an acquire keeps trying for its
+    #: whole wait if that is longer. Default: 5 s.
+    connect_timeout: Seconds
+    tls_ca: File  #: Enables TLS for TCP addresses and verifies the daemon. HOLDFAST_TLS_CA.
+    tls_cert: File  #: For mutual TLS, read for each connection. HOLDFAST_TLS_CERT.
+    tls_key: File  #: HOLDFAST_TLS_KEY.
+    tls_server_name: str  #: The name in the daemon's certificate. HOLDFAST_TLS_SERVER_NAME, or the host.
+    token: str  #: A bearer token. Requires TLS, loopback or a Unix socket. HOLDFAST_AUTH_TOKEN.
+    token_file: File  #: Overrides `token`, and is read for each stream. HOLDFAST_AUTH_TOKEN_FILE.
+
+
+def _env(name: str) -> str:
+    return os.environ.get(f"HOLDFAST_{name}", "")
+
+
+class Config:
+    def __init__(self, address: str | Sequence[str] | None, options: ClientOptions) -> None:
+        if unknown := options.keys() - ClientOptions.__annotations__.keys():
+            raise TypeError(f"unexpected keyword argument {min(unknown)!r}")
+        address = address or _env("ADDRESS") or "127.0.0.1:7420"
+        self.addresses = [one.strip() for one in (address.split(",") if isinstance(address, str) else address)]
+        self.namespace = check_text("namespace", options.get("namespace") or _env("NAMESPACE"), 64)
+        program = os.path.basename("".join(sys.argv[:1])).encode(errors="replace").decode()
+        self.name = check_text("name", options.get("name") or f"{program:.29} (Python)", 128)
+        self.ttl = check_seconds("ttl", options.get("ttl", 10))
+        self.reconnect_grace = check_seconds("reconnect_grace", options.get("reconnect_grace", 0))
+        self.connect_timeout = check_seconds("connect_timeout", options.get("connect_timeout", 5))
+        if not self.ttl or not self.connect_timeout:
+            raise InvalidArgumentError("ttl and connect_timeout must be positive")
+        # Leaves time for the other addresses if one is silent.
+        self.attempt_timeout = max(self.connect_timeout / len(self.addresses), min(self.connect_timeout, 1))
+        self.tls_ca = options.get("tls_ca") or _env("TLS_CA")
+        self.tls_cert = options.get("tls_cert") or _env("TLS_CERT")
+        self.tls_key = options.get("tls_key") or _env("TLS_KEY")
+        self.tls_server_name = options.get("tls_server_name") or _env("TLS_SERVER_NAME")
+        self.token, self.token_file = options.get("token", ""), options.get("token_file", "")
+        if not self.token and not self.token_file:
+            self.token, self.token_file = _env("AUTH_TOKEN"), _env("AUTH_TOKEN_FILE")

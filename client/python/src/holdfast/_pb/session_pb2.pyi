@@ -1,0 +1,246 @@
+# SPDX-License-Identifier: Apache-2.0
+from google.protobuf import duration_pb2 as _duration_pb2
+from . import requests_pb2 as _requests_pb2
+from . import types_pb2 as _types_pb2
+from google.protobuf.internal import containers as _containers
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class Cancel(_message.Message):
+    __slots__ = ["cancelled_request_id"]
+    CANCELLED_REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    cancelled_request_id: int
+    def __init__(self, cancelled_request_id: _Optional[int] = ...) -> None: ...
+
+class Contended(_message.Message):
+    __slots__ = ["hold_id", "key", "namespace"]
+    HOLD_ID_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    NAMESPACE_FIELD_NUMBER: _ClassVar[int]
+    hold_id: str
+    key: str
+    namespace: str
+    def __init__(self, key: _Optional[str] = ..., namespace: _Optional[str] = ..., hold_id: _Optional[str] = ...) -> None: ...
+
+class Draining(_message.Message):
+    __slots__ = ["limit"]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    limit: _duration_pb2.Duration
+    def __init__(self, limit: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+
+class Feed(_message.Message):
+    __slots__ = ["hold_id"]
+    HOLD_ID_FIELD_NUMBER: _ClassVar[int]
+    hold_id: str
+    def __init__(self, hold_id: _Optional[str] = ...) -> None: ...
+
+class FeedReply(_message.Message):
+    __slots__ = []
+    def __init__(self) -> None: ...
+
+class KnownHold(_message.Message):
+    __slots__ = ["feed", "hold_id", "key", "lease", "limit", "mode", "namespace", "owner"]
+    FEED_FIELD_NUMBER: _ClassVar[int]
+    HOLD_ID_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    LEASE_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    MODE_FIELD_NUMBER: _ClassVar[int]
+    NAMESPACE_FIELD_NUMBER: _ClassVar[int]
+    OWNER_FIELD_NUMBER: _ClassVar[int]
+    feed: _duration_pb2.Duration
+    hold_id: str
+    key: str
+    lease: _duration_pb2.Duration
+    limit: int
+    mode: _types_pb2.Mode
+    namespace: str
+    owner: str
+    def __init__(self, namespace: _Optional[str] = ..., key: _Optional[str] = ..., owner: _Optional[str] = ..., hold_id: _Optional[str] = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., limit: _Optional[int] = ..., feed: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+
+class LeaseClassValidity(_message.Message):
+    __slots__ = ["lease_class", "safety_margin", "valid_for"]
+    LEASE_CLASS_FIELD_NUMBER: _ClassVar[int]
+    SAFETY_MARGIN_FIELD_NUMBER: _ClassVar[int]
+    VALID_FOR_FIELD_NUMBER: _ClassVar[int]
+    lease_class: int
+    safety_margin: _duration_pb2.Duration
+    valid_for: _duration_pb2.Duration
+    def __init__(self, lease_class: _Optional[int] = ..., valid_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., safety_margin: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+
+class Lost(_message.Message):
+    __slots__ = ["fencing_token", "hold_id", "key", "namespace", "owner", "reason"]
+    FENCING_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    HOLD_ID_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    NAMESPACE_FIELD_NUMBER: _ClassVar[int]
+    OWNER_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    fencing_token: int
+    hold_id: str
+    key: str
+    namespace: str
+    owner: str
+    reason: _types_pb2.LossReason
+    def __init__(self, key: _Optional[str] = ..., owner: _Optional[str] = ..., hold_id: _Optional[str] = ..., fencing_token: _Optional[int] = ..., reason: _Optional[_Union[_types_pb2.LossReason, str]] = ..., namespace: _Optional[str] = ...) -> None: ...
+
+class LostAck(_message.Message):
+    __slots__ = ["hold_id"]
+    HOLD_ID_FIELD_NUMBER: _ClassVar[int]
+    hold_id: str
+    def __init__(self, hold_id: _Optional[str] = ...) -> None: ...
+
+class LostAckReply(_message.Message):
+    __slots__ = []
+    def __init__(self) -> None: ...
+
+class Ping(_message.Message):
+    __slots__ = []
+    def __init__(self) -> None: ...
+
+class Pong(_message.Message):
+    __slots__ = ["classes", "request_id", "valid_for"]
+    CLASSES_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    VALID_FOR_FIELD_NUMBER: _ClassVar[int]
+    classes: _containers.RepeatedCompositeFieldContainer[LeaseClassValidity]
+    request_id: int
+    valid_for: _duration_pb2.Duration
+    def __init__(self, request_id: _Optional[int] = ..., valid_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., classes: _Optional[_Iterable[_Union[LeaseClassValidity, _Mapping]]] = ...) -> None: ...
+
+class SessionCommand(_message.Message):
+    __slots__ = ["acquire", "acquire_all", "cancel", "feed", "lost_ack", "ping", "release", "renew", "request_id"]
+    ACQUIRE_ALL_FIELD_NUMBER: _ClassVar[int]
+    ACQUIRE_FIELD_NUMBER: _ClassVar[int]
+    CANCEL_FIELD_NUMBER: _ClassVar[int]
+    FEED_FIELD_NUMBER: _ClassVar[int]
+    LOST_ACK_FIELD_NUMBER: _ClassVar[int]
+    PING_FIELD_NUMBER: _ClassVar[int]
+    RELEASE_FIELD_NUMBER: _ClassVar[int]
+    RENEW_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    acquire: _requests_pb2.AcquireRequest
+    acquire_all: _requests_pb2.AcquireAllRequest
+    cancel: Cancel
+    feed: Feed
+    lost_ack: LostAck
+    ping: Ping
+    release: _requests_pb2.ReleaseRequest
+    renew: _requests_pb2.RenewRequest
+    request_id: int
+    def __init__(self, request_id: _Optional[int] = ..., acquire: _Optional[_Union[_requests_pb2.AcquireRequest, _Mapping]] = ..., acquire_all: _Optional[_Union[_requests_pb2.AcquireAllRequest, _Mapping]] = ..., renew: _Optional[_Union[_requests_pb2.RenewRequest, _Mapping]] = ..., release: _Optional[_Union[_requests_pb2.ReleaseRequest, _Mapping]] = ..., feed: _Optional[_Union[Feed, _Mapping]] = ..., cancel: _Optional[_Union[Cancel, _Mapping]] = ..., lost_ack: _Optional[_Union[LostAck, _Mapping]] = ..., ping: _Optional[_Union[Ping, _Mapping]] = ...) -> None: ...
+
+class SessionEvent(_message.Message):
+    __slots__ = ["contended", "draining", "lost", "opened", "pong", "reply"]
+    CONTENDED_FIELD_NUMBER: _ClassVar[int]
+    DRAINING_FIELD_NUMBER: _ClassVar[int]
+    LOST_FIELD_NUMBER: _ClassVar[int]
+    OPENED_FIELD_NUMBER: _ClassVar[int]
+    PONG_FIELD_NUMBER: _ClassVar[int]
+    REPLY_FIELD_NUMBER: _ClassVar[int]
+    contended: Contended
+    draining: Draining
+    lost: Lost
+    opened: SessionOpened
+    pong: Pong
+    reply: SessionReply
+    def __init__(self, opened: _Optional[_Union[SessionOpened, _Mapping]] = ..., reply: _Optional[_Union[SessionReply, _Mapping]] = ..., pong: _Optional[_Union[Pong, _Mapping]] = ..., lost: _Optional[_Union[Lost, _Mapping]] = ..., contended: _Optional[_Union[Contended, _Mapping]] = ..., draining: _Optional[_Union[Draining, _Mapping]] = ...) -> None: ...
+
+class SessionOpen(_message.Message):
+    __slots__ = ["client_name", "features", "lease", "protocol", "reconnect_grace", "resume", "ttl"]
+    CLIENT_NAME_FIELD_NUMBER: _ClassVar[int]
+    FEATURES_FIELD_NUMBER: _ClassVar[int]
+    LEASE_FIELD_NUMBER: _ClassVar[int]
+    PROTOCOL_FIELD_NUMBER: _ClassVar[int]
+    RECONNECT_GRACE_FIELD_NUMBER: _ClassVar[int]
+    RESUME_FIELD_NUMBER: _ClassVar[int]
+    TTL_FIELD_NUMBER: _ClassVar[int]
+    client_name: str
+    features: _containers.RepeatedScalarFieldContainer[str]
+    lease: _duration_pb2.Duration
+    protocol: int
+    reconnect_grace: _duration_pb2.Duration
+    resume: SessionResume
+    ttl: _duration_pb2.Duration
+    def __init__(self, protocol: _Optional[int] = ..., features: _Optional[_Iterable[str]] = ..., client_name: _Optional[str] = ..., ttl: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., reconnect_grace: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., resume: _Optional[_Union[SessionResume, _Mapping]] = ...) -> None: ...
+
+class SessionOpened(_message.Message):
+    __slots__ = ["daemon_id", "default_max_hold", "features", "kept", "lease", "lost", "max_commands_per_message", "max_lease", "max_wait", "min_lease", "resume_secret", "safety_margin", "session_id", "ttl", "warnings"]
+    DAEMON_ID_FIELD_NUMBER: _ClassVar[int]
+    DEFAULT_MAX_HOLD_FIELD_NUMBER: _ClassVar[int]
+    FEATURES_FIELD_NUMBER: _ClassVar[int]
+    KEPT_FIELD_NUMBER: _ClassVar[int]
+    LEASE_FIELD_NUMBER: _ClassVar[int]
+    LOST_FIELD_NUMBER: _ClassVar[int]
+    MAX_COMMANDS_PER_MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    MAX_LEASE_FIELD_NUMBER: _ClassVar[int]
+    MAX_WAIT_FIELD_NUMBER: _ClassVar[int]
+    MIN_LEASE_FIELD_NUMBER: _ClassVar[int]
+    RESUME_SECRET_FIELD_NUMBER: _ClassVar[int]
+    SAFETY_MARGIN_FIELD_NUMBER: _ClassVar[int]
+    SESSION_ID_FIELD_NUMBER: _ClassVar[int]
+    TTL_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    daemon_id: str
+    default_max_hold: _duration_pb2.Duration
+    features: _containers.RepeatedScalarFieldContainer[str]
+    kept: _containers.RepeatedCompositeFieldContainer[_types_pb2.Grant]
+    lease: _duration_pb2.Duration
+    lost: _containers.RepeatedCompositeFieldContainer[Lost]
+    max_commands_per_message: int
+    max_lease: _duration_pb2.Duration
+    max_wait: _duration_pb2.Duration
+    min_lease: _duration_pb2.Duration
+    resume_secret: bytes
+    safety_margin: _duration_pb2.Duration
+    session_id: str
+    ttl: _duration_pb2.Duration
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, session_id: _Optional[str] = ..., resume_secret: _Optional[bytes] = ..., daemon_id: _Optional[str] = ..., ttl: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., safety_margin: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., min_lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_wait: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., default_max_hold: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_commands_per_message: _Optional[int] = ..., kept: _Optional[_Iterable[_Union[_types_pb2.Grant, _Mapping]]] = ..., lost: _Optional[_Iterable[_Union[Lost, _Mapping]]] = ..., features: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class SessionReply(_message.Message):
+    __slots__ = ["acquire", "acquire_all", "error", "feed", "lost_ack", "release", "renew", "request_id"]
+    ACQUIRE_ALL_FIELD_NUMBER: _ClassVar[int]
+    ACQUIRE_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    FEED_FIELD_NUMBER: _ClassVar[int]
+    LOST_ACK_FIELD_NUMBER: _ClassVar[int]
+    RELEASE_FIELD_NUMBER: _ClassVar[int]
+    RENEW_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    acquire: _requests_pb2.AcquireResponse
+    acquire_all: _requests_pb2.AcquireAllResponse
+    error: _types_pb2.Error
+    feed: FeedReply
+    lost_ack: LostAckReply
+    release: _requests_pb2.ReleaseResponse
+    renew: _requests_pb2.RenewResponse
+    request_id: int
+    def __init__(self, request_id: _Optional[int] = ..., acquire: _Optional[_Union[_requests_pb2.AcquireResponse, _Mapping]] = ..., acquire_all: _Optional[_Union[_requests_pb2.AcquireAllResponse, _Mapping]] = ..., renew: _Optional[_Union[_requests_pb2.RenewResponse, _Mapping]] = ..., release: _Optional[_Union[_requests_pb2.ReleaseResponse, _Mapping]] = ..., feed: _Optional[_Union[FeedReply, _Mapping]] = ..., lost_ack: _Optional[_Union[LostAckReply, _Mapping]] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ...) -> None: ...
+
+class SessionRequest(_message.Message):
+    __slots__ = ["commands", "open"]
+    COMMANDS_FIELD_NUMBER: _ClassVar[int]
+    OPEN_FIELD_NUMBER: _ClassVar[int]
+    commands: _containers.RepeatedCompositeFieldContainer[SessionCommand]
+    open: SessionOpen
+    def __init__(self, open: _Optional[_Union[SessionOpen, _Mapping]] = ..., commands: _Optional[_Iterable[_Union[SessionCommand, _Mapping]]] = ...) -> None: ...
+
+class SessionResponse(_message.Message):
+    __slots__ = ["events"]
+    EVENTS_FIELD_NUMBER: _ClassVar[int]
+    events: _containers.RepeatedCompositeFieldContainer[SessionEvent]
+    def __init__(self, events: _Optional[_Iterable[_Union[SessionEvent, _Mapping]]] = ...) -> None: ...
+
+class SessionResume(_message.Message):
+    __slots__ = ["holds", "resume_secret", "session_id"]
+    HOLDS_FIELD_NUMBER: _ClassVar[int]
+    RESUME_SECRET_FIELD_NUMBER: _ClassVar[int]
+    SESSION_ID_FIELD_NUMBER: _ClassVar[int]
+    holds: _containers.RepeatedCompositeFieldContainer[KnownHold]
+    resume_secret: bytes
+    session_id: str
+    def __init__(self, session_id: _Optional[str] = ..., resume_secret: _Optional[bytes] = ..., holds: _Optional[_Iterable[_Union[KnownHold, _Mapping]]] = ...) -> None: ...

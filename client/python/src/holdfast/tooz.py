@@ -1,0 +1,92 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A tooz driver for locks: holdfast://HOST:PORT?namespace=NAME, or holdfast:///SOCKET.
+
+The query takes the options of `holdfast.Client`, `fallback=HOST:PORT` for more daemons, and `max_hold`.
+As with other tooz drivers, locks are not reentrant and have no max hold by default.
+"""
+
+import contextlib
+from collections.abc import Callable
+from typing import Any
+from urllib.parse import quote
+
+import tooz
+from tooz import coordination, locking, utils
+
+from . import Client, ClientOptions, HoldfastError, Lock, LockBusyError, LockLostError, UnavailableError
+
+
+def _translate(error: HoldfastError) -> tooz.ToozError:
+    return (coordination.ToozConnectionError if isinstance(error, UnavailableError) else tooz.ToozError)(str(error))
+
+
+class HoldfastLock(locking.Lock):
+    def __init__(self, name: bytes, client: Callable[[], Client], max_hold: float) -> None:
+        super().__init__(name)
+        self._client, self._max_hold = client, max_hold
+        self._held: list[Lock] = []
+
+    def acquire(self, blocking: bool | float = True, shared: bool = False, timeout: float | None = None) -> bool:
+        blocking, timeout = utils.convert_blocking(blocking, timeout)
+        key, wait = quote(self.name, safe="/:"), timeout if blocking else 0
+        try:
+            self._held.append(
+                self._client().acquire(key, wait=wait, shared=shared, max_hold=self._max_hold, reentrant=False)
+            )
+        except LockBusyError:
+            return False
+        except HoldfastError as error:
+            raise _translate(error) from error
+        return True
+
+    def release(self) -> bool:
+        try:
+            self._held.pop(0).release()  # the oldest: a holder that lost the lock must not release its successor's
+        except (IndexError, LockLostError):
+            return False
+        except HoldfastError as error:
+            raise _translate(error) from error
+        return True
+
+    def is_still_owner(self) -> bool:
+        with contextlib.suppress(IndexError):
+            return self._held[0].held
+        return False
+
+
+class HoldfastDriver(coordination.CoordinationDriver):
+    CHARACTERISTICS = (
+        coordination.Characteristics.DISTRIBUTED_ACROSS_THREADS,
+        coordination.Characteristics.DISTRIBUTED_ACROSS_PROCESSES,
+        coordination.Characteristics.DISTRIBUTED_ACROSS_HOSTS,
+    )
+
+    def __init__(self, member_id: bytes, parsed_url: Any, options: dict[str, Any]) -> None:
+        super().__init__(member_id, parsed_url, options)
+        first = parsed_url.netloc or (parsed_url.path and f"unix://{parsed_url.path}")
+        self._addresses = [address for address in (first, *options.get("fallback", ())) if address]
+        options = utils.collapse(options)
+        self._max_hold = float(options.get("max_hold", 0))
+        self._settings: dict[str, Any] = {
+            name: float(value) if name in ("ttl", "reconnect_grace", "connect_timeout") else value
+            for name, value in options.items()
+            if name in ClientOptions.__annotations__
+        }
+        self._client: Client | None = None
+
+    def _start(self) -> None:
+        try:
+            self._client = Client(self._addresses, **self._settings)
+        except HoldfastError as error:
+            raise _translate(error) from error
+
+    def _stop(self) -> None:
+        self._started_client().close()
+
+    def _started_client(self) -> Client:
+        if not self._client:
+            raise tooz.ToozError("the coordinator has not been started")
+        return self._client
+
+    def get_lock(self, name: bytes) -> HoldfastLock:
+        return HoldfastLock(name, self._started_client, self._max_hold)
