@@ -6,19 +6,9 @@ import json
 import os
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-import grpc
+import holdfast
 
-from ledger import SUBMITTING_TAKES_SECONDS, Ledger, StaleToken
-from order_lock import Busy, Locks
-
-
-class NoLock:
-    """LOCK=off: everybody comes in."""
-
-    token = None
-
-    def seconds_left(self):
-        return float("inf")
+from ledger import Ledger, StaleToken
 
 
 class Orders:
@@ -28,18 +18,16 @@ class Orders:
 
     def submit(self, order):
         """(status, what to say)."""
-        lock = self._locks.hold(f"orders/{order}") if self._locks else contextlib.nullcontext(NoLock())
+        scope = self._locks.lock(f"orders/{order}", wait=2) if self._locks else contextlib.nullcontext()
         try:
-            with lock as hold:
-                if hold.seconds_left() < SUBMITTING_TAKES_SECONDS:
-                    return 503, "the lock would not last for it; try again"
-                new = self.ledger.submit_once(order, hold.token)
-        except Busy:
+            with scope as lock:
+                new = self.ledger.submit_once(order, lock.token if lock else None)
+        except holdfast.LockBusyError:
             return 409, "this order is being worked on; try again"
-        except StaleToken:
+        except (StaleToken, holdfast.LockLostError):
             return 503, "the lock was lost; try again"
-        except grpc.RpcError as error:
-            return 503, f"no lock to be had: {error.details()}"
+        except holdfast.HoldfastError as error:
+            return 503, f"no lock to be had: {error}"
         return (201, "submitted") if new else (200, "submitted before")
 
 
@@ -80,7 +68,7 @@ class Server(ThreadingHTTPServer):
 
 def main():
     on = os.environ.get("LOCK", "on") != "off"
-    locks = Locks(os.environ.get("HOLDFAST_ADDRESS", "127.0.0.1:7420")) if on else None
+    locks = holdfast.Client(connect_timeout=2) if on else None
     server = Server(("127.0.0.1", int(os.environ.get("PORT", "8080"))), handler_for(Orders(locks)))
     print(f"http://127.0.0.1:{server.server_port}", flush=True)
     server.serve_forever()

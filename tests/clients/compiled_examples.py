@@ -48,7 +48,7 @@ func main() {
 
 
 def go(folder):
-    program, *fragments = blocks("client/go/README.md", "go") + blocks("README.md", "go")
+    program, *fragments = blocks("client/go/README.md", "go")
     repository = folder / "holdfast.git"
     shutil.copytree(ROOT / "client/go", repository / "client/go")
     shell("git init -qb main; git add .; git -c user.name=test -c user.email=test@example.org commit -qm test", repository)

@@ -22,7 +22,8 @@ def daemon(memory):
 
 def demo(daemon, lock):
     ran = subprocess.run([sys.executable, EXAMPLE / "demo.py"], capture_output=True, text=True, timeout=60,
-                         env={**os.environ, "HOLDFAST_ADDRESS": daemon.address, "LOCK": lock})
+                         env={**os.environ, "HOLDFAST_ADDRESS": daemon.address, "LOCK": lock,
+                              "PYTHONPATH": str(EXAMPLE.parents[1] / "client/python/src")})
     assert ran.returncode == 0, ran.stderr
     return json.loads(ran.stderr.splitlines()[-1])
 

@@ -1,0 +1,213 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What is specific to Python, against the daemon in HOLDFAST_ADDRESS."""
+
+import asyncio
+import os
+import pathlib
+import pickle
+import queue
+import signal
+import subprocess
+import sys
+import textwrap
+import threading
+import time
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from opentelemetry import trace
+
+import holdfast
+from holdfast._request import Request
+
+ROOT = pathlib.Path(__file__).parents[3]
+
+
+@pytest.fixture
+def client():
+    with holdfast.Client(connect_timeout=30) as client:
+        yield client
+
+
+@pytest.fixture
+def key():
+    return uuid.uuid4().hex
+
+
+def force(key):
+    subprocess.run([f"{os.environ['HOLDFAST_BIN']}/holdfast", "force-release", key], check=True)
+
+
+def lose(lock):
+    losses = queue.Queue()
+    lock.on_lost(losses.put)
+    force(lock.key)
+    assert losses.get(timeout=20).reason is holdfast.LossReason.FORCED
+
+
+def python(source, **options):
+    subprocess.run([sys.executable, "-c", textwrap.dedent(source)], check=True, timeout=60, **options)
+
+
+def test_threads_that_share_a_scope_exclude_each_other(client, key):
+    scope, counter = client.lock(key), [0]
+
+    def increment(_):
+        with scope:
+            seen = counter[0]
+            time.sleep(0.001)
+            counter[0] = seen + 1
+
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(increment, range(40)))
+        list(pool.map(scope(increment), range(40)))
+    assert counter == [80]
+    with pytest.raises(TypeError):
+        scope(asyncio.sleep)
+
+
+def test_nesting_across_modes_and_key_sets(client, key):
+    with client.lock(key) as outer:
+        with client.lock([f"{key}/2", key], wait=0, shared=True) as inner:
+            assert inner.tokens[key] == outer.token
+        assert client.try_acquire(key, reentrant=False) is None
+    with client.lock(key, shared=True), pytest.raises(holdfast.SelfWaitError):
+        client.acquire(key)
+
+
+def test_opposite_orders_are_reported_as_a_deadlock(client, key):
+    both_hold = threading.Barrier(2)
+
+    def work(first, second):
+        with client.lock(key + first):
+            both_hold.wait()
+            client.acquire(key + second, wait=20).release()
+
+    with ThreadPoolExecutor(2) as pool:
+        results = [pool.submit(work, *order) for order in ("ab", "ba")]
+    assert {type(result.exception()) for result in results} == {type(None), holdfast.DeadlockError}
+
+
+def test_a_lost_lock_refuses_reentry_and_raises_at_the_end(client, key):
+    with pytest.raises(holdfast.LockLostError) as raised, client.lock(key) as lock:
+        lose(lock)
+        with pytest.raises(holdfast.LockLostError):
+            client.acquire(key)
+    assert str(pickle.loads(pickle.dumps(raised.value))) == str(raised.value)
+    with pytest.raises(KeyError, match="FORCED"), client.lock(key, wait=20) as lock:
+        lose(lock)
+        raise KeyError
+
+
+def test_a_thread_can_acquire_again_after_dropping_a_lost_lock(client, key):
+    lose(client.acquire(key, lease=2))
+    assert client.acquire(key, wait=20).held
+
+
+def test_an_interrupted_wait_leaves_nothing(client, key):
+    signal.signal(signal.SIGALRM, signal.default_int_handler)
+    with client.lock(key, reentrant=False), pytest.raises(KeyboardInterrupt):
+        signal.alarm(1)
+        client.acquire(key)
+    assert client.acquire(key, wait=20, reentrant=False).held
+
+
+@pytest.mark.parametrize(
+    "wrong",
+    [
+        {"key": b"k"},
+        {"key": "\ud800"},
+        {"key": ""},
+        {"key": []},
+        {"wait": -1},
+        {"wait": True},
+        {"lease": float("nan")},
+        {"permits": 0},
+        {"note": "x" * 2000},
+    ],
+)
+def test_a_bad_argument_does_not_harm_other_locks(client, key, wrong):
+    with client.lock(key), pytest.raises(holdfast.InvalidArgumentError, match=next(iter(wrong))):
+        client.acquire(**{"key": "other", **wrong})
+
+
+def test_settings_are_checked_without_connecting(monkeypatch):
+    monkeypatch.setenv("HOLDFAST_TOKEN", "17")
+    holdfast.Client("locks.invalid:7420")
+    monkeypatch.setenv("HOLDFAST_AUTH_TOKEN", "secret")
+    with pytest.raises(holdfast.InvalidArgumentError, match="requires TLS"):
+        holdfast.Client("locks.invalid:7420")
+    with pytest.raises(holdfast.InvalidArgumentError, match="HOST:PORT"):
+        holdfast.Client("localhost")
+
+
+def test_the_current_span_becomes_the_traceparent():
+    with trace.use_span(trace.NonRecordingSpan(trace.SpanContext(1, 2, False, trace.TraceFlags(1)))):
+        assert Request("", "k", 0, {}).message.traceparent == f"00-{1:032}-{2:016}-01"
+
+
+@pytest.mark.parametrize("lost", ["outer", "inner"])
+def test_a_loss_cancels_an_async_block(key, lost):
+    async def main():
+        async with holdfast.aio.Client() as client:
+
+            @client.lock(key + "outer")
+            async def work():
+                async with client.lock(key + "outer"), client.lock(key + "inner"):
+                    force(key + lost)
+                    await asyncio.sleep(20)
+                    pytest.fail("not cancelled")
+
+            with pytest.raises(holdfast.LockLostError, match=lost):
+                await work()
+            assert not asyncio.current_task().cancelling()
+            with pytest.raises(TimeoutError):
+                async with client.lock([key + "outer", key + "inner"], wait=20), asyncio.timeout(0):
+                    await asyncio.sleep(20)
+
+    asyncio.run(main())
+
+
+def test_forked_children_have_their_own_sessions_and_leave_the_parents_lock():
+    python("""
+        import holdfast, os, signal, sys
+        client = holdfast.Client()
+        with client.lock("parent") as lock:
+            for _ in range(4):
+                if not os.fork():
+                    signal.alarm(30)
+                    assert not lock.held and not client.try_acquire("parent")
+                    client.acquire("child", wait=20).release()
+                    client.close()
+                    sys.exit()
+            assert [os.wait()[1] for _ in range(4)] == [0] * 4
+            assert not client.try_acquire("parent", reentrant=False)
+    """)
+
+
+def test_exiting_releases_a_resumable_session(client, key):
+    python(f"import holdfast; holdfast.Client(reconnect_grace=120).acquire({key!r})")
+    assert client.acquire(key, wait=20).held
+
+
+def test_a_dropped_client_ends_its_threads():
+    python("""
+        import holdfast, threading, time
+        with holdfast.Client().lock("dropped"):
+            time.sleep(0.5)
+        while threading.active_count() > 1:
+            time.sleep(0.05)
+    """)
+
+
+def test_an_applications_own_stubs_keep_working(tmp_path):
+    subprocess.run(
+        ["protoc", f"-I{ROOT}/proto", f"--python_out={tmp_path}", *ROOT.glob("proto/holdfast/v1/*.proto")], check=True
+    )
+    python("from holdfast.v1 import admin_pb2; import holdfast; holdfast.Client().acquire('stubs')", cwd=tmp_path)
+
+
+def test_the_sql_example_rejects_the_stale_writer():
+    output = subprocess.check_output([sys.executable, ROOT / "examples/sql-fencing/fencing.py"], text=True, timeout=60)
+    assert output == "B wrote: True\nA wrote: False\nA lost the lock: MAX_HOLD\nbalance: 70\n"
