@@ -10,18 +10,30 @@ import sys
 import tempfile
 import time
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 
 import redis
 
 _ROOT = pathlib.Path(__file__).resolve().parents[3]
-sys.path += [str(_ROOT / "tests/e2e"), str(_ROOT / "build/python")]
-
-from locks import EtcdLock, Kazoo, all_at_once, etcd_messages
+sys.path += [str(_ROOT / "tests/e2e"), str(_ROOT / "build/python"), str(_ROOT / "client/python/src")]
 
 
 def _connect(address):
     host, port = address.split(":")
     return redis.Redis(host, int(port))
+
+
+class Library:
+    """Holdfast's blocking client."""
+
+    def __init__(self, address):
+        import holdfast
+        client = holdfast.Client(address)
+        self.acquire, self.close = client.acquire, client.close
+        self.acquire("connect").release()
+
+    def release(self, key, grant):
+        grant.release()
 
 
 class RedisPy:
@@ -62,11 +74,16 @@ class Loop:
         self._redis.close()
 
 
-def many(make, count, seconds, work):
+def many(make, count, seconds, work, share=False):
     """Each of `count` threads has a client and does its `work` until the time is over, which begins when all clients are there."""
-    clients = [make() for _ in range(count)]
+    clients = [make()]
+    # Holdfast's threads share a client unless they stand for competing processes.
+    clients += [clients[0] if share and isinstance(clients[0], Library) else make() for _ in range(count - 1)]
     end = time.monotonic() + seconds
-    all_at_once(clients, count, lambda client, number: work(client, number, end))
+    with ThreadPoolExecutor(count) as pool:
+        list(pool.map(work, clients, range(count), [end] * count))
+    for client in set(clients):
+        client.close()
 
 
 def alone(make, seconds):
@@ -87,8 +104,20 @@ def pairs(make, seconds):
         while time.monotonic() < end:
             client.release(f"own-{number}", client.acquire(f"own-{number}"))
             done[number] += 1
-    many(make, 64, seconds, work)
+    many(make, 64, seconds, work, share=True)
     return sum(done) / seconds, sum(done)
+
+
+def memory(make, count):
+    count, numbers, resident = int(count), itertools.count(1), []
+
+    def work(client, *_):
+        while (number := next(numbers)) <= count:
+            if number in (count // 10, count):
+                resident.append(int(pathlib.Path("/proc/self/status").read_text().split("VmRSS:")[1].split()[0]))
+            client.release(f"key-{number}", client.acquire(f"key-{number}"))
+    many(make, 64, 0, work, share=True)
+    return resident[1] - resident[0], count
 
 
 def handoff(make, seconds):
@@ -121,11 +150,15 @@ def use(make, seconds):
 def main():
     kind, address, *pause = sys.argv[1:]
     options = [int(milliseconds) / 1000 for milliseconds in pause]
+    kinds = {"holdfast": Library, "redis-py": RedisPy, "loop": Loop}
+    if kind not in kinds:  # these need Debian's packages and the generated stubs
+        from locks import EtcdLock, Kazoo, etcd_messages
+        kinds = {"kazoo": Kazoo, "etcd": EtcdLock}
     if kind == "etcd":
         with tempfile.TemporaryDirectory() as folder:
             options = [etcd_messages(folder)]
-    lock = {"redis-py": RedisPy, "loop": Loop, "kazoo": Kazoo, "etcd": EtcdLock}[kind]
-    loads = {load.__name__: load for load in (alone, pairs, handoff, use)}
+    lock = kinds[kind]
+    loads = {load.__name__: load for load in (alone, pairs, handoff, use, memory)}
     for line in sys.stdin:
         load, seconds = line.split()
         print(*loads[load](lambda: lock(address, *options), float(seconds)), flush=True)

@@ -27,6 +27,7 @@ from support.zookeeper_group import ZooKeeperGroup
 # Name, server, what makes its command line. Where it says 1 ms, that is all that differs: how often it asks for a lock that is taken.
 PEERS = [
     ("Holdfast", "holdfast", programs.holdfast),
+    ("Holdfast for Python", "holdfast", programs.python_library),
     ("redis-py", "redis", lambda: programs.python("redis-py")),
     ("redis-py, 1 ms", "redis", lambda: programs.python("redis-py", "1")),
     ("a loop, 50 ms", "redis", lambda: programs.python("loop", "50")),
@@ -57,6 +58,12 @@ WANTED = [
     ("handoffs/s beside the better of Redisson's", "handoff", ["Redisson RLock", "Redisson RFairLock"], 1),
     ("Redis' CPU for a grant of 10 ms beside the best that asks every 1 ms", "cpu", _POLLERS, -0.2),
 ]
+# Each library and its peer in the same language.
+LIBRARIES = {"Holdfast for Python": "redis-py", "Holdfast for Node": "redis-semaphore", "Holdfast for Go": "redsync",
+             "Holdfast for Java": "Redisson RLock"}
+TARGETS = [("Holdfast", *target) for target in WANTED] + [
+    (library, f"{library}: {dict(LOADS)[load]} beside {peer}", load, [peer], factor)
+    for library, peer in LIBRARIES.items() for load, factor in (("pairs", 1), ("handoff", 3))]
 
 
 class Peer:
@@ -65,9 +72,9 @@ class Peer:
     def __init__(self, command):
         self._program = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
-    def ask(self, load, seconds):
+    def ask(self, load, seconds, timeout=None):
         """The figure and how many grants there were; None if the program does not answer."""
-        limit = threading.Timer(seconds + 60, self._program.kill)
+        limit = threading.Timer(timeout or seconds + 60, self._program.kill)
         limit.start()
         with contextlib.suppress(BrokenPipeError):
             print(load, seconds, file=self._program.stdin, flush=True)
@@ -120,12 +127,12 @@ def print_table(figures):
 
 def print_ratios(figures):
     ratios = []
-    for title, load, others, wanted in WANTED:
+    for subject, title, load, others, wanted in TARGETS:
         others = [figures[name][load] for name in others if name in figures]
-        if not others or "Holdfast" not in figures:
+        if not others or subject not in figures:
             continue
         best = min if wanted < 0 else max
-        ratio = statistics.median(ours / max(best(theirs), 1e-9) for ours, *theirs in zip(figures["Holdfast"][load], *others))
+        ratio = statistics.median(ours / max(best(theirs), 1e-9) for ours, *theirs in zip(figures[subject][load], *others))
         passes = ratio <= -wanted if wanted < 0 else ratio >= wanted
         ratios.append({"name": title, "ratio": ratio, "verdict": "pass" if passes else "short"})
         print(f"{title:70} {ratio:8.2f}  {'<=' if wanted < 0 else '>='} {abs(wanted):<5} {ratios[-1]['verdict']}")
@@ -138,8 +145,12 @@ def main():
     parser.add_argument("--seconds", type=float, default=1, help="that each figure is measured for in a round")
     parser.add_argument("--only", nargs="+", metavar="NAME", help="only those whose names begin so")
     parser.add_argument("--json", metavar="FILE", help="that gets each round's figures")
+    parser.add_argument("--libraries", action="store_true", help="only the client libraries and their same-language peers")
+    parser.add_argument("--memory", action="store_true", help="also measure each library's memory growth over a million pairs")
     options = parser.parse_args()
     wanted = [peer for peer in PEERS if not options.only or peer[0].startswith(tuple(options.only))]
+    if options.libraries:
+        wanted = [peer for peer in wanted if peer[0] in (*LIBRARIES, *LIBRARIES.values())]
     with contextlib.ExitStack() as stack:
         port = free_ports(1)[0]
         redis = stack.enter_context(RedisServer(stack.enter_context(tempfile.TemporaryDirectory()), "--port", str(port)))
@@ -157,6 +168,11 @@ def main():
                 print(f"left out: {name}, because {why}", file=sys.stderr)
         stack.callback(lambda: [peer.close() for peer in peers.values()])
         figures = measure(peers, redis, options)
+        for name in LIBRARIES:
+            if options.memory and name in peers:
+                answer = peers[name].ask("memory", 1_000_000, timeout=900)
+                figures[name]["memory"] = answer[:1] if answer else []
+                print(f"{name}: memory growth over a million pairs:", f"{answer[0]:.0f} KiB" if answer else "no response", flush=True)
     print_table(figures)
     ratios = print_ratios(figures)
     if options.json:

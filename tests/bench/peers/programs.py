@@ -39,6 +39,11 @@ def python(kind, *pause):
     return lambda address: ["/usr/bin/python3", str(_HERE / "clients.py"), kind, address, *pause]
 
 
+def python_library():
+    subprocess.run([_ROOT / "scripts/python", "-c", ""], check=True)  # installs before the measurement
+    return lambda address: [str(_ROOT / "scripts/python"), str(_HERE / "clients.py"), "holdfast", address]
+
+
 def node(kind, *pause):
     if kind == "holdfast":
         subprocess.run([_ROOT / "tests/clients/node/task", "build"], check=True)
