@@ -86,7 +86,7 @@ bench-profile: ## where the time goes under each load; as root
 docs: build ## regenerate the configuration and CLI references
 	@scripts/generate_reference.py
 
-lint: ## formatting, contract, layout and clang-tidy
+lint: ## formatting, contract, layout, linters and type checkers
 	@scripts/lint
 
 format: ## format the C++ sources and the contract

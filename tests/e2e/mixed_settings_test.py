@@ -3,6 +3,7 @@
 import os
 
 import pytest
+
 from support.daemon import Daemon
 from support.redis_cluster import RedisCluster
 from support.redis_server import RedisServer

@@ -3,6 +3,7 @@
 from contextlib import ExitStack
 
 import pytest
+
 from support.cli import holdfast
 from support.daemon import Daemon
 from support.raw_session import RawSession

@@ -9,6 +9,7 @@ import pathlib
 from types import SimpleNamespace
 
 import pytest
+
 from support.daemon import Daemon
 from support.etcd_group import EtcdGroup
 from support.requests import outcome

@@ -39,7 +39,7 @@ def failure_of(suite):
                          capture_output=True, text=True, errors="replace", timeout=1800, check=False)
     if ran.returncode == 0:
         return None
-    return (re.findall(r"^.*; replay with .*|^seed \d+: .*", ran.stdout, re.M) or re.findall(r"RUN +\] (.*)", ran.stdout))[-1]
+    return (re.findall(r"^.*; replay with .*|^seed \d+: .*", ran.stdout, re.MULTILINE) or re.findall(r"RUN +\] (.*)", ran.stdout))[-1]
 
 
 def main():

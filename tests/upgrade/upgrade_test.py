@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
+
 from support.daemon import BIN, Daemon
 from support.etcd_group import EtcdGroup
 from support.process import Program
