@@ -9,7 +9,8 @@ RUN --mount=type=cache,target=/root/.cache/ccache scripts/build release && strip
 FROM debian:trixie-slim
 RUN apt-get update \
  && apt-get install -y --no-install-recommends ca-certificates libcares2 libhiredis1.1.0 \
-      libjemalloc2 liblmdb0 libspdlog1.15 libssl3t64 libsystemd0 libuv1t64 \
+      libjemalloc2 liblmdb0 libmicrohttpd12t64 libprometheus-cpp-core1.0 \
+      libspdlog1.15 libssl3t64 libsystemd0 libuv1t64 \
       libyaml-cpp0.8 libzookeeper-st2 zlib1g \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/* \
  && groupadd --system --gid 7420 holdfast \

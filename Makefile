@@ -15,6 +15,7 @@ FAILOVERS ?= 50
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
 
+run: export HOLDFAST_ADMIN ?= 127.0.0.1:7421
 run: build ## build and start a daemon
 	@exec build/bin/holdfastd $(if $(STORE),--store='$(STORE)')
 

@@ -65,6 +65,8 @@ pkg_check_modules(hiredis_ssl REQUIRED IMPORTED_TARGET hiredis_ssl>=1.2.0)
 pkg_check_modules(libuv REQUIRED IMPORTED_TARGET libuv)
 pkg_check_modules(libsystemd REQUIRED IMPORTED_TARGET libsystemd)
 pkg_check_modules(lmdb REQUIRED IMPORTED_TARGET lmdb)
+pkg_check_modules(microhttpd REQUIRED IMPORTED_TARGET libmicrohttpd)
+pkg_check_modules(prometheus REQUIRED IMPORTED_TARGET prometheus-cpp-core)
 add_library(allocator INTERFACE)
 if(NOT HOLDFAST_SANITIZE) # the sanitizers have one of their own
   pkg_check_modules(jemalloc REQUIRED IMPORTED_TARGET jemalloc)

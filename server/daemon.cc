@@ -13,6 +13,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "server/admin/admin_endpoint.h"
 #include "server/config/reload.h"
 #include "server/config/store_factory.h"
 #include "server/config/tls_files.h"
@@ -46,6 +47,7 @@ absl::Duration MaxHoldOf(const Options& options) {
 
 engine::EngineOptions EngineOptionsOf(const Options& options) {
   engine::EngineOptions to;
+  to.default_namespace = options.default_namespace;
   to.max_lease = options.max_lease;
   to.default_max_hold = MaxHoldOf(options);
   to.default_fifo = options.default_fifo;
@@ -58,9 +60,10 @@ engine::EngineOptions EngineOptionsOf(const Options& options) {
   return to;
 }
 
-// Where it serves, and what to try next. Parsed by nobody but for the `serving:` lines.
+// Where it serves, and what to try next. Parsed by nobody but for the `serving:` and `admin:`
+// lines.
 void PrintHello(const std::vector<std::string>& addresses, const std::string& store,
-                const std::string& program, bool has_tls) {
+                const std::string& program, bool has_tls, const AdminEndpoint* admin) {
   const size_t slash = program.rfind('/');
   std::string command =
       slash == std::string::npos ? "holdfast" : absl::StrCat(program.substr(0, slash), "/holdfast");
@@ -72,6 +75,7 @@ void PrintHello(const std::vector<std::string>& addresses, const std::string& st
   }
   std::string text;
   for (const std::string& address : addresses) absl::StrAppend(&text, "serving: ", address, "\n");
+  if (admin != nullptr) absl::StrAppend(&text, "admin: http://", admin->address(), "\n");
   absl::StrAppend(&text, "holdfastd ", Version(), " serves on ", absl::StrJoin(addresses, " and "),
                   ", store ", store, "\n", "Try:  ", command,
                   " run demo -- sh -c 'echo token $HOLDFAST_TOKEN'\n", "      ", command,
@@ -111,10 +115,11 @@ class Daemon {
 
   // The loop's thread reports before and while the server is there.
   std::mutex mutex_;
-  bool serving_ = false;                // guarded by mutex_
-  GrpcServer* health_ = nullptr;        // guarded by mutex_
-  std::unique_ptr<GrpcServer> server_;  // the main thread's
-  std::optional<Repeater> watchdog_;    // systemd's
+  bool serving_ = false;                  // guarded by mutex_
+  GrpcServer* health_ = nullptr;          // guarded by mutex_
+  std::unique_ptr<GrpcServer> server_;    // the main thread's
+  std::unique_ptr<AdminEndpoint> admin_;  // null without --admin
+  std::optional<Repeater> watchdog_;      // systemd's
 };
 
 Daemon::Daemon(const Options& options, std::function<absl::StatusOr<Options>()> load)
@@ -157,6 +162,12 @@ absl::Status Daemon::Start() {
   };
   absl::StatusOr<std::vector<ListenSocket>> sockets = OpenListeners(options_.listen);
   if (!sockets.ok()) return sockets.status();
+  if (!options_.admin.empty()) {
+    absl::StatusOr<std::unique_ptr<AdminEndpoint>> admin =
+        AdminEndpoint::Start(options_.admin, front_, tls_.get());
+    if (!admin.ok()) return admin.status();
+    admin_ = *std::move(admin);
+  }
   absl::StatusOr<std::unique_ptr<GrpcServer>> server =
       GrpcServer::Start(*std::move(sockets), tls_.get(), front_, &*grpc_);
   if (!server.ok()) return server.status();
@@ -209,16 +220,19 @@ int Daemon::Run(const std::string& program) {
   const absl::Status status = Start();
   if (!status.ok()) {
     LogError(status.message(), {{"store", MaskStoreUrl(options_.store)}});
+    admin_.reset();
     loop_.Stop();
     return EX_UNAVAILABLE;
   }
   StartWatchdog();
   TellReady();
   started_ = true;
-  PrintHello(server_->addresses(), loop_.store_description(), program, tls_ != nullptr);
+  PrintHello(server_->addresses(), loop_.store_description(), program, tls_ != nullptr,
+             admin_.get());
 
   const engine::DrainDone done = drained_.get_future().get();
   server_->Shutdown(kStreamsEndWithin);
+  admin_.reset();
   loop_.Stop();
   grpc_->Stop();
   // Not given back: with the last one gRPC would wait for its own threads, one of which may be

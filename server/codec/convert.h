@@ -47,6 +47,8 @@ void ToMessage(const engine::NoneGranted& answer, v1::AcquireAllResponse& to);
 void ToMessage(const engine::RenewAnswer& answer, v1::RenewResponse& to);
 void ToMessage(const engine::ReleaseAnswer& answer, v1::ReleaseResponse& to);
 void ToMessage(const engine::InspectAnswer& answer, v1::KeyState& to);
+void ToMessage(const engine::InspectAnswer& answer, v1::InspectResponse& to);
+void ToMessage(const engine::HistoryEvent& event, BootTime now, v1::HistoryEvent& to);
 void ToMessage(const engine::SessionState& session, v1::SessionInfo& to);
 void ToMessage(const engine::CloseSessionAnswer& answer, v1::CloseSessionResponse& to);
 void ToMessage(const engine::ForceAnswer& answer, v1::ForceReleaseResponse& to);

@@ -5,6 +5,7 @@
 #include "src/base/limits.h"
 #include "src/base/names.h"
 #include "src/base/status.h"
+#include "src/engine/api/stored_note.h"
 
 namespace holdfast::server {
 namespace {
@@ -74,12 +75,22 @@ v1::WatchEventKind KindOf(KeyNews::Kind kind) {
   return v1::WATCH_EVENT_KIND_UNSPECIFIED;
 }
 
+static_assert(int{v1::HistoryEventKind_MAX} ==
+              static_cast<int>(engine::HistoryEvent::Kind::kGracePeriod));
+
+template <typename Message>
+void SetNoteAndTrace(absl::string_view stored, Message& to) {
+  const engine::NoteParts parts = engine::SplitNote(stored);
+  to.set_note(std::string(parts.note));
+  if (!parts.traceparent.empty()) to.set_traceparent(std::string(parts.traceparent));
+}
+
 // `token` is 0 where it is not known.
 void HolderToMessage(const HolderState& holder, int64_t token, v1::Holder& to) {
   to.set_owner_fingerprint(OwnerFingerprint(holder.owner));
   to.set_hold_id(holder.hold_id);
   to.set_mode(static_cast<v1::Mode>(holder.mode));
-  to.set_note(holder.note);
+  SetNoteAndTrace(holder.note, to);
   if (holder.held_for != absl::InfiniteDuration()) {
     ToMessage(holder.held_for, *to.mutable_held_for());
   }
@@ -104,7 +115,7 @@ void RefusalToMessage(const engine::NotAcquired& answer, Message& to) {
     message.set_namespace_(step.name.ns);
     message.set_key(step.name.key);
     message.set_owner_fingerprint(OwnerFingerprint(step.owner));
-    message.set_note(step.note);
+    message.set_note(std::string(engine::SplitNote(step.note).note));
   }
 }
 
@@ -221,7 +232,7 @@ void ToMessage(const engine::WaiterInLine& waiter, v1::WaiterInLine& to) {
   to.set_ordering(waiter.fifo ? v1::ORDERING_FIFO : v1::ORDERING_BARGING);
   if (!waiter.daemon.empty()) return;
   to.set_owner_fingerprint(OwnerFingerprint(waiter.owner));
-  to.set_note(waiter.note);
+  SetNoteAndTrace(waiter.note, to);
   to.set_mode(static_cast<v1::Mode>(waiter.mode));
   ToMessage(waiter.waiting_for, *to.mutable_waiting_for());
   ToMessage(waiter.gives_up_in, *to.mutable_gives_up_in());
@@ -238,9 +249,40 @@ void ToMessage(const engine::InspectAnswer& answer, v1::KeyState& to) {
   for (const HolderState& holder : report.holders) {
     HolderToMessage(holder, holder.token != 0 ? holder.token : report.token, *to.add_holders());
   }
+  for (const engine::HolderClient& client : answer.clients) {
+    v1::Holder& holder = *to.mutable_holders(static_cast<int>(client.holder));
+    holder.set_client_name(client.name);
+    holder.set_peer(client.peer);
+  }
   to.set_queue_length(answer.queue_length);
   for (const engine::WaiterInLine& waiter : answer.waiters) ToMessage(waiter, *to.add_waiters());
   if (report.kept_for > absl::ZeroDuration()) ToMessage(report.kept_for, *to.mutable_kept_for());
+}
+
+void ToMessage(const engine::InspectAnswer& answer, v1::InspectResponse& to) {
+  ToMessage(answer, *to.mutable_state());
+  if (answer.history == nullptr) return;
+  for (const engine::HistoryEvent& event : answer.history->events) {
+    ToMessage(event, answer.history->now, *to.add_history());
+  }
+}
+
+void ToMessage(const engine::HistoryEvent& event, BootTime now, v1::HistoryEvent& to) {
+  using Kind = engine::HistoryEvent::Kind;
+  to.set_kind(static_cast<v1::HistoryEventKind>(event.kind));
+  ToMessage(now - event.at, *to.mutable_age());
+  if (event.kind == Kind::kLost) to.set_loss_reason(static_cast<v1::LossReason>(event.reason));
+  if (!event.owner.empty()) to.set_owner_fingerprint(OwnerFingerprint(event.owner));
+  to.set_hold_id(event.hold_id);
+  to.set_fencing_token(event.token);
+  // A store's error may be any bytes.
+  if (IsUtf8(event.note)) SetNoteAndTrace(event.note, to);
+  if (event.kind == Kind::kForceRelease) {
+    to.set_principal(event.actor);
+  } else {
+    to.set_client_name(event.actor);
+  }
+  if (!event.granted.is_infinite()) ToMessage(event.at - event.granted, *to.mutable_held_for());
 }
 
 void ToMessage(const engine::SessionState& session, v1::SessionInfo& to) {
@@ -296,7 +338,7 @@ void ToMessage(const engine::Watched& watched, v1::WatchEvent& to) {
   if (news.kind == KeyNews::Kind::kLost) {
     to.set_loss_reason(static_cast<v1::LossReason>(news.reason));
   }
-  to.set_note(news.note);
+  SetNoteAndTrace(news.note, to);
   to.set_mode(static_cast<v1::Mode>(news.mode));
   to.set_queue_length(news.queue_length);
 }

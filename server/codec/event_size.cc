@@ -37,6 +37,13 @@ size_t BytesOf(const engine::InspectAnswer& key) {
     bytes +=
         sizeof(waiter) + kFields + waiter.daemon.size() + waiter.owner.size() + waiter.note.size();
   }
+  for (const engine::HolderClient& client : key.clients) {
+    bytes += sizeof(client) + client.name.size() + client.peer.size();
+  }
+  if (key.history == nullptr) return bytes;
+  for (const engine::HistoryEvent& event : key.history->events) {
+    bytes += sizeof(event) + kFields + event.note.size() + event.actor.size();
+  }
   return bytes;
 }
 

@@ -87,6 +87,17 @@ absl::Status SetListen(absl::string_view text, Options& options) {
   return absl::OkStatus();
 }
 
+absl::Status SetAdmin(absl::string_view text, Options& options) {
+  options.admin.clear();
+  if (text.empty()) return absl::OkStatus();
+  Options parsed;
+  if (absl::StartsWith(text, "unix:") || !SetListen(text, parsed).ok()) {
+    return NotAllowed("HOST:PORT such as 127.0.0.1:7421 or :7421 (port 0: any free one)");
+  }
+  options.admin = parsed.listen.back();
+  return absl::OkStatus();
+}
+
 absl::Status SetFile(absl::string_view value, std::string& to) {
   to = std::string(value);
   return value.empty() ? NotAllowed("the path of a file") : absl::OkStatus();
@@ -230,6 +241,9 @@ const OptionSpec kTable[] = {
      "address to listen on: HOST:PORT or unix:///path; repeatable; ignored under systemd socket "
      "activation",
      SetListen, [](const Options& o) { return o.listen; }, [](Options& o) { o.listen.clear(); }},
+    {"admin", "ADDRESS", kEverywhere, false,
+     "HOST:PORT of the HTTP endpoint for metrics, probes and the console; off unless set", SetAdmin,
+     [](const Options& o) { return File(o.admin); }},
     {"tls-cert", "FILE", kEverywhere, false,
      "PEM certificate chain; enables TLS on all TCP addresses",
      [](absl::string_view v, Options& o) { return SetFile(v, o.tls_cert); },

@@ -2,11 +2,12 @@
 #include "holdfast/v1/admin.grpc.pb.h"
 #include "server/codec/convert.h"
 #include "server/codec/decode.h"
+#include "server/front/audited.h"
 #include "server/front/encode_result.h"
 #include "server/front/paged_call.h"
 #include "server/front/services.h"
 #include "server/front/unary_call.h"
-#include "server/process/log.h"
+#include "server/process/audit.h"
 #include "server/rpc/short_call.h"
 
 namespace holdfast::server {
@@ -17,15 +18,6 @@ using Calls = v1::AdminService::WithRawMethod_ForceRelease<
     v1::AdminService::WithRawMethod_ListSessions<v1::AdminService::WithRawMethod_CloseSession<
         v1::AdminService::WithRawMethod_Drain<v1::AdminService::WithRawMethod_Diagnose<Base>>>>>;
 using AdminMethods = Calls<v1::AdminService::Service>;
-
-// What an operator does to others is worth a line, whatever comes of it.
-void LogForced(const engine::ForceRelease& command, const std::string& peer) {
-  LogWarn(command.immediate ? "an operator ends holds at once" : "an operator ends holds",
-          {{"key", command.name.ToString()},
-           {"hold", command.hold_id},
-           {"note", command.note},
-           {"peer", peer}});
-}
 
 class AdminService final : public ServiceOf<AdminMethods> {
  public:
@@ -49,6 +41,7 @@ class AdminService final : public ServiceOf<AdminMethods> {
 
  private:
   void ForceRelease(std::unique_ptr<UnaryTransport> call) {
+    AuditResult audit;
     UnaryCall::Start<engine::ForceRelease>(
         front_, std::move(call),
         [&, peer = call->context.peer()](engine::CommandHead head, const grpc::ByteBuffer& bytes)
@@ -58,25 +51,28 @@ class AdminService final : public ServiceOf<AdminMethods> {
           if (!status.ok()) return status;
           absl::StatusOr<engine::ForceRelease> command =
               ToForceRelease(std::move(message), std::move(head), front_.default_namespace);
-          if (command.ok()) LogForced(*command, peer);
+          if (command.ok()) audit = Audit(*command, peer);
           return command;
         },
-        EncodeResult<v1::ForceReleaseResponse, engine::ForceAnswer>);
+        EncodeResult<v1::ForceReleaseResponse, engine::ForceAnswer>, &audit);
   }
 
   void CloseSession(std::unique_ptr<UnaryTransport> call) {
+    AuditResult audit;
     UnaryCall::Start<engine::CloseSession>(
         front_, std::move(call),
-        [peer = call->context.peer()](engine::CommandHead head, const grpc::ByteBuffer& bytes)
-            -> absl::StatusOr<engine::CloseSession> {
+        [&audit, peer = call->context.peer()](
+            engine::CommandHead head,
+            const grpc::ByteBuffer& bytes) -> absl::StatusOr<engine::CloseSession> {
           v1::CloseSessionRequest message;
-          const absl::Status status = Decode(bytes, message);
+          absl::Status status = Decode(bytes, message);
+          if (status.ok()) status = CheckText(message.note(), "note", limits::kMaxNoteBytes);
           if (!status.ok()) return status;
-          LogWarn("an operator closes a session",
-                  {{"session", message.session_id()}, {"peer", peer}});
-          return engine::CloseSession{std::move(head), std::move(*message.mutable_session_id())};
+          engine::CloseSession command{std::move(head), message.session_id()};
+          audit = Audit(command, peer, message.note());
+          return command;
         },
-        EncodeResult<v1::CloseSessionResponse, engine::CloseSessionAnswer>);
+        EncodeResult<v1::CloseSessionResponse, engine::CloseSessionAnswer>, &audit);
   }
 
   void Drain(std::unique_ptr<UnaryTransport> call) {
@@ -86,13 +82,17 @@ class AdminService final : public ServiceOf<AdminMethods> {
     ShortCall::Fail(std::move(call), failure);
   }
 
-  absl::Status BeginDrain(const grpc::ByteBuffer& request, const grpc::ServerContext& context) {
+  absl::Status BeginDrain(const grpc::ByteBuffer& request, grpc::ServerContext& context) {
     v1::DrainRequest message;
     absl::Status status = Decode(request, message);
+    if (status.ok()) status = CheckText(message.note(), "note", limits::kMaxNoteBytes);
     if (!status.ok()) return status;
     const auto limit = FromMessage(message.has_limit(), message.limit(), "limit");
     if (!limit.ok()) return limit.status();
-    LogWarn("an operator drains the daemon", {{"peer", context.peer()}});
+    LogAudit({.action = "drain",
+              .principal = front_.connections->Of(context)->principal,
+              .peer = context.peer(),
+              .reason = message.note()});
     front_.drain(*limit);
     return absl::OkStatus();
   }

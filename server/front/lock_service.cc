@@ -109,15 +109,10 @@ class LockService final : public ServiceOf<Methods> {
           const absl::Status status = Decode(bytes, message);
           if (!status.ok()) return status;
           return engine::Inspect{std::move(head),
-                                 NameOf(message.namespace_(), message.key(), front_)};
+                                 NameOf(message.namespace_(), message.key(), front_),
+                                 message.history()};
         },
-        [](const UnaryCall::Result& result) {
-          v1::InspectResponse message;
-          if (const auto* answer = std::get_if<engine::InspectAnswer>(&result)) {
-            ToMessage(*answer, *message.mutable_state());
-          }
-          return Encode(message);
-        });
+        EncodeResult<v1::InspectResponse, engine::InspectAnswer>);
   }
 
   void CheckToken(std::unique_ptr<UnaryTransport> call) {

@@ -53,6 +53,7 @@ bool UnaryCall::Deliver(absl::Span<engine::Event> events) {
   auto* end = std::get_if<engine::EndStream>(&events[0].body);
   auto* reply = std::get_if<engine::Reply>(&events[0].body);
   if (end == nullptr && reply == nullptr) return true;
+  if (reply != nullptr && observer_) observer_(reply->result);
   const HeldBytes asked = std::move(asked_);
   std::vector<engine::Grant> grants = GrantsIn(reply);
   End expected = End::kNotYet;

@@ -34,14 +34,19 @@ class UnaryCall final : public CallOver<UnaryTransport>,
   // Makes the answer's bytes of a result that is no failure.
   using Encoder = std::function<grpc::ByteBuffer(const Result&)>;
 
+  // Sees the engine's result, unless the client has left by then. Called on the loop's thread.
+  using Observer = std::function<void(const Result&)>;
+
   // Makes the command, given its head and the request; a failure is the call's answer.
   template <typename Command>
   using CommandMaker =
       std::function<absl::StatusOr<Command>(engine::CommandHead, const grpc::ByteBuffer&)>;
 
+  // `observer`, if any, is taken after `make`, which may set it.
   template <typename Command>
   static void Start(const Front& front, std::unique_ptr<UnaryTransport> transport,
-                    const CommandMaker<Command>& make, Encoder encode);
+                    const CommandMaker<Command>& make, Encoder encode,
+                    Observer* observer = nullptr);
 
   bool Deliver(absl::Span<engine::Event> events) override;
 
@@ -60,6 +65,7 @@ class UnaryCall final : public CallOver<UnaryTransport>,
 
   const Front& front_;
   const Encoder encode_;
+  Observer observer_;
   const uint64_t channel_;
   const std::shared_ptr<Connection> connection_;
   std::shared_ptr<UnaryCall> self_;
@@ -74,12 +80,13 @@ class UnaryCall final : public CallOver<UnaryTransport>,
 
 template <typename Command>
 void UnaryCall::Start(const Front& front, std::unique_ptr<UnaryTransport> transport,
-                      const CommandMaker<Command>& make, Encoder encode) {
+                      const CommandMaker<Command>& make, Encoder encode, Observer* observer) {
   std::shared_ptr<UnaryCall> call(new UnaryCall(front, std::move(transport), std::move(encode)));
   call->self_ = call;
   call->connection_->NoteRequest(call->request());
   absl::StatusOr<Command> command =
       make(HeadFor(front, *call->connection_, call->channel_), call->request());
+  if (observer != nullptr) call->observer_ = std::move(*observer);
   if (command.ok()) {
     call->Send(engine::Command(*std::move(command)));
   } else {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "server/loop/engine_loop_impl.h"
+#include "src/engine/telemetry/telemetry.h"
 
 namespace holdfast::server {
 namespace {
@@ -90,6 +91,7 @@ bool EngineLoop::Impl::WillAnswerSoon() const {
 void EngineLoop::Impl::Run(std::promise<absl::Status>* started) {
   uv_loop_t* const loop = loop_.Open();
   uv_timer_init(loop, &timer_);
+  loss_log_.emplace(loop, &engine_.telemetry().history.incidents);
   const absl::Status status = StartStore(loop);
   started->set_value(status);  // `started` is gone after this
   if (status.ok()) {
@@ -101,6 +103,7 @@ void EngineLoop::Impl::Run(std::promise<absl::Status>* started) {
     store_->Stop();
   }
   probe_.reset();
+  loss_log_.reset();
   sinks_.clear();
   portions_.clear();
   queue_.Clear();
@@ -117,6 +120,17 @@ absl::Status EngineLoop::Impl::StartStore(uv_loop_t* loop) {
   probe_.emplace(loop, store_.get(), ids_.NewId());
   store_description = store_->Describe();
   return store_->Start(this);
+}
+
+LoopSnapshot EngineLoop::Impl::TakeSnapshot() const {
+  const BootTime now = clock_.Now();
+  const engine::Telemetry& telemetry = engine_.telemetry();
+  return {.at = now,
+          .status = engine_.status(),
+          .stats = telemetry.Snapshot(now),
+          .store_refusing = probe_.has_value() && probe_->refusing(),
+          .store_error = store_error_,
+          .incidents = telemetry.history.LatestIncidents(LoopSnapshot::kMaxIncidents)};
 }
 
 EngineLoop::EngineLoop(engine::EngineOptions options, StoreFactory make_store, IdSource* ids,
@@ -136,6 +150,9 @@ void EngineLoop::WorkHere(bool alone, size_t together) { impl_->WorkHere(alone, 
 bool EngineLoop::HasWorkHere() { return impl_->HasWorkHere(); }
 void EngineLoop::PostUnrefusable(Batch batch) { impl_->Post(std::move(batch), /*always=*/true); }
 void EngineLoop::InTurn(std::function<void()> fn) { impl_->InTurn(std::move(fn)); }
+void EngineLoop::Snapshot(std::function<void(LoopSnapshot)> take) {
+  InTurn([this, take = std::move(take)] { take(impl_->TakeSnapshot()); });
+}
 void EngineLoop::EndGrace() { impl_->EndGrace(); }
 
 uint64_t EngineLoop::Nudge() {

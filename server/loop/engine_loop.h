@@ -36,6 +36,8 @@ struct uv_loop_s;
 
 namespace holdfast::server {
 
+struct LoopSnapshot;
+
 // Where the events of one channel go.
 class EventSink {
  public:
@@ -109,6 +111,9 @@ class EngineLoop {
   // Has `fn` called within a turn, soon, if there still is one. Any thread; in the order of the
   // calls.
   void InTurn(std::function<void()> fn);
+
+  // Calls `take` within a turn with the counters and the state (loop_snapshot.h). Any thread.
+  void Snapshot(std::function<void(LoopSnapshot)> take);
 
   // See Store::EndGrace. Any thread.
   void EndGrace();

@@ -18,6 +18,8 @@
 #include "absl/container/flat_hash_map.h"
 #include "server/loop/command_queue.h"
 #include "server/loop/engine_loop.h"
+#include "server/loop/loop_snapshot.h"
+#include "server/loop/loss_log.h"
 #include "server/loop/shared_loop.h"
 #include "server/loop/write_probe.h"
 #include "src/base/limits.h"
@@ -51,6 +53,7 @@ class EngineLoop::Impl final : public StoreListener {
   void EndGrace() {
     InTurn([this] { store_->EndGrace(); });
   }
+  LoopSnapshot TakeSnapshot() const;
   void HelpHere(bool helps);
   void WorkHere(bool alone, size_t together);
   void WakeForMore();
@@ -116,6 +119,8 @@ class EngineLoop::Impl final : public StoreListener {
   engine::Engine engine_;
   std::unique_ptr<Store> store_;
   std::optional<WriteProbe> probe_;
+  std::optional<LossLog> loss_log_;
+  std::string store_error_;  // of the latest kDown
   absl::flat_hash_map<uint64_t, std::shared_ptr<EventSink>> sinks_;
   std::vector<CommandQueue::Portion> portions_;  // kept for its memory
   size_t commands_per_turn_;

@@ -57,6 +57,7 @@ void EngineLoop::Impl::OnStoreEvent(StoreEvent event) {
       LogInfo("the store can be reached", {{"store", store_description}, {"detail", event.detail}});
       break;
     case StoreEvent::Kind::kDown:
+      store_error_ = event.detail;
       LogError("the store cannot be reached: nothing is granted or renewed until it can",
                {{"store", store_description}, {"detail", event.detail}});
       break;
@@ -162,6 +163,7 @@ void EngineLoop::Impl::EndTurn() {
   closed_.clear();
   now = clock_.Now();
   MeasureTurn(now);
+  loss_log_->Poll(now);
   if (drained_.has_value()) {
     EndAllStreams();
     if (hooks_.on_drained) hooks_.on_drained(*std::exchange(drained_, std::nullopt));

@@ -10,12 +10,15 @@
 
 #include <csignal>
 
+#include <algorithm>
 #include <atomic>
 #include <cstring>
 #include <memory>
 #include <nlohmann/json.hpp>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "src/base/limits.h"
@@ -23,10 +26,28 @@
 namespace holdfast::server {
 namespace {
 
+// Terminals obey the control characters U+0080 to U+009F too. The escape is also valid JSON.
+std::string EscapeC1(absl::string_view text) {
+  std::string escaped;
+  for (size_t i = 0; i < text.size(); ++i) {
+    const auto next = static_cast<unsigned char>(i + 1 < text.size() ? text[i + 1] : 0);
+    if (text[i] == '\xc2' && next >= 0x80 && next <= 0x9f) {
+      absl::StrAppend(&escaped, "\\u00", absl::Hex(next));
+      ++i;
+    } else {
+      escaped.push_back(text[i]);
+    }
+  }
+  return escaped;
+}
+
 // What would break a line or a terminal; an apostrophe does neither.
 std::string EscapeLine(absl::string_view text) {
-  return absl::StrReplaceAll(absl::Utf8SafeCEscape(text), {{"\\'", "'"}});
+  return EscapeC1(absl::StrReplaceAll(absl::Utf8SafeCEscape(text), {{"\\'", "'"}}));
 }
+
+constexpr char kJsonPattern[] = R"({"time":"%Y-%m-%dT%H:%M:%S.%eZ",%v})";
+constexpr char kAuditLogger[] = "audit";
 
 std::atomic<LogFormat> g_format{LogFormat::kText};
 
@@ -59,13 +80,15 @@ absl::string_view LevelName(LogLevel level) {
 }
 
 std::string JsonString(absl::string_view text) {
-  return nlohmann::json(std::string(text))
-      .dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+  return EscapeC1(nlohmann::json(std::string(text))
+                      .dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
 }
 
 std::string TextValue(absl::string_view value) {
-  const bool plain =
-      !value.empty() && value.find_first_of(" \"=\n\r\t\\") == absl::string_view::npos;
+  const auto is_special = [](char c) {
+    return absl::ascii_iscntrl(static_cast<unsigned char>(c)) || absl::StrContains(" \"=\\\xc2", c);
+  };
+  const bool plain = !value.empty() && std::ranges::none_of(value, is_special);
   return plain ? std::string(value) : absl::StrCat("\"", EscapeLine(value), "\"");
 }
 
@@ -83,13 +106,13 @@ class Sink final : public spdlog::sinks::stderr_sink_mt {
   using Base = spdlog::sinks::stderr_sink_mt;
 
   // `queue` is what calls it, so it is there.
-  explicit Sink(spdlog::details::thread_pool* queue) : queue_(*queue) {}
+  Sink(spdlog::details::thread_pool* queue, LogFormat format) : queue_(*queue), format_(format) {}
 
   void log(const spdlog::details::log_msg& message) override {
     const size_t dropped = queue_.overrun_counter();
     if (dropped > told_) {
       const std::string line = RenderLine(
-          g_format, LogLevel::kWarn, "the log is read too slowly: its oldest lines were dropped",
+          format_, LogLevel::kWarn, "the log is read too slowly: its oldest lines were dropped",
           {{"lines", absl::StrCat(dropped - told_)}});
       spdlog::details::log_msg gap = message;
       gap.payload = line;
@@ -101,7 +124,8 @@ class Sink final : public spdlog::sinks::stderr_sink_mt {
 
  private:
   spdlog::details::thread_pool& queue_;
-  size_t told_ = 0;  // the queue's one thread's
+  const LogFormat format_;
+  static inline size_t told_ = 0;  // by any sink; the queue's one thread's
 };
 
 // With a thread that writes. Signals are for others.
@@ -131,14 +155,18 @@ void OnProtobufLog(google::protobuf::LogLevel, const char* file, int, const std:
 void InitLog(LogLevel level, LogFormat format) {
   g_format.store(format, std::memory_order_relaxed);
   const auto queue = MakeQueue();
-  auto logger =
-      std::make_shared<spdlog::async_logger>("holdfastd", std::make_shared<Sink>(queue.get()),
-                                             queue, spdlog::async_overflow_policy::overrun_oldest);
-  const char* pattern = format == LogFormat::kJson ? R"({"time":"%Y-%m-%dT%H:%M:%S.%eZ",%v})"
-                                                   : "%Y-%m-%dT%H:%M:%S.%eZ %v";
+  auto logger = std::make_shared<spdlog::async_logger>(
+      "holdfastd", std::make_shared<Sink>(queue.get(), format), queue,
+      spdlog::async_overflow_policy::overrun_oldest);
+  const char* pattern = format == LogFormat::kJson ? kJsonPattern : "%Y-%m-%dT%H:%M:%S.%eZ %v";
   logger->set_pattern(pattern, spdlog::pattern_time_type::utc);
   logger->set_level(SpdlogLevel(level));
   spdlog::set_default_logger(std::move(logger));
+  auto audit = std::make_shared<spdlog::async_logger>(
+      kAuditLogger, std::make_shared<Sink>(queue.get(), LogFormat::kJson), queue,
+      spdlog::async_overflow_policy::overrun_oldest);
+  audit->set_pattern(kJsonPattern, spdlog::pattern_time_type::utc);
+  spdlog::register_logger(std::move(audit));
   gpr_set_log_function(OnGrpcLog);
   google::protobuf::SetLogHandler(OnProtobufLog);
 }
@@ -156,6 +184,16 @@ void LogInfo(absl::string_view message, LogFields fields) {
 }
 void LogDebug(absl::string_view message, LogFields fields) {
   Write(LogLevel::kDebug, message, fields);
+}
+
+void WriteAuditLine(absl::Span<const LogField> fields) {
+  const std::shared_ptr<spdlog::logger> logger = spdlog::get(kAuditLogger);
+  if (logger == nullptr) return;
+  std::string line = R"("level":"audit")";
+  for (const LogField& field : fields) {
+    absl::StrAppend(&line, ",", JsonString(field.name), ":", JsonString(field.value));
+  }
+  logger->log(spdlog::level::info, spdlog::string_view_t(line.data(), line.size()));
 }
 
 std::string RenderLine(LogFormat format, LogLevel level, absl::string_view message,

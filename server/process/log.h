@@ -20,6 +20,7 @@
 #include <string>
 
 #include "absl/strings/string_view.h"
+#include "absl/types/span.h"
 
 namespace holdfast::server {
 
@@ -40,6 +41,9 @@ void LogError(absl::string_view message, LogFields fields = {});
 void LogWarn(absl::string_view message, LogFields fields = {});
 void LogInfo(absl::string_view message, LogFields fields = {});
 void LogDebug(absl::string_view message, LogFields fields = {});
+
+// For audit.h: one JSON line with the level "audit", whatever the format and the level are.
+void WriteAuditLine(absl::Span<const LogField> fields);
 
 // One line without its time, as the two formats render it. For tests.
 std::string RenderLine(LogFormat format, LogLevel level, absl::string_view message,

@@ -43,6 +43,8 @@ EngineStatus Engine::status() const {
                       parts.timers.is_behind()};
 }
 
+const Telemetry& Engine::telemetry() const { return router_->parts().turn.telemetry; }
+
 std::optional<std::string> Engine::FindInconsistency() const {
   return engine::FindInconsistency(router_->parts());
 }

@@ -40,6 +40,7 @@ struct EngineStatus {
 };
 
 class Router;
+class Telemetry;
 
 class Engine {
  public:
@@ -66,6 +67,8 @@ class Engine {
   void TakeOutput(Output* out);
 
   EngineStatus status() const;
+  // Counters and recent events (telemetry/telemetry.h).
+  const Telemetry& telemetry() const;
 
   // Checks the engine's own bookkeeping; the answer names what is wrong. For tests.
   std::optional<std::string> FindInconsistency() const;

@@ -136,10 +136,19 @@ Fault CheckSets(const Parts& parts) {
   return std::nullopt;
 }
 
+Fault CheckTelemetry(const Parts& parts) {
+  size_t waiters = 0;
+  for (const auto& [id, waiter] : parts.queue.all()) waiters += waiter->waits() ? 1 : 0;
+  const Telemetry::Gauges counted = parts.turn.telemetry.TotalGauges();
+  if (counted.holds != parts.holds.all().size()) return "the gauge of holds is wrong";
+  if (counted.waiters != waiters) return "the gauge of waiters is wrong";
+  return std::nullopt;
+}
+
 }  // namespace
 
 Fault FindInconsistency(const Parts& parts) {
-  for (const auto& check : {CheckHolds, CheckKeys, CheckWaiters, CheckSets}) {
+  for (const auto& check : {CheckHolds, CheckKeys, CheckWaiters, CheckSets, CheckTelemetry}) {
     if (Fault fault = check(parts)) return fault;
   }
   return std::nullopt;

@@ -79,7 +79,7 @@ struct Parts {
                            &holds, &queue,  &sets,   &watching, &resumes};
   Operators operators{&turn,   &agenda, &outbox,   &sessions, &keys,
                       &chores, &holds,  &watchdog, &sets,     &session_life};
-  Inspection inspection{&turn, &outbox, &keys};
+  Inspection inspection{&turn, &outbox, &keys, &sessions};
   DrainState drain{&turn,   &outbox, &timers, &sessions, &keys,
                    &chores, &holds,  &queue,  &sets,     &session_life};
   Reclaims reclaims{&turn, &outbox, &holds};

@@ -18,6 +18,12 @@ struct Match : Cases... {
 template <typename... Cases>
 Match(Cases...) -> Match<Cases...>;
 
+StoreOperation OperationOf(const Step& step) {
+  if (step.take() != nullptr) return StoreOperation::kAcquire;
+  return std::holds_alternative<PassOnStep>(step.what) ? StoreOperation::kOther
+                                                       : StoreOperation::kRelease;
+}
+
 }  // namespace
 
 void Router::Handle(Command&& command, BootTime now) {
@@ -51,6 +57,7 @@ void Router::Handle(Command&& command, BootTime now) {
 void Router::OnStoreReply(StoreReply&& reply, BootTime now) {
   Begin(now);
   Parts& p = parts_;
+  if (std::holds_alternative<StoreFailure>(reply.result)) ++p.turn.telemetry.store.errors;
   if (const std::optional<ForRenewal> renewal = ForRenewal::Of(reply.id)) {
     p.watchdog.OnRenewed(*renewal, reply);
     return Finish();
@@ -63,12 +70,16 @@ void Router::OnStoreReply(StoreReply&& reply, BootTime now) {
   std::optional<InFlight> asked = p.outbox.TakeInFlight(reply.id);
   if (!asked.has_value()) return;  // answered twice: the first counted
   const BootTime sent = asked->sent;
+  const bool renews = std::holds_alternative<ForRenewalByHand>(asked->purpose);
+  p.turn.telemetry.RecordLatency(renews ? StoreOperation::kRenew : StoreOperation::kOther, reply,
+                                 sent, now);
   std::visit(Match{[&](ForSubscription& f) { p.wakeups.OnSubscribed(f.key, reply); },
                    [&](ForHolders& f) { p.deadlocks.OnHolders(f.key, sent, &reply); },
                    [&](ForRenewalByHand& f) { p.renewals.OnAnswer(std::move(f), sent, reply); },
                    [&](ForCut& f) { p.outbox.ReplyAll(f.callers, LostStatus(f.loss)); },
                    [&](ForResume& f) { p.resumes.OnRenewed(f, sent, reply); },
-                   [&](ForInspect& f) { p.inspection.OnReport(f.to, &reply); },
+                   [&](ForDetails& f) { p.resumes.OnDetails(f, reply); },
+                   [&](ForInspect& f) { p.inspection.OnReport(f, &reply); },
                    [&](ForList& f) { p.inspection.OnPage(f.to, &reply); },
                    [&](ForForce& f) { p.operators.OnForced(f, &reply); },
                    [&](ForWatch& f) { p.watching.OnAnswer(f.channel, reply); }},
@@ -80,6 +91,7 @@ void Router::OnStepAnswered(const Key& key, StoreReply& reply) {
   const StepList answered = parts_.scheduler.TakeAnswered(key, reply);
   if (answered.empty()) return;
   const Step& step = answered.front();
+  parts_.turn.telemetry.RecordLatency(OperationOf(step), reply, step.sent, parts_.turn.now);
   std::visit(Match{[&](const TakeStep&) { parts_.grants.OnAnswer(key, step, &reply); },
                    [&](const ReleaseStep&) { parts_.releases.OnReleased(key, step, reply); },
                    [&](const GiveBackStep&) { parts_.releases.OnGivenBack(key, step, reply); },

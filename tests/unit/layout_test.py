@@ -93,7 +93,7 @@ EDGES = {
                        " holdfast_store_redlock holdfast_store_versioned holdfast_store_zookeeper holdfast_store_etcd"
                        " holdfast_proto holdfast_base gRPC::grpc++"
                        " spdlog::spdlog CLI11::CLI11 yaml-cpp::yaml-cpp nlohmann_json::nlohmann_json"
-                       " PkgConfig::libuv PkgConfig::libsystemd",
+                       " PkgConfig::libuv PkgConfig::libsystemd PkgConfig::microhttpd PkgConfig::prometheus",
     "holdfast_client": "holdfast_proto holdfast_base gRPC::grpc++",
     "holdfast_lock": "holdfast_client",
     "holdfast_cli": "holdfast_client holdfast_base CLI11::CLI11 nlohmann_json::nlohmann_json",
@@ -101,9 +101,9 @@ EDGES = {
 
 # The subfolders of a component, lowest first; "." is the component's own folder. Each includes only itself and earlier ones.
 LAYERS = {
-    "src/engine": "api support records core holding waiting requests multikey observe lifecycle .",
+    "src/engine": "api telemetry support records core holding waiting requests multikey observe lifecycle .",
     "src/store/redis": "net protocol scripting failover watch node cluster .",
-    "server": "process config rpc loop net codec standard front .",
+    "server": "process config rpc loop net codec standard front metrics admin .",
     "client/cli": "common process run commands .",
 }
 GENERATED = {"src/store/redis/embedded_scripts.h"}

@@ -137,6 +137,7 @@ int Execute(const GlobalOptions& global, const CloseSessionOptions& options) {
   if (!channel.ok()) return report.Failure(channel.status());
   v1::CloseSessionRequest request;
   request.set_session_id(options.session_id);
+  request.set_note(options.note);
   const auto answer = client::Client(*channel).CloseSession(request);
   if (!answer.ok()) return report.Failure(answer.status());
   std::string text = absl::StrCat("closed ", options.session_id);
@@ -159,6 +160,7 @@ int Execute(const GlobalOptions& global, const DrainOptions& options) {
   const auto channel = client::Connect(global.address, global.tls);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::DrainRequest request;
+  request.set_note(options.note);
   if (options.limit.has_value()) *request.mutable_limit() = client::ToMessage(*options.limit);
   const absl::Status status = client::Client(*channel).Drain(request);
   if (!status.ok()) return report.Failure(status);

@@ -10,6 +10,7 @@
 #include "client/cli/common/quote.h"
 #include "client/cli/common/report.h"
 #include "client/cli/common/several.h"
+#include "client/cli/common/trace_context.h"
 #include "client/lib/client.h"
 #include "client/lib/convert.h"
 #include "client/lib/endpoint.h"
@@ -104,6 +105,7 @@ int Execute(const GlobalOptions& global, const AcquireOptions& options) {
   SetMode(options.mode, request);
   request.set_owner(options.owner);
   request.set_note(options.note);
+  request.set_traceparent(TraceparentFromEnvironment());
   *request.mutable_wait() = ToMessage(options.wait);
   if (options.lease.has_value()) *request.mutable_lease() = ToMessage(*options.lease);
   *request.mutable_max_hold() = ToMessage(options.max_hold);

@@ -6,11 +6,13 @@
 #include "absl/strings/str_cat.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/common/exit_codes.h"
+#include "client/cli/common/history.h"
 #include "client/cli/common/mode.h"
 #include "client/cli/common/report.h"
 #include "client/lib/client.h"
 #include "client/lib/convert.h"
 #include "client/lib/endpoint.h"
+#include "src/base/clock.h"
 #include "src/base/durations.h"
 #include "src/base/status.h"
 
@@ -52,6 +54,27 @@ std::string TextOf(const v1::KeyState& state) {
   return text;
 }
 
+// Unless `all` events are wanted, only a loss that is the latest end of a hold is shown.
+void AddHistory(const v1::InspectResponse& answer, bool all, json& object, std::string& text) {
+  const absl::Time now = absl::FromUnixMillis(MachineWallClock().UnixMillis());
+  if (all) {
+    object["history"] = json::array();
+    absl::StrAppend(&text, answer.history().empty() ? "no recent events" : "recent events",
+                    " at this daemon\n");
+  }
+  const v1::HistoryEvent* last_loss = nullptr;
+  for (const v1::HistoryEvent& event : answer.history()) {
+    if (event.kind() == v1::HISTORY_EVENT_KIND_LOST) last_loss = &event;
+    if (event.kind() == v1::HISTORY_EVENT_KIND_RELEASED) last_loss = nullptr;
+    if (!all) continue;
+    object["history"].push_back(ToJson(event, now));
+    absl::StrAppend(&text, "  ", Describe(event, now), "\n");
+  }
+  if (last_loss == nullptr) return;
+  object["last_loss"] = ToJson(*last_loss, now);
+  if (!all) absl::StrAppend(&text, "  ", Describe(*last_loss, now), "\n");
+}
+
 // What keeps a daemon that answers from serving; OK: nothing that a question can find out.
 absl::Status WhyNotServing(client::Client& client) {
   v1::InspectRequest look;
@@ -81,9 +104,13 @@ int Execute(const GlobalOptions& global, const InspectOptions& options) {
   v1::InspectRequest request;
   request.set_namespace_(global.ns);
   request.set_key(options.key);
+  request.set_history(true);
   const auto answer = client::Client(*channel).Inspect(request);
   if (!answer.ok()) return report.Failure(answer.status());
-  report.Answer(ToJson(answer->state()), TextOf(answer->state()));
+  json object = ToJson(answer->state());
+  std::string text = TextOf(answer->state());
+  AddHistory(*answer, options.history, object, text);
+  report.Answer(object, text);
   return kExitOk;
 }
 

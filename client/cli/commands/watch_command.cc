@@ -32,6 +32,7 @@ json EventJson(const v1::WatchEvent& event) {
   object["owner_fingerprint"] = event.owner_fingerprint();
   object["mode"] = absl::AsciiStrToLower(ModeName(event.mode()));
   object["note"] = event.note();
+  if (!event.traceparent().empty()) object["traceparent"] = event.traceparent();
   if (event.kind() == v1::WATCH_EVENT_KIND_WAITING) {
     object["queue_length"] = event.queue_length();
     return object;

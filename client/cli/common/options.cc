@@ -264,6 +264,11 @@ void DefineBench(CLI::App* app, BenchOptions* to) {
   app->footer("Puts one client's full load on the daemon and its store, using its own keys.");
 }
 
+void DefineInspect(CLI::App* app, InspectOptions* to) {
+  Definer(app).Key(&to->key);
+  app->add_flag("--history", to->history, "also list the key's recent events at this daemon");
+}
+
 void DefineCloseSession(CLI::App* app, CloseSessionOptions* to) {
   Definer define(app);
   define.Text("SESSION", &to->session_id, "session id shown by `holdfast sessions`", "")
@@ -271,11 +276,15 @@ void DefineCloseSession(CLI::App* app, CloseSessionOptions* to) {
       ->check(Definer::Check([](const std::string& text) {
         return CheckId(text, "session id", limits::kMaxSessionIdBytes);
       }));
+  define.Note([to](std::string text) { to->note = std::move(text); },
+              "reason to record in the daemon's audit log");
 }
 
 void DefineDrain(CLI::App* app, DrainOptions* to) {
   Definer(app).Duration("--limit", &to->limit,
                         "how long to wait for holders (default: the daemon's --drain-limit)");
+  Definer(app).Note([to](std::string text) { to->note = std::move(text); },
+                    "reason to record in the daemon's audit log");
   app->footer("Equivalent to SIGTERM. Returns without waiting for the daemon to exit.");
 }
 
@@ -290,7 +299,7 @@ void DefineForceRelease(CLI::App* app, ForceReleaseOptions* to) {
   app->add_flag("--immediate", to->immediate,
                 "do not wait for the holder to stop; it may overlap with the next holder");
   define.Note([to](std::string text) { to->note = std::move(text); },
-              "reason to record in the daemon's log");
+              "reason to record in the daemon's audit log and the key's history");
 }
 
 // The names of all commands.
@@ -353,7 +362,7 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   CLI::App* const release_app = command("release", "release a sessionless lock");
   DefineRelease(release_app, &release);
   CLI::App* const inspect_app = command("inspect", "show a lock's holders and waiters");
-  Definer(inspect_app).Key(&inspect.key);
+  DefineInspect(inspect_app, &inspect);
   CLI::App* const list_app = command("ls", "list held locks");
   list_app->add_option("PREFIX", list.prefix, "key prefix to match");
   CLI::App* const watch_app = command("watch", "stream lock events");

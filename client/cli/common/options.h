@@ -74,6 +74,7 @@ struct ReleaseOptions {
 
 struct InspectOptions {
   std::string key;
+  bool history = false;
 };
 
 struct ListOptions {
@@ -99,6 +100,7 @@ struct SessionsOptions {};
 
 struct CloseSessionOptions {
   std::string session_id;
+  std::string note;
 };
 
 struct ForceReleaseOptions {
@@ -110,6 +112,7 @@ struct ForceReleaseOptions {
 
 struct DrainOptions {
   std::optional<absl::Duration> limit;  // none: the daemon's own
+  std::string note;
 };
 
 struct CommandLine {

@@ -192,6 +192,9 @@ json ToJson(const v1::Holder& holder) {
                  {"fencing_token", holder.fencing_token()},
                  {"has_session", holder.has_session()},
                  {"foreign", holder.foreign()}};
+  if (!holder.traceparent().empty()) object["traceparent"] = holder.traceparent();
+  if (!holder.client_name().empty()) object["client_name"] = holder.client_name();
+  if (!holder.peer().empty()) object["peer"] = holder.peer();
   if (holder.has_held_for()) object["held_for_ms"] = Millis(holder.held_for());
   if (holder.has_expires_in()) object["expires_in_ms"] = Millis(holder.expires_in());
   return object;
@@ -203,6 +206,7 @@ json ToJson(const v1::WaiterInLine& waiter) {
   if (!waiter.daemon().empty()) return object;
   object["owner_fingerprint"] = waiter.owner_fingerprint();
   object["note"] = waiter.note();
+  if (!waiter.traceparent().empty()) object["traceparent"] = waiter.traceparent();
   object["mode"] = ModeName(waiter.mode());
   object["waiting_for_ms"] = Millis(waiter.waiting_for());
   object["gives_up_in_ms"] = Millis(waiter.gives_up_in());
@@ -263,6 +267,11 @@ std::string Describe(const v1::Holder& holder) {
                       ? absl::StrCat("in ", DurationText(FromMessage(holder.expires_in())))
                       : "never");
   if (holder.has_session()) absl::StrAppend(&text, " unless its session renews it");
+  if (!holder.client_name().empty()) {
+    absl::StrAppend(&text, ", client ", Plain(holder.client_name()), " at ", Plain(holder.peer()));
+  }
+  if (!holder.traceparent().empty())
+    absl::StrAppend(&text, ", trace ", Plain(holder.traceparent()));
   return text;
 }
 

@@ -38,6 +38,7 @@ v1::AcquireAllRequest ForAll(const v1::AcquireRequest& one, const ModeOptions& m
   for (const std::string& key : more_keys) add(key);
   all.set_owner(one.owner());
   all.set_note(one.note());
+  all.set_traceparent(one.traceparent());
   all.set_ordering(one.ordering());
   if (one.has_wait()) *all.mutable_wait() = one.wait();
   if (one.has_lease()) *all.mutable_lease() = one.lease();

@@ -14,6 +14,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/cli/common/report.h"
+#include "client/cli/common/trace_context.h"
 #include "client/cli/run/nesting.h"
 #include "client/lib/backoff.h"
 #include "client/lib/client.h"
@@ -106,6 +107,7 @@ v1::AcquireRequest RequestFor(const GlobalOptions& global, const RunOptions& opt
   SetMode(options.mode, request);
   request.set_owner(owner);
   request.set_note(options.note.value_or(DefaultNote(options.command)));
+  request.set_traceparent(TraceparentFromEnvironment());
   *request.mutable_wait() = ToMessage(wait);
   if (options.lease.has_value()) *request.mutable_lease() = ToMessage(*options.lease);
   *request.mutable_max_hold() = ToMessage(options.max_hold);

@@ -20,6 +20,7 @@
 #include "src/base/clock.h"
 #include "src/base/names.h"
 #include "src/base/store_types.h"
+#include "src/engine/api/history_event.h"
 
 namespace holdfast::engine {
 
@@ -196,6 +197,7 @@ struct Ping {
 struct Inspect {
   CommandHead head;
   KeyName name;
+  bool history = false;
 };
 
 // One page. Answered by ListAnswer; go on with its cursor until that is empty.
@@ -323,10 +325,25 @@ struct WaiterInLine {
   absl::Duration gives_up_in;
 };
 
+// The client behind a hold of one of this daemon's sessions.
+struct HolderClient {
+  size_t holder = 0;  // index in KeyReport::holders
+  SharedText name;
+  std::string peer;
+};
+
+// Times in `events` are relative to `now`.
+struct KeyHistory {
+  BootTime now;
+  std::vector<HistoryEvent> events;
+};
+
 struct InspectAnswer {
   KeyReport report;
   uint32_t queue_length = 0;
   std::vector<WaiterInLine> waiters = {};  // of an Inspect
+  std::vector<HolderClient> clients = {};
+  std::shared_ptr<const KeyHistory> history = nullptr;  // if the Inspect asked for it
 };
 
 struct ListAnswer {

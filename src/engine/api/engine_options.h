@@ -20,6 +20,8 @@ struct ReleaseDelay {
 };
 
 struct EngineOptions {
+  // Its counters exist from the start. Commands always name their namespace.
+  SharedText default_namespace = "default";
   absl::Duration default_lease = limits::kDefaultLease;
   absl::Duration max_lease = limits::kDefaultMaxLease;
   // Infinite: none unless the request sets one.

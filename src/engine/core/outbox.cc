@@ -25,6 +25,11 @@ engine::Reply& Outbox::NewReply(ReplyTo to) {
   return *reply;
 }
 
+void Outbox::RefuseAcquire(const SharedText& ns, ReplyTo to, const absl::Status& why) {
+  if (!IsTheEngine(to.channel)) turn_.telemetry.CountRefusal(ns, why, turn_.now, turn_.now);
+  Reply(to, why);
+}
+
 void Outbox::NoteTold(const Hold& hold, uint64_t channel) {
   uint64_t& told_to = hold.told_to.mine();
   told_to = std::max(told_to, channel);

@@ -36,6 +36,7 @@ struct ForRenewalByHand {
   Callers callers;
   SharedText log_key;
   bool reclaims = false;
+  HoldRef sessionless = {};  // for the history
 };
 struct ForCut {  // of what a renewal had won for a lost hold; then the callers are told of the loss
   Callers callers;
@@ -44,8 +45,12 @@ struct ForCut {  // of what a renewal had won for a lost hold; then the callers 
 struct ForResume {  // whether a hold is still there
   uint64_t question = 0;
 };
+struct ForDetails {  // the note and age of a hold that a resume brought
+  LocalId hold = 0;
+};
 struct ForInspect {
   ReplyTo to;
+  bool history = false;
 };
 struct ForList {
   ReplyTo to;
@@ -60,8 +65,8 @@ struct ForWatch {
 };
 
 struct InFlight {
-  std::variant<ForSubscription, ForHolders, ForRenewalByHand, ForCut, ForResume, ForInspect,
-               ForList, ForForce, ForWatch>
+  std::variant<ForSubscription, ForHolders, ForRenewalByHand, ForCut, ForResume, ForDetails,
+               ForInspect, ForList, ForForce, ForWatch>
       purpose;
   BootTime sent;
 };
@@ -105,6 +110,8 @@ class Outbox {
   void ReplyAll(absl::Span<const Caller> callers, const Kind& answer) {
     for (const Caller& caller : callers) Reply(caller.to, answer);
   }
+  // Answers and counts an acquire that fails before it is queued.
+  void RefuseAcquire(const SharedText& ns, ReplyTo to, const absl::Status& why);
   // The hold's client knows of it, by this channel.
   void NoteTold(const Hold& hold, uint64_t channel);
   // Another copy of a command that is under way is told with the first; false: it is refused.

@@ -33,7 +33,7 @@ const Session& Sessions::Open(OpenSession command) {
   session.connection = command.head.connection;
   session.channel = command.head.reply_to.channel;
   session.principal = std::move(command.head.principal);
-  session.client_name = std::move(command.client_name);
+  session.client_name = command.client_name;
   session.peer = std::move(command.peer);
   session.ttl = command.ttl.value_or(limits::kDefaultTtl);
   session.lease =

@@ -6,6 +6,8 @@
 
 #include "src/base/limits.h"
 #include "src/base/lock_modes.h"
+#include "src/engine/holding/hold_terms.h"
+#include "src/engine/records/hold_telemetry.h"
 
 namespace holdfast::engine {
 namespace {
@@ -45,18 +47,8 @@ void MoveLeaseEnd(Hold& hold, BootTime lease_end, const Turn& turn) {
   hold.lease_end = std::max(hold.lease_end, lease_end);
 }
 
-void SetTerms(const Acquire& command, BootTime max_hold_end, Hold* hold) {
-  const bool has_min_hold = command.min_hold > absl::ZeroDuration();
-  const bool has_some =
-      command.limit > 0 || !command.note.empty() || has_min_hold || !max_hold_end.is_infinite();
-  if (!has_some) return;
-  HoldTerms& terms = hold->terms.Make();
-  terms.limit = command.limit;
-  terms.note = command.note;
-  if (has_min_hold) terms.min_hold_end = hold->granted + command.min_hold;
-  // A re-entry does not move it: where it has come nearer, the next renewal finds that.
-  terms.max_hold_end = max_hold_end;
-}
+// Holds are const for other parts only.
+Hold& Mine(const Hold& hold) { return const_cast<Hold&>(hold); }
 
 }  // namespace
 
@@ -108,6 +100,7 @@ Hold& Holds::Add(const Waiter& waiter, const HoldRef& asked, const Granted& gran
   hold.lost = granted.revoked.has_value();
   if (hold.lost) hold.loss = *granted.revoked;
   SetTerms(waiter.command, sent + granted.max_hold_remaining, &hold);
+  RecordAdded(hold, turn_);
   by_name_.insert(&hold);
   session.holds.mine().Append(hold.id);
   sessions_.held.mine().Add(session.connection);
@@ -132,6 +125,10 @@ const Hold& Holds::Record(const Waiter& waiter, const HoldRef& asked, const Gran
     if (waiter.is_brought) hold.terms.Make().feeding.from = 1;
   }
   return hold;
+}
+
+void Holds::Restore(const Hold& hold, const HolderState& stored) {
+  SetStoredDetails(stored, turn_, &Mine(hold));
 }
 
 void Holds::Extend(const Hold& hold, BootTime lease_end) {
@@ -183,6 +180,7 @@ void Holds::EndRelease(const Hold& hold, std::optional<uint32_t> left) {
 }
 
 void Holds::NotifyLoss(const Hold& hold, LossReason reason) {
+  RecordLost(hold, reason, turn_);
   const Session& session = *hold.session;
   if (session.channel != 0) {
     outbox_.Send(session.channel,
@@ -218,6 +216,7 @@ void Holds::LoseMissing(const Hold& hold, const HoldGone& gone) {
 void Holds::Acknowledge(const Hold& hold) {
   // The client's own clock may have ended it.
   if (!hold.lost) Mine(hold).loss = LossReason::kLeaseExpired;
+  RecordLost(hold, hold.loss, turn_);
   announcer_.TellEnd(hold);
   steps_.GiveBack(hold, hold.session->epoch);
   hold.session->losses.mine().erase(hold.hold_id);
@@ -229,15 +228,18 @@ void Holds::GiveBack(const Hold& hold) {
   // A resumable session may live on at another daemon. If it does not, the store publishes the end.
   if (!session.resumable() || hold.lost || hold.partial) announcer_.TellEnd(hold);
   steps_.GiveBack(hold, CleanupEpoch(session.epoch));
+  RecordAbandoned(hold, turn_);
   session.confirmed() ? Drop(hold) : Abandon(hold);
 }
 
 void Holds::Abandon(const Hold& hold) {
+  RecordAbandoned(hold, turn_);
   turn_.abandoned_until = std::max(turn_.abandoned_until, hold.lease_end);
   Drop(hold);
 }
 
 void Holds::Drop(const Hold& hold) {
+  RecordDropped(hold, turn_);
   const Key& key = *hold.key;
   const Session& session = *hold.session;
   if (IsReported(hold)) session.lease_ends.mine().Remove(LeaseEndOf(hold));

@@ -60,6 +60,8 @@ class Holds {
   // of the one that its session has.
   const Hold& Record(const Waiter& waiter, const HoldRef& asked, const Granted& granted,
                      BootTime sent);
+  // Takes the note and the age of a hold that a resume brought from the store's report.
+  void Restore(const Hold& hold, const HolderState& stored);
   // The store has it until then at least.
   void Extend(const Hold& hold, BootTime lease_end);
   // Its worker is alive. Where nobody has promised that yet, `promised` is from now on how often.
@@ -100,8 +102,6 @@ class Holds {
   void TellContended(const Key& key);
 
  private:
-  // They are const for other parts only.
-  static Hold& Mine(const Hold& hold) { return const_cast<Hold&>(hold); }
   Hold& Add(const Waiter& waiter, const HoldRef& asked, const Granted& granted, BootTime sent);
   void NotifyLoss(const Hold& hold, LossReason reason);
 

@@ -202,6 +202,7 @@ void Watchdog::NoteRenewed(ForRenewal asked, const StoreReply& reply) {
   if (!renewal.under_way || renewal.number != asked.number) return;
   const BootTime sent = renewal.at;
   renewal.under_way = false;
+  turn_.telemetry.RecordLatency(StoreOperation::kRenew, reply, sent, turn_.now);
   if (holds_.IsOver(*hold)) return;
   const auto* failure = std::get_if<StoreFailure>(&reply.result);
   const bool no_lock = failure != nullptr && failure->kind == StoreFailureKind::kWrongType;
@@ -211,6 +212,10 @@ void Watchdog::NoteRenewed(ForRenewal asked, const StoreReply& reply) {
     renewal.at = failure != nullptr ? turn_.now + PauseOf(*hold) : turn_.now;
   } else if (const std::optional<Renewed> renewed = RenewedBy(reply)) {
     if (hold->lost) return CutLease(*hold, {});
+    // A lease that max hold has cut is short without being late.
+    if (!hold->at_max_hold()) {
+      turn_.telemetry.CountRenewal(hold->lease_ns, hold->lease_end.nanos() - turn_.now.nanos());
+    }
     if (!Extend(*hold, sent, *renewed)) return;
     renewal.note = renewed->note;
     renewal.sets_count = false;

@@ -91,6 +91,12 @@ void Operators::Handle(const ForceRelease& command) {
   absl::Status valid = Validate(command);
   if (valid.ok() && !turn_.store_up) valid = StatusOf(turn_.store_down, "nothing was changed");
   if (!valid.ok()) return outbox_.Reply(command.head.reply_to, valid);
+  turn_.telemetry.history.incidents.Next() = {.kind = HistoryEvent::Kind::kForceRelease,
+                                              .at = turn_.now,
+                                              .name = command.name,
+                                              .hold_id = command.hold_id,
+                                              .note = command.note,
+                                              .actor = command.head.principal};
   // Before a hold of ours is given back, so that the answer counts it.
   outbox_.Ask(ForceOp{command.name, command.hold_id, command.immediate},
               ForForce{command.head.reply_to, command.name, command.immediate});

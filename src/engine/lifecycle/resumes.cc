@@ -207,6 +207,11 @@ void Resumes::OnAnswer(Reply reply) {
   const Session* const session = TakeAnswered(reply.request_id, &asked);
   if (session == nullptr) return;
   if (std::holds_alternative<Grant>(reply.result)) {
+    const Hold* const hold = holds_.Named(asked.known.hold_id);
+    // A report on a crowded key is large, and busy responses then come from the store anyway.
+    if (hold != nullptr && hold->key->holds->size() <= limits::kMaxHoldersInAnswer) {
+      outbox_.Ask(InspectOp{hold->key->name}, ForDetails{hold->id});
+    }
     Ask(*session, std::move(asked.known));  // it is this daemon's now
     return TellWhenKnown(*session);
   }
@@ -216,6 +221,15 @@ void Resumes::OnAnswer(Reply reply) {
   }
   NoteLost(*session, asked.known, RememberedLoss(*session, asked.known.hold_id));
   TellWhenKnown(*session);
+}
+
+void Resumes::OnDetails(const ForDetails& asked, const StoreReply& reply) {
+  const Hold* const hold = holds_.Find(asked.hold);
+  const auto* report = std::get_if<KeyReport>(&reply.result);
+  if (hold == nullptr || report == nullptr) return;
+  for (const HolderState& stored : report->holders) {
+    if (stored.hold_id == hold->hold_id) holds_.Restore(*hold, stored);
+  }
 }
 
 void Resumes::Keep(const Session& session, const Hold& hold) {

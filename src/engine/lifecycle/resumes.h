@@ -44,6 +44,7 @@ class Resumes {
   void Handle(const Resumed& command);
   void Handle(const ConfirmResume& command);
   // A hold of this daemon's was renewed.
+  void OnDetails(const ForDetails& asked, const StoreReply& reply);
   void OnRenewed(const ForResume& asked, BootTime sent, const StoreReply& reply);
   // One that the session brings was taken up, or not.
   void OnAnswer(Reply reply);

@@ -7,6 +7,7 @@
 #include "src/base/limits.h"
 #include "src/base/status.h"
 #include "src/engine/api/validate.h"
+#include "src/engine/records/hold_telemetry.h"
 
 namespace holdfast::engine {
 
@@ -121,6 +122,9 @@ bool SessionLife::EndMore(const Chore& chore) {
   if (session.leaves_holds && !hold.partial) {
     holds_.Abandon(hold);
   } else {
+    if (session.confirmed() && !hold.being_released()) {
+      RecordLost(hold, hold.lost ? hold.loss : LossReason::kSessionClosed, turn_);
+    }
     holds_.GiveBack(hold);
   }
   return true;

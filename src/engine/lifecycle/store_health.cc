@@ -6,6 +6,10 @@
 namespace holdfast::engine {
 
 void StoreHealth::OnUp(size_t window) {
+  if (!turn_.store_up) {
+    ++turn_.telemetry.store.connects;
+    turn_.RecordStoreEvent(HistoryEvent::Kind::kStoreUp);
+  }
   turn_.store_window = window;
   turn_.store_up = true;
   chores_.Begin({.kind = Chore::Kind::kStoreUp});
@@ -13,6 +17,7 @@ void StoreHealth::OnUp(size_t window) {
 }
 
 void StoreHealth::OnDown(const std::string& why) {
+  if (turn_.store_up) turn_.RecordStoreEvent(HistoryEvent::Kind::kStoreDown, why);
   turn_.store_down.message = why;
   turn_.store_up = false;
   ++turn_.connection;
@@ -20,13 +25,18 @@ void StoreHealth::OnDown(const std::string& why) {
 }
 
 void StoreHealth::OnForgot() {
+  // Before the first connection this daemon had nothing in the store.
+  if (turn_.telemetry.store.connects > 0) {
+    ++turn_.telemetry.store.data_losses;
+    turn_.RecordStoreEvent(HistoryEvent::Kind::kStoreDataLoss);
+  }
   ++turn_.store_life;
   reclaims_.Begin();
   chores_.Begin({.kind = Chore::Kind::kReclaim});
 }
 
 void StoreHealth::OnGrace(absl::Duration remaining) {
-  turn_.grace_until = turn_.now + remaining;
+  turn_.NoteGrace(remaining);
   if (remaining <= absl::ZeroDuration()) chores_.Begin({.kind = Chore::Kind::kWakeKeys});
 }
 

@@ -6,7 +6,9 @@
 #include "absl/strings/str_cat.h"
 #include "src/base/status.h"
 #include "src/engine/api/member_command.h"
+#include "src/engine/api/stored_note.h"
 #include "src/engine/api/validate.h"
+#include "src/engine/multikey/set_telemetry.h"
 
 namespace holdfast::engine {
 
@@ -17,18 +19,16 @@ void Sets::Handle(AcquireAll command) {
   const bool on_stream = session != nullptr;
   if (valid.ok()) valid = Validate(command, on_stream, turn_.options);
   if (valid.ok()) valid = sessions_.ForCommand(command.session_id, &session);
-  if (!valid.ok()) return outbox_.Reply(caller.to, valid);
+  if (!valid.ok()) return outbox_.RefuseAcquire(command.ns, caller.to, valid);
 
   auto owned = std::make_unique<AcquireSet>();
   AcquireSet& set = *owned;
   set.callers = {caller};
   const uint64_t digest = command.command_id.empty() ? 0 : DigestOf(command);  // as it was sent
   if (!command.command_id.empty() && WasRunBefore(&command, on_stream, &set)) return;
-  if (turn_.draining && !set.replay_only) {
-    return outbox_.Reply(
-        caller.to,
-        Fail(Reason::kDraining, "", "the daemon is shutting down and grants nothing any more"));
-  }
+  const bool too_late = turn_.draining && !set.replay_only;
+  if (too_late) return outbox_.RefuseAcquire(command.ns, caller.to, Turn::Draining());
+  AppendTraceparent(command.traceparent, command.note);
   set.id = turn_.NewRecordId();
   if (!set.log_key.empty()) log_.Begin(set.log_key, digest, UnderWay{.set = set.id});
   set.session = session == nullptr ? 0 : session->id;
@@ -133,6 +133,7 @@ void Sets::End(LocalId id, const Answer& answer) {
   if (it == sets_.end()) return;
   AcquireSet& set = *it->second;
   GiveBackMembers(set);
+  RecordRefused(set, answer, turn_);
   outbox_.ReplyAll(set.callers, answer);
   log_.Abandon(set.log_key);
   Forget(set);

@@ -8,6 +8,7 @@
 #include "src/base/status.h"
 #include "src/engine/api/validate.h"
 #include "src/engine/multikey/member_waiter.h"
+#include "src/engine/multikey/set_telemetry.h"
 #include "src/engine/multikey/sets.h"
 #include "src/engine/support/answer_times.h"
 
@@ -119,6 +120,7 @@ void Sets::Complete(AcquireSet& set) {
     if (set.session != 0) logged.holds[member.asked] = holds_.Named(grant.hold_id)->id;
     all.grants[member.asked] = std::move(grant);
   }
+  RecordGranted(set, all, turn_);
   for (const Caller& caller : set.callers) outbox_.Reply(caller.to, set.AnswerTo(caller, all));
   if (!set.log_key.empty()) {
     const Hold* hold = set.session != 0 ? holds_.Find(logged.holds[0]) : nullptr;

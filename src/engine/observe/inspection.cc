@@ -8,6 +8,7 @@
 #include "src/base/limits.h"
 #include "src/engine/api/store_trouble.h"
 #include "src/engine/api/validate.h"
+#include "src/engine/records/hold_telemetry.h"
 #include "src/engine/records/waiter.h"
 
 namespace holdfast::engine {
@@ -34,7 +35,8 @@ void Inspection::Handle(Inspect command) {
   absl::Status valid = Validate(command);
   if (valid.ok() && !turn_.store_up) valid = StatusOf(turn_.store_down, kOfAQuestion);
   if (!valid.ok()) return outbox_.Reply(command.head.reply_to, valid);
-  outbox_.Ask(InspectOp{std::move(command.name)}, ForInspect{command.head.reply_to});
+  outbox_.Ask(InspectOp{std::move(command.name)},
+              ForInspect{command.head.reply_to, command.history});
 }
 
 void Inspection::Handle(List command) {
@@ -45,19 +47,37 @@ void Inspection::Handle(List command) {
               ForList{command.head.reply_to});
 }
 
-InspectAnswer Inspection::WithQueueLength(KeyReport report) const {
+InspectAnswer Inspection::WithLocalDetails(KeyReport report) const {
   InspectAnswer answer{std::move(report), 0};
   if (const Key* key = keys_.Find(answer.report.name)) {
     answer.queue_length = static_cast<uint32_t>(key->queue()->waiters.size());
   }
+  for (size_t i = 0; i < answer.report.holders.size(); ++i) {
+    if (const Session* session = sessions_.Named(answer.report.holders[i].session)) {
+      answer.clients.push_back({i, session->client_name, session->peer});
+    }
+  }
   return answer;
 }
 
-void Inspection::OnReport(ReplyTo to, StoreReply* reply) {
+KeyHistory Inspection::HistoryOf(const KeyName& name) const {
+  std::vector<HistoryEvent> open;
+  if (const Key* key = keys_.Find(name)) {
+    for (const Hold* hold : *key->holds) {
+      if (open.size() == History::kMaxEventsOfKey) break;
+      if (!hold->partial && !hold->end_recorded) open.push_back(GrantEventOf(*hold));
+    }
+  }
+  return {turn_.now, turn_.telemetry.history.Of(name, std::move(open))};
+}
+
+void Inspection::OnReport(const ForInspect& asked, StoreReply* reply) {
+  const ReplyTo to = asked.to;
   auto* report = std::get_if<KeyReport>(&reply->result);
   if (report == nullptr) return ReplyFailure(to, *reply);
-  InspectAnswer answer = WithQueueLength(std::move(*report));
+  InspectAnswer answer = WithLocalDetails(std::move(*report));
   AddWaiters(answer);
+  if (asked.history) answer.history = std::make_shared<KeyHistory>(HistoryOf(answer.report.name));
   outbox_.Reply(to, std::move(answer));
 }
 
@@ -66,7 +86,7 @@ void Inspection::OnPage(ReplyTo to, StoreReply* reply) {
   if (page == nullptr) return ReplyFailure(to, *reply);
   ListAnswer answer;
   answer.next_cursor = std::move(page->next_cursor);
-  for (KeyReport& report : page->keys) answer.keys.push_back(WithQueueLength(std::move(report)));
+  for (KeyReport& report : page->keys) answer.keys.push_back(WithLocalDetails(std::move(report)));
   outbox_.Reply(to, std::move(answer));
 }
 

@@ -8,22 +8,25 @@
 #include "src/engine/api/commands.h"
 #include "src/engine/core/keys.h"
 #include "src/engine/core/outbox.h"
+#include "src/engine/core/sessions.h"
 #include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 
 class Inspection {
  public:
-  Inspection(const Turn* turn, Outbox* outbox, const Keys* keys)
-      : turn_(*turn), outbox_(*outbox), keys_(*keys) {}
+  Inspection(const Turn* turn, Outbox* outbox, const Keys* keys, const Sessions* sessions)
+      : turn_(*turn), outbox_(*outbox), keys_(*keys), sessions_(*sessions) {}
 
   void Handle(Inspect command);
   void Handle(List command);
-  void OnReport(ReplyTo to, StoreReply* reply);
+  void OnReport(const ForInspect& asked, StoreReply* reply);
   void OnPage(ReplyTo to, StoreReply* reply);
 
  private:
-  InspectAnswer WithQueueLength(KeyReport report) const;
+  // Adds the queue length and the holders' clients.
+  InspectAnswer WithLocalDetails(KeyReport report) const;
+  KeyHistory HistoryOf(const KeyName& name) const;
   // Everybody who waits, as far as this engine and the store know.
   void AddWaiters(InspectAnswer& answer) const;
   void ReplyFailure(ReplyTo to, const StoreReply& reply);
@@ -31,6 +34,7 @@ class Inspection {
   const Turn& turn_;
   Outbox& outbox_;
   const Keys& keys_;
+  const Sessions& sessions_;
 };
 
 }  // namespace holdfast::engine

@@ -46,7 +46,7 @@ struct Session {
   uint64_t connection = 0;  // by which it first came: it shares its bounds with what came by that
   uint64_t channel = 0;     // 0: its stream broke, its ttl or reconnect_grace is being waited for
   SharedText principal;
-  std::string client_name;
+  SharedText client_name;
   std::string peer;
   absl::Duration ttl;                  // zero: the stream alone stands for it
   absl::Duration reconnect_grace;      // zero: it cannot be taken up again

@@ -68,6 +68,8 @@ struct Waiter {
   Owned<bool, Bounds> is_trying;   // at the store, for what may become another hold
   Owned<bool, Announcer> is_told;  // those who watch know that it waits
 
+  // A client's acquire, as opposed to a part of a set, a replay or a resume.
+  bool is_whole_request() const { return !of_set && !replay_only; }
   bool waits() const { return command.wait > absl::ZeroDuration(); }
   // While it waits its owner may hold other keys. A set with keys in hand gives way by itself.
   bool may_block() const { return waits() && in_line && !owner_is_new && !set_holds_some; }

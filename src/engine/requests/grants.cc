@@ -9,6 +9,7 @@
 #include "src/base/lock_modes.h"
 #include "src/base/status.h"
 #include "src/engine/api/store_trouble.h"
+#include "src/engine/records/hold_telemetry.h"
 #include "src/engine/records/key_holders.h"
 #include "src/engine/support/answer_times.h"
 
@@ -177,6 +178,13 @@ void Grants::Tell(const Waiter& waiter, const Step& step, const Granted& granted
     // Little may be left of a lease that another daemon began.
     if (granted.replayed && waiter.takes_up && !waiter.is_brought) watchdog_.RenewNow(*hold);
   }
+  if (waiter.is_whole_request()) {
+    turn_.telemetry.CountGrant(step.ref.name.ns, waiter.command.head.received, turn_.now);
+    if (hold == nullptr) {
+      RecordSessionless(HistoryEvent::Kind::kGranted, step.ref.name, step.ref.owner,
+                        granted.hold_id, turn_, granted.token, waiter.command.note);
+    }
+  }
   if (!waiter.log_key.empty()) {
     LoggedAnswer logged{Grant(), step.sent, hold == nullptr ? 0 : hold->id, {}};
     Describe(granted, step, waiter, hold, &std::get<Grant>(logged.answer));
@@ -224,7 +232,7 @@ void Grants::OnBusy(const Key& key, const Step& step, Busy busy) {
 }
 
 void Grants::OnGrace(const Key& key, const Step& step, absl::Duration remaining) {
-  turn_.grace_until = turn_.now + remaining;
+  turn_.NoteGrace(remaining);
   const TakeStep& take = *step.take();
   places_.NoteEntered(key, take);
   if (take.waiter != nullptr) {

@@ -10,6 +10,7 @@
 #include "src/engine/api/validate.h"
 #include "src/engine/holding/claims.h"
 #include "src/engine/holding/reclaim.h"
+#include "src/engine/records/hold_telemetry.h"
 #include "src/engine/records/key_holders.h"
 
 namespace holdfast::engine {
@@ -116,6 +117,10 @@ void Releases::OnReleased(const Key& key, const Step& step, const StoreReply& re
     return;
   }
   Finish(*step.release(), ReleaseAnswer{released->owner_count});
+  if (step.hold == 0 && released->hold_count == 0) {
+    RecordSessionless(HistoryEvent::Kind::kReleased, key.name, step.ref.owner, step.ref.hold_id,
+                      turn_);
+  }
   if (hold != nullptr) holds_.SetCount(*hold, released->hold_count);
   if (hold != nullptr && released->hold_count == 0) holds_.Drop(*hold);
   if (released->hold_count == 0) KeyHolders::ForgetInStore(key, step.ref.hold_id);
@@ -139,6 +144,10 @@ void Releases::OnGone(const Step& step, const HoldGone& gone, const Hold* hold) 
   // Of a bare lease nobody can know: an earlier attempt may have ended it, or its own time.
   if (step.hold == 0 && step.maybe_applied) return FinishUnknown(*step.release());
   Refuse(*step.release(), StatusOf(gone));
+  if (step.hold == 0) {
+    RecordSessionless(HistoryEvent::Kind::kNotFound, step.ref.name, step.ref.owner,
+                      step.ref.hold_id, turn_);
+  }
   if (hold != nullptr && !hold->lost) holds_.LoseMissing(*hold, gone);
 }
 

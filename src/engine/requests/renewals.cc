@@ -10,6 +10,7 @@
 #include "src/engine/api/validate.h"
 #include "src/engine/holding/claims.h"
 #include "src/engine/holding/reclaim.h"
+#include "src/engine/records/hold_telemetry.h"
 #include "src/engine/support/answer_times.h"
 
 namespace holdfast::engine {
@@ -59,8 +60,9 @@ void Renewals::Handle(const Renew& command) {
     op.lease = command.lease.value_or(hold->lease());
     op.note = hold->renewal->note;
   }
-  const uint64_t request = outbox_.Ask(
-      std::move(op), ForRenewalByHand{hold == nullptr ? 0 : hold->id, {caller}, log_key});
+  ForRenewalByHand purpose{hold == nullptr ? 0 : hold->id, {caller}, log_key};
+  if (hold == nullptr) purpose.sessionless = op.hold;
+  const uint64_t request = outbox_.Ask(std::move(op), std::move(purpose));
   if (!log_key.empty()) log_.Begin(log_key, kDigest, UnderWay{.renewal = request});
 }
 
@@ -85,6 +87,9 @@ void Renewals::OnAnswer(ForRenewalByHand renewal, BootTime sent, const StoreRepl
   const auto* failure = std::get_if<StoreFailure>(&reply.result);
   const auto* gone = std::get_if<HoldGone>(&reply.result);
   if (gone != nullptr && !renewal.reclaims && TryReclaim(renewal)) return;
+  if (const HoldRef& ref = renewal.sessionless; gone != nullptr && !ref.hold_id.empty()) {
+    RecordSessionless(HistoryEvent::Kind::kNotFound, ref.name, ref.owner, ref.hold_id, turn_);
+  }
   outbox_.ReplyAll(renewal.callers, gone != nullptr      ? StatusOf(*gone)
                                     : failure != nullptr ? StatusOf(*failure)
                                                          : HoldIsOver());

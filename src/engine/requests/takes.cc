@@ -8,6 +8,7 @@
 #include "src/base/limits.h"
 #include "src/base/lock_modes.h"
 #include "src/base/status.h"
+#include "src/engine/api/stored_note.h"
 #include "src/engine/api/validate.h"
 
 namespace holdfast::engine {
@@ -48,15 +49,15 @@ void Takes::Handle(Acquire&& asked) {
   if (valid.ok()) valid = Validate(command, on_stream, turn_.options);
   if (valid.ok()) valid = sessions_.ForCommand(command.session_id, &session);
   if (valid.ok()) valid = CheckWaitedBefore(command, session);
-  if (!valid.ok()) return outbox_.Reply(reply_to, valid);
+  if (!valid.ok()) return outbox_.RefuseAcquire(command.name.ns, reply_to, valid);
 
   waiter->callers.push_back(Caller{reply_to, command.head.received});
   waiter->session = session == nullptr ? 0 : session->id;
   if (!command.command_id.empty() && WasRunBefore(on_stream, waiter.get())) return;
   if (turn_.draining && !waiter->replay_only) {
-    return outbox_.Reply(reply_to, Fail(Reason::kDraining, "",
-                                        "the daemon is shutting down and grants nothing any more"));
+    return outbox_.RefuseAcquire(command.name.ns, reply_to, Turn::Draining());
   }
+  AppendTraceparent(command.traceparent, command.note);
   waiter->owner_is_new = command.owner.empty();
   if (waiter->owner_is_new) command.owner = turn_.ids->NewId();
   const Terms terms = TermsOf(command.lease, command.max_hold, session, turn_.options);
@@ -117,7 +118,7 @@ void Takes::Start(std::unique_ptr<Waiter> owned) {
     owned->takes_up = session->resumed;
   }
   if (const absl::Status room = RoomFor(*owned, key); !room.ok()) {
-    outbox_.Reply(owned->callers[0].to, room);
+    outbox_.RefuseAcquire(key.name.ns, owned->callers[0].to, room);
     return agenda_.NoteChange(key);
   }
   const Ordering ordering = owned->command.ordering;

@@ -11,6 +11,11 @@
 #include "src/engine/api/store_trouble.h"
 
 namespace holdfast::engine {
+namespace {
+
+constexpr absl::Duration kGraceTolerance = absl::Milliseconds(100);
+
+}  // namespace
 
 Turn::Turn(EngineOptions options_in, IdSource* ids_in)
     : options(std::move(options_in)),
@@ -43,6 +48,26 @@ absl::Status Turn::InGrace() const {
                    ": it is new, was restarted or lost data, and grants nothing until every lock "
                    "of its earlier life is over"),
       remaining);
+}
+
+absl::Status Turn::Draining() {
+  return Fail(Reason::kDraining, "", "the daemon is shutting down and grants nothing any more");
+}
+
+void Turn::NoteGrace(absl::Duration remaining) {
+  // The store's estimate of the end varies, so a period may seem to be over and then go on.
+  const bool was_over = !in_grace_ || now > grace_until + kGraceTolerance;
+  in_grace_ = remaining > absl::ZeroDuration();
+  if (in_grace_ && was_over) {
+    ++telemetry.store.grace_periods;
+    RecordStoreEvent(HistoryEvent::Kind::kGracePeriod,
+                     DurationText(absl::Ceil(remaining, absl::Seconds(1))));
+  }
+  grace_until = now + remaining;
+}
+
+void Turn::RecordStoreEvent(HistoryEvent::Kind kind, absl::string_view detail) {
+  telemetry.history.store.Next() = {.kind = kind, .at = now, .note = detail};
 }
 
 }  // namespace holdfast::engine

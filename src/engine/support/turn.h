@@ -12,6 +12,7 @@
 #include "src/base/ids.h"
 #include "src/base/store_types.h"
 #include "src/engine/api/engine_options.h"
+#include "src/engine/telemetry/telemetry.h"
 
 namespace holdfast::engine {
 
@@ -28,6 +29,9 @@ struct Turn {
   const EngineOptions options;
   IdSource* const ids;
   const SharedText daemon;  // this life of the daemon, as other daemons know it
+
+  // No decision depends on it, so parts that may not change the turn write to it too.
+  mutable Telemetry telemetry{options.default_namespace};
 
   BootTime now;  // of this input; set by Engine
 
@@ -57,11 +61,17 @@ struct Turn {
   // For who asked for something that needs the store.
   absl::Status StoreUnreachable() const;
   absl::Status InGrace() const;
+  static absl::Status Draining();
+
+  // The store has said how much of a grace period remains.
+  void NoteGrace(absl::Duration remaining);
+  void RecordStoreEvent(HistoryEvent::Kind kind, absl::string_view detail = "");
 
  private:
   const std::string op_prefix_;
   LocalId last_record_ = 0;
   uint64_t last_op_ = 0;
+  bool in_grace_ = false;  // as the store last said
 };
 
 }  // namespace holdfast::engine

@@ -75,6 +75,7 @@ const Waiter& Queue::Add(std::unique_ptr<Waiter> owned, const Key& key, bool in_
   }
   if (waiter.waits()) {
     timers_.Arm({TimerKind::kWaiter, waiter.id, waiter.session}, waiter.deadline, &waiter.timer_at);
+    turn_.telemetry.Of(key.name.ns).waiters.Add(waiter.began);
   }
   if (in_line) {
     std::list<const Waiter*>& line = key.queue().mine().waiters;
@@ -117,6 +118,10 @@ void Queue::RegisterCaller(const Waiter& waiter, ReplyTo caller) {
 }
 
 void Queue::Answer(const Waiter& waiter, const engine::Answer& answer) {
+  if (waiter.is_whole_request()) {
+    turn_.telemetry.CountRefusal(waiter.key->name.ns, answer, waiter.command.head.received,
+                                 turn_.now);
+  }
   outbox_.ReplyAll(waiter.callers, answer);
   Remove(waiter);
 }
@@ -129,6 +134,7 @@ void Queue::Remove(const Waiter& waiter) {
   if (waiter.in_line && !waiter.owner_is_new) {
     EraseFrom(by_key_and_owner_, std::pair{key.id, waiter.command.owner}, id);
   }
+  if (waiter.waits()) turn_.telemetry.Of(key.name.ns).waiters.Remove(waiter.began);
   bounds_.EndTry(waiter);
   if (const Session* session = sessions_.Find(waiter.session)) session->waiters.mine().erase(id);
   // Where it had been granted, the log has the answer by now.
@@ -163,13 +169,13 @@ void Queue::OnChannelClosed(uint64_t channel) {
   while (const std::optional<ReplyTo> caller = callers_.AnyOf(channel)) {
     const Waiter& waiter = *Find(*caller);
     callers_.Forget(&Mine(waiter).callers, *caller, waiter.id);
-    if (waiter.callers.empty()) Remove(waiter);
+    if (waiter.callers.empty()) Answer(waiter, absl::CancelledError());
   }
 }
 
 void Queue::ForgetEarlierStreams(const Waiter& waiter, uint64_t channel) {
   callers_.ForgetEarlier(&Mine(waiter).callers, channel, waiter.id);
-  if (waiter.callers.empty()) Remove(waiter);
+  if (waiter.callers.empty()) Answer(waiter, absl::CancelledError());
 }
 
 bool Queue::IsOrphan(const Waiter& waiter) const {

@@ -43,6 +43,11 @@ class Daemon:
         return health.check(self.address, service)
 
     @property
+    def admin(self):
+        """The URL of its HTTP endpoint, if it was given --admin."""
+        return self.program.out.wait_for("admin: ", 15).removeprefix("admin: ")
+
+    @property
     def log(self):
         return self.program.err
 

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+from google.protobuf import duration_pb2 as _duration_pb2
 from . import requests_pb2 as _requests_pb2
 from . import session_pb2 as _session_pb2
 from . import types_pb2 as _types_pb2
@@ -9,6 +10,17 @@ from google.protobuf import message as _message
 from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
+HISTORY_EVENT_KIND_ABANDONED: HistoryEventKind
+HISTORY_EVENT_KIND_FORCE_RELEASE: HistoryEventKind
+HISTORY_EVENT_KIND_GRACE_PERIOD: HistoryEventKind
+HISTORY_EVENT_KIND_GRANTED: HistoryEventKind
+HISTORY_EVENT_KIND_LOST: HistoryEventKind
+HISTORY_EVENT_KIND_NOT_FOUND: HistoryEventKind
+HISTORY_EVENT_KIND_RELEASED: HistoryEventKind
+HISTORY_EVENT_KIND_STORE_DATA_LOSS: HistoryEventKind
+HISTORY_EVENT_KIND_STORE_DOWN: HistoryEventKind
+HISTORY_EVENT_KIND_STORE_UP: HistoryEventKind
+HISTORY_EVENT_KIND_UNSPECIFIED: HistoryEventKind
 WATCH_EVENT_KIND_GAP: WatchEventKind
 WATCH_EVENT_KIND_GRANTED: WatchEventKind
 WATCH_EVENT_KIND_LOST: WatchEventKind
@@ -34,19 +46,49 @@ class CheckTokenResponse(_message.Message):
     current_token: int
     def __init__(self, current: bool = ..., current_token: _Optional[int] = ...) -> None: ...
 
+class HistoryEvent(_message.Message):
+    __slots__ = ["age", "client_name", "fencing_token", "held_for", "hold_id", "kind", "loss_reason", "note", "owner_fingerprint", "principal", "traceparent"]
+    AGE_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_NAME_FIELD_NUMBER: _ClassVar[int]
+    FENCING_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    HELD_FOR_FIELD_NUMBER: _ClassVar[int]
+    HOLD_ID_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    LOSS_REASON_FIELD_NUMBER: _ClassVar[int]
+    NOTE_FIELD_NUMBER: _ClassVar[int]
+    OWNER_FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
+    PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
+    TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
+    age: _duration_pb2.Duration
+    client_name: str
+    fencing_token: int
+    held_for: _duration_pb2.Duration
+    hold_id: str
+    kind: HistoryEventKind
+    loss_reason: _types_pb2.LossReason
+    note: str
+    owner_fingerprint: str
+    principal: str
+    traceparent: str
+    def __init__(self, kind: _Optional[_Union[HistoryEventKind, str]] = ..., age: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., loss_reason: _Optional[_Union[_types_pb2.LossReason, str]] = ..., owner_fingerprint: _Optional[str] = ..., hold_id: _Optional[str] = ..., fencing_token: _Optional[int] = ..., note: _Optional[str] = ..., traceparent: _Optional[str] = ..., client_name: _Optional[str] = ..., held_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., principal: _Optional[str] = ...) -> None: ...
+
 class InspectRequest(_message.Message):
-    __slots__ = ["key", "namespace"]
+    __slots__ = ["history", "key", "namespace"]
+    HISTORY_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     NAMESPACE_FIELD_NUMBER: _ClassVar[int]
+    history: bool
     key: str
     namespace: str
-    def __init__(self, namespace: _Optional[str] = ..., key: _Optional[str] = ...) -> None: ...
+    def __init__(self, namespace: _Optional[str] = ..., key: _Optional[str] = ..., history: bool = ...) -> None: ...
 
 class InspectResponse(_message.Message):
-    __slots__ = ["state"]
+    __slots__ = ["history", "state"]
+    HISTORY_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
+    history: _containers.RepeatedCompositeFieldContainer[HistoryEvent]
     state: _requests_pb2.KeyState
-    def __init__(self, state: _Optional[_Union[_requests_pb2.KeyState, _Mapping]] = ...) -> None: ...
+    def __init__(self, state: _Optional[_Union[_requests_pb2.KeyState, _Mapping]] = ..., history: _Optional[_Iterable[_Union[HistoryEvent, _Mapping]]] = ...) -> None: ...
 
 class ListRequest(_message.Message):
     __slots__ = ["namespace", "prefix"]
@@ -63,7 +105,7 @@ class ListResponse(_message.Message):
     def __init__(self, keys: _Optional[_Iterable[_Union[_requests_pb2.KeyState, _Mapping]]] = ...) -> None: ...
 
 class WatchEvent(_message.Message):
-    __slots__ = ["fencing_token", "hold_id", "key", "kind", "loss_reason", "mode", "note", "owner_fingerprint", "queue_length"]
+    __slots__ = ["fencing_token", "hold_id", "key", "kind", "loss_reason", "mode", "note", "owner_fingerprint", "queue_length", "traceparent"]
     FENCING_TOKEN_FIELD_NUMBER: _ClassVar[int]
     HOLD_ID_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
@@ -73,6 +115,7 @@ class WatchEvent(_message.Message):
     NOTE_FIELD_NUMBER: _ClassVar[int]
     OWNER_FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
     QUEUE_LENGTH_FIELD_NUMBER: _ClassVar[int]
+    TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
     fencing_token: int
     hold_id: str
     key: str
@@ -82,7 +125,8 @@ class WatchEvent(_message.Message):
     note: str
     owner_fingerprint: str
     queue_length: int
-    def __init__(self, kind: _Optional[_Union[WatchEventKind, str]] = ..., key: _Optional[str] = ..., owner_fingerprint: _Optional[str] = ..., hold_id: _Optional[str] = ..., fencing_token: _Optional[int] = ..., loss_reason: _Optional[_Union[_types_pb2.LossReason, str]] = ..., note: _Optional[str] = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., queue_length: _Optional[int] = ...) -> None: ...
+    traceparent: str
+    def __init__(self, kind: _Optional[_Union[WatchEventKind, str]] = ..., key: _Optional[str] = ..., owner_fingerprint: _Optional[str] = ..., hold_id: _Optional[str] = ..., fencing_token: _Optional[int] = ..., loss_reason: _Optional[_Union[_types_pb2.LossReason, str]] = ..., note: _Optional[str] = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., queue_length: _Optional[int] = ..., traceparent: _Optional[str] = ...) -> None: ...
 
 class WatchRequest(_message.Message):
     __slots__ = ["namespace", "prefix"]
@@ -97,6 +141,9 @@ class WatchResponse(_message.Message):
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     events: _containers.RepeatedCompositeFieldContainer[WatchEvent]
     def __init__(self, events: _Optional[_Iterable[_Union[WatchEvent, _Mapping]]] = ...) -> None: ...
+
+class HistoryEventKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []
 
 class WatchEventKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []

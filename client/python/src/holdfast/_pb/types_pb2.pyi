@@ -103,7 +103,8 @@ class Grant(_message.Message):
     def __init__(self, key: _Optional[str] = ..., owner: _Optional[str] = ..., hold_id: _Optional[str] = ..., mode: _Optional[_Union[Mode, str]] = ..., fencing_token: _Optional[int] = ..., hold_count: _Optional[int] = ..., lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., waited: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_hold_remaining: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., session_id: _Optional[str] = ..., safety_margin: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., namespace: _Optional[str] = ..., lease_class: _Optional[int] = ...) -> None: ...
 
 class Holder(_message.Message):
-    __slots__ = ["expires_in", "fencing_token", "foreign", "has_session", "held_for", "hold_count", "hold_id", "mode", "note", "owner_fingerprint"]
+    __slots__ = ["client_name", "expires_in", "fencing_token", "foreign", "has_session", "held_for", "hold_count", "hold_id", "mode", "note", "owner_fingerprint", "peer", "traceparent"]
+    CLIENT_NAME_FIELD_NUMBER: _ClassVar[int]
     EXPIRES_IN_FIELD_NUMBER: _ClassVar[int]
     FENCING_TOKEN_FIELD_NUMBER: _ClassVar[int]
     FOREIGN_FIELD_NUMBER: _ClassVar[int]
@@ -114,6 +115,9 @@ class Holder(_message.Message):
     MODE_FIELD_NUMBER: _ClassVar[int]
     NOTE_FIELD_NUMBER: _ClassVar[int]
     OWNER_FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
+    PEER_FIELD_NUMBER: _ClassVar[int]
+    TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
+    client_name: str
     expires_in: _duration_pb2.Duration
     fencing_token: int
     foreign: bool
@@ -124,16 +128,19 @@ class Holder(_message.Message):
     mode: Mode
     note: str
     owner_fingerprint: str
-    def __init__(self, owner_fingerprint: _Optional[str] = ..., hold_id: _Optional[str] = ..., mode: _Optional[_Union[Mode, str]] = ..., note: _Optional[str] = ..., held_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expires_in: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., hold_count: _Optional[int] = ..., fencing_token: _Optional[int] = ..., has_session: bool = ..., foreign: bool = ...) -> None: ...
+    peer: str
+    traceparent: str
+    def __init__(self, owner_fingerprint: _Optional[str] = ..., hold_id: _Optional[str] = ..., mode: _Optional[_Union[Mode, str]] = ..., note: _Optional[str] = ..., held_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expires_in: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., hold_count: _Optional[int] = ..., fencing_token: _Optional[int] = ..., has_session: bool = ..., foreign: bool = ..., traceparent: _Optional[str] = ..., client_name: _Optional[str] = ..., peer: _Optional[str] = ...) -> None: ...
 
 class WaiterInLine(_message.Message):
-    __slots__ = ["daemon", "gives_up_in", "mode", "note", "ordering", "owner_fingerprint", "waiting_for"]
+    __slots__ = ["daemon", "gives_up_in", "mode", "note", "ordering", "owner_fingerprint", "traceparent", "waiting_for"]
     DAEMON_FIELD_NUMBER: _ClassVar[int]
     GIVES_UP_IN_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
     NOTE_FIELD_NUMBER: _ClassVar[int]
     ORDERING_FIELD_NUMBER: _ClassVar[int]
     OWNER_FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
+    TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
     WAITING_FOR_FIELD_NUMBER: _ClassVar[int]
     daemon: str
     gives_up_in: _duration_pb2.Duration
@@ -141,8 +148,9 @@ class WaiterInLine(_message.Message):
     note: str
     ordering: Ordering
     owner_fingerprint: str
+    traceparent: str
     waiting_for: _duration_pb2.Duration
-    def __init__(self, daemon: _Optional[str] = ..., owner_fingerprint: _Optional[str] = ..., note: _Optional[str] = ..., mode: _Optional[_Union[Mode, str]] = ..., ordering: _Optional[_Union[Ordering, str]] = ..., waiting_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., gives_up_in: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+    def __init__(self, daemon: _Optional[str] = ..., owner_fingerprint: _Optional[str] = ..., note: _Optional[str] = ..., mode: _Optional[_Union[Mode, str]] = ..., ordering: _Optional[_Union[Ordering, str]] = ..., waiting_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., gives_up_in: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., traceparent: _Optional[str] = ...) -> None: ...
 
 class Mode(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/admin/admin_endpoint.h"
+
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "server/admin/probes.h"
+#include "server/process/version.h"
+#include "src/base/pem.h"
+
+namespace holdfast::server {
+namespace {
+
+ProcessFacts FactsAtStart(const Front& front) {
+  const std::string& store = front.loop->store_description();
+  return {.version = std::string(Version()),
+          .store_scheme = store.substr(0, store.find_first_of(": ")),
+          .started = absl::FromUnixMillis(MachineWallClock().UnixMillis()),
+          .certificate_expiry = std::nullopt};
+}
+
+}  // namespace
+
+AdminEndpoint::AdminEndpoint(const Front& front, const TlsFiles* tls)
+    : tls_(tls), facts_(FactsAtStart(front)), monitor_(front.loop, front.clock) {}
+
+absl::StatusOr<std::unique_ptr<AdminEndpoint>> AdminEndpoint::Start(const std::string& address,
+                                                                    const Front& front,
+                                                                    const TlsFiles* tls) {
+  std::unique_ptr<AdminEndpoint> endpoint(new AdminEndpoint(front, tls));
+  absl::StatusOr<std::unique_ptr<HttpServer>> server = HttpServer::Start(
+      address,
+      [self = endpoint.get()](const HttpRequest& request) { return self->Handle(request); });
+  if (!server.ok()) {
+    return absl::UnavailableError(
+        absl::StrCat("cannot listen on --admin=", address, ": ", server.status().message()));
+  }
+  endpoint->server_ = *std::move(server);
+  return endpoint;
+}
+
+HttpResponse AdminEndpoint::Handle(const HttpRequest& request) {
+  if (request.method == "GET" || request.method == "HEAD") {
+    if (request.path == "/metrics") return Metrics();
+    if (request.path == "/livez") return Livez(monitor_.Observe());
+    if (request.path == "/startupz") return Startupz(monitor_.Observe());
+    if (request.path == "/readyz") return Readyz(monitor_.Observe(), request);
+  }
+  return {404, "not found; GET /metrics, /livez, /startupz or /readyz\n"};
+}
+
+HttpResponse AdminEndpoint::Metrics() {
+  ProcessFacts facts = facts_;
+  absl::Time expiry;
+  if (tls_ != nullptr &&
+      absl::ParseTime(absl::RFC3339_sec, ExpiryText(tls_->current()->certificate.text), &expiry,
+                      /*err=*/nullptr)) {
+    facts.certificate_expiry = expiry;
+  }
+  return {200, RenderMetrics(monitor_.Observe(), facts),
+          "text/plain; version=0.0.4; charset=utf-8"};
+}
+
+}  // namespace holdfast::server

@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/metrics/exposition.h"
+
+#include <algorithm>
+
+#include "server/metrics/metric_list.h"
+#include "server/metrics/process_metrics.h"
+
+namespace holdfast::server {
+namespace {
+
+using engine::NamespaceStats;
+
+// Kubernetes service discovery attaches a label `namespace` to each target.
+constexpr char kNamespaceLabel[] = "lock_namespace";
+
+double SeriesValue(uint64_t count) { return static_cast<double>(count); }
+double SeriesValue(absl::Duration duration) { return absl::ToDoubleSeconds(duration); }
+double SeriesValue(absl::Time time) { return absl::ToDoubleSeconds(time - absl::UnixEpoch()); }
+const engine::Histogram& SeriesValue(const engine::Histogram& histogram) { return histogram; }
+
+template <typename Field>
+void AddByNamespace(MetricList& family, const engine::Stats& stats, Field NamespaceStats::*field) {
+  for (const NamespaceStats& ns : stats.namespaces) {
+    family.Add(SeriesValue(ns.*field), {{kNamespaceLabel, ns.name}});
+  }
+}
+
+template <typename Counts>
+void AddByNamespaceAnd(const std::string& label, absl::Span<const absl::string_view> values,
+                       MetricList& family, const engine::Stats& stats,
+                       Counts NamespaceStats::*counts) {
+  for (const NamespaceStats& ns : stats.namespaces) {
+    for (size_t i = 0; i < values.size(); ++i) {
+      if (values[i].empty()) continue;
+      family.Add(SeriesValue((ns.*counts)[i]),
+                 {{kNamespaceLabel, ns.name}, {label, std::string(values[i])}});
+    }
+  }
+}
+
+void AddLockMetrics(const engine::Stats& stats, MetricList& list) {
+  list.Counter("holdfast_acquires_total", "Finished acquire requests by outcome.");
+  AddByNamespaceAnd("outcome", engine::kAcquireOutcomeNames, list, stats,
+                    &NamespaceStats::acquires);
+  list.Counter("holdfast_losses_total", "Session locks that ended without a release, by reason.");
+  AddByNamespaceAnd("reason", engine::kLossReasonNames, list, stats, &NamespaceStats::losses);
+
+  list.Histogram("holdfast_wait_duration_seconds",
+                 "Time until an acquire was granted or timed out.");
+  AddByNamespace(list, stats, &NamespaceStats::wait);
+  list.Histogram("holdfast_hold_duration_seconds", "Time for which ended session locks were held.");
+  AddByNamespace(list, stats, &NamespaceStats::hold);
+
+  list.Gauge("holdfast_holds", "Locks held by the sessions of this daemon.");
+  AddByNamespace(list, stats, &NamespaceStats::holds);
+  list.Gauge("holdfast_waiters", "Acquire requests in the wait queues of this daemon.");
+  AddByNamespace(list, stats, &NamespaceStats::waiters);
+  list.Gauge("holdfast_oldest_hold_age_seconds", "Age of the oldest session lock, or 0.");
+  AddByNamespace(list, stats, &NamespaceStats::oldest_hold);
+  list.Gauge("holdfast_oldest_wait_age_seconds", "Age of the oldest waiting request, or 0.");
+  AddByNamespace(list, stats, &NamespaceStats::oldest_wait);
+
+  list.Histogram("holdfast_renewal_lateness_seconds",
+                 "Time from a third of the lease until the store confirmed its renewal.")
+      .Add(stats.renewals.lateness);
+  list.Counter("holdfast_late_renewals_total", "Renewals confirmed after half of the lease.")
+      .Add(SeriesValue(stats.renewals.late));
+}
+
+void AddStoreMetrics(const LoopSnapshot& loop, MetricList& list) {
+  const engine::StoreStats& store = loop.stats.store;
+  list.Gauge("holdfast_store_up", "Whether the store is reachable and accepts writes.")
+      .Add(loop.status.store_up && !loop.store_refusing ? 1 : 0);
+  list.Histogram("holdfast_store_request_duration_seconds", "Latency of store requests.");
+  for (size_t i = 0; i < store.latency.size(); ++i) {
+    list.Add(store.latency[i], {{"operation", std::string(engine::kStoreOperationNames[i])}});
+  }
+  list.Counter("holdfast_store_errors_total", "Store requests that failed.")
+      .Add(SeriesValue(store.errors));
+  list.Counter("holdfast_store_reconnects_total", "Times the store became reachable again.")
+      .Add(SeriesValue(std::max<uint64_t>(store.connects, 1) - 1));
+  list.Counter("holdfast_store_data_losses_total",
+               "Restarts, flushes and failovers in which the store may have lost locks.")
+      .Add(SeriesValue(store.data_losses));
+  list.Counter("holdfast_grace_periods_total", "Grace periods that began.")
+      .Add(SeriesValue(store.grace_periods));
+  list.Gauge("holdfast_grace_period_remaining_seconds", "Time left in the grace period, or 0.")
+      .Add(SeriesValue(std::max(loop.status.grace_until - loop.at, absl::ZeroDuration())));
+}
+
+void AddDaemonMetrics(const Observation& observed, const ProcessFacts& process, MetricList& list) {
+  const engine::EngineStatus& status = observed.loop->status;
+  list.Gauge("holdfast_sessions", "Open sessions.").Add(SeriesValue(status.sessions));
+  list.Gauge("holdfast_draining", "Whether the daemon is shutting down.")
+      .Add(status.draining ? 1 : 0);
+  list.Histogram("holdfast_event_loop_lag_seconds", "Delay until the event loop ran a probe task.")
+      .Add(observed.loop_lag);
+  if (process.certificate_expiry.has_value()) {
+    list.Gauge("holdfast_tls_certificate_expiry_timestamp_seconds",
+               "When the serving certificate expires, in Unix time.")
+        .Add(SeriesValue(*process.certificate_expiry));
+  }
+  list.Gauge("holdfast_build_info", "Always 1; the labels give the version and the store type.")
+      .Add(1, {{"store", process.store_scheme}, {"version", process.version}});
+  list.Gauge("process_start_time_seconds", "When the daemon started, in Unix time.")
+      .Add(SeriesValue(process.started));
+}
+
+}  // namespace
+
+std::string RenderMetrics(const Observation& observed, const ProcessFacts& process) {
+  MetricList list;
+  AddLockMetrics(observed.loop->stats, list);
+  AddStoreMetrics(*observed.loop, list);
+  AddDaemonMetrics(observed, process, list);
+  AddProcessMetrics(list);
+  return list.Serialize();
+}
+
+}  // namespace holdfast::server

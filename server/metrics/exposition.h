@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The body of /metrics. docs/monitoring.md lists each metric, which a test checks.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "absl/time/time.h"
+#include "server/metrics/monitor.h"
+
+namespace holdfast::server {
+
+// What the event loop does not know.
+struct ProcessFacts {
+  std::string version;
+  std::string store_scheme;
+  absl::Time started;
+  std::optional<absl::Time> certificate_expiry;
+};
+
+std::string RenderMetrics(const Observation& observed, const ProcessFacts& process);
+
+}  // namespace holdfast::server

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// One entry in the history of a key. HistoryEvent in proto/holdfast/v1 describes the fields.
+#pragma once
+
+#include <cstdint>
+
+#include "src/base/clock.h"
+#include "src/base/key_news.h"
+#include "src/base/names.h"
+
+namespace holdfast::engine {
+
+struct HistoryEvent {
+  // Numbers are those of HistoryEventKind.
+  enum class Kind : uint8_t {
+    kGranted = 1,
+    kReleased = 2,
+    kLost = 3,
+    kAbandoned = 4,
+    kNotFound = 5,
+    kForceRelease = 6,
+    kStoreDown = 7,
+    kStoreUp = 8,
+    kStoreDataLoss = 9,
+    kGracePeriod = 10,
+  };
+
+  Kind kind = Kind::kGranted;
+  LossReason reason = LossReason::kLeaseExpired;  // kLost
+  BootTime at = {};
+  BootTime granted = BootTime::Infinite();  // set at the end of a session's hold
+  int64_t token = 0;
+  KeyName name = {};  // empty: an event of the store
+  SharedText owner = {};
+  SharedText hold_id = {};
+  SharedText note =
+      {};  // as stored (stored_note.h); or the operator's reason; or the store's error
+  SharedText session = {};
+  SharedText actor = {};  // the client's name; kForceRelease: the principal
+};
+
+}  // namespace holdfast::engine

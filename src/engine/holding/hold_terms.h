@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Fills in the optional parts of a hold's record, for Holds.
+#pragma once
+
+#include "src/engine/api/commands.h"
+#include "src/engine/records/hold.h"
+
+namespace holdfast::engine {
+
+// From the acquire that created the hold.
+inline void SetTerms(const Acquire& command, BootTime max_hold_end, Hold* hold) {
+  const bool has_min_hold = command.min_hold > absl::ZeroDuration();
+  const bool has_some =
+      command.limit > 0 || !command.note.empty() || has_min_hold || !max_hold_end.is_infinite();
+  if (!has_some) return;
+  HoldTerms& terms = hold->terms.Make();
+  terms.limit = command.limit;
+  terms.note = command.note;
+  if (has_min_hold) terms.min_hold_end = hold->granted + command.min_hold;
+  // A re-entry does not move it: where it has come nearer, the next renewal finds that.
+  terms.max_hold_end = max_hold_end;
+}
+
+// From the store's report on a hold that was granted by another daemon.
+inline void SetStoredDetails(const HolderState& stored, const Turn& turn, Hold* hold) {
+  if (!stored.note.empty()) hold->terms.Make().note = stored.note;
+  AgeTracker& ages = turn.telemetry.Of(hold->key->name.ns).holds;
+  ages.Remove(hold->granted);
+  // Negative if the hold is older than this machine's boot.
+  hold->granted = BootTime::FromNanos(turn.now.nanos() - absl::ToInt64Nanoseconds(stored.held_for));
+  ages.Add(hold->granted);
+}
+
+}  // namespace holdfast::engine

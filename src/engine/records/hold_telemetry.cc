@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "src/engine/records/hold_telemetry.h"
+
+namespace holdfast::engine {
+namespace {
+
+// A slot of a ring mostly has the same namespace, session and client as the event that replaces it.
+void Overwrite(SharedText& slot, const SharedText& text) {
+  if (slot != text) slot = text;
+}
+
+void FillEvent(const Hold& hold, HistoryEvent::Kind kind, BootTime at, HistoryEvent& event) {
+  event.kind = kind;
+  event.at = at;
+  event.granted = hold.granted;
+  event.token = hold.token;
+  Overwrite(event.name.ns, hold.key->name.ns);
+  Overwrite(event.name.key, hold.key->name.key);
+  Overwrite(event.owner, hold.owner);
+  Overwrite(event.hold_id, hold.hold_id);
+  Overwrite(event.note, hold.terms->note);
+  Overwrite(event.session, hold.session->session_id);
+  Overwrite(event.actor, hold.session->client_name);
+}
+
+bool IsFirstEnd(const Hold& hold) {
+  if (hold.partial || hold.end_recorded) return false;
+  hold.end_recorded = true;
+  return true;
+}
+
+}  // namespace
+
+void RecordLost(const Hold& hold, LossReason reason, const Turn& turn) {
+  if (!IsFirstEnd(hold)) return;
+  ++turn.telemetry.Of(hold.key->name.ns).stats.losses.of(reason);
+  HistoryEvent& event = turn.telemetry.history.incidents.Next();
+  FillEvent(hold, HistoryEvent::Kind::kLost, turn.now, event);
+  event.reason = reason;
+}
+
+void RecordAbandoned(const Hold& hold, const Turn& turn) {
+  if (hold.being_released() || !IsFirstEnd(hold)) return;
+  FillEvent(hold, HistoryEvent::Kind::kAbandoned, turn.now, turn.telemetry.history.routine.Next());
+}
+
+void RecordDropped(const Hold& hold, const Turn& turn) {
+  Telemetry::Namespace& ns = turn.telemetry.Of(hold.key->name.ns);
+  ns.holds.Remove(hold.granted);
+  if (!hold.partial) ns.stats.hold.Record(turn.now.nanos() - hold.granted.nanos());
+  if (!IsFirstEnd(hold)) return;
+  FillEvent(hold, HistoryEvent::Kind::kReleased, turn.now, turn.telemetry.history.routine.Next());
+}
+
+HistoryEvent GrantEventOf(const Hold& hold) {
+  HistoryEvent event;
+  FillEvent(hold, HistoryEvent::Kind::kGranted, hold.granted, event);
+  event.granted = BootTime::Infinite();
+  return event;
+}
+
+void RecordSessionless(HistoryEvent::Kind kind, const KeyName& name, const SharedText& owner,
+                       const SharedText& hold_id, const Turn& turn, int64_t token,
+                       const SharedText& note) {
+  turn.telemetry.history.routine.Next() = {.kind = kind,
+                                           .at = turn.now,
+                                           .token = token,
+                                           .name = name,
+                                           .owner = owner,
+                                           .hold_id = hold_id,
+                                           .note = note};
+}
+
+}  // namespace holdfast::engine

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Records the life of a hold in the engine's telemetry. Each hold gets one history event, for the
+// first end that is reported. Partial holds of an AcquireAll get none: no client knows of them.
+#pragma once
+
+#include "src/engine/api/history_event.h"
+#include "src/engine/records/hold.h"
+#include "src/engine/support/turn.h"
+
+namespace holdfast::engine {
+
+inline void RecordAdded(const Hold& hold, const Turn& turn) {
+  turn.telemetry.Of(hold.key->name.ns).holds.Add(hold.granted);
+}
+
+void RecordLost(const Hold& hold, LossReason reason, const Turn& turn);
+// This daemon stops serving it, though it was neither released nor lost.
+void RecordAbandoned(const Hold& hold, const Turn& turn);
+// Its record is about to be deleted. Unless another end was recorded, it was released.
+void RecordDropped(const Hold& hold, const Turn& turn);
+
+// The grant of a hold that is still open.
+HistoryEvent GrantEventOf(const Hold& hold);
+
+// Sessionless locks have no record, so each request that the store answers is an event.
+void RecordSessionless(HistoryEvent::Kind kind, const KeyName& name, const SharedText& owner,
+                       const SharedText& hold_id, const Turn& turn, int64_t token = 0,
+                       const SharedText& note = {});
+
+}  // namespace holdfast::engine
