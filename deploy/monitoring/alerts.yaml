@@ -1,0 +1,107 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# Prometheus alerting rules for holdfastd. docs/runbook.md has a section for each alert.
+groups:
+  - name: holdfast
+    rules:
+      - alert: HoldfastDown
+        expr: up == 0 and on (job, instance) last_over_time(holdfast_build_info[1h])
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: Prometheus cannot scrape the daemon {{ $labels.instance }}.
+          runbook: docs/runbook.md#holdfastdown
+
+      - alert: HoldfastStoreDown
+        expr: holdfast_store_up == 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: The store of {{ $labels.instance }} is unreachable or refuses writes.
+          runbook: docs/runbook.md#holdfaststoredown
+
+      - alert: HoldfastGracePeriod
+        # The counter catches a period that fits between two scrapes.
+        expr: holdfast_grace_period_remaining_seconds > 0 or increase(holdfast_grace_periods_total[5m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: The store of {{ $labels.instance }} entered a grace period, in which it grants no locks.
+          runbook: docs/runbook.md#holdfastgraceperiod
+
+      - alert: HoldfastAcquireSuccessRateLow
+        # A busy lock is a normal response to a try-lock. The second condition ignores a few failures at low traffic.
+        expr: |
+          (
+            sum by (namespace, job, lock_namespace) (increase(holdfast_acquires_total{outcome="acquired"}[5m]))
+            /
+            sum by (namespace, job, lock_namespace) (increase(holdfast_acquires_total{outcome=~"acquired|timeout|deadlock|unavailable|limited"}[5m]))
+          ) < 0.95
+          and
+          sum by (namespace, job, lock_namespace) (increase(holdfast_acquires_total{outcome=~"timeout|deadlock|unavailable|limited"}[5m])) >= 5
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Only {{ $value | humanizePercentage }} of acquires in the lock namespace {{ $labels.lock_namespace }} succeed.
+          runbook: docs/runbook.md#holdfastacquiresuccessratelow
+
+      - alert: HoldfastLongWaits
+        # Requests that still wait, or that waited that long recently.
+        expr: |
+          holdfast_oldest_wait_age_seconds > 10
+          or
+          increase(holdfast_wait_duration_seconds_count[5m])
+            > ignoring (le) increase(holdfast_wait_duration_seconds_bucket{le=~"10(\\.0)?"}[5m])
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: Acquires in the lock namespace {{ $labels.lock_namespace }} at {{ $labels.instance }} wait longer than 10 s.
+          runbook: docs/runbook.md#holdfastlongwaits
+
+      - alert: HoldfastLateRenewals
+        expr: increase(holdfast_late_renewals_total[5m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: The daemon {{ $labels.instance }} renewed leases after more than half of their time.
+          runbook: docs/runbook.md#holdfastlaterenewals
+
+      - alert: HoldfastLocksLost
+        # An operator intends `forced`, and `taken_over` means that the client resumed at another daemon.
+        expr: increase(holdfast_losses_total{reason!~"forced|taken_over"}[5m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Locks in the lock namespace {{ $labels.lock_namespace }} at {{ $labels.instance }} were lost ({{ $labels.reason }}).
+          runbook: docs/runbook.md#holdfastlockslost
+
+      - alert: HoldfastLongHold
+        expr: holdfast_oldest_hold_age_seconds > 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: A lock in the lock namespace {{ $labels.lock_namespace }} at {{ $labels.instance }} has been held for {{ $value | humanizeDuration }}.
+          runbook: docs/runbook.md#holdfastlonghold
+
+      - alert: HoldfastEventLoopLag
+        expr: |
+          increase(holdfast_event_loop_lag_seconds_count[5m])
+            > ignoring (le) increase(holdfast_event_loop_lag_seconds_bucket{le=~"1(\\.0)?"}[5m])
+        labels:
+          severity: warning
+        annotations:
+          summary: The daemon {{ $labels.instance }} stalled for more than a second.
+          runbook: docs/runbook.md#holdfasteventlooplag
+
+      - alert: HoldfastCertificateExpiring
+        expr: holdfast_tls_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The TLS certificate of {{ $labels.instance }} expires in less than a week.
+          runbook: docs/runbook.md#holdfastcertificateexpiring
