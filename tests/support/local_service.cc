@@ -226,6 +226,7 @@ void LocalService::Publish(std::string news, OnReply on_reply) {
 void LocalService::Listen(OnReply on_reply) {
   const auto listen = [this] {
     listens_ = true;
+    ++listen_calls_;
     TellAudience();
     return Reply();
   };

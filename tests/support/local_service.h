@@ -69,6 +69,7 @@ class LocalService final : public versioned::RecordService {
   void Refuse(std::vector<StoreFailure> failures) { refusals_ = std::move(failures); }
   bool watches(const KeyName& name) const { return watched_.contains(name); }
   size_t commits() const { return commits_; }
+  size_t listen_calls() const { return listen_calls_; }
   size_t reads() const { return reads_; }
 
  private:
@@ -104,6 +105,7 @@ class LocalService final : public versioned::RecordService {
   std::deque<Answer> answers_;
   std::vector<StoreFailure> refusals_;
   size_t commits_ = 0;
+  size_t listen_calls_ = 0;
   size_t reads_ = 0;
 };
 

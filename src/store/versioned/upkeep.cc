@@ -37,6 +37,7 @@ void VersionedStore::ArmTimer() {
   if (timer_ == nullptr) return;
   const BootTime now = clock_->Now();
   BootTime next = subscriptions_ > 0 ? next_beat_ : BootTime::Infinite();
+  if (listening_) next = std::min(next, next_listen_);
   if (!alarms_.empty()) next = std::min(next, alarms_.begin()->first);
   if (!next.is_infinite()) timer_->Set(std::min(next - now, kLongestTimer));
 }
@@ -63,6 +64,7 @@ void VersionedStore::OnTimer() {
     Work(desk);
   }
   MindBeats(now);
+  KeepListening(now);
   service_->Flush();
   ArmTimer();
 }
@@ -74,6 +76,13 @@ void VersionedStore::MindBeats(BootTime now) {
   service_->ReadBeats([this](const std::vector<std::pair<std::string, int64_t>>& signs) {
     if (!signs.empty()) signs_.Note(signs, clock_->Now());
   });
+}
+
+// Other daemons stop publishing events when the service forgets that this one listens.
+void VersionedStore::KeepListening(BootTime now) {
+  if (!listening_ || now < next_listen_) return;
+  next_listen_ = now + limits::kWatchRefresh;
+  service_->Listen([](const Reply& /*reply*/) {});  // the next refresh makes up for a failure
 }
 
 void VersionedStore::LookThrough(const std::string& ns, const std::string& prefix,

@@ -149,6 +149,8 @@ void VersionedStore::Ask(uint64_t id, const WatchOp& op) {
   service_->Listen([this, id, op](const Reply& reply) {
     if (reply.kind == Reply::Kind::kFailed) return Answer(id, reply.failure);
     listening_ = true;
+    next_listen_ = clock_->Now() + limits::kWatchRefresh;
+    ArmTimer();
     if (looked_through_.emplace(op.ns, op.prefix).second) LookThrough(op.ns, op.prefix, "");
     Answer(id, Subscribed());
   });

@@ -77,6 +77,7 @@ class VersionedStore final : public Store, public ServiceListener {
   void ArmTimer();
   void OnTimer();
   void MindBeats(BootTime now);
+  void KeepListening(BootTime now);
   void LookThrough(const std::string& ns, const std::string& prefix, const std::string& cursor);
   void LookOutFor(const KeyNews& news);
   void Forget(Desk& desk);
@@ -102,6 +103,7 @@ class VersionedStore final : public Store, public ServiceListener {
   BootTime next_beat_;
 
   bool listening_ = false;  // this daemon watches
+  BootTime next_listen_;    // when it tells the service so again
   bool audience_ = false;   // somebody does
   std::set<std::pair<std::string, std::string>> looked_through_;
 };

@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "tests/support/fake_clocks.h"
 #include "tests/support/local_service.h"
 #include "tests/support/lock_requests.h"
 #include "tests/support/test_loop.h"
@@ -36,12 +37,12 @@ class VersionedStoreTest : public ::testing::Test {
     LocalService* service;
     std::unique_ptr<StoreClient> client;
   };
-  Daemon NewDaemon() {
+  Daemon NewDaemon(const Clock* clock = nullptr) {
     auto service = std::make_unique<LocalService>(records_, loop_.uv());
     Daemon daemon{service.get(), nullptr};
     daemon.client = std::make_unique<StoreClient>(
         &loop_, MakeVersionedStore({.service = std::move(service),
-                                    .clock = &loop_.clock(),
+                                    .clock = clock != nullptr ? clock : &loop_.clock(),
                                     .random = [this] { return random_(); }},
                                    loop_.uv()));
     EXPECT_TRUE(daemon.client->StartAndWait());
@@ -69,6 +70,22 @@ TEST_F(VersionedStoreTest, AnAcquireAndAReleaseCostOneWriteEachAndLeaveNothing) 
   EXPECT_EQ(one_.service->commits(), 6u);
   EXPECT_EQ(one_.service->reads(), 0u);
   EXPECT_TRUE(records_->records.empty());
+}
+
+// etcd forgets a listener after kWatchSpan, and other daemons then publish no events.
+TEST_F(VersionedStoreTest, AWatchIsRefreshedUntilItEnds) {
+  testing::FakeClock clock;
+  Daemon watcher = NewDaemon(&clock);
+  Ask<Subscribed>(watcher, WatchOp{"default", ""});
+  for (size_t calls = 2; calls <= 3; ++calls) {
+    clock.now = clock.now + limits::kWatchRefresh;
+    ASSERT_TRUE(loop_.RunUntil([&] { return watcher.service->listen_calls() == calls; }));
+  }
+  watcher.client->Submit(UnwatchOp{});
+  watcher.client->store().Flush();
+  clock.now = clock.now + limits::kWatchRefresh;
+  loop_.RunFor(absl::Milliseconds(1200));
+  EXPECT_EQ(watcher.service->listen_calls(), 3U);
 }
 
 TEST_F(VersionedStoreTest, WhoFindsAKeyBusyWritesNothing) {
