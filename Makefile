@@ -9,8 +9,9 @@ SHELL := /bin/bash
 JOBS := $(shell echo $$((2 * $$(nproc))))
 SEEDS ?= 10000
 FAILOVERS ?= 50
+MINUTES ?= 10
 
-.PHONY: help run build test test-clients test-sanitizers test-upgrade mutation sim model torture bench bench-instructions bench-profile docs lint format image check-image deb check-deb check-deploy clean
+.PHONY: help run build test test-clients test-sanitizers test-upgrade test-versions soak mutation sim model torture bench bench-instructions bench-profile docs lint format image check-image deb check-deb check-deploy clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
@@ -47,6 +48,16 @@ test-upgrade: ## the previous release's CLI, data and daemon against today's
 	@scripts/build dev holdfastd holdfast holdfast_python_stubs
 	@previous=$$(scripts/build-previous); HOLDFAST_PREVIOUS_BIN=$$previous PYTHONPATH=tests/e2e:build/python \
 	  /usr/bin/python3 -B -m pytest -q -p no:cacheprovider -p conftest tests/upgrade
+
+test-versions: ## conformance on newer Redis, Valkey and etcd; exclusion of other lock libraries
+	@scripts/install-deps build test
+	@scripts/build dev holdfastd holdfast holdfast_python_stubs conformance
+	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B -m pytest -v -p no:cacheprovider tests/versions
+
+soak: ## lock ever-new keys on every store for MINUTES=10; nothing may grow
+	@scripts/install-deps build test
+	@scripts/build dev holdfastd holdfast_python_stubs
+	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/soak/soak.py --minutes='$(MINUTES)'
 
 mutation: ## plant small faults one at a time; the tests must catch each
 	@scripts/install-deps build test

@@ -252,7 +252,7 @@ class RawSession:
         self._valid_for = seconds(pong.valid_for) if pong.HasField("valid_for") else math.inf
         self._outgoing.put(_LOOK)
         if pong.HasField("valid_for"):
-            for hold in self.holds.values():
+            for hold in list(self.holds.values()):
                 hold.on_pong(sent, seconds(pong.valid_for))
 
     def _on_reply(self, reply):

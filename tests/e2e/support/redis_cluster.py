@@ -84,6 +84,13 @@ class RedisCluster:
             self.ask(other, "CONFIG SET", "cluster-node-timeout", 1000)
         self._programs.pop(port).kill()
 
+    def restart(self, port):
+        """It comes back at once, with its options and whatever it has saved."""
+        old = self._programs[port]
+        old.kill()
+        self._programs[port] = Program(old.process.args, dies_with_us=False)  # the arguments already see to that
+        until(lambda: answers(self.clients[port]), 10, f"the server at {port} answers")
+
     def close(self):
         for client in self.clients.values():
             client.close()

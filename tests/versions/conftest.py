@@ -1,0 +1,11 @@
+# SPDX-License-Identifier: Apache-2.0
+import tempfile
+
+import pytest
+
+
+@pytest.fixture
+def folder():
+    # Shorter than tmp_path, because the path of a Unix socket is limited.
+    with tempfile.TemporaryDirectory(prefix="holdfast-") as path:
+        yield path
