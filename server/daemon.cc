@@ -13,6 +13,8 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "server/access/access_control.h"
+#include "server/access/policy_file.h"
 #include "server/admin/admin_endpoint.h"
 #include "server/config/reload.h"
 #include "server/config/store_factory.h"
@@ -21,6 +23,7 @@
 #include "server/grpc_server.h"
 #include "server/loop/engine_loop.h"
 #include "server/loop/grpc_thread.h"
+#include "server/net/exposure.h"
 #include "server/net/listeners.h"
 #include "server/process/log.h"
 #include "server/process/open_files.h"
@@ -45,7 +48,8 @@ absl::Duration MaxHoldOf(const Options& options) {
                                                           : options.default_max_hold;
 }
 
-engine::EngineOptions EngineOptionsOf(const Options& options) {
+engine::EngineOptions EngineOptionsOf(const Options& options,
+                                      std::shared_ptr<const Policy> policy) {
   engine::EngineOptions to;
   to.default_namespace = options.default_namespace;
   to.max_lease = options.max_lease;
@@ -57,7 +61,21 @@ engine::EngineOptions EngineOptionsOf(const Options& options) {
   to.max_waiters_per_session = options.max_waiters_per_session;
   to.max_holds = options.max_holds;
   to.max_holds_per_session = options.max_holds_per_session;
+  to.max_sessionless_holds = options.max_sessionless_holds;
+  to.policy = std::move(policy);
   return to;
+}
+
+void WarnIfOpenToAll(const std::vector<ListenSocket>& sockets, const Options& options,
+                     const TlsFiles* tls) {
+  if (!options.policy.empty() || (tls != nullptr && tls->requires_clients())) return;
+  for (const ListenSocket& socket : sockets) {
+    if (!IsExposed(socket)) continue;
+    LogWarn(
+        "listening beyond loopback without authentication: anyone who can connect can take or "
+        "force-release any lock and drain the daemon; set --policy or --tls-client-ca",
+        {{"address", socket.address()}});
+  }
 }
 
 // Where it serves, and what to try next. Parsed by nobody but for the `serving:` and `admin:`
@@ -87,7 +105,8 @@ void PrintHello(const std::vector<std::string>& addresses, const std::string& st
 // The parts, in the order in which they are started; they end the other way round.
 class Daemon {
  public:
-  Daemon(const Options& options, std::function<absl::StatusOr<Options>()> load);
+  Daemon(const Options& options, std::function<absl::StatusOr<Options>()> load,
+         PolicyFile* policy_file, const std::shared_ptr<const Policy>& policy);
   int Run(const std::string& program);
 
  private:
@@ -95,9 +114,13 @@ class Daemon {
   void StartWatchdog();
   void OnServing(bool serving);
   void StartDrain(absl::Duration limit);
+  void WatchPolicy();
+  PolicyFile::Apply PolicySetter();
 
   const Options& options_;
   const std::function<absl::StatusOr<Options>()> load_;
+  PolicyFile& policy_file_;
+  AccessControl access_;
   std::unique_ptr<TlsFiles> tls_;  // null: all is plain
   std::atomic<bool> started_{false};
   MachineClock clock_;
@@ -120,13 +143,17 @@ class Daemon {
   std::unique_ptr<GrpcServer> server_;    // the main thread's
   std::unique_ptr<AdminEndpoint> admin_;  // null without --admin
   std::optional<Repeater> watchdog_;      // systemd's
+  std::optional<Repeater> policy_poll_;
 };
 
-Daemon::Daemon(const Options& options, std::function<absl::StatusOr<Options>()> load)
+Daemon::Daemon(const Options& options, std::function<absl::StatusOr<Options>()> load,
+               PolicyFile* policy_file, const std::shared_ptr<const Policy>& policy)
     : options_(options),
       load_(std::move(load)),
+      policy_file_(*policy_file),
+      access_(policy),
       loop_(
-          EngineOptionsOf(options),
+          EngineOptionsOf(options, policy),
           [this](uv_loop_s* loop) {
             return MakeStore(StoreOptions{options_.store, options_.redis_prefix, options_.max_lease,
                                           options_.no_grace, options_.empty_state_grace,
@@ -156,7 +183,9 @@ absl::Status Daemon::Start() {
   loop_.AwaitStore();
   const CancelBounds cancels{options_.max_calls_per_connection, options_.max_cancels_per_second};
   front_.bulk = &bulk_.emplace();
-  front_.connections = &connections_.emplace(options_.max_unsent_bytes, cancels, front_.bulk);
+  front_.connections =
+      &connections_.emplace(options_.max_unsent_bytes, cancels, front_.bulk, access_.has_policy());
+  front_.access = &access_;
   front_.drain = [this](std::optional<absl::Duration> limit) {
     StartDrain(limit.value_or(options_.drain_limit));
   };
@@ -168,15 +197,33 @@ absl::Status Daemon::Start() {
     if (!admin.ok()) return admin.status();
     admin_ = *std::move(admin);
   }
+  WarnIfOpenToAll(*sockets, options_, tls_.get());
   absl::StatusOr<std::unique_ptr<GrpcServer>> server =
       GrpcServer::Start(*std::move(sockets), tls_.get(), front_, &*grpc_);
   if (!server.ok()) return server.status();
   server_ = *std::move(server);
   if (tls_ != nullptr) tls_->Watch();
+  if (access_.has_policy()) WatchPolicy();
   const std::lock_guard<std::mutex> lock(mutex_);
   health_ = server_.get();
   health_->SetServing(serving_);
   return absl::OkStatus();
+}
+
+PolicyFile::Apply Daemon::PolicySetter() {
+  return [this](std::shared_ptr<const Policy> policy) {
+    // The engine first: it would refuse a caller that only the new policy identifies.
+    loop_.PostUnrefusable({0, nullptr, {engine::SetPolicy{policy}}});
+    access_.Replace(std::move(policy));
+  };
+}
+
+void Daemon::WatchPolicy() {
+  LogInfo("the policy was loaded", {{"policy", access_.policy()->summary()}});
+  policy_poll_.emplace(absl::Seconds(1), [this] {
+    policy_file_.Poll(PolicySetter());
+    access_.EndAuditInterval();
+  });
 }
 
 void Daemon::OnServing(bool serving) {
@@ -215,7 +262,10 @@ int Daemon::Run(const std::string& program) {
   SignalThread signals([this](int /*signal*/) { StartDrain(options_.drain_limit); },
                        [this] {
                          // Until then everything is new.
-                         if (started_) Reload(options_, load_, tls_.get());
+                         if (started_) {
+                           Reload(options_, load_, tls_.get(),
+                                  [this] { policy_file_.Reload(PolicySetter()); });
+                         }
                        });
   const absl::Status status = Start();
   if (!status.ok()) {
@@ -231,8 +281,10 @@ int Daemon::Run(const std::string& program) {
              admin_.get());
 
   const engine::DrainDone done = drained_.get_future().get();
+  policy_poll_.reset();
   server_->Shutdown(kStreamsEndWithin);
   admin_.reset();
+  access_.EndAuditInterval();
   loop_.Stop();
   grpc_->Stop();
   // Not given back: with the last one gRPC would wait for its own threads, one of which may be
@@ -259,7 +311,13 @@ int RunDaemon(const Options& options, const std::string& program,
         "LimitNOFILE=), for once it is reached no new connection is served",
         {{"open_files", absl::StrCat(files)}});
   }
-  Daemon daemon(options, load);
+  PolicyFile policy_file(options.policy);
+  const absl::StatusOr<std::shared_ptr<const Policy>> policy = policy_file.Load();
+  if (!policy.ok()) {
+    LogError(policy.status().message());
+    return EX_USAGE;
+  }
+  Daemon daemon(options, load, &policy_file, *policy);
   return daemon.Run(program);
 }
 

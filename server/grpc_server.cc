@@ -7,6 +7,8 @@
 
 #include <sys/socket.h>
 
+#include <grpcpp/server_posix.h>
+#include <unistd.h>
 #include <optional>
 
 #include "absl/container/flat_hash_map.h"
@@ -51,7 +53,10 @@ void SetArguments(const Front& front, grpc::ServerBuilder& builder) {
 class Serving final : public GrpcServer {
  public:
   Serving(std::vector<ListenSocket> sockets, const TlsFiles* tls, const Front& front)
-      : clients_(*front.connections), has_tls_(tls != nullptr), sockets_(std::move(sockets)) {
+      : clients_(*front.connections),
+        has_tls_(tls != nullptr),
+        has_policy_(front.access->has_policy()),
+        sockets_(std::move(sockets)) {
     services_.push_back(MakeLockService(front));
     services_.push_back(MakeAdminService(front));
     services_.push_back(MakeReflectionService({kLockServiceName, "holdfast.v1.AdminService",
@@ -78,12 +83,14 @@ class Serving final : public GrpcServer {
 
  private:
   void StartAccepting();
+  void ServeWithPeerCredentials(int file);
   // gRPC closes a connection at a shutdown, but not before the client has read what was written
   // last, and one that stands still never does. What it reads or writes fails after this.
   void CutClients() const;
 
   Connections& clients_;
   const bool has_tls_;
+  const bool has_policy_;
   std::vector<std::unique_ptr<Service>> services_;
   HealthService* health_;
   std::unique_ptr<grpc::experimental::ExternalConnectionAcceptor> unix_connections_;
@@ -124,12 +131,21 @@ void Serving::StartAccepting() {
     const bool is_tcp = tcp.contains(listener);
     clients_.Add(file, is_tcp && has_tls_);
     accepted_.insert_or_assign(file, KnownSocket(file));
+    if (!is_tcp && has_policy_) return ServeWithPeerCredentials(file);
     grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters connection;
     connection.listener_fd = listener;
     connection.fd = file;
     (is_tcp ? tcp_connections_ : unix_connections_)->HandleNewConnection(&connection);
   };
   acceptor_.emplace(std::move(listeners), FilesForConnections(), on_connection);
+}
+
+void Serving::ServeWithPeerCredentials(int file) {
+  if (clients_.AddUnixPeer(file)) {
+    grpc::AddInsecureChannelFromFd(server_.get(), file);
+  } else {
+    close(file);
+  }
 }
 
 void Serving::CutClients() const {

@@ -12,6 +12,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/mutex.h"
+#include "server/access/policy_file.h"
 #include "server/config/options.h"
 #include "server/config/tls_files.h"
 #include "server/daemon.h"
@@ -44,6 +45,20 @@ std::vector<std::string> VariableNames() {
   return names;
 }
 
+int CheckPolicy(const std::string& path) {
+  if (path.empty()) {
+    Print(stderr, "holdfastd: --check-policy needs --policy=FILE\n");
+    return EX_USAGE;
+  }
+  const auto policy = holdfast::server::PolicyFile(path).Load();
+  if (!policy.ok()) {
+    Print(stderr, absl::StrCat("holdfastd: ", policy.status().message(), "\n"));
+    return EX_USAGE;
+  }
+  Print(stdout, absl::StrCat("holdfastd: the policy is valid: ", (*policy)->summary(), "\n"));
+  return 0;
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -67,11 +82,14 @@ int main(int argc, char** argv) {
   } else if (options->print_config) {
     Print(stdout, PrintConfig(*options));
   } else if (options->check_config) {
-    const absl::Status tls = TlsFiles::Open(*options).status();
-    Print(
-        tls.ok() ? stdout : stderr,
-        absl::StrCat("holdfastd: ", tls.ok() ? "the configuration is valid" : tls.message(), "\n"));
-    return tls.ok() ? 0 : EX_USAGE;
+    absl::Status files = TlsFiles::Open(*options).status();
+    if (files.ok()) files = PolicyFile(options->policy).Load().status();
+    Print(files.ok() ? stdout : stderr,
+          absl::StrCat("holdfastd: ", files.ok() ? "the configuration is valid" : files.message(),
+                       "\n"));
+    return files.ok() ? 0 : EX_USAGE;
+  } else if (options->check_policy) {
+    return CheckPolicy(options->policy);
   } else {
     return RunDaemon(*options, argv[0], load);
   }

@@ -108,6 +108,12 @@ absl::StatusOr<v1::CloseSessionResponse> Client::CloseSession(
   });
 }
 
+absl::StatusOr<v1::WhoAmIResponse> Client::WhoAmI() {
+  return Unary<v1::WhoAmIResponse>(patience_, [&](auto& context, auto& answer) {
+    return stub_->WhoAmI(&context, v1::WhoAmIRequest(), &answer);
+  });
+}
+
 absl::Status Client::Drain(const v1::DrainRequest& request) {
   return Unary<v1::DrainResponse>(
              patience_,

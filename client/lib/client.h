@@ -35,6 +35,7 @@ class Client {
   absl::StatusOr<v1::ReleaseResponse> Release(const v1::ReleaseRequest& request);
   absl::StatusOr<v1::InspectResponse> Inspect(const v1::InspectRequest& request);
   absl::StatusOr<v1::CheckTokenResponse> CheckToken(const v1::CheckTokenRequest& request);
+  absl::StatusOr<v1::WhoAmIResponse> WhoAmI();
   // Hands over one key after the other. The whole of it may take a minute.
   absl::Status List(const v1::ListRequest& request,
                     const std::function<void(const v1::KeyState&)>& on_key);

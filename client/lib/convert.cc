@@ -53,7 +53,7 @@ absl::Status StatusOf(const v1::Error& error) {
   if (!known) return absl::Status(code, error.message());
   const auto reason = static_cast<Reason>(error.reason());
   if (error.has_retry_after()) {
-    return FailRetryable(reason, error.message(), FromMessage(error.retry_after()));
+    return FailRetryable(reason, error.message(), FromMessage(error.retry_after()), error.field());
   }
   return Fail(reason, error.field(), error.message());
 }

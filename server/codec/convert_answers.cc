@@ -37,6 +37,8 @@ SAME_REASON(kLimitMismatch, LIMIT_MISMATCH);
 SAME_REASON(kModeMismatch, MODE_MISMATCH);
 SAME_REASON(kStoreRefused, STORE_REFUSED);
 SAME_REASON(kTakenOver, TAKEN_OVER);
+SAME_REASON(kUnauthenticated, UNAUTHENTICATED);
+SAME_REASON(kPermissionDenied, PERMISSION_DENIED);
 #undef SAME_REASON
 static_assert(int{v1::ErrorReason_MAX} == static_cast<int>(Reason::kLast));
 
@@ -110,8 +112,10 @@ void RefusalToMessage(const engine::NotAcquired& answer, Message& to) {
   to.set_reason(static_cast<v1::NotAcquiredReason>(answer.reason));
   for (const HolderState& holder : answer.holders) HolderToMessage(holder, 0, *to.add_holders());
   to.set_queue_length(answer.queue_length);
+  to.set_holders_hidden(answer.holders_hidden);
   for (const engine::CycleStep& step : answer.cycle) {
     v1::CycleStep& message = *to.add_cycle();
+    if (step.owner.empty()) continue;  // hidden by the policy
     message.set_namespace_(step.name.ns);
     message.set_key(step.name.key);
     message.set_owner_fingerprint(OwnerFingerprint(step.owner));
@@ -289,6 +293,7 @@ void ToMessage(const engine::SessionState& session, v1::SessionInfo& to) {
   to.set_session_id(session.session_id);
   to.set_client_name(session.client_name);
   to.set_principal(session.principal);
+  to.set_credential(session.credential);
   to.set_peer(session.peer);
   ToMessage(session.age, *to.mutable_age());
   ToMessage(session.since_last_ping, *to.mutable_since_last_ping());

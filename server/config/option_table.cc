@@ -203,6 +203,13 @@ absl::Status SetOrdering(absl::string_view text, Options& options) {
   return absl::OkStatus();
 }
 
+absl::Status SetClientAuth(absl::string_view text, Options& options) {
+  const std::string value = absl::AsciiStrToLower(text);
+  if (value != "required" && value != "optional") return NotAllowed("required or optional");
+  options.tls_client_optional = value == "optional";
+  return absl::OkStatus();
+}
+
 absl::Status SetEmptyState(absl::string_view text, Options& options) {
   const std::string value = absl::AsciiStrToLower(text);
   if (value != "new" && value != "grace") return NotAllowed("new or grace");
@@ -251,10 +258,20 @@ const OptionSpec kTable[] = {
     {"tls-key", "FILE", kEverywhere, false, "unencrypted PEM private key of the certificate",
      [](absl::string_view v, Options& o) { return SetFile(v, o.tls_key); },
      [](const Options& o) { return File(o.tls_key); }},
-    {"tls-client-ca", "FILE", kEverywhere, false,
-     "CA bundle used to verify clients; makes client certificates mandatory",
+    {"tls-client-ca", "FILE", kEverywhere, false, "CA bundle used to verify client certificates",
      [](absl::string_view v, Options& o) { return SetFile(v, o.tls_client_ca); },
      [](const Options& o) { return File(o.tls_client_ca); }},
+    {"tls-client-auth", "HOW", kEverywhere, false,
+     "with --tls-client-ca: whether a client certificate is required, or optional so that other "
+     "clients can use tokens",
+     SetClientAuth,
+     [](const Options& o) {
+       return std::vector<std::string>{o.tls_client_optional ? "optional" : "required"};
+     }},
+    {"policy", "FILE", kEverywhere, false,
+     "YAML file of identities, rights and quotas; whatever it does not allow is denied",
+     [](absl::string_view v, Options& o) { return SetFile(v, o.policy); },
+     [](const Options& o) { return File(o.policy); }},
     {"store", "URL", kEverywhere, false,
      "lock store: memory:, memory:/state/folder, redis://, rediss://, redis+unix://, "
      "redis+sentinel://, rediss+sentinel://, redis+cluster://, rediss+cluster://, "
@@ -341,6 +358,10 @@ const OptionSpec kTable[] = {
     {"max-holds-per-session", "NUMBER", kEverywhere, false, "maximum holds of one session",
      [](absl::string_view v, Options& o) { return SetBound(v, o.max_holds_per_session); },
      [](const Options& o) { return Bound(o.max_holds_per_session); }},
+    {"max-sessionless-holds", "NUMBER", kEverywhere, false,
+     "maximum sessionless locks granted by this daemon",
+     [](absl::string_view v, Options& o) { return SetBound(v, o.max_sessionless_holds); },
+     [](const Options& o) { return Bound(o.max_sessionless_holds); }},
     {"release-delay", "RULE", kEverywhere, true,
      "NAMESPACE:PREFIX=DURATION: keep matching keys locked after a crash or loss, for resources "
      "that cannot check fencing tokens; repeatable",
@@ -363,6 +384,9 @@ const OptionSpec kTable[] = {
     {"check-config", "", kFlagOnly, false, "validate the configuration and exit",
      [](absl::string_view v, Options& o) { return SetSwitch(v, o.check_config); },
      [](const Options& o) { return Switch(o.check_config); }},
+    {"check-policy", "", kFlagOnly, false, "validate the file of --policy and exit",
+     [](absl::string_view v, Options& o) { return SetSwitch(v, o.check_policy); },
+     [](const Options& o) { return Switch(o.check_policy); }},
     {"print-config", "", kFlagOnly, false, "print the effective configuration as YAML and exit",
      [](absl::string_view v, Options& o) { return SetSwitch(v, o.print_config); },
      [](const Options& o) { return Switch(o.print_config); }},

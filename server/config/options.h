@@ -34,6 +34,8 @@ struct Options {
   std::string tls_cert;
   std::string tls_key;
   std::string tls_client_ca;
+  bool tls_client_optional = false;
+  std::string policy;  // empty: everything is allowed
   std::string store = "memory:";
   std::string default_namespace = "default";
   std::string redis_prefix = "holdfast:";
@@ -51,6 +53,7 @@ struct Options {
   size_t max_waiters_per_session = limits::kDefaultMaxWaitersPerSession;
   size_t max_holds = limits::kDefaultMaxHolds;
   size_t max_holds_per_session = limits::kDefaultMaxHoldsPerSession;
+  size_t max_sessionless_holds = limits::kDefaultMaxHolds;
   std::vector<engine::ReleaseDelay> release_delays;
   LogLevel log_level = LogLevel::kInfo;
   LogFormat log_format = LogFormat::kText;
@@ -59,6 +62,7 @@ struct Options {
   // Not in the file: where it is, and what to do instead of serving.
   std::string config;
   bool check_config = false;
+  bool check_policy = false;
   bool print_config = false;
   bool version = false;
   bool help = false;

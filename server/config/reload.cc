@@ -28,10 +28,11 @@ void ReloadOptions(const Options& in_force, const absl::StatusOr<Options>& now) 
 }  // namespace
 
 void Reload(const Options& in_force, const std::function<absl::StatusOr<Options>()>& load,
-            TlsFiles* tls) {
+            TlsFiles* tls, const std::function<void()>& reload_policy) {
   TellReloading();
   ReloadOptions(in_force, load());
   if (tls != nullptr) tls->Reload();
+  reload_policy();
   TellReady();
 }
 

@@ -39,6 +39,7 @@ class TlsFiles {
   void Reload();
 
   bool asks_clients() const { return !options_.tls_client_ca.empty(); }
+  bool requires_clients() const { return asks_clients() && !options_.tls_client_optional; }
   // What is in force; another pointer after each change.
   std::shared_ptr<const TlsIdentity> current() const;
 

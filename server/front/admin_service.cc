@@ -4,6 +4,7 @@
 #include "server/codec/decode.h"
 #include "server/front/audited.h"
 #include "server/front/encode_result.h"
+#include "server/front/guarded_service.h"
 #include "server/front/paged_call.h"
 #include "server/front/services.h"
 #include "server/front/unary_call.h"
@@ -19,21 +20,22 @@ using Calls = v1::AdminService::WithRawMethod_ForceRelease<
         v1::AdminService::WithRawMethod_Drain<v1::AdminService::WithRawMethod_Diagnose<Base>>>>>;
 using AdminMethods = Calls<v1::AdminService::Service>;
 
-class AdminService final : public ServiceOf<AdminMethods> {
+class AdminService final : public GuardedService<AdminMethods> {
  public:
-  explicit AdminService(const Front& front) : front_(front) {}
+  explicit AdminService(const Front& front) : GuardedService(front) {}
 
   void Serve(grpc::ServerCompletionQueue* queue) override {
-    ServeUnary(queue, &AdminMethods::RequestForceRelease,
+    ServeUnary(queue, &AdminMethods::RequestForceRelease, RpcRule::kByCommand,
                [this](auto call) { ForceRelease(std::move(call)); });
-    ServeUnary(queue, &AdminMethods::RequestCloseSession,
+    ServeUnary(queue, &AdminMethods::RequestCloseSession, RpcRule::kAdmin,
                [this](auto call) { CloseSession(std::move(call)); });
-    ServeUnary(queue, &AdminMethods::RequestDrain, [this](auto call) { Drain(std::move(call)); });
-    ServeUnary(queue, &AdminMethods::RequestDiagnose, [](auto call) {
+    ServeUnary(queue, &AdminMethods::RequestDrain, RpcRule::kAdmin,
+               [this](auto call) { Drain(std::move(call)); });
+    ServeUnary(queue, &AdminMethods::RequestDiagnose, RpcRule::kAdmin, [](auto call) {
       const grpc::Status status = ToGrpcStatus(Unsupported("diagnose"), call->context);
       ShortCall::Fail(std::move(call), status);
     });
-    ServeWriter(queue, &AdminMethods::RequestListSessions, [this](auto call) {
+    ServeWriter(queue, &AdminMethods::RequestListSessions, RpcRule::kAdmin, [this](auto call) {
       auto listing = ListSessions(call->request);
       PagedCall::Start(front_, std::move(call), std::move(listing));
     });
@@ -44,14 +46,19 @@ class AdminService final : public ServiceOf<AdminMethods> {
     AuditResult audit;
     UnaryCall::Start<engine::ForceRelease>(
         front_, std::move(call),
-        [&, peer = call->context.peer()](engine::CommandHead head, const grpc::ByteBuffer& bytes)
-            -> absl::StatusOr<engine::ForceRelease> {
+        [&, peer = PeerOf(*call), principal = call->principal](
+            engine::CommandHead head,
+            const grpc::ByteBuffer& bytes) -> absl::StatusOr<engine::ForceRelease> {
           v1::ForceReleaseRequest message;
           const absl::Status status = Decode(bytes, message);
           if (!status.ok()) return status;
           absl::StatusOr<engine::ForceRelease> command =
               ToForceRelease(std::move(message), std::move(head), front_.default_namespace);
-          if (command.ok()) audit = Audit(*command, peer);
+          // A denial has an audit line of its own, which is rate-limited.
+          if (command.ok() &&
+              front_.access->Allows(principal, engine::Action::kForceRelease, command->name)) {
+            audit = Audit(*command, peer);
+          }
           return command;
         },
         EncodeResult<v1::ForceReleaseResponse, engine::ForceAnswer>, &audit);
@@ -61,9 +68,8 @@ class AdminService final : public ServiceOf<AdminMethods> {
     AuditResult audit;
     UnaryCall::Start<engine::CloseSession>(
         front_, std::move(call),
-        [&audit, peer = call->context.peer()](
-            engine::CommandHead head,
-            const grpc::ByteBuffer& bytes) -> absl::StatusOr<engine::CloseSession> {
+        [&audit, peer = PeerOf(*call)](engine::CommandHead head, const grpc::ByteBuffer& bytes)
+            -> absl::StatusOr<engine::CloseSession> {
           v1::CloseSessionRequest message;
           absl::Status status = Decode(bytes, message);
           if (status.ok()) status = CheckText(message.note(), "note", limits::kMaxNoteBytes);
@@ -76,28 +82,26 @@ class AdminService final : public ServiceOf<AdminMethods> {
   }
 
   void Drain(std::unique_ptr<UnaryTransport> call) {
-    const absl::Status status = BeginDrain(call->request, call->context);
+    const absl::Status status = BeginDrain(*call);
     if (status.ok()) return ShortCall::Answer(std::move(call), Encode(v1::DrainResponse()));
     const grpc::Status failure = ToGrpcStatus(status, call->context);
     ShortCall::Fail(std::move(call), failure);
   }
 
-  absl::Status BeginDrain(const grpc::ByteBuffer& request, grpc::ServerContext& context) {
+  absl::Status BeginDrain(UnaryTransport& call) {
     v1::DrainRequest message;
-    absl::Status status = Decode(request, message);
+    absl::Status status = Decode(call.request, message);
     if (status.ok()) status = CheckText(message.note(), "note", limits::kMaxNoteBytes);
     if (!status.ok()) return status;
     const auto limit = FromMessage(message.has_limit(), message.limit(), "limit");
     if (!limit.ok()) return limit.status();
     LogAudit({.action = "drain",
-              .principal = front_.connections->Of(context)->principal,
-              .peer = context.peer(),
+              .principal = PrincipalOf(call),
+              .peer = PeerOf(call),
               .reason = message.note()});
     front_.drain(*limit);
     return absl::OkStatus();
   }
-
-  const Front& front_;
 };
 
 }  // namespace

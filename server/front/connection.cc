@@ -7,8 +7,10 @@
 #include <utility>
 
 #include "absl/strings/escaping.h"
+#include "server/front/peer_credentials.h"
 #include "src/base/limits.h"
 #include "src/base/names.h"
+#include "src/engine/api/access.h"
 
 namespace holdfast::server {
 
@@ -18,10 +20,12 @@ void ExpectedReport::NoteSize(size_t bytes) {
   bytes_.store(std::max({bytes, before - before / 64, kLeast}), std::memory_order_relaxed);
 }
 
-Connection::Connection(uint64_t its_lane, std::string its_principal, size_t max_unsent_bytes,
-                       const ByteBudget::Later& later, std::shared_ptr<ClientSocket> its_socket)
+Connection::Connection(uint64_t its_lane, std::string its_principal, PeerCredentials its_peer,
+                       size_t max_unsent_bytes, const ByteBudget::Later& later,
+                       std::shared_ptr<ClientSocket> its_socket)
     : lane(its_lane),
       principal(std::move(its_principal)),
+      peer(std::move(its_peer)),
       queued(std::make_shared<ByteBudget>(limits::kMaxQueuedBytesPerConnection, later)),
       answers(std::make_shared<ByteBudget>(max_unsent_bytes, later)),
       pages(std::make_shared<ByteBudget>(max_unsent_bytes, later)),
@@ -34,7 +38,7 @@ namespace {
 std::string PrincipalOf(const grpc_auth_context* context) {
   grpc_auth_property_iterator names = grpc_auth_context_peer_identity(context);
   const grpc_auth_property* const first = grpc_auth_property_iterator_next(&names);
-  if (first == nullptr) return kAnonymous;
+  if (first == nullptr) return engine::kAnonymous;
   const absl::string_view name(first->value, first->value_length);
   // It is shown to people and goes into messages.
   return CheckKey(name).ok() ? std::string(name) : absl::CHexEscape(name);
@@ -45,12 +49,12 @@ std::string PrincipalOf(const grpc_auth_context* context) {
 // A client's address does not tell connections over a Unix socket apart. Each connection has an
 // authentication context of its own, which is not reused while somebody holds on to it.
 struct Connections::Known {
-  Known(Connections* all, grpc_auth_context* its_context, uint64_t lane,
+  Known(Connections* all, Id its_id, uint64_t lane, PeerCredentials peer,
         std::shared_ptr<ClientSocket> socket)
       : connections(*all),
-        context(its_context),
+        id(std::move(its_id)),
         shared(
-            lane, PrincipalOf(its_context), all->max_unsent_bytes_,
+            lane, PrincipalOf(id.first), std::move(peer), all->max_unsent_bytes_,
             [bulk = all->bulk_, lane](std::function<void()> work) {
               bulk->Post(lane, std::move(work));
             },
@@ -58,30 +62,40 @@ struct Connections::Known {
   ~Known() {
     {
       const std::lock_guard<std::mutex> lock(connections.mutex_);
-      const auto it = connections.known_.find(context);
+      const auto it = connections.known_.find(id);
       // Another call may have come meanwhile, and have made it known again.
       if (it != connections.known_.end() && it->second.expired()) connections.known_.erase(it);
     }
-    grpc_auth_context_release(context);
+    grpc_auth_context_release(id.first);
   }
   Known(const Known&) = delete;
   Known& operator=(const Known&) = delete;
 
   Connections& connections;
-  grpc_auth_context* const context;
+  const Id id;
   Connection shared;
 };
 
 std::shared_ptr<Connection> Connections::Of(grpc::ServerContextBase& context) {
   grpc_auth_context* const name = grpc_call_auth_context(context.c_call());
+  std::optional<UnixPeers::Accepted> local;
+  if (name == nullptr) local = unix_peers_.Find(context.peer());
+  const Id id = {name, local.has_value() ? local->serial : 0};
   std::shared_ptr<Known> known;
   {
     const std::lock_guard<std::mutex> lock(mutex_);
-    std::weak_ptr<Known>& entry = known_[name];
+    std::weak_ptr<Known>& entry = known_[id];
     known = entry.lock();
     if (known == nullptr) {
+      PeerCredentials peer{context.peer()};
+      std::shared_ptr<ClientSocket> socket = sockets_.Find(peer.address);
+      if (local.has_value()) {
+        peer = PeerCredentialsOf(std::move(local->peer));
+      } else if (has_policy_) {
+        peer = PeerCredentialsOf(name, std::move(peer.address));
+      }
       entry = known =
-          std::make_shared<Known>(this, name, ++last_lane_, sockets_.Find(context.peer()));
+          std::make_shared<Known>(this, id, ++last_lane_, std::move(peer), std::move(socket));
     } else {
       grpc_auth_context_release(name);
     }

@@ -13,11 +13,14 @@
 #include <memory>
 #include <mutex>
 #include <string>
+#include <utility>
 
 #include "absl/container/flat_hash_map.h"
+#include "server/access/credentials.h"
 #include "server/front/bulk_thread.h"
 #include "server/loop/byte_budget.h"
 #include "server/net/client_socket.h"
+#include "server/net/unix_peers.h"
 #include "src/base/shared_text.h"
 
 struct grpc_auth_context;
@@ -37,13 +40,11 @@ class ExpectedReport {
   std::atomic<size_t> bytes_{size_t{1} << 20};
 };
 
-// Who asks, where nobody is asked to say so.
-inline constexpr char kAnonymous[] = "anonymous";
-
 struct Connection {
   // `later`: of its budgets.
-  Connection(uint64_t its_lane, std::string its_principal, size_t max_unsent_bytes,
-             const ByteBudget::Later& later, std::shared_ptr<ClientSocket> its_socket);
+  Connection(uint64_t its_lane, std::string its_principal, PeerCredentials its_peer,
+             size_t max_unsent_bytes, const ByteBudget::Later& later,
+             std::shared_ptr<ClientSocket> its_socket);
 
   // A whole request came, and a call ended that was cancelled.
   void NoteRequest(const grpc::ByteBuffer& request) {
@@ -56,8 +57,9 @@ struct Connection {
 
   const uint64_t lane;  // of EngineLoop's batches; what the engine calls a connection
   // Who is at its other end, as its certificate says: the first subject alternative name, else the
-  // common name. kAnonymous without a certificate.
+  // common name. engine::kAnonymous without a certificate. Under a policy each call has its own.
   const SharedText principal;
+  const PeerCredentials peer;  // without a policy, only its address is set
   // Commands that the engine has not taken yet.
   const std::shared_ptr<ByteBudget> queued;
   // Answers of unary calls that the client has not read, and pages of listings.
@@ -73,11 +75,17 @@ struct Connection {
 class Connections {
  public:
   // `bulk` does what waited for room; it outlives them.
-  Connections(size_t max_unsent_bytes, const CancelBounds& cancels, BulkThread* bulk)
-      : max_unsent_bytes_(max_unsent_bytes), bulk_(bulk), sockets_(cancels) {}
+  Connections(size_t max_unsent_bytes, const CancelBounds& cancels, BulkThread* bulk,
+              bool has_policy = false)
+      : max_unsent_bytes_(max_unsent_bytes),
+        has_policy_(has_policy),
+        bulk_(bulk),
+        sockets_(cancels) {}
 
   // A connection was accepted, and gRPC gets it after this.
   void Add(int file, bool encrypted) { sockets_.Add(file, encrypted); }
+  // See UnixPeers::Add.
+  bool AddUnixPeer(int file) { return unix_peers_.Add(file); }
 
   // That of a call. Calls that are under way at the same time have the same one if they came over
   // the same connection, and only then.
@@ -85,13 +93,17 @@ class Connections {
 
  private:
   struct Known;
+  // Its authentication context, or where it has none, its UnixPeers serial.
+  using Id = std::pair<grpc_auth_context*, uint64_t>;
 
   const size_t max_unsent_bytes_;
+  const bool has_policy_;
   BulkThread* const bulk_;
   ClientSockets sockets_;
+  UnixPeers unix_peers_;
   std::mutex mutex_;
-  uint64_t last_lane_ = uint64_t{1} << 63;                               // never a channel's number
-  absl::flat_hash_map<grpc_auth_context*, std::weak_ptr<Known>> known_;  // guarded by mutex_
+  uint64_t last_lane_ = uint64_t{1} << 63;               // never a channel's number
+  absl::flat_hash_map<Id, std::weak_ptr<Known>> known_;  // guarded by mutex_
 };
 
 }  // namespace holdfast::server

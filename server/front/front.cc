@@ -7,9 +7,11 @@
 
 namespace holdfast::server {
 
-engine::CommandHead HeadFor(const Front& front, const Connection& connection, uint64_t channel) {
+engine::CommandHead HeadFor(const Front& front, const Connection& connection,
+                            const Principal& principal, uint64_t channel) {
+  const SharedText& name = principal.name.empty() ? connection.principal : principal.name;
   return engine::CommandHead{
-      {channel, 1}, connection.principal, front.clock->Now(), connection.lane};
+      {channel, 1}, name, front.clock->Now(), connection.lane, principal.credential};
 }
 
 grpc::Status ToGrpcStatus(const absl::Status& status, grpc::ServerContext& context) {

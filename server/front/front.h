@@ -12,6 +12,7 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "server/access/access_control.h"
 #include "server/codec/news_bytes.h"
 #include "server/config/connection_limits.h"
 #include "server/front/bulk_thread.h"
@@ -39,13 +40,15 @@ struct Front {
   // Begins the shutdown that SIGTERM begins; may be called again, by any thread. nullopt: with the
   // daemon's own limit.
   std::function<void(std::optional<absl::Duration> limit)> drain = nullptr;
+  AccessControl* access = nullptr;
 };
 
 // Answers stay well below the 4 MiB that gRPC's clients accept by default.
 inline constexpr size_t kMaxAnswerBytes = 1 << 20;
 
-// The head of the one command of a call, received now.
-engine::CommandHead HeadFor(const Front& front, const Connection& connection, uint64_t channel);
+// The head of the one command of a call, received now. `principal` is the call's.
+engine::CommandHead HeadFor(const Front& front, const Connection& connection,
+                            const Principal& principal, uint64_t channel);
 
 // The status as gRPC has it; an error's reason, field and details are added to the call's trailing
 // metadata as proto/holdfast/v1/types.proto says. Once a call, before it is finished.

@@ -6,10 +6,12 @@
 #include "server/codec/convert.h"
 #include "server/codec/decode.h"
 #include "server/front/encode_result.h"
+#include "server/front/guarded_service.h"
 #include "server/front/paged_call.h"
 #include "server/front/session_stream.h"
 #include "server/front/unary_call.h"
 #include "server/front/watch_call.h"
+#include "server/front/who_am_i.h"
 #include "src/base/limits.h"
 #include "src/base/status.h"
 
@@ -20,8 +22,8 @@ template <class Base>
 using Unary1 = v1::LockService::WithRawMethod_Acquire<v1::LockService::WithRawMethod_AcquireAll<
     v1::LockService::WithRawMethod_Renew<v1::LockService::WithRawMethod_Release<Base>>>>;
 template <class Base>
-using Unary2 =
-    v1::LockService::WithRawMethod_Inspect<v1::LockService::WithRawMethod_CheckToken<Base>>;
+using Unary2 = v1::LockService::WithRawMethod_Inspect<
+    v1::LockService::WithRawMethod_CheckToken<v1::LockService::WithRawMethod_WhoAmI<Base>>>;
 template <class Base>
 using Streams = v1::LockService::WithRawMethod_Session<
     v1::LockService::WithRawMethod_List<v1::LockService::WithRawMethod_Watch<Base>>>;
@@ -49,9 +51,9 @@ grpc::ByteBuffer EncodeCheck(const UnaryCall::Result& result, int64_t asked) {
   return Encode(response);
 }
 
-class LockService final : public ServiceOf<Methods> {
+class LockService final : public GuardedService<Methods> {
  public:
-  explicit LockService(const Front& front) : front_(front) {}
+  explicit LockService(const Front& front) : GuardedService(front) {}
 
   void Serve(grpc::ServerCompletionQueue* queue) override {
     ServeCommand<engine::Acquire, v1::AcquireRequest>(
@@ -66,19 +68,24 @@ class LockService final : public ServiceOf<Methods> {
     ServeCommand<engine::Release, v1::ReleaseRequest>(
         queue, &Methods::RequestRelease, ToRelease,
         EncodeResult<v1::ReleaseResponse, engine::ReleaseAnswer>);
-    ServeUnary(queue, &Methods::RequestInspect, [this](auto call) { Inspect(std::move(call)); });
-    ServeUnary(queue, &Methods::RequestCheckToken,
+    ServeUnary(queue, &Methods::RequestInspect, RpcRule::kByCommand,
+               [this](auto call) { Inspect(std::move(call)); });
+    ServeUnary(queue, &Methods::RequestCheckToken, RpcRule::kByCommand,
                [this](auto call) { CheckToken(std::move(call)); });
     Method<SessionTransport>::Serve(
         [this, queue](SessionTransport& next, void* tag) {
           methods_.RequestSession(&next.context, &next.stream, queue, queue, tag);
         },
-        [this](auto call) { SessionStream::Start(front_, std::move(call)); });
-    ServeWriter(queue, &Methods::RequestList, [this](auto call) {
+        Guarded<SessionTransport>(RpcRule::kByCommand, [this](auto call) {
+          SessionStream::Start(front_, std::move(call));
+        }));
+    ServeUnary(queue, &Methods::RequestWhoAmI, RpcRule::kAnyCaller,
+               [this](auto call) { WhoAmI(front_, std::move(call)); });
+    ServeWriter(queue, &Methods::RequestList, RpcRule::kByCommand, [this](auto call) {
       auto listing = ListKeys(front_, call->request);
       PagedCall::Start(front_, std::move(call), std::move(listing));
     });
-    ServeWriter(queue, &Methods::RequestWatch,
+    ServeWriter(queue, &Methods::RequestWatch, RpcRule::kByCommand,
                 [this](auto call) { WatchCall::Start(front_, std::move(call)); });
   }
 
@@ -87,17 +94,20 @@ class LockService final : public ServiceOf<Methods> {
   template <typename Command, typename Message, typename Request, typename Convert>
   void ServeCommand(grpc::ServerCompletionQueue* queue, Request request, Convert convert,
                     UnaryCall::Encoder encode) {
-    ServeUnary(queue, request, [this, convert, encode](std::unique_ptr<UnaryTransport> call) {
-      UnaryCall::Start<Command>(
-          front_, std::move(call),
-          [&](engine::CommandHead head, const grpc::ByteBuffer& bytes) -> absl::StatusOr<Command> {
-            Message message;
-            const absl::Status status = Decode(bytes, message);
-            if (!status.ok()) return status;
-            return convert(std::move(message), std::move(head), front_.default_namespace);
-          },
-          encode);
-    });
+    ServeUnary(queue, request, RpcRule::kByCommand,
+               [this, convert, encode](std::unique_ptr<UnaryTransport> call) {
+                 UnaryCall::Start<Command>(
+                     front_, std::move(call),
+                     [&](engine::CommandHead head,
+                         const grpc::ByteBuffer& bytes) -> absl::StatusOr<Command> {
+                       Message message;
+                       const absl::Status status = Decode(bytes, message);
+                       if (!status.ok()) return status;
+                       return convert(std::move(message), std::move(head),
+                                      front_.default_namespace);
+                     },
+                     encode);
+               });
   }
 
   void Inspect(std::unique_ptr<UnaryTransport> call) {
@@ -130,8 +140,6 @@ class LockService final : public ServiceOf<Methods> {
           return EncodeCheck(result, asked);
         });
   }
-
-  const Front& front_;
 };
 
 }  // namespace

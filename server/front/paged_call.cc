@@ -42,7 +42,7 @@ void PagedCall::Ask() {
   page_ = {connection_->pages, kMaxAnswerBytes};  // more or less, until it is there
   if (!front_.loop->Post({channel_,
                           self_,
-                          {listing_->Ask(HeadFor(front_, *connection_, channel_))},
+                          {listing_->Ask(HeadFor(front_, *connection_, principal(), channel_))},
                           connection_->lane})) {
     End(QueueFull());
   }
@@ -96,6 +96,7 @@ void PagedCall::End(const absl::Status& status) {
   if (state_ == State::kFinished) return;
   state_ = State::kFinished;
   page_.GiveBack();
+  front_.access->Audit(principal(), connection_->peer.address, status);
   Finish(ToGrpcStatus(status, context()));
 }
 

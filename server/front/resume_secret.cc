@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <array>
+#include <utility>
 
 #include "absl/hash/hash.h"
 #include "absl/strings/escaping.h"
@@ -22,14 +23,32 @@ constexpr size_t kDigestBytes = 18;  // 24 characters
 
 constexpr uint32_t kEpochSpread = uint32_t{1} << 24;
 
-std::string DigestOf(absl::string_view text) {
+std::string Sha256Of(absl::string_view text) {
   std::array<unsigned char, SHA256_DIGEST_LENGTH> digest;
   SHA256(reinterpret_cast<const unsigned char*>(text.data()), text.size(), digest.data());
-  return absl::WebSafeBase64Escape(
-      absl::string_view(reinterpret_cast<const char*>(digest.data()), kDigestBytes));
+  return {digest.begin(), digest.end()};
+}
+
+std::string DigestOf(absl::string_view text) {
+  return absl::WebSafeBase64Escape(Sha256Of(text).substr(0, kDigestBytes));
+}
+
+// Of a secret that is bound to an identity: 128 random bits, a byte that no id has, and the digest.
+constexpr size_t kNonceBytes = 16;
+constexpr char kBoundMark = '\0';
+
+std::string BoundTo(absl::string_view nonce, absl::string_view principal) {
+  const std::string digest = Sha256Of(absl::StrCat(nonce, principal));
+  return absl::StrCat(nonce, absl::string_view(&kBoundMark, 1),
+                      digest.substr(0, kRandomBytes - kNonceBytes - 1));
 }
 
 }  // namespace
+
+bool ResumeSecret::MayBeUsedBy(absl::string_view principal) const {
+  return random[kNonceBytes] != kBoundMark ||
+         random == BoundTo(random.substr(0, kNonceBytes), principal);
+}
 
 std::string ResumeSecret::SessionId() const { return DigestOf(random); }
 
@@ -50,7 +69,11 @@ ResumeSecret ResumeSecret::Next() const {
   return {random, OfferedEpoch(epoch, spread)};
 }
 
-ResumeSecret NewResumeSecret() { return {RandomIds().NewId(), OfferedEpoch(0, 0)}; }
+ResumeSecret NewResumeSecret(absl::string_view principal) {
+  std::string random = RandomIds().NewId();
+  if (!principal.empty()) random = BoundTo(Sha256Of(random).substr(0, kNonceBytes), principal);
+  return {std::move(random), OfferedEpoch(0, 0)};
+}
 
 std::optional<ResumeSecret> ReadResumeSecret(absl::string_view encoded,
                                              absl::string_view session_id) {

@@ -164,21 +164,27 @@ absl::Status SessionStream::OnOpen(v1::SessionRequest& message) {
       return Fail(Reason::kSessionNotFound, "resume",
                   "there is no session with this id and this secret; open a new one");
     }
+    if (front_.access->has_policy() && !given->MayBeUsedBy(principal_)) {
+      return Fail(
+          Reason::kPermissionDenied, "resume.session_id",
+          absl::StrCat("resume.session_id belongs to an identity other than '", principal_, "'"));
+    }
     secret = *given;
   }
   absl::StatusOr<engine::OpenSession> open = ToOpenSession(
       std::move(*message.mutable_open()),
-      engine::CommandHead{{channel_, 0}, connection_->principal, received_, connection_->lane},
+      engine::CommandHead{
+          {channel_, 0}, principal_, received_, connection_->lane, principal().credential},
       front_.default_namespace);
   if (!open.ok()) return open.status();
   if (open->reconnect_grace > absl::ZeroDuration()) {
     open->earlier_epoch = secret.epoch;
     unconfirmed_ = open->resume;
-    secret_ = secret.random.empty() ? NewResumeSecret() : secret.Next();
+    secret_ = secret.random.empty() ? NewResumeSecret(principal().name) : secret.Next();
     open->session_id = secret_->SessionId();
     open->epoch = secret_->epoch;
   }
-  open->peer = peer_;
+  open->peer = connection_->peer.address;
   const std::lock_guard<std::mutex> lock(mutex_);
   // Of a stream that is over nobody would end the session.
   if (closed_ || finished_) return absl::CancelledError();
@@ -233,10 +239,13 @@ absl::StatusOr<engine::Command> SessionStream::ToCommand(v1::SessionCommand& com
     return in_flight_ < limits::kMaxInFlightPerSession ? ++in_flight_ : 0;
   };
   const bool is_answered = command.command_case() != v1::SessionCommand::kCancel;
-  absl::StatusOr<engine::Command> converted = Convert(
-      command,
-      {{channel_, command.request_id()}, connection_->principal, received_, connection_->lane},
-      front_.default_namespace);
+  engine::CommandHead head{
+      {channel_, command.request_id()}, principal_, received_, connection_->lane};
+  // The session stands for the credential. An anonymous caller's is only named in denials.
+  if (!principal().credential.empty() && principal_ == engine::kAnonymous)
+    head.credential = principal().credential;
+  absl::StatusOr<engine::Command> converted =
+      Convert(command, std::move(head), front_.default_namespace);
   if (converted.ok() && is_answered && count() == 0) {
     converted = Fail(
         Reason::kLimitReached, "in_flight",

@@ -49,12 +49,13 @@ SessionStream::SessionStream(const Front& front, std::unique_ptr<SessionTranspor
       front_(front),
       channel_(front.loop->NewChannel()),
       connection_(front.connections->Of(context())),
-      peer_(context().peer()),
+      principal_(principal().name.empty() ? connection_->principal : principal().name),
       last_heard_ns_(front.clock->Now().nanos()),
       request_ids_(limits::kMaxRequestIdRanges) {}
 
 bool SessionStream::Deliver(absl::Span<engine::Event> events) {
   LogLosses(events, session_id_);
+  if (front_.access->has_policy()) AuditRefusals(events);
   std::unique_lock<std::mutex> lock(mutex_);
   bool opened = false;
   const bool connection_full = connection_->events->full();
@@ -98,6 +99,14 @@ bool SessionStream::Deliver(absl::Span<engine::Event> events) {
   // News of a session that is being taken up follow `opened`.
   if (!session_id_.empty() || !more) Proceed(std::move(lock));
   return more;
+}
+
+void SessionStream::AuditRefusals(absl::Span<const engine::Event> events) {
+  for (const engine::Event& event : events) {
+    const auto* reply = std::get_if<engine::Reply>(&event.body);
+    const auto* status = reply == nullptr ? nullptr : std::get_if<absl::Status>(&reply->result);
+    if (status != nullptr) front_.access->Audit(principal(), connection_->peer.address, *status);
+  }
 }
 
 // Only now is more read: gRPC tells the client that there is room again, which would cost him a
@@ -154,6 +163,7 @@ void SessionStream::Proceed(std::unique_lock<std::mutex> lock) {
   } else if (end_.has_value()) {
     finished_ = true;
     lock.unlock();
+    front_.access->Audit(principal(), connection_->peer.address, *end_);
     Finish(ToGrpcStatus(*end_, context()));
   }
 }

@@ -86,6 +86,7 @@ class SessionStream final : public CallOver<SessionTransport>,
   void OnCancel() override;
   void OnDone() override;
   void OnOpened(const engine::SessionOpened& opened);
+  void AuditRefusals(absl::Span<const engine::Event> events);
   // An answer that needs no engine.
   void Refuse(uint64_t request_id, const absl::Status& status);
   // Has the engine end the session when too much is unsent. With mutex_ held.
@@ -105,7 +106,7 @@ class SessionStream final : public CallOver<SessionTransport>,
   const Front& front_;
   const uint64_t channel_;
   const std::shared_ptr<Connection> connection_;
-  const std::string peer_;
+  const SharedText principal_;
   std::shared_ptr<SessionStream> self_;
   std::atomic<int64_t> last_heard_ns_;
   std::atomic<bool> cut_{false};  // our side broke the stream

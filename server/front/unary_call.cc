@@ -46,6 +46,7 @@ void UnaryCall::Post(engine::Command command) {
 }
 
 void UnaryCall::Fail(const absl::Status& status) {
+  front_.access->Audit(principal(), connection_->peer.address, status);
   FinishWithError(ToGrpcStatus(status, context()));
 }
 

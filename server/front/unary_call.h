@@ -85,7 +85,7 @@ void UnaryCall::Start(const Front& front, std::unique_ptr<UnaryTransport> transp
   call->self_ = call;
   call->connection_->NoteRequest(call->request());
   absl::StatusOr<Command> command =
-      make(HeadFor(front, *call->connection_, call->channel_), call->request());
+      make(HeadFor(front, *call->connection_, call->principal(), call->channel_), call->request());
   if (observer != nullptr) call->observer_ = std::move(*observer);
   if (command.ok()) {
     call->Send(engine::Command(*std::move(command)));

@@ -31,7 +31,7 @@ void WatchCall::Begin() {
     return Proceed();
   }
   engine::Watch watch;
-  watch.head = HeadFor(front_, *connection_, channel_);
+  watch.head = HeadFor(front_, *connection_, principal(), channel_);
   watch.ns = NamespaceOr(message.namespace_(), front_.default_namespace);
   watch.prefix = message.prefix();
   if (!front_.loop->Post({channel_, self_, {std::move(watch)}, connection_->lane}))
@@ -77,6 +77,7 @@ void WatchCall::Proceed() {
   if (writing_ || finished_) return;
   if (end_.has_value()) {
     finished_ = true;
+    front_.access->Audit(principal(), connection_->peer.address, *end_);
     Finish(ToGrpcStatus(*end_, context()));
   } else if (begins_ || !pending_.empty()) {
     begins_ = false;

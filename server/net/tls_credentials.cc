@@ -7,6 +7,12 @@
 namespace holdfast::server {
 namespace {
 
+grpc_ssl_client_certificate_request_type ClientAuthOf(const TlsFiles& files) {
+  if (files.requires_clients()) return GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY;
+  return files.asks_clients() ? GRPC_SSL_REQUEST_CLIENT_CERTIFICATE_AND_VERIFY
+                              : GRPC_SSL_DONT_REQUEST_CLIENT_CERTIFICATE;
+}
+
 // gRPC has this in its C interface only.
 class Reloading final : public grpc::ServerCredentials {
  public:
@@ -14,9 +20,7 @@ class Reloading final : public grpc::ServerCredentials {
       : files_(files),
         credentials_(grpc_ssl_server_credentials_create_with_options(
             grpc_ssl_server_credentials_create_options_using_config_fetcher(
-                files.asks_clients() ? GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY
-                                     : GRPC_SSL_DONT_REQUEST_CLIENT_CERTIFICATE,
-                &Reloading::Fetch, this))) {}
+                ClientAuthOf(files), &Reloading::Fetch, this))) {}
   ~Reloading() override { grpc_server_credentials_release(credentials_); }
 
   void SetAuthMetadataProcessor(

@@ -18,6 +18,7 @@
 #include <memory>
 #include <utility>
 
+#include "server/access/credentials.h"
 #include "src/base/grpc_queue.h"
 
 namespace holdfast::server {
@@ -37,6 +38,7 @@ struct ArrivedCall {
   End end;
   grpc::ByteBuffer request;  // not of a stream in both directions
   Stream stream{&context};
+  Principal principal;  // set under a policy, before the call is handled
 };
 
 using SessionTransport =
@@ -114,6 +116,7 @@ class CallOver : public ServerCall {
   }
 
   grpc::ServerContext& context() { return transport_->context; }
+  const Principal& principal() const { return transport_->principal; }
   const grpc::ByteBuffer& request() const { return transport_->request; }
 
   void SendInitialMetadata() { transport_->stream.SendInitialMetadata(BeginMetadata()); }

@@ -20,7 +20,7 @@ struct ReasonInfo {
   absl::StatusCode code;
 };
 
-constexpr std::array<ReasonInfo, 25> kReasons = {{
+constexpr std::array<ReasonInfo, 27> kReasons = {{
     {"UNSPECIFIED", absl::StatusCode::kUnknown},
     {"INVALID_FIELD", absl::StatusCode::kInvalidArgument},
     {"NOT_OWNER", absl::StatusCode::kFailedPrecondition},
@@ -46,6 +46,8 @@ constexpr std::array<ReasonInfo, 25> kReasons = {{
     {"MODE_MISMATCH", absl::StatusCode::kFailedPrecondition},
     {"STORE_REFUSED", absl::StatusCode::kUnavailable},
     {"TAKEN_OVER", absl::StatusCode::kFailedPrecondition},
+    {"UNAUTHENTICATED", absl::StatusCode::kUnauthenticated},
+    {"PERMISSION_DENIED", absl::StatusCode::kPermissionDenied},
 }};
 static_assert(kReasons.size() == static_cast<size_t>(Reason::kLast) + 1);
 
@@ -73,8 +75,9 @@ absl::Status Fail(Reason reason, absl::string_view field, absl::string_view mess
   return status;
 }
 
-absl::Status FailRetryable(Reason reason, absl::string_view message, absl::Duration retry_after) {
-  absl::Status status = Fail(reason, "", message);
+absl::Status FailRetryable(Reason reason, absl::string_view message, absl::Duration retry_after,
+                           absl::string_view field) {
+  absl::Status status = Fail(reason, field, message);
   status.SetPayload(kRetryUrl, absl::Cord(absl::StrCat(absl::ToInt64Nanoseconds(retry_after))));
   return status;
 }

@@ -41,7 +41,9 @@ enum class Reason {
   kModeMismatch = 22,
   kStoreRefused = 23,
   kTakenOver = 24,
-  kLast = kTakenOver,
+  kUnauthenticated = 25,
+  kPermissionDenied = 26,
+  kLast = kPermissionDenied,
 };
 
 // The status code that goes with a reason; each reason has exactly one.
@@ -54,7 +56,8 @@ absl::string_view ReasonName(Reason reason);
 absl::Status Fail(Reason reason, absl::string_view field, absl::string_view message);
 
 // The same with a hint when to try again.
-absl::Status FailRetryable(Reason reason, absl::string_view message, absl::Duration retry_after);
+absl::Status FailRetryable(Reason reason, absl::string_view message, absl::Duration retry_after,
+                           absl::string_view field = "");
 
 // What Fail attached; kUnspecified, "", nullopt where the status came from elsewhere.
 Reason ReasonOf(const absl::Status& status);

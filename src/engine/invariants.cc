@@ -145,10 +145,55 @@ Fault CheckTelemetry(const Parts& parts) {
   return std::nullopt;
 }
 
+Fault CheckTenants(const Parts& parts) {
+  size_t sessionless = 0;
+  for (const auto& [principal, tenant] : parts.tenants.all()) {
+    size_t sessions = 0, holds = 0, tries = 0, waiters = 0;
+    for (const auto& [id, session] : parts.sessions.all()) {
+      if (session->tenant != tenant.get()) continue;
+      ++sessions;
+      holds += session->holds->size();
+    }
+    for (const auto& [id, waiter] : parts.queue.all()) {
+      if (waiter->tenant != tenant.get()) continue;
+      tries += *waiter->counts_as_hold ? 1 : 0;
+      waiters += *waiter->counts_as_waiter ? 1 : 0;
+    }
+    if (sessions != *tenant->sessions || holds != *tenant->session_holds ||
+        tries != *tenant->tries || waiters != *tenant->waiters) {
+      return absl::StrCat("the usage of ", principal, " is miscounted");
+    }
+    sessionless += *tenant->sessionless_holds;
+  }
+  if (sessionless > parts.sessionless.size()) return "sessionless locks are miscounted";
+  return std::nullopt;
+}
+
+Fault CheckRights(const Parts& parts) {
+  if (parts.turn.policy == nullptr || parts.chores.Has(Chore::Kind::kRevoke)) return std::nullopt;
+  for (const auto& [id, session] : parts.sessions.all()) {
+    if (session->ending) continue;
+    for (const LocalId hold_id : *session->holds) {
+      const Hold& hold = *parts.holds.Find(hold_id);
+      if (hold.lost || hold.partial) continue;
+      if (!parts.turn.Allows(session->principal, Action::kAcquire, hold.key->name)) {
+        return "a hold outlived its right";
+      }
+    }
+  }
+  for (const auto& [id, waiter] : parts.queue.all()) {
+    if (!parts.turn.Allows(waiter->command.head.principal, Action::kAcquire, waiter->key->name)) {
+      return "a waiter outlived its right";
+    }
+  }
+  return std::nullopt;
+}
+
 }  // namespace
 
 Fault FindInconsistency(const Parts& parts) {
-  for (const auto& check : {CheckHolds, CheckKeys, CheckWaiters, CheckSets, CheckTelemetry}) {
+  for (const auto& check : {CheckHolds, CheckKeys, CheckWaiters, CheckSets, CheckTelemetry,
+                            CheckTenants, CheckRights}) {
     if (Fault fault = check(parts)) return fault;
   }
   return std::nullopt;

@@ -13,18 +13,22 @@
 #include "src/engine/core/outbox.h"
 #include "src/engine/core/sessions.h"
 #include "src/engine/core/steps.h"
+#include "src/engine/core/tenants.h"
 #include "src/engine/holding/holds.h"
 #include "src/engine/holding/reclaims.h"
+#include "src/engine/holding/sessionless.h"
 #include "src/engine/holding/watchdog.h"
 #include "src/engine/lifecycle/drain_state.h"
 #include "src/engine/lifecycle/operators.h"
 #include "src/engine/lifecycle/resumes.h"
+#include "src/engine/lifecycle/revocations.h"
 #include "src/engine/lifecycle/session_life.h"
 #include "src/engine/lifecycle/store_health.h"
 #include "src/engine/multikey/sets.h"
 #include "src/engine/observe/inspection.h"
 #include "src/engine/observe/watching.h"
 #include "src/engine/requests/grants.h"
+#include "src/engine/requests/guard.h"
 #include "src/engine/requests/releases.h"
 #include "src/engine/requests/renewals.h"
 #include "src/engine/requests/retries.h"
@@ -51,14 +55,17 @@ struct Parts {
   Keys keys{&turn};
   Agenda agenda;
   Outbox outbox{&turn, &agenda};
-  Sessions sessions{&turn, &timers};
+  Tenants tenants{&turn};
+  Sessions sessions{&turn, &timers, &tenants};
   Announcer announcer{&outbox};
   Steps steps{&turn, &agenda, &outbox, &log};
   Holds holds{&turn, &agenda, &outbox, &timers, &log, &sessions, &announcer, &steps};
   Watchdog watchdog{&turn, &outbox, &timers, &holds};
+  Sessionless sessionless{&turn, &outbox, &timers};
+  Guard guard{&turn, &outbox, &tenants, &sessions, &holds};
   Wakeups wakeups{&turn, &agenda, &outbox, &timers, &keys, &steps};
   Places places{&turn, &agenda, &timers, &keys, &steps};
-  Bounds bounds{&turn, &sessions, &holds};
+  Bounds bounds{&turn, &sessions, &holds, &tenants, &sessionless};
   Queue queue{&turn, &agenda, &outbox, &timers, &log, &sessions, &steps, &holds, &bounds, &places};
   Scheduler scheduler{&turn,  &agenda, &outbox, &timers, &sessions, &keys,   &announcer,
                       &steps, &holds,  &bounds, &places, &queue,    &wakeups};
@@ -73,12 +80,14 @@ struct Parts {
   Renewals renewals{&turn, &outbox, &log, &sessions, &holds, &watchdog, &retries};
   Sets sets{&turn,      &agenda, &outbox,   &timers, &log,     &sessions, &keys,
             &announcer, &holds,  &watchdog, &queue,  &retries, &takes,    &releases};
-  Watching watching{&turn, &outbox, &announcer};
+  Watching watching{&turn, &outbox, &announcer, &tenants};
   Resumes resumes{&turn, &outbox, &sessions, &chores, &holds, &watchdog, &queue, &takes, &sets};
   SessionLife session_life{&turn,  &agenda, &outbox, &sessions, &chores,
                            &holds, &queue,  &sets,   &watching, &resumes};
   Operators operators{&turn,   &agenda, &outbox,   &sessions, &keys,
                       &chores, &holds,  &watchdog, &sets,     &session_life};
+  Revocations revocations{&turn,     &outbox, &tenants, &sessions, &chores,      &holds,
+                          &watchdog, &queue,  &sets,    &watching, &session_life};
   Inspection inspection{&turn, &outbox, &keys, &sessions};
   DrainState drain{&turn,   &outbox, &timers, &sessions, &keys,
                    &chores, &holds,  &queue,  &sets,     &session_life};

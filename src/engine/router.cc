@@ -29,6 +29,7 @@ StoreOperation OperationOf(const Step& step) {
 void Router::Handle(Command&& command, BootTime now) {
   Begin(now);
   Parts& p = parts_;
+  if (!p.guard.Admits(command)) return Finish();
   std::visit(Match{[&](Acquire&& c) { p.takes.Handle(std::move(c)); },
                    [&](AcquireAll&& c) { p.sets.Handle(std::move(c)); },
                    [&](Renew&& c) { p.renewals.Handle(c); },
@@ -49,6 +50,7 @@ void Router::Handle(Command&& command, BootTime now) {
                    [&](ListSessions&& c) { p.operators.Handle(c); },
                    [&](CloseSession&& c) { p.operators.Handle(c); },
                    [&](ForceRelease&& c) { p.operators.Handle(c); },
+                   [&](SetPolicy&& c) { p.revocations.Handle(std::move(c)); },
                    [&](Drain&& c) { p.drain.Handle(c); }},
              std::move(command));
   Finish();
@@ -75,13 +77,20 @@ void Router::OnStoreReply(StoreReply&& reply, BootTime now) {
                                  sent, now);
   std::visit(Match{[&](ForSubscription& f) { p.wakeups.OnSubscribed(f.key, reply); },
                    [&](ForHolders& f) { p.deadlocks.OnHolders(f.key, sent, &reply); },
-                   [&](ForRenewalByHand& f) { p.renewals.OnAnswer(std::move(f), sent, reply); },
+                   [&](ForRenewalByHand& f) {
+                     if (f.hold == 0) p.sessionless.OnRenewal(f.sessionless, reply);
+                     p.renewals.OnAnswer(std::move(f), sent, reply);
+                   },
                    [&](ForCut& f) { p.outbox.ReplyAll(f.callers, LostStatus(f.loss)); },
                    [&](ForResume& f) { p.resumes.OnRenewed(f, sent, reply); },
                    [&](ForDetails& f) { p.resumes.OnDetails(f, reply); },
                    [&](ForInspect& f) { p.inspection.OnReport(f, &reply); },
-                   [&](ForList& f) { p.inspection.OnPage(f.to, &reply); },
-                   [&](ForForce& f) { p.operators.OnForced(f, &reply); },
+                   [&](ForList& f) { p.inspection.OnPage(f, &reply); },
+                   [&](ForForce& f) {
+                     p.sessionless.OnForced(f, reply);
+                     p.operators.OnForced(f, &reply);
+                   },
+                   [&](ForSessionless& f) { p.sessionless.OnChecked(f.hold, reply); },
                    [&](ForWatch& f) { p.watching.OnAnswer(f.channel, reply); }},
              asked->purpose);
   Finish();
@@ -92,6 +101,7 @@ void Router::OnStepAnswered(const Key& key, StoreReply& reply) {
   if (answered.empty()) return;
   const Step& step = answered.front();
   parts_.turn.telemetry.RecordLatency(OperationOf(step), reply, step.sent, parts_.turn.now);
+  if (step.ref.session.empty()) parts_.sessionless.OnStep(step, reply);
   std::visit(Match{[&](const TakeStep&) { parts_.grants.OnAnswer(key, step, &reply); },
                    [&](const ReleaseStep&) { parts_.releases.OnReleased(key, step, reply); },
                    [&](const GiveBackStep&) { parts_.releases.OnGivenBack(key, step, reply); },
@@ -165,6 +175,8 @@ void Router::GoOff(const Timer& timer) {
       return parts_.sets.OnTimer(timer.id);
     case TimerKind::kDrain:
       return parts_.drain.OnTimer();
+    case TimerKind::kSessionless:
+      return parts_.sessionless.OnTimer();
     case TimerKind::kDeadlock:
       return parts_.deadlocks.OnTimer();
   }
@@ -226,6 +238,8 @@ bool Router::DoStep(Chore& chore) {
       return parts_.store_health.ReclaimOneHold(chore);
     case Chore::Kind::kStoreDown:
       return parts_.store_health.FailOneKey(chore);
+    case Chore::Kind::kRevoke:
+      return parts_.revocations.RevokeMore(chore);
     case Chore::Kind::kDrain:
       return parts_.drain.DrainMore(chore);
     case Chore::Kind::kDrainHolds:

@@ -288,6 +288,12 @@ void SimClient::OnError(const Asked& asked, const absl::Status& status) {
     case Reason::kLimitMismatch:
       tally_->mode_refusals++;
       break;
+    case Reason::kPermissionDenied:
+      tally_->denials++;
+      break;
+    case Reason::kLimitReached:
+      tally_->over_quota += FieldOf(status).starts_with("quota.");
+      break;
     default:
       break;
   }

@@ -16,7 +16,7 @@ void Complete(engine::Command& command, uint64_t channel, uint64_t request, Boot
   std::visit(
       [&](auto& body) {
         if constexpr (requires { body.head; }) {
-          body.head = engine::CommandHead{{channel, request}, "sim", received};
+          body.head = engine::CommandHead{{channel, request}, "sim", received, 0, "token"};
         }
       },
       command);
@@ -94,6 +94,12 @@ void SimDaemon::GoOn() {
   link_->set_stopped(false);
   for (Input& input : std::exchange(missed_, {})) Take(std::move(input));
   if (alive()) Take([](engine::Engine&, BootTime) {});
+}
+
+void SimDaemon::SetPolicy(std::shared_ptr<const engine::AccessPolicy> policy) {
+  Take([policy = std::move(policy)](engine::Engine& engine, BootTime now) {
+    engine.Handle(engine::SetPolicy{policy}, now);
+  });
 }
 
 void SimDaemon::Take(Input input) {

@@ -46,6 +46,8 @@ class SimDaemon {
   void Kill();
   void StopFor(Nanos time);
   void GoOn();
+  // Until the next one, or until it is killed.
+  void SetPolicy(std::shared_ptr<const engine::AccessPolicy> policy);
   bool alive() const { return engine_ != nullptr; }
   // Whether it was stopped at some time since then (true time).
   bool StoppedSince(Nanos then) const { return stopped_ || went_on_at_ >= then; }

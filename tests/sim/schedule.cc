@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
+#include "tests/sim/policy.h"
 
 namespace holdfast::sim {
 namespace {
@@ -33,11 +34,27 @@ Schedule::Schedule(uint64_t seed, Tally* tally, bool telling)
     options_.max_holds = 2;
     options_.max_holds_per_session = 1 + seed / 8 % 2;
   }
+  if (seed % 5 == 2) options_.policy = std::make_shared<SimPolicy>();
+  if (seed % 16 == 3) options_.max_sessionless_holds = 1;
   DrawTimes();
   DrawStore();
   DrawDaemons();
   DrawClients();
   if (faulty_) DrawFaults();
+  if (options_.policy != nullptr) DrawPolicyReloads();
+}
+
+// Each daemon has its own file, so they disagree for a while.
+void Schedule::DrawPolicyReloads() {
+  for (int64_t left = world_.Between(1, 4); left > 0; --left) {
+    OnceWhileActing([this] {
+      tally_->reloads++;
+      SimDaemon* const daemon = world_.OneOf(all_daemons_);
+      daemon->SetPolicy(DrawRestrictivePolicy(&world_, world_.OneOf(keys_)));
+      world_.After(world_.Between(0, times_.acting),
+                   [this, daemon] { daemon->SetPolicy(options_.policy); });
+    });
+  }
 }
 
 void Schedule::DrawTimes() {
@@ -207,6 +224,7 @@ void Schedule::Settle() {
   for (SimDaemon* daemon : all_daemons_) {
     if (!daemon->alive()) daemon->Start();
     daemon->GoOn();
+    if (options_.policy != nullptr) daemon->SetPolicy(options_.policy);
   }
   for (const auto& client : clients_) client->Drain();
   const Nanos end = world_.now() + times_.settling();

@@ -59,6 +59,7 @@ class Schedule {
   void DrawDaemons();
   void DrawClients();
   void DrawFaults();
+  void DrawPolicyReloads();
   void DrawFaultsOf(SimDaemon& daemon);
   void OnceWhileActing(World::Action action);
 

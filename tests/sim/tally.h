@@ -13,6 +13,7 @@ struct Tally {
           long_waits = 0, losses = 0, errors = 0, retries = 0, reads = 0, permits = 0,
           mode_refusals = 0, deadlocks = 0, sets = 0, sets_refused = 0, forced = 0, kills = 0,
           stops = 0, restarts = 0, put_back = 0, breaks = 0, refusals = 0;
+  int64_t reloads = 0, denials = 0, over_quota = 0;
   int64_t together = 0;  // looks at which several owners held one key
   int64_t moved_on = 0;  // keys that went from a holder on one daemon to one on another
 };
@@ -41,6 +42,9 @@ inline constexpr TallyRow kTallyRows[] = {
     {"refused for their mode", &Tally::mode_refusals},
     {"losses", &Tally::losses},
     {"taken away", &Tally::forced},
+    {"policy reloads", &Tally::reloads},
+    {"denials", &Tally::denials},
+    {"refused by a quota", &Tally::over_quota},
     {"errors", &Tally::errors},
     {"retries", &Tally::retries},
     {"daemons killed", &Tally::kills},

@@ -103,7 +103,7 @@ EDGES = {
 LAYERS = {
     "src/engine": "api telemetry support records core holding waiting requests multikey observe lifecycle .",
     "src/store/redis": "net protocol scripting failover watch node cluster .",
-    "server": "process config rpc loop net codec standard front metrics admin .",
+    "server": "process config access rpc loop net codec standard front metrics admin .",
     "client/cli": "common process run commands .",
 }
 GENERATED = {"src/store/redis/embedded_scripts.h"}

@@ -35,6 +35,7 @@ json SessionJson(const v1::SessionInfo& session) {
   return {{"session_id", session.session_id()},
           {"client_name", session.client_name()},
           {"principal", session.principal()},
+          {"credential", session.credential()},
           {"peer", session.peer()},
           {"age_ms", WholeMillis(session.age())},
           {"since_last_ping_ms", WholeMillis(session.since_last_ping())},
@@ -98,7 +99,7 @@ std::string TextOf(const std::string& key, const v1::ForceReleaseResponse& answe
 
 int Execute(const GlobalOptions& global, const CheckTokenOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls);
+  const auto channel = client::Connect(global.address, global.tls, global.auth);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::CheckTokenRequest request;
   request.set_namespace_(global.ns);
@@ -122,7 +123,7 @@ int Execute(const GlobalOptions& global, const CheckTokenOptions& options) {
 
 int Execute(const GlobalOptions& global, const SessionsOptions& /*options*/) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls);
+  const auto channel = client::Connect(global.address, global.tls, global.auth);
   if (!channel.ok()) return report.Failure(channel.status());
   const absl::Status status =
       client::Client(*channel).ListSessions([&](const v1::SessionInfo& session) {
@@ -133,7 +134,7 @@ int Execute(const GlobalOptions& global, const SessionsOptions& /*options*/) {
 
 int Execute(const GlobalOptions& global, const CloseSessionOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls);
+  const auto channel = client::Connect(global.address, global.tls, global.auth);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::CloseSessionRequest request;
   request.set_session_id(options.session_id);
@@ -157,7 +158,7 @@ int Execute(const GlobalOptions& global, const CloseSessionOptions& options) {
 
 int Execute(const GlobalOptions& global, const DrainOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls);
+  const auto channel = client::Connect(global.address, global.tls, global.auth);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::DrainRequest request;
   request.set_note(options.note);
@@ -171,7 +172,7 @@ int Execute(const GlobalOptions& global, const DrainOptions& options) {
 
 int Execute(const GlobalOptions& global, const ForceReleaseOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls);
+  const auto channel = client::Connect(global.address, global.tls, global.auth);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::ForceReleaseRequest request;
   request.set_namespace_(global.ns);

@@ -15,7 +15,7 @@ namespace holdfast::cli {
 
 int Execute(const GlobalOptions& global, const BenchOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls);
+  const auto channel = client::Connect(global.address, global.tls, global.auth);
   if (!channel.ok()) return report.Failure(channel.status());
   const auto figures = PairLoad(*channel, global.ns).Run(absl::Seconds(options.seconds));
   if (!figures.ok()) return report.Failure(figures.status());

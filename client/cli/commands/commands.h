@@ -15,6 +15,7 @@ int Execute(const GlobalOptions& global, const InspectOptions& options);
 int Execute(const GlobalOptions& global, const ListOptions& options);
 int Execute(const GlobalOptions& global, const WatchOptions& options);
 int Execute(const GlobalOptions& global, const PingOptions& options);
+int Execute(const GlobalOptions& global, const WhoAmIOptions& options);
 int Execute(const GlobalOptions& global, const BenchOptions& options);
 int Execute(const GlobalOptions& global, const CheckTokenOptions& options);
 int Execute(const GlobalOptions& global, const SessionsOptions& options);

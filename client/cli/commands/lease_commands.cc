@@ -43,7 +43,8 @@ std::string CommandLineOf(const std::string& command, const GlobalOptions& globa
       {" --tls-ca=", tls.ca},
       {" --tls-cert=", tls.cert},
       {" --tls-key=", tls.key},
-      {" --tls-server-name=", tls.server_name}};
+      {" --tls-server-name=", tls.server_name},
+      {" --auth-token-file=", global.auth.token_file}};
   for (const auto& [option, value] : files) {
     if (!value.empty()) absl::StrAppend(&line, option, Quote(value));
   }
@@ -97,7 +98,7 @@ void AnswerGrants(const Report& report, const GlobalOptions& global,
 
 int Execute(const GlobalOptions& global, const AcquireOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls);
+  const auto channel = client::Connect(global.address, global.tls, global.auth);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::AcquireRequest request;
   request.set_namespace_(global.ns);
@@ -123,7 +124,7 @@ int Execute(const GlobalOptions& global, const AcquireOptions& options) {
 
 int Execute(const GlobalOptions& global, const RenewOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls);
+  const auto channel = client::Connect(global.address, global.tls, global.auth);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::RenewRequest request;
   request.set_namespace_(global.ns);
@@ -152,7 +153,7 @@ int Execute(const GlobalOptions& global, const RenewOptions& options) {
 
 int Execute(const GlobalOptions& global, const ReleaseOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls);
+  const auto channel = client::Connect(global.address, global.tls, global.auth);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::ReleaseRequest request;
   request.set_namespace_(global.ns);

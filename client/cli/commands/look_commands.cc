@@ -99,7 +99,7 @@ absl::Status WhyNotServing(client::Client& client) {
 
 int Execute(const GlobalOptions& global, const InspectOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls);
+  const auto channel = client::Connect(global.address, global.tls, global.auth);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::InspectRequest request;
   request.set_namespace_(global.ns);
@@ -116,7 +116,7 @@ int Execute(const GlobalOptions& global, const InspectOptions& options) {
 
 int Execute(const GlobalOptions& global, const ListOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls);
+  const auto channel = client::Connect(global.address, global.tls, global.auth);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::ListRequest request;
   request.set_namespace_(global.ns);
@@ -128,7 +128,7 @@ int Execute(const GlobalOptions& global, const ListOptions& options) {
 
 int Execute(const GlobalOptions& global, const PingOptions& /*options*/) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls);
+  const auto channel = client::Connect(global.address, global.tls, global.auth);
   if (!channel.ok()) return report.Failure(channel.status());
   client::Client client(*channel);
   const MachineClock clock;
@@ -144,6 +144,9 @@ int Execute(const GlobalOptions& global, const PingOptions& /*options*/) {
     why = WhyNotServing(client);
     // It may have begun to serve in between.
     if (why.ok()) why = absl::UnknownError("the daemon said that it cannot serve: try again");
+    if (ExitCodeOf(why) == kExitDenied) {
+      why = absl::UnknownError("the policy does not let you ask why; see the daemon's log");
+    }
   }
   const std::string trouble = why.ok() ? "" : Explain(why, global);
   json object = {{"address", global.address},

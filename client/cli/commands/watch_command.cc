@@ -73,7 +73,7 @@ std::string TextOf(const v1::WatchEvent& event) {
 
 int Execute(const GlobalOptions& global, const WatchOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls);
+  const auto channel = client::Connect(global.address, global.tls, global.auth);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::WatchRequest request;
   request.set_namespace_(global.ns);

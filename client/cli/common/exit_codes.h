@@ -8,6 +8,7 @@ namespace holdfast::cli {
 inline constexpr int kExitOk = 0;
 inline constexpr int kExitUsage = 64;        // EX_USAGE: wrong usage
 inline constexpr int kExitUnavailable = 69;  // EX_UNAVAILABLE: no daemon, or it cannot serve now
+inline constexpr int kExitDenied = 77;       // EX_NOPERM: the daemon's policy denies it
 inline constexpr int kExitConflict = 124;    // the lock is busy, or the wait ran out
 inline constexpr int kExitLost = 125;        // the lock was lost
 inline constexpr int kExitCannotRun = 126;   // the command is there but cannot be run

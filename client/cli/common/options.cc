@@ -36,7 +36,7 @@ constexpr char kFooter[] =
     "\n"
     "Exit codes of run: the command's own (128+N after signal N); 124 lock busy or wait timed\n"
     "out; 125 lock lost; 126 command not executable; 127 command not found; 69 daemon\n"
-    "unavailable; 64 usage error.";
+    "unavailable; 77 denied by the policy; 64 usage error.";
 
 constexpr char kRunFooter[] =
     "The command receives HOLDFAST_TOKEN (the fencing token), HOLDFAST_KEY and HOLDFAST_OWNER\n"
@@ -172,6 +172,15 @@ void DefineGlobal(CLI::App* app, GlobalOptions* to) {
   tls("--tls-server-name", &to->tls.server_name,
       "name expected in the daemon's certificate (default: the host)")
       ->type_name("NAME");
+  app->add_option(
+         "--auth-token", to->auth.token,
+         "bearer token; prefer the variable or a file, because other users can see arguments")
+      ->type_name("TOKEN")
+      ->envname("HOLDFAST_AUTH_TOKEN");
+  app->add_option("--auth-token-file", to->auth.token_file,
+                  "file with the bearer token, read for each call; overrides --auth-token")
+      ->type_name("FILE")
+      ->envname("HOLDFAST_AUTH_TOKEN_FILE");
   app->add_option("--namespace", to->ns, "key namespace (default: the daemon's)")
       ->type_name("NAME")
       ->envname("HOLDFAST_NAMESPACE")
@@ -381,12 +390,14 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   CLI::App* const drain_app = command("drain", "shut the daemon down gracefully");
   DefineDrain(drain_app, &drain);
   CLI::App* const ping_app = command("ping", "check that the daemon can grant locks");
+  CLI::App* const whoami_app = command("whoami", "show your identity, rights and quotas");
   CLI::App* const bench_app = command("bench", "measure lock latency and throughput");
   DefineBench(bench_app, &bench);
 
   const std::vector<std::string> names = CommandNames(app);
-  const std::string chosen = FirstWord(arguments, {"--address", "--namespace", "--tls-ca",
-                                                   "--tls-cert", "--tls-key", "--tls-server-name"});
+  const std::string chosen =
+      FirstWord(arguments, {"--address", "--namespace", "--tls-ca", "--tls-cert", "--tls-key",
+                            "--tls-server-name", "--auth-token", "--auth-token-file"});
   if (!chosen.empty() && chosen != "--" &&
       std::find(names.begin(), names.end(), chosen) == names.end()) {
     return Complain(err, UnknownCommand(chosen, names), "");
@@ -423,6 +434,7 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   if (list_app->parsed()) line.command = std::move(list);
   if (watch_app->parsed()) line.command = std::move(watch);
   if (ping_app->parsed()) line.command = PingOptions();
+  if (whoami_app->parsed()) line.command = WhoAmIOptions();
   if (check_token_app->parsed()) line.command = std::move(check_token);
   if (sessions_app->parsed()) line.command = SessionsOptions();
   if (close_session_app->parsed()) line.command = std::move(close_session);

@@ -21,6 +21,7 @@ struct GlobalOptions {
   std::string program = "holdfast";  // as it was called, for lines that people copy
   std::string address;               // where the daemon is
   client::TlsOptions tls;
+  client::AuthOptions auth;
   std::string ns;  // empty: the daemon's default namespace
   bool json = false;
 };
@@ -87,6 +88,8 @@ struct WatchOptions {
 
 struct PingOptions {};
 
+struct WhoAmIOptions {};
+
 struct BenchOptions {
   int seconds = 5;
 };
@@ -118,8 +121,9 @@ struct DrainOptions {
 struct CommandLine {
   GlobalOptions global;
   std::variant<RunOptions, AcquireOptions, RenewOptions, ReleaseOptions, InspectOptions,
-               ListOptions, WatchOptions, PingOptions, CheckTokenOptions, SessionsOptions,
-               CloseSessionOptions, ForceReleaseOptions, DrainOptions, BenchOptions>
+               ListOptions, WatchOptions, PingOptions, WhoAmIOptions, CheckTokenOptions,
+               SessionsOptions, CloseSessionOptions, ForceReleaseOptions, DrainOptions,
+               BenchOptions>
       command;
 };
 

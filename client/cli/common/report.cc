@@ -46,10 +46,12 @@ std::string DescribeCycle(const std::string& key, const v1::AcquireResponse& ans
   std::string text = absl::StrCat(key, " would never be free, because these wait for each other: ");
   for (int i = 0; i < steps; ++i) {
     const v1::CycleStep& step = answer.cycle(i);
+    const std::string& holder = answer.cycle((i + 1) % steps).owner_fingerprint();
     absl::StrAppend(&text, i == 0 ? step.owner_fingerprint() : ", which",
                     step.note().empty() ? "" : absl::StrCat(" (", Plain(step.note()), ")"),
-                    " waits for ", step.key(), ", held by ",
-                    answer.cycle((i + 1) % steps).owner_fingerprint());
+                    " waits for ",
+                    step.key().empty() ? "a key that you may not inspect" : step.key(),
+                    ", held by ", holder.empty() ? "another owner" : holder);
   }
   return absl::StrCat(text,
                       ". Give back what you hold and try again, and take keys in the same "
@@ -114,6 +116,9 @@ void Report::Busy(const std::string& key, const v1::AcquireResponse& answer) con
   if (answer.reason() == v1::NOT_ACQUIRED_REASON_DEADLOCK) {
     object["cycle"] = CycleOf(answer);
     text = DescribeCycle(key, answer);
+  } else if (answer.holders_hidden()) {
+    object["holders_hidden"] = true;
+    absl::StrAppend(&text, "; the policy does not let you see who holds it");
   } else if (answer.holders().empty()) {
     absl::StrAppend(&text, ": nobody holds it, but it is kept back for a while (--at-least)");
   }
@@ -151,6 +156,12 @@ std::string Explain(const absl::Status& status, const GlobalOptions& global) {
       return absl::StrCat("the daemon at ", address, " grants no locks yet: ", words, ".", later);
     case Reason::kDraining:
       return absl::StrCat("the daemon at ", address, " says: ", words, ".", later);
+    case Reason::kUnauthenticated:
+      return absl::StrCat(words,
+                          ". Set a valid token with --auth-token-file or HOLDFAST_AUTH_TOKEN, or a "
+                          "client certificate with --tls-cert.");
+    case Reason::kPermissionDenied:
+      return absl::StrCat(words, ". `holdfast whoami` shows your identity and rights.");
     case Reason::kNotOwner:
       return absl::StrCat(words, ". `holdfast inspect KEY` shows who holds it.");
     case Reason::kLeaseExpired:
@@ -178,6 +189,9 @@ int ExitCodeOf(const absl::Status& status) {
     case Reason::kSessionExpired:
     case Reason::kSessionClosed:
       return kExitLost;
+    case Reason::kUnauthenticated:
+    case Reason::kPermissionDenied:
+      return kExitDenied;
     default:
       return kExitUnavailable;
   }

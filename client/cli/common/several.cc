@@ -20,6 +20,7 @@ Taken ToTaken(v1::AcquireAllResponse answer) {
   taken.refusal.set_outcome(answer.outcome());
   taken.refusal.set_reason(answer.reason());
   taken.refusal.set_queue_length(answer.queue_length());
+  taken.refusal.set_holders_hidden(answer.holders_hidden());
   taken.refusal.mutable_holders()->Swap(answer.mutable_holders());
   taken.refusal.mutable_cycle()->Swap(answer.mutable_cycle());
   return taken;

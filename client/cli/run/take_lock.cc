@@ -205,7 +205,7 @@ absl::StatusOr<Contact> Reach(const GlobalOptions& global, const client::Session
   int broken = 0;
   for (bool first = !again;; first = false) {
     if (!first) pause.WaitUntil(std::min(clock.Now() + backoff->Next(), limit));
-    auto channel = client::Connect(global.address, global.tls);
+    auto channel = client::Connect(global.address, global.tls, global.auth);
     if (!channel.ok()) return channel.status();
     auto session = Session::Open(*channel, options);
     if (session.ok()) return Contact{*std::move(channel), *std::move(session)};
@@ -230,7 +230,9 @@ void TakeLock(const GlobalOptions& global, const RunOptions& options, client::Bo
   session_options.ttl = TtlFor(options);
   session_options.patience = kPatience;
   session_options.reconnect_grace = options.reconnect_grace;
-  session_options.reconnect = [&global] { return client::Connect(global.address, global.tls); };
+  session_options.reconnect = [&global] {
+    return client::Connect(global.address, global.tls, global.auth);
+  };
   session_options.on_event = [wake, report = Report(global)](const client::SessionEvent& event) {
     Tell(report, event);
     wake->Wake();

@@ -20,6 +20,7 @@
 #include "src/base/clock.h"
 #include "src/base/names.h"
 #include "src/base/store_types.h"
+#include "src/engine/api/access.h"
 #include "src/engine/api/history_event.h"
 
 namespace holdfast::engine {
@@ -32,12 +33,15 @@ struct ReplyTo {
 // What each command carries.
 struct CommandHead {
   ReplyTo reply_to;
-  // Who asks, as authenticated by the server; policy comes later.
+  // Who asks, as authenticated by the server. Empty: the daemon itself, which no policy restricts.
   SharedText principal;
   // When the daemon received the request: `waited` and `wait` count from here.
   BootTime received;
   // Over which it came: bounds for all are shared out among connections.
   uint64_t connection = 0;
+  // What identified the principal (AccessPolicy::Accepts). The commands of a session's stream may
+  // leave it out: it was checked when the session opened, and is checked again at each reload.
+  SharedText credential = {};
 };
 
 struct Grant {
@@ -266,10 +270,15 @@ struct Drain {
   absl::Duration limit;
 };
 
+// Replaces EngineOptions::policy, and revokes what the new one does not allow. No response.
+struct SetPolicy {
+  std::shared_ptr<const AccessPolicy> policy;
+};
+
 using Command =
     std::variant<OpenSession, Resumed, ConfirmResume, Acquire, AcquireAll, Renew, Release, Undo,
                  Feed, Cancel, LostAck, Ping, Inspect, List, Watch, ListSessions, CloseSession,
-                 ForceRelease, ChannelClosed, SlowReader, Drain>;
+                 ForceRelease, ChannelClosed, SlowReader, Drain, SetPolicy>;
 
 // ---- Events ---------------------------------------------------------------
 
@@ -288,6 +297,7 @@ struct NotAcquired {
   uint32_t queue_length = 0;
   std::vector<CycleStep>
       cycle;  // kDeadlock: the refused one first; the last one waits for a key of his
+  bool holders_hidden = false;  // the caller may not inspect the key
 };
 
 // One for each key, in the request's order. Each has a `waited` and lease of its own.
@@ -365,6 +375,7 @@ struct SessionState {
   uint32_t waiting = 0;
   bool connected = false;  // false: its stream broke, its ttl is being waited for
   bool closing = false;    // an operator closed it, and its holds are not over yet
+  SharedText credential = {};
 };
 
 struct SessionsAnswer {

@@ -3,12 +3,14 @@
 // What an engine can be told at its start.
 #pragma once
 
+#include <memory>
 #include <string>
 #include <vector>
 
 #include "absl/time/time.h"
 #include "src/base/limits.h"
 #include "src/base/names.h"
+#include "src/engine/api/access.h"
 
 namespace holdfast::engine {
 
@@ -41,6 +43,10 @@ struct EngineOptions {
   size_t max_waiters_per_session = limits::kDefaultMaxWaitersPerSession;
   size_t max_holds = limits::kDefaultMaxHolds;
   size_t max_holds_per_session = limits::kDefaultMaxHoldsPerSession;
+  // Sessionless locks that this daemon has granted and that are not over.
+  size_t max_sessionless_holds = limits::kDefaultMaxHolds;
+  // The first policy; see SetPolicy. Null: everything is allowed, and there are no quotas.
+  std::shared_ptr<const AccessPolicy> policy;
   // How many timers, and how many steps of unfinished work, are done from one Advance to the next.
   // At least 1.
   size_t steps_per_turn = limits::kStepsPerTurn;

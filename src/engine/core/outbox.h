@@ -36,7 +36,7 @@ struct ForRenewalByHand {
   Callers callers;
   SharedText log_key;
   bool reclaims = false;
-  HoldRef sessionless = {};  // for the history
+  HoldRef sessionless = {};  // if `hold` is 0
 };
 struct ForCut {  // of what a renewal had won for a lost hold; then the callers are told of the loss
   Callers callers;
@@ -54,19 +54,25 @@ struct ForInspect {
 };
 struct ForList {
   ReplyTo to;
+  SharedText principal;
 };
 struct ForForce {
   ReplyTo to;
   KeyName name;
   bool immediate = false;
+  SharedText principal = {};
 };
 struct ForWatch {
   uint64_t channel = 0;
 };
 
+struct ForSessionless {  // whether the lock is still held
+  HoldRef hold;
+};
+
 struct InFlight {
   std::variant<ForSubscription, ForHolders, ForRenewalByHand, ForCut, ForResume, ForDetails,
-               ForInspect, ForList, ForForce, ForWatch>
+               ForInspect, ForList, ForForce, ForWatch, ForSessionless>
       purpose;
   BootTime sent;
 };

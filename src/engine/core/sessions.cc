@@ -33,6 +33,9 @@ const Session& Sessions::Open(OpenSession command) {
   session.connection = command.head.connection;
   session.channel = command.head.reply_to.channel;
   session.principal = std::move(command.head.principal);
+  session.credential = std::move(command.head.credential);
+  session.tenant = tenants_.Of(session.principal);
+  if (session.tenant != nullptr) ++session.tenant->sessions.mine();
   session.client_name = command.client_name;
   session.peer = std::move(command.peer);
   session.ttl = command.ttl.value_or(limits::kDefaultTtl);
@@ -135,6 +138,7 @@ void Sessions::Attach(const Session& session, const OpenSession& command) {
   if (mine.channel != 0) by_channel_.erase(mine.channel);
   mine.channel = command.head.reply_to.channel;
   mine.peer = command.peer;
+  mine.credential = command.head.credential;
   mine.last_ping = std::max(mine.last_ping, command.head.received);
   mine.resumed = true;
   mine.epoch = TentativeEpoch(command.earlier_epoch);
@@ -167,6 +171,7 @@ void Sessions::Forget(const Session& session) {
     by_name_.erase(named);
   }
   order_.erase(session.id);
+  if (session.tenant != nullptr) --session.tenant->sessions.mine();
   last_found_ = nullptr;
   sessions_.erase(session.id);
 }

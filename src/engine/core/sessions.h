@@ -13,6 +13,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "src/engine/api/commands.h"
+#include "src/engine/core/tenants.h"
 #include "src/engine/records/session.h"
 #include "src/engine/support/owned.h"
 #include "src/engine/support/shares.h"
@@ -23,7 +24,8 @@ namespace holdfast::engine {
 
 class Sessions {
  public:
-  Sessions(Turn* turn, Timers* timers) : turn_(*turn), timers_(*timers) {}
+  Sessions(Turn* turn, Timers* timers, Tenants* tenants)
+      : turn_(*turn), timers_(*timers), tenants_(*tenants) {}
 
   // Of a valid command.
   const Session& Open(OpenSession command);
@@ -72,6 +74,7 @@ class Sessions {
  private:
   Turn& turn_;
   Timers& timers_;
+  Tenants& tenants_;
   absl::flat_hash_map<LocalId, std::unique_ptr<Session>> sessions_;
   // What follows from one input asks for the same one many times.
   mutable const Session* last_found_ = nullptr;

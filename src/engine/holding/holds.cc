@@ -104,6 +104,7 @@ Hold& Holds::Add(const Waiter& waiter, const HoldRef& asked, const Granted& gran
   by_name_.insert(&hold);
   session.holds.mine().Append(hold.id);
   sessions_.held.mine().Add(session.connection);
+  if (session.tenant != nullptr) ++session.tenant->session_holds.mine();
   waiter.key->holds.mine().push_back(&hold);
   holds_.Add(hold.id, std::move(owned));
   return hold;
@@ -246,6 +247,7 @@ void Holds::Drop(const Hold& hold) {
   key.holds.mine().erase(&hold);
   session.holds.mine().erase(hold.id);
   sessions_.held.mine().Remove(session.connection);
+  if (session.tenant != nullptr) --session.tenant->session_holds.mine();
   if (session.closing) agenda_.NoteSessionMayEnd(session.id);
   for (const SharedText& log_key : hold.terms->commands) log_.Unpin(log_key, turn_.now);
   timers_.Disarm({TimerKind::kHold, hold.id, hold.session->id}, hold.renewal->timer_at);

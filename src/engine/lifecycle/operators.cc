@@ -23,7 +23,8 @@ SessionState Operators::StateOf(const Session& session) const {
           .holds = static_cast<uint32_t>(session.holds->size()),
           .waiting = static_cast<uint32_t>(session.waiters->size()),
           .connected = session.channel != 0,
-          .closing = session.closing};
+          .closing = session.closing,
+          .credential = session.credential};
 }
 
 void Operators::Handle(const ListSessions& command) {
@@ -83,7 +84,7 @@ bool Operators::CloseMore(Chore& chore) {
   CloseSessionAnswer answer;
   answer.holds = chore.holds;
   answer.over_within = std::max(chore.over - turn_.now, absl::ZeroDuration());
-  outbox_.Reply(chore.caller.to, answer);
+  if (chore.caller.to.channel != 0) outbox_.Reply(chore.caller.to, answer);  // 0: a revocation
   return false;
 }
 
@@ -98,8 +99,9 @@ void Operators::Handle(const ForceRelease& command) {
                                               .note = command.note,
                                               .actor = command.head.principal};
   // Before a hold of ours is given back, so that the answer counts it.
-  outbox_.Ask(ForceOp{command.name, command.hold_id, command.immediate},
-              ForForce{command.head.reply_to, command.name, command.immediate});
+  outbox_.Ask(
+      ForceOp{command.name, command.hold_id, command.immediate},
+      ForForce{command.head.reply_to, command.name, command.immediate, command.head.principal});
   TakeAway(command.name, command.hold_id, command.immediate);
   if (command.immediate) sets_.NoteTakenAway(command.name, command.hold_id);
 }
@@ -134,6 +136,7 @@ void Operators::OnForced(const ForForce& asked, StoreReply* reply) {
     for (const HolderState& holder : forced->holders) {
       if (!holder.hold_id.empty()) TakeAway(asked.name, holder.hold_id, asked.immediate);
     }
+    if (!turn_.Allows(asked.principal, Action::kInspect, asked.name)) forced->holders.clear();
     const bool overlap = asked.immediate && forced->holds > 0;
     return outbox_.Reply(asked.to, ForceAnswer{std::move(*forced), overlap});
   }

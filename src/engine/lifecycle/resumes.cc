@@ -41,6 +41,7 @@ std::unique_ptr<Waiter> WaiterFor(const Session& session, const KnownHold& known
                                   Turn& turn) {
   auto waiter = std::make_unique<Waiter>();
   waiter->command.head.connection = session.connection;
+  waiter->command.head.principal = session.principal;
   waiter->command.name = known.name;
   waiter->command.owner = known.owner;
   waiter->command.session_id = session.session_id;
@@ -130,15 +131,22 @@ void Resumes::AskForAll(const Session& session, std::vector<KnownHold> known, Bo
 void Resumes::Ask(const Session& session, KnownHold known) {
   const Hold* const hold = holds_.Named(known.hold_id);
   const LossReason remembered = RememberedLoss(session, known.hold_id);
+  const bool allowed = turn_.Allows(session.principal, Action::kAcquire, known.name);
   if (hold != nullptr) {
     const bool is_its = hold->session == &session && hold->owner == known.owner &&
                         hold->key->name == known.name && !hold->partial;
     if (!is_its) return NoteLost(session, known, remembered);
     outbox_.NoteTold(*hold, session.channel);
+    if (!allowed && !hold->lost && !hold->being_released()) {
+      holds_.Lose(*hold, LossReason::kForced, /*gone=*/false);
+      watchdog_.Revoke(*hold);
+    }
     if (hold->lost) return NoteLost(session, known, hold->loss);
     if (hold->being_released()) return NoteLost(session, known, remembered);
   } else if (IsRevocation(remembered) || session.closing) {
     return NoteLost(session, known, session.closing ? LossReason::kSessionClosed : remembered);
+  } else if (!allowed) {
+    return NoteLost(session, known, LossReason::kForced);  // it is not taken over, so it runs out
   }
   const uint64_t question = ++last_question_;
   if (hold != nullptr) {

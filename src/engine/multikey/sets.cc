@@ -26,8 +26,7 @@ void Sets::Handle(AcquireAll command) {
   set.callers = {caller};
   const uint64_t digest = command.command_id.empty() ? 0 : DigestOf(command);  // as it was sent
   if (!command.command_id.empty() && WasRunBefore(&command, on_stream, &set)) return;
-  const bool too_late = turn_.draining && !set.replay_only;
-  if (too_late) return outbox_.RefuseAcquire(command.ns, caller.to, Turn::Draining());
+  if (!set.replay_only && !takes_.Admit(command.head, command.ns, command.keys.size())) return;
   AppendTraceparent(command.traceparent, command.note);
   set.id = turn_.NewRecordId();
   if (!set.log_key.empty()) log_.Begin(set.log_key, digest, UnderWay{.set = set.id});
@@ -50,8 +49,9 @@ void Sets::Handle(AcquireAll command) {
 
 bool Sets::WasRunBefore(AcquireAll* command, bool on_stream, AcquireSet* set) {
   const Caller& caller = set->callers[0];
-  set->command_key = CommandLog::SetKey(ScopeOf(command->session_id, command->owner, on_stream),
-                                        command->ns, command->command_id);
+  set->command_key = CommandLog::SetKey(
+      retries_.ScopeOf(command->head, command->session_id, command->owner, on_stream), command->ns,
+      command->command_id);
   const Retries::Earlier earlier =
       retries_.OfAcquire(set->command_key, DigestOf(*command), caller, command->session_id.empty(),
                          !command->owner.empty());

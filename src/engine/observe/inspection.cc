@@ -44,7 +44,7 @@ void Inspection::Handle(List command) {
   if (valid.ok() && !turn_.store_up) valid = StatusOf(turn_.store_down, kOfAQuestion);
   if (!valid.ok()) return outbox_.Reply(command.head.reply_to, valid);
   outbox_.Ask(ListOp{std::move(command.ns), std::move(command.prefix), std::move(command.cursor)},
-              ForList{command.head.reply_to});
+              ForList{command.head.reply_to, command.head.principal});
 }
 
 InspectAnswer Inspection::WithLocalDetails(KeyReport report) const {
@@ -81,12 +81,16 @@ void Inspection::OnReport(const ForInspect& asked, StoreReply* reply) {
   outbox_.Reply(to, std::move(answer));
 }
 
-void Inspection::OnPage(ReplyTo to, StoreReply* reply) {
+void Inspection::OnPage(const ForList& asked, StoreReply* reply) {
+  const ReplyTo to = asked.to;
   auto* page = std::get_if<ListPage>(&reply->result);
   if (page == nullptr) return ReplyFailure(to, *reply);
   ListAnswer answer;
   answer.next_cursor = std::move(page->next_cursor);
-  for (KeyReport& report : page->keys) answer.keys.push_back(WithLocalDetails(std::move(report)));
+  for (KeyReport& report : page->keys) {
+    if (!turn_.Allows(asked.principal, Action::kInspect, report.name)) continue;
+    answer.keys.push_back(WithLocalDetails(std::move(report)));
+  }
   outbox_.Reply(to, std::move(answer));
 }
 

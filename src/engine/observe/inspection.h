@@ -21,7 +21,7 @@ class Inspection {
   void Handle(Inspect command);
   void Handle(List command);
   void OnReport(const ForInspect& asked, StoreReply* reply);
-  void OnPage(ReplyTo to, StoreReply* reply);
+  void OnPage(const ForList& asked, StoreReply* reply);
 
  private:
   // Adds the queue length and the holders' clients.

@@ -18,6 +18,8 @@ namespace holdfast::engine {
 struct Watcher {
   ReplyTo to;
   uint64_t connection = 0;
+  SharedText principal = {};
+  SharedText credential = {};
   std::string ns;
   std::string prefix;
   bool began = false;    // it was told that from now on it hears everything

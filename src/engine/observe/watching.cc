@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/engine/observe/watching.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -16,6 +17,7 @@ void Watching::Handle(engine::Watch command) {
   const uint64_t connection = command.head.connection;
   absl::Status valid = Validate(command);
   if (valid.ok() && !turn_.store_up) valid = turn_.StoreUnreachable();
+  if (valid.ok()) valid = CheckQuota(command.head.principal);
   if (valid.ok() && watches_.size() >= limits::kMaxWatchers) {
     valid = Fail(Reason::kLimitReached, "watchers",
                  absl::StrCat("this daemon has ", limits::kMaxWatchers,
@@ -30,11 +32,40 @@ void Watching::Handle(engine::Watch command) {
   if (!valid.ok()) return outbox_.Reply(reply_to, valid);
   Watcher watcher{.to = reply_to,
                   .connection = connection,
+                  .principal = command.head.principal,
+                  .credential = command.head.credential,
                   .ns = std::move(command.ns),
                   .prefix = std::move(command.prefix)};
   Ask(watcher);
   watches_.Add(std::move(watcher));
   announcer_.set_watched_here(true);
+}
+
+absl::Status Watching::CheckQuota(const SharedText& principal) {
+  const Tenant* const tenant = tenants_.Of(principal);
+  if (tenant == nullptr) return absl::OkStatus();
+  const auto used = static_cast<size_t>(std::ranges::count_if(
+      watches_.All(), [&](const Watcher* watcher) { return watcher->principal == principal; }));
+  return used < tenant->quotas.watches ? absl::OkStatus() : tenant->Exceeded(kWatchesQuota);
+}
+
+void Watching::EndRevoked() {
+  std::vector<std::pair<uint64_t, absl::Status>> ended;
+  for (const Watcher* watcher : watches_.All()) {
+    const SharedText& principal = watcher->principal;
+    if (!turn_.Restricts(principal)) continue;
+    const KeyName prefix{watcher->ns, watcher->prefix};
+    if (!turn_.policy->Accepts(principal, watcher->credential)) {
+      ended.emplace_back(watcher->to.channel, CredentialRevoked(principal));
+    } else if (!turn_.policy->AllowsSome(principal, Action::kWatch, prefix)) {
+      ended.emplace_back(watcher->to.channel,
+                         Denied(principal, watcher->credential, Action::kWatch, prefix));
+    }
+  }
+  for (auto& [channel, why] : ended) {
+    outbox_.Send(channel, EndStream{std::move(why)});
+    OnChannelClosed(channel);
+  }
 }
 
 void Watching::Ask(Watcher& watcher) {
@@ -73,7 +104,8 @@ void Watching::OnNews(const StoreEvent& event) {
   const std::shared_ptr<const KeyNews> news = watches_.Judge(event.news);
   if (news == nullptr) return;
   for (Watcher* watcher : watches_.All()) {
-    if (watcher->began && watcher->Cares(news->name)) {
+    if (watcher->began && watcher->Cares(news->name) &&
+        turn_.Allows(watcher->principal, Action::kWatch, news->name)) {
       outbox_.Send(watcher->to.channel, Watched{news});
     }
   }

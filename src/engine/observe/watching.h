@@ -8,6 +8,7 @@
 #include "src/engine/api/commands.h"
 #include "src/engine/core/announcer.h"
 #include "src/engine/core/outbox.h"
+#include "src/engine/core/tenants.h"
 #include "src/engine/observe/watches.h"
 #include "src/engine/support/turn.h"
 
@@ -15,8 +16,8 @@ namespace holdfast::engine {
 
 class Watching {
  public:
-  Watching(const Turn* turn, Outbox* outbox, Announcer* announcer)
-      : turn_(*turn), outbox_(*outbox), announcer_(*announcer) {}
+  Watching(const Turn* turn, Outbox* outbox, Announcer* announcer, Tenants* tenants)
+      : turn_(*turn), outbox_(*outbox), announcer_(*announcer), tenants_(*tenants) {}
 
   void Handle(engine::Watch command);
   void OnAnswer(uint64_t channel, const StoreReply& reply);
@@ -26,13 +27,17 @@ class Watching {
   // The store is gone, and back.
   void Suspend();
   void Resume();
+  // Ends the watches that a new policy does not allow at all.
+  void EndRevoked();
 
  private:
   void Ask(Watcher& watcher);
+  absl::Status CheckQuota(const SharedText& principal);
 
   const Turn& turn_;
   Outbox& outbox_;
   Announcer& announcer_;
+  Tenants& tenants_;
   Watches watches_;
 };
 

@@ -16,6 +16,7 @@
 #include "src/base/epoch.h"
 #include "src/base/limits.h"
 #include "src/engine/api/commands.h"
+#include "src/engine/records/tenant.h"
 #include "src/engine/support/id_list.h"
 #include "src/engine/support/lease_ends.h"
 #include "src/engine/support/owned.h"
@@ -46,6 +47,8 @@ struct Session {
   uint64_t connection = 0;  // by which it first came: it shares its bounds with what came by that
   uint64_t channel = 0;     // 0: its stream broke, its ttl or reconnect_grace is being waited for
   SharedText principal;
+  SharedText credential;           // of its latest stream
+  const Tenant* tenant = nullptr;  // null: no quotas
   SharedText client_name;
   std::string peer;
   absl::Duration ttl;                  // zero: the stream alone stands for it

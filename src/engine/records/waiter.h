@@ -11,6 +11,7 @@
 #include "src/base/clock.h"
 #include "src/engine/api/commands.h"
 #include "src/engine/records/step.h"
+#include "src/engine/records/tenant.h"
 #include "src/engine/support/callers.h"
 #include "src/engine/support/owned.h"
 #include "src/engine/support/turn.h"
@@ -37,11 +38,12 @@ struct Waiter {
   absl::Duration lease;
   absl::Duration max_hold;
   LocalId session = 0;
-  uint64_t epoch = 1;         // its session's
-  uint64_t order = 0;         // greater than that of all who came to this daemon before it
-  uint64_t number = 0;        // FIFO: its own place in the store's line: `order`
-  bool owner_is_new = false;  // made by the daemon for this request: it cannot hold yet
-  bool of_set = false;        // one key of an AcquireAll
+  const Tenant* tenant = nullptr;  // null: no quotas
+  uint64_t epoch = 1;              // its session's
+  uint64_t order = 0;              // greater than that of all who came to this daemon before it
+  uint64_t number = 0;             // FIFO: its own place in the store's line: `order`
+  bool owner_is_new = false;       // made by the daemon for this request: it cannot hold yet
+  bool of_set = false;             // one key of an AcquireAll
   bool set_holds_some = false;
   bool known_forgotten = false;
   bool takes_up = false;     // the store may know the owner's hold under an earlier epoch
@@ -65,8 +67,10 @@ struct Waiter {
 
   Owned<absl::InlinedVector<StepAt, 2>, Steps> steps;  // those of its key that are its
   Owned<WaiterPlace, Places> place;
-  Owned<bool, Bounds> is_trying;   // at the store, for what may become another hold
-  Owned<bool, Announcer> is_told;  // those who watch know that it waits
+  Owned<bool, Bounds> is_trying;         // at the store, for what may become another hold
+  Owned<bool, Bounds> counts_as_hold;    // the same, for quotas and the bound on sessionless locks
+  Owned<bool, Bounds> counts_as_waiter;  // it has found its key busy
+  Owned<bool, Announcer> is_told;        // those who watch know that it waits
 
   // A client's acquire, as opposed to a part of a set, a replay or a resume.
   bool is_whole_request() const { return !of_set && !replay_only; }

@@ -212,7 +212,7 @@ void Grants::OnBusy(const Key& key, const Step& step, Busy busy) {
     queue_.NoteGrace(*take.waiter, false);
     places_.NoteRefused(*take.waiter, take);
     if (take.waiter->waits() && take.waiter->in_line) {
-      announcer_.TellWaiting(*take.waiter);
+      if (queue_.BeginWait(*take.waiter)) announcer_.TellWaiting(*take.waiter);
     } else {
       queue_.Answer(*take.waiter, queue_.Refusal(*take.waiter, NotAcquiredReason::kBusy));
     }
@@ -238,7 +238,7 @@ void Grants::OnGrace(const Key& key, const Step& step, absl::Duration remaining)
   if (take.waiter != nullptr) {
     queue_.NoteGrace(*take.waiter, true);
     if (take.waiter->waits() && take.waiter->in_line) {
-      announcer_.TellWaiting(*take.waiter);
+      if (queue_.BeginWait(*take.waiter)) announcer_.TellWaiting(*take.waiter);
     } else {
       queue_.Answer(*take.waiter, turn_.InGrace());
     }

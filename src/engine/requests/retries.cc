@@ -34,8 +34,12 @@ bool IsAsGoodAsOver(const Hold* hold) {
 
 }  // namespace
 
-SharedText ScopeOf(const SharedText& session_id, const SharedText& owner, bool on_stream) {
+SharedText Retries::ScopeOf(const CommandHead& head, const SharedText& session_id,
+                            const SharedText& owner, bool on_stream) const {
   if (on_stream) return session_id;
+  // Otherwise a repeated command_id would return one tenant's grant, with its owner, to another.
+  if (turn_.Restricts(head.principal))
+    return absl::StrCat(session_id, "\n", owner, "\n", head.principal);
   return absl::StrCat(session_id, "\n", owner);
 }
 

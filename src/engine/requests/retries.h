@@ -47,6 +47,11 @@ class Retries {
   // Notes what a command was answered, for as long as one of its holds lives; null: a bare lease.
   void Finish(const SharedText& log_key, LoggedAnswer answer, const Hold* hold, size_t callers);
 
+  // Who asks, for the command log. `on_stream`: on the session's own stream, which nobody else can
+  // use; whoever knows the id of a session may name it in a call.
+  SharedText ScopeOf(const CommandHead& head, const SharedText& session_id, const SharedText& owner,
+                     bool on_stream) const;
+
  private:
   void NoteTold(const LoggedAnswer& logged, uint64_t channel);
   Answer CopyOf(const LoggedAnswer& logged, const Caller& caller) const;
@@ -58,10 +63,6 @@ class Retries {
   const Sessions& sessions_;
   Holds& holds_;
 };
-
-// Who asks, for the command log. `on_stream`: on the session's own stream, which nobody else can
-// use; whoever knows the id of a session may name it in a call.
-SharedText ScopeOf(const SharedText& session_id, const SharedText& owner, bool on_stream);
 
 // What tells a command from another one under the same id: all that it asks for.
 uint64_t DigestOf(const Acquire& command);

@@ -54,9 +54,7 @@ void Takes::Handle(Acquire&& asked) {
   waiter->callers.push_back(Caller{reply_to, command.head.received});
   waiter->session = session == nullptr ? 0 : session->id;
   if (!command.command_id.empty() && WasRunBefore(on_stream, waiter.get())) return;
-  if (turn_.draining && !waiter->replay_only) {
-    return outbox_.RefuseAcquire(command.name.ns, reply_to, Turn::Draining());
-  }
+  if (!waiter->replay_only && !Admit(command.head, command.name.ns, 1)) return;
   AppendTraceparent(command.traceparent, command.note);
   waiter->owner_is_new = command.owner.empty();
   if (waiter->owner_is_new) command.owner = turn_.ids->NewId();
@@ -68,10 +66,18 @@ void Takes::Handle(Acquire&& asked) {
   Start(std::move(waiter));
 }
 
+bool Takes::Admit(const CommandHead& head, const SharedText& ns, size_t keys) {
+  if (!turn_.draining && turn_.policy == nullptr) return true;
+  const absl::Status status = turn_.draining ? Turn::Draining() : bounds_.ChargeRate(head, keys);
+  if (!status.ok()) outbox_.RefuseAcquire(ns, head.reply_to, status);
+  return status.ok();
+}
+
 bool Takes::WasRunBefore(bool on_stream, Waiter* waiter) {
   Acquire* const command = &waiter->command;
   const SharedText log_key = CommandLog::Key(
-      ScopeOf(command->session_id, command->owner, on_stream), command->name, command->command_id);
+      retries_.ScopeOf(command->head, command->session_id, command->owner, on_stream),
+      command->name, command->command_id);
   const uint64_t digest = DigestOf(*command);  // as the caller sent it: a retry sends the same
   const Caller& caller = waiter->callers[0];
   const bool bare = command->session_id.empty();
@@ -113,6 +119,7 @@ absl::Status Takes::RoomFor(const Waiter& waiter, const Key& key) const {
 
 void Takes::Start(std::unique_ptr<Waiter> owned) {
   const Key& key = keys_.Of(owned->command.name);
+  owned->tenant = bounds_.TenantOf(owned->command.head);
   if (const Session* const session = sessions_.Find(owned->session)) {
     owned->epoch = session->epoch;
     owned->takes_up = session->resumed;
@@ -136,6 +143,7 @@ void Takes::Start(std::unique_ptr<Waiter> owned) {
   if (!waiter.waits()) steps_.Unblock(key);
   if (replay) return steps_.AddTake(waiter, TakeKind::kReplay);
   if (is_first) return steps_.AddTake(waiter, TakeKind::kTry);
+  if (waiter.waits() && !queue_.BeginWait(waiter)) return;
   // Somebody is in front. Only the key's owner may pass; a new owner cannot be that. But those in
   // front may just be on their way to a permit or to read, and leave room. And a FIFO place counts
   // from when the store knows it.

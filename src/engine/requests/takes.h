@@ -25,7 +25,7 @@ namespace holdfast::engine {
 class Takes {
  public:
   Takes(Turn* turn, Agenda* agenda, Outbox* outbox, CommandLog* log, const Sessions* sessions,
-        Keys* keys, Announcer* announcer, Steps* steps, const Holds* holds, const Bounds* bounds,
+        Keys* keys, Announcer* announcer, Steps* steps, const Holds* holds, Bounds* bounds,
         Queue* queue, Retries* retries)
       : turn_(*turn),
         agenda_(*agenda),
@@ -43,6 +43,9 @@ class Takes {
   void Handle(Acquire&& command);
   // Of a waiter that says whatever an acquire's does (waiter.h): refused at once, or in line.
   void Start(std::unique_ptr<Waiter> waiter);
+  // Whether a new request for so many keys may begin. If not, it has been refused: the daemon
+  // drains, or its caller is over its rate.
+  bool Admit(const CommandHead& head, const SharedText& ns, size_t keys);
 
  private:
   // Whether the command was answered, or joined to its first copy. If not, and it was run before,
@@ -59,7 +62,7 @@ class Takes {
   Announcer& announcer_;
   Steps& steps_;
   const Holds& holds_;
-  const Bounds& bounds_;
+  Bounds& bounds_;
   Queue& queue_;
   Retries& retries_;
 };

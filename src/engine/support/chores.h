@@ -53,6 +53,7 @@ struct Chore {
     kStoreDown,     // fails those who do not wait
     kDrain,         // tells the sessions, fails whoever waited when it began
     kDrainHolds,    // says `lost` of all that is held
+    kRevoke,        // ends what a new policy does not allow
   };
   Kind kind = Kind::kEndSession;
   LocalId session =
@@ -95,6 +96,10 @@ class Chores {
     return chore;
   }
   void GiveBack(Chore chore) { chores_.push_back(std::move(chore)); }
+  bool Has(Chore::Kind kind) const {
+    return std::any_of(chores_.begin(), chores_.end(),
+                       [kind](const Chore& chore) { return chore.kind == kind; });
+  }
   // Whether the first in each line will be woken by one of them.
   bool WillWakeAll() const {
     return std::any_of(chores_.begin(), chores_.end(), [](const Chore& chore) {

@@ -21,7 +21,17 @@
 
 namespace holdfast::engine {
 
-enum class TimerKind : uint8_t { kSession, kHold, kWaiter, kKey, kClaim, kDrain, kSet, kDeadlock };
+enum class TimerKind : uint8_t {
+  kSession,
+  kHold,
+  kWaiter,
+  kKey,
+  kClaim,
+  kDrain,
+  kSet,
+  kDeadlock,
+  kSessionless
+};
 
 struct Timer {
   TimerKind kind = TimerKind::kSession;
@@ -43,7 +53,7 @@ class Timers {
 
  private:
   // There may be millions: the kind is in the id's last digit.
-  static constexpr uint64_t kKinds = 8;
+  static constexpr uint64_t kKinds = 16;
   using Entry = std::pair<BootTime, uint64_t>;
   static Entry EntryOf(const Timer& timer, BootTime at) {
     return {at, timer.id * kKinds + static_cast<uint64_t>(timer.kind)};

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string>
 
 #include "absl/status/status.h"
@@ -34,6 +35,14 @@ struct Turn {
   mutable Telemetry telemetry{options.default_namespace};
 
   BootTime now;  // of this input; set by Engine
+
+  std::shared_ptr<const AccessPolicy> policy = options.policy;  // set by Tenants; may be null
+  bool Restricts(const SharedText& principal) const {
+    return policy != nullptr && !principal.empty();
+  }
+  bool Allows(const SharedText& principal, Action action, const KeyName& name) const {
+    return !Restricts(principal) || policy->Allows(principal, action, name);
+  }
 
   // As the store last said: set by StoreHealth, and the grace by whoever hears of one.
   bool store_up = false;

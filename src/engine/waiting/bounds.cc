@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/engine/waiting/bounds.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -25,6 +26,24 @@ absl::Status ShareReached(absl::string_view field, absl::string_view option) {
 }
 
 }  // namespace
+
+absl::Status Bounds::ChargeRate(const CommandHead& head, size_t keys) {
+  const Tenant* const tenant = TenantOf(head);
+  if (tenant == nullptr) return absl::OkStatus();
+  const size_t rate = tenant->quotas.acquires_per_second;
+  if (rate == Quotas::kUnlimited) return absl::OkStatus();
+  if (rate == 0) return tenant->Exceeded(kRateQuota);
+  // A token bucket that holds one second's acquires. A set may overdraw it, or a set that is larger
+  // than the bucket could never be admitted.
+  const absl::Duration cost = absl::Seconds(1) / static_cast<int64_t>(rate);
+  const BootTime paid_until = std::max(*tenant->paid_until, turn_.now);
+  const absl::Duration early = (paid_until - turn_.now) + cost - absl::Seconds(1);
+  if (early > absl::ZeroDuration()) {
+    return tenant->Exceeded(kRateQuota, absl::Ceil(early, absl::Milliseconds(1)));
+  }
+  tenant->paid_until.mine() = paid_until + cost * static_cast<int64_t>(keys);
+  return absl::OkStatus();
+}
 
 absl::Status Bounds::RoomToWait(const Waiter& waiter, const Key& key, const Shares& waiting,
                                 bool reenters) const {
@@ -78,7 +97,31 @@ absl::Status Bounds::RoomToHold(const Session& session, bool count_tries) const 
   return absl::OkStatus();
 }
 
+bool Bounds::Reenters(const Waiter& waiter) const {
+  if (waiter.owner_is_new) return false;
+  const SharedText& owner = waiter.command.owner;
+  return waiter.session == 0 ? sessionless_.IsHeld(waiter.key->name, owner)
+                             : holds_.Of(waiter.session, *waiter.key, owner) != nullptr;
+}
+
+absl::Status Bounds::QuotaToHold(const Waiter& waiter) const {
+  const Tenant* const tenant = waiter.tenant;
+  const size_t bound = turn_.options.max_sessionless_holds;
+  const bool over_quota = tenant != nullptr && tenant->holds() >= tenant->quotas.holds;
+  const bool over_bound = waiter.session == 0 && sessionless_.size() + sessionless_tries_ >= bound;
+  if (!over_quota && !over_bound) return absl::OkStatus();
+  // A replay and a resume ask for a hold that exists already.
+  if (*waiter.counts_as_hold || waiter.replay_only || Reenters(waiter)) return absl::OkStatus();
+  sessionless_.Recheck(tenant);
+  if (over_quota) return tenant->Exceeded(kHoldsQuota);
+  return LimitReached("holds", "this daemon has granted", bound, "sessionless locks",
+                      "--max-sessionless-holds");
+}
+
 absl::Status Bounds::RoomToTake(const Waiter& waiter) const {
+  if (waiter.tenant != nullptr || waiter.session == 0) {
+    if (absl::Status quota = QuotaToHold(waiter); !quota.ok()) return quota;
+  }
   if (waiter.session == 0 || *waiter.is_trying) return absl::OkStatus();
   const Session& session = *sessions_.Find(waiter.session);
   // What an unconfirmed resume takes cannot be undone (CleanupEpoch).
@@ -100,6 +143,12 @@ absl::Status Bounds::RoomToTake(const Waiter& waiter) const {
 }
 
 void Bounds::BeginTry(const Waiter& waiter) {
+  const bool bounded = waiter.tenant != nullptr || waiter.session == 0;
+  if (bounded && !*waiter.counts_as_hold && !waiter.replay_only && !Reenters(waiter)) {
+    waiter.counts_as_hold.mine() = true;
+    if (waiter.tenant != nullptr) ++waiter.tenant->tries.mine();
+    if (waiter.session == 0) ++sessionless_tries_;
+  }
   if (waiter.session == 0 || *waiter.is_trying) return;
   if (holds_.Of(waiter.session, *waiter.key, waiter.command.owner) != nullptr) return;
   waiter.is_trying.mine() = true;
@@ -107,7 +156,24 @@ void Bounds::BeginTry(const Waiter& waiter) {
   ++tries_;
 }
 
+absl::Status Bounds::BeginWait(const Waiter& waiter) {
+  const Tenant* const tenant = waiter.tenant;
+  if (tenant == nullptr || *waiter.counts_as_waiter || Reenters(waiter)) return absl::OkStatus();
+  if (*tenant->waiters >= tenant->quotas.waiters) return tenant->Exceeded(kWaitersQuota);
+  waiter.counts_as_waiter.mine() = true;
+  ++tenant->waiters.mine();
+  return absl::OkStatus();
+}
+
+void Bounds::EndWait(const Waiter& waiter) {
+  if (std::exchange(waiter.counts_as_waiter.mine(), false)) --waiter.tenant->waiters.mine();
+}
+
 void Bounds::EndTry(const Waiter& waiter) {
+  if (std::exchange(waiter.counts_as_hold.mine(), false)) {
+    if (waiter.tenant != nullptr) --waiter.tenant->tries.mine();
+    if (waiter.session == 0) --sessionless_tries_;
+  }
   if (!std::exchange(waiter.is_trying.mine(), false)) return;
   --sessions_.Find(waiter.session)->tries.mine();
   --tries_;

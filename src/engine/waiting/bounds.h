@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How much may wait and be held, by one session, by one connection and by all together. Who is over
-// a bound is refused before the store is asked; a try that is at the store counts as the hold that
-// it may become.
+// How much may wait and be held, by one session, one connection, one tenant and all together. Who
+// is over a bound is refused before the store is asked; a try that is at the store counts as the
+// hold that it may become.
 #pragma once
 
 #include "absl/status/status.h"
 #include "src/engine/core/sessions.h"
+#include "src/engine/core/tenants.h"
 #include "src/engine/holding/holds.h"
+#include "src/engine/holding/sessionless.h"
 #include "src/engine/records/key.h"
 #include "src/engine/records/waiter.h"
 #include "src/engine/support/shares.h"
@@ -17,8 +19,17 @@ namespace holdfast::engine {
 
 class Bounds {
  public:
-  Bounds(const Turn* turn, const Sessions* sessions, const Holds* holds)
-      : turn_(*turn), sessions_(*sessions), holds_(*holds) {}
+  Bounds(const Turn* turn, const Sessions* sessions, const Holds* holds, Tenants* tenants,
+         Sessionless* sessionless)
+      : turn_(*turn),
+        sessions_(*sessions),
+        holds_(*holds),
+        tenants_(*tenants),
+        sessionless_(*sessionless) {}
+
+  const Tenant* TenantOf(const CommandHead& head) { return tenants_.Of(head.principal); }
+  // Counts a new request for so many keys against the caller's rate, unless that is exceeded.
+  absl::Status ChargeRate(const CommandHead& head, size_t keys);
 
   // Whether one more may wait for the key, beside `waiting` at this daemon. `reenters`: its owner
   // holds the key.
@@ -30,16 +41,25 @@ class Bounds {
   // Its try goes to the store, and is over.
   void BeginTry(const Waiter& waiter);
   void EndTry(const Waiter& waiter);
+  // It has found its key busy: it counts against its tenant's waiters, unless there are too many.
+  absl::Status BeginWait(const Waiter& waiter);
+  void EndWait(const Waiter& waiter);
   size_t tries() const { return tries_; }
 
  private:
   // For one more hold.
   absl::Status RoomToHold(const Session& session, bool count_tries) const;
+  // The same, under the tenant's quota and the bound on sessionless locks.
+  absl::Status QuotaToHold(const Waiter& waiter) const;
+  bool Reenters(const Waiter& waiter) const;
 
   const Turn& turn_;
   const Sessions& sessions_;
   const Holds& holds_;
+  Tenants& tenants_;
+  Sessionless& sessionless_;
   size_t tries_ = 0;  // of all sessions
+  size_t sessionless_tries_ = 0;
 };
 
 }  // namespace holdfast::engine

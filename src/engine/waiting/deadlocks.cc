@@ -113,7 +113,9 @@ void Deadlocks::RefuseNewest(std::vector<LocalId> cycle) {
   NotAcquired refusal = queue_.Refusal(newest, NotAcquiredReason::kDeadlock);
   for (const LocalId id : cycle) {
     const Acquire& wait = queue_.Find(id)->command;
-    refusal.cycle.push_back(CycleStep{wait.owner, wait.name, wait.note});
+    const bool visible =
+        id == newest.id || turn_.Allows(newest.command.head.principal, Action::kInspect, wait.name);
+    refusal.cycle.push_back(visible ? CycleStep{wait.owner, wait.name, wait.note} : CycleStep());
   }
   queue_.Answer(newest, std::move(refusal));
 }

@@ -24,6 +24,13 @@ std::list<const Waiter*>::iterator PlaceIn(std::list<const Waiter*>& line, const
   return at == line.begin() && !line.empty() ? std::next(at) : at;
 }
 
+bool IsInGrace(const Waiter& waiter, const Turn& turn) {
+  // Only the first in line asks the store.
+  const Waiter* const head = waiter.key->queue()->head();
+  const bool saw_grace = waiter.saw_grace || (head != nullptr && head->saw_grace);
+  return saw_grace && turn.grace_until > turn.now;
+}
+
 template <typename Index, typename Name>
 void EraseFrom(Index& index, const Name& name, LocalId id) {
   const auto it = index.find(name);
@@ -110,6 +117,12 @@ bool Queue::PutEarliestFirst(const Key& key) {
   return true;
 }
 
+bool Queue::BeginWait(const Waiter& waiter) {
+  const absl::Status room = bounds_.BeginWait(waiter);
+  if (!room.ok()) Answer(waiter, room);
+  return room.ok();
+}
+
 void Queue::NoteGrace(const Waiter& waiter, bool in_grace) { Mine(waiter).saw_grace = in_grace; }
 
 void Queue::RegisterCaller(const Waiter& waiter, ReplyTo caller) {
@@ -136,6 +149,7 @@ void Queue::Remove(const Waiter& waiter) {
   }
   if (waiter.waits()) turn_.telemetry.Of(key.name.ns).waiters.Remove(waiter.began);
   bounds_.EndTry(waiter);
+  bounds_.EndWait(waiter);
   if (const Session* session = sessions_.Find(waiter.session)) session->waiters.mine().erase(id);
   // Where it had been granted, the log has the answer by now.
   if (!waiter.log_key.empty() && !waiter.replay_only) log_.Abandon(waiter.log_key);
@@ -193,13 +207,6 @@ void Queue::OnTimer(LocalId id) {
   Expire(*waiter);
 }
 
-bool Queue::IsInGrace(const Waiter& waiter) const {
-  // Only the first in line asks the store.
-  const Waiter* const head = waiter.key->queue()->head();
-  const bool saw_grace = waiter.saw_grace || (head != nullptr && head->saw_grace);
-  return saw_grace && turn_.grace_until > turn_.now;
-}
-
 void Queue::Expire(const Waiter& waiter) {
   if (sessions_.IsOver(waiter.session, waiter.id)) {
     Answer(waiter, sessions_.WhyOver(waiter.session));
@@ -207,7 +214,7 @@ void Queue::Expire(const Waiter& waiter) {
     Answer(waiter, turn_.StoreUnreachable());
   } else if (waiter.key->steps()->trouble != nullptr) {
     Answer(waiter, StatusOf(*waiter.key->steps()->trouble));
-  } else if (IsInGrace(waiter)) {
+  } else if (IsInGrace(waiter, turn_)) {
     Answer(waiter, turn_.InGrace());
   } else {
     Answer(waiter, Refusal(waiter, NotAcquiredReason::kWaitExpired));
@@ -216,6 +223,9 @@ void Queue::Expire(const Waiter& waiter) {
 
 NotAcquired Queue::Refusal(const Waiter& waiter, NotAcquiredReason reason) const {
   const Key& key = *waiter.key;
+  if (!turn_.Allows(waiter.command.head.principal, Action::kInspect, key.name)) {
+    return NotAcquired{reason, {}, 0, {}, /*holders_hidden=*/true};
+  }
   const size_t others = key.queue()->waiters.size() - (waiter.in_line ? 1 : 0);
   return NotAcquired{reason, KeyHolders::Of(key, turn_.now), static_cast<uint32_t>(others), {}};
 }
@@ -224,7 +234,7 @@ engine::Answer Queue::BusyAnswer(const Waiter& waiter) const {
   // Those in front may be there because the store does nothing: then that is the answer.
   const StoreFailure* const trouble = waiter.key->steps()->trouble.get();
   if (trouble != nullptr && !HeldAlone(*waiter.key)) return StatusOf(*trouble);
-  if (!HeldAlone(*waiter.key) && IsInGrace(waiter)) return turn_.InGrace();
+  if (!HeldAlone(*waiter.key) && IsInGrace(waiter, turn_)) return turn_.InGrace();
   return Refusal(waiter, NotAcquiredReason::kBusy);
 }
 

@@ -65,6 +65,8 @@ class Queue {
   // The first one of the key goes behind the next where that came before it, unless it is at the
   // store. Answers whether it did.
   bool PutEarliestFirst(const Key& key);
+  // It has to wait. False: its tenant has too many waiters, so it was refused and is gone.
+  bool BeginWait(const Waiter& waiter);
   // The store is in a grace period, or not any more.
   void NoteGrace(const Waiter& waiter, bool in_grace);
 
@@ -91,7 +93,6 @@ class Queue {
  private:
   // They are const for other parts only.
   static Waiter& Mine(const Waiter& waiter) { return const_cast<Waiter&>(waiter); }
-  bool IsInGrace(const Waiter& waiter) const;
   void RegisterCaller(const Waiter& waiter, ReplyTo caller);
 
   Turn& turn_;

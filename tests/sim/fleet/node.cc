@@ -40,6 +40,8 @@ void Stream::Handle(engine::Command command, BootTime received) {
         if constexpr (requires { body.head; }) {
           body.head.reply_to.channel = channel_;
           body.head.received = received;
+          body.head.principal = "fleet";
+          body.head.credential = "token";
         }
       },
       command);
@@ -93,6 +95,12 @@ void Node::Drain() {
   draining_ = true;
   process_.Run([this] {
     engine_.Handle(engine::Drain{process_.Now(), absl::Seconds(1)}, process_.Now());
+  });
+}
+
+void Node::SetPolicy(std::shared_ptr<const engine::AccessPolicy> policy) {
+  process_.Run([this, policy = std::move(policy)] {
+    engine_.Handle(engine::SetPolicy{policy}, process_.Now());
   });
 }
 

@@ -65,6 +65,7 @@ class Node final : private StoreListener {
   void Kill();
   // It exits some time after the drain is done, as if other clients had kept it busy.
   void Drain();
+  void SetPolicy(std::shared_ptr<const engine::AccessPolicy> policy);
   void Pause(Nanos time) { process_.Pause(time); }
   bool serving() const { return process_.alive() && !draining_; }
   // Reports what the engine still has after all clients have gone.

@@ -2,6 +2,7 @@
 #include "tests/sim/fleet/scenario.h"
 #include "tests/sim/fleet/lease_client.h"
 #include "tests/sim/fleet/session_client.h"
+#include "tests/sim/policy.h"
 
 namespace holdfast::sim::fleet {
 namespace {
@@ -28,6 +29,7 @@ class Scenario {
   void InjectFault();
   void InjectShortFault(SessionClient& client, Node& node);
   void InjectLongFault(SessionClient& client, Node& node);
+  void RestrictForAWhile(Node& node);
   void CheckAllKeysFree();
 
   World world_;
@@ -59,6 +61,7 @@ Scenario::Scenario(uint64_t seed, Coverage* coverage, bool with_trace)
   }
   options_.max_lease = workload_.leases.back();
   options_.default_fifo = world_.Chance(0.3);
+  if (seed % 3 == 0) options_.policy = std::make_shared<SimPolicy>();
   if (is_redlock_) {
     backend_ = MakeRedlockBackend(&world_, options_.max_lease);
   } else if (seed % 4 == 1) {
@@ -98,6 +101,8 @@ Outcome Scenario::Run() {
 void Scenario::InjectFault() {
   SessionClient& client = *world_.OneOf(clients_);
   Node& node = AnyServing(&world_, nodes_);
+  if (profile_ == Profile::kChaos && options_.policy != nullptr && world_.Chance(0.3))
+    RestrictForAWhile(node);
   const bool is_long = profile_ == Profile::kChaos && world_.Chance(0.55);
   is_long ? InjectLongFault(client, node) : InjectShortFault(client, node);
 }
@@ -149,6 +154,13 @@ void Scenario::InjectLongFault(SessionClient& client, Node& node) {
     default:
       return backend_->DisturbNetwork();
   }
+}
+
+void Scenario::RestrictForAWhile(Node& node) {
+  checker_.Count("policy reloads");
+  const KeyName key = KeyAt(static_cast<int>(world_.Between(0, kKeys - 1)));
+  node.SetPolicy(DrawRestrictivePolicy(&world_, key));
+  world_.After(world_.Millis(0, 2000), [this, &node] { node.SetPolicy(options_.policy); });
 }
 
 void Scenario::CheckAllKeysFree() {

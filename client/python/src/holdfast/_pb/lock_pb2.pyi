@@ -104,6 +104,16 @@ class ListResponse(_message.Message):
     keys: _containers.RepeatedCompositeFieldContainer[_requests_pb2.KeyState]
     def __init__(self, keys: _Optional[_Iterable[_Union[_requests_pb2.KeyState, _Mapping]]] = ...) -> None: ...
 
+class Right(_message.Message):
+    __slots__ = ["actions", "namespace", "prefix"]
+    ACTIONS_FIELD_NUMBER: _ClassVar[int]
+    NAMESPACE_FIELD_NUMBER: _ClassVar[int]
+    PREFIX_FIELD_NUMBER: _ClassVar[int]
+    actions: _containers.RepeatedScalarFieldContainer[str]
+    namespace: str
+    prefix: str
+    def __init__(self, namespace: _Optional[str] = ..., prefix: _Optional[str] = ..., actions: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class WatchEvent(_message.Message):
     __slots__ = ["fencing_token", "hold_id", "key", "kind", "loss_reason", "mode", "note", "owner_fingerprint", "queue_length", "traceparent"]
     FENCING_TOKEN_FIELD_NUMBER: _ClassVar[int]
@@ -141,6 +151,31 @@ class WatchResponse(_message.Message):
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     events: _containers.RepeatedCompositeFieldContainer[WatchEvent]
     def __init__(self, events: _Optional[_Iterable[_Union[WatchEvent, _Mapping]]] = ...) -> None: ...
+
+class WhoAmIRequest(_message.Message):
+    __slots__ = []
+    def __init__(self) -> None: ...
+
+class WhoAmIResponse(_message.Message):
+    __slots__ = ["credential", "has_policy", "principal", "quotas", "rights"]
+    class QuotasEntry(_message.Message):
+        __slots__ = ["key", "value"]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
+    CREDENTIAL_FIELD_NUMBER: _ClassVar[int]
+    HAS_POLICY_FIELD_NUMBER: _ClassVar[int]
+    PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
+    QUOTAS_FIELD_NUMBER: _ClassVar[int]
+    RIGHTS_FIELD_NUMBER: _ClassVar[int]
+    credential: str
+    has_policy: bool
+    principal: str
+    quotas: _containers.ScalarMap[str, int]
+    rights: _containers.RepeatedCompositeFieldContainer[Right]
+    def __init__(self, principal: _Optional[str] = ..., credential: _Optional[str] = ..., has_policy: bool = ..., rights: _Optional[_Iterable[_Union[Right, _Mapping]]] = ..., quotas: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class HistoryEventKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []

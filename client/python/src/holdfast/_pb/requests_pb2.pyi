@@ -41,11 +41,12 @@ class AcquireAllRequest(_message.Message):
     def __init__(self, namespace: _Optional[str] = ..., keys: _Optional[_Iterable[_Union[KeyAndMode, _Mapping]]] = ..., owner: _Optional[str] = ..., session_id: _Optional[str] = ..., reentry: _Optional[_Union[_types_pb2.Reentry, str]] = ..., lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., wait: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_hold: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., min_hold: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., feed: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., ordering: _Optional[_Union[_types_pb2.Ordering, str]] = ..., note: _Optional[str] = ..., traceparent: _Optional[str] = ..., command_id: _Optional[str] = ...) -> None: ...
 
 class AcquireAllResponse(_message.Message):
-    __slots__ = ["busy_key", "cycle", "grants", "holders", "outcome", "queue_length", "reason"]
+    __slots__ = ["busy_key", "cycle", "grants", "holders", "holders_hidden", "outcome", "queue_length", "reason"]
     BUSY_KEY_FIELD_NUMBER: _ClassVar[int]
     CYCLE_FIELD_NUMBER: _ClassVar[int]
     GRANTS_FIELD_NUMBER: _ClassVar[int]
     HOLDERS_FIELD_NUMBER: _ClassVar[int]
+    HOLDERS_HIDDEN_FIELD_NUMBER: _ClassVar[int]
     OUTCOME_FIELD_NUMBER: _ClassVar[int]
     QUEUE_LENGTH_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
@@ -53,10 +54,11 @@ class AcquireAllResponse(_message.Message):
     cycle: _containers.RepeatedCompositeFieldContainer[CycleStep]
     grants: _containers.RepeatedCompositeFieldContainer[_types_pb2.Grant]
     holders: _containers.RepeatedCompositeFieldContainer[_types_pb2.Holder]
+    holders_hidden: bool
     outcome: _types_pb2.Outcome
     queue_length: int
     reason: _types_pb2.NotAcquiredReason
-    def __init__(self, outcome: _Optional[_Union[_types_pb2.Outcome, str]] = ..., grants: _Optional[_Iterable[_Union[_types_pb2.Grant, _Mapping]]] = ..., reason: _Optional[_Union[_types_pb2.NotAcquiredReason, str]] = ..., busy_key: _Optional[str] = ..., holders: _Optional[_Iterable[_Union[_types_pb2.Holder, _Mapping]]] = ..., queue_length: _Optional[int] = ..., cycle: _Optional[_Iterable[_Union[CycleStep, _Mapping]]] = ...) -> None: ...
+    def __init__(self, outcome: _Optional[_Union[_types_pb2.Outcome, str]] = ..., grants: _Optional[_Iterable[_Union[_types_pb2.Grant, _Mapping]]] = ..., reason: _Optional[_Union[_types_pb2.NotAcquiredReason, str]] = ..., busy_key: _Optional[str] = ..., holders: _Optional[_Iterable[_Union[_types_pb2.Holder, _Mapping]]] = ..., queue_length: _Optional[int] = ..., cycle: _Optional[_Iterable[_Union[CycleStep, _Mapping]]] = ..., holders_hidden: bool = ...) -> None: ...
 
 class AcquireRequest(_message.Message):
     __slots__ = ["command_id", "feed", "key", "lease", "limit", "max_hold", "min_hold", "mode", "namespace", "note", "ordering", "owner", "reentry", "session_id", "traceparent", "wait", "waited_before"]
@@ -97,20 +99,22 @@ class AcquireRequest(_message.Message):
     def __init__(self, namespace: _Optional[str] = ..., key: _Optional[str] = ..., owner: _Optional[str] = ..., session_id: _Optional[str] = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., limit: _Optional[int] = ..., reentry: _Optional[_Union[_types_pb2.Reentry, str]] = ..., lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., wait: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_hold: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., min_hold: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., feed: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., ordering: _Optional[_Union[_types_pb2.Ordering, str]] = ..., note: _Optional[str] = ..., traceparent: _Optional[str] = ..., command_id: _Optional[str] = ..., waited_before: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class AcquireResponse(_message.Message):
-    __slots__ = ["cycle", "grant", "holders", "outcome", "queue_length", "reason"]
+    __slots__ = ["cycle", "grant", "holders", "holders_hidden", "outcome", "queue_length", "reason"]
     CYCLE_FIELD_NUMBER: _ClassVar[int]
     GRANT_FIELD_NUMBER: _ClassVar[int]
     HOLDERS_FIELD_NUMBER: _ClassVar[int]
+    HOLDERS_HIDDEN_FIELD_NUMBER: _ClassVar[int]
     OUTCOME_FIELD_NUMBER: _ClassVar[int]
     QUEUE_LENGTH_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     cycle: _containers.RepeatedCompositeFieldContainer[CycleStep]
     grant: _types_pb2.Grant
     holders: _containers.RepeatedCompositeFieldContainer[_types_pb2.Holder]
+    holders_hidden: bool
     outcome: _types_pb2.Outcome
     queue_length: int
     reason: _types_pb2.NotAcquiredReason
-    def __init__(self, outcome: _Optional[_Union[_types_pb2.Outcome, str]] = ..., grant: _Optional[_Union[_types_pb2.Grant, _Mapping]] = ..., reason: _Optional[_Union[_types_pb2.NotAcquiredReason, str]] = ..., holders: _Optional[_Iterable[_Union[_types_pb2.Holder, _Mapping]]] = ..., queue_length: _Optional[int] = ..., cycle: _Optional[_Iterable[_Union[CycleStep, _Mapping]]] = ...) -> None: ...
+    def __init__(self, outcome: _Optional[_Union[_types_pb2.Outcome, str]] = ..., grant: _Optional[_Union[_types_pb2.Grant, _Mapping]] = ..., reason: _Optional[_Union[_types_pb2.NotAcquiredReason, str]] = ..., holders: _Optional[_Iterable[_Union[_types_pb2.Holder, _Mapping]]] = ..., queue_length: _Optional[int] = ..., cycle: _Optional[_Iterable[_Union[CycleStep, _Mapping]]] = ..., holders_hidden: bool = ...) -> None: ...
 
 class CycleStep(_message.Message):
     __slots__ = ["key", "namespace", "note", "owner_fingerprint"]

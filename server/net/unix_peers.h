@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Who is at the other end of each Unix socket connection.
+//
+// gRPC does not expose a call's socket. It does name a connection that was handed to it by
+// AddInsecureChannelFromFd "fd:N", and it closes that descriptor only when the connection's last
+// call is destroyed. So while a call exists, its number cannot come to mean another client.
+#pragma once
+
+#include <cstdint>
+#include <mutex>
+#include <optional>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/strings/string_view.h"
+#include "server/access/credentials.h"
+
+namespace holdfast::server {
+
+// Thread-safe.
+class UnixPeers {
+ public:
+  struct Accepted {
+    uint64_t serial = 0;  // differs for each connection, and is never 0
+    UnixPeer peer;
+  };
+
+  // Before gRPC has the descriptor. False: the kernel does not name the peer.
+  bool Add(int file);
+  // `peer` as gRPC reports it for a call; nullopt: not such a connection.
+  std::optional<Accepted> Find(absl::string_view peer) const;
+
+ private:
+  mutable std::mutex mutex_;
+  // Guarded by mutex_.
+  absl::flat_hash_map<int, Accepted> by_file_;  // the latest connection with that number
+  uint64_t last_serial_ = 0;
+};
+
+}  // namespace holdfast::server
