@@ -80,9 +80,9 @@ void WatchCall::Proceed() {
     front_.access->Audit(principal(), connection_->peer.address, *end_);
     Finish(ToGrpcStatus(*end_, context()));
   } else if (begins_ || !pending_.empty()) {
-    begins_ = false;
     writing_ = true;
-    outgoing_ = NextMessage();
+    // The first response is empty, even if events have already arrived.
+    outgoing_ = std::exchange(begins_, false) ? grpc::ByteBuffer(nullptr, 0) : NextMessage();
     StartWrite(outgoing_);
   }
 }

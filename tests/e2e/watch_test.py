@@ -321,3 +321,12 @@ def test_the_command_line_shows_it_to_people_and_programs(daemon, client):
     for program in (people, programs):
         program.kill()
     assert holdfast(daemon.address, "watch", "a", "b").returncode == 64
+
+
+def test_the_first_response_is_empty_while_keys_change(daemon):
+    with start_holdfast(daemon.address, "bench", "--seconds=60"), contextlib.closing(channel_to(daemon.address)) as channel:
+        for _ in range(10):
+            call = lock_pb2_grpc.LockServiceStub(channel).Watch(lock_pb2.WatchRequest(), timeout=30)
+            assert not next(call).events
+            assert next(call).events
+            call.cancel()
