@@ -116,8 +116,11 @@ deb: ## the Debian packages, in build-release/packages
 check-deb: deb ## install, use, upgrade and purge them in a clean Debian
 	@scripts/check-deb
 
-check-deploy: build ## check what lies in deploy/
+check-deploy: ## check deploy/, and install the manifests and the chart on a real API server
+	@scripts/install-deps build test deploy
+	@scripts/build dev holdfastd holdfast holdfast_python_stubs
 	@scripts/check-deploy
+	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B -m pytest -v -p no:cacheprovider tests/deploy
 
 clean: ## remove what was built (not .deps)
 	@rm -rf build build-debug build-release build-asan

@@ -12,7 +12,8 @@ services:
     environment:
       HOLDFAST_STORE: redis://redis:6379/0
       HOLDFAST_NO_GRACE: ${HOLDFAST_NO_GRACE:-}
-    ports: ["127.0.0.1:7420:7420"]
+      HOLDFAST_ADMIN: 0.0.0.0:7421
+    ports: ["127.0.0.1:7420:7420", "127.0.0.1:7421:7421"]
     depends_on:
       redis: {condition: service_healthy}
     restart: unless-stopped

@@ -36,6 +36,8 @@ spec:
           env:
             - name: HOLDFAST_LISTEN
               value: unix:///run/holdfast/holdfast.sock,0.0.0.0:7420
+            - name: HOLDFAST_ADMIN # probes and metrics
+              value: 0.0.0.0:7421
             - name: HOLDFAST_TLS_CERT
               value: /run/secrets/holdfast/tls.crt
             - name: HOLDFAST_TLS_KEY
@@ -50,21 +52,27 @@ spec:
           ports:
             - name: holdfast
               containerPort: 7420
-          # The kubelet speaks no TLS, hence no gRPC probes. None of these asks for the store: a restart mends no store,
-          # and costs the sessions.
+            - name: holdfast-admin
+              containerPort: 7421
+          # Ready once the store has been reached, so a wrong URL stops a rollout. Later outages fail no probe:
+          # a restart does not repair the store, and it drops sessions.
           startupProbe:
-            tcpSocket:
-              port: holdfast
+            httpGet:
+              path: /startupz
+              port: holdfast-admin
             periodSeconds: 1
-            failureThreshold: 30
+            failureThreshold: 300
           readinessProbe:
-            tcpSocket:
-              port: holdfast
+            httpGet:
+              path: /readyz?exclude=store
+              port: holdfast-admin
             periodSeconds: 5
+            timeoutSeconds: 5
           livenessProbe:
-            exec:
-              command: [holdfast, sessions]
-            periodSeconds: 20
+            httpGet:
+              path: /livez
+              port: holdfast-admin
+            periodSeconds: 10
             timeoutSeconds: 5
           lifecycle:
             preStop: # until the Service sends no new clients here

@@ -15,3 +15,5 @@ spec:
         - podSelector: {}
       ports:
         - port: holdfast
+    - ports: # metrics and probes
+        - port: holdfast-admin

@@ -19,6 +19,10 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
+      # Pods on any node may need their agent, and lose their locks if it is evicted before them.
+      priorityClassName: system-node-critical
+      tolerations:
+        - operator: Exists
       initContainers:
         - name: own-folder # the kubelet makes it as root
           image: holdfast:dev
@@ -39,27 +43,36 @@ spec:
         - name: holdfastd
           image: holdfast:dev
           env:
-            - name: HOLDFAST_LISTEN # the port is for the kubelet's probes only
-              value: unix:///run/holdfast/holdfast.sock,0.0.0.0:7420
+            - name: HOLDFAST_LISTEN
+              value: unix:///run/holdfast/holdfast.sock
+            - name: HOLDFAST_ADMIN # probes and metrics
+              value: 0.0.0.0:7421
+            - name: HOLDFAST_ADDRESS # for `kubectl exec ... -- holdfast doctor`
+              value: unix:///run/holdfast/holdfast.sock
           envFrom:
             - secretRef:
                 name: holdfast-store
           ports:
-            - name: holdfast
-              containerPort: 7420
-          # The daemon's health, not the store's: a restart mends no store, and costs the sessions.
+            - name: holdfast-admin
+              containerPort: 7421
+          # Ready once the store has been reached, so a wrong URL stops a rollout. Later outages fail no probe:
+          # a restart does not repair the store, and it drops sessions.
           startupProbe:
-            grpc:
-              port: 7420
+            httpGet:
+              path: /startupz
+              port: holdfast-admin
             periodSeconds: 1
-            failureThreshold: 30
+            failureThreshold: 300
           readinessProbe:
-            grpc:
-              port: 7420
+            httpGet:
+              path: /readyz?exclude=store
+              port: holdfast-admin
             periodSeconds: 5
+            timeoutSeconds: 5
           livenessProbe:
-            grpc:
-              port: 7420
+            httpGet:
+              path: /livez
+              port: holdfast-admin
             periodSeconds: 10
             timeoutSeconds: 5
           resources: # no limit of the processor: a daemon that is throttled renews late

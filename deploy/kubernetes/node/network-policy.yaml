@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Clients come through the socket. The kubelet's probes are let through all the same.
+# Clients use the socket. The port serves only metrics and probes.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -10,3 +10,6 @@ spec:
     matchLabels:
       app: holdfast-node
   policyTypes: [Ingress]
+  ingress:
+    - ports:
+        - port: holdfast-admin

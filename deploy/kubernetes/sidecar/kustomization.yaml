@@ -4,10 +4,12 @@
 # ../example/workload.yaml does: it mounts the volume `holdfast`, has group 7420 and knows the socket's address.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-resources:
-  - network-policy.yaml
 patches:
   - path: sidecar.yaml
     target:
-      kind: Deployment|StatefulSet|DaemonSet|Job
+      kind: Deployment|StatefulSet|DaemonSet|ReplicaSet|Job
+      labelSelector: holdfast=sidecar
+  - path: sidecar-cronjob.yaml
+    target:
+      kind: CronJob
       labelSelector: holdfast=sidecar

@@ -1,0 +1,5 @@
+# SPDX-License-Identifier: Apache-2.0
+holdfast:
+  shape: sidecar
+  store:
+    url: redis://redis:6379/0

@@ -1,0 +1,9 @@
+# SPDX-License-Identifier: Apache-2.0
+apiVersion: v2
+name: holdfast
+description: A distributed lock service on Redis, etcd or ZooKeeper
+type: application
+version: 0.1.0
+appVersion: 0.1.0
+kubeVersion: ">=1.29.0-0"
+keywords: [lock, redis, etcd, zookeeper, grpc]

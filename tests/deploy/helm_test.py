@@ -1,0 +1,110 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The Helm chart: install, upgrade and uninstall against an API server."""
+
+import json
+import shutil
+import subprocess
+
+import pytest
+import yaml
+
+from cluster import ROOT
+from pod_runner import PodRunner, check_probes, daemon_of
+from support.cli import holdfast
+from support.daemon import BIN
+
+CHART = ROOT / "deploy/helm/holdfast"
+STORE = "--set=store.url=redis://redis:6379/0"
+TLS = "--set=central.tls.secretName=holdfast-tls"
+POLICY = {"identities": {"orders": {"certificate": "orders"}},
+          "rules": [{"identity": "orders", "namespace": "default", "prefix": "orders/", "allow": ["lock"]}]}
+
+
+def settings_of(workload):
+    return workload["spec"]["template"]["metadata"]["annotations"]["holdfast.example/settings"]
+
+
+def test_the_chart_is_valid_and_has_the_programs_version(cluster):
+    cluster.helm("lint", "--strict", CHART, STORE, TLS)
+    version = subprocess.check_output([f"{BIN}/holdfast", "--version"], text=True).strip()
+    assert yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"] == version
+
+
+@pytest.mark.parametrize(("values", "named"), [
+    ([TLS], "store.url"),
+    ([STORE], "central.tls.secretName"),
+    ([STORE, TLS, "--set=store.existingSecret=s"], "store.existingSecret"),
+    (["--set=store.url=memory:", TLS], "embedded store"),
+    ([STORE, TLS, "--set=shape=daemonset"], "shape"),
+    ([STORE, TLS, "--set=central.replica=3"], "replica"),
+    ([STORE, TLS, "--set=config.listen=:1"], "config.listen"),
+])
+def test_wrong_values_are_named(cluster, values, named):
+    with pytest.raises(RuntimeError, match=named):
+        cluster.helm("template", CHART, *values)
+
+
+@pytest.mark.parametrize(("shape", "level", "kind"), [("central", "restricted", "deployment"), ("node", "privileged", "daemonset")])
+def test_install_upgrade_and_uninstall(cluster, new_namespace, folder, redis_server, shape, level, kind):
+    namespace = new_namespace(level)
+    release = ["-n", namespace, "locks", CHART, STORE, TLS, f"--set=shape={shape}"]
+    cluster.helm("install", *release)
+    check_probes(cluster, cluster.pods(namespace, 2)[0], folder, redis_server)
+    before = settings_of(cluster.get(namespace, kind, "locks-holdfast"))
+
+    cluster.helm("upgrade", *release, "--set=image.tag=next", "--set=config.max-lease=30s")
+    assert settings_of(cluster.get(namespace, kind, "locks-holdfast")) != before
+    pods = cluster.wait_for(namespace, "pods", lambda pods: "holdfast:next" in str(pods), "a new pod is admitted")
+    if shape == "central":  # the new one never becomes ready here, so both old ones must stay
+        assert sorted(daemon_of(pod)["image"] for pod in pods) == ["holdfast:0.1.0", "holdfast:0.1.0", "holdfast:next"]
+
+    cluster.helm("uninstall", "-n", namespace, "locks")
+    assert cluster.get(namespace, f"{kind},configmap,secret,service,networkpolicy", "-l=app.kubernetes.io/instance=locks") == []
+
+
+def test_values_reach_the_daemon(cluster, new_namespace, folder, redis_server, authority, tmp_path):
+    namespace = new_namespace()
+    url = 'redis://app:p%40ss"word@redis:6379/0'
+    cluster.kubectl("-n", namespace, "create", "secret", "generic", "mine", f"--from-literal=url={url}")
+    (tmp_path / "values.json").write_text(json.dumps({
+        "store": {"existingSecret": "mine", "existingSecretKey": "url"},
+        "config": {"no-grace": True, "max-lease": "5s", "max-holds": 2_000_000, "release-delay": ["default:a=1s"]},
+        "policy": POLICY,
+        "podLabels": {"team": "orders"},
+    }))
+    cluster.helm("install", "-n", namespace, "holdfast", CHART, TLS, "-f", tmp_path / "values.json")
+    pod = cluster.pods(namespace, 2)[0]
+    assert pod["metadata"]["labels"]["team"] == "orders"
+    with PodRunner(cluster, pod, folder, redis_server.url) as runner:
+        assert runner.secret_store == url
+        cert, key = authority.issue("orders", "DNS:orders")
+        client = [f"127.0.0.1:{runner.ports['holdfast']}", f"--tls-ca={authority.file}", f"--tls-cert={cert}", f"--tls-key={key}"]
+        assert holdfast(*client, "run", "orders/1", "--", "true").returncode == 0
+        assert "to 5s" in holdfast(*client, "acquire", "orders/1", "--lease=6s").stderr
+        assert "PERMISSION_DENIED" in holdfast(*client, "--json", "acquire", "other").stderr
+
+
+def test_monitoring_selects_the_pods_and_has_the_projects_rules(cluster, new_namespace):
+    namespace = new_namespace()
+    cluster.helm("install", "-n", namespace, "holdfast", CHART, STORE, "--set=central.plaintext=true",
+                 "--set=monitoring.podMonitor.enabled=true,monitoring.podMonitor.labels.release=prometheus",
+                 "--set=monitoring.rules.enabled=true")
+    pod, monitor = cluster.pods(namespace, 2)[0], cluster.get(namespace, "podmonitor", "holdfast")
+    assert monitor["metadata"]["labels"]["release"] == "prometheus"
+    assert monitor["spec"]["selector"]["matchLabels"].items() <= pod["metadata"]["labels"].items()
+    assert monitor["spec"]["podMetricsEndpoints"][0]["port"] in [port["name"] for port in daemon_of(pod)["ports"]]
+    alerts = yaml.safe_load((ROOT / "deploy/monitoring/alerts.yaml").read_text())
+    assert cluster.get(namespace, "prometheusrule", "holdfast")["spec"] == alerts
+
+
+def test_a_parent_chart_includes_the_sidecar(cluster, new_namespace, folder, redis_server, tmp_path):
+    shutil.copytree(CHART.parent, tmp_path / "helm")
+    namespace, example = new_namespace(), tmp_path / "helm/example"
+    cluster.helm("dependency", "update", "--skip-refresh", example)
+    cluster.helm("install", "-n", namespace, "report", example)
+    cluster.helm("upgrade", "-n", namespace, "report", example, "--set=holdfast.config.log-format=json")
+    cluster.kubectl("-n", namespace, "create", "job", "manual", "--from=cronjob/report")
+    (pod,) = cluster.pods(namespace, 1)
+    assert daemon_of(pod)["restartPolicy"] == "Always"
+    assert cluster.get(namespace, "networkpolicies") == []
+    check_probes(cluster, pod, folder, redis_server)
