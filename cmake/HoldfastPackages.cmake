@@ -10,6 +10,12 @@ install(FILES ${packaging}/holdfastd.yaml DESTINATION /etc/holdfast COMPONENT ho
 install(FILES ${packaging}/copyright DESTINATION share/doc/holdfast-daemon COMPONENT holdfastd)
 install(FILES ${packaging}/copyright DESTINATION share/doc/holdfast-client COMPONENT holdfast)
 
+# scripts/build-deb generates these from the built programs.
+set(share ${CMAKE_BINARY_DIR}/share)
+install(DIRECTORY ${share}/man/man8 DESTINATION share/man COMPONENT holdfastd OPTIONAL)
+install(DIRECTORY ${share}/man/man1 DESTINATION share/man COMPONENT holdfast OPTIONAL)
+install(DIRECTORY ${share}/bash-completion ${share}/zsh ${share}/fish DESTINATION share COMPONENT holdfast OPTIONAL)
+
 set(CMAKE_SKIP_INSTALL_ALL_DEPENDENCY ON) # what is built is packed, tests or not
 
 set(CPACK_GENERATOR DEB)

@@ -35,11 +35,16 @@ def page(*blocks: str) -> str:
     return "\n\n".join(filter(None, blocks)) + "\n"
 
 
-def configuration() -> str:
+def daemon_options() -> tuple[list[tuple[str, str, str]], str]:
+    """The name, default and description of each option, and the text that follows them."""
     text = help_of("holdfastd")
     options = list(re.finditer(r"^  (--\S+) +(.*?)(?: \[(\S+)\])?$", text, re.MULTILINE))
-    rows = [[f"`{option[1]}`", f"`{option[3]}`" if option[3] else "", prose(option[2])] for option in options]
-    footer = text[options[-1].end() :]
+    return [(option[1], option[3] or "", option[2]) for option in options], text[options[-1].end() :]
+
+
+def configuration() -> str:
+    options, footer = daemon_options()
+    rows = [[f"`{name}`", f"`{default}`" if default else "", prose(text)] for name, default, text in options]
     return page("# Configuration of holdfastd", NOTICE, table(["Option", "Default", "Description"], rows), prose(footer))
 
 
@@ -53,8 +58,11 @@ def entries(text: str, *sections: str) -> list[tuple[str, str]]:
     return found
 
 
-def arguments(text: str) -> list[str]:
-    """A command's table of arguments, and the text that follows it."""
+def footer_of(text: str) -> str:
+    return SECTION.split(text)[-1]
+
+
+def described_arguments(text: str) -> list[tuple[str, str]]:
     rows = []
     for name, description in entries(text, "Positionals", "Options"):
         if "--help" in name:
@@ -62,8 +70,14 @@ def arguments(text: str) -> list[str]:
         notes = ["required"] if "REQUIRED" in name else []
         notes += re.findall(r"Env:(\w+)", name)
         usage = re.split(r" ?(?:REQUIRED|\(Env:|Excludes:|Needs:|\.\.\.)", name)[0]
-        rows.append([f"`{usage}`", prose("; ".join([description, *notes]))])
-    return [table(["Argument", "Description"], rows), prose(SECTION.split(text)[-1])]
+        rows.append((usage, "; ".join([description, *notes])))
+    return rows
+
+
+def arguments(text: str) -> list[str]:
+    """A command's table of arguments, and the text that follows it."""
+    rows = [[f"`{usage}`", prose(description)] for usage, description in described_arguments(text)]
+    return [table(["Argument", "Description"], rows), prose(footer_of(text))]
 
 
 def cli() -> str:

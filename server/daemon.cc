@@ -19,10 +19,12 @@
 #include "server/config/reload.h"
 #include "server/config/store_factory.h"
 #include "server/config/tls_files.h"
+#include "server/diagnosis/doctor.h"
 #include "server/front/front.h"
 #include "server/grpc_server.h"
 #include "server/loop/engine_loop.h"
 #include "server/loop/grpc_thread.h"
+#include "server/loop/loop_snapshot.h"
 #include "server/net/exposure.h"
 #include "server/net/listeners.h"
 #include "server/process/log.h"
@@ -76,6 +78,12 @@ void WarnIfOpenToAll(const std::vector<ListenSocket>& sockets, const Options& op
         "force-release any lock and drain the daemon; set --policy or --tls-client-ca",
         {{"address", socket.address()}});
   }
+}
+
+StoreOptions StoreOptionsOf(const Options& options, const std::string& daemon_id) {
+  return {options.store,    options.redis_prefix,      options.max_lease,
+          options.no_grace, options.empty_state_grace, options.acked_replicas,
+          daemon_id};
 }
 
 // Where it serves, and what to try next. Parsed by nobody but for the `serving:` and `admin:`
@@ -134,6 +142,7 @@ class Daemon {
   EngineLoop loop_;
   std::optional<GrpcThread> grpc_;
   Front front_;
+  std::optional<Doctor> doctor_;
   std::optional<BulkThread> bulk_;  // ends first: what it takes in is posted to the loop
 
   // The loop's thread reports before and while the server is there.
@@ -155,10 +164,8 @@ Daemon::Daemon(const Options& options, std::function<absl::StatusOr<Options>()> 
       loop_(
           EngineOptionsOf(options, policy),
           [this](uv_loop_s* loop) {
-            return MakeStore(StoreOptions{options_.store, options_.redis_prefix, options_.max_lease,
-                                          options_.no_grace, options_.empty_state_grace,
-                                          options_.acked_replicas, front_.daemon_id},
-                             loop, StoreParts{&clock_, &wall_clock_, &ids_, &*grpc_});
+            return MakeStore(StoreOptionsOf(options_, front_.daemon_id), loop,
+                             StoreParts{&clock_, &wall_clock_, &ids_, &*grpc_});
           },
           &ids_, clock_,
           EngineLoop::Hooks{[this](bool serving) { OnServing(serving); },
@@ -186,6 +193,8 @@ absl::Status Daemon::Start() {
   front_.connections =
       &connections_.emplace(options_.max_unsent_bytes, cancels, front_.bulk, access_.has_policy());
   front_.access = &access_;
+  front_.doctor =
+      &doctor_.emplace(&loop_, StoreOptionsOf(options_, front_.daemon_id), &clock_, &wall_clock_);
   front_.drain = [this](std::optional<absl::Duration> limit) {
     StartDrain(limit.value_or(options_.drain_limit));
   };
@@ -207,6 +216,10 @@ absl::Status Daemon::Start() {
   const std::lock_guard<std::mutex> lock(mutex_);
   health_ = server_.get();
   health_->SetServing(serving_);
+  // A store in its grace period can be checked too. One that is down is checked once it serves.
+  loop_.Snapshot([this](const LoopSnapshot& now) {
+    if (now.status.store_up) doctor_->LogUnsafeSettings();
+  });
   return absl::OkStatus();
 }
 
@@ -230,6 +243,7 @@ void Daemon::OnServing(bool serving) {
   const std::lock_guard<std::mutex> lock(mutex_);
   serving_ = serving;
   if (health_ != nullptr) health_->SetServing(serving);
+  if (health_ != nullptr && serving) doctor_->LogUnsafeSettings();
 }
 
 // Told by a thread that may wait for systemd, about one that may not.
@@ -282,6 +296,7 @@ int Daemon::Run(const std::string& program) {
 
   const engine::DrainDone done = drained_.get_future().get();
   policy_poll_.reset();
+  doctor_->Stop();
   server_->Shutdown(kStreamsEndWithin);
   admin_.reset();
   access_.EndAuditInterval();

@@ -101,6 +101,12 @@ absl::StatusOr<v1::ForceReleaseResponse> Client::ForceRelease(
   });
 }
 
+absl::StatusOr<v1::DiagnoseResponse> Client::Diagnose(const v1::DiagnoseRequest& request) {
+  return Unary<v1::DiagnoseResponse>(patience_, [&](auto& context, auto& answer) {
+    return admin_->Diagnose(&context, request, &answer);
+  });
+}
+
 absl::StatusOr<v1::CloseSessionResponse> Client::CloseSession(
     const v1::CloseSessionRequest& request) {
   return Unary<v1::CloseSessionResponse>(patience_, [&](auto& context, auto& answer) {

@@ -48,6 +48,7 @@ class Client {
   // ---- The operator's
   absl::StatusOr<v1::ForceReleaseResponse> ForceRelease(const v1::ForceReleaseRequest& request);
   absl::StatusOr<v1::CloseSessionResponse> CloseSession(const v1::CloseSessionRequest& request);
+  absl::StatusOr<v1::DiagnoseResponse> Diagnose(const v1::DiagnoseRequest& request);
   // The daemon ends when its holders have finished, or `limit` is over.
   absl::Status Drain(const v1::DrainRequest& request);
   // Hands over one session after the other, as List does keys.

@@ -13,13 +13,17 @@
 #include "server/process/log.h"
 #include "src/base/edit_distance.h"
 #include "src/base/status.h"
+#include "src/store/etcd/diagnosis/etcd_diagnosis.h"
 #include "src/store/etcd/etcd_service.h"
 #include "src/store/etcd/etcd_url.h"
+#include "src/store/memory/memory_diagnosis.h"
 #include "src/store/memory/memory_store.h"
+#include "src/store/redis/diagnosis/redis_diagnosis.h"
 #include "src/store/redis/net/redis_url.h"
 #include "src/store/redis/redis_store.h"
 #include "src/store/redlock/redlock_store.h"
 #include "src/store/versioned/versioned_store.h"
+#include "src/store/zookeeper/diagnosis/zookeeper_diagnosis.h"
 #include "src/store/zookeeper/zookeeper_service.h"
 #include "src/store/zookeeper/zookeeper_url.h"
 
@@ -45,6 +49,11 @@ absl::StatusOr<std::string> DefaultStateFolder() {
   return absl::InvalidArgumentError(
       "memory: has no folder for its state: neither STATE_DIRECTORY nor XDG_STATE_HOME nor HOME is "
       "set; name one as memory:/absolute/folder");
+}
+
+absl::StatusOr<std::string> StateFolderOf(const std::string& url) {
+  const std::string folder = url.substr(url.find(':') + 1);
+  return folder.empty() ? DefaultStateFolder() : folder;
 }
 
 void LogForRedis(redis::LogLevel level, absl::string_view message) {
@@ -73,14 +82,10 @@ absl::StatusOr<std::unique_ptr<Store>> MakeMemory(const StoreOptions& options, u
     return absl::InvalidArgumentError(
         "--replication=acked:N needs a Redis with replicas; the embedded store has none");
   }
-  std::string folder = options.url.substr(options.url.find(':') + 1);
-  if (folder.empty()) {
-    absl::StatusOr<std::string> found = DefaultStateFolder();
-    if (!found.ok()) return found.status();
-    folder = *std::move(found);
-  }
+  absl::StatusOr<std::string> folder = StateFolderOf(options.url);
+  if (!folder.ok()) return folder.status();
   MemoryStoreOptions memory;
-  memory.folder = std::move(folder);
+  memory.folder = *std::move(folder);
   memory.max_lease = options.max_lease;
   memory.no_grace = options.no_grace;
   memory.empty_means_lost = options.empty_state_grace;
@@ -279,6 +284,27 @@ absl::StatusOr<std::unique_ptr<Store>> MakeStore(const StoreOptions& options, uv
   absl::Status valid = CheckStoreUrl(options.url);
   if (!valid.ok()) return valid;
   return FindScheme(SchemeOf(options.url))->make(options, loop, parts);
+}
+
+// The store was made from the same URL, so parsing it cannot fail.
+Findings DiagnoseStore(const StoreOptions& options, const ProbeTimer& timer) {
+  const std::string& url = options.url;
+  const auto make = FindScheme(SchemeOf(url))->make;
+  if (make == MakeMemory)
+    return DiagnoseStateFolder(*StateFolderOf(url), options.empty_state_grace);
+  if (make == MakeEtcd) return etcd::DiagnoseEtcd(*etcd::ParseEtcdUrl(url), timer);
+  if (make == MakeZooKeeper) {
+    return zookeeper::DiagnoseZooKeeper(*zookeeper::ParseZooKeeperUrl(url), timer);
+  }
+  const std::vector<redis::RedisUrl> servers =
+      make == MakeRedlock ? *ParseRedlock(url) : std::vector{*redis::ParseRedisUrl(url)};
+  return redis::DiagnoseRedis(
+      servers, {options.redis_prefix, options.max_lease, options.acked_replicas}, timer);
+}
+
+bool CanEvictLocks(absl::string_view url) {
+  const auto make = FindScheme(SchemeOf(url))->make;
+  return make == MakeRedis || make == MakeRedlock;
 }
 
 }  // namespace holdfast::server

@@ -15,6 +15,7 @@
 #include "src/base/clock.h"
 #include "src/base/grpc_queue.h"
 #include "src/base/ids.h"
+#include "src/store/diagnosis.h"
 #include "src/store/store.h"
 
 struct uv_loop_s;
@@ -56,5 +57,11 @@ std::string MaskStoreUrl(absl::string_view url);
 // connected or read before Store::Start.
 absl::StatusOr<std::unique_ptr<Store>> MakeStore(const StoreOptions& options, uv_loop_s* loop,
                                                  const StoreParts& parts);
+
+// Runs the store's read-only checks, and blocks until they are done. Any thread.
+Findings DiagnoseStore(const StoreOptions& options, const ProbeTimer& timer);
+
+// Whether that kind of store has a setting that makes it drop held locks.
+bool CanEvictLocks(absl::string_view url);
 
 }  // namespace holdfast::server

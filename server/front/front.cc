@@ -24,10 +24,6 @@ grpc::Status ToGrpcStatus(const absl::Status& status, grpc::ServerContext& conte
   return grpc::Status(static_cast<grpc::StatusCode>(status.code()), error.message());
 }
 
-absl::Status Unsupported(absl::string_view feature) {
-  return Fail(Reason::kUnsupported, feature, absl::StrCat(feature, " is not in this version"));
-}
-
 absl::Status QueueFull() {
   return Fail(Reason::kLimitReached, "queue",
               "the daemon has more commands in its queue than it can work off; try again later");

@@ -23,6 +23,8 @@
 
 namespace holdfast::server {
 
+class Doctor;
+
 // Outlives the calls; unchanged while they run.
 struct Front {
   EngineLoop* loop;
@@ -41,6 +43,7 @@ struct Front {
   // daemon's own limit.
   std::function<void(std::optional<absl::Duration> limit)> drain = nullptr;
   AccessControl* access = nullptr;
+  Doctor* doctor = nullptr;  // server/diagnosis/doctor.h
 };
 
 // Answers stay well below the 4 MiB that gRPC's clients accept by default.
@@ -53,9 +56,6 @@ engine::CommandHead HeadFor(const Front& front, const Connection& connection,
 // The status as gRPC has it; an error's reason, field and details are added to the call's trailing
 // metadata as proto/holdfast/v1/types.proto says. Once a call, before it is finished.
 grpc::Status ToGrpcStatus(const absl::Status& status, grpc::ServerContext& context);
-
-// UNIMPLEMENTED: `feature` is not in this version.
-absl::Status Unsupported(absl::string_view feature);
 
 // The queue into the engine is full.
 absl::Status QueueFull();

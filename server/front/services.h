@@ -16,4 +16,7 @@ inline constexpr char kLockServiceName[] = "holdfast.v1.LockService";
 std::unique_ptr<Service> MakeLockService(const Front& front);
 std::unique_ptr<Service> MakeAdminService(const Front& front);
 
+// Serves one call of AdminService.Diagnose.
+void StartDiagnose(const Front& front, std::unique_ptr<UnaryTransport> call);
+
 }  // namespace holdfast::server

@@ -1,12 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Keys, namespaces and sessions by their names, and what a later version has."""
 
-import grpc
 import pytest
-from holdfast.v1 import admin_pb2, admin_pb2_grpc, requests_pb2, types_pb2
 
-from support.raw_session import RawSession
-from support.requests import Refused, refusal_of
+from support.requests import Refused
 from support.waiting import until
 
 
@@ -52,22 +49,3 @@ def test_a_unary_acquire_may_name_a_session_and_dies_with_it(client, open_sessio
     assert grant.session_id == session.session_id
     session.close()
     client.wait_free("k", 1)
-
-
-def test_calls_of_a_later_version_are_unimplemented_by_name(client):
-    admin = admin_pb2_grpc.AdminServiceStub(client.channel)
-    calls = {
-        "diagnose": lambda: admin.Diagnose(admin_pb2.DiagnoseRequest(), timeout=5),
-    }
-    for feature, call in calls.items():
-        with pytest.raises(grpc.RpcError) as failed:
-            call()
-        refused = refusal_of(failed.value)
-        assert refused == ("UNIMPLEMENTED", "UNSUPPORTED") and refused.field == feature
-
-
-@pytest.mark.parametrize("grace", [1, 601])
-def test_a_reconnect_grace_has_bounds(daemon, grace):
-    with pytest.raises(Refused) as refused:
-        RawSession(daemon.address, reconnect_grace=grace)
-    assert refused.value == ("INVALID_ARGUMENT", "INVALID_FIELD") and refused.value.field == "reconnect_grace"

@@ -102,9 +102,9 @@ EDGES = {
 # The subfolders of a component, lowest first; "." is the component's own folder. Each includes only itself and earlier ones.
 LAYERS = {
     "src/engine": "api telemetry support records core holding waiting requests multikey observe lifecycle .",
-    "src/store/redis": "net protocol scripting failover watch node cluster .",
-    "server": "process config access rpc loop net codec standard front metrics admin .",
-    "client/cli": "common process run commands .",
+    "src/store/redis": "net protocol diagnosis scripting failover watch node cluster .",
+    "server": "process config access rpc loop diagnosis net codec standard front metrics admin .",
+    "client/cli": "common process run top commands .",
 }
 GENERATED = {"src/store/redis/embedded_scripts.h"}
 

@@ -15,4 +15,8 @@ inline constexpr int kExitCannotRun = 126;   // the command is there but cannot 
 inline constexpr int kExitNotFound = 127;    // there is no such command
 inline constexpr int kExitSignalBase = 128;  // + the signal that ended the command
 
+// Of `doctor`, as monitoring plugins have them.
+inline constexpr int kExitDoctorWarning = 1;
+inline constexpr int kExitDoctorError = 2;
+
 }  // namespace holdfast::cli

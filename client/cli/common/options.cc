@@ -25,6 +25,7 @@ namespace {
 
 constexpr int kMaxRetries = 1'000'000;
 constexpr int kMaxBenchSeconds = 3600;
+constexpr absl::Duration kMinTopInterval = absl::Milliseconds(100);
 
 constexpr char kAbout[] =
     "Command-line client of the Holdfast distributed lock service.\n"
@@ -214,7 +215,7 @@ void DefineRun(CLI::App* app, RunOptions* to) {
   app->add_option_function<std::string>(
          "--on-lost", on_lost,
          "action when the lock is lost: term (TERM, then KILL; default), kill or continue")
-      ->type_name("WHAT");
+      ->type_name("term|kill|continue");
   app->add_option("--retry", to->retry, "retry a failed command up to N times")
       ->type_name("N")
       ->check(WholeNumber(0, kMaxRetries));
@@ -264,6 +265,33 @@ void DefineCheckToken(CLI::App* app, CheckTokenOptions* to) {
       ->required()
       ->check(WholeNumber(1, limits::kMaxToken));
   app->footer("Exits with 0 if the key is held under this token, otherwise with 125.");
+}
+
+void DefineDoctor(CLI::App* app, DoctorOptions* to) {
+  Definer(app).Key(&to->key)->required(false)->description("also check this lock");
+  app->footer("Changes nothing. Exits with 0, with 1 after a warning, or with 2 after an error.");
+}
+
+void DefineTop(CLI::App* app, TopOptions* to) {
+  app->add_option("PREFIX", to->prefix, "key prefix to match");
+  Definer(app)
+      .Duration("--interval", &to->interval, "time between refreshes (default 1s)")
+      ->check(Definer::Check([](const std::string& text) {
+        const auto interval = ParseDuration(text, "--interval");
+        return interval.ok() && (*interval < kMinTopInterval || *interval > absl::Hours(1))
+                   ? absl::InvalidArgumentError("must be from 100ms to 1h")
+                   : absl::OkStatus();
+      }));
+  app->add_flag("--once", to->once, "print one sample and exit; implied without a terminal");
+  app->footer("Keys: q quits, Tab shows sessions, s sorts, / filters, arrows scroll.");
+}
+
+void DefineCompletion(CLI::App* app, CompletionOptions* to) {
+  Definer(app)
+      .Text("SHELL", &to->shell, "shell to complete in", "bash|zsh|fish")
+      ->required()
+      ->check(CLI::IsMember({"bash", "zsh", "fish"}).description(""));
+  app->footer("Example: `source <(holdfast completion bash)`");
 }
 
 void DefineBench(CLI::App* app, BenchOptions* to) {
@@ -347,6 +375,9 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   InspectOptions inspect;
   ListOptions list;
   WatchOptions watch;
+  DoctorOptions doctor;
+  TopOptions top;
+  CompletionOptions completion;
   CheckTokenOptions check_token;
   CloseSessionOptions close_session;
   ForceReleaseOptions force_release;
@@ -378,6 +409,10 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   watch_app->add_option("PREFIX", watch.prefix, "key prefix to match");
   watch_app->footer(
       "Covers all daemons on the store. A `gap` line means that events may be missing.");
+  CLI::App* const top_app = command("top", "show locks and sessions, refreshed live");
+  DefineTop(top_app, &top);
+  CLI::App* const doctor_app = command("doctor", "check the daemon, its store and a lock");
+  DefineDoctor(doctor_app, &doctor);
   CLI::App* const check_token_app =
       command("check-token", "check whether a fencing token is current");
   DefineCheckToken(check_token_app, &check_token);
@@ -393,6 +428,8 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   CLI::App* const whoami_app = command("whoami", "show your identity, rights and quotas");
   CLI::App* const bench_app = command("bench", "measure lock latency and throughput");
   DefineBench(bench_app, &bench);
+  CLI::App* const completion_app = command("completion", "print a shell completion script");
+  DefineCompletion(completion_app, &completion);
 
   const std::vector<std::string> names = CommandNames(app);
   const std::string chosen =
@@ -433,6 +470,9 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   if (inspect_app->parsed()) line.command = std::move(inspect);
   if (list_app->parsed()) line.command = std::move(list);
   if (watch_app->parsed()) line.command = std::move(watch);
+  if (top_app->parsed()) line.command = std::move(top);
+  if (doctor_app->parsed()) line.command = std::move(doctor);
+  if (completion_app->parsed()) line.command = CompletionOptions{completion.shell, SpecOf(app)};
   if (ping_app->parsed()) line.command = PingOptions();
   if (whoami_app->parsed()) line.command = WhoAmIOptions();
   if (check_token_app->parsed()) line.command = std::move(check_token);

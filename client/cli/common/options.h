@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
+#include "client/cli/common/command_spec.h"
 #include "client/cli/common/mode.h"
 #include "client/lib/endpoint.h"
 
@@ -90,6 +91,21 @@ struct PingOptions {};
 
 struct WhoAmIOptions {};
 
+struct DoctorOptions {
+  std::string key;  // empty: no key is checked
+};
+
+struct TopOptions {
+  std::string prefix;
+  absl::Duration interval = absl::Seconds(1);
+  bool once = false;
+};
+
+struct CompletionOptions {
+  std::string shell;  // bash, zsh or fish
+  CommandSpec program;
+};
+
 struct BenchOptions {
   int seconds = 5;
 };
@@ -121,9 +137,9 @@ struct DrainOptions {
 struct CommandLine {
   GlobalOptions global;
   std::variant<RunOptions, AcquireOptions, RenewOptions, ReleaseOptions, InspectOptions,
-               ListOptions, WatchOptions, PingOptions, WhoAmIOptions, CheckTokenOptions,
-               SessionsOptions, CloseSessionOptions, ForceReleaseOptions, DrainOptions,
-               BenchOptions>
+               ListOptions, WatchOptions, PingOptions, WhoAmIOptions, DoctorOptions, TopOptions, CompletionOptions,
+               CheckTokenOptions, SessionsOptions, CloseSessionOptions, ForceReleaseOptions,
+               DrainOptions, BenchOptions>
       command;
 };
 

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/cli/common/advice.h"
 #include "client/cli/common/exit_codes.h"
+#include "client/cli/common/flag_names.h"
 #include "client/cli/common/mode.h"
 #include "client/cli/common/quote.h"
 #include "client/lib/convert.h"
@@ -134,7 +135,7 @@ void Report::Busy(const std::string& key, const v1::AcquireResponse& answer) con
 
 std::string Explain(const absl::Status& status, const GlobalOptions& global) {
   const std::string& address = global.address;
-  std::string words(status.message());
+  std::string words = MessageWithFlags(status);
   const auto retry = RetryAfterOf(status);
   const std::string later =
       retry.has_value() ? absl::StrCat(" Try again in ", DurationText(*retry), ".") : "";

@@ -214,7 +214,8 @@ void Watchdog::NoteRenewed(ForRenewal asked, const StoreReply& reply) {
     if (hold->lost) return CutLease(*hold, {});
     // A lease that max hold has cut is short without being late.
     if (!hold->at_max_hold()) {
-      turn_.telemetry.CountRenewal(hold->lease_ns, hold->lease_end.nanos() - turn_.now.nanos());
+      turn_.telemetry.CountRenewal(hold->lease_ns, hold->lease_end.nanos() - turn_.now.nanos(),
+                                   turn_.now);
     }
     if (!Extend(*hold, sent, *renewed)) return;
     renewal.note = renewed->note;

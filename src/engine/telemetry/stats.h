@@ -12,7 +12,9 @@
 
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "src/base/clock.h"
 #include "src/base/key_news.h"
+#include "src/base/names.h"
 #include "src/engine/telemetry/histogram.h"
 
 namespace holdfast::engine {
@@ -75,12 +77,17 @@ struct RenewalStats {
   // How long after a third of the lease had passed the store confirmed the renewal.
   Histogram lateness;
   uint64_t late = 0;  // confirmed after half of the lease
+  BootTime last_late = {};
 };
+
+// A wait queue of this length makes its key a hot one.
+inline constexpr size_t kCrowdedQueue = 16;
 
 struct Stats {
   std::vector<NamespaceStats> namespaces;
   StoreStats store;
   RenewalStats renewals;
+  KeyName crowded_key = {};  // where a waiter last joined such a queue; empty: nowhere yet
 };
 
 }  // namespace holdfast::engine

@@ -52,10 +52,12 @@ class Telemetry {
     store.latency.of(operation).Record(now.nanos() - sent.nanos());
   }
   // The store has confirmed the renewal of a lease of which `remaining_ns` were left.
-  void CountRenewal(int64_t lease_ns, int64_t remaining_ns) {
+  void CountRenewal(int64_t lease_ns, int64_t remaining_ns, BootTime now) {
     if (3 * remaining_ns >= 2 * lease_ns) return renewals.lateness.Record(0);
     renewals.lateness.Record((2 * lease_ns - 3 * remaining_ns) / 3);
-    if (2 * remaining_ns < lease_ns) ++renewals.late;
+    if (2 * remaining_ns >= lease_ns) return;
+    ++renewals.late;
+    renewals.last_late = now;
   }
 
   // Takes time in proportion to the namespaces, not to the holds.
@@ -68,6 +70,7 @@ class Telemetry {
 
   StoreStats store;
   RenewalStats renewals;
+  KeyName crowded_key;  // as in Stats
   History history;
 
  private:

@@ -88,6 +88,7 @@ const Waiter& Queue::Add(std::unique_ptr<Waiter> owned, const Key& key, bool in_
     std::list<const Waiter*>& line = key.queue().mine().waiters;
     waiter.place_in_line = line.insert(PlaceIn(line, waiter), &waiter);
     waiter.in_line = true;
+    if (line.size() >= kCrowdedQueue) turn_.telemetry.crowded_key = key.name;
     places_.Join(waiter);
     if (waiter.may_block()) by_owner_[waiter.command.owner].insert(waiter.id);
     if (!waiter.owner_is_new) {

@@ -34,6 +34,8 @@ const (
 	Severity_SEVERITY_OK          Severity = 1
 	Severity_SEVERITY_WARNING     Severity = 2
 	Severity_SEVERITY_ERROR       Severity = 3
+	// The check could not run, for example because the store does not permit it.
+	Severity_SEVERITY_SKIPPED Severity = 4
 )
 
 // Enum value maps for Severity.
@@ -43,12 +45,14 @@ var (
 		1: "SEVERITY_OK",
 		2: "SEVERITY_WARNING",
 		3: "SEVERITY_ERROR",
+		4: "SEVERITY_SKIPPED",
 	}
 	Severity_value = map[string]int32{
 		"SEVERITY_UNSPECIFIED": 0,
 		"SEVERITY_OK":          1,
 		"SEVERITY_WARNING":     2,
 		"SEVERITY_ERROR":       3,
+		"SEVERITY_SKIPPED":     4,
 	}
 )
 
@@ -91,7 +95,7 @@ type ForceReleaseRequest struct {
 	// is told all the same. Where no hold_id is given this also ends a
 	// `min_hold` that keeps back a key which was released.
 	Immediate bool `protobuf:"varint,4,opt,name=immediate,proto3" json:"immediate,omitempty"`
-	// Why, for the daemon's log. At most 1,024 bytes.
+	// Why, for the audit log and the key's history. At most 1,024 bytes.
 	Note          string `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -450,8 +454,10 @@ func (x *ListSessionsResponse) GetSessions() []*SessionInfo {
 }
 
 type CloseSessionRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	SessionId     string                 `protobuf:"bytes,1,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	SessionId string                 `protobuf:"bytes,1,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	// Why, for the audit log. At most 1,024 bytes.
+	Note          string `protobuf:"bytes,2,opt,name=note,proto3" json:"note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -489,6 +495,13 @@ func (*CloseSessionRequest) Descriptor() ([]byte, []int) {
 func (x *CloseSessionRequest) GetSessionId() string {
 	if x != nil {
 		return x.SessionId
+	}
+	return ""
+}
+
+func (x *CloseSessionRequest) GetNote() string {
+	if x != nil {
+		return x.Note
 	}
 	return ""
 }
@@ -550,7 +563,9 @@ func (x *CloseSessionResponse) GetFreeWithin() *durationpb.Duration {
 type DrainRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// How long to wait for holders. Unset: the daemon's --drain-limit. 0: not at all.
-	Limit         *durationpb.Duration `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
+	Limit *durationpb.Duration `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Why, for the audit log. At most 1,024 bytes.
+	Note          string `protobuf:"bytes,2,opt,name=note,proto3" json:"note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -592,6 +607,13 @@ func (x *DrainRequest) GetLimit() *durationpb.Duration {
 	return nil
 }
 
+func (x *DrainRequest) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
 type DrainResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -629,7 +651,11 @@ func (*DrainResponse) Descriptor() ([]byte, []int) {
 }
 
 type DiagnoseRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Of `key`. Empty: the daemon's default namespace.
+	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// Empty: no key is checked.
+	Key           string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -664,13 +690,33 @@ func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
 	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
+func (x *DiagnoseRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *DiagnoseRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
 type Finding struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Severity Severity               `protobuf:"varint,1,opt,name=severity,proto3,enum=holdfast.v1.Severity" json:"severity,omitempty"`
 	// A stable name, e.g. `redis-eviction-policy`.
 	Check string `protobuf:"bytes,2,opt,name=check,proto3" json:"check,omitempty"`
-	// What was found and what to do.
-	Message       string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	// What was found.
+	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	// The server, directory or key that it concerns. Empty: the daemon or the whole store.
+	Subject string `protobuf:"bytes,4,opt,name=subject,proto3" json:"subject,omitempty"`
+	// Why it matters. Set for warnings and errors.
+	Why string `protobuf:"bytes,5,opt,name=why,proto3" json:"why,omitempty"`
+	// What to do. Set for warnings and errors, and for some skipped checks.
+	Fix           string `protobuf:"bytes,6,opt,name=fix,proto3" json:"fix,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -722,6 +768,27 @@ func (x *Finding) GetCheck() string {
 func (x *Finding) GetMessage() string {
 	if x != nil {
 		return x.Message
+	}
+	return ""
+}
+
+func (x *Finding) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *Finding) GetWhy() string {
+	if x != nil {
+		return x.Why
+	}
+	return ""
+}
+
+func (x *Finding) GetFix() string {
+	if x != nil {
+		return x.Fix
 	}
 	return ""
 }
@@ -820,31 +887,39 @@ const file_holdfast_v1_admin_proto_rawDesc = "" +
 	" \x01(\bR\tconnected\x12\x18\n" +
 	"\aclosing\x18\v \x01(\bR\aclosing\"L\n" +
 	"\x14ListSessionsResponse\x124\n" +
-	"\bsessions\x18\x01 \x03(\v2\x18.holdfast.v1.SessionInfoR\bsessions\"4\n" +
+	"\bsessions\x18\x01 \x03(\v2\x18.holdfast.v1.SessionInfoR\bsessions\"H\n" +
 	"\x13CloseSessionRequest\x12\x1d\n" +
 	"\n" +
-	"session_id\x18\x01 \x01(\tR\tsessionId\"h\n" +
+	"session_id\x18\x01 \x01(\tR\tsessionId\x12\x12\n" +
+	"\x04note\x18\x02 \x01(\tR\x04note\"h\n" +
 	"\x14CloseSessionResponse\x12\x14\n" +
 	"\x05ended\x18\x01 \x01(\rR\x05ended\x12:\n" +
 	"\vfree_within\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\n" +
-	"freeWithin\"?\n" +
+	"freeWithin\"S\n" +
 	"\fDrainRequest\x12/\n" +
-	"\x05limit\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05limit\"\x0f\n" +
-	"\rDrainResponse\"\x11\n" +
-	"\x0fDiagnoseRequest\"l\n" +
+	"\x05limit\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05limit\x12\x12\n" +
+	"\x04note\x18\x02 \x01(\tR\x04note\"\x0f\n" +
+	"\rDrainResponse\"A\n" +
+	"\x0fDiagnoseRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\"\xaa\x01\n" +
 	"\aFinding\x121\n" +
 	"\bseverity\x18\x01 \x01(\x0e2\x15.holdfast.v1.SeverityR\bseverity\x12\x14\n" +
 	"\x05check\x18\x02 \x01(\tR\x05check\x12\x18\n" +
-	"\amessage\x18\x03 \x01(\tR\amessage\"{\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\x12\x18\n" +
+	"\asubject\x18\x04 \x01(\tR\asubject\x12\x10\n" +
+	"\x03why\x18\x05 \x01(\tR\x03why\x12\x10\n" +
+	"\x03fix\x18\x06 \x01(\tR\x03fix\"{\n" +
 	"\x10DiagnoseResponse\x12\x1b\n" +
 	"\tdaemon_id\x18\x01 \x01(\tR\bdaemonId\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x120\n" +
-	"\bfindings\x18\x03 \x03(\v2\x14.holdfast.v1.FindingR\bfindings*_\n" +
+	"\bfindings\x18\x03 \x03(\v2\x14.holdfast.v1.FindingR\bfindings*u\n" +
 	"\bSeverity\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vSEVERITY_OK\x10\x01\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x02\x12\x12\n" +
-	"\x0eSEVERITY_ERROR\x10\x032\x98\x03\n" +
+	"\x0eSEVERITY_ERROR\x10\x03\x12\x14\n" +
+	"\x10SEVERITY_SKIPPED\x10\x042\x98\x03\n" +
 	"\fAdminService\x12S\n" +
 	"\fForceRelease\x12 .holdfast.v1.ForceReleaseRequest\x1a!.holdfast.v1.ForceReleaseResponse\x12U\n" +
 	"\fListSessions\x12 .holdfast.v1.ListSessionsRequest\x1a!.holdfast.v1.ListSessionsResponse0\x01\x12S\n" +

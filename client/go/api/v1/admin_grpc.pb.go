@@ -60,7 +60,9 @@ type AdminServiceClient interface {
 	// call can only shorten the limit.
 	// Errors: INVALID_ARGUMENT.
 	Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (*DrainResponse, error)
-	// What the daemon knows about itself and its store.
+	// Checks the daemon, its store's settings and optionally one key, and changes nothing. A fault is
+	// a finding, not an error. It can take 30 s if servers of the store do not respond.
+	// Errors: INVALID_ARGUMENT, RESOURCE_EXHAUSTED (too many calls wait), UNAVAILABLE (shutting down).
 	Diagnose(ctx context.Context, in *DiagnoseRequest, opts ...grpc.CallOption) (*DiagnoseResponse, error)
 }
 
@@ -161,7 +163,9 @@ type AdminServiceServer interface {
 	// call can only shorten the limit.
 	// Errors: INVALID_ARGUMENT.
 	Drain(context.Context, *DrainRequest) (*DrainResponse, error)
-	// What the daemon knows about itself and its store.
+	// Checks the daemon, its store's settings and optionally one key, and changes nothing. A fault is
+	// a finding, not an error. It can take 30 s if servers of the store do not respond.
+	// Errors: INVALID_ARGUMENT, RESOURCE_EXHAUSTED (too many calls wait), UNAVAILABLE (shutting down).
 	Diagnose(context.Context, *DiagnoseRequest) (*DiagnoseResponse, error)
 	mustEmbedUnimplementedAdminServiceServer()
 }

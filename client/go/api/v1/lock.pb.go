@@ -24,6 +24,7 @@ package holdfastv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -35,6 +36,85 @@ const (
 	// Verify that runtime/protoimpl is sufficiently up-to-date.
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
+
+type HistoryEventKind int32
+
+const (
+	HistoryEventKind_HISTORY_EVENT_KIND_UNSPECIFIED HistoryEventKind = 0
+	HistoryEventKind_HISTORY_EVENT_KIND_GRANTED     HistoryEventKind = 1
+	HistoryEventKind_HISTORY_EVENT_KIND_RELEASED    HistoryEventKind = 2
+	// A session's hold ended without a release; see `loss_reason`.
+	HistoryEventKind_HISTORY_EVENT_KIND_LOST HistoryEventKind = 3
+	// This daemon stopped renewing the hold. Its session moved to another daemon, or its client never
+	// received the grant, or it was left to expire.
+	HistoryEventKind_HISTORY_EVENT_KIND_ABANDONED HistoryEventKind = 4
+	// A renewal or release of a sessionless lock found that it had expired or been removed.
+	HistoryEventKind_HISTORY_EVENT_KIND_NOT_FOUND HistoryEventKind = 5
+	// An operator called ForceRelease.
+	HistoryEventKind_HISTORY_EVENT_KIND_FORCE_RELEASE HistoryEventKind = 6
+	HistoryEventKind_HISTORY_EVENT_KIND_STORE_DOWN    HistoryEventKind = 7
+	HistoryEventKind_HISTORY_EVENT_KIND_STORE_UP      HistoryEventKind = 8
+	// The store restarted, failed over or was flushed.
+	HistoryEventKind_HISTORY_EVENT_KIND_STORE_DATA_LOSS HistoryEventKind = 9
+	HistoryEventKind_HISTORY_EVENT_KIND_GRACE_PERIOD    HistoryEventKind = 10
+)
+
+// Enum value maps for HistoryEventKind.
+var (
+	HistoryEventKind_name = map[int32]string{
+		0:  "HISTORY_EVENT_KIND_UNSPECIFIED",
+		1:  "HISTORY_EVENT_KIND_GRANTED",
+		2:  "HISTORY_EVENT_KIND_RELEASED",
+		3:  "HISTORY_EVENT_KIND_LOST",
+		4:  "HISTORY_EVENT_KIND_ABANDONED",
+		5:  "HISTORY_EVENT_KIND_NOT_FOUND",
+		6:  "HISTORY_EVENT_KIND_FORCE_RELEASE",
+		7:  "HISTORY_EVENT_KIND_STORE_DOWN",
+		8:  "HISTORY_EVENT_KIND_STORE_UP",
+		9:  "HISTORY_EVENT_KIND_STORE_DATA_LOSS",
+		10: "HISTORY_EVENT_KIND_GRACE_PERIOD",
+	}
+	HistoryEventKind_value = map[string]int32{
+		"HISTORY_EVENT_KIND_UNSPECIFIED":     0,
+		"HISTORY_EVENT_KIND_GRANTED":         1,
+		"HISTORY_EVENT_KIND_RELEASED":        2,
+		"HISTORY_EVENT_KIND_LOST":            3,
+		"HISTORY_EVENT_KIND_ABANDONED":       4,
+		"HISTORY_EVENT_KIND_NOT_FOUND":       5,
+		"HISTORY_EVENT_KIND_FORCE_RELEASE":   6,
+		"HISTORY_EVENT_KIND_STORE_DOWN":      7,
+		"HISTORY_EVENT_KIND_STORE_UP":        8,
+		"HISTORY_EVENT_KIND_STORE_DATA_LOSS": 9,
+		"HISTORY_EVENT_KIND_GRACE_PERIOD":    10,
+	}
+)
+
+func (x HistoryEventKind) Enum() *HistoryEventKind {
+	p := new(HistoryEventKind)
+	*p = x
+	return p
+}
+
+func (x HistoryEventKind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (HistoryEventKind) Descriptor() protoreflect.EnumDescriptor {
+	return file_holdfast_v1_lock_proto_enumTypes[0].Descriptor()
+}
+
+func (HistoryEventKind) Type() protoreflect.EnumType {
+	return &file_holdfast_v1_lock_proto_enumTypes[0]
+}
+
+func (x HistoryEventKind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use HistoryEventKind.Descriptor instead.
+func (HistoryEventKind) EnumDescriptor() ([]byte, []int) {
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{0}
+}
 
 // What happened to a key. A hold is told once when it begins and once when it ends: not when its
 // owner takes the key once more under it, or gives one count of several back.
@@ -89,11 +169,11 @@ func (x WatchEventKind) String() string {
 }
 
 func (WatchEventKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_holdfast_v1_lock_proto_enumTypes[0].Descriptor()
+	return file_holdfast_v1_lock_proto_enumTypes[1].Descriptor()
 }
 
 func (WatchEventKind) Type() protoreflect.EnumType {
-	return &file_holdfast_v1_lock_proto_enumTypes[0]
+	return &file_holdfast_v1_lock_proto_enumTypes[1]
 }
 
 func (x WatchEventKind) Number() protoreflect.EnumNumber {
@@ -102,14 +182,16 @@ func (x WatchEventKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WatchEventKind.Descriptor instead.
 func (WatchEventKind) EnumDescriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{0}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{1}
 }
 
 type InspectRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty: the daemon's default namespace.
-	Namespace     string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Key           string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Key       string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	// Also return the key's recent events.
+	History       bool `protobuf:"varint,3,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -158,9 +240,19 @@ func (x *InspectRequest) GetKey() string {
 	return ""
 }
 
+func (x *InspectRequest) GetHistory() bool {
+	if x != nil {
+		return x.History
+	}
+	return false
+}
+
 type InspectResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	State         *KeyState              `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	State *KeyState              `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	// Oldest first. A daemon records only the requests that it served, in bounded memory, until it
+	// restarts. Store events since the first event of the key are included.
+	History       []*HistoryEvent `protobuf:"bytes,2,rep,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -202,6 +294,142 @@ func (x *InspectResponse) GetState() *KeyState {
 	return nil
 }
 
+func (x *InspectResponse) GetHistory() []*HistoryEvent {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+// Fields that do not apply to the kind are unset.
+type HistoryEvent struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Kind  HistoryEventKind       `protobuf:"varint,1,opt,name=kind,proto3,enum=holdfast.v1.HistoryEventKind" json:"kind,omitempty"`
+	// How long ago it happened.
+	Age              *durationpb.Duration `protobuf:"bytes,2,opt,name=age,proto3" json:"age,omitempty"`
+	LossReason       LossReason           `protobuf:"varint,3,opt,name=loss_reason,json=lossReason,proto3,enum=holdfast.v1.LossReason" json:"loss_reason,omitempty"`
+	OwnerFingerprint string               `protobuf:"bytes,4,opt,name=owner_fingerprint,json=ownerFingerprint,proto3" json:"owner_fingerprint,omitempty"`
+	HoldId           string               `protobuf:"bytes,5,opt,name=hold_id,json=holdId,proto3" json:"hold_id,omitempty"`
+	FencingToken     int64                `protobuf:"varint,6,opt,name=fencing_token,json=fencingToken,proto3" json:"fencing_token,omitempty"`
+	// The acquire's note, the operator's reason, the store's error or the length of the grace period.
+	Note        string `protobuf:"bytes,7,opt,name=note,proto3" json:"note,omitempty"`
+	Traceparent string `protobuf:"bytes,8,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	ClientName  string `protobuf:"bytes,9,opt,name=client_name,json=clientName,proto3" json:"client_name,omitempty"`
+	// At the end of a session's hold: the time since its grant.
+	HeldFor *durationpb.Duration `protobuf:"bytes,10,opt,name=held_for,json=heldFor,proto3" json:"held_for,omitempty"`
+	// Who called ForceRelease.
+	Principal     string `protobuf:"bytes,11,opt,name=principal,proto3" json:"principal,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryEvent) Reset() {
+	*x = HistoryEvent{}
+	mi := &file_holdfast_v1_lock_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryEvent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryEvent) ProtoMessage() {}
+
+func (x *HistoryEvent) ProtoReflect() protoreflect.Message {
+	mi := &file_holdfast_v1_lock_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryEvent.ProtoReflect.Descriptor instead.
+func (*HistoryEvent) Descriptor() ([]byte, []int) {
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *HistoryEvent) GetKind() HistoryEventKind {
+	if x != nil {
+		return x.Kind
+	}
+	return HistoryEventKind_HISTORY_EVENT_KIND_UNSPECIFIED
+}
+
+func (x *HistoryEvent) GetAge() *durationpb.Duration {
+	if x != nil {
+		return x.Age
+	}
+	return nil
+}
+
+func (x *HistoryEvent) GetLossReason() LossReason {
+	if x != nil {
+		return x.LossReason
+	}
+	return LossReason_LOSS_REASON_UNSPECIFIED
+}
+
+func (x *HistoryEvent) GetOwnerFingerprint() string {
+	if x != nil {
+		return x.OwnerFingerprint
+	}
+	return ""
+}
+
+func (x *HistoryEvent) GetHoldId() string {
+	if x != nil {
+		return x.HoldId
+	}
+	return ""
+}
+
+func (x *HistoryEvent) GetFencingToken() int64 {
+	if x != nil {
+		return x.FencingToken
+	}
+	return 0
+}
+
+func (x *HistoryEvent) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
+func (x *HistoryEvent) GetTraceparent() string {
+	if x != nil {
+		return x.Traceparent
+	}
+	return ""
+}
+
+func (x *HistoryEvent) GetClientName() string {
+	if x != nil {
+		return x.ClientName
+	}
+	return ""
+}
+
+func (x *HistoryEvent) GetHeldFor() *durationpb.Duration {
+	if x != nil {
+		return x.HeldFor
+	}
+	return nil
+}
+
+func (x *HistoryEvent) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
 type ListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty: the daemon's default namespace.
@@ -214,7 +442,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[2]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -226,7 +454,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[2]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -239,7 +467,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{2}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ListRequest) GetNamespace() string {
@@ -266,7 +494,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[3]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -278,7 +506,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[3]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -291,7 +519,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{3}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ListResponse) GetKeys() []*KeyState {
@@ -313,7 +541,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[4]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -325,7 +553,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[4]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -338,7 +566,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{4}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *WatchRequest) GetNamespace() string {
@@ -370,14 +598,16 @@ type WatchEvent struct {
 	Note       string     `protobuf:"bytes,7,opt,name=note,proto3" json:"note,omitempty"`
 	Mode       Mode       `protobuf:"varint,8,opt,name=mode,proto3,enum=holdfast.v1.Mode" json:"mode,omitempty"`
 	// For WATCH_EVENT_KIND_WAITING: how many wait at that request's daemon, it included.
-	QueueLength   uint32 `protobuf:"varint,9,opt,name=queue_length,json=queueLength,proto3" json:"queue_length,omitempty"`
+	QueueLength uint32 `protobuf:"varint,9,opt,name=queue_length,json=queueLength,proto3" json:"queue_length,omitempty"`
+	// The trace context of the acquire.
+	Traceparent   string `protobuf:"bytes,10,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WatchEvent) Reset() {
 	*x = WatchEvent{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[5]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -389,7 +619,7 @@ func (x *WatchEvent) String() string {
 func (*WatchEvent) ProtoMessage() {}
 
 func (x *WatchEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[5]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -402,7 +632,7 @@ func (x *WatchEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEvent.ProtoReflect.Descriptor instead.
 func (*WatchEvent) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{5}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *WatchEvent) GetKind() WatchEventKind {
@@ -468,6 +698,13 @@ func (x *WatchEvent) GetQueueLength() uint32 {
 	return 0
 }
 
+func (x *WatchEvent) GetTraceparent() string {
+	if x != nil {
+		return x.Traceparent
+	}
+	return ""
+}
+
 type WatchResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty in the first response, which says that the watch has begun: what happens from then on is
@@ -479,7 +716,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[6]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -491,7 +728,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[6]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -504,7 +741,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{6}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *WatchResponse) GetEvents() []*WatchEvent {
@@ -527,7 +764,7 @@ type CheckTokenRequest struct {
 
 func (x *CheckTokenRequest) Reset() {
 	*x = CheckTokenRequest{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[7]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -539,7 +776,7 @@ func (x *CheckTokenRequest) String() string {
 func (*CheckTokenRequest) ProtoMessage() {}
 
 func (x *CheckTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[7]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -552,7 +789,7 @@ func (x *CheckTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTokenRequest.ProtoReflect.Descriptor instead.
 func (*CheckTokenRequest) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{7}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CheckTokenRequest) GetNamespace() string {
@@ -588,7 +825,7 @@ type CheckTokenResponse struct {
 
 func (x *CheckTokenResponse) Reset() {
 	*x = CheckTokenResponse{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[8]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -600,7 +837,7 @@ func (x *CheckTokenResponse) String() string {
 func (*CheckTokenResponse) ProtoMessage() {}
 
 func (x *CheckTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[8]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -613,7 +850,7 @@ func (x *CheckTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTokenResponse.ProtoReflect.Descriptor instead.
 func (*CheckTokenResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{8}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CheckTokenResponse) GetCurrent() bool {
@@ -634,12 +871,29 @@ var File_holdfast_v1_lock_proto protoreflect.FileDescriptor
 
 const file_holdfast_v1_lock_proto_rawDesc = "" +
 	"\n" +
-	"\x16holdfast/v1/lock.proto\x12\vholdfast.v1\x1a\x1aholdfast/v1/requests.proto\x1a\x19holdfast/v1/session.proto\x1a\x17holdfast/v1/types.proto\"@\n" +
+	"\x16holdfast/v1/lock.proto\x12\vholdfast.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1aholdfast/v1/requests.proto\x1a\x19holdfast/v1/session.proto\x1a\x17holdfast/v1/types.proto\"Z\n" +
 	"\x0eInspectRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
-	"\x03key\x18\x02 \x01(\tR\x03key\">\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\x12\x18\n" +
+	"\ahistory\x18\x03 \x01(\bR\ahistory\"s\n" +
 	"\x0fInspectResponse\x12+\n" +
-	"\x05state\x18\x01 \x01(\v2\x15.holdfast.v1.KeyStateR\x05state\"C\n" +
+	"\x05state\x18\x01 \x01(\v2\x15.holdfast.v1.KeyStateR\x05state\x123\n" +
+	"\ahistory\x18\x02 \x03(\v2\x19.holdfast.v1.HistoryEventR\ahistory\"\xbe\x03\n" +
+	"\fHistoryEvent\x121\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x1d.holdfast.v1.HistoryEventKindR\x04kind\x12+\n" +
+	"\x03age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03age\x128\n" +
+	"\vloss_reason\x18\x03 \x01(\x0e2\x17.holdfast.v1.LossReasonR\n" +
+	"lossReason\x12+\n" +
+	"\x11owner_fingerprint\x18\x04 \x01(\tR\x10ownerFingerprint\x12\x17\n" +
+	"\ahold_id\x18\x05 \x01(\tR\x06holdId\x12#\n" +
+	"\rfencing_token\x18\x06 \x01(\x03R\ffencingToken\x12\x12\n" +
+	"\x04note\x18\a \x01(\tR\x04note\x12 \n" +
+	"\vtraceparent\x18\b \x01(\tR\vtraceparent\x12\x1f\n" +
+	"\vclient_name\x18\t \x01(\tR\n" +
+	"clientName\x124\n" +
+	"\bheld_for\x18\n" +
+	" \x01(\v2\x19.google.protobuf.DurationR\aheldFor\x12\x1c\n" +
+	"\tprincipal\x18\v \x01(\tR\tprincipal\"C\n" +
 	"\vListRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\"9\n" +
@@ -647,7 +901,7 @@ const file_holdfast_v1_lock_proto_rawDesc = "" +
 	"\x04keys\x18\x01 \x03(\v2\x15.holdfast.v1.KeyStateR\x04keys\"D\n" +
 	"\fWatchRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
-	"\x06prefix\x18\x02 \x01(\tR\x06prefix\"\xd2\x02\n" +
+	"\x06prefix\x18\x02 \x01(\tR\x06prefix\"\xf4\x02\n" +
 	"\n" +
 	"WatchEvent\x12/\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1b.holdfast.v1.WatchEventKindR\x04kind\x12\x10\n" +
@@ -659,7 +913,9 @@ const file_holdfast_v1_lock_proto_rawDesc = "" +
 	"lossReason\x12\x12\n" +
 	"\x04note\x18\a \x01(\tR\x04note\x12%\n" +
 	"\x04mode\x18\b \x01(\x0e2\x11.holdfast.v1.ModeR\x04mode\x12!\n" +
-	"\fqueue_length\x18\t \x01(\rR\vqueueLength\"@\n" +
+	"\fqueue_length\x18\t \x01(\rR\vqueueLength\x12 \n" +
+	"\vtraceparent\x18\n" +
+	" \x01(\tR\vtraceparent\"@\n" +
 	"\rWatchResponse\x12/\n" +
 	"\x06events\x18\x01 \x03(\v2\x17.holdfast.v1.WatchEventR\x06events\"h\n" +
 	"\x11CheckTokenRequest\x12\x1c\n" +
@@ -668,7 +924,20 @@ const file_holdfast_v1_lock_proto_rawDesc = "" +
 	"\rfencing_token\x18\x03 \x01(\x03R\ffencingToken\"S\n" +
 	"\x12CheckTokenResponse\x12\x18\n" +
 	"\acurrent\x18\x01 \x01(\bR\acurrent\x12#\n" +
-	"\rcurrent_token\x18\x02 \x01(\x03R\fcurrentToken*\xc2\x01\n" +
+	"\rcurrent_token\x18\x02 \x01(\x03R\fcurrentToken*\x8f\x03\n" +
+	"\x10HistoryEventKind\x12\"\n" +
+	"\x1eHISTORY_EVENT_KIND_UNSPECIFIED\x10\x00\x12\x1e\n" +
+	"\x1aHISTORY_EVENT_KIND_GRANTED\x10\x01\x12\x1f\n" +
+	"\x1bHISTORY_EVENT_KIND_RELEASED\x10\x02\x12\x1b\n" +
+	"\x17HISTORY_EVENT_KIND_LOST\x10\x03\x12 \n" +
+	"\x1cHISTORY_EVENT_KIND_ABANDONED\x10\x04\x12 \n" +
+	"\x1cHISTORY_EVENT_KIND_NOT_FOUND\x10\x05\x12$\n" +
+	" HISTORY_EVENT_KIND_FORCE_RELEASE\x10\x06\x12!\n" +
+	"\x1dHISTORY_EVENT_KIND_STORE_DOWN\x10\a\x12\x1f\n" +
+	"\x1bHISTORY_EVENT_KIND_STORE_UP\x10\b\x12&\n" +
+	"\"HISTORY_EVENT_KIND_STORE_DATA_LOSS\x10\t\x12#\n" +
+	"\x1fHISTORY_EVENT_KIND_GRACE_PERIOD\x10\n" +
+	"*\xc2\x01\n" +
 	"\x0eWatchEventKind\x12 \n" +
 	"\x1cWATCH_EVENT_KIND_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18WATCH_EVENT_KIND_GRANTED\x10\x01\x12\x1d\n" +
@@ -701,63 +970,71 @@ func file_holdfast_v1_lock_proto_rawDescGZIP() []byte {
 	return file_holdfast_v1_lock_proto_rawDescData
 }
 
-var file_holdfast_v1_lock_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_holdfast_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_holdfast_v1_lock_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_holdfast_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_holdfast_v1_lock_proto_goTypes = []any{
-	(WatchEventKind)(0),        // 0: holdfast.v1.WatchEventKind
-	(*InspectRequest)(nil),     // 1: holdfast.v1.InspectRequest
-	(*InspectResponse)(nil),    // 2: holdfast.v1.InspectResponse
-	(*ListRequest)(nil),        // 3: holdfast.v1.ListRequest
-	(*ListResponse)(nil),       // 4: holdfast.v1.ListResponse
-	(*WatchRequest)(nil),       // 5: holdfast.v1.WatchRequest
-	(*WatchEvent)(nil),         // 6: holdfast.v1.WatchEvent
-	(*WatchResponse)(nil),      // 7: holdfast.v1.WatchResponse
-	(*CheckTokenRequest)(nil),  // 8: holdfast.v1.CheckTokenRequest
-	(*CheckTokenResponse)(nil), // 9: holdfast.v1.CheckTokenResponse
-	(*KeyState)(nil),           // 10: holdfast.v1.KeyState
-	(LossReason)(0),            // 11: holdfast.v1.LossReason
-	(Mode)(0),                  // 12: holdfast.v1.Mode
-	(*AcquireRequest)(nil),     // 13: holdfast.v1.AcquireRequest
-	(*AcquireAllRequest)(nil),  // 14: holdfast.v1.AcquireAllRequest
-	(*RenewRequest)(nil),       // 15: holdfast.v1.RenewRequest
-	(*ReleaseRequest)(nil),     // 16: holdfast.v1.ReleaseRequest
-	(*SessionRequest)(nil),     // 17: holdfast.v1.SessionRequest
-	(*AcquireResponse)(nil),    // 18: holdfast.v1.AcquireResponse
-	(*AcquireAllResponse)(nil), // 19: holdfast.v1.AcquireAllResponse
-	(*RenewResponse)(nil),      // 20: holdfast.v1.RenewResponse
-	(*ReleaseResponse)(nil),    // 21: holdfast.v1.ReleaseResponse
-	(*SessionResponse)(nil),    // 22: holdfast.v1.SessionResponse
+	(HistoryEventKind)(0),       // 0: holdfast.v1.HistoryEventKind
+	(WatchEventKind)(0),         // 1: holdfast.v1.WatchEventKind
+	(*InspectRequest)(nil),      // 2: holdfast.v1.InspectRequest
+	(*InspectResponse)(nil),     // 3: holdfast.v1.InspectResponse
+	(*HistoryEvent)(nil),        // 4: holdfast.v1.HistoryEvent
+	(*ListRequest)(nil),         // 5: holdfast.v1.ListRequest
+	(*ListResponse)(nil),        // 6: holdfast.v1.ListResponse
+	(*WatchRequest)(nil),        // 7: holdfast.v1.WatchRequest
+	(*WatchEvent)(nil),          // 8: holdfast.v1.WatchEvent
+	(*WatchResponse)(nil),       // 9: holdfast.v1.WatchResponse
+	(*CheckTokenRequest)(nil),   // 10: holdfast.v1.CheckTokenRequest
+	(*CheckTokenResponse)(nil),  // 11: holdfast.v1.CheckTokenResponse
+	(*KeyState)(nil),            // 12: holdfast.v1.KeyState
+	(*durationpb.Duration)(nil), // 13: google.protobuf.Duration
+	(LossReason)(0),             // 14: holdfast.v1.LossReason
+	(Mode)(0),                   // 15: holdfast.v1.Mode
+	(*AcquireRequest)(nil),      // 16: holdfast.v1.AcquireRequest
+	(*AcquireAllRequest)(nil),   // 17: holdfast.v1.AcquireAllRequest
+	(*RenewRequest)(nil),        // 18: holdfast.v1.RenewRequest
+	(*ReleaseRequest)(nil),      // 19: holdfast.v1.ReleaseRequest
+	(*SessionRequest)(nil),      // 20: holdfast.v1.SessionRequest
+	(*AcquireResponse)(nil),     // 21: holdfast.v1.AcquireResponse
+	(*AcquireAllResponse)(nil),  // 22: holdfast.v1.AcquireAllResponse
+	(*RenewResponse)(nil),       // 23: holdfast.v1.RenewResponse
+	(*ReleaseResponse)(nil),     // 24: holdfast.v1.ReleaseResponse
+	(*SessionResponse)(nil),     // 25: holdfast.v1.SessionResponse
 }
 var file_holdfast_v1_lock_proto_depIdxs = []int32{
-	10, // 0: holdfast.v1.InspectResponse.state:type_name -> holdfast.v1.KeyState
-	10, // 1: holdfast.v1.ListResponse.keys:type_name -> holdfast.v1.KeyState
-	0,  // 2: holdfast.v1.WatchEvent.kind:type_name -> holdfast.v1.WatchEventKind
-	11, // 3: holdfast.v1.WatchEvent.loss_reason:type_name -> holdfast.v1.LossReason
-	12, // 4: holdfast.v1.WatchEvent.mode:type_name -> holdfast.v1.Mode
-	6,  // 5: holdfast.v1.WatchResponse.events:type_name -> holdfast.v1.WatchEvent
-	13, // 6: holdfast.v1.LockService.Acquire:input_type -> holdfast.v1.AcquireRequest
-	14, // 7: holdfast.v1.LockService.AcquireAll:input_type -> holdfast.v1.AcquireAllRequest
-	15, // 8: holdfast.v1.LockService.Renew:input_type -> holdfast.v1.RenewRequest
-	16, // 9: holdfast.v1.LockService.Release:input_type -> holdfast.v1.ReleaseRequest
-	17, // 10: holdfast.v1.LockService.Session:input_type -> holdfast.v1.SessionRequest
-	1,  // 11: holdfast.v1.LockService.Inspect:input_type -> holdfast.v1.InspectRequest
-	3,  // 12: holdfast.v1.LockService.List:input_type -> holdfast.v1.ListRequest
-	5,  // 13: holdfast.v1.LockService.Watch:input_type -> holdfast.v1.WatchRequest
-	8,  // 14: holdfast.v1.LockService.CheckToken:input_type -> holdfast.v1.CheckTokenRequest
-	18, // 15: holdfast.v1.LockService.Acquire:output_type -> holdfast.v1.AcquireResponse
-	19, // 16: holdfast.v1.LockService.AcquireAll:output_type -> holdfast.v1.AcquireAllResponse
-	20, // 17: holdfast.v1.LockService.Renew:output_type -> holdfast.v1.RenewResponse
-	21, // 18: holdfast.v1.LockService.Release:output_type -> holdfast.v1.ReleaseResponse
-	22, // 19: holdfast.v1.LockService.Session:output_type -> holdfast.v1.SessionResponse
-	2,  // 20: holdfast.v1.LockService.Inspect:output_type -> holdfast.v1.InspectResponse
-	4,  // 21: holdfast.v1.LockService.List:output_type -> holdfast.v1.ListResponse
-	7,  // 22: holdfast.v1.LockService.Watch:output_type -> holdfast.v1.WatchResponse
-	9,  // 23: holdfast.v1.LockService.CheckToken:output_type -> holdfast.v1.CheckTokenResponse
-	15, // [15:24] is the sub-list for method output_type
-	6,  // [6:15] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	12, // 0: holdfast.v1.InspectResponse.state:type_name -> holdfast.v1.KeyState
+	4,  // 1: holdfast.v1.InspectResponse.history:type_name -> holdfast.v1.HistoryEvent
+	0,  // 2: holdfast.v1.HistoryEvent.kind:type_name -> holdfast.v1.HistoryEventKind
+	13, // 3: holdfast.v1.HistoryEvent.age:type_name -> google.protobuf.Duration
+	14, // 4: holdfast.v1.HistoryEvent.loss_reason:type_name -> holdfast.v1.LossReason
+	13, // 5: holdfast.v1.HistoryEvent.held_for:type_name -> google.protobuf.Duration
+	12, // 6: holdfast.v1.ListResponse.keys:type_name -> holdfast.v1.KeyState
+	1,  // 7: holdfast.v1.WatchEvent.kind:type_name -> holdfast.v1.WatchEventKind
+	14, // 8: holdfast.v1.WatchEvent.loss_reason:type_name -> holdfast.v1.LossReason
+	15, // 9: holdfast.v1.WatchEvent.mode:type_name -> holdfast.v1.Mode
+	8,  // 10: holdfast.v1.WatchResponse.events:type_name -> holdfast.v1.WatchEvent
+	16, // 11: holdfast.v1.LockService.Acquire:input_type -> holdfast.v1.AcquireRequest
+	17, // 12: holdfast.v1.LockService.AcquireAll:input_type -> holdfast.v1.AcquireAllRequest
+	18, // 13: holdfast.v1.LockService.Renew:input_type -> holdfast.v1.RenewRequest
+	19, // 14: holdfast.v1.LockService.Release:input_type -> holdfast.v1.ReleaseRequest
+	20, // 15: holdfast.v1.LockService.Session:input_type -> holdfast.v1.SessionRequest
+	2,  // 16: holdfast.v1.LockService.Inspect:input_type -> holdfast.v1.InspectRequest
+	5,  // 17: holdfast.v1.LockService.List:input_type -> holdfast.v1.ListRequest
+	7,  // 18: holdfast.v1.LockService.Watch:input_type -> holdfast.v1.WatchRequest
+	10, // 19: holdfast.v1.LockService.CheckToken:input_type -> holdfast.v1.CheckTokenRequest
+	21, // 20: holdfast.v1.LockService.Acquire:output_type -> holdfast.v1.AcquireResponse
+	22, // 21: holdfast.v1.LockService.AcquireAll:output_type -> holdfast.v1.AcquireAllResponse
+	23, // 22: holdfast.v1.LockService.Renew:output_type -> holdfast.v1.RenewResponse
+	24, // 23: holdfast.v1.LockService.Release:output_type -> holdfast.v1.ReleaseResponse
+	25, // 24: holdfast.v1.LockService.Session:output_type -> holdfast.v1.SessionResponse
+	3,  // 25: holdfast.v1.LockService.Inspect:output_type -> holdfast.v1.InspectResponse
+	6,  // 26: holdfast.v1.LockService.List:output_type -> holdfast.v1.ListResponse
+	9,  // 27: holdfast.v1.LockService.Watch:output_type -> holdfast.v1.WatchResponse
+	11, // 28: holdfast.v1.LockService.CheckToken:output_type -> holdfast.v1.CheckTokenResponse
+	20, // [20:29] is the sub-list for method output_type
+	11, // [11:20] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_holdfast_v1_lock_proto_init() }
@@ -773,8 +1050,8 @@ func file_holdfast_v1_lock_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_holdfast_v1_lock_proto_rawDesc), len(file_holdfast_v1_lock_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   9,
+			NumEnums:      2,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

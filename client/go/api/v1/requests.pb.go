@@ -711,8 +711,8 @@ type RenewRequest struct {
 	Key       string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	Owner     string `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
 	HoldId    string `protobuf:"bytes,4,opt,name=hold_id,json=holdId,proto3" json:"hold_id,omitempty"`
-	// The lease from now on; unset: the hold's. Same bounds as in AcquireRequest.
-	// A deadline that is later already stays.
+	// The lease from now on; unset: the lease that the hold was acquired with. Same bounds as in
+	// AcquireRequest. A deadline that is later already stays.
 	Lease         *durationpb.Duration `protobuf:"bytes,5,opt,name=lease,proto3" json:"lease,omitempty"`
 	CommandId     string               `protobuf:"bytes,6,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
 	unknownFields protoimpl.UnknownFields

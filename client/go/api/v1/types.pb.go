@@ -808,7 +808,9 @@ type WaiterInLine struct {
 	// Since the daemon received the request.
 	WaitingFor *durationpb.Duration `protobuf:"bytes,6,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
 	// Until its wait limit.
-	GivesUpIn     *durationpb.Duration `protobuf:"bytes,7,opt,name=gives_up_in,json=givesUpIn,proto3" json:"gives_up_in,omitempty"`
+	GivesUpIn *durationpb.Duration `protobuf:"bytes,7,opt,name=gives_up_in,json=givesUpIn,proto3" json:"gives_up_in,omitempty"`
+	// The trace context of the acquire.
+	Traceparent   string `protobuf:"bytes,8,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -892,6 +894,13 @@ func (x *WaiterInLine) GetGivesUpIn() *durationpb.Duration {
 	return nil
 }
 
+func (x *WaiterInLine) GetTraceparent() string {
+	if x != nil {
+		return x.Traceparent
+	}
+	return ""
+}
+
 // One who holds a key now, for people: the owner itself is never shown.
 type Holder struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -911,7 +920,13 @@ type Holder struct {
 	// Whether a session stands behind it; false for bare leases and foreign programs.
 	HasSession bool `protobuf:"varint,9,opt,name=has_session,json=hasSession,proto3" json:"has_session,omitempty"`
 	// Whether the lock was taken by a program that uses the common hash layout directly.
-	Foreign       bool `protobuf:"varint,10,opt,name=foreign,proto3" json:"foreign,omitempty"`
+	Foreign bool `protobuf:"varint,10,opt,name=foreign,proto3" json:"foreign,omitempty"`
+	// The trace context of the acquire.
+	Traceparent string `protobuf:"bytes,11,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	// The name and address of the holder's client. Set by Inspect and List if the hold belongs to a
+	// session of this daemon.
+	ClientName    string `protobuf:"bytes,12,opt,name=client_name,json=clientName,proto3" json:"client_name,omitempty"`
+	Peer          string `protobuf:"bytes,13,opt,name=peer,proto3" json:"peer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1016,6 +1031,27 @@ func (x *Holder) GetForeign() bool {
 	return false
 }
 
+func (x *Holder) GetTraceparent() string {
+	if x != nil {
+		return x.Traceparent
+	}
+	return ""
+}
+
+func (x *Holder) GetClientName() string {
+	if x != nil {
+		return x.ClientName
+	}
+	return ""
+}
+
+func (x *Holder) GetPeer() string {
+	if x != nil {
+		return x.Peer
+	}
+	return ""
+}
+
 var File_holdfast_v1_types_proto protoreflect.FileDescriptor
 
 const file_holdfast_v1_types_proto_rawDesc = "" +
@@ -1045,7 +1081,7 @@ const file_holdfast_v1_types_proto_rawDesc = "" +
 	"\rsafety_margin\x18\v \x01(\v2\x19.google.protobuf.DurationR\fsafetyMargin\x12\x1c\n" +
 	"\tnamespace\x18\f \x01(\tR\tnamespace\x12\x1f\n" +
 	"\vlease_class\x18\r \x01(\rR\n" +
-	"leaseClass\"\xb8\x02\n" +
+	"leaseClass\"\xda\x02\n" +
 	"\fWaiterInLine\x12\x16\n" +
 	"\x06daemon\x18\x01 \x01(\tR\x06daemon\x12+\n" +
 	"\x11owner_fingerprint\x18\x02 \x01(\tR\x10ownerFingerprint\x12\x12\n" +
@@ -1054,7 +1090,8 @@ const file_holdfast_v1_types_proto_rawDesc = "" +
 	"\bordering\x18\x05 \x01(\x0e2\x15.holdfast.v1.OrderingR\bordering\x12:\n" +
 	"\vwaiting_for\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"waitingFor\x129\n" +
-	"\vgives_up_in\x18\a \x01(\v2\x19.google.protobuf.DurationR\tgivesUpIn\"\xf8\x02\n" +
+	"\vgives_up_in\x18\a \x01(\v2\x19.google.protobuf.DurationR\tgivesUpIn\x12 \n" +
+	"\vtraceparent\x18\b \x01(\tR\vtraceparent\"\xcf\x03\n" +
 	"\x06Holder\x12+\n" +
 	"\x11owner_fingerprint\x18\x01 \x01(\tR\x10ownerFingerprint\x12\x17\n" +
 	"\ahold_id\x18\x02 \x01(\tR\x06holdId\x12%\n" +
@@ -1069,7 +1106,11 @@ const file_holdfast_v1_types_proto_rawDesc = "" +
 	"\vhas_session\x18\t \x01(\bR\n" +
 	"hasSession\x12\x18\n" +
 	"\aforeign\x18\n" +
-	" \x01(\bR\aforeign*R\n" +
+	" \x01(\bR\aforeign\x12 \n" +
+	"\vtraceparent\x18\v \x01(\tR\vtraceparent\x12\x1f\n" +
+	"\vclient_name\x18\f \x01(\tR\n" +
+	"clientName\x12\x12\n" +
+	"\x04peer\x18\r \x01(\tR\x04peer*R\n" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eMODE_EXCLUSIVE\x10\x01\x12\x0f\n" +

@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/diagnosis/doctor.h"
+
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "server/diagnosis/judge_daemon.h"
+#include "server/diagnosis/judge_key.h"
+#include "server/diagnosis/loop_questions.h"
+#include "server/process/log.h"
+#include "server/process/version.h"
+#include "src/base/status.h"
+
+namespace holdfast::server {
+namespace {
+
+constexpr size_t kMaxWaitingDiagnoses = 32;
+constexpr size_t kMaxFindingBytes = 4096;
+
+absl::Status DoctorStopped() { return Fail(Reason::kDraining, "", "the daemon is shutting down"); }
+
+v1::Severity SeverityMessage(Severity severity) {
+  switch (severity) {
+    case Severity::kOk:
+      return v1::SEVERITY_OK;
+    case Severity::kSkipped:
+      return v1::SEVERITY_SKIPPED;
+    case Severity::kWarning:
+      return v1::SEVERITY_WARNING;
+    case Severity::kError:
+      return v1::SEVERITY_ERROR;
+  }
+  return v1::SEVERITY_UNSPECIFIED;
+}
+
+// Findings quote servers, and a protobuf string that is not UTF-8 would fail the whole response.
+std::string AsUtf8(const std::string& text) {
+  return nlohmann::json::parse(nlohmann::json(text.substr(0, kMaxFindingBytes))
+                                   .dump(-1, ' ', false, nlohmann::json::error_handler_t::replace))
+      .get<std::string>();
+}
+
+void AddFindings(const Findings& findings, v1::DiagnoseResponse* response) {
+  for (const Finding& finding : findings) {
+    v1::Finding& message = *response->add_findings();
+    message.set_severity(SeverityMessage(finding.severity));
+    message.set_check(finding.check);
+    message.set_subject(AsUtf8(finding.subject));
+    message.set_message(AsUtf8(finding.message));
+    message.set_why(AsUtf8(finding.why));
+    message.set_fix(AsUtf8(finding.fix));
+  }
+}
+
+void LogEvictionPolicies(const Findings& findings) {
+  for (const Finding& finding : findings) {
+    if (finding.check != "redis-eviction-policy" || finding.severity < Severity::kWarning) continue;
+    const auto log = finding.severity == Severity::kError ? LogError : LogWarn;
+    log(absl::StrCat(finding.message, ". ", finding.why, " ", finding.fix),
+        {{"server", finding.subject}});
+  }
+}
+
+}  // namespace
+
+Doctor::Doctor(EngineLoop* loop, StoreOptions store, const Clock* clock,
+               const WallClock* wall_clock)
+    : loop_(*loop), store_(std::move(store)), clock_(*clock), wall_clock_(*wall_clock) {
+  thread_ = std::thread([this] { Run(); });
+}
+
+void Doctor::Diagnose(std::optional<KeyName> key, OnDone on_done) {
+  absl::Status status = key.has_value() ? CheckNamespace(key->ns) : absl::OkStatus();
+  if (key.has_value()) status.Update(CheckKey(key->key));
+  if (status.ok()) {
+    const std::lock_guard lock(mutex_);
+    if (!stopping_ && waiting_.size() < kMaxWaitingDiagnoses) {
+      waiting_.push_back({std::move(key), std::move(on_done)});
+      return changed_.notify_one();
+    }
+    status = stopping_ ? DoctorStopped()
+                       : Fail(Reason::kLimitReached, "diagnoses",
+                              "too many diagnoses are waiting; try again later");
+  }
+  on_done(status);
+}
+
+void Doctor::LogUnsafeSettings() {
+  const std::lock_guard lock(mutex_);
+  if (std::exchange(settings_requested_, true) || !CanEvictLocks(store_.url)) return;
+  settings_due_ = true;
+  changed_.notify_one();
+}
+
+void Doctor::Stop() {
+  {
+    const std::lock_guard lock(mutex_);
+    if (stopping_.exchange(true)) return;
+  }
+  changed_.notify_one();
+  thread_.join();
+}
+
+void Doctor::Run() {
+  std::unique_lock lock(mutex_);
+  while (!stopping_ || !waiting_.empty()) {
+    changed_.wait(lock, [this] { return stopping_ || settings_due_ || !waiting_.empty(); });
+    const std::vector<Request> requests = std::exchange(waiting_, {});
+    const bool logs_settings = std::exchange(settings_due_, false);
+    lock.unlock();
+    Serve(requests, logs_settings);
+    lock.lock();
+  }
+}
+
+void Doctor::Serve(const std::vector<Request>& requests, bool logs_settings) {
+  const Findings of_store =
+      stopping_ ? Findings() : DiagnoseStore(store_, ProbeTimer(&clock_, &wall_clock_, &stopping_));
+  if (logs_settings) LogEvictionPolicies(of_store);
+  if (requests.empty()) return;
+
+  // The questions are all sent first, so that they share one timeout.
+  const LoopQuestions ask(&loop_, &clock_);
+  const std::optional<LoopSnapshot> snapshot = ask.Snapshot();
+  std::optional<LoopQuestions::Inspection> hot_key;
+  if (snapshot.has_value() && !snapshot->stats.crowded_key.key.empty()) {
+    hot_key = ask.Inspect(snapshot->stats.crowded_key);
+  }
+  std::vector<std::optional<LoopQuestions::Inspection>> keys;
+  keys.reserve(requests.size());
+  for (const Request& request : requests) {
+    keys.push_back(request.key ? std::optional(ask.Inspect(*request.key)) : std::nullopt);
+  }
+
+  Findings of_daemon;
+  Findings of_activity;
+  JudgeDaemon(snapshot, MaskStoreUrl(store_.url), &of_daemon);
+  if (snapshot.has_value()) {
+    JudgeActivity(*snapshot, &of_activity);
+    JudgeHotKey(hot_key ? ask.Await(*hot_key) : engine::InspectAnswer(), &of_activity);
+  }
+  for (size_t i = 0; i < requests.size(); ++i) {
+    const Request& request = requests[i];
+    auto& inspection = keys[i];
+    Findings of_key;
+    if (request.key && inspection) JudgeKey(*request.key, ask.Await(*inspection), &of_key);
+    v1::DiagnoseResponse response;
+    response.set_daemon_id(store_.daemon_id);
+    response.set_version(std::string(Version()));
+    for (const Findings* part : {&std::as_const(of_daemon), &std::as_const(of_key),
+                                 &std::as_const(of_activity), &of_store}) {
+      AddFindings(*part, &response);
+    }
+    request.on_done(stopping_ ? absl::StatusOr<v1::DiagnoseResponse>(DoctorStopped()) : response);
+  }
+}
+
+}  // namespace holdfast::server

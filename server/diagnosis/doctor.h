@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <atomic>
+#include <condition_variable>
+#include <functional>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "holdfast/v1/admin.pb.h"
+#include "server/config/store_factory.h"
+#include "server/loop/engine_loop.h"
+#include "src/base/clock.h"
+#include "src/base/names.h"
+
+namespace holdfast::server {
+
+// Runs the read-only checks of `holdfast doctor` on a thread of its own, so that a silent store
+// delays no lock. Requests that wait at the same time share one examination of the store.
+// Thread-safe.
+class Doctor {
+ public:
+  using OnDone = std::function<void(absl::StatusOr<v1::DiagnoseResponse>)>;
+
+  // The loop and the clocks outlive it.
+  Doctor(EngineLoop* loop, StoreOptions store, const Clock* clock, const WallClock* wall_clock);
+  ~Doctor() { Stop(); }
+  Doctor(const Doctor&) = delete;
+  Doctor& operator=(const Doctor&) = delete;
+
+  // Also checks `key`, if there is one. Calls `on_done` exactly once, within about 30 s, on any
+  // thread; it must not block. Fails with INVALID_ARGUMENT for the key, RESOURCE_EXHAUSTED if too
+  // many requests wait, or UNAVAILABLE after Stop().
+  void Diagnose(std::optional<KeyName> key, OnDone on_done);
+
+  // Logs the store's settings that can give a key two holders. Only the first call counts.
+  void LogUnsafeSettings();
+
+  // Answers all requests and ends the thread. Call it while the loop still runs.
+  void Stop();
+
+ private:
+  struct Request {
+    std::optional<KeyName> key;
+    OnDone on_done;
+  };
+
+  void Run();
+  void Serve(const std::vector<Request>& requests, bool logs_settings);
+
+  EngineLoop& loop_;
+  const StoreOptions store_;
+  const Clock& clock_;
+  const WallClock& wall_clock_;
+  std::atomic<bool> stopping_ = false;  // changed under mutex_
+
+  std::mutex mutex_;
+  std::condition_variable changed_;  // the thread waits on it
+  // Guarded by mutex_.
+  std::vector<Request> waiting_;
+  bool settings_requested_ = false;
+  bool settings_due_ = false;
+  std::thread thread_;
+};
+
+}  // namespace holdfast::server

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Findings about the daemon itself. Pure functions.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "absl/types/span.h"
+#include "server/loop/loop_snapshot.h"
+#include "src/store/diagnosis.h"
+
+namespace holdfast::server {
+
+// The daemon and its connection to the store. No snapshot means that the loop did not answer.
+void JudgeDaemon(const std::optional<LoopSnapshot>& snapshot, const std::string& store,
+                 Findings* findings);
+
+// Late renewals, losses and outages of the last minutes.
+void JudgeActivity(const LoopSnapshot& snapshot, Findings* findings);
+
+// Reports the recent losses among `events`, one finding for each reason.
+void JudgeLosses(absl::Span<const engine::HistoryEvent> events, BootTime now, const Check& check);
+
+// "4s", "2m10s": rounded for people.
+std::string RoundedText(absl::Duration duration);
+
+}  // namespace holdfast::server

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/diagnosis/judge_key.h"
+
+#include <algorithm>
+
+#include "absl/strings/str_cat.h"
+#include "server/diagnosis/judge_daemon.h"
+#include "src/base/status.h"
+#include "src/engine/api/stored_note.h"
+#include "src/engine/telemetry/stats.h"
+
+namespace holdfast::server {
+namespace {
+
+using absl::StrAppend;
+using absl::StrCat;
+
+constexpr size_t kHoldersShown = 4;
+constexpr absl::Duration kLongWait = absl::Seconds(10);
+
+void JudgeHolder(const HolderState& holder, const Check& check) {
+  std::string message =
+      holder.foreign ? "held by another lock library" : "held by " + OwnerFingerprint(holder.owner);
+  if (const absl::string_view note = engine::SplitNote(holder.note).note; !note.empty()) {
+    StrAppend(&message, " (", note, ")");
+  }
+  if (const absl::string_view trace = engine::SplitNote(holder.note).traceparent; !trace.empty()) {
+    StrAppend(&message, " in trace ", trace);
+  }
+  if (holder.held_for != absl::InfiniteDuration()) {
+    StrAppend(&message, " for ", RoundedText(holder.held_for));
+  }
+  StrAppend(&message, ", count ", holder.count);
+  if (holder.expires_in == absl::InfiniteDuration()) {
+    return check.Fail(StrCat(message, ", no expiry"), "If its holder has died, it stays locked.",
+                      "Once it has stopped, run `holdfast force-release KEY --immediate`.");
+  }
+  StrAppend(&message, ", expires in ", RoundedText(holder.expires_in));
+  if (!holder.foreign) {
+    StrAppend(&message, holder.session.empty() ? ", sessionless" : ", renewed by its session");
+  }
+  check.Ok(message);
+}
+
+void JudgeWaiters(const engine::InspectAnswer& state, const Check& check) {
+  if (state.queue_length == 0) return check.Ok("none");
+  absl::Duration longest;
+  for (const auto& waiter : state.waiters) longest = std::max(longest, waiter.waiting_for);
+  std::string message = StrCat(state.queue_length, " waiting");
+  if (longest > absl::ZeroDuration()) StrAppend(&message, ", one for ", RoundedText(longest));
+  if (longest <= kLongWait) return check.Ok(message);
+  check.Warn(message, "Unless it is a standby for a leader, its work is delayed.",
+             "Check whether the holder makes progress. `holdfast force-release` stops it.");
+}
+
+}  // namespace
+
+void JudgeKey(const KeyName& name, const absl::StatusOr<engine::InspectAnswer>& state,
+              Findings* findings) {
+  const Check check(findings, "key", name.ToString());
+  const std::string cause(state.status().message());
+  if (ReasonOf(state.status()) == Reason::kWrongType) {
+    return check.Fail(cause, "Holdfast never overwrites other data, so the key cannot be locked.",
+                      "Use another key, or delete that data from the store.");
+  }
+  if (!state.ok()) return check.Skip(cause, "");
+
+  const KeyReport& report = state->report;
+  if (report.holders.empty()) {
+    check.Ok(report.free() ? "free"
+                           : StrCat("reserved by a minimum hold or release delay for another ",
+                                    RoundedText(report.kept_for)));
+  }
+  const size_t shown = std::min(report.holders.size(), kHoldersShown);
+  for (size_t i = 0; i < shown; ++i) JudgeHolder(report.holders[i], check);
+  if (report.holds > shown) check.Ok(StrCat("further holders: ", report.holds - shown));
+  JudgeWaiters(*state, Check(findings, "key-waiters", name.ToString()));
+  if (state->history != nullptr) {
+    JudgeLosses(state->history->events, state->history->now,
+                Check(findings, "key-losses", name.ToString()));
+  }
+}
+
+void JudgeHotKey(const absl::StatusOr<engine::InspectAnswer>& state, Findings* findings) {
+  if (!state.ok())
+    return Check(findings, "hot-key").Skip(std::string(state.status().message()), "");
+  if (state->queue_length < engine::kCrowdedQueue) {
+    return Check(findings, "hot-key").Ok("no long wait queue");
+  }
+  Check(findings, "hot-key", state->report.name.ToString())
+      .Warn(StrCat(state->queue_length, " requests are waiting"),
+            "Work under one key runs in sequence, however many workers there are.",
+            "Lock the single resource (order:42) instead of its class (orders), hold the lock "
+            "for less time, or use read locks.");
+}
+
+}  // namespace holdfast::server

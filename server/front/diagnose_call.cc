@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+#include <optional>
+#include <utility>
+
+#include "server/codec/decode.h"
+#include "server/diagnosis/doctor.h"
+#include "server/front/services.h"
+
+namespace holdfast::server {
+namespace {
+
+// Lives until the doctor has answered and gRPC is done with it, even if the client leaves earlier.
+class DiagnoseCall final : public CallOver<UnaryTransport> {
+ public:
+  explicit DiagnoseCall(std::unique_ptr<UnaryTransport> call) : CallOver(std::move(call)) {}
+
+  void Start(const Front& front) {
+    v1::DiagnoseRequest message;
+    if (const absl::Status status = Decode(request(), message); !status.ok()) return Answer(status);
+    std::optional<KeyName> key;
+    if (!message.key().empty()) {
+      key = {message.namespace_().empty() ? std::string(front.default_namespace)
+                                          : message.namespace_(),
+             message.key()};
+    }
+    front.doctor->Diagnose(std::move(key), [this](const auto& response) { Answer(response); });
+  }
+
+ private:
+  void Answer(const absl::StatusOr<v1::DiagnoseResponse>& response) {
+    if (response.ok()) return FinishWith(Encode(*response));
+    FinishWithError(ToGrpcStatus(response.status(), context()));
+  }
+
+  void OnDone() override { delete this; }
+};
+
+}  // namespace
+
+void StartDiagnose(const Front& front, std::unique_ptr<UnaryTransport> call) {
+  (new DiagnoseCall(std::move(call)))->Start(front);
+}
+
+}  // namespace holdfast::server

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// What Redis servers say about themselves, and the daemon's settings to judge it by.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/numbers.h"
+#include "absl/time/time.h"
+
+namespace holdfast::redis {
+
+enum class Topology : uint8_t { kSingle, kSentinel, kCluster, kRedlock };
+
+struct DiagnosisSettings {
+  std::string prefix;
+  absl::Duration max_lease;
+  size_t acked_replicas = 0;
+  Topology topology = Topology::kSingle;
+};
+
+// Names and values, as INFO and CONFIG GET return them.
+struct Fields {
+  std::map<std::string, std::string> values;
+
+  bool Has(const std::string& name) const { return values.contains(name); }
+  std::string Text(const std::string& name) const { return Has(name) ? values.at(name) : ""; }
+  // Zero if it is missing.
+  int64_t Number(const std::string& name) const {
+    int64_t number = 0;
+    return absl::SimpleAtoi(Text(name), &number) ? number : 0;
+  }
+};
+
+// A failed StatusOr says why the server did not answer that question.
+struct ServerFacts {
+  std::string address;
+  absl::Status connection;  // if it failed, nothing else is set
+  absl::Duration round_trip;
+  absl::StatusOr<Fields> info;
+  absl::StatusOr<Fields> config;
+  absl::StatusOr<absl::Duration> clock_offset;  // positive: the server's clock is ahead
+  // Of the commands and channels that Holdfast uses, those that its user may not.
+  absl::StatusOr<std::vector<std::string>> denied;
+  absl::StatusOr<std::vector<absl::Duration>> max_leases;  // of the daemons that may hold locks
+  std::vector<std::string> other_prefixes;                 // of daemons on the same database
+};
+
+struct SentinelFacts {
+  std::string address;
+  absl::Status connection;  // also fails if it does not know the primary's name
+  std::string primary;      // "host:port"
+  absl::Status quorum;      // SENTINEL CKQUORUM; PERMISSION_DENIED if that is not allowed
+  int64_t sentinels = 0;    // that it knows, itself included; 0: unknown
+};
+
+}  // namespace holdfast::redis
