@@ -17,7 +17,7 @@ CHART = ROOT / "deploy/helm/holdfast"
 STORE = "--set=store.url=redis://redis:6379/0"
 TLS = "--set=central.tls.secretName=holdfast-tls"
 POLICY = {"identities": {"orders": {"certificate": "orders"}},
-          "rules": [{"identity": "orders", "namespace": "default", "prefix": "orders/", "allow": ["lock"]}]}
+          "rules": [{"identity": "orders", "namespace": "default", "prefix": "orders/", "allow": ["acquire"]}]}
 
 
 def settings_of(workload):
