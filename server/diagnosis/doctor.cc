@@ -70,13 +70,13 @@ Doctor::Doctor(EngineLoop* loop, StoreOptions store, const Clock* clock,
   thread_ = std::thread([this] { Run(); });
 }
 
-void Doctor::Diagnose(std::optional<KeyName> key, OnDone on_done) {
+void Doctor::Diagnose(std::optional<KeyName> key, MayInspect may_inspect, OnDone on_done) {
   absl::Status status = key.has_value() ? CheckNamespace(key->ns) : absl::OkStatus();
   if (key.has_value()) status.Update(CheckKey(key->key));
   if (status.ok()) {
     const std::lock_guard lock(mutex_);
     if (!stopping_ && waiting_.size() < kMaxWaitingDiagnoses) {
-      waiting_.push_back({std::move(key), std::move(on_done)});
+      waiting_.push_back({std::move(key), std::move(may_inspect), std::move(on_done)});
       return changed_.notify_one();
     }
     status = stopping_ ? DoctorStopped()
@@ -133,25 +133,26 @@ void Doctor::Serve(const std::vector<Request>& requests, bool logs_settings) {
     keys.push_back(request.key ? std::optional(ask.Inspect(*request.key)) : std::nullopt);
   }
 
-  Findings of_daemon;
-  Findings of_activity;
-  JudgeDaemon(snapshot, MaskStoreUrl(store_.url), &of_daemon);
-  if (snapshot.has_value()) {
-    JudgeActivity(*snapshot, &of_activity);
-    JudgeHotKey(hot_key ? ask.Await(*hot_key) : engine::InspectAnswer(), &of_activity);
-  }
+  const absl::StatusOr<engine::InspectAnswer> hot_state =
+      hot_key.has_value() ? ask.Await(*hot_key) : engine::InspectAnswer();
   for (size_t i = 0; i < requests.size(); ++i) {
     const Request& request = requests[i];
     auto& inspection = keys[i];
-    Findings of_key;
-    if (request.key && inspection) JudgeKey(*request.key, ask.Await(*inspection), &of_key);
+    const KeyLabel label = [&request](const KeyName& name) {
+      return request.may_inspect(name) ? name.ToString() : "a key that you may not inspect";
+    };
+    Findings findings;
+    JudgeDaemon(snapshot, MaskStoreUrl(store_.url), &findings);
+    if (request.key && inspection) JudgeKey(*request.key, ask.Await(*inspection), &findings);
+    if (snapshot.has_value()) {
+      JudgeActivity(*snapshot, label, &findings);
+      JudgeHotKey(hot_state, label, &findings);
+    }
     v1::DiagnoseResponse response;
     response.set_daemon_id(store_.daemon_id);
     response.set_version(std::string(Version()));
-    for (const Findings* part : {&std::as_const(of_daemon), &std::as_const(of_key),
-                                 &std::as_const(of_activity), &of_store}) {
-      AddFindings(*part, &response);
-    }
+    AddFindings(findings, &response);
+    AddFindings(of_store, &response);
     request.on_done(stopping_ ? absl::StatusOr<v1::DiagnoseResponse>(DoctorStopped()) : response);
   }
 }

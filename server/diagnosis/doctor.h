@@ -24,6 +24,7 @@ namespace holdfast::server {
 // Thread-safe.
 class Doctor {
  public:
+  using MayInspect = std::function<bool(const KeyName&)>;
   using OnDone = std::function<void(absl::StatusOr<v1::DiagnoseResponse>)>;
 
   // The loop and the clocks outlive it.
@@ -32,10 +33,11 @@ class Doctor {
   Doctor(const Doctor&) = delete;
   Doctor& operator=(const Doctor&) = delete;
 
-  // Also checks `key`, if there is one. Calls `on_done` exactly once, within about 30 s, on any
+  // Also checks `key`, if there is one; the caller has authorized that. Findings name other keys
+  // only if `may_inspect` allows it. Calls `on_done` exactly once, within about 30 s, on any
   // thread; it must not block. Fails with INVALID_ARGUMENT for the key, RESOURCE_EXHAUSTED if too
   // many requests wait, or UNAVAILABLE after Stop().
-  void Diagnose(std::optional<KeyName> key, OnDone on_done);
+  void Diagnose(std::optional<KeyName> key, MayInspect may_inspect, OnDone on_done);
 
   // Logs the store's settings that can give a key two holders. Only the first call counts.
   void LogUnsafeSettings();
@@ -46,6 +48,7 @@ class Doctor {
  private:
   struct Request {
     std::optional<KeyName> key;
+    MayInspect may_inspect;
     OnDone on_done;
   };
 

@@ -120,7 +120,8 @@ void JudgeDaemon(const std::optional<LoopSnapshot>& snapshot, const std::string&
   JudgeStoreState(*snapshot, Check(findings, "store", store));
 }
 
-void JudgeLosses(absl::Span<const HistoryEvent> events, BootTime now, const Check& check) {
+void JudgeLosses(absl::Span<const HistoryEvent> events, BootTime now, const KeyLabel& label,
+                 const Check& check) {
   std::map<LossReason, std::vector<const HistoryEvent*>> by_reason;
   for (const HistoryEvent& event : events) {
     if (event.kind == HistoryEvent::Kind::kLost && now - event.at <= kRecently) {
@@ -132,7 +133,7 @@ void JudgeLosses(absl::Span<const HistoryEvent> events, BootTime now, const Chec
     const HistoryEvent& last = *losses.back();
     const std::string message = StrCat(
         losses.size(), " recorded as ", engine::kLossReasonNames[static_cast<size_t>(reason)],
-        "; the last was ", last.name.ToString(), ", ", RoundedText(now - last.at), " ago");
+        "; the last was ", label(last.name), ", ", RoundedText(now - last.at), " ago");
     if (const char* const fix = FixForLoss(reason)) {
       check.Warn(message, "The holder's work was interrupted, or went on without the lock.", fix);
     } else {
@@ -141,9 +142,9 @@ void JudgeLosses(absl::Span<const HistoryEvent> events, BootTime now, const Chec
   }
 }
 
-void JudgeActivity(const LoopSnapshot& snapshot, Findings* findings) {
+void JudgeActivity(const LoopSnapshot& snapshot, const KeyLabel& label, Findings* findings) {
   JudgeRenewals(snapshot, Check(findings, "renewals"));
-  JudgeLosses(snapshot.incidents, snapshot.at, Check(findings, "recent-losses"));
+  JudgeLosses(snapshot.incidents, snapshot.at, label, Check(findings, "recent-losses"));
   JudgeOutages(snapshot, Check(findings, "recent-outages"));
 }
 

@@ -3,6 +3,7 @@
 // Findings about the daemon itself. Pure functions.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
 
@@ -12,15 +13,19 @@
 
 namespace holdfast::server {
 
+// How a finding refers to a key that the caller did not name.
+using KeyLabel = std::function<std::string(const KeyName&)>;
+
 // The daemon and its connection to the store. No snapshot means that the loop did not answer.
 void JudgeDaemon(const std::optional<LoopSnapshot>& snapshot, const std::string& store,
                  Findings* findings);
 
 // Late renewals, losses and outages of the last minutes.
-void JudgeActivity(const LoopSnapshot& snapshot, Findings* findings);
+void JudgeActivity(const LoopSnapshot& snapshot, const KeyLabel& label, Findings* findings);
 
 // Reports the recent losses among `events`, one finding for each reason.
-void JudgeLosses(absl::Span<const engine::HistoryEvent> events, BootTime now, const Check& check);
+void JudgeLosses(absl::Span<const engine::HistoryEvent> events, BootTime now, const KeyLabel& label,
+                 const Check& check);
 
 // "4s", "2m10s": rounded for people.
 std::string RoundedText(absl::Duration duration);

@@ -4,7 +4,6 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
-#include "server/diagnosis/judge_daemon.h"
 #include "src/base/status.h"
 #include "src/engine/api/stored_note.h"
 #include "src/engine/telemetry/stats.h"
@@ -76,18 +75,19 @@ void JudgeKey(const KeyName& name, const absl::StatusOr<engine::InspectAnswer>& 
   if (report.holds > shown) check.Ok(StrCat("further holders: ", report.holds - shown));
   JudgeWaiters(*state, Check(findings, "key-waiters", name.ToString()));
   if (state->history != nullptr) {
-    JudgeLosses(state->history->events, state->history->now,
+    JudgeLosses(state->history->events, state->history->now, &KeyName::ToString,
                 Check(findings, "key-losses", name.ToString()));
   }
 }
 
-void JudgeHotKey(const absl::StatusOr<engine::InspectAnswer>& state, Findings* findings) {
+void JudgeHotKey(const absl::StatusOr<engine::InspectAnswer>& state, const KeyLabel& label,
+                 Findings* findings) {
   if (!state.ok())
     return Check(findings, "hot-key").Skip(std::string(state.status().message()), "");
   if (state->queue_length < engine::kCrowdedQueue) {
     return Check(findings, "hot-key").Ok("no long wait queue");
   }
-  Check(findings, "hot-key", state->report.name.ToString())
+  Check(findings, "hot-key", label(state->report.name))
       .Warn(StrCat(state->queue_length, " requests are waiting"),
             "Work under one key runs in sequence, however many workers there are.",
             "Lock the single resource (order:42) instead of its class (orders), hold the lock "

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "absl/status/statusor.h"
+#include "server/diagnosis/judge_daemon.h"
 #include "src/engine/api/commands.h"
 #include "src/store/diagnosis.h"
 
@@ -14,6 +15,7 @@ void JudgeKey(const KeyName& name, const absl::StatusOr<engine::InspectAnswer>& 
               Findings* findings);
 
 // The key whose wait queue was long most recently; a free key if there is none.
-void JudgeHotKey(const absl::StatusOr<engine::InspectAnswer>& state, Findings* findings);
+void JudgeHotKey(const absl::StatusOr<engine::InspectAnswer>& state, const KeyLabel& label,
+                 Findings* findings);
 
 }  // namespace holdfast::server

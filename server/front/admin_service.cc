@@ -31,7 +31,8 @@ class AdminService final : public GuardedService<AdminMethods> {
                [this](auto call) { CloseSession(std::move(call)); });
     ServeUnary(queue, &AdminMethods::RequestDrain, RpcRule::kAdmin,
                [this](auto call) { Drain(std::move(call)); });
-    ServeUnary(queue, &AdminMethods::RequestDiagnose, RpcRule::kAdmin, [this](auto call) { StartDiagnose(front_, std::move(call)); });
+    ServeUnary(queue, &AdminMethods::RequestDiagnose, RpcRule::kAdmin,
+               [this](auto call) { StartDiagnose(front_, std::move(call)); });
     ServeWriter(queue, &AdminMethods::RequestListSessions, RpcRule::kAdmin, [this](auto call) {
       auto listing = ListSessions(call->request);
       PagedCall::Start(front_, std::move(call), std::move(listing));

@@ -14,7 +14,7 @@ class DiagnoseCall final : public CallOver<UnaryTransport> {
  public:
   explicit DiagnoseCall(std::unique_ptr<UnaryTransport> call) : CallOver(std::move(call)) {}
 
-  void Start(const Front& front) {
+  void Start(const Front& front, const Principal& principal) {
     v1::DiagnoseRequest message;
     if (const absl::Status status = Decode(request(), message); !status.ok()) return Answer(status);
     std::optional<KeyName> key;
@@ -22,8 +22,16 @@ class DiagnoseCall final : public CallOver<UnaryTransport> {
       key = {message.namespace_().empty() ? std::string(front.default_namespace)
                                           : message.namespace_(),
              message.key()};
+      const absl::Status allowed =
+          front.access->Authorize(principal, front.connections->Of(context())->peer.address,
+                                  engine::Action::kInspect, *key);
+      if (!allowed.ok()) return Answer(allowed);
     }
-    front.doctor->Diagnose(std::move(key), [this](const auto& response) { Answer(response); });
+    const auto may_inspect = [access = front.access, principal](const KeyName& name) {
+      return access->Allows(principal, engine::Action::kInspect, name);
+    };
+    front.doctor->Diagnose(std::move(key), may_inspect,
+                           [this](const auto& response) { Answer(response); });
   }
 
  private:
@@ -38,7 +46,8 @@ class DiagnoseCall final : public CallOver<UnaryTransport> {
 }  // namespace
 
 void StartDiagnose(const Front& front, std::unique_ptr<UnaryTransport> call) {
-  (new DiagnoseCall(std::move(call)))->Start(front);
+  const Principal principal = call->principal;
+  (new DiagnoseCall(std::move(call)))->Start(front, principal);
 }
 
 }  // namespace holdfast::server

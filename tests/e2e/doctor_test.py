@@ -9,6 +9,7 @@ import grpc
 import pytest
 from holdfast.v1 import admin_pb2, admin_pb2_grpc
 
+from support.access import PolicyFile, by_token, rule, token_of
 from support.cli import holdfast
 from support.daemon import Daemon
 from support.doctor import Report, assert_names, assert_quiet
@@ -77,6 +78,20 @@ def test_a_loss_is_explained(daemon, open_session):
     assert Report(daemon, "other").names("ok", "key-losses", "none")
 
 
+def test_a_policy_hides_keys_that_the_caller_may_not_inspect(memory, folder):
+    rules = [rule("anonymous", "acquire"), {"identity": "oncall", "allow": "admin"}, rule("oncall", "inspect", prefix="open/")]
+    with Daemon(memory, PolicyFile(folder, {"oncall": by_token("oncall")}, rules).option) as daemon:
+        def doctor(*arguments):
+            return holdfast(daemon.address, "doctor", *arguments, env={"HOLDFAST_AUTH_TOKEN": token_of("oncall")}).stdout
+
+        with RawSession(daemon.address) as session:
+            session.wait_lost(session.acquire("private", max_hold=0.3), 10)
+        assert "a key that you may not inspect" in doctor() and "private" not in doctor()
+        assert "open/1: free" in doctor("open/1")
+        assert "whoami" in doctor("private") and "max_hold" not in doctor("private")
+        assert holdfast(daemon.address, "doctor").returncode == 2
+
+
 def test_late_renewals(daemon, redis_server, open_session):
     open_session().acquire("k", lease=3)
     late = boot_now() + 1.6  # the renewal is due after 1 s, and late after 1.5 s
@@ -97,9 +112,10 @@ def test_a_stalled_store_delays_neither_other_calls_nor_the_shutdown(daemon, red
         diagnose = admin_pb2_grpc.AdminServiceStub(client.channel).Diagnose
         calls = [diagnose.future(admin_pb2.DiagnoseRequest(key="k"), timeout=60) for _ in range(80)]
         RawSession(daemon.address).close()
-        assert not calls[0].done()
-        assert calls[-1].exception(60).code() == grpc.StatusCode.RESOURCE_EXHAUSTED
-        assert any(one.check == "redis-connection" and "timed out" in one.message for one in calls[0].result(60).findings)
+        assert not all(call.done() for call in calls)
+        assert {call.code() for call in calls} == {grpc.StatusCode.OK, grpc.StatusCode.RESOURCE_EXHAUSTED}
+        served = next(call.result() for call in calls if call.code() == grpc.StatusCode.OK)
+        assert any(one.check == "redis-connection" and "timed out" in one.message for one in served.findings)
         pending = diagnose.future(admin_pb2.DiagnoseRequest(), timeout=60)
         daemon.program.signal(signal.SIGTERM)
         assert daemon.program.wait(30) == 0

@@ -58,7 +58,7 @@ v1::DiagnoseResponse WithoutDaemon(const absl::Status& status, const GlobalOptio
 
 int Execute(const GlobalOptions& global, const DoctorOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls);
+  const auto channel = client::Connect(global.address, global.tls, global.auth);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::DiagnoseRequest request;
   request.set_namespace_(global.ns);

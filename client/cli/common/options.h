@@ -137,9 +137,9 @@ struct DrainOptions {
 struct CommandLine {
   GlobalOptions global;
   std::variant<RunOptions, AcquireOptions, RenewOptions, ReleaseOptions, InspectOptions,
-               ListOptions, WatchOptions, PingOptions, WhoAmIOptions, DoctorOptions, TopOptions, CompletionOptions,
-               CheckTokenOptions, SessionsOptions, CloseSessionOptions, ForceReleaseOptions,
-               DrainOptions, BenchOptions>
+               ListOptions, WatchOptions, PingOptions, WhoAmIOptions, DoctorOptions, TopOptions,
+               CompletionOptions, CheckTokenOptions, SessionsOptions, CloseSessionOptions,
+               ForceReleaseOptions, DrainOptions, BenchOptions>
       command;
 };
 

@@ -296,7 +296,9 @@ type SessionInfo struct {
 	// False: its connection broke without a word, and its ttl is being waited for.
 	Connected bool `protobuf:"varint,10,opt,name=connected,proto3" json:"connected,omitempty"`
 	// It was closed by CloseSession, and not all of its holds are over.
-	Closing       bool `protobuf:"varint,11,opt,name=closing,proto3" json:"closing,omitempty"`
+	Closing bool `protobuf:"varint,11,opt,name=closing,proto3" json:"closing,omitempty"`
+	// As in WhoAmIResponse.
+	Credential    string `protobuf:"bytes,12,opt,name=credential,proto3" json:"credential,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -406,6 +408,13 @@ func (x *SessionInfo) GetClosing() bool {
 		return x.Closing
 	}
 	return false
+}
+
+func (x *SessionInfo) GetCredential() string {
+	if x != nil {
+		return x.Credential
+	}
+	return ""
 }
 
 type ListSessionsResponse struct {
@@ -870,7 +879,7 @@ const file_holdfast_v1_admin_proto_rawDesc = "" +
 	"freeWithin\x12)\n" +
 	"\x10overlap_possible\x18\x03 \x01(\bR\x0foverlapPossible\x12-\n" +
 	"\aholders\x18\x04 \x03(\v2\x13.holdfast.v1.HolderR\aholders\"\x15\n" +
-	"\x13ListSessionsRequest\"\x84\x03\n" +
+	"\x13ListSessionsRequest\"\xa4\x03\n" +
 	"\vSessionInfo\x12\x1d\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\tR\tsessionId\x12\x1f\n" +
@@ -885,7 +894,10 @@ const file_holdfast_v1_admin_proto_rawDesc = "" +
 	"\awaiting\x18\t \x01(\rR\awaiting\x12\x1c\n" +
 	"\tconnected\x18\n" +
 	" \x01(\bR\tconnected\x12\x18\n" +
-	"\aclosing\x18\v \x01(\bR\aclosing\"L\n" +
+	"\aclosing\x18\v \x01(\bR\aclosing\x12\x1e\n" +
+	"\n" +
+	"credential\x18\f \x01(\tR\n" +
+	"credential\"L\n" +
 	"\x14ListSessionsResponse\x124\n" +
 	"\bsessions\x18\x01 \x03(\v2\x18.holdfast.v1.SessionInfoR\bsessions\"H\n" +
 	"\x13CloseSessionRequest\x12\x1d\n" +

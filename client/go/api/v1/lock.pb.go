@@ -867,6 +867,188 @@ func (x *CheckTokenResponse) GetCurrentToken() int64 {
 	return 0
 }
 
+type WhoAmIRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WhoAmIRequest) Reset() {
+	*x = WhoAmIRequest{}
+	mi := &file_holdfast_v1_lock_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WhoAmIRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WhoAmIRequest) ProtoMessage() {}
+
+func (x *WhoAmIRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_holdfast_v1_lock_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WhoAmIRequest.ProtoReflect.Descriptor instead.
+func (*WhoAmIRequest) Descriptor() ([]byte, []int) {
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{10}
+}
+
+// What a policy allows on the keys of a namespace that begin with a prefix.
+type Right struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// `*`: every namespace.
+	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Prefix    string `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	// Of `acquire`, `inspect`, `watch`, `force-release` and `admin`.
+	Actions       []string `protobuf:"bytes,3,rep,name=actions,proto3" json:"actions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Right) Reset() {
+	*x = Right{}
+	mi := &file_holdfast_v1_lock_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Right) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Right) ProtoMessage() {}
+
+func (x *Right) ProtoReflect() protoreflect.Message {
+	mi := &file_holdfast_v1_lock_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Right.ProtoReflect.Descriptor instead.
+func (*Right) Descriptor() ([]byte, []int) {
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Right) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *Right) GetPrefix() string {
+	if x != nil {
+		return x.Prefix
+	}
+	return ""
+}
+
+func (x *Right) GetActions() []string {
+	if x != nil {
+		return x.Actions
+	}
+	return nil
+}
+
+type WhoAmIResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// An identity of the policy, or `anonymous`. Without a policy: the name in the client
+	// certificate, or `anonymous`.
+	Principal string `protobuf:"bytes,1,opt,name=principal,proto3" json:"principal,omitempty"`
+	// What identified the caller: `token:` and the first 16 digits of its SHA-256, `cert:NAME`,
+	// `uid:N` or `gid:N`. For `anonymous`, what it presented; empty if nothing.
+	Credential string `protobuf:"bytes,2,opt,name=credential,proto3" json:"credential,omitempty"`
+	// False: the daemon has no policy and allows everything.
+	HasPolicy bool `protobuf:"varint,3,opt,name=has_policy,json=hasPolicy,proto3" json:"has_policy,omitempty"`
+	// At most 1,000.
+	Rights []*Right `protobuf:"bytes,4,rep,name=rights,proto3" json:"rights,omitempty"`
+	// By their names in the policy file. A quota that is absent is unlimited.
+	Quotas        map[string]uint64 `protobuf:"bytes,5,rep,name=quotas,proto3" json:"quotas,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WhoAmIResponse) Reset() {
+	*x = WhoAmIResponse{}
+	mi := &file_holdfast_v1_lock_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WhoAmIResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WhoAmIResponse) ProtoMessage() {}
+
+func (x *WhoAmIResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_holdfast_v1_lock_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WhoAmIResponse.ProtoReflect.Descriptor instead.
+func (*WhoAmIResponse) Descriptor() ([]byte, []int) {
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *WhoAmIResponse) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
+func (x *WhoAmIResponse) GetCredential() string {
+	if x != nil {
+		return x.Credential
+	}
+	return ""
+}
+
+func (x *WhoAmIResponse) GetHasPolicy() bool {
+	if x != nil {
+		return x.HasPolicy
+	}
+	return false
+}
+
+func (x *WhoAmIResponse) GetRights() []*Right {
+	if x != nil {
+		return x.Rights
+	}
+	return nil
+}
+
+func (x *WhoAmIResponse) GetQuotas() map[string]uint64 {
+	if x != nil {
+		return x.Quotas
+	}
+	return nil
+}
+
 var File_holdfast_v1_lock_proto protoreflect.FileDescriptor
 
 const file_holdfast_v1_lock_proto_rawDesc = "" +
@@ -924,7 +1106,24 @@ const file_holdfast_v1_lock_proto_rawDesc = "" +
 	"\rfencing_token\x18\x03 \x01(\x03R\ffencingToken\"S\n" +
 	"\x12CheckTokenResponse\x12\x18\n" +
 	"\acurrent\x18\x01 \x01(\bR\acurrent\x12#\n" +
-	"\rcurrent_token\x18\x02 \x01(\x03R\fcurrentToken*\x8f\x03\n" +
+	"\rcurrent_token\x18\x02 \x01(\x03R\fcurrentToken\"\x0f\n" +
+	"\rWhoAmIRequest\"W\n" +
+	"\x05Right\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
+	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x18\n" +
+	"\aactions\x18\x03 \x03(\tR\aactions\"\x95\x02\n" +
+	"\x0eWhoAmIResponse\x12\x1c\n" +
+	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x1e\n" +
+	"\n" +
+	"credential\x18\x02 \x01(\tR\n" +
+	"credential\x12\x1d\n" +
+	"\n" +
+	"has_policy\x18\x03 \x01(\bR\thasPolicy\x12*\n" +
+	"\x06rights\x18\x04 \x03(\v2\x12.holdfast.v1.RightR\x06rights\x12?\n" +
+	"\x06quotas\x18\x05 \x03(\v2'.holdfast.v1.WhoAmIResponse.QuotasEntryR\x06quotas\x1a9\n" +
+	"\vQuotasEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01*\x8f\x03\n" +
 	"\x10HistoryEventKind\x12\"\n" +
 	"\x1eHISTORY_EVENT_KIND_UNSPECIFIED\x10\x00\x12\x1e\n" +
 	"\x1aHISTORY_EVENT_KIND_GRANTED\x10\x01\x12\x1f\n" +
@@ -944,7 +1143,7 @@ const file_holdfast_v1_lock_proto_rawDesc = "" +
 	"\x19WATCH_EVENT_KIND_RELEASED\x10\x02\x12\x19\n" +
 	"\x15WATCH_EVENT_KIND_LOST\x10\x03\x12\x1c\n" +
 	"\x18WATCH_EVENT_KIND_WAITING\x10\x04\x12\x18\n" +
-	"\x14WATCH_EVENT_KIND_GAP\x10\x052\x88\x05\n" +
+	"\x14WATCH_EVENT_KIND_GAP\x10\x052\xcb\x05\n" +
 	"\vLockService\x12D\n" +
 	"\aAcquire\x12\x1b.holdfast.v1.AcquireRequest\x1a\x1c.holdfast.v1.AcquireResponse\x12M\n" +
 	"\n" +
@@ -956,7 +1155,8 @@ const file_holdfast_v1_lock_proto_rawDesc = "" +
 	"\x04List\x12\x18.holdfast.v1.ListRequest\x1a\x19.holdfast.v1.ListResponse0\x01\x12@\n" +
 	"\x05Watch\x12\x19.holdfast.v1.WatchRequest\x1a\x1a.holdfast.v1.WatchResponse0\x01\x12M\n" +
 	"\n" +
-	"CheckToken\x12\x1e.holdfast.v1.CheckTokenRequest\x1a\x1f.holdfast.v1.CheckTokenResponseB-Z+holdfast.example/holdfast/api/v1;holdfastv1b\x06proto3"
+	"CheckToken\x12\x1e.holdfast.v1.CheckTokenRequest\x1a\x1f.holdfast.v1.CheckTokenResponse\x12A\n" +
+	"\x06WhoAmI\x12\x1a.holdfast.v1.WhoAmIRequest\x1a\x1b.holdfast.v1.WhoAmIResponseB-Z+holdfast.example/holdfast/api/v1;holdfastv1b\x06proto3"
 
 var (
 	file_holdfast_v1_lock_proto_rawDescOnce sync.Once
@@ -971,7 +1171,7 @@ func file_holdfast_v1_lock_proto_rawDescGZIP() []byte {
 }
 
 var file_holdfast_v1_lock_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_holdfast_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_holdfast_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_holdfast_v1_lock_proto_goTypes = []any{
 	(HistoryEventKind)(0),       // 0: holdfast.v1.HistoryEventKind
 	(WatchEventKind)(0),         // 1: holdfast.v1.WatchEventKind
@@ -985,56 +1185,64 @@ var file_holdfast_v1_lock_proto_goTypes = []any{
 	(*WatchResponse)(nil),       // 9: holdfast.v1.WatchResponse
 	(*CheckTokenRequest)(nil),   // 10: holdfast.v1.CheckTokenRequest
 	(*CheckTokenResponse)(nil),  // 11: holdfast.v1.CheckTokenResponse
-	(*KeyState)(nil),            // 12: holdfast.v1.KeyState
-	(*durationpb.Duration)(nil), // 13: google.protobuf.Duration
-	(LossReason)(0),             // 14: holdfast.v1.LossReason
-	(Mode)(0),                   // 15: holdfast.v1.Mode
-	(*AcquireRequest)(nil),      // 16: holdfast.v1.AcquireRequest
-	(*AcquireAllRequest)(nil),   // 17: holdfast.v1.AcquireAllRequest
-	(*RenewRequest)(nil),        // 18: holdfast.v1.RenewRequest
-	(*ReleaseRequest)(nil),      // 19: holdfast.v1.ReleaseRequest
-	(*SessionRequest)(nil),      // 20: holdfast.v1.SessionRequest
-	(*AcquireResponse)(nil),     // 21: holdfast.v1.AcquireResponse
-	(*AcquireAllResponse)(nil),  // 22: holdfast.v1.AcquireAllResponse
-	(*RenewResponse)(nil),       // 23: holdfast.v1.RenewResponse
-	(*ReleaseResponse)(nil),     // 24: holdfast.v1.ReleaseResponse
-	(*SessionResponse)(nil),     // 25: holdfast.v1.SessionResponse
+	(*WhoAmIRequest)(nil),       // 12: holdfast.v1.WhoAmIRequest
+	(*Right)(nil),               // 13: holdfast.v1.Right
+	(*WhoAmIResponse)(nil),      // 14: holdfast.v1.WhoAmIResponse
+	nil,                         // 15: holdfast.v1.WhoAmIResponse.QuotasEntry
+	(*KeyState)(nil),            // 16: holdfast.v1.KeyState
+	(*durationpb.Duration)(nil), // 17: google.protobuf.Duration
+	(LossReason)(0),             // 18: holdfast.v1.LossReason
+	(Mode)(0),                   // 19: holdfast.v1.Mode
+	(*AcquireRequest)(nil),      // 20: holdfast.v1.AcquireRequest
+	(*AcquireAllRequest)(nil),   // 21: holdfast.v1.AcquireAllRequest
+	(*RenewRequest)(nil),        // 22: holdfast.v1.RenewRequest
+	(*ReleaseRequest)(nil),      // 23: holdfast.v1.ReleaseRequest
+	(*SessionRequest)(nil),      // 24: holdfast.v1.SessionRequest
+	(*AcquireResponse)(nil),     // 25: holdfast.v1.AcquireResponse
+	(*AcquireAllResponse)(nil),  // 26: holdfast.v1.AcquireAllResponse
+	(*RenewResponse)(nil),       // 27: holdfast.v1.RenewResponse
+	(*ReleaseResponse)(nil),     // 28: holdfast.v1.ReleaseResponse
+	(*SessionResponse)(nil),     // 29: holdfast.v1.SessionResponse
 }
 var file_holdfast_v1_lock_proto_depIdxs = []int32{
-	12, // 0: holdfast.v1.InspectResponse.state:type_name -> holdfast.v1.KeyState
+	16, // 0: holdfast.v1.InspectResponse.state:type_name -> holdfast.v1.KeyState
 	4,  // 1: holdfast.v1.InspectResponse.history:type_name -> holdfast.v1.HistoryEvent
 	0,  // 2: holdfast.v1.HistoryEvent.kind:type_name -> holdfast.v1.HistoryEventKind
-	13, // 3: holdfast.v1.HistoryEvent.age:type_name -> google.protobuf.Duration
-	14, // 4: holdfast.v1.HistoryEvent.loss_reason:type_name -> holdfast.v1.LossReason
-	13, // 5: holdfast.v1.HistoryEvent.held_for:type_name -> google.protobuf.Duration
-	12, // 6: holdfast.v1.ListResponse.keys:type_name -> holdfast.v1.KeyState
+	17, // 3: holdfast.v1.HistoryEvent.age:type_name -> google.protobuf.Duration
+	18, // 4: holdfast.v1.HistoryEvent.loss_reason:type_name -> holdfast.v1.LossReason
+	17, // 5: holdfast.v1.HistoryEvent.held_for:type_name -> google.protobuf.Duration
+	16, // 6: holdfast.v1.ListResponse.keys:type_name -> holdfast.v1.KeyState
 	1,  // 7: holdfast.v1.WatchEvent.kind:type_name -> holdfast.v1.WatchEventKind
-	14, // 8: holdfast.v1.WatchEvent.loss_reason:type_name -> holdfast.v1.LossReason
-	15, // 9: holdfast.v1.WatchEvent.mode:type_name -> holdfast.v1.Mode
+	18, // 8: holdfast.v1.WatchEvent.loss_reason:type_name -> holdfast.v1.LossReason
+	19, // 9: holdfast.v1.WatchEvent.mode:type_name -> holdfast.v1.Mode
 	8,  // 10: holdfast.v1.WatchResponse.events:type_name -> holdfast.v1.WatchEvent
-	16, // 11: holdfast.v1.LockService.Acquire:input_type -> holdfast.v1.AcquireRequest
-	17, // 12: holdfast.v1.LockService.AcquireAll:input_type -> holdfast.v1.AcquireAllRequest
-	18, // 13: holdfast.v1.LockService.Renew:input_type -> holdfast.v1.RenewRequest
-	19, // 14: holdfast.v1.LockService.Release:input_type -> holdfast.v1.ReleaseRequest
-	20, // 15: holdfast.v1.LockService.Session:input_type -> holdfast.v1.SessionRequest
-	2,  // 16: holdfast.v1.LockService.Inspect:input_type -> holdfast.v1.InspectRequest
-	5,  // 17: holdfast.v1.LockService.List:input_type -> holdfast.v1.ListRequest
-	7,  // 18: holdfast.v1.LockService.Watch:input_type -> holdfast.v1.WatchRequest
-	10, // 19: holdfast.v1.LockService.CheckToken:input_type -> holdfast.v1.CheckTokenRequest
-	21, // 20: holdfast.v1.LockService.Acquire:output_type -> holdfast.v1.AcquireResponse
-	22, // 21: holdfast.v1.LockService.AcquireAll:output_type -> holdfast.v1.AcquireAllResponse
-	23, // 22: holdfast.v1.LockService.Renew:output_type -> holdfast.v1.RenewResponse
-	24, // 23: holdfast.v1.LockService.Release:output_type -> holdfast.v1.ReleaseResponse
-	25, // 24: holdfast.v1.LockService.Session:output_type -> holdfast.v1.SessionResponse
-	3,  // 25: holdfast.v1.LockService.Inspect:output_type -> holdfast.v1.InspectResponse
-	6,  // 26: holdfast.v1.LockService.List:output_type -> holdfast.v1.ListResponse
-	9,  // 27: holdfast.v1.LockService.Watch:output_type -> holdfast.v1.WatchResponse
-	11, // 28: holdfast.v1.LockService.CheckToken:output_type -> holdfast.v1.CheckTokenResponse
-	20, // [20:29] is the sub-list for method output_type
-	11, // [11:20] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	13, // 11: holdfast.v1.WhoAmIResponse.rights:type_name -> holdfast.v1.Right
+	15, // 12: holdfast.v1.WhoAmIResponse.quotas:type_name -> holdfast.v1.WhoAmIResponse.QuotasEntry
+	20, // 13: holdfast.v1.LockService.Acquire:input_type -> holdfast.v1.AcquireRequest
+	21, // 14: holdfast.v1.LockService.AcquireAll:input_type -> holdfast.v1.AcquireAllRequest
+	22, // 15: holdfast.v1.LockService.Renew:input_type -> holdfast.v1.RenewRequest
+	23, // 16: holdfast.v1.LockService.Release:input_type -> holdfast.v1.ReleaseRequest
+	24, // 17: holdfast.v1.LockService.Session:input_type -> holdfast.v1.SessionRequest
+	2,  // 18: holdfast.v1.LockService.Inspect:input_type -> holdfast.v1.InspectRequest
+	5,  // 19: holdfast.v1.LockService.List:input_type -> holdfast.v1.ListRequest
+	7,  // 20: holdfast.v1.LockService.Watch:input_type -> holdfast.v1.WatchRequest
+	10, // 21: holdfast.v1.LockService.CheckToken:input_type -> holdfast.v1.CheckTokenRequest
+	12, // 22: holdfast.v1.LockService.WhoAmI:input_type -> holdfast.v1.WhoAmIRequest
+	25, // 23: holdfast.v1.LockService.Acquire:output_type -> holdfast.v1.AcquireResponse
+	26, // 24: holdfast.v1.LockService.AcquireAll:output_type -> holdfast.v1.AcquireAllResponse
+	27, // 25: holdfast.v1.LockService.Renew:output_type -> holdfast.v1.RenewResponse
+	28, // 26: holdfast.v1.LockService.Release:output_type -> holdfast.v1.ReleaseResponse
+	29, // 27: holdfast.v1.LockService.Session:output_type -> holdfast.v1.SessionResponse
+	3,  // 28: holdfast.v1.LockService.Inspect:output_type -> holdfast.v1.InspectResponse
+	6,  // 29: holdfast.v1.LockService.List:output_type -> holdfast.v1.ListResponse
+	9,  // 30: holdfast.v1.LockService.Watch:output_type -> holdfast.v1.WatchResponse
+	11, // 31: holdfast.v1.LockService.CheckToken:output_type -> holdfast.v1.CheckTokenResponse
+	14, // 32: holdfast.v1.LockService.WhoAmI:output_type -> holdfast.v1.WhoAmIResponse
+	23, // [23:33] is the sub-list for method output_type
+	13, // [13:23] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_holdfast_v1_lock_proto_init() }
@@ -1051,7 +1259,7 @@ func file_holdfast_v1_lock_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_holdfast_v1_lock_proto_rawDesc), len(file_holdfast_v1_lock_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   10,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -240,7 +240,9 @@ type AcquireResponse struct {
 	// How many stand in line on this daemon, as last seen, without the caller.
 	QueueLength uint32 `protobuf:"varint,5,opt,name=queue_length,json=queueLength,proto3" json:"queue_length,omitempty"`
 	// For DEADLOCK: who waits for whom, the refused request first.
-	Cycle         []*CycleStep `protobuf:"bytes,6,rep,name=cycle,proto3" json:"cycle,omitempty"`
+	Cycle []*CycleStep `protobuf:"bytes,6,rep,name=cycle,proto3" json:"cycle,omitempty"`
+	// The policy does not let the caller inspect the key, so `holders` and `queue_length` are empty.
+	HoldersHidden bool `protobuf:"varint,7,opt,name=holders_hidden,json=holdersHidden,proto3" json:"holders_hidden,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -317,8 +319,16 @@ func (x *AcquireResponse) GetCycle() []*CycleStep {
 	return nil
 }
 
+func (x *AcquireResponse) GetHoldersHidden() bool {
+	if x != nil {
+		return x.HoldersHidden
+	}
+	return false
+}
+
 // One in a cycle of owners who wait for each other: it waits for `key`, which
 // the owner of the next step holds; the last one waits for a key of the first one's.
+// A step is empty if the policy does not let the caller inspect its key.
 type CycleStep struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -621,6 +631,7 @@ type AcquireAllResponse struct {
 	Holders       []*Holder    `protobuf:"bytes,5,rep,name=holders,proto3" json:"holders,omitempty"`
 	QueueLength   uint32       `protobuf:"varint,6,opt,name=queue_length,json=queueLength,proto3" json:"queue_length,omitempty"`
 	Cycle         []*CycleStep `protobuf:"bytes,7,rep,name=cycle,proto3" json:"cycle,omitempty"`
+	HoldersHidden bool         `protobuf:"varint,8,opt,name=holders_hidden,json=holdersHidden,proto3" json:"holders_hidden,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -702,6 +713,13 @@ func (x *AcquireAllResponse) GetCycle() []*CycleStep {
 		return x.Cycle
 	}
 	return nil
+}
+
+func (x *AcquireAllResponse) GetHoldersHidden() bool {
+	if x != nil {
+		return x.HoldersHidden
+	}
+	return false
 }
 
 type RenewRequest struct {
@@ -1135,14 +1153,15 @@ const file_holdfast_v1_requests_proto_rawDesc = "" +
 	"\vtraceparent\x18\x0f \x01(\tR\vtraceparent\x12\x1d\n" +
 	"\n" +
 	"command_id\x18\x10 \x01(\tR\tcommandId\x12>\n" +
-	"\rwaited_before\x18\x11 \x01(\v2\x19.google.protobuf.DurationR\fwaitedBefore\"\xa3\x02\n" +
+	"\rwaited_before\x18\x11 \x01(\v2\x19.google.protobuf.DurationR\fwaitedBefore\"\xca\x02\n" +
 	"\x0fAcquireResponse\x12.\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x14.holdfast.v1.OutcomeR\aoutcome\x12(\n" +
 	"\x05grant\x18\x02 \x01(\v2\x12.holdfast.v1.GrantR\x05grant\x126\n" +
 	"\x06reason\x18\x03 \x01(\x0e2\x1e.holdfast.v1.NotAcquiredReasonR\x06reason\x12-\n" +
 	"\aholders\x18\x04 \x03(\v2\x13.holdfast.v1.HolderR\aholders\x12!\n" +
 	"\fqueue_length\x18\x05 \x01(\rR\vqueueLength\x12,\n" +
-	"\x05cycle\x18\x06 \x03(\v2\x16.holdfast.v1.CycleStepR\x05cycle\"|\n" +
+	"\x05cycle\x18\x06 \x03(\v2\x16.holdfast.v1.CycleStepR\x05cycle\x12%\n" +
+	"\x0eholders_hidden\x18\a \x01(\bR\rholdersHidden\"|\n" +
 	"\tCycleStep\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12+\n" +
@@ -1170,7 +1189,7 @@ const file_holdfast_v1_requests_proto_rawDesc = "" +
 	"\x04note\x18\f \x01(\tR\x04note\x12 \n" +
 	"\vtraceparent\x18\r \x01(\tR\vtraceparent\x12\x1d\n" +
 	"\n" +
-	"command_id\x18\x0e \x01(\tR\tcommandId\"\xc3\x02\n" +
+	"command_id\x18\x0e \x01(\tR\tcommandId\"\xea\x02\n" +
 	"\x12AcquireAllResponse\x12.\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x14.holdfast.v1.OutcomeR\aoutcome\x12*\n" +
 	"\x06grants\x18\x02 \x03(\v2\x12.holdfast.v1.GrantR\x06grants\x126\n" +
@@ -1178,7 +1197,8 @@ const file_holdfast_v1_requests_proto_rawDesc = "" +
 	"\bbusy_key\x18\x04 \x01(\tR\abusyKey\x12-\n" +
 	"\aholders\x18\x05 \x03(\v2\x13.holdfast.v1.HolderR\aholders\x12!\n" +
 	"\fqueue_length\x18\x06 \x01(\rR\vqueueLength\x12,\n" +
-	"\x05cycle\x18\a \x03(\v2\x16.holdfast.v1.CycleStepR\x05cycle\"\xbd\x01\n" +
+	"\x05cycle\x18\a \x03(\v2\x16.holdfast.v1.CycleStepR\x05cycle\x12%\n" +
+	"\x0eholders_hidden\x18\b \x01(\bR\rholdersHidden\"\xbd\x01\n" +
 	"\fRenewRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +

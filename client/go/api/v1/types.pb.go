@@ -324,7 +324,7 @@ const (
 	LossReason_LOSS_REASON_LEASE_EXPIRED LossReason = 1
 	// The hold reached its `max_hold`.
 	LossReason_LOSS_REASON_MAX_HOLD LossReason = 2
-	// An operator forced the release.
+	// An operator forced the release, or removed the holder's right to the key from the policy.
 	LossReason_LOSS_REASON_FORCED LossReason = 3
 	// The store no longer has the hold: flushed, evicted, deleted from outside,
 	// restarted empty, or its clock jumped.
@@ -423,7 +423,8 @@ const (
 	ErrorReason_ERROR_REASON_DRAINING ErrorReason = 9
 	// RESOURCE_EXHAUSTED: the store is out of memory.
 	ErrorReason_ERROR_REASON_STORE_OUT_OF_MEMORY ErrorReason = 10
-	// RESOURCE_EXHAUSTED: a limit of the daemon (`field` names it) is reached.
+	// RESOURCE_EXHAUSTED: a limit of the daemon (`field` names it) is reached. For a quota of
+	// the policy `field` begins with `quota.`, and `retry_after` is set.
 	ErrorReason_ERROR_REASON_LIMIT_REACHED ErrorReason = 11
 	// FAILED_PRECONDITION: this command_id is known to have been used, but its
 	// answer is no longer remembered. The command was not run again. Of a bare
@@ -460,6 +461,11 @@ const (
 	// FAILED_PRECONDITION: the session was taken up by another stream with the
 	// same secret; that one stands for it now.
 	ErrorReason_ERROR_REASON_TAKEN_OVER ErrorReason = 24
+	// UNAUTHENTICATED: the daemon has a policy, and the call has no credentials or a token that is
+	// not accepted. Nothing changed.
+	ErrorReason_ERROR_REASON_UNAUTHENTICATED ErrorReason = 25
+	// PERMISSION_DENIED: the policy does not allow the action that `field` names. Nothing changed.
+	ErrorReason_ERROR_REASON_PERMISSION_DENIED ErrorReason = 26
 )
 
 // Enum value maps for ErrorReason.
@@ -490,6 +496,8 @@ var (
 		22: "ERROR_REASON_MODE_MISMATCH",
 		23: "ERROR_REASON_STORE_REFUSED",
 		24: "ERROR_REASON_TAKEN_OVER",
+		25: "ERROR_REASON_UNAUTHENTICATED",
+		26: "ERROR_REASON_PERMISSION_DENIED",
 	}
 	ErrorReason_value = map[string]int32{
 		"ERROR_REASON_UNSPECIFIED":         0,
@@ -517,6 +525,8 @@ var (
 		"ERROR_REASON_MODE_MISMATCH":       22,
 		"ERROR_REASON_STORE_REFUSED":       23,
 		"ERROR_REASON_TAKEN_OVER":          24,
+		"ERROR_REASON_UNAUTHENTICATED":     25,
+		"ERROR_REASON_PERMISSION_DENIED":   26,
 	}
 )
 
@@ -1143,7 +1153,7 @@ const file_holdfast_v1_types_proto_rawDesc = "" +
 	"\x16LOSS_REASON_TAKEN_OVER\x10\x05\x12\x1b\n" +
 	"\x17LOSS_REASON_FEED_MISSED\x10\x06\x12\x1e\n" +
 	"\x1aLOSS_REASON_SESSION_CLOSED\x10\a\x12\x17\n" +
-	"\x13LOSS_REASON_DRAINED\x10\b*\xae\x06\n" +
+	"\x13LOSS_REASON_DRAINED\x10\b*\xf4\x06\n" +
 	"\vErrorReason\x12\x1c\n" +
 	"\x18ERROR_REASON_UNSPECIFIED\x10\x00\x12\x1e\n" +
 	"\x1aERROR_REASON_INVALID_FIELD\x10\x01\x12\x1a\n" +
@@ -1170,7 +1180,9 @@ const file_holdfast_v1_types_proto_rawDesc = "" +
 	"\x1bERROR_REASON_LIMIT_MISMATCH\x10\x15\x12\x1e\n" +
 	"\x1aERROR_REASON_MODE_MISMATCH\x10\x16\x12\x1e\n" +
 	"\x1aERROR_REASON_STORE_REFUSED\x10\x17\x12\x1b\n" +
-	"\x17ERROR_REASON_TAKEN_OVER\x10\x18B-Z+holdfast.example/holdfast/api/v1;holdfastv1b\x06proto3"
+	"\x17ERROR_REASON_TAKEN_OVER\x10\x18\x12 \n" +
+	"\x1cERROR_REASON_UNAUTHENTICATED\x10\x19\x12\"\n" +
+	"\x1eERROR_REASON_PERMISSION_DENIED\x10\x1aB-Z+holdfast.example/holdfast/api/v1;holdfastv1b\x06proto3"
 
 var (
 	file_holdfast_v1_types_proto_rawDescOnce sync.Once
