@@ -202,6 +202,19 @@ absl::StatusOr<std::unique_ptr<Store>> MakeEtcd(const StoreOptions& options, uv_
                             loop);
 }
 
+Findings DiagnoseRedisServers(const StoreOptions& options, bool info_only,
+                              const ProbeTimer& timer) {
+  const std::vector<redis::RedisUrl> servers =
+      absl::StartsWith(options.url, "redlock:") ? *ParseRedlock(options.url)
+                                                : std::vector{*redis::ParseRedisUrl(options.url)};
+  return redis::DiagnoseRedis(servers,
+                              {.prefix = options.redis_prefix,
+                               .max_lease = options.max_lease,
+                               .acked_replicas = options.acked_replicas,
+                               .info_only = info_only},
+                              timer);
+}
+
 bool IsFolderOrNothing(absl::string_view rest) { return rest.empty() || rest.front() == '/'; }
 bool IsServer(absl::string_view rest) { return absl::StartsWith(rest, "//") && rest.size() > 2; }
 bool IsList(absl::string_view rest) { return !rest.empty(); }
@@ -296,15 +309,15 @@ Findings DiagnoseStore(const StoreOptions& options, const ProbeTimer& timer) {
   if (make == MakeZooKeeper) {
     return zookeeper::DiagnoseZooKeeper(*zookeeper::ParseZooKeeperUrl(url), timer);
   }
-  const std::vector<redis::RedisUrl> servers =
-      make == MakeRedlock ? *ParseRedlock(url) : std::vector{*redis::ParseRedisUrl(url)};
-  return redis::DiagnoseRedis(
-      servers, {options.redis_prefix, options.max_lease, options.acked_replicas}, timer);
+  return DiagnoseRedisServers(options, /*info_only=*/false, timer);
 }
 
-bool CanEvictLocks(absl::string_view url) {
-  const auto make = FindScheme(SchemeOf(url))->make;
-  return make == MakeRedis || make == MakeRedlock;
+Findings DiagnoseEviction(const StoreOptions& options, const ProbeTimer& timer) {
+  const auto make = FindScheme(SchemeOf(options.url))->make;
+  if (make != MakeRedis && make != MakeRedlock) return {};
+  Findings findings = DiagnoseRedisServers(options, /*info_only=*/true, timer);
+  std::erase_if(findings, [](const Finding& one) { return one.check != "redis-eviction-policy"; });
+  return findings;
 }
 
 }  // namespace holdfast::server

@@ -61,7 +61,8 @@ absl::StatusOr<std::unique_ptr<Store>> MakeStore(const StoreOptions& options, uv
 // Runs the store's read-only checks, and blocks until they are done. Any thread.
 Findings DiagnoseStore(const StoreOptions& options, const ProbeTimer& timer);
 
-// Whether that kind of store has a setting that makes it drop held locks.
-bool CanEvictLocks(absl::string_view url);
+// Of those checks only the one for a setting that makes the store drop held locks. It asks as
+// little as it can, and nothing of a store that has no such setting.
+Findings DiagnoseEviction(const StoreOptions& options, const ProbeTimer& timer);
 
 }  // namespace holdfast::server

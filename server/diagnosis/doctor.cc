@@ -55,7 +55,7 @@ void AddFindings(const Findings& findings, v1::DiagnoseResponse* response) {
 
 void LogEvictionPolicies(const Findings& findings) {
   for (const Finding& finding : findings) {
-    if (finding.check != "redis-eviction-policy" || finding.severity < Severity::kWarning) continue;
+    if (finding.severity < Severity::kWarning) continue;
     const auto log = finding.severity == Severity::kError ? LogError : LogWarn;
     log(absl::StrCat(finding.message, ". ", finding.why, " ", finding.fix),
         {{"server", finding.subject}});
@@ -88,7 +88,7 @@ void Doctor::Diagnose(std::optional<KeyName> key, MayInspect may_inspect, OnDone
 
 void Doctor::LogUnsafeSettings() {
   const std::lock_guard lock(mutex_);
-  if (std::exchange(settings_requested_, true) || !CanEvictLocks(store_.url)) return;
+  if (std::exchange(settings_requested_, true)) return;
   settings_due_ = true;
   changed_.notify_one();
 }
@@ -109,16 +109,14 @@ void Doctor::Run() {
     const std::vector<Request> requests = std::exchange(waiting_, {});
     const bool logs_settings = std::exchange(settings_due_, false);
     lock.unlock();
-    Serve(requests, logs_settings);
+    if (logs_settings) LogEvictionPolicies(DiagnoseEviction(store_, NewTimer()));
+    if (!requests.empty()) Serve(requests);
     lock.lock();
   }
 }
 
-void Doctor::Serve(const std::vector<Request>& requests, bool logs_settings) {
-  const Findings of_store =
-      stopping_ ? Findings() : DiagnoseStore(store_, ProbeTimer(&clock_, &wall_clock_, &stopping_));
-  if (logs_settings) LogEvictionPolicies(of_store);
-  if (requests.empty()) return;
+void Doctor::Serve(const std::vector<Request>& requests) {
+  const Findings of_store = stopping_ ? Findings() : DiagnoseStore(store_, NewTimer());
 
   // The questions are all sent first, so that they share one timeout.
   const LoopQuestions ask(&loop_, &clock_);

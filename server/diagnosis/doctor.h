@@ -53,7 +53,8 @@ class Doctor {
   };
 
   void Run();
-  void Serve(const std::vector<Request>& requests, bool logs_settings);
+  void Serve(const std::vector<Request>& requests);
+  ProbeTimer NewTimer() const { return {&clock_, &wall_clock_, &stopping_}; }
 
   EngineLoop& loop_;
   const StoreOptions store_;

@@ -93,8 +93,8 @@ def test_a_policy_hides_keys_that_the_caller_may_not_inspect(memory, folder):
 
 
 def test_late_renewals(daemon, redis_server, open_session):
-    open_session().acquire("k", lease=3)
-    late = boot_now() + 1.6  # the renewal is due after 1 s, and late after 1.5 s
+    open_session().acquire("k", lease=9)
+    late = boot_now() + 4.6  # the renewal is due after 3 s, and late after 4.5 s
     redis_server.stop()
     boot_to(late)
     redis_server.go_on()

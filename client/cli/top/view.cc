@@ -31,7 +31,7 @@ std::string ShortDuration(const google::protobuf::Duration& message) {
   return absl::StrFormat("%dh%02dm", seconds / 3600, seconds / 60 % 60);
 }
 
-std::string RateText(double rate) { return absl::StrFormat(rate < 10 ? "%.1f" : "%.0f", rate); }
+std::string RateText(double rate) { return absl::StrFormat("%.*f", rate < 10 ? 1 : 0, rate); }
 
 absl::Duration AgeOfLock(const LockRow& row) {
   return row.state.holders().empty() ? absl::ZeroDuration()

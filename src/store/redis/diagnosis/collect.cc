@@ -184,7 +184,7 @@ ServerFacts CollectServer(const RedisUrl& server, int first_slot, const Diagnosi
   if (absl::IsFailedPrecondition(facts.info.status())) {
     facts.connection = absl::UnavailableError(WhyUnfit("INFO", facts.info.status().message()));
   }
-  if (!facts.connection.ok()) return facts;
+  if (!facts.connection.ok() || settings.info_only) return facts;
 
   const KeyLayout layout(settings.prefix, server.db, server.node);
   MeasureClock(*connection, timer, &facts);

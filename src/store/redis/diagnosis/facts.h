@@ -23,6 +23,7 @@ struct DiagnosisSettings {
   absl::Duration max_lease;
   size_t acked_replicas = 0;
   Topology topology = Topology::kSingle;
+  bool info_only = false;  // asks servers nothing else, so a strict ACL logs no denial
 };
 
 // Names and values, as INFO and CONFIG GET return them.
