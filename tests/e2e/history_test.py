@@ -47,6 +47,22 @@ def test_inspect_says_who_lost_a_lock_and_why(daemon, client, open_session):
     assert not client.call("Inspect", lock_pb2.InspectRequest(key="k")).history
 
 
+def test_a_handoff_is_listed_in_order(redis_server):
+    with Daemon(redis_server.url, "--no-grace") as daemon, RawSession(daemon.address) as session:
+        first = session.acquire("k")
+        waiting = session.begin_acquire("k", wait=30)
+        session.contended.get(timeout=10)
+        session.release(first)
+        waiting.result(10)
+        assert [event["event"] for event in history(daemon, "k")] == ["granted", "released", "granted"]
+
+
+def test_a_job_that_stops_ahead_of_its_max_hold_has_that_reason(daemon, client):
+    assert holdfast(daemon.address, "run", "k", "--max-hold=2s", "--", "sleep", "30").returncode == 125
+    client.wait_free("k", 10)
+    assert history(daemon, "k")[-1]["loss_reason"] == "max_hold"
+
+
 def test_an_expired_sessionless_lock_is_explained(daemon, client):
     grant = client.acquire("k", lease=0.3)
     client.wait_free("k", 10)

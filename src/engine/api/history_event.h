@@ -36,8 +36,8 @@ struct HistoryEvent {
   SharedText hold_id = {};
   SharedText note =
       {};  // as stored (stored_note.h); or the operator's reason; or the store's error
-  SharedText session = {};
-  SharedText actor = {};  // the client's name; kForceRelease: the principal
+  SharedText session = {};  // kLost
+  SharedText actor = {};    // the client's name; kForceRelease: the principal
 };
 
 }  // namespace holdfast::engine

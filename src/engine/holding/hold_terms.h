@@ -8,8 +8,9 @@
 
 namespace holdfast::engine {
 
-// From the acquire that created the hold.
-inline void SetTerms(const Acquire& command, BootTime max_hold_end, Hold* hold) {
+// From the acquire that created the hold, whose successful attempt was `sent` then.
+inline void SetTerms(const Acquire& command, BootTime sent, absl::Duration max_hold, Hold* hold) {
+  const BootTime max_hold_end = sent + max_hold;
   const bool has_min_hold = command.min_hold > absl::ZeroDuration();
   const bool has_some =
       command.limit > 0 || !command.note.empty() || has_min_hold || !max_hold_end.is_infinite();
@@ -17,7 +18,7 @@ inline void SetTerms(const Acquire& command, BootTime max_hold_end, Hold* hold) 
   HoldTerms& terms = hold->terms.Make();
   terms.limit = command.limit;
   terms.note = command.note;
-  if (has_min_hold) terms.min_hold_end = hold->granted + command.min_hold;
+  if (has_min_hold) terms.min_hold_end = sent + command.min_hold;
   // A re-entry does not move it: where it has come nearer, the next renewal finds that.
   terms.max_hold_end = max_hold_end;
 }

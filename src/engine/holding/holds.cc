@@ -93,13 +93,13 @@ Hold& Holds::Add(const Waiter& waiter, const HoldRef& asked, const Granted& gran
   hold.owner = latest_owner;
   hold.hold_id = granted.hold_id;
   hold.mode = granted.mode;
-  hold.granted = sent;
+  hold.granted = turn_.now;  // not `sent`: in a handoff that is before the release is confirmed
   hold.partial = waiter.of_set;
   hold.taken_over = waiter.is_brought;
   hold.lease_class = LeaseClassOf(absl::ToInt64Nanoseconds(waiter.lease));
   hold.lost = granted.revoked.has_value();
   if (hold.lost) hold.loss = *granted.revoked;
-  SetTerms(waiter.command, sent + granted.max_hold_remaining, &hold);
+  SetTerms(waiter.command, sent, granted.max_hold_remaining, &hold);
   RecordAdded(hold, turn_);
   by_name_.insert(&hold);
   session.holds.mine().Append(hold.id);
@@ -217,7 +217,7 @@ void Holds::LoseMissing(const Hold& hold, const HoldGone& gone) {
 void Holds::Acknowledge(const Hold& hold) {
   // The client's own clock may have ended it.
   if (!hold.lost) Mine(hold).loss = LossReason::kLeaseExpired;
-  RecordLost(hold, hold.loss, turn_);
+  RecordGivenUp(hold, hold.loss, turn_);
   announcer_.TellEnd(hold);
   steps_.GiveBack(hold, hold.session->epoch);
   hold.session->losses.mine().erase(hold.hold_id);

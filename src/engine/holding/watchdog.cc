@@ -10,6 +10,7 @@
 #include "src/engine/api/loss.h"
 #include "src/engine/holding/reclaim.h"
 #include "src/engine/holding/renewal_times.h"
+#include "src/engine/records/hold_telemetry.h"
 
 namespace holdfast::engine {
 namespace {
@@ -212,11 +213,7 @@ void Watchdog::NoteRenewed(ForRenewal asked, const StoreReply& reply) {
     renewal.at = failure != nullptr ? turn_.now + PauseOf(*hold) : turn_.now;
   } else if (const std::optional<Renewed> renewed = RenewedBy(reply)) {
     if (hold->lost) return CutLease(*hold, {});
-    // A lease that max hold has cut is short without being late.
-    if (!hold->at_max_hold()) {
-      turn_.telemetry.CountRenewal(hold->lease_ns, hold->lease_end.nanos() - turn_.now.nanos(),
-                                   turn_.now);
-    }
+    RecordRenewed(*hold, turn_);
     if (!Extend(*hold, sent, *renewed)) return;
     renewal.note = renewed->note;
     renewal.sets_count = false;

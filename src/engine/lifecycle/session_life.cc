@@ -123,7 +123,7 @@ bool SessionLife::EndMore(const Chore& chore) {
     holds_.Abandon(hold);
   } else {
     if (session.confirmed() && !hold.being_released()) {
-      RecordLost(hold, hold.lost ? hold.loss : LossReason::kSessionClosed, turn_);
+      RecordGivenUp(hold, LossReason::kSessionClosed, turn_);
     }
     holds_.GiveBack(hold);
   }

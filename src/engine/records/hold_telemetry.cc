@@ -1,10 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/engine/records/hold_telemetry.h"
 
+#include <algorithm>
+
 namespace holdfast::engine {
 namespace {
 
-// A slot of a ring mostly has the same namespace, session and client as the event that replaces it.
+// `holdfast run` stops its command a quarter of the lease early, and at most this much.
+constexpr absl::Duration kMaxEarlyStop = absl::Seconds(5);
+
+// A slot of a ring mostly has the same namespace, owner and client as the event that replaces it.
 void Overwrite(SharedText& slot, const SharedText& text) {
   if (slot != text) slot = text;
 }
@@ -15,11 +20,10 @@ void FillEvent(const Hold& hold, HistoryEvent::Kind kind, BootTime at, HistoryEv
   event.granted = hold.granted;
   event.token = hold.token;
   Overwrite(event.name.ns, hold.key->name.ns);
-  Overwrite(event.name.key, hold.key->name.key);
+  event.name.key = hold.key->name.key;
   Overwrite(event.owner, hold.owner);
-  Overwrite(event.hold_id, hold.hold_id);
+  event.hold_id = hold.hold_id;
   Overwrite(event.note, hold.terms->note);
-  Overwrite(event.session, hold.session->session_id);
   Overwrite(event.actor, hold.session->client_name);
 }
 
@@ -37,6 +41,14 @@ void RecordLost(const Hold& hold, LossReason reason, const Turn& turn) {
   HistoryEvent& event = turn.telemetry.history.incidents.Next();
   FillEvent(hold, HistoryEvent::Kind::kLost, turn.now, event);
   event.reason = reason;
+  event.session = hold.session->session_id;
+}
+
+void RecordGivenUp(const Hold& hold, LossReason otherwise, const Turn& turn) {
+  const absl::Duration term = std::min(hold.lease(), hold.lease_end - hold.granted);
+  const absl::Duration ahead = std::min(term / 4, kMaxEarlyStop) + 2 * SafetyMargin(hold.lease());
+  if (hold.lease_end - turn.now > ahead) return RecordLost(hold, otherwise, turn);
+  RecordLost(hold, hold.at_max_hold() ? LossReason::kMaxHold : LossReason::kLeaseExpired, turn);
 }
 
 void RecordAbandoned(const Hold& hold, const Turn& turn) {

@@ -14,7 +14,20 @@ inline void RecordAdded(const Hold& hold, const Turn& turn) {
   turn.telemetry.Of(hold.key->name.ns).holds.Add(hold.granted);
 }
 
+// The store has confirmed a renewal, and the hold's lease is not extended yet.
+inline void RecordRenewed(const Hold& hold, const Turn& turn) {
+  const int64_t remaining_ns = hold.lease_end.nanos() - turn.now.nanos();
+  if (3 * remaining_ns >= 2 * hold.lease_ns) return turn.telemetry.renewals.lateness.Record(0);
+  // A lease that max hold has cut is short without being late.
+  if (!hold.at_max_hold())
+    turn.telemetry.CountOverdueRenewal(hold.lease_ns, remaining_ns, turn.now);
+}
+
 void RecordLost(const Hold& hold, LossReason reason, const Turn& turn);
+// Its client has acknowledged a loss, or ended the session. Clients stop by their own clock shortly
+// before a hold runs out, so such a hold counts as having run out, and any other one as
+// `otherwise`.
+void RecordGivenUp(const Hold& hold, LossReason otherwise, const Turn& turn);
 // This daemon stops serving it, though it was neither released nor lost.
 void RecordAbandoned(const Hold& hold, const Turn& turn);
 // Its record is about to be deleted. Unless another end was recorded, it was released.

@@ -29,10 +29,11 @@ void AddLatestOf(const KeyName& name, const EventRing& ring, std::vector<History
   }
 }
 
-// Events of one instant keep their order.
+// Within one instant, events without a token are the cause, and tokens grow in grant order.
 void SortByTime(std::vector<HistoryEvent>& events) {
-  std::stable_sort(events.begin(), events.end(),
-                   [](const HistoryEvent& a, const HistoryEvent& b) { return a.at < b.at; });
+  std::stable_sort(events.begin(), events.end(), [](const HistoryEvent& a, const HistoryEvent& b) {
+    return std::pair(a.at, a.token) < std::pair(b.at, b.token);
+  });
 }
 
 }  // namespace
@@ -45,14 +46,11 @@ std::vector<HistoryEvent> History::Of(const KeyName& name, std::vector<HistoryEv
   if (events.empty()) return events;
   SortByTime(events);
   const BootTime first = events.front().at;
-  // In front, because at the same instant they are the cause.
-  std::vector<HistoryEvent> all;
   for (uint64_t number = store.begin(); number < store.end(); ++number) {
-    if (store[number].at > first) all.push_back(store[number]);
+    if (store[number].at > first) events.push_back(store[number]);
   }
-  std::move(events.begin(), events.end(), std::back_inserter(all));
-  SortByTime(all);
-  return all;
+  SortByTime(events);
+  return events;
 }
 
 std::vector<HistoryEvent> History::LatestIncidents(size_t count) const {

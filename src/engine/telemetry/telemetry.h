@@ -51,9 +51,8 @@ class Telemetry {
     if (std::holds_alternative<StoreFailure>(reply.result)) return;
     store.latency.of(operation).Record(now.nanos() - sent.nanos());
   }
-  // The store has confirmed the renewal of a lease of which `remaining_ns` were left.
-  void CountRenewal(int64_t lease_ns, int64_t remaining_ns, BootTime now) {
-    if (3 * remaining_ns >= 2 * lease_ns) return renewals.lateness.Record(0);
+  // The store has confirmed the renewal of a lease of which less than two thirds were left.
+  void CountOverdueRenewal(int64_t lease_ns, int64_t remaining_ns, BootTime now) {
     renewals.lateness.Record((2 * lease_ns - 3 * remaining_ns) / 3);
     if (2 * remaining_ns >= lease_ns) return;
     ++renewals.late;
