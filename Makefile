@@ -11,7 +11,7 @@ SEEDS ?= 10000
 FAILOVERS ?= 50
 MINUTES ?= 10
 
-.PHONY: help run build test test-clients test-sanitizers test-upgrade test-versions soak mutation sim model torture bench bench-instructions bench-profile docs lint format image check-image deb check-deb check-deploy clean
+.PHONY: help run build test test-clients test-sanitizers test-upgrade test-versions test-console test-monitoring soak mutation sim model torture bench bench-instructions bench-profile docs lint format image check-image deb check-deb check-deploy clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
@@ -53,6 +53,17 @@ test-versions: ## conformance on newer Redis, Valkey and etcd; exclusion of othe
 	@scripts/install-deps build test
 	@scripts/build dev holdfastd holdfast holdfast_python_stubs conformance
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B -m pytest -v -p no:cacheprovider tests/versions
+
+test-console: build ## drive the web console in Chromium
+	@scripts/install-deps test console
+	@tests/console/task test
+
+test-monitoring: ## check the alerts and the dashboard against a real Prometheus
+	@scripts/install-deps build test monitoring
+	@scripts/build dev holdfastd holdfast_python_stubs
+	@promtool test rules deploy/monitoring/alerts_test.yaml
+	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B -m pytest -v -p no:cacheprovider tests/monitoring
+	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/monitoring/scrape_time.py
 
 soak: ## lock ever-new keys on every store for MINUTES=10; nothing may grow
 	@scripts/install-deps build test

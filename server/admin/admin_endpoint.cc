@@ -22,14 +22,19 @@ ProcessFacts FactsAtStart(const Front& front) {
 }  // namespace
 
 AdminEndpoint::AdminEndpoint(const Front& front, const TlsFiles* tls)
-    : tls_(tls), facts_(FactsAtStart(front)), monitor_(front.loop, front.clock) {}
+    : tls_(tls),
+      facts_(FactsAtStart(front)),
+      monitor_(front.loop, front.clock),
+      console_(front, &monitor_) {}
 
 absl::StatusOr<std::unique_ptr<AdminEndpoint>> AdminEndpoint::Start(const std::string& address,
                                                                     const Front& front,
                                                                     const TlsFiles* tls) {
   std::unique_ptr<AdminEndpoint> endpoint(new AdminEndpoint(front, tls));
+  // This server cannot verify client certificates, and must not be a way around them.
+  const TlsFiles* const https = tls != nullptr && !tls->asks_clients() ? tls : nullptr;
   absl::StatusOr<std::unique_ptr<HttpServer>> server = HttpServer::Start(
-      address,
+      address, https,
       [self = endpoint.get()](const HttpRequest& request) { return self->Handle(request); });
   if (!server.ok()) {
     return absl::UnavailableError(
@@ -46,7 +51,7 @@ HttpResponse AdminEndpoint::Handle(const HttpRequest& request) {
     if (request.path == "/startupz") return Startupz(monitor_.Observe());
     if (request.path == "/readyz") return Readyz(monitor_.Observe(), request);
   }
-  return {404, "not found; GET /metrics, /livez, /startupz or /readyz\n"};
+  return console_.Handle(request);
 }
 
 HttpResponse AdminEndpoint::Metrics() {

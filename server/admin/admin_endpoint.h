@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The HTTP endpoint of --admin. Metrics and probes are open to every client that can connect.
+// The HTTP endpoint of --admin. Metrics and probes are open to every client that can connect;
+// all else is the console.
 #pragma once
 
 #include <memory>
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "server/admin/console.h"
 #include "server/admin/http_server.h"
 #include "server/config/tls_files.h"
 #include "server/front/front.h"
@@ -33,6 +35,7 @@ class AdminEndpoint {
   const TlsFiles* const tls_;
   const ProcessFacts facts_;
   Monitor monitor_;
+  Console console_;
   std::unique_ptr<HttpServer> server_;  // ends first
 };
 

@@ -22,6 +22,7 @@ struct HttpRequest {
   std::string body;
   std::string peer;       // "ADDRESS:PORT"
   bool loopback = false;  // both ends of the connection are loopback addresses
+  bool tls = false;
 
   // The first value, or an empty string.
   std::string Query(absl::string_view name) const { return First(query, name); }

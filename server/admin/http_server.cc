@@ -3,6 +3,8 @@
 
 #include <microhttpd.h>
 #include <netdb.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -13,6 +15,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "server/process/log.h"
 
 namespace holdfast::server {
 namespace {
@@ -72,6 +75,7 @@ std::unique_ptr<HttpRequest> BeginRequest(MHD_Connection* connection, const char
   request->peer = peer.ToString();
   // A service mesh forwards remote clients from a loopback address to the pod's address.
   request->loopback = peer.is_loopback() && AddressOfSocket(file, getsockname).is_loopback();
+  request->tls = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_PROTOCOL) != nullptr;
   return request;
 }
 
@@ -115,47 +119,81 @@ void OnRequestEnd(void*, MHD_Connection*, void** state, MHD_RequestTerminationCo
   delete static_cast<HttpRequest*>(std::exchange(*state, nullptr));
 }
 
-void AddHttpConnection(MHD_Daemon* daemon, int file) {
-  sockaddr_storage storage = {};
-  auto* const peer = reinterpret_cast<sockaddr*>(&storage);
-  socklen_t size = sizeof storage;
-  if (getpeername(file, peer, &size) == 0) {
-    MHD_add_connection(daemon, file, peer, size);  // closes the file if it is over a limit
-  } else {
-    close(file);
-  }
+// The first byte has arrived unless the client was silent for long, because of TCP_DEFER_ACCEPT.
+bool BeginsTlsHandshake(int file) {
+  constexpr char kHandshakeRecord = 0x16;
+  char first = 0;
+  return recv(file, &first, 1, MSG_PEEK | MSG_DONTWAIT) == 1 && first == kHandshakeRecord;
 }
 
 }  // namespace
 
+HttpServer::HttpServer(ListenSocket socket, const TlsFiles* tls, Handler handler)
+    : socket_(std::move(socket)),
+      handler_(std::move(handler)),
+      tls_(tls),
+      plain_(StartInstance(nullptr)),
+      secure_(nullptr, MHD_stop_daemon) {}
+
 absl::StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(const std::string& address,
+                                                              const TlsFiles* tls,
                                                               Handler handler) {
   absl::StatusOr<ListenSocket> socket = ListenSocket::Open(address);
   if (!socket.ok()) return socket.status();
-  std::unique_ptr<HttpServer> server(new HttpServer(*std::move(socket), std::move(handler)));
-  constexpr unsigned kFlags = MHD_USE_NO_LISTEN_SOCKET | MHD_USE_THREAD_PER_CONNECTION |
-                              MHD_USE_INTERNAL_POLLING_THREAD | MHD_USE_POLL | MHD_USE_ITC;
-  // clang-format off
-  MHD_Daemon* const daemon = MHD_start_daemon(
-      kFlags, 0, nullptr, nullptr, OnRequestData, &server->handler_,
-      MHD_OPTION_NOTIFY_COMPLETED, OnRequestEnd, nullptr,
-      MHD_OPTION_CONNECTION_LIMIT, kMaxHttpConnections,
-      MHD_OPTION_PER_IP_CONNECTION_LIMIT, kMaxHttpConnectionsPerAddress,
-      MHD_OPTION_CONNECTION_TIMEOUT, kHttpIdleSeconds,
-      MHD_OPTION_CONNECTION_MEMORY_LIMIT, kMaxHeaderBytes,
-      MHD_OPTION_END);
-  // clang-format on
-  if (daemon == nullptr) return absl::UnavailableError("the HTTP server did not start");
-  server->daemon_ = daemon;
-  server->acceptor_.emplace(server->socket_.files(), INT_MAX, [daemon](int /*listener*/, int file) {
-    AddHttpConnection(daemon, file);
+  std::unique_ptr<HttpServer> server(new HttpServer(*std::move(socket), tls, std::move(handler)));
+  if (server->plain_ == nullptr) return absl::UnavailableError("the HTTP server did not start");
+  const std::vector<int>& listeners = server->socket_.files();
+  for (const int listener : listeners) {
+    if (tls == nullptr) break;
+    setsockopt(listener, IPPROTO_TCP, TCP_DEFER_ACCEPT, &kHttpIdleSeconds, sizeof kHttpIdleSeconds);
+  }
+  server->acceptor_.emplace(listeners, INT_MAX, [self = server.get()](int /*listener*/, int file) {
+    self->Accept(file);
   });
   return server;
 }
 
-HttpServer::~HttpServer() {
-  acceptor_.reset();
-  if (daemon_ != nullptr) MHD_stop_daemon(daemon_);
+HttpServer::Instance HttpServer::StartInstance(const TlsIdentity* identity) {
+  unsigned flags = MHD_USE_NO_LISTEN_SOCKET | MHD_USE_THREAD_PER_CONNECTION |
+                   MHD_USE_INTERNAL_POLLING_THREAD | MHD_USE_POLL | MHD_USE_ITC;
+  std::vector<MHD_OptionItem> options = {
+      {MHD_OPTION_CONNECTION_LIMIT, kMaxHttpConnections, nullptr},
+      {MHD_OPTION_PER_IP_CONNECTION_LIMIT, kMaxHttpConnectionsPerAddress, nullptr},
+      {MHD_OPTION_CONNECTION_TIMEOUT, kHttpIdleSeconds, nullptr},
+      {MHD_OPTION_CONNECTION_MEMORY_LIMIT, kMaxHeaderBytes, nullptr}};
+  const auto add_text = [&options](MHD_OPTION option, const char* text) {
+    options.push_back({option, 0, const_cast<char*>(text)});
+  };
+  if (identity != nullptr) {
+    flags |= MHD_USE_TLS;
+    add_text(MHD_OPTION_HTTPS_MEM_CERT, identity->certificate.text.c_str());
+    add_text(MHD_OPTION_HTTPS_MEM_KEY, identity->key.text.c_str());
+    add_text(MHD_OPTION_HTTPS_PRIORITIES, "NORMAL:-VERS-TLS1.0:-VERS-TLS1.1");
+  }
+  options.push_back({MHD_OPTION_END, 0, nullptr});
+  return {MHD_start_daemon(flags, 0, nullptr, nullptr, OnRequestData, &handler_,
+                           MHD_OPTION_NOTIFY_COMPLETED, OnRequestEnd, nullptr, MHD_OPTION_ARRAY,
+                           options.data(), MHD_OPTION_END),
+          MHD_stop_daemon};
+}
+
+void HttpServer::Accept(int file) {
+  const bool wants_tls = tls_ != nullptr && BeginsTlsHandshake(file);
+  if (wants_tls && identity_ != tls_->current()) {
+    secure_.reset();
+    identity_ = tls_->current();
+    secure_ = StartInstance(identity_.get());
+    if (secure_ == nullptr) LogError("--admin cannot serve HTTPS: GnuTLS refuses the certificate");
+  }
+  MHD_Daemon* const instance = wants_tls ? secure_.get() : plain_.get();
+  sockaddr_storage storage = {};
+  auto* const peer = reinterpret_cast<sockaddr*>(&storage);
+  socklen_t size = sizeof storage;
+  if (instance != nullptr && getpeername(file, peer, &size) == 0) {
+    MHD_add_connection(instance, file, peer, size);  // closes the file if it is over a limit
+  } else {
+    close(file);
+  }
 }
 
 }  // namespace holdfast::server

@@ -11,6 +11,7 @@
 
 #include "absl/status/statusor.h"
 #include "server/admin/http.h"
+#include "server/config/tls_files.h"
 #include "server/net/connection_acceptor.h"
 #include "server/net/listen_socket.h"
 
@@ -23,11 +24,12 @@ class HttpServer {
   // Called by many threads at once.
   using Handler = std::function<HttpResponse(const HttpRequest&)>;
 
-  // `address` is HOST:PORT. UNAVAILABLE says why it cannot be used.
+  // `address` is HOST:PORT. UNAVAILABLE says why it cannot be used. Unless `tls` is null, the port
+  // also accepts HTTPS with the current certificate. `tls` outlives the server.
   static absl::StatusOr<std::unique_ptr<HttpServer>> Start(const std::string& address,
-                                                           Handler handler);
+                                                           const TlsFiles* tls, Handler handler);
   // Closes all connections and waits for running handlers.
-  ~HttpServer();
+  ~HttpServer() = default;
   HttpServer(const HttpServer&) = delete;
   HttpServer& operator=(const HttpServer&) = delete;
 
@@ -35,13 +37,22 @@ class HttpServer {
   const std::string& address() const { return socket_.address(); }
 
  private:
-  HttpServer(ListenSocket socket, Handler handler)
-      : socket_(std::move(socket)), handler_(std::move(handler)) {}
+  using Instance = std::unique_ptr<MHD_Daemon, void (*)(MHD_Daemon*)>;
+
+  HttpServer(ListenSocket socket, const TlsFiles* tls, Handler handler);
+  // Takes over the connection's file.
+  void Accept(int file);
+  // Null on failure. `identity` is null for plain HTTP.
+  Instance StartInstance(const TlsIdentity* identity);
 
   const ListenSocket socket_;
   Handler handler_;
-  MHD_Daemon* daemon_ = nullptr;
-  std::optional<ConnectionAcceptor> acceptor_;
+  const TlsFiles* const tls_;
+  Instance plain_;
+  // Used by the acceptor's thread, which replaces them when the certificate has changed.
+  std::shared_ptr<const TlsIdentity> identity_;
+  Instance secure_;
+  std::optional<ConnectionAcceptor> acceptor_;  // ends first
 };
 
 }  // namespace holdfast::server

@@ -106,7 +106,7 @@ LAYERS = {
     "server": "process config access rpc loop diagnosis net codec standard front metrics admin .",
     "client/cli": "common process run top commands .",
 }
-GENERATED = {"src/store/redis/embedded_scripts.h"}
+GENERATED = {"src/store/redis/embedded_scripts.h", "server/admin/embedded_web.h"}
 
 LICENCE = "SPDX-License-Identifier: Apache-2.0"
 

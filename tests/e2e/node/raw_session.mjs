@@ -28,13 +28,13 @@ export const duration = (seconds) => ({
 export const seconds = (d) => Number(d.seconds) + d.nanos / 1e9;
 
 export class RawSession {
-  static async open(address, { ttl = 10, lease = 30 } = {}) {
-    const session = new RawSession(address, ttl, lease);
+  static async open(address, { ttl = 10, lease = 30, name = 'node test' } = {}) {
+    const session = new RawSession(address, ttl, lease, name);
     await session.opened;
     return session;
   }
 
-  constructor(address, ttl, lease) {
+  constructor(address, ttl, lease, name) {
     this.holds = new Map();
     this.pending = new Map();
     this.losses = [];
@@ -52,7 +52,7 @@ export class RawSession {
       this.onOpened = resolve;
       this.ended.then((error) => reject(error));
     });
-    this.stream.write({ open: { protocol: 1, clientName: 'node test', ttl: duration(ttl), lease: duration(lease) } });
+    this.stream.write({ open: { protocol: 1, clientName: name, ttl: duration(ttl), lease: duration(lease) } });
   }
 
   #onEvent(event) {

@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+// The panel of the selected key: holders, wait queue and timeline.
+import {explain, get, Poller} from './api.js';
+import {byId, element, update} from './dom.js';
+import {askToForceRelease} from './force.js';
+import {count, duration, enumWord, seconds, timeAgo} from './format.js';
+import {reloadLocks} from './locks.js';
+import {currentRoute, linkTo} from './route.js';
+import {renderTimeline} from './timeline.js';
+
+const MAX_HOLDERS = 20;
+const panel = byId('details');
+
+/**
+ * @param {string} title
+ * @param {string} scope
+ * @returns {Element}
+ */
+function heading(title, scope) {
+  return element('h3', {}, `${title} `, element('span', {class: 'scope'}, scope));
+}
+
+/**
+ * @param {string} text
+ * @returns {Element}
+ */
+function remark(text) {
+  return element('p', {class: 'muted'}, text);
+}
+
+/**
+ * @param {string} holdId empty for the whole key
+ * @returns {Element}
+ */
+function forceButton(holdId) {
+  return element('button', {'type': 'button', 'class': 'danger', 'data-hold': holdId}, 'Force-release…');
+}
+
+/**
+ * @param {import('./types').Holder} holder
+ * @returns {Element}
+ */
+function renderHolder(holder) {
+  const heldFor = seconds(holder.heldFor);
+  const origin = holder.foreign ? 'a program without Holdfast' : holder.hasSession ? 'a session of another daemon' : 'sessionless';
+  const facts = {
+    'Client': holder.peer ? holder.clientName : origin,
+    'Address': holder.peer,
+    'Note': holder.note,
+    'Trace': holder.traceparent,
+    'Since': heldFor === undefined ? '' : `${timeAgo(heldFor)} (${duration(heldFor)})`,
+    'Lease left': holder.expiresIn ? duration(seconds(holder.expiresIn)) : 'no expiry',
+    'Token': holder.fencingToken,
+    'Owner': holder.ownerFingerprint,
+  };
+  const entries = Object.entries(facts).filter(([, value]) => value);
+  return element('div', {class: 'holder'},
+    element('dl', {}, ...entries.flatMap(([name, value]) => [element('dt', {}, name), element('dd', {class: name === 'Trace' ? 'mono trace' : ''}, value)])),
+    forceButton(holder.foreign ? '' : holder.holdId ?? ''));
+}
+
+/**
+ * @param {import('./types').Waiter} waiter
+ * @returns {Element}
+ */
+function renderWaiter(waiter) {
+  if (waiter.daemon) return element('li', {class: 'muted'}, `At another daemon (${waiter.daemon})`);
+  const times = `for ${duration(seconds(waiter.waitingFor))}, gives up in ${duration(seconds(waiter.givesUpIn))}`;
+  return element('li', {}, `${waiter.note || waiter.ownerFingerprint} `, element('span', {class: 'muted'}, times));
+}
+
+/** @param {import('./dom.js').Child[]} content */
+function showPanel(content) {
+  const title = element('div', {class: 'spread'},
+    element('h2', {class: 'mono'}, currentRoute().key),
+    element('button', {'type': 'button', 'data-close': '', 'aria-label': 'Close'}, '×'));
+  update(panel, [title, ...content]);
+}
+
+/** @param {import('./types').InspectResponse} response */
+function showKey({state, history = []}) {
+  const {holders = [], waiters = [], holderCount = 0} = state;
+  const mode = enumWord(state.mode, 'MODE_');
+  const shown = holders.slice(0, MAX_HOLDERS);
+  showPanel([
+    element('div', {}, state.free ? element('span', {class: 'badge ok'}, 'free') :
+      element('span', {class: 'badge accent'}, state.limit ? `${holderCount} of ${state.limit} permits` : mode || 'reserved')),
+    !state.free && heading('Holders', 'whole store'),
+    ...shown.map(renderHolder),
+    holderCount > shown.length && remark(`and ${count(holderCount - shown.length)} more`),
+    state.keptFor && !holders.length && element('div', {class: 'holder'},
+      remark(`Released, but not granted for another ${duration(seconds(state.keptFor))}.`), forceButton('')),
+    waiters.length > 0 && heading(`Wait queue (${count(state.queueLength)})`, 'whole store'),
+    waiters.length > 0 && element('ol', {}, ...waiters.map(renderWaiter)),
+    heading('Timeline', 'this daemon'),
+    history.length ? renderTimeline(history.map((event) => ({event}))) : remark('This daemon has no recent events for the key.'),
+  ]);
+}
+
+const poller = new Poller(
+  1000,
+  () => get('key', {namespace: currentRoute().namespace, key: currentRoute().key}),
+  showKey,
+  (error) => showPanel([element('p', {class: 'error'}, explain(error))]),
+);
+
+export function closeDetails() {
+  if (panel.hidden) return;
+  location.assign(linkTo({key: ''}));
+  byId('locks').focus();
+}
+
+panel.addEventListener('click', (event) => {
+  const button = /** @type {Element} */ (event.target).closest('button');
+  if (button?.hasAttribute('data-close')) closeDetails();
+  const holdId = button?.getAttribute('data-hold');
+  if (typeof holdId !== 'string') return;
+  const {namespace, key} = currentRoute();
+  askToForceRelease({namespace, key, holdId}, () => {
+    poller.start();
+    reloadLocks();
+  });
+});
+
+/** @param {import('./route.js').Route} route */
+export function routeDetails(route) {
+  panel.hidden = route.view !== 'locks' || !route.key;
+  poller.stop();
+  if (panel.hidden) return;
+  showPanel([remark('Loading…')]);
+  poller.start();
+}

@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+// The responses of the console's API, for the type checker. Times are in seconds.
+
+// ---- Built by console_json.cc
+
+export interface Sample {
+  age: number;
+  holds: number;
+  waiters: number;
+  acquired: number;
+  notAcquired: number;
+  lost: number;
+  waitSeconds: number | null;
+  storeSeconds: number | null;
+}
+
+export interface Incident {
+  event: HistoryEvent;
+  namespace?: string;
+  key?: string;
+}
+
+export interface Status {
+  host: string;
+  version: string;
+  store: string;
+  defaultNamespace: string;
+  namespaces: string[];
+  hasPolicy: boolean;
+  authenticated: boolean;
+  principal: string;
+  checks: {name: string; failure: string}[];
+  samples: Sample[];
+  incidents: Incident[];
+}
+
+export interface Lock {
+  key: string;
+  mode: string;
+  heldFor: number | null;
+  expiresIn: number | null;
+  waiters: number;
+  holderCount: number;
+  holders: {owner: string; client: string; note: string; traceparent: string; foreign: boolean}[];
+}
+
+export interface LockList {
+  locks: Lock[];
+  truncated: boolean;
+}
+
+export interface SessionList {
+  sessions: Session[];
+  truncated: boolean;
+}
+
+// ---- Messages of proto/holdfast/v1 in protobuf's JSON form, which omits default values
+
+type Duration = string;
+
+export interface HistoryEvent {
+  kind: string;
+  age?: Duration;
+  lossReason?: string;
+  ownerFingerprint?: string;
+  note?: string;
+  traceparent?: string;
+  clientName?: string;
+  heldFor?: Duration;
+  principal?: string;
+}
+
+export interface Holder {
+  ownerFingerprint?: string;
+  holdId?: string;
+  note?: string;
+  traceparent?: string;
+  clientName?: string;
+  peer?: string;
+  heldFor?: Duration;
+  expiresIn?: Duration;
+  fencingToken?: string;
+  hasSession?: boolean;
+  foreign?: boolean;
+}
+
+export interface Waiter {
+  daemon?: string;
+  ownerFingerprint?: string;
+  note?: string;
+  waitingFor?: Duration;
+  givesUpIn?: Duration;
+}
+
+export interface InspectResponse {
+  state: {
+    free?: boolean;
+    mode?: string;
+    limit?: number;
+    holders?: Holder[];
+    holderCount?: number;
+    waiters?: Waiter[];
+    queueLength?: number;
+    keptFor?: Duration;
+  };
+  history?: HistoryEvent[];
+}
+
+export interface Session {
+  sessionId: string;
+  clientName?: string;
+  principal?: string;
+  peer?: string;
+  age?: Duration;
+  sinceLastPing?: Duration;
+  holds?: number;
+  waiting?: number;
+  connected?: boolean;
+  closing?: boolean;
+}
+
+export interface ForceReleaseResponse {
+  ended?: number;
+  freeWithin?: Duration;
+  holders?: Holder[];
+}
+
+export interface DiagnoseResponse {
+  findings?: {severity: string; check: string; message: string; subject?: string; why?: string; fix?: string}[];
+}
