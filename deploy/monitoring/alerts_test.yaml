@@ -1,0 +1,164 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# promtool test rules alerts_test.yaml. In each test only the instance `bad` may alert.
+rule_files: [alerts.yaml]
+evaluation_interval: 1m
+tests:
+  - name: a daemon is down, and so is another exporter
+    interval: 1m
+    input_series:
+      - {series: 'up{job="j", instance="bad"}', values: 1 0x10}
+      - {series: 'holdfast_build_info{job="j", instance="bad"}', values: 1 stale}
+      - {series: 'up{job="j", instance="other"}', values: 1 0x10}
+    alert_rule_test:
+      - {alertname: HoldfastDown, eval_time: 2m}
+      - alertname: HoldfastDown
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: j, instance: bad}
+            exp_annotations:
+              summary: Prometheus cannot scrape the daemon bad.
+              runbook: docs/runbook.md#holdfastdown
+
+  - name: the store is down for longer than a failover
+    interval: 15s
+    input_series:
+      - {series: 'holdfast_store_up{instance="bad"}', values: 0x8}
+      - {series: 'holdfast_store_up{instance="good"}', values: 1 1 1 1 0 1x4}
+    alert_rule_test:
+      - alertname: HoldfastStoreDown
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: bad}
+            exp_annotations:
+              summary: The store of bad is unreachable or refuses writes.
+              runbook: docs/runbook.md#holdfaststoredown
+
+  - name: a grace period fits between two scrapes
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_grace_periods_total{instance="bad"}', values: 0 0 1x10}
+      - {series: 'holdfast_grace_period_remaining_seconds{instance="bad"}', values: 0x12}
+      - {series: 'holdfast_grace_periods_total{instance="good"}', values: 3x12}
+    alert_rule_test:
+      - alertname: HoldfastGracePeriod
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: bad}
+            exp_annotations:
+              summary: The store of bad entered a grace period, in which it grants no locks.
+              runbook: docs/runbook.md#holdfastgraceperiod
+      - {alertname: HoldfastGracePeriod, eval_time: 10m}
+
+  - name: acquires fail, as opposed to being busy or rare
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_acquires_total{lock_namespace="bad", outcome="acquired"}', values: 0+90x10}
+      - {series: 'holdfast_acquires_total{lock_namespace="bad", outcome="timeout"}', values: 0+10x10}
+      - {series: 'holdfast_acquires_total{lock_namespace="cron", outcome="acquired"}', values: 0+10x10}
+      - {series: 'holdfast_acquires_total{lock_namespace="cron", outcome="busy"}', values: 0+90x10}
+      - {series: 'holdfast_acquires_total{lock_namespace="rare", outcome="acquired"}', values: 0+1x10}
+      - {series: 'holdfast_acquires_total{lock_namespace="rare", outcome="timeout"}', values: 0+0.5x10}
+    alert_rule_test:
+      - {alertname: HoldfastAcquireSuccessRateLow, eval_time: 4m}
+      - alertname: HoldfastAcquireSuccessRateLow
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: critical, lock_namespace: bad}
+            exp_annotations:
+              summary: Only 90% of acquires in the lock namespace bad succeed.
+              runbook: docs/runbook.md#holdfastacquiresuccessratelow
+
+  - name: a request still waits, or waited long; Prometheus 3 spells the bound 10.0
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_oldest_wait_age_seconds{instance="bad", lock_namespace="now"}', values: 0+60x5}
+      - {series: 'holdfast_wait_duration_seconds_count{instance="bad", lock_namespace="past"}', values: 0+10x5}
+      - {series: 'holdfast_wait_duration_seconds_bucket{instance="bad", lock_namespace="past", le="10.0"}', values: 0+9x5}
+      - {series: 'holdfast_oldest_wait_age_seconds{instance="good"}', values: 9x5}
+      - {series: 'holdfast_wait_duration_seconds_count{instance="good"}', values: 0+10x5}
+      - {series: 'holdfast_wait_duration_seconds_bucket{instance="good", le="10"}', values: 0+10x5}
+    alert_rule_test:
+      - alertname: HoldfastLongWaits
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: bad, lock_namespace: now}
+            exp_annotations:
+              summary: Acquires in the lock namespace now at bad wait longer than 10 s.
+              runbook: docs/runbook.md#holdfastlongwaits
+          - exp_labels: {severity: warning, instance: bad, lock_namespace: past}
+            exp_annotations:
+              summary: Acquires in the lock namespace past at bad wait longer than 10 s.
+              runbook: docs/runbook.md#holdfastlongwaits
+
+  - name: a renewal is late
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_late_renewals_total{instance="bad"}', values: 0 0 1 1}
+      - {series: 'holdfast_late_renewals_total{instance="good"}', values: 7 7 0 0}
+    alert_rule_test:
+      - alertname: HoldfastLateRenewals
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: bad}
+            exp_annotations:
+              summary: The daemon bad renewed leases after more than half of their time.
+              runbook: docs/runbook.md#holdfastlaterenewals
+
+  - name: a lock is lost, other than by an operator
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_losses_total{instance="bad", lock_namespace="n", reason="max_hold"}', values: 0 0 1 1}
+      - {series: 'holdfast_losses_total{instance="good", lock_namespace="n", reason="forced"}', values: 0 0 1 1}
+    alert_rule_test:
+      - alertname: HoldfastLocksLost
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: bad, lock_namespace: n, reason: max_hold}
+            exp_annotations:
+              summary: Locks in the lock namespace n at bad were lost (max_hold).
+              runbook: docs/runbook.md#holdfastlockslost
+
+  - name: a lock is held for more than an hour
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_oldest_hold_age_seconds{instance="bad", lock_namespace="n"}', values: 0+60x70}
+    alert_rule_test:
+      - {alertname: HoldfastLongHold, eval_time: 59m}
+      - alertname: HoldfastLongHold
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: bad, lock_namespace: n}
+            exp_annotations:
+              summary: A lock in the lock namespace n at bad has been held for 1h 5m 0s.
+              runbook: docs/runbook.md#holdfastlonghold
+
+  - name: the event loop stalls once
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_event_loop_lag_seconds_count{instance="bad"}', values: 0+240x3}
+      - {series: 'holdfast_event_loop_lag_seconds_bucket{instance="bad", le="1"}', values: 0 240 479 719}
+      - {series: 'holdfast_event_loop_lag_seconds_count{instance="good"}', values: 0+240x3}
+      - {series: 'holdfast_event_loop_lag_seconds_bucket{instance="good", le="1"}', values: 0+240x3}
+    alert_rule_test:
+      - alertname: HoldfastEventLoopLag
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: bad}
+            exp_annotations:
+              summary: The daemon bad stalled for more than a second.
+              runbook: docs/runbook.md#holdfasteventlooplag
+
+  - name: a certificate expires in six days
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_tls_certificate_expiry_timestamp_seconds{instance="bad"}', values: 518400x15}
+      - {series: 'holdfast_tls_certificate_expiry_timestamp_seconds{instance="good"}', values: 691200x15}
+    alert_rule_test:
+      - alertname: HoldfastCertificateExpiring
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: bad}
+            exp_annotations:
+              summary: The TLS certificate of bad expires in less than a week.
+              runbook: docs/runbook.md#holdfastcertificateexpiring

@@ -1,0 +1,80 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Each alert is quiet at first, and fires when its condition is caused."""
+
+import re
+from types import SimpleNamespace
+
+import pytest
+
+from prometheus_server import MONITORING, RULES, Prometheus
+from support.admin_http import ADMIN
+from support.certificates import Authority, put
+from support.daemon import Daemon
+from support.raw_session import RawSession
+from support.waiting import boot_now, boot_to, until
+
+
+def pause(process, seconds):
+    process.stop()
+    boot_to(boot_now() + seconds)
+    process.go_on()
+
+
+def time_out_acquires(system):
+    system.session.acquire("k")
+    for _ in range(10):
+        system.session.try_acquire("k", wait=0.05)
+
+
+def wait_behind_a_holder(system):
+    system.session.acquire("k")
+    system.session.begin_acquire("k", wait=120)
+
+
+def stall_the_store_at_a_renewal(system):
+    system.session.acquire("k", lease=6)
+    pause(system.redis, 3.5)
+
+
+def install_an_expiring_certificate(system):
+    for source, target in zip(system.authority.issue("expiring", days=2), system.tls_files, strict=True):
+        put(source, target)
+
+
+CAUSES = {
+    "HoldfastDown": lambda system: system.daemon.kill(),
+    "HoldfastStoreDown": lambda system: system.redis.kill(),
+    "HoldfastGracePeriod": lambda system: system.redis.restart(),
+    "HoldfastAcquireSuccessRateLow": time_out_acquires,
+    "HoldfastLongWaits": wait_behind_a_holder,
+    "HoldfastLateRenewals": stall_the_store_at_a_renewal,
+    "HoldfastLocksLost": lambda system: system.session.acquire("k", max_hold=0.3),
+    "HoldfastLongHold": lambda system: system.session.acquire("k"),
+    "HoldfastEventLoopLag": lambda system: pause(system.daemon.program, 2),
+    "HoldfastCertificateExpiring": install_an_expiring_certificate,
+}
+
+
+@pytest.fixture
+def system(folder, redis_server):
+    authority = Authority(folder)
+    tls_files = authority.issue("daemon")
+    with Daemon(redis_server.url, ADMIN, "--no-grace", f"--tls-cert={tls_files[0]}", f"--tls-key={tls_files[1]}",
+                listen=f"unix://{folder}/holdfast.sock") as daemon, RawSession(daemon.address) as session:
+        yield SimpleNamespace(daemon=daemon, redis=redis_server, session=session, authority=authority, tls_files=tls_files)
+
+
+def test_each_alert_has_a_cause_a_unit_test_and_a_runbook_section():
+    alerts = set(re.findall(r"- alert: (\w+)", RULES))
+    assert set(CAUSES) == alerts
+    assert set(re.findall(r"- alertname: (\w+)", (MONITORING / "alerts_test.yaml").read_text())) == alerts
+    assert set(re.findall(r"^## (\w+)", (MONITORING / "../../docs/runbook.md").read_text(), re.MULTILINE)) == alerts
+    assert set(re.findall(r"runbook.md#(\w+)", RULES)) == {alert.lower() for alert in alerts}
+
+
+@pytest.mark.parametrize("alert", CAUSES)
+def test_the_alert_fires(alert, system, folder):
+    with Prometheus(folder, system.daemon) as prometheus:
+        assert alert not in prometheus.firing()
+        CAUSES[alert](system)
+        until(lambda: alert in prometheus.firing(), 40, f"{alert} fires")

@@ -1,0 +1,55 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A Prometheus that scrapes one daemon and evaluates the shipped rules without their delays."""
+
+import json
+import pathlib
+import re
+import socket
+from urllib.parse import urlencode, urlsplit
+
+from support.admin_http import fetch
+from support.process import Program
+from support.waiting import until
+
+MONITORING = pathlib.Path(__file__).resolve().parents[2] / "deploy/monitoring"
+RULES = (MONITORING / "alerts.yaml").read_text(encoding="utf-8")
+
+
+def free_address():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return f"127.0.0.1:{listener.getsockname()[1]}"
+
+
+class Prometheus:
+    """Ready once it has a baseline for the daemon's counters."""
+
+    def __init__(self, folder, daemon):
+        folder = pathlib.Path(folder)
+        (folder / "rules.yaml").write_text(re.sub(r" +for: .*\n", "", RULES).replace("> 3600", "> 3"))
+        (folder / "prometheus.yaml").write_text(json.dumps({
+            "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
+            "rule_files": ["rules.yaml"],
+            "scrape_configs": [{"job_name": "holdfast", "static_configs": [{"targets": [urlsplit(daemon.admin).netloc]}]}],
+        }))
+        self._address = free_address()
+        self._program = Program(["prometheus", f"--config.file={folder}/prometheus.yaml",
+                                 f"--storage.tsdb.path={folder}/tsdb", f"--web.listen-address={self._address}"])
+        self._program.err.wait_for("Server is ready", 60)
+        until(lambda: self.query("count_over_time(holdfast_build_info[1m]) >= 2"), 60, "two scrapes")
+
+    def api(self, path, **parameters):
+        answer = json.loads(fetch(f"http://{self._address}/api/v1/{path}?{urlencode(parameters)}").text)
+        assert answer["status"] == "success", (parameters, answer)
+        return answer["data"]
+
+    def query(self, expression):
+        return self.api("query", query=expression)["result"]
+
+    def firing(self):
+        return {alert["labels"]["alertname"] for alert in self.api("alerts")["alerts"] if alert["state"] == "firing"}
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self._program.kill()
