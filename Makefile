@@ -47,7 +47,7 @@ test-upgrade: ## the previous release's CLI, data and daemon against today's
 	@scripts/install-deps build test
 	@scripts/build dev holdfastd holdfast holdfast_python_stubs
 	@previous=$$(scripts/build-previous); HOLDFAST_PREVIOUS_BIN=$$previous PYTHONPATH=tests/e2e:build/python \
-	  /usr/bin/python3 -B -m pytest -q -p no:cacheprovider -p conftest tests/upgrade
+	  /usr/bin/python3 -B -m pytest -q -p no:cacheprovider -p conftest --rootdir=tests/upgrade tests/upgrade
 
 test-versions: ## conformance on newer Redis, Valkey and etcd; exclusion of other lock libraries
 	@scripts/install-deps build test
