@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "server/config/option_table.h"
+#include "server/config/yaml_document.h"
 #include "src/base/empty_values.h"
 #include "src/base/status.h"
 
@@ -127,8 +128,13 @@ absl::StatusOr<Given> ReadEnvironment(const Environment& environment) {
 }
 
 absl::StatusOr<Given> ReadFile(const std::string& path) {
+  const absl::StatusOr<std::string> text = ReadSmallFile(path);
+  if (!text.ok()) {
+    return UsageError(
+        absl::StrCat("--config: cannot read the file '", path, "': ", text.status().message()));
+  }
   try {
-    const std::vector<YAML::Node> documents = YAML::LoadAllFromFile(path);
+    const std::vector<YAML::Node> documents = LoadYamlDocuments(*text);
     for (size_t i = 1; i < documents.size(); ++i) {
       if (documents[i].IsNull()) continue;
       return UsageError(
@@ -137,10 +143,6 @@ absl::StatusOr<Given> ReadFile(const std::string& path) {
                        "keep the settings in use, or merge it into the first"));
     }
     return documents.empty() ? Given() : ReadMapping(documents[0], path);
-  } catch (const YAML::BadFile&) {
-    return UsageError(absl::StrCat("--config: cannot read the file '", path, "'"));
-  } catch (const std::ios_base::failure& error) {
-    return UsageError(absl::StrCat("--config: cannot read '", path, "': ", error.code().message()));
   } catch (const YAML::Exception& error) {
     const char* const hint = error.msg == YAML::ErrorMsg::MAP_VALUE
                                  ? "; quote a value that ends in a colon, as in store: \"memory:\""

@@ -97,11 +97,19 @@ bool Decode(const json& object, int64_t format, table::HoldRecord& hold) {
          Read(object, "note", hold.note) && Read(object, "ops", hold.ops);
 }
 
+// Null for invalid bytes. The library throws at an impossible length even if it is told not to.
+json ParseCbor(absl::string_view bytes) {
+  try {
+    return json::from_cbor(bytes.begin(), bytes.end());
+  } catch (const json::exception&) {
+    return nullptr;
+  }
+}
+
 }  // namespace
 
 std::optional<NamedRecord> DecodeCborRecord(absl::string_view bytes) {
-  const json object = json::from_cbor(bytes.begin(), bytes.end(), /*strict=*/true,
-                                      /*allow_exceptions=*/false);
+  const json object = ParseCbor(bytes);
   NamedRecord named;
   int64_t format = 0;
   if (!object.is_object() || !Read(object, "v", format) || format < 1 || format > kLastFormat ||

@@ -111,7 +111,7 @@ std::optional<NamedRecord> DecodeRecord(absl::string_view bytes) {
   NamedRecord named;
   named.in_parts = from.format() == kFormatOfParts;
   named.part_of = from.part_of();
-  if (!named.in_parts && from.format() != kFormat) return std::nullopt;
+  if (!named.in_parts && (from.format() != kFormat || named.part_of != 0)) return std::nullopt;
   if (named.part_of == 0 && (from.ns().empty() || from.key().empty())) return std::nullopt;
   if (named.in_parts && from.holds_size() != (named.part_of != 0 ? 1 : 0)) return std::nullopt;
   named.name = {from.ns(), from.key()};

@@ -214,7 +214,7 @@ TEST(ConfigFileErrors, NameFileAndLine) {
 
 TEST(ConfigFileErrors, AMissingFileIsNamed) {
   EXPECT_EQ(Failure({"--config=/does/not/exist.yaml"}),
-            "--config: cannot read the file '/does/not/exist.yaml'");
+            "--config: cannot read the file '/does/not/exist.yaml': No such file or directory");
 }
 
 TEST(PrintConfig, IsAFileThatGivesTheSameOptions) {
