@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A policy, indexed so that the cost of a decision does not depend on other identities' rules, and
-// grows only logarithmically with an identity's own. Immutable, so any thread may use it.
+// A policy, indexed so that the cost of a decision hardly depends on the number of rules.
+// Immutable, so any thread may use it.
 #pragma once
 
 #include <array>

@@ -4,9 +4,11 @@
 #include <algorithm>
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "src/base/edit_distance.h"
+#include "src/base/names.h"
 
 namespace holdfast::server {
 namespace {
@@ -21,10 +23,26 @@ absl::Status PolicyField::Error(absl::string_view message) const {
   return absl::InvalidArgumentError(absl::StrCat(line, ": ", message));
 }
 
+absl::Status SyntaxError(const YAML::Exception& error, absl::string_view text) {
+  const char* hint = "";
+  if (error.msg == YAML::ErrorMsg::ALIAS_NOT_FOUND) {
+    hint = "; write a wildcard in quotes, as \"*\"";
+  } else if (absl::StrContains(text, "\n\t")) {
+    hint = "; indent with spaces, not tabs";
+  } else if (absl::StrContains(text, "\u00a0")) {
+    hint = "; the file has a no-break space (U+00A0)";
+  } else if (absl::StrContains(text, '\r') && !absl::StrContains(text, '\n')) {
+    hint = "; end lines with LF or CRLF, not CR";
+  }
+  return PolicyField{{}, error.mark.line + 1}.Error(
+      absl::StrCat("not YAML: ", absl::CHexEscape(error.msg), hint));
+}
+
 std::string QuotedInput(absl::string_view text) {
   const bool cut = text.size() > kMaxQuotedBytes;
-  return absl::StrCat("'", absl::CHexEscape(cut ? text.substr(0, kShortenedBytes) : text),
-                      cut ? "...'" : "'");
+  if (cut) text = text.substr(0, kShortenedBytes);
+  const std::string printable = CheckKey(text).ok() ? std::string(text) : absl::CHexEscape(text);
+  return absl::StrCat("'", printable, cut ? "...'" : "'");
 }
 
 std::string UnknownWord(absl::string_view what, absl::string_view word,

@@ -38,6 +38,9 @@ absl::StatusOr<std::vector<PolicyField>> ValuesOf(const PolicyField& field, absl
 std::string UnknownWord(absl::string_view what, absl::string_view word,
                         absl::Span<const absl::string_view> known);
 
+// An error of the YAML parser, with its likely cause if that is hard to see in an editor.
+absl::Status SyntaxError(const YAML::Exception& error, absl::string_view text);
+
 // Rejected input for a message: quoted and escaped, and cut short if it could be a token.
 std::string QuotedInput(absl::string_view text);
 

@@ -256,10 +256,7 @@ absl::StatusOr<PolicySpec> ReadPolicyText(const std::string& text, const Account
     }
     return PolicyReader(accounts).Read({documents.empty() ? YAML::Node() : documents[0]});
   } catch (const YAML::Exception& error) {
-    const bool star = error.msg == YAML::ErrorMsg::ALIAS_NOT_FOUND;
-    return PolicyField{{}, error.mark.line + 1}.Error(
-        absl::StrCat("not YAML: ", absl::CHexEscape(error.msg),
-                     star ? "; write a wildcard in quotes, as \"*\"" : ""));
+    return SyntaxError(error, text);
   }
 }
 

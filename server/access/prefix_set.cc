@@ -2,7 +2,6 @@
 #include "server/access/prefix_set.h"
 
 #include <algorithm>
-#include <iterator>
 #include <string_view>
 #include <utility>
 
@@ -16,12 +15,38 @@ void PrefixSet::Seal() {
       shortest.push_back(std::move(prefix));
   }
   prefixes_ = std::move(shortest);
+  if (!prefixes_.empty()) nodes_.push_back({0, prefixes_.size()});
+  for (size_t node = 0; node < nodes_.size(); ++node) Branch(node);
+}
+
+void PrefixSet::Branch(size_t node) {
+  Node parent = nodes_[node];
+  if (parent.end - parent.begin == 1) return;
+  const std::string& first = prefixes_[parent.begin];
+  const std::string& last = prefixes_[parent.end - 1];
+  while (first[parent.offset] == last[parent.offset]) ++parent.offset;
+  parent.first_child = nodes_.size();
+  for (size_t i = parent.begin; i < parent.end; ++i) {
+    const char byte = prefixes_[i][parent.offset];
+    if (!parent.branches.ends_with(byte)) {
+      parent.branches.push_back(byte);
+      nodes_.push_back({i, i});
+    }
+    ++nodes_.back().end;
+  }
+  nodes_[node] = std::move(parent);
 }
 
 bool PrefixSet::Contains(absl::string_view key) const {
-  const std::string_view wanted(key.data(), key.size());
-  const auto above = std::upper_bound(prefixes_.begin(), prefixes_.end(), wanted);
-  return above != prefixes_.begin() && wanted.starts_with(*std::prev(above));
+  if (nodes_.empty()) return false;
+  const Node* node = nodes_.data();
+  while (!node->branches.empty()) {
+    if (node->offset >= key.size()) return false;
+    const size_t child = std::string_view(node->branches).find(key[node->offset]);
+    if (child == std::string_view::npos) return false;
+    node = &nodes_[node->first_child + child];
+  }
+  return std::string_view(key.data(), key.size()).starts_with(prefixes_[node->begin]);
 }
 
 bool PrefixSet::Overlaps(absl::string_view prefix) const {

@@ -30,7 +30,7 @@ foreach(file IN LISTS files)
   add_dependencies(bench_programs ${name})
 endforeach()
 holdfast_bench(engine_instructions_bench SOURCES engine_instructions_bench.cc
-  DEPS holdfast_engine holdfast_store_memory allocator)
+  DEPS holdfast_server allocator)
 add_dependencies(bench_programs engine_instructions_bench)
 
 # That it runs, not how fast.

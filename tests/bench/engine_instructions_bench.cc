@@ -23,6 +23,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "server/access/policy.h"
 #include "src/engine/engine.h"
 #include "src/store/memory/memory_store.h"
 #include "tests/support/fake_clocks.h"
@@ -35,6 +36,8 @@ using namespace holdfast::engine;
 constexpr uint64_t kChannel = 1;
 constexpr int kPairs = 512;   // in each row
 constexpr int kHolds = 1000;  // that are renewed
+
+constexpr char kIdentity[] = "bench";
 
 // As long as the daemon's, and cheaper.
 class CountedIds final : public IdSource {
@@ -108,13 +111,13 @@ __attribute__((noinline)) void EndOfRow() { asm volatile(""); }
 // An engine and its store, as the daemon's loop drives them.
 class Daemon final : public StoreListener {
  public:
-  explicit Daemon(std::unique_ptr<Store> store, testing::FakeClock* clock)
-      : clock_(*clock), store_(std::move(store)), engine_({}, &ids_) {
+  explicit Daemon(std::unique_ptr<Store> store, testing::FakeClock* clock,
+                  const EngineOptions& options = {})
+      : clock_(*clock), store_(std::move(store)), engine_(options, &ids_) {
     if (!store_->Start(this).ok()) std::abort();
     engine_.OnStoreEvent(StoreEvent{StoreEvent::Kind::kUp, {}, {}, ""}, clock_.now);
     OpenSession open;
-    open.head.reply_to.channel = kChannel;
-    open.head.received = clock_.now;
+    open.head = Head();
     Do({std::move(open)});
   }
   ~Daemon() override { store_->Stop(); }
@@ -149,7 +152,7 @@ class Daemon final : public StoreListener {
     clock_.now = end;
   }
 
-  CommandHead Head() { return {{kChannel, ++last_request_}, "", clock_.now, 1}; }
+  CommandHead Head() { return {{kChannel, ++last_request_}, principal_, clock_.now, 1}; }
 
   void OnStoreReply(StoreReply reply) override {
     engine_.OnStoreReply(std::move(reply), clock_.now);
@@ -158,6 +161,7 @@ class Daemon final : public StoreListener {
 
  private:
   testing::FakeClock& clock_;
+  const SharedText principal_ = kIdentity;
   CountedIds ids_;
   std::unique_ptr<Store> store_;
   Engine engine_;
@@ -222,7 +226,9 @@ void CountPairs(Daemon& daemon, Rows& rows, const std::string& store) {
       for (int done = 0; done < kPairs; done += together) {
         std::vector<Command> takes;
         for (int i = 0; i < together; ++i) takes.push_back(Take(daemon, done % 512 + i));
-        daemon.Do(ReleasesOf(daemon, daemon.Do(std::move(takes))));
+        std::vector<Command> releases = ReleasesOf(daemon, daemon.Do(std::move(takes)));
+        if (std::ssize(releases) != together) std::abort();  // a refusal would look cheap
+        daemon.Do(std::move(releases));
       }
     }
     rows.End(absl::StrCat("acquire and release, ", together, " in a turn", store), kPairs);
@@ -255,6 +261,23 @@ void CountRenewals(Daemon& daemon, Rows& rows) {
   daemon.Do(ReleasesOf(daemon, granted));
 }
 
+// 1,000 rules that all apply to the caller and its namespace, and every quota in force.
+EngineOptions WithLargePolicy() {
+  constexpr size_t kAmple = 1'000'000;
+  server::PolicySpec spec;
+  spec.identities.push_back(
+      {.name = kIdentity, .quotas = {kAmple, kAmple, kAmple, kAmple, kAmple}});
+  for (int i = 0; i < 1000; ++i) {
+    const std::string app = i / 100 == 0 ? "bench" : absl::StrCat(i / 100, "app");
+    const std::string kind = i / 10 % 10 == 0 ? "pair" : absl::StrCat(i / 10 % 10, "kind");
+    const std::string prefix = absl::StrCat(app, ":", kind, ":", i % 10);
+    spec.rules.push_back({{kIdentity}, {"default"}, {prefix}, {Action::kAcquire}});
+  }
+  EngineOptions options;
+  options.policy = std::make_shared<server::Policy>(spec);
+  return options;
+}
+
 int RunCounted(const std::string& counts) {
   Rows rows(counts);
   testing::FakeClock clock;
@@ -267,16 +290,20 @@ int RunCounted(const std::string& counts) {
   }
   uv_loop_t loop;
   uv_loop_init(&loop);
-  for (const bool writes : {false, true}) {
+  const auto count_embedded = [&](const std::string& name, const std::string& folder,
+                                  const EngineOptions& engine) {
     MemoryStoreOptions options;
-    options.folder = writes ? counts + ".state" : "";
+    options.folder = folder;
     options.max_lease = absl::Minutes(1);
     options.no_grace = true;
     options.clock = &clock;
     options.wall_clock = &wall_clock;
-    Daemon daemon(MakeMemoryStore(std::move(options), &loop), &clock);
-    CountPairs(daemon, rows, writes ? ", written down" : ", embedded");
-  }
+    Daemon daemon(MakeMemoryStore(std::move(options), &loop), &clock, engine);
+    CountPairs(daemon, rows, name);
+  };
+  count_embedded(", embedded", "", {});
+  count_embedded(", 1000 rules", "", WithLargePolicy());
+  count_embedded(", written down", counts + ".state", {});
   uv_run(&loop, UV_RUN_DEFAULT);
   return uv_loop_close(&loop);
 }

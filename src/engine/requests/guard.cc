@@ -10,10 +10,14 @@
 namespace holdfast::engine {
 namespace {
 
-absl::Status RequireOwn(const CommandHead& head, const Session* session, absl::string_view field) {
-  if (session == nullptr || session->principal == head.principal) return absl::OkStatus();
+absl::Status OfAnother(const CommandHead& head, absl::string_view field) {
   return Fail(Reason::kPermissionDenied, field,
               absl::StrCat(field, " belongs to an identity other than '", head.principal, "'"));
+}
+
+absl::Status RequireOwn(const CommandHead& head, const Session* session, const char* field) {
+  const bool own = session == nullptr || session->principal == head.principal;
+  return own ? absl::OkStatus() : OfAnother(head, field);
 }
 
 }  // namespace

@@ -35,13 +35,16 @@ absl::Status Bounds::ChargeRate(const CommandHead& head, size_t keys) {
   if (rate == 0) return tenant->Exceeded(kRateQuota);
   // A token bucket that holds one second's acquires. A set may overdraw it, or a set that is larger
   // than the bucket could never be admitted.
-  const absl::Duration cost = absl::Seconds(1) / static_cast<int64_t>(rate);
-  const BootTime paid_until = std::max(*tenant->paid_until, turn_.now);
-  const absl::Duration early = (paid_until - turn_.now) + cost - absl::Seconds(1);
-  if (early > absl::ZeroDuration()) {
-    return tenant->Exceeded(kRateQuota, absl::Ceil(early, absl::Milliseconds(1)));
+  constexpr int64_t kSecondNs = 1'000'000'000;
+  const int64_t cost_ns = kSecondNs / static_cast<int64_t>(rate);
+  const int64_t paid_until_ns = std::max(*tenant->paid_until, turn_.now).nanos();
+  const int64_t early_ns = paid_until_ns - turn_.now.nanos() + cost_ns - kSecondNs;
+  if (early_ns > 0) {
+    return tenant->Exceeded(kRateQuota,
+                            absl::Ceil(absl::Nanoseconds(early_ns), absl::Milliseconds(1)));
   }
-  tenant->paid_until.mine() = paid_until + cost * static_cast<int64_t>(keys);
+  tenant->paid_until.mine() =
+      BootTime::FromNanos(paid_until_ns + cost_ns * static_cast<int64_t>(keys));
   return absl::OkStatus();
 }
 

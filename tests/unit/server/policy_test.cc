@@ -61,6 +61,16 @@ TEST(PolicyTest, EachMistakeIsReportedWithItsLine) {
   }
 }
 
+TEST(PolicyTest, AnInvisibleCauseOfASyntaxErrorIsNamed) {
+  const std::pair<std::string, std::string> cases[] = {
+      {"identities:\n\ta:\n\t\tunix-user: 1\nrules: []\n", "not tabs"},
+      {"identities:\n  a:\n    unix-user:\u00a01\n    unix-group: 1\n", "no-break space"},
+      {"identities: {}\rrules: []\r", "not CR"}};
+  for (const auto& [text, cause] : cases) {
+    EXPECT_THAT(std::string(ParseTestPolicy(text).status().message()), ::testing::HasSubstr(cause));
+  }
+}
+
 TEST(PolicyTest, ATokenInTheFileIsNotQuoted) {
   for (const char* key : {"token-sha256", "token"}) {
     const auto spec =
