@@ -9,7 +9,7 @@ import socket
 import subprocess
 
 import pytest
-from holdfast.v1 import admin_pb2
+from holdfast.v1 import admin_pb2, lock_pb2
 
 from support.access import (
     DENIED,
@@ -61,6 +61,17 @@ def test_list_and_watch_show_only_permitted_keys(ann, bob):
     assert [state.key for state in bob.list()] == ["bob/k"]
     assert [event.key for event in next(events).events] == ["bob/k"]
     assert len(ann.list()) == 4
+
+
+def test_history_and_top_show_only_permitted_keys(daemon, ann, bob):
+    for key in ("blind/hidden", "bob/k"):
+        ann.release(ann.acquire(key, note=f"note of {key}"))
+        ann.session(client_name=f"client of {key}").acquire(key)
+    history = bob.call("Inspect", lock_pb2.InspectRequest(key="bob/k", history=True))
+    assert "note of bob/k" in str(history) and "hidden" not in str(history)
+    assert refusal(bob.call, "Inspect", lock_pb2.InspectRequest(key="blind/hidden", history=True)) == DENIED
+    top = holdfast(daemon.address, "--json", "top", "--interval=100ms", env={"HOLDFAST_AUTH_TOKEN": token_of("bob")})
+    assert "bob/k" in top.stdout and "hidden" not in top.stdout + top.stderr
 
 
 def test_holders_are_hidden_from_a_caller_that_may_not_inspect(ann, bob):

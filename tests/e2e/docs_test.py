@@ -108,3 +108,12 @@ def test_the_documented_redis_permissions_suffice(redis_server, folder):
         waiting = ["holdfast acquire busy --lease=500ms", "holdfast run busy --fifo --wait=30s -- true"]
         shell("\n".join(commands("docs/getting-started.md", "holdfast") + waiting), folder, daemon.address)
     assert [denied["object"] for denied in redis_server.client.acl_log() if "config" not in denied["object"]] == []
+
+
+def test_the_security_examples_work(memory, folder):
+    setup, usage = blocks("docs/security.md", "sh")[:2]
+    assert "valid" in shell(setup, folder)
+    with Daemon(memory, f"--policy={folder}/policy.yaml") as daemon:
+        assert shell(f"set +e\n{usage}echo $?", folder, daemon.address).endswith("allowed\n77\n")
+    pathlib.Path(folder, "policy.yaml").write_text(blocks("docs/security.md", "yaml")[0])
+    assert "valid" in shell("holdfastd --policy=policy.yaml --check-policy", folder)
