@@ -5,6 +5,7 @@ COPY scripts/install-deps scripts/
 RUN scripts/install-deps build profile
 COPY . .
 RUN --mount=type=cache,target=/root/.cache/ccache scripts/build release && strip build-release/bin/holdfast build-release/bin/holdfastd
+RUN scripts/check-hardening build-release/bin/holdfast build-release/bin/holdfastd build-release/compile_commands.json
 
 FROM debian:trixie-slim
 RUN apt-get update \
