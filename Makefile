@@ -9,9 +9,10 @@ SHELL := /bin/bash
 JOBS := $(shell echo $$((2 * $$(nproc))))
 SEEDS ?= 10000
 FAILOVERS ?= 50
+SECONDS ?= 60
 MINUTES ?= 10
 
-.PHONY: help run build test test-clients test-sanitizers test-upgrade test-versions test-console test-monitoring soak mutation sim model torture bench bench-instructions bench-profile docs lint format image check-image deb check-deb check-deploy clean
+.PHONY: help run build test test-clients test-sanitizers test-upgrade test-versions test-console test-monitoring soak mutation fuzz sim model torture bench bench-instructions bench-profile docs lint format image check-image deb check-deb check-deploy clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
@@ -75,6 +76,9 @@ mutation: ## plant small faults one at a time; the tests must catch each
 	@scripts/build-hiredis
 	@/usr/bin/python3 -B tests/mutation/run.py
 
+fuzz: ## fuzz each parser, or only TARGETS="policy config", for SECONDS
+	@scripts/fuzz '$(SECONDS)' $(TARGETS)
+
 model: ## check the model of failover, with and without each of its rules
 	@scripts/install-deps model
 	@tests/model/check
@@ -92,6 +96,7 @@ bench: ## the benchmarks
 	@scripts/build release holdfastd
 	@build/bin/bench/speed_bench --json build/speed.json $(if $(COMPARE),--compare='$(COMPARE)')
 	@for program in build/bin/bench/{scripts,stall,instructions,engine_instructions}_bench; do $$program; done
+	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/bench/tenants/isolation.py
 	@/usr/bin/python3 tests/bench/peers/consensus.py
 	@/usr/bin/python3 tests/bench/peers/compare.py
 
@@ -134,4 +139,4 @@ check-deploy: ## check deploy/, and install the manifests and the chart on a rea
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B -m pytest -v -p no:cacheprovider tests/deploy
 
 clean: ## remove what was built (not .deps)
-	@rm -rf build build-debug build-release build-asan
+	@rm -rf build build-debug build-release build-asan build-fuzz
