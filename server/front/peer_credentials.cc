@@ -65,9 +65,8 @@ PeerCredentials PeerCredentialsOf(const grpc_auth_context* context, std::string 
 }
 
 PeerCredentials PeerCredentialsOf(UnixPeer peer) {
-  return {.address = absl::StrCat("unix:uid=", peer.uid, ",pid=", peer.pid),
-          .confidential = true,
-          .unix_peer = std::move(peer)};
+  std::string address = absl::StrCat("unix:uid=", peer.uid, ",pid=", peer.pid);
+  return {.address = std::move(address), .confidential = true, .unix_peer = std::move(peer)};
 }
 
 }  // namespace holdfast::server

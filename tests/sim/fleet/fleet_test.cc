@@ -37,7 +37,7 @@ TEST(Fleet, KeepsItsPromisesWhileHoldsMove) {
   for (const char* event :
        {"grants", "re-entries", "holds kept by a resume", "abandoned resumes",
         "revocations reported", "max holds reached", "other losses", "drains", "daemon kills",
-        "losses of data", "sessionless retries", "sessionless renewals"}) {
+        "losses of data", "sessionless retries", "sessionless renewals", "policy reloads"}) {
     EXPECT_GT(coverage[event], 0) << event;
     std::cout << event << ": " << coverage[event] << "\n";
   }
