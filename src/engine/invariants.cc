@@ -104,6 +104,7 @@ Fault CheckKeys(const Parts& parts) {
 }
 
 Fault CheckWaiters(const Parts& parts) {
+  size_t waiting = 0;
   size_t tries = 0;
   absl::flat_hash_map<LocalId, size_t> of_session;
   for (const auto& [id, waiter] : parts.queue.all()) {
@@ -111,10 +112,14 @@ Fault CheckWaiters(const Parts& parts) {
     if (waiter->session != 0 && parts.sessions.Find(waiter->session) == nullptr) {
       return "a waiter outlived its session";
     }
+    if (waiter->waits()) ++waiting;
     if (!*waiter->is_trying) continue;
     ++tries;
     ++of_session[waiter->session];
   }
+  const Telemetry::Gauges gauges = parts.turn.telemetry.TotalGauges();
+  if (gauges.waiters != waiting) return "the gauge of waiters is wrong";
+  if (gauges.holds != parts.holds.all().size()) return "the gauge of holds is wrong";
   if (tries != parts.bounds.tries()) return "the tries at the store are miscounted";
   for (const auto& [id, session] : parts.sessions.all()) {
     if (of_session[id] != *session->tries) return "a session's tries are miscounted";
@@ -133,15 +138,6 @@ Fault CheckSets(const Parts& parts) {
       return "an AcquireAll outlived its session";
     }
   }
-  return std::nullopt;
-}
-
-Fault CheckTelemetry(const Parts& parts) {
-  size_t waiters = 0;
-  for (const auto& [id, waiter] : parts.queue.all()) waiters += waiter->waits() ? 1 : 0;
-  const Telemetry::Gauges counted = parts.turn.telemetry.TotalGauges();
-  if (counted.holds != parts.holds.all().size()) return "the gauge of holds is wrong";
-  if (counted.waiters != waiters) return "the gauge of waiters is wrong";
   return std::nullopt;
 }
 
@@ -192,8 +188,8 @@ Fault CheckRights(const Parts& parts) {
 }  // namespace
 
 Fault FindInconsistency(const Parts& parts) {
-  for (const auto& check : {CheckHolds, CheckKeys, CheckWaiters, CheckSets, CheckTelemetry,
-                            CheckTenants, CheckRights}) {
+  for (const auto& check :
+       {CheckHolds, CheckKeys, CheckWaiters, CheckSets, CheckTenants, CheckRights}) {
     if (Fault fault = check(parts)) return fault;
   }
   return std::nullopt;
