@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/bench/script_client.h"
 
-#include "src/store/redis/redis_store.h"
+#include "src/store/redis/factory.h"
 
 namespace holdfast::bench {
 

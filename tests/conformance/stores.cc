@@ -12,7 +12,7 @@
 #include "src/base/limits.h"
 #include "src/store/etcd/etcd_service.h"
 #include "src/store/memory/memory_store.h"
-#include "src/store/redis/redis_store.h"
+#include "src/store/redis/factory.h"
 #include "src/store/redlock/redlock_store.h"
 #include "src/store/versioned/versioned_store.h"
 #include "src/store/zookeeper/zookeeper_service.h"

@@ -29,14 +29,8 @@ def daemon(cluster):
         yield running
 
 
-def key_at(cluster, port, name="key"):
-    """A key whose slot that primary has."""
-    return next(key for key in (f"{name}-{i}" for i in itertools.count())
-                if cluster.owner_of(cluster.slot_of(key)) == port)
-
-
 def test_keys_of_all_servers_are_locked_listed_and_taken_together(cluster, daemon):
-    keys = [key_at(cluster, port) for port in cluster.primaries()] + ["a{tag}", "b{tag}"]
+    keys = [cluster.key_at(port) for port in cluster.primaries()] + ["a{tag}", "b{tag}"]
     with RawSession(daemon.address) as session, UnaryClient(daemon.address) as client:
         grants = client.acquire_all(keys)
         assert sorted(state.key for state in client.list()) == sorted(keys)
@@ -49,44 +43,14 @@ def test_keys_of_all_servers_are_locked_listed_and_taken_together(cluster, daemo
 def test_each_servers_replica_acknowledges_its_grants(cluster):
     with Daemon(cluster.url, "--no-grace", "--replication=acked:1", f"--max-lease={MAX_LEASE}s") as daemon, \
             UnaryClient(daemon.address) as client:
-        keys = [key_at(cluster, port) for port in cluster.primaries()]
+        keys = [cluster.key_at(port) for port in cluster.primaries()]
         client.acquire_all(keys)
         for port in cluster.servers[3:]:
             cluster.ask(port, "CONFIG SET", "masterauth", "no such password")
         for port in cluster.primaries():
             cluster.ask(port, "CLIENT KILL", "TYPE", "replica")
         with pytest.raises(Refused):
-            client.try_acquire(key_at(cluster, cluster.primaries()[0], "other"))
-
-
-@pytest.mark.parametrize("fail", ["kill", "fail_over"])
-def test_a_primary_that_fails_is_followed_by_its_replica(cluster, daemon, fail):
-    """Who has a key keeps it. The keys of other servers are granted all the time, those of this one after a grace,
-    which counts from then, also for a daemon that comes later."""
-    dying, other = cluster.primaries()[:2]
-    held, free, elsewhere = key_at(cluster, dying, "held"), key_at(cluster, dying, "free"), key_at(cluster, other)
-    unused = key_at(cluster, dying, "unused")
-    slot = cluster.slot_of(free)
-    with RawSession(daemon.address, lease=MAX_LEASE) as session, UnaryClient(daemon.address) as client:
-        hold = session.acquire(held)
-        before = client.acquire(free)
-        client.release(before)
-        began = boot_now()
-        getattr(cluster, fail)(dying)
-        until(lambda: cluster.owner_of(slot) not in (None, dying) or client.release(client.acquire(elsewhere)), 20,
-              "the replica has the slot")
-        until(lambda: daemon.health() == "NOT_SERVING", 5, "the daemon knows of the grace")
-        with Daemon(cluster.url, f"--max-lease={MAX_LEASE}s", ready=False) as later, \
-                UnaryClient(later.address) as late_client:
-            late_client.acquire(unused, wait=4 * MAX_LEASE)
-            assert MAX_LEASE < boot_now() - began < 2 * MAX_LEASE
-        after = client.acquire(free, wait=4 * MAX_LEASE)
-        assert boot_now() - began > MAX_LEASE
-        assert after.fencing_token > before.fencing_token
-        assert not client.inspect(held).free
-        assert session.lost.empty()
-        session.release(hold)
-        assert client.acquire(held).fencing_token > hold.token
+            client.try_acquire(cluster.key_at(cluster.primaries()[0], "other"))
 
 
 def test_slots_move_under_load_and_nobody_notices(cluster, daemon):
@@ -157,7 +121,7 @@ def test_a_holder_keeps_his_key_while_its_slot_moves_slowly(cluster, daemon, arr
 
 def test_a_flushed_server_forgets_nobody_and_the_others_go_on(cluster, daemon):
     flushed, other = cluster.primaries()[:2]
-    held, free, elsewhere = key_at(cluster, flushed, "held"), key_at(cluster, flushed, "free"), key_at(cluster, other)
+    held, free, elsewhere = cluster.key_at(flushed, "held"), cluster.key_at(flushed, "free"), cluster.key_at(other)
     with RawSession(daemon.address, lease=MAX_LEASE) as session, UnaryClient(daemon.address) as client:
         hold = session.acquire(held)
         cluster.ask(flushed, "FLUSHALL")

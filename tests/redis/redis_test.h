@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "src/store/redis/redis_store.h"
+#include "src/store/redis/factory.h"
 #include "tests/support/redis_server.h"
 #include "tests/support/test_loop.h"
 

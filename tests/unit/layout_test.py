@@ -102,7 +102,7 @@ EDGES = {
 # The subfolders of a component, lowest first; "." is the component's own folder. Each includes only itself and earlier ones.
 LAYERS = {
     "src/engine": "api telemetry support records core holding waiting requests multikey observe lifecycle .",
-    "src/store/redis": "net protocol diagnosis scripting failover watch node cluster .",
+    "src/store/redis": "net protocol diagnosis scripting failover requests watch node cluster .",
     "server": "process config access rpc loop diagnosis net codec standard front metrics admin .",
     "client/cli": "common process run top commands .",
 }

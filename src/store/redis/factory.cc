@@ -3,8 +3,8 @@
 
 #include "src/base/status.h"
 #include "src/store/redis/cluster/cluster_store.h"
-#include "src/store/redis/node/redis_store_impl.h"
-#include "src/store/redis/redis_store.h"
+#include "src/store/redis/factory.h"
+#include "src/store/redis/node/redis_store.h"
 
 namespace holdfast {
 
@@ -18,7 +18,7 @@ absl::StatusOr<std::unique_ptr<Store>> MakeRedisStore(RedisStoreOptions options,
     }
     return std::make_unique<redis::ClusterStore>(std::move(options), *url, loop);
   }
-  return std::make_unique<redis::RedisStore>(std::move(options), *std::move(url), loop);
+  return std::make_unique<redis::RedisStore>(options, *url, loop);
 }
 
 }  // namespace holdfast

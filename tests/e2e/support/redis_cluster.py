@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A Redis Cluster on free ports of loopback: primaries that share the slots, with a replica each."""
 
+import itertools
 import os
 
 import redis
@@ -40,6 +41,13 @@ class RedisCluster:
         """The port of the server that says so of itself; None: there is none at the moment."""
         return next((port for port in self._alive() if self._owner_by(port, slot) == port), None)
 
+    def key_at(self, port, name="key"):
+        """A key whose slot that primary has."""
+        return next(key for key in (f"{name}-{i}" for i in itertools.count()) if self.owner_of(self.slot_of(key)) == port)
+
+    def replica_of(self, port):
+        return next(other for other in self._alive() if self._info(other).get("master_port") == port)
+
     def primaries(self):
         return [port for port in self._alive() if self._info(port)["role"] == "master"]
 
@@ -75,8 +83,7 @@ class RedisCluster:
 
     def fail_over(self, port):
         """A planned switch: its replica takes over, and it follows that."""
-        replica = next(other for other in self._alive() if self._info(other).get("master_port") == port)
-        self.ask(replica, "CLUSTER FAILOVER")
+        self.ask(self.replica_of(port), "CLUSTER FAILOVER")
 
     def kill(self, port):
         """The others notice within a second."""

@@ -53,6 +53,7 @@ class ClusterNode final : private StoreListener {
   size_t slots = 0;     // that it has by the latest map
   bool joined = false;  // it was not in the first one
   bool watched = false;
+  BootTime grace_until;  // the latest of its slots, as far as is known
 
  private:
   void OnStoreReply(StoreReply reply) override { owner_.OnNodeReply(std::move(reply)); }

@@ -1,30 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
-//
-// The part of the cluster's store that knows its servers.
 #include "src/store/redis/cluster/cluster_store.h"
 
 #include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "src/store/redis/protocol/request_name.h"
 
 namespace holdfast::redis {
 namespace {
 
-Connection::Options ConnectionOptions(const RedisStoreOptions& options) {
-  Connection::Options out;
-  out.connect_timeout = options.connect_timeout;
-  out.reply_timeout = options.reply_timeout;
-  out.random = options.random;
-  return out;
-}
+// How long a request waits for some node to have its slot, and the pause between attempts.
+constexpr absl::Duration kRouteTimeout = absl::Seconds(2);
+constexpr absl::Duration kRouteRetryPause = absl::Milliseconds(2);
 
-std::string KeyOf(const NodePlace& place) {
-  return absl::StrCat(place.id, "@", place.address.host, ":", place.address.port);
-}
-
-// From one server of a cluster to all others, within some of their heartbeats.
-constexpr absl::Duration kNewsTravelsFor = absl::Seconds(5);
+StoreFailure ForNow(std::string why) { return {StoreFailureKind::kRefused, false, std::move(why)}; }
 
 }  // namespace
 
@@ -35,19 +25,18 @@ ClusterStore::ClusterStore(RedisStoreOptions options, const RedisUrl& url, uv_lo
       clock_(*options_.clock),
       layout_(options_.prefix, 0, "any"),
       map_keeper_(
-          url_, ConnectionOptions(options_), loop, clock_,
+          url_, ConnectionOptions(options_, url_), loop, clock_,
           [this](const SlotMap& map) { OnMap(map); },
-          [this](const std::string& why) { OnNoServer(why); }),
-      history_(clock_),
+          [this](const std::string& why) {
+            if (!AllUp().empty()) return;
+            NoteDown(absl::StrCat("no server of the cluster answers; the last one: ", why));
+          }),
+      nodes_(clock_, this),
+      shards_(options_, url_, nodes_, loop, this),
+      grace_(options_, nodes_, &shards_, loop,
+             [this](StoreEvent event) { Emit(std::move(event)); }),
       listening_(layout_, this),
-      grace_timer_(loop,
-                   [this] {
-                     Emit({StoreEvent::Kind::kGrace, {}, {}, "it is over"});
-                   }),
-      homeless_timer_(loop, [] {}),
-      routes_(kHashSlots) {}
-
-ClusterStore::~ClusterStore() { Stop(); }
+      retry_timer_(loop, [] {}) {}
 
 absl::Status ClusterStore::Start(StoreListener* listener) {
   listener_ = listener;
@@ -57,156 +46,262 @@ absl::Status ClusterStore::Start(StoreListener* listener) {
 void ClusterStore::Stop() {
   listener_ = nullptr;
   map_keeper_.Stop();
-  grace_timer_.Stop();
-  homeless_timer_.Stop();
-  for (auto& [key, node] : nodes_) node->store().Stop();
+  shards_.Stop();
+  grace_.Stop();
+  retry_timer_.Stop();
+  for (const auto& [key, node] : nodes_.all()) node->store().Stop();
 }
+
+// ---- Servers
 
 void ClusterStore::OnMap(const SlotMap& map) {
-  for (auto& [key, node] : nodes_) node->slots = 0;
-  std::vector<ClusterNode*> owners(kHashSlots);
-  for (const SlotMap::Range& range : map.ranges) {
-    ClusterNode* const node = NodeAt(range.primary);
-    node->slots += static_cast<size_t>(range.last - range.first + 1);
-    std::fill(owners.begin() + range.first, owners.begin() + range.last + 1, node);
-  }
-  for (int slot = 0; slot < kHashSlots; ++slot) {
-    SlotRoute& route = routes_[static_cast<size_t>(slot)];
-    // Whoever said this may not have heard yet what the slot's own server has.
-    const bool knows_better =
-        route.next != nullptr && route.next->up() && clock_.Now() - route.told_at < kNewsTravelsFor;
-    if (!knows_better) route.next = owners[static_cast<size_t>(slot)];
-    if (route.now == route.next) continue;
-    if (route.now != nullptr && route.now->up()) {
-      route.now->store().Leave(slot);
-    } else {
-      Settle(slot);
-    }
-  }
-  DropUnused();
+  shards_.Apply(nodes_.Apply(map));
+  nodes_.DropUnused();
 }
 
-ClusterNode* ClusterStore::NodeAt(const NodePlace& place) {
-  std::unique_ptr<ClusterNode>& node = nodes_[KeyOf(place)];
-  if (node == nullptr) {
-    RedisUrl url = url_.At(place.address);
-    url.node = place.id;
-    NodeStore::Cluster* const cluster = this;
-    ClusterNode::Owner* const owner = this;
-    auto store = std::make_unique<NodeStore>(options_, std::move(url), loop_, cluster);
-    node = std::make_unique<ClusterNode>(history_.NewServer(), place, std::move(store), owner);
-    node->joined = up_ && known_ids_.insert(place.id).second;
-    // What can fail here is a file of the URL's, and did so before.
-    if (absl::Status status = node->Start(); !status.ok()) why_down_ = status.ToString();
-  }
-  return node.get();
+std::unique_ptr<ClusterNode> ClusterStore::MakeNode(const NodePlace& place) {
+  RedisUrl url = url_.At(place.address);
+  url.node = place.id;
+  NodeStore::Cluster* const cluster = this;
+  ClusterNode::Owner* const owner = this;
+  auto store = std::make_unique<NodeStore>(options_, url, loop_, cluster);
+  auto node =
+      std::make_unique<ClusterNode>(grace_.history().NewServer(), place, std::move(store), owner);
+  node->joined = up_ && known_ids_.insert(place.id).second;
+  // Only a file named in the URL can fail here, and it did so before.
+  if (absl::Status status = node->Start(); !status.ok()) why_down_ = status.ToString();
+  return node;
 }
 
-void ClusterStore::DropUnused() {
-  for (auto it = nodes_.begin(); it != nodes_.end();) {
-    ClusterNode* const node = it->second.get();
-    const bool used = node->slots > 0 || node->up() || !node->was_tried() ||
-                      std::any_of(routes_.begin(), routes_.end(), [&](const SlotRoute& route) {
-                        return route.now == node || route.next == node;
-                      });
-    if (used) {
-      ++it;
-      continue;
-    }
-    unused_.push_back(std::move(it->second));
-    it = nodes_.erase(it);
-  }
-}
-
-// What was asked of the slot's last server is answered.
-void ClusterStore::Settle(int slot) {
-  SlotRoute& route = routes_[static_cast<size_t>(slot)];
-  ClusterNode* const from = std::exchange(route.now, route.next);
-  if (route.now == nullptr || route.now == from) return;
-  route.came_whole = from != nullptr && from->up();
-  listening_.OnMoved(slot, from, *route.now);
-  if (route.now->up()) route.now->store().LookAfter(slot);
+void ClusterStore::OnSlotMoved(int slot, ClusterNode* from, ClusterNode& to) {
+  slots_moved_ = true;
+  listening_.OnMoved(slot, from, to);
+  if (to.up()) to.store().LookAfter(slot);
 }
 
 void ClusterStore::OnElsewhere(int slot, const RedisAddress& address) {
   map_keeper_.AskSoon();
-  const auto at = std::find_if(nodes_.begin(), nodes_.end(), [&](const auto& node) {
-    return node.second->place.address == address;
-  });
-  SlotRoute& route = routes_[static_cast<size_t>(slot)];
-  route.next = at == nodes_.end() ? nullptr : at->second.get();
-  route.told_at = clock_.Now();
-}
-
-int ClusterStore::AnySlotOf(const NodeStore& store) const {
-  for (size_t slot = 0; slot < routes_.size(); ++slot) {
-    const SlotRoute& route = routes_[slot];
-    if (route.now != nullptr && &route.now->store() == &store) return static_cast<int>(slot);
-  }
-  return kNoSlot;
+  nodes_.Redirect(slot, address);
 }
 
 void ClusterStore::OnNodeUp(ClusterNode& node) {
-  const NodePast& past = node.store().past();
-  history_.NoteUp(node.number, past.lives());
-  const absl::Duration grace = options_.max_lease - past.WholeFor();
-  const bool vouched = options_.no_grace && !vouched_at_.has_value();
-  if (grace > absl::ZeroDuration() && !vouched && !node.is_fresh()) {
-    LearnGrace(grace, "a server of the cluster may have lost data");
-    history_.NoteForgotten();
-    // Also where it comes back from an outage of all: who held something then has it put back.
-    if (vouched_at_.has_value()) {
-      Emit({StoreEvent::Kind::kForgot, {}, {}, node.store().Describe()});
-    }
-    for (size_t slot = 0; slot < routes_.size(); ++slot) {
-      if (routes_[slot].now == &node) node.store().LookAfter(static_cast<int>(slot));
-    }
-  }
+  grace_.OnNodeUp(node);
   listening_.OnNodeUp(node);
+  shards_.Connect();
   NoteUp(node.store().Describe());
 }
 
 void ClusterStore::OnNodeDown(ClusterNode& node, const std::string& why) {
-  history_.NoteDown(node.number);
+  grace_.history().NoteDown(node.number);
   map_keeper_.AskSoon();
-  for (size_t slot = 0; slot < routes_.size(); ++slot) {
-    if (routes_[slot].now == &node && routes_[slot].next != &node) Settle(static_cast<int>(slot));
-  }
+  nodes_.SettleAllOf(node);
+  shards_.Connect();
   if (AllUp().empty()) return NoteDown(why);
-  if (!up_) NoteUp(Describe());  // the others were waited for, and this one
+  if (!up_) NoteUp(Describe());  // this was the last one to wait for
 }
 
-void ClusterStore::OnNoServer(const std::string& why) {
-  if (AllUp().empty())
-    NoteDown(absl::StrCat("no server of the cluster answers; the last one: ", why));
+void ClusterStore::OnShardTried() {
+  if (!up_ && !AllUp().empty()) NoteUp(Describe());
 }
 
-// At first all are waited for. Whoever has waited for one that comes back asks again, so that is
-// told each time.
+// The first kUp waits for all servers. Later each server that returns causes one, so that requests
+// that waited for it are sent again.
 void ClusterStore::NoteUp(const std::string& detail) {
-  const auto is_settled = [](const auto& node) {
+  const auto was_tried = [](const auto& node) {
     return node.second->was_tried() || node.second->slots == 0;
   };
-  if (!up_ && !std::all_of(nodes_.begin(), nodes_.end(), is_settled)) return;
-  if (!std::exchange(up_, true)) {
-    why_down_.clear();
-    if (!vouched_at_.has_value()) vouched_at_ = clock_.Now();
-  }
+  const NodeSet::Nodes& nodes = nodes_.all();
+  if (!up_ && !(std::all_of(nodes.begin(), nodes.end(), was_tried) && shards_.AllTried())) return;
+  up_ = true;
+  why_down_.clear();
   StoreEvent up{StoreEvent::Kind::kUp, {}, {}, detail};
   up.window = 2 * limits::kStoreWindow;  // requests for new slots bypass the backlog of their node
   Emit(std::move(up));
-  const absl::Duration grace = grace_until_ - clock_.Now();
-  if (grace > absl::ZeroDuration()) {
-    Emit({StoreEvent::Kind::kGrace, {}, grace, "a server of the cluster may have lost data"});
-  }
+  grace_.OnStoreUp();
 }
 
 void ClusterStore::NoteDown(const std::string& why) {
   const bool was_up = std::exchange(up_, false);
   if (!was_up && why == why_down_) return;
   why_down_ = why;
+  grace_.OnStoreDown();
   listening_.Clear();
   Emit({StoreEvent::Kind::kDown, {}, {}, why});
+}
+
+// ---- Requests
+
+void ClusterStore::Flush() {
+  if (std::exchange(slots_moved_, false)) shards_.Connect();
+  // What has waited for a node was submitted earlier.
+  for (StoreRequest& request : std::exchange(unrouted_, {})) Route(std::move(request));
+  for (StoreRequest& request : std::exchange(queue_, {})) {
+    if (const auto* reclaimed = std::get_if<ReclaimedOp>(&request.op)) {
+      shards_.ForEach([&](ShardRegistry& shard) { shard.OnReclaimed(*reclaimed); });
+    } else if (up_) {
+      Dispatch(std::move(request));
+    } else if (HasAnswer(request)) {
+      Answer(request.id, StoreFailure{StoreFailureKind::kUnreachable, false, why_down_});
+    }
+  }
+  nodes_.Flush();
+}
+
+void ClusterStore::Dispatch(StoreRequest request) {
+  if (std::holds_alternative<ListOp>(request.op)) {
+    List(std::move(request));
+  } else if (const auto* subscribe = std::get_if<SubscribeOp>(&request.op)) {
+    listening_.Subscribe(request.id, subscribe->name);
+  } else if (const auto* unsubscribe = std::get_if<UnsubscribeOp>(&request.op)) {
+    listening_.Unsubscribe(unsubscribe->name);
+  } else if (const auto* watch = std::get_if<WatchOp>(&request.op)) {
+    listening_.Watch(request.id, *watch);
+  } else if (std::holds_alternative<UnwatchOp>(request.op)) {
+    listening_.Unwatch();
+  } else {
+    Route(std::move(request));
+  }
+}
+
+void ClusterStore::Route(StoreRequest request) {
+  ClusterNode* const node = nodes_.route(layout_.SlotOf(NameOf(request))).now;
+  if (node != nullptr) return node->Submit(std::move(request));
+  Seek(std::move(request));
+}
+
+// No node has the slot, or each says that another one does. The next map may know more.
+void ClusterStore::Seek(StoreRequest request) {
+  NodeSet::Route& route = nodes_.route(layout_.SlotOf(NameOf(request)));
+  const BootTime now = clock_.Now();
+  if (route.sought_since == BootTime()) route.sought_since = now;
+  if (now - route.sought_since < kRouteTimeout) {
+    map_keeper_.AskSoon();
+    if (!retry_timer_.active()) retry_timer_.Start(kRouteRetryPause);
+    return unrouted_.push_back(std::move(request));
+  }
+  if (HasAnswer(request)) {
+    Answer(request.id, ForNow("no server of the cluster has the key's hash slot"));
+  }
+}
+
+void ClusterStore::Repeat(std::vector<StoreRequest> requests) {
+  for (StoreRequest& request : requests) Route(std::move(request));
+  retry_timer_.Start(absl::ZeroDuration());
+}
+
+void ClusterStore::HandOver(int slot, std::vector<StoreRequest> requests) {
+  nodes_.Settle(slot);
+  for (StoreRequest& request : requests) Seek(std::move(request));
+}
+
+void ClusterStore::HandOverLines(int slot, const std::string& life) {
+  if (ClusterNode* const node = ListenerOf(slot)) node->store().TakeOverLines(slot, life);
+}
+
+void ClusterStore::LookFor(const NodeStore& store, const KeyName& name) {
+  ClusterNode* const node = nodes_.Find(store);
+  if (node != nullptr && node->up()) listening_.LookFor(*node, name);
+}
+
+void ClusterStore::RenewAt(const RedisAddress& address, StoreRequest renewal) {
+  if (ClusterNode* const node = nodes_.UpAt(address)) {
+    return node->store().RenewAlone(std::move(renewal), /*asked=*/true);
+  }
+  map_keeper_.AskSoon();
+  Answer(renewal.id, ForNow("the server is not known yet that gets the key's hash slot"));
+}
+
+// Lists one server after the other. The cursor names the server and holds its own cursor.
+void ClusterStore::List(StoreRequest request) {
+  ListOp& op = std::get<ListOp>(request.op);
+  const size_t space = op.cursor.rfind(' ');
+  const std::string key = space == std::string::npos ? "" : op.cursor.substr(0, space);
+  const auto has_slots = [](const auto& node) { return node.second->slots > 0; };
+  const auto at = std::find_if(nodes_.all().lower_bound(key), nodes_.all().end(), has_slots);
+  if (at == nodes_.all().end()) return Answer(request.id, ListPage{});
+  op.cursor = at->first == key ? op.cursor.substr(space + 1) : "";
+  lists_[request.id] = at->first;
+  at->second->Submit(std::move(request));
+}
+
+ClusterNode* ClusterStore::ListenerOf(int slot) {
+  ClusterNode* const node = nodes_.route(slot).now;
+  return node != nullptr && node->up() ? node : nullptr;
+}
+
+// ---- Responses and events
+
+void ClusterStore::OnListed(uint64_t id, ListPage* page) {
+  const auto list = lists_.extract(id);
+  if (list.empty() || page == nullptr) return;
+  std::string key = list.mapped();
+  if (page->next_cursor.empty()) {
+    const auto next = nodes_.all().upper_bound(key);
+    if (next == nodes_.all().end()) return;
+    key = next->first;
+  }
+  page->next_cursor = absl::StrCat(key, " ", page->next_cursor);
+}
+
+void ClusterStore::OnNodeReply(StoreReply reply) {
+  if (reply.id < kFirstRepeatId && listening_.OnReply(reply)) return;
+  if (!lists_.empty()) OnListed(reply.id, std::get_if<ListPage>(&reply.result));
+  if (const auto* granted = std::get_if<Granted>(&reply.result)) grace_.NoteToken(granted->token);
+  // The store as a whole is still reachable.
+  auto* failure = std::get_if<StoreFailure>(&reply.result);
+  if (failure != nullptr && failure->kind == StoreFailureKind::kUnreachable && up_) {
+    failure->kind = StoreFailureKind::kRefused;
+  }
+  Answer(reply.id, std::move(reply.result));
+}
+
+void ClusterStore::OnNodeEvent(ClusterNode& node, StoreEvent event) {
+  if (event.kind == StoreEvent::Kind::kAudience) {
+    node.watched = event.watched;
+    event.watched = std::any_of(nodes_.all().begin(), nodes_.all().end(),
+                                [](const auto& other) { return other.second->watched; });
+    if (std::exchange(watched_, event.watched) == event.watched) return;
+  }
+  Emit(std::move(event));
+}
+
+void ClusterStore::OnAnswerOf(int slot, bool marked) {
+  if (marked) grace_.history().NoteAnswer(slot);
+  nodes_.route(slot).sought_since = BootTime();
+}
+
+bool ClusterStore::OnSlotOpened(const NodeStore& store, int slot, const std::string& marker,
+                                absl::Duration grace, const std::string& why) {
+  ClusterNode* const node = nodes_.Find(store);
+  return node != nullptr && grace_.OnSlotOpened(*node, slot, marker, grace, why);
+}
+
+void ClusterStore::OnGrace(const NodeStore& store, absl::Duration remaining,
+                           const std::string& why) {
+  if (ClusterNode* const node = nodes_.Find(store)) grace_.Learn(*node, remaining, why);
+}
+
+void ClusterStore::OnHeard(const NodeStore& store, const HeardNews& heard) {
+  for (const auto& [key, node] : nodes_.all()) {
+    if (&node->store() != &store) node->store().HearFromElsewhere(heard);
+  }
+}
+
+uint64_t ClusterStore::OnShardLostData(const std::string& why) {
+  Emit({StoreEvent::Kind::kForgot, {}, {}, why});
+  return losses_;
+}
+
+void ClusterStore::Answer(uint64_t id, Result result) {
+  if (id >= kFirstRepeatId) {
+    return shards_.ForEach([&](ShardRegistry& shard) { shard.OnRepeated(id, result); });
+  }
+  if (listener_ != nullptr) listener_->OnStoreReply({id, std::move(result)});
+}
+
+void ClusterStore::Emit(StoreEvent event) {
+  if (event.kind == StoreEvent::Kind::kForgot) ++losses_;
+  if (listener_ != nullptr) listener_->OnStoreEvent(std::move(event));
 }
 
 }  // namespace holdfast::redis

@@ -76,6 +76,7 @@ void NodePast::Learn(const redisReply& reply, const Done& done) {
   // What is known can only be found to be too good, but for the first time.
   whole_since_ = losses_.empty() ? since : std::max(whole_since_, since);
   losses_ = losses;
+  unregistered_ = reply.element[met_row::kUnregistered]->integer != 0;
   max_lease_ = absl::Milliseconds(reply.element[met_row::kMaxLease]->integer);
   done(absl::OkStatus());
 }

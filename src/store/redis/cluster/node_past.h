@@ -49,6 +49,9 @@ class NodePast {
   absl::Duration max_lease() const { return max_lease_; }
   // Reads only that value, which costs less than MeetAgain.
   void ReadMaxLease(int slot, std::function<void()> done);
+  // Whether the record was read on this server, and shows no daemon of a release without shard
+  // registries.
+  bool all_daemons_register() const { return !losses_.empty() && !unregistered_; }
   bool was_replica() const { return promoted_; }
 
  private:
@@ -62,6 +65,7 @@ class NodePast {
   std::string run_id_;
   std::string incarnation_;
   bool promoted_ = false;
+  bool unregistered_ = false;
   std::string losses_;  // empty: not known
   BootTime whole_since_;
   uint32_t lives_ = 0;

@@ -19,6 +19,8 @@ constexpr int kTicksPerMeeting = 10;
 constexpr size_t kSlotsAtOnce = 64;
 constexpr absl::Duration kBetweenSlots = absl::Milliseconds(10);
 
+constexpr char kNotRegistered[] =
+    "a replica or another daemon of the key's shard does not know this daemon yet";
 constexpr char kMoves[] = "the key's hash slot is being moved to another server of the cluster";
 
 bool IsList(const Command& command) {
@@ -36,16 +38,20 @@ std::string MillisOr(const std::optional<absl::Duration>& span) {
 
 }  // namespace
 
-NodeStore::NodeStore(RedisStoreOptions options, RedisUrl url, uv_loop_t* loop, Cluster* cluster)
-    : RedisStore(std::move(options), std::move(url), loop),
-      cluster_(*cluster),
-      past_(&connection_, scripts_, layout_, options_.random, clock_),
+NodeStore::NodeStore(const RedisStoreOptions& options, const RedisUrl& url, uv_loop_t* loop,
+                     Cluster* cluster)
+    : cluster_(*cluster),
+      clock_(*options.clock),
+      max_lease_(options.max_lease),
+      node_(options, ConnectionOptions(options, url), loop, this),
+      connection_(node_.connection()),
+      responder_(node_.responder()),
+      layout_(node_.layout()),
+      scripts_(node_.scripts()),
+      past_(&connection_, scripts_, layout_, options.random, clock_),
       gate_(layout_, loop, clock_, this),
       tick_timer_(loop, [this] { OnTick(); }),
-      open_timer_(loop, [this] { OpenMore(); }) {
-  opening_.set_meet(
-      [this](const ServerInfo& server, const Opening::Done& done) { Meet(server, done); });
-}
+      open_timer_(loop, [this] { OpenMore(); }) {}
 
 // Here, because what the connection's end calls is this object's.
 NodeStore::~NodeStore() { Stop(); }
@@ -53,28 +59,36 @@ NodeStore::~NodeStore() { Stop(); }
 void NodeStore::Stop() {
   tick_timer_.Stop();
   open_timer_.Stop();
-  RedisStore::Stop();
+  node_.Stop();
   gate_.Clear();
 }
 
-void NodeStore::Meet(const ServerInfo& server, const Opening::Done& done) {
+void NodeStore::Open(const std::function<void()>& done) {
   connection_.Call({"SCRIPT", "LOAD", scripts_.open_slot_text()}, [this](const redisReply* reply) {
     open_slot_sha_ = reply == nullptr || IsError(reply) ? "" : std::string(TextOf(reply));
   });
-  past_.Meet(server, cluster_.AnySlotOf(*this), [this, done](const absl::Status& met) {
-    if (!met.ok()) return done(met);
+  const auto on_met = [this, done](const absl::Status& met) {
+    if (!met.ok()) return connection_.Break(std::string(met.message()));
     ReportMaxLease();
     tick_timer_.Start(kAskEvery);
-    Opening::Outcome outcome;
-    outcome.marker = past_.incarnation();
-    outcome.why = "each hash slot has a grace of its own";
-    done(std::move(outcome));
-  });
+    if (!node_.handshake().MarkInUse()) node_.server_clock().Reset();
+    node_.SetUp();
+    done();
+  };
+  past_.Meet(node_.handshake().server(), cluster_.AnySlotOf(*this), on_met);
 }
 
 void NodeStore::ReportMaxLease() {
-  NoteMaxLease(past_.max_lease());
+  WarnOfGreaterMaxLease(max_lease_, past_.max_lease(),
+                        std::exchange(greatest_max_lease_, past_.max_lease()), node_.log());
   cluster_.OnMaxLease(past_.max_lease());
+}
+
+void NodeStore::RefreshPast() {
+  const int slot = cluster_.AnySlotOf(*this);
+  if (!node_.up() || slot == kNoSlot) return;
+  past_.MeetAgain(slot, [](const absl::Status&) {});
+  connection_.Flush();
 }
 
 void NodeStore::OnTick() {
@@ -86,26 +100,33 @@ void NodeStore::OnTick() {
     if (!past_.IsSame(server)) connection_.Break("the server has been made a replica");
   });
   const int slot = cluster_.AnySlotOf(*this);
-  if (asked && ++ticks_ % kTicksPerMeeting == 0 && slot != kNoSlot) {
-    past_.MeetAgain(slot, [](const absl::Status&) {});
-  }
+  if (asked && ++ticks_ % kTicksPerMeeting == 0) RefreshPast();
   if (asked && slot != kNoSlot) past_.ReadMaxLease(slot, [this] { ReportMaxLease(); });
   connection_.Flush();
 }
 
-void NodeStore::OnDisconnected(const std::string& why) {
+void NodeStore::OnDown(bool /*was_up*/) {
   tick_timer_.Stop();
   open_timer_.Stop();
   to_open_.clear();
-  for (std::unique_ptr<Command>& command : gate_.Clear()) OnLost(std::move(command), false);
-  RedisStore::OnDisconnected(why);
+  for (std::unique_ptr<Command>& command : gate_.Clear()) node_.OnLost(std::move(command), false);
 }
 
 // ---- Calls
 
+std::optional<Result> NodeStore::Refusal(const StoreRequest& request) {
+  if (registry_ == nullptr) return std::nullopt;
+  std::optional<Result> refusal = registry_->Refusal(request);
+  if (refusal.has_value() && std::holds_alternative<InGrace>(*refusal)) {
+    NoteGrace(std::get<InGrace>(*refusal).remaining, kNotRegistered);
+  }
+  return refusal;
+}
+
 void NodeStore::Send(std::unique_ptr<Command> command) {
   // Who watches is known by who listens (common_audience_in_cluster.lua).
-  if (command->script == Script::kWatch) return OnWatchSaid(*command, /*ever_since=*/true);
+  if (command->script == Script::kWatch)
+    return node_.feed().OnAnnounced(*command, /*uninterrupted=*/true);
   if (command->script == Script::kInspect) {
     command->slot = layout_.SlotOf(command->names[0]);
   } else if (command->slot == kNoSlot) {
@@ -120,10 +141,11 @@ void NodeStore::Send(std::unique_ptr<Command> command) {
 
 void NodeStore::Encode(const Command& command, absl::string_view head, absl::string_view script,
                        RespWriter* out) {
-  EncodeFor(command, gate_.MarkerOf(command.slot), gate_.LayoutOf(command.slot), head, script, out);
+  node_.EncodeWith(gate_.MarkerOf(command.slot), gate_.LayoutOf(command.slot), command, head,
+                   script, out);
 }
 
-Pipeline::Verdict NodeStore::OnAnswer(std::unique_ptr<Command> command, const redisReply& reply) {
+Pipeline::Verdict NodeStore::OnReply(std::unique_ptr<Command> command, const redisReply& reply) {
   if (IsError(&reply)) {
     const SlotTrouble trouble = ReadSlotTrouble(TextOf(&reply));
     if (trouble.kind != SlotTrouble::Kind::kNone) {
@@ -137,7 +159,7 @@ Pipeline::Verdict NodeStore::OnAnswer(std::unique_ptr<Command> command, const re
   }
   cluster_.OnAnswerOf(command->slot, /*marked=*/command->script != Script::kInspect);
   gate_.Done(command->slot);
-  return RedisStore::OnAnswer(std::move(command), reply);
+  return node_.Read(std::move(command), reply);
 }
 
 void NodeStore::NotCarriedOut(std::unique_ptr<Command> command, const SlotTrouble& trouble) {
@@ -166,12 +188,12 @@ void NodeStore::SkipSlot(std::unique_ptr<Command> command) {
   command->names.erase(command->names.begin(),
                        command->names.begin() + static_cast<std::ptrdiff_t>(skipped));
   if (!command->names.empty()) return Send(std::move(command));
-  Answer(command->requests[0].id, std::move(command->page));
+  responder_.Answer(command->requests[0].id, std::move(command->page));
 }
 
 void NodeStore::Refuse(const Command& command, const std::string& why) {
   for (const StoreRequest& request : command.requests) {
-    Answer(request.id, StoreFailure{StoreFailureKind::kRefused, false, why});
+    responder_.Answer(request.id, StoreFailure{StoreFailureKind::kRefused, false, why});
   }
 }
 
@@ -186,7 +208,7 @@ void NodeStore::HandOver(int slot, SlotGate::Commands commands) {
     }
     stands_there = stands_there || command->script == Script::kBeat;
     for (StoreRequest& request : command->requests) {
-      if (request.id == 0) {
+      if (request.id == kFeedRequestId) {
         looks.push_back(NameOf(request));
       } else {
         requests.push_back(std::move(request));
@@ -196,16 +218,14 @@ void NodeStore::HandOver(int slot, SlotGate::Commands commands) {
   cluster_.HandOver(slot, std::move(requests));
   for (const KeyName& name : looks) cluster_.LookFor(*this, name);
   if (!stands_there) return;
-  stands_until_.erase(slot);
-  cluster_.HandOverLines(slot, life_);
+  node_.heartbeat().Forget(slot);
+  cluster_.HandOverLines(slot, node_.heartbeat().daemon());
 }
 
 void NodeStore::TakeOverLines(int slot, const std::string& life) {
-  if (life_.empty()) life_ = life;
-  StandInLine(slot);
-  auto command = std::make_unique<Command>(Script::kBeat);
-  command->slot = slot;
-  Send(std::move(command));
+  node_.heartbeat().NoteDaemon(life);
+  node_.heartbeat().NoteWaiter(slot);
+  node_.heartbeat().Beat(slot);
 }
 
 void NodeStore::GiveUp(SlotGate::Commands commands, SlotGate::Why why) {
@@ -262,7 +282,7 @@ void NodeStore::OnMarker(int slot, const redisReply& reply) {
   std::string marker(TextOf(reply.element[opened_slot_row::kMarker]));
   const absl::Duration grace = absl::Milliseconds(reply.element[opened_slot_row::kGrace]->integer);
   const std::string why(TextOf(reply.element[opened_slot_row::kWhy]));
-  if (cluster_.OnSlotOpened(*this, slot, marker, grace, why)) RefuseUnacknowledged(why);
+  if (cluster_.OnSlotOpened(*this, slot, marker, grace, why)) RefuseUnconfirmed(why);
   gate_.Opened(slot, std::move(marker));
 }
 
@@ -302,7 +322,7 @@ void NodeStore::OnNotOpened(int slot, const redisReply& reply) {
 void NodeStore::RenewAlone(StoreRequest renewal, bool asked) {
   const RenewOp& op = std::get<RenewOp>(renewal.op);
   if (asked) connection_.Call({"ASKING"}, [](const redisReply*) {});
-  acknowledgements_.NoteWrite();
+  responder_.acknowledgements().NoteWrite();
   const std::string key = layout_.LockKey(op.hold.name);
   const std::string who = WhoOf(op.hold);
   const std::string lease =
@@ -312,31 +332,33 @@ void NodeStore::RenewAlone(StoreRequest renewal, bool asked) {
   static_assert(renew_alone_arg::kOwner == 1 && renew_alone_arg::kHoldId == 2 &&
                 renew_alone_arg::kWho == 3 && renew_alone_arg::kLease == 4);
   const uint64_t id = renewal.id;
-  const auto answer = [this, asked, renewal = std::move(renewal)](const redisReply* reply) {
-    OnRenewedAlone(renewal, asked, reply);
-  };
+  const auto answer = [this, asked, sent = clock_.Now(), renewal = std::move(renewal)](
+                          const redisReply* reply) { OnRenewedAlone(renewal, asked, sent, reply); };
   if (!connection_.Call({"EVAL", scripts_.renew_alone_text(), "1", key, owner, hold_id, who, lease},
                         answer)) {
-    AnswerUnreachable(id, false);
+    responder_.AnswerUnreachable(id, false);
   }
 }
 
-void NodeStore::OnRenewedAlone(StoreRequest renewal, bool asked, const redisReply* reply) {
-  if (reply == nullptr) return AnswerUnreachable(renewal.id, true);
+void NodeStore::OnRenewedAlone(StoreRequest renewal, bool asked, BootTime sent,
+                               const redisReply* reply) {
+  if (reply == nullptr) return responder_.AnswerUnreachable(renewal.id, true);
   const SlotTrouble trouble = ReadSlotTrouble(TextOf(reply));
   if (trouble.kind == SlotTrouble::Kind::kMoving && !asked) {
     return cluster_.RenewAt(trouble.to, std::move(renewal));
   }
   if (trouble.kind == SlotTrouble::Kind::kElsewhere) return SendBehindOthers(std::move(renewal));
   if (IsError(reply)) {
-    return Answer(renewal.id,
-                  StoreFailure{StoreFailureKind::kRefused, false,
-                               trouble.kind == SlotTrouble::Kind::kNone ? std::string(TextOf(reply))
-                                                                        : kMoves});
+    return responder_.Answer(renewal.id, StoreFailure{StoreFailureKind::kRefused, false,
+                                                      trouble.kind == SlotTrouble::Kind::kNone
+                                                          ? std::string(TextOf(reply))
+                                                          : kMoves});
   }
   const bool whole = reply->type == REDIS_REPLY_ARRAY && reply->elements == renewed_row::kCells;
-  Answer(renewal.id, whole ? DecodeRenewal(absl::MakeConstSpan(reply->element, reply->elements))
-                           : Result(Unexpected(*reply)));
+  Result result = whole ? DecodeRenewal(absl::MakeConstSpan(reply->element, reply->elements))
+                        : Result(Unexpected(*reply));
+  NoteChange(renewal, sent, result);
+  responder_.Answer(renewal.id, std::move(result));
 }
 
 // The move is over: it is a renewal like others again, for whoever has the slot.

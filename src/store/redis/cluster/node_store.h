@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The store of one server, as one of a cluster's: what it does is what RedisStore does, with a
-// marker for each hash slot, and for those slots only that the server has. The others' requests it
-// gives back to the cluster.
+// One primary of a cluster: a Node with a marker for each hash slot that the server has. Requests
+// for other slots go back to the cluster.
 #pragma once
 
 #include <deque>
@@ -12,13 +11,14 @@
 #include <vector>
 
 #include "src/store/redis/cluster/node_past.h"
+#include "src/store/redis/cluster/shard_registry.h"
 #include "src/store/redis/cluster/slot_gate.h"
 #include "src/store/redis/cluster/slot_map.h"
-#include "src/store/redis/node/redis_store_impl.h"
+#include "src/store/redis/node/node.h"
 
 namespace holdfast::redis {
 
-class NodeStore final : public RedisStore, private SlotGate::Host {
+class NodeStore final : private Node::Host, private SlotGate::Host {
  public:
   // What a slot's grace depends on beside the server itself (scripts/open_slot.lua).
   struct SlotPast {
@@ -44,6 +44,9 @@ class NodeStore final : public RedisStore, private SlotGate::Host {
     virtual void OnAnswerOf(int slot, bool marked) = 0;
     // The server says where the slot is. HandOver() follows.
     virtual void OnElsewhere(int slot, const RedisAddress& address) = 0;
+    // One of the node's slots grants nothing for so long.
+    virtual void OnGrace(const NodeStore& node, absl::Duration remaining,
+                         const std::string& why) = 0;
     // The map of the slots may be wrong.
     virtual void OnDoubt() = 0;
     // A node reports the greatest --max-lease among the daemons.
@@ -61,10 +64,25 @@ class NodeStore final : public RedisStore, private SlotGate::Host {
   };
 
   // `url` is of the server, and has its id. `cluster` outlives it.
-  NodeStore(RedisStoreOptions options, RedisUrl url, uv_loop_t* loop, Cluster* cluster);
+  NodeStore(const RedisStoreOptions& options, const RedisUrl& url, uv_loop_t* loop,
+            Cluster* cluster);
   ~NodeStore() override;
 
-  void Stop() override;
+  // As in Store.
+  absl::Status Start(StoreListener* listener) { return node_.Start(listener); }
+  void Submit(StoreRequest request) { node_.Submit(std::move(request)); }
+  void Flush() { node_.Flush(); }
+  const std::string& Describe() const { return node_.Describe(); }
+  void Stop();
+
+  // The registry of the shard that the server leads or last led; null if there is none.
+  void set_registry(ShardRegistry* registry) { registry_ = registry; }
+  ShardRegistry* registry() const { return registry_; }
+  void set_grace_until(BootTime until) { node_.encoder().set_grace_until(until); }
+  // See Node.
+  void RefuseUnconfirmed(const std::string& why) { node_.RefuseUnconfirmed(why); }
+  // Reads the server's record now instead of with the next periodic call.
+  void RefreshPast();
 
   // The slot is another's. The cluster's HandOver() follows, maybe at once.
   void Leave(int slot) { gate_.Leave(slot); }
@@ -78,29 +96,36 @@ class NodeStore final : public RedisStore, private SlotGate::Host {
 
   // Waiters of this daemon stand in lines of the slot, which has come from another server.
   void TakeOverLines(int slot, const std::string& life);
-  void OnLookedFor(Result result) { Answer(0, std::move(result)); }
-  using RedisStore::HearFromElsewhere;
+  void OnLookedFor(Result result) { responder_.Answer(kFeedRequestId, std::move(result)); }
+  void HearFromElsewhere(const HeardNews& heard) { node_.feed().OnHeardElsewhere(heard); }
 
   const NodePast& past() const { return past_; }
 
  private:
+  void Open(const std::function<void()>& done) override;
+  void OnDown(bool was_up) override;
+  std::optional<Result> Refusal(const StoreRequest& request) override;
   void Send(std::unique_ptr<Command> command) override;
   void Encode(const Command& command, absl::string_view head, absl::string_view script,
               RespWriter* out) override;
-  Pipeline::Verdict OnAnswer(std::unique_ptr<Command> command, const redisReply& reply) override;
-  void OnDisconnected(const std::string& why) override;
+  Pipeline::Verdict OnReply(std::unique_ptr<Command> command, const redisReply& reply) override;
+  void NoteGrace(absl::Duration remaining, const std::string& why) override {
+    cluster_.OnGrace(*this, remaining, why);
+  }
+  void NoteChange(const StoreRequest& request, BootTime sent, const Result& result) override {
+    if (registry_ != nullptr) registry_->NoteChange(request, sent, result);
+  }
   void OnHeard(const HeardNews& heard) override { cluster_.OnHeard(*this, heard); }
 
-  void Carry(std::unique_ptr<Command> command) override { RedisStore::Send(std::move(command)); }
+  void Carry(std::unique_ptr<Command> command) override { node_.Transmit(std::move(command)); }
   void OpenSlot(int slot) override;
   void HandOver(int slot, SlotGate::Commands commands) override;
   void GiveUp(SlotGate::Commands commands, SlotGate::Why why) override;
 
-  void Meet(const ServerInfo& server, const Opening::Done& done);
   void OnMarker(int slot, const redisReply& reply);
   void OnNotOpened(int slot, const redisReply& reply);
   void NotCarriedOut(std::unique_ptr<Command> command, const SlotTrouble& trouble);
-  void OnRenewedAlone(StoreRequest renewal, bool asked, const redisReply* reply);
+  void OnRenewedAlone(StoreRequest renewal, bool asked, BootTime sent, const redisReply* reply);
   void SendBehindOthers(StoreRequest renewal);
   // Of a listing: what is on the move is not shown.
   void SkipSlot(std::unique_ptr<Command> command);
@@ -110,6 +135,17 @@ class NodeStore final : public RedisStore, private SlotGate::Host {
   void OpenMore();
 
   Cluster& cluster_;
+  const Clock& clock_;
+  const absl::Duration max_lease_;
+  Node node_;
+  // Parts of node_.
+  Connection& connection_;
+  Responder& responder_;
+  const KeyLayout& layout_;
+  const ScriptSet& scripts_;
+
+  ShardRegistry* registry_ = nullptr;
+  absl::Duration greatest_max_lease_;
   NodePast past_;
   SlotGate gate_;
   UvTimer tick_timer_;

@@ -1,23 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What is settled with a server before it is used: who it is (a replica is
-// refused), that nothing of the connection before is still carried out, that it
-// knows our scripts, and what its data's marker says about grace.
+// Compares the data's marker with the server behind a connection, and opens a grace period if they
+// differ (scripts/open.lua).
 #pragma once
 
-#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <string>
-#include <utility>
 
 #include "absl/status/statusor.h"
 #include "src/base/clock.h"
-#include "src/store/redis/failover/clock_watch.h"
+#include "src/store/redis/failover/handshake.h"
+#include "src/store/redis/failover/server_clock.h"
 #include "src/store/redis/failover/standing.h"
 #include "src/store/redis/net/connection.h"
-#include "src/store/redis/net/log.h"
-#include "src/store/redis/net/server_info.h"
 #include "src/store/redis/protocol/key_layout.h"
 #include "src/store/redis/scripting/script_set.h"
 
@@ -38,67 +34,40 @@ class Opening {
     BootTime sent;
   };
   // A failure's message says why the server cannot be used; the caller breaks the connection.
-  using Done = std::function<void(absl::StatusOr<Outcome>)>;
-  // For a node of a cluster, whose data has a marker for each slot: called with who the server is
-  // in place of a look at the one marker. It is to answer as Done.
-  using Meet = std::function<void(const ServerInfo& server, const Done& done)>;
-  void set_meet(Meet meet) { meet_ = std::move(meet); }
+  using Done = std::function<void(absl::StatusOr<Outcome>, const redisReply&)>;
 
   // Everything outlives the Opening. `no_grace` holds for the first success only. `life`: this one
   // of the daemon; `server_clock`: as the server before had it.
-  Opening(Connection* connection, const KeyLayout& layout, ScriptSet* scripts, bool no_grace,
-          std::function<uint64_t()> random, const Clock& clock, const std::string& life,
-          const ClockWatch& server_clock, LogFunction log);
+  Opening(Connection* connection, Handshake* handshake, const KeyLayout& layout,
+          const ScriptSet& scripts, bool no_grace, const Clock& clock, const std::string& life,
+          const ServerClock& server_clock);
 
-  // On a new connection. `done` is not called when the connection breaks.
-  void Begin(const Done& done);
-
-  // On the same connection, after a script met data of another incarnation.
-  void Again(const Done& done);
+  // After a handshake. `token` is the greatest fencing token seen: no later one will be smaller,
+  // whatever this server knows. `done` is not called when the connection breaks.
+  void Open(int64_t token, const Done& done);
 
   // A connection that was in use is over. What was granted on it may be held for a lease from now
   // on, and the next server may be another one.
   void NoteLeft() { left_at_ = clock_.Now(); }
-  // Was granted: no later one will be smaller, whatever the next server knows.
-  void NoteToken(int64_t token) { token_ = std::max(token_, token); }
-  int64_t token() const { return token_; }
-  // Of the server in use; empty if it hides it.
-  const std::string& run_id() const { return old_run_id_; }
   // The greatest --max-lease among the daemons, as the store last reported it. If the store loses
   // its data, the grace period lasts at least that long.
   void NoteMaxLease(absl::Duration greatest) { max_lease_ = greatest; }
 
  private:
-  void AskWho(const std::function<void()>& then);
-  void Prepare(const Done& done);
-  void Open(const Done& done);
-  void Judge(const redisReply& reply, BootTime sent, const Done& done);
-  // It is in use from now on. Answers whether the one before was the same.
-  bool NoteUsed();
+  absl::StatusOr<Outcome> Judge(const redisReply& reply, BootTime sent);
 
   Connection* const connection_;
+  Handshake& handshake_;
   const KeyLayout& layout_;
-  ScriptSet* const scripts_;
-  const std::function<uint64_t()> random_;
+  const ScriptSet& scripts_;
   const Clock& clock_;
   const std::string& life_;
-  const ClockWatch& server_clock_;
-  const LogFunction log_;
+  const ServerClock& server_clock_;
   bool no_grace_;
-  Meet meet_;
 
-  // Behind a DNS name or a proxy, the former primary listed the server under this address.
-  std::string own_address_;
-  ServerInfo server_;
-  std::string refused_;  // why it does not let us ask or load scripts; "": it does
-  std::string incarnation_;
-  int64_t client_id_ = 0;      // of this connection; 0: unknown
-  int64_t old_client_id_ = 0;  // of the last connection that was used, at run `old_run_id_`
-  std::string old_run_id_;
   std::string before_;  // the incarnation of the last success,
   std::string marker_;  // and its marker
   BootTime left_at_;
-  int64_t token_ = 0;
   absl::Duration max_lease_;
 };
 

@@ -230,11 +230,20 @@ enum Cell : size_t {
   kWholeFor = 1,  // ms in which the server has lost no data
   kLosses,        // how often before, as text
   kMaxLease,      // ms: the greatest among the daemons
+  kUnregistered,  // a daemon of a release without shard registries may be running
   kCells
 };
-inline constexpr absl::string_view kShape = "ntst";
+inline constexpr absl::string_view kShape = "ntstb";
 }  // namespace met_row
+namespace shard_row {  // of check_shard.lua
+enum Cell : size_t { kNow = 1, kComplete, kCells };
+inline constexpr absl::string_view kShape = "ntb";
+}  // namespace shard_row
 
+// The reason that open_slot.lua gives for a slot that has lost its keys while no server lost any.
+inline constexpr absl::string_view kWhyMarkerGone = "its marker is gone";
+
+static_assert(shard_row::kShape.size() == shard_row::kCells);
 static_assert(met_row::kShape.size() == met_row::kCells);
 static_assert(new_incarnation_row::kShape.size() == new_incarnation_row::kCells);
 static_assert(fresh_row::kShape.size() == fresh_row::kCells);

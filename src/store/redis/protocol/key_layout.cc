@@ -54,6 +54,13 @@ KeyLayout KeyLayout::OfSlot(int slot) const {
   return layout;
 }
 
+KeyLayout KeyLayout::OfShard(int anchor) const {
+  KeyLayout layout = OfSlot(anchor);
+  layout.state_key_ =
+      absl::StrCat(prefix_, prefix_.empty() ? beside::kShardBare : beside::kShard, layout.tag_);
+  return layout;
+}
+
 int KeyLayout::SlotOf(const KeyName& name) const {
   return node_.empty() ? kNoSlot : redis::SlotOf(LockKey(name));
 }
@@ -132,13 +139,11 @@ std::string KeyLayout::NodeKey() const {
 }
 
 std::string KeyLayout::DaemonsKey() const {
-  return prefix_.empty() ? std::string(beside::kDaemonsBare)
-                         : absl::StrCat(prefix_, beside::kDaemons);
+  return absl::StrCat(prefix_, prefix_.empty() ? beside::kDaemonsBare : beside::kDaemons, tag_);
 }
 
 std::string KeyLayout::ReplicasKey() const {
-  return prefix_.empty() ? std::string(beside::kReplicasBare)
-                         : absl::StrCat(prefix_, beside::kReplicas);
+  return absl::StrCat(prefix_, prefix_.empty() ? beside::kReplicasBare : beside::kReplicas, tag_);
 }
 
 std::string KeyLayout::ScanPattern(absl::string_view ns, absl::string_view key_prefix) const {

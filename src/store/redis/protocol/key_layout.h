@@ -35,7 +35,9 @@
 // tag (hash_slot.h) after its mark: #state{abc}, #alive{abc}, #line:{abc}<namespace>:<key>. So it
 // moves with the locks, which keep their plain names. #node{abc} is a hash about the server itself
 // (node_field), in the first slot that it has. #forced@<node> and #watch@<node> are channels of one
-// node, whose scripts publish there; cluster/ has more.
+// node, whose scripts publish there; cluster/ has more. #shard{abc} (state_field and shard_field),
+// #daemons{abc} and #replicas{abc} are the failover registry of a shard, in its anchor slot
+// (cluster/shard_set.h); all three expire.
 //
 // Times are ms since 1970 by the server's clock. A hash with one field that does not begin with '#'
 // and a whole number in it, and no #h, is the lock of a program that uses the layout directly.
@@ -69,6 +71,8 @@ inline constexpr absl::string_view kReplicas = "#replicas";
 inline constexpr absl::string_view kReplicasBare = "#holdfast:replicas";
 inline constexpr absl::string_view kNode = "#node";
 inline constexpr absl::string_view kNodeBare = "#holdfast:node";
+inline constexpr absl::string_view kShard = "#shard";
+inline constexpr absl::string_view kShardBare = "#holdfast:shard";
 inline constexpr absl::string_view kEnds = "#ends:";
 inline constexpr absl::string_view kLine = "#line:";
 inline constexpr absl::string_view kFree = "#free:";
@@ -167,7 +171,17 @@ inline constexpr absl::string_view kSince = "since";    // nothing was lost sinc
 inline constexpr absl::string_view kLosses = "losses";  // before
 // Until when state_field::kMaxLease in this record is in force, unless a daemon confirms it.
 inline constexpr absl::string_view kMaxLeaseUntil = "max_lease_until";
+// Until when a daemon of a release without shard registries may be running. Such a release is
+// recognized because it writes kSince without a leading zero.
+inline constexpr absl::string_view kUnregisteredUntil = "unregistered_until";
 }  // namespace node_field
+namespace shard_field {
+inline constexpr absl::string_view kSlots = "slots";  // a digest of the shard's slots
+// Until then the registry proves nothing, because slots have moved or were flushed.
+inline constexpr absl::string_view kStableAt = "stable_at";
+inline constexpr absl::string_view kLosses = "losses";       // as in node_field
+inline constexpr absl::string_view kLossesOf = "losses_of";  // the incarnation that had them
+}  // namespace shard_field
 
 // While a script changes a lock that ends sooner, it ends that much later.
 inline constexpr absl::Duration kLeastExpiry = absl::Seconds(1);
@@ -179,6 +193,8 @@ class KeyLayout {
 
   // The same for what is there for each slot of a cluster: the state, and who lives.
   KeyLayout OfSlot(int slot) const;
+  // The state and registry of the shard whose anchor is this slot.
+  KeyLayout OfShard(int anchor) const;
   // kNoSlot where there are none.
   int SlotOf(const KeyName& name) const;
   // Puts those together that one script call may be about. Answers how many that are at the front.

@@ -95,6 +95,9 @@ enum Place : size_t {
   kEnd
 };
 }
+namespace shard_arg {  // of check_shard.lua
+enum Place : size_t { kSlots = call_arg::kNext, kTrusted, kEnd };
+}
 namespace look_arg {
 enum Place : size_t {
   kMaxHolders = 1,  // of a key, in the answer

@@ -18,5 +18,12 @@ inline absl::Duration PauseAfter(absl::Duration max_lease) {
 // By how much the clocks of servers may differ, and theirs from the daemon's while a server is
 // down.
 inline constexpr absl::Duration kClockSkew = absl::Seconds(1);
+// How long a cluster's failovers take the full grace period after a daemon of a release without
+// shard registries was last seen. Its --max-lease is not known.
+inline constexpr absl::Duration kUnregisteredFor = absl::Minutes(10);
+// Estimates of a grace period's end that differ by less are the same one.
+inline constexpr absl::Duration kGraceTolerance = absl::Milliseconds(50);
+// How long a new connection waits for the replicas to have its registry entry before it is used.
+inline constexpr absl::Duration kReplicaWait = absl::Milliseconds(300);
 
 }  // namespace holdfast::redis

@@ -45,7 +45,7 @@ void AppendWithParts(absl::string_view source, const WordTexts& words, bool in_c
 
 }  // namespace
 
-void ScriptSet::Build(const ServerInfo& server) {
+void ScriptSet::Build(const ServerInfo& server, Scope scope) {
   const bool flags = server.major_version >= 7;
   const bool wide = server.word_bits >= 64;
   knows_greater_ = server.major_version >= 7;
@@ -66,6 +66,13 @@ void ScriptSet::Build(const ServerInfo& server) {
   const auto set = [&](Script script, std::string_view source, absl::string_view shebang) {
     entries_.at(static_cast<size_t>(script)) = {assemble(source, shebang), ""};
   };
+  set(Script::kRegistry, scripts::kRegistry, full);
+  open_ = assemble(scripts::kOpen, full);
+  end_grace_ = assemble(scripts::kEndGrace, full);
+  if (scope == Scope::kRegistry) {
+    check_shard_ = assemble(scripts::kCheckShard, full);
+    return;
+  }
   set(Script::kApply, scripts::kApply, "");
   set(Script::kGive, scripts::kApply, full);
   set(Script::kRenew, scripts::kRenew, full);
@@ -73,9 +80,6 @@ void ScriptSet::Build(const ServerInfo& server) {
   set(Script::kForce, scripts::kForce, full);
   set(Script::kBeat, scripts::kBeat, full);
   set(Script::kWatch, scripts::kWatch, full);
-  set(Script::kRegistry, scripts::kRegistry, full);
-  open_ = assemble(scripts::kOpen, full);
-  end_grace_ = assemble(scripts::kEndGrace, full);
   if (node_.empty()) return;
   open_slot_ = assemble(scripts::kOpenSlot, full);
   meet_ = assemble(scripts::kMeet, full);

@@ -36,7 +36,9 @@ class ScriptSet {
 
   // Builds the texts for a server of that version: from 7 on a script says what it needs (renewing,
   // releasing and looking work when Redis is full). The digests are forgotten.
-  void Build(const ServerInfo& server);
+  // A shard's registry needs only the scripts of the failover protocol.
+  enum class Scope { kAll, kRegistry };
+  void Build(const ServerInfo& server, Scope scope = Scope::kAll);
 
   absl::string_view text(Script script) const { return At(script).text; }
   // The server's answer to SCRIPT LOAD.
@@ -51,9 +53,10 @@ class ScriptSet {
   // Runs once per connection and is sent as text.
   const std::string& open_text() const { return open_; }
   const std::string& end_grace_text() const { return end_grace_; }
-  // In a cluster, for each slot and for the server.
+  // In a cluster: for each slot, for the server, and for the shard.
   const std::string& open_slot_text() const { return open_slot_; }
   const std::string& meet_text() const { return meet_; }
+  const std::string& check_shard_text() const { return check_shard_; }
   // For one lock whose slot is being moved.
   const std::string& renew_alone_text() const { return renew_alone_; }
 
@@ -75,6 +78,7 @@ class ScriptSet {
   std::string end_grace_;
   std::string open_slot_;
   std::string meet_;
+  std::string check_shard_;
   std::string renew_alone_;
 };
 

@@ -3,11 +3,13 @@
 -- for each other here, since a server does not tell when it was promoted.
 -- KEYS: the server's own record, in a slot that it has
 -- ARGV: MARKER (of the server, without an opening), MEET_KNOWN_FOR, MEET_LOSSES, MEET_PROMOTED
--- Answers ANSWER_DONE, that in ms, its losses, the greatest max lease among the daemons.
+-- Answers ANSWER_DONE, that in ms, its losses, the greatest max lease among the daemons, whether a daemon of a release
+-- without shard registries may be running.
 -- #include common_losses
 local time, lost = redis.call('TIME'), losses()
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
-local was = redis.call('HMGET', KEYS[STATE], STATE_INCARNATION, NODE_SINCE, NODE_LOSSES, STATE_MAX_LEASE, NODE_MAX_LEASE_UNTIL)
+local was = redis.call('HMGET', KEYS[STATE], STATE_INCARNATION, NODE_SINCE, NODE_LOSSES, STATE_MAX_LEASE, NODE_MAX_LEASE_UNTIL,
+  NODE_UNREGISTERED_UNTIL)
 local since = now
 -- Without replicas a server forgets its promotion after a while; its run id, in front, stays.
 if was[3] == lost and (was[1] == ARGV[MARKER] or string.match(was[1], '^[^:]*') == ARGV[MARKER]) then
@@ -20,11 +22,17 @@ else
     since = math.min(since, now - math.max(0, (tonumber(uptime) or 0) - 1) * 1000)
   end
 end
-redis.call('HSET', KEYS[STATE], STATE_INCARNATION, ARGV[MARKER], NODE_SINCE, string.format(INT, since), NODE_LOSSES, lost)
+-- Such a release rewrites NODE_SINCE every 10 s, and drops the leading zero.
+local unregistered_until = tonumber(was[6] or 0) or 0
+if was[2] and string.sub(was[2], 1, 1) ~= '0' then
+  unregistered_until = now + math.max(UNREGISTERED_FOR, 2 * MAX_LEASE)
+  redis.call('HSET', KEYS[STATE], NODE_UNREGISTERED_UNTIL, string.format(INT, unregistered_until))
+end
+redis.call('HSET', KEYS[STATE], STATE_INCARNATION, ARGV[MARKER], NODE_SINCE, '0' .. string.format(INT, since), NODE_LOSSES, lost)
 -- A daemon's value outlasts its next calls, which come every 10 s, and the leases that it grants until then.
 local greatest = (tonumber(was[5] or 0) or 0) > now and tonumber(was[4] or 0) or 0
 if MAX_LEASE >= greatest then
   greatest = MAX_LEASE
   redis.call('HSET', KEYS[STATE], STATE_MAX_LEASE, MAX_LEASE, NODE_MAX_LEASE_UNTIL, string.format(INT, now + 30000 + MAX_LEASE))
 end
-return {ANSWER_DONE, math.max(0, now - since), lost, greatest}
+return {ANSWER_DONE, math.max(0, now - since), lost, greatest, unregistered_until > now and 1 or 0}

@@ -28,7 +28,7 @@ if st[2] ~= inc then
   grace = math.max(grace, now + span - ARGV[st[2] and SLOT_WHOLE_FOR or SLOT_NODE_WHOLE_FOR])
   why = st[2] and 'it comes from another server' or 'its server may have lost data'
   if not st[2] and ARGV[SLOT_SEEN] ~= '' and tonumber(ARGV[SLOT_SEEN]) < tonumber(ARGV[SLOT_NODE_WHOLE_FOR]) then
-    grace, why = now + span, 'its marker is gone' -- and nobody knows when: it came here without its keys
+    grace, why = now + span, WHY_MARKER_GONE -- and nobody knows when: it came here without its keys
   end
 end
 if ARGV[SLOT_LEFT] ~= '' and now + span - ARGV[SLOT_LEFT] > grace then

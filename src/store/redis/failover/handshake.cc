@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "src/store/redis/failover/handshake.h"
+
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "src/store/redis/net/unreachable.h"
+
+namespace holdfast::redis {
+namespace {
+
+bool IsDenied(const redisReply* reply) {
+  return IsError(reply) && absl::StartsWith(TextOf(reply), "NOPERM");
+}
+
+}  // namespace
+
+Handshake::Handshake(Connection* connection, ScriptSet* scripts, ScriptSet::Scope scope,
+                     std::function<uint64_t()> random, LogFunction log)
+    : connection_(*connection),
+      scripts_(*scripts),
+      scope_(scope),
+      random_(std::move(random)),
+      log_(std::move(log)) {}
+
+void Handshake::Begin(const Done& done) {
+  client_id_ = 0;
+  incarnation_.clear();
+  own_address_.clear();
+  connection_.Call({"CLIENT", "INFO"}, [this](const redisReply* reply) {
+    own_address_ = ParseOwnAddress(TextOf(reply));
+  });
+  Identify([this, done] {
+    connection_.Call({"CLIENT", "ID"}, [this, done](const redisReply* reply) {
+      if (reply == nullptr) return;
+      if (reply->type == REDIS_REPLY_INTEGER) client_id_ = reply->integer;
+      if (IsError(reply)) log_(LogLevel::kWarn, absl::StrCat("redis: CLIENT ID: ", TextOf(reply)));
+      ClosePrevious();
+      connection_.Call({"CLIENT", "SETNAME", "holdfast"}, [](const redisReply*) {});
+      LoadScripts(done);
+    });
+  });
+}
+
+void Handshake::Repeat(const Done& done) {
+  Identify([this, done] { Finish(done); });
+}
+
+bool Handshake::MarkInUse() {
+  used_client_id_ = client_id_;
+  return std::exchange(used_run_id_, server_.run_id) == server_.run_id;
+}
+
+std::string Handshake::Addresses() const {
+  const RedisUrl& dialed = connection_.server();
+  return absl::StrCat(dialed.host, ":", dialed.port, " ", own_address_);
+}
+
+void Handshake::Identify(const Done& then) {
+  server_ = ServerInfo();
+  refusal_.clear();
+  connection_.Call({"INFO", "server"}, [this](const redisReply* reply) {
+    if (reply != nullptr && !IsError(reply)) ParseInfo(TextOf(reply), &server_);
+  });
+  connection_.Call({"INFO", "replication"}, [this, then](const redisReply* reply) {
+    if (reply == nullptr) return;
+    if (IsError(reply)) {
+      refusal_ = WhyUnfit("INFO", TextOf(reply));
+    } else {
+      ParseInfo(TextOf(reply), &server_);
+    }
+    then();
+  });
+}
+
+// Commands that the server has not read yet die with their connection. Client ids are unique only
+// within one server process.
+void Handshake::ClosePrevious() {
+  if (used_client_id_ == 0 || used_run_id_ != server_.run_id) return;
+  connection_.Call({"CLIENT", "KILL", "ID", absl::StrCat(used_client_id_)},
+                   [this](const redisReply* reply) {
+                     if (!IsDenied(reply)) return;
+                     log_(LogLevel::kWarn, absl::StrCat("redis: CLIENT KILL: ", TextOf(reply)));
+                   });
+}
+
+void Handshake::LoadScripts(const Done& done) {
+  scripts_.Build(server_, scope_);
+  if (scope_ == ScriptSet::Scope::kRegistry) return Finish(done);
+  for (const Script script : kAllScripts) {
+    const auto on_loaded = [this, script, done](const redisReply* reply) {
+      if (reply == nullptr) return;
+      if (IsError(reply)) {
+        log_(LogLevel::kError, absl::StrCat("redis: SCRIPT LOAD: ", TextOf(reply)));
+      }
+      if (IsDenied(reply)) refusal_ = WhyUnfit("SCRIPT LOAD", TextOf(reply));
+      scripts_.set_sha(script, TextOf(reply));
+      if (script == kAllScripts.back()) Finish(done);
+    };
+    connection_.Call({"SCRIPT", "LOAD", scripts_.text(script)}, on_loaded);
+  }
+}
+
+void Handshake::Finish(const Done& done) {
+  if (!refusal_.empty()) return connection_.Break(refusal_);
+  if (server_.role == "slave") return connection_.Break(WhyNotPrimary());
+  if (server_.role != kPrimaryRole) {
+    return connection_.Break(
+        absl::StrCat("the server does not say that it is a primary: ", server_.role));
+  }
+  if (!server_.run_id.empty()) {
+    incarnation_ = server_.Incarnation();
+  } else if (incarnation_.empty()) {
+    incarnation_ = absl::StrFormat("hidden:%016x%016x", random_(), random_());
+  }
+  done();
+}
+
+}  // namespace holdfast::redis

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The first exchange on a connection: it identifies the server and refuses a replica, closes the
+// previous connection at the server, and loads the scripts.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "src/store/redis/net/connection.h"
+#include "src/store/redis/net/log.h"
+#include "src/store/redis/net/server_info.h"
+#include "src/store/redis/scripting/script_set.h"
+
+namespace holdfast::redis {
+
+class Handshake {
+ public:
+  // Called if the server is a usable primary. Otherwise the connection is broken with the reason.
+  using Done = std::function<void()>;
+
+  // `connection` and `scripts` outlive it. The scripts of Scope::kRegistry are not loaded: the caller
+  // sends them as text.
+  Handshake(Connection* connection, ScriptSet* scripts, ScriptSet::Scope scope,
+            std::function<uint64_t()> random, LogFunction log);
+
+  // On a new connection.
+  void Begin(const Done& done);
+  // On the same connection, after a script met data of another incarnation.
+  void Repeat(const Done& done);
+
+  // The connection will carry writes, so the next one must close it first. Returns whether the
+  // previous such connection went to the same server process.
+  bool MarkInUse();
+
+  const ServerInfo& server() const { return server_; }
+  // Random for each connection if the server hides its run id.
+  const std::string& incarnation() const { return incarnation_; }
+  // The addresses under which a former primary may have listed this server, separated by a space.
+  std::string Addresses() const;
+
+ private:
+  void Identify(const Done& then);
+  void ClosePrevious();
+  void LoadScripts(const Done& done);
+  void Finish(const Done& done);
+
+  Connection& connection_;
+  ScriptSet& scripts_;
+  const ScriptSet::Scope scope_;
+  const std::function<uint64_t()> random_;
+  const LogFunction log_;
+
+  ServerInfo server_;
+  std::string own_address_;
+  std::string incarnation_;
+  std::string refusal_;         // why the server denied a command; empty if it did not
+  int64_t client_id_ = 0;       // 0: unknown
+  int64_t used_client_id_ = 0;  // of the last connection in use, which went to `used_run_id_`
+  std::string used_run_id_;
+};
+
+}  // namespace holdfast::redis

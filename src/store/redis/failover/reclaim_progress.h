@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Tracks what this daemon must restore after data loss before it may report "reclaimed": the
+// engine's holds, and the recent changes that no engine repeats.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <vector>
+
+#include "src/base/clock.h"
+#include "src/base/store_types.h"
+#include "src/store/redis/failover/recent_changes.h"
+#include "src/store/redis/protocol/codec.h"
+
+namespace holdfast::redis {
+
+// Requests with this id or a greater one are repeats that the store itself has made.
+inline constexpr uint64_t kFirstRepeatId = uint64_t{15} << 60;
+
+class ReclaimProgress {
+ public:
+  // `last_id` is the last repeat id in use, shared by all users of one request path.
+  explicit ReclaimProgress(uint64_t* last_id) : last_id_(*last_id) {}
+
+  // Starts over. Returns the requests that repeat `recent`.
+  std::vector<StoreRequest> Begin(RecentChanges::ToRepeat recent);
+  // Ignores ids of other instances and of earlier losses. Returns whether it was the last repeat.
+  bool OnRepeated(uint64_t id, const Result& result);
+  // The engine has restored its holds, if `current`, except for some that end by `others_end`.
+  void OnEngineDone(bool current, BootTime others_end);
+  // The releases to repeat when the grace period is over: meanwhile another daemon may have
+  // restored a hold that it granted, without knowing of its release.
+  std::vector<StoreRequest> TakeReleases();
+
+  // When the last lease ends that could not be restored; nullopt while work remains.
+  std::optional<BootTime> CompleteAt() const;
+
+ private:
+  uint64_t& last_id_;
+  uint64_t first_id_ = 0;
+  std::vector<BootTime> relied_until_;  // for each repeat, by id - first_id_
+  size_t pending_ = 0;
+  std::vector<ReleaseOp> releases_;
+  bool engine_done_ = false;
+  BootTime others_end_;
+};
+
+}  // namespace holdfast::redis

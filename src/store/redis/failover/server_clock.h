@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The server's wall clock as its responses show it. Jumps are logged.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <utility>
+
+#include "src/base/clock.h"
+#include "src/store/redis/failover/clock_watch.h"
+#include "src/store/redis/net/log.h"
+
+namespace holdfast::redis {
+
+class ServerClock {
+ public:
+  ServerClock(const Clock& clock, LogFunction log) : clock_(clock), log_(std::move(log)) {}
+
+  // A call that was sent at `sent` has just returned this time, in ms since 1970. 0 is ignored.
+  void Observe(int64_t server_ms, BootTime sent);
+  // The estimate for this moment; nullopt before the first observation.
+  std::optional<int64_t> Now() const { return watch_.Expect(clock_.Now()); }
+  // Another server responds from now on.
+  void Reset() { watch_.Reset(); }
+
+ private:
+  const Clock& clock_;
+  const LogFunction log_;
+  ClockWatch watch_;
+};
+
+}  // namespace holdfast::redis

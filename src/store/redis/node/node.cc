@@ -1,0 +1,298 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "src/store/redis/node/node.h"
+
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "src/store/redis/protocol/request_name.h"
+
+namespace holdfast::redis {
+namespace {
+
+constexpr size_t kWorkOfForce = 64;  // see Batcher
+
+StoreFailure Invalid(std::string why) { return {StoreFailureKind::kOther, false, std::move(why)}; }
+
+}  // namespace
+
+Connection::Options ConnectionOptions(const RedisStoreOptions& options, const RedisUrl& url) {
+  Connection::Options out;
+  out.url = url;
+  out.connect_timeout = options.connect_timeout;
+  out.reply_timeout = options.reply_timeout;
+  out.random = options.random;
+  return out;
+}
+
+LogFunction LogOf(const RedisStoreOptions& options, const RedisUrl& url) {
+  std::string prefix =
+      absl::StrCat("redis store ", url.Describe(), options.daemon_id.empty() ? "" : " daemon ",
+                   options.daemon_id, ": ");
+  return [log = options.log, prefix = std::move(prefix)](LogLevel level, absl::string_view text) {
+    if (log) log(level, absl::StrCat(prefix, text));
+  };
+}
+
+Node::Node(const RedisStoreOptions& options, const Connection::Options& server, uv_loop_t* loop,
+           Host* host)
+    : host_(*host),
+      max_lease_(options.max_lease),
+      needs_wait_(options.acked_replicas > 0),
+      description_(server.url.Describe()),
+      log_(LogOf(options, server.url)),
+      layout_(options.prefix, server.url.db, server.url.node),
+      scripts_(options.max_lease, server.url.db, server.url.node, options.prefix.empty()),
+      connection_(server, loop, *options.clock, this),
+      handshake_(&connection_, &scripts_, ScriptSet::Scope::kAll, options.random, log_),
+      server_clock_(*options.clock, log_),
+      pipeline_(&connection_, &scripts_, layout_, *options.clock, this),
+      responder_(options.acked_replicas, &connection_, *options.clock, log_, this),
+      batcher_(&connection_, pipeline_, layout_,
+               [this](std::unique_ptr<Command> command) { host_.Send(std::move(command)); }),
+      heartbeat_(&connection_, &batcher_, loop, *options.clock),
+      encoder_(scripts_, server_clock_, *options.clock, heartbeat_.daemon()),
+      reader_(&connection_, &batcher_, &encoder_, &responder_, &server_clock_, this),
+      inspector_(&connection_, layout_, &batcher_, &responder_),
+      feed_(&connection_, layout_, &batcher_, &inspector_, &responder_, loop, *options.clock,
+            [this](const HeardNews& heard) { host_.OnHeard(heard); }),
+      notifications_(&feed_, &responder_),
+      subscriber_(server, loop, *options.clock, layout_, log_, &notifications_) {
+  responder_.set_unreachable_reason(absl::StrCat("no connection to ", description_));
+}
+
+absl::Status Node::Start(StoreListener* listener) {
+  responder_.set_listener(listener);
+  return connection_.Start();
+}
+
+void Node::Stop() {
+  responder_.set_listener(nullptr);
+  up_ = false;
+  heartbeat_.Stop();
+  feed_.End();
+  subscriber_.Stop();
+  connection_.Stop();
+  pipeline_.Reset();
+  batcher_.Clear();
+  queue_.clear();
+}
+
+// ---- The connection
+
+void Node::OnConnected() {
+  if (needs_wait_) {
+    connection_.Call({"WAIT", "0", "1"}, [this](const redisReply* reply) {
+      if (!IsError(reply)) return;
+      connection_.Break(absl::StrCat(
+          "the server does not say what its replicas have, which --replication=acked:N needs "
+          "(async does without it, and without its promise): WAIT: ",
+          TextOf(reply)));
+    });
+  }
+  handshake_.Begin([this] { host_.Open([] {}); });
+}
+
+void Node::AskWho() {
+  handshake_.Repeat([this] {
+    host_.Open([this] {
+      if (up_) pipeline_.Resume();
+    });
+  });
+}
+
+void Node::SetUp() {
+  if (!std::exchange(up_, true)) {
+    why_down_.clear();
+    responder_.set_unreachable_reason(absl::StrCat("no connection to ", description_));
+    connection_.Healthy();
+    heartbeat_.set_up(true);
+    subscriber_.set_sharded(scripts_.sharded());
+    if (responder_.has_granted()) subscriber_.SubscribeForced();
+    StoreEvent up{StoreEvent::Kind::kUp, {}, {}, description_};
+    up.server_id = handshake_.server().run_id;
+    responder_.Emit(std::move(up));
+  }
+  feed_.ReportGaps();
+}
+
+void Node::OnDisconnected(const std::string& why) {
+  const bool was_up = std::exchange(up_, false);
+  const bool reported = !was_up && why == why_down_;
+  why_down_ = why;
+  responder_.set_unreachable_reason(why);
+  heartbeat_.set_up(false);
+  host_.OnDown(was_up);
+  responder_.acknowledgements().Fail({StoreFailureKind::kUnreachable, true, why});
+  pipeline_.Reset();
+  encoder_.sessionless_records().Clear();
+  subscriber_.Clear();
+  feed_.OnDisconnected();
+  Flush();
+  if (reported) return;
+  log_(LogLevel::kWarn, absl::StrCat("down: ", why));
+  responder_.Emit({StoreEvent::Kind::kDown, {}, {}, why});
+}
+
+void Node::RefuseUnconfirmed(const std::string& why) {
+  responder_.acknowledgements().Fail({StoreFailureKind::kRefused, true, why});
+}
+
+// ---- Requests
+
+void Node::Flush() {
+  std::swap(queue_, flushing_);
+  batcher_.BeginIteration(flushing_.size());
+  for (StoreRequest& request : flushing_) {
+    if (const auto* reclaimed = std::get_if<ReclaimedOp>(&request.op)) {
+      host_.OnReclaimed(*reclaimed);
+    } else if (!up_) {
+      if (HasAnswer(request)) responder_.AnswerUnreachable(request.id, false);
+      if (std::holds_alternative<TellOp>(request.op)) feed_.NoteUnpublished();
+    } else if (std::string why = layout_.Refusal(NameOf(request));
+               !why.empty() && !NameOf(request).ns.empty()) {
+      if (HasAnswer(request)) responder_.Answer(request.id, Invalid(std::move(why)));
+    } else if (batcher_.MustWait(request)) {
+      batcher_.backlog().Add(std::move(request));
+    } else {
+      Dispatch(std::move(request));
+    }
+  }
+  flushing_.clear();
+  DrainBacklog();
+  batcher_.EndIteration();
+  if (!up_) return;
+  responder_.acknowledgements().Ask();
+  connection_.Flush();
+  subscriber_.Flush();
+}
+
+void Node::DrainBacklog() {
+  while (!batcher_.backlog().empty() && (!up_ || batcher_.HasRoom())) {
+    for (StoreRequest& request : batcher_.backlog().Next()) {
+      if (up_) {
+        Dispatch(std::move(request));
+      } else {
+        responder_.AnswerUnreachable(request.id, false);
+      }
+    }
+  }
+}
+
+void Node::SendNow(std::vector<StoreRequest> requests) {
+  if (!up_ || requests.empty()) return;
+  for (StoreRequest& request : requests) Dispatch(std::move(request));
+  batcher_.SendBatch();
+  connection_.Flush();
+}
+
+void Node::Dispatch(StoreRequest&& request) {
+  const uint64_t id = request.id;
+  if (std::optional<Result> refusal = host_.Refusal(request)) {
+    responder_.Answer(id, *std::move(refusal));
+  } else if (std::holds_alternative<AcquireOp>(request.op)) {
+    DispatchAcquire(std::move(request));
+  } else if (IsApplied(request)) {
+    batcher_.Add(Script::kApply, std::move(request));
+  } else if (std::holds_alternative<RenewOp>(request.op)) {
+    batcher_.Add(Script::kRenew, std::move(request));
+  } else if (std::holds_alternative<ForceOp>(request.op)) {
+    auto command = std::make_unique<Command>(Script::kForce);
+    command->work = kWorkOfForce;
+    command->requests.push_back(std::move(request));
+    batcher_.Send(std::move(command));
+  } else if (std::holds_alternative<InspectOp>(request.op)) {
+    inspector_.Inspect(std::move(request));
+  } else if (std::holds_alternative<ListOp>(request.op)) {
+    inspector_.List(std::move(request));
+  } else if (const auto* subscribe = std::get_if<SubscribeOp>(&request.op)) {
+    subscriber_.Subscribe(id, subscribe->name);
+  } else if (const auto* unsubscribe = std::get_if<UnsubscribeOp>(&request.op)) {
+    subscriber_.Unsubscribe(unsubscribe->name);
+  } else if (std::holds_alternative<WatchOp>(request.op)) {
+    feed_.Begin(std::move(request));
+    subscriber_.SubscribeNews(id);
+  } else if (std::holds_alternative<UnwatchOp>(request.op) && feed_.watching()) {
+    feed_.End();
+    subscriber_.UnsubscribeNews();
+  } else if (const auto* tell = std::get_if<TellOp>(&request.op)) {
+    feed_.Publish(tell->news);
+  }
+}
+
+void Node::DispatchAcquire(StoreRequest&& request) {
+  const auto& op = std::get<AcquireOp>(request.op);
+  if (!IsKnown(op.mode)) return responder_.Answer(request.id, Invalid("there is no such mode"));
+  if (op.lease > max_lease_) {
+    return responder_.Answer(
+        request.id, Invalid("the lease is longer than the longest that this store allows"));
+  }
+  heartbeat_.NoteDaemon(op.place.daemon);
+  if (op.enters) heartbeat_.NoteWaiter(layout_.SlotOf(op.hold.name));
+  batcher_.Add(Script::kApply, std::move(request));
+}
+
+void Node::EncodeWith(const std::string& marker, const KeyLayout& layout, const Command& command,
+                      absl::string_view head, absl::string_view script, RespWriter* out) {
+  if (command.script != Script::kInspect) responder_.acknowledgements().NoteWrite();
+  encoder_.Encode(command, marker, layout, head, script, out);
+}
+
+// ---- Responses
+
+Pipeline::Verdict Node::OnAnswer(std::unique_ptr<Command> command, const redisReply& reply) {
+  const ToldTogether together(responder_.listener());
+  return host_.OnReply(std::move(command), reply);
+}
+
+Pipeline::Verdict Node::Read(std::unique_ptr<Command> command, const redisReply& reply) {
+  if (IsError(&reply)) {
+    reader_.OnError(*command, reply);
+    return {};
+  }
+  switch (command->script) {
+    case Script::kApply:
+    case Script::kGive:
+      return reader_.OnApplied(std::move(command), reply);
+    case Script::kRenew:
+      return reader_.OnRenewed(std::move(command), reply);
+    case Script::kForce:
+      return reader_.OnForced(std::move(command), reply);
+    case Script::kInspect:
+      inspector_.OnReply(std::move(command), reply);
+      break;
+    case Script::kBeat:  // not repeated: the next one comes soon
+      return {nullptr, reader_.MetNewIncarnation(DecodeOutcome(reply, 1))};
+    case Script::kWatch:
+      if (const Outcome outcome = DecodeOutcome(reply, 1); reader_.MetNewIncarnation(outcome)) {
+        return {std::move(command), true};
+      } else if (outcome.kind == Outcome::Kind::kDone) {
+        feed_.OnAnnounced(*command, SaysYes(*outcome.rows[0]));
+      } else if (!command->requests.empty()) {
+        responder_.Answer(command->requests[0].id, Unexpected(reply));
+      }
+      break;
+    case Script::kRegistry:  // the host's
+      break;
+  }
+  return {};
+}
+
+void Node::OnLost(std::unique_ptr<Command> command, bool maybe_applied) {
+  const bool writes = command->script != Script::kInspect;
+  for (const StoreRequest& request : command->requests) {
+    responder_.AnswerUnreachable(request.id, maybe_applied && writes);
+  }
+}
+
+bool Node::OnInternalResult(uint64_t id, const Result& result) {
+  if (id != kFeedRequestId) return host_.OnRepeated(id, result);
+  feed_.OnRead(result);
+  return true;
+}
+
+void Node::NoteMissedEvents() {
+  feed_.NoteUnpublished();
+  feed_.ReportGaps();
+}
+
+}  // namespace holdfast::redis

@@ -1,0 +1,154 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Carries store requests to one Redis primary and their results back. It connects the parts that
+// every topology needs. Markers and grace periods differ, and belong to its Host: RedisStore for a
+// standalone primary, NodeStore in a cluster.
+//
+// Everything happens on the loop's thread.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "src/store/redis/failover/handshake.h"
+#include "src/store/redis/node/options.h"
+#include "src/store/redis/requests/queue_heartbeat.h"
+#include "src/store/redis/requests/reply_reader.h"
+#include "src/store/redis/watch/notifications.h"
+
+namespace holdfast::redis {
+
+// The connection settings and the log of a store, for the server at `url`.
+Connection::Options ConnectionOptions(const RedisStoreOptions& options, const RedisUrl& url);
+LogFunction LogOf(const RedisStoreOptions& options, const RedisUrl& url);
+
+class Node final : private Connection::Owner,
+                   private Pipeline::Host,
+                   private Responder::Owner,
+                   private ReplyReader::Host {
+ public:
+  class Host {
+   public:
+    virtual ~Host() = default;
+    // A handshake has found a primary. Calls SetUp() or breaks the connection, now or later, and
+    // calls `done` once the server has responded.
+    virtual void Open(const std::function<void()>& done) = 0;
+    // The connection has ended. Calls that the host still keeps go to Node::OnLost().
+    virtual void OnDown(bool was_up) = 0;
+
+    // The result of a request that must not be sent now, or nullopt.
+    virtual std::optional<Result> Refusal(const StoreRequest& request) = 0;
+    // The three stages of a script call. They end in Node::Transmit(), EncodeWith() and Read().
+    virtual void Send(std::unique_ptr<Command> command) = 0;
+    virtual void Encode(const Command& command, absl::string_view head, absl::string_view script,
+                        RespWriter* out) = 0;
+    virtual Pipeline::Verdict OnReply(std::unique_ptr<Command> command,
+                                      const redisReply& reply) = 0;
+
+    // As in ReplyReader::Host.
+    virtual void NoteGrace(absl::Duration remaining, const std::string& why) = 0;
+    virtual void NoteChange(const StoreRequest& request, BootTime sent, const Result& result) = 0;
+    virtual void OnReclaimed(const ReclaimedOp& /*op*/) {}
+    // The result of a repeat (kFirstRepeatId). Returns false to pass it to the listener.
+    virtual bool OnRepeated(uint64_t /*id*/, const Result& /*result*/) { return false; }
+    // See WatchFeed::Tap.
+    virtual void OnHeard(const HeardNews& /*heard*/) {}
+  };
+
+  // `host` outlives it, and calls Stop() before its own destruction.
+  Node(const RedisStoreOptions& options, const Connection::Options& server, uv_loop_t* loop,
+       Host* host);
+
+  // As in Store.
+  absl::Status Start(StoreListener* listener);
+  void Submit(StoreRequest request) { queue_.push_back(std::move(request)); }
+  void Flush();
+  void Stop();
+  const std::string& Describe() const { return description_; }
+
+  // ---- For the host
+  // Requests may be sent from now on. Emits kUp unless the node was up.
+  void SetUp();
+  bool up() const { return up_; }
+  // Sends requests at once, past the backlog.
+  void SendNow(std::vector<StoreRequest> requests);
+  void Transmit(std::unique_ptr<Command> command) { pipeline_.Send(std::move(command)); }
+  void EncodeWith(const std::string& marker, const KeyLayout& layout, const Command& command,
+                  absl::string_view head, absl::string_view script, RespWriter* out);
+  Pipeline::Verdict Read(std::unique_ptr<Command> command, const redisReply& reply);
+  void OnLost(std::unique_ptr<Command> command, bool maybe_applied) override;
+  // Refuses the grants and renewals that still wait for confirmation.
+  void RefuseUnconfirmed(const std::string& why);
+
+  const LogFunction& log() const { return log_; }
+  const KeyLayout& layout() const { return layout_; }
+  const ScriptSet& scripts() const { return scripts_; }
+  Connection& connection() { return connection_; }
+  Handshake& handshake() { return handshake_; }
+  ServerClock& server_clock() { return server_clock_; }
+  Responder& responder() { return responder_; }
+  Batcher& batcher() { return batcher_; }
+  QueueHeartbeat& heartbeat() { return heartbeat_; }
+  CallEncoder& encoder() { return encoder_; }
+  WatchFeed& feed() { return feed_; }
+
+ private:
+  void Dispatch(StoreRequest&& request);
+  void DispatchAcquire(StoreRequest&& request);
+  void DrainBacklog();
+
+  void OnConnected() override;
+  void OnDisconnected(const std::string& why) override;
+
+  void Encode(const Command& command, absl::string_view head, absl::string_view script,
+              RespWriter* out) override {
+    host_.Encode(command, head, script, out);
+  }
+  Pipeline::Verdict OnAnswer(std::unique_ptr<Command> command, const redisReply& reply) override;
+  void AskWho() override;
+  void GiveUp(const std::string& why) override { connection_.Break(why); }
+
+  bool OnInternalResult(uint64_t id, const Result& result) override;
+  // From then on an operator may force-release one of this daemon's locks.
+  void OnFirstGrant() override { subscriber_.SubscribeForced(); }
+
+  void NoteGrace(absl::Duration remaining, const std::string& why) override {
+    host_.NoteGrace(remaining, why);
+  }
+  void NoteChange(const StoreRequest& request, BootTime sent, const Result& result) override {
+    host_.NoteChange(request, sent, result);
+  }
+  void NoteAudience(bool watched) override { feed_.NoteAudience(watched); }
+  void NoteMissedEvents() override;
+
+  Host& host_;
+  const absl::Duration max_lease_;
+  const bool needs_wait_;  // --replication=acked:N
+  const std::string description_;
+  const LogFunction log_;
+  const KeyLayout layout_;
+  ScriptSet scripts_;
+  Connection connection_;
+  Handshake handshake_;
+  ServerClock server_clock_;
+  Pipeline pipeline_;
+  Responder responder_;
+  Batcher batcher_;
+  QueueHeartbeat heartbeat_;
+  CallEncoder encoder_;
+  ReplyReader reader_;
+  Inspector inspector_;
+  WatchFeed feed_;
+  Notifications notifications_;
+  Subscriber subscriber_;
+
+  bool up_ = false;
+  std::string why_down_;
+  std::vector<StoreRequest> queue_;
+  std::vector<StoreRequest> flushing_;  // kept for its capacity
+};
+
+}  // namespace holdfast::redis

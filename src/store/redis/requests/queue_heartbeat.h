@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Sends heartbeats while this daemon has entries in wait queues. Other daemons skip the entries of
+// a daemon without them.
+#pragma once
+
+#include <string>
+
+#include "absl/container/flat_hash_map.h"
+#include "src/store/redis/requests/batcher.h"
+#include "src/store/uv_timer.h"
+
+namespace holdfast::redis {
+
+class QueueHeartbeat {
+ public:
+  // `connection` and `batcher` outlive it.
+  QueueHeartbeat(Connection* connection, Batcher* batcher, uv_loop_t* loop, const Clock& clock)
+      : connection_(*connection),
+        batcher_(*batcher),
+        clock_(clock),
+        timer_(loop, [this] { OnTimer(); }) {}
+
+  // The name of this daemon in wait queues. The first one that is not empty stays.
+  void NoteDaemon(absl::string_view daemon) {
+    if (daemon_.empty()) daemon_ = std::string(daemon);
+  }
+  const std::string& daemon() const { return daemon_; }
+
+  // A waiter has entered a queue in this hash slot, or kNoSlot outside a cluster.
+  void NoteWaiter(int slot);
+  void Forget(int slot) { needed_until_.erase(slot); }
+  // Sends one heartbeat without waiting for the timer.
+  void Beat(int slot);
+
+  // Nothing is sent while the server is down.
+  void set_up(bool up) { up_ = up; }
+  void Stop() { timer_.Stop(); }
+
+ private:
+  void OnTimer();
+
+  Connection& connection_;
+  Batcher& batcher_;
+  const Clock& clock_;
+  UvTimer timer_;
+  std::string daemon_;
+  bool up_ = false;
+  absl::flat_hash_map<int, BootTime> needed_until_;  // by slot
+};
+
+}  // namespace holdfast::redis

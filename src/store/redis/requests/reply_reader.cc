@@ -1,0 +1,170 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "src/store/redis/requests/reply_reader.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "src/base/limits.h"
+#include "src/store/redis/failover/recovery.h"
+
+namespace holdfast::redis {
+namespace {
+
+// The failure, if the request was refused because this is no longer the server to ask.
+const StoreFailure* WrongServer(const Result& result) {
+  const auto* failure = std::get_if<StoreFailure>(&result);
+  return failure != nullptr && failure->kind == StoreFailureKind::kUnreachable ? failure : nullptr;
+}
+
+bool IsOutOfMemory(const Result& result) {
+  const auto* failure = std::get_if<StoreFailure>(&result);
+  return failure != nullptr && failure->kind == StoreFailureKind::kOutOfMemory;
+}
+
+}  // namespace
+
+bool ReplyReader::MetNewIncarnation(const Outcome& outcome) {
+  if (outcome.kind != Outcome::Kind::kNewIncarnation) return false;
+  host_.NoteGrace(outcome.grace, kDataIsAnother);
+  return true;
+}
+
+void ReplyReader::OnError(const Command& command, const redisReply& reply) {
+  const std::string message(TextOf(&reply));
+  // A request's own error is a row of the response. An error of a known kind precedes all of them.
+  const bool unknown = KindOfError(message) == ErrorKind::kOther && !SaysSoBeforeAll(message);
+  const StoreFailure failure = Refusal(message, unknown && command.script != Script::kInspect);
+  for (const StoreRequest& request : command.requests) responder_.Answer(request.id, failure);
+  if (failure.maybe_applied) host_.NoteMissedEvents();
+  if (failure.kind == StoreFailureKind::kUnreachable) connection_.Break(failure.message);
+}
+
+// Nothing is granted in a grace period, so acquires have their result. The rest is sent again.
+Pipeline::Verdict ReplyReader::RetryAfterNewIncarnation(std::unique_ptr<Command> command,
+                                                        absl::Duration grace) {
+  std::erase_if(command->requests, [&](const StoreRequest& request) {
+    const auto* acquire = std::get_if<AcquireOp>(&request.op);
+    const bool refused =
+        acquire != nullptr && !acquire->reclaim.has_value() && grace > absl::ZeroDuration();
+    if (refused) responder_.Answer(request.id, InGrace{grace});
+    return refused;
+  });
+  if (command->requests.empty()) return {nullptr, true};
+  return {std::move(command), true};
+}
+
+Pipeline::Verdict ReplyReader::OnApplied(std::unique_ptr<Command> command,
+                                         const redisReply& reply) {
+  std::vector<StoreRequest>& requests = command->requests;
+  const Outcome outcome = DecodeOutcome(reply, requests.size());
+  server_clock_.Observe(outcome.now_ms, command->sent);
+  if (outcome.kind == Outcome::Kind::kMalformed) {
+    for (const StoreRequest& request : requests) responder_.Answer(request.id, Unexpected(reply));
+    return {};
+  }
+  if (MetNewIncarnation(outcome)) {
+    return RetryAfterNewIncarnation(std::move(command), outcome.grace);
+  }
+  host_.NoteAudience(outcome.watched);
+  const bool as_predicted = outcome.alone != nullptr;
+  std::unique_ptr<Command> when_full;
+  std::string wrong_server;
+  for (size_t i = 0; i < requests.size(); ++i) {
+    const auto* acquire = std::get_if<AcquireOp>(&requests[i].op);
+    const redisReply& row = outcome.Row(i);
+    Result result = acquire != nullptr
+                        ? DecodeAcquire(row, *acquire, as_predicted ? command->token : 0)
+                        : DecodeRelease(row);
+    if (acquire == nullptr && command->script != Script::kGive && IsOutOfMemory(result)) {
+      if (when_full == nullptr) when_full = std::make_unique<Command>(Script::kGive);
+      when_full->requests.push_back(std::move(requests[i]));
+      continue;
+    }
+    if (const auto* grace = std::get_if<InGrace>(&result)) {
+      host_.NoteGrace(grace->remaining, "the store says so");
+    }
+    if (const StoreFailure* failure = WrongServer(result)) wrong_server = failure->message;
+    if (acquire != nullptr) batcher_.Learn(acquire->hold.name, result);
+    const auto* release = std::get_if<ReleaseOp>(&requests[i].op);
+    if (release != nullptr && release->hold.session.empty()) {
+      encoder_.sessionless_records().Forget(release->hold.hold_id);
+    }
+    host_.NoteChange(requests[i], command->sent, result);
+    if (auto* granted = std::get_if<Granted>(&result); granted != nullptr && acquire != nullptr) {
+      encoder_.NoteToken(granted->token);
+      // A bare number means that the key was free, so its record is known.
+      if (row.type == REDIS_REPLY_INTEGER) {
+        granted->note =
+            RecordOfGrant(*acquire, as_predicted ? command->granted : outcome.now_ms).Note();
+      }
+    }
+    responder_.Answer(requests[i].id, std::move(result));
+  }
+  if (when_full != nullptr) batcher_.Send(std::move(when_full));
+  if (!wrong_server.empty()) connection_.Break(wrong_server);
+  return {};
+}
+
+Pipeline::Verdict ReplyReader::OnRenewed(std::unique_ptr<Command> command,
+                                         const redisReply& reply) {
+  const size_t ops = command->requests.size();
+  const RenewOutcome outcome = DecodeRenewOutcome(reply, ops);
+  const int64_t now_ms = outcome.call.now_ms;
+  server_clock_.Observe(now_ms, command->sent);
+  if (MetNewIncarnation(outcome.call)) return {std::move(command), true};
+  const bool done = outcome.call.kind == Outcome::Kind::kDone;
+  if (done) host_.NoteAudience(outcome.call.watched);
+  std::string wrong_server;
+  for (size_t i = 0; i < ops; ++i) {
+    const auto& op = std::get<RenewOp>(command->requests[i].op);
+    Result result;
+    if (done && !outcome.renewals[i].empty()) {
+      result = DecodeRenewal(RowOfRenewal(outcome.renewals[i]));
+      const KnownRecord record = DecodeRecord(outcome.renewals[i], result, now_ms);
+      if (op.hold.session.empty()) {
+        encoder_.sessionless_records().Learn(op.hold.hold_id, record);
+      } else if (auto* renewed = std::get_if<Renewed>(&result)) {
+        renewed->note = record.Note();
+      }
+    } else if (const KnownRecord known = done ? encoder_.RecordOf(op) : KnownRecord();
+               known.granted != 0) {
+      result = RenewedAsKnown(op, outcome.from, now_ms, known);
+    } else {
+      result = Unexpected(reply);
+    }
+    if (const StoreFailure* failure = WrongServer(result)) wrong_server = failure->message;
+    host_.NoteChange(command->requests[i], command->sent, result);
+    if (op.agreed.has_value()) encoder_.NoteToken(op.agreed->token);
+    responder_.Answer(command->requests[i].id, std::move(result));
+  }
+  if (!wrong_server.empty()) connection_.Break(wrong_server);
+  return {};
+}
+
+// A key with many holds takes several calls.
+Pipeline::Verdict ReplyReader::OnForced(std::unique_ptr<Command> command, const redisReply& reply) {
+  if (MetNewIncarnation(DecodeOutcome(reply, 1))) return {std::move(command), true};
+  const uint64_t id = command->requests[0].id;
+  Result result = DecodeForce(reply, &command->after);
+  const auto* part = std::get_if<Forced>(&result);
+  if (part == nullptr) {
+    responder_.Answer(id, std::move(result));
+    return {};
+  }
+  Forced& whole = command->forced;
+  const size_t room = limits::kMaxHoldersInAnswer - whole.holders.size();
+  for (size_t i = 0; i < std::min(room, part->holders.size()); ++i) {
+    whole.holders.push_back(part->holders[i]);
+  }
+  whole.holds += part->holds;
+  whole.over_in = std::max(whole.over_in, part->over_in);
+  if (!command->after.empty() && whole.holds < limits::kMaxHoldsPerKey) {
+    batcher_.Send(std::move(command));
+  } else {
+    responder_.Answer(id, std::move(whole));
+  }
+  return {};
+}
+
+}  // namespace holdfast::redis

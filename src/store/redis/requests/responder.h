@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Passes one server's results and events to the store's listener. Grants and renewals wait here
+// until the server has confirmed them (Acknowledgements).
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <utility>
+
+#include "src/base/clock.h"
+#include "src/store/redis/failover/acknowledgements.h"
+#include "src/store/redis/net/log.h"
+#include "src/store/redis/protocol/codec.h"
+#include "src/store/store.h"
+
+namespace holdfast::redis {
+
+// The id of the watch feed's own reads.
+inline constexpr uint64_t kFeedRequestId = 0;
+
+class Responder {
+ public:
+  class Owner {
+   public:
+    virtual ~Owner() = default;
+    // The result of a request that the store made itself: kFeedRequestId, or kFirstRepeatId and
+    // above. Returns false to pass it to the listener all the same.
+    virtual bool OnInternalResult(uint64_t id, const Result& result) = 0;
+    virtual void OnFirstGrant() = 0;
+  };
+
+  Responder(size_t acked_replicas, Connection* connection, const Clock& clock, LogFunction log,
+            Owner* owner);
+
+  // Null: nothing is passed on.
+  void set_listener(StoreListener* listener) { listener_ = listener; }
+  StoreListener* listener() const { return listener_; }
+  // The message of AnswerUnreachable().
+  void set_unreachable_reason(std::string why) { unreachable_reason_ = std::move(why); }
+
+  void Answer(uint64_t id, Result&& result);
+  void AnswerUnreachable(uint64_t id, bool maybe_applied);
+  void Emit(StoreEvent event);
+
+  bool has_granted() const { return has_granted_; }
+  Acknowledgements& acknowledgements() { return acknowledgements_; }
+
+ private:
+  void Deliver(uint64_t id, Result&& result);
+  void LogRefusal(const StoreFailure& failure);
+
+  const Clock& clock_;
+  const LogFunction log_;
+  Owner& owner_;
+  Acknowledgements acknowledgements_;
+  StoreListener* listener_ = nullptr;
+  std::string unreachable_reason_;
+  BootTime refusal_logged_;
+  bool has_granted_ = false;
+};
+
+}  // namespace holdfast::redis

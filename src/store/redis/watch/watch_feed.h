@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The watch events of one server. Scripts publish them while the state says that somebody watches,
+// which the feed confirms every kWatchRefresh. Redis expires keys silently, so the feed also checks
+// each known hold at its deadline.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "src/store/redis/requests/inspector.h"
+#include "src/store/redis/watch/hold_ledger.h"
+#include "src/store/uv_timer.h"
+
+namespace holdfast::redis {
+
+class WatchFeed {
+ public:
+  // Sees each published event before the listener does.
+  using Tap = std::function<void(const HeardNews&)>;
+
+  // Everything outlives it.
+  WatchFeed(Connection* connection, const KeyLayout& layout, Batcher* batcher, Inspector* inspector,
+            Responder* responder, uv_loop_t* loop, const Clock& clock, Tap tap);
+
+  bool watching() const { return watching_; }
+
+  // ---- Starting a watch: Begin(), then OnSubscribed() or OnRefused(), then OnAnnounced().
+  void Begin(StoreRequest request);
+  // Returns false if the id is not that of a watch.
+  bool OnSubscribed(uint64_t request_id);
+  void OnRefused(uint64_t request_id) { starting_.erase(request_id); }
+  // A Script::kWatch call was carried out. `uninterrupted`: the previous one was still in force.
+  void OnAnnounced(const Command& command, bool uninterrupted);
+  // Repeats that somebody watches, if so.
+  void Announce();
+  // Ends all watches.
+  void End();
+  void OnDisconnected();
+
+  // ---- Receiving
+  void OnMessage(absl::string_view message);
+  void OnGap();
+  // Another node of the cluster has published this.
+  void OnHeardElsewhere(const HeardNews& heard);
+  // The result of a request with kFeedRequestId.
+  void OnRead(const Result& result);
+  // The known holds are void. They are read again when the grace period is over.
+  void OnDataLost();
+  void OnGraceOver();
+
+  // ---- Publishing
+  // Whether any daemon watches, as a script last reported.
+  void NoteAudience(bool watched);
+  void Publish(const KeyNews& news);
+  // An event could not be published. ReportGaps() notifies all watchers of that.
+  void NoteUnpublished() { unpublished_ = true; }
+  void ReportGaps();
+
+ private:
+  void OnRefreshTimer();
+  // Lists the holds that predate a watch, one listing after the other.
+  void Scan(const WatchOp& op);
+  void ContinueScan();
+  void ArmExpiryTimer();
+  void OnExpiryTimer();
+  void EmitNews(KeyNews news);
+  void PublishMessage(const std::string& message);
+
+  Connection& connection_;
+  const KeyLayout& layout_;
+  Batcher& batcher_;
+  Inspector& inspector_;
+  Responder& responder_;
+  const Clock& clock_;
+  const Tap tap_;
+  UvTimer refresh_timer_;
+  UvTimer expiry_timer_;
+  HoldLedger ledger_;
+
+  bool watching_ = false;
+  bool announced_ = false;
+  bool rescan_after_grace_ = false;
+  bool audience_ = false;
+  bool unpublished_ = false;
+  absl::flat_hash_map<uint64_t, StoreRequest> starting_;  // not subscribed yet
+  std::vector<WatchOp> watches_;
+  std::deque<ListOp> scans_;
+};
+
+}  // namespace holdfast::redis
