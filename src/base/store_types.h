@@ -365,7 +365,11 @@ struct ListPage {
   std::string next_cursor;  // empty: the listing is complete
 };
 
-struct Subscribed {};
+struct Subscribed {
+  // The store had kept the subscription since the key's last UnsubscribeOp, and has announced all
+  // releases since. There is no need to ask again.
+  bool continued = false;
+};
 
 // The store grants nothing for so long, because holds that it no longer knows
 // may still be valid. Renew and release work meanwhile.

@@ -180,14 +180,12 @@ TEST_F(GraceTest, WhatIsHeldIsRenewedAndReleasedInGraceButGrantedToNobody) {
 // An ordinary request that has a call for itself looks at nothing of the state but `calm`.
 TEST_F(GraceTest, AGraceThatOneDaemonOpensIsOneForOrdinaryRequestsOfAnother) {
   auto first = Up(NoGrace());
-  auto second = Up(Options());
   As<Granted>(first->Ask(Acquire(Hold("k1", "a"))));
   As<Granted>(first->Ask(Acquire(Hold("k2", "a"))));
   EXPECT_NE(Field("t:#state", "calm"), "");
   server_->Run({"HSET", "t:#state", "inc", "another:life"});
-  AcquireOp other = Acquire(Hold("k3", "b"));
-  other.note = "is no ordinary one";
-  As<InGrace>(second->Ask(other));
+  auto second = Up(Options());
+  As<InGrace>(second->Ask(Acquire(Hold("k3", "b"))));
   EXPECT_EQ(Field("t:#state", "calm"), "");
   As<InGrace>(first->Ask(Acquire(Hold("k4", "a"))));
 }

@@ -53,6 +53,8 @@ void Wakeups::OnSubscribed(LocalId id, const StoreReply& reply) {
     key->wakeups().mine().subscribed_on = 0;
     return agenda_.NoteChange(*key);
   }
+  const auto* subscribed = std::get_if<Subscribed>(&reply.result);
+  if (subscribed != nullptr && subscribed->continued) return;
   agenda_.NoteMayBeFree(*key);  // what was released before is not announced
 }
 

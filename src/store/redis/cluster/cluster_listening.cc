@@ -84,7 +84,7 @@ bool ClusterListening::OnReply(const StoreReply& reply) {
   switch (purpose.kind) {
     case Purpose::Kind::kSubscribe:
       // A server that is gone comes back, or another has the slot then.
-      host_.Answer(purpose.id, Subscribed{});
+      host_.Answer(purpose.id, done ? reply.result : Subscribed{});
       break;
     case Purpose::Kind::kSubscribeAgain:
       if (done && IsWaitedFor(purpose.name)) {

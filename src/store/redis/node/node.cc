@@ -205,7 +205,7 @@ void Node::Dispatch(StoreRequest&& request) {
   } else if (std::holds_alternative<ListOp>(request.op)) {
     inspector_.List(std::move(request));
   } else if (const auto* subscribe = std::get_if<SubscribeOp>(&request.op)) {
-    subscriber_.Subscribe(id, subscribe->name);
+    subscriber_.Subscribe(id, subscribe->name, heartbeat_.daemon());
   } else if (const auto* unsubscribe = std::get_if<UnsubscribeOp>(&request.op)) {
     subscriber_.Unsubscribe(unsubscribe->name);
   } else if (std::holds_alternative<WatchOp>(request.op)) {

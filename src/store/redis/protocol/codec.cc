@@ -38,6 +38,18 @@ bool IsShort(const AcquireOp& op, absl::string_view flags) {
   return known && op.min_hold <= op.lease && op.lease <= op.max_hold;
 }
 
+// Whether it may take one of the other short paths: to join a few readers or permits, or as an
+// exclusive waiter to enter its queue or claim the key.
+bool IsPlain(const AcquireOp& op) {
+  const bool special = op.refuse_reentry || op.only_reentry || op.vouched || op.replay_only ||
+                       op.untold || op.stays || op.reclaim.has_value() || op.op_id.empty() ||
+                       op.min_hold > absl::ZeroDuration() || op.waited > absl::ZeroDuration() ||
+                       op.release_delay > absl::ZeroDuration() || op.lease > op.max_hold;
+  if (special) return false;
+  if (RulesOf(op.mode).alone) return op.will_wait && op.enters;
+  return !op.others_wait && !op.leaves && !op.will_agree;
+}
+
 // Whether a call's only request needs nothing but that, where nobody has the key. (A min hold
 // counts from the grant, not from when that was asked for.)
 // `follows`: it does a release, and says anyway that others wait.
@@ -73,7 +85,9 @@ void EncodeAcquire(const AcquireOp& op, const Expected* expected, bool follows, 
       .Put(kWho, foreseen ? absl::StrCat("1\x1f", expected->now) : "", "\x1f",
            TimesOf(op, is_short), "\x1f", op.hold.epoch, "\x1f", op.hold.session)
       .Put(kOpId, op.op_id, "\x1f")
-      .Put(kShort, is_short ? lease : 0)
+      .Put(kShort, is_short      ? lease
+                   : IsPlain(op) ? -lease
+                                 : 0)
       .End(kEnds);
   if (foreseen) {
     InPlace(out, kEnds)

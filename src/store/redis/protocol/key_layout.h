@@ -18,7 +18,8 @@
 //   <prefix>#replicas                a hash: address and port of each replica that was lately
 //                                    listed, and when last (replicas_field has the others)
 //   <prefix>#free:<namespace>:<key>  the channel that tells of its release, while somebody waits:
-//                                    the daemon that the key is kept for, or nothing
+//                                    the daemon that the key is kept for, or nothing. With byte 31
+//                                    and a daemon's life appended, the same for that daemon alone
 //   <prefix>#forced                  the channel that tells the daemons of an operator who ended
 //                                    holds, or fixed their end: which (nothing: all), byte 31, and
 //                                    the lock's key

@@ -175,7 +175,8 @@ enum Place : size_t {
            // with a lease_mark, the lease is kShort's
   kOpId,   // so that a repetition is known; empty: it need not be. Of an acquire with a byte 31
   kShort,  // a number. Of an acquire: the lease in ms, where a key that nobody has is taken by
-           // writing just that down; else 0. Of a release: 1 where FollowsRelease() what comes next
+           // writing just that down; minus the lease for the other short paths (IsPlain); else
+           // 0. Of a release: 1 where FollowsRelease() what comes next
   // Of an ordinary acquire that has a call for itself: its grant as the daemon expects it. Then
   // kWho is the whole record. Else they are nil.
   kEnds,   // the lease

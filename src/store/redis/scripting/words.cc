@@ -212,6 +212,7 @@ absl::Span<const Word> SharedWords() {
       {"FLAG_UNTOLD", Letter(flag::kUntold), Side::kBoth},
       {"FLAG_WILL_AGREE", Letter(flag::kWillAgree), Side::kBoth},
       {"FLAG_GOES_TO_END", Letter(flag::kGoesToEnd), Side::kBoth},
+      {"FLAG_LEAVES", Letter(flag::kLeaves), Side::kBoth},
       {"FLAG_PLACE", Letter(flag::kPlace), Side::kBoth},
       {"SHORT_ENTER", LuaString(short_flags::kEnter), Side::kBoth},
       {"SHORT_WAIT_OTHERS", LuaString(short_flags::kWaitOthers), Side::kBoth},
@@ -306,6 +307,18 @@ WordTexts WordsOf(absl::Duration max_lease, int database, absl::string_view node
       // Without a min hold; of count 1, where its numbers end, and in the pieces that a renewal
       // puts together again.
       {"ONE_COUNT_PATTERN", R"('^1\31%d+()\31%d+()\31%d+()\0310\31')"},
+      {"NESTED_PATTERN", R"('^([1-9]%d*)\31(%d+)\31(%d+)\31(%d+)\0310\31(%d+\31.*)$')"},
+      // Of a reader or permit with count 1 and nothing kept back: granted, lease, and where its
+      // epoch begins. PLAIN_SHARED_REST bounds the length of the other numbers together.
+      {"PLAIN_SHARED_PATTERN",
+       R"('^m1\31(%d+)\31(%d+)\31%d+\0310\0310\31%d+\31()%d+\31[^\31]*\31.')"},
+      {"PLAIN_SHARED_REST", "36"},
+      // The most holds and fields that the short paths of such a key handle. More have an index.
+      {"PLAIN_HOLDS", "4"},
+      {"PLAIN_FIELDS", "18"},
+      {"PERMIT_MARK_PATTERN", absl::StrCat("'^", mode_mark::kPermit, "[1-9]%d?%d?%d?%d?$'")},
+      // Of op_value::kWho: its three times, the max hold, and epoch and session.
+      {"TIMES_OF_RECORD_PATTERN", R"('^(\31%d+\31(%d+)\31%d+)(\31.*)$')"},
       {"RENEWABLE_PATTERN", R"('^((%d+)\31(%d+)\31)(%d+)\31(%d+)(\0310\031.*)$')"},
   };
   for (const Word& word : SharedWords()) words[word.name] = word.text;

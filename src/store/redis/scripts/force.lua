@@ -5,7 +5,7 @@
 -- Answers ANSWER_FORCED, how many, ms until they are over (-1: never), holders, mode, after which hold to go on; or
 -- ANSWER_NO_LOCK, or ANSWER_NEW_INCARNATION, now, grace ms.
 local few = 24 -- fields of a lock that is read whole at once
-local call, format, match, sub = redis.call, string.format, string.match, string.sub
+-- #include common_aliases
 local state_key = KEYS[STATE]
 -- #include common_unmoved
 local time = call('TIME')
@@ -85,10 +85,12 @@ local function force_several(whole_hash)
 -- #include common_many_settle
 -- #include force_crowd
 -- #include force_many
-  if whole_hash then return force_many(whole_hash) end
-  if chosen ~= '' then return force_one_of_crowd() end
-  if not at_once then return not within and fix_some_of_crowd() end -- a daemon cuts one hold only
-  return not watched and end_crowd()
+  local request = {lock = lock, chosen = chosen, at_once = at_once, within = within, watched = watched,
+    is_meant = is_meant, part = part, fix_end = fix_end, answer = answer}
+  if whole_hash then return force_many(request, whole_hash) end
+  if chosen ~= '' then return force_one_of_crowd(request) end
+  if not at_once then return not within and fix_some_of_crowd(request) end -- a daemon cuts one hold only
+  return not watched and end_crowd(request)
 end
 
 local function force_one_owner(all)

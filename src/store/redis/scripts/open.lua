@@ -138,5 +138,7 @@ if others and MAX_LEASE > stored_span then
 end
 reclaimed = before == '' or reclaimed == opening
 -- #include common_registry
+local blind, listed = register({now = now, span = span, grace = grace, early = early, opening = opening, life = life,
+  reclaimed = reclaimed, dated = dated})
 return {ANSWER_DONE, math.max(0, grace - now), now, why, inc .. '/' .. opening, early and 1 or 0, up_to_date and 1 or 0,
   now - dated, blind, listed, span, span == MAX_LEASE and math.max(0, known_at - now) or 0}

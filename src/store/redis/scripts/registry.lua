@@ -14,7 +14,7 @@ if (st[1] or '') .. '/' .. (st[2] or '') ~= ARGV[MARKER] then
 -- #include common_newinc
 end
 local opening, grace, early = st[2], tonumber(st[3] or 0) or 0, tonumber(st[5] or '')
-local span, dated = math.max(tonumber(st[4] or 0) or 0, MAX_LEASE), now
+local span = math.max(tonumber(st[4] or 0) or 0, MAX_LEASE)
 if ARGV[REGISTRY_LEAVES] ~= '' then
   redis.call('HSET', KEYS[DAEMONS], life, string.format(INT, now + ARGV[REGISTRY_LEAVES]) .. ' ')
   return {ANSWER_DONE, now, 0, 0, 0, {}, span}
@@ -38,6 +38,8 @@ local has_said = string.sub(redis.call('HGET', KEYS[DAEMONS], life) or '', -#ope
 local newly = reclaimed and not has_said
 reclaimed = reclaimed or has_said
 -- #include common_registry
+local blind, listed = register({now = now, span = span, grace = grace, early = early, opening = opening, life = life,
+  reclaimed = reclaimed, dated = now})
 if early and newly and grace > now then
   local ends, daemons = early, redis.call('HGETALL', KEYS[DAEMONS])
   for i = 1, #daemons, 2 do

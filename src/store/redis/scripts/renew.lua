@@ -8,7 +8,8 @@
 -- those that had all been as the daemon knew it. Or ANSWER_NEW_INCARNATION, now, grace ms.
 local short = true -- tests/differential compares the short paths with the long ones
 local few = 24 -- fields of a lock that is read whole at once
-local call, try, format, find, match, sub = redis.call, redis.pcall, string.format, string.find, string.match, string.sub
+-- #include common_aliases
+-- #include renew_any
 local keys, next_op = KEYS, cmsgpack.unpack_limit
 local state_key = keys[STATE]
 -- #include common_unmoved
@@ -27,7 +28,6 @@ if st[2] and (tonumber(st[2]) or 0) > now then
 -- #include common_watch
   watched, send, answers[1] = note_change, send_news, -now
 end
-local function expiry_of(key) return now + call('PTTL', key) end
 local renew_key -- whatever the lock has; it is made when the first one needs it (apply.lua says why)
 local timely = short and math.abs(now - from) <= CLOCK_TOLERANCE
 local at, till, fields = 0, nil, nil -- where the next lock's values begin in `packed`; those of before hold where it has none
@@ -52,7 +52,7 @@ for i = FIRST_LOCK, #keys do
         -- Where that is all that the owner has, its end is the key's; else the key's expiry knows of the others.
         local alone, with_key = count == got[2], count and string.byte(length) == ENDS_WITH_KEY
         local expiry = alone and not with_key and now or 0
-        if count and expiry == 0 and #got[2] <= 9 and (tonumber(got[2]) or 0) >= tonumber(count) then expiry = expiry_of(key) end
+        if count and expiry == 0 and #got[2] <= 9 and (tonumber(got[2]) or 0) >= tonumber(count) then expiry = now + redis.call('PTTL', key) end
         if expiry >= now and #granted <= 15 and #length <= 15 and #max_hold <= 15 and tail == '\0310\031' .. who
           and granted + length > now then
           local before, deadline, max_hold_end = granted + length, now + lease, max_hold ~= '0' and granted + max_hold or 0
@@ -79,9 +79,8 @@ for i = FIRST_LOCK, #keys do
     end
     if not done then
       if not renew_key then
-        (function()
--- #include renew_any
-        end)()
+        renew_key = general_renewal({now = now, prefix = prefix, space = space, few = few, short = short, watched = watched,
+          answers = answers})
       end
       renew_key(i - FIRST_LOCK, key, owner, sub(field, #FIELD_HOLD + 1), who, lease, got)
     end

@@ -18,8 +18,8 @@ class Notifications final : public Subscriber::Listener {
   Notifications(WatchFeed* feed, Responder* responder) : feed_(*feed), responder_(*responder) {}
 
  private:
-  void OnSubscribed(uint64_t request_id) override {
-    if (!feed_.OnSubscribed(request_id)) responder_.Answer(request_id, Subscribed{});
+  void OnSubscribed(uint64_t request_id, bool continued) override {
+    if (!feed_.OnSubscribed(request_id)) responder_.Answer(request_id, Subscribed{continued});
   }
   void OnSubscriptionLost(uint64_t request_id) override {
     responder_.AnswerUnreachable(request_id, false);

@@ -14,6 +14,9 @@ namespace {
 // A connection that only listens would not notice that its server is gone.
 constexpr absl::Duration kPingEvery = absl::Seconds(2);
 
+constexpr absl::Duration kLinger = absl::Milliseconds(500);
+constexpr size_t kMaxLingering = 1024;
+
 constexpr absl::Duration kPollInterval = absl::Milliseconds(100);
 constexpr size_t kKeysPerPoll = 100;
 constexpr absl::Duration kRetryAfterDenial = absl::Seconds(30);
@@ -36,14 +39,30 @@ Subscriber::Subscriber(Connection::Options options, uv_loop_t* loop, const Clock
       log_(std::move(log)),
       listener_(listener),
       ping_timer_(loop, [this] { Ping(); }),
-      poll_timer_(loop, [this] { Poll(); }) {}
+      poll_timer_(loop, [this] { Poll(); }),
+      linger_timer_(loop, [this] { DropLingering(); }) {}
 
 Subscriber::~Subscriber() { Stop(); }
 
-void Subscriber::Subscribe(uint64_t request_id, const KeyName& name) {
-  Channel& channel = channels_[layout_.Channel(name)];
+void Subscriber::Subscribe(uint64_t request_id, const KeyName& name, absl::string_view daemon) {
+  const std::string channel_name = layout_.Channel(name);
+  const auto lingered = lingering_.extract(channel_name);
+  const auto known = channels_.find(channel_name);
+  if (!lingered.empty() && known != channels_.end() && IsLive(known->second)) {
+    return listener_->OnSubscribed(request_id, !lingered.mapped().missed_wake);
+  }
+  std::string handoff_channel;
+  if (!daemon.empty()) {
+    handoff_channel = absl::StrCat(channel_name, "\x1f", daemon);
+    Channel& own = channels_[handoff_channel];
+    own.kind = Channel::Kind::kHandoff;
+    own.name = name;
+    Want(handoff_channel, &own);
+  }
+  Channel& channel = channels_[channel_name];
   channel.name = name;
-  Request(layout_.Channel(name), &channel, request_id);
+  channel.handoff_channel = std::move(handoff_channel);
+  Request(channel_name, &channel, request_id);
 }
 
 void Subscriber::SubscribeForced() {
@@ -59,10 +78,13 @@ void Subscriber::SubscribeNews(uint64_t request_id) {
   Request(layout_.WatchChannel(), &channel, request_id);
 }
 
+bool Subscriber::IsLive(const Channel& channel) const {
+  return channel.wanted && channel.unconfirmed == 0 && connection_ != nullptr &&
+         connection_->connected();
+}
+
 void Subscriber::Request(const std::string& channel_name, Channel* channel, uint64_t request_id) {
-  const bool live = channel->wanted && channel->unconfirmed == 0 && connection_ != nullptr &&
-                    connection_->connected();
-  if (live) return listener_->OnSubscribed(request_id);
+  if (IsLive(*channel)) return listener_->OnSubscribed(request_id, false);
   channel->requests.push_back(request_id);
   Want(channel_name, channel);
   if (denied_until_.has_value()) AnswerWithoutServer(channel);
@@ -83,7 +105,24 @@ void Subscriber::Want(const std::string& channel_name, Channel* channel) {
   }
 }
 
-void Subscriber::Unsubscribe(const KeyName& name) { Drop(layout_.Channel(name)); }
+void Subscriber::Unsubscribe(const KeyName& name) {
+  std::string channel_name = layout_.Channel(name);
+  const auto it = channels_.find(channel_name);
+  if (it == channels_.end()) return;
+  if (!IsLive(it->second) || lingering_.size() >= kMaxLingering) return Drop(channel_name);
+  lingering_[std::move(channel_name)] = {.until = clock_.Now() + kLinger};
+  if (!linger_timer_.active()) linger_timer_.Start(kLinger);
+}
+
+void Subscriber::DropLingering() {
+  const BootTime now = clock_.Now();
+  absl::erase_if(lingering_, [&](const auto& entry) {
+    if (entry.second.until <= now) Drop(entry.first);
+    return entry.second.until <= now;
+  });
+  if (!lingering_.empty()) linger_timer_.Start(kLinger);
+  Flush();
+}
 
 void Subscriber::UnsubscribeNews() { Drop(layout_.WatchChannel()); }
 
@@ -93,14 +132,15 @@ void Subscriber::Drop(const std::string& channel_name) {
   it->second.wanted = false;
   it->second.confirmed_before = false;
   if (connection_->connected()) SendUnsubscribe(it->first, it->second);
-  if (it->second.unconfirmed > 0 || !it->second.requests.empty()) return;
-  channels_.erase(it);
+  const std::string handoff_channel = std::move(it->second.handoff_channel);
+  if (it->second.unconfirmed == 0 && it->second.requests.empty()) channels_.erase(it);
+  if (!handoff_channel.empty()) Drop(handoff_channel);
 }
 
 void Subscriber::SendSubscribe(const std::string& channel_name, Channel* channel) {
   bool sent = false;
   if (sharded_) {
-    const bool in_slot = channel->kind == Channel::Kind::kKey;
+    const bool in_slot = channel->in_slot();
     sent = connection_->SendToStream({in_slot ? "SSUBSCRIBE" : "SUBSCRIBE", channel_name});
     if (sent) asked_.push_back(channel_name);
   } else {
@@ -113,7 +153,7 @@ void Subscriber::SendUnsubscribe(const std::string& channel_name, const Channel&
   if (!sharded_) {
     connection_->Unsubscribe(channel_name);
   } else {
-    const bool in_slot = channel.kind == Channel::Kind::kKey;
+    const bool in_slot = channel.in_slot();
     connection_->SendToStream({in_slot ? "SUNSUBSCRIBE" : "UNSUBSCRIBE", channel_name});
   }
 }
@@ -179,6 +219,9 @@ void Subscriber::OnMessage(const Channel& channel, absl::string_view message) {
         absl::StrSplit(message, absl::MaxSplits('\x1f', 1));
     const std::optional<KeyName> name = layout_.NameOf(parts.second);
     if (name.has_value()) listener_->OnForced(*name, parts.first);
+  } else if (const auto it = lingering_.find(layout_.Channel(channel.name));
+             it != lingering_.end()) {
+    it->second.missed_wake = true;
   } else {
     const KeyName name = channel.name;  // the channel may be gone before this returns
     listener_->OnWake(name, message);
@@ -201,7 +244,9 @@ void Subscriber::OnRefused() {
   const auto it = channels_.find(channel_name);
   if (it == channels_.end() || --it->second.unconfirmed > 0) return;
   const std::vector<uint64_t> requests = std::move(it->second.requests);
+  const std::string handoff_channel = std::move(it->second.handoff_channel);
   channels_.erase(it);
+  if (!handoff_channel.empty()) Drop(handoff_channel);
   for (uint64_t id : requests) listener_->OnSubscriptionLost(id);
 }
 
@@ -222,7 +267,7 @@ void Subscriber::OnConfirmed(const std::string& channel_name) {
     SendUnsubscribe(channel_name, channel);
     channels_.erase(it);
   }
-  for (uint64_t id : requests) listener_->OnSubscribed(id);
+  for (uint64_t id : requests) listener_->OnSubscribed(id, false);
   if (wake && kind == Channel::Kind::kNews) {
     listener_->OnNewsGap();
   } else if (wake && kind == Channel::Kind::kKey) {
@@ -244,7 +289,7 @@ void Subscriber::AnswerWithoutServer(Channel* channel) {
     if (channel->kind == Channel::Kind::kNews) {
       listener_->OnWatchRefused(id, kChannelsDenied);
     } else {
-      listener_->OnSubscribed(id);
+      listener_->OnSubscribed(id, false);
     }
   }
 }
@@ -283,6 +328,7 @@ void Subscriber::Ping() {
 void Subscriber::Clear() {
   Stop();
   connection_.reset();
+  lingering_.clear();
   absl::flat_hash_map<std::string, Channel> gone = std::move(channels_);
   channels_.clear();
   for (const auto& [channel_name, channel] : gone) {
@@ -292,6 +338,7 @@ void Subscriber::Clear() {
 
 void Subscriber::Stop() {
   poll_timer_.Stop();
+  linger_timer_.Stop();
   denied_until_.reset();
   ping_timer_.Stop();
   if (connection_ != nullptr) connection_->Stop();

@@ -25,7 +25,8 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
   class Listener {
    public:
     virtual ~Listener() = default;
-    virtual void OnSubscribed(uint64_t request_id) = 0;
+    // `continued`: see Subscribed.
+    virtual void OnSubscribed(uint64_t request_id, bool continued) = 0;
     virtual void OnSubscriptionLost(uint64_t request_id) = 0;
     // In place of OnSubscribed() after SubscribeNews().
     virtual void OnWatchRefused(uint64_t request_id, const std::string& why) = 0;
@@ -46,7 +47,9 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
   void set_sharded(bool sharded) { sharded_ = sharded; }
 
   // OnSubscribed(request_id) follows when the server has confirmed it, maybe at once.
-  void Subscribe(uint64_t request_id, const KeyName& name);
+  // `daemon` names this daemon in wait queues. Handoffs to it then wake no other daemon.
+  void Subscribe(uint64_t request_id, const KeyName& name, absl::string_view daemon);
+  // The subscription lingers for a moment, because a contended key is soon waited for again.
   void Unsubscribe(const KeyName& name);
   // Until Clear(): OnForced() follows where somebody does so.
   void SubscribeForced();
@@ -62,18 +65,23 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
 
  private:
   struct Channel {
-    enum class Kind { kKey, kForced, kNews };
+    enum class Kind { kKey, kHandoff, kForced, kNews };
     Kind kind = Kind::kKey;
-    KeyName name;  // kKey
+    KeyName name;                 // kKey, kHandoff
+    std::string handoff_channel;  // kKey
     bool wanted = false;
     bool confirmed_before = false;  // on an earlier connection: wake when it is confirmed again
     int unconfirmed = 0;            // SUBSCRIBEs sent on this connection and not answered
     std::vector<uint64_t> requests;
+
+    bool in_slot() const { return kind == Kind::kKey || kind == Kind::kHandoff; }
   };
 
   void Request(const std::string& channel_name, Channel* channel, uint64_t request_id);
   void Want(const std::string& channel_name, Channel* channel);
   void Drop(const std::string& channel_name);
+  bool IsLive(const Channel& channel) const;
+  void DropLingering();
   void OnConnected() override;
   void OnDisconnected(const std::string& why) override;
   void OnReply(const redisReply* reply) override;
@@ -99,7 +107,13 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
   std::unique_ptr<Connection> connection_;  // null: nobody has subscribed
   UvTimer ping_timer_;
   UvTimer poll_timer_;
-  std::optional<BootTime> denied_until_;  // set while polling
+  UvTimer linger_timer_;
+  struct Lingering {
+    BootTime until;
+    bool missed_wake = false;
+  };
+  absl::flat_hash_map<std::string, Lingering> lingering_;  // by channel
+  std::optional<BootTime> denied_until_;                   // set while polling
   bool logged_denial_ = false;
   std::vector<std::string> to_poll_;  // the channels left in this round
   absl::flat_hash_map<std::string, Channel> channels_;

@@ -1,7 +1,7 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- The line of a key, and which daemons live (key_layout.h). A daemon that did not claim a key is passed over until it is
 -- heard again.
--- Needs: alive, call, match, now, common_beside.
+-- Needs: alive, now, common_aliases, common_beside.
 
 -- Calls `visit` with the places at the head of the line, up to the one of which it answers true. A line may have very many:
 -- what stands further back is looked at when it has come to the head.

@@ -1,6 +1,6 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- All that the common case of renew.lua does without.
--- Needs: answer, answer_renewed, call, expiry_of, few, format, match, now, prefix, space, sub, watched, common_prolonged.
+-- Needs: answer, answer_renewed, now, prefix, space, common_aliases, common_prolonged.
 -- #include common_beside
 -- #include common_publish
 -- #include common_hold
@@ -8,6 +8,7 @@
 -- #include common_record
 -- #include common_view
 -- #include common_settle
+local function expiry_of(key) return now + call('PTTL', key) end
 local many_parts
 local function many()
   if not many_parts then
@@ -48,14 +49,14 @@ local function gone_of_many(key, all, owner)
 end
 
 -- The same of a key that many hold, where the index says enough. Answers whether it did.
-local function gone_of_crowd(key, owner, id, who)
+local function gone_of_crowd(context, key, owner, id, who)
   local fields = redis.pcall('HLEN', key)
-  if type(fields) ~= 'number' or fields <= few then return false end
-  local ok, v = pcall(many().narrow, key, owner, id, watched)
+  if type(fields) ~= 'number' or fields <= context.few then return false end
+  local ok, v = pcall(many().narrow, key, owner, id, context.watched)
   if not ok or not v or find_hold(v, owner, who, id) then return false end
   if #v.dead > 0 then many().settle(key, v) end
   answer(ANSWER_HOLD_GONE, many().live(v) > 0 and 1 or 0, v.counts[owner] or 0)
-  if watched then pcall(watched, key, v.before, KIND_OTHER, id, nil, many().look(key, v), v.others > 0) end
+  if context.watched then pcall(context.watched, key, v.before, KIND_OTHER, id, nil, many().look(key, v), v.others > 0) end
   return true
 end
 
@@ -97,6 +98,6 @@ local function renew_one_of_owner(key, owner, id, who, lease, got)
   return true
 end
 
-local function renew_one_of_several(key, owner, id, who, lease)
-  return renew_one_of_many(key, owner, id, who, lease) or gone_of_crowd(key, owner, id, who)
+local function renew_one_of_several(context, key, owner, id, who, lease)
+  return renew_one_of_many(key, owner, id, who, lease) or gone_of_crowd(context, key, owner, id, who)
 end

@@ -1,7 +1,7 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- A release of a key that one owner has, beyond the common case.
 -- Needs: now, apply_hold, common_answers, common_hold, common_renewal, common_settle, common_view.
-local function give(key, ask, all)
+local function give(_, key, ask, all)
   local kind, owner = ask.kind, ask.owner
   local v = view(key, all)
   if not v then return {ANSWER_NO_LOCK} end

@@ -1,7 +1,7 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- The ops that a hold remembers, and whose they are (key_layout.h). A session's are known to its daemon only, and are
 -- whoever's asks; that of a bare lease is one attempt's, which has a hold id of its own, until another is told of it, too.
--- Needs: find, match, sub.
+-- Needs: common_aliases.
 
 local function count_ops(held)
   local _, entries = string.gsub(held.ops, '\31', '')
@@ -40,4 +40,11 @@ local function is_of(held, done, whose)
   local _, to = find('\31' .. held.ops, '\31' .. done .. '\31', 1, true)
   local other = match(held.ops, '^\30([^\31]*)\31', to)
   return other ~= '' and (whose == held.id or whose == other)
+end
+
+-- The acquire `ask` is told what its op got before, under the hold `held`. Who only asks (FLAG_REPLAY_ONLY) does not rely on it.
+local function share_op(key, held, ask)
+  if find(ask.flags, FLAG_REPLAY_ONLY, 1, true) or is_of(held, ask.op, ask.id) then return end
+  replace_op(held, ask.op, ask.op .. '\31\30\31')
+  call('HSET', key, FIELD_OPS .. held.id, held.ops)
 end

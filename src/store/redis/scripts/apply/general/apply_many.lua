@@ -1,7 +1,7 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Acquires and releases of a key that several may have.
--- Needs: call, find, format, known_ops, match, next_token, now, reclaimed, sub, take_over, try, apply_hold, common_answers,
--- common_holders, common_many, common_many_settle, common_modes, common_record, common_renewal.
+-- Needs: known_ops, now, apply_hold, apply_owner, common_aliases, common_answers, common_holders, common_many, common_many_settle,
+-- common_modes, common_record, common_renewal.
 
 -- Sets in `v` the mode that an acquire asks for, with its mark and limit.
 local function ask_mode(v, flags)
@@ -49,7 +49,7 @@ local function add_many(key, ask, v, h, note)
 end
 
 -- A new hold for an owner: alone, beside others, or beside his own, with whom it shares a permit's number then.
-local function join_many(key, ask, v)
+local function join_many(step, key, ask, v)
   if live_many(v) >= MAX_HOLDS then return {ANSWER_TOO_MANY_HOLDS} end
   local h, number, own = new_hold(ask), nil, 0
   for _, other in ipairs(v.holds) do
@@ -61,22 +61,36 @@ local function join_many(key, ask, v)
   if own >= HOLDS_OF_OWNER then return {ANSWER_TOO_MANY_HOLDS} end
   if v.used then return {ANSWER_HOLD_ID_IN_USE} end
   if not number and v.mode.limited then
-    number = next_token()
+    number = next_token(step)
   elseif not number and (live_many(v) == 0 or not v.token) then
-    v.token = (find(ask.flags, FLAG_WILL_AGREE, 1, true) and string.char(TOKEN_IS_OPEN) or '') .. format(INT, next_token())
+    v.token = (find(ask.flags, FLAG_WILL_AGREE, 1, true) and string.char(TOKEN_IS_OPEN) or '') .. format(INT, next_token(step))
   end
   h.owner, h.number, h.delay = ask.owner, number or 0, tonumber(match(ask.flags, DELAY_OF_FLAGS) or 0)
   return add_many(key, ask, v, h, ask.note)
 end
 
 -- Nobody has the key. `waited`: somebody waits who is to hear when it is free.
-local function first_many(key, ask, waited)
-  return join_many(key, ask, ask_mode({holds = {}, notes = {}, counts = {}, written = {}, dead = {}, changed = {}, slots = {},
+local function first_many(step, key, ask, waited)
+  return join_many(step, key, ask, ask_mode({holds = {}, notes = {}, counts = {}, written = {}, dead = {}, changed = {}, slots = {},
     ids = {}, kept = 0, foreign = 0, writer = 0, waited = waited}, ask.flags))
 end
 
+-- `v` is what the key has, and `wanted` the mode that is asked for.
+local function refuse_many(key, flags, v, wanted)
+-- #include common_crowd_some
+  if #v.dead > 0 then settle_many(key, v) end
+  if find(flags, FLAG_WILL_WAIT, 1, true) and not find(flags, FLAG_ONLY_REENTRY, 1, true) then
+    if not v.waits then try('HSET', key, FIELD_WAITS, 1) end
+    if wanted.mode.alone then try('HSET', key, FIELD_WRITER, format(INT, now + WRITER_PATIENCE)) end
+  end
+  local first, last = times_many(v)
+  local free_at = v.mode.limited and wanted.mode == v.mode and first or last
+  local shown = v.others and some_of_crowd(key, v.index, MAX_HOLDERS, call('ZCOUNT', v.index, '-inf', v.at)) or v
+  return row_busy(free_at - now, holders(shown, MAX_HOLDERS), v.mode.number, '')
+end
+
 -- Answers false where nothing of the key is left: it is for the caller then.
-local function take_many(key, ask, all, crowd)
+local function take_many(step, key, ask, all, crowd)
   local owner, flags = ask.owner, ask.flags
   local wanted = ask_mode({mark = '', mode = '', limit = 0}, flags)
   local function flag(letter) return find(flags, letter, 1, true) ~= nil end
@@ -85,7 +99,7 @@ local function take_many(key, ask, all, crowd)
   local mine, superseded = take_over(key, v, ask)
   if superseded then return row_gone(true, v.counts[owner]) end
   if mine and remembers(mine, ask.op) then
--- #include apply_share_op
+    known_ops().share(key, mine, ask)
     return granted_many(v, mine, 1)
   end
   local count = v.counts[owner] or 0
@@ -96,7 +110,7 @@ local function take_many(key, ask, all, crowd)
     if flag(FLAG_REFUSE_REENTRY) then return {ANSWER_REENTRY_REFUSED} end
     if not agrees then return {ANSWER_MODE_REFUSED, v.mode.number, v.limit} end
     if count >= MAX_COUNT then return {ANSWER_TOO_MANY_COUNTS} end
-    return mine and add_many(key, ask, v, mine, nil) or join_many(key, ask, v)
+    return mine and add_many(key, ask, v, mine, nil) or join_many(step, key, ask, v)
   end
   if flag(FLAG_ONLY_REENTRY) and live_many(v) == 0 then return row_not_yours() end
   if holds_nothing(v) and v.kept <= now then
@@ -104,13 +118,13 @@ local function take_many(key, ask, all, crowd)
     return false
   end
   if wanted.mode == v.mode and not agrees then return {ANSWER_MODE_REFUSED, v.mode.number, v.limit} end
-  if flag(FLAG_ONLY_REENTRY) or not agrees or (v.writer > now and not reclaimed) or not has_room(v) then
--- #include apply_many_busy
+  if flag(FLAG_ONLY_REENTRY) or not agrees or (v.writer > now and not step.reclaimed) or not has_room(v) then
+    return refuse_many(key, flags, v, wanted)
   end
-  return join_many(key, ask, v)
+  return join_many(step, key, ask, v)
 end
 
-local function give_many(key, ask, all, crowd)
+local function give_many(_, key, ask, all, crowd)
   local kind, owner = ask.kind, ask.owner
   local v = crowd or view_many(all)
   if not v then return {ANSWER_NO_LOCK} end

@@ -1,9 +1,9 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- An acquire by the one owner of a key.
--- Needs: call, format, match, next_token, apply_hold, common_settle.
+-- Needs: apply_hold, apply_owner, common_aliases, common_settle.
 
 -- The owner takes the key once more, under the hold of this session or a new one.
-local function take_again(key, ask, v, mine)
+local function take_again(step, key, ask, v, mine)
   local note = mine and '' or ask.note
   if not mine then
     if #v.holds >= HOLDS_OF_OWNER then return {ANSWER_TOO_MANY_HOLDS} end
@@ -22,7 +22,7 @@ local function take_again(key, ask, v, mine)
   end
   mine.delay = v.delay
   if not v.token then -- a foreign program took it first
-    v.token = format(INT, next_token())
+    v.token = format(INT, next_token(step))
     call('HSET', key, FIELD_TOKEN, v.token)
   end
   local fields = fields_of(mine)

@@ -1,7 +1,13 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- What requests mean for the line of a key, and who gets a key that nobody has.
--- Needs: call, find, format, grace, match, now, tell, try, common_answers, common_beside, common_line.
+-- Needs: now, tell, common_aliases, common_answers, common_beside, common_line.
 local line_is_empty -- as is_before has just seen it
+
+local function enter_line(key, flags)
+  local line = beside(BESIDE_LINE, key)
+-- #include apply_enter
+  if not entered then error(reply) end
+end
 
 -- What an acquire that was not refused means for the line.
 local function mind_line(key, ask, row, waited)
@@ -12,8 +18,7 @@ local function mind_line(key, ask, row, waited)
   if find(flags, FLAGS_THAT_LEAVE) then
     call('ZREM', beside(BESIDE_LINE, key), ARGV[APPLY_LIFE] .. '\31' .. (match(flags, PLACE_OF_FLAGS) or '0'))
     if find(flags, FLAG_GOES_TO_END, 1, true) then
-      local line = beside(BESIDE_LINE, key)
--- #include apply_enter
+      enter_line(key, flags)
       is_empty = nil
     end
   end
@@ -49,9 +54,9 @@ end
 
 -- Tells of a key that was released. One that nobody has goes to the first in line, who has some time to
 -- claim it. Answers `answer` with that; one that could not say so leaves the key to whoever is quicker.
-local function hand_on(key, answer)
+local function hand_on(step, key, answer)
   local code, first = type(answer) == 'table' and answer[ROW_CODE] or answer, nil
-  if (code == ANSWER_BUSY or code == ANSWER_RELEASED) and grace <= now and call('EXISTS', key) == 0 then
+  if (code == ANSWER_BUSY or code == ANSWER_RELEASED) and step.grace <= now and call('EXISTS', key) == 0 then
     first = first_in_line(key)
     if first then
       local till = format(INT, now + CLAIM_TIME)
@@ -65,6 +70,11 @@ local function hand_on(key, answer)
   elseif first then
     answer[BUSY_FREE_IN], answer[BUSY_MODE], answer[BUSY_HANDED_TO] = CLAIM_TIME, MODE_EXCLUSIVE, first
   end
-  try(WAKE, beside(BESIDE_FREE, key), first or '')
+  local channel = beside(BESIDE_FREE, key)
+  if first then
+-- #include apply_wake
+  else
+    try(WAKE, channel, '')
+  end
   return answer
 end

@@ -1,6 +1,6 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- What a request of apply.lua does to a hold, whether one owner has the key or several may.
--- Needs: find, known_ops, now, prolonged, record, remembers, sub.
+-- Needs: known_ops, now, common_aliases, common_prolonged, common_renewal.
 
 -- A hold that the acquire `ask` begins, without a count yet.
 local function new_hold(ask)

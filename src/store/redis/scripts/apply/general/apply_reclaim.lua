@@ -1,7 +1,7 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- A hold that was there before data was lost stands there again (Reclaim in src/base/store_types.h).
--- Needs: call, few, format, is_many, last_token, many, match, reclaimed, take_first, take_held, take_over, view, view_of,
--- common_answers, common_beside.
+-- `takers` has take_first and take_held of apply_take.lua.
+-- Needs: apply_groups, apply_owner, common_aliases, common_answers, common_beside, common_is_many, common_view.
 
 -- The greatest token under which the key is held; infinite where a program holds it that knows of none.
 local function newest_token(v)
@@ -12,14 +12,14 @@ local function newest_token(v)
 end
 
 -- How the hold stands now.
-local function as_it_is(lock, claim)
+local function as_it_is(step, takers, lock, claim)
   claim.flags = FLAG_REPLAY_ONLY .. FLAG_UNTOLD
-  local narrow = call('HLEN', lock) > few and view_of(lock, claim) or nil
-  return take_held(lock, claim, narrow and {} or call('HGETALL', lock), narrow)
+  local narrow = call('HLEN', lock) > step.few and view_of(step, lock, claim) or nil
+  return takers.held(step, lock, claim, narrow and {} or call('HGETALL', lock), narrow)
 end
 
 -- It was taken as if it were new: once, and maybe beside others with an older token.
-local function complete(lock, claim, times, under)
+local function complete(step, takers, lock, claim, times, under)
   local field, owner = FIELD_HOLD .. claim.id, claim.owner
   local text, total, newest = unpack(call('HMGET', lock, field, owner, FIELD_TOKEN))
   if times > 1 then
@@ -27,25 +27,25 @@ local function complete(lock, claim, times, under)
     call('HSET', lock, field, text, owner, format(INT, total + times - 1))
   end
   if newest and tonumber(newest) < under then call('HSET', lock, FIELD_TOKEN, format(INT, under)) end
-  last_token = math.max(last_token, under)
-  return as_it_is(lock, claim)
+  step.last_token = math.max(step.last_token, under)
+  return as_it_is(step, takers, lock, claim)
 end
 
-local function put_back(lock, claim, found, narrow, times, under)
+local function put_back(step, takers, lock, claim, found, narrow, times, under)
   local owner, mark = claim.owner, match(claim.flags, MODE_OF_FLAGS)
   local v = narrow or is_many(found) and many().whole(found) or view(lock, found)
   if not v then return {ANSWER_NO_LOCK} end
   -- Another hold of its session's is one that has ended since.
   local there, superseded = take_over(lock, v, claim)
-  if superseded or there and there.id == claim.id then return as_it_is(lock, claim) end
-  reclaimed = under
+  if superseded or there and there.id == claim.id then return as_it_is(step, takers, lock, claim) end
+  step.reclaimed = under
   local row
   if there then
     row = row_not_yours()
   elseif #found == 0 and not narrow then
-    row = take_first(lock, claim, true, true)
+    row = takers.first(step, lock, claim, true, true)
   else
-    row = take_held(lock, claim, found, narrow)
+    row = takers.held(step, lock, claim, found, narrow)
   end
   local code = type(row) == 'table' and row[ROW_CODE] or ANSWER_GRANTED
   if code == ANSWER_BUSY or code == ANSWER_MODE_REFUSED then
@@ -53,13 +53,13 @@ local function put_back(lock, claim, found, narrow, times, under)
     -- Of permits nobody knows which one is not held any more.
     local full = mark and v.mark == mark and v.mode.limited
     if full or newest_token(v) >= under then
-      reclaimed = nil
+      step.reclaimed = nil
       return row_gone(#v.holds > 0 or v.foreign > 0, v.counts and (v.counts[owner] or 0) or v.owner == owner and v.total or 0)
     end
     call('UNLINK', lock, beside(BESIDE_ENDS, lock))
-    row = take_first(lock, claim, true, true)
+    row = takers.first(step, lock, claim, true, true)
     code = type(row) == 'table' and row[ROW_CODE] or ANSWER_GRANTED
   end
-  reclaimed = nil
-  return code == ANSWER_GRANTED and complete(lock, claim, times, under) or row
+  step.reclaimed = nil
+  return code == ANSWER_GRANTED and complete(step, takers, lock, claim, times, under) or row
 end

@@ -1,13 +1,12 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Looks after the line of a key where a place in it, or what somebody waited for, was given up.
--- Needs: alive, call, format, is_many, lines, many, match, now, tell, try, common_answers, common_beside,
--- common_view.
-local function pass_on(key, ask, all, crowd)
+-- Needs: alive, now, tell, apply_groups, common_aliases, common_answers, common_beside, common_is_many, common_view.
+local function pass_on(step, key, ask, all, crowd)
   local how, daemon, free = ask.how, ask.daemon, nil
   -- The daemon's places near the head of the line, up to so many.
   local function places(most)
     local own = {}
-    lines().walk(key, function(place)
+    step.queue().walk(key, function(place)
       if match(place, DAEMON_OF_PLACE) == daemon then own[#own + 1] = place end
       return #own == most
     end)
@@ -33,7 +32,7 @@ local function pass_on(key, ask, all, crowd)
   end
   if free then all = {} end
   if how == PASS_ON_LEAVE_ALL then
-    lines().leave(key, places(math.huge)) -- of more than that, the next time that the key is handed to one of them
+    step.queue().leave(key, places(math.huge)) -- of more than that, the next time that the key is handed to one of them
   elseif how == PASS_ON_LEAVE then
     call('ZREM', beside(BESIDE_LINE, key), daemon .. '\31' .. ask.number)
   elseif how == PASS_ON_UNCLAIMED and free then
