@@ -34,7 +34,7 @@ absl::Status HeldKeys::Take(const std::string& address, int count, absl::Duratio
           if (event.reply().acquire().has_grant()) {
             --missing_;
             Acquire(session);
-          } else if (!event.has_lost()) {  // that shows in how late renewals are
+          } else {
             failure_ = absl::InternalError(absl::StrCat("not held: ", event.ShortDebugString()));
           }
         });

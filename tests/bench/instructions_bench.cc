@@ -244,6 +244,24 @@ void CountLines(Server& server, Rows& rows) {
   });
 }
 
+// A handoff between daemons: the release reserves the key, and the waiter claims it.
+void CountHandoffs(Server& server, Rows& rows) {
+  const auto waiter = [](int n) {
+    AcquireOp op = Attempt("handed", n);
+    op.will_wait = op.enters = true;
+    op.place.daemon = "daemon";
+    return op;
+  };
+  server.Ask(waiter(0));
+  rows.Count("a wait, a release and a claim", [&](int n) {
+    AcquireOp next = waiter(n + 1);
+    server.Ask(next);
+    server.Ask(Return(waiter(n)));
+    next.leaves = true;
+    server.Ask(next);
+  });
+}
+
 void CountCrowds(Server& server, Rows& rows, Mode mode, const std::string& name) {
   const auto attempt = [&](int n) {
     AcquireOp op = Attempt(name, n);
@@ -251,11 +269,15 @@ void CountCrowds(Server& server, Rows& rows, Mode mode, const std::string& name)
     op.limit = mode == Mode::kPermit ? 10 : 0;
     return op;
   };
-  for (int n = 0; n < 2; ++n) server.Ask(attempt(n));
   const auto take = [&](int n) { server.Ask(attempt(2 + n % 4)); };
   const auto give = [&](int n) {
     server.Ask(ReleaseOp{attempt(2 + n % 4).hold, ReleaseKind::kAll, ""});
   };
+  rows.Count(absl::StrCat("acquire and release of a lone ", name), [&](int n) {
+    take(n);
+    give(n);
+  });
+  for (int n = 0; n < 2; ++n) server.Ask(attempt(n));
   rows.Count(absl::StrCat("acquire and release of a ", name), [&](int n) {
     take(n);
     give(n);
@@ -312,6 +334,7 @@ int main() {
   CountRenewals(server, rows);
   CountRefusals(server, rows);
   CountLines(server, rows);
+  CountHandoffs(server, rows);
   CountCrowds(server, rows, Mode::kShared, "reader");
   CountCrowds(server, rows, Mode::kPermit, "permit");
   CountLargeCrowds(server, rows, Mode::kShared, "readers");

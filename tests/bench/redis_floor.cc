@@ -32,10 +32,11 @@ std::string CallOf(const std::string& sha, absl::string_view key) {
 // about goes out in one write.
 class RedisPairsLoad {
  public:
-  RedisPairsLoad(redisAsyncContext* context, const Scripts& scripts, int in_flight)
+  RedisPairsLoad(redisAsyncContext* context, const Scripts& scripts, int in_flight,
+                 absl::string_view hash_tag)
       : context_(context) {
     for (int i = 0; i < in_flight; ++i) {
-      const std::string key = absl::StrCat("bench:floor:", i);
+      const std::string key = absl::StrCat("bench:floor:", hash_tag, i);
       pairs_.push_back({this, {CallOf(scripts.acquire, key), CallOf(scripts.release, key)}, 0});
     }
     context_->ev.data = this;
@@ -101,7 +102,7 @@ class RedisPairsLoad {
 }  // namespace
 
 absl::StatusOr<double> RedisPairsPerSecond(const RedisPlace& place, int in_flight,
-                                           absl::Duration span) {
+                                           absl::Duration span, absl::string_view hash_tag) {
   RedisConnection loader(place);
   const absl::StatusOr<std::string> acquire = loader.Load(kPlainAcquire);
   if (!acquire.ok()) return acquire.status();
@@ -110,7 +111,7 @@ absl::StatusOr<double> RedisPairsPerSecond(const RedisPlace& place, int in_fligh
   redisAsyncContext* context = place.path.empty() ? redisAsyncConnect("127.0.0.1", place.port)
                                                   : redisAsyncConnectUnix(place.path.c_str());
   if (context == nullptr || context->err != 0) return RedisFailed("cannot connect");
-  RedisPairsLoad load(context, {*acquire, *release}, in_flight);
+  RedisPairsLoad load(context, {*acquire, *release}, in_flight, hash_tag);
   const absl::StatusOr<double> result = load.Run(span);
   redisAsyncFree(context);
   return result;

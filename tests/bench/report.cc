@@ -2,6 +2,7 @@
 #include "tests/bench/report.h"
 
 #include <algorithm>
+#include <cmath>
 #include <nlohmann/json.hpp>
 
 #include "absl/strings/str_cat.h"
@@ -60,7 +61,22 @@ std::optional<double> Figure::ratio() const {
   return Median(std::move(ratios));
 }
 
+bool Figure::invalid() const {
+  const auto impossible = [](double value) { return !std::isfinite(value) || value < 0; };
+  const auto unusable = [&](double floor) { return impossible(floor) || floor == 0; };
+  return std::any_of(values.begin(), values.end(), impossible) ||
+         std::any_of(floors.begin(), floors.end(), unusable);
+}
+
+absl::Status Report::Validate() const {
+  for (const Figure& figure : figures_) {
+    if (figure.invalid()) return absl::InternalError("an impossible value in: " + figure.name);
+  }
+  return absl::OkStatus();
+}
+
 std::string Figure::verdict() const {
+  if (invalid()) return "invalid";
   bool pass = false;
   switch (wanted) {
     case Wanted::kNothing:

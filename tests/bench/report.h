@@ -41,7 +41,9 @@ struct Figure {
   // Medians; nothing where there is no floor.
   std::optional<double> floor() const;
   std::optional<double> ratio() const;
-  std::string verdict() const;  // "pass", "short", or "" where nothing is wanted
+  std::string verdict() const;  // "invalid", "pass", "short", or "" where nothing is wanted
+  // Whether a round gave what cannot be: a negative or infinite value, or a floor of 0.
+  bool invalid() const;
 };
 
 class Report {
@@ -50,6 +52,8 @@ class Report {
   Figure& Add(Figure figure) { return figures_.emplace_back(std::move(figure)); }
 
   bool empty() const { return figures_.empty(); }
+  // Fails with the name of the first invalid figure.
+  absl::Status Validate() const;
 
   // Has the table show an older run's figures beside this one's. `json`: what Json() answered then.
   absl::Status CompareWith(const std::string& json);

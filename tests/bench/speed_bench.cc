@@ -30,6 +30,8 @@ absl::StatusOr<std::string> Contents(const std::string& path) {
   return text;
 }
 
+constexpr int kShortestValidRoundMs = 500;
+
 absl::Status Run(Arguments arguments) {
   Report report;
   if (!arguments.compare.empty()) {
@@ -55,7 +57,8 @@ absl::Status Run(Arguments arguments) {
     file.close();
     if (!file) return absl::UnavailableError("cannot write " + arguments.json);
   }
-  return absl::OkStatus();
+  // Rounds as short as the smoke test's are below the resolution of CPU times.
+  return arguments.round_ms < kShortestValidRoundMs ? absl::OkStatus() : report.Validate();
 }
 
 }  // namespace

@@ -6,16 +6,19 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"os"
 	"runtime"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/go-redsync/redsync/v4"
+	redsyncredis "github.com/go-redsync/redsync/v4/redis"
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 	"github.com/redis/go-redis/v9"
 
@@ -27,14 +30,21 @@ type client interface {
 	Close() error
 }
 
-func connect() client {
+// connect makes client number n. Holdfast's goes to one of the daemons in turn; redsync's to all servers, as a Redlock.
+func connect(n int) client {
 	if os.Args[1] == "holdfast" {
-		c, err := holdfast.New(holdfast.Config{Addresses: os.Args[2:]})
+		daemons := strings.Split(os.Args[2], ",")
+		c, err := holdfast.New(holdfast.Config{Addresses: []string{daemons[n%len(daemons)]}})
 		check(err)
 		return holdfastClient{c}
 	}
-	connection := redis.NewClient(&redis.Options{Addr: os.Args[1], PoolSize: 64})
-	return redsyncClient{connection, redsync.New(goredis.NewPool(connection))}
+	var connections []*redis.Client
+	var pools []redsyncredis.Pool
+	for address := range strings.SplitSeq(os.Args[1], ",") {
+		connection := redis.NewClient(&redis.Options{Addr: address, PoolSize: 64})
+		connections, pools = append(connections, connection), append(pools, goredis.NewPool(connection))
+	}
+	return redsyncClient{connections, redsync.New(pools...)}
 }
 
 type holdfastClient struct{ *holdfast.Client }
@@ -46,8 +56,16 @@ func (c holdfastClient) take(key string) func() error {
 }
 
 type redsyncClient struct {
-	*redis.Client
-	locks *redsync.Redsync
+	connections []*redis.Client
+	locks       *redsync.Redsync
+}
+
+func (c redsyncClient) Close() error {
+	var failures []error
+	for _, connection := range c.connections {
+		failures = append(failures, connection.Close())
+	}
+	return errors.Join(failures...)
 }
 
 func (c redsyncClient) take(key string) func() error {
@@ -75,7 +93,7 @@ func check(err error) {
 
 // Each of count clients does its work, with connections of its own or all with one pool.
 func many(count int, shared bool, work func(c client, number int)) {
-	common := connect()
+	common := connect(0)
 	defer common.Close()
 	var all sync.WaitGroup
 	for number := range count {
@@ -84,7 +102,7 @@ func many(count int, shared bool, work func(c client, number int)) {
 			defer all.Done()
 			own := common
 			if !shared {
-				own = connect()
+				own = connect(number)
 				defer own.Close()
 			}
 			work(own, number)
@@ -158,7 +176,7 @@ func use(span time.Duration) (float64, int) {
 }
 
 func memory(time.Duration) (float64, int) {
-	c := connect()
+	c := connect(0)
 	defer c.Close()
 	heapAfter := func(pairs int) float64 {
 		var all sync.WaitGroup

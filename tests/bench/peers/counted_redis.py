@@ -1,0 +1,78 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A Redis under valgrind, and the instructions that its commands take for a handoff."""
+
+import pathlib
+import re
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+
+import redis
+from support.process import Program
+from support.raw_session import RawSession
+from support.redis_server import answers
+from support.waiting import until
+
+KEY = "counted"
+IDLE_SECONDS = 3
+
+
+class CountedRedis:
+    """Counts what happens within commands: scripts, publishing and subscribing, but not socket I/O."""
+
+    def __init__(self, folder):
+        self._counts = pathlib.Path(folder, "counts")
+        self._dumps = 0
+        self.url = f"redis+unix://{folder}/counted.sock"
+        self._program = Program(["valgrind", "--quiet", "--tool=callgrind", "--toggle-collect=processCommand",
+                                 "--dump-before=lastsaveCommand", f"--callgrind-out-file={self._counts}", "redis-server", "--port", "0",
+                                 "--unixsocket", f"{folder}/counted.sock", "--save", "", "--dir", folder])
+        self._client = redis.Redis(unix_socket_path=f"{folder}/counted.sock", socket_timeout=60)
+        until(lambda: answers(self._client), 60, "Redis answers under valgrind")
+
+    def sample(self):
+        """The instructions since the last sample, and the time."""
+        self._client.lastsave()
+        self._dumps += 1
+        text = pathlib.Path(f"{self._counts}.{self._dumps}").read_text()
+        return int(re.search(r"^(?:summary|totals): *(\d+)", text, re.MULTILINE)[1]), time.monotonic()
+
+    def close(self):
+        self._program.kill()
+
+
+def instructions_per_handoff(server, addresses, handoffs):
+    """One client for each address contends for a key. Heartbeats are measured apart and subtracted: they come by the
+    second, so valgrind's slowness would multiply their share."""
+    order, enough = [], threading.Event()
+
+    def contend(session):
+        while not enough.is_set():
+            hold = session.acquire(KEY, wait=300, within=300)
+            order.append(session)
+            session.release(hold)
+
+    def changes_of_holder(count):
+        first = len(order)
+        until(lambda: len(order) >= first + count, 300, "the key changes hands")
+        return sum(order[i] is not order[i - 1] for i in range(max(first, 1), len(order)))
+
+    with ExitStack() as stack, ThreadPoolExecutor(len(addresses)) as pool:
+        pauser, *sessions = (stack.enter_context(RawSession(address, ttl=60)) for address in [addresses[0], *addresses])
+        running = [pool.submit(contend, session) for session in sessions]
+        try:
+            changes_of_holder(2 * len(addresses))
+            _, began = server.sample()
+            changes = changes_of_holder(handoffs)
+            busy, ended = server.sample()
+            hold = pauser.acquire(KEY, wait=300, within=300)
+            _, paused = server.sample()
+            enough.wait(IDLE_SECONDS)
+            idle, resumed = server.sample()
+            pauser.release(hold)
+        finally:
+            enough.set()
+        for future in running:
+            future.result()
+    return (busy - idle * (ended - began) / (resumed - paused)) / changes
