@@ -36,7 +36,7 @@ class LossyProxy:
             connection.end()
 
     def lead_to(self, target):
-        """Connections from now on go there."""
+        """Connections from now on go there: a path, or a host and port."""
         self._target = target
 
     def _accept(self):
@@ -45,7 +45,7 @@ class LossyProxy:
                 client, _ = self._listener.accept()
             except OSError:
                 return
-            server = socket.socket(socket.AF_UNIX)
+            server = socket.socket(socket.AF_INET if isinstance(self._target, tuple) else socket.AF_UNIX)
             try:
                 server.connect(self._target)
             except OSError:
