@@ -127,6 +127,13 @@ absl::Status Client::Drain(const v1::DrainRequest& request) {
       .status();
 }
 
+absl::Status Client::EndGrace(const v1::EndGraceRequest& request) {
+  const auto call = [&](auto& context, auto& answer) {
+    return admin_->EndGrace(&context, request, &answer);
+  };
+  return Unary<v1::EndGraceResponse>(patience_, call).status();
+}
+
 absl::Status Client::ListSessions(const std::function<void(const v1::SessionInfo&)>& on_session) {
   grpc::ClientContext context;
   context.set_deadline(Span(kListLimit));

@@ -51,6 +51,8 @@ class Client {
   absl::StatusOr<v1::DiagnoseResponse> Diagnose(const v1::DiagnoseRequest& request);
   // The daemon ends when its holders have finished, or `limit` is over.
   absl::Status Drain(const v1::DrainRequest& request);
+  // Does not wait for the store to end the grace period.
+  absl::Status EndGrace(const v1::EndGraceRequest& request);
   // Hands over one session after the other, as List does keys.
   absl::Status ListSessions(const std::function<void(const v1::SessionInfo&)>& on_session);
 

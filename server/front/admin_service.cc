@@ -17,7 +17,7 @@ namespace {
 template <class Base>
 using Calls = v1::AdminService::WithRawMethod_ForceRelease<
     v1::AdminService::WithRawMethod_ListSessions<v1::AdminService::WithRawMethod_CloseSession<
-        v1::AdminService::WithRawMethod_Drain<v1::AdminService::WithRawMethod_Diagnose<Base>>>>>;
+        v1::AdminService::WithRawMethod_Drain<v1::AdminService::WithRawMethod_Diagnose<v1::AdminService::WithRawMethod_EndGrace<Base>>>>>>;
 using AdminMethods = Calls<v1::AdminService::Service>;
 
 class AdminService final : public GuardedService<AdminMethods> {
@@ -31,6 +31,8 @@ class AdminService final : public GuardedService<AdminMethods> {
                [this](auto call) { CloseSession(std::move(call)); });
     ServeUnary(queue, &AdminMethods::RequestDrain, RpcRule::kAdmin,
                [this](auto call) { Drain(std::move(call)); });
+    ServeUnary(queue, &AdminMethods::RequestEndGrace, RpcRule::kAdmin,
+               [this](auto call) { EndGrace(std::move(call)); });
     ServeUnary(queue, &AdminMethods::RequestDiagnose, RpcRule::kAdmin,
                [this](auto call) { StartDiagnose(front_, std::move(call)); });
     ServeWriter(queue, &AdminMethods::RequestListSessions, RpcRule::kAdmin, [this](auto call) {
@@ -77,6 +79,22 @@ class AdminService final : public GuardedService<AdminMethods> {
           return command;
         },
         EncodeResult<v1::CloseSessionResponse, engine::CloseSessionAnswer>, &audit);
+  }
+
+  void EndGrace(std::unique_ptr<UnaryTransport> call) {
+    v1::EndGraceRequest message;
+    absl::Status status = Decode(call->request, message);
+    if (status.ok()) status = CheckText(message.note(), "note", limits::kMaxNoteBytes);
+    if (!status.ok()) {
+      const grpc::Status failure = ToGrpcStatus(status, call->context);
+      return ShortCall::Fail(std::move(call), failure);
+    }
+    LogAudit({.action = "end-grace",
+              .principal = PrincipalOf(*call),
+              .peer = PeerOf(*call),
+              .reason = message.note()});
+    front_.loop->EndGrace();
+    ShortCall::Answer(std::move(call), Encode(v1::EndGraceResponse()));
   }
 
   void Drain(std::unique_ptr<UnaryTransport> call) {

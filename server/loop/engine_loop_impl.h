@@ -51,7 +51,9 @@ class EngineLoop::Impl final : public StoreListener {
   bool Post(Batch batch, bool always);
   void InTurn(std::function<void()> fn);
   void EndGrace() {
-    InTurn([this] { store_->EndGrace(); });
+    InTurn([this] {
+      if (engine_.status().grace_until > clock_.Now()) store_->EndGrace();
+    });
   }
   LoopSnapshot TakeSnapshot() const;
   void HelpHere(bool helps);

@@ -70,8 +70,8 @@ void EngineLoop::Impl::OnStoreEvent(StoreEvent event) {
         LogWarn(absl::StrCat("the store is in its grace period for another ",
                              DurationText(absl::Ceil(event.remaining, absl::Seconds(1))), ": ",
                              event.detail,
-                             ", grants nothing until then; --no-grace skips this on a store that "
-                             "nobody holds locks on"),
+                             ". Nothing is granted until then. If no lock is in use, run `holdfast "
+ "end-grace` or start with --no-grace"),
                 {{"store", store_description}});
       } else {
         LogInfo("the store's grace period is over", {{"store", store_description}});

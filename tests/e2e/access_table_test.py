@@ -42,6 +42,7 @@ RPCS = {
     "CloseSession": ("admin", lambda c, _: c.admin.CloseSession(admin_pb2.CloseSessionRequest(session_id="none"))),
     # An invalid limit, so that the daemon survives being allowed to drain.
     "Drain": ("admin", lambda c, _: c.admin.Drain(admin_pb2.DrainRequest(limit=duration(-1)))),
+    "EndGrace": ("admin", lambda c, _: c.admin.EndGrace(admin_pb2.EndGraceRequest())),
     "Diagnose": ("admin", lambda c, _: c.admin.Diagnose(admin_pb2.DiagnoseRequest())),
 }
 

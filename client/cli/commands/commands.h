@@ -24,6 +24,7 @@ int Execute(const GlobalOptions& global, const CheckTokenOptions& options);
 int Execute(const GlobalOptions& global, const SessionsOptions& options);
 int Execute(const GlobalOptions& global, const CloseSessionOptions& options);
 int Execute(const GlobalOptions& global, const DrainOptions& options);
+int Execute(const GlobalOptions& global, const EndGraceOptions& options);
 int Execute(const GlobalOptions& global, const ForceReleaseOptions& options);
 
 }  // namespace holdfast::cli

@@ -325,6 +325,14 @@ void DefineDrain(CLI::App* app, DrainOptions* to) {
   app->footer("Equivalent to SIGTERM. Returns without waiting for the daemon to exit.");
 }
 
+void DefineEndGrace(CLI::App* app, EndGraceOptions* to) {
+  Definer(app).Note([to](std::string text) { to->note = std::move(text); },
+                    "reason to record in the daemon's audit log");
+  app->footer(
+      "Use it only if no lock that the store may have lost is still in use.\n"
+      "Such a lock can get a second holder.");
+}
+
 void DefineForceRelease(CLI::App* app, ForceReleaseOptions* to) {
   Definer define(app);
   define.Key(&to->key);
@@ -382,6 +390,7 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   CloseSessionOptions close_session;
   ForceReleaseOptions force_release;
   DrainOptions drain;
+  EndGraceOptions end_grace;
   BenchOptions bench;
 
   CLI::App app(kAbout, "holdfast");
@@ -424,6 +433,8 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   DefineForceRelease(force_release_app, &force_release);
   CLI::App* const drain_app = command("drain", "shut the daemon down gracefully");
   DefineDrain(drain_app, &drain);
+  CLI::App* const end_grace_app = command("end-grace", "end the store's grace period now");
+  DefineEndGrace(end_grace_app, &end_grace);
   CLI::App* const ping_app = command("ping", "check that the daemon can grant locks");
   CLI::App* const whoami_app = command("whoami", "show your identity, rights and quotas");
   CLI::App* const bench_app = command("bench", "measure lock latency and throughput");
@@ -480,6 +491,7 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   if (close_session_app->parsed()) line.command = std::move(close_session);
   if (force_release_app->parsed()) line.command = std::move(force_release);
   if (drain_app->parsed()) line.command = drain;
+  if (end_grace_app->parsed()) line.command = end_grace;
   if (bench_app->parsed()) line.command = bench;
   return line;
 }

@@ -129,6 +129,10 @@ struct ForceReleaseOptions {
   std::string note;
 };
 
+struct EndGraceOptions {
+  std::string note;
+};
+
 struct DrainOptions {
   std::optional<absl::Duration> limit;  // none: the daemon's own
   std::string note;
@@ -139,7 +143,7 @@ struct CommandLine {
   std::variant<RunOptions, AcquireOptions, RenewOptions, ReleaseOptions, InspectOptions,
                ListOptions, WatchOptions, PingOptions, WhoAmIOptions, DoctorOptions, TopOptions,
                CompletionOptions, CheckTokenOptions, SessionsOptions, CloseSessionOptions,
-               ForceReleaseOptions, DrainOptions, BenchOptions>
+               ForceReleaseOptions, DrainOptions, EndGraceOptions, BenchOptions>
       command;
 };
 

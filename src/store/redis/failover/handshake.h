@@ -20,8 +20,8 @@ class Handshake {
   // Called if the server is a usable primary. Otherwise the connection is broken with the reason.
   using Done = std::function<void()>;
 
-  // `connection` and `scripts` outlive it. The scripts of Scope::kRegistry are not loaded: the caller
-  // sends them as text.
+  // `connection` and `scripts` outlive it. The scripts of Scope::kRegistry are not loaded: the
+  // caller sends them as text.
   Handshake(Connection* connection, ScriptSet* scripts, ScriptSet::Scope scope,
             std::function<uint64_t()> random, LogFunction log);
 
