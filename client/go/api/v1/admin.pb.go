@@ -659,6 +659,87 @@ func (*DrainResponse) Descriptor() ([]byte, []int) {
 	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{8}
 }
 
+type EndGraceRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The reason, for the audit log. At most 1,024 bytes.
+	Note          string `protobuf:"bytes,1,opt,name=note,proto3" json:"note,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndGraceRequest) Reset() {
+	*x = EndGraceRequest{}
+	mi := &file_holdfast_v1_admin_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndGraceRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndGraceRequest) ProtoMessage() {}
+
+func (x *EndGraceRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_holdfast_v1_admin_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndGraceRequest.ProtoReflect.Descriptor instead.
+func (*EndGraceRequest) Descriptor() ([]byte, []int) {
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *EndGraceRequest) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
+type EndGraceResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndGraceResponse) Reset() {
+	*x = EndGraceResponse{}
+	mi := &file_holdfast_v1_admin_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndGraceResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndGraceResponse) ProtoMessage() {}
+
+func (x *EndGraceResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_holdfast_v1_admin_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndGraceResponse.ProtoReflect.Descriptor instead.
+func (*EndGraceResponse) Descriptor() ([]byte, []int) {
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{10}
+}
+
 type DiagnoseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Of `key`. Empty: the daemon's default namespace.
@@ -671,7 +752,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[9]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -683,7 +764,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[9]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -696,7 +777,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DiagnoseRequest) GetNamespace() string {
@@ -732,7 +813,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[10]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -744,7 +825,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[10]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -757,7 +838,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Finding) GetSeverity() Severity {
@@ -813,7 +894,7 @@ type DiagnoseResponse struct {
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[11]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -825,7 +906,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[11]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -838,7 +919,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DiagnoseResponse) GetDaemonId() string {
@@ -911,7 +992,10 @@ const file_holdfast_v1_admin_proto_rawDesc = "" +
 	"\fDrainRequest\x12/\n" +
 	"\x05limit\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05limit\x12\x12\n" +
 	"\x04note\x18\x02 \x01(\tR\x04note\"\x0f\n" +
-	"\rDrainResponse\"A\n" +
+	"\rDrainResponse\"%\n" +
+	"\x0fEndGraceRequest\x12\x12\n" +
+	"\x04note\x18\x01 \x01(\tR\x04note\"\x12\n" +
+	"\x10EndGraceResponse\"A\n" +
 	"\x0fDiagnoseRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\"\xaa\x01\n" +
@@ -931,12 +1015,13 @@ const file_holdfast_v1_admin_proto_rawDesc = "" +
 	"\vSEVERITY_OK\x10\x01\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x02\x12\x12\n" +
 	"\x0eSEVERITY_ERROR\x10\x03\x12\x14\n" +
-	"\x10SEVERITY_SKIPPED\x10\x042\x98\x03\n" +
+	"\x10SEVERITY_SKIPPED\x10\x042\xe1\x03\n" +
 	"\fAdminService\x12S\n" +
 	"\fForceRelease\x12 .holdfast.v1.ForceReleaseRequest\x1a!.holdfast.v1.ForceReleaseResponse\x12U\n" +
 	"\fListSessions\x12 .holdfast.v1.ListSessionsRequest\x1a!.holdfast.v1.ListSessionsResponse0\x01\x12S\n" +
 	"\fCloseSession\x12 .holdfast.v1.CloseSessionRequest\x1a!.holdfast.v1.CloseSessionResponse\x12>\n" +
 	"\x05Drain\x12\x19.holdfast.v1.DrainRequest\x1a\x1a.holdfast.v1.DrainResponse\x12G\n" +
+	"\bEndGrace\x12\x1c.holdfast.v1.EndGraceRequest\x1a\x1d.holdfast.v1.EndGraceResponse\x12G\n" +
 	"\bDiagnose\x12\x1c.holdfast.v1.DiagnoseRequest\x1a\x1d.holdfast.v1.DiagnoseResponseB-Z+holdfast.example/holdfast/api/v1;holdfastv1b\x06proto3"
 
 var (
@@ -952,7 +1037,7 @@ func file_holdfast_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_holdfast_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_holdfast_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_holdfast_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_holdfast_v1_admin_proto_goTypes = []any{
 	(Severity)(0),                // 0: holdfast.v1.Severity
 	(*ForceReleaseRequest)(nil),  // 1: holdfast.v1.ForceReleaseRequest
@@ -964,35 +1049,39 @@ var file_holdfast_v1_admin_proto_goTypes = []any{
 	(*CloseSessionResponse)(nil), // 7: holdfast.v1.CloseSessionResponse
 	(*DrainRequest)(nil),         // 8: holdfast.v1.DrainRequest
 	(*DrainResponse)(nil),        // 9: holdfast.v1.DrainResponse
-	(*DiagnoseRequest)(nil),      // 10: holdfast.v1.DiagnoseRequest
-	(*Finding)(nil),              // 11: holdfast.v1.Finding
-	(*DiagnoseResponse)(nil),     // 12: holdfast.v1.DiagnoseResponse
-	(*durationpb.Duration)(nil),  // 13: google.protobuf.Duration
-	(*Holder)(nil),               // 14: holdfast.v1.Holder
+	(*EndGraceRequest)(nil),      // 10: holdfast.v1.EndGraceRequest
+	(*EndGraceResponse)(nil),     // 11: holdfast.v1.EndGraceResponse
+	(*DiagnoseRequest)(nil),      // 12: holdfast.v1.DiagnoseRequest
+	(*Finding)(nil),              // 13: holdfast.v1.Finding
+	(*DiagnoseResponse)(nil),     // 14: holdfast.v1.DiagnoseResponse
+	(*durationpb.Duration)(nil),  // 15: google.protobuf.Duration
+	(*Holder)(nil),               // 16: holdfast.v1.Holder
 }
 var file_holdfast_v1_admin_proto_depIdxs = []int32{
-	13, // 0: holdfast.v1.ForceReleaseResponse.free_within:type_name -> google.protobuf.Duration
-	14, // 1: holdfast.v1.ForceReleaseResponse.holders:type_name -> holdfast.v1.Holder
-	13, // 2: holdfast.v1.SessionInfo.age:type_name -> google.protobuf.Duration
-	13, // 3: holdfast.v1.SessionInfo.since_last_ping:type_name -> google.protobuf.Duration
-	13, // 4: holdfast.v1.SessionInfo.ttl:type_name -> google.protobuf.Duration
+	15, // 0: holdfast.v1.ForceReleaseResponse.free_within:type_name -> google.protobuf.Duration
+	16, // 1: holdfast.v1.ForceReleaseResponse.holders:type_name -> holdfast.v1.Holder
+	15, // 2: holdfast.v1.SessionInfo.age:type_name -> google.protobuf.Duration
+	15, // 3: holdfast.v1.SessionInfo.since_last_ping:type_name -> google.protobuf.Duration
+	15, // 4: holdfast.v1.SessionInfo.ttl:type_name -> google.protobuf.Duration
 	4,  // 5: holdfast.v1.ListSessionsResponse.sessions:type_name -> holdfast.v1.SessionInfo
-	13, // 6: holdfast.v1.CloseSessionResponse.free_within:type_name -> google.protobuf.Duration
-	13, // 7: holdfast.v1.DrainRequest.limit:type_name -> google.protobuf.Duration
+	15, // 6: holdfast.v1.CloseSessionResponse.free_within:type_name -> google.protobuf.Duration
+	15, // 7: holdfast.v1.DrainRequest.limit:type_name -> google.protobuf.Duration
 	0,  // 8: holdfast.v1.Finding.severity:type_name -> holdfast.v1.Severity
-	11, // 9: holdfast.v1.DiagnoseResponse.findings:type_name -> holdfast.v1.Finding
+	13, // 9: holdfast.v1.DiagnoseResponse.findings:type_name -> holdfast.v1.Finding
 	1,  // 10: holdfast.v1.AdminService.ForceRelease:input_type -> holdfast.v1.ForceReleaseRequest
 	3,  // 11: holdfast.v1.AdminService.ListSessions:input_type -> holdfast.v1.ListSessionsRequest
 	6,  // 12: holdfast.v1.AdminService.CloseSession:input_type -> holdfast.v1.CloseSessionRequest
 	8,  // 13: holdfast.v1.AdminService.Drain:input_type -> holdfast.v1.DrainRequest
-	10, // 14: holdfast.v1.AdminService.Diagnose:input_type -> holdfast.v1.DiagnoseRequest
-	2,  // 15: holdfast.v1.AdminService.ForceRelease:output_type -> holdfast.v1.ForceReleaseResponse
-	5,  // 16: holdfast.v1.AdminService.ListSessions:output_type -> holdfast.v1.ListSessionsResponse
-	7,  // 17: holdfast.v1.AdminService.CloseSession:output_type -> holdfast.v1.CloseSessionResponse
-	9,  // 18: holdfast.v1.AdminService.Drain:output_type -> holdfast.v1.DrainResponse
-	12, // 19: holdfast.v1.AdminService.Diagnose:output_type -> holdfast.v1.DiagnoseResponse
-	15, // [15:20] is the sub-list for method output_type
-	10, // [10:15] is the sub-list for method input_type
+	10, // 14: holdfast.v1.AdminService.EndGrace:input_type -> holdfast.v1.EndGraceRequest
+	12, // 15: holdfast.v1.AdminService.Diagnose:input_type -> holdfast.v1.DiagnoseRequest
+	2,  // 16: holdfast.v1.AdminService.ForceRelease:output_type -> holdfast.v1.ForceReleaseResponse
+	5,  // 17: holdfast.v1.AdminService.ListSessions:output_type -> holdfast.v1.ListSessionsResponse
+	7,  // 18: holdfast.v1.AdminService.CloseSession:output_type -> holdfast.v1.CloseSessionResponse
+	9,  // 19: holdfast.v1.AdminService.Drain:output_type -> holdfast.v1.DrainResponse
+	11, // 20: holdfast.v1.AdminService.EndGrace:output_type -> holdfast.v1.EndGraceResponse
+	14, // 21: holdfast.v1.AdminService.Diagnose:output_type -> holdfast.v1.DiagnoseResponse
+	16, // [16:22] is the sub-list for method output_type
+	10, // [10:16] is the sub-list for method input_type
 	10, // [10:10] is the sub-list for extension type_name
 	10, // [10:10] is the sub-list for extension extendee
 	0,  // [0:10] is the sub-list for field type_name
@@ -1010,7 +1099,7 @@ func file_holdfast_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_holdfast_v1_admin_proto_rawDesc), len(file_holdfast_v1_admin_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   12,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

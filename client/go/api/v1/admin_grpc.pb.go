@@ -27,6 +27,7 @@ const (
 	AdminService_ListSessions_FullMethodName = "/holdfast.v1.AdminService/ListSessions"
 	AdminService_CloseSession_FullMethodName = "/holdfast.v1.AdminService/CloseSession"
 	AdminService_Drain_FullMethodName        = "/holdfast.v1.AdminService/Drain"
+	AdminService_EndGrace_FullMethodName     = "/holdfast.v1.AdminService/EndGrace"
 	AdminService_Diagnose_FullMethodName     = "/holdfast.v1.AdminService/Diagnose"
 )
 
@@ -60,6 +61,12 @@ type AdminServiceClient interface {
 	// call can only shorten the limit.
 	// Errors: INVALID_ARGUMENT.
 	Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (*DrainResponse, error)
+	// Ends the store's current grace period, if this daemon knows of one, for all daemons. The caller
+	// asserts that no lock which the store may have lost is still in use; otherwise that lock can get
+	// a second holder. Responds at once. The health service reports SERVING when the store has done it.
+	// Do not retry blindly: a later call ends a later grace period.
+	// Errors: INVALID_ARGUMENT.
+	EndGrace(ctx context.Context, in *EndGraceRequest, opts ...grpc.CallOption) (*EndGraceResponse, error)
 	// Checks the daemon, its store's settings and optionally one key, and changes nothing. A fault is
 	// a finding, not an error. It can take 30 s if servers of the store do not respond.
 	// Errors: INVALID_ARGUMENT, RESOURCE_EXHAUSTED (too many calls wait), UNAVAILABLE (shutting down).
@@ -123,6 +130,16 @@ func (c *adminServiceClient) Drain(ctx context.Context, in *DrainRequest, opts .
 	return out, nil
 }
 
+func (c *adminServiceClient) EndGrace(ctx context.Context, in *EndGraceRequest, opts ...grpc.CallOption) (*EndGraceResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EndGraceResponse)
+	err := c.cc.Invoke(ctx, AdminService_EndGrace_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminServiceClient) Diagnose(ctx context.Context, in *DiagnoseRequest, opts ...grpc.CallOption) (*DiagnoseResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DiagnoseResponse)
@@ -163,6 +180,12 @@ type AdminServiceServer interface {
 	// call can only shorten the limit.
 	// Errors: INVALID_ARGUMENT.
 	Drain(context.Context, *DrainRequest) (*DrainResponse, error)
+	// Ends the store's current grace period, if this daemon knows of one, for all daemons. The caller
+	// asserts that no lock which the store may have lost is still in use; otherwise that lock can get
+	// a second holder. Responds at once. The health service reports SERVING when the store has done it.
+	// Do not retry blindly: a later call ends a later grace period.
+	// Errors: INVALID_ARGUMENT.
+	EndGrace(context.Context, *EndGraceRequest) (*EndGraceResponse, error)
 	// Checks the daemon, its store's settings and optionally one key, and changes nothing. A fault is
 	// a finding, not an error. It can take 30 s if servers of the store do not respond.
 	// Errors: INVALID_ARGUMENT, RESOURCE_EXHAUSTED (too many calls wait), UNAVAILABLE (shutting down).
@@ -188,6 +211,9 @@ func (UnimplementedAdminServiceServer) CloseSession(context.Context, *CloseSessi
 }
 func (UnimplementedAdminServiceServer) Drain(context.Context, *DrainRequest) (*DrainResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Drain not implemented")
+}
+func (UnimplementedAdminServiceServer) EndGrace(context.Context, *EndGraceRequest) (*EndGraceResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method EndGrace not implemented")
 }
 func (UnimplementedAdminServiceServer) Diagnose(context.Context, *DiagnoseRequest) (*DiagnoseResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Diagnose not implemented")
@@ -278,6 +304,24 @@ func _AdminService_Drain_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AdminService_EndGrace_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EndGraceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).EndGrace(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_EndGrace_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).EndGrace(ctx, req.(*EndGraceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _AdminService_Diagnose_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(DiagnoseRequest)
 	if err := dec(in); err != nil {
@@ -314,6 +358,10 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Drain",
 			Handler:    _AdminService_Drain_Handler,
+		},
+		{
+			MethodName: "EndGrace",
+			Handler:    _AdminService_EndGrace_Handler,
 		},
 		{
 			MethodName: "Diagnose",
