@@ -54,7 +54,8 @@ void JudgeStoreState(const LoopSnapshot& snapshot, const Check& check) {
     return check.Warn(StrCat("in a grace period for another ",
                              RoundedText(snapshot.status.grace_until - snapshot.at)),
                       "The store may have forgotten locks, so nothing new is granted until then.",
-                      "Wait, or run `holdfast end-grace` if no lock is in use. The daemon's log names the cause.");
+                      "Wait, or run `holdfast end-grace` if no lock is in use. The daemon's log "
+                      "names the cause.");
   }
   check.Ok("connected");
 }

@@ -17,7 +17,8 @@ namespace {
 template <class Base>
 using Calls = v1::AdminService::WithRawMethod_ForceRelease<
     v1::AdminService::WithRawMethod_ListSessions<v1::AdminService::WithRawMethod_CloseSession<
-        v1::AdminService::WithRawMethod_Drain<v1::AdminService::WithRawMethod_Diagnose<v1::AdminService::WithRawMethod_EndGrace<Base>>>>>>;
+        v1::AdminService::WithRawMethod_Drain<v1::AdminService::WithRawMethod_Diagnose<
+            v1::AdminService::WithRawMethod_EndGrace<Base>>>>>>;
 using AdminMethods = Calls<v1::AdminService::Service>;
 
 class AdminService final : public GuardedService<AdminMethods> {

@@ -71,7 +71,7 @@ void EngineLoop::Impl::OnStoreEvent(StoreEvent event) {
                              DurationText(absl::Ceil(event.remaining, absl::Seconds(1))), ": ",
                              event.detail,
                              ". Nothing is granted until then. If no lock is in use, run `holdfast "
- "end-grace` or start with --no-grace"),
+                             "end-grace` or start with --no-grace"),
                 {{"store", store_description}});
       } else {
         LogInfo("the store's grace period is over", {{"store", store_description}});

@@ -32,7 +32,8 @@ std::string CallOf(const std::string& sha, absl::string_view key) {
 // about goes out in one write.
 class RedisPairsLoad {
  public:
-  RedisPairsLoad(redisAsyncContext* context, const Scripts& scripts, int in_flight, absl::string_view hash_tag)
+  RedisPairsLoad(redisAsyncContext* context, const Scripts& scripts, int in_flight,
+                 absl::string_view hash_tag)
       : context_(context) {
     for (int i = 0; i < in_flight; ++i) {
       const std::string key = absl::StrCat("bench:floor:", hash_tag, i);
@@ -100,7 +101,8 @@ class RedisPairsLoad {
 
 }  // namespace
 
-absl::StatusOr<double> RedisPairsPerSecond(const RedisPlace& place, int in_flight, absl::Duration span, absl::string_view hash_tag) {
+absl::StatusOr<double> RedisPairsPerSecond(const RedisPlace& place, int in_flight,
+                                           absl::Duration span, absl::string_view hash_tag) {
   RedisConnection loader(place);
   const absl::StatusOr<std::string> acquire = loader.Load(kPlainAcquire);
   if (!acquire.ok()) return acquire.status();

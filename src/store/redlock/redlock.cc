@@ -1,6 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-//
-// How the servers are, and what follows when that changes.
 #include "src/store/redlock/redlock.h"
 
 #include <algorithm>
@@ -24,8 +22,23 @@ constexpr absl::Duration kGraceTolerance = absl::Milliseconds(50);
 constexpr int64_t kShortestPauseMs = 5;
 constexpr int64_t kLongestPauseMs = 50;
 
+// Null: it is about no key, or does not care for the order.
+const KeyName* NameOf(const Op& op) {
+  return std::visit(
+      [](const auto& one) -> const KeyName* {
+        if constexpr (requires { one.hold.name; }) {
+          return &one.hold.name;
+        } else if constexpr (requires { one.name; }) {
+          return &one.name;
+        } else {
+          return nullptr;
+        }
+      },
+      op);
+}
+
 // Names two members that are one server process, which would have two votes; empty: there are none.
-std::string FindDuplicate(const std::vector<std::unique_ptr<Member>>& members) {
+std::string FindDuplicate(const Members& members) {
   for (size_t i = 0; i < members.size(); ++i) {
     const SharedText& id = members[i]->server_id();
     for (size_t j = 0; j < i && !id.empty(); ++j) {
@@ -45,6 +58,9 @@ Redlock::Redlock(RedlockOptions options, std::vector<std::unique_ptr<Store>> ser
     : options_(std::move(options)),
       clock_(*options_.clock),
       mending_(&members_, [this] { return NewOp(); }),
+      notifications_(members_, this),
+      acquires_(members_, &mending_, &notifications_, clock_, this),
+      broadcasts_(members_, &mending_, this),
       alarm_(make_alarm([this] { OnAlarm(); })),
       life_(absl::StrFormat("q%016x.", options_.random())) {
   Member::Owner* const owner = this;
@@ -91,23 +107,91 @@ bool Redlock::AnyUnsent() const {
                      [](const auto& member) { return member->has_unsent(); });
 }
 
+void Redlock::Begin(StoreRequest request) {
+  const KeyName* const name = NameOf(request.op);
+  const auto lane = name == nullptr ? lanes_.end() : lanes_.find(*name);
+  if (lane != lanes_.end()) {
+    lane->second.waiting.push_back(std::move(request));
+    return;
+  }
+  Carry(std::move(request));
+  Proceed();
+}
+
+void Redlock::Proceed() {
+  while (!decided_lanes_.empty()) {
+    const KeyName name = std::move(decided_lanes_.back());
+    decided_lanes_.pop_back();
+    for (auto lane = lanes_.find(name); lane != lanes_.end() && !lane->second.acquires;
+         lane = lanes_.find(name)) {
+      if (lane->second.waiting.empty()) {
+        lanes_.erase(lane);
+        break;
+      }
+      StoreRequest next = std::move(lane->second.waiting.front());
+      lane->second.waiting.pop_front();
+      Carry(std::move(next));
+    }
+  }
+}
+
+void Redlock::Carry(StoreRequest request) {
+  // No server's grace ends early: a promoted replica would be one of which nobody knows what it has
+  // lost.
+  if (std::holds_alternative<ReclaimedOp>(request.op)) return;
+  if (!up_) {
+    if (!HasAnswer(request)) return;
+    return Answer(request.id, StoreFailure{StoreFailureKind::kUnreachable, false, why_down_});
+  }
+  if (auto* acquire = std::get_if<AcquireOp>(&request.op)) {
+    return acquires_.BeginAttempt(request.id, std::move(*acquire));
+  }
+  if (std::holds_alternative<ListOp>(request.op)) return broadcasts_.AskOne(std::move(request));
+  if (std::holds_alternative<WatchOp>(request.op)) return notifications_.Watch(request);
+  if (std::holds_alternative<UnwatchOp>(request.op)) return notifications_.Unwatch();
+  if (const auto* tell = std::get_if<TellOp>(&request.op)) {
+    for (const std::unique_ptr<Member>& member : members_) member->Tell(*tell);
+    return;
+  }
+  if (const auto* unsubscribe = std::get_if<UnsubscribeOp>(&request.op)) {
+    return notifications_.Unsubscribe(unsubscribe->name);
+  }
+  if (const auto* subscribe = std::get_if<SubscribeOp>(&request.op))
+    notifications_.Subscribe(subscribe->name);
+  if (auto* pass_on = std::get_if<PassOnOp>(&request.op)) {
+    // There are no places in line. What else it means is that a writer does not wait any more.
+    if (pass_on->kind == PassOnOp::Kind::kUnclaimed) return Answer(request.id, Released());
+    pass_on->kind = PassOnOp::Kind::kWriterGone;
+    pass_on->place = {};
+  }
+  if (std::holds_alternative<ForceOp>(request.op)) mending_.CancelAll();
+  if (auto* release = std::get_if<ReleaseOp>(&request.op)) {
+    mending_.Cancel(release->hold);
+    if (release->op_id.empty() && release->kind == ReleaseKind::kOne) release->op_id = NewOp();
+  }
+  broadcasts_.AskAll(std::move(request));
+}
+
+void Redlock::OnAcquireDecided(const KeyName& name) {
+  lanes_[name].acquires = false;
+  decided_lanes_.push_back(name);
+}
+
 void Redlock::OnMemberEvent(size_t member, StoreEvent event) {
   switch (event.kind) {
     case StoreEvent::Kind::kUp:
-      for (const auto& [name, blocks] : subscribed_) {
-        members_[member]->Ask(SubscribeOp{name}, [](const Result&) {});
-      }
+      notifications_.Resubscribe(member);
       MindHealth(event.detail);
-      return WatchElsewhere();
+      return notifications_.WatchElsewhere();
     case StoreEvent::Kind::kDown:
       MindHealth(absl::StrCat(members_[member]->Describe(), ": ", event.detail));
-      MindAudience();
-      return WatchElsewhere();
+      notifications_.MindAudience();
+      return notifications_.WatchElsewhere();
     case StoreEvent::Kind::kGrace:
       grace_detail_ = event.detail;
       return;
     case StoreEvent::Kind::kWake:
-      return OnWake(member, std::move(event));
+      return notifications_.OnWake(member, std::move(event));
     case StoreEvent::Kind::kForced:
       return Emit(std::move(event));
     case StoreEvent::Kind::kForgot:  // those who have holds renew them, and so put them back there
@@ -115,10 +199,9 @@ void Redlock::OnMemberEvent(size_t member, StoreEvent event) {
       return;
     case StoreEvent::Kind::kNews:
     case StoreEvent::Kind::kNewsMissed:
-      if (member == watched_member_ && !watches_.empty()) Emit(std::move(event));
-      return;
+      return notifications_.OnNews(member, std::move(event));
     case StoreEvent::Kind::kAudience:
-      return MindAudience();
+      return notifications_.MindAudience();
   }
 }
 
@@ -170,23 +253,15 @@ void Redlock::MindGrace() {
 
 void Redlock::FailAll() {
   std::vector<uint64_t> open;
-  for (const auto& [id, attempt] : attempts_) open.push_back(id);
-  for (const auto& [id, question] : questions_) open.push_back(id);
+  acquires_.ListOpen(&open);
+  broadcasts_.ListOpen(&open);
   std::sort(open.begin(), open.end());
   for (const uint64_t id : open) {
-    if (const auto it = attempts_.find(id); it != attempts_.end()) {
-      it->second->votes.closed = true;
-      if (!it->second->decided) Lose(*it->second);
-    } else if (const auto q = questions_.find(id); q != questions_.end() && !q->second->decided) {
-      Decided(*q->second, TooFew(q->second->votes));
-    }
+    acquires_.Fail(id);
+    broadcasts_.Fail(id);
   }
   Proceed();
-  for (const auto& [name, blocks] : subscribed_) {
-    for (const std::unique_ptr<Member>& member : members_) member->Tell(UnsubscribeOp{name});
-  }
-  subscribed_.clear();
-  Unwatch();
+  notifications_.Clear();
 }
 
 void Redlock::WaitForRest(uint64_t id, const Votes& votes) {
@@ -200,18 +275,10 @@ void Redlock::OnAlarm() {
   while (!patience_.empty() && patience_.front().first <= now) {
     const uint64_t id = patience_.front().second;
     patience_.pop_front();
-    if (const auto it = attempts_.find(id); it != attempts_.end()) {
-      it->second->votes.closed = true;
-      Consider(id);
-    } else if (const auto q = questions_.find(id); q != questions_.end()) {
-      q->second->votes.closed = true;
-      Count(id);
-    }
+    acquires_.Close(id);
+    broadcasts_.Close(id);
   }
-  for (; !to_mend_.empty() && to_mend_.front().at <= now; to_mend_.pop_front()) {
-    ToMend& one = to_mend_.front();
-    mending_.Begin(one.hold, one.source, std::move(one.lacking));
-  }
+  acquires_.RepairDue(now);
   for (const std::unique_ptr<Member>& member : members_) {
     if (member->retry_at() <= now) member->RetryOwed();
   }
@@ -221,7 +288,7 @@ void Redlock::OnAlarm() {
 
 void Redlock::SetAlarm() {
   BootTime next = patience_.empty() ? BootTime::Infinite() : patience_.front().first;
-  if (!to_mend_.empty()) next = std::min(next, to_mend_.front().at);
+  next = std::min(next, acquires_.next_repair());
   for (const std::unique_ptr<Member>& member : members_) next = std::min(next, member->retry_at());
   if (next.is_infinite() || alarm_ == nullptr) return;
   alarm_->Set(std::max(next - clock_.Now(), absl::ZeroDuration()));

@@ -1,18 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/versioned/versioned_store.h"
 
+#include <algorithm>
 #include <utility>
 #include <variant>
 
 #include "src/base/limits.h"
 #include "src/store/table/record_rules.h"
 #include "src/store/uv_alarm.h"
-#include "src/store/versioned/news_codec.h"
 #include "src/store/versioned/versioned_store_impl.h"
 
 namespace holdfast {
 namespace versioned {
 namespace {
+
+constexpr size_t kAlarmsPerTurn = 256;
+// The loop's timers stand still while the machine sleeps, so none is longer than that.
+constexpr absl::Duration kLongestTimer = absl::Seconds(1);
 
 StoreFailure Unreachable(const std::string& message) {
   return {.kind = StoreFailureKind::kUnreachable, .maybe_applied = false, .message = message};
@@ -40,18 +44,14 @@ const KeyName* KeyOf(const StoreRequest& request) {
 VersionedStore::VersionedStore(VersionedStoreOptions options, MakeAlarm make_alarm)
     : service_(std::move(options.service)),
       clock_(options.clock),
-      wall_clock_(options.wall_clock),
-      random_(std::move(options.random)),
-      new_tag_(
-          [this, last = random_()]() mutable { return last == UINT64_MAX ? last = 1 : ++last; }),
+      desks_(service_.get(), clock_),
+      worker_(service_.get(), &desks_, &signs_, &outlet_, clock_, options.wall_clock,
+              options.random()),
+      watch_(service_.get(), &desks_, &worker_, &outlet_, clock_),
       make_alarm_(std::move(make_alarm)) {}
 
-CodecTime VersionedStore::CodecNow() const {
-  return {clock_->Now(), wall_clock_ != nullptr ? wall_clock_->UnixMillis() : 0};
-}
-
 absl::Status VersionedStore::Start(StoreListener* listener) {
-  listener_ = listener;
+  outlet_.set_listener(listener);
   timer_ = make_alarm_([this] { OnTimer(); });
   return service_->Start(this);
 }
@@ -71,13 +71,14 @@ void VersionedStore::Flush() {
     const bool followed = i + 1 < requests.size() && FollowsRelease(requests[i], requests[i + 1]);
     const bool ends = std::holds_alternative<UnsubscribeOp>(requests[i].op);
     if (!up_) {
-      if (HasAnswer(requests[i])) Answer(requests[i].id, Unreachable("there is no connection"));
+      if (HasAnswer(requests[i]))
+        outlet_.Answer(requests[i].id, Unreachable("there is no connection"));
     } else if (const auto* list = std::get_if<ListOp>(&requests[i].op)) {
       Ask(requests[i].id, *list);
     } else if (const auto* watch = std::get_if<WatchOp>(&requests[i].op)) {
       Ask(requests[i].id, *watch);
     } else if (std::holds_alternative<UnwatchOp>(requests[i].op)) {
-      EndWatching();
+      watch_.End();
     } else if (const auto* subscribe = std::get_if<SubscribeOp>(&requests[i].op)) {
       Ask(requests[i].id, *subscribe);
     } else if (const KeyName* name = KeyOf(requests[i]); ends) {
@@ -89,13 +90,13 @@ void VersionedStore::Flush() {
           next_beat_ = BootTime();
         }
       }
-      DeskOf(*name).waiting.push_back({requests[i], followed});
+      desks_.DeskOf(*name).waiting.push_back({requests[i], followed});
       touched.push_back(*name);
     }
   }
   for (const KeyName& name : touched) {
-    const auto it = desks_.find(name);
-    if (it != desks_.end()) Work(*it->second);
+    Desk* const found = desks_.Find(name);
+    if (found != nullptr) worker_.Work(*found);
   }
   service_->Flush();
   ArmTimer();
@@ -103,65 +104,55 @@ void VersionedStore::Flush() {
 
 void VersionedStore::Ask(uint64_t id, const ListOp& op) {
   service_->List(op.ns, op.prefix, op.cursor, [this, id](const Page& page) {
-    if (page.failed) return Answer(id, page.failure);
+    if (page.failed) return outlet_.Answer(id, page.failure);
     const BootTime now = clock_->Now();
     ListPage answer;
     answer.next_cursor = page.next_cursor;
     for (const auto& [name, snapshot] : page.records) {
-      const auto it = desks_.find(name);
-      Moments moments = it != desks_.end() ? it->second->moments : Moments();
-      const auto state = DecodeState(snapshot, CodecNow(), moments);
+      Desk* const found = desks_.Find(name);
+      Moments moments = found != nullptr ? found->moments : Moments();
+      const auto state = DecodeState(snapshot, worker_.CodecNow(), moments);
       if (!state.has_value() || !state->record.has_value()) continue;
       KeyReport report = table::ReportOf(name, *state->record, limits::kMaxHoldersInAnswer, now);
       if (!report.free()) answer.keys.push_back(std::move(report));
     }
-    Answer(id, std::move(answer));
+    outlet_.Answer(id, std::move(answer));
   });
 }
 
 void VersionedStore::Ask(uint64_t id, const SubscribeOp& op) {
-  Desk& desk = DeskOf(op.name);
+  Desk& desk = desks_.DeskOf(op.name);
   if (!desk.subscribed) ++subscriptions_;
   desk.subscribed = true;
-  if (desk.watched) return Answer(id, Subscribed());
+  if (desk.watched) return outlet_.Answer(id, Subscribed());
   desk.watched = true;
   service_->Watch(op.name, [this, id, name = op.name](const Reply& reply) {
-    const auto it = desks_.find(name);
+    Desk* const found = desks_.Find(name);
     if (reply.kind == Reply::Kind::kFailed) {
-      if (it != desks_.end()) it->second->watched = false;
+      if (found != nullptr) found->watched = false;
       EndSubscription(name);
-      return Answer(id, reply.failure);
+      return outlet_.Answer(id, reply.failure);
     }
-    if (it != desks_.end()) Learn(*it->second, reply.now);
-    Answer(id, Subscribed());
+    if (found != nullptr) worker_.Learn(*found, reply.now);
+    outlet_.Answer(id, Subscribed());
   });
 }
 
 void VersionedStore::EndSubscription(const KeyName& name) {
-  const auto it = desks_.find(name);
-  if (it == desks_.end() || !it->second->subscribed) return;
-  it->second->subscribed = false;
+  Desk* const found = desks_.Find(name);
+  if (found == nullptr || !found->subscribed) return;
+  found->subscribed = false;
   --subscriptions_;
-  PutAside(*it->second);
+  desks_.PutAside(*found);
 }
 
 void VersionedStore::Ask(uint64_t id, const WatchOp& op) {
   service_->Listen([this, id, op](const Reply& reply) {
-    if (reply.kind == Reply::Kind::kFailed) return Answer(id, reply.failure);
-    listening_ = true;
-    next_listen_ = clock_->Now() + limits::kWatchRefresh;
+    if (reply.kind == Reply::Kind::kFailed) return outlet_.Answer(id, reply.failure);
+    watch_.Begin(op);
     ArmTimer();
-    if (looked_through_.emplace(op.ns, op.prefix).second) LookThrough(op.ns, op.prefix, "");
-    Answer(id, Subscribed());
+    outlet_.Answer(id, Subscribed());
   });
-}
-
-void VersionedStore::EndWatching() {
-  if (listening_) service_->Unlisten();
-  listening_ = false;
-  looked_through_.clear();
-  looked_after_ = 0;
-  for (const auto& [name, desk] : desks_) desk->looked_after = false;
 }
 
 void VersionedStore::OnServiceUp(const std::string& detail) {
@@ -171,47 +162,27 @@ void VersionedStore::OnServiceUp(const std::string& detail) {
 
 void VersionedStore::OnServiceDown(const std::string& detail) {
   up_ = false;
-  listening_ = false;
-  looked_through_.clear();
-  looked_after_ = 0;
   subscriptions_ = 0;
-  for (const auto& [name, desk] : desks_) {
-    desk->subscribed = desk->watched = desk->looked_after = false;
-    desk->as_of = 0;  // a restored or emptied service comes back with lower revisions
-  }
+  watch_.Reset();
+  desks_.OnServiceDown();
   Tell(StoreEvent::Kind::kDown, detail);
 }
 
 void VersionedStore::OnRecordChanged(const KeyName& name, Snapshot now) {
-  const auto it = desks_.find(name);
-  if (it == desks_.end() || !it->second->watched) return;
-  Learn(*it->second, now);
-  PutAside(*it->second);
-}
-
-void VersionedStore::OnNews(std::string news, int64_t revision) {
-  if (!listening_) return;
-  for (KeyNews& one : DecodeNews(news, revision)) {
-    LookOutFor(one);
-    StoreEvent event;
-    event.kind = StoreEvent::Kind::kNews;
-    event.news = std::make_shared<const KeyNews>(std::move(one));
-    listener_->OnStoreEvent(std::move(event));
-  }
+  Desk* const found = desks_.Find(name);
+  if (found == nullptr || !found->watched) return;
+  worker_.Learn(*found, now);
+  desks_.PutAside(*found);
 }
 
 void VersionedStore::OnNewsMissed() { Tell(StoreEvent::Kind::kNewsMissed, ""); }
 
 void VersionedStore::OnAudience(bool listening) {
-  audience_ = listening;
+  worker_.set_watched_elsewhere(listening);
   StoreEvent event;
   event.kind = StoreEvent::Kind::kAudience;
   event.watched = listening;
-  listener_->OnStoreEvent(std::move(event));
-}
-
-void VersionedStore::Answer(uint64_t id, decltype(StoreReply::result) result) {
-  listener_->OnStoreReply({.id = id, .result = std::move(result)});
+  outlet_.Emit(std::move(event));
 }
 
 void VersionedStore::Tell(StoreEvent::Kind kind, const std::string& detail) {
@@ -219,15 +190,50 @@ void VersionedStore::Tell(StoreEvent::Kind kind, const std::string& detail) {
   event.kind = kind;
   event.detail = detail;
   event.window = limits::kStoreWindow;
-  listener_->OnStoreEvent(std::move(event));
+  outlet_.Emit(std::move(event));
 }
 
-void VersionedStore::Wake(const KeyName& name, const std::string& daemon) {
-  StoreEvent event;
-  event.kind = StoreEvent::Kind::kWake;
-  event.name = name;
-  event.daemon = daemon;
-  listener_->OnStoreEvent(std::move(event));
+void VersionedStore::ArmTimer() {
+  if (timer_ == nullptr) return;
+  const BootTime now = clock_->Now();
+  BootTime next = subscriptions_ > 0 ? next_beat_ : BootTime::Infinite();
+  next = std::min({next, watch_.next_refresh(), desks_.next_alarm()});
+  if (!next.is_infinite()) timer_->Set(std::min(next - now, kLongestTimer));
+}
+
+void VersionedStore::OnTimer() {
+  const BootTime now = clock_->Now();
+  for (size_t i = 0; i < kAlarmsPerTurn; ++i) {
+    Desk* const due = desks_.TakeDue(now);
+    if (due == nullptr) break;
+    Desk& desk = *due;
+    if (!desk.idle()) continue;
+    if (desk.remembered || !up_) {
+      desks_.Forget(desk);
+      continue;
+    }
+    const bool is_held = desk.state.record.has_value() && table::DueOf(*desk.state.record) > now;
+    if (is_held && !desk.granted.empty() && !desk.watched) {
+      worker_.WatchRecord(desk);
+      desks_.PutAside(desk);
+      continue;
+    }
+    desk.waiting.push_back({{.id = 0, .op = InspectOp{desk.name}}, false});
+    worker_.Work(desk);
+  }
+  MindBeats(now);
+  watch_.KeepListening(now);
+  service_->Flush();
+  ArmTimer();
+}
+
+void VersionedStore::MindBeats(BootTime now) {
+  if (!up_ || subscriptions_ == 0 || now < next_beat_) return;
+  next_beat_ = now + kSignInterval;
+  if (!signs_.own().empty()) service_->Beat(signs_.own());
+  service_->ReadBeats([this](const std::vector<std::pair<std::string, int64_t>>& signs) {
+    if (!signs.empty()) signs_.Note(signs, clock_->Now());
+  });
 }
 
 }  // namespace versioned

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Holdfast among those that compare.py measures: peer_client ADDRESS[,ADDRESS...]. ../README.md says what a
-// line asks for and what is answered.
+// Holdfast among those that compare.py measures: peer_client ADDRESS[,ADDRESS...]. ../README.md
+// says what a line asks for and what is answered.
 #include <cstdio>
 #include <future>
 #include <iostream>

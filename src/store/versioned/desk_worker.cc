@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-//
-// How the requests for one key are carried out, again and again until the service agrees.
+#include "src/store/versioned/desk_worker.h"
+
 #include <algorithm>
 #include <utility>
 #include <variant>
@@ -10,14 +10,11 @@
 #include "src/store/table/record_rules.h"
 #include "src/store/versioned/news_codec.h"
 #include "src/store/versioned/step_tokens.h"
-#include "src/store/versioned/versioned_store_impl.h"
 
 namespace holdfast::versioned {
 namespace {
 
 constexpr size_t kMaxAtWork = 64;
-// What is held for longer is watched, to hear at once where others end it.
-constexpr absl::Duration kWatchAfter = absl::Milliseconds(300);
 // Each time somebody else has written, so the key is in motion all the while.
 constexpr int kMaxTries = 1'000;
 // Every change rewrites the whole record, and ZooKeeper keeps its last 500 transactions on the
@@ -52,16 +49,21 @@ const table::HoldRecord* FindHold(const KeyState& state, const SharedText& hold_
 
 }  // namespace
 
-Desk& VersionedStore::DeskOf(const KeyName& name) {
-  std::unique_ptr<Desk>& desk = desks_[name];
-  if (desk == nullptr) {
-    desk = std::make_unique<Desk>();
-    desk->name = name;
-  }
-  return *desk;
+DeskWorker::DeskWorker(RecordService* service, Desks* desks, DaemonSigns* signs, Outlet* outlet,
+                       const Clock* clock, const WallClock* wall_clock, uint64_t first_tag)
+    : service_(service),
+      desks_(*desks),
+      signs_(*signs),
+      outlet_(*outlet),
+      clock_(clock),
+      wall_clock_(wall_clock),
+      new_tag_([last = first_tag]() mutable { return last == UINT64_MAX ? last = 1 : ++last; }) {}
+
+CodecTime DeskWorker::CodecNow() const {
+  return {clock_->Now(), wall_clock_ != nullptr ? wall_clock_->UnixMillis() : 0};
 }
 
-void VersionedStore::Work(Desk& desk) {
+void DeskWorker::Work(Desk& desk) {
   if (!desk.at_work.empty() || desk.waiting.empty()) return;
   int64_t takes = 0;
   while (!desk.waiting.empty() && desk.at_work.size() < kMaxAtWork) {
@@ -80,7 +82,7 @@ void VersionedStore::Work(Desk& desk) {
   Try(desk, /*fresh=*/false);
 }
 
-void VersionedStore::Try(Desk& desk, bool fresh) {
+void DeskWorker::Try(Desk& desk, bool fresh) {
   const BootTime now = clock_->Now();
   const StepView view{.now = now,
                       .moments = desk.moments,
@@ -104,12 +106,12 @@ void VersionedStore::Try(Desk& desk, bool fresh) {
                     });
 }
 
-void VersionedStore::Confirm(Desk& desk, bool fresh) {
+void DeskWorker::Confirm(Desk& desk, bool fresh) {
   if (fresh) return Deliver(desk);
   service_->Read(desk.name, [this, &desk](const Reply& reply) { OnRead(desk, reply); });
 }
 
-void VersionedStore::Write(Desk& desk) {
+void DeskWorker::Write(Desk& desk) {
   const BootTime now = clock_->Now();
   Change change{.name = desk.name, .expected = desk.version, .value = "", .keep = {}};
   desk.step_moments = desk.moments;
@@ -137,7 +139,7 @@ void VersionedStore::Write(Desk& desk) {
                    [this, &desk](const Reply& reply) { OnWritten(desk, reply); });
 }
 
-void VersionedStore::OnWritten(Desk& desk, const Reply& reply) {
+void DeskWorker::OnWritten(Desk& desk, const Reply& reply) {
   if (reply.kind == Reply::Kind::kFailed) return Refuse(desk, reply.failure);
   if (reply.kind == Reply::Kind::kConflict) return OnOutdated(desk, reply.now);
   const int64_t revision = reply.now.version.revision;
@@ -152,13 +154,13 @@ void VersionedStore::OnWritten(Desk& desk, const Reply& reply) {
   Deliver(desk);
 }
 
-void VersionedStore::OnRead(Desk& desk, const Reply& reply) {
+void DeskWorker::OnRead(Desk& desk, const Reply& reply) {
   if (reply.kind == Reply::Kind::kFailed) return Refuse(desk, reply.failure);
   if (reply.now.version == desk.based_on) return Deliver(desk);
   OnOutdated(desk, reply.now);
 }
 
-void VersionedStore::OnOutdated(Desk& desk, const Snapshot& now) {
+void DeskWorker::OnOutdated(Desk& desk, const Snapshot& now) {
   Learn(desk, now);
   if (++desk.tries == kMaxTries) {
     return Refuse(desk, {.kind = StoreFailureKind::kRefused,
@@ -168,7 +170,7 @@ void VersionedStore::OnOutdated(Desk& desk, const Snapshot& now) {
   Try(desk, /*fresh=*/true);
 }
 
-void VersionedStore::Learn(Desk& desk, const Snapshot& now) {
+void DeskWorker::Learn(Desk& desk, const Snapshot& now) {
   if (now.version == desk.version && (now.version.exists() || desk.state.empty())) return;
   if (now.as_of != 0 && now.as_of < desk.as_of) return;
   const KeyState before = std::exchange(desk.state, {});
@@ -182,11 +184,11 @@ void VersionedStore::Learn(Desk& desk, const Snapshot& now) {
   TellOfChange(desk, before);
 }
 
-void VersionedStore::TellOfChange(const Desk& desk, const KeyState& before) {
+void DeskWorker::TellOfChange(const Desk& desk, const KeyState& before) {
   const KeyState& after = desk.state;
   if (desk.subscribed && IsWorthATry(before, after, clock_->Now())) {
     const bool kept = after.record.has_value() && after.record->holds.empty();
-    Wake(desk.name, kept ? after.record->reserved : "");
+    outlet_.Wake(desk.name, kept ? after.record->reserved : "");
   }
   // What is at work may be what ended them.
   if (!desk.at_work.empty()) return;
@@ -198,26 +200,26 @@ void VersionedStore::TellOfChange(const Desk& desk, const KeyState& before) {
     event.kind = StoreEvent::Kind::kForced;
     event.name = desk.name;
     event.hold_id = hold_id;
-    listener_->OnStoreEvent(std::move(event));
+    outlet_.Emit(std::move(event));
   }
 }
 
-void VersionedStore::Deliver(Desk& desk) {
+void DeskWorker::Deliver(Desk& desk) {
   desk.at_work.clear();
   NoteGranted(desk);
   const Step step = std::exchange(desk.step, {});
-  for (const StoreReply& reply : step.replies) listener_->OnStoreReply(reply);
+  for (const StoreReply& reply : step.replies) outlet_.Answer(reply.id, reply.result);
   for (const auto& freed : step.freed) {
-    if (desk.subscribed) Wake(freed.name, freed.daemon);
+    if (desk.subscribed) outlet_.Wake(freed.name, freed.daemon);
   }
   if (desk.waiting.empty()) {
     desk.one_by_one = false;
-    return PutAside(desk);
+    return desks_.PutAside(desk);
   }
   Work(desk);
 }
 
-void VersionedStore::NoteGranted(Desk& desk) {
+void DeskWorker::NoteGranted(Desk& desk) {
   for (const StoreReply& reply : desk.step.replies) {
     const auto* granted = std::get_if<Granted>(&reply.result);
     if (granted == nullptr) continue;
@@ -231,21 +233,21 @@ void VersionedStore::NoteGranted(Desk& desk) {
   });
 }
 
-void VersionedStore::WatchRecord(Desk& desk) {
+void DeskWorker::WatchRecord(Desk& desk) {
   if (desk.watched) return;
   desk.watched = true;
   service_->Watch(desk.name, [this, name = desk.name](const Reply& reply) {
-    const auto it = desks_.find(name);
-    if (it == desks_.end()) return;
+    Desk* const found = desks_.Find(name);
+    if (found == nullptr) return;
     if (reply.kind == Reply::Kind::kFailed) {
-      it->second->watched = false;
+      found->watched = false;
     } else {
-      Learn(*it->second, reply.now);
+      Learn(*found, reply.now);
     }
   });
 }
 
-void VersionedStore::Refuse(Desk& desk, const StoreFailure& failure) {
+void DeskWorker::Refuse(Desk& desk, const StoreFailure& failure) {
   std::vector<Asked> refused = std::exchange(desk.at_work, {});
   desk.step = {};
   // Those behind them would only find out the same.
@@ -254,35 +256,11 @@ void VersionedStore::Refuse(Desk& desk, const StoreFailure& failure) {
     desk.waiting.clear();
   }
   for (const Asked& asked : refused) {
-    if (asked.request.id != 0 && HasAnswer(asked.request)) Answer(asked.request.id, failure);
+    if (asked.request.id != 0 && HasAnswer(asked.request))
+      outlet_.Answer(asked.request.id, failure);
   }
-  if (desk.waiting.empty()) return PutAside(desk);
+  if (desk.waiting.empty()) return desks_.PutAside(desk);
   Work(desk);
-}
-
-void VersionedStore::PutAside(Desk& desk) {
-  if (!desk.idle()) return;
-  const BootTime now = clock_->Now();
-  const bool leftover = desk.state.empty() && desk.version.exists() && !desk.no_lock;
-  const bool own = !desk.granted.empty() || desk.looked_after;
-  if (desk.remembered) --remembered_;
-  desk.remembered = false;
-  if (desk.watched && !desk.subscribed && desk.granted.empty()) {
-    desk.watched = false;
-    service_->Unwatch(desk.name);
-  }
-  if (leftover) return SetAlarm(desk, now);
-  if (own && desk.state.record.has_value()) {
-    const BootTime due = table::DueOf(*desk.state.record);
-    const bool unwatched = !desk.granted.empty() && !desk.watched;
-    return SetAlarm(desk, unwatched ? std::min(due, now + kWatchAfter) : due);
-  }
-  if (desk.subscribed) return SetAlarm(desk, BootTime::Infinite());
-  if (!desk.version.exists() || remembered_ >= limits::kTrackedHolds) return Forget(desk);
-  // Whoever asks again shall not count the same leases from the beginning.
-  ++remembered_;
-  desk.remembered = true;
-  SetAlarm(desk, now + KeepFor(desk.state, now) + limits::kLineExpiry);
 }
 
 }  // namespace holdfast::versioned

@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-//
-// Acquires: one round in which the servers vote, and one in which a quorum of them agrees on the
-// token.
-#include <algorithm>
+#include "src/store/redlock/acquires.h"
 
-#include "absl/strings/str_cat.h"
+#include <algorithm>
+#include <utility>
+
 #include "src/base/epoch.h"
-#include "src/store/redlock/redlock.h"
 
 namespace holdfast::redlock {
 namespace {
@@ -58,19 +56,20 @@ bool MayHaveTaken(const Result& result) {
 
 }  // namespace
 
-void Redlock::BeginAttempt(uint64_t request, AcquireOp op) {
-  if (auto never = WhyNever(op)) return Answer(request, *std::move(never));
-  const uint64_t id = next_id_++;
+void Acquires::BeginAttempt(uint64_t request, AcquireOp op) {
+  if (auto never = WhyNever(op)) return coordinator_.Answer(request, *std::move(never));
+  const uint64_t id = coordinator_.NewId();
   Attempt& attempt = *attempts_.emplace(id, std::make_unique<Attempt>()).first->second;
   attempt.request = request;
   attempt.op = std::move(op);
-  if (attempt.op.op_id.empty() && !attempt.op.reclaim.has_value()) attempt.op.op_id = NewOp();
+  if (attempt.op.op_id.empty() && !attempt.op.reclaim.has_value())
+    attempt.op.op_id = coordinator_.NewOp();
   attempt.votes.servers = members_.size();
   attempt.parts.assign(members_.size(), Part::kOpen);
   const HoldRef& hold = attempt.op.hold;
-  lanes_[hold.name].acquires = true;
+  coordinator_.OnAcquireBegun(hold.name);
   mending_.Cancel(hold);
-  const AcquireOp asked = AsAsked(attempt.op, is_heard());
+  const AcquireOp asked = AsAsked(attempt.op, notifications_.is_heard());
   for (size_t i = 0; i < members_.size(); ++i) {
     if (members_[i]->Owes(hold)) {
       attempt.votes.given.push_back({i, StoreFailure{StoreFailureKind::kUnreachable, false, ""}});
@@ -83,7 +82,7 @@ void Redlock::BeginAttempt(uint64_t request, AcquireOp op) {
   ForgetIfOver(id);
 }
 
-void Redlock::OnVote(uint64_t id, size_t member, Result result) {
+void Acquires::OnVote(uint64_t id, size_t member, Result result) {
   const auto it = attempts_.find(id);
   if (it == attempts_.end()) return;
   Attempt& attempt = *it->second;
@@ -96,15 +95,15 @@ void Redlock::OnVote(uint64_t id, size_t member, Result result) {
     Consider(id);
   }
   ForgetIfOver(id);
-  Proceed();
+  coordinator_.Proceed();
 }
 
-void Redlock::Consider(uint64_t id) {
+void Acquires::Consider(uint64_t id) {
   Attempt& attempt = *attempts_.at(id);
   if (attempt.decided || attempt.granted) return;
   switch (redlock::Count(attempt.op, attempt.votes, &attempt.agreement)) {
     case Outcome::kOpen:
-      return WaitForRest(id, attempt.votes);
+      return coordinator_.WaitForRest(id, attempt.votes);
     case Outcome::kLost:
       return Lose(attempt);
     case Outcome::kWon:
@@ -121,7 +120,7 @@ void Redlock::Consider(uint64_t id) {
   SettleIfAgreed(attempt);
 }
 
-void Redlock::JudgeVote(Attempt& attempt, const Votes::Vote& vote) {
+void Acquires::JudgeVote(Attempt& attempt, const Votes::Vote& vote) {
   if (attempt.decided && !attempt.won) return;  // it is undone there
   const auto* granted = std::get_if<Granted>(&vote.result);
   Part& part = attempt.parts[vote.member];
@@ -137,7 +136,7 @@ void Redlock::JudgeVote(Attempt& attempt, const Votes::Vote& vote) {
   MendSoon(attempt, vote.member);
 }
 
-void Redlock::AskToAgree(uint64_t id, Attempt& attempt, size_t member) {
+void Acquires::AskToAgree(uint64_t id, Attempt& attempt, size_t member) {
   // A replay changes nothing, but a takeover must leave a quorum with the same count.
   if (attempt.op.replay_only && attempt.agreement.count == 1) {
     attempt.parts[member] = Part::kAgrees;
@@ -149,7 +148,7 @@ void Redlock::AskToAgree(uint64_t id, Attempt& attempt, size_t member) {
                         [this, id, member](const Result& result) { OnAgreed(id, member, result); });
 }
 
-void Redlock::MendSoon(const Attempt& attempt, size_t lacking) {
+void Acquires::MendSoon(const Attempt& attempt, size_t lacking) {
   // One that is down is mended by the first renewal after that.
   if (!members_[lacking]->up() || to_mend_.size() >= kMostToMend) return;
   HoldRef hold = attempt.op.hold;
@@ -166,7 +165,7 @@ void Redlock::MendSoon(const Attempt& attempt, size_t lacking) {
       {clock_.Now() + kUntilOthersGaveUp, std::move(hold), source->member, {lacking}});
 }
 
-void Redlock::OnAgreed(uint64_t id, size_t member, const Result& result) {
+void Acquires::OnAgreed(uint64_t id, size_t member, const Result& result) {
   const auto it = attempts_.find(id);
   if (it == attempts_.end()) return;
   Attempt& attempt = *it->second;
@@ -179,10 +178,10 @@ void Redlock::OnAgreed(uint64_t id, size_t member, const Result& result) {
   }
   SettleIfAgreed(attempt);
   ForgetIfOver(id);
-  Proceed();
+  coordinator_.Proceed();
 }
 
-void Redlock::SettleIfAgreed(Attempt& attempt) {
+void Acquires::SettleIfAgreed(Attempt& attempt) {
   if (attempt.decided) return;
   const auto agree = std::count(attempt.parts.begin(), attempt.parts.end(), Part::kAgrees);
   const auto out = std::count(attempt.parts.begin(), attempt.parts.end(), Part::kOut);
@@ -191,18 +190,18 @@ void Redlock::SettleIfAgreed(Attempt& attempt) {
   if (members_.size() - static_cast<size_t>(out) < quorum) Lose(attempt);
 }
 
-void Redlock::Win(Attempt& attempt) {
+void Acquires::Win(Attempt& attempt) {
   attempt.won = true;
   Votes agreed = {.servers = attempt.votes.servers};
   for (const Votes::Vote& vote : attempt.votes.given) {
     if (attempt.parts[vote.member] == Part::kAgrees) agreed.given.push_back(vote);
   }
   const Granted granted = GrantOf(attempt.agreement, agreed);
-  TellGranted(attempt, granted);
+  notifications_.TellGranted(attempt.op, granted);
   End(attempt, granted);
 }
 
-void Redlock::Lose(Attempt& attempt) {
+void Acquires::Lose(Attempt& attempt) {
   const AcquireOp& op = attempt.op;
   std::vector<bool> undone(members_.size(), !op.replay_only && !op.reclaim.has_value());
   for (const Votes::Vote& vote : attempt.votes.given) {
@@ -211,11 +210,11 @@ void Redlock::Lose(Attempt& attempt) {
   for (size_t i = 0; i < members_.size(); ++i) {
     if (undone[i]) members_[i]->Owe(UndoOf(op));
   }
-  NoteBlockers(op.hold.name, attempt.votes);
+  notifications_.NoteBlockers(op.hold.name, attempt.votes);
   Result refusal = attempt.granted
                        ? Result(StoreFailure{StoreFailureKind::kUnreachable, false,
                                              "too few servers were left to agree on the token"})
-                       : RefusalOf(op, attempt.votes, Pause());
+                       : RefusalOf(op, attempt.votes, coordinator_.Pause());
   // Whatever was taken is given back, in front of all that is asked from now on.
   if (auto* failure = std::get_if<StoreFailure>(&refusal)) {
     failure->maybe_applied = failure->maybe_applied && op.reclaim.has_value();
@@ -223,17 +222,41 @@ void Redlock::Lose(Attempt& attempt) {
   End(attempt, std::move(refusal));
 }
 
-void Redlock::End(Attempt& attempt, Result result) {
+void Acquires::End(Attempt& attempt, Result result) {
   attempt.decided = true;
-  lanes_[attempt.op.hold.name].acquires = false;
-  decided_lanes_.push_back(attempt.op.hold.name);
-  Answer(attempt.request, std::move(result));
+  coordinator_.OnAcquireDecided(attempt.op.hold.name);
+  coordinator_.Answer(attempt.request, std::move(result));
 }
 
-void Redlock::ForgetIfOver(uint64_t id) {
+void Acquires::ForgetIfOver(uint64_t id) {
   const auto it = attempts_.find(id);
   if (it != attempts_.end() && it->second->decided && it->second->unanswered == 0) {
     attempts_.erase(it);
+  }
+}
+
+void Acquires::ListOpen(std::vector<uint64_t>* ids) const {
+  for (const auto& [id, attempt] : attempts_) ids->push_back(id);
+}
+
+void Acquires::Close(uint64_t id) {
+  const auto it = attempts_.find(id);
+  if (it == attempts_.end()) return;
+  it->second->votes.closed = true;
+  Consider(id);
+}
+
+void Acquires::Fail(uint64_t id) {
+  const auto it = attempts_.find(id);
+  if (it == attempts_.end()) return;
+  it->second->votes.closed = true;
+  if (!it->second->decided) Lose(*it->second);
+}
+
+void Acquires::RepairDue(BootTime now) {
+  for (; next_repair() <= now; to_mend_.pop_front()) {
+    ToMend& one = to_mend_.front();
+    mending_.Begin(one.hold, one.source, std::move(one.lacking));
   }
 }
 

@@ -1,20 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-//
-// Wake-ups, from whichever server, and news, which one of them tells.
-#include <algorithm>
+#include "src/store/redlock/notifications.h"
 
-#include "src/store/redlock/redlock.h"
+#include <algorithm>
+#include <utility>
 
 namespace holdfast::redlock {
 
-void Redlock::Subscribe(const KeyName& name) {
+void Notifications::Subscribe(const KeyName& name) {
   subscribed_.insert_or_assign(name, std::vector<bool>(members_.size(), true));
 }
 
 // A server that did not stand in the way of the last attempt has nothing to tell: there somebody
 // else gave up what he had for a moment, and if all who wait tried again for that, they would wake
 // each other without end.
-void Redlock::NoteBlockers(const KeyName& name, const Votes& votes) {
+void Notifications::NoteBlockers(const KeyName& name, const Votes& votes) {
   const auto it = subscribed_.find(name);
   if (it == subscribed_.end()) return;
   it->second.assign(members_.size(), true);
@@ -23,14 +22,14 @@ void Redlock::NoteBlockers(const KeyName& name, const Votes& votes) {
   }
 }
 
-void Redlock::OnWake(size_t member, StoreEvent event) {
+void Notifications::OnWake(size_t member, StoreEvent event) {
   const auto it = subscribed_.find(event.name);
   if (it == subscribed_.end() || !it->second[member]) return;
   event.daemon.clear();
-  Emit(std::move(event));
+  coordinator_.Emit(std::move(event));
 }
 
-void Redlock::Watch(StoreRequest request) {
+void Notifications::Watch(const StoreRequest& request) {
   const auto& op = std::get<WatchOp>(request.op);
   if (watches_.empty() || !members_[watched_member_]->up()) {
     const auto up = std::find_if(members_.begin(), members_.end(),
@@ -43,39 +42,39 @@ void Redlock::Watch(StoreRequest request) {
   // anything first.
   Member& member = *members_[watched_member_];
   member.Ask(InspectOp{{op.ns, "watch"}}, [this, &member, request](const Result&) {
-    member.Ask(request.op,
-               [this, id = request.id](Result result) { Answer(id, std::move(result)); });
+    member.Ask(request.op, [this, id = request.id](Result result) {
+      coordinator_.Answer(id, std::move(result));
+    });
   });
 }
 
-void Redlock::Unwatch() {
+void Notifications::Unwatch() {
   if (watches_.empty()) return;
   watches_.clear();
   members_[watched_member_]->Tell(UnwatchOp{});
 }
 
-void Redlock::WatchElsewhere() {
+void Notifications::WatchElsewhere() {
   if (watches_.empty() || members_[watched_member_]->up()) return;
   const auto up = std::find_if(members_.begin(), members_.end(),
                                [](const auto& member) { return member->up(); });
   if (up == members_.end()) return;
   watched_member_ = static_cast<size_t>(up - members_.begin());
   for (const WatchOp& op : watches_) (*up)->Ask(op, [](const Result&) {});
-  Emit({StoreEvent::Kind::kNewsMissed, {}, {}, "the news come from another server"});
+  coordinator_.Emit({StoreEvent::Kind::kNewsMissed, {}, {}, "the news come from another server"});
 }
 
-void Redlock::MindAudience() {
+void Notifications::MindAudience() {
   const bool watched = std::any_of(members_.begin(), members_.end(),
                                    [](const auto& member) { return member->watched(); });
   if (std::exchange(audience_, watched) == watched) return;
   StoreEvent event{StoreEvent::Kind::kAudience, {}, {}, ""};
   event.watched = watched;
-  Emit(std::move(event));
+  coordinator_.Emit(std::move(event));
 }
 
 // The servers cannot: a grant is one only now, and has its token from all of them together.
-void Redlock::TellGranted(const Attempt& attempt, const Granted& granted) {
-  const AcquireOp& op = attempt.op;
+void Notifications::TellGranted(const AcquireOp& op, const Granted& granted) {
   const bool is_new = granted.hold_count == 1 && !granted.replayed && !op.reclaim.has_value();
   if (!is_heard() || op.untold || !is_new) return;
   KeyNews news;
@@ -89,6 +88,26 @@ void Redlock::TellGranted(const Attempt& attempt, const Granted& granted) {
   news.note = op.note;
   news.lease = granted.lease_remaining;
   for (const std::unique_ptr<Member>& member : members_) member->Tell(TellOp{news});
+}
+
+void Notifications::OnNews(size_t member, StoreEvent event) {
+  if (member == watched_member_ && !watches_.empty()) coordinator_.Emit(std::move(event));
+}
+
+void Notifications::Resubscribe(size_t member) {
+  for (const auto& [name, blocks] : subscribed_) {
+    members_[member]->Ask(SubscribeOp{name}, [](const Result&) {});
+  }
+}
+
+void Notifications::Unsubscribe(const KeyName& name) {
+  subscribed_.erase(name);
+  for (const std::unique_ptr<Member>& member : members_) member->Tell(UnsubscribeOp{name});
+}
+
+void Notifications::Clear() {
+  for (const auto& [name, blocks] : std::exchange(subscribed_, {})) Unsubscribe(name);
+  Unwatch();
 }
 
 }  // namespace holdfast::redlock

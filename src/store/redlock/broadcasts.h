@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Requests other than acquires. They go to all servers, and a quorum decides in one round.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "src/store/redlock/coordinator.h"
+#include "src/store/redlock/mending.h"
+
+namespace holdfast::redlock {
+
+class Broadcasts {
+ public:
+  // Everything outlives it.
+  Broadcasts(const Members& members, Mending* mending, Coordinator* coordinator)
+      : members_(members), mending_(*mending), coordinator_(*coordinator) {}
+
+  void AskAll(StoreRequest request);
+  // A listing, which one server serves.
+  void AskOne(StoreRequest request);
+
+  // As in Acquires.
+  void ListOpen(std::vector<uint64_t>* ids) const;
+  void Close(uint64_t id);
+  void Fail(uint64_t id);
+
+ private:
+  // A request that all were asked. It is kept until the last of them has answered.
+  struct Question {
+    StoreRequest request;
+    Votes votes;
+    bool decided = false;
+    bool done = false;  // by a quorum, so that the others are to do it, too
+    std::optional<uint32_t> left = std::nullopt;  // of a hold, after a release
+  };
+
+  void Count(uint64_t id);
+  void Answered(uint64_t id, size_t member, Result result);
+  void Decided(Question& question, Result result);
+  // The rest of them is to do as the quorum did.
+  void FollowUp(const Question& question, const Votes::Vote& late);
+  void CorrectCount(const HoldRef& hold, size_t member, uint32_t count);
+  void Mend(const Question& question);
+
+  const Members& members_;
+  Mending& mending_;
+  Coordinator& coordinator_;
+  absl::flat_hash_map<uint64_t, std::unique_ptr<Question>> questions_;
+};
+
+}  // namespace holdfast::redlock

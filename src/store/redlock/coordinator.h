@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// What the parts of a Redlock ask of the store that owns them.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "src/store/redlock/member.h"
+#include "src/store/redlock/votes.h"
+
+namespace holdfast::redlock {
+
+using Members = std::vector<std::unique_ptr<Member>>;
+
+class Coordinator {
+ public:
+  virtual ~Coordinator() = default;
+  // To the store's listener.
+  virtual void Answer(uint64_t id, Result result) = 0;
+  virtual void Emit(StoreEvent event) = 0;
+
+  // Ids of rounds increase, across all parts.
+  virtual uint64_t NewId() = 0;
+  virtual std::string NewOp() = 0;
+  // A round is undecided. Once a quorum has responded, the others get a short time; then the round
+  // is closed.
+  virtual void WaitForRest(uint64_t id, const Votes& votes) = 0;
+
+  // Between these two, other requests for the key wait. Proceed() starts those that may go on.
+  virtual void OnAcquireBegun(const KeyName& name) = 0;
+  virtual void OnAcquireDecided(const KeyName& name) = 0;
+  virtual void Proceed() = 0;
+  // A random pause before a split vote is tried again.
+  virtual absl::Duration Pause() const = 0;
+};
+
+}  // namespace holdfast::redlock
