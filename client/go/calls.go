@@ -74,6 +74,7 @@ func (c *call) command(now time.Duration) *pb.SessionCommand {
 		known := c.hold.known
 		return &pb.SessionCommand{Command: &pb.SessionCommand_Release{Release: &pb.ReleaseRequest{
 			Namespace: known.Namespace, Key: known.Key, Owner: known.Owner, HoldId: known.HoldId, CommandId: c.commandID,
+			Nested: len(c.hold.claims) > 0,
 		}}}
 	case lostAckCall:
 		return &pb.SessionCommand{Command: &pb.SessionCommand_LostAck{LostAck: &pb.LostAck{HoldId: c.hold.known.HoldId}}}

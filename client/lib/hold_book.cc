@@ -80,9 +80,9 @@ void HoldBook::OnSessionEnd(const std::string& message, bool told) {
   }
 }
 
-void HoldBook::OnRelease(const std::string& hold_id) {
+bool HoldBook::OnRelease(const std::string& hold_id) {
   const auto it = holds_.find(hold_id);
-  if (it != holds_.end() && it->second.count > 0) it->second.count -= 1;
+  return it != holds_.end() && it->second.count > 0 && --it->second.count > 0;
 }
 
 void HoldBook::OnLostAck(const std::string& hold_id) {

@@ -47,7 +47,7 @@ class HoldBook {
   void OnSessionEnd(const std::string& message, bool told);
   // One acquire is being given back. The hold of a single one is not held from here on, and only
   // known to the next daemon, which would leave it to its lease otherwise, until that is answered.
-  void OnRelease(const std::string& hold_id);
+  bool OnRelease(const std::string& hold_id);  // whether the hold is still in use
   // The same of a lost hold, however often it was acquired.
   void OnLostAck(const std::string& hold_id);
   void OnGivenBack(const std::string& hold_id);

@@ -100,7 +100,9 @@ absl::StatusOr<v1::SessionReply> SessionCore::Call(v1::SessionCommand command, a
                 absl::StrCat("a session with a reconnect_grace may have ", CommandBook::kMost,
                              " commands without an answer"));
   }
-  if (command.has_release()) book_->OnRelease(command.release().hold_id());
+  if (command.has_release()) {
+    command.mutable_release()->set_nested(book_->OnRelease(command.release().hold_id()));
+  }
   if (command.has_lost_ack()) book_->OnLostAck(command.lost_ack().hold_id());
   const uint64_t id = commands_.Begin(std::move(command), clock_.Now());
   Flush(std::move(lock));

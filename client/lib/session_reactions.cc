@@ -140,7 +140,7 @@ void SessionCore::GiveBack(const v1::Grant& grant, BootTime now) {
   release.mutable_release()->set_key(grant.key());
   release.mutable_release()->set_owner(grant.owner());
   release.mutable_release()->set_hold_id(grant.hold_id());
-  book_->OnRelease(grant.hold_id());
+  release.mutable_release()->set_nested(book_->OnRelease(grant.hold_id()));
   commands_.Begin(std::move(release), now, /*awaited=*/false);
 }
 

@@ -227,6 +227,7 @@ engine::Release ToRelease(v1::ReleaseRequest&& request, engine::CommandHead head
       .owner = request.owner(),
       .hold_id = request.hold_id(),
       .command_id = request.command_id(),
+      .nested = request.nested(),
   };
 }
 

@@ -4,6 +4,7 @@
 # A test program and its filter.
 FLEET = ("sim_fleet", "*Promises*")
 SIM = ("sim", "*Promise*")
+ENGINE = ("unit_engine", "Resume.*")
 REDIS = ("conformance", "*/Redis")
 GRACE = ("redis", "*Grace*")
 
@@ -17,14 +18,16 @@ MUTANTS = [
     ("lower-epoch-wins-reclaim", FLEET, "record_rules.cc",
      "if (hold.epoch < ref.epoch) earlier", "if (hold.epoch < ref.epoch && !hold.ops.empty()) earlier"),
     ("resume-revives", FLEET, "holds.cc", "hold.lost = granted.revoked.has_value();", ""),
+    ("nested-release-frees", ENGINE, "releases.cc", "command.nested && hold->count ==", "false && hold->count =="),
+    ("late-reentry-granted", ENGINE, "takes.cc", "early.channel == session->channel", "true"),
     ("short-lease-limits-long", FLEET, "validity.cc", "lease_class_ == 0 && ", ""),
     ("pong-overpromises", FLEET, "lease_ends.cc", "first->end - received", "first->end - received + absl::Seconds(1)"),
     ("redlock-token-shrinks", FLEET, "votes.cc", "return OfQuorum(granted, 1, &Granted::token);", "return granted[0]->token;"),
     ("grant-in-grace", SIM, "lock_table.cc", "if (now < grace_until_) return InGrace", "if (false) return InGrace"),
     ("renewal-passes-max-hold", SIM, "record_rules.cc", "std::min(now + lease, hold.max_hold_end)", "now + lease"),
     ("lua-stale-epoch-writes", REDIS, "common_renewal.lua", "lead and lead > 0 then", "lead then"),
-    ("lua-takeover-not-stored", REDIS, "apply_any.lua", "call('HSET', lock, FIELD_HOLD .. h.id, record(h))", ""),
-    ("lua-anyone-releases", REDIS, "apply_whole.lua", " and sub(record, third + 3) == who", ""),
+    ("lua-takeover-not-stored", REDIS, "apply_owner.lua", "call('HSET', lock, FIELD_HOLD .. h.id, record(h))", ""),
+    ("lua-anyone-releases", REDIS, "apply_whole.lua", "  and sub(record, to_min_hold + 3) == who", ""),
     ("lua-no-max-hold", REDIS, "common_cut.lua", "then deadline = max_hold_end end", "then end"),
     ("lua-lease-shrinks", REDIS, "common_prolonged.lua", "deadline > before and deadline or before", "deadline"),
     ("lua-retry-counts-twice", REDIS, "apply_take.lua", "mine and remembers(mine, ask.op)", "false"),

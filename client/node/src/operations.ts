@@ -75,7 +75,7 @@ export function release(session: Session, hold: Hold): Promise<void> {
 function sendRelease(session: Session, hold: Hold): Promise<void> {
   const isLast = --hold.grants === 0;
   const {namespace, key, owner, holdId} = hold.grant;
-  const command = {release: {namespace, key, owner, holdId, commandId: session.newCommandId()}};
+  const release = {namespace, key, owner, holdId, commandId: session.newCommandId()};
   return new Promise((resolve, reject) => {
     let retries = 0;
     // The lock was valid until its release, and a session's end frees it.
@@ -94,7 +94,8 @@ function sendRelease(session: Session, hold: Hold): Promise<void> {
       else if (call.repeated || retries) resolve();
       else reject(lostError(key, 'UNSPECIFIED', error.message));
     };
-    const send = (): Call => session.submit(command, RESPONSE_TIMEOUT_MS, onReply, onFailure);
+    const send = (): Call =>
+      session.submit({release: {...release, nested: hold.grants > 0}}, RESPONSE_TIMEOUT_MS, onReply, onFailure);
     const {deadline} = send();
   });
 }

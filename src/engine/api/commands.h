@@ -169,6 +169,7 @@ struct Release {
   SharedText owner;
   SharedText hold_id;
   SharedText command_id;
+  bool nested = false;  // the caller keeps using the hold
 };
 
 // Takes back grants whose answer their caller did not get, as if they had never been. Not answered.

@@ -45,7 +45,9 @@ bool MayHaveMovedUnseen(const Session& session, const Turn& turn) {
 RenewOp Renewing(const Hold& hold, const Turn& turn) {
   RenewOp op{hold.ref(), LeaseToRequest(hold, turn), hold.mode, std::nullopt, hold.renewal->note};
   // A promoted replica, or one server of a Redlock, may have missed a re-entry or its release.
-  const bool may_differ = hold.reentered || (hold.taken_over && hold.seen_in != turn.store_life);
+  // And an abandoned resume may have repeated a refused re-entry at another daemon.
+  const bool may_differ = hold.reentered || (hold.taken_over && hold.seen_in != turn.store_life) ||
+                          hold.session->early_reentry->channel != 0;
   const bool knows_count = hold.session->confirmed() || hold.seen_in != turn.store_life;
   if (may_differ && knows_count && !CountIsChanging(hold)) {
     op.agreed = Reclaim{.token = 0, .count = hold.count};

@@ -183,7 +183,9 @@ void Resumes::OnRenewed(const ForResume& question, BootTime sent, const StoreRep
   if (const auto* renewed = std::get_if<Renewed>(&reply.result)) {
     const bool is_held = hold != nullptr && !hold->lost && watchdog_.Extend(*hold, sent, *renewed);
     if (session == nullptr) return;
-    if (is_held && hold->at_max_hold()) return AskIfRevoked(*hold, std::move(asked));
+    // A revocation moves the max hold to the end of the lease, which may be a small step.
+    const bool ends = renewed->lease_remaining >= renewed->max_hold_remaining;
+    if (is_held && (ends || hold->at_max_hold())) return AskIfRevoked(*hold, std::move(asked));
     if (is_held) return Keep(*session, *hold);
     NoteLost(*session, asked.known, RememberedLoss(*session, asked.known.hold_id));
     return TellWhenKnown(*session);

@@ -25,7 +25,12 @@ void Sets::Handle(AcquireAll command) {
   AcquireSet& set = *owned;
   set.callers = {caller};
   const uint64_t digest = command.command_id.empty() ? 0 : DigestOf(command);  // as it was sent
+  absl::Status reentry;
+  for (const auto& member : command.keys) {
+    reentry.Update(takes_.NoteReentry(session, {command.ns, member.key}, command.owner));
+  }
   if (!command.command_id.empty() && WasRunBefore(&command, on_stream, &set)) return;
+  if (!reentry.ok()) return outbox_.RefuseAcquire(command.ns, caller.to, reentry);
   if (!set.replay_only && !takes_.Admit(command.head, command.ns, command.keys.size())) return;
   AppendTraceparent(command.traceparent, command.note);
   set.id = turn_.NewRecordId();

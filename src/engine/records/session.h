@@ -29,6 +29,7 @@ class Holds;
 class Queue;
 class Resumes;
 class Sets;
+class Takes;
 
 using IdSet = absl::btree_set<LocalId>;
 
@@ -38,6 +39,12 @@ struct Resuming {
   size_t unanswered = 0;
   SessionOpened answer;
   absl::Status failure;  // of one of the questions
+};
+
+// The stream and epoch of a re-entry that arrived before its resume was confirmed.
+struct EarlyReentry {
+  uint64_t channel = 0;  // 0: there was none
+  uint64_t epoch = 0;
 };
 
 // The life of one client's stream, or of several, one after the other.
@@ -77,6 +84,7 @@ struct Session {
   Owned<IdList, Queue> waiters;
   Owned<IdList, Sets> sets;     // AcquireAlls that are not answered yet
   Owned<size_t, Bounds> tries;  // at the store, each of which may become another hold
+  Owned<EarlyReentry, Takes> early_reentry;
   Owned<std::unique_ptr<Resuming>, Resumes> resuming;  // null: its client has been told
 
   bool resumable() const { return reconnect_grace > absl::ZeroDuration(); }

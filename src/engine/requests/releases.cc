@@ -40,8 +40,12 @@ void Releases::Handle(Release&& command) {
     // Who gives the last of it back has stopped working. An inner release may have crossed the
     // loss.
     const absl::Status lost = LostStatus(hold->loss);
-    if (hold->count == 1) holds_.Acknowledge(*hold);
+    if (hold->count == 1 && !command.nested) holds_.Acknowledge(*hold);
     return outbox_.Reply(caller.to, lost);
+  }
+  if (hold != nullptr && command.nested && hold->count == hold->releasing + 1) {
+    // The count came from a store that lost a re-entry, or that already had this release.
+    return outbox_.Reply(caller.to, ReleaseAnswer{1});
   }
   if (hold == nullptr && !turn_.store_up) {
     return outbox_.Reply(caller.to, turn_.StoreUnreachable());

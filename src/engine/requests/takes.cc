@@ -53,7 +53,9 @@ void Takes::Handle(Acquire&& asked) {
 
   waiter->callers.push_back(Caller{reply_to, command.head.received});
   waiter->session = session == nullptr ? 0 : session->id;
+  const absl::Status reentry = NoteReentry(session, command.name, command.owner);
   if (!command.command_id.empty() && WasRunBefore(on_stream, waiter.get())) return;
+  if (!reentry.ok()) return outbox_.RefuseAcquire(command.name.ns, reply_to, reentry);
   if (!waiter->replay_only && !Admit(command.head, command.name.ns, 1)) return;
   AppendTraceparent(command.traceparent, command.note);
   waiter->owner_is_new = command.owner.empty();
@@ -71,6 +73,17 @@ bool Takes::Admit(const CommandHead& head, const SharedText& ns, size_t keys) {
   const absl::Status status = turn_.draining ? Turn::Draining() : bounds_.ChargeRate(head, keys);
   if (!status.ok()) outbox_.RefuseAcquire(ns, head.reply_to, status);
   return status.ok();
+}
+
+absl::Status Takes::NoteReentry(const Session* session, const KeyName& name,
+                                const SharedText& owner) {
+  if (session == nullptr || session->confirmed()) return absl::OkStatus();
+  const Key* const key = keys_.Find(name);
+  if (key == nullptr || holds_.Of(session->id, *key, owner) == nullptr) return absl::OkStatus();
+  EarlyReentry& early = session->early_reentry.mine();
+  if (early.epoch != session->epoch) early = {session->channel, session->epoch};
+  if (early.channel == session->channel) return absl::OkStatus();
+  return absl::UnavailableError("the session was resumed twice with one secret; ping, then retry");
 }
 
 bool Takes::WasRunBefore(bool on_stream, Waiter* waiter) {

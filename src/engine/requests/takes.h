@@ -46,6 +46,9 @@ class Takes {
   // Whether a new request for so many keys may begin. If not, it has been refused: the daemon
   // drains, or its caller is over its rate.
   bool Admit(const CommandHead& head, const SharedText& ns, size_t keys);
+  // To be called for every acquire, repeated or not. An error refuses one that is not in the
+  // command log: it may be the late copy of a refused re-entry, whose grant nobody would release.
+  absl::Status NoteReentry(const Session* session, const KeyName& name, const SharedText& owner);
 
  private:
   // Whether the command was answered, or joined to its first copy. If not, and it was run before,

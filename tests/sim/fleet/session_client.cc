@@ -173,6 +173,8 @@ void SessionClient::OnOpened(const engine::SessionOpened& opened) {
     }
   }
   for (const engine::Lost& lost : opened.lost) OnLost(lost);
+  // Like the libraries, it sends the feeds that fell due while it was away.
+  for (int key = 0; key < kKeys; ++key) Feed(key);
   confirms_at_once_ ? Ping() : SchedulePing();
 }
 
@@ -262,10 +264,16 @@ void SessionClient::Send(Lock& lock, Command command) {
   stream_->Send(std::move(command));
 }
 
+void SessionClient::Feed(int key) {
+  const engine::Grant* const held = ValidGrant(key);
+  if (held != nullptr && locks_.at(key).request.feed == kFeed)
+    stream_->Send(engine::Feed{{}, held->hold_id});
+}
+
 void SessionClient::Act(int key) {
+  Feed(key);
   Lock& lock = locks_.at(key);
   const engine::Grant* const held = ValidGrant(key);
-  if (held != nullptr && lock.request.feed == kFeed) stream_->Send(engine::Feed{{}, held->hold_id});
   if (lock.pending.has_value()) return;
   if (lock.known && held == nullptr) {
     lock.count = 0;
@@ -273,7 +281,7 @@ void SessionClient::Act(int key) {
   } else if (held != nullptr && world_.now() >= lock.work_until) {
     if (--lock.count == 0) lock.validity.reset();
     world_.Note(name_, " releases ", held->hold_id, ", keeping ", lock.count);
-    Send(lock, engine::Release{{}, held->name, held->owner, held->hold_id, ""});
+    Send(lock, engine::Release{{}, held->name, held->owner, held->hold_id, "", lock.count > 0});
   } else if (held != nullptr) {
     if (lock.count == 1 && world_.Chance(0.05)) Send(lock, lock.request);
   } else if (world_.Chance(0.3)) {

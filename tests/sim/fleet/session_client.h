@@ -55,6 +55,7 @@ class SessionClient final : public Holder {
   void Ping();
   void SchedulePing();
   void Work();
+  void Feed(int key);
   void Act(int key);
   template <typename Command>
   void Send(Lock& lock, Command command);

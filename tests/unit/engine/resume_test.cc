@@ -57,6 +57,33 @@ TEST_F(Resume, KeepsWhatItHolds) {
   EXPECT_EQ(rig_.OwnerOf("k"), "");
 }
 
+TEST_F(Resume, ANestedReleaseKeepsAHoldWhoseReentryWasLost) {
+  Open(1, 6);
+  const Grant grant = rig_.Take(1, rig_.MakeAcquire("k", kAlice));
+  const Release nested{{}, grant.name, grant.owner, grant.hold_id, "r1", /*nested=*/true};
+  EXPECT_TRUE(rig_.Answer<ReleaseAnswer>(1, rig_.Tell(1, nested)).has_value());
+  EXPECT_EQ(rig_.OwnerOf("k"), kAlice);
+  rig_.GiveUp(1, grant);
+  EXPECT_EQ(rig_.OwnerOf("k"), "");
+}
+
+TEST_F(Resume, ALateCopyOfARefusedReentryIsNotGranted) {
+  Open(1, 6);
+  const Grant grant = rig_.Take(1, rig_.MakeAcquire("k", kAlice));
+  Acquire reentry = rig_.MakeAcquire("k", kAlice);
+  reentry.command_id = "c2";
+  Break(1);
+  TakeUp(2, 6, {As(grant)});
+  rig_.RefuseAll();
+  ASSERT_TRUE(rig_.Answer<absl::Status>(2, rig_.Ask(2, reentry)).has_value());
+  rig_.AcceptAll();
+  TakeUp(3, 6, {As(grant)});
+  rig_.Ask(3, reentry);
+  TakeUp(4, OfferedEpoch(6, 2), {As(grant)});
+  rig_.GiveUp(4, grant);
+  EXPECT_EQ(rig_.OwnerOf("k"), "");
+}
+
 TEST_F(Resume, AfterTheGraceAllIsLost) {
   Open(1, 6);
   const Grant grant = rig_.Take(1, rig_.MakeAcquire("k", kAlice));

@@ -882,11 +882,14 @@ func (x *RenewResponse) GetSafetyMargin() *durationpb.Duration {
 type ReleaseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty: the daemon's default namespace.
-	Namespace     string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Key           string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
-	Owner         string `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
-	HoldId        string `protobuf:"bytes,4,opt,name=hold_id,json=holdId,proto3" json:"hold_id,omitempty"`
-	CommandId     string `protobuf:"bytes,5,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
+	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Key       string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	Owner     string `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
+	HoldId    string `protobuf:"bytes,4,opt,name=hold_id,json=holdId,proto3" json:"hold_id,omitempty"`
+	CommandId string `protobuf:"bytes,5,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
+	// The caller has another grant of this session hold and keeps using it, so this release never
+	// ends the hold, even if a store failover has lost the re-entry.
+	Nested        bool `protobuf:"varint,6,opt,name=nested,proto3" json:"nested,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -954,6 +957,13 @@ func (x *ReleaseRequest) GetCommandId() string {
 		return x.CommandId
 	}
 	return ""
+}
+
+func (x *ReleaseRequest) GetNested() bool {
+	if x != nil {
+		return x.Nested
+	}
+	return false
 }
 
 type ReleaseResponse struct {
@@ -1211,14 +1221,15 @@ const file_holdfast_v1_requests_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05lease\x121\n" +
 	"\x06waited\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06waited\x12G\n" +
 	"\x12max_hold_remaining\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x10maxHoldRemaining\x12>\n" +
-	"\rsafety_margin\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\fsafetyMargin\"\x8e\x01\n" +
+	"\rsafety_margin\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\fsafetyMargin\"\xa6\x01\n" +
 	"\x0eReleaseRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
 	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x17\n" +
 	"\ahold_id\x18\x04 \x01(\tR\x06holdId\x12\x1d\n" +
 	"\n" +
-	"command_id\x18\x05 \x01(\tR\tcommandId\":\n" +
+	"command_id\x18\x05 \x01(\tR\tcommandId\x12\x16\n" +
+	"\x06nested\x18\x06 \x01(\bR\x06nested\":\n" +
 	"\x0fReleaseResponse\x12'\n" +
 	"\x0fremaining_count\x18\x01 \x01(\rR\x0eremainingCount\"\xf2\x02\n" +
 	"\bKeyState\x12\x10\n" +

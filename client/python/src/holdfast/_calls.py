@@ -64,6 +64,7 @@ class HoldCall(Call):
                 hold.owner,
                 self.command_id,
             )
+            body.nested = bool(hold.claims)
 
 
 class CallTable:

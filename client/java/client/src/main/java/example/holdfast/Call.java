@@ -50,6 +50,7 @@ final class Call {
           .setKey(hold.grant.getKey())
           .setOwner(hold.grant.getOwner())
           .setHoldId(hold.grant.getHoldId())
+          .setNested(!hold.locks.isEmpty())
           .setCommandId(commandId));
       case LOST_ACK -> SessionCommand.newBuilder().setLostAck(LostAck.newBuilder().setHoldId(hold.grant.getHoldId()));
       case FEED -> SessionCommand.newBuilder().setFeed(Feed.newBuilder().setHoldId(hold.grant.getHoldId()));
