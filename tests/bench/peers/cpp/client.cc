@@ -34,8 +34,10 @@ absl::StatusOr<Answer> PlainPairs(const std::vector<std::string>& nodes, absl::D
   std::vector<std::future<absl::StatusOr<double>>> loads;
   for (size_t i = 0; i < nodes.size(); ++i) {
     const std::pair<std::string, std::string> parts = absl::StrSplit(nodes[i], '=');
+    int port = 0;
+    if (!absl::SimpleAtoi(parts.first, &port)) return absl::InvalidArgumentError(nodes[i]);
     RedisPlace place;
-    if (!absl::SimpleAtoi(parts.first, &place.port)) return absl::InvalidArgumentError(nodes[i]);
+    place.port = static_cast<uint16_t>(port);
     const auto in_flight = static_cast<int>((kInFlight + i) / nodes.size());
     loads.push_back(std::async(std::launch::async, [=] {
       return RedisPairsPerSecond(place, in_flight, span, parts.second);
