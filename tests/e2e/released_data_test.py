@@ -24,7 +24,7 @@ def test_released_records_keep_their_holders(kind, folder):
     with {"zookeeper": ZooKeeperGroup, "etcd": EtcdGroup}[kind](folder) as group:
         group.put({name: base64.b64decode(value) for name, value in FIXTURE[kind]["records"].items()})
         with Daemon(group.url) as daemon, UnaryClient(daemon.address) as client:
-            assert outcome(client.try_acquire("min-hold")) == "NOT_ACQUIRED"
+            assert outcome(client.try_acquire("min-hold")) == "BUSY"
             for fields in FIXTURE[kind]["grants"]:
                 grant = SimpleNamespace(**fields)
                 (holder,) = client.try_acquire(grant.key).holders
