@@ -14,6 +14,17 @@
 #include "src/engine/records/key_holders.h"
 
 namespace holdfast::engine {
+namespace {
+
+// Whether this daemon's count is the right one: the store may have lost a re-entry or a release, or
+// an abandoned resume has repeated a refused re-entry at another daemon.
+bool IsMiscounted(const Hold& hold, const Released& released, const Turn& turn) {
+  if (released.unchanged) return false;
+  if (hold.reentered && MayBeForgotten(hold, turn)) return true;
+  return hold.session->early_reentry->channel != 0 && released.hold_count >= hold.count;
+}
+
+}  // namespace
 
 void Releases::Handle(Release&& command) {
   const Caller caller{command.head.reply_to, command.head.received};
@@ -96,12 +107,12 @@ void Releases::FinishUnknown(const ReleaseStep& release) {
 void Releases::OnReleased(const Key& key, const Step& step, const StoreReply& reply) {
   const Hold* hold = holds_.Find(step.hold);
   const auto* released = std::get_if<Released>(&reply.result);
-  if (hold != nullptr && hold->reentered && released != nullptr && !released->unchanged &&
-      MayBeForgotten(*hold, turn_)) {
-    // The store may have lost a re-entry or a release, so this daemon's count is the right one.
+  if (hold != nullptr && released != nullptr && IsMiscounted(*hold, *released, turn_)) {
     holds_.EndRelease(*hold);
     if (hold->count == 1 && released->hold_count > 0) steps_.GiveBack(*hold, hold->session->epoch);
-    return OnGone(step, HoldGone{false, released->owner_count - released->hold_count}, hold);
+    Finish(*step.release(),
+           ReleaseAnswer{released->owner_count - released->hold_count + hold->count - 1});
+    return GiveForgotten(*hold);
   }
   if (hold != nullptr) {
     holds_.EndRelease(*hold,
