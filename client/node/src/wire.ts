@@ -41,7 +41,7 @@ export interface Command {
   requestId?: number;
   acquire?: Terms & KeyAndMode & {waitedBefore?: Duration};
   acquireAll?: Terms & {keys: KeyAndMode[]};
-  release?: HoldName & {commandId: string};
+  release?: HoldName & {commandId: string; nested: boolean};
   feed?: {holdId: string};
   lostAck?: {holdId: string};
   cancel?: {cancelledRequestId: number};
