@@ -271,4 +271,4 @@ def test_a_killed_run_leaves_its_lock_for_the_grace_and_no_process(memory):
 def test_a_grace_has_bounds(daemon):
     for grace in ("1s", "11m"):
         ran = holdfast(daemon.address, "run", "k", f"--reconnect-grace={grace}", "--", "true")
-        assert ran.returncode == 64 and "reconnect_grace" in ran.stderr
+        assert ran.returncode == 64 and "--reconnect-grace" in ran.stderr

@@ -4,6 +4,7 @@
 import signal
 
 import pytest
+
 from support.daemon import Daemon
 from support.raw_session import RawSession
 from support.redis_cluster import RedisCluster

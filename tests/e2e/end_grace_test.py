@@ -5,6 +5,7 @@ import json
 from contextlib import ExitStack
 
 import pytest
+
 from support.cli import holdfast
 from support.daemon import Daemon
 from support.redis_cluster import RedisCluster

@@ -50,7 +50,8 @@ def contend(redis_server, sessions, keys):
     first, second = sessions
     held = [future.result(60).grant for future in ask_for_all(first, keys)]
     waiting = ask_for_all(second, keys, wait=120)
-    until(lambda: len(redis_server.client.pubsub_channels("holdfast:#free:*")) == keys, 60, "it waits for all")
+    # Each key has a release channel and the waiting daemon's handoff channel.
+    until(lambda: len(redis_server.client.pubsub_channels("holdfast:#free:*")) == 2 * keys, 60, "it waits for all")
     release_all(first, held)
     grants = [future.result(60).grant for future in waiting]
     assert len({grant.key for grant in grants}) == keys

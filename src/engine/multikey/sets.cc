@@ -20,15 +20,11 @@ void Sets::Handle(AcquireAll command) {
   if (valid.ok()) valid = Validate(command, on_stream, turn_.options);
   if (valid.ok()) valid = sessions_.ForCommand(command.session_id, &session);
   if (!valid.ok()) return outbox_.RefuseAcquire(command.ns, caller.to, valid);
-
   auto owned = std::make_unique<AcquireSet>();
   AcquireSet& set = *owned;
   set.callers = {caller};
   const uint64_t digest = command.command_id.empty() ? 0 : DigestOf(command);  // as it was sent
-  absl::Status reentry;
-  for (const auto& member : command.keys) {
-    reentry.Update(takes_.NoteReentry(session, {command.ns, member.key}, command.owner));
-  }
+  const absl::Status reentry = takes_.NoteReentries(session, command);
   if (!command.command_id.empty() && WasRunBefore(&command, on_stream, &set)) return;
   if (!reentry.ok()) return outbox_.RefuseAcquire(command.ns, caller.to, reentry);
   if (!set.replay_only && !takes_.Admit(command.head, command.ns, command.keys.size())) return;

@@ -86,6 +86,14 @@ absl::Status Takes::NoteReentry(const Session* session, const KeyName& name,
   return absl::UnavailableError("the session was resumed twice with one secret; ping, then retry");
 }
 
+absl::Status Takes::NoteReentries(const Session* session, const AcquireAll& command) {
+  absl::Status status;
+  for (const auto& member : command.keys) {
+    status.Update(NoteReentry(session, {command.ns, member.key}, command.owner));
+  }
+  return status;
+}
+
 bool Takes::WasRunBefore(bool on_stream, Waiter* waiter) {
   Acquire* const command = &waiter->command;
   const SharedText log_key = CommandLog::Key(

@@ -49,6 +49,7 @@ class Takes {
   // To be called for every acquire, repeated or not. An error refuses one that is not in the
   // command log: it may be the late copy of a refused re-entry, whose grant nobody would release.
   absl::Status NoteReentry(const Session* session, const KeyName& name, const SharedText& owner);
+  absl::Status NoteReentries(const Session* session, const AcquireAll& command);
 
  private:
   // Whether the command was answered, or joined to its first copy. If not, and it was run before,

@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import redis
+
 from support.process import Program
 from support.raw_session import RawSession
 from support.redis_server import answers

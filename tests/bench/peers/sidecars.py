@@ -18,6 +18,7 @@ from contextlib import ExitStack, closing
 import programs
 from compare import Peer, redis_cpu
 from counted_redis import CountedRedis, instructions_per_handoff
+
 from support.daemon import Daemon
 from support.raw_session import RawSession
 from support.redis_cluster import RedisCluster
