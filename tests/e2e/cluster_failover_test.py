@@ -43,13 +43,30 @@ def stop_replication(cluster, primary):
     cluster.ask(primary, "CLIENT KILL", "TYPE", "replica")
 
 
-def promote(cluster, primary, fail="kill"):
+def promote(cluster, primary):
     """Returns the time of the fault, once the replica has the primary's slots."""
     slot = cluster.slot_of(cluster.key_at(primary))
     began = boot_now()
-    getattr(cluster, fail)(primary)
+    cluster.kill(primary)
     until(lambda: cluster.owner_of(slot) not in (None, primary), 30, "the replica has the slots")
     return began
+
+
+def switch_over(cluster, primary):
+    """Primaries that have not heard of the previous switch deny their vote, and Redis gives up after 5 s."""
+    slot = cluster.slot_of(cluster.key_at(primary))
+    next_attempt = boot_now()
+
+    def has_switched():
+        nonlocal next_attempt
+        if cluster.owner_of(slot) not in (None, primary):
+            return True
+        if boot_now() >= next_attempt:
+            cluster.fail_over(primary)
+            next_attempt = boot_now() + 6
+        return False
+
+    until(has_switched, 60, "the replica has the slots")
 
 
 def test_planned_failovers_of_all_shards_and_back_pause_only_briefly(cluster):
@@ -61,7 +78,7 @@ def test_planned_failovers_of_all_shards_and_back_pause_only_briefly(cluster):
             primary = cluster.owner_of(cluster.slot_of(key))
             before = client.acquire(key, wait=LONG / 2)
             client.release(before)
-            promote(cluster, primary, "fail_over")
+            switch_over(cluster, primary)
             after = client.acquire(key, wait=LONG / 2)
             assert after.fencing_token > before.fencing_token
             client.release(after)
