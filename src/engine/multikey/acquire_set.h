@@ -62,6 +62,7 @@ struct AcquireSet {
   // Takes the command over, of which nothing has been tried yet.
   void Begin(AcquireAll asked);
   bool waits() const { return command.wait > absl::ZeroDuration(); }
+  BootTime due() const { return waits() ? std::min(deadline, partial_until) : partial_until; }
   bool holds_some() const {
     return std::any_of(members.begin(), members.end(),
                        [](const SetMember& member) { return member.grant.has_value(); });

@@ -91,7 +91,7 @@ void Sets::OnTimer(LocalId id) {
   if (it == sets_.end()) return;
   AcquireSet& set = *it->second;
   set.timer_at = BootTime::Infinite();
-  const BootTime due = set.waits() ? std::min(set.deadline, set.partial_until) : set.partial_until;
+  const BootTime due = set.due();
   if (due > turn_.now) return timers_.Arm({TimerKind::kSet, id, set.session}, due, &set.timer_at);
   for (const SetMember& member : set.members) {
     const Waiter* const trying = queue_.Find(ReplyTo{kSetChannel, member.request});

@@ -59,7 +59,7 @@ void Sets::OnAnswer(Reply reply) {
     // Those that are asked for together wait in the store's line until now.
     const BootTime held_since = set.at_once ? turn_.now : set.SentOf(*member.grant);
     set.partial_until = std::min(set.partial_until, held_since + set.PartialBound());
-    timers_.Arm({TimerKind::kSet, set.id, set.session}, set.partial_until, &set.timer_at);
+    timers_.Arm({TimerKind::kSet, set.id, set.session}, set.due(), &set.timer_at);
   }
   if (!set.is_under_way()) TryNextMember(set);
 }
