@@ -157,7 +157,7 @@ void Resumes::Ask(const Session& session, KnownHold known) {
   questions_.try_emplace(question, Question{session.id, session.channel, std::move(known)});
 }
 
-void Resumes::AskIfRevoked(const Hold& hold, Question question) {
+void Resumes::AskIfRevoked(const Hold& hold, Question&& question) {
   AcquireOp look;
   look.hold = hold.ref();
   look.lease = hold.lease();

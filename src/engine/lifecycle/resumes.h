@@ -62,7 +62,7 @@ class Resumes {
   // Finds out whether the session still has the hold.
   void Ask(const Session& session, KnownHold known);
   // A renewal shows a forced release only by an earlier max hold, so not during the last lease.
-  void AskIfRevoked(const Hold& hold, Question question);
+  void AskIfRevoked(const Hold& hold, Question&& question);
   // Null: its stream has broken meanwhile, or it was taken up once more.
   const Session* TakeAnswered(uint64_t question, Question* asked);
   // Each is the answer to one question.
