@@ -14,6 +14,7 @@ from contextlib import ExitStack
 
 from movers import Ledger, Mover
 from support.daemon import Daemon
+from support.process import LASTING_THREAD
 from support.waiting import boot_now, boot_to, until
 from topologies import KEYS, TOPOLOGIES
 
@@ -35,9 +36,12 @@ def restart_daemons(daemons, stop):
     return restarts
 
 
-def wait_for_grants(ledger):
+def wait_for_grants(ledger, workers):
     wanted = ledger.count("acquire") + 10
-    until(lambda: ledger.count("acquire") >= wanted, 120, "locks are granted")
+    until(lambda: ledger.count("acquire") >= wanted or any(worker.done() for worker in workers), 120, "locks are granted")
+    for worker in workers:
+        if worker.done():
+            worker.result()  # raises what ended it
     boot_to(boot_now() + 1)
 
 
@@ -51,14 +55,14 @@ def run(topology, faults, histories):
                                               listen=f"unix://{folder}/{n}.sock"))
                    for n in range(1 if topology == "embedded" else 3)]
         movers = [Mover([daemon.address for daemon in daemons], KEYS, LEASE, ledger, stop) for _ in range(CLIENTS)]
-        pool = stack.enter_context(ThreadPoolExecutor(CLIENTS + 1))
+        pool = stack.enter_context(ThreadPoolExecutor(CLIENTS + 1, LASTING_THREAD))
         stack.callback(stop.set)
         running = [pool.submit(mover.run) for mover in movers]
         restarts = pool.submit(restart_daemons, daemons, stop)
-        wait_for_grants(ledger)
+        wait_for_grants(ledger, [*running, restarts])
         for number in range(faults):
             fault(number)
-            wait_for_grants(ledger)
+            wait_for_grants(ledger, [*running, restarts])
     for client in running:
         client.result()
     history = histories / f"{topology}.json"

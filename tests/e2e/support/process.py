@@ -8,6 +8,9 @@ import threading
 
 from support.waiting import boot_now
 
+# Name prefix of a thread that may start programs, because it outlives their use.
+LASTING_THREAD = "lasting"
+
 
 def is_there(pid):
     """Not even as a zombie."""
@@ -76,7 +79,8 @@ class Program:
 
     def __init__(self, arguments, env=None, stdin=subprocess.DEVNULL, dies_with_us=True):
         # Only for children of the main thread: the kernel looks at the thread that made them.
-        assert threading.current_thread() is threading.main_thread()
+        thread = threading.current_thread()
+        assert thread is threading.main_thread() or thread.name.startswith(LASTING_THREAD)
         prefix = ["setpriv", "--pdeathsig", "KILL", "--"] if dies_with_us else []
         self.process = subprocess.Popen(
             prefix + [str(a) for a in arguments], stdin=stdin, stdout=subprocess.PIPE,
