@@ -18,6 +18,15 @@ local function general_renewal(batch)
 
 -- #include renew_rest
 
+  local whole_parts
+  local function whole_lock()
+    if not whole_parts then
+-- #include renew_whole
+      whole_parts = {renew = renew, gone_of_crowd = gone_of_crowd}
+    end
+    return whole_parts
+  end
+
   -- Several servers keep the hold together, and agree on its token and its count.
   local function write_agreed(key, owner, id, token, count)
     local got = call('HMGET', key, FIELD_HOLD .. id, owner, FIELD_TOKEN)
@@ -40,14 +49,17 @@ local function general_renewal(batch)
         if answers[#answers - RENEWAL_CELLS + 2] == ANSWER_RENEWED then write_agreed(key, owner, id, token, count) end
         return
       end
-      if batch.short and renew_one_of_several(batch, key, owner, id, who, lease) then return end
+      if batch.short and (renew_one_of_many(key, owner, id, who, lease)
+        or whole_lock().gone_of_crowd(batch, key, owner, id, who)) then
+        return
+      end
     end
     if batch.short then
       known = known or call('HMGET', key, FIELD_HOLD .. id, owner, FIELD_TOKEN, FIELD_DELAY)
       if renew_one_of_owner(key, owner, id, who, lease, known) then return end
     end
     local all = call('HGETALL', key)
-    renew(key, all, owner, id, who, lease)
+    whole_lock().renew(key, all, owner, id, who, lease)
     if batch.watched then pcall(batch.watched, key, all, KIND_OTHER) end
   end
 
