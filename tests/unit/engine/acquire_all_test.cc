@@ -39,6 +39,23 @@ TEST(AcquireAll, ABusyKeyLeavesNothingHeldAndIsNamed) {
   EXPECT_EQ(rig.engine().status().holds, 1u);
 }
 
+TEST(AcquireAll, AMemberGrantedJustBeforeTheDeadlineDoesNotProlongTheWait) {
+  EngineRig rig;
+  rig.Open(1);
+  rig.Open(2);
+  const Grant held = rig.Take(1, rig.MakeAcquire("b", kAlice));
+  const uint64_t request = rig.Tell(2, MakeSet({"a", "b"}, kWait, kBob));
+  rig.Pass(kWait - absl::Milliseconds(1));  // it has given "a" back, and waits for "b"
+  rig.HoldUp();
+  rig.GiveUp(1, held);
+  rig.LetGoOne();
+  rig.LetGoOne();
+  ASSERT_EQ(rig.OwnerOf("b"), kBob);
+  EXPECT_EQ(rig.Answers(2, request), 0);
+  rig.Pass(absl::Milliseconds(1));  // the store has not responded for "a"
+  EXPECT_EQ(rig.Answers(2, request), 1);
+}
+
 TEST(AcquireAll, APartialHoldIsGivenBackAfterItsBoundAndTheSetWaitsForTheBusyKey) {
   EngineRig rig;
   rig.Open(1);

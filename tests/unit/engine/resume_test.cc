@@ -1,45 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Sessions that outlive their stream: taken up at the same daemon, and at another one.
-#include "src/base/epoch.h"
-#include "tests/unit/engine/engine_rig.h"
+#include "tests/unit/engine/resume_rig.h"
 
 namespace holdfast::engine {
 namespace {
-
-constexpr char kSession[] = "a-session-of-the-tests";
-constexpr absl::Duration kGrace = absl::Seconds(20);
-
-KnownHold As(const Grant& grant) {
-  return {grant.name, grant.owner, grant.hold_id, grant.mode, 0, absl::ZeroDuration()};
-}
-
-class Resume : public ::testing::Test {
- protected:
-  void Open(uint64_t channel, uint64_t epoch) {
-    OpenSession open;
-    open.reconnect_grace = kGrace;
-    open.session_id = kSession;
-    open.epoch = epoch;
-    rig_.OpenAs(channel, std::move(open));
-  }
-  SessionOpened TakeUp(uint64_t channel, uint64_t earlier, std::vector<KnownHold> known,
-                       bool sends_again = true) {
-    OpenSession open;
-    open.reconnect_grace = kGrace;
-    open.session_id = kSession;
-    open.epoch = OfferedEpoch(earlier, static_cast<uint32_t>(channel));
-    open.resume = true;
-    open.earlier_epoch = earlier;
-    open.known = std::move(known);
-    rig_.OpenAs(channel, std::move(open));
-    if (sends_again) rig_.Do(Resumed{channel});
-    return rig_.Find<SessionOpened>(channel).value_or(SessionOpened());
-  }
-  void Break(uint64_t channel) { rig_.Do(ChannelClosed{channel, StreamEnd::kByClient}); }
-
-  EngineRig rig_;
-};
 
 TEST_F(Resume, KeepsWhatItHolds) {
   Open(1, 6);
@@ -82,6 +47,20 @@ TEST_F(Resume, ALateCopyOfARefusedReentryIsNotGranted) {
   TakeUp(4, OfferedEpoch(6, 2), {As(grant)});
   rig_.GiveUp(4, grant);
   EXPECT_EQ(rig_.OwnerOf("k"), "");
+}
+
+TEST_F(Resume, ARevocationCloseToTheMaxHoldIsReported) {
+  Open(1, 6);
+  Acquire acquire = rig_.MakeAcquire("k", kAlice);
+  // The revocation moves the max hold by less than a renewal takes for a forced release.
+  acquire.max_hold = *acquire.lease + SafetyMargin(*acquire.lease) * 3 / 4;
+  const Grant grant = rig_.Take(1, acquire);
+  Break(1);
+  rig_.table().Apply(StoreRequest{1, ForceOp{grant.name, grant.hold_id}}, rig_.now());
+  const SessionOpened opened = TakeUp(2, 6, {As(grant)});
+  EXPECT_TRUE(opened.kept.empty());
+  ASSERT_EQ(opened.lost.size(), 1);
+  EXPECT_EQ(opened.lost[0].reason, LossReason::kForced);
 }
 
 TEST_F(Resume, AfterTheGraceAllIsLost) {
@@ -200,30 +179,6 @@ TEST_F(Resume, ARefusingStoreEndsTheStreamAndNothingElse) {
   rig_.AcceptAll();
   EXPECT_EQ(TakeUp(3, 6, {As(grant)}).kept.size(), 1);
 }
-
-// The store knows holds of an earlier life of the daemon, or of another one.
-class ResumeElsewhere : public Resume {
- protected:
-  // As another daemon does.
-  Granted TakeElsewhere(const std::string& key, uint64_t epoch, const std::string& op_id = "x") {
-    AcquireOp op;
-    op.hold = HoldRef{{"default", key}, kAlice, "hold-of-" + key, kSession, epoch};
-    op.lease = absl::Seconds(30);
-    op.op_id = op_id;
-    const StoreReply reply = rig_.table().Apply(StoreRequest{1, op}, rig_.now());
-    return std::get<Granted>(reply.result);
-  }
-  static KnownHold Known(const std::string& key) {
-    return {{"default", key}, kAlice, "hold-of-" + key, Mode::kExclusive, 0, absl::ZeroDuration()};
-  }
-  bool ReleasesElsewhere(const std::string& key, uint64_t epoch) {
-    ReleaseOp op;
-    op.hold = HoldRef{{"default", key}, kAlice, "hold-of-" + key, kSession, epoch};
-    op.kind = ReleaseKind::kAll;
-    const StoreReply reply = rig_.table().Apply(StoreRequest{1, op}, rig_.now());
-    return std::holds_alternative<Released>(reply.result);
-  }
-};
 
 TEST_F(ResumeElsewhere, TakesItsHoldsUp) {
   const Granted taken = TakeElsewhere("k", 6);
