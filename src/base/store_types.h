@@ -49,6 +49,10 @@ struct Place {
 struct Reclaim {
   int64_t token = 0;
   uint32_t count = 1;  // of this hold
+  // Only in an AcquireOp of a session, in place of `op_id`: recent ops that `count` includes, at
+  // most kOpsPerHold. The hold remembers them, so a retry is not counted again. A hold that is
+  // still there but lacks one of them gets at least `count`.
+  std::vector<SharedText> ops = {};
 };
 
 // One attempt to take a key, or to take it once more.

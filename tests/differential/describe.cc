@@ -53,6 +53,7 @@ struct RequestText {
     for (const auto& [set, name] : flags) text += set ? name : "";
     if (op.reclaim.has_value()) {
       absl::StrAppend(&text, " reclaim x", op.reclaim->count, " under ", op.reclaim->token);
+      for (const SharedText& op_id : op.reclaim->ops) absl::StrAppend(&text, " '", op_id, "'");
     }
     return op.place.daemon.empty() ? text : absl::StrCat(text, " place ", Text(op.place));
   }

@@ -137,6 +137,16 @@ class ListMaker {
     const int64_t newest = std::max<int64_t>(tokens_.last(), 100);
     op.reclaim = Reclaim{.token = newest - 20 + static_cast<int64_t>(Pick(25)),
                          .count = static_cast<uint32_t>(1 + Pick(3))};
+    // Ops of the same holder, which the hold may or may not remember, and later requests repeat.
+    for (const auto& attempt : attempts_) {
+      const HoldRef& hold = attempt.op.hold;
+      const SharedText& op_id = attempt.op.op_id;
+      std::vector<SharedText>& ops = op.reclaim->ops;
+      const bool same = !hold.session.empty() && hold.session == op.hold.session &&
+                        hold.owner == op.hold.owner && !op_id.empty();
+      const bool fits = ops.size() < limits::kOpsPerHold && std::ranges::count(ops, op_id) == 0;
+      if (same && fits && Chance(60)) ops.push_back(op_id);
+    }
     return op;
   }
 

@@ -2,17 +2,38 @@
 //
 // The part of the lock table that puts holds back which it has lost.
 #include <algorithm>
+#include <vector>
 
 #include "src/store/table/lock_table.h"
+#include "src/store/table/op_memory.h"
 #include "src/store/table/record_rules.h"
 
 namespace holdfast::table {
+namespace {
+
+std::vector<SharedText> MissingOps(const HoldRecord& hold, const Reclaim& reclaim) {
+  std::vector<SharedText> missing = reclaim.ops;
+  std::erase_if(missing, [&](const SharedText& op_id) { return Remembers(hold, op_id); });
+  return missing;
+}
+
+}  // namespace
 
 LockTable::Result LockTable::PutBack(const AcquireOp& op, BootTime now) {
   const HoldRef& ref = op.hold;
   KeyRecord* const found = Settle(ref.name, now);
   const HoldRecord* const there = TakeOver(found, ref, now);
-  if (there != nullptr && there->hold_id == ref.hold_id) return GrantOf(*found, *there, now, true);
+  if (there != nullptr && there->hold_id == ref.hold_id) {
+    const std::vector<SharedText> missing = MissingOps(*there, *op.reclaim);
+    if (missing.empty() || now >= grace_until_) return GrantOf(*found, *there, now, true);
+    BeginChange(ref.name);
+    HoldRecord& hold = found->holds.Change(*there);
+    for (const SharedText& op_id : missing) Remember(hold, op_id, ref.hold_id);
+    hold.count = std::max(hold.count, op.reclaim->count);
+    const Granted granted = GrantOf(*found, hold, now, true);
+    EndChange(ref.name, now);
+    return granted;
+  }
   if (there == nullptr && IsSuperseded(found, ref)) return GoneFrom(found, ref.owner);
   if (now >= grace_until_) return GoneFrom(found, ref.owner);
   const bool has_room = found != nullptr && HasRoomFor(*found, op);
@@ -42,6 +63,7 @@ LockTable::Result LockTable::PutBack(const AcquireOp& op, BootTime now) {
   }
   Take(hold, op, now);
   hold.count = op.reclaim->count;
+  for (const SharedText& op_id : op.reclaim->ops) Remember(hold, op_id, ref.hold_id);
   tokens_->NoteUsed(op.reclaim->token);
   const Granted granted = GrantOf(record, hold, now, true);
   EndChange(ref.name, now);

@@ -72,6 +72,13 @@ std::string TimesOf(const AcquireOp& op, bool is_short) {
 
 // `expected`: null where the request has no call for itself, or for itself and the release that it
 // `follows`.
+// Byte 30 tells apply_reclaim.lua that a list follows, and keeps it from matching a stored op.
+std::string OpsOf(const Reclaim& reclaim) {
+  std::string ops;
+  for (const SharedText& op : reclaim.ops) absl::StrAppend(&ops, ops.empty() ? "\x1e" : "\x1f", op);
+  return ops;
+}
+
 void EncodeAcquire(const AcquireOp& op, const Expected* expected, bool follows, StringPacker* out) {
   using namespace op_value;
   const std::string flags = FlagsOf(op);
@@ -84,7 +91,7 @@ void EncodeAcquire(const AcquireOp& op, const Expected* expected, bool follows, 
       .Put(kOps, field::kOps, op.hold.hold_id)
       .Put(kWho, foreseen ? absl::StrCat("1\x1f", expected->now) : "", "\x1f",
            TimesOf(op, is_short), "\x1f", op.hold.epoch, "\x1f", op.hold.session)
-      .Put(kOpId, op.op_id, "\x1f")
+      .Put(kOpId, op.op_id, op.reclaim.has_value() ? OpsOf(*op.reclaim) : "", "\x1f")
       .Put(kShort, is_short      ? lease
                    : IsPlain(op) ? -lease
                                  : 0)

@@ -1,7 +1,7 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- A hold that was there before data was lost stands there again (Reclaim in src/base/store_types.h).
 -- `takers` has take_first and take_held of apply_take.lua.
--- Needs: apply_groups, apply_owner, common_aliases, common_answers, common_beside, common_is_many, common_view.
+-- Needs: apply_groups, apply_owner, common_aliases, common_answers, common_beside, common_is_many, common_renewal, common_view.
 
 -- The greatest token under which the key is held; infinite where a program holds it that knows of none.
 local function newest_token(v)
@@ -18,14 +18,31 @@ local function as_it_is(step, takers, lock, claim)
   return takers.held(step, lock, claim, narrow and {} or call('HGETALL', lock), narrow)
 end
 
+local function raise_count(lock, claim, from, to)
+  if to <= from then return end
+  local field, owner = FIELD_HOLD .. claim.id, claim.owner
+  local text, total = unpack(call('HMGET', lock, field, owner))
+  text = string.gsub(text, '^(%D*)%d+\31', '%1' .. format(INT, to) .. '\31')
+  call('HSET', lock, field, text, owner, format(INT, total + to - from))
+end
+
+-- The hold `h` is there, but its data may be older than some of `ops`, which `times` includes.
+local function catch_up(lock, claim, h, ops, times)
+  local known = h.ops
+  for op in string.gmatch(ops, '[^\31]+') do
+    if not remembers(h, op) then known = known .. op .. '\31' end
+  end
+  if known == h.ops then return end
+  local _, entries = string.gsub(known, '\31', '')
+  known = string.gsub(known, '[^\31]*\31', '', math.max(entries - OPS_PER_HOLD, 0))
+  call('HSET', lock, FIELD_OPS .. h.id, known)
+  raise_count(lock, claim, h.count, times)
+end
+
 -- It was taken as if it were new: once, and maybe beside others with an older token.
 local function complete(step, takers, lock, claim, times, under)
-  local field, owner = FIELD_HOLD .. claim.id, claim.owner
-  local text, total, newest = unpack(call('HMGET', lock, field, owner, FIELD_TOKEN))
-  if times > 1 then
-    text = string.gsub(text, '^(%D*)1\31', '%1' .. format(INT, times) .. '\31')
-    call('HSET', lock, field, text, owner, format(INT, total + times - 1))
-  end
+  raise_count(lock, claim, 1, times)
+  local newest = call('HGET', lock, FIELD_TOKEN)
   if newest and tonumber(newest) < under then call('HSET', lock, FIELD_TOKEN, format(INT, under)) end
   step.last_token = math.max(step.last_token, under)
   return as_it_is(step, takers, lock, claim)
@@ -37,7 +54,11 @@ local function put_back(step, takers, lock, claim, found, narrow, times, under)
   if not v then return {ANSWER_NO_LOCK} end
   -- Another hold of its session's is one that has ended since.
   local there, superseded = take_over(lock, v, claim)
-  if superseded or there and there.id == claim.id then return as_it_is(step, takers, lock, claim) end
+  local is_there, ops = there and there.id == claim.id, match(claim.op, '^\30(.*)')
+  if is_there and ops then catch_up(lock, claim, there, ops, times) end
+  if superseded or is_there then return as_it_is(step, takers, lock, claim) end
+  -- They are separated as in the stored field, so a new hold takes them like one op.
+  claim.op = ops or claim.op
   step.reclaimed = under
   local row
   if there then
