@@ -7,6 +7,7 @@
 #include "src/base/limits.h"
 #include "src/base/lock_modes.h"
 #include "src/engine/holding/hold_terms.h"
+#include "src/engine/holding/recent_ops.h"
 #include "src/engine/records/hold_telemetry.h"
 
 namespace holdfast::engine {
@@ -117,6 +118,7 @@ const Hold& Holds::Record(const Waiter& waiter, const HoldRef& asked, const Gran
   const Reindex reindex(hold, hold.session->lease_ends.mine());
   if (!waiter.of_set) hold.partial = false;
   if (granted.hold_count > 1) hold.reentered = true;
+  NoteAcquireOp(waiter.op_id, granted, &hold);
   hold.token = granted.token;
   hold.count = granted.hold_count;
   hold.lease_ns = std::max(hold.lease_ns, absl::ToInt64Nanoseconds(waiter.lease));

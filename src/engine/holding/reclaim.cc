@@ -16,10 +16,10 @@ absl::Duration LeaseToRequest(const Hold& hold, const Turn& turn) {
 
 // Whether a request of the owner is pending, which the store may have counted already.
 bool CountIsChanging(const Hold& hold) {
-  const StepList& steps = hold.key->steps()->list;
-  return hold.releasing > 0 || std::any_of(steps.begin(), steps.end(), [&](const Step& step) {
-           return step.ref.owner == hold.owner;
-         });
+  const KeySteps& steps = *hold.key->steps();
+  const auto of_owner = [&](const Step& step) { return step.ref.owner == hold.owner; };
+  return hold.releasing > 0 || std::ranges::any_of(steps.list, of_owner) ||
+         std::ranges::any_of(steps.yielding, of_owner);
 }
 
 }  // namespace
@@ -27,6 +27,10 @@ bool CountIsChanging(const Hold& hold) {
 bool MayBeForgotten(const Hold& hold, const Turn& turn) {
   return hold.seen_in != turn.store_life && !hold.partial && !hold.lost &&
          turn.now < hold.lease_end;
+}
+
+bool MayLackOps(const Hold& hold, const Turn& turn) {
+  return hold.reentered && !hold.terms->recent_ops.empty() && MayBeForgotten(hold, turn);
 }
 
 bool HoldsForSure(const Key& key, absl::string_view owner, const Turn& turn) {
@@ -67,6 +71,7 @@ AcquireOp Reclaiming(const Hold& hold, const Turn& turn) {
   op.release_delay = turn.options.ReleaseDelayOf(hold.key->name);
   op.note = hold.terms->note;
   op.reclaim = Reclaim{.token = hold.token, .count = hold.count};
+  op.reclaim->ops.assign(hold.terms->recent_ops.begin(), hold.terms->recent_ops.end());
   return op;
 }
 

@@ -18,6 +18,10 @@ namespace holdfast::engine {
 // in the store's present life. Of a set that is not complete nobody has relied on it.
 bool MayBeForgotten(const Hold& hold, const Turn& turn);
 
+// Whether the store may have the hold without its latest ops (recent_ops.h). A renewal would
+// restore only the count, so a reclaim has to come first.
+bool MayLackOps(const Hold& hold, const Turn& turn);
+
 // Whether the owner has the key by a hold that the store's present life has shown.
 bool HoldsForSure(const Key& key, absl::string_view owner, const Turn& turn);
 

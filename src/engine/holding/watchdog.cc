@@ -130,12 +130,23 @@ void Watchdog::Look(const Hold& hold) {
     if (under_way_ >= turn_.options.renewals_at_once) {
       Postpone(hold);
     } else {
-      RenewOp renewal = Renewing(hold, turn_);
-      hold.renewal.mine().sets_count = renewal.agreed.has_value();
-      Send(hold, std::move(renewal), /*reclaims=*/false);
+      SendRenewal(hold);
     }
   }
   Arm(hold);
+}
+
+void Watchdog::SendRenewal(const Hold& hold) {
+  Renewal& renewal = hold.renewal.mine();
+  RenewOp op = Renewing(hold, turn_);
+  if (op.agreed.has_value() && !renewal.reclaims && MayLackOps(hold, turn_)) {
+    renewal.sets_count = false;
+    Send(hold, Reclaiming(hold, turn_), /*reclaims=*/true);
+    renewal.again = true;
+    return;
+  }
+  renewal.sets_count = op.agreed.has_value();
+  Send(hold, std::move(op), /*reclaims=*/false);
 }
 
 void Watchdog::Postpone(const Hold& hold) {
@@ -240,6 +251,7 @@ void Watchdog::ResumeRenewal(const Hold& hold) {
 void Watchdog::RenewNow(const Hold& hold) {
   hold.renewal.mine().again = hold.renewal->under_way;
   if (hold.lost || hold.renewal->under_way) return;
+  hold.renewal.mine().reclaims = false;  // the latest reclaim may be lost too
   hold.renewal.mine().at = turn_.now;
   Arm(hold);
 }

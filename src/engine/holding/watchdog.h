@@ -47,6 +47,7 @@ class Watchdog {
   void PrefetchFrom(LocalId first) const;
   BootTime DueAfter(const Hold& hold, BootTime last) const;
   void Look(const Hold& hold);
+  void SendRenewal(const Hold& hold);
   void Postpone(const Hold& hold);
   void SendWaiting();
   void NoteRenewed(ForRenewal renewal, const StoreReply& reply);

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/container/inlined_vector.h"
 #include "absl/time/time.h"
 #include "src/base/clock.h"
 #include "src/base/store_types.h"
@@ -49,6 +50,7 @@ struct HoldTerms {
   BootTime max_hold_end = BootTime::Infinite();  // the store lets no renewal go past that
   Feeding feeding;
   std::vector<SharedText> commands;  // keys of the command log that live as long as it does
+  mutable absl::InlinedVector<SharedText, 1> recent_ops;  // recent_ops.h
 };
 
 // A session's part in a grant. Bare leases have none: they live in the store only. There may be a

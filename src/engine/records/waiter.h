@@ -43,6 +43,7 @@ struct Waiter {
   uint64_t order = 0;              // greater than that of all who came to this daemon before it
   uint64_t number = 0;             // FIFO: its own place in the store's line: `order`
   bool owner_is_new = false;       // made by the daemon for this request: it cannot hold yet
+  bool reenters = false;           // its owner held the key at this daemon when it arrived
   bool of_set = false;             // one key of an AcquireAll
   bool set_holds_some = false;
   bool known_forgotten = false;
@@ -75,8 +76,11 @@ struct Waiter {
   // A client's acquire, as opposed to a part of a set, a replay or a resume.
   bool is_whole_request() const { return !of_set && !replay_only; }
   bool waits() const { return command.wait > absl::ZeroDuration(); }
-  // While it waits its owner may hold other keys. A set with keys in hand gives way by itself.
-  bool may_block() const { return waits() && in_line && !owner_is_new && !set_holds_some; }
+  // While it waits its owner may hold other keys. A set with keys in hand gives way by itself,
+  // and a re-entry passes the queue.
+  bool may_block() const {
+    return waits() && in_line && !owner_is_new && !set_holds_some && !reenters;
+  }
 };
 
 }  // namespace holdfast::engine

@@ -9,6 +9,7 @@
 #include "src/engine/api/store_trouble.h"
 #include "src/engine/api/validate.h"
 #include "src/engine/holding/claims.h"
+#include "src/engine/holding/recent_ops.h"
 #include "src/engine/holding/reclaim.h"
 #include "src/engine/records/hold_telemetry.h"
 #include "src/engine/records/key_holders.h"
@@ -107,6 +108,8 @@ void Releases::FinishUnknown(const ReleaseStep& release) {
 void Releases::OnReleased(const Key& key, const Step& step, const StoreReply& reply) {
   const Hold* hold = holds_.Find(step.hold);
   const auto* released = std::get_if<Released>(&reply.result);
+  const bool failed = std::holds_alternative<StoreFailure>(reply.result);
+  if (hold != nullptr && hold->count > 1 && !failed) NoteReleaseOp(step.op_id, *hold);
   if (hold != nullptr && released != nullptr && IsMiscounted(*hold, *released, turn_)) {
     holds_.EndRelease(*hold);
     if (hold->count == 1 && released->hold_count > 0) steps_.GiveBack(*hold, hold->session->epoch);
@@ -207,10 +210,14 @@ const Hold* Releases::JoinedBy(const Key& key, const Step& undo) const {
 void Releases::OnGivenBack(const Key& key, const Step& step, const StoreReply& reply) {
   const auto* released = std::get_if<Released>(&reply.result);
   const Hold* hold = holds_.Find(step.hold);
-  if (hold != nullptr) holds_.EndRelease(*hold);
+  if (hold != nullptr) {
+    holds_.EndRelease(*hold);
+    ClearRecentOps(*hold);
+  }
   if (released != nullptr && WasForgotten(key, step, *released, hold)) return;
   if (hold == nullptr && released != nullptr && !released->unchanged) hold = JoinedBy(key, step);
   if (hold != nullptr && released != nullptr) {
+    ClearRecentOps(*hold);
     holds_.SetCount(*hold, released->hold_count);
     if (released->hold_count == 0) holds_.Drop(*hold);
   } else if (hold != nullptr && std::holds_alternative<HoldGone>(reply.result) &&

@@ -29,6 +29,15 @@ Terms TermsOf(std::optional<absl::Duration> lease, std::optional<absl::Duration>
 
 namespace {
 
+// A wait that may end before the store has responded.
+constexpr absl::Duration kShortWait = absl::Seconds(1);
+
+bool IsHeldBy(const Key& key, const SharedText& owner) {
+  return std::any_of(key.holds->begin(), key.holds->end(), [&](const Hold* hold) {
+    return hold->owner == owner && !hold->lost && !hold->partial && !hold->being_released();
+  });
+}
+
 absl::Status CheckWaitedBefore(const Acquire& command, const Session* session) {
   if (command.waited_before == absl::ZeroDuration()) return absl::OkStatus();
   if (session != nullptr && session->resumable()) return absl::OkStatus();
@@ -56,7 +65,14 @@ void Takes::Handle(Acquire&& asked) {
   const absl::Status reentry = NoteReentry(session, command.name, command.owner);
   if (!command.command_id.empty() && WasRunBefore(on_stream, waiter.get())) return;
   if (!reentry.ok()) return outbox_.RefuseAcquire(command.name.ns, reply_to, reentry);
-  if (!waiter->replay_only && !Admit(command.head, command.name.ns, 1)) return;
+  if (on_stream && MayBeCounted(*session, command)) {
+    // Only the store knows. A refusal or a timeout before its response would leak the count.
+    if (command.head.received + command.wait < turn_.now + kShortWait) {
+      command.wait = absl::ZeroDuration();
+    }
+  } else if (!waiter->replay_only && !Admit(command.head, command.name.ns, 1)) {
+    return;
+  }
   AppendTraceparent(command.traceparent, command.note);
   waiter->owner_is_new = command.owner.empty();
   if (waiter->owner_is_new) command.owner = turn_.ids->NewId();
@@ -92,6 +108,13 @@ absl::Status Takes::NoteReentries(const Session* session, const AcquireAll& comm
     status.Update(NoteReentry(session, {command.ns, member.key}, command.owner));
   }
   return status;
+}
+
+bool Takes::MayBeCounted(const Session& session, const Acquire& command) const {
+  if (session.confirmed() || command.command_id.empty()) return false;
+  const Key* const key = keys_.Find(command.name);
+  const Hold* const hold = key == nullptr ? nullptr : holds_.Of(session.id, *key, command.owner);
+  return hold != nullptr && hold->count > 1;
 }
 
 bool Takes::WasRunBefore(bool on_stream, Waiter* waiter) {
@@ -149,6 +172,7 @@ void Takes::Start(std::unique_ptr<Waiter> owned) {
     outbox_.RefuseAcquire(key.name.ns, owned->callers[0].to, room);
     return agenda_.NoteChange(key);
   }
+  owned->reenters = owned->waits() && IsHeldBy(key, owned->command.owner);
   const Ordering ordering = owned->command.ordering;
   const bool fifo =
       ordering == Ordering::kDefault ? turn_.options.default_fifo : ordering == Ordering::kFifo;

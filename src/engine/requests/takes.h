@@ -52,6 +52,8 @@ class Takes {
   absl::Status NoteReentries(const Session* session, const AcquireAll& command);
 
  private:
+  // Whether it is a re-entry that a resume repeats, and that the hold's count may include already.
+  bool MayBeCounted(const Session& session, const Acquire& command) const;
   // Whether the command was answered, or joined to its first copy. If not, and it was run before,
   // the waiter says that it only asks the store for what is left of it.
   bool WasRunBefore(bool on_stream, Waiter* waiter);

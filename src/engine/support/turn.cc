@@ -5,6 +5,7 @@
 #include <charconv>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "src/base/durations.h"
 #include "src/base/status.h"
@@ -14,6 +15,7 @@ namespace holdfast::engine {
 namespace {
 
 constexpr absl::Duration kGraceTolerance = absl::Milliseconds(100);
+constexpr absl::string_view kOwnOpLetter = "e";
 
 }  // namespace
 
@@ -21,7 +23,7 @@ Turn::Turn(EngineOptions options_in, IdSource* ids_in)
     : options(std::move(options_in)),
       ids(ids_in),
       daemon(ids_in->NewShortId().view().substr(0, 8)),
-      op_prefix_(absl::StrCat("e", daemon)) {}
+      op_prefix_(absl::StrCat(kOwnOpLetter, daemon)) {}
 
 SharedText Turn::NewOpId() {
   // Short, so that copies of it need no allocation for the first 16 million.
@@ -36,6 +38,8 @@ SharedText Turn::OpIdOf(absl::string_view letter, absl::string_view command_id) 
   if (command_id.empty()) return NewOpId();
   return absl::StrCat(letter, command_id);
 }
+
+bool Turn::IsOpOfCommand(absl::string_view op_id) { return !absl::StartsWith(op_id, kOwnOpLetter); }
 
 absl::Status Turn::StoreUnreachable() const { return StatusOf(store_down); }
 

@@ -66,6 +66,8 @@ struct Turn {
   SharedText NewOpId();
   // The one of a command with an id, each kind of which has a letter of its own; else a new one.
   SharedText OpIdOf(absl::string_view letter, absl::string_view command_id);
+  // Whether it was made from a command_id, so that a retry has the same one.
+  static bool IsOpOfCommand(absl::string_view op_id);
 
   // For who asked for something that needs the store.
   absl::Status StoreUnreachable() const;

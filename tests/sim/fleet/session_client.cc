@@ -195,9 +195,14 @@ void SessionClient::OnReply(int key, const engine::Reply& reply) {
     return;
   }
   const auto* grant = std::get_if<engine::Grant>(&reply.result);
-  if (grant == nullptr) return;
+  if (grant == nullptr) {
+    const auto* status = std::get_if<absl::Status>(&reply.result);
+    return world_.Note(lock.request.owner, " is refused k", key, ": ",
+                       status != nullptr ? status->message() : "not acquired");
+  }
   if (lock.known && grant->hold_id == lock.grant.hold_id) {
     ++lock.count;
+    world_.Note(grant->owner, " re-enters ", grant->hold_id, ", count ", grant->hold_count);
     if (lock.validity.has_value()) lock.validity->OnGrantAgain(lock.sent, TimesOf(*grant));
     return workload_.checker->Count("re-entries");
   }

@@ -58,6 +58,19 @@ class Deadlock : public ::testing::Test {
   EngineRig rig_;
 };
 
+TEST_F(Deadlock, AReadersReentryDoesNotWaitForTheWriterBehindIt) {
+  rig_.Open(1);
+  rig_.Open(2);
+  Take(1, "a", kAlice, Mode::kShared);
+  rig_.HoldUp();
+  const uint64_t writer = Want(2, "a", kBob);
+  const uint64_t reentry = Want(1, "a", kAlice, Mode::kShared);
+  rig_.LetGo();
+  EXPECT_THAT(CycleOf(1, reentry), IsEmpty());
+  EXPECT_TRUE(rig_.Answer<Grant>(1, reentry).has_value());
+  EXPECT_EQ(rig_.Answers(2, writer), 0);
+}
+
 TEST_F(Deadlock, TheRequestThatClosesACycleIsRefusedWithItsNamesAndTheOtherOneGoesOn) {
   rig_.Open(1);
   rig_.Open(2);
