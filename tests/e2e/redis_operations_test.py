@@ -123,3 +123,22 @@ def test_health_follows_a_store_that_refuses_all_grants(redis_server, setting):
         assert holdfast(daemon.address, "ping").returncode == 69
         redis_server.client.config_set(setting, 0)
         daemon.wait_serving()
+
+
+def test_heartbeats_drop_dead_daemons_once_in_a_period(redis_server):
+    redis, alive = redis_server.client, "holdfast:#alive"
+    dead = {f"dead-{number}": 1 for number in range(40)}
+    with Daemon(redis_server.url, "--no-grace") as daemon, UnaryClient(daemon.address) as client:
+        client.acquire("k")
+        assert outcome(client.try_acquire("k", wait=0.05)) == "WAIT_EXPIRED"  # starts the heartbeats
+        (living,) = redis.hkeys(alive)
+        redis.hset(alive, mapping=dead)
+        until(lambda: redis.hkeys(alive) == [living], 10, "a heartbeat drops the dead daemons")
+
+        redis.hset(alive, mapping=dead)
+        heard = redis.hget(alive, living)
+        until(lambda: redis.hget(alive, living) != heard, 10, "the daemon sends another heartbeat")
+        assert redis.hlen(alive) == len(dead) + 1
+
+        redis.hincrby("holdfast:#state", "swept", -60_000)
+        until(lambda: redis.hkeys(alive) == [living], 10, "the next period's first heartbeat drops them")

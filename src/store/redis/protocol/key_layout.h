@@ -155,6 +155,7 @@ inline constexpr absl::string_view kMaxLease = "max_lease";  // ms, the greatest
 // When the running daemons will have read a raised kMaxLease.
 inline constexpr absl::string_view kMaxLeaseKnown = "max_lease_known";
 inline constexpr absl::string_view kWatchedUntil = "watch";  // somebody watches
+inline constexpr absl::string_view kSwept = "swept";  // when #alive was last cleared of the dead
 // The grace period may end before its time, but not before this (an earlier one did not end early);
 // empty: it may not.
 inline constexpr absl::string_view kEarly = "early";

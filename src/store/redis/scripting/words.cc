@@ -191,6 +191,7 @@ absl::Span<const Word> SharedWords() {
       {"STATE_TOKEN", LuaString(state_field::kToken), Side::kScripts},
       {"STATE_CALM", LuaString(state_field::kCalm), Side::kScripts},
       {"STATE_WATCHED_UNTIL", LuaString(state_field::kWatchedUntil), Side::kScripts},
+      {"STATE_SWEPT", LuaString(state_field::kSwept), Side::kScripts},
       {"STATE_MAX_LEASE", LuaString(state_field::kMaxLease), Side::kBoth},
       {"STATE_MAX_LEASE_KNOWN", LuaString(state_field::kMaxLeaseKnown), Side::kScripts},
       {"NODE_MAX_LEASE_UNTIL", LuaString(node_field::kMaxLeaseUntil), Side::kScripts},
