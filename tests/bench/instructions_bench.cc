@@ -157,6 +157,16 @@ void CountPairs(Server& server, Rows& rows) {
       "one of 64 releases in a call", give_all, [](int) {}, kTogether);
 }
 
+void CountReentries(Server& server, Rows& rows) {
+  AcquireOp op = Attempt("entered", 0);
+  server.Ask(op);
+  rows.Count("a re-entry and its release, nobody waiting", [&](int n) {
+    op.op_id = absl::StrCat("again-", n);
+    server.Ask(op);
+    server.Ask(Return(op));
+  });
+}
+
 void CountRenewals(Server& server, Rows& rows) {
   std::vector<AcquireOp> holds;
   std::vector<RenewOp> renewals;
@@ -331,6 +341,7 @@ int main() {
   }
   Rows rows(&server);
   CountPairs(server, rows);
+  CountReentries(server, rows);
   CountRenewals(server, rows);
   CountRefusals(server, rows);
   CountLines(server, rows);

@@ -47,6 +47,14 @@ std::string Format(absl::string_view text, bool wide) {
   return absl::StrCat("'", absl::StrReplaceAll(text, {{"INT", wide ? "%d" : "%.0f"}}), "'");
 }
 
+// Matches a hold's op ids if it keeps as many as it may, and captures where the second begins.
+std::string FullOpsPattern() {
+  constexpr absl::string_view kOp = R"([^\31]*\31)";
+  std::string pattern = absl::StrCat("^", kOp, "()");
+  for (size_t i = 1; i < limits::kOpsPerHold; ++i) absl::StrAppend(&pattern, kOp);
+  return LuaString(pattern);
+}
+
 }  // namespace
 
 absl::Span<const Word> SharedWords() {
@@ -309,6 +317,7 @@ WordTexts WordsOf(absl::Duration max_lease, int database, absl::string_view node
       // puts together again.
       {"ONE_COUNT_PATTERN", R"('^1\31%d+()\31%d+()\31%d+()\0310\31')"},
       {"NESTED_PATTERN", R"('^([1-9]%d*)\31(%d+)\31(%d+)\31(%d+)\0310\31(%d+\31.*)$')"},
+      {"FULL_OPS_PATTERN", FullOpsPattern()},
       // Of a reader or permit with count 1 and nothing kept back: granted, lease, and where its
       // epoch begins. PLAIN_SHARED_REST bounds the length of the other numbers together.
       {"PLAIN_SHARED_PATTERN",

@@ -5,7 +5,8 @@
 -- ARGV: APPLY_OPS, which has OP_VALUES values (op_value) of each operation, some of which may be nil. In front of all is what
 -- STATE_CALM should be. Behind the first operation come the marker and the daemon's life, which the most frequent calls do without.
 -- Answers ANSWER_DONE (ANSWER_DONE_AND_WATCHED), now, then for each a number or a row that begins with a code; or
--- ANSWER_NEW_INCARNATION, now, grace ms. To one request alone it may be just that number, or 1 for a grant as it was expected.
+-- ANSWER_NEW_INCARNATION, now, grace ms. To one request alone it may be just that number, or 1 for a grant as it was expected, and
+-- `now` may be 0.
 --
 -- What the server refuses is a row of that request alone, ANSWER_REFUSED; the
 -- others are carried out. So an error of the whole call comes before anything was done, but for that of the token.
@@ -111,7 +112,7 @@ for i = FIRST_LOCK, #keys do
 -- #include apply_busy
       end
       if not answer and fields > 3 and brief > 0 then
--- #include apply_nested
+-- #include apply_reenter
       end
     end
   elseif fields == 0 then
@@ -137,7 +138,7 @@ for i = FIRST_LOCK, #keys do
         end
       else
         if kind == KIND_RELEASE_ONE and fields <= 6 then
--- #include apply_nested
+-- #include apply_unnest
         end
         if not answer then
 -- #include apply_leave

@@ -23,6 +23,13 @@ if short and #keys == FIRST_LOCK then
     local find, match, sub = string.find, string.match, string.sub
 -- #include apply_bare
     if answer == ANSWER_RELEASED then return answer end
+    if kind == KIND_RELEASE_ONE and got[1] and token and record and known then
+      -- The key expires with its only hold, so that is not over.
+      local all, format, now = {owner, got[1], FIELD_TOKEN, token, hold, record, ops, known}, string.format, 0
+      answer = nil
+-- #include apply_unnest
+      if answer then return {ANSWER_DONE, now, answer} end
+    end
   end
 elseif short and #keys == FIRST_LOCK + 1 and brief == 1 and not fresh then
 -- #include apply_next
