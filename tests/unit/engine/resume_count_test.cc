@@ -71,10 +71,41 @@ TEST_F(ResumeCount, ARestoredCountRecognizesTheRetriesOfItsReentries) {
   rig_.Take(1, WithId("c2"));
   rig_.Take(1, WithId("c3"));
   FailOverTo(replica);
-  FailOverTo(replica);
-  EXPECT_EQ(rig_.reclaimed(), 2);
+  EXPECT_EQ(rig_.reclaimed(), 1);
   EXPECT_EQ(TakeElsewhere("k", kLaterEpoch, "ac2").hold_count, 3);
   EXPECT_EQ(TakeElsewhere("k", kLaterEpoch, "ac3").hold_count, 3);
+}
+
+TEST_F(ResumeCount, OpsAreRestoredAgainAfterASecondFailover) {
+  Open(1, kEpoch);
+  rig_.Take(1, WithId("c1"));
+  FailOverTo(std::nullopt);
+  const table::KeyRecord replica = Snapshot();
+  rig_.Take(1, WithId("c2"));
+  FailOverTo(replica);
+  EXPECT_EQ(TakeElsewhere("k", kLaterEpoch, "ac2").hold_count, 2);
+}
+
+TEST_F(ResumeCount, AnOpIsNeverRestoredWithoutItsCount) {
+  Open(1, kEpoch);
+  rig_.Take(1, WithId("c1"));
+  const table::KeyRecord replica = Snapshot();
+  rig_.Take(1, WithId("c2"));
+  rig_.Refuse(
+      [](const StoreRequest& request) { return std::holds_alternative<RenewOp>(request.op); });
+  FailOverTo(replica);
+  EXPECT_EQ(TakeElsewhere("k", kLaterEpoch, "ac2").hold_count, 2);
+}
+
+TEST_F(ResumeCount, AReentryThatTheCountLostCountsWhenItRunsAfterAReclaim) {
+  Open(1, kEpoch);
+  rig_.Take(1, WithId("c1"));
+  const table::KeyRecord replica = Snapshot();
+  rig_.Take(1, WithId("c2"));
+  rig_.table().Restore(Name(), replica);
+  ASSERT_EQ(rig_.Take(1, WithId("c3")).hold_count, 2);
+  FailOverTo(std::nullopt);
+  EXPECT_EQ(TakeElsewhere("k", kLaterEpoch, "ac2").hold_count, 3);
 }
 
 TEST_F(ResumeCount, ARestoredCountRecognizesTheRetryOfAnInnerRelease) {
