@@ -32,11 +32,10 @@ std::string CallOf(const std::string& sha, absl::string_view key) {
 // about goes out in one write.
 class RedisPairsLoad {
  public:
-  RedisPairsLoad(redisAsyncContext* context, const Scripts& scripts, int in_flight,
-                 absl::string_view hash_tag)
+  RedisPairsLoad(redisAsyncContext* context, const Scripts& scripts,
+                 const std::vector<std::string>& keys)
       : context_(context) {
-    for (int i = 0; i < in_flight; ++i) {
-      const std::string key = absl::StrCat("bench:floor:", hash_tag, i);
+    for (const std::string& key : keys) {
       pairs_.push_back({this, {CallOf(scripts.acquire, key), CallOf(scripts.release, key)}, 0});
     }
     context_->ev.data = this;
@@ -102,7 +101,16 @@ class RedisPairsLoad {
 }  // namespace
 
 absl::StatusOr<double> RedisPairsPerSecond(const RedisPlace& place, int in_flight,
-                                           absl::Duration span, absl::string_view hash_tag) {
+                                           absl::Duration span) {
+  std::vector<std::string> keys;
+  keys.reserve(static_cast<size_t>(in_flight));
+  for (int i = 0; i < in_flight; ++i) keys.push_back(absl::StrCat("bench:floor:", i));
+  return RedisPairsPerSecond(place, keys, span);
+}
+
+absl::StatusOr<double> RedisPairsPerSecond(const RedisPlace& place,
+                                           const std::vector<std::string>& keys,
+                                           absl::Duration span) {
   RedisConnection loader(place);
   const absl::StatusOr<std::string> acquire = loader.Load(kPlainAcquire);
   if (!acquire.ok()) return acquire.status();
@@ -111,7 +119,7 @@ absl::StatusOr<double> RedisPairsPerSecond(const RedisPlace& place, int in_fligh
   redisAsyncContext* context = place.path.empty() ? redisAsyncConnect("127.0.0.1", place.port)
                                                   : redisAsyncConnectUnix(place.path.c_str());
   if (context == nullptr || context->err != 0) return RedisFailed("cannot connect");
-  RedisPairsLoad load(context, {*acquire, *release}, in_flight, hash_tag);
+  RedisPairsLoad load(context, {*acquire, *release}, keys);
   const absl::StatusOr<double> result = load.Run(span);
   redisAsyncFree(context);
   return result;

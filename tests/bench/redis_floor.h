@@ -15,9 +15,13 @@
 namespace holdfast::bench {
 
 // Pairs of acquire and release a second, pipelined over one connection with `in_flight` of them
-// going on, each on a key of its own. In a cluster, `hash_tag` selects a slot of that server.
+// going on, each on a key of its own.
 absl::StatusOr<double> RedisPairsPerSecond(const RedisPlace& place, int in_flight,
-                                           absl::Duration span, absl::string_view hash_tag = "");
+                                           absl::Duration span);
+// The same with one pair going on for each of these keys.
+absl::StatusOr<double> RedisPairsPerSecond(const RedisPlace& place,
+                                           const std::vector<std::string>& keys,
+                                           absl::Duration span);
 
 // Microseconds of one pair after the other with nothing else going on.
 absl::StatusOr<std::vector<double>> RedisPairMicros(const RedisPlace& place, absl::Duration span);

@@ -110,9 +110,13 @@ def modes(_):
 def cluster(run):
     servers = run.stack.enter_context(closing(RedisCluster(run.folder())))
     (daemon,) = run.daemons(servers.url, 1)
-    # A key's slot is that of its hash tag.
-    nodes = [f"{port}={{holdfast:default:{servers.key_at(port)}}}" for port in servers.primaries()]
-    figures = run.measure((run.peer(programs.holdfast(), [daemon.address]), "pairs"), (run.peer(programs.holdfast(), nodes), "plain"))
+    with RawSession(daemon.address) as session:  # a shard grants once its replica has the daemon's registry entry
+        for port in servers.primaries():
+            session.release(session.acquire(servers.key_at(port), wait=30, within=40))
+    # Both sides lock the keys of pairs.cc, so they use the same slots and servers.
+    keys = [f"bench:pair:{i}" for i in range(64)]
+    placed = [f"{servers.owner_of(servers.slot_of(key))}=holdfast:default:{key}" for key in keys]
+    figures = run.measure((run.peer(programs.holdfast(), [daemon.address]), "pairs"), (run.peer(programs.holdfast(), placed), "plain"))
     yield row("Cluster pairs/s: Holdfast / plain scripts, pipelined", *figures, at_least=0.6)
 
 

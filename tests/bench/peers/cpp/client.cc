@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <future>
 #include <iostream>
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
@@ -29,18 +30,21 @@ struct Answer {
   double grants = 0;
 };
 
-// Plain scripts on all primaries of a cluster at once. Each of `nodes` is PORT=HASH_TAG.
-absl::StatusOr<Answer> PlainPairs(const std::vector<std::string>& nodes, absl::Duration span) {
-  std::vector<std::future<absl::StatusOr<double>>> loads;
-  for (size_t i = 0; i < nodes.size(); ++i) {
-    const std::pair<std::string, std::string> parts = absl::StrSplit(nodes[i], '=');
+// Plain scripts on all primaries of a cluster at once. Each of `pairs` is PORT=KEY.
+absl::StatusOr<Answer> PlainPairs(const std::vector<std::string>& pairs, absl::Duration span) {
+  std::map<int, std::vector<std::string>> keys_by_port;
+  for (const std::string& pair : pairs) {
+    const std::pair<std::string, std::string> parts = absl::StrSplit(pair, '=');
     int port = 0;
-    if (!absl::SimpleAtoi(parts.first, &port)) return absl::InvalidArgumentError(nodes[i]);
+    if (!absl::SimpleAtoi(parts.first, &port)) return absl::InvalidArgumentError(pair);
+    keys_by_port[port].push_back(parts.second);
+  }
+  std::vector<std::future<absl::StatusOr<double>>> loads;
+  for (const auto& [port, keys] : keys_by_port) {
     RedisPlace place;
     place.port = static_cast<uint16_t>(port);
-    const auto in_flight = static_cast<int>((kInFlight + i) / nodes.size());
-    loads.push_back(std::async(std::launch::async, [=] {
-      return RedisPairsPerSecond(place, in_flight, span, parts.second);
+    loads.push_back(std::async(std::launch::async, [place, keys = keys, span] {
+      return RedisPairsPerSecond(place, keys, span);
     }));
   }
   Answer total;
