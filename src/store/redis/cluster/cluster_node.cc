@@ -3,7 +3,7 @@
 
 namespace holdfast::redis {
 
-void ClusterNode::Submit(StoreRequest request) {
+void ClusterNode::Submit(StoreRequest&& request) {
   if (was_tried_) {
     store_->Submit(std::move(request));
   } else {

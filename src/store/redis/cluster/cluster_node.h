@@ -34,7 +34,7 @@ class ClusterNode final : private StoreListener {
   const NodePlace place;
 
   absl::Status Start() { return store_->Start(this); }
-  void Submit(StoreRequest request);
+  void Submit(StoreRequest&& request);
   void Flush() { store_->Flush(); }
 
   NodeStore& store() { return *store_; }

@@ -135,7 +135,8 @@ void ClusterStore::Flush() {
   if (std::exchange(slots_moved_, false)) shards_.Connect();
   // What has waited for a node was submitted earlier.
   for (StoreRequest& request : std::exchange(unrouted_, {})) Route(std::move(request));
-  for (StoreRequest& request : std::exchange(queue_, {})) {
+  std::swap(queue_, flushing_);
+  for (StoreRequest& request : flushing_) {
     if (const auto* reclaimed = std::get_if<ReclaimedOp>(&request.op)) {
       shards_.ForEach([&](ShardRegistry& shard) { shard.OnReclaimed(*reclaimed); });
     } else if (up_) {
@@ -144,10 +145,11 @@ void ClusterStore::Flush() {
       Answer(request.id, StoreFailure{StoreFailureKind::kUnreachable, false, why_down_});
     }
   }
+  flushing_.clear();
   nodes_.Flush();
 }
 
-void ClusterStore::Dispatch(StoreRequest request) {
+void ClusterStore::Dispatch(StoreRequest&& request) {
   if (std::holds_alternative<ListOp>(request.op)) {
     List(std::move(request));
   } else if (const auto* subscribe = std::get_if<SubscribeOp>(&request.op)) {
@@ -163,7 +165,7 @@ void ClusterStore::Dispatch(StoreRequest request) {
   }
 }
 
-void ClusterStore::Route(StoreRequest request) {
+void ClusterStore::Route(StoreRequest&& request) {
   ClusterNode* const node = nodes_.route(layout_.SlotOf(NameOf(request))).now;
   if (node != nullptr) return node->Submit(std::move(request));
   Seek(std::move(request));

@@ -45,8 +45,8 @@ class ClusterStore final : public Store,
   void OnMap(const SlotMap& map);
   void NoteUp(const std::string& detail);
   void NoteDown(const std::string& why);
-  void Dispatch(StoreRequest request);
-  void Route(StoreRequest request);
+  void Dispatch(StoreRequest&& request);
+  void Route(StoreRequest&& request);
   void Seek(StoreRequest request);
   void List(StoreRequest request);
   void OnListed(uint64_t id, ListPage* page);
@@ -112,7 +112,8 @@ class ClusterStore final : public Store,
   uint64_t losses_ = 0;       // how many kForgot were emitted
   std::string why_down_;
   std::vector<StoreRequest> queue_;
-  std::vector<StoreRequest> unrouted_;                // for slots that no known node has
+  std::vector<StoreRequest> flushing_;  // swapped with queue_, so that both keep their memory
+  std::vector<StoreRequest> unrouted_;  // for slots that no known node has
   absl::flat_hash_map<uint64_t, std::string> lists_;  // listings in flight, and at which node
 };
 
