@@ -23,6 +23,7 @@ constexpr uint64_t kLists = 2000;
 constexpr uint64_t kListsPerFlush = 500;
 constexpr size_t kShortSide = 0;
 constexpr size_t kMixedSide = 1;
+constexpr size_t kClusterSide = 3;
 
 uint64_t FromEnvironment(const char* name, uint64_t otherwise) {
   uint64_t value = 0;
@@ -33,7 +34,7 @@ uint64_t FromEnvironment(const char* name, uint64_t otherwise) {
 class Differential : public ::testing::Test {
  protected:
   void SetUp() override {
-    for (const Paths paths : {Paths::kShort, Paths::kMixed, Paths::kLong}) {
+    for (const Paths paths : {Paths::kShort, Paths::kMixed, Paths::kLong, Paths::kCluster}) {
       servers_.push_back(RedisServer::Start());
       ASSERT_NE(servers_.back(), nullptr);
       sides_.push_back(std::make_unique<RedisSide>(servers_.back()->socket_path(), paths));
@@ -48,8 +49,11 @@ class Differential : public ::testing::Test {
   // Where the stores part, and what came before; empty: nowhere.
   std::string Differs(uint64_t seed) {
     const std::vector<Step> list = MakeList(seed);
-    // Half of the lists go by the mixed paths too, all that are crowded among them.
-    const auto left_out = [&](size_t side) { return side == kMixedSide && seed % 2 == 1; };
+    // Half of the lists go by the mixed paths too, all that are crowded among them. A third,
+    // of every kind, goes by the cluster's.
+    const auto left_out = [&](size_t side) {
+      return (side == kMixedSide && seed % 2 == 1) || (side == kClusterSide && seed % 3 != 0);
+    };
     for (size_t s = 0; s < sides_.size(); ++s) {
       if (!left_out(s)) sides_[s]->Send(list, absl::StrCat(seed, ":"));
     }
@@ -57,7 +61,7 @@ class Differential : public ::testing::Test {
     for (size_t s = 0; s < sides_.size(); ++s) {
       if (left_out(s)) continue;
       const auto answers = sides_[s]->Receive(list);
-      const char* const paths[] = {"short", "mixed", "long"};
+      const char* const paths[] = {"short", "mixed", "long", "cluster's"};
       std::string story = absl::StrCat("on the ", paths[s], " paths\n");
       bool agree = true;
       for (size_t i = 0; i < answers.size() && agree; ++i) {
@@ -104,6 +108,8 @@ TEST_F(Differential, BothStoresAnswerTheSame) {
     EXPECT_GT(sides_[kShortSide]->ordinary<AcquireOp>(), 0);
     EXPECT_GT(sides_[kShortSide]->ordinary<ReleaseOp>(), 0);
     EXPECT_GT(sides_[kShortSide]->passed_on(), 0);
+    EXPECT_GT(sides_[kClusterSide]->ordinary<AcquireOp>(), 0);
+    EXPECT_GT(sides_[kClusterSide]->ordinary<ReleaseOp>(), 0);
   }
 }
 

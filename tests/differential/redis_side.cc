@@ -38,7 +38,9 @@ bool IsForce(const Step& step) { return std::holds_alternative<ForceOp>(step.req
 }  // namespace
 
 RedisSide::RedisSide(const std::string& socket_path, Paths paths)
-    : paths_(paths), context_(redisConnectUnix(socket_path.c_str())) {
+    : paths_(paths),
+      context_(redisConnectUnix(socket_path.c_str())),
+      node_(paths == Paths::kCluster ? "node" : "") {
   redis::ServerInfo server;
   server.major_version = 7;
   scripts_.Build(server);
@@ -75,7 +77,7 @@ std::string RedisSide::ForTest(absl::string_view text) {
   Replace(&changed, "local at_a_time = 32", "local at_a_time = 1000", false);
   if (paths_ == Paths::kLong) Replace(&changed, "local short = true", "local short = false", false);
   if (paths_ == Paths::kLong) return changed;
-  const bool always = paths_ == Paths::kShort;
+  const bool always = paths_ != Paths::kMixed;
   const std::string few = absl::StrCat("local few = ", always ? 0 : 12);
   const std::string crowded = absl::StrCat("local crowded = ", always ? 0 : 2);
   Replace(&changed, "local few = 24", few, false);
@@ -116,8 +118,15 @@ std::shared_ptr<redisReply> RedisSide::Next() {
   return {static_cast<redisReply*>(reply), freeReplyObject};
 }
 
+redis::KeyLayout RedisSide::LayoutOf(const std::string& prefix) const {
+  if (node_.empty()) return redis::KeyLayout(prefix);
+  // A step may have several keys in one call, so a hash tag puts all of them into one slot.
+  const redis::KeyLayout layout(absl::StrCat("{list}", prefix), 0, node_);
+  return layout.OfSlot(layout.SlotOf(KeysOfLists()[0]));
+}
+
 void RedisSide::Send(const std::vector<Step>& list, const std::string& prefix) {
-  const redis::KeyLayout layout(prefix);
+  const redis::KeyLayout layout = LayoutOf(prefix);
   Command({"HSET", layout.state_key(), "inc", kIncarnation, "format", "1", "grace", "0",
            "max_lease", "60000"});
   known_.clear();
@@ -173,9 +182,11 @@ void RedisSide::SendStep(const Step& step, const redis::KeyLayout& layout) {
   }
 }
 
-// One side expects another time than it is.
+// One side expects another time than it is. The cluster's does in some steps, too early or too
+// late.
 redis::Expected RedisSide::ExpectedIn(const Step& step) const {
-  const int64_t now = paths_ == Paths::kMixed ? step.unix_ms - 1000 : step.unix_ms;
+  int64_t now = paths_ == Paths::kMixed ? step.unix_ms - 1000 : step.unix_ms;
+  if (paths_ == Paths::kCluster && now % 7 == 0) now += now % 3 == 0 ? 1000 : -1000;
   return {now, (now - limits::kTokenEpochUnixMillis) * limits::kTokensPerMilli};
 }
 

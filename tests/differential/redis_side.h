@@ -21,7 +21,8 @@ namespace holdfast::testing {
 
 // Which of the scripts' paths are taken: those for common cases and for keys that many hold,
 // wherever they can be; the latter from some holders on, as in production; or none of them.
-enum class Paths { kShort, kMixed, kLong };
+// kCluster is kShort with the scripts' parts for a cluster.
+enum class Paths { kShort, kMixed, kLong, kCluster };
 
 class RedisSide {
  public:
@@ -56,6 +57,7 @@ class RedisSide {
   void Replace(std::string* text, const std::string& what, const std::string& by, bool needed);
   void Begin(redis::Script script, size_t args);
   void Command(const std::vector<std::string>& args);
+  redis::KeyLayout LayoutOf(const std::string& prefix) const;
   void SendLoss(const Step& step, const redis::KeyLayout& layout);
   void SendStep(const Step& step, const redis::KeyLayout& layout);
   redis::Expected ExpectedIn(const Step& step) const;
@@ -69,7 +71,8 @@ class RedisSide {
 
   const Paths paths_;
   redisContext* context_ = nullptr;
-  redis::ScriptSet scripts_{absl::Seconds(60)};
+  const std::string node_;  // empty: the scripts are not those for a cluster
+  redis::ScriptSet scripts_{absl::Seconds(60), 0, node_};
   std::map<redis::Script, std::string> shas_;
   std::string advance_sha_;
   redis::RespWriter writer_;

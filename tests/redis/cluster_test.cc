@@ -44,6 +44,15 @@ class ClusterTest : public RedisTest {
     options.url = url;
     return options;
   }
+  RedisStoreOptions On(const RedisCluster& cluster) {
+    RedisStoreOptions options;
+    options.url = cluster.url();
+    options.prefix = "t:";
+    options.no_grace = true;
+    options.random = [] { return uint64_t{0}; };
+    options.clock = &loop_.clock();
+    return options;
+  }
 
   int port_ = 0;
 };
@@ -151,16 +160,97 @@ TEST_F(ClusterTest, AFlushOpensAGraceThatCountsFromThen) {
   EXPECT_GE(loop_.clock().Now() - flushed, absl::Milliseconds(1490));
 }
 
+// apply_alone_in_cluster.lua. The lease is long, so that a slow machine does not leave that path.
+class ClusterShortPathTest : public ClusterTest {
+ protected:
+  static constexpr absl::Duration kLease = absl::Minutes(10);
+
+  void SetUp() override {
+    ASSERT_NO_FATAL_FAILURE(StartCluster());
+    RedisStoreOptions options = At(Url());
+    options.max_lease = kLease;
+    client_ = Up(options);
+    first_token_ = As<Granted>(Take()).token;  // opens the slot
+    As<Released>(GiveBack());
+  }
+
+  Result Take() { return client_->Ask(Acquire(Hold("k", "a"), kLease)); }
+  Result GiveBack() { return client_->Ask(Release(Hold("k", "a"))); }
+  std::string StateKey() { return server_->Get({"KEYS", "t:#state{*"}); }
+  int64_t ServerSeconds() { return std::stoll(server_->Get({"TIME"})); }
+
+  std::unique_ptr<StoreClient> client_;
+  int64_t first_token_ = 0;
+};
+
+TEST_F(ClusterShortPathTest, AnUncontendedPairTakesIt) {
+  // Only the general path writes this field in a cluster.
+  server_->Run({"HDEL", StateKey(), "calm"});
+  const int64_t token = As<Granted>(Take()).token;
+  EXPECT_GT(token, first_token_);
+  EXPECT_EQ(Field(StateKey(), "token"), absl::StrCat(token));
+  EXPECT_EQ(server_->Get({"HEXISTS", StateKey(), "calm"}), "0");
+  As<Released>(GiveBack());
+  EXPECT_EQ(server_->Get({"EXISTS", "t:default:k"}), "0");
+}
+
+TEST_F(ClusterShortPathTest, ATokenExceedsOneThatAnotherDaemonGranted) {
+  const int64_t ahead = first_token_ + 1'000'000'000'000;
+  server_->Run({"HSET", StateKey(), "token", absl::StrCat(ahead)});
+  EXPECT_GT(As<Granted>(Take()).token, ahead);
+}
+
+TEST_F(ClusterShortPathTest, NothingIsGrantedInAGracePeriodThatTheDaemonDoesNotKnow) {
+  server_->Run({"HSET", StateKey(), "grace", absl::StrCat((ServerSeconds() + 1200) * 1000)});
+  As<InGrace>(Take());
+  EXPECT_EQ(server_->Get({"EXISTS", "t:default:k"}), "0");
+}
+
+TEST_F(ClusterShortPathTest, AnotherMarkerOpensTheSlotAgain) {
+  const std::string incarnation = Field(StateKey(), "inc");
+  server_->Run({"HSET", StateKey(), "inc", "another"});
+  As<Granted>(Take());
+  EXPECT_EQ(Field(StateKey(), "inc"), incarnation);
+  server_->Run({"HSET", StateKey(), "inc", "another"});
+  As<Released>(GiveBack());
+  EXPECT_EQ(Field(StateKey(), "inc"), incarnation);
+}
+
+TEST_F(ClusterShortPathTest, AnotherDaemonsWatchSeesGrantAndRelease) {
+  RedisStoreOptions options = At(Url());
+  options.max_lease = kLease;
+  auto watcher = Up(options);
+  As<Subscribed>(watcher->Ask(WatchOp{"default", ""}));
+  As<Granted>(Take());
+  As<Released>(GiveBack());
+  for (const KeyNews::Kind kind : {KeyNews::Kind::kGranted, KeyNews::Kind::kReleased}) {
+    const std::optional<StoreEvent> event = watcher->WaitEvent(Kind::kNews);
+    ASSERT_TRUE(event.has_value());
+    EXPECT_EQ(event->news->kind, kind);
+  }
+}
+
+// A release that passed an earlier request, which waits for the slot, would break their order.
+TEST_F(ClusterTest, TheReleaseOfASoleHoldWaitsWhileItsSlotIsBeingMoved) {
+  const auto cluster = RedisCluster::Start(2);
+  ASSERT_NE(cluster, nullptr);
+  auto client = Up(On(*cluster));
+  As<Granted>(client->Ask(Acquire(Hold("k", "a"), absl::Seconds(20))));
+  const size_t from = cluster->primary(0).Get({"EXISTS", "t:default:k"}) == "1" ? 0 : 1;
+  RedisServer& source = cluster->primary(from);
+  const std::string slot = source.Get({"CLUSTER", "KEYSLOT", "t:default:k"});
+  source.Run({"CLUSTER", "SETSLOT", slot, "MIGRATING", cluster->id(1 - from)});
+  const uint64_t release = client->Submit(Release(Hold("k", "a")));
+  loop_.RunFor(absl::Milliseconds(100));
+  EXPECT_FALSE(client->Answered(release));
+  source.Run({"CLUSTER", "SETSLOT", slot, "STABLE"});
+  As<Released>(client->Wait(release));
+}
+
 TEST_F(ClusterTest, NothingIsDoneByHalvesWhileASlotIsBeingMoved) {
   const auto cluster = RedisCluster::Start(2);
   ASSERT_NE(cluster, nullptr);
-  RedisStoreOptions options;
-  options.url = cluster->url();
-  options.prefix = "t:";
-  options.no_grace = true;
-  options.random = [] { return uint64_t{0}; };
-  options.clock = &loop_.clock();
-  auto client = Up(options);
+  auto client = Up(On(*cluster));
   As<Granted>(client->Ask(Acquire(Hold("k", "a"), absl::Seconds(20))));
   AcquireOp waiting = Acquire(Hold("k", "b"));
   waiting.will_wait = waiting.enters = true;

@@ -270,15 +270,17 @@ void NodeStore::OpenSlot(int slot) {
                     absl::StrCat(absl::ToInt64Milliseconds(past.whole_for)), past_.losses(),
                     MillisOr(past.left), MillisOr(past.seen), MillisOr(past.vouched),
                     absl::StrCat(past.token), MillisOr(past.max_lease)},
-                   [this, slot](const redisReply* reply) {
-                     if (reply != nullptr) OnMarker(slot, *reply);
+                   [this, slot, sent = clock_.Now()](const redisReply* reply) {
+                     if (reply != nullptr) OnMarker(slot, sent, *reply);
                    });
 }
 
-void NodeStore::OnMarker(int slot, const redisReply& reply) {
+void NodeStore::OnMarker(int slot, BootTime sent, const redisReply& reply) {
   const bool opened = HasCells(reply, opened_slot_row::kShape) &&
                       reply.element[kCodeCell]->integer == answer::kDone;
   if (!opened) return OnNotOpened(slot, reply);
+  // From here on no predicted token is older than the marker, so none is below one that was lost.
+  node_.server_clock().Observe(reply.element[opened_slot_row::kNow]->integer, sent);
   std::string marker(TextOf(reply.element[opened_slot_row::kMarker]));
   const absl::Duration grace = absl::Milliseconds(reply.element[opened_slot_row::kGrace]->integer);
   const std::string why(TextOf(reply.element[opened_slot_row::kWhy]));

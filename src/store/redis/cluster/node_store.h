@@ -70,7 +70,7 @@ class NodeStore final : private Node::Host, private SlotGate::Host {
 
   // As in Store.
   absl::Status Start(StoreListener* listener) { return node_.Start(listener); }
-  void Submit(StoreRequest request) { node_.Submit(std::move(request)); }
+  void Submit(StoreRequest&& request) { node_.Submit(std::move(request)); }
   void Flush() { node_.Flush(); }
   const std::string& Describe() const { return node_.Describe(); }
   void Stop();
@@ -122,7 +122,7 @@ class NodeStore final : private Node::Host, private SlotGate::Host {
   void HandOver(int slot, SlotGate::Commands commands) override;
   void GiveUp(SlotGate::Commands commands, SlotGate::Why why) override;
 
-  void OnMarker(int slot, const redisReply& reply);
+  void OnMarker(int slot, BootTime sent, const redisReply& reply);
   void OnNotOpened(int slot, const redisReply& reply);
   void NotCarriedOut(std::unique_ptr<Command> command, const SlotTrouble& trouble);
   void OnRenewedAlone(StoreRequest renewal, bool asked, BootTime sent, const redisReply* reply);
