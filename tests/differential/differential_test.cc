@@ -49,10 +49,12 @@ class Differential : public ::testing::Test {
   // Where the stores part, and what came before; empty: nowhere.
   std::string Differs(uint64_t seed) {
     const std::vector<Step> list = MakeList(seed);
-    // Half of the lists go by the mixed paths too, all that are crowded among them. A third,
-    // of every kind, goes by the cluster's.
+    // Half of the lists go by the mixed paths too, all that are crowded among them. The
+    // cluster's take the plain lists, which have most of the short requests, and a fifth of the
+    // rest.
+    const bool in_cluster = seed % 8 == 6 || seed % 5 == 0;
     const auto left_out = [&](size_t side) {
-      return (side == kMixedSide && seed % 2 == 1) || (side == kClusterSide && seed % 3 != 0);
+      return (side == kMixedSide && seed % 2 == 1) || (side == kClusterSide && !in_cluster);
     };
     for (size_t s = 0; s < sides_.size(); ++s) {
       if (!left_out(s)) sides_[s]->Send(list, absl::StrCat(seed, ":"));

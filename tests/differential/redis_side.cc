@@ -186,7 +186,7 @@ void RedisSide::SendStep(const Step& step, const redis::KeyLayout& layout) {
 // late.
 redis::Expected RedisSide::ExpectedIn(const Step& step) const {
   int64_t now = paths_ == Paths::kMixed ? step.unix_ms - 1000 : step.unix_ms;
-  if (paths_ == Paths::kCluster && now % 7 == 0) now += now % 3 == 0 ? 1000 : -1000;
+  if (paths_ == Paths::kCluster && now % 3 == 0) now += now % 20 == 0 ? 1000 : -1000;
   return {now, (now - limits::kTokenEpochUnixMillis) * limits::kTokensPerMilli};
 }
 
