@@ -31,6 +31,7 @@ MUTANTS = [
     ("lua-no-max-hold", REDIS, "common_cut.lua", "then deadline = max_hold_end end", "then end"),
     ("lua-lease-shrinks", REDIS, "common_prolonged.lua", "deadline > before and deadline or before", "deadline"),
     ("lua-retry-counts-twice", REDIS, "apply_take.lua", "mine and remembers(mine, ask.op)", "false"),
+    ("lua-release-counts-twice", REDIS, "apply_unnest.lua", " and not find(known_ops, this_op, 1, true)", ""),
     ("lua-one-permit-too-many", REDIS, "apply_many.lua", "taken < v.limit", "taken <= v.limit"),
     ("lua-revocation-forgotten", REDIS, "force.lua", "then note_revocation(h) end", "then end"),
     ("lua-grant-in-grace", GRACE, "apply.lua", "in_grace = grace > now", "in_grace = false"),

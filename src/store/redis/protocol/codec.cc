@@ -70,8 +70,6 @@ std::string TimesOf(const AcquireOp& op, bool is_short) {
   return absl::StrCat(Millis(op.lease), "\x1f", max_hold, "\x1f", Millis(op.min_hold));
 }
 
-// `expected`: null where the request has no call for itself, or for itself and the release that it
-// `follows`.
 // Byte 30 tells apply_reclaim.lua that a list follows, and keeps it from matching a stored op.
 std::string OpsOf(const Reclaim& reclaim) {
   std::string ops;
@@ -79,6 +77,8 @@ std::string OpsOf(const Reclaim& reclaim) {
   return ops;
 }
 
+// `expected`: null where the request has no call for itself, or for itself and the release that it
+// `follows`.
 void EncodeAcquire(const AcquireOp& op, const Expected* expected, bool follows, StringPacker* out) {
   using namespace op_value;
   const std::string flags = FlagsOf(op);
