@@ -74,9 +74,8 @@ void Mending::AskForVote(const std::shared_ptr<Work>& work, size_t lacking) {
 }
 
 void Mending::Agree(const Work& work, size_t lacking) {
-  RenewOp agree{work.hold, absl::ZeroDuration(), work.known.mode};
-  agree.agreed = Reclaim{work.known.token, work.known.hold_count};
-  members_[lacking]->Owe(std::move(agree));
+  members_[lacking]->Owe(RenewOp{work.hold, absl::ZeroDuration(), work.known.mode,
+                                 Reclaim{work.known.token, work.known.hold_count}});
 }
 
 }  // namespace holdfast::redlock
