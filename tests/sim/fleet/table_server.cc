@@ -153,6 +153,7 @@ void TableConnection::Serve(const std::vector<StoreRequest>& batch) {
     if (const auto* op = std::get_if<UnsubscribeOp>(&request.op)) subscribed_.erase(op->name);
     if (const auto* op = std::get_if<ReclaimedOp>(&request.op);
         op != nullptr && op->forgets == forgets_) {
+      RepeatUndos();
       const BootTime unclaimed =
           std::max(sessionless_until_, server_.clock_.Now() + op->unclaimed_for);
       blocks_grace_until_ = std::min(blocks_grace_until_, unclaimed);
@@ -162,6 +163,7 @@ void TableConnection::Serve(const std::vector<StoreRequest>& batch) {
     replies.push_back(
         server_.Apply(request, i + 1 < batch.size() && FollowsRelease(request, batch[i + 1])));
     NotePromise(request, replies.back());
+    NoteUndo(request, replies.back());
   }
   Respond([this, replies = std::move(replies)]() mutable {
     for (StoreReply& reply : replies) {
@@ -171,6 +173,19 @@ void TableConnection::Serve(const std::vector<StoreRequest>& batch) {
   });
   for (const table::LockTable::Freed& freed : server_.table_->TakeFreed()) {
     server_.Broadcast({StoreEvent::Kind::kWake, freed.name, {}, "", freed.daemon});
+  }
+}
+
+void TableConnection::NoteUndo(const StoreRequest& request, const StoreReply& reply) {
+  const auto* release = std::get_if<ReleaseOp>(&request.op);
+  if (release == nullptr || release->kind != ReleaseKind::kUndo) return;
+  undos_.Note(request, reply.result, server_.clock_.Now());
+}
+
+// Otherwise the retry of an undone acquire would get the old hold, with its old token.
+void TableConnection::RepeatUndos() {
+  for (auto& change : undos_.Take(BootTime(), server_.clock_.Now()).changes) {
+    server_.Apply({0, std::move(change.op)}, /*followed=*/false);
   }
 }
 

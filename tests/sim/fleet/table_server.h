@@ -3,6 +3,9 @@
 // A lock table behind a network, which loses data as a Redis primary does. After a restart the
 // grace period lasts the longest lease. After a promotion it ends once each daemon has reported its
 // reclaims, or all that was granted to it has expired.
+//
+// Before it reports, a Redis store repeats its recent releases. Here only undos are repeated, so
+// the engines still meet released holds that a promotion has brought back.
 #pragma once
 
 #include <deque>
@@ -10,6 +13,7 @@
 #include <optional>
 #include <set>
 #include <vector>
+#include "src/store/redis/failover/recent_changes.h"
 #include "src/store/table/lock_table.h"
 #include "tests/sim/fleet/backend.h"
 #include "tests/sim/store_link.h"
@@ -69,6 +73,8 @@ class TableConnection final : public Store {
   void Open();
   void Break();
   void Serve(const std::vector<StoreRequest>& batch);
+  void NoteUndo(const StoreRequest& request, const StoreReply& reply);
+  void RepeatUndos();
   void NotePromise(const StoreRequest& request, const StoreReply& reply);
   void Respond(World::Action action);
 
@@ -89,6 +95,7 @@ class TableConnection final : public Store {
   uint64_t socket_ = 0;  // 0: closed
   uint64_t sockets_ = 0;
   std::set<KeyName> subscribed_;
+  redis::RecentChanges undos_;
   BootTime granted_until_;
   BootTime sessionless_until_;
   BootTime blocks_grace_until_;
