@@ -257,9 +257,11 @@ void Watchdog::RenewNow(const Hold& hold) {
 }
 
 void Watchdog::Revoke(const Hold& hold) {
-  // The feeds of a client that has moved go to its new daemon.
-  const bool doubtful =
-      hold.loss == LossReason::kFeedMissed && MayHaveMovedUnseen(*hold.session, turn_);
+  // The feeds of a client that has moved go to its new daemon. The first one confirms that resume,
+  // whose epoch fences this revocation out, unless the store has lost it.
+  const Session& session = *hold.session;
+  const bool doubtful = hold.loss == LossReason::kFeedMissed && session.channel == 0 &&
+                        session.broke_in != turn_.store_life;
   hold.renewal.mine().revokes = hold.session->resumable() && !doubtful;
   if (!hold.renewal->revokes || hold.renewal->under_way) return;
   ForceOp revoke{hold.key->name, hold.hold_id, /*immediate=*/false};

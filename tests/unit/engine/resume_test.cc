@@ -306,6 +306,20 @@ TEST_F(ResumeElsewhere, AnUnconfirmedTakeoverNeitherFreesNorProlongsAHold) {
   EXPECT_EQ(rig_.OwnerOf("k"), "");
 }
 
+TEST_F(ResumeElsewhere, AMissedFeedAfterAnUnconfirmedResumeRevokesOnlyWhatNobodyConfirmed) {
+  std::vector<KnownHold> known = {Known("a"), Known("k")};
+  for (KnownHold& hold : known) {
+    TakeElsewhere(hold.name.key, 6);
+    hold.feed = absl::Seconds(1);
+  }
+  TakeUp(1, 6, known);
+  Break(1);
+  TakeElsewhere("a", OfferedEpoch(6, 9));  // by another attempt, which the client confirmed
+  rig_.Pass(absl::Seconds(2));
+  EXPECT_EQ(TakeElsewhere("k", 100).revoked, LossReason::kFeedMissed);
+  EXPECT_EQ(TakeElsewhere("a", 100).revoked, std::nullopt);
+}
+
 TEST_F(ResumeElsewhere, AHoldKeepsItsOwnLease) {
   TakeElsewhere("k", 6);
   KnownHold known = Known("k");
