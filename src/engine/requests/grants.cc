@@ -176,7 +176,10 @@ void Grants::Tell(const Waiter& waiter, const Step& step, const Granted& granted
     hold = &holds_.Record(waiter, step.ref, granted, step.sent);
     watchdog_.Watch(*hold, step.sent, granted.note);
     // Little may be left of a lease that another daemon began.
-    if (granted.replayed && waiter.takes_up && !waiter.is_brought) watchdog_.RenewNow(*hold);
+    const bool began_elsewhere = granted.replayed && waiter.takes_up && !waiter.is_brought;
+    // The confirmation came before this response, so it did not move the hold to the new epoch.
+    const bool unfenced = IsTentative(step.ref.epoch) && hold->session->confirmed();
+    if (began_elsewhere || unfenced) watchdog_.RenewNow(*hold);
   }
   if (waiter.is_whole_request()) {
     turn_.telemetry.CountGrant(step.ref.name.ns, waiter.command.head.received, turn_.now);

@@ -320,6 +320,16 @@ TEST_F(ResumeElsewhere, AMissedFeedAfterAnUnconfirmedResumeRevokesOnlyWhatNobody
   EXPECT_EQ(TakeElsewhere("a", 100).revoked, std::nullopt);
 }
 
+TEST_F(ResumeElsewhere, AGrantThatCrossesTheConfirmationIsFencedAtOnce) {
+  TakeUp(1, 6, {});
+  rig_.HoldUp();
+  rig_.Ask(1, rig_.MakeAcquire("k", kAlice));
+  rig_.Do(ConfirmResume{1});
+  rig_.LetGo();
+  rig_.Pass(absl::Milliseconds(1));
+  EXPECT_EQ(rig_.table().Find({"default", "k"})->holds[0].epoch, OfferedEpoch(6, 1));
+}
+
 TEST_F(ResumeElsewhere, AHoldKeepsItsOwnLease) {
   TakeElsewhere("k", 6);
   KnownHold known = Known("k");
