@@ -36,7 +36,13 @@ bool IsAsGoodAsOver(const Hold* hold) {
 
 SharedText Retries::ScopeOf(const CommandHead& head, const SharedText& session_id,
                             const SharedText& owner, bool on_stream) const {
-  if (on_stream) return session_id;
+  if (on_stream) {
+    // Responses to an earlier record of the session refer to holds that this daemon has dropped,
+    // though they may live on. As at any other daemon, the store recognizes such a retry.
+    const Session& session = *sessions_.OfChannel(head.reply_to.channel);
+    if (!IsTentative(session.first_epoch)) return session_id;
+    return absl::StrCat(session_id, "\t", session.id);
+  }
   // Otherwise a repeated command_id would return one tenant's grant, with its owner, to another.
   if (turn_.Restricts(head.principal))
     return absl::StrCat(session_id, "\n", owner, "\n", head.principal);

@@ -130,6 +130,17 @@ TEST_F(ResumeCount, AnUndoneReentryCountsWhenItRunsAfterAReclaim) {
   EXPECT_EQ(TakeElsewhere("k", kLaterEpoch, "ac2").hold_count, 2);
 }
 
+TEST_F(ResumeCount, ARepeatedReentryIsGrantedWhenTheSessionReturnsFromAnotherDaemon) {
+  Open(1, kEpoch);
+  const Grant grant = rig_.Take(1, WithId("c1"));
+  rig_.Take(1, WithId("c2"));
+  Break(1);
+  TakeElsewhere("k", kLaterEpoch, "ac2");
+  TakeUp(2, kLaterEpoch, {As(grant)}, /*sends_again=*/false);
+  EXPECT_EQ(rig_.Take(2, WithId("c2")).hold_count, 2);
+  EXPECT_EQ(StoredCount(), 2);
+}
+
 TEST_F(ResumeCount, ARepeatedReentryIsGrantedDuringADrain) {
   ArriveAfterReentry();
   rig_.Do(Drain{rig_.now(), absl::Seconds(5)});
