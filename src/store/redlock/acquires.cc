@@ -34,9 +34,8 @@ AcquireOp AsAsked(const AcquireOp& op, bool is_heard) {
 }
 
 RenewOp ToKeep(const AcquireOp& op, const Agreement& agreement) {
-  RenewOp keep{op.hold, absl::ZeroDuration(), op.mode};
+  RenewOp keep{op.hold, absl::ZeroDuration(), op.mode, Reclaim{agreement.token, agreement.count}};
   keep.hold.hold_id = agreement.hold_id;
-  keep.agreed = Reclaim{agreement.token, agreement.count};
   return keep;
 }
 
