@@ -81,6 +81,9 @@ endfunction()
 # mostly waits takes one, a CPU-bound test two.
 function(holdfast_test_properties name)
   cmake_parse_arguments(ARG "" "LABEL;TIMEOUT" "ENVIRONMENT" ${ARGN})
+  if(HOLDFAST_SANITIZE) # instrumented programs are several times slower
+    math(EXPR ARG_TIMEOUT "${ARG_TIMEOUT} * 4")
+  endif()
   set_tests_properties(${name} PROPERTIES
     LABELS "${ARG_LABEL}"
     TIMEOUT ${ARG_TIMEOUT}
