@@ -22,6 +22,12 @@ bool IsInMotion(const Key& key) {
                      [](const Step& step) { return step.take() == nullptr; });
 }
 
+// The store has yet to say whether its owner holds the key, which would let it pass the queue.
+bool MayReenter(const Waiter& waiter) {
+  return std::any_of(waiter.steps->begin(), waiter.steps->end(),
+                     [](const StepAt step) { return step->takes(TakeKind::kProbe); });
+}
+
 }  // namespace
 
 std::vector<WaitEdge> Deadlocks::EdgesOf(LocalId id) {
@@ -47,7 +53,7 @@ std::vector<WaitEdge> Deadlocks::EdgesOf(LocalId id) {
   }
   // Nobody joins those who hold the key while the first in line waits to have it alone.
   const Waiter* const head = key.queue()->head();
-  if (head != &waiter && head->place->blocks_joiners && head->may_block()) {
+  if (head != &waiter && head->place->blocks_joiners && head->may_block() && !MayReenter(waiter)) {
     edges.push_back({head->id, /*certain=*/true});
   }
   if (HeldAlone(key) || IsInMotion(key)) return edges;

@@ -71,6 +71,18 @@ TEST_F(Deadlock, AReadersReentryDoesNotWaitForTheWriterBehindIt) {
   EXPECT_EQ(rig_.Answers(2, writer), 0);
 }
 
+TEST_F(Deadlock, ASessionlessReadersReentryDoesNotWaitForTheWriterEither) {
+  Take(20, "a", kAlice, Mode::kShared);
+  rig_.Open(2);
+  rig_.HoldUp();
+  const uint64_t writer = Want(2, "a", kBob);
+  const uint64_t reentry = Want(21, "a", kAlice, Mode::kShared);
+  rig_.LetGo();
+  EXPECT_THAT(CycleOf(21, reentry), IsEmpty());
+  EXPECT_TRUE(rig_.Answer<Grant>(21, reentry).has_value());
+  EXPECT_EQ(rig_.Answers(2, writer), 0);
+}
+
 TEST_F(Deadlock, TheRequestThatClosesACycleIsRefusedWithItsNamesAndTheOtherOneGoesOn) {
   rig_.Open(1);
   rig_.Open(2);
