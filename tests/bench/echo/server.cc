@@ -106,9 +106,10 @@ class SessionEcho {
    public:
     Part(SessionEcho* session, void (SessionEcho::*done)(bool)) : session_(session), done_(done) {}
     void Done(bool ok) override {
-      --session_->under_way_;
-      (session_->*done_)(ok);
-      if (session_->under_way_ == 0) delete session_;
+      SessionEcho* const session = session_;  // deleting it destroys this part too
+      --session->under_way_;
+      (session->*done_)(ok);
+      if (session->under_way_ == 0) delete session;
     }
 
    private:
