@@ -178,7 +178,7 @@ void Grants::Tell(const Waiter& waiter, const Step& step, const Granted& granted
     // Little may be left of a lease that another daemon began.
     const bool began_elsewhere = granted.replayed && waiter.takes_up && !waiter.is_brought;
     // The confirmation came before this response, so it did not move the hold to the new epoch.
-    const bool unfenced = IsTentative(step.ref.epoch) && hold->session->confirmed();
+    const bool unfenced = hold->session->confirmed() && step.ref.epoch != hold->session->epoch;
     if (began_elsewhere || unfenced) watchdog_.RenewNow(*hold);
   }
   if (waiter.is_whole_request()) {

@@ -330,6 +330,24 @@ TEST_F(ResumeElsewhere, AGrantThatCrossesTheConfirmationIsFencedAtOnce) {
   EXPECT_EQ(rig_.table().Find({"default", "k"})->holds[0].epoch, OfferedEpoch(6, 1));
 }
 
+TEST_F(ResumeElsewhere, AGrantRequestedBeforeTheResumeIsFencedToo) {
+  TakeUp(1, 6, {});
+  rig_.Do(ConfirmResume{1});
+  Acquire acquire = rig_.MakeAcquire("k", kAlice);
+  acquire.command_id = "pending";
+  rig_.HoldUp();
+  rig_.Ask(1, acquire);
+  TakeUp(2, OfferedEpoch(6, 1), {}, /*sends_again=*/false);
+  rig_.Ask(2, acquire);
+  rig_.Do(Resumed{2});
+  rig_.Do(ConfirmResume{2});
+  rig_.LetGo();
+  rig_.Pass(absl::Milliseconds(1));
+  const auto* record = rig_.table().Find({"default", "k"});
+  ASSERT_NE(record, nullptr);
+  EXPECT_EQ(record->holds[0].epoch, OfferedEpoch(OfferedEpoch(6, 1), 2));
+}
+
 TEST_F(ResumeElsewhere, AHoldKeepsItsOwnLease) {
   TakeElsewhere("k", 6);
   KnownHold known = Known("k");
