@@ -178,8 +178,10 @@ void TableConnection::Serve(const std::vector<StoreRequest>& batch) {
 
 void TableConnection::NoteUndo(const StoreRequest& request, const StoreReply& reply) {
   const auto* release = std::get_if<ReleaseOp>(&request.op);
-  if (release == nullptr || release->kind != ReleaseKind::kUndo) return;
-  undos_.Note(request, reply.result, server_.clock_.Now());
+  const auto* acquire = std::get_if<AcquireOp>(&request.op);
+  const bool undoes = release != nullptr && release->kind == ReleaseKind::kUndo;
+  const bool may_redo = acquire != nullptr && !acquire->hold.session.empty();
+  if (undoes || may_redo) undos_.Note(request, reply.result, server_.clock_.Now());
 }
 
 // Otherwise the retry of an undone acquire would get the old hold, with its old token.

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "src/store/redis/failover/reclaim_progress.h"
 
 namespace holdfast::redis {
 namespace {
@@ -42,6 +43,35 @@ TEST(RecentChanges, EachLeaseWithoutASessionIsTakenOnceMoreButThoseThatWereRelea
   std::sort(taken.begin(), taken.end());
   EXPECT_EQ(released, 1);
   EXPECT_EQ(taken, (std::vector{BareLease(0).hold_id, BareLease(2).hold_id}));
+}
+
+std::vector<SharedText> UndosIn(const RecentChanges::ToRepeat& repeat) {
+  std::vector<SharedText> op_ids;
+  for (const RecentChanges::Change& change : repeat.changes) {
+    const auto* release = std::get_if<ReleaseOp>(&change.op);
+    if (release != nullptr && release->kind == ReleaseKind::kUndo) op_ids.push_back(release->op_id);
+  }
+  return op_ids;
+}
+
+TEST(RecentChanges, AnUndoIsRepeatedUnlessItsCommandWasGrantedAgain) {
+  RecentChanges recent;
+  AcquireOp take;
+  take.hold = {{"default", "k"}, "owner", "hold", "session"};
+  take.op_id = "granted-again";
+  recent.Note({1, ReleaseOp{take.hold, ReleaseKind::kUndo, "undone"}}, Released{}, kStart);
+  recent.Note({2, ReleaseOp{take.hold, ReleaseKind::kUndo, take.op_id}}, Released{}, kStart);
+  recent.Note({3, take}, Granted{}, kStart);
+  EXPECT_EQ(UndosIn(recent.Take(kStart, kStart)), std::vector<SharedText>{"undone"});
+}
+
+TEST(RecentChanges, AnUndoIsNotRepeatedAfterTheReclaims) {
+  uint64_t last_id = 0;
+  ReclaimProgress progress(&last_id);
+  RecentChanges::ToRepeat recent;
+  recent.changes.push_back({ReleaseOp{BareLease(0), ReleaseKind::kUndo, "op"}, BootTime()});
+  EXPECT_EQ(progress.Begin(std::move(recent)).size(), 1);
+  EXPECT_TRUE(progress.TakeReleases().empty());
 }
 
 }  // namespace

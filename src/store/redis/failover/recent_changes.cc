@@ -10,6 +10,7 @@ namespace {
 // does not matter.
 constexpr absl::Duration kRecent = absl::Seconds(20);
 constexpr size_t kMostEnds = 20'000;
+constexpr size_t kMostUndos = 1'000;
 constexpr size_t kMostLeases = 20'000;
 
 }  // namespace
@@ -22,8 +23,13 @@ void RecentChanges::Note(const StoreRequest& request, const decltype(StoreReply:
     leases_.erase(op->hold.hold_id);
     if (ends_.size() >= kMostEnds) ends_.pop_front();
     ends_.emplace_back(op->hold, sent);
+    if (op->kind == ReleaseKind::kUndo && !op->hold.session.empty()) {
+      if (undos_.size() >= kMostUndos) undos_.clear();
+      undos_[op->op_id] = {op->hold, sent};
+    }
   } else if (const auto* granted = std::get_if<Granted>(&result)) {
     const auto& op = std::get<AcquireOp>(request.op);
+    undos_.erase(op.op_id);  // the undo would now end a hold that somebody relies on
     if (!op.hold.session.empty()) return;
     Lease lease{op, sent + granted->lease_remaining, sent};
     lease.take.hold.hold_id = granted->hold_id;
@@ -69,6 +75,11 @@ RecentChanges::ToRepeat RecentChanges::Take(BootTime since, BootTime now) {
   for (auto& [hold, at] : ends_) {
     if (at >= since)
       out.changes.push_back({ReleaseOp{std::move(hold), ReleaseKind::kAll, ""}, BootTime()});
+  }
+  for (auto& [op_id, undo] : std::exchange(undos_, {})) {
+    auto& [hold, at] = undo;
+    if (at < since) continue;
+    out.changes.push_back({ReleaseOp{std::move(hold), ReleaseKind::kUndo, op_id}, BootTime()});
   }
   if (dropped_ >= since) out.others_until = dropped_until_;
   for (auto& [id, lease] : leases_) {

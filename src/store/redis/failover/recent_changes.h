@@ -6,6 +6,7 @@
 #pragma once
 
 #include <deque>
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
@@ -45,6 +46,8 @@ class RecentChanges {
   void Prune(BootTime newest);
 
   std::deque<std::pair<HoldRef, BootTime>> ends_;
+  // By op id. An undo may have ended the hold of another daemon's attempt, whose id is not known.
+  std::map<SharedText, std::pair<HoldRef, BootTime>> undos_;
   absl::flat_hash_map<std::string, Lease> leases_;  // by hold id
   size_t prune_at_ = 1024;
   BootTime dropped_;        // the newest change of a lease that was dropped,

@@ -17,7 +17,9 @@ std::vector<StoreRequest> ReclaimProgress::Begin(RecentChanges::ToRepeat recent)
   repeats.reserve(pending_);
   for (RecentChanges::Change& change : recent.changes) {
     relied_until_.push_back(change.relies_until);
-    if (const auto* release = std::get_if<ReleaseOp>(&change.op)) releases_.push_back(*release);
+    // An undo is sent only once: later its command may have been granted again.
+    const auto* release = std::get_if<ReleaseOp>(&change.op);
+    if (release != nullptr && release->kind != ReleaseKind::kUndo) releases_.push_back(*release);
     repeats.push_back({++last_id_, std::move(change.op)});
   }
   return repeats;
