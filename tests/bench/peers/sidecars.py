@@ -51,8 +51,12 @@ class Run:
 
     def measure(self, *loads):
         """The median figure of each (peer, load). They take turns, after one round to warm up."""
-        rounds = [[(peer.ask(load, self.options.seconds) or [math.nan])[0] for peer, load in loads] for _ in range(self.options.rounds + 1)]
+        rounds = [[self._figure(peer, load) for peer, load in loads] for _ in range(self.options.rounds + 1)]
         return [statistics.median(figures) if all(map(math.isfinite, figures)) else math.nan for figures in zip(*rounds[1:], strict=True)]
+
+    def _figure(self, peer, load):
+        peer.ask(load, self.options.seconds / 2)  # or else the program before, such as a JVM that still compiles, slows this one
+        return (peer.ask(load, self.options.seconds) or [math.nan])[0]
 
 
 def row(title, value, baseline=1, at_least=0, at_most=math.inf):
