@@ -5,6 +5,7 @@
 FLEET = ("sim_fleet", "*Promises*")
 SIM = ("sim", "*Promise*")
 ENGINE = ("unit_engine", "Resume.*")
+TABLE = ("conformance", "*/Memory")
 REDIS = ("conformance", "*/Redis")
 GRACE = ("redis", "*Grace*")
 
@@ -24,7 +25,7 @@ MUTANTS = [
     ("pong-overpromises", FLEET, "lease_ends.cc", "first->end - received", "first->end - received + absl::Seconds(1)"),
     ("redlock-token-shrinks", FLEET, "votes.cc", "return OfQuorum(granted, 1, &Granted::token);", "return granted[0]->token;"),
     ("grant-in-grace", SIM, "lock_table.cc", "if (now < grace_until_) return InGrace", "if (false) return InGrace"),
-    ("renewal-passes-max-hold", SIM, "record_rules.cc", "std::min(now + lease, hold.max_hold_end)", "now + lease"),
+    ("renewal-passes-max-hold", TABLE, "record_rules.cc", "std::min(now + lease, hold.max_hold_end)", "now + lease"),
     ("lua-stale-epoch-writes", REDIS, "common_renewal.lua", "lead and lead > 0 then", "lead then"),
     ("lua-takeover-not-stored", REDIS, "apply_owner.lua", "call('HSET', lock, FIELD_HOLD .. h.id, record(h))", ""),
     ("lua-anyone-releases", REDIS, "apply_whole.lua", "  and sub(record, to_min_hold + 3) == who", ""),

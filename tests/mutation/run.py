@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Plants the named mutants, or all, one at a time in a copy of the tree. See README.md."""
+import contextlib
 import os
 import pathlib
 import re
+import signal
 import subprocess
 import sys
+import tempfile
 
 from mutants import MUTANTS
 
@@ -28,18 +31,30 @@ def copy_tree():
     return [COPY / name for name in names if name.startswith(("src/", "client/lib/"))]
 
 
+def run_test(command: list[pathlib.Path | str]) -> tuple[int, str]:
+    """Returns the exit code and the output. A test stops at its first failure, so its servers are killed here."""
+    with tempfile.TemporaryFile("w+", errors="replace") as output:  # those servers would keep a pipe open
+        test = subprocess.Popen(command, cwd=COPY, env={**os.environ, "HOLDFAST_SIM_SEEDS": "10000"}, stdin=subprocess.DEVNULL,
+                                stdout=output, stderr=subprocess.STDOUT, start_new_session=True)
+        try:
+            code = test.wait(1800)
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(test.pid, signal.SIGKILL)
+        output.seek(0)
+        return code, output.read()
+
+
 def failure_of(suite):
     """Builds and runs the suite. Returns its first failure, or None if it passes."""
     program, pattern = suite
     built = subprocess.run(["ninja", "-C", COPY / "build", program], capture_output=True, text=True, check=False)
     if built.returncode:
         sys.exit(built.stdout)
-    ran = subprocess.run([COPY / "build/bin/tests" / program, f"--gtest_filter={pattern}", "--gtest_break_on_failure"],
-                         cwd=COPY, env={**os.environ, "HOLDFAST_SIM_SEEDS": "10000"}, stdin=subprocess.DEVNULL,
-                         capture_output=True, text=True, errors="replace", timeout=1800, check=False)
-    if ran.returncode == 0:
+    code, output = run_test([COPY / "build/bin/tests" / program, f"--gtest_filter={pattern}", "--gtest_break_on_failure"])
+    if code == 0:
         return None
-    return (re.findall(r"^.*; replay with .*|^seed \d+: .*", ran.stdout, re.MULTILINE) or re.findall(r"RUN +\] (.*)", ran.stdout))[-1]
+    return (re.findall(r"^.*; replay with .*|^seed \d+: .*", output, re.MULTILINE) or re.findall(r"RUN +\] (.*)", output))[-1]
 
 
 def main():
