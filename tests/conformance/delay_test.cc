@@ -50,18 +50,24 @@ TEST_P(DelayTest, AHoldThatEndsAbnormallyKeepsTheKeyBack) {
 }
 
 TEST_P(DelayTest, ALeaseThatRanOutKeepsTheKeyBack) {
+  constexpr absl::Duration kLongDelay = absl::Seconds(20);
+  AcquireOp op = Delayed(Hold("k", "a"), kLongDelay);
+  op.lease = kShortTime;
+  Expect<Granted>(op);
+  const absl::Duration free_in = Expect<Busy>(Acquire(Hold("k", "b"))).free_in;
+  EXPECT_GT(free_in, kShortTime);
+  EXPECT_LE(free_in, kShortTime + kLongDelay);
+  ASSERT_TRUE(loop_.RunUntil([&] { return Look().holders.empty(); }));
+  EXPECT_FALSE(Look().free()) << "kept back, but held by nobody";
+  EXPECT_FALSE(Expect<HoldGone>(Release(op.hold)).held_by_other);
+  EXPECT_TRUE(Expect<Busy>(Delayed(Hold("k", "a"))).holders.empty()) << "not even to its owner";
+}
+
+TEST_P(DelayTest, TheKeyIsFreeAfterTheLeaseAndTheDelay) {
   AcquireOp op = Delayed(Hold("k", "a"));
   op.lease = kShortTime;
   const BootTime before = loop_.clock().Now();
   Expect<Granted>(op);
-  const absl::Duration free_in = Expect<Busy>(Acquire(Hold("k", "b"))).free_in;
-  EXPECT_GT(free_in, kShortTime);
-  EXPECT_LE(free_in, kShortTime + kDelay);
-  ASSERT_TRUE(loop_.RunUntil([&] { return Look().holders.empty(); }));
-  EXPECT_LT(loop_.clock().Now() - before, kShortTime + kDelay) << "kept back, but held by nobody";
-  EXPECT_FALSE(Look().free());
-  EXPECT_FALSE(Expect<HoldGone>(Release(op.hold)).held_by_other);
-  EXPECT_TRUE(Expect<Busy>(Delayed(Hold("k", "a"))).holders.empty()) << "not even to its owner";
   AcquireWhenFree(Acquire(Hold("k", "b")), absl::Seconds(5));
   EXPECT_GE(loop_.clock().Now() - before, kShortTime + kDelay - kClockTolerance);
 }

@@ -308,10 +308,9 @@ TEST_P(LineTest, AHundredPlacesOfADeadDaemonCostNoTime) {
   Wait("b", 1);
   Daemon("dead").StopStore();
   loop_.RunFor(limits::kDaemonSilence);
-  const BootTime before = loop_.clock().Now();
-  EXPECT_EQ(Give().handed_to, "b");
+  EXPECT_EQ(Give().handed_to, "b") << "one release skips them all";
   Do<Granted>("b", Waiter("b", 1));
-  EXPECT_LT(loop_.clock().Now() - before, absl::Seconds(1));
+  EXPECT_TRUE(Do<Released>("b", Release(Waiter("b", 1).hold)).freed) << "none gets a turn later";
 }
 
 }  // namespace

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include <cstring>
+#include <deque>
 #include <fstream>
 #include <utility>
 
@@ -105,14 +106,22 @@ std::string RawRedis::Get(const std::vector<std::string>& args) {
 }
 
 int FreePort() {
+  constexpr size_t kMaxReserved = 200;
+  static std::deque<int> reserved;
   const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  const int on = 1;
+  setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
   sockaddr_in address = {};
   address.sin_family = AF_INET;
   address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
   socklen_t length = sizeof address;
   const bool bound = bind(fd, reinterpret_cast<sockaddr*>(&address), length) == 0 &&
                      getsockname(fd, reinterpret_cast<sockaddr*>(&address), &length) == 0;
-  close(fd);
+  reserved.push_back(fd);
+  if (reserved.size() > kMaxReserved) {
+    close(reserved.front());
+    reserved.pop_front();
+  }
   return bound ? ntohs(address.sin_port) : 0;
 }
 

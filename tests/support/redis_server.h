@@ -42,7 +42,8 @@ class RawRedis {
   std::string buffer_;
 };
 
-// A port of loopback that was free a moment ago.
+// A loopback port that refuses connections until a server listens on it with SO_REUSEADDR. The
+// kernel does not assign it to another socket while it is among the last 200 returned.
 int FreePort();
 
 class RedisServer {

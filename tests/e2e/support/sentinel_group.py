@@ -14,14 +14,23 @@ from support.redis_server import answers
 from support.waiting import boot_now, until
 
 NAME = "orders"
+_MAX_RESERVED = 200
+_reserved = []
 
 
 def free_ports(count):
-    with contextlib.ExitStack() as bound:
-        sockets = [bound.enter_context(socket.socket()) for _ in range(count)]
-        for one in sockets:
-            one.bind(("127.0.0.1", 0))
-        return [one.getsockname()[1] for one in sockets]
+    """Loopback ports that refuse connections until a server listens on them with SO_REUSEADDR.
+
+    They stay bound, so the kernel does not assign them to other sockets while a server starts or restarts.
+    """
+    sockets = [socket.socket() for _ in range(count)]
+    for one in sockets:
+        one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        one.bind(("127.0.0.1", 0))
+    _reserved.extend(sockets)
+    while len(_reserved) > max(count, _MAX_RESERVED):
+        _reserved.pop(0).close()
+    return [one.getsockname()[1] for one in sockets]
 
 
 class SentinelGroup:

@@ -53,7 +53,12 @@ class ZooKeeperGroup:
         self.wait_whole()
 
     def wait_whole(self):
-        until(lambda: all(self._mode(port) for port in self.members), 90, "every member serves")
+        try:
+            until(lambda: all(self._mode(port) for port in self.members), 90, "every member serves")
+        except AssertionError as error:
+            states = [f"{port}: exit code {program.process.poll()}\n{program.err.text()}"
+                      for port, program in self._programs.items()]
+            raise AssertionError("\n".join([str(error), *states])) from None
 
     def records(self):
         """What is there for locks. A list of paths."""

@@ -143,22 +143,22 @@ TEST_F(VersionedStoreTest, WhatNoDaemonWroteIsLeftAlone) {
 // Each of those who ask stands in line, and so writes the record: what is left of the lease is told
 // from daemon to daemon, and must not grow on the way.
 TEST_F(VersionedStoreTest, ADeadHoldDoesNotLiveLongerForBeingWrittenAgain) {
-  const BootTime before = loop_.clock().Now();
-  Ask<Granted>(one_, Take(Ref("owner"), absl::Milliseconds(400)));
-  one_.client->StopStore();
-  Daemon three = NewDaemon();
-  int writes = 0;
-  for (bool free = false; !free; ++writes) {
-    Daemon& daemon = writes % 2 == 0 ? two_ : three;
+  testing::FakeClock clock;
+  const BootTime before = clock.now;
+  Daemon holder = NewDaemon(&clock);
+  Ask<Granted>(holder, Take(Ref("owner"), absl::Milliseconds(400)));
+  holder.client->StopStore();
+  Daemon two = NewDaemon(&clock);
+  Daemon three = NewDaemon(&clock);
+  for (int writes = 0; clock.now - before < absl::Seconds(5); ++writes) {
     AcquireOp take = Take(Ref("other", absl::StrCat("hold-", writes)));
     take.place = {writes % 2 == 0 ? "daemon-2" : "daemon-3", static_cast<uint64_t>(writes + 1)};
     take.enters = true;
-    free = std::holds_alternative<Granted>(daemon.client->Ask(take)) ||
-           loop_.clock().Now() - before > absl::Seconds(5);
+    if (std::holds_alternative<Granted>((writes % 2 == 0 ? two : three).client->Ask(take))) break;
+    clock.now = clock.now + absl::Microseconds(2500);
   }
-  EXPECT_GE(loop_.clock().Now() - before, absl::Milliseconds(400));
-  EXPECT_LT(loop_.clock().Now() - before, absl::Milliseconds(900));
-  EXPECT_GT(writes, 20);
+  EXPECT_GE(clock.now - before, absl::Milliseconds(400));
+  EXPECT_LT(clock.now - before, absl::Milliseconds(420));
 }
 
 TEST_F(VersionedStoreTest, WhoHoldsForAWhileHearsAtOnceThatAnotherDaemonEndsIt) {
