@@ -62,7 +62,7 @@ std::unique_ptr<ZooKeeperServers> ZooKeeperFaults::servers_;
 TEST_F(ZooKeeperFaults, WhatWasAnsweredIsSeenThroughEachServer) {
   std::vector<std::unique_ptr<ServiceClient>> clients;
   for (size_t i = 0; i < servers_->size(); ++i) clients.push_back(Connect(servers_->address(i)));
-  // A busy machine may part one from its server for a while.
+  // A request can time out: the machine is busy, or the server stalls it (ZOOKEEPER-4537).
   const auto version_for = [&](ServiceClient& client) {
     Reply read = client.Read("k");
     for (int tries = 1; tries < 5 && read.kind == Kind::kFailed; ++tries) {
@@ -72,9 +72,14 @@ TEST_F(ZooKeeperFaults, WhatWasAnsweredIsSeenThroughEachServer) {
     return read.now.version;
   };
   Version last;
+  int timeouts = 0;
   for (size_t i = 0; i < 300; ++i) {
     ASSERT_TRUE(loop_.RunUntil([&] { return clients[i % 3]->up; }, kSoon));
     const Reply written = clients[i % 3]->Commit("k", last, absl::StrCat(i));
+    if (written.kind == Kind::kFailed && ++timeouts < 5) {
+      last = version_for(*clients[i % 3]);
+      continue;
+    }
     ASSERT_EQ(written.kind, Kind::kDone) << i << written.failure.message;
     last = written.now.version;
     ASSERT_EQ(version_for(*clients[(i + 1) % 3]), last) << i;
