@@ -80,14 +80,24 @@ absl::StatusOr<PolicyFields> MappingOf(const PolicyField& field, absl::string_vi
 
 absl::StatusOr<std::vector<PolicyField>> ValuesOf(const PolicyField& field,
                                                   absl::string_view what) {
-  if (field.node.IsScalar()) return std::vector<PolicyField>{field};
+  std::vector<PolicyField> values;
+  if (field.node.IsScalar()) values.push_back(field);
   const absl::Status wrong =
       field.Error(absl::StrCat(what, " must be a value or a list of values"));
-  if (!field.node.IsSequence() || field.node.size() == 0) return wrong;
-  std::vector<PolicyField> values;
-  for (const YAML::Node& item : field.node) {
-    if (!item.IsScalar()) return wrong;
-    values.push_back({item, item.Mark().line + 1});
+  if (field.node.IsSequence()) {
+    for (const YAML::Node& item : field.node) {
+      if (!item.IsScalar()) return wrong;
+      values.push_back({item, item.Mark().line + 1});
+    }
+  }
+  if (values.empty()) return wrong;
+  for (const PolicyField& value : values) {
+    // "?" and "!" stand for plain and quoted text.
+    const std::string& tag = value.node.Tag();
+    if (tag != "?" && tag != "!" && tag != "tag:yaml.org,2002:str") {
+      return value.Error(
+          absl::StrCat(what, " starts with !, which is a YAML tag; put it in quotes"));
+    }
   }
   return values;
 }

@@ -71,8 +71,13 @@ absl::StatusOr<std::string> ReadTokenDigest(const PolicyField& value) {
 
 absl::StatusOr<std::string> ReadCertificateName(const PolicyField& value) {
   const std::string& name = value.text();
+  for (const absl::string_view kind : {"URI:", "DNS:", "IP:", "email:"}) {
+    if (absl::StartsWithIgnoreCase(name, kind)) {
+      return value.Error(absl::StrCat("write the certificate's name without ", kind));
+    }
+  }
   if (!CheckKey(name).ok() || absl::StrContains(absl::StripSuffix(name, "/*"), "/*") ||
-      name == kWildcard) {
+      absl::EndsWith(absl::StripSuffix(name, "/*"), kWildcard)) {
     return value.Error(
         "certificate must be a subject alternative name or CN=NAME; only a final /* is a wildcard");
   }
@@ -96,7 +101,8 @@ absl::StatusOr<std::string> ReadAccount(const PolicyField& value, bool group,
 
 class PolicyReader {
  public:
-  explicit PolicyReader(const AccountLookup& accounts) : accounts_(accounts) {}
+  PolicyReader(absl::string_view source, const AccountLookup& accounts)
+      : source_(absl::StripPrefix(source, "\ufeff")), accounts_(accounts) {}
   absl::StatusOr<PolicySpec> Read(const PolicyField& root) &&;
 
  private:
@@ -107,6 +113,7 @@ class PolicyReader {
   absl::Status ReadRuleValue(const std::string& key, const PolicyField& value,
                              PolicySpec::Rule& rule) const;
 
+  const absl::string_view source_;
   const AccountLookup& accounts_;
   PolicySpec spec_;
   absl::flat_hash_set<std::string> names_ = {kWildcard, engine::kAnonymous};
@@ -235,6 +242,12 @@ absl::Status PolicyReader::ReadRuleValue(const std::string& key, const PolicyFie
   } else if (key == "prefix") {
     if (absl::Status valid = CheckPrefix(text); !valid.ok()) return value.Error(valid.message());
     if (text.ends_with('*')) return value.Error("a prefix is not a pattern: leave out the final *");
+    // A lone !, | or > is YAML for empty text, which would cover the whole namespace.
+    const absl::string_view written =
+        absl::ClippedSubstr(source_, static_cast<size_t>(value.node.Mark().pos), 1);
+    if (text.empty() && absl::StrContains("!|>", written)) {
+      return value.Error("this prefix is empty; put it in quotes, or leave `prefix` out");
+    }
     rule.prefixes.push_back(text);
   } else {
     const auto& names = engine::kActionNames;
@@ -254,7 +267,7 @@ absl::StatusOr<PolicySpec> ReadPolicyText(const std::string& text, const Account
       if (!extra.node.IsNull())
         return extra.Error("a second YAML document; merge it into the first");
     }
-    return PolicyReader(accounts).Read({documents.empty() ? YAML::Node() : documents[0]});
+    return PolicyReader(text, accounts).Read({documents.empty() ? YAML::Node() : documents[0]});
   } catch (const YAML::Exception& error) {
     return SyntaxError(error, text);
   }
