@@ -215,6 +215,9 @@ def test_the_cli_takes_tokens_and_explains_denials(daemon, ann, folder):
     from_variable = holdfast(daemon.address, "--json", "whoami", env={"HOLDFAST_AUTH_TOKEN": token_of("ann")})
     assert json.loads(from_variable.stdout)["rights"] == [
         {"namespace": "default", "prefix": "", "actions": ["acquire", "inspect", "watch"]}]
+    explicit = holdfast(daemon.address, "whoami", "--auth-token", token_of("ann"),
+                        env={"HOLDFAST_AUTH_TOKEN_FILE": f"{folder}/token"})
+    assert "ann" in explicit.stdout and "bob" not in explicit.stdout
 
     denied = holdfast(daemon.address, as_bob, "run", "k", "--", "echo", "ran")
     assert (denied.returncode, denied.stdout) == (77, "") and "'acquire' on default:k" in denied.stderr

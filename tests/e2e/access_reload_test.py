@@ -18,6 +18,7 @@ from support.access import (
 )
 from support.cli import start_holdfast
 from support.daemon import Daemon
+from support.requests import outcome
 from support.waiting import stays, until
 
 ALL = ("acquire", "inspect", "watch")
@@ -83,8 +84,47 @@ def test_removing_a_token_closes_the_sessions_and_watches_that_used_it(daemon, p
     policy.reload(daemon)
     assert session.wait_lost(hold, 10) == "SESSION_CLOSED"
     assert session.ended.result(10) == ("ABORTED", "SESSION_CLOSED")
-    assert refusal(next, watch) == refusal(ann.whoami) == UNAUTHENTICATED
+    assert refusal(next, watch).code == "UNAVAILABLE"
+    assert refusal(ann.watch) == refusal(ann.whoami) == UNAUTHENTICATED
     bob.wait_free("k", 10)
+
+
+def test_the_cli_watches_through_a_token_rotation(daemon, policy, bob, folder):
+    token = pathlib.Path(folder, "token")
+    token.write_text(token_of("ann"))
+    with start_holdfast(daemon.address, f"--auth-token-file={token}", "watch") as watch:
+        watch.err.wait_for("watching", 15)
+        token.write_text(token_of("new"))
+        policy.identities["ann"] = by_token("new")
+        policy.reload(daemon)
+        watch.out.wait_for("gap", 15)
+        bob.acquire("after")
+        watch.out.wait_for("after", 15)
+        policy.identities["ann"] = by_token("one that the file lacks")
+        policy.reload(daemon)
+        assert watch.wait() == 77
+
+
+def test_a_higher_rate_applies_at_once(daemon, policy, ann):
+    policy.identities["ann"] = by_token("ann", acquires_per_second=1)
+    policy.reload(daemon)
+    ann.acquire_all([f"k{n}" for n in range(16)])
+    assert refusal(ann.acquire, "next").field == "quota.acquires-per-second"
+    policy.identities["ann"] = by_token("ann", acquires_per_second=1000)
+    policy.reload(daemon)
+    assert refusal(ann.acquire, "next") is None
+
+
+def test_equal_owner_names_of_separate_identities_make_no_deadlock(daemon, policy, ann, bob):
+    policy.rules[:] = [rule(name, *ALL, prefix=name) for name in ("ann", "bob")]
+    policy.reload(daemon)
+    one, two = "nightly-job-worker-1", "nightly-job-worker-2"
+    anns, bobs = ann.session(), bob.session()
+    anns.acquire("ann", owner=one)
+    bobs.acquire("bob", owner=two)
+    anns.begin_acquire("ann", owner=two, wait=60)
+    ann.wait_queue("ann", 1)
+    assert outcome(bobs.try_acquire("bob", owner=one, wait=0.3)) == "WAIT_EXPIRED"
 
 
 def test_a_resumable_session_keeps_its_lock_through_a_token_rotation(daemon, policy, bob, folder):

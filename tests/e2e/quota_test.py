@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Each quota is reached, names itself, spares other identities, and recovers."""
 
+import collections
 import contextlib
 
 import pytest
@@ -73,6 +74,37 @@ def test_concurrent_acquires_do_not_overshoot_the_holds(limited, store):
         futures = [session.begin_acquire(f"s{n}") for n in range(50)]
     futures += [ann.begin_acquire(f"u{n}") for n in range(50)]
     assert [exceeded(future.result, 30) for future in futures].count(None) == 10
+
+
+def test_waits_for_busy_keys_do_not_count_as_holds(limited, store):
+    ann, bob = limited(store, holds=2)
+    grants = bob.acquire_all([f"k{n}" for n in range(5)])
+    session = ann.session()
+    with session.batched():
+        futures = [session.begin_acquire(grant.key, wait=60) for grant in grants]
+    for grant in grants:
+        bob.wait_queue(grant.key, 1)
+    for grant in grants:
+        bob.release(grant)
+    assert collections.Counter(exceeded(future.result, 30) for future in futures) == {None: 2, "holds": 3}
+
+
+def test_waits_for_free_keys_do_not_overshoot_the_holds(limited, store):
+    ann, _ = limited(store, holds=10)
+    session = ann.session()
+    with session.batched():
+        futures = [session.begin_acquire(f"k{n}", wait=60) for n in range(50)]
+    assert collections.Counter(exceeded(future.result, 30) for future in futures) == {None: 10, "holds": 40}
+
+
+@pytest.mark.parametrize("outer", ["session", "sessionless"])
+def test_a_re_entry_from_another_session_needs_no_room(limited, store, outer):
+    ann, bob = limited(store, holds=1, waiters=0)
+    hold = (ann.session() if outer == "session" else ann).acquire("k")
+    bob.session().begin_acquire("k", wait=60)
+    bob.wait_queue("k", 1)
+    assert exceeded(ann.session().acquire, "k", owner=hold.owner, wait=60) is None
+    assert exceeded(ann.session().acquire, "other", owner=hold.owner) == "holds"
 
 
 def test_a_sessionless_lock_stops_counting_when_it_expires_or_is_forced(limited, store):

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
+#include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
@@ -10,6 +11,7 @@
 #include "client/cli/common/quote.h"
 #include "client/cli/common/report.h"
 #include "client/lib/client.h"
+#include "client/lib/convert.h"
 #include "client/lib/endpoint.h"
 
 namespace holdfast::cli {
@@ -78,12 +80,27 @@ int Execute(const GlobalOptions& global, const WatchOptions& options) {
   v1::WatchRequest request;
   request.set_namespace_(global.ns);
   request.set_prefix(options.prefix);
-  const absl::Status status = client::Client(*channel).Watch(
-      request, [&] { report.Note("watching", "watching; end it with ctrl-c"); },
-      [&](const v1::WatchEvent& event) {
-        report.Answer(EventJson(event), TextOf(event));
-        return true;
-      });
+  const auto print = [&](const v1::WatchEvent& event) {
+    report.Answer(EventJson(event), TextOf(event));
+    return true;
+  };
+  v1::WatchEvent gap;
+  gap.set_kind(v1::WATCH_EVENT_KIND_GAP);
+  bool began = false;
+  client::Client client(*channel);
+  absl::Status status = client.Watch(
+      request,
+      [&] {
+        began = true;
+        report.Note("watching", "watching; end it with ctrl-c");
+      },
+      print);
+  // The daemon ends a watch whose token was rotated. A new call presents the current token.
+  const bool has_token = !global.auth.token.empty() || !global.auth.token_file.empty();
+  while (has_token && client::IsUnreachable(status) && std::exchange(began, false)) {
+    status = client.Watch(
+        request, [&] { began = print(gap); }, print);
+  }
   return status.ok() ? kExitOk : report.Failure(status);
 }
 

@@ -179,7 +179,7 @@ void DefineGlobal(CLI::App* app, GlobalOptions* to) {
       ->type_name("TOKEN")
       ->envname("HOLDFAST_AUTH_TOKEN");
   app->add_option("--auth-token-file", to->auth.token_file,
-                  "file with the bearer token, read for each call; overrides --auth-token")
+                  "file with the bearer token, read for each call; overrides HOLDFAST_AUTH_TOKEN")
       ->type_name("FILE")
       ->envname("HOLDFAST_AUTH_TOKEN_FILE");
   app->add_option("--namespace", to->ns, "key namespace (default: the daemon's)")
@@ -187,6 +187,12 @@ void DefineGlobal(CLI::App* app, GlobalOptions* to) {
       ->envname("HOLDFAST_NAMESPACE")
       ->check(Definer::Check([](const std::string& text) { return CheckNamespace(text); }));
   app->add_flag("--json", to->json, "print results and errors as JSON Lines");
+}
+
+bool HasOption(const std::vector<std::string>& arguments, absl::string_view option) {
+  return std::any_of(
+      arguments.begin(), std::find(arguments.begin(), arguments.end(), "--"),
+      [&](absl::string_view word) { return word.substr(0, word.find('=')) == option; });
 }
 
 void DefineRun(CLI::App* app, RunOptions* to) {
@@ -455,6 +461,7 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   std::optional<std::vector<std::string>> behind_mark;
   if (chosen == "run") behind_mark = TakeCommand(arguments);
   arguments = SplitEmptyValues(arguments);
+  if (HasOption(arguments, "--auth-token")) app.get_option("--auth-token-file")->envname("");
   std::reverse(arguments.begin(), arguments.end());  // as CLI11 wants it
   try {
     app.parse(std::move(arguments));

@@ -55,9 +55,15 @@ void Watching::EndRevoked() {
     const SharedText& principal = watcher->principal;
     if (!turn_.Restricts(principal)) continue;
     const KeyName prefix{watcher->ns, watcher->prefix};
+    const bool allowed = turn_.policy->AllowsSome(principal, Action::kWatch, prefix);
     if (!turn_.policy->Accepts(principal, watcher->credential)) {
-      ended.emplace_back(watcher->to.channel, CredentialRevoked(principal));
-    } else if (!turn_.policy->AllowsSome(principal, Action::kWatch, prefix)) {
+      // Clients retry on UNAVAILABLE, and then read their token file again.
+      ended.emplace_back(
+          watcher->to.channel,
+          allowed ? absl::UnavailableError("the policy no longer accepts this watch's credential; "
+                                           "watch again with a current one")
+                  : CredentialRevoked(principal));
+    } else if (!allowed) {
       ended.emplace_back(watcher->to.channel,
                          Denied(principal, watcher->credential, Action::kWatch, prefix));
     }

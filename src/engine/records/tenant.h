@@ -26,9 +26,10 @@ struct Tenant {
   Owned<size_t, Sessionless> sessionless_holds;
   Owned<size_t, Bounds> tries;  // at the store; each may become a hold
   Owned<size_t, Bounds> waiters;
-  Owned<BootTime, Bounds> paid_until;  // when the acquires so far have been paid for, at its rate
+  Owned<BootTime, Bounds> paid_until;  // when the acquires so far have been paid for
+  Owned<size_t, Bounds> paid_at_rate;  // another rate starts with a full bucket
 
-  size_t holds() const { return *session_holds + *sessionless_holds + *tries; }
+  size_t holds() const { return *session_holds + *sessionless_holds; }
   // RESOURCE_EXHAUSTED. Only the rate quota knows when there will be room; the others say 1 s.
   absl::Status Exceeded(const QuotaKind& quota,
                         absl::Duration retry_after = absl::Seconds(1)) const;

@@ -33,6 +33,7 @@ absl::Status Bounds::ChargeRate(const CommandHead& head, size_t keys) {
   const size_t rate = tenant->quotas.acquires_per_second;
   if (rate == Quotas::kUnlimited) return absl::OkStatus();
   if (rate == 0) return tenant->Exceeded(kRateQuota);
+  if (std::exchange(tenant->paid_at_rate.mine(), rate) != rate) tenant->paid_until.mine() = {};
   // A token bucket that holds one second's acquires. A set may overdraw it, or a set that is larger
   // than the bucket could never be admitted.
   constexpr int64_t kSecondNs = 1'000'000'000;
@@ -107,23 +108,35 @@ bool Bounds::Reenters(const Waiter& waiter) const {
                              : holds_.Of(waiter.session, *waiter.key, owner) != nullptr;
 }
 
-absl::Status Bounds::QuotaToHold(const Waiter& waiter) const {
+bool Bounds::ReentersAnotherSession(const Waiter& waiter) const {
+  if (waiter.owner_is_new) return false;
+  const SharedText& owner = waiter.command.owner;
+  return sessionless_.IsHeld(waiter.key->name, owner) ||
+         std::ranges::any_of(*waiter.key->holds, [&](const Hold* hold) {
+           return hold->owner == owner && !hold->lost && !hold->being_released();
+         });
+}
+
+absl::Status Bounds::QuotaToHold(const Waiter& waiter, bool count_tries) const {
   const Tenant* const tenant = waiter.tenant;
   const size_t bound = turn_.options.max_sessionless_holds;
-  const bool over_quota = tenant != nullptr && tenant->holds() >= tenant->quotas.holds;
+  const bool over_quota =
+      tenant != nullptr &&
+      tenant->holds() + (count_tries ? *tenant->tries : 0) >= tenant->quotas.holds;
   const bool over_bound = waiter.session == 0 && sessionless_.size() + sessionless_tries_ >= bound;
   if (!over_quota && !over_bound) return absl::OkStatus();
   // A replay and a resume ask for a hold that exists already.
   if (*waiter.counts_as_hold || waiter.replay_only || Reenters(waiter)) return absl::OkStatus();
+  if (!over_bound && ReentersAnotherSession(waiter)) return absl::OkStatus();
   sessionless_.Recheck(tenant);
   if (over_quota) return tenant->Exceeded(kHoldsQuota);
   return LimitReached("holds", "this daemon has granted", bound, "sessionless locks",
                       "--max-sessionless-holds");
 }
 
-absl::Status Bounds::RoomToTake(const Waiter& waiter) const {
+absl::Status Bounds::RoomToTake(const Waiter& waiter, bool count_tenants_tries) const {
   if (waiter.tenant != nullptr || waiter.session == 0) {
-    if (absl::Status quota = QuotaToHold(waiter); !quota.ok()) return quota;
+    if (absl::Status quota = QuotaToHold(waiter, count_tenants_tries); !quota.ok()) return quota;
   }
   if (waiter.session == 0 || *waiter.is_trying) return absl::OkStatus();
   const Session& session = *sessions_.Find(waiter.session);
@@ -162,7 +175,9 @@ void Bounds::BeginTry(const Waiter& waiter) {
 absl::Status Bounds::BeginWait(const Waiter& waiter) {
   const Tenant* const tenant = waiter.tenant;
   if (tenant == nullptr || *waiter.counts_as_waiter || Reenters(waiter)) return absl::OkStatus();
-  if (*tenant->waiters >= tenant->quotas.waiters) return tenant->Exceeded(kWaitersQuota);
+  if (*tenant->waiters >= tenant->quotas.waiters) {
+    return ReentersAnotherSession(waiter) ? absl::OkStatus() : tenant->Exceeded(kWaitersQuota);
+  }
   waiter.counts_as_waiter.mine() = true;
   ++tenant->waiters.mine();
   return absl::OkStatus();

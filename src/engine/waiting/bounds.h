@@ -36,7 +36,9 @@ class Bounds {
   absl::Status RoomToWait(const Waiter& waiter, const Key& key, const Shares& waiting,
                           bool reenters) const;
   // Whether the waiter may take its key now.
-  absl::Status RoomToTake(const Waiter& waiter) const;
+  absl::Status RoomToTake(const Waiter& waiter) const { return RoomToTake(waiter, true); }
+  // Whether it could, if its tenant's tries at the store all found their keys busy.
+  bool HasRoomButForTries(const Waiter& waiter) const { return RoomToTake(waiter, false).ok(); }
 
   // Its try goes to the store, and is over.
   void BeginTry(const Waiter& waiter);
@@ -47,11 +49,14 @@ class Bounds {
   size_t tries() const { return tries_; }
 
  private:
+  absl::Status RoomToTake(const Waiter& waiter, bool count_tenants_tries) const;
   // For one more hold.
   absl::Status RoomToHold(const Session& session, bool count_tries) const;
   // The same, under the tenant's quota and the bound on sessionless locks.
-  absl::Status QuotaToHold(const Waiter& waiter) const;
+  absl::Status QuotaToHold(const Waiter& waiter, bool count_tries) const;
   bool Reenters(const Waiter& waiter) const;
+  // As a nested `holdfast run` does. Linear in the key's holds, so asked only before a refusal.
+  bool ReentersAnotherSession(const Waiter& waiter) const;
 
   const Turn& turn_;
   const Sessions& sessions_;

@@ -40,7 +40,9 @@ std::vector<WaitEdge> Deadlocks::EdgesOf(LocalId id) {
     for (const LocalId to : *waits) {
       if (edges.size() > visits_left_) return;  // no more of them can be followed
       const Waiter& next = *queue_.Find(to);
-      if (sessions_.IsOver(next.session, to)) {
+      // An identity with no right to the key is not its holder, whatever owner name it uses.
+      if (sessions_.IsOver(next.session, to) ||
+          !turn_.Allows(next.command.head.principal, Action::kAcquire, key.name)) {
         --visits_left_;
       } else {
         edges.push_back({to, known_at >= next.began});

@@ -115,7 +115,7 @@ bool Scheduler::SkipFirst(const Key& key) {
     }
     return true;
   }
-  return SkipProbe(key, first) || RefuseOverBound(first);
+  return SkipProbe(key, first) || SkipOverBound(key, first);
 }
 
 bool Scheduler::SkipProbe(const Key& key, const Step& probe) {
@@ -132,11 +132,21 @@ bool Scheduler::SkipProbe(const Key& key, const Step& probe) {
   return true;
 }
 
-bool Scheduler::RefuseOverBound(const Step& step) {
+bool Scheduler::SkipOverBound(const Key& key, const Step& step) {
   const Waiter* const waiter = step.take() == nullptr ? nullptr : step.take()->waiter;
   if (waiter == nullptr) return false;
   const absl::Status room = bounds_.RoomToTake(*waiter);
   if (room.ok()) return false;
+  if (waiter->waits() && !step.maybe_applied && bounds_.HasRoomButForTries(*waiter)) {
+    if (key.queue()->head() != waiter) return false;  // a probe takes no new key
+    const BootTime retry_at = turn_.now + wakeups_.NextPoll();
+    if (retry_at < waiter->deadline) {
+      steps_.Drop(key, key.steps()->list.begin());
+      wakeups_.RetryAt(key, retry_at);
+      queue_.BeginWait(*waiter);
+      return true;
+    }
+  }
   queue_.Answer(*waiter, room);
   return true;
 }

@@ -67,7 +67,8 @@ class Scheduler {
   // Whether the first step needs not go to the store any more.
   bool SkipFirst(const Key& key);
   bool SkipProbe(const Key& key, const Step& probe);
-  bool RefuseOverBound(const Step& step);
+  // Refuses the step's waiter, or postpones its try until its tenant's other tries have ended.
+  bool SkipOverBound(const Key& key, const Step& step);
   // Whether the first waiter should try in the same step of the store as this one.
   bool HandsOver(const Key& key, const Step& step) const;
   void Send(const Key& key, StepAt at);
