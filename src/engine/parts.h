@@ -84,8 +84,8 @@ struct Parts {
   Resumes resumes{&turn, &outbox, &sessions, &chores, &holds, &watchdog, &queue, &takes, &sets};
   SessionLife session_life{&turn,  &agenda, &outbox, &sessions, &chores,
                            &holds, &queue,  &sets,   &watching, &resumes};
-  Operators operators{&turn,   &agenda, &outbox,   &sessions, &keys,
-                      &chores, &holds,  &watchdog, &sets,     &session_life};
+  Operators operators{&turn,   &agenda, &outbox,   &timers, &sessions,    &keys,
+                      &chores, &holds,  &watchdog, &sets,   &session_life};
   Revocations revocations{&turn,     &outbox, &tenants, &sessions, &chores,      &holds,
                           &watchdog, &queue,  &sets,    &watching, &session_life};
   Inspection inspection{&turn, &outbox, &keys, &sessions};

@@ -179,6 +179,8 @@ void Router::GoOff(const Timer& timer) {
       return parts_.sessionless.OnTimer();
     case TimerKind::kDeadlock:
       return parts_.deadlocks.OnTimer();
+    case TimerKind::kClose:
+      return parts_.operators.OnTimer();
   }
 }
 

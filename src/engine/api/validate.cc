@@ -140,6 +140,9 @@ absl::Status Validate(const OpenSession& command, const EngineOptions& options) 
     absl::Status valid = CheckClaim(hold.name, hold.owner, hold.hold_id, "");
     if (!valid.ok()) return valid;
   }
+  // The session may have been opened under a greater --max-lease.
+  std::optional<absl::Duration> lease = command.lease;
+  if (command.resume && lease > options.max_lease) lease = options.max_lease;
   absl::Status ttl = absl::OkStatus();
   if (command.ttl.has_value()) {
     ttl = CheckZeroOrRange(*command.ttl, "ttl", limits::kMinTtl, limits::kMaxTtl);
@@ -147,7 +150,7 @@ absl::Status Validate(const OpenSession& command, const EngineOptions& options) 
   return FirstOf({CheckText(command.client_name, "client_name", limits::kMaxClientNameBytes), ttl,
                   CheckZeroOrRange(command.reconnect_grace, "reconnect_grace", limits::kMinTtl,
                                    limits::kMaxReconnectGrace),
-                  CheckLease(command.lease, options)});
+                  CheckLease(lease, options)});
 }
 
 absl::Status Validate(const Acquire& command, bool on_stream, const EngineOptions& options) {

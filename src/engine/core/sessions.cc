@@ -40,7 +40,7 @@ const Session& Sessions::Open(OpenSession command) {
   session.peer = std::move(command.peer);
   session.ttl = command.ttl.value_or(limits::kDefaultTtl);
   session.lease =
-      command.lease.value_or(std::min(turn_.options.default_lease, turn_.options.max_lease));
+      std::min(command.lease.value_or(turn_.options.default_lease), turn_.options.max_lease);
   session.opened = turn_.now;
   session.last_ping = command.head.received;
   by_name_[session.session_id] = session.id;

@@ -266,7 +266,8 @@ void Watchdog::Revoke(const Hold& hold) {
   if (!hold.renewal->revokes || hold.renewal->under_way) return;
   ForceOp revoke{hold.key->name, hold.hold_id, /*immediate=*/false};
   revoke.reason = hold.loss;
-  revoke.epoch = hold.session->epoch;
+  // Closing a session also ends the holds that another daemon has taken over meanwhile.
+  if (hold.loss != LossReason::kSessionClosed) revoke.epoch = hold.session->epoch;
   Send(hold, std::move(revoke), /*reclaims=*/false);
 }
 

@@ -11,6 +11,12 @@
 #include "src/engine/api/validate.h"
 
 namespace holdfast::engine {
+namespace {
+
+constexpr absl::Duration kClosePoll = absl::Milliseconds(2);
+constexpr absl::Duration kCloseTimeout = absl::Seconds(2);
+
+}  // namespace
 
 SessionState Operators::StateOf(const Session& session) const {
   return {.session_id = session.session_id,
@@ -51,8 +57,11 @@ void Operators::Handle(const CloseSession& command) {
   }
   if (session->closing) {
     // It is under way: nothing of it is renewed any more.
-    return outbox_.Reply(reply_to, CloseSessionAnswer{static_cast<uint32_t>(session->holds->size()),
-                                                      turn_.options.max_lease});
+    return ReplyWhenStored({.to = reply_to,
+                            .session = session->id,
+                            .holds = static_cast<uint32_t>(session->holds->size()),
+                            .over = turn_.now + turn_.options.max_lease,
+                            .deadline = turn_.now + kCloseTimeout});
   }
   sessions_.BeginClosing(*session);
   chores_.Begin({.kind = Chore::Kind::kCloseSession,
@@ -81,11 +90,44 @@ bool Operators::CloseMore(Chore& chore) {
     }
     agenda_.NoteSessionMayEnd(session->id);
   }
-  CloseSessionAnswer answer;
-  answer.holds = chore.holds;
-  answer.over_within = std::max(chore.over - turn_.now, absl::ZeroDuration());
-  if (chore.caller.to.channel != 0) outbox_.Reply(chore.caller.to, answer);  // 0: a revocation
+  if (chore.caller.to.channel == 0) return false;  // the policy closed it
+  ReplyWhenStored({.to = chore.caller.to,
+                   .session = chore.session,
+                   .holds = chore.holds,
+                   .over = chore.over,
+                   .deadline = turn_.now + kCloseTimeout});
   return false;
+}
+
+bool Operators::IsStored(PendingClose& close) const {
+  const Session* const session = sessions_.Find(close.session);
+  if (session == nullptr || session->ending || !session->resumable()) return true;
+  for (auto it = session->holds->lower_bound(close.next); it != session->holds->end(); ++it) {
+    const Hold& hold = *holds_.Find(*it);
+    close.next = hold.id;
+    if (!hold.partial && (!hold.lost || hold.renewal->revokes)) return false;
+  }
+  return true;
+}
+
+void Operators::ReplyWhenStored(PendingClose close) {
+  if (IsStored(close)) {
+    const absl::Duration over_within = std::max(close.over - turn_.now, absl::ZeroDuration());
+    return outbox_.Reply(close.to, CloseSessionAnswer{close.holds, over_within});
+  }
+  if (close.deadline <= turn_.now) {
+    return outbox_.Reply(
+        close.to, Fail(Reason::kStoreUnreachable, "",
+                       "the session is closed at this daemon, but the store has not recorded that, "
+                       "so it could still resume at another; close it again"));
+  }
+  pending_closes_.push_back(close);
+  timers_.Arm({TimerKind::kClose}, turn_.now + kClosePoll, &timer_at_);
+}
+
+void Operators::OnTimer() {
+  timer_at_ = BootTime::Infinite();
+  for (const PendingClose& close : std::exchange(pending_closes_, {})) ReplyWhenStored(close);
 }
 
 void Operators::Handle(const ForceRelease& command) {

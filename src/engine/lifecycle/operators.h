@@ -4,6 +4,8 @@
 // acknowledged that, or its validity is over, but for ForceRelease{immediate}. Owns nothing.
 #pragma once
 
+#include <vector>
+
 #include "src/base/store_types.h"
 #include "src/engine/api/commands.h"
 #include "src/engine/core/agenda.h"
@@ -15,17 +17,20 @@
 #include "src/engine/lifecycle/session_life.h"
 #include "src/engine/multikey/sets.h"
 #include "src/engine/support/chores.h"
+#include "src/engine/support/timers.h"
 #include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 
 class Operators {
  public:
-  Operators(const Turn* turn, Agenda* agenda, Outbox* outbox, Sessions* sessions, const Keys* keys,
-            Chores* chores, Holds* holds, Watchdog* watchdog, Sets* sets, SessionLife* session_life)
+  Operators(const Turn* turn, Agenda* agenda, Outbox* outbox, Timers* timers, Sessions* sessions,
+            const Keys* keys, Chores* chores, Holds* holds, Watchdog* watchdog, Sets* sets,
+            SessionLife* session_life)
       : turn_(*turn),
         agenda_(*agenda),
         outbox_(*outbox),
+        timers_(*timers),
         sessions_(*sessions),
         keys_(*keys),
         chores_(*chores),
@@ -43,8 +48,21 @@ class Operators {
   void OnForcedElsewhere(const StoreEvent& event);
   // A step of kCloseSession. False: it is done.
   bool CloseMore(Chore& chore);
+  void OnTimer();
 
  private:
+  // A CloseSession succeeds only when no other daemon would let the session keep a hold.
+  struct PendingClose {
+    ReplyTo to;
+    LocalId session = 0;
+    uint32_t holds = 0;
+    BootTime over;  // when the last hold ends
+    BootTime deadline;
+    LocalId next = 0;  // the store has the revocations of the holds before this one
+  };
+
+  bool IsStored(PendingClose& close) const;
+  void ReplyWhenStored(PendingClose close);
   SessionState StateOf(const Session& session) const;
   // Holds of this engine's on the key: the one of that id, or all where it is empty.
   void TakeAway(const KeyName& name, absl::string_view hold_id, bool immediate);
@@ -52,6 +70,7 @@ class Operators {
   const Turn& turn_;
   Agenda& agenda_;
   Outbox& outbox_;
+  Timers& timers_;
   Sessions& sessions_;
   const Keys& keys_;
   Chores& chores_;
@@ -59,6 +78,8 @@ class Operators {
   Watchdog& watchdog_;
   Sets& sets_;
   SessionLife& session_life_;
+  std::vector<PendingClose> pending_closes_;
+  BootTime timer_at_ = BootTime::Infinite();
 };
 
 }  // namespace holdfast::engine

@@ -30,7 +30,8 @@ enum class TimerKind : uint8_t {
   kDrain,
   kSet,
   kDeadlock,
-  kSessionless
+  kSessionless,
+  kClose
 };
 
 struct Timer {

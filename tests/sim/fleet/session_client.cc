@@ -81,7 +81,13 @@ void SessionClient::MoveWhileRevoked(LossReason reason) {
   if (!open_ || !idle) return;
   const auto ignore = [](const engine::Event& /*event*/) {};
   if (reason == LossReason::kSessionClosed) {
-    stream_->node().Connect(ignore)->Send(engine::CloseSession{{}, session_id_});
+    // The Move below starts the next attempt. The client returns as soon as the close succeeds.
+    const auto on_closed = [this, attempt = attempt_ + 1](const engine::Event& event) {
+      const auto* const reply = std::get_if<engine::Reply>(&event.body);
+      if (reply == nullptr || attempt != attempt_ || stream_ != nullptr) return;
+      if (std::holds_alternative<engine::CloseSessionAnswer>(reply->result)) Move(0);
+    };
+    stream_->node().Connect(on_closed)->Send(engine::CloseSession{{}, session_id_});
   }
   for (const Lock& lock : locks_) {
     if (!lock.known || (reason == LossReason::kFeedMissed && lock.request.feed != kFeed)) continue;

@@ -320,6 +320,50 @@ TEST_F(ResumeElsewhere, AMissedFeedAfterAnUnconfirmedResumeRevokesOnlyWhatNobody
   EXPECT_EQ(TakeElsewhere("a", 100).revoked, std::nullopt);
 }
 
+TEST_F(Resume, ACloseSucceedsOnlyWhenTheStoreHasRecordedIt) {
+  Open(1, 6);
+  rig_.Take(1, rig_.MakeAcquire("k", kAlice));
+  Break(1);
+  rig_.HoldUp();
+  const uint64_t first = rig_.Tell(9, CloseSession{{}, kSession});
+  rig_.Pass(absl::Seconds(3));
+  EXPECT_EQ(rig_.Refused(9, first), Reason::kStoreUnreachable);
+  const uint64_t second = rig_.Tell(10, CloseSession{{}, kSession});
+  rig_.Pass(absl::Seconds(1));
+  EXPECT_FALSE(rig_.Answer<CloseSessionAnswer>(10, second).has_value());
+  rig_.LetGo();
+  rig_.Pass(absl::Milliseconds(10));
+  EXPECT_TRUE(rig_.Answer<CloseSessionAnswer>(10, second).has_value());
+}
+
+TEST_F(ResumeElsewhere, ACloseEndsAHoldThatAnotherDaemonTookOverMeanwhile) {
+  TakeElsewhere("k", 6);
+  TakeUp(1, 6, {Known("k")});
+  Break(1);
+  rig_.HoldUp();
+  rig_.Tell(9, CloseSession{{}, kSession});
+  TakeElsewhere("k", 100);
+  rig_.LetGo();
+  EXPECT_EQ(TakeElsewhere("k", 100).revoked, LossReason::kSessionClosed);
+}
+
+TEST_F(ResumeElsewhere, ASessionLeaseAboveThisDaemonsMaximumIsCapped) {
+  TakeElsewhere("k", 6);
+  OpenSession open;
+  open.reconnect_grace = kGrace;
+  open.session_id = kSession;
+  open.epoch = OfferedEpoch(6, 1);
+  open.resume = true;
+  open.earlier_epoch = 6;
+  open.known = {Known("k")};
+  open.lease = EngineOptions().max_lease * 2;
+  rig_.OpenAs(1, std::move(open));
+  const std::optional<SessionOpened> opened = rig_.Find<SessionOpened>(1);
+  ASSERT_TRUE(opened.has_value());
+  EXPECT_EQ(opened->kept.size(), 1);
+  EXPECT_EQ(opened->lease, EngineOptions().max_lease);
+}
+
 TEST_F(ResumeElsewhere, AGrantThatCrossesTheConfirmationIsFencedAtOnce) {
   TakeUp(1, 6, {});
   rig_.HoldUp();

@@ -54,7 +54,10 @@ type AdminServiceClient interface {
 	// is granted on after its lost_ack, or when the client ends the stream, or at
 	// the end of its lease. When all of them are over the daemon ends the stream with
 	// ABORTED and ERROR_REASON_SESSION_CLOSED. Closing it twice does no harm.
-	// Errors: INVALID_ARGUMENT, NOT_FOUND (SESSION_NOT_FOUND).
+	// For a session with a reconnect grace, the response waits until the store has
+	// recorded the losses, so that no other daemon lets the session keep a hold.
+	// Errors: INVALID_ARGUMENT, NOT_FOUND (SESSION_NOT_FOUND), UNAVAILABLE if that takes
+	// over 2 s. The session is then closed at this daemon, which keeps trying.
 	CloseSession(ctx context.Context, in *CloseSessionRequest, opts ...grpc.CallOption) (*CloseSessionResponse, error)
 	// Starts the shutdown that SIGTERM starts, and answers at once: sessions are told, nobody new is
 	// served, and the daemon ends when the last holder has finished or the limit is over. A second
@@ -173,7 +176,10 @@ type AdminServiceServer interface {
 	// is granted on after its lost_ack, or when the client ends the stream, or at
 	// the end of its lease. When all of them are over the daemon ends the stream with
 	// ABORTED and ERROR_REASON_SESSION_CLOSED. Closing it twice does no harm.
-	// Errors: INVALID_ARGUMENT, NOT_FOUND (SESSION_NOT_FOUND).
+	// For a session with a reconnect grace, the response waits until the store has
+	// recorded the losses, so that no other daemon lets the session keep a hold.
+	// Errors: INVALID_ARGUMENT, NOT_FOUND (SESSION_NOT_FOUND), UNAVAILABLE if that takes
+	// over 2 s. The session is then closed at this daemon, which keeps trying.
 	CloseSession(context.Context, *CloseSessionRequest) (*CloseSessionResponse, error)
 	// Starts the shutdown that SIGTERM starts, and answers at once: sessions are told, nobody new is
 	// served, and the daemon ends when the last holder has finished or the limit is over. A second
