@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Settings that would weaken mutual exclusion: different --max-lease values, and one Redis listed twice."""
+import contextlib
 import os
 
 import pytest
 
 from support.daemon import Daemon
+from support.raw_session import RawSession
 from support.redis_cluster import RedisCluster
 from support.redis_server import RedisServer
 from support.requests import Refused, outcome
@@ -53,6 +55,40 @@ def test_a_lowered_max_lease_applies_when_the_last_greater_one_has_left(redis_se
         until(lambda: redis_server.client.hget("holdfast:#state", "max_lease") == b"1000", 10, "the value is lowered")
         redis_server.client.flushall()
         assert grants_within(short, 20)
+
+
+@pytest.fixture(params=["redis", "cluster", "redlock"])
+def any_redis(request, folder):
+    with contextlib.ExitStack() as stack:
+        if request.param == "cluster":
+            yield stack.enter_context(contextlib.closing(RedisCluster(folder))).url
+        elif request.param == "redlock":
+            for number in range(3):
+                os.mkdir(f"{folder}/{number}")
+            yield "redlock:" + ",".join(stack.enter_context(RedisServer(f"{folder}/{n}")).url for n in range(3))
+        else:
+            yield stack.enter_context(RedisServer(folder)).url
+
+
+def test_a_daemon_that_raises_max_lease_renews_and_resumes_before_it_grants(any_redis):
+    """Its wait, a tenth of the old value, is longer than the test."""
+    with Daemon(any_redis, "--no-grace", "--max-lease=30m") as old, UnaryClient(old.address) as at_old, \
+            RawSession(old.address, lease=60, reconnect_grace=60) as session:
+        grant, hold = at_old.acquire("sessionless", lease=60), session.acquire("in-session")
+        with Daemon(any_redis, "--max-lease=1h", ready=False) as raised, UnaryClient(raised.address) as at_raised:
+            def renews(lease):
+                try:
+                    at_raised.renew(grant, lease=lease)
+                except Refused:
+                    return False
+                return True
+
+            until(lambda: renews(30 * 60), 10, "a lease of the old value is renewed")
+            assert not renews(30 * 60 + 1)
+            session.break_off()
+            with RawSession(raised.address, reconnect_grace=60, resumes=session) as resumed:
+                assert not resumed.opened.lost and resumed.holds[hold.hold_id].token == hold.token
+            assert not grants_within(raised, 0)
 
 
 def test_a_redlock_refuses_one_server_under_two_names(folder, redis_server):

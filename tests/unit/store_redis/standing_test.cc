@@ -67,6 +67,46 @@ TEST_F(StandingTest, WhoIsNewWaitsWhereTheListIsNewToo) {
   EXPECT_TRUE(Counts());
 }
 
+Standing::Entry Raised(std::vector<std::string> replicas) {
+  return {.new_opening = true,
+          .blind = {},
+          .replicas = std::move(replicas),
+          .announcing = absl::Seconds(3),
+          .known_lease = kLease / 2};
+}
+
+TEST_F(StandingTest, ARaisedMaxLeaseDelaysOnlyGrantsAndLongerLeases) {
+  Standing raised(kLease);
+  raised.OnWritten(Raised({}), now_);
+  EXPECT_TRUE(raised.IsKnown(now_));
+  EXPECT_FALSE(raised.Counts(now_));
+  EXPECT_FALSE(raised.IsTooLong(kLease / 2, now_));
+  EXPECT_TRUE(raised.IsTooLong(kLease, now_));
+  now_ = now_ + absl::Seconds(3);
+  raised.Settle(now_);
+  EXPECT_TRUE(raised.Counts(now_));
+  EXPECT_FALSE(raised.IsTooLong(kLease, now_));
+}
+
+TEST_F(StandingTest, ADaemonThatRaisesItStillWaitsForTheReplicas) {
+  Standing raised(kLease);
+  raised.OnWritten(Raised({"a:1"}), now_);
+  EXPECT_FALSE(raised.IsKnown(now_));
+  ServerInfo server;
+  server.offset = 100;
+  server.replicas = {{"a:1", 100}};
+  raised.OnReplicas(server, now_);
+  EXPECT_TRUE(raised.IsKnown(now_));
+  EXPECT_FALSE(raised.Counts(now_));
+}
+
+TEST_F(StandingTest, LongerLeasesThatAreInUseSurviveASecondAnnouncement) {
+  Write(Raised({}), absl::Seconds(1));
+  EXPECT_FALSE(Counts());
+  EXPECT_TRUE(standing_.IsKnown(now_));
+  EXPECT_FALSE(standing_.IsTooLong(kLease, now_));
+}
+
 TEST_F(StandingTest, AfterAPauseNobodyIsSureOfItAnyMore) {
   now_ = now_ + absl::Seconds(21);
   EXPECT_FALSE(Counts());

@@ -80,7 +80,8 @@ absl::StatusOr<Opening::Outcome> Opening::Judge(const redisReply& reply, BootTim
                 .blind = absl::Milliseconds(reply.element[opened_row::kBlind]->integer),
                 .replicas = TextsOf(*reply.element[opened_row::kReplicas]),
                 .max_lease = absl::Milliseconds(reply.element[opened_row::kMaxLease]->integer),
-                .announcing = absl::Milliseconds(reply.element[opened_row::kAnnouncing]->integer)},
+                .announcing = absl::Milliseconds(reply.element[opened_row::kAnnouncing]->integer),
+                .known_lease = absl::Milliseconds(reply.element[opened_row::kKnownLease]->integer)},
       .sent = sent};
 }
 

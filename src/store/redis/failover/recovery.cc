@@ -123,8 +123,14 @@ std::optional<Result> Recovery::Refusal(const StoreRequest& request) const {
   const Standing& standing = registration_.standing();
   if (standing.Counts(now)) return std::nullopt;
   if (acquire != nullptr) {
-    if (acquire->reclaim.has_value() || acquire->vouched) return std::nullopt;
+    const bool is_held = acquire->reclaim.has_value() || acquire->vouched;
+    const bool too_long = !acquire->replay_only && standing.IsTooLong(acquire->lease, now);
+    if (is_held && !too_long) return std::nullopt;
     return InGrace{standing.Remaining(now)};
+  }
+  // Not shortened instead: the engine times the next renewal by the lease that it asked for.
+  if (standing.IsTooLong(std::get<RenewOp>(request.op).lease, now)) {
+    return StoreFailure{StoreFailureKind::kRefused, false, kRaisedMaxLease};
   }
   if (standing.IsKnown(now)) return std::nullopt;
   return StoreFailure{StoreFailureKind::kRefused, false,

@@ -80,7 +80,7 @@ class Recovery {
   bool in_use() const { return in_use_; }
 
   // The response to an acquire or renewal that must not be sent now, because a replica that could
-  // be promoted may not know this daemon; otherwise nullopt.
+  // be promoted may not know this daemon, or another daemon its max lease; otherwise nullopt.
   std::optional<Result> Refusal(const StoreRequest& request) const;
   // Whether acquires may be sent.
   bool Admits() const { return registration_.standing().Counts(clock_.Now()); }

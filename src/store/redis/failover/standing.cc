@@ -7,10 +7,13 @@ namespace holdfast::redis {
 
 void Standing::OnWritten(const Entry& entry, BootTime sent) {
   const bool paused = HasPaused(sent) && !entry.up_to_date;
-  if (paused) known_ = false;
+  if (paused) known_ = has_counted_ = false;
   written_ = sent;
   if (entry.max_lease > absl::ZeroDuration()) span_ = entry.max_lease;
-  if (entry.new_opening) announced_ = sent + entry.announcing;
+  if (entry.new_opening) {
+    announced_ = sent + entry.announcing;
+    known_lease_ = entry.known_lease;
+  }
   if (paused || entry.new_opening) {
     counts_ = false;
     since_ = sent;
@@ -43,10 +46,10 @@ void Standing::OnLeft() {
 }
 
 void Standing::Settle(BootTime now) {
-  if (IsAnnouncing(now)) return;
   const bool all_have_it = missing_.empty() && (known_ || now >= blind_until_);
-  counts_ = counts_ || all_have_it || now >= since_ + span_ + 2 * kClockSkew;
-  known_ = known_ || counts_;
+  if (!all_have_it && now < since_ + span_ + 2 * kClockSkew) return;
+  known_ = true;
+  if (!IsAnnouncing(now)) counts_ = has_counted_ = true;
 }
 
 absl::Duration Standing::Remaining(BootTime now) const {

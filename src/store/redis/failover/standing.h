@@ -30,6 +30,7 @@ class Standing {
     std::vector<std::string> replicas;  // those that were listed lately, by address and port
     absl::Duration max_lease = {};      // the greatest among the daemons
     absl::Duration announcing = {};     // until the others have read it, if this daemon raised it
+    absl::Duration known_lease = {};    // the greatest that all of them know until then
   };
 
   explicit Standing(absl::Duration max_lease) : pause_(PauseAfter(max_lease)), span_(max_lease) {}
@@ -46,6 +47,11 @@ class Standing {
   bool Counts(BootTime now) const { return counts_ && !HasPaused(now); }
   // Whether holds may be renewed: who was known and has never paused is known wherever he was.
   bool IsKnown(BootTime now) const { return known_ && !HasPaused(now); }
+  // Whether `lease` could outlast a grace period that another daemon starts, because that one has
+  // not read this daemon's raised max lease yet.
+  bool IsTooLong(absl::Duration lease, BootTime now) const {
+    return !has_counted_ && IsAnnouncing(now) && lease > known_lease_;
+  }
   // Until it counts at the latest, if nothing goes wrong.
   absl::Duration Remaining(BootTime now) const;
   bool IsAnnouncing(BootTime now) const { return now < announced_; }
@@ -57,7 +63,11 @@ class Standing {
   const absl::Duration pause_;
   absl::Duration span_;  // the greatest max lease among the daemons
   BootTime announced_;
+  absl::Duration known_lease_;
   bool counts_ = false;
+  // Since the last pause. Longer leases may then be in use, and their holders have to keep them
+  // when a loss of data makes the daemon announce its value again.
+  bool has_counted_ = false;
   bool known_ = false;
   BootTime written_;  // last
   BootTime since_;    // the entry has been there without a pause

@@ -215,9 +215,10 @@ enum Cell : size_t {
   kReplicas,    // those that were listed lately
   kMaxLease,    // ms: the greatest among the daemons
   kAnnouncing,  // ms until the other daemons have read that of this one
+  kKnownLease,  // ms: the greatest that all of them know until then
   kCells
 };
-inline constexpr absl::string_view kShape = "nttssbbttatt";
+inline constexpr absl::string_view kShape = "nttssbbttattt";
 }  // namespace opened_row
 
 namespace registry_row {

@@ -154,6 +154,8 @@ inline constexpr absl::string_view kCalm = "calm";
 inline constexpr absl::string_view kMaxLease = "max_lease";  // ms, the greatest among the daemons
 // When the running daemons will have read a raised kMaxLease.
 inline constexpr absl::string_view kMaxLeaseKnown = "max_lease_known";
+// The value, in ms, that all of them know until then.
+inline constexpr absl::string_view kMaxLeaseBefore = "max_lease_before";
 inline constexpr absl::string_view kWatchedUntil = "watch";  // somebody watches
 inline constexpr absl::string_view kSwept = "swept";  // when #alive was last cleared of the dead
 // The grace period may end before its time, but not before this (an earlier one did not end early);

@@ -202,6 +202,7 @@ absl::Span<const Word> SharedWords() {
       {"STATE_SWEPT", LuaString(state_field::kSwept), Side::kScripts},
       {"STATE_MAX_LEASE", LuaString(state_field::kMaxLease), Side::kBoth},
       {"STATE_MAX_LEASE_KNOWN", LuaString(state_field::kMaxLeaseKnown), Side::kScripts},
+      {"STATE_MAX_LEASE_BEFORE", LuaString(state_field::kMaxLeaseBefore), Side::kScripts},
       {"NODE_MAX_LEASE_UNTIL", LuaString(node_field::kMaxLeaseUntil), Side::kScripts},
       {"STATE_FORMAT", LuaString(state_field::kFormat), Side::kScripts},
       {"STATE_EARLY", LuaString(state_field::kEarly), Side::kScripts},

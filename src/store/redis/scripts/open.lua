@@ -6,13 +6,13 @@
 -- OPEN_CLOCK, OPEN_LAST_MARKER, OPEN_MAX_LEASE
 -- Answers ANSWER_DONE (ANSWER_NEWER_FORMAT: data of a newer format), grace ms, now, why, the marker, whether the grace may
 -- end early, whether the daemon's entry was there and up to date, how old the data was in ms, blind ms, the replicas listed
--- lately, the greatest max lease, ms until the other daemons have read it.
+-- lately, the greatest max lease, ms until the other daemons have read this one's, the greatest that all of them know until then.
 local state, inc, before = KEYS[STATE], ARGV[MARKER], ARGV[OPEN_BEFORE]
 local st = redis.call('HMGET', state, STATE_FORMAT, STATE_INCARNATION, STATE_GRACE, STATE_MAX_LEASE, STATE_TOKEN, STATE_OPENING, STATE_EARLY,
-  STATE_MAX_LEASE_KNOWN)
+  STATE_MAX_LEASE_KNOWN, STATE_MAX_LEASE_BEFORE)
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
-if st[1] and (tonumber(st[1]) or math.huge) > FORMAT then return {ANSWER_NEWER_FORMAT, 0, now, st[1], '', 0, 0, 0, 0, {}, 0, 0} end
+if st[1] and (tonumber(st[1]) or math.huge) > FORMAT then return {ANSWER_NEWER_FORMAT, 0, now, st[1], '', 0, 0, 0, 0, {}, 0, 0, 0} end
 
 local stored_span = tonumber(st[4] or 0) or 0
 -- The store may have lost the greatest max lease with the rest of its data, so each daemon remembers it.
@@ -132,13 +132,14 @@ if tonumber(ARGV[OPEN_TOKEN]) > (tonumber(st[5] or 0) or math.huge) then
 end
 -- The other daemons read a raised value with their next heartbeat (registration.cc has the interval).
 local known_at = tonumber(st[8] or 0) or 0
+local known_span = known_at > now and math.min(tonumber(st[9] or 0) or 0, stored_span) or stored_span
 if others and MAX_LEASE > stored_span then
   known_at = now + math.max(math.ceil(stored_span / 10), 1000)
-  redis.call('HSET', state, STATE_MAX_LEASE_KNOWN, string.format(INT, known_at))
+  redis.call('HSET', state, STATE_MAX_LEASE_KNOWN, string.format(INT, known_at), STATE_MAX_LEASE_BEFORE, string.format(INT, known_span))
 end
 reclaimed = before == '' or reclaimed == opening
 -- #include common_registry
 local blind, listed = register({now = now, span = span, grace = grace, early = early, opening = opening, life = life,
   reclaimed = reclaimed, dated = dated})
 return {ANSWER_DONE, math.max(0, grace - now), now, why, inc .. '/' .. opening, early and 1 or 0, up_to_date and 1 or 0,
-  now - dated, blind, listed, span, span == MAX_LEASE and math.max(0, known_at - now) or 0}
+  now - dated, blind, listed, span, MAX_LEASE > known_span and math.max(0, known_at - now) or 0, known_span}
