@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "src/base/limits.h"
+#include "src/base/status.h"
 #include "src/engine/api/hold_id.h"
 #include "src/engine/api/loss.h"
 #include "src/engine/api/store_trouble.h"
@@ -84,6 +86,12 @@ void Renewals::OnAnswer(ForRenewalByHand renewal, BootTime sent, const StoreRepl
     return OnRenewed(std::move(renewal), sent, {left->lease_remaining, left->max_hold_remaining});
   }
   if (!renewal.log_key.empty()) log_.Abandon(renewal.log_key);
+  if (const auto* grace = std::get_if<InGrace>(&reply.result)) {
+    return outbox_.ReplyAll(
+        renewal.callers,
+        FailRetryable(Reason::kGracePeriod, "the store cannot confirm the renewal yet; renew again",
+                      std::min(grace->remaining, limits::kMinLease)));
+  }
   const auto* failure = std::get_if<StoreFailure>(&reply.result);
   const auto* gone = std::get_if<HoldGone>(&reply.result);
   if (gone != nullptr && !renewal.reclaims && TryReclaim(renewal)) return;

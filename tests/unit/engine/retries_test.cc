@@ -318,5 +318,22 @@ TEST(Retries, ARenewalOfABareLeaseThatIsOverIsNotRepeatedFromMemory) {
   EXPECT_EQ(rig.Refused(1, rig.Tell(1, renew)), Reason::kLeaseExpired);
 }
 
+// Redis declines to look while its replicas may not know this daemon.
+TEST(Retries, ARenewalRetriedInAGracePeriodReportsNoLoss) {
+  EngineRig rig;
+  const Grant grant = rig.Take(1, rig.MakeAcquire("k", kAlice));
+  Renew renew;
+  renew.name = grant.name;
+  renew.owner = grant.owner;
+  renew.hold_id = grant.hold_id;
+  renew.command_id = "1";
+  ASSERT_TRUE(rig.Answer<RenewAnswer>(1, rig.Tell(1, renew)).has_value());
+  rig.HoldUp();
+  const uint64_t retry = rig.Tell(1, renew);
+  rig.engine().OnStoreReply({rig.held_up().back().id, InGrace{absl::Seconds(5)}}, rig.now());
+  rig.Pass(absl::Milliseconds(1));
+  EXPECT_EQ(rig.Refused(1, retry), Reason::kGracePeriod);
+}
+
 }  // namespace
 }  // namespace holdfast::engine
