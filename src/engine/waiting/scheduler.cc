@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/engine/waiting/scheduler.h"
-#include "src/engine/holding/reclaim.h"
 
 #include <algorithm>
 #include <iterator>
 #include <utility>
 
 #include "src/base/lock_modes.h"
+#include "src/engine/waiting/step_requests.h"
 
 namespace holdfast::engine {
 namespace {
@@ -182,12 +182,7 @@ void Scheduler::Send(const Key& key, StepAt at) {
     request.op = PassOnOp{key.name, pass_on->place, pass_on->kind};
   } else {
     // Of a hold with a record everything else that happens to it comes after this step.
-    auto& release = request.op.emplace<ReleaseOp>();
-    release.hold = at->ref;
-    release.hold.epoch = EpochToSend(*at, sessions_);
-    release.kind = KindOf(*at);
-    release.op_id = at->op_id;
-    release.repeated = at->maybe_applied && at->hold == 0;
+    FillRelease(*at, EpochToSend(*at, sessions_), request.op.emplace<ReleaseOp>());
   }
   steps_.NoteSent(key, at, request.id);
 }
@@ -201,36 +196,10 @@ void Scheduler::SendTake(const Key& key, StepAt at) {
   if (kind == TakeKind::kProbe && joins) kind = TakeKind::kTry;
   const TakeStep attempt = places_.ForAttempt(waiter, kind);
   steps_.SetTake(key, at, attempt);
-  const size_t waiting = key.queue()->waiters.size();
   StoreRequest& request = outbox_.AskForStep(key);
   AcquireOp& take = std::get<AcquireOp>(request.op);  // as which each begins
-  take.hold = at->ref;
-  take.hold.epoch = EpochToSend(*at, sessions_);
-  take.mode = waiter.command.mode;
-  take.limit = waiter.command.limit;
-  take.refuse_reentry = waiter.command.reentry == Reentry::kRefuse;
-  take.only_reentry = kind == TakeKind::kProbe;
-  take.vouched = kind != TakeKind::kReplay && turn_.now < turn_.grace_until &&
-                 HoldsForSure(key, waiter.command.owner, turn_);
-  take.only_reentry = take.only_reentry || take.vouched;
-  take.vouched = take.vouched || waiter.is_brought;
-  take.replay_only = kind == TakeKind::kReplay;
-  take.will_wait = waiter.waits() || waiting > 1;
-  take.others_wait = waiting > 1;
-  take.untold = waiter.of_set;
-  take.place = attempt.place;
-  take.enters = attempt.enters;
-  if (waiter.command.waited_before > absl::ZeroDuration()) {
-    take.waited = turn_.now - waiter.command.came();
-  }
-  take.leaves = attempt.leaves;
+  FillAcquire(*at, EpochToSend(*at, sessions_), turn_, take);
   take.stays = places_.OthersStay(waiter, attempt);
-  take.lease = waiter.lease;
-  take.max_hold = waiter.max_hold;
-  take.min_hold = waiter.command.min_hold;
-  take.release_delay = turn_.options.ReleaseDelayOf(key.name);
-  take.note = waiter.command.note;
-  take.op_id = at->op_id;
   steps_.NoteSent(key, at, request.id);
 }
 
