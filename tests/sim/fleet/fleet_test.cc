@@ -47,7 +47,7 @@ TEST(Fleet, KeepsItsPromisesWhileHoldsMove) {
 TEST(Fleet, RareSchedulesPass) {
   Coverage coverage;
   for (const uint64_t seed :
-       {319443, 509002, 522328, 664330, 677691, 689869, 704191, 876362, 931637, 995887}) {
+       {319443, 509002, 522328, 664330, 677691, 689869, 704191, 876362, 931637, 936127, 995887}) {
     EXPECT_EQ(RunScenario(seed, &coverage).violation, "") << seed;
   }
 }

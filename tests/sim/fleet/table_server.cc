@@ -153,7 +153,7 @@ void TableConnection::Serve(const std::vector<StoreRequest>& batch) {
     if (const auto* op = std::get_if<UnsubscribeOp>(&request.op)) subscribed_.erase(op->name);
     if (const auto* op = std::get_if<ReclaimedOp>(&request.op);
         op != nullptr && op->forgets == forgets_) {
-      RepeatUndos();
+      RepeatReleases();
       const BootTime unclaimed =
           std::max(sessionless_until_, server_.clock_.Now() + op->unclaimed_for);
       blocks_grace_until_ = std::min(blocks_grace_until_, unclaimed);
@@ -163,7 +163,7 @@ void TableConnection::Serve(const std::vector<StoreRequest>& batch) {
     replies.push_back(
         server_.Apply(request, i + 1 < batch.size() && FollowsRelease(request, batch[i + 1])));
     NotePromise(request, replies.back());
-    NoteUndo(request, replies.back());
+    NoteRelease(request, replies.back());
   }
   Respond([this, replies = std::move(replies)]() mutable {
     for (StoreReply& reply : replies) {
@@ -176,18 +176,18 @@ void TableConnection::Serve(const std::vector<StoreRequest>& batch) {
   }
 }
 
-void TableConnection::NoteUndo(const StoreRequest& request, const StoreReply& reply) {
-  const auto* release = std::get_if<ReleaseOp>(&request.op);
+void TableConnection::NoteRelease(const StoreRequest& request, const StoreReply& reply) {
+  const bool releases = std::holds_alternative<ReleaseOp>(request.op);
   const auto* acquire = std::get_if<AcquireOp>(&request.op);
-  const bool undoes = release != nullptr && release->kind == ReleaseKind::kUndo;
   const bool may_redo = acquire != nullptr && !acquire->hold.session.empty();
-  if (undoes || may_redo) undos_.Note(request, reply.result, server_.clock_.Now());
+  if (releases || may_redo) releases_.Note(request, reply.result, server_.clock_.Now());
 }
 
-// Otherwise the retry of an undone acquire would get the old hold, with its old token.
-void TableConnection::RepeatUndos() {
-  for (auto& change : undos_.Take(BootTime(), server_.clock_.Now()).changes) {
-    server_.Apply({0, std::move(change.op)}, /*followed=*/false);
+// As the Redis store does. Otherwise a retried acquire would get an ended hold and its old token.
+void TableConnection::RepeatReleases() {
+  for (auto& change : releases_.Take(BootTime(), server_.clock_.Now()).changes) {
+    const StoreRequest repeat{0, std::move(change.op)};
+    NoteRelease(repeat, server_.Apply(repeat, /*followed=*/false));
   }
 }
 

@@ -73,8 +73,8 @@ class TableConnection final : public Store {
   void Open();
   void Break();
   void Serve(const std::vector<StoreRequest>& batch);
-  void NoteUndo(const StoreRequest& request, const StoreReply& reply);
-  void RepeatUndos();
+  void NoteRelease(const StoreRequest& request, const StoreReply& reply);
+  void RepeatReleases();
   void NotePromise(const StoreRequest& request, const StoreReply& reply);
   void Respond(World::Action action);
 
@@ -95,7 +95,7 @@ class TableConnection final : public Store {
   uint64_t socket_ = 0;  // 0: closed
   uint64_t sockets_ = 0;
   std::set<KeyName> subscribed_;
-  redis::RecentChanges undos_;
+  redis::RecentChanges releases_;
   BootTime granted_until_;
   BootTime sessionless_until_;
   BootTime blocks_grace_until_;
