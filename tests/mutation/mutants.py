@@ -20,6 +20,7 @@ MUTANTS = [
      "if (hold.epoch < ref.epoch) earlier", "if (hold.epoch < ref.epoch && !hold.ops.empty()) earlier"),
     ("resume-revives", FLEET, "op_memory.cc", "op.size() == 2 && op[0] == kRevocationOp[0]", "false"),
     ("close-succeeds-unrecorded", FLEET, "operators.cc", "if (IsStored(close)) {", "if (true) {"),
+    ("inner-release-repeated", FLEET, "recent_changes.cc", "!restoring_ || ", "true || "),
     ("nested-release-frees", ENGINE, "releases.cc", "command.nested && hold->count ==", "false && hold->count =="),
     ("late-reentry-granted", ENGINE, "takes.cc", "early.channel == session->channel", "true"),
     ("short-lease-limits-long", FLEET, "validity.cc", "lease_class_ == 0 && ", ""),

@@ -46,8 +46,8 @@ TEST(Fleet, KeepsItsPromisesWhileHoldsMove) {
 // Each of these once failed, and needs a coincidence that the default seeds lack.
 TEST(Fleet, RareSchedulesPass) {
   Coverage coverage;
-  for (const uint64_t seed :
-       {319443, 509002, 522328, 664330, 677691, 689869, 704191, 876362, 931637, 936127, 995887}) {
+  for (const uint64_t seed : {9770, 12995, 319443, 509002, 522328, 664330, 677691, 689869, 704191,
+                              876362, 931637, 936127, 995887}) {
     EXPECT_EQ(RunScenario(seed, &coverage).violation, "") << seed;
   }
 }

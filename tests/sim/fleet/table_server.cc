@@ -49,6 +49,7 @@ void TableServer::Reopen() {
   for (int key = 0; key < kKeys; ++key) table_->Restore(KeyAt(key), replica_[key]);
   for (TableConnection* connection : connections_) {
     connection->blocks_grace_until_ = connection->granted_until_;
+    connection->releases_.set_restoring(true);
     connection->Break();
   }
   UpdateGrace();
@@ -153,6 +154,7 @@ void TableConnection::Serve(const std::vector<StoreRequest>& batch) {
     if (const auto* op = std::get_if<UnsubscribeOp>(&request.op)) subscribed_.erase(op->name);
     if (const auto* op = std::get_if<ReclaimedOp>(&request.op);
         op != nullptr && op->forgets == forgets_) {
+      if (incarnation_ == server_.incarnation_) releases_.set_restoring(false);
       RepeatReleases();
       const BootTime unclaimed =
           std::max(sessionless_until_, server_.clock_.Now() + op->unclaimed_for);

@@ -65,6 +65,19 @@ TEST(RecentChanges, AnUndoIsRepeatedUnlessItsCommandWasGrantedAgain) {
   EXPECT_EQ(UndosIn(recent.Take(kStart, kStart)), std::vector<SharedText>{"undone"});
 }
 
+TEST(RecentChanges, AReleaseThatMayHaveCountedOnOldDataIsNotRepeated) {
+  const auto repeats = [](bool restoring, ReleaseKind kind) {
+    RecentChanges recent;
+    recent.set_restoring(restoring);
+    const HoldRef hold{{"default", "k"}, "owner", "hold", "session"};
+    recent.Note({1, ReleaseOp{hold, kind, "op"}}, Released{}, kStart);
+    return recent.Take(kStart, kStart).changes.size();
+  };
+  EXPECT_EQ(repeats(true, ReleaseKind::kOne), 0);
+  EXPECT_EQ(repeats(true, ReleaseKind::kAll), 1);
+  EXPECT_EQ(repeats(false, ReleaseKind::kOne), 1);
+}
+
 TEST(RecentChanges, AnUndoIsNotRepeatedAfterTheReclaims) {
   uint64_t last_id = 0;
   ReclaimProgress progress(&last_id);

@@ -21,8 +21,10 @@ void RecentChanges::Note(const StoreRequest& request, const decltype(StoreReply:
     const auto* op = std::get_if<ReleaseOp>(&request.op);
     if (op == nullptr || released->hold_count > 0) return;
     leases_.erase(op->hold.hold_id);
-    if (ends_.size() >= kMostEnds) ends_.pop_front();
-    ends_.emplace_back(op->hold, sent);
+    if (!restoring_ || op->kind == ReleaseKind::kAll || op->hold.session.empty()) {
+      if (ends_.size() >= kMostEnds) ends_.pop_front();
+      ends_.emplace_back(op->hold, sent);
+    }
     if (op->kind == ReleaseKind::kUndo && !op->hold.session.empty()) {
       if (undos_.size() >= kMostUndos) undos_.clear();
       undos_[op->op_id] = {op->hold, sent};

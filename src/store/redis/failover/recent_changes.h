@@ -23,6 +23,10 @@ class RecentChanges {
   // The server has answered a request that was sent then.
   void Note(const StoreRequest& request, const decltype(StoreReply::result)& result, BootTime sent);
 
+  // True from a loss of data until the engine has restored its holds. Meanwhile the store's count
+  // may lack a re-entry, so a release that reaches 0 does not prove that the hold has ended.
+  void set_restoring(bool restoring) { restoring_ = restoring; }
+
   struct Change {
     decltype(StoreRequest::op) op;
     BootTime relies_until;  // so long somebody may rely on it
@@ -49,6 +53,7 @@ class RecentChanges {
   // By op id. An undo may have ended the hold of another daemon's attempt, whose id is not known.
   std::map<SharedText, std::pair<HoldRef, BootTime>> undos_;
   absl::flat_hash_map<std::string, Lease> leases_;  // by hold id
+  bool restoring_ = false;
   size_t prune_at_ = 1024;
   BootTime dropped_;        // the newest change of a lease that was dropped,
   BootTime dropped_until_;  // and the last end of one

@@ -86,6 +86,7 @@ void Recovery::Use(const Opening::Outcome& opened) {
   if (!opened.same_server) parts_.server_clock->Reset();
   host_.OnOpened(opened, changed);
   if (opened.forgot) {
+    recent_changes_.set_restoring(true);
     RecentChanges::ToRepeat recent = recent_changes_.Take(opened.dated, clock_.Now());
     std::vector<StoreRequest> repeats =
         reclaim_.Begin(opened.early ? std::move(recent) : RecentChanges::ToRepeat());
@@ -147,6 +148,7 @@ void Recovery::NoteChange(const StoreRequest& request, BootTime sent, const Resu
 }
 
 void Recovery::OnReclaimed(bool current, absl::Duration unclaimed_for) {
+  if (current) recent_changes_.set_restoring(false);
   reclaim_.OnEngineDone(current, clock_.Now() + unclaimed_for);
   ReportReclaimed();
 }
