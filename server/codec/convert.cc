@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/codec/convert.h"
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "src/base/features.h"
 #include "src/base/limits.h"
 #include "src/base/lock_modes.h"
 #include "src/base/names.h"
@@ -121,7 +123,10 @@ absl::StatusOr<engine::OpenSession> ToOpenSession(v1::SessionOpen&& open, engine
       .session_id = {},
       .resume = open.has_resume(),
       .known = {},
+      .detachable = absl::c_linear_search(open.features(), kDetachFeature),
   };
+  // Such a resume has a grace only for daemons that do not know the feature.
+  if (command.detachable && command.resume) command.reconnect_grace = absl::ZeroDuration();
   for (const v1::KnownHold& hold : open.resume().holds()) {
     const absl::StatusOr<Mode> mode = FromMessage(hold.mode());
     if (!mode.ok()) return mode.status();
@@ -228,6 +233,7 @@ engine::Release ToRelease(v1::ReleaseRequest&& request, engine::CommandHead head
       .hold_id = request.hold_id(),
       .command_id = request.command_id(),
       .nested = request.nested(),
+      .undo = request.undo(),
   };
 }
 

@@ -174,6 +174,7 @@ struct EventToMessage {
   void operator()(const engine::Draining& draining) {
     ToMessage(draining.limit, *to.mutable_draining()->mutable_limit());
   }
+  void operator()(const engine::Detached&) { to.mutable_detached(); }
   void operator()(const engine::SessionOpened&) {}
   void operator()(const engine::EndStream&) {}
   void operator()(const engine::DrainDone&) {}

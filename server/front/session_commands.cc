@@ -52,6 +52,8 @@ absl::StatusOr<engine::Command> Convert(v1::SessionCommand& command, engine::Com
                              std::move(*command.mutable_lost_ack()->mutable_hold_id())};
     case v1::SessionCommand::kPing:
       return engine::Ping{std::move(head)};
+    case v1::SessionCommand::kDetach:
+      return engine::Detach{std::move(head)};
     case v1::SessionCommand::kAcquireAll:
       return ToAcquireAll(std::move(*command.mutable_acquire_all()), std::move(head), ns);
     case v1::SessionCommand::kCancel:
@@ -69,7 +71,7 @@ void SessionStream::OnReadDone(bool ok) {
     if (HasEnded()) return;  // by our side, which is no word of the client's
     // A half-close, or a connection that broke. Where the second would be no word of the client's,
     // or no end of its session, OnDone knows which it was.
-    if (HowItBroke() == engine::StreamEnd::kByClient && !secret_.has_value()) {
+    if (HowItBroke() == engine::StreamEnd::kByClient && (detachable_ || !secret_.has_value())) {
       PostClosed(engine::StreamEnd::kByClient);
     }
     return EndWith(absl::OkStatus());
@@ -177,7 +179,8 @@ absl::Status SessionStream::OnOpen(v1::SessionRequest& message) {
           {channel_, 0}, principal_, received_, connection_->lane, principal().credential},
       front_.default_namespace);
   if (!open.ok()) return open.status();
-  if (open->reconnect_grace > absl::ZeroDuration()) {
+  if (open->resumable()) {
+    detachable_ = open->detachable;
     open->earlier_epoch = secret.epoch;
     unconfirmed_ = open->resume;
     secret_ = secret.random.empty() ? NewResumeSecret(principal().name) : secret.Next();

@@ -7,6 +7,7 @@
 #include "server/codec/convert.h"
 #include "server/codec/event_size.h"
 #include "server/process/log.h"
+#include "src/base/features.h"
 #include "src/base/limits.h"
 #include "src/base/status.h"
 
@@ -184,6 +185,7 @@ grpc::ByteBuffer SessionStream::NextMessage() {
     if (const auto* opened = std::get_if<engine::SessionOpened>(&event.body)) {
       OpenedToMessage(front_, *opened, *to.mutable_opened());
       if (secret_.has_value()) to.mutable_opened()->set_resume_secret(secret_->Encode());
+      if (detachable_) to.mutable_opened()->add_features(kDetachFeature);
     } else {
       ToMessage(event, to);
     }

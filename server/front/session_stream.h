@@ -117,6 +117,7 @@ class SessionStream final : public CallOver<SessionTransport>,
   BootTime received_;  // when the message at hand was noticed
   IdRanges request_ids_;
   bool open_seen_ = false;
+  bool detachable_ = false;
   bool unconfirmed_ = false;  // a resume, and no message has followed `opened`
   Batch early_;               // commands that came with `open`: posted when the session has its id
   std::string session_id_;    // empty until it is opened

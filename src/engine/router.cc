@@ -41,6 +41,7 @@ void Router::Handle(Command&& command, BootTime now) {
                    [&](Resumed&& c) { p.resumes.Handle(c); },
                    [&](ConfirmResume&& c) { p.resumes.Handle(c); },
                    [&](Ping&& c) { p.session_life.Handle(c); },
+                   [&](Detach&& c) { p.session_life.Handle(c); },
                    [&](Cancel&& c) { p.session_life.Handle(c); },
                    [&](ChannelClosed&& c) { p.session_life.Handle(c); },
                    [&](SlowReader&& c) { p.session_life.Handle(c); },

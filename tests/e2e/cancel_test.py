@@ -208,3 +208,13 @@ def test_cancelling_what_was_answered_does_nothing(client, open_session):
     other = session.begin_acquire("other")
     assert outcome(other.result(5)) == "ACQUIRED"
     assert not client.inspect("k").free
+
+
+def test_a_release_with_undo_drops_the_minimum_hold(client, open_session):
+    session = open_session()
+    unused = [session.acquire("one", min_hold=60), *session.acquire_all(["two", "three"], min_hold=60)]
+    session.release(session.acquire("used", min_hold=60))
+    for hold in unused:
+        session.release(hold, undo=True)
+        client.wait_free(hold.key, 5)
+    assert not client.inspect("used").free

@@ -83,7 +83,7 @@ struct OpenSession {
   std::string peer;  // for people
   std::optional<absl::Duration> ttl;
   std::optional<absl::Duration> lease;
-  // How long it outlives its stream. Where it does, `session_id` and `epoch` are set.
+  // How long it outlives its stream. With this or `detachable`, `session_id` and `epoch` are set.
   absl::Duration reconnect_grace;
   // Nobody has it who does not know the session's secret; empty: the engine makes one.
   SharedText session_id;
@@ -91,6 +91,9 @@ struct OpenSession {
   bool resume = false;           // `session_id` is to be taken up again, by whom it belongs to
   uint64_t earlier_epoch = 0;    // resume: of the secret that the client presents
   std::vector<KnownHold> known;  // resume: all that its client holds
+  bool detachable = false;       // it can leave a draining daemon with its holds (Detach)
+
+  bool resumable() const { return detachable || reconnect_grace > absl::ZeroDuration(); }
 };
 
 // All that the earlier streams of a resumed session left unanswered was sent again on this one:
@@ -170,6 +173,7 @@ struct Release {
   SharedText hold_id;
   SharedText command_id;
   bool nested = false;  // the caller keeps using the hold
+  bool undo = false;    // the caller never used the grant, so its minimum hold does not apply
 };
 
 // Takes back grants whose answer their caller did not get, as if they had never been. Not answered.
@@ -196,6 +200,12 @@ struct LostAck {
 
 // Answered by Pong.
 struct Ping {
+  CommandHead head;  // channel: the session's stream
+};
+
+// Ends a detachable session at a draining daemon and leaves its holds to their leases, so that its
+// client can resume it elsewhere. Answered by Detached, or a Status.
+struct Detach {
   CommandHead head;  // channel: the session's stream
 };
 
@@ -278,8 +288,8 @@ struct SetPolicy {
 
 using Command =
     std::variant<OpenSession, Resumed, ConfirmResume, Acquire, AcquireAll, Renew, Release, Undo,
-                 Feed, Cancel, LostAck, Ping, Inspect, List, Watch, ListSessions, CloseSession,
-                 ForceRelease, ChannelClosed, SlowReader, Drain, SetPolicy>;
+                 Feed, Cancel, LostAck, Ping, Detach, Inspect, List, Watch, ListSessions,
+                 CloseSession, ForceRelease, ChannelClosed, SlowReader, Drain, SetPolicy>;
 
 // ---- Events ---------------------------------------------------------------
 
@@ -450,6 +460,9 @@ struct Draining {
   absl::Duration limit;
 };
 
+// From now on this daemon neither renews nor releases the session's holds.
+struct Detached {};
+
 // End this stream, after everything that was sent to it before, with this status.
 struct EndStream {
   absl::Status status;
@@ -463,7 +476,8 @@ struct DrainDone {
 
 struct Event {
   uint64_t channel = 0;
-  std::variant<Reply, SessionOpened, Pong, Lost, Contended, Watched, Draining, EndStream, DrainDone>
+  std::variant<Reply, SessionOpened, Pong, Lost, Contended, Watched, Draining, Detached, EndStream,
+               DrainDone>
       body;
 };
 

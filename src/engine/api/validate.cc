@@ -128,9 +128,13 @@ absl::Status CheckTimes(const Acquire& command, const EngineOptions& options) {
 }  // namespace
 
 absl::Status Validate(const OpenSession& command, const EngineOptions& options) {
-  if (command.resume && command.reconnect_grace == absl::ZeroDuration()) {
+  if (command.resume && !command.resumable()) {
     return Fail(Reason::kInvalidField, "reconnect_grace",
                 "reconnect_grace must be set with resume, as it was before");
+  }
+  if (command.detachable && command.reconnect_grace != absl::ZeroDuration()) {
+    return Fail(Reason::kInvalidField, "features",
+                "features must not include \"detach\" in a new session with a reconnect_grace");
   }
   if (command.known.size() > limits::kMaxHoldsToResume) {
     return Fail(Reason::kInvalidField, "resume.holds",

@@ -30,6 +30,7 @@ const Session& Sessions::Open(OpenSession command) {
   session.told_epochs = {command.epoch};
   session.resumed = command.resume;
   session.reconnect_grace = command.reconnect_grace;
+  session.detachable = command.detachable;
   session.connection = command.head.connection;
   session.channel = command.head.reply_to.channel;
   session.principal = std::move(command.head.principal);

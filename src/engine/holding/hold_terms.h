@@ -9,7 +9,8 @@
 namespace holdfast::engine {
 
 // From the acquire that created the hold, whose successful attempt was `sent` then.
-inline void SetTerms(const Acquire& command, BootTime sent, absl::Duration max_hold, Hold* hold) {
+inline void SetTerms(const Acquire& command, const SharedText& op_id, BootTime sent,
+                     absl::Duration max_hold, Hold* hold) {
   const BootTime max_hold_end = sent + max_hold;
   const bool has_min_hold = command.min_hold > absl::ZeroDuration();
   const bool has_some =
@@ -18,7 +19,10 @@ inline void SetTerms(const Acquire& command, BootTime sent, absl::Duration max_h
   HoldTerms& terms = hold->terms.Make();
   terms.limit = command.limit;
   terms.note = command.note;
-  if (has_min_hold) terms.min_hold_end = sent + command.min_hold;
+  if (has_min_hold) {
+    terms.min_hold_end = sent + command.min_hold;
+    terms.min_hold_op = op_id;
+  }
   // A re-entry does not move it: where it has come nearer, the next renewal finds that.
   terms.max_hold_end = max_hold_end;
 }

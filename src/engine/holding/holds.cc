@@ -100,7 +100,7 @@ Hold& Holds::Add(const Waiter& waiter, const HoldRef& asked, const Granted& gran
   hold.lease_class = LeaseClassOf(absl::ToInt64Nanoseconds(waiter.lease));
   hold.lost = granted.revoked.has_value();
   if (hold.lost) hold.loss = *granted.revoked;
-  SetTerms(waiter.command, sent, granted.max_hold_remaining, &hold);
+  SetTerms(waiter.command, waiter.op_id, sent, granted.max_hold_remaining, &hold);
   RecordAdded(hold, turn_);
   by_name_.insert(&hold);
   session.holds.mine().Append(hold.id);
@@ -202,14 +202,15 @@ void Holds::Lose(const Hold& hold, LossReason reason, bool gone) {
   Hold& mine = Mine(hold);
   mine.loss = reason;
   announcer_.TellLost(hold, reason);
-  if (gone) return hold.session->resumable() ? Abandon(hold) : Drop(hold);
+  if (gone) return hold.session->outlives_stream() ? Abandon(hold) : Drop(hold);
   const Reindex reindex(hold, hold.session->lease_ends.mine());
   mine.lost = true;
 }
 
 void Holds::LoseMissing(const Hold& hold, const HoldGone& gone) {
   const Session& session = *hold.session;
-  const bool may_have_moved = session.resumable() && (gone.owner_count > 0 || session.channel == 0);
+  const bool may_have_moved =
+      session.outlives_stream() && (gone.owner_count > 0 || session.channel == 0);
   if (!may_have_moved || hold.partial) return Lose(hold, LossReason::kStoreLostIt, /*gone=*/true);
   // Watchers get no event: the lock is still held, or its release was published.
   NotifyLoss(hold, gone.owner_count > 0 ? LossReason::kTakenOver : LossReason::kStoreLostIt);
@@ -228,8 +229,8 @@ void Holds::Acknowledge(const Hold& hold) {
 
 void Holds::GiveBack(const Hold& hold) {
   const Session& session = *hold.session;
-  // A resumable session may live on at another daemon. If it does not, the store publishes the end.
-  if (!session.resumable() || hold.lost || hold.partial) announcer_.TellEnd(hold);
+  // The session may live on at another daemon. If it does not, the store publishes the end.
+  if (!session.outlives_stream() || hold.lost || hold.partial) announcer_.TellEnd(hold);
   steps_.GiveBack(hold, CleanupEpoch(session.epoch));
   RecordAbandoned(hold, turn_);
   session.confirmed() ? Drop(hold) : Abandon(hold);

@@ -42,7 +42,7 @@ bool HoldsForSure(const Key& key, absl::string_view owner, const Turn& turn) {
 }
 
 bool MayHaveMovedUnseen(const Session& session, const Turn& turn) {
-  return session.channel == 0 && session.resumable() &&
+  return session.channel == 0 && session.outlives_stream() &&
          (!session.confirmed() || session.broke_in != turn.store_life);
 }
 

@@ -273,7 +273,7 @@ void Watchdog::Revoke(const Hold& hold) {
 
 void Watchdog::CutLease(const Hold& hold, Callers callers) {
   // Another daemon may have taken it over, and promised the longer lease to the client.
-  if (hold.session->resumable()) return outbox_.ReplyAll(callers, LostStatus(hold.loss));
+  if (hold.session->outlives_stream()) return outbox_.ReplyAll(callers, LostStatus(hold.loss));
   ForceOp cut{hold.key->name, hold.hold_id, /*immediate=*/false};
   cut.within = std::max(hold.lease_end - turn_.now, absl::Milliseconds(1));
   outbox_.Ask(std::move(cut), ForCut{std::move(callers), hold.loss});

@@ -7,6 +7,12 @@ namespace {
 // After the limit: how long holders have to acknowledge their loss.
 constexpr absl::Duration kDrainAcks = absl::Seconds(1);
 
+bool CanMove(const Session& session) {
+  if (session.outlives_stream()) return true;
+  return session.detachable && session.channel != 0 &&
+         session.holds->size() <= limits::kMaxHoldsToResume;
+}
+
 }  // namespace
 
 void DrainState::Handle(const Drain& command) {
@@ -58,7 +64,7 @@ bool DrainState::DrainMore(Chore& chore) {
     const Session& session = *sessions_.Find(*it);
     if (session.channel != 0) {
       outbox_.Send(session.channel, Draining{chore.limit});
-    } else if (session.resumable()) {
+    } else if (session.outlives_stream()) {
       session_life_.LeaveToNext(session);
     }
   } else if (chore.phase == 1) {
@@ -84,7 +90,7 @@ bool DrainState::LoseOneHold(Chore& chore) {
     if (it == sessions_.in_order().end()) return ++chore.phase, true;
     chore.session = *it;
     const Session& session = *sessions_.Find(*it);
-    if (session.resumable()) session_life_.LeaveToNext(session);
+    if (CanMove(session)) session_life_.LeaveToNext(session);
     return true;
   }
   if (!chore.TakeNext(holds_.all(), &id)) return false;

@@ -35,8 +35,8 @@ void Revocations::ReviewSession(LocalId id) {
   if (session == nullptr || session->ending || session->closing) return;
   if (!turn_.Restricts(session->principal)) return;
   if (turn_.policy->Accepts(session->principal, session->credential)) return;
-  const bool may_return =
-      session->resumable() && turn_.policy->AllowsSome(session->principal, Action::kAcquire, {});
+  const bool may_return = session->outlives_stream() &&
+                          turn_.policy->AllowsSome(session->principal, Action::kAcquire, {});
   if (!may_return) {
     sessions_.BeginClosing(*session);
     chores_.Begin({.kind = Chore::Kind::kCloseSession, .session = id});

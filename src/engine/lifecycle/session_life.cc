@@ -35,6 +35,15 @@ void SessionLife::Handle(const Ping& command) {
   outbox_.Send(session->channel, std::move(pong));
 }
 
+void SessionLife::Handle(const Detach& command) {
+  const ReplyTo reply_to = command.head.reply_to;
+  const Session* session = sessions_.OfChannel(reply_to.channel);
+  if (session == nullptr || session->ending) return;
+  if (session->detachable && turn_.draining) return LeaveToNext(*session);
+  outbox_.Reply(reply_to, Fail(Reason::kInvalidField, "detach",
+                               "detach needs a draining daemon and the \"detach\" feature"));
+}
+
 void SessionLife::Handle(const Cancel& command) {
   if (!queue_.Cancel(command.target)) sets_.Cancel(command.target);
 }
@@ -50,7 +59,7 @@ void SessionLife::Handle(const ChannelClosed& command) {
   const bool has_ttl = session->ttl > absl::ZeroDuration();
   // A client may also half-close an attempt that it has abandoned.
   const bool may_return =
-      session->resumable() && (command.how != StreamEnd::kFinished || !session->confirmed());
+      session->outlives_stream() && (command.how != StreamEnd::kFinished || !session->confirmed());
   sessions_.NoteChannelGone(*session);
   if (session->ending) return;
   // Another daemon takes it up, before its leases end.
@@ -61,6 +70,10 @@ void SessionLife::Handle(const ChannelClosed& command) {
 }
 
 void SessionLife::LeaveToNext(const Session& session) {
+  // A client that still waits for `opened` has nothing to learn: its attempt just fails.
+  if (session.detachable && session.channel != 0 && *session.resuming == nullptr) {
+    outbox_.Send(session.channel, Detached{});
+  }
   End(session,
       Fail(Reason::kDraining, "", "the daemon has shut down; take the session up at another"),
       /*leaves_holds=*/true);

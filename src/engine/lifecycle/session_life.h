@@ -35,6 +35,7 @@ class SessionLife {
 
   void Handle(OpenSession command);
   void Handle(const Ping& command);
+  void Handle(const Detach& command);
   void Handle(const Cancel& command);
   void Handle(const ChannelClosed& command);
   void Handle(const SlowReader& command);

@@ -47,6 +47,7 @@ struct HoldTerms {
   uint32_t limit = 0;  // PERMIT
   SharedText note;
   BootTime min_hold_end;
+  SharedText min_hold_op;                        // the acquire that set it: undoing that drops it
   BootTime max_hold_end = BootTime::Infinite();  // the store lets no renewal go past that
   Feeding feeding;
   std::vector<SharedText> commands;  // keys of the command log that live as long as it does

@@ -59,7 +59,8 @@ struct Session {
   SharedText client_name;
   std::string peer;
   absl::Duration ttl;                  // zero: the stream alone stands for it
-  absl::Duration reconnect_grace;      // zero: it cannot be taken up again
+  absl::Duration reconnect_grace;      // zero: it does not outlive a broken stream
+  bool detachable = false;             // it can leave a draining daemon with its holds
   uint64_t epoch = kFixedEpoch;        // of its requests to the store
   uint64_t first_epoch = kFixedEpoch;  // smaller ones belong to an earlier record of the session
   // That its client may come back with, the latest last. Another one: it was at another daemon.
@@ -87,8 +88,12 @@ struct Session {
   Owned<EarlyReentry, Takes> early_reentry;
   Owned<std::unique_ptr<Resuming>, Resumes> resuming;  // null: its client has been told
 
-  bool resumable() const { return reconnect_grace > absl::ZeroDuration(); }
   bool confirmed() const { return !IsTentative(epoch); }
+  // Another daemon may serve it later, so the store must record what happens to its holds.
+  bool resumable() const { return detachable || reconnect_grace > absl::ZeroDuration(); }
+  // Its client may rely on its holds without this stream, and may be at another daemon already. A
+  // detachable session does so only until it confirms its resume.
+  bool outlives_stream() const { return reconnect_grace > absl::ZeroDuration() || !confirmed(); }
   SessionOpened Describe() const {
     // The part of a reconnect grace beyond the ttl adds only the drift of two clocks.
     const absl::Duration drift = std::max(reconnect_grace - ttl, absl::ZeroDuration()) / 500;

@@ -39,6 +39,7 @@ class Guard {
   static absl::Status Check(const Feed&) { return absl::OkStatus(); }
   static absl::Status Check(const LostAck&) { return absl::OkStatus(); }
   static absl::Status Check(const Ping&) { return absl::OkStatus(); }
+  static absl::Status Check(const Detach&) { return absl::OkStatus(); }
   template <typename Other>
   absl::Status Check(const Other& command) const {
     return Require(command.head, Action::kAdmin, {});

@@ -25,6 +25,13 @@ bool IsMiscounted(const Hold& hold, const Released& released, const Turn& turn) 
   return hold.session->early_reentry->channel != 0 && released.hold_count >= hold.count;
 }
 
+// The store drops a minimum hold only if the acquire that set it is undone. After a re-entry
+// somebody else may have used the hold.
+bool DropsMinHold(const Release& command, const Hold& hold) {
+  return command.undo && !command.nested && !hold.terms->min_hold_op.empty() && !hold.reentered &&
+         hold.releasing == 0;
+}
+
 }  // namespace
 
 void Releases::Handle(Release&& command) {
@@ -48,6 +55,11 @@ void Releases::Handle(Release&& command) {
   }
   if (!claim.ok()) return outbox_.Reply(caller.to, claim);
   if (hold != nullptr && holds_.IsOver(*hold)) return outbox_.Reply(caller.to, HoldIsOver());
+  if (hold != nullptr && DropsMinHold(command, *hold)) {
+    steps_.Undo(*hold->key, hold->ref(), hold->terms->min_hold_op, hold, /*granted=*/true);
+    holds_.BeginRelease(*hold);
+    return outbox_.Reply(caller.to, ReleaseAnswer{0});
+  }
   if (hold != nullptr && hold->lost) {
     // Who gives the last of it back has stopped working. An inner release may have crossed the
     // loss.

@@ -42,7 +42,7 @@ absl::Status CheckWaitedBefore(const Acquire& command, const Session* session) {
   if (command.waited_before == absl::ZeroDuration()) return absl::OkStatus();
   if (session != nullptr && session->resumable()) return absl::OkStatus();
   return Fail(Reason::kInvalidField, "waited_before",
-              "waited_before must be unset but in a session with a reconnect_grace");
+              "waited_before must be unset but in a session that can be resumed");
 }
 
 }  // namespace

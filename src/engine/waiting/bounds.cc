@@ -85,7 +85,9 @@ absl::Status Bounds::RoomToHold(const Session& session, bool count_tries) const 
     return LimitReached("holds", "this session holds, or is just taking,",
                         options.max_holds_per_session, "keys", "--max-holds-per-session");
   }
-  if (session.resumable() && session.holds->size() >= limits::kMaxHoldsToResume) {
+  // A detachable session may hold more, and then stays until the drain limit.
+  if (session.reconnect_grace > absl::ZeroDuration() &&
+      session.holds->size() >= limits::kMaxHoldsToResume) {
     return Fail(Reason::kLimitReached, "holds",
                 absl::StrCat("a session with reconnect_grace may hold ",
                              CountText(limits::kMaxHoldsToResume), " keys"));

@@ -16,6 +16,7 @@ class SessionClock:
         self.until = math.inf
         self._open_sent = open_sent
         self._reconnect_grace = reconnect_grace
+        self._detached = False
 
     def on_opened(self, ttl, margin):
         self.ttl, self._margin = ttl, margin
@@ -30,9 +31,14 @@ class SessionClock:
     def _life(self):
         return max(self.ttl, self._reconnect_grace)
 
+    def on_detached(self, holds):
+        """Nobody releases them any more, so only their leases limit them."""
+        self._detached = True
+        self.until = max([self.until, *(hold.lease_until for hold in holds if hold.is_valid())])
+
     def on_end(self):
         """Whoever ended the stream: the daemon may have taken it for the client's death, and have freed all."""
-        if self._reconnect_grace:
+        if self._reconnect_grace or self._detached:
             return
         self.ttl, self.until = None, -math.inf
 
@@ -65,6 +71,10 @@ class Hold:
     def on_pong(self, ping_sent, valid_for):
         if self._heard < ping_sent:  # else the pong may have been made before the grant
             self._until = max(self._until, ping_sent + valid_for - self.margin)
+
+    @property
+    def lease_until(self):
+        return self._until
 
     @property
     def valid_until(self):

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Stands between a client and a server on Unix sockets, and can lose the server's answers."""
 
+import contextlib
 import os
 import socket
 import threading
@@ -27,6 +28,19 @@ class LossyProxy:
         with self._lock:
             for connection in self._connections:
                 connection.loses_answers = True
+
+    @contextlib.contextmanager
+    def delaying_answers(self):
+        """On the connections that there are, answers arrive only after the block."""
+        with self._lock:
+            connections = list(self._connections)
+        for connection in connections:
+            connection.passes_answers.clear()
+        try:
+            yield
+        finally:
+            for connection in connections:
+                connection.passes_answers.set()
 
     def cut(self):
         """Ends the connections that there are; new ones work again. An answer still under way stays lost."""
@@ -65,6 +79,8 @@ class LossyProxy:
 class _Connection:
     def __init__(self, client, server):
         self.loses_answers = False
+        self.passes_answers = threading.Event()
+        self.passes_answers.set()
         self._client, self._server = client, server
         threading.Thread(target=self._pump, args=(client, server, False), daemon=True).start()
         threading.Thread(target=self._pump, args=(server, client, True), daemon=True).start()
@@ -76,6 +92,8 @@ class _Connection:
     def _pump(self, source, to, is_answer):
         try:
             while data := source.recv(_CHUNK):
+                if is_answer:
+                    self.passes_answers.wait()
                 if not (is_answer and self.loses_answers):
                     to.sendall(data)
         except OSError:

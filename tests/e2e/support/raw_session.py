@@ -47,6 +47,7 @@ class RawSession:
         self.lost = queue.SimpleQueue()
         self.contended = queue.SimpleQueue()
         self.draining = Future()
+        self.detached = Future()
         self.ended = Future()  # the Refused that the stream ended with, or None
 
         self.open_fields = {**(resumes.open_fields if resumes else {}), **open_fields}
@@ -191,6 +192,11 @@ class RawSession:
         command = session_pb2.SessionCommand(request_id=next(self._ids), cancel=cancel)
         self._outgoing.put(session_pb2.SessionRequest(commands=[command]))
 
+    def detach(self):
+        """Asks a draining daemon to let the session go. `detached` says when it has."""
+        command = session_pb2.SessionCommand(request_id=next(self._ids), detach=session_pb2.Detach())
+        self._outgoing.put(session_pb2.SessionRequest(commands=[command]))
+
     def stop_pinging(self):
         self._pings = False
 
@@ -242,6 +248,9 @@ class RawSession:
             self.contended.put(event.contended)
         elif kind == "draining":
             self.draining.set_result(event.draining)
+        elif kind == "detached":
+            self.clock.on_detached(list(self.holds.values()))
+            self.detached.set_result(event.detached)
         else:
             self._on_reply(event.reply)
 

@@ -1,0 +1,10 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The names of optional protocol features (SessionOpen.features in session.proto).
+#pragma once
+
+namespace holdfast {
+
+inline constexpr const char* kDetachFeature = "detach";
+
+}  // namespace holdfast
