@@ -18,6 +18,7 @@ TIMEOUT = 60
 
 class Driver:
     def __init__(self, language):
+        self.language = language
         self.process = subprocess.Popen([HERE / language / "task", "driver"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                         text=True, env={**TASK_ENV, "GORACE": "halt_on_error=1"})
         self.ids = itertools.count(1)
@@ -54,9 +55,9 @@ class Client:
     def start(self, op, *keys, lock=None, **fields):
         if op == "acquire":
             fields = {"keys": keys, "wait_ms": 0, **fields}
-        if op in ("nest", "siblings", "campaign", "observe"):
+        if op in ("nest", "siblings", "campaign", "observe", "crowd", "enter", "inside", "dispatch"):
             fields["key"] = keys[0]
-        if op in ("acquire", "campaign", "release", "check", "await_loss", "heartbeat"):
+        if op in ("acquire", "campaign", "release", "check", "await_loss", "heartbeat", "enter", "inside", "fork"):
             fields["lock"] = f"{self._name}/{lock or keys[0]}"
         return self._driver.start(op=op, client=self._name, **fields)
 

@@ -4,31 +4,18 @@
 import concurrent.futures
 import pathlib
 import signal
-import subprocess
 import time
 
 import grpc
 import pytest
-from holdfast.v1 import lock_pb2, lock_pb2_grpc
+from holdfast.v1 import lock_pb2_grpc
 
+from daemon_calls import await_waiter, cli, state
 from support.certificates import Authority
-from support.daemon import BIN, Daemon
+from support.daemon import Daemon
 from support.waiting import until
 
 LONG = 20_000
-
-
-def cli(daemon, *arguments):
-    subprocess.run([f"{BIN}/holdfast", f"--address={daemon.address}", *arguments], check=True, capture_output=True)
-
-
-def state(daemon, key):
-    with grpc.insecure_channel(daemon.address) as channel:
-        return lock_pb2_grpc.LockServiceStub(channel).Inspect(lock_pb2.InspectRequest(key=key), timeout=20).state
-
-
-def await_waiter(daemon, key):
-    until(lambda: state(daemon, key).queue_length, 20, "a waiter")
 
 
 def test_exclusion_tokens_and_double_release(connect, daemon):
@@ -145,7 +132,7 @@ def test_a_drain_moves_a_resumable_session(connect, two_daemons):
     assert state(second, "k").free
 
 
-def test_a_drain_waits_for_holders_but_not_for_idle_clients(connect, two_daemons):
+def test_a_drain_ends_although_clients_are_idle_or_busy(connect, two_daemons):
     first, second = two_daemons
     connect(first.address).call("nest", "idle")
     client = connect(first.address, second.address)
