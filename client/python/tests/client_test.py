@@ -2,52 +2,20 @@
 """What is specific to Python, against the daemon in HOLDFAST_ADDRESS."""
 
 import asyncio
-import os
-import pathlib
 import pickle
-import queue
 import signal
 import subprocess
 import sys
-import textwrap
 import threading
 import time
-import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from helpers import ROOT, force, lose, python
 from opentelemetry import trace
 
 import holdfast
 from holdfast._request import Request
-
-ROOT = pathlib.Path(__file__).parents[3]
-
-
-@pytest.fixture
-def client():
-    with holdfast.Client(connect_timeout=30) as client:
-        yield client
-
-
-@pytest.fixture
-def key():
-    return uuid.uuid4().hex
-
-
-def force(key):
-    subprocess.run([f"{os.environ['HOLDFAST_BIN']}/holdfast", "force-release", key], check=True)
-
-
-def lose(lock):
-    losses = queue.Queue()
-    lock.on_lost(losses.put)
-    force(lock.key)
-    assert losses.get(timeout=20).reason is holdfast.LossReason.FORCED
-
-
-def python(source, **options):
-    subprocess.run([sys.executable, "-c", textwrap.dedent(source)], check=True, timeout=60, **options)
 
 
 def test_threads_that_share_a_scope_exclude_each_other(client, key):
@@ -124,12 +92,43 @@ def test_an_interrupted_wait_leaves_nothing(client, key):
         {"wait": True},
         {"lease": float("nan")},
         {"permits": 0},
+        {"permits": True},
         {"note": "x" * 2000},
+        {"shared": "no"},
+        {"reentrant": "false"},
+        {"fifo": "fifo"},
+        {"owner": 7},
     ],
 )
 def test_a_bad_argument_does_not_harm_other_locks(client, key, wrong):
     with client.lock(key), pytest.raises(holdfast.InvalidArgumentError, match=next(iter(wrong))):
         client.acquire(**{"key": "other", **wrong})
+
+
+@pytest.mark.parametrize(
+    "wrong",
+    [
+        {"address": ("host", 7420)},
+        {"address": 7420},
+        {"address": b"a:1"},
+        {"tls_ca": 3},
+        {"token": b"t"},
+        {"ttl": 10_000},
+    ],
+)
+def test_a_bad_setting_is_named(wrong):
+    with pytest.raises(holdfast.InvalidArgumentError, match=next(iter(wrong))):
+        holdfast.Client(**wrong)
+
+
+@pytest.mark.parametrize(
+    ("wrong", "right"),
+    [("waitMs", "wait"), ("timeout", "wait"), ("maxHold", "max_hold"), ("leese", "lease"), ("limit", "permits")],
+)
+def test_a_near_miss_names_the_right_option(client, wrong, right):
+    for method in (client.acquire, client.lock):
+        with pytest.raises(TypeError, match=f"did you mean '{right}'"):
+            method("k", **{wrong: 1})
 
 
 def test_settings_are_checked_without_connecting(monkeypatch):
@@ -191,12 +190,13 @@ def test_exiting_releases_a_resumable_session(client, key):
     assert client.acquire(key, wait=20).held
 
 
-def test_a_dropped_client_ends_its_threads():
+def test_a_dropped_client_ends_its_thread_and_connection():
     python("""
-        import holdfast, threading, time
+        import holdfast, os, time
+        files = os.listdir("/proc/self/fd")
         with holdfast.Client().lock("dropped"):
             time.sleep(0.5)
-        while threading.active_count() > 1:
+        while len(os.listdir("/proc/self/task")) > 1 or os.listdir("/proc/self/fd") != files:
             time.sleep(0.05)
     """)
 

@@ -1,9 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The driver of ../README.md. It uses the asyncio client; client/python/tests covers the blocking one."""
+"""The driver of ../README.md. It uses the asyncio client, except in `dispatch`; client/python/tests covers the blocking one."""
 
 import asyncio
+import atexit
+import contextlib
+import contextvars
 import json
+import os
 import sys
+import time
 
 import holdfast
 
@@ -12,9 +17,59 @@ ERRORS = {
     holdfast.UnavailableError: "unavailable", holdfast.InvalidArgumentError: "invalid_argument",
     holdfast.SelfWaitError: "self_wait", holdfast.UnauthenticatedError: "unauthenticated",
     holdfast.PermissionDeniedError: "permission_denied", holdfast.ResourceExhaustedError: "resource_exhausted",
-    asyncio.CancelledError: "cancelled",
+    asyncio.CancelledError: "cancelled", TypeError: "invalid_argument",
 }
-clients, locks = {}, {}
+clients, blocking_clients, locks, blocks = {}, {}, {}, {}
+
+
+class Block:
+    """A task inside `async with`, which runs jobs until it gets None."""
+
+    def __init__(self, client, key):
+        self.client, self.jobs = client, asyncio.Queue()
+        self.entered = asyncio.get_running_loop().create_future()
+        self.task = asyncio.create_task(self.run(key))
+
+    async def run(self, key):
+        async with self.client.lock(key) as lock:
+            self.entered.set_result(lock)
+            while True:
+                with contextlib.suppress(asyncio.CancelledError):  # a loss does not end the block
+                    if not (job := await self.jobs.get()):
+                        return
+                    await self.nest(*job)
+
+    async def nest(self, key, wait, result):
+        try:
+            async with self.client.lock(key, wait=wait) as inner:
+                tokens = [inner.token]
+            result.set_result(tokens)
+        except holdfast.HoldfastError as error:
+            result.set_exception(error)
+
+
+def dispatch(client, key, count, limit=None):
+    take = client.semaphore(key, limit).try_acquire if limit else lambda: contextvars.copy_context().run(client.try_acquire, key)
+    held = [lock for lock in (take() for _ in range(count)) if lock]
+    for lock in held:
+        lock.release()
+    return len(held)
+
+
+def fork(client, lock):
+    async def child():
+        os.write(write, b"1" if lock.held else b"0")
+        await lock.release()
+        await client.close()
+
+    read, write = os.pipe()
+    if not (pid := os.fork()):
+        asyncio.run(child())
+        atexit._run_exitfuncs()
+        os._exit(0)  # this thread cannot unwind into the parent's event loop
+    os.close(write)
+    with open(read, "rb") as pipe:
+        return {"held_in_child": pipe.read(1) == b"1", "status": os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])}
 
 
 async def acquire(client, keys, mode=None, limit=None, cancel_after_us=None, **options):
@@ -26,12 +81,34 @@ async def acquire(client, keys, mode=None, limit=None, cancel_after_us=None, **o
 
 async def perform(op, client=None, lock=None, key=None, **fields):
     if op == "connect":
-        clients[client] = holdfast.aio.Client(fields.pop("addresses", None), **fields)
+        addresses = fields.pop("addresses", None)
+        clients[client], blocking_clients[client] = holdfast.aio.Client(addresses, **fields), holdfast.Client(addresses, **fields)
         return {}
-    client = clients.get(client)
+    client, blocking = clients.get(client), blocking_clients.get(client)
     match op:
         case "close":
-            await client.close()
+            await asyncio.gather(client.close(), asyncio.to_thread(blocking.close))
+        case "enter":
+            block = Block(client, key)
+            await asyncio.wait([block.entered, block.task], return_when=asyncio.FIRST_COMPLETED)
+            locks[lock], blocks[lock] = await (block.entered if block.entered.done() else block.task), block
+            return {"tokens": [locks[lock].token]}
+        case "inside":
+            result = asyncio.get_running_loop().create_future()
+            blocks[lock].jobs.put_nowait((key, fields["wait"], result))
+            return {"tokens": await result}
+        case "release" if lock in blocks:
+            blocks[lock].jobs.put_nowait(None)
+            await blocks.pop(lock).task
+        case "dispatch":
+            return {"acquired": await asyncio.to_thread(dispatch, blocking, key, **fields)}
+        case "fork":
+            return await asyncio.to_thread(fork, client, locks[lock])
+        case "crowd":
+            async def visit():
+                await (await client.acquire(key, wait=60)).release()
+
+            return {"acquired": len(await asyncio.gather(*(visit() for _ in range(fields["count"]))))}
         case "acquire" | "campaign":
             held = locks[lock] = await (acquire(client, **fields) if op == "acquire" else client.campaign(key, **fields))
             return {"tokens": list(held.tokens.values()), "owner": held.owner}
@@ -43,6 +120,8 @@ async def perform(op, client=None, lock=None, key=None, **fields):
             return {"held": locks[lock].held}
         case "await_loss":
             loss = await locks[lock].wait_lost()
+            if "stall" in fields:
+                asyncio.get_running_loop().call_soon(time.sleep, fields["stall"])
             return {"reason": loss.reason.name, "message": str(loss)}
         case "nest":
             async with client.lock(key) as outer:
@@ -55,8 +134,12 @@ async def perform(op, client=None, lock=None, key=None, **fields):
                 results = await asyncio.gather(*children, return_exceptions=True)
             return {"results": [ERRORS.get(type(result), "acquired") for result in results]}
         case "burst":
-            held = await asyncio.gather(*(client.acquire(f"{fields['prefix']}{n}", wait=60) for n in range(fields["count"])))
-            await asyncio.gather(*(one.release() for one in held))
+            prefix, count = fields.pop("prefix"), fields.pop("count")
+            held = await asyncio.gather(*(client.acquire(f"{prefix}{n}", wait=60, **fields) for n in range(count)))
+            if "max_hold" in fields:
+                locks[object()] = held
+            else:
+                await asyncio.gather(*(one.release() for one in held))
             return {"acquired": len(held)}
         case "observe":
             values = []
@@ -70,11 +153,11 @@ async def perform(op, client=None, lock=None, key=None, **fields):
 
 
 async def respond(request):
-    number = request.pop("id")
+    number, extra = request.pop("id"), request.pop("extra", {})
     fields = {name.removesuffix("_ms"): value / 1000 if name.endswith("_ms") else value for name, value in request.items()}
     try:
-        response = await perform(**fields)
-    except (holdfast.HoldfastError, asyncio.CancelledError) as error:
+        response = await perform(**fields, **extra)
+    except (holdfast.HoldfastError, TypeError, asyncio.CancelledError) as error:
         response = {"error": ERRORS.get(type(error), "other"), "message": str(error)}
         if isinstance(error, holdfast.LockLostError):
             response["reason"] = error.reason.name
@@ -86,6 +169,8 @@ async def main():
     while line := await asyncio.to_thread(sys.stdin.readline):
         tasks.add(task := asyncio.create_task(respond(json.loads(line))))
         task.add_done_callback(tasks.discard)
+    for block in blocks.values():
+        block.jobs.put_nowait(None)
 
 
 asyncio.run(main())

@@ -7,7 +7,7 @@ A lock is renewed while the process lives, up to its max hold of 3 minutes by de
 import pkgutil
 
 from . import aio
-from ._blocking import Client, Leadership, Lock, LockScope
+from ._blocking import Client, Leadership, Lock, LockScope, Semaphore
 from ._config import ClientOptions
 from ._election import Leader
 from ._request import LockOptions
@@ -46,6 +46,7 @@ __all__ = [
     "PermissionDeniedError",
     "ResourceExhaustedError",
     "SelfWaitError",
+    "Semaphore",
     "UnauthenticatedError",
     "UnavailableError",
     "aio",

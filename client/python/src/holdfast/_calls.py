@@ -1,152 +1,241 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A session's unanswered commands. The client's mutex guards everything here."""
+"""A session's unanswered commands. Only the I/O thread uses the table."""
 
 import itertools
-import threading
-import uuid
-from collections import deque
+import math
+import os
+from collections import Counter, OrderedDict, deque
 from collections.abc import Callable
 from typing import Literal
 
 from ._holds import Claim, Hold
 from ._pb.session_pb2 import SessionCommand, SessionRequest
-from ._request import Request
+from ._validity import clock, seconds
 from .errors import HoldfastError, UnavailableError
 
 RESPONSE_TIMEOUT = 10  # beyond an acquire's wait
+MAX_RESUMED = 4096  # holds, and commands, in a resume
+_MAX_RESUME_BYTES = (8 << 20) - (64 << 10)  # leaves room for the command that crosses it
 _MAX_BATCH = 256
+_MAX_WAITERS_PER_KEY = 128
 
 
 class Call:
-    def __init__(self, now: float, wait: float = 0) -> None:
-        self.begun = self.sent = now
-        self.wait = wait
-        self.command_id = ""
-        self.request_id = 0  # until sent
-        self.repeated = False
+    """Something that a caller waits for, until `deadline` at the latest."""
+
+    def __init__(self, timeout: float = RESPONSE_TIMEOUT) -> None:
+        self.begun = self.ended = clock()
+        self.deadline = self.begun + timeout
         self.finished = False  # before the reply, if the caller gave up
         self.error: HoldfastError | None = None
-        self.wake: Callable[[], None] | None = None
+        self.wake: Callable[[], object] | None = None
 
-    def finish(self, error: HoldfastError | None) -> None:
+    def finish(self, error: HoldfastError | None = None) -> None:
         if not self.finished:
-            self.error, self.finished = error, True
-            if self.wake:
-                self.wake()
+            self.ended, self.error, self.finished = clock(), error, True
+            wake, self.wake = self.wake, None
+            if wake:
+                wake()
+
+    def time_out(self) -> None:
+        self.finish(UnavailableError("the daemon did not respond"))
+
+    def follow(self, parts: "list[HoldCall]") -> None:
+        """Finishes when all parts have, with the first error."""
+
+        def check() -> None:
+            if all(part.finished for part in parts):
+                self.finish(next((part.error for part in parts if part.error), None))
+
+        for part in parts:
+            part.wake = check
+        check()
+
+
+class Command(Call):
+    def __init__(self, timeout: float = RESPONSE_TIMEOUT) -> None:
+        super().__init__(timeout)
+        self.sent = self.begun
+        self.command_id = ""
+        self.request_id = 0  # while in flight
+        self.repeated = False
 
     def encode(self, command: SessionCommand, now: float) -> None:
         raise NotImplementedError
 
 
-class AcquireCall(Call):
-    def __init__(self, request: Request, now: float, wait: float) -> None:
-        super().__init__(now, wait)
-        self.request = request
-        self.claim: Claim | None = None
+class AcquireCall(Command):
+    def __init__(self, claim: Claim, wait: float, offline_timeout: float) -> None:
+        super().__init__(wait + RESPONSE_TIMEOUT)
+        self.claim, self.request, self.wait = claim, claim.request, wait
+        self.owner = ""
+        self.offline_deadline = self.begun + offline_timeout
+        self.waiter = False  # counts toward the limits on waiters
+        self.parked_at: str | None = None
 
     def encode(self, command: SessionCommand, now: float) -> None:
         waited = now - self.begun
-        self.request.encode(command, self.command_id, max(self.wait - waited, 0), waited if self.repeated else 0)
+        wait = 0 if self.finished else max(self.wait - waited, 0)
+        self.request.message.owner = self.owner
+        self.request.encode(command, self.command_id, wait, waited if self.repeated else 0)
 
 
-class HoldCall(Call):
-    def __init__(self, kind: Literal["release", "lost_ack", "feed"], hold: Hold, now: float) -> None:
-        super().__init__(now)
-        self.kind, self.hold = kind, hold
+class HoldCall(Command):
+    def __init__(self, kind: Literal["release", "lost_ack", "feed"], hold: Hold, undo: bool = False) -> None:
+        super().__init__()
+        self.kind, self.hold, self.undo = kind, hold, undo
 
     def encode(self, command: SessionCommand, now: float) -> None:
         body, hold = getattr(command, self.kind), self.hold
         body.hold_id = hold.id
         if self.kind == "release":
-            body.namespace, body.key, body.owner, body.command_id = (
-                hold.namespace,
-                hold.key,
-                hold.owner,
-                self.command_id,
-            )
-            body.nested = bool(hold.claims)
+            body.namespace, body.key, body.owner = hold.namespace, hold.key, hold.owner
+            body.command_id, body.nested, body.undo = self.command_id, bool(hold.claims), self.undo
 
 
 class CallTable:
-    """Request ids are assigned on sending, because the daemon tolerates only so many gaps between them."""
+    """Request ids are assigned on sending, because the daemon tolerates only so many gaps between them.
 
-    def __init__(self, ready: threading.Condition, resumable: bool) -> None:
-        self._ready = ready
-        # A resume repeats all calls in flight, each perhaps with a cancel, in one message of 4,096 commands.
-        self._limit = 2048 if resumable else 65536
-        self._prefix = uuid.uuid4().hex if resumable else ""
+    Waiting acquires beyond the limits are parked, so that releases and other keys always find room.
+    """
+
+    def __init__(self, limit: int) -> None:
+        self._limit = limit  # of commands in flight
+        self._prefix = os.urandom(16).hex()
         self._command_ids, self._request_ids = itertools.count(), itertools.count(1)
-        self._queued: deque[Call] = deque()
         self._control: deque[SessionCommand] = deque()  # pings and cancels, which go first
-        self._in_flight: dict[int, Call] = {}
-        self._acquires = 0
+        self._queued: OrderedDict[Command, None] = OrderedDict()
+        self._in_flight: dict[int, Command] = {}
+        self._parked: dict[str, OrderedDict[AcquireCall, None]] = {}
+        self._waiters: Counter[str] = Counter()  # by key, queued or in flight
+        self._all_waiters = 0
+        self._room_freed = False
 
-    def full(self) -> bool:
-        """Reserves room for releases, without which the waiting acquires could not finish."""
-        return self._acquires >= self._limit - _MAX_BATCH
+    def __bool__(self) -> bool:
+        return bool(self._in_flight or self._queued or self._parked)
 
-    def sendable(self) -> bool:
-        return bool(self._control or (self._queued and len(self._in_flight) < self._limit))
+    def all(self) -> list[Command]:
+        return [*self._in_flight.values(), *self._queued, *itertools.chain(*self._parked.values())]
 
-    def all(self) -> list[Call]:
-        return [*self._queued, *self._in_flight.values()]
+    def undoing(self) -> bool:
+        """Whether ending the session now could leave the minimum hold of an abandoned acquire."""
+        return any(
+            seconds(call.request.message.min_hold) if isinstance(call, AcquireCall) else call.undo
+            for call in self.all()
+            if isinstance(call, (AcquireCall, HoldCall))
+        )
 
-    def add(self, call: Call) -> None:
-        if self._prefix:
-            call.command_id = f"{self._prefix}{next(self._command_ids)}"
-        self._acquires += isinstance(call, AcquireCall)
-        self._queued.append(call)
-        self._ready.notify()
+    def add(self, call: Command, *, waits: bool = False) -> None:
+        call.command_id = f"{self._prefix}{next(self._command_ids)}"
+        if not waits or not isinstance(call, AcquireCall):
+            self._queued[call] = None
+        elif key := next((key for key in call.request.keys if key in self._parked), None) or self._full_key(call):
+            call.parked_at = key
+            self._parked.setdefault(key, OrderedDict())[call] = None
+        else:
+            self._admit(call)
 
     def add_control(self, command: SessionCommand) -> int:
         command.request_id = next(self._request_ids)
         self._control.append(command)
-        self._ready.notify()
         return command.request_id
 
-    def abandon(self, call: Call) -> None:
-        """Fails the call for its caller. An acquire is withdrawn; other commands still run."""
-        if isinstance(call, AcquireCall) and not call.finished:
-            if call.request_id:
-                self.add_control(SessionCommand(cancel={"cancelled_request_id": call.request_id}))
-            else:
-                self._queued.remove(call)
-                self._acquires -= 1
-        call.finish(UnavailableError("the daemon did not respond"))
+    def withdraw(self, call: AcquireCall) -> None:
+        """Cancels an acquire whose caller has given up."""
+        if call.parked_at:
+            self._unpark(call)
+        elif self._in_flight.get(call.request_id) is call:
+            self.add_control(SessionCommand(cancel={"cancelled_request_id": call.request_id}))
+        elif call in self._queued and not call.repeated:
+            del self._queued[call]
+            self._leave(call)
 
-    def expire(self, now: float) -> None:
+    def expire(self, now: float, online: bool) -> float:
+        """Fails what is overdue, and returns when the next parked acquire's wait ends."""
+        due = math.inf
         for call in self.all():
-            if now > call.begun + call.wait + RESPONSE_TIMEOUT:
-                self.abandon(call)
+            acquire = call if isinstance(call, AcquireCall) else None
+            if not call.finished and (
+                now > call.deadline or (acquire and not online and now > acquire.offline_deadline)
+            ):
+                call.time_out()  # an acquire is withdrawn; other commands still run
+                if acquire:
+                    self.withdraw(acquire)
+            elif acquire and acquire.parked_at:
+                if now >= acquire.begun + acquire.wait:
+                    self._unpark(acquire)
+                    self._queued[acquire] = None  # as a try-acquire
+                else:
+                    due = min(due, acquire.begun + acquire.wait)
+        return due
 
-    def batch(self, now: float) -> SessionRequest:
+    def batch(self, now: float, *, only_control: bool) -> SessionRequest | None:
+        if self._room_freed:
+            self._admit_parked()
+        count = 0 if only_control else min(len(self._queued), _MAX_BATCH, self._limit - len(self._in_flight))
+        if not self._control and count <= 0:
+            return None
         message = SessionRequest()
         for _ in range(min(len(self._control), _MAX_BATCH)):
             message.commands.append(self._control.popleft())
-        for _ in range(min(len(self._queued), _MAX_BATCH, self._limit - len(self._in_flight))):
-            self._send(self._queued.popleft(), message, now)
+        for _ in range(count):
+            self._send(self._queued.popitem(last=False)[0], message, now)
         return message
 
     def repeat(self, message: SessionRequest, now: float) -> None:
-        """Adds the commands that accompany a resume, in their original order."""
+        """Adds the unanswered commands to a resume, releases first. Those that do not fit follow it."""
         self._control.clear()
-        unanswered, self._in_flight = self._in_flight, {}
-        for call in unanswered.values():
+        unanswered = sorted(self._in_flight.values(), key=lambda call: isinstance(call, AcquireCall))
+        self._in_flight, size, later = {}, message.ByteSize(), OrderedDict[Command, None]()
+        for call in unanswered:
             call.repeated = True
-            self._send(call, message, now)
-            if call.finished and isinstance(call, AcquireCall):
-                message.commands.add(
-                    request_id=next(self._request_ids), cancel={"cancelled_request_id": call.request_id}
-                )
+            if len(message.commands) < MAX_RESUMED and size < _MAX_RESUME_BYTES:
+                self._send(call, message, now)
+                size += message.commands[-1].ByteSize() + 4
+            else:
+                call.request_id, later[call] = 0, None
+        self._queued = later | self._queued
 
-    def take(self, request_id: int) -> Call | None:
-        if len(self._in_flight) == self._limit:
-            self._ready.notify()
+    def take(self, request_id: int) -> Command | None:
         call = self._in_flight.pop(request_id, None)
-        self._acquires -= isinstance(call, AcquireCall)
+        if isinstance(call, AcquireCall):
+            self._leave(call)
         return call
 
-    def _send(self, call: Call, message: SessionRequest, now: float) -> None:
+    def _send(self, call: Command, message: SessionRequest, now: float) -> None:
         call.request_id, call.sent = next(self._request_ids), now
         self._in_flight[call.request_id] = call
         call.encode(message.commands.add(request_id=call.request_id), now)
+
+    def _full_key(self, call: AcquireCall) -> str | None:
+        key = max(call.request.keys, key=self._waiters.__getitem__)
+        room = self._limit // 2 if self._waiters[key] else self._limit - _MAX_BATCH
+        return key if self._waiters[key] >= _MAX_WAITERS_PER_KEY or self._all_waiters >= room else None
+
+    def _admit(self, call: AcquireCall) -> None:
+        call.waiter, self._queued[call] = True, None
+        self._all_waiters += 1
+        for key in call.request.keys:
+            self._waiters[key] += 1
+
+    def _leave(self, call: AcquireCall) -> None:
+        if call.waiter:
+            call.waiter, self._room_freed = False, True
+            self._all_waiters -= 1
+            for key in call.request.keys:
+                self._waiters[key] -= 1
+                if not self._waiters[key]:
+                    del self._waiters[key]
+
+    def _unpark(self, call: AcquireCall) -> None:
+        key, call.parked_at, self._room_freed = call.parked_at or "", None, True
+        del self._parked[key][call]
+        if not self._parked[key]:
+            del self._parked[key]
+
+    def _admit_parked(self) -> None:
+        for queue in list(self._parked.values()):
+            while queue and not self._full_key(call := next(iter(queue))):
+                self._unpark(call)
+                self._admit(call)
+        self._room_freed = False

@@ -3,10 +3,10 @@
 
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TypedDict
 
-from ._request import Seconds, check_seconds, check_text
+from ._arguments import Seconds, check_names, check_path, check_seconds, check_text
 from .errors import InvalidArgumentError
 
 File = str | os.PathLike[str]
@@ -18,8 +18,8 @@ class ClientOptions(TypedDict, total=False):
     namespace: str  #: HOLDFAST_NAMESPACE, or the daemon's default.
     name: str  #: Appears in `holdfast sessions`. Default: the program's name.
     ttl: Seconds  #: How long the daemon keeps the locks of a silent client. Default: 10 s.
-    #: Lets locks survive a broken connection or a daemon restart. In exchange, they stay held for this long
-    #: if the process is killed. Default: off.
+    #: Lets locks survive a broken connection or a daemon crash; a planned restart needs no option. In exchange,
+    #: they stay held for this long if the process is killed. Default: off.
     reconnect_grace: Seconds
     #: How long to try to reach a daemon. Once the client has connected, an acquire keeps trying for its
     #: whole wait if that is longer. Default: 5 s.
@@ -36,26 +36,42 @@ def _env(name: str) -> str:
     return os.environ.get(f"HOLDFAST_{name}", "")
 
 
+def _setting(options: ClientOptions, name: str, default: str) -> object:
+    value = options.get(name)
+    return default if value in (None, "") else value
+
+
+def _addresses(address: object) -> list[str]:
+    if address in (None, "", [], ()):
+        address = _env("ADDRESS") or "127.0.0.1:7420"
+    listed = address.split(",") if isinstance(address, str) else address
+    if isinstance(listed, Iterable) and not isinstance(listed, (bytes, Mapping)):
+        addresses = [one.strip() if isinstance(one, str) else "" for one in listed]
+        if addresses and all(addresses):
+            return addresses
+    raise InvalidArgumentError("address must be HOST:PORT or unix:///path, or a list of those")
+
+
 class Config:
     def __init__(self, address: str | Sequence[str] | None, options: ClientOptions) -> None:
-        if unknown := options.keys() - ClientOptions.__annotations__.keys():
-            raise TypeError(f"unexpected keyword argument {min(unknown)!r}")
-        address = address or _env("ADDRESS") or "127.0.0.1:7420"
-        self.addresses = [one.strip() for one in (address.split(",") if isinstance(address, str) else address)]
-        self.namespace = check_text("namespace", options.get("namespace") or _env("NAMESPACE"), 64)
+        check_names(options, ClientOptions.__annotations__, "address")
+        self.addresses = _addresses(address)
+        self.namespace = check_text("namespace", _setting(options, "namespace", _env("NAMESPACE")), 64)
         program = os.path.basename("".join(sys.argv[:1])).encode(errors="replace").decode()
-        self.name = check_text("name", options.get("name") or f"{program:.29} (Python)", 128)
-        self.ttl = check_seconds("ttl", options.get("ttl", 10))
-        self.reconnect_grace = check_seconds("reconnect_grace", options.get("reconnect_grace", 0))
+        self.name = check_text("name", _setting(options, "name", f"{program:.29} (Python)"), 128)
+        self.ttl = check_seconds("ttl", options.get("ttl", 10), 2, 600)
+        self.reconnect_grace = check_seconds("reconnect_grace", options.get("reconnect_grace", 0), 2, 600, or_zero=True)
         self.connect_timeout = check_seconds("connect_timeout", options.get("connect_timeout", 5))
-        if not self.ttl or not self.connect_timeout:
-            raise InvalidArgumentError("ttl and connect_timeout must be positive")
+        if not self.connect_timeout:
+            raise InvalidArgumentError("connect_timeout must be positive")
         # Leaves time for the other addresses if one is silent.
         self.attempt_timeout = max(self.connect_timeout / len(self.addresses), min(self.connect_timeout, 1))
-        self.tls_ca = options.get("tls_ca") or _env("TLS_CA")
-        self.tls_cert = options.get("tls_cert") or _env("TLS_CERT")
-        self.tls_key = options.get("tls_key") or _env("TLS_KEY")
-        self.tls_server_name = options.get("tls_server_name") or _env("TLS_SERVER_NAME")
-        self.token, self.token_file = options.get("token", ""), options.get("token_file", "")
+        self.tls_ca, self.tls_cert, self.tls_key = (
+            check_path(name, _setting(options, name, _env(name.upper()))) for name in ("tls_ca", "tls_cert", "tls_key")
+        )
+        server_name = _setting(options, "tls_server_name", _env("TLS_SERVER_NAME"))
+        self.tls_server_name = check_text("tls_server_name", server_name, 260)
+        self.token = check_text("token", _setting(options, "token", ""), 65536)
+        self.token_file = check_path("token_file", _setting(options, "token_file", ""))
         if not self.token and not self.token_file:
             self.token, self.token_file = _env("AUTH_TOKEN"), _env("AUTH_TOKEN_FILE")

@@ -1,67 +1,43 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Acquiring, for the blocking and the asyncio client: reentrancy, retries and the shared session."""
+"""The caller's side of the blocking and the asyncio client: retries, closing and the exit of the process."""
 
-import asyncio
+import atexit
 import copy
-import os
-import threading
-import weakref
 from collections.abc import Sequence
-from typing import TypeVar, Unpack
+from typing import Unpack
 
-from . import errors
-from ._calls import AcquireCall
+from . import _broker, _host, errors
+from ._arguments import Seconds
+from ._broker import Broker
+from ._calls import AcquireCall, Call
+from ._chain import Chain
 from ._config import ClientOptions, Config
 from ._dialer import Dialer, backoff
-from ._handle import Chain, Handle, Steps
-from ._request import MAX_WAIT, Keys, LockOptions, Request, Seconds
-from ._session import Session
-from ._transport import Transport, close_transports
+from ._handle import Handle, Steps, run_blocking
+from ._holds import Claim
+from ._request import MAX_WAIT, Keys, LockOptions, Request
 from ._validity import clock
 
-H = TypeVar("H", bound=Handle)
+
+def _close(brokers: Sequence[Broker]) -> Steps[None]:
+    def begin(broker: Broker) -> Call:
+        done = Call(broker.close_timeout)
+        broker.loop.post(lambda: broker.close(done))
+        return done
+
+    for broker in brokers:
+        broker.closed = True
+    calls = [begin(broker) for broker in brokers if broker.loop.running]
+    if _host.can_wait():
+        yield from calls
 
 
-def current_holder() -> object:
-    """The task, or else the thread. A context variable would flow into parallel children, which would all enter."""
-    loop = asyncio._get_running_loop()
-    return (loop and asyncio.current_task(loop)) or threading.current_thread()
-
-
-def election_options(value: str, options: LockOptions) -> LockOptions:
-    return {**options, "fifo": True, "max_hold": 0, "note": value, "reentrant": False}
-
-
-def _resolve_nesting(request: Request, chain: Chain) -> Handle | None:
-    """Returns a lock that already covers the request, or gives the request the owner of the caller's locks."""
-    overlapping = [handle for key in request.keys for handle in chain.get(key, ())]
-    for handle in overlapping:
-        held = handle._claim.request
-        if loss := handle._session.check(handle._claim):
-            if handle._scoped:
-                raise copy.copy(loss)
-            handle._leave_chain()  # the caller may have dropped it in order to acquire again
-        elif (held.keys, held.mode, held.limit) == (request.keys, request.mode, request.limit):
-            return handle
-        else:
-            request.message.owner = handle.owner
-    if chain and not overlapping:
-        # One owner for the whole call chain lets the daemon detect deadlocks.
-        first = next(iter(chain.values()))[0]
-        if not first._claim.request.owner and not first._claim.loss:
-            request.message.owner = first.owner
-    return None
-
-
-class _ProcessState:
-    def __init__(self) -> None:
-        self.mutex = threading.Lock()
-        self.session: Session | None = None
-        self.chains: weakref.WeakKeyDictionary[object, Chain] = weakref.WeakKeyDictionary()
-
-    def __del__(self) -> None:
-        if self.session:
-            self.session.retired = True  # a dropped client disconnects once its locks are released
+@atexit.register
+def _close_at_exit() -> None:
+    brokers = [broker for broker in _broker.active.copy() if not broker.loop.inherited]
+    for broker in brokers:
+        broker.exiting = True
+    run_blocking(_close(brokers))
 
 
 class BaseClient:
@@ -72,70 +48,62 @@ class BaseClient:
         The default is HOLDFAST_ADDRESS, or 127.0.0.1:7420.
         """
         self._dialer = Dialer(Config(address, options))
-        self._states: dict[int, _ProcessState] = {}  # by process id: a forked child never touches its parent's
-        self._closed = False
+        self._brokers: dict[tuple[int, int], Broker] = {}  # by process: a forked child never touches its parent's
+        self._closed = self._warned_of_permits = False
 
-    def _state(self) -> _ProcessState:
-        pid = os.getpid()
-        return self._states.get(pid) or self._states.setdefault(pid, _ProcessState())
-
-    def _close(self) -> None:
-        with self._state().mutex:
-            self._closed = True
-        close_transports(self._dialer)
-
-    def _acquire(self, kind: type[H], keys: Keys, wait: Seconds | None, options: LockOptions) -> Steps[H]:
-        request, state = Request(self._dialer.config.namespace, keys, wait, options), self._state()
-        start, attempt = clock(), 0
-        while True:
-            with state.mutex:
-                chain = state.chains.setdefault(current_holder(), {}) if request.reentrant else {}
-                request.message.owner = request.owner or ""
-                if chain and not request.owner and (outer := _resolve_nesting(request, chain)):
-                    return kind(outer._session, outer._claim, chain)
-            remaining = max(request.wait - (clock() - start), 0)
-            try:
-                return (yield from self._attempt(kind, state, request, min(remaining, MAX_WAIT), chain))
-            except errors.LockBusyError as error:
-                if remaining <= MAX_WAIT or isinstance(error, errors.DeadlockError):
-                    raise
-            except (errors.UnavailableError, errors.LockLostError) as error:
-                remaining = self._dialer.retry_period(request.wait) - (clock() - start)
-                if remaining <= 0 or (request.owner and isinstance(error, errors.LockLostError)):
-                    raise
-            yield min(backoff(attempt), remaining)
-            attempt += 1
-
-    def _attempt(self, kind: type[H], state: _ProcessState, request: Request, wait: float, chain: Chain) -> Steps[H]:
-        call = AcquireCall(request, clock(), wait)
-        with state.mutex:
-            session = self._session(state)
-            if session.calls.full():
-                raise errors.ResourceExhaustedError("too many acquires of this client are waiting")
-            session.calls.add(call)
-        try:
-            yield call
-            with state.mutex:
-                error = session.check(call.claim) if call.claim else call.error
-                if error:
-                    raise copy.copy(error)
-                assert call.claim
-                return kind(session, call.claim, chain)
-        except BaseException:
-            if state is self._state():  # not a waiter that a forked child inherited
-                with state.mutex:
-                    session.calls.abandon(call)
-                    if call.claim:
-                        session.release(call.claim)
-            raise
-
-    def _session(self, state: _ProcessState) -> Session:
+    def _broker(self) -> Broker:
+        process = _host.process_id()
+        broker = self._brokers.get(process)
+        if not broker or broker.exiting:  # a later exit hook may still need a lock
+            fresh = Broker(self._dialer, self)
+            if broker:
+                self._brokers.pop(process, None)
+            broker = self._brokers.setdefault(process, fresh)
         if self._closed:
             raise errors.ClientClosedError("the client was closed")
-        if state.session:
-            state.session.advance()
-        if not state.session or state.session.retired:
-            session = Session(self._dialer.config, state.mutex)
-            Transport(session, self._dialer).start()
-            state.session = session
-        return state.session
+        if not _host.can_wait():
+            raise errors.UnavailableError("a finalizer can release a lock, but cannot wait for one")
+        return broker
+
+    def _close(self) -> Steps[None]:
+        self._closed = True
+        if broker := self._brokers.get(_host.process_id()):
+            yield from _close([broker])
+
+    def _acquire(self, lock: Handle, keys: Keys, wait: Seconds | None, options: LockOptions) -> Steps[None]:
+        """Fills in the handle. After any exception the caller must abandon it."""
+        request, broker = Request(self._dialer.config.namespace, keys, wait, options), self._broker()
+        chain = Chain.current() if request.reentrant else None
+        start, stalled, attempt = clock(), broker.loop.stalled, 0
+
+        def retry_until() -> float:
+            return start + self._dialer.retry_period(request.wait) + broker.loop.stalled - stalled
+
+        while True:
+            remaining = max(request.wait - (clock() - start), 0)
+            call = AcquireCall(Claim(request, chain), min(remaining, MAX_WAIT), retry_until() - clock())
+            lock._request(broker, call)
+            yield call
+            call.claim.delivered = not call.error
+            if not (error := call.error or call.claim.check()):
+                break
+            lock._abandon()
+            if isinstance(error, errors.LockBusyError):
+                again = remaining > MAX_WAIT and not isinstance(error, errors.DeadlockError)
+            elif isinstance(error, errors.LockLostError):
+                # A grant can also expire while the caller's event loop is busy.
+                again = not request.owner and not call.claim.reentered and call.ended < retry_until()
+            else:
+                again = isinstance(error, errors.UnavailableError) and call.ended < retry_until()
+            self._broker()  # raises if the client was closed
+            if not again:
+                raise copy.copy(self._dialer.explain(error))
+            yield max(min(backoff(attempt), retry_until() - clock()), 0)
+            attempt += 1
+        if request.limit and call.claim.reentered and not request.owner and not self._warned_of_permits:
+            self._warned_of_permits = True
+            _host.log.warning(
+                "permits= reentered the permit of %r that this thread or task holds, and took no other; "
+                "use semaphore(key, n) to take one for each acquire",
+                lock.key,
+            )

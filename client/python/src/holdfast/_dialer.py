@@ -1,27 +1,30 @@
 # SPDX-License-Identifier: Apache-2.0
 """Connects to the configured daemons, staying with one until it fails."""
 
-import contextlib
+import _socket
 import ipaddress
+import os
 import random
 import re
-from collections.abc import Iterator
+import ssl
+from collections.abc import Callable
 from pathlib import Path
+from typing import TypeVar
+from urllib.parse import unquote, unquote_to_bytes
 
-import grpc
-
-from ._config import Config, File
-from ._status import rpc_error
+from . import _host
+from ._config import Config
+from ._grpc import Connection
+from ._link import Link, Route, TlsLink, connect
+from ._loop import Loop, Task
+from ._validity import clock
 from .errors import HoldfastError, InvalidArgumentError, UnavailableError
 
-SERVICE = "/holdfast.v1.LockService"
-_CHANNEL_OPTIONS: dict[str, int | str] = {
-    "grpc.enable_http_proxy": 0,
-    "grpc.enable_retries": 0,
-    "grpc.http2.bdp_probe": 0,
-    "grpc.max_receive_message_length": 64 << 20,
-    "grpc.use_local_subchannel_pool": 1,  # never share a connection, least of all a parent process's
-}
+T = TypeVar("T")
+
+_HOST_PORT = re.compile(r"([^\s/:]+|\[\S+\]):([0-9]{1,5})")
+_UNIX = re.compile("unix://(/.+)")
+_TOKEN = re.compile("[!-~]+")
 _jitter = random.SystemRandom()
 
 
@@ -29,7 +32,7 @@ def backoff(attempt: int) -> float:
     return min(0.025 * (1 << min(attempt, 5)), 0.5) * _jitter.uniform(1, 2)
 
 
-def _read(name: str, path: File) -> bytes:
+def _read(name: str, path: str) -> bytes:
     try:
         content = Path(path).read_bytes()
     except OSError as error:
@@ -46,59 +49,110 @@ def _is_loopback(host: str) -> bool:
         return host == "localhost"
 
 
+def _host_name(name: str) -> bytes:
+    """Drops a port and brackets."""
+    name = match[1] if (match := _HOST_PORT.fullmatch(name)) else name
+    name = unquote(name.strip("[]")) if "%25" in name else name.strip("[]")
+    return name.encode("ascii" if name.isascii() else "idna")
+
+
+def _in_thread(loop: Loop, function: Callable[[], T], deadline: float) -> Task[T]:
+    """Keeps a slow name server or file system away from the heartbeats of other sessions."""
+    outcome: list[T | Exception] = []
+
+    def run() -> None:
+        try:
+            outcome.append(function())
+        except Exception as error:  # noqa: BLE001
+            outcome.append(error)
+        loop.wake()
+
+    _host.start_thread(run, ())
+    while not outcome:
+        if clock() >= deadline:
+            raise TimeoutError("the name lookup timed out")
+        yield deadline - clock()
+    if isinstance(outcome[0], Exception):
+        raise outcome[0]
+    return outcome[0]
+
+
 class Dialer:
-    """Creating one validates the settings without starting gRPC, so that the process can still fork cheaply."""
+    """Creating one validates the settings, and neither connects nor starts a thread."""
 
     def __init__(self, config: Config) -> None:
         self.config = config
         self.connected = False  # whether any daemon has ever responded
-        self._failures = 0  # selects the address
-        self.metadata()
+        self._turn = 0  # selects the address
+        self._metadata()
         for address in config.addresses:
-            self._tls_files(address)
+            self._check(address)
 
     def retry_period(self, wait: float) -> float:
         """Short for a client that has never connected, whose address is probably wrong."""
         return max(wait if self.connected else 0, self.config.connect_timeout)
 
-    def metadata(self) -> tuple[tuple[str, str], ...]:
+    def explain(self, error: HoldfastError) -> HoldfastError:
+        """Adds what to do if no daemon was ever reached."""
+        if self.connected or error.code or not isinstance(error, UnavailableError):
+            return error
+        return UnavailableError(
+            f"no daemon responded at {', '.join(self.config.addresses)}; "
+            f"start one with `holdfastd`, or set HOLDFAST_ADDRESS ({error})"
+        )
+
+    def connect(self, loop: Loop, deadline: float) -> Task[Connection]:
+        """Makes a new connection, so that a load balancer can pick another daemon each time."""
+        address = self.config.addresses[self._turn]
+        try:
+            route, metadata = yield from _in_thread(loop, lambda: (self._route(address), self._metadata()), deadline)
+            sock = yield from connect(loop, route.targets, deadline)
+            try:
+                link = TlsLink(loop, sock, route.tls, route.server_name) if route.tls else Link(loop, sock)
+            except BaseException:
+                loop.close_socket(sock)
+                raise
+        except (OSError, ValueError, RuntimeError) as error:  # the files were valid at first, and may be in rotation
+            self.avoid(address)
+            raise UnavailableError(f"daemon {address}: {error}") from None
+        return Connection(link, route, address, metadata)
+
+    def avoid(self, address: str) -> None:
+        """Moves on to the next address, unless another connection's failure already has."""
+        if self.config.addresses[self._turn] == address:
+            self._turn = (self._turn + 1) % len(self.config.addresses)
+
+    def _metadata(self) -> list[tuple[str, str]]:
         token, file = self.config.token, self.config.token_file
         if not token and not file:
-            return ()
-        token = (_read("token_file", file).decode("latin-1") if file else token).strip()
-        if not re.fullmatch("[!-~]+", token):
-            raise InvalidArgumentError("the bearer token must be one word of printable ASCII")
-        return (("authorization", f"Bearer {token}"),)
-
-    @contextlib.contextmanager
-    def connect(self) -> Iterator[grpc.Channel]:
-        """Makes a new connection, so that a load balancer can pick another daemon each time."""
-        turn = self._failures
-        address = self.config.addresses[turn % len(self.config.addresses)]
-        try:
-            with self._channel(address) as channel:
-                yield channel
-        except (grpc.RpcError, HoldfastError) as error:
-            self._failures = turn + 1
-            if isinstance(error, grpc.RpcError):
-                raise rpc_error(error, address) from None
-            if isinstance(error, InvalidArgumentError):  # the files were valid at first, and may be in rotation
-                raise UnavailableError(str(error)) from None
-            raise
-
-    def _channel(self, address: str) -> grpc.Channel:
-        options = list(_CHANNEL_OPTIONS.items())
-        if not (files := self._tls_files(address)):
-            return grpc.insecure_channel(address, options)
-        if self.config.tls_server_name:
-            options.append(("grpc.ssl_target_name_override", self.config.tls_server_name))
-        return grpc.secure_channel(address, grpc.ssl_channel_credentials(*files), options)
-
-    def _tls_files(self, address: str) -> list[bytes]:
-        config = self.config
-        if re.fullmatch("unix:///.+", address):
             return []
-        match = re.fullmatch(r"([^\s/:]+|\[\S+\]):([0-9]{1,5})", address)
+        token = (_read("token_file", file).decode("latin-1") if file else token).strip()
+        if not _TOKEN.fullmatch(token):
+            raise InvalidArgumentError("the bearer token must be one word of printable ASCII")
+        return [("authorization", f"Bearer {token}")]
+
+    def _route(self, address: str) -> Route:
+        if unix := _UNIX.fullmatch(address):
+            return Route([(_socket.AF_UNIX, unquote_to_bytes(os.fsencode(unix[1])))], "localhost")
+        config, port = self.config, int(address.rpartition(":")[2])
+        found = _socket.getaddrinfo(_host_name(address), port, 0, _socket.SOCK_STREAM)
+        targets = [(family, target) for family, _, _, _, target in found]
+        if not config.tls_ca:
+            return Route(targets, address)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+        context.set_alpn_protocols(["h2"])
+        context.load_verify_locations(config.tls_ca)
+        if config.tls_cert:
+            context.load_cert_chain(config.tls_cert, config.tls_key, password="")  # never prompts
+        name = config.tls_server_name or address
+        return Route(targets, name, context, _host_name(name).partition(b"%")[0])
+
+    def _check(self, address: str) -> None:
+        config = self.config
+        if _UNIX.fullmatch(address):
+            return
+        match = _HOST_PORT.fullmatch(address)
         if not match or not 0 < int(match[2]) < 65536:
             raise InvalidArgumentError(f"address {address!r} is neither HOST:PORT nor unix:///path")
         files = {"tls_ca": config.tls_ca, "tls_key": config.tls_key, "tls_cert": config.tls_cert}
@@ -106,4 +160,6 @@ class Dialer:
             raise InvalidArgumentError("mutual TLS requires tls_ca, tls_cert and tls_key")
         if (config.token or config.token_file) and not config.tls_ca and not _is_loopback(match[1]):
             raise InvalidArgumentError(f"a bearer token for {address} requires TLS")
-        return [_read(name, path) for name, path in files.items() if path]
+        for name, path in files.items():
+            if path:
+                _read(name, path)

@@ -1,21 +1,22 @@
 # SPDX-License-Identifier: Apache-2.0
 """Turns a key's state and watch events into changes of leader."""
 
+import contextlib
+import copy
 import itertools
 import math
-import queue
-import threading
-import time
-from collections.abc import Callable, Generator, Iterator
+from collections import deque
+from collections.abc import Generator
 from dataclasses import dataclass
 
-import grpc
-
-from ._calls import RESPONSE_TIMEOUT
-from ._dialer import SERVICE, Dialer, backoff
+from ._broker import Broker
+from ._calls import RESPONSE_TIMEOUT, Call
+from ._dialer import backoff
+from ._grpc import Connection
+from ._loop import Task, sleep
 from ._pb import lock_pb2 as pb
-from ._request import check_text
-from .errors import ClientClosedError, UnavailableError
+from ._validity import clock
+from .errors import ClientClosedError, HoldfastError, UnavailableError
 
 
 @dataclass(frozen=True)
@@ -27,82 +28,113 @@ class Leader:
 
 
 class Observer:
-    def __init__(self, dialer: Dialer, key: str, stopped: Callable[[], bool]) -> None:
-        self._dialer, self._key, self._stopped = dialer, check_text("election", key, 512), stopped
+    """Watches on the I/O thread. The application's thread uses only `changes`."""
+
+    def __init__(self, broker: Broker, key: str) -> None:
+        self._broker, self._dialer, self._loop, self._key = broker, broker.dialer, broker.loop, key
+        self._changes: deque[Leader | None] = deque(maxlen=1024)  # a slow consumer misses the oldest
+        self._failure: HoldfastError | None = None
+        self._waiting = Call(math.inf)
+        self._stopped = False
         self._current: int | None = None  # the leader's token, or 0 during a vacancy
-        self._last_term = 0
+        self._last_term = self._ended_term = 0
 
-    def leaders(self) -> Generator[Leader | None, None, None]:
-        start = time.monotonic()
-        for attempt in itertools.count():
+    def changes(self) -> Generator[Call | Leader | None, None, None]:
+        """Yields the changes, and between them what to wait for."""
+        try:
+            self._loop.post(lambda: self._loop.spawn(self._run()))
+            while True:
+                self._waiting = waiting = Call(math.inf)
+                if self._broker.closed or self._loop.inherited:
+                    raise ClientClosedError("the client was closed, or the observer was started before a fork")
+                if self._changes:
+                    yield self._changes.popleft()
+                elif self._failure:
+                    raise copy.copy(self._failure)
+                else:
+                    yield waiting
+        finally:
+            self._stopped = True
+
+    def _run(self) -> Task[None]:
+        failure = HoldfastError("the observer failed; see the log")
+        try:
+            with contextlib.closing(self._reconnect()) as task:
+                while not self._stopped and not self._broker.closed:
+                    yield next(task)
+        except HoldfastError as error:
+            failure = self._dialer.explain(error)
+        finally:
+            if not self._loop.inherited:
+                self._failure = failure
+                self._waiting.finish()
+
+    def _reconnect(self) -> Task[None]:
+        start = clock() - self._loop.stalled
+        for attempt in itertools.count(1):
             try:
-                with self._dialer.connect() as channel:
-                    for leader in self._watch(channel):
-                        if (token := leader.token if leader else 0) != self._current:
-                            self._current, self._last_term = token, max(self._last_term, token)
-                            yield leader
+                deadline = clock() + self._dialer.config.attempt_timeout
+                with contextlib.closing((yield from self._dialer.connect(self._loop, deadline))) as connection:
+                    try:
+                        yield from self._watch(connection, deadline)
+                    except HoldfastError:
+                        self._dialer.avoid(connection.address)
+                        raise
             except UnavailableError:
-                if time.monotonic() - start > self._dialer.retry_period(math.inf):
+                late = clock() - self._loop.stalled - start > self._dialer.retry_period(math.inf)
+                if late and attempt >= len(self._dialer.config.addresses):
                     raise
-                time.sleep(backoff(attempt))
+            yield from sleep(backoff(attempt - 1))
 
-    def _watch(self, channel: grpc.Channel) -> Iterator[Leader | None]:
-        config = self._dialer.config
-        method = channel.unary_stream(
-            f"{SERVICE}/Watch", pb.WatchRequest.SerializeToString, pb.WatchResponse.FromString
-        )
-        call = method(pb.WatchRequest(namespace=config.namespace, prefix=self._key), metadata=self._dialer.metadata())
-        responses = self._poll(call)
-        if next(responses) is None:
-            raise UnavailableError("the daemon did not respond")
-        self._dialer.connected = True
-        yield self._inspect(channel)
-        for response in responses:
-            for event in response.events if response else ():
-                if event.key != self._key:
-                    continue
-                # An event can be older than the last inspection.
-                if event.kind == pb.WATCH_EVENT_KIND_GRANTED and event.fencing_token > self._last_term:
-                    yield Leader(event.note, event.fencing_token)
-                elif (
-                    event.kind in (pb.WATCH_EVENT_KIND_RELEASED, pb.WATCH_EVENT_KIND_LOST)
-                    and event.fencing_token == self._current
-                ):
-                    yield None
-            if not response or any(event.kind == pb.WATCH_EVENT_KIND_GAP for event in response.events):
-                yield self._inspect(channel)  # also tells a quiet election from a dead connection
-
-    def _poll(self, call: Iterator[pb.WatchResponse]) -> Iterator[pb.WatchResponse | None]:
-        """Yields None after a silence. It reads on demand, so a slow consumer gets a gap instead of a backlog."""
-        results: queue.SimpleQueue[pb.WatchResponse | Exception] = queue.SimpleQueue()
-
-        def read() -> None:
-            try:
-                results.put(next(call, UnavailableError("the daemon ended the stream")))
-            except (grpc.RpcError, ValueError) as error:  # ValueError: the channel was closed
-                results.put(error)
-
-        deadline = time.monotonic() + self._dialer.config.attempt_timeout
-        threading.Thread(target=read, daemon=True).start()
-        while not self._stopped():
-            try:
-                result = results.get(timeout=0.25)
-            except queue.Empty:
-                if time.monotonic() < deadline:
-                    continue
-                yield None
+    def _watch(self, connection: Connection, deadline: float) -> Task[None]:
+        config, begun = self._dialer.config, False
+        watch = connection.call("Watch", pb.WatchRequest(namespace=config.namespace, prefix=self._key), half_close=True)
+        while True:
+            connection.read()
+            stale = False
+            for response in watch.receive(pb.WatchResponse):
+                stale |= not begun or any(event.kind == pb.WATCH_EVENT_KIND_GAP for event in response.events)
+                begun, self._dialer.connected, deadline = True, True, clock() + config.ttl
+                for event in response.events:
+                    self._apply(event)
+            if not begun and clock() > deadline:
+                raise UnavailableError(f"daemon {connection.address}: no response")
+            if stale or clock() > deadline:  # also tells a quiet election from a dead connection
+                yield from self._inspect(connection)
+                deadline = clock() + config.ttl
+                yield 0
             else:
-                if isinstance(result, Exception):
-                    raise result
-                yield result
-                threading.Thread(target=read, daemon=True).start()
-            deadline = time.monotonic() + self._dialer.config.ttl
-        raise ClientClosedError("the client was closed")
+                connection.flush()
+                yield deadline - clock()
 
-    def _inspect(self, channel: grpc.Channel) -> Leader | None:
-        method = channel.unary_unary(
-            f"{SERVICE}/Inspect", pb.InspectRequest.SerializeToString, pb.InspectResponse.FromString
-        )
+    def _inspect(self, connection: Connection) -> Task[None]:
         request = pb.InspectRequest(namespace=self._dialer.config.namespace, key=self._key)
-        state = method(request, timeout=RESPONSE_TIMEOUT, metadata=self._dialer.metadata()).state
-        return Leader(state.holders[0].note, state.fencing_token) if state.holders else None
+        call, deadline = connection.call("Inspect", request, half_close=True), clock() + RESPONSE_TIMEOUT
+        while not (response := next(call.receive(pb.InspectResponse), None)):
+            if clock() > deadline:
+                raise UnavailableError(f"daemon {connection.address}: no response")
+            connection.flush()
+            yield deadline - clock()
+            connection.read()
+        state = response.state
+        # A deposed leader stays listed until it acknowledges the loss.
+        leads = state.holders and state.fencing_token != self._ended_term
+        self._announce(Leader(state.holders[0].note, state.fencing_token) if leads else None)
+
+    def _apply(self, event: pb.WatchEvent) -> None:
+        """An event can be older than the last inspection."""
+        if event.key != self._key:
+            return
+        if event.kind == pb.WATCH_EVENT_KIND_GRANTED and event.fencing_token > self._last_term:
+            self._announce(Leader(event.note, event.fencing_token))
+        elif event.kind in (pb.WATCH_EVENT_KIND_RELEASED, pb.WATCH_EVENT_KIND_LOST) and (
+            event.fencing_token == self._current or event.fencing_token >= self._last_term
+        ):
+            self._ended_term = event.fencing_token
+            self._announce(None)
+
+    def _announce(self, leader: Leader | None) -> None:
+        if (token := leader.token if leader else 0) != self._current:
+            self._current, self._last_term = token, max(self._last_term, token)
+            self._changes.append(leader)
+            self._waiting.finish()

@@ -1,38 +1,56 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the blocking and the asyncio lock have in common."""
+"""What the blocking and the asyncio lock have in common.
+
+A signal handler can raise between almost any two lines here. So each step is recorded before it is posted, and
+posting it twice is harmless.
+"""
 
 import copy
-import os
-import threading
-from collections.abc import Callable, Generator, Iterable
+import sys
+import time
+from collections.abc import Callable, Generator
 from typing import TypeVar
 
-from ._calls import Call
+from . import _host
+from ._broker import Broker
+from ._calls import AcquireCall, Call
 from ._holds import Claim
-from ._session import Session
-from .errors import LockLostError, NotHeldError
+from ._validity import clock
+from .errors import LockLostError, LossReason, NotHeldError, UnavailableError
 
 T = TypeVar("T")
-#: An operation that yields what to wait for: a call, or a number of seconds. Closing it cancels it.
+#: An operation that yields what to wait for: a call, or a number of seconds.
 Steps = Generator[Call | float, None, T]
 
 
-def _await_all(calls: Iterable[Call]) -> Steps[None]:
-    for call in calls:
-        yield call
-        if call.error:
-            raise copy.copy(call.error)
+def wait_blocking(call: Call) -> None:
+    wake, wait = _host.threads().gate()
+    call.wake, process, overdue = wake, _host.process_id(), 0
+    while not call.finished:
+        wait(1)  # on Windows, Ctrl-C does not interrupt the wait
+        if process != _host.process_id():
+            raise NotHeldError("the call belongs to the parent of this forked process")
+        # The I/O thread enforces the deadline, unless a finalizer there waits for something that the caller holds.
+        overdue += clock() > call.deadline
+        if overdue > 2:
+            call.time_out()
+
+
+def run_blocking(steps: Steps[None]) -> None:
+    for step in steps:
+        if isinstance(step, Call):
+            wait_blocking(step)
+        else:
+            time.sleep(step)
 
 
 class Handle:
-    def __init__(self, session: Session, claim: Claim, chain: "Chain") -> None:
-        self._session, self._claim, self._chain = session, claim, chain
-        self._pid = os.getpid()
-        self._released = self._scoped = False
-        self._listeners: list[Callable[[], object]] = []  # run under the mutex
-        claim.listeners.append(self._notify)
-        for key in claim.request.keys:
-            chain.setdefault(key, []).append(self)
+    _broker: Broker
+    _claim: Claim
+
+    def __init__(self) -> None:
+        self._acquiring: AcquireCall | None = None
+        self._statements: dict[int, object] = {}
 
     def __repr__(self) -> str:
         return f"<Lock {self.key!r}, token {self.token}>"
@@ -60,69 +78,96 @@ class Handle:
     @property
     def held(self) -> bool:
         """Whether the lock is held at this moment. It reads the clock and does no I/O."""
-        try:
-            self.check()
-        except (LockLostError, NotHeldError):
-            return False
-        return True
+        return not (self._broker.loop.inherited or self._claim.released or self._loss())
 
     def check(self) -> None:
         """Raises `LockLostError` or `NotHeldError` unless the lock is `held`."""
-        with self._mutex():
-            self._check()
-
-    def _mutex(self) -> threading.Lock:
-        if self._pid != os.getpid():
-            raise NotHeldError(f"lock {self.key!r} belongs to the parent process")
-        return self._session.mutex
-
-    def _check(self) -> None:
-        if self._released:
+        self._check_process()
+        if self._claim.released:
             raise NotHeldError(f"lock {self.key!r} was released")
-        if loss := self._session.check(self._claim):
+        if loss := self._loss():
             raise copy.copy(loss)
 
-    def _listen(self, listener: Callable[[], object]) -> None:
-        """Calls the listener once the lock is lost or released."""
-        with self._mutex():
-            self._listeners.append(listener)
-            if self._released or self._claim.loss:
-                self._notify()
+    def release_nowait(self) -> None:
+        """Releases the lock in the background. It never blocks, needs no event loop and does not report a loss."""
+        self._begin_release()
 
-    def _notify(self) -> None:
-        while self._listeners:
-            self._listeners.pop(0)()
+    def _check_process(self) -> None:
+        if self._broker.loop.inherited:
+            raise NotHeldError(f"lock {self.key!r} belongs to the parent process")
 
-    def _heartbeat(self) -> Steps[None]:
-        with self._mutex():
-            self._check()
-            calls = [self._session.send("feed", hold) for hold in self._claim.holds]
-        yield from _await_all(calls)
+    def _loss(self) -> LockLostError | None:
+        claim = self._claim
+        if not claim.loss and claim.check():
+            self._post(claim.notify)
+        return claim.loss
+
+    def _post(self, action: _host.Action) -> bool:
+        """Returns False if there is no I/O thread and none can start, in which case no session is left."""
+        try:
+            if not sys.is_finalizing():
+                self._broker.loop.post(action)
+                return True
+        except UnavailableError:
+            pass
+        return False
+
+    def _request(self, broker: Broker, call: AcquireCall) -> None:
+        self._broker, self._claim, self._acquiring = broker, call.claim, call
+        broker.loop.post(lambda: broker.acquire(call))
+
+    def _abandon(self) -> None:
+        """Takes back an acquire under which nothing has run."""
+        if (call := self._acquiring) and not self._broker.loop.inherited:
+            broker, call.claim.released = self._broker, True
+            self._post(lambda: broker.abandon(call))
+            self._acquiring = None
+
+    def _begin_block(self) -> None:
+        """From here on, closing the client keeps the key."""
+        self._claim.scoped = True
         self.check()
 
-    def _release(self) -> Steps[None]:
-        if self._pid != os.getpid():
-            return
-        with self._session.mutex:
-            if self._released:
-                return
-            loss = self._session.check(self._claim)
-            self._released = True
-            self._notify()
-            self._leave_chain()
-            self._claim.listeners.remove(self._notify)
-            calls = [] if self._claim.listeners else self._session.release(self._claim)
+    def _listen(self, listener: Callable[[], object]) -> None:
+        """Calls the listener once the lock is lost or released. It must neither block nor raise."""
+        self._check_process()
+        self._claim.listen(listener)
+
+    def _heartbeat(self) -> Steps[None]:
+        self.check()
+        done = Call()
+        if self._post(lambda: self._broker.heartbeat(self._claim, done)) and _host.can_wait():
+            yield done
+        if done.error:
+            raise copy.copy(done.error)
+        self.check()
+
+    def _begin_release(self) -> Call | None:
+        """Returns the outcome, or None if there was nothing to do."""
+        broker, claim = self._broker, self._claim
+        if claim.released or broker.loop.inherited:
+            return None
+        loss, done = self._loss(), Call()
+
+        def release() -> None:
+            broker.release(claim, done)
+
         if loss:
-            raise copy.copy(loss)
-        yield from _await_all(calls)
+            # The library's own exit hook has released plain handles, which later hooks and finalizers cannot know.
+            at_exit = broker.exiting and not claim.scoped and loss.reason is LossReason.SESSION_CLOSED
+            done.finish(None if at_exit else loss)
+        try:
+            claim.released = True
+            if not self._post(release):
+                done.finish()
+        except BaseException:
+            self._post(release)
+            raise
+        return done
 
-    def _leave_chain(self) -> None:
-        chain, self._chain = self._chain, {}
-        for key in self._claim.request.keys if chain else ():
-            chain[key].remove(self)
-            if not chain[key]:
-                del chain[key]
 
-
-#: The unreleased locks of one thread or task, by key.
-Chain = dict[str, list[Handle]]
+def await_release(done: Call | None) -> Steps[None]:
+    if done and not done.finished and _host.can_wait():
+        yield done
+    if done and done.error:
+        raise copy.copy(done.error)

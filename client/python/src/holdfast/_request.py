@@ -2,11 +2,12 @@
 """The options of an acquire, and their encoding."""
 
 import math
+import re
 import sys
 from collections.abc import Sequence
-from datetime import timedelta
 from typing import TypedDict
 
+from ._arguments import Seconds, check_flag, check_names, check_seconds, check_text
 from ._pb import types_pb2 as pb
 from ._pb.requests_pb2 import AcquireAllRequest, AcquireRequest
 from ._pb.session_pb2 import SessionCommand, SessionReply
@@ -14,17 +15,18 @@ from ._validity import set_seconds
 from .errors import DeadlockError, InvalidArgumentError, LockBusyError
 
 MAX_WAIT = 24 * 3600  # of one request
-_FOREVER = 100 * 365 * MAX_WAIT
+_MAX_PERMITS = 1000
+_MIN_PERIOD = 0.1  # of a lease or a progress heartbeat
+_KEY = re.compile(r"[^\x00-\x1f\x7f]+")
 
 Keys = str | Sequence[str]
-Seconds = float | timedelta
 
 
 class LockOptions(TypedDict, total=False):
     """The keyword arguments of every method that acquires a lock."""
 
     shared: bool  #: Take the read side of a read-write lock. A plain acquire takes the write side.
-    permits: int  #: Take one of a semaphore's permits. All users of the key must give the same number.
+    permits: int  #: Prefer `semaphore()`. This takes one permit for each thread or task, however often it acquires.
     fifo: bool  #: Wait in order of arrival across daemons.
     lease: Seconds  #: How long the lock outlives a dead daemon. Default: 30 s.
     max_hold: Seconds  #: When the lock is lost despite renewals. Default: 3 minutes; 0: never.
@@ -35,21 +37,39 @@ class LockOptions(TypedDict, total=False):
     reentrant: bool  #: False: the lock belongs to its handle alone, not to the calling thread or task.
 
 
-def check_text(name: str, value: object, limit: int) -> str:
-    """Rejects what would break the shared stream. The daemon validates the rest."""
-    try:
-        if isinstance(value, str) and len(value.encode()) <= limit:
-            return value
-    except UnicodeEncodeError:
-        pass
-    raise InvalidArgumentError(f"{name} must be a str of at most {limit} bytes of UTF-8")
+def check_keys(keys: object) -> list[str]:
+    listed = keys if isinstance(keys, Sequence) and not isinstance(keys, (str, bytes)) else [keys]
+    checked = [check_text("key", key, 512) for key in listed]
+    if not 1 <= len(set(checked)) == len(checked) <= 16:
+        raise InvalidArgumentError("a lock needs 1 to 16 different keys")
+    if not all(map(_KEY.fullmatch, checked)):
+        raise InvalidArgumentError("a key must not be empty or contain control characters")
+    return checked
 
 
-def check_seconds(name: str, value: object) -> float:
-    number = value.total_seconds() if isinstance(value, timedelta) else value
-    if isinstance(number, bool) or not isinstance(number, (int, float)) or not number >= 0:
-        raise InvalidArgumentError(f"{name} must be a non-negative number of seconds or a timedelta, not {value!r}")
-    return min(number, _FOREVER)
+def check_call(keys: object, options: LockOptions) -> list[str]:
+    check_names(options, LockOptions.__annotations__, "wait")
+    return check_keys(keys)
+
+
+def _check_permits(permits: object) -> int:
+    if isinstance(permits, bool) or not isinstance(permits, int) or not 0 < permits <= _MAX_PERMITS:
+        raise InvalidArgumentError(f"permits must be an integer from 1 to {_MAX_PERMITS}, not {permits!r}")
+    return int(permits)
+
+
+def election_options(value: str, options: LockOptions) -> LockOptions:
+    if options.get("shared") or options.get("permits"):
+        raise InvalidArgumentError("an election has one leader, so it takes neither shared nor permits")
+    note = check_text("value", "" if value is None else value, 1024)
+    return {**options, "fifo": True, "max_hold": 0, "note": note, "reentrant": False}
+
+
+def semaphore_options(permits: int, options: LockOptions) -> LockOptions:
+    for name in ("owner", "reentrant", "shared", "permits"):
+        if options.get(name):
+            raise InvalidArgumentError(f"each acquire of a semaphore is a new owner of one permit; remove {name}")
+    return {**options, "permits": _check_permits(permits), "reentrant": False}
 
 
 def _traceparent() -> str:
@@ -62,18 +82,15 @@ def _traceparent() -> str:
 
 class Request:
     def __init__(self, namespace: str, keys: Keys, wait: Seconds | None, options: LockOptions) -> None:
-        listed = keys if isinstance(keys, Sequence) and not isinstance(keys, (str, bytes)) else [keys]
-        self.keys = [check_text("key", key, 512) for key in listed]
-        if not 1 <= len(self.keys) <= 16:
-            raise InvalidArgumentError("a lock needs 1 to 16 keys")
+        self.keys = check_call(keys, options)
         self.wait = math.inf if wait is None else check_seconds("wait", wait)
-        self.reentrant = options.get("reentrant", True)
-        self.owner = options.get("owner")
-        self.mode, self.limit = pb.MODE_SHARED if options.get("shared") else pb.MODE_EXCLUSIVE, 0
+        self.reentrant = check_flag("reentrant", options.get("reentrant", True))
+        shared = check_flag("shared", options.get("shared"))
+        self.mode, self.limit = pb.MODE_SHARED if shared else pb.MODE_EXCLUSIVE, 0
         if (permits := options.get("permits")) is not None:
-            if options.get("shared") or not isinstance(permits, int) or not 0 < permits < 2**32:
-                raise InvalidArgumentError("permits must be a positive integer, and cannot be combined with shared")
-            self.mode, self.limit = pb.MODE_PERMIT, permits
+            if shared:
+                raise InvalidArgumentError("permits cannot be combined with shared")
+            self.mode, self.limit = pb.MODE_PERMIT, _check_permits(permits)
         self.message: AcquireRequest | AcquireAllRequest
         if len(self.keys) == 1:
             self.message = AcquireRequest(key=self.keys[0], mode=self.mode, limit=self.limit)
@@ -83,14 +100,17 @@ class Request:
             )
         self.message.namespace, self.message.traceparent = namespace, _traceparent()
         for name, value in options.items():
-            if name not in LockOptions.__annotations__:
-                raise TypeError(f"unexpected keyword argument {name!r}")
-            if name in ("lease", "max_hold", "min_hold", "heartbeat"):
-                set_seconds(getattr(self.message, "feed" if name == "heartbeat" else name), check_seconds(name, value))
+            if name == "lease":
+                set_seconds(self.message.lease, check_seconds(name, value, _MIN_PERIOD))
+            elif name == "heartbeat":
+                set_seconds(self.message.feed, check_seconds(name, value, _MIN_PERIOD, or_zero=True))
+            elif name in ("max_hold", "min_hold"):
+                set_seconds(getattr(self.message, name), check_seconds(name, value))
             elif name in ("owner", "note") and value is not None:
                 setattr(self.message, name, check_text(name, value, 256 if name == "owner" else 1024))
-            elif name == "fifo" and value:
+            elif name == "fifo" and check_flag(name, value):
                 self.message.ordering = pb.ORDERING_FIFO
+        self.owner = self.message.owner  # as the application named it; the message may borrow one
 
     def encode(self, command: SessionCommand, command_id: str, wait: float, waited: float) -> None:
         self.message.command_id = command_id

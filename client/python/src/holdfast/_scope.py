@@ -1,25 +1,91 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Lets threads and tasks share, reuse and nest the object that `client.lock()` returns."""
+"""Pairs the entry of a `with` statement with its exit, and releases the lock if that exit never runs.
 
-from typing import Generic, TypeVar
+A signal handler can raise on the first instruction of `__exit__`, before any `try`. But the statement looks
+`__exit__` up before it calls `__enter__`, and holds the only reference to the result until the block has ended.
+"""
 
-from ._core import current_holder
+import functools
+import weakref
+from collections.abc import Callable
+from typing import Any, Generic, TypeVar, cast
 
-T = TypeVar("T")
+from . import _host
+from ._chain import current_holder
+from ._handle import Handle
+
+F = TypeVar("F", bound=Callable[..., object])
+H = TypeVar("H", bound=Handle)
 
 
-class Entries(Generic[T]):
+class Statement:
+    """One execution of a `with` statement."""
+
     def __init__(self) -> None:
-        self._stacks: dict[object, list[T]] = {}
+        self.lock: Handle | None = None
+        self.exit: Callable[[], Any] = lambda: None  # a weak reference
 
-    def push(self, entry: T) -> None:
-        self._stacks.setdefault(current_holder(), []).append(entry)
+    @staticmethod
+    def entering(manager: Any) -> "Statement | None":
+        """The statement that is about to call `__enter__`. There is none with `ExitStack` or a direct call."""
+        statement: Statement | None = manager._statements.pop(_host.thread_id(), None)
+        return statement if statement and statement.exit() else None
 
-    def pop(self) -> T:
-        holder = current_holder()
-        if holder not in self._stacks:  # frameworks may leave a block in another thread or task
-            (holder,) = self._stacks
-        stack = self._stacks[holder]
-        if len(stack) == 1:
-            del self._stacks[holder]
-        return stack.pop()
+    def guard(self, lock: Handle, release: Callable[[], object]) -> None:
+        # The bound exit owns the reference to itself. So the collector does not call back if it finds the block in
+        # a suspended generator, whose clean-up has yet to run under the lock.
+        self.lock, bound = lock, self.exit()
+        bound.guard = weakref.ref(bound, lambda _: release())
+
+    def finish(self, manager: Any) -> None:
+        self.lock = None
+        if bound := self.exit():
+            bound.guard = None
+        if manager._statements.get(_host.thread_id()) is self:  # a direct call
+            del manager._statements[_host.thread_id()]
+
+
+class _GuardedExit:
+    def __init__(self, function: Callable[..., object]) -> None:
+        self._function = function
+
+    def __get__(self, manager: Any, owner: object = None) -> Callable[..., object]:
+        if manager is None:
+            return self._function
+        statement = manager._statements[_host.thread_id()] = Statement()
+        bound = functools.partial(self._function, manager, statement=statement)
+        statement.exit = weakref.ref(bound)
+        return bound
+
+
+def guarded(function: F) -> F:
+    """Gives `__exit__` or `__aexit__` its `Statement`, as a keyword argument."""
+    return cast(F, _GuardedExit(function))
+
+
+class Scope(Generic[H]):
+    """Lets threads and tasks share, reuse and nest the object that `client.lock()` returns."""
+
+    def __init__(self) -> None:
+        self._statements: dict[int, object] = {}
+        self._entered: dict[H, object] = {}  # with the holder, if no statement identifies the block
+
+    def _enter(self, lock: H, statement: Statement | None) -> None:
+        self._entered[lock] = None if statement else current_holder()
+        if statement:
+            statement.guard(lock, lambda: self._leave(lock).release_nowait())
+
+    def _leave(self, lock: H) -> H:
+        self._entered.pop(lock, None)
+        return lock
+
+    def _exiting(self, statement: Statement | None) -> H:
+        if statement and statement.lock:
+            return self._leave(cast(H, statement.lock))
+        holder, entered = current_holder(), self._entered.copy()
+        own = [lock for lock, other in entered.items() if other == holder]
+        # Frameworks may leave a block in another thread or task.
+        others = [lock for lock, other in entered.items() if other is not None] or list(entered)
+        if not others:
+            raise RuntimeError("the lock's block was not entered")
+        return self._leave(own[-1] if own else others[0])

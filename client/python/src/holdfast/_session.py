@@ -1,34 +1,39 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The protocol state of one session. It does no I/O. Every method requires the client's mutex."""
+"""The protocol state of one session. It does no I/O, and runs on the I/O thread."""
 
 import math
-import threading
+from collections.abc import Callable, Iterable
 from typing import Literal
 
-from ._calls import AcquireCall, CallTable, HoldCall
+from ._calls import MAX_RESUMED, RESPONSE_TIMEOUT, AcquireCall, CallTable, HoldCall
 from ._config import Config
-from ._holds import Claim, Hold, HoldTable
+from ._holds import NO_HEARTBEAT, Claim, Hold, HoldTable
+from ._loop import MAX_SLEEP
 from ._pb.session_pb2 import Pong, SessionCommand, SessionOpened, SessionReply, SessionRequest, SessionResponse
 from ._status import HOLD_ENDED, SESSION_ENDED, daemon_error
 from ._validity import SessionValidity, clock, ping_interval, seconds, set_seconds
-from .errors import HoldfastError, LockLostError, LossReason, UnavailableError
+from .errors import ClientClosedError, HoldfastError, LockLostError, LossReason, UnavailableError
 
-_MAX_TICK = 0.25  # timers stop during a suspend, so the clock is read at least this often
 _DRAINING = "the daemon is shutting down"
+_CLOSED = "the client was closed"
+_DETACH = "detach"
+_FALLBACK_GRACE = 2  # for a move to a daemon without that feature
+_MIN_TICK = 0.01  # a tick visits every hold and call
 
 
 class Session:
-    def __init__(self, config: Config, mutex: threading.Lock) -> None:
-        self.config, self.mutex = config, mutex
-        self.resumable = config.reconnect_grace > 0
-        self.ready = threading.Condition(mutex)  # there is something to send
-        self.reschedule = threading.Event()  # a tick is due earlier than planned
-        self.calls, self.holds = CallTable(self.ready, self.resumable), HoldTable()
+    def __init__(self, config: Config, client: object, warn: Callable[[str], None]) -> None:
+        self.config, self._client = config, client
+        # With a grace, the daemon takes back what a resume does not repeat, so all of it must fit.
+        self.calls, self.holds = CallTable(2048 if config.reconnect_grace else 65536), HoldTable(warn)
+        self.validity = SessionValidity(0, math.inf, 0, 0)
         self.opened: SessionOpened | None = None  # the latest
         self.online = False  # the current stream has been opened
+        self.leaving = False  # `detach` was sent on it
+        self.resumable = config.reconnect_grace > 0  # the holds would survive its end
         self.retired = False  # takes no new acquires, and ends when idle
         self.ended = False
-        self._validity = SessionValidity(0, math.inf, 0, 0)
+        self._close_by: float | None = None
         self._pings: dict[int, float] = {}  # send times of the unanswered ones
         self._open_sent = self._last_ping = self._next_tick = self._default_lease = 0.0
         self._valid_for = math.inf
@@ -36,60 +41,112 @@ class Session:
     def advance(self) -> float:
         """Ends the session if it has expired, and returns the time."""
         now = clock()
-        if now >= self._validity.until and not self.ended:
-            self.holds.expire(self._validity.until)
-            self.end(UnavailableError("no heartbeat was confirmed within the session's TTL"))
+        if now >= self.validity.until and not self.ended:
+            self._expire(self.validity.until)
+            self.end(UnavailableError(NO_HEARTBEAT))
         return now
 
     def end(self, cause: HoldfastError) -> None:
+        if self.ended:
+            return
         self.retired = self.ended = True
         reason = LossReason.TAKEN_OVER if cause.code == "TAKEN_OVER" else LossReason.SESSION_CLOSED
         for hold in self.holds.by_id.values():
-            self.holds.lose(hold, reason, str(cause))
+            self.holds.lose(hold, reason, str(cause), quiet=isinstance(cause, ClientClosedError))
+        for claim in self.holds.claims():
+            if not claim.scoped:
+                claim.leave_chain()
         for call in self.calls.all():
             call.finish(cause if isinstance(call, AcquireCall) else None)
-        self.ready.notify_all()
-        self.reschedule.set()
+        for table in (self.holds.by_id, self.holds.by_owner, self.holds.overdue):
+            table.clear()
 
-    def check(self, claim: Claim) -> LockLostError | None:
-        now = self.advance()
+    def close(self) -> None:
+        """Fails the waiters and signals every holder. Running blocks keep their keys, and so the session."""
+        self.retired, self._next_tick = True, 0
+        self._close_by = self._close_by or clock() + self.config.connect_timeout
+        for call in self.calls.all():
+            if isinstance(call, AcquireCall) and not call.finished:
+                call.finish(ClientClosedError(_CLOSED))
+                self.calls.withdraw(call)
+        claims = self.holds.claims()
+        for claim in claims:
+            if not claim.released:
+                claim.loss = claim.loss or LockLostError(claim.request.keys[0], LossReason.SESSION_CLOSED, _CLOSED)
+                claim.notify()
+        working = self.working()  # otherwise the half-close releases everything at once
+        for claim in claims:
+            if not claim.scoped and (working or not claim.delivered):
+                self.release(claim, undo=not claim.delivered)
+
+    def working(self) -> bool:
+        """Whether a block runs under one of the locks."""
+        return any(claim.scoped for claim in self.holds.claims())
+
+    def acquire(self, call: AcquireCall) -> None:
+        reenters = all((call.owner, key) in self.holds.by_owner for key in call.request.keys)
+        self.calls.add(call, waits=call.wait > 0 and not reenters)
+        if call.parked_at:
+            self._next_tick = min(self._next_tick, call.begun + max(call.wait, _MIN_TICK))
+
+    def attach(self, claim: Claim, holds: Iterable[Hold]) -> None:
+        claim.holds = list(holds)
         for hold in claim.holds:
-            self.holds.check(hold, now)
-        return claim.loss
+            hold.claims[claim] = None
+            claim.loss = claim.loss or hold.loss
+            self._next_tick = min(self._next_tick, hold.validity.until, self._last_ping + hold.validity.first_lease / 3)
+        claim.session = self
+        claim.join_chain(self._client)
 
-    def release(self, claim: Claim) -> list[HoldCall]:
-        """Returns the calls to wait for."""
+    def release(self, claim: Claim, *, undo: bool) -> list[HoldCall]:
+        """Returns the calls to wait for. `undo` says that the application never used the claim."""
+        claim.leave_chain()
         calls = []
         for hold in claim.holds:
-            hold.claims.remove(claim)
-            if not hold.loss:
-                calls.append(self.send("release", hold))
-            elif not hold.claims and not self.ended:
-                self.send("lost_ack", hold)  # not awaited: the daemon may be unreachable
+            if claim in hold.claims:
+                del hold.claims[claim]
+                hold.used |= not undo
+                calls += self._return(hold)
+            elif hold.loss and not hold.claims and hold.grants and hold.id not in self.holds.by_id:
+                self._acknowledge(hold)  # it has expired here, but the daemon keeps it for the safety margin
+        if self._close_by:
+            self._close_by, self._next_tick = clock() + self.config.connect_timeout, 0
         return calls
 
-    def send(self, kind: Literal["release", "lost_ack", "feed"], hold: Hold) -> HoldCall:
-        hold.returning += kind != "feed"
-        call = HoldCall(kind, hold, clock())
-        self.calls.add(call)
+    def send(self, kind: Literal["release", "lost_ack", "feed"], hold: Hold, *, undo: bool = False) -> HoldCall:
+        call = HoldCall(kind, hold, undo)
+        if self.ended:
+            call.finish()
+        else:
+            hold.returning += kind != "feed"
+            self.calls.add(call)
         return call
 
     def open_request(self) -> SessionRequest:
         self._open_sent = self.advance()
         message = SessionRequest(open={"protocol": 1, "client_name": self.config.name})
         set_seconds(message.open.ttl, self.config.ttl)
-        set_seconds(message.open.reconnect_grace, self.config.reconnect_grace)
+        set_seconds(
+            message.open.reconnect_grace, self.config.reconnect_grace or (_FALLBACK_GRACE if self.opened else 0)
+        )
+        if not self.config.reconnect_grace:
+            message.open.features.append(_DETACH)
         if self.opened:
             resume = message.open.resume
             resume.session_id, resume.resume_secret = self.opened.session_id, self.opened.resume_secret
+            self._expire(self._open_sent)
             self.holds.encode(resume)
             self.calls.repeat(message, self._open_sent)
         return message
 
+    def batch(self) -> SessionRequest | None:
+        """The next message to send, if any."""
+        now = self.advance()
+        return self.calls.batch(now, only_control=self.leaving or self.ended) if self.online else None
+
     def disconnected(self) -> None:
-        self.online = False
+        self.online = self.leaving = False
         self._pings.clear()
-        self.ready.notify_all()
 
     def receive(self, response: SessionResponse) -> None:
         """Applies a message. If it raises, the stream must be dropped."""
@@ -104,56 +161,119 @@ class Session:
                     self._opened(event.opened, now)
                 case "lost":
                     self.holds.lose(self.holds.by_id.get(event.lost.hold_id), LossReason(event.lost.reason))
-                case "draining" if self.resumable:
-                    raise UnavailableError(_DRAINING)  # what follows refuses the waiters, which move instead
                 case "draining":
-                    self.retired = True
+                    self._draining(now)
+                case "detached":
+                    leases = [hold.validity.lease_until for hold in self.holds.by_id.values() if not hold.loss]
+                    self.validity.until, self.resumable = max([self.validity.until, *leases]), True
+                    raise UnavailableError(_DRAINING)
 
     def tick(self) -> float:
         """Does what is due, and returns the time until the next tick."""
         now = self.advance()
-        if self.retired and not self.holds.by_id and not self.calls.all():
-            self.end(UnavailableError(_DRAINING))
-        self.calls.expire(now)
-        expiry, shortest_lease = self.holds.expire(now)
-        self._next_tick = min(expiry, self._validity.until, now + _MAX_TICK)
+        if self.retired and not self.holds.by_id and not self.calls and not self.working():
+            self.end(ClientClosedError(_CLOSED) if self._close_by else UnavailableError(_DRAINING))
+        if now < self._next_tick or self.ended:
+            return self._next_tick - now
+        self._expire(now)
+        if self._close_by and self._may_close(now, self._close_by):
+            self.end(ClientClosedError(_CLOSED))
+        parked = self.calls.expire(now, online=not self.opened or (self.online and not self.leaving))
+        expiry, shortest_lease = self.holds.limits()
+        due = min(expiry, parked, self.validity.until, now + MAX_SLEEP)
         if self.online:
             interval = ping_interval(self.config.ttl, shortest_lease, self._valid_for)
             if now >= self._last_ping + interval:
                 self._ping(now)
-            self._next_tick = min(self._next_tick, self._last_ping + interval)
-        return max(self._next_tick - now, 0.001)
+            due = min(due, self._last_ping + interval)
+        self._next_tick = max(due, now + _MIN_TICK)
+        return self._next_tick - now
 
-    def stalled(self) -> bool:
-        """Whether the stream is so silent that another should be tried."""
-        if not self.online:
-            return clock() - self._open_sent > self.config.attempt_timeout
+    def silent(self) -> bool:
+        """Whether the stream has been silent for so long that another should be tried."""
         return self.resumable and clock() - min(self._pings.values(), default=math.inf) > self.config.ttl * 2 / 3
 
+    def _may_close(self, now: float, close_by: float) -> bool:
+        if self.working():
+            return False
+        if self.online and not self.leaving:
+            return not self.calls.undoing() or now > close_by - self.config.connect_timeout + RESPONSE_TIMEOUT
+        return now > close_by or not (self.holds.by_id or self.calls.undoing())
+
+    def _return(self, hold: Hold) -> list[HoldCall]:
+        """Releases the grants that the remaining claims do not need."""
+        calls = []
+        while hold.grants > len(hold.claims) and not (hold.loss and (hold.used or hold.claims)):
+            hold.grants -= 1
+            calls.append(self.send("release", hold, undo=not hold.used))
+        if hold.loss and not hold.claims:
+            self._acknowledge(hold)
+        return calls
+
+    def _acknowledge(self, hold: Hold) -> None:
+        hold.grants = 0
+        self.holds.overdue.pop(hold.id, None)
+        self.send("lost_ack", hold)  # not awaited: the daemon may be unreachable
+
+    def _expire(self, now: float) -> None:
+        """Forgets the holds that are past their validity, and the plain handles on them."""
+        expired = [hold for hold in self.holds.by_id.values() if now >= hold.validity.until]
+        for hold in expired:
+            self.holds.forget(hold)
+            if hold.claims and not hold.loss:
+                loss = hold.expiry()
+                self.holds.lose(hold, loss.reason, loss.args[2])
+                if loss.reason is LossReason.LEASE_EXPIRED:
+                    self.holds.overdue[hold.id] = hold
+        for claim in {claim for hold in expired for claim in hold.claims if claim.delivered and not claim.scoped}:
+            claim.leave_chain()
+            for hold in claim.holds:
+                hold.claims.pop(claim, None)
+                hold.used = True
+                if hold.id in self.holds.by_id:
+                    self._return(hold)
+        for hold in list(self.holds.overdue.values()):
+            if not hold.claims and now >= hold.validity.until + hold.lease:  # an unrenewed lease would be over
+                self._acknowledge(hold)
+
+    def _draining(self, now: float) -> None:
+        if self.resumable:
+            raise UnavailableError(_DRAINING)  # what follows refuses the waiters, which move instead
+        if self.leaving:
+            return
+        self._expire(now)
+        movable = self.opened and _DETACH in self.opened.features and len(self.holds.by_id) <= MAX_RESUMED
+        if movable and (self.holds.by_id or self.calls):
+            self.leaving = True
+            self.calls.add_control(SessionCommand(detach={}))
+        else:
+            self.retired = True
+
     def _opened(self, opened: SessionOpened, now: float) -> None:
-        sent = self._open_sent
+        sent = self._last_ping = self._open_sent
+        grace = self.config.reconnect_grace
+        if self.opened and not grace and _DETACH not in opened.features:
+            grace = _FALLBACK_GRACE
+        self.validity = SessionValidity(sent, seconds(opened.ttl), grace, seconds(opened.safety_margin))
         if self.opened:
-            self._validity.pong(sent, now)
             for kept in opened.kept:
-                if hold := self.holds.by_id.get(kept.hold_id):
+                if (hold := self.holds.by_id.get(kept.hold_id)) and not hold.loss:
                     hold.validity.regrant(sent, now, kept)
             for lost in opened.lost:
                 self.holds.lose(self.holds.by_id.get(lost.hold_id), LossReason(lost.reason))
             self._ping(now)  # confirms the resume
-        else:
-            self._validity = SessionValidity(
-                sent, seconds(opened.ttl), self.config.reconnect_grace, seconds(opened.safety_margin)
-            )
-            self._last_ping = sent
-        self.opened, self.online, self._default_lease = opened, True, seconds(opened.lease)
-        self.ready.notify()
-        self.reschedule.set()
+        self.opened, self.online, self.resumable = opened, True, grace > 0
+        self._default_lease, self._next_tick = seconds(opened.lease), 0
 
     def _reply(self, reply: SessionReply, now: float) -> None:
-        call = self.calls.take(reply.request_id)
         error = daemon_error(reply.error) if reply.HasField("error") else None
-        if error and error.code in (*SESSION_ENDED, "DRAINING"):
+        if error and error.code == "DRAINING":
+            self._draining(now)
+            if self.leaving:
+                return  # the resume repeats it
+        elif error and error.code in SESSION_ENDED:
             self.retired = True
+        call = self.calls.take(reply.request_id)
         if isinstance(call, AcquireCall):
             if error and call.repeated and error.code in HOLD_ENDED:
                 error = UnavailableError("the grant expired during a reconnect")
@@ -167,14 +287,9 @@ class Session:
         grants = call.request.grants(reply)
         if isinstance(grants, HoldfastError):
             return grants
-        claim = self.holds.grant(call.request, grants, self._default_lease, call.sent, now)
+        self.attach(call.claim, self.holds.grant(call.request, grants, self._default_lease, call.sent, now))
         if call.finished:
-            self.release(claim)  # the grant crossed the cancel
-            return None
-        call.claim = claim
-        for hold in claim.holds:
-            if min(hold.validity.until, self._last_ping + hold.validity.first_lease / 3) < self._next_tick:
-                self.reschedule.set()
+            self.release(call.claim, undo=True)  # the grant crossed the cancel
         return None
 
     def _refused(self, call: HoldCall, error: HoldfastError) -> HoldfastError | None:
@@ -183,7 +298,7 @@ class Session:
             if isinstance(error, UnavailableError):
                 return None  # the daemon retries it
             if not call.hold.claims:
-                self.send("lost_ack", call.hold)  # drops whatever count the daemon still has
+                self._acknowledge(call.hold)  # drops whatever count the daemon still has
             if (call.repeated and error.code in HOLD_ENDED) or error.code == "COMMAND_FORGOTTEN":
                 return None  # the first attempt released it
         if error.code in HOLD_ENDED:
@@ -198,8 +313,9 @@ class Session:
         if (sent := self._pings.get(pong.request_id)) is None:
             return
         self._pings = {number: time for number, time in self._pings.items() if number > pong.request_id}
-        self._validity.pong(sent, now)
+        self.validity.pong(sent, now)
         for hold in self.holds.by_id.values():
-            hold.validity.pong(sent, now, pong)
+            if not hold.loss:
+                hold.validity.pong(sent, now, pong)
         self._valid_for = seconds(pong.valid_for) if pong.HasField("valid_for") else math.inf
-        self.reschedule.set()
+        self._next_tick = 0

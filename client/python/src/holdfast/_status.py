@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Translates the errors of the daemon and of gRPC."""
 
-import grpc
+import base64
+from urllib.parse import unquote
+
+from google.protobuf.message import DecodeError
 
 from . import errors
 from ._pb.types_pb2 import Error, ErrorReason
@@ -11,7 +14,17 @@ SESSION_ENDED = ("SESSION_NOT_FOUND", "SESSION_EXPIRED", "SESSION_CLOSED", "TAKE
 HOLD_ENDED = ("LEASE_EXPIRED", "NOT_OWNER")
 
 _REASONS = {value.number: value.name.removeprefix("ERROR_REASON_") for value in ErrorReason.DESCRIPTOR.values}
-_STATUSES = {status.value[0]: status.name for status in grpc.StatusCode}
+_STATUSES = {
+    1: "CANCELLED",
+    3: "INVALID_ARGUMENT",
+    4: "DEADLINE_EXCEEDED",
+    7: "PERMISSION_DENIED",
+    8: "RESOURCE_EXHAUSTED",
+    10: "ABORTED",
+    14: "UNAVAILABLE",
+    16: "UNAUTHENTICATED",
+}
+_HTTP_STATUSES = {"401": "UNAUTHENTICATED", "403": "PERMISSION_DENIED"}
 _TYPES: dict[str, type[errors.HoldfastError]] = {
     **dict.fromkeys(
         (*SESSION_ENDED, "UNAVAILABLE", "DEADLINE_EXCEEDED", "ABORTED", "CANCELLED"), errors.UnavailableError
@@ -27,15 +40,23 @@ _TYPES: dict[str, type[errors.HoldfastError]] = {
 def daemon_error(detail: Error) -> errors.HoldfastError:
     reason = _REASONS.get(detail.reason, "")
     kind = _TYPES.get(reason) or _TYPES.get(_STATUSES.get(detail.code, ""), errors.HoldfastError)
-    error = kind(detail.message)
+    way_out = "; release the shared lock first, or acquire it exclusively from the start"
+    error = kind(detail.message + (way_out if kind is errors.SelfWaitError else ""))
     error.code, error.field, error.retry_after = reason, detail.field, seconds(detail.retry_after) or None
     return error
 
 
-def rpc_error(failure: grpc.RpcError, address: str) -> errors.HoldfastError:
-    for entry in failure.trailing_metadata() or ():
-        if entry.key == "holdfast-error-bin":
-            return daemon_error(Error.FromString(entry.value))
-    # The library cancels a call only when it stops waiting for it.
-    details = "no response" if failure.code() is grpc.StatusCode.CANCELLED else failure.details()
-    return _TYPES.get(failure.code().name, errors.UnavailableError)(f"daemon {address}: {details}")
+def call_error(headers: dict[bytes, bytes], address: str) -> errors.HoldfastError:
+    """What the end of a call means, given its headers and trailers."""
+    fields = {name.decode("latin-1"): value.decode("latin-1") for name, value in headers.items()}
+    if encoded := fields.get("holdfast-error-bin"):
+        try:
+            return daemon_error(Error.FromString(base64.b64decode(encoded + "==")))
+        except (ValueError, DecodeError):
+            pass
+    status, details = "", "the stream ended"
+    if (code := fields.get("grpc-status", "")).isdecimal():
+        status, details = _STATUSES.get(int(code[:9]), ""), unquote(fields.get("grpc-message", details))
+    elif (http := fields.get(":status", "200")) != "200":  # from a proxy
+        status, details = _HTTP_STATUSES.get(http, ""), f"HTTP status {http}"
+    return _TYPES.get(status, errors.UnavailableError)(f"daemon {address}: {details}")

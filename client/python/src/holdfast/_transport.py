@@ -1,133 +1,120 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Carries one session over successive gRPC streams, on background threads."""
+"""Carries one session over successive gRPC streams, as a task of the I/O thread."""
 
-import atexit
-import logging
-import os
-import threading
-import time
-from collections.abc import Iterator
+import contextlib
+from typing import TypeVar
 
-import grpc
-
-from ._dialer import SERVICE, Dialer, backoff
-from ._pb.session_pb2 import SessionRequest, SessionResponse
+from ._dialer import Dialer, backoff
+from ._grpc import Connection, Stream
+from ._loop import Loop, Task, sleep
+from ._pb.session_pb2 import SessionResponse
 from ._session import Session
 from ._status import SESSION_ENDED
-from .errors import ClientClosedError, HoldfastError, InvalidArgumentError, UnavailableError
+from ._validity import clock
+from .errors import HoldfastError, InvalidArgumentError, UnavailableError
 
-_CLOSE_TIMEOUT = 1  # for the daemon to confirm the half-close
-_log = logging.getLogger("holdfast")
-# Also keeps a forked child from finalizing its parent's streams.
-_running: set["Transport"] = set()
+T = TypeVar("T")
 
-
-@atexit.register
-def close_transports(dialer: Dialer | None = None) -> None:
-    """Ends this process's sessions: those of one client, or all."""
-    for transport in _running.copy():
-        if transport.pid == os.getpid() and dialer in (None, transport.dialer):
-            transport.close()
+CLOSE_TIMEOUT = 1  # for the daemon to confirm the half-close
 
 
 class Transport:
-    def __init__(self, session: Session, dialer: Dialer) -> None:
-        self.pid, self.dialer = os.getpid(), dialer
-        self._session = session
-        self._call: grpc.Call | None = None
-        self._generation = 0  # of the current stream
-        self._finished = threading.Event()
+    def __init__(self, session: Session, dialer: Dialer, loop: Loop) -> None:
+        self._session, self._dialer, self._loop = session, dialer, loop
 
-    def start(self) -> None:
-        _running.add(self)
-        threading.Thread(target=self._read, name="holdfast-reader", daemon=True).start()
-        threading.Thread(target=self._keep_time, name="holdfast-timer", daemon=True).start()
-
-    def close(self) -> None:
-        with self._session.mutex:
-            self._session.end(ClientClosedError("the client was closed"))
-        self._finished.wait(2 * _CLOSE_TIMEOUT)
-
-    def _read(self) -> None:
-        cause = HoldfastError("the session's thread failed")
+    def run(self) -> Task[None]:
+        """Returns once the session has ended."""
+        cause = HoldfastError("the session failed; see the log")
         try:
-            cause = self._reconnect()
+            cause = yield from self._reconnect()
         finally:
-            with self._session.mutex:
+            if not self._loop.inherited:
                 self._session.end(cause)
-            self._finished.set()
-            _running.discard(self)
 
-    def _reconnect(self) -> HoldfastError:
+    def _reconnect(self) -> Task[HoldfastError]:
         session, failures = self._session, 0
         while True:
-            error = self._stream()
-            with session.mutex:
-                failures = 0 if session.online else failures + 1
-                self._call, self._generation = None, self._generation + 1
-                session.disconnected()
+            try:
+                yield from self._stream()
+            except HoldfastError as failure:
+                error = failure.with_traceback(None)
+            failures = 0 if session.online else failures + 1
+            session.disconnected()
             if session.ended:
-                return error
+                return UnavailableError("the session has ended")
             if not session.opened:
                 if not isinstance(error, UnavailableError):
                     return error
-                if failures >= len(session.config.addresses):
-                    time.sleep(backoff(0))  # limits the dial rate, however many callers retry
-                    return error
+                if failures < len(session.config.addresses):
+                    continue
             elif not session.resumable or error.code in SESSION_ENDED or isinstance(error, InvalidArgumentError):
                 return error
-            else:
-                if not failures:
-                    _log.warning("connection ended, resuming the session: %s", error)
-                time.sleep(backoff(failures))
+            elif not failures:
+                self._loop.log.warning(f"connection ended, resuming the session: {error}")
+            with contextlib.suppress(UnavailableError):
+                yield from self._ticking(sleep(backoff(failures if session.opened else 0)))
+            if not session.opened:
+                return error  # after a pause, which limits the dial rate however many callers retry
 
-    def _stream(self) -> HoldfastError:
+    def _ticking(self, task: Task[T]) -> Task[T]:
+        """Runs a task while there is no stream, and gives it up if the session ends."""
+        with contextlib.closing(task):
+            while True:
+                pause = self._session.tick()
+                if self._session.ended:
+                    raise UnavailableError("the session has ended")
+                try:
+                    pause = min(pause, next(task))
+                except StopIteration as stop:
+                    result: T = stop.value
+                    return result
+                yield pause
+
+    def _stream(self) -> Task[None]:
+        """Raises unless the session has ended."""
         session = self._session
-        try:
-            with self.dialer.connect() as channel:
-                with session.mutex:
-                    requests = self._requests(session.open_request(), self._generation)
-                method = channel.stream_stream(
-                    f"{SERVICE}/Session", SessionRequest.SerializeToString, SessionResponse.FromString
-                )
-                self._call = call = method(requests, metadata=self.dialer.metadata())
-                for response in call:
-                    self.dialer.connected = True
-                    with session.mutex:
-                        session.receive(response)
-                raise UnavailableError("the daemon ended the stream")
-        except HoldfastError as error:
-            return error
+        deadline = clock() + session.config.attempt_timeout
+        connection = yield from self._ticking(self._dialer.connect(self._loop, deadline))
+        with contextlib.closing(connection):
+            try:
+                stream = connection.call("Session", session.open_request(), half_close=False)
+                while not session.ended:
+                    pause = self._exchange(connection, stream)
+                    if session.silent() if session.online else clock() > deadline:
+                        raise UnavailableError(f"daemon {connection.address}: no response")
+                    yield 0 if stream.end or session.ended else pause
+            except HoldfastError:
+                self._dialer.avoid(connection.address)
+                raise
+            if clock() >= session.validity.until:
+                self._dialer.avoid(connection.address)
+            if session.online:
+                yield from self._half_close(connection, stream)
 
-    def _requests(self, message: SessionRequest, generation: int) -> Iterator[SessionRequest]:
-        """Returning half-closes the stream, which releases all locks. An older stream is already cancelled."""
+    def _exchange(self, connection: Connection, stream: Stream) -> float:
         session = self._session
-
-        def over() -> bool:
-            return session.ended or generation != self._generation
-
+        connection.read()
+        for response in stream.receive(SessionResponse):
+            self._dialer.connected = True
+            was_retired = session.retired
+            session.receive(response)
+            if session.retired and not was_retired:
+                self._dialer.avoid(connection.address)
+        pause = session.tick()
         while True:
-            yield message
-            with session.ready:
-                session.ready.wait_for(lambda: over() or (session.online and session.calls.sendable()))
-                now = session.advance()
-                if over():
-                    return
-                message = session.calls.batch(now)
+            connection.flush()
+            if connection.congested or stream.end or not (message := session.batch()):
+                return pause
+            stream.send(message)
 
-    def _keep_time(self) -> None:
-        session, pause, ended = self._session, 0.0, False
-        while not ended:
-            session.reschedule.wait(pause)
-            session.reschedule.clear()
-            with session.mutex:
-                pause, ended = session.tick(), session.ended
-                stalled = self._call if session.stalled() else None
-                losses, session.holds.unlogged = session.holds.unlogged, []
-            if stalled:
-                stalled.cancel()
-            for loss in losses:
-                _log.warning("%s", loss)
-        while not self._finished.wait(_CLOSE_TIMEOUT):
-            if call := self._call:
-                call.cancel()
+    def _half_close(self, connection: Connection, stream: Stream) -> Task[None]:
+        """Releases all locks, provided that the ping which confirms a resume goes first."""
+        while message := self._session.batch():
+            stream.send(message)
+        stream.half_closing, deadline = True, clock() + CLOSE_TIMEOUT
+        while True:
+            connection.read()
+            connection.flush()
+            if stream.end or clock() >= deadline:
+                return
+            yield deadline - clock()

@@ -47,6 +47,10 @@ class HoldValidity:
         return min(self._lease_end, self._max_hold_end)
 
     @property
+    def lease_until(self) -> float:
+        return self._lease_end
+
+    @property
     def at_max_hold(self) -> bool:
         # The last lease is cut to the max hold but counted from another request, so the two differ slightly.
         return self._max_hold_end <= self._lease_end + self._margin

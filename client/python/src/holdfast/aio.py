@@ -1,30 +1,31 @@
 # SPDX-License-Identifier: Apache-2.0
 """The asyncio client. Its methods match those of `holdfast.Client`.
 
-The session runs on background threads, so a busy event loop does not delay its heartbeats.
+The session runs on a background thread, so a busy event loop does not delay its heartbeats.
 """
 
 import asyncio
 import contextlib
 import copy
 import functools
-import threading
+import inspect
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine
-from concurrent.futures import Future
-from typing import Any, ParamSpec, Self, TypeVar, Unpack, cast
+from typing import Any, ParamSpec, Self, TypeVar, Unpack
 
+from ._arguments import Seconds
 from ._calls import Call
-from ._core import BaseClient, election_options
+from ._core import BaseClient
 from ._election import Leader, Observer
-from ._handle import Handle, Steps
-from ._request import Keys, LockOptions, Seconds
-from ._scope import Entries
+from ._handle import Handle, Steps, await_release
+from ._request import Keys, LockOptions, check_call, check_keys, election_options, semaphore_options
+from ._scope import Scope, Statement, guarded
 from .errors import HoldfastError, LockBusyError, LockLostError
 
-__all__ = ["Client", "Leadership", "Lock", "LockScope"]
+__all__ = ["Client", "Leadership", "Lock", "LockScope", "Semaphore"]
 
 P = ParamSpec("P")
 T = TypeVar("T")
+L = TypeVar("L", bound="Lock")
 
 
 def _on_loop(callback: Callable[[], object]) -> Callable[[], None]:
@@ -37,36 +38,16 @@ def _on_loop(callback: Callable[[], object]) -> Callable[[], None]:
     return schedule
 
 
-def _in_daemon_thread(function: Callable[[], T]) -> Awaitable[T]:
-    """An endless wait in an executor would occupy a worker and block the exit of the process."""
-    future: Future[T] = Future()
-    future.set_running_or_notify_cancel()
-
-    def run() -> None:
-        try:
-            future.set_result(function())
-        except Exception as error:  # noqa: BLE001
-            future.set_exception(error)
-
-    threading.Thread(target=run, daemon=True).start()
-    return asyncio.wrap_future(future)
+async def _wait(call: Call) -> None:
+    done = asyncio.Event()
+    call.wake = _on_loop(done.set)
+    if not call.finished:
+        await done.wait()
 
 
-async def _run(steps: Steps[T]) -> T:
-    try:
-        while True:
-            step = next(steps)
-            if not isinstance(step, Call):
-                await asyncio.sleep(step)
-                continue
-            done = asyncio.Event()
-            step.wake = _on_loop(done.set)
-            if not step.finished:
-                await done.wait()
-    except StopIteration as result:
-        return cast(T, result.value)
-    finally:
-        steps.close()
+async def _run(steps: Steps[None]) -> None:
+    for step in steps:
+        await (_wait(step) if isinstance(step, Call) else asyncio.sleep(step))
 
 
 class Lock(Handle):
@@ -76,8 +57,11 @@ class Lock(Handle):
     _cancelled = False
 
     async def release(self) -> None:
-        """Releases the lock, and raises `LockLostError` if it was lost before. Further calls do nothing."""
-        await _run(self._release())
+        """Releases the lock, and raises `LockLostError` if it was lost before. Further calls do nothing.
+
+        In a signal handler, a finalizer or another thread, use `release_nowait`.
+        """
+        await _run(await_release(self._begin_release()))
 
     async def heartbeat(self) -> None:
         """Reports progress on a lock acquired with `heartbeat`."""
@@ -95,26 +79,46 @@ class Lock(Handle):
         return event
 
     def _cancel_body(self) -> None:
-        if self._task and not self._released:
+        if self._task and not self._claim.released:
             self._cancelled = self._task.cancel()
+
+    def _begin_block(self) -> None:
+        super()._begin_block()
+        self._task = asyncio.current_task()
+        self._earlier_cancels = self._task.cancelling() if self._task else 0
+        claim, cancel = self._claim, _on_loop(self._cancel_body)
+        self._listen(lambda: None if claim.released else cancel())
 
     async def __aenter__(self) -> Self:
         try:
-            self.check()
-        except LockLostError:
-            await self.release()
+            if statement := Statement.entering(self):
+                statement.guard(self, self.release_nowait)
+            self._begin_block()
+            return self
+        except BaseException:
+            self.release_nowait()
             raise
-        self._scoped, self._task = True, asyncio.current_task()
-        self._earlier_cancels = self._task.cancelling() if self._task else 0
-        cancel = _on_loop(self._cancel_body)
-        self._listen(lambda: None if self._released else cancel())
-        return self
 
-    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+    @guarded
+    def __aexit__(
+        self, kind: object, error: BaseException | None, traceback: object, statement: Statement | None = None
+    ) -> Coroutine[Any, Any, None]:
+        return self._end_block(self, error, statement)
+
+    def _end_block(
+        self, manager: object, error: BaseException | None, statement: Statement | None
+    ) -> Coroutine[Any, Any, None]:
+        done = self._begin_release()
+        if statement:
+            statement.finish(manager)
+        return self._report(done, error)
+
+    async def _report(self, done: Call | None, error: BaseException | None) -> None:
         task, self._task = self._task, None
         only_ours = task and self._cancelled and task.uncancel() <= self._earlier_cancels
         try:
-            await self.release()
+            if not isinstance(error, GeneratorExit):  # a coroutine that the collector closes cannot wait
+                await _run(await_release(done))
         except HoldfastError as failure:
             if error is None:
                 raise
@@ -130,28 +134,62 @@ class Leadership(Lock):
     resign = Lock.release
 
 
-class LockScope:
+class LockScope(Scope[Lock]):
     """Holds a lock during an `async with` block, or during each call of a decorated coroutine function."""
 
     def __init__(self, acquire: Callable[[], Awaitable[Lock]]) -> None:
+        super().__init__()
         self._acquire = acquire
-        self._entries: Entries[Lock] = Entries()
 
     async def __aenter__(self) -> Lock:
-        lock = await (await self._acquire()).__aenter__()
-        self._entries.push(lock)
-        return lock
+        statement, lock = Statement.entering(self), None
+        try:
+            lock = await self._acquire()
+            lock._begin_block()
+            self._enter(lock, statement)
+            return lock
+        except BaseException:
+            if lock:
+                self._leave(lock)._abandon()
+            raise
 
-    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        await self._entries.pop().__aexit__(kind, error, traceback)
+    @guarded
+    def __aexit__(
+        self, kind: object, error: BaseException | None, traceback: object, statement: Statement | None = None
+    ) -> Coroutine[Any, Any, None]:
+        return self._exiting(statement)._end_block(self, error, statement)
 
     def __call__(self, function: Callable[P, Awaitable[T]]) -> Callable[P, Coroutine[Any, Any, T]]:
+        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError("a generator would run after the release; use an async with block inside it")
+
         @functools.wraps(function)
         async def locked(*args: P.args, **kwargs: P.kwargs) -> T:
-            async with await self._acquire():
+            async with self:
                 return await function(*args, **kwargs)
 
         return locked
+
+
+class Semaphore(LockScope):
+    """Each acquire, `async with` block or call of a decorated function takes one permit, whichever task makes it."""
+
+    def __init__(self, client: "Client", key: str, permits: int, wait: Seconds | None, options: LockOptions) -> None:
+        super().__init__(self.acquire)
+        self._client, self._key, self._wait = client, key, wait
+        self._options = semaphore_options(permits, options)
+        check_call([key], options)
+
+    async def acquire(self, *, wait: Seconds | None = None) -> Lock:
+        """Takes a permit. Raises `LockBusyError` after `wait`, which defaults to the semaphore's."""
+        return await self._client._hold(Lock, self._key, self._wait if wait is None else wait, self._options)
+
+    async def try_acquire(self) -> Lock | None:
+        """Returns None instead of waiting for a permit."""
+        try:
+            return await self.acquire(wait=0)
+        except LockBusyError:
+            return None
 
 
 class Client(BaseClient):
@@ -159,37 +197,56 @@ class Client(BaseClient):
 
     def lock(self, key: Keys, *, wait: Seconds | None = None, **options: Unpack[LockOptions]) -> LockScope:
         """`acquire` as a context manager or decorator, whose body is cancelled if the lock is lost."""
+        check_call(key, options)
         return LockScope(lambda: self.acquire(key, wait=wait, **options))
+
+    def semaphore(
+        self, key: str, n: int, /, *, wait: Seconds | None = None, **options: Unpack[LockOptions]
+    ) -> Semaphore:
+        """A semaphore with `n` permits. All users of the key must give the same number."""
+        return Semaphore(self, key, n, wait, options)
 
     async def acquire(self, key: Keys, *, wait: Seconds | None = None, **options: Unpack[LockOptions]) -> Lock:
         """Acquires a key, or all of up to 16. Raises `LockBusyError` after `wait`. Cancelling leaves nothing held."""
-        return await _run(self._acquire(Lock, key, wait, options))
+        return await self._hold(Lock, key, wait, options)
 
     async def try_acquire(self, key: Keys, **options: Unpack[LockOptions]) -> Lock | None:
         """Returns None instead of waiting for another holder."""
-        with contextlib.suppress(LockBusyError):
-            return await self.acquire(key, wait=0, **options)
-        return None
+        try:
+            return await self._hold(Lock, key, 0, options)
+        except LockBusyError:
+            return None
 
     async def campaign(
         self, election: str, value: str, *, wait: Seconds | None = None, **options: Unpack[LockOptions]
     ) -> Leadership:
         """Waits until the caller leads, in order of arrival, and publishes `value`. Leadership has no max hold."""
-        return await _run(self._acquire(Leadership, election, wait, election_options(value, options)))
+        return await self._hold(Leadership, election, wait, election_options(value, options))
 
     async def observe(self, election: str) -> AsyncGenerator[Leader | None, None]:
         """Yields the current leader, or None, and then each change. It can miss terms during an outage."""
-        stopped = False
-        leaders = Observer(self._dialer, election, lambda: stopped or self._closed).leaders()
-        try:
-            while True:
-                yield await _in_daemon_thread(leaders.__next__)
-        finally:
-            stopped = True
+        with contextlib.closing(Observer(self._broker(), check_keys([election])[0]).changes()) as changes:
+            for change in changes:
+                if isinstance(change, Call):
+                    await _wait(change)
+                else:
+                    yield change
 
     async def close(self) -> None:
-        """Releases all locks, which their handles report as lost, and fails waiting calls."""
-        await asyncio.to_thread(self._close)
+        """Fails waiting calls and releases all locks, which their handles report as lost.
+
+        A running `async with` block is cancelled, but keeps its key until it ends. This does not wait for it.
+        """
+        await _run(self._close())
+
+    async def _hold(self, kind: type[L], key: Keys, wait: Seconds | None, options: LockOptions) -> L:
+        lock = kind()
+        try:
+            await _run(self._acquire(lock, key, wait, options))
+            return lock
+        except BaseException:
+            lock._abandon()
+            raise
 
     async def __aenter__(self) -> Self:
         return self

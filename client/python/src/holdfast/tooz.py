@@ -7,17 +7,37 @@ As with other tooz drivers, locks are not reentrant and have no max hold by defa
 
 import contextlib
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Self
 from urllib.parse import quote
 
 import tooz
 from tooz import coordination, locking, utils
 
 from . import Client, ClientOptions, HoldfastError, Lock, LockBusyError, LockLostError, UnavailableError
+from ._arguments import check_seconds, near_miss
+from ._host import log
+
+_OPTIONS = (*ClientOptions.__annotations__, "fallback", "max_hold")
+_DURATIONS = ("ttl", "reconnect_grace", "connect_timeout", "max_hold")
 
 
 def _translate(error: HoldfastError) -> tooz.ToozError:
     return (coordination.ToozConnectionError if isinstance(error, UnavailableError) else tooz.ToozError)(str(error))
+
+
+def _settings(options: dict[str, Any]) -> dict[str, Any]:
+    settings = {}
+    for name, value in options.items():
+        if name in _OPTIONS:
+            try:
+                settings[name] = check_seconds(name, float(value)) if name in _DURATIONS else value
+            except (TypeError, ValueError):
+                raise tooz.ToozError(f"{name} must be a non-negative number of seconds, not {value!r}") from None
+        elif meant := near_miss(name, _OPTIONS):
+            raise tooz.ToozError(f"unknown option {name!r}; did you mean {meant!r}?")
+        else:
+            log.warning("the tooz driver ignores the option %r", name)
+    return settings
 
 
 class HoldfastLock(locking.Lock):
@@ -27,17 +47,33 @@ class HoldfastLock(locking.Lock):
         self._held: list[Lock] = []
 
     def acquire(self, blocking: bool | float = True, shared: bool = False, timeout: float | None = None) -> bool:
+        return self._take(blocking, shared, timeout) is not None
+
+    def __enter__(self, blocking: bool | float = True, shared: bool = False, timeout: float | None = None) -> Self:
+        """Stopping the coordinator does not free the key before the block ends."""
+        if not (lock := self._take(blocking, shared, timeout)):
+            raise coordination.LockAcquireFailed(f"Acquiring lock {self.name!r} failed")
+        try:
+            lock.__enter__()
+        except BaseException as error:
+            self._held.remove(lock)
+            lock.release_nowait()
+            if isinstance(error, HoldfastError):
+                raise _translate(error) from error
+            raise
+        return self
+
+    def _take(self, blocking: bool | float, shared: bool, timeout: float | None) -> Lock | None:
         blocking, timeout = utils.convert_blocking(blocking, timeout)
         key, wait = quote(self.name, safe="/:"), timeout if blocking else 0
         try:
-            self._held.append(
-                self._client().acquire(key, wait=wait, shared=shared, max_hold=self._max_hold, reentrant=False)
-            )
+            lock = self._client().acquire(key, wait=wait, shared=shared, max_hold=self._max_hold, reentrant=False)
         except LockBusyError:
-            return False
+            return None
         except HoldfastError as error:
             raise _translate(error) from error
-        return True
+        self._held.append(lock)
+        return lock
 
     def release(self) -> bool:
         try:
@@ -65,13 +101,9 @@ class HoldfastDriver(coordination.CoordinationDriver):
         super().__init__(member_id, parsed_url, options)
         first = parsed_url.netloc or (parsed_url.path and f"unix://{parsed_url.path}")
         self._addresses = [address for address in (first, *options.get("fallback", ())) if address]
-        options = utils.collapse(options)
-        self._max_hold = float(options.get("max_hold", 0))
-        self._settings: dict[str, Any] = {
-            name: float(value) if name in ("ttl", "reconnect_grace", "connect_timeout") else value
-            for name, value in options.items()
-            if name in ClientOptions.__annotations__
-        }
+        self._settings = _settings(utils.collapse(options))
+        self._settings.pop("fallback", None)
+        self._max_hold: float = self._settings.pop("max_hold", 0)
         self._client: Client | None = None
 
     def _start(self) -> None:

@@ -163,20 +163,22 @@ class KeyState(_message.Message):
     def __init__(self, key: _Optional[str] = ..., free: bool = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., fencing_token: _Optional[int] = ..., holders: _Optional[_Iterable[_Union[_types_pb2.Holder, _Mapping]]] = ..., queue_length: _Optional[int] = ..., kept_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., limit: _Optional[int] = ..., holder_count: _Optional[int] = ..., waiters: _Optional[_Iterable[_Union[_types_pb2.WaiterInLine, _Mapping]]] = ...) -> None: ...
 
 class ReleaseRequest(_message.Message):
-    __slots__ = ["command_id", "hold_id", "key", "namespace", "nested", "owner"]
+    __slots__ = ["command_id", "hold_id", "key", "namespace", "nested", "owner", "undo"]
     COMMAND_ID_FIELD_NUMBER: _ClassVar[int]
     HOLD_ID_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     NAMESPACE_FIELD_NUMBER: _ClassVar[int]
     NESTED_FIELD_NUMBER: _ClassVar[int]
     OWNER_FIELD_NUMBER: _ClassVar[int]
+    UNDO_FIELD_NUMBER: _ClassVar[int]
     command_id: str
     hold_id: str
     key: str
     namespace: str
     nested: bool
     owner: str
-    def __init__(self, namespace: _Optional[str] = ..., key: _Optional[str] = ..., owner: _Optional[str] = ..., hold_id: _Optional[str] = ..., command_id: _Optional[str] = ..., nested: bool = ...) -> None: ...
+    undo: bool
+    def __init__(self, namespace: _Optional[str] = ..., key: _Optional[str] = ..., owner: _Optional[str] = ..., hold_id: _Optional[str] = ..., command_id: _Optional[str] = ..., nested: bool = ..., undo: bool = ...) -> None: ...
 
 class ReleaseResponse(_message.Message):
     __slots__ = ["remaining_count"]

@@ -17,7 +17,7 @@ from . import requests_pb2 as holdfast_dot_v1_dot_requests__pb2
 from . import types_pb2 as holdfast_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = POOL.AddSerializedFile(b'\n\x19holdfast/v1/session.proto\x12\x0bholdfast.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1aholdfast/v1/requests.proto\x1a\x17holdfast/v1/types.proto\"g\n\x0eSessionRequest\x12&\n\x04open\x18\x01 \x01(\x0b\x32\x18.holdfast.v1.SessionOpen\x12-\n\x08\x63ommands\x18\x02 \x03(\x0b\x32\x1b.holdfast.v1.SessionCommand\"\xf8\x01\n\x0bSessionOpen\x12\x10\n\x08protocol\x18\x01 \x01(\r\x12\x10\n\x08\x66\x65\x61tures\x18\x02 \x03(\t\x12\x13\n\x0b\x63lient_name\x18\x03 \x01(\t\x12&\n\x03ttl\x18\x04 \x01(\x0b\x32\x19.google.protobuf.Duration\x12(\n\x05lease\x18\x05 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x32\n\x0freconnect_grace\x18\x06 \x01(\x0b\x32\x19.google.protobuf.Duration\x12*\n\x06resume\x18\x07 \x01(\x0b\x32\x1a.holdfast.v1.SessionResume\"a\n\rSessionResume\x12\x12\n\nsession_id\x18\x01 \x01(\t\x12\x15\n\rresume_secret\x18\x02 \x01(\x0c\x12%\n\x05holds\x18\x03 \x03(\x0b\x32\x16.holdfast.v1.KnownHold\"\xce\x01\n\tKnownHold\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\x12\r\n\x05owner\x18\x03 \x01(\t\x12\x0f\n\x07hold_id\x18\x04 \x01(\t\x12\x1f\n\x04mode\x18\x05 \x01(\x0e\x32\x11.holdfast.v1.Mode\x12\r\n\x05limit\x18\x06 \x01(\r\x12\'\n\x04\x66\x65\x65\x64\x18\x07 \x01(\x0b\x32\x19.google.protobuf.Duration\x12(\n\x05lease\x18\x08 \x01(\x0b\x32\x19.google.protobuf.Duration\"\x89\x03\n\x0eSessionCommand\x12\x12\n\nrequest_id\x18\x01 \x01(\x04\x12.\n\x07\x61\x63quire\x18\x02 \x01(\x0b\x32\x1b.holdfast.v1.AcquireRequestH\x00\x12\x35\n\x0b\x61\x63quire_all\x18\x03 \x01(\x0b\x32\x1e.holdfast.v1.AcquireAllRequestH\x00\x12*\n\x05renew\x18\x04 \x01(\x0b\x32\x19.holdfast.v1.RenewRequestH\x00\x12.\n\x07release\x18\x05 \x01(\x0b\x32\x1b.holdfast.v1.ReleaseRequestH\x00\x12!\n\x04\x66\x65\x65\x64\x18\x06 \x01(\x0b\x32\x11.holdfast.v1.FeedH\x00\x12%\n\x06\x63\x61ncel\x18\x07 \x01(\x0b\x32\x13.holdfast.v1.CancelH\x00\x12(\n\x08lost_ack\x18\x08 \x01(\x0b\x32\x14.holdfast.v1.LostAckH\x00\x12!\n\x04ping\x18\t \x01(\x0b\x32\x11.holdfast.v1.PingH\x00\x42\t\n\x07\x63ommand\"\x17\n\x04\x46\x65\x65\x64\x12\x0f\n\x07hold_id\x18\x01 \x01(\t\"&\n\x06\x43\x61ncel\x12\x1c\n\x14\x63\x61ncelled_request_id\x18\x01 \x01(\x04\"\x1a\n\x07LostAck\x12\x0f\n\x07hold_id\x18\x01 \x01(\t\"\x06\n\x04Ping\"<\n\x0fSessionResponse\x12)\n\x06\x65vents\x18\x01 \x03(\x0b\x32\x19.holdfast.v1.SessionEvent\"\x8f\x02\n\x0cSessionEvent\x12,\n\x06opened\x18\x01 \x01(\x0b\x32\x1a.holdfast.v1.SessionOpenedH\x00\x12*\n\x05reply\x18\x02 \x01(\x0b\x32\x19.holdfast.v1.SessionReplyH\x00\x12!\n\x04pong\x18\x03 \x01(\x0b\x32\x11.holdfast.v1.PongH\x00\x12!\n\x04lost\x18\x04 \x01(\x0b\x32\x11.holdfast.v1.LostH\x00\x12+\n\tcontended\x18\x05 \x01(\x0b\x32\x16.holdfast.v1.ContendedH\x00\x12)\n\x08\x64raining\x18\x06 \x01(\x0b\x32\x15.holdfast.v1.DrainingH\x00\x42\x07\n\x05\x65vent\"\x98\x04\n\rSessionOpened\x12\x12\n\nsession_id\x18\x01 \x01(\t\x12\x15\n\rresume_secret\x18\x02 \x01(\x0c\x12\x11\n\tdaemon_id\x18\x03 \x01(\t\x12&\n\x03ttl\x18\x04 \x01(\x0b\x32\x19.google.protobuf.Duration\x12(\n\x05lease\x18\x05 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x30\n\rsafety_margin\x18\x06 \x01(\x0b\x32\x19.google.protobuf.Duration\x12,\n\tmin_lease\x18\x07 \x01(\x0b\x32\x19.google.protobuf.Duration\x12,\n\tmax_lease\x18\x08 \x01(\x0b\x32\x19.google.protobuf.Duration\x12+\n\x08max_wait\x18\t \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x33\n\x10\x64\x65\x66\x61ult_max_hold\x18\n \x01(\x0b\x32\x19.google.protobuf.Duration\x12 \n\x18max_commands_per_message\x18\x0b \x01(\r\x12 \n\x04kept\x18\x0c \x03(\x0b\x32\x12.holdfast.v1.Grant\x12\x1f\n\x04lost\x18\r \x03(\x0b\x32\x11.holdfast.v1.Lost\x12\x10\n\x08\x66\x65\x61tures\x18\x0e \x03(\t\x12\x10\n\x08warnings\x18\x0f \x03(\t\"\xf0\x02\n\x0cSessionReply\x12\x12\n\nrequest_id\x18\x01 \x01(\x04\x12/\n\x07\x61\x63quire\x18\x02 \x01(\x0b\x32\x1c.holdfast.v1.AcquireResponseH\x00\x12\x36\n\x0b\x61\x63quire_all\x18\x03 \x01(\x0b\x32\x1f.holdfast.v1.AcquireAllResponseH\x00\x12+\n\x05renew\x18\x04 \x01(\x0b\x32\x1a.holdfast.v1.RenewResponseH\x00\x12/\n\x07release\x18\x05 \x01(\x0b\x32\x1c.holdfast.v1.ReleaseResponseH\x00\x12&\n\x04\x66\x65\x65\x64\x18\x06 \x01(\x0b\x32\x16.holdfast.v1.FeedReplyH\x00\x12-\n\x08lost_ack\x18\x07 \x01(\x0b\x32\x19.holdfast.v1.LostAckReplyH\x00\x12#\n\x05\x65rror\x18\x0f \x01(\x0b\x32\x12.holdfast.v1.ErrorH\x00\x42\t\n\x07outcome\"\x0b\n\tFeedReply\"\x0e\n\x0cLostAckReply\"z\n\x04Pong\x12\x12\n\nrequest_id\x18\x01 \x01(\x04\x12,\n\tvalid_for\x18\x02 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x30\n\x07\x63lasses\x18\x03 \x03(\x0b\x32\x1f.holdfast.v1.LeaseClassValidity\"\x89\x01\n\x12LeaseClassValidity\x12\x13\n\x0blease_class\x18\x01 \x01(\r\x12,\n\tvalid_for\x18\x02 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x30\n\rsafety_margin\x18\x03 \x01(\x0b\x32\x19.google.protobuf.Duration\"\x86\x01\n\x04Lost\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05owner\x18\x02 \x01(\t\x12\x0f\n\x07hold_id\x18\x03 \x01(\t\x12\x15\n\rfencing_token\x18\x04 \x01(\x03\x12\'\n\x06reason\x18\x05 \x01(\x0e\x32\x17.holdfast.v1.LossReason\x12\x11\n\tnamespace\x18\x06 \x01(\t\"<\n\tContended\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x11\n\tnamespace\x18\x02 \x01(\t\x12\x0f\n\x07hold_id\x18\x03 \x01(\t\"4\n\x08\x44raining\x12(\n\x05limit\x18\x01 \x01(\x0b\x32\x19.google.protobuf.DurationB-Z+holdfast.example/holdfast/api/v1;holdfastv1b\x06proto3')
+DESCRIPTOR = POOL.AddSerializedFile(b'\n\x19holdfast/v1/session.proto\x12\x0bholdfast.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1aholdfast/v1/requests.proto\x1a\x17holdfast/v1/types.proto\"g\n\x0eSessionRequest\x12&\n\x04open\x18\x01 \x01(\x0b\x32\x18.holdfast.v1.SessionOpen\x12-\n\x08\x63ommands\x18\x02 \x03(\x0b\x32\x1b.holdfast.v1.SessionCommand\"\xf8\x01\n\x0bSessionOpen\x12\x10\n\x08protocol\x18\x01 \x01(\r\x12\x10\n\x08\x66\x65\x61tures\x18\x02 \x03(\t\x12\x13\n\x0b\x63lient_name\x18\x03 \x01(\t\x12&\n\x03ttl\x18\x04 \x01(\x0b\x32\x19.google.protobuf.Duration\x12(\n\x05lease\x18\x05 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x32\n\x0freconnect_grace\x18\x06 \x01(\x0b\x32\x19.google.protobuf.Duration\x12*\n\x06resume\x18\x07 \x01(\x0b\x32\x1a.holdfast.v1.SessionResume\"a\n\rSessionResume\x12\x12\n\nsession_id\x18\x01 \x01(\t\x12\x15\n\rresume_secret\x18\x02 \x01(\x0c\x12%\n\x05holds\x18\x03 \x03(\x0b\x32\x16.holdfast.v1.KnownHold\"\xce\x01\n\tKnownHold\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\x12\r\n\x05owner\x18\x03 \x01(\t\x12\x0f\n\x07hold_id\x18\x04 \x01(\t\x12\x1f\n\x04mode\x18\x05 \x01(\x0e\x32\x11.holdfast.v1.Mode\x12\r\n\x05limit\x18\x06 \x01(\r\x12\'\n\x04\x66\x65\x65\x64\x18\x07 \x01(\x0b\x32\x19.google.protobuf.Duration\x12(\n\x05lease\x18\x08 \x01(\x0b\x32\x19.google.protobuf.Duration\"\xb0\x03\n\x0eSessionCommand\x12\x12\n\nrequest_id\x18\x01 \x01(\x04\x12.\n\x07\x61\x63quire\x18\x02 \x01(\x0b\x32\x1b.holdfast.v1.AcquireRequestH\x00\x12\x35\n\x0b\x61\x63quire_all\x18\x03 \x01(\x0b\x32\x1e.holdfast.v1.AcquireAllRequestH\x00\x12*\n\x05renew\x18\x04 \x01(\x0b\x32\x19.holdfast.v1.RenewRequestH\x00\x12.\n\x07release\x18\x05 \x01(\x0b\x32\x1b.holdfast.v1.ReleaseRequestH\x00\x12!\n\x04\x66\x65\x65\x64\x18\x06 \x01(\x0b\x32\x11.holdfast.v1.FeedH\x00\x12%\n\x06\x63\x61ncel\x18\x07 \x01(\x0b\x32\x13.holdfast.v1.CancelH\x00\x12(\n\x08lost_ack\x18\x08 \x01(\x0b\x32\x14.holdfast.v1.LostAckH\x00\x12!\n\x04ping\x18\t \x01(\x0b\x32\x11.holdfast.v1.PingH\x00\x12%\n\x06\x64\x65tach\x18\n \x01(\x0b\x32\x13.holdfast.v1.DetachH\x00\x42\t\n\x07\x63ommand\"\x17\n\x04\x46\x65\x65\x64\x12\x0f\n\x07hold_id\x18\x01 \x01(\t\"&\n\x06\x43\x61ncel\x12\x1c\n\x14\x63\x61ncelled_request_id\x18\x01 \x01(\x04\"\x1a\n\x07LostAck\x12\x0f\n\x07hold_id\x18\x01 \x01(\t\"\x06\n\x04Ping\"\x08\n\x06\x44\x65tach\"<\n\x0fSessionResponse\x12)\n\x06\x65vents\x18\x01 \x03(\x0b\x32\x19.holdfast.v1.SessionEvent\"\xba\x02\n\x0cSessionEvent\x12,\n\x06opened\x18\x01 \x01(\x0b\x32\x1a.holdfast.v1.SessionOpenedH\x00\x12*\n\x05reply\x18\x02 \x01(\x0b\x32\x19.holdfast.v1.SessionReplyH\x00\x12!\n\x04pong\x18\x03 \x01(\x0b\x32\x11.holdfast.v1.PongH\x00\x12!\n\x04lost\x18\x04 \x01(\x0b\x32\x11.holdfast.v1.LostH\x00\x12+\n\tcontended\x18\x05 \x01(\x0b\x32\x16.holdfast.v1.ContendedH\x00\x12)\n\x08\x64raining\x18\x06 \x01(\x0b\x32\x15.holdfast.v1.DrainingH\x00\x12)\n\x08\x64\x65tached\x18\x07 \x01(\x0b\x32\x15.holdfast.v1.DetachedH\x00\x42\x07\n\x05\x65vent\"\x98\x04\n\rSessionOpened\x12\x12\n\nsession_id\x18\x01 \x01(\t\x12\x15\n\rresume_secret\x18\x02 \x01(\x0c\x12\x11\n\tdaemon_id\x18\x03 \x01(\t\x12&\n\x03ttl\x18\x04 \x01(\x0b\x32\x19.google.protobuf.Duration\x12(\n\x05lease\x18\x05 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x30\n\rsafety_margin\x18\x06 \x01(\x0b\x32\x19.google.protobuf.Duration\x12,\n\tmin_lease\x18\x07 \x01(\x0b\x32\x19.google.protobuf.Duration\x12,\n\tmax_lease\x18\x08 \x01(\x0b\x32\x19.google.protobuf.Duration\x12+\n\x08max_wait\x18\t \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x33\n\x10\x64\x65\x66\x61ult_max_hold\x18\n \x01(\x0b\x32\x19.google.protobuf.Duration\x12 \n\x18max_commands_per_message\x18\x0b \x01(\r\x12 \n\x04kept\x18\x0c \x03(\x0b\x32\x12.holdfast.v1.Grant\x12\x1f\n\x04lost\x18\r \x03(\x0b\x32\x11.holdfast.v1.Lost\x12\x10\n\x08\x66\x65\x61tures\x18\x0e \x03(\t\x12\x10\n\x08warnings\x18\x0f \x03(\t\"\xf0\x02\n\x0cSessionReply\x12\x12\n\nrequest_id\x18\x01 \x01(\x04\x12/\n\x07\x61\x63quire\x18\x02 \x01(\x0b\x32\x1c.holdfast.v1.AcquireResponseH\x00\x12\x36\n\x0b\x61\x63quire_all\x18\x03 \x01(\x0b\x32\x1f.holdfast.v1.AcquireAllResponseH\x00\x12+\n\x05renew\x18\x04 \x01(\x0b\x32\x1a.holdfast.v1.RenewResponseH\x00\x12/\n\x07release\x18\x05 \x01(\x0b\x32\x1c.holdfast.v1.ReleaseResponseH\x00\x12&\n\x04\x66\x65\x65\x64\x18\x06 \x01(\x0b\x32\x16.holdfast.v1.FeedReplyH\x00\x12-\n\x08lost_ack\x18\x07 \x01(\x0b\x32\x19.holdfast.v1.LostAckReplyH\x00\x12#\n\x05\x65rror\x18\x0f \x01(\x0b\x32\x12.holdfast.v1.ErrorH\x00\x42\t\n\x07outcome\"\x0b\n\tFeedReply\"\x0e\n\x0cLostAckReply\"z\n\x04Pong\x12\x12\n\nrequest_id\x18\x01 \x01(\x04\x12,\n\tvalid_for\x18\x02 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x30\n\x07\x63lasses\x18\x03 \x03(\x0b\x32\x1f.holdfast.v1.LeaseClassValidity\"\x89\x01\n\x12LeaseClassValidity\x12\x13\n\x0blease_class\x18\x01 \x01(\r\x12,\n\tvalid_for\x18\x02 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x30\n\rsafety_margin\x18\x03 \x01(\x0b\x32\x19.google.protobuf.Duration\"\x86\x01\n\x04Lost\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05owner\x18\x02 \x01(\t\x12\x0f\n\x07hold_id\x18\x03 \x01(\t\x12\x15\n\rfencing_token\x18\x04 \x01(\x03\x12\'\n\x06reason\x18\x05 \x01(\x0e\x32\x17.holdfast.v1.LossReason\x12\x11\n\tnamespace\x18\x06 \x01(\t\"<\n\tContended\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x11\n\tnamespace\x18\x02 \x01(\t\x12\x0f\n\x07hold_id\x18\x03 \x01(\t\"4\n\x08\x44raining\x12(\n\x05limit\x18\x01 \x01(\x0b\x32\x19.google.protobuf.Duration\"\n\n\x08\x44\x65tachedB-Z+holdfast.example/holdfast/api/v1;holdfastv1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'holdfast._pb.session_pb2', globals())
@@ -34,35 +34,39 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _KNOWNHOLD._serialized_start=583
   _KNOWNHOLD._serialized_end=789
   _SESSIONCOMMAND._serialized_start=792
-  _SESSIONCOMMAND._serialized_end=1185
-  _FEED._serialized_start=1187
-  _FEED._serialized_end=1210
-  _CANCEL._serialized_start=1212
-  _CANCEL._serialized_end=1250
-  _LOSTACK._serialized_start=1252
-  _LOSTACK._serialized_end=1278
-  _PING._serialized_start=1280
-  _PING._serialized_end=1286
-  _SESSIONRESPONSE._serialized_start=1288
-  _SESSIONRESPONSE._serialized_end=1348
-  _SESSIONEVENT._serialized_start=1351
-  _SESSIONEVENT._serialized_end=1622
-  _SESSIONOPENED._serialized_start=1625
-  _SESSIONOPENED._serialized_end=2161
-  _SESSIONREPLY._serialized_start=2164
-  _SESSIONREPLY._serialized_end=2532
-  _FEEDREPLY._serialized_start=2534
-  _FEEDREPLY._serialized_end=2545
-  _LOSTACKREPLY._serialized_start=2547
-  _LOSTACKREPLY._serialized_end=2561
-  _PONG._serialized_start=2563
-  _PONG._serialized_end=2685
-  _LEASECLASSVALIDITY._serialized_start=2688
-  _LEASECLASSVALIDITY._serialized_end=2825
-  _LOST._serialized_start=2828
-  _LOST._serialized_end=2962
-  _CONTENDED._serialized_start=2964
-  _CONTENDED._serialized_end=3024
-  _DRAINING._serialized_start=3026
-  _DRAINING._serialized_end=3078
+  _SESSIONCOMMAND._serialized_end=1224
+  _FEED._serialized_start=1226
+  _FEED._serialized_end=1249
+  _CANCEL._serialized_start=1251
+  _CANCEL._serialized_end=1289
+  _LOSTACK._serialized_start=1291
+  _LOSTACK._serialized_end=1317
+  _PING._serialized_start=1319
+  _PING._serialized_end=1325
+  _DETACH._serialized_start=1327
+  _DETACH._serialized_end=1335
+  _SESSIONRESPONSE._serialized_start=1337
+  _SESSIONRESPONSE._serialized_end=1397
+  _SESSIONEVENT._serialized_start=1400
+  _SESSIONEVENT._serialized_end=1714
+  _SESSIONOPENED._serialized_start=1717
+  _SESSIONOPENED._serialized_end=2253
+  _SESSIONREPLY._serialized_start=2256
+  _SESSIONREPLY._serialized_end=2624
+  _FEEDREPLY._serialized_start=2626
+  _FEEDREPLY._serialized_end=2637
+  _LOSTACKREPLY._serialized_start=2639
+  _LOSTACKREPLY._serialized_end=2653
+  _PONG._serialized_start=2655
+  _PONG._serialized_end=2777
+  _LEASECLASSVALIDITY._serialized_start=2780
+  _LEASECLASSVALIDITY._serialized_end=2917
+  _LOST._serialized_start=2920
+  _LOST._serialized_end=3054
+  _CONTENDED._serialized_start=3056
+  _CONTENDED._serialized_end=3116
+  _DRAINING._serialized_start=3118
+  _DRAINING._serialized_end=3170
+  _DETACHED._serialized_start=3172
+  _DETACHED._serialized_end=3182
 # @@protoc_insertion_point(module_scope)

@@ -25,6 +25,14 @@ class Contended(_message.Message):
     namespace: str
     def __init__(self, key: _Optional[str] = ..., namespace: _Optional[str] = ..., hold_id: _Optional[str] = ...) -> None: ...
 
+class Detach(_message.Message):
+    __slots__ = []
+    def __init__(self) -> None: ...
+
+class Detached(_message.Message):
+    __slots__ = []
+    def __init__(self) -> None: ...
+
 class Draining(_message.Message):
     __slots__ = ["limit"]
     LIMIT_FIELD_NUMBER: _ClassVar[int]
@@ -112,10 +120,11 @@ class Pong(_message.Message):
     def __init__(self, request_id: _Optional[int] = ..., valid_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., classes: _Optional[_Iterable[_Union[LeaseClassValidity, _Mapping]]] = ...) -> None: ...
 
 class SessionCommand(_message.Message):
-    __slots__ = ["acquire", "acquire_all", "cancel", "feed", "lost_ack", "ping", "release", "renew", "request_id"]
+    __slots__ = ["acquire", "acquire_all", "cancel", "detach", "feed", "lost_ack", "ping", "release", "renew", "request_id"]
     ACQUIRE_ALL_FIELD_NUMBER: _ClassVar[int]
     ACQUIRE_FIELD_NUMBER: _ClassVar[int]
     CANCEL_FIELD_NUMBER: _ClassVar[int]
+    DETACH_FIELD_NUMBER: _ClassVar[int]
     FEED_FIELD_NUMBER: _ClassVar[int]
     LOST_ACK_FIELD_NUMBER: _ClassVar[int]
     PING_FIELD_NUMBER: _ClassVar[int]
@@ -125,29 +134,32 @@ class SessionCommand(_message.Message):
     acquire: _requests_pb2.AcquireRequest
     acquire_all: _requests_pb2.AcquireAllRequest
     cancel: Cancel
+    detach: Detach
     feed: Feed
     lost_ack: LostAck
     ping: Ping
     release: _requests_pb2.ReleaseRequest
     renew: _requests_pb2.RenewRequest
     request_id: int
-    def __init__(self, request_id: _Optional[int] = ..., acquire: _Optional[_Union[_requests_pb2.AcquireRequest, _Mapping]] = ..., acquire_all: _Optional[_Union[_requests_pb2.AcquireAllRequest, _Mapping]] = ..., renew: _Optional[_Union[_requests_pb2.RenewRequest, _Mapping]] = ..., release: _Optional[_Union[_requests_pb2.ReleaseRequest, _Mapping]] = ..., feed: _Optional[_Union[Feed, _Mapping]] = ..., cancel: _Optional[_Union[Cancel, _Mapping]] = ..., lost_ack: _Optional[_Union[LostAck, _Mapping]] = ..., ping: _Optional[_Union[Ping, _Mapping]] = ...) -> None: ...
+    def __init__(self, request_id: _Optional[int] = ..., acquire: _Optional[_Union[_requests_pb2.AcquireRequest, _Mapping]] = ..., acquire_all: _Optional[_Union[_requests_pb2.AcquireAllRequest, _Mapping]] = ..., renew: _Optional[_Union[_requests_pb2.RenewRequest, _Mapping]] = ..., release: _Optional[_Union[_requests_pb2.ReleaseRequest, _Mapping]] = ..., feed: _Optional[_Union[Feed, _Mapping]] = ..., cancel: _Optional[_Union[Cancel, _Mapping]] = ..., lost_ack: _Optional[_Union[LostAck, _Mapping]] = ..., ping: _Optional[_Union[Ping, _Mapping]] = ..., detach: _Optional[_Union[Detach, _Mapping]] = ...) -> None: ...
 
 class SessionEvent(_message.Message):
-    __slots__ = ["contended", "draining", "lost", "opened", "pong", "reply"]
+    __slots__ = ["contended", "detached", "draining", "lost", "opened", "pong", "reply"]
     CONTENDED_FIELD_NUMBER: _ClassVar[int]
+    DETACHED_FIELD_NUMBER: _ClassVar[int]
     DRAINING_FIELD_NUMBER: _ClassVar[int]
     LOST_FIELD_NUMBER: _ClassVar[int]
     OPENED_FIELD_NUMBER: _ClassVar[int]
     PONG_FIELD_NUMBER: _ClassVar[int]
     REPLY_FIELD_NUMBER: _ClassVar[int]
     contended: Contended
+    detached: Detached
     draining: Draining
     lost: Lost
     opened: SessionOpened
     pong: Pong
     reply: SessionReply
-    def __init__(self, opened: _Optional[_Union[SessionOpened, _Mapping]] = ..., reply: _Optional[_Union[SessionReply, _Mapping]] = ..., pong: _Optional[_Union[Pong, _Mapping]] = ..., lost: _Optional[_Union[Lost, _Mapping]] = ..., contended: _Optional[_Union[Contended, _Mapping]] = ..., draining: _Optional[_Union[Draining, _Mapping]] = ...) -> None: ...
+    def __init__(self, opened: _Optional[_Union[SessionOpened, _Mapping]] = ..., reply: _Optional[_Union[SessionReply, _Mapping]] = ..., pong: _Optional[_Union[Pong, _Mapping]] = ..., lost: _Optional[_Union[Lost, _Mapping]] = ..., contended: _Optional[_Union[Contended, _Mapping]] = ..., draining: _Optional[_Union[Draining, _Mapping]] = ..., detached: _Optional[_Union[Detached, _Mapping]] = ...) -> None: ...
 
 class SessionOpen(_message.Message):
     __slots__ = ["client_name", "features", "lease", "protocol", "reconnect_grace", "resume", "ttl"]

@@ -1,0 +1,61 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tells nested work, which may reenter a lock, from unrelated work on the same thread."""
+
+import asyncio
+import contextvars
+import sys
+import weakref
+from types import FrameType
+from typing import TYPE_CHECKING
+
+from . import _host
+
+if TYPE_CHECKING:
+    from ._holds import Claim
+
+_current = contextvars.ContextVar["weakref.ref[Chain]"]("holdfast.chain")
+_probe = contextvars.ContextVar[None]("holdfast.probe")
+
+
+def current_holder() -> object:
+    """The task, or else the job of a `ThreadPoolExecutor`, or else the thread."""
+    if (loop := asyncio._get_running_loop()) and (task := asyncio.current_task(loop)):
+        return task
+    # Unlike asyncio.to_thread and anyio, this pool runs all jobs of a thread in one context.
+    if pool := sys.modules.get("concurrent.futures.thread"):
+        frame: FrameType | None = sys._getframe()
+        module = vars(pool)
+        while frame:
+            if frame.f_globals is module and frame.f_code.co_name == "run":
+                return frame
+            frame = frame.f_back
+    return _host.thread_id()
+
+
+class Chain:
+    """The locks of one holder in one `contextvars` context. They keep it alive; the context does not."""
+
+    def __init__(self, holder: object) -> None:
+        #: For each client, the unreleased claims by key. That client's I/O thread alone uses them.
+        self.claims: dict[object, dict[str, list[Claim]]] = {}
+        self._holder = holder
+        self._token = _probe.set(None)
+
+    @classmethod
+    def current(cls) -> "Chain":
+        holder, reference = current_holder(), _current.get(None)
+        chain = reference() if reference else None
+        if not chain or chain._holder != holder or not chain._in_own_context():
+            chain = cls(holder)
+            _current.set(weakref.ref(chain))
+        return chain
+
+    def _in_own_context(self) -> bool:
+        """A copy of a context has the same values, but only the original accepts its tokens, each once."""
+        token, self._token = self._token, _probe.set(None)
+        try:
+            _probe.reset(token)
+        except ValueError:
+            self._token = token
+            return False
+        return True

@@ -1,0 +1,50 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What the tests share."""
+
+import os
+import pathlib
+import queue
+import subprocess
+import sys
+import textwrap
+import time
+
+import holdfast
+
+ROOT = pathlib.Path(__file__).parents[3]
+
+
+def force(key):
+    subprocess.run([f"{os.environ['HOLDFAST_BIN']}/holdfast", "force-release", key], check=True)
+
+
+def lose(lock):
+    losses = queue.Queue()
+    lock.on_lost(losses.put)
+    force(lock.key)
+    assert losses.get(timeout=20).reason is holdfast.LossReason.FORCED
+
+
+def python(*sources, **options):
+    """Runs a program, which must succeed and print no traceback."""
+    program = "\n".join(map(textwrap.dedent, sources))
+    ran = subprocess.run(
+        [sys.executable, "-c", program], check=False, timeout=60, capture_output=True, text=True, **options
+    )
+    assert ran.returncode == 0 and "Traceback" not in ran.stderr, ran.stderr
+    return ran
+
+
+def until(condition):
+    deadline = time.monotonic() + 20
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.01)
+
+
+def is_free(key, wait=0):
+    with holdfast.Client(connect_timeout=30) as client:
+        try:
+            return client.acquire(key, wait=wait).held
+        except holdfast.LockBusyError:
+            return False

@@ -1,0 +1,124 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Who may reenter, what a semaphore counts, and how long a key stays locked."""
+
+import asyncio
+import contextlib
+import contextvars
+import gc
+import weakref
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from helpers import is_free, until
+
+import holdfast
+
+
+def test_a_copy_of_the_context_does_not_reenter(client, key):
+    with client.lock(key) as outer:
+        assert contextvars.copy_context().run(client.try_acquire, key) is None
+        with client.lock(key, wait=0) as inner:
+            assert inner.token == outer.token
+
+
+def test_jobs_of_one_pool_thread_exclude_each_other_but_can_nest(client, key):
+    def job():
+        with client.lock(key, wait=0), client.lock(key, wait=0):
+            return client.acquire(key, wait=0)
+
+    with ThreadPoolExecutor(1) as pool:
+        first = pool.submit(job).result()
+        assert pool.submit(client.try_acquire, key).result() is None
+    first.release()
+    assert is_free(key)
+
+
+def test_tasks_that_share_a_context_exclude_each_other(key):
+    async def main():
+        async with holdfast.aio.Client() as client:
+            context = contextvars.Context()
+            return [bool(await asyncio.create_task(client.try_acquire(key), context=context)) for _ in range(2)]
+
+    assert asyncio.run(main()) == [True, False]
+
+
+def test_a_semaphore_counts_acquires_where_permits_warns_once(client, key, caplog):
+    semaphore = client.semaphore(key, 2)
+    with semaphore, semaphore:
+        assert semaphore.try_acquire() is None
+    assert semaphore(lambda: semaphore.try_acquire())()
+    assert not caplog.records
+    assert all(client.try_acquire(key + "old", permits=2) for _ in range(5))
+    assert ["semaphore(key, n)" in record.getMessage() for record in caplog.records] == [True]
+    with pytest.raises(holdfast.InvalidArgumentError, match="owner"):
+        client.semaphore(key, 2, owner="x" * 16)
+
+
+def test_an_async_semaphore_counts_the_acquires_of_one_task(key):
+    async def main():
+        async with holdfast.aio.Client() as client:
+            semaphore = client.semaphore(key, 3, wait=0)
+            async with semaphore:
+                return [bool(await semaphore.try_acquire()) for _ in range(4)]
+
+    assert asyncio.run(main()) == [True, True, False, False]
+
+
+def test_blocks_of_one_semaphore_can_end_in_any_order_and_thread(client, key):
+    semaphore = client.semaphore(key, 2)
+
+    @contextlib.contextmanager
+    def dependency():
+        with semaphore as permit:
+            yield permit
+
+    blocks = [dependency(), dependency()]
+    permits = [block.__enter__() for block in blocks]
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(blocks[1].__exit__, None, None, None).result()
+    assert [permit.held for permit in permits] == [True, False]
+    blocks[0].__exit__(None, None, None)
+
+
+def test_a_scope_works_without_a_with_statement(client, key):
+    with contextlib.ExitStack() as stack:
+        lock = stack.enter_context(client.lock(key))
+        gc.collect()
+        assert lock.held
+    scope = client.lock(key)
+    assert hasattr(scope, "__exit__")
+    lock = scope.__enter__()
+    assert lock.held
+    scope.__exit__(None, None, None)
+    leave = scope.__exit__
+    for _ in range(2):
+        scope.__enter__()
+        leave(None, None, None)
+    assert is_free(key)
+
+
+def test_reentered_handles_free_the_key_with_the_last_release(client, key):
+    outer = client.acquire([key, key + "2"])
+    inner = [client.acquire(key, shared=True), client.acquire(key, owner=outer.owner, lease=60)]
+    outer.release()
+    assert is_free(key + "2")
+    for lock in inner:
+        assert lock.held and not is_free(key)
+        lock.release()
+    assert is_free(key)
+
+
+def test_a_block_can_close_its_client_and_keeps_its_key(client, key):
+    with pytest.raises(holdfast.LockLostError, match="closed"), client.lock(key) as lock:
+        plain = [client.acquire(key), client.acquire(key + "plain")]
+        client.close()
+        assert not lock.held and not any(handle.held for handle in plain)
+        assert is_free(key + "plain") and not is_free(key)
+    assert is_free(key, wait=20)
+
+
+def test_an_expired_handle_leaves_no_memory(client, key):
+    with client.lock(key + "outer"):
+        claim = weakref.ref(client.acquire(key, max_hold=0.5)._claim)
+        until(lambda: gc.collect() >= 0 and claim() is None)
+        assert client.acquire(key, wait=20).held

@@ -1,0 +1,251 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The library among signals, finalizers, forks, log handlers and green threads."""
+
+import asyncio
+import contextlib
+import gc
+import inspect
+import itertools
+import signal
+import subprocess
+import sys
+import traceback
+
+import pytest
+from helpers import is_free, python
+
+import holdfast
+
+
+class Interrupt(Exception):
+    pass
+
+
+@contextlib.contextmanager
+def at_step(visited, action):
+    """Runs the action at the first place not yet visited where a signal handler could run in the library.
+
+    Those are the start of a function and the return from C code, each with every call stack that leads there.
+    """
+    fired = []
+
+    def profile(frame, event, _):
+        if event in ("call", "c_return") and frame.f_globals["__name__"].startswith("holdfast"):
+            place = (event, *((caller.f_code, caller.f_lasti) for caller, _ in traceback.walk_stack(frame)))
+            if place not in visited and frame.f_code.co_name != "__del__":
+                sys.setprofile(None)
+                visited.add(place)
+                fired.append(frame.f_code.co_name)
+                action()
+
+    gc.disable()
+    sys.setprofile(profile)
+    try:
+        yield fired
+    finally:
+        sys.setprofile(None)
+        gc.enable()
+
+
+def interrupt():
+    raise Interrupt
+
+
+@pytest.mark.parametrize("kind", ["blocking", "asyncio"])
+def test_an_exception_at_any_step_of_a_block_leaves_nothing_held(client, key, kind):
+    def block(name):
+        with client.lock(name):
+            pass
+
+    async def async_block(name):
+        async with async_client.lock(name):
+            pass
+
+    async_client, errors, places = holdfast.aio.Client(), [], set()
+    run = block if kind == "blocking" else lambda name: asyncio.run(async_block(name))
+    run(key)
+    visited = set()
+    for number in itertools.count():
+        with at_step(visited, interrupt) as fired:
+            try:
+                run(f"{key}/{number}")
+            except Interrupt as error:
+                errors.append(error)  # its traceback keeps the library's frames alive
+        if not fired:
+            break
+        places.update(fired)
+        assert client.acquire(f"{key}/{number}", wait=5, reentrant=False), fired
+    assert places & {"__exit__", "__aexit__"}
+    asyncio.run(async_client.close())
+
+
+def test_an_interrupted_acquire_leaves_no_minimum_hold(client, key):
+    client.acquire(key)
+    visited = set()
+    for number in itertools.count():
+        with contextlib.suppress(Interrupt), at_step(visited, interrupt) as fired:
+            client.acquire(f"{key}/{number}", min_hold=120)
+        if not fired:
+            break
+        client.acquire(f"{key}/{number}", wait=5, reentrant=False)
+    assert number > 20
+
+
+def test_a_release_can_interrupt_any_step_of_the_library(client, key):
+    visited = set()
+    while True:
+        victim = client.acquire(key, wait=0)
+        with at_step(visited, victim.release) as fired, client.lock(key + "other") as lock:
+            lock.check()
+        if not fired:
+            break
+        assert not victim.held
+    assert len(visited) > 20
+
+
+@pytest.mark.parametrize("action", ["lock.release()", "client.close()"])
+def test_a_signal_handler_frees_the_key(key, action):
+    python(f"""
+        import holdfast, signal, sys
+        client = holdfast.Client()
+        lock = client.acquire({key!r})
+        def stop(*_):
+            {action}
+            sys.exit(not holdfast.Client().try_acquire({key!r}))
+        signal.signal(signal.SIGALRM, stop)
+        signal.setitimer(signal.ITIMER_REAL, 0.05)
+        while True:
+            lock.check()
+    """)
+
+
+def test_a_finalizer_on_the_io_thread_can_release(client, key):
+    lock, errors = client.acquire(key), []
+
+    def finalizer():
+        lock.release()
+        try:
+            client.acquire(key)
+        except holdfast.UnavailableError as error:
+            errors.append(error)
+
+    client._broker().loop.post(finalizer)
+    assert client.acquire(key, wait=5, reentrant=False) and errors
+
+
+def test_a_collected_generator_keeps_its_lock_until_it_has_cleaned_up(client, key):
+    seen = []
+
+    def rows(cycle):
+        with client.lock(key) as lock:
+            try:
+                yield
+            finally:
+                seen.append(lock.held)
+
+    cycle = []
+    cycle.append(rows(cycle))
+    next(cycle[0])
+    del cycle
+    gc.collect()
+    assert seen == [True] and is_free(key, wait=20)
+
+
+def test_exit_waits_for_no_observer_and_late_hooks_can_release(key):
+    python(f"""
+        import atexit
+        atexit.register(lambda: lock.release())
+        import holdfast
+        class Owner:
+            def __del__(self):
+                self.lock.release()
+        client, owner = holdfast.Client(), Owner()
+        lock, owner.lock = client.acquire({key!r}), client.acquire({key + "2"!r})
+        leaders = client.observe({key!r})
+        next(leaders)
+    """)
+    assert is_free([key, key + "2"], wait=5)
+
+
+def test_a_stuck_log_handler_delays_no_heartbeat_and_sees_no_token(key):
+    python(f"""
+        import holdfast, logging, threading, time
+        records, stuck = [], threading.Event()
+        class Handler(logging.Handler):
+            def handle(self, record):
+                records.append(record.name)
+                stuck.set()
+                time.sleep(60)
+        logging.basicConfig(level=logging.DEBUG, handlers=[Handler()])
+        client = holdfast.Client(ttl=2, token="secret")
+        other = client.acquire({key!r})
+        client.acquire({key + "2"!r}, max_hold=0.5)
+        assert stuck.wait(20)
+        time.sleep(2.5)
+        assert other.held and records == ["holdfast"], records
+    """)
+
+
+def test_a_stall_does_not_fail_the_first_connect(key):
+    python(f"""
+        import asyncio, ctypes, holdfast
+        async def main():
+            acquire = asyncio.create_task(holdfast.aio.Client(connect_timeout=1).acquire({key!r}))
+            await asyncio.sleep(0)
+            ctypes.PyDLL(None).sleep(2)  # keeps the GIL
+            await acquire
+        asyncio.run(main())
+    """)
+
+
+def test_children_of_a_holder_run_normally(client, key):
+    with client.lock(key):
+        assert {subprocess.call(["true"], preexec_fn=int) for _ in range(200)} == {0}
+
+
+def test_a_child_does_not_keep_a_killed_parents_lock(key):
+    program = f"""
+        import holdfast, os, signal, sys
+        holdfast.Client(ttl=120).acquire({key!r})
+        if os.fork():
+            os.kill(os.getpid(), signal.SIGKILL)
+        sys.stdin.read()
+    """
+    with subprocess.Popen([sys.executable, "-c", inspect.cleandoc(program)], stdin=subprocess.PIPE) as parent:
+        assert parent.wait(60) == -signal.SIGKILL
+        assert is_free(key, wait=20)
+
+
+PATCHES = {
+    "gevent": "import gevent.monkey; gevent.monkey.patch_all()",
+    "eventlet": "import eventlet; eventlet.monkey_patch()",
+}
+
+
+@pytest.mark.parametrize("first", ["", "import holdfast"], ids=["patched first", "imported first"])
+@pytest.mark.parametrize("library", PATCHES)
+def test_green_threads_wait_cooperatively_and_cannot_delay_heartbeats(key, library, first):
+    python(
+        first,
+        PATCHES[library],
+        f"""
+        import holdfast, queue, threading, time
+        client, counter, losses = holdfast.Client(ttl=2), [0], queue.Queue()
+        def increment():
+            with client.lock({key!r}, wait=20), client.lock({key!r}, wait=0):
+                seen = counter[0]
+                time.sleep(0.001)
+                counter[0] = seen + 1
+        threads = [threading.Thread(target=increment) for _ in range(200)]
+        [thread.start() for thread in threads]
+        [thread.join() for thread in threads]
+        assert counter == [200]
+        client.acquire({key + "short"!r}, max_hold=0.5).on_lost(losses.put)
+        assert losses.get(timeout=20).reason is holdfast.LossReason.MAX_HOLD
+        with client.campaign({key!r}, "me"):
+            assert next(client.observe({key!r})).value == "me"
+            end = time.monotonic() + 2.5
+            while time.monotonic() < end:
+                pass
+        """,
+    )
