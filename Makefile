@@ -12,7 +12,7 @@ FAILOVERS ?= 50
 SECONDS ?= 60
 MINUTES ?= 10
 
-.PHONY: help run build test test-clients test-sanitizers test-upgrade test-versions test-console test-monitoring soak mutation fuzz sim model torture bench bench-instructions bench-profile docs lint format image check-image deb check-deb check-deploy clean
+.PHONY: help run build test test-clients test-hosts test-sanitizers test-upgrade test-versions test-console test-monitoring soak mutation fuzz sim model torture bench bench-instructions bench-profile docs lint format image check-image deb check-deb check-deploy clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
@@ -33,6 +33,10 @@ test: ## build everything and run all tests
 test-clients: build ## test the client libraries, or only LANGS="go java"
 	@scripts/install-deps test
 	@tests/clients/run $(LANGS)
+
+test-hosts: build ## the client libraries inside real frameworks, or only HOSTS="fastapi celery"
+	@scripts/install-deps test
+	@tests/hosts/run $(HOSTS)
 
 test-sanitizers: ## the same tests with AddressSanitizer and UndefinedBehaviorSanitizer
 	@scripts/install-deps build test
