@@ -13,6 +13,7 @@
   </licenses>
   <modules>
     <module>client</module>
+    <module>shedlock-default-core</module>
     <module>shedlock</module>
   </modules>
   <properties>
@@ -45,10 +46,27 @@
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
         <version>3.13.0</version>
+        <executions>
+          <execution>
+            <id>default-testCompile</id>
+            <configuration>
+              <compileSourceRoots>
+                <root>${project.build.testSourceDirectory}</root>
+                <root>${project.basedir}/../test-support/src</root>
+              </compileSourceRoots>
+            </configuration>
+          </execution>
+        </executions>
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
         <version>3.5.2</version>
+        <configuration>
+          <systemPropertyVariables>
+            <!-- With less, CompletableFuture does not use the common pool. -->
+            <java.util.concurrent.ForkJoinPool.common.parallelism>2</java.util.concurrent.ForkJoinPool.common.parallelism>
+          </systemPropertyVariables>
+        </configuration>
       </plugin>
       <plugin>
         <artifactId>maven-jar-plugin</artifactId>
@@ -71,7 +89,9 @@
           <sourceDirectories>
             <directory>client/src</directory>
             <directory>shedlock/src</directory>
+            <directory>test-support/src</directory>
             <directory>../../tests/clients/java</directory>
+            <directory>../../tests/hosts/spring/src</directory>
           </sourceDirectories>
         </configuration>
         <dependencies>

@@ -16,9 +16,7 @@ LONG = 20_000
 PENDING = [
     "cpp",
     "go",
-    "java",
     "node",
-    "python",
 ]
 
 

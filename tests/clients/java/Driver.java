@@ -26,14 +26,21 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Executor;
+import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
 import java.util.function.Consumer;
 import java.util.function.Function;
+import java.util.function.Supplier;
 import java.util.stream.IntStream;
+import java.util.stream.Stream;
 
 /** Exposes the Java library to the shared suite; see ../README.md. */
 public final class Driver {
@@ -41,6 +48,7 @@ public final class Driver {
   private static final Executor NEW_THREAD = task -> new Thread(task).start();
   private static final Map<String, HoldfastClient> CLIENTS = new ConcurrentHashMap<>();
   private static final Map<String, HeldLock> LOCKS = new ConcurrentHashMap<>();
+  private static final Map<String, Block> BLOCKS = new ConcurrentHashMap<>();
   private static final Map<Class<?>, String> ERRORS = Map.of(
       LockBusyException.class, "busy",
       LockLostException.class, "lost",
@@ -51,6 +59,11 @@ public final class Driver {
       UnauthenticatedException.class, "unauthenticated",
       PermissionDeniedException.class, "permission_denied",
       ResourceExhaustedException.class, "resource_exhausted");
+
+  /** A running scoped block, which executes its steps until it gets {@code LEAVE}. */
+  private record Block(HoldfastClient client, BlockingQueue<Runnable> steps, CompletableFuture<Object> result) {
+    static final Runnable LEAVE = () -> { };
+  }
 
   private final JsonNode request;
   private final Map<String, Object> response = new HashMap<>();
@@ -96,13 +109,17 @@ public final class Driver {
       case "connect" -> connect();
       case "close" -> client.close();
       case "acquire" -> acquire();
-      case "release" -> lock.close();
+      case "release" -> release(lock);
       case "check" -> response.put("held", lock.isHeld());
-      case "await_loss" -> describe(lock.whenLost().join());
+      case "await_loss" -> awaitLoss(lock);
       case "heartbeat" -> lock.heartbeat();
       case "nest" -> nest();
       case "siblings" -> siblings();
       case "burst" -> burst();
+      case "crowd" -> crowd();
+      case "enter" -> enter();
+      case "inside" -> inside();
+      case "dispatch" -> dispatch();
       case "campaign" -> keep(client.campaign(text("key"), text("value")));
       case "observe" -> observe();
       default -> throw new IllegalArgumentException("unknown op " + text("op"));
@@ -160,8 +177,75 @@ public final class Driver {
 
   private void keep(HeldLock lock) {
     LOCKS.put(text("lock"), lock);
+    BLOCKS.remove(text("lock"));
     response.put("tokens", lock.tokens());
     response.put("owner", lock.owner());
+  }
+
+  private void release(HeldLock lock) {
+    Block block = BLOCKS.remove(text("lock"));
+    if (block == null) {
+      lock.close();
+    } else {
+      block.steps.add(Block.LEAVE);
+      block.result.join();
+    }
+  }
+
+  private void awaitLoss(HeldLock lock) {
+    CompletableFuture<LockLostException> signalled = new CompletableFuture<>();
+    lock.whenLost().thenAccept(loss -> {
+      signalled.complete(loss);
+      ifMillis("stall_ms", stall -> LockSupport.parkNanos(stall.toNanos()));
+    });
+    describe(signalled.join());
+  }
+
+  private static <T> CompletableFuture<T> call(Executor executor, Callable<T> task) {
+    return CompletableFuture.supplyAsync(() -> {
+      try {
+        return task.call();
+      } catch (Exception e) {
+        throw new CompletionException(e);
+      }
+    }, executor);
+  }
+
+  private void enter() {
+    BlockingQueue<Runnable> steps = new LinkedBlockingQueue<>();
+    CompletableFuture<HeldLock> entered = new CompletableFuture<>();
+    CompletableFuture<Object> result = call(NEW_THREAD, () -> client.withLock(text("key"), options, lock -> {
+      entered.complete(lock);
+      for (Runnable step = steps.take(); step != Block.LEAVE; step = steps.take()) {
+        step.run();
+      }
+      return null;
+    }));
+    CompletableFuture.anyOf(entered, result).join();
+    keep(entered.join());
+    BLOCKS.put(text("lock"), new Block(client, steps, result));
+  }
+
+  private void inside() {
+    Block block = BLOCKS.get(text("lock"));
+    Callable<List<Long>> nested = () -> block.client.withLock(text("key"), options, HeldLock::tokens);
+    response.put("tokens", call(block.steps::add, nested).join());
+  }
+
+  private void dispatch() {
+    Supplier<Optional<HeldLock>> attempt = request.hasNonNull("limit")
+        ? client.semaphore(text("key"), request.get("limit").asInt())::tryAcquire
+        : () -> client.tryAcquire(text("key"), options.withoutReentry());
+    List<HeldLock> locks =
+        Stream.generate(attempt).limit(request.get("count").asInt()).flatMap(Optional::stream).toList();
+    response.put("acquired", locks.size());
+    locks.forEach(HeldLock::close);
+  }
+
+  private void crowd() {
+    options = options.withWait(Duration.ofMinutes(1));
+    response.put("acquired",
+        parallel(i -> client.withLockAsync(text("key"), options, lock -> CompletableFuture.completedFuture(i))).size());
   }
 
   private void nest() throws InterruptedException {
@@ -179,9 +263,8 @@ public final class Driver {
   }
 
   private void siblings() throws InterruptedException {
-    try (HeldLock parent = client.acquire(text("key"))) {
-      response.put("results", parallel(i -> CompletableFuture.supplyAsync(this::sibling, NEW_THREAD)));
-    }
+    response.put("results",
+        client.withLock(text("key"), parent -> parallel(i -> call(NEW_THREAD, this::sibling))));
   }
 
   private String sibling() {
@@ -194,9 +277,15 @@ public final class Driver {
 
   private void burst() {
     options = options.withWait(Duration.ofMinutes(1));
+    ifMillis("max_hold_ms", value -> options = options.withMaxHold(value));
     List<HeldLock> locks = parallel(i -> client.acquireAsync(text("prefix") + i, options));
-    response.put("acquired", locks.stream().filter(HeldLock::isHeld).count());
-    parallel(i -> locks.get(i).releaseAsync());
+    if (request.hasNonNull("max_hold_ms")) {
+      response.put("acquired", locks.size());
+      locks.forEach(lock -> LOCKS.put(lock.keys().get(0), lock));
+    } else {
+      response.put("acquired", locks.stream().filter(HeldLock::isHeld).count());
+      parallel(i -> locks.get(i).releaseAsync());
+    }
   }
 
   private void observe() throws InterruptedException {

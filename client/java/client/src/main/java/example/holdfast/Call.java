@@ -18,11 +18,16 @@ final class Call {
   final Hold hold; // of the other kinds
   /** Can complete under the monitor, so user code must not depend on it. Done early if the caller gave up. */
   final CompletableFuture<HeldLock> result = new CompletableFuture<>();
+  long outageLimit = BootClock.FOREVER; // how long an acquire waits for a daemon during a move
+  boolean undo; // of a release
   String commandId = "";
   long requestId; // zero until sent
   long begun;
   long sent;
   boolean repeated;
+  boolean parked; // waits in the client's queue
+  boolean probing; // tries once, and is parked if the key is busy
+  boolean admitted; // counts as a waiter at the daemon
 
   Call(LockRequest request, long wait) {
     this.kind = Kind.ACQUIRE;
@@ -42,15 +47,22 @@ final class Call {
     return kind == Kind.ACQUIRE;
   }
 
+  /** Whether the key would stay locked for nobody if the session ended without this call's reply. */
+  boolean risksMinHold() {
+    return undo || (isAcquire() && requestId != 0 && Wire.nanos(request.terms().getMinHold()) > 0);
+  }
+
   SessionCommand.Builder command(long now) {
     return switch (kind) {
-      case ACQUIRE -> request.command(commandId, Math.max(wait - (now - begun), 0), repeated ? now - begun : 0);
+      case ACQUIRE ->
+          request.command(commandId, probing ? 0 : Math.max(wait - (now - begun), 0), repeated ? now - begun : 0);
       case RELEASE -> SessionCommand.newBuilder().setRelease(ReleaseRequest.newBuilder()
           .setNamespace(hold.grant.getNamespace())
           .setKey(hold.grant.getKey())
           .setOwner(hold.grant.getOwner())
           .setHoldId(hold.grant.getHoldId())
           .setNested(!hold.locks.isEmpty())
+          .setUndo(undo)
           .setCommandId(commandId));
       case LOST_ACK -> SessionCommand.newBuilder().setLostAck(LostAck.newBuilder().setHoldId(hold.grant.getHoldId()));
       case FEED -> SessionCommand.newBuilder().setFeed(Feed.newBuilder().setHoldId(hold.grant.getHoldId()));

@@ -3,17 +3,20 @@
 package example.holdfast;
 
 import holdfast.v1.Session.Cancel;
+import holdfast.v1.Session.Detach;
 import holdfast.v1.Session.Ping;
 import holdfast.v1.Session.SessionCommand;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Deque;
+import java.util.Iterator;
 import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.TimeUnit;
-import java.util.stream.Stream;
 
 /**
  * A session's unanswered commands. Request ids are assigned on sending, because the daemon tolerates only so many
@@ -23,47 +26,51 @@ final class CallTable {
   /** How long a reply may take beyond an acquire's wait. */
   static final long RESPONSE_TIMEOUT = TimeUnit.SECONDS.toNanos(10);
   private static final int MAX_BATCH = 256;
-  private static final int MAX_IN_FLIGHT = 65_536;
   // A resume repeats all calls in flight, each perhaps with a cancel, in one message of 4,096 commands.
-  private static final int MAX_IN_FLIGHT_RESUMABLE = 2048;
+  // What the waiters leave of this is for releases and try-acquires, which are answered at once.
+  private static final int MAX_IN_FLIGHT = WaitQueues.MAX_ADMITTED + 512;
+  private static final int MAX_REPEATED_ACQUIRE_BYTES = 2 << 20; // what holds and releases leave of a resume's 8 MiB
+  private static final long MIN_EXPIRY_INTERVAL = TimeUnit.MILLISECONDS.toNanos(20);
 
-  private final Deque<Call> queued = new ArrayDeque<>();
-  private final Deque<SessionCommand> control = new ArrayDeque<>(); // pings and cancels, which go first
+  private final Set<Call> queued = new LinkedHashSet<>();
+  private final Deque<SessionCommand> control = new ArrayDeque<>(); // commands without a call, which go first
   private final Map<Long, Call> inFlight = new LinkedHashMap<>();
+  private final WaitQueues waiters = new WaitQueues(this::enqueue);
   private final Runnable onReady;
-  private final String idPrefix;
-  private final int limit;
+  private final String idPrefix = UUID.randomUUID() + "-";
   private long lastCommand;
   private long lastRequest;
-  private int acquires;
 
-  CallTable(boolean resumable, Runnable onReady) {
+  CallTable(Runnable onReady) {
     this.onReady = onReady;
-    idPrefix = resumable ? UUID.randomUUID() + "-" : null;
-    limit = resumable ? MAX_IN_FLIGHT_RESUMABLE : MAX_IN_FLIGHT;
   }
 
   Call add(Call call, long now) {
-    if (call.isAcquire()) {
-      // Reserves room for releases, without which the waiting acquires could not finish.
-      if (acquires >= limit - MAX_BATCH) {
-        throw new ResourceExhaustedException(acquires + " acquires are already waiting", null);
-      }
-      acquires++;
-    }
-    if (idPrefix != null) {
-      call.commandId = idPrefix + ++lastCommand;
-    }
     call.begun = now;
-    queued.add(call);
-    onReady.run();
+    if (call.wait > 0) {
+      waiters.add(call);
+    } else {
+      enqueue(call);
+    }
     return call;
+  }
+
+  /** Lets a call whose probe found the key busy go on waiting. */
+  void park(Call call) {
+    call.requestId = 0;
+    call.repeated = false;
+    waiters.park(call);
   }
 
   long ping() {
     control.add(numbered(SessionCommand.newBuilder().setPing(Ping.getDefaultInstance())));
     onReady.run();
     return lastRequest;
+  }
+
+  void detach() {
+    control.add(numbered(SessionCommand.newBuilder().setDetach(Detach.getDefaultInstance())));
+    onReady.run();
   }
 
   /** Fails the call for its caller. An acquire is withdrawn; other commands still run. */
@@ -74,35 +81,52 @@ final class CallTable {
     if (call.requestId != 0) {
       control.add(cancelOf(call));
       onReady.run();
-    } else if (queued.remove(call)) {
-      acquires--;
+    } else {
+      queued.remove(call);
+      waiters.remove(call);
     }
   }
 
-  void expire(long now) {
+  /** Handles the calls that are overdue, and returns when the next wait in the client ends. */
+  long expire(long now, boolean detached) {
+    long next = BootClock.FOREVER;
     for (Call call : all()) {
-      if (!call.result.isDone() && now > call.begun + call.wait + RESPONSE_TIMEOUT) {
+      long deadline = call.begun + call.wait;
+      if (!call.result.isDone() && now > deadline + RESPONSE_TIMEOUT) {
         abandon(call, new UnavailableException("the daemon did not respond"));
+      } else if (!call.result.isDone() && detached && now - call.begun > call.outageLimit) {
+        abandon(call, new UnavailableException("the daemon shut down, and no other is available"));
+      } else if (call.parked && now >= deadline) {
+        waiters.expire(call);
+      } else if (call.parked) {
+        next = Math.min(next, deadline);
       }
     }
+    waiters.probeIfDue(now);
+    return Math.max(next, now + MIN_EXPIRY_INTERVAL);
   }
 
   List<Call> all() {
-    return Stream.concat(queued.stream(), inFlight.values().stream()).toList();
+    List<Call> calls = waiters.parkedCalls();
+    calls.addAll(queued);
+    calls.addAll(inFlight.values());
+    return calls;
   }
 
   boolean isEmpty() {
-    return queued.isEmpty() && inFlight.isEmpty();
+    return queued.isEmpty() && inFlight.isEmpty() && waiters.isEmpty();
   }
 
-  /** The commands of the next message. */
-  List<SessionCommand> batch(long now) {
+  /** The commands of the next message. With {@code holdBack}, calls stay queued. */
+  List<SessionCommand> batch(long now, boolean holdBack) {
     List<SessionCommand> commands = new ArrayList<>();
     while (commands.size() < MAX_BATCH && !control.isEmpty()) {
       commands.add(control.remove());
     }
-    while (commands.size() < MAX_BATCH && !queued.isEmpty() && inFlight.size() < limit) {
-      commands.add(send(queued.remove(), now));
+    Iterator<Call> next = queued.iterator();
+    while (!holdBack && commands.size() < MAX_BATCH && next.hasNext() && inFlight.size() < MAX_IN_FLIGHT) {
+      commands.add(send(next.next(), now));
+      next.remove();
     }
     return commands;
   }
@@ -113,10 +137,20 @@ final class CallTable {
     inFlight.clear();
     control.clear();
     List<SessionCommand> commands = new ArrayList<>();
+    int bytes = 0;
     for (Call call : unanswered) {
+      boolean abandoned = call.isAcquire() && call.result.isDone();
       call.repeated = true;
-      commands.add(send(call, now));
-      if (call.isAcquire() && call.result.isDone()) {
+      // A cancel does not undo a grant whose reply was lost, so that grant is asked for again and then undone.
+      call.probing |= abandoned && call.risksMinHold();
+      if (call.isAcquire() && bytes > MAX_REPEATED_ACQUIRE_BYTES) {
+        postpone(call);
+        continue;
+      }
+      SessionCommand command = send(call, now);
+      commands.add(command);
+      bytes += call.isAcquire() ? command.getSerializedSize() : 0;
+      if (abandoned && !call.probing) {
         commands.add(cancelOf(call));
       }
     }
@@ -125,14 +159,29 @@ final class CallTable {
 
   /** Removes the call that a reply is for, or returns null. */
   Call take(long requestId) {
-    if (inFlight.size() == limit) {
+    if (inFlight.size() == MAX_IN_FLIGHT) {
       onReady.run();
     }
     Call call = inFlight.remove(requestId);
-    if (call != null && call.isAcquire()) {
-      acquires--;
+    if (call != null) {
+      waiters.remove(call);
     }
     return call;
+  }
+
+  private void postpone(Call call) {
+    call.requestId = 0;
+    if (call.result.isDone()) {
+      waiters.remove(call);
+    } else {
+      queued.add(call);
+    }
+  }
+
+  private void enqueue(Call call) {
+    call.commandId = idPrefix + ++lastCommand;
+    queued.add(call);
+    onReady.run();
   }
 
   private SessionCommand send(Call call, long now) {

@@ -55,8 +55,8 @@ public final class ClientBuilder {
   }
 
   /**
-   * Lets locks survive a broken connection or a daemon restart. In exchange, they stay held for this long if the
-   * process is killed. It is off by default.
+   * Lets locks survive a broken connection or a daemon crash. In exchange, they stay held for this long if the
+   * process is killed. It is off by default; a planned restart needs no grace.
    */
   public ClientBuilder reconnectGrace(Duration reconnectGrace) {
     this.reconnectGrace = reconnectGrace;
@@ -117,8 +117,8 @@ public final class ClientBuilder {
         addresses.stream().map(String::strip).toList(),
         Wire.checkText("namespace", namespace, 64),
         Wire.checkText("name", name, 128),
-        Wire.checkDuration("ttl", ttl),
-        Wire.checkDuration("reconnect grace", reconnectGrace),
+        Wire.checkSessionTime("ttl", ttl),
+        Wire.checkGrace(reconnectGrace),
         Wire.checkDuration("connect timeout", connectTimeout),
         new Credentials(tlsCa, tlsCert, tlsKey, tlsServerName, token, tokenFile),
         CALLBACKS));

@@ -17,9 +17,7 @@ import holdfast.v1.Types;
 import holdfast.v1.Types.ErrorReason;
 import holdfast.v1.Types.Grant;
 import java.util.ArrayList;
-import java.util.HashMap;
 import java.util.List;
-import java.util.Map;
 import java.util.NavigableMap;
 import java.util.TreeMap;
 import java.util.concurrent.CancellationException;
@@ -37,17 +35,35 @@ final class ClientSession {
     void onEnded();
   }
 
+  /** Where the session is in a move from a draining daemon. */
+  private enum Move {
+    NONE,
+    /** {@code detach} is unanswered, and new commands are held back. */
+    DETACHING,
+    /** The session has left its daemon, and its holds are valid until their own limits. */
+    DETACHED,
+    /** Another daemon has the session, but no pong has confirmed that yet. */
+    CONFIRMING
+  }
+
+  private static final String DETACH = "detach";
+  private static final int MAX_RESUMED_HOLDS = 4096;
+  // A daemon that does not know the detach feature resumes only sessions with a grace.
+  private static final long FALLBACK_GRACE = TimeUnit.SECONDS.toNanos(2);
   // Timers stop during a suspend, so the clock is read at least this often.
   private static final long MAX_TICK = TimeUnit.MILLISECONDS.toNanos(250);
 
   private final Settings settings;
   private final Listener listener;
   private final CallTable calls;
-  private final Map<String, Hold> holds = new HashMap<>();
+  private final HoldTable holds;
   private final NavigableMap<Long, Long> pings = new TreeMap<>(); // send times of the unanswered ones
   private final List<Runnable> completions = new ArrayList<>(); // used by the I/O thread only
   private SessionOpened opened; // the latest; null before the first
   private SessionValidity validity;
+  private long grace; // in force at the current daemon
+  private Move move = Move.NONE;
+  private CompletableFuture<Void> settled; // once the client is closed; completes when no call is unanswered
   private boolean online; // the current stream has been opened
   private boolean retired; // takes no new acquires, and ends when idle
   private boolean ended;
@@ -59,7 +75,9 @@ final class ClientSession {
   ClientSession(Settings settings, Listener listener) {
     this.settings = settings;
     this.listener = listener;
-    calls = new CallTable(settings.resumable(), listener::onCommandsReady);
+    grace = settings.reconnectGrace();
+    calls = new CallTable(listener::onCommandsReady);
+    holds = new HoldTable(calls);
   }
 
   /** Returns false if the session is retired. */
@@ -67,8 +85,20 @@ final class ClientSession {
     long now = advance();
     if (!retired) {
       calls.add(call, now);
+      tickBy(call.parked ? now + call.wait : BootClock.FOREVER, now);
     }
     return !retired;
+  }
+
+  /**
+   * Reenters without the daemon. Returns null unless this session's holds cover the request.
+   *
+   * @throws LockLostException if the owner's lock is lost
+   */
+  synchronized HeldLock reenter(LockRequest request) {
+    long now = advance();
+    HeldLock lock = new HeldLock(this, request, settings.executor());
+    return holds.reenter(lock, now) ? lock : null;
   }
 
   synchronized void cancel(Call call) {
@@ -77,32 +107,55 @@ final class ClientSession {
 
   /** Returns null if all of the lock's holds are valid. */
   synchronized LockLostException lossOf(HeldLock lock) {
-    return lossAt(lock, advance());
+    return holds.lossOf(lock, advance());
   }
 
-  synchronized CompletableFuture<?> release(HeldLock lock) {
+  /** With {@code unused}, the application never received the lock, and its minimum hold is dropped. */
+  synchronized CompletableFuture<?> release(HeldLock lock, boolean unused) {
     long now = advance();
-    LockLostException loss = lossAt(lock, now);
+    LockLostException loss = holds.lossOf(lock, now);
     List<CompletableFuture<?>> results = new ArrayList<>();
     if (loss != null) {
       results.add(CompletableFuture.failedFuture(loss));
     }
-    for (Hold hold : lock.holds) {
-      hold.locks.remove(lock);
-      if (!hold.isLost()) {
-        results.add(giveUp(Call.Kind.RELEASE, hold, now).result);
-      } else if (hold.locks.isEmpty() && !ended) {
-        // Not awaited: the lock may be lost because the daemon is unreachable.
-        giveUp(Call.Kind.LOST_ACK, hold, now);
-      }
+    if (!ended) {
+      results.addAll(holds.release(lock, unused, now));
     }
     return CompletableFuture.allOf(results.toArray(CompletableFuture[]::new));
   }
 
+  /**
+   * Fails waiting calls, signals all locks, and releases those that are not scoped. The result completes when the
+   * daemon has answered, or after the time that is worth waiting for that. Then call {@link #endUnlessWorking}.
+   */
+  synchronized CompletableFuture<?> close(RuntimeException cause) {
+    long now = advance();
+    if (move == Move.NONE && calls.all().stream().noneMatch(Call::risksMinHold)) {
+      endUnlessWorking(cause); // the half-close releases everything
+    }
+    if (ended || settled != null) {
+      return CompletableFuture.completedFuture(null);
+    }
+    settled = new CompletableFuture<>();
+    retired = true;
+    calls.all().stream().filter(Call::isAcquire).forEach(call -> calls.abandon(call, cause));
+    holds.revokeAll(now);
+    endIfIdle();
+    long timeout = move == Move.NONE ? CallTable.RESPONSE_TIMEOUT : settings.connectTimeout();
+    return settled.completeOnTimeout(null, timeout, TimeUnit.NANOSECONDS);
+  }
+
+  /** Returns false if scoped work is running. The session then ends after its last release. */
+  synchronized boolean endUnlessWorking(RuntimeException cause) {
+    if (!holds.hasScopedLock()) {
+      end(LossReason.SESSION_CLOSED, cause);
+    }
+    return ended;
+  }
+
   synchronized CompletableFuture<?> feed(HeldLock lock) {
     long now = advance();
-    LockLostException loss = lossAt(lock, now);
-    if (loss != null || ended) {
+    if (holds.lossOf(lock, now) != null || ended) {
       return CompletableFuture.completedFuture(null);
     }
     return CompletableFuture.allOf(lock.holds.stream()
@@ -116,13 +169,17 @@ final class ClientSession {
     }
     ended = true;
     retired = true;
-    holds.values().forEach(hold -> hold.lose(reason, cause.getMessage()));
+    holds.all().forEach(hold -> hold.lose(reason, cause.getMessage()));
+    holds.forgetAll();
     for (Call call : calls.all()) {
       if (call.isAcquire()) {
         call.result.completeExceptionally(cause);
       } else {
         call.result.complete(null); // the hold ends with the session
       }
+    }
+    if (settled != null) {
+      settled.complete(null);
     }
     listener.onEnded();
   }
@@ -134,23 +191,32 @@ final class ClientSession {
   /** The first message of a stream. */
   synchronized SessionRequest openRequest() {
     openSent = advance();
+    holds.checkAll(openSent);
     SessionOpen.Builder open = SessionOpen.newBuilder()
         .setProtocol(1)
         .setClientName(settings.name())
         .setTtl(Wire.duration(settings.ttl()))
         .setReconnectGrace(Wire.duration(settings.reconnectGrace()));
+    if (!settings.resumable()) {
+      open.addFeatures(DETACH).setReconnectGrace(Wire.duration(opened == null ? 0 : FALLBACK_GRACE));
+    }
     if (opened != null) {
       open.setResume(SessionResume.newBuilder()
           .setSessionId(opened.getSessionId())
           .setResumeSecret(opened.getResumeSecret())
-          .addAllHolds(holds.values().stream().map(Hold::known).toList()));
+          .addAllHolds(holds.all().stream().map(Hold::known).toList()));
     }
     return SessionRequest.newBuilder().setOpen(open).addAllCommands(calls.repeat(openSent)).build();
   }
 
   synchronized List<SessionCommand> nextBatch() {
     long now = advance();
-    return online && !ended ? calls.batch(now) : List.of();
+    return online && !ended ? calls.batch(now, move == Move.DETACHING) : List.of();
+  }
+
+  /** Whether the holds outlive the current stream. */
+  synchronized boolean canResume() {
+    return grace > 0 || move == Move.DETACHED;
   }
 
   synchronized void disconnected() {
@@ -178,34 +244,32 @@ final class ClientSession {
         case REPLY -> onReply(event.getReply(), now);
         case PONG -> onPong(event.getPong(), now);
         case LOST -> onLost(event.getLost());
-        case DRAINING -> {
-          if (settings.resumable()) {
-            return false; // what follows refuses the waiters, which move with the session instead
-          }
-          retired = true;
-        }
+        case DRAINING -> onDraining(now);
+        case DETACHED -> onDetached();
         default -> { }
       }
+      if (move == Move.DETACHED) {
+        return false; // what follows refuses the waiters, which move with the session instead
+      }
     }
-    if (retired && holds.isEmpty() && calls.isEmpty()) {
-      end(LossReason.DRAINED, new UnavailableException("the daemon is shutting down"));
-    }
+    endIfIdle();
     return true;
   }
 
   /** Does what is due, and returns the time until the next tick. */
   synchronized long tick() {
     long now = advance();
-    calls.expire(now);
     nextTick = Math.min(now + MAX_TICK, validity == null ? BootClock.FOREVER : validity.until());
+    nextTick = Math.min(nextTick, calls.expire(now, move == Move.DETACHED && grace == 0));
     long shortestLease = BootClock.FOREVER;
-    for (Hold hold : holds.values()) {
-      hold.check(now);
+    holds.checkAll(now);
+    for (Hold hold : holds.all()) {
       if (!hold.isLost() && !hold.locks.isEmpty()) {
         nextTick = Math.min(nextTick, hold.validity.until());
         shortestLease = Math.min(shortestLease, hold.validity.firstLease());
       }
     }
+    endIfIdle();
     if (online) {
       long interval = SessionValidity.pingInterval(settings.ttl(), shortestLease, validFor);
       if (now >= lastPing + interval) {
@@ -218,7 +282,7 @@ final class ClientSession {
 
   /** Whether the stream is so silent that the session should resume on another. */
   synchronized boolean isStalled() {
-    return settings.resumable()
+    return grace > 0
         && !pings.isEmpty()
         && advance() - pings.firstEntry().getValue() > settings.ttl() * 2 / 3;
   }
@@ -227,25 +291,26 @@ final class ClientSession {
   private long advance() {
     long now = BootClock.SYSTEM.now();
     if (!ended && validity != null && now >= validity.until()) {
-      holds.values().forEach(hold -> hold.check(validity.until()));
+      holds.all().forEach(hold -> hold.check(validity.until()));
       end(LossReason.SESSION_CLOSED, new UnavailableException("no heartbeat was confirmed within the session's TTL"));
     }
     return now;
   }
 
-  private static LockLostException lossAt(HeldLock lock, long now) {
-    for (Hold hold : lock.holds) {
-      hold.check(now);
-      if (hold.isLost()) {
-        return hold.loss();
-      }
+  private void endIfIdle() {
+    if (settled != null && calls.isEmpty()) {
+      settled.complete(null);
     }
-    return null;
+    if (retired && holds.all().isEmpty() && calls.isEmpty()) {
+      end(LossReason.DRAINED, new UnavailableException("the daemon is shutting down"));
+    }
   }
 
-  private Call giveUp(Call.Kind kind, Hold hold, long now) {
-    hold.returning++;
-    return calls.add(new Call(kind, hold), now);
+  private void tickBy(long time, long now) {
+    if (time < nextTick) {
+      nextTick = now;
+      listener.onTickDue();
+    }
   }
 
   private void ping(long now) {
@@ -255,16 +320,20 @@ final class ClientSession {
 
   private void onOpened(SessionOpened message, long now) {
     if (opened == null) {
-      validity = new SessionValidity(
-          openSent, Wire.nanos(message.getTtl()), settings.reconnectGrace(), Wire.nanos(message.getSafetyMargin()));
       lastPing = openSent;
     } else {
-      validity.pong(openSent, now);
+      if (!settings.resumable()) {
+        grace = message.getFeaturesList().contains(DETACH) ? 0 : FALLBACK_GRACE;
+      }
+      move = move == Move.NONE ? Move.NONE : Move.CONFIRMING;
       ping(now); // confirms the resume
     }
+    // After a detach this can end earlier than before: the new daemon counts the TTL again.
+    validity = new SessionValidity(
+        openSent, Wire.nanos(message.getTtl()), grace, Wire.nanos(message.getSafetyMargin()));
     for (Grant kept : message.getKeptList()) {
       Hold hold = holds.get(kept.getHoldId());
-      if (hold != null) {
+      if (hold != null && !hold.isLost()) {
         hold.validity.regrant(openSent, now, kept);
       }
     }
@@ -273,6 +342,28 @@ final class ClientSession {
     online = true;
     listener.onCommandsReady();
     listener.onTickDue();
+  }
+
+  private void onDraining(long now) {
+    boolean idle = holds.all().isEmpty() && calls.isEmpty();
+    if (grace > 0) {
+      move = Move.DETACHED;
+    } else if (idle || !opened.getFeaturesList().contains(DETACH) || holds.all().size() > MAX_RESUMED_HOLDS) {
+      retired = true;
+    } else if (move != Move.DETACHING) {
+      move = Move.DETACHING;
+      ping(now); // its pong reports the last renewals, which the move has to live on
+      calls.detach();
+    }
+  }
+
+  private void onDetached() {
+    if (holds.all().size() > MAX_RESUMED_HOLDS) {
+      end(LossReason.DRAINED, new UnavailableException("the daemon shut down, and the session is too large to move"));
+    } else {
+      validity.detached(holds.lastLeaseEnd());
+      move = Move.DETACHED;
+    }
   }
 
   private void onLost(Lost lost) {
@@ -286,14 +377,18 @@ final class ClientSession {
     Long sent = pings.get(pong.getRequestId());
     if (sent != null) {
       pings.headMap(pong.getRequestId(), true).clear();
+      move = move == Move.CONFIRMING ? Move.NONE : move;
       validity.pong(sent, now);
-      holds.values().forEach(hold -> hold.validity.pong(sent, now, pong));
+      holds.all().stream().filter(hold -> !hold.isLost()).forEach(hold -> hold.validity.pong(sent, now, pong));
       validFor = pong.hasValidFor() ? Wire.nanos(pong.getValidFor()) : BootClock.FOREVER;
       listener.onTickDue();
     }
   }
 
   private void onReply(SessionReply reply, long now) {
+    if (move == Move.DETACHING && reply.getError().getReason() == ErrorReason.ERROR_REASON_DRAINING) {
+      return; // the resume repeats the command
+    }
     Call call = calls.take(reply.getRequestId());
     if (call == null) {
       return;
@@ -307,13 +402,13 @@ final class ClientSession {
       onGranted(call, List.of(reply.getAcquire().getGrant()), now);
     } else if (reply.getAcquireAll().getGrantsCount() > 0) {
       onGranted(call, reply.getAcquireAll().getGrantsList(), now);
+    } else if (call.probing && !call.result.isDone()) {
+      calls.park(call);
+      tickBy(call.begun + call.wait, now);
     } else {
       call.result.completeExceptionally(call.request.busy(reply));
     }
-    boolean returned = call.kind == Call.Kind.RELEASE || call.kind == Call.Kind.LOST_ACK;
-    if (returned && --call.hold.returning == 0 && call.hold.locks.isEmpty()) {
-      holds.remove(call.hold.grant.getHoldId());
-    }
+    holds.answered(call);
   }
 
   private void onGranted(Call call, List<Grant> grants, long now) {
@@ -321,23 +416,23 @@ final class ClientSession {
     long lease = Wire.nanos(terms.hasLease() ? terms.getLease() : opened.getLease());
     HeldLock lock = new HeldLock(this, call.request, settings.executor());
     for (Grant grant : grants) {
-      Hold hold = holds.computeIfAbsent(grant.getHoldId(), id -> new Hold(grant, terms, call.sent, now));
-      hold.validity.regrant(call.sent, now, grant);
+      Hold hold = holds.add(grant, terms, call.sent, now);
       hold.longestLease = Math.max(hold.longestLease, lease);
       hold.locks.add(lock);
       lock.holds.add(hold);
-      if (Math.min(hold.validity.until(), lastPing + hold.validity.firstLease() / 3) < nextTick) {
-        nextTick = now;
-        listener.onTickDue();
-      }
+      tickBy(Math.min(hold.validity.until(), lastPing + hold.validity.firstLease() / 3), now);
     }
-    LockLostException loss = lossAt(lock, now);
+    LockLostException loss = holds.lossOf(lock, now);
     if (loss != null) {
       call.result.completeExceptionally(loss);
     }
+    if (call.result.isDone()) {
+      lock.discard(); // it arrived expired, or crossed the cancel
+      return;
+    }
     completions.add(() -> {
       if (!call.result.complete(lock)) {
-        release(lock); // it arrived expired, or crossed the cancel
+        lock.discard();
       }
     });
   }
@@ -354,9 +449,7 @@ final class ClientSession {
       if (failure instanceof UnavailableException) {
         return null; // the daemon retries it
       }
-      if (call.hold.locks.isEmpty()) {
-        giveUp(Call.Kind.LOST_ACK, call.hold, now); // drops whatever count the daemon still has
-      }
+      holds.acknowledge(call.hold, now); // drops whatever count the daemon still has
       if (endedMeanwhile || error.getReason() == ErrorReason.ERROR_REASON_COMMAND_FORGOTTEN) {
         return null; // the first attempt released it
       }

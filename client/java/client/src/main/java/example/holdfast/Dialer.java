@@ -39,6 +39,7 @@ final class Dialer {
 
   Dialer(Settings settings) {
     this.settings = settings;
+    Log.init();
     try {
       settings.credentials().headers();
       // Validates the settings, and loads gRPC before any timeout runs. An unused channel does not connect.
@@ -85,6 +86,13 @@ final class Dialer {
   /** Short for a client that has never connected, whose address is probably wrong. */
   long retryPeriod(long wait) {
     return Math.max(everConnected ? wait : 0, settings.connectTimeout());
+  }
+
+  /** Adds what to do if no daemon has ever responded. */
+  UnavailableException explain(UnavailableException failure) {
+    return everConnected ? failure : new UnavailableException(failure.getMessage()
+        + ". No daemon was reached at " + String.join(", ", settings.addresses())
+        + ". Start one with `holdfastd`, or set HOLDFAST_ADDRESS.");
   }
 
   /** A pause of up to a second, with jitter. */

@@ -5,10 +5,7 @@ package example.holdfast;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.CompletionException;
 import java.util.concurrent.Executor;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * A held lock on one or more keys. Thread-safe; any thread may release it.
@@ -16,12 +13,14 @@ import org.slf4j.LoggerFactory;
  * <p>Close it even if it was lost: that lets the next owner start before the lease ends.
  */
 public final class HeldLock implements AutoCloseable {
-  private static final Logger LOG = LoggerFactory.getLogger(HoldfastClient.class);
-
   final List<Hold> holds = new ArrayList<>(1); // complete before the lock is published
   final LockRequest request;
   /** Completes when the release begins. */
   final CompletableFuture<Void> released = new CompletableFuture<>();
+  /** Completes, possibly under the session's monitor, when the lock is lost and the session has forgotten it. */
+  final CompletableFuture<Void> expired = new CompletableFuture<>();
+  /** Set when the client is closed while the session goes on. Guarded by the session's monitor. */
+  boolean revoked;
   private final ClientSession session;
   private final Executor executor;
   private final CompletableFuture<LockLostException> lost = new CompletableFuture<>();
@@ -77,13 +76,13 @@ public final class HeldLock implements AutoCloseable {
 
   /** Completes when the lock is lost, and never if it is released first. */
   public CompletableFuture<LockLostException> whenLost() {
-    return lost.copy();
+    return lost.isDone() ? lost.copy() : lost.thenApplyAsync(loss -> loss, executor);
   }
 
   /** Reports progress on a lock acquired with {@link LockOptions#withHeartbeat}. Throws as {@link #ensureHeld}. */
   public void heartbeat() {
     ensureHeld();
-    join(session.feed(this));
+    Futures.join(session.feed(this));
     ensureHeld();
   }
 
@@ -95,7 +94,7 @@ public final class HeldLock implements AutoCloseable {
    */
   @Override
   public void close() {
-    join(startRelease());
+    Futures.join(startRelease());
   }
 
   /** The non-blocking form of {@link #close}. */
@@ -109,7 +108,14 @@ public final class HeldLock implements AutoCloseable {
   }
 
   CompletableFuture<?> startRelease() {
-    return released.complete(null) ? session.release(this) : released;
+    return released.complete(null) ? session.release(this, false) : released;
+  }
+
+  /** Releases a lock that its caller never received. */
+  void discard() {
+    if (released.complete(null)) {
+      session.release(this, true);
+    }
   }
 
   LockLostException loss() {
@@ -117,21 +123,8 @@ public final class HeldLock implements AutoCloseable {
   }
 
   void notifyLoss(LockLostException loss) {
-    executor.execute(() -> lost.complete(loss));
-    executor.execute(() -> LOG.warn("{}", loss.getMessage()));
-  }
-
-  /** Waits without interruption, and throws a failure as it is. */
-  static <T> T join(CompletableFuture<T> future) {
-    try {
-      return future.join();
-    } catch (CompletionException e) {
-      throw rethrown(e.getCause());
+    if (lost.complete(loss)) {
+      Log.warn(loss.getMessage());
     }
-  }
-
-  /** Replaces the I/O thread's stack trace with the caller's. */
-  static RuntimeException rethrown(Throwable failure) {
-    return (RuntimeException) failure.fillInStackTrace();
   }
 }

@@ -5,6 +5,7 @@ package example.holdfast;
 import holdfast.v1.Requests.AcquireRequest;
 import holdfast.v1.Session.KnownHold;
 import holdfast.v1.Types.Grant;
+import holdfast.v1.Types.Mode;
 import java.util.ArrayList;
 import java.util.List;
 
@@ -14,6 +15,9 @@ final class Hold {
   final HoldValidity validity;
   final List<HeldLock> locks = new ArrayList<>(1);
   long longestLease;
+  long feed; // the interval of the progress heartbeat, or zero
+  boolean used; // the application has had a lock on it, so its minimum hold applies
+  int grants; // the daemon's count, which local reentries do not raise
   int returning; // unanswered releases and acknowledgements
   private final AcquireRequest terms;
   private LossReason lossReason;
@@ -44,6 +48,22 @@ final class Hold {
     }
   }
 
+  boolean hasExpired(long now) {
+    return isLost() && now >= validity.until();
+  }
+
+  /** Whether the hold already gives all that a reentry asks for. Otherwise the daemon must decide. */
+  boolean covers(AcquireRequest asked) {
+    boolean sameMode = switch (asked.getMode()) {
+      case MODE_PERMIT -> grant.getMode() == Mode.MODE_PERMIT && asked.getLimit() == terms.getLimit();
+      case MODE_SHARED -> grant.getMode() != Mode.MODE_PERMIT;
+      default -> grant.getMode() == Mode.MODE_EXCLUSIVE;
+    };
+    return sameMode
+        && Wire.nanos(asked.getLease()) <= longestLease
+        && (Wire.nanos(asked.getFeed()) == 0 || feed > 0);
+  }
+
   void check(long now) {
     if (now >= validity.until() && !locks.isEmpty()) {
       lose(validity.atMaxHold() ? LossReason.MAX_HOLD : LossReason.LEASE_EXPIRED, "no renewal was confirmed in time");
@@ -58,7 +78,7 @@ final class Hold {
         .setHoldId(grant.getHoldId())
         .setMode(grant.getMode())
         .setLimit(terms.getLimit())
-        .setFeed(terms.getFeed())
+        .setFeed(Wire.duration(feed))
         .setLease(Wire.duration(longestLease))
         .build();
   }

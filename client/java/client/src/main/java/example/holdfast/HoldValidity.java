@@ -54,6 +54,10 @@ final class HoldValidity {
     return Math.min(leaseEnd, maxHoldEnd);
   }
 
+  long leaseEnd() {
+    return leaseEnd;
+  }
+
   long firstLease() {
     return firstLease;
   }

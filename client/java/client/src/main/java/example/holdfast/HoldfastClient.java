@@ -2,33 +2,36 @@
 
 package example.holdfast;
 
+import holdfast.v1.Types.Mode;
 import java.time.Duration;
 import java.util.List;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionStage;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.ExecutionException;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReadWriteLock;
+import java.util.function.Function;
 
 /**
  * Acquires distributed locks over one shared session, which it replaces if it ends. Thread-safe: create one for the
  * whole process.
  *
  * <pre>{@code
- * try (HeldLock lock = client.acquire("order:1001")) {
- *   submit(lock.token());
- * }
+ * Receipt receipt = client.withLock("order:1001", lock -> submit(lock.token()));
  * }</pre>
  *
- * <p>Blocking calls are reentrant within a thread. Each asynchronous call is a separate owner; use those for a lock
- * that outlives the current task of a pooled thread. Futures never complete on the I/O thread, so callbacks may block.
- * After a failure, an interrupt or a cancellation, nothing stays held.
+ * <p>Blocking calls are reentrant within a thread, unless they use {@link LockOptions#withoutReentry}. Each
+ * asynchronous call is a separate owner. Futures never complete on the I/O thread, so callbacks may block. After a
+ * failure, an interrupt or a cancellation, nothing stays held.
  */
 public final class HoldfastClient implements AutoCloseable {
   final ThreadLocal<ThreadLocks> threadLocks = ThreadLocal.withInitial(ThreadLocks::new);
   private final Set<LeaderObserver> observers = ConcurrentHashMap.newKeySet();
+  private final AtomicBoolean warnedOfPermitReentry = new AtomicBoolean();
   private final Dialer dialer;
   private final SessionPool sessions;
 
@@ -58,8 +61,56 @@ public final class HoldfastClient implements AutoCloseable {
 
   /** Acquires 1 to 16 keys, all or none, without deadlock in any order. The lock is lost if any of its keys is. */
   public HeldLock acquireAll(List<String> keys, LockOptions options) throws InterruptedException {
-    ThreadLocks own = threadLocks.get();
-    return own.add(await(keys, own.nest(keys, options)));
+    return acquireInThread(keys, options, false);
+  }
+
+  /** Runs the work under an exclusive lock; see {@link #withLock(String, LockOptions, LockedWork)}. */
+  public <T, E extends Exception> T withLock(String key, LockedWork<T, E> work) throws E, InterruptedException {
+    return withLock(key, LockOptions.defaults(), work);
+  }
+
+  /**
+   * Runs the work in this thread under the lock, and returns its result. The key stays held until the work returns,
+   * even if the client is closed meanwhile. For work that returns a future, use {@link #withLockAsync}.
+   *
+   * @throws LockLostException if the lock was lost while the work ran
+   */
+  public <T, E extends Exception> T withLock(String key, LockOptions options, LockedWork<T, E> work)
+      throws E, InterruptedException {
+    return withLock(List.of(key), options, work);
+  }
+
+  /** The multi-key form of {@link #withLock(String, LockOptions, LockedWork)}. */
+  public <T, E extends Exception> T withLock(List<String> keys, LockOptions options, LockedWork<T, E> work)
+      throws E, InterruptedException {
+    Objects.requireNonNull(work, "work");
+    try (HeldLock lock = acquireInThread(keys, options, true)) {
+      return work.run(lock);
+    }
+  }
+
+  /**
+   * Acquires as a separate owner, starts the work, and releases when the work's stage completes. The result completes
+   * after the release, as {@link #withLock(String, LockOptions, LockedWork)} would return or throw.
+   *
+   * <p>Cancelling or timing out the result withdraws a request that still waits. Work that has started keeps the key
+   * until its own stage completes, so put a timeout on the result and not on that stage.
+   */
+  public <T> CompletableFuture<T> withLockAsync(
+      String key, LockOptions options, Function<HeldLock, ? extends CompletionStage<T>> work) {
+    return withLockAsync(List.of(key), options, work);
+  }
+
+  /** The multi-key form of {@link #withLockAsync(String, LockOptions, Function)}. */
+  public <T> CompletableFuture<T> withLockAsync(
+      List<String> keys, LockOptions options, Function<HeldLock, ? extends CompletionStage<T>> work) {
+    Objects.requireNonNull(work, "work");
+    return AsyncScope.run(start(keys, options, true), work, dialer.settings.executor());
+  }
+
+  /** A semaphore with 1 to 1,000 permits. All users of the key must give the same number. */
+  public DistributedSemaphore semaphore(String key, int permits) {
+    return new DistributedSemaphore(this, key, permits);
   }
 
   /** Returns empty instead of waiting for another holder. */
@@ -76,28 +127,17 @@ public final class HoldfastClient implements AutoCloseable {
     }
   }
 
-  /** Acquires as a separate owner. Cancelling or timing out the returned future withdraws the request. */
+  /**
+   * Acquires as a separate owner. Cancelling or timing out the returned future withdraws the request. Prefer
+   * {@link #withLockAsync}: a chain of stages that fails before it closes the lock leaves the key held.
+   */
   public CompletableFuture<HeldLock> acquireAsync(String key, LockOptions options) {
     return acquireAllAsync(List.of(key), options);
   }
 
   /** The multi-key form of {@link #acquireAsync}. */
   public CompletableFuture<HeldLock> acquireAllAsync(List<String> keys, LockOptions options) {
-    SessionPool.Acquisition acquisition = start(keys, options);
-    CompletableFuture<HeldLock> future = new CompletableFuture<>();
-    acquisition.result.whenCompleteAsync((lock, failure) -> {
-      if (failure != null) {
-        future.completeExceptionally(failure);
-      } else if (!future.complete(lock)) {
-        lock.startRelease();
-      }
-    }, dialer.settings.executor());
-    future.whenComplete((lock, failure) -> {
-      if (lock == null) {
-        acquisition.cancel();
-      }
-    });
-    return future;
+    return new LockFuture(start(keys, options, false), dialer.settings.executor());
   }
 
   /** A reentrant view of the key. Its {@code unlock} throws {@link LockLostException} if the lock was lost. */
@@ -120,7 +160,7 @@ public final class HoldfastClient implements AutoCloseable {
    * of arrival. Leadership has no max hold: close the lock to resign.
    */
   public HeldLock campaign(String election, String value) throws InterruptedException {
-    return await(List.of(election), candidacy(value));
+    return await(List.of(election), candidacy(value), false);
   }
 
   /** The non-blocking form of {@link #campaign}. */
@@ -138,36 +178,56 @@ public final class HoldfastClient implements AutoCloseable {
     return observer;
   }
 
-  /** Releases all locks, which their handles report as lost, and fails waiting calls. */
+  /**
+   * Fails waiting calls, and reports every lock as lost. Locks from {@code acquire} are released. Those of running
+   * {@code withLock} and {@code withLockAsync} work stay held until it ends, which this method does not wait for.
+   */
   @Override
   public void close() {
     sessions.close();
     observers.forEach(LeaderObserver::close);
-    dialer.close();
   }
 
   HeldLock acquireUninterruptibly(String key, LockOptions options) {
+    List<String> keys = List.of(key);
+    return threadLocks.get().add(Futures.join(start(keys, nest(keys, options), false).result), options.reentrant);
+  }
+
+  private HeldLock acquireInThread(List<String> keys, LockOptions options, boolean scoped) throws InterruptedException {
+    return threadLocks.get().add(await(keys, nest(keys, options), scoped), options.reentrant);
+  }
+
+  private LockOptions nest(List<String> keys, LockOptions options) {
     ThreadLocks own = threadLocks.get();
-    return own.add(HeldLock.join(start(List.of(key), own.nest(List.of(key), options)).result));
+    LockOptions nested = own.nest(keys, options);
+    if (nested != options
+        && options.template.getMode() == Mode.MODE_PERMIT
+        && own.reenterable(keys).stream().anyMatch(HeldLock::isHeld)
+        && !warnedOfPermitReentry.getAndSet(true)) {
+      Log.warn("This thread reenters its permit for " + keys + " and takes no second one. "
+          + "Use HoldfastClient.semaphore to count each acquire.");
+    }
+    return nested;
   }
 
   private static LockOptions candidacy(String value) {
     return LockOptions.defaults().withFifo().withMaxHold(Duration.ZERO).withNote(value);
   }
 
-  private SessionPool.Acquisition start(List<String> keys, LockOptions options) {
-    return sessions.acquire(LockRequest.of(dialer.settings.namespace(), keys, options), options.waitNanos);
+  private SessionPool.Acquisition start(List<String> keys, LockOptions options, boolean scoped) {
+    if (!options.reentrant && !options.template.getOwner().isEmpty()) {
+      throw new InvalidArgumentException("withOwner reenters a lock, so it cannot be combined with withoutReentry");
+    }
+    return sessions.acquire(LockRequest.of(dialer.settings.namespace(), keys, options, scoped), options);
   }
 
-  private HeldLock await(List<String> keys, LockOptions options) throws InterruptedException {
+  private HeldLock await(List<String> keys, LockOptions options, boolean scoped) throws InterruptedException {
     if (Thread.interrupted()) {
       throw new InterruptedException();
     }
-    SessionPool.Acquisition acquisition = start(keys, options);
+    SessionPool.Acquisition acquisition = start(keys, options, scoped);
     try {
-      return acquisition.result.get();
-    } catch (ExecutionException e) {
-      throw HeldLock.rethrown(e.getCause());
+      return Futures.get(acquisition.result);
     } catch (InterruptedException e) {
       acquisition.cancel();
       throw e;

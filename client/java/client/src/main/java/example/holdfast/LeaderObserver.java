@@ -29,6 +29,7 @@ public final class LeaderObserver implements AutoCloseable {
   private boolean stale;
   private long currentTerm = -1; // zero during a vacancy
   private long lastTerm;
+  private long endedTerm; // the store shows a deposed leader until it resigns or its lease ends
 
   LeaderObserver(Dialer dialer, String key, Consumer<LeaderObserver> onClose) {
     this.dialer = dialer;
@@ -52,7 +53,7 @@ public final class LeaderObserver implements AutoCloseable {
         ensureOpen();
         connection.fail();
         if (System.nanoTime() - start > dialer.retryPeriod(BootClock.FOREVER)) {
-          throw e;
+          throw dialer.explain(e);
         }
         TimeUnit.NANOSECONDS.sleep(Dialer.backoff(failures++));
       }
@@ -113,7 +114,7 @@ public final class LeaderObserver implements AutoCloseable {
         .take(CallTable.RESPONSE_TIMEOUT)
         .getState();
     stale = false;
-    if (state.getHoldersCount() == 0) {
+    if (state.getHoldersCount() == 0 || state.getFencingToken() == endedTerm) {
       report("", 0);
     } else {
       report(state.getHolders(0).getNote(), state.getFencingToken());
@@ -131,6 +132,9 @@ public final class LeaderObserver implements AutoCloseable {
         }
       }
       case WATCH_EVENT_KIND_RELEASED, WATCH_EVENT_KIND_LOST -> {
+        if (ours && event.getFencingToken() >= lastTerm) {
+          endedTerm = event.getFencingToken();
+        }
         if (ours && event.getFencingToken() == currentTerm) {
           report("", 0);
         }

@@ -7,11 +7,17 @@ public final class LockLostException extends HoldfastException {
   private static final long serialVersionUID = 1L;
   private final String key;
   private final LossReason reason;
+  private final boolean keyKept;
 
   LockLostException(String key, LossReason reason, String detail) {
+    this(key, reason, detail, false);
+  }
+
+  LockLostException(String key, LossReason reason, String detail, boolean keyKept) {
     super("lock '" + key + "' was lost: " + reason + (detail.isEmpty() ? "" : " (" + detail + ")"));
     this.key = key;
     this.reason = reason;
+    this.keyKept = keyKept;
   }
 
   public String key() {
@@ -20,5 +26,10 @@ public final class LockLostException extends HoldfastException {
 
   public LossReason reason() {
     return reason;
+  }
+
+  /** Whether the client was closed and kept the key for this scoped work, so that no other owner has had it. */
+  public boolean isKeyKept() {
+    return keyKept;
   }
 }

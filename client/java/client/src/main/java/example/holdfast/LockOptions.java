@@ -9,14 +9,19 @@ import java.time.Duration;
 
 /** How to acquire a lock. Immutable: each {@code with} method returns a copy. */
 public final class LockOptions {
-  private static final LockOptions DEFAULTS = new LockOptions(AcquireRequest.getDefaultInstance(), BootClock.FOREVER);
+  private static final LockOptions DEFAULTS =
+      new LockOptions(AcquireRequest.getDefaultInstance(), BootClock.FOREVER, true, 0);
 
   final AcquireRequest template;
   final long waitNanos;
+  final boolean reentrant;
+  final long reconnectGrace;
 
-  private LockOptions(AcquireRequest template, long waitNanos) {
+  private LockOptions(AcquireRequest template, long waitNanos, boolean reentrant, long reconnectGrace) {
     this.template = template;
     this.waitNanos = waitNanos;
+    this.reentrant = reentrant;
+    this.reconnectGrace = reconnectGrace;
   }
 
   /** An exclusive lock with an unlimited wait, and the daemon's lease (30 s) and max hold (3 minutes). */
@@ -26,7 +31,20 @@ public final class LockOptions {
 
   /** Gives up after this time. Zero tries once. */
   public LockOptions withWait(Duration wait) {
-    return new LockOptions(template, Wire.checkDuration("wait", wait));
+    return new LockOptions(template, Wire.checkDuration("wait", wait), reentrant, reconnectGrace);
+  }
+
+  /**
+   * Makes a blocking call a separate owner: it waits for the thread's other locks on the key, and later calls wait
+   * for it. Use it for a lock that outlives the current task of a pooled thread.
+   */
+  public LockOptions withoutReentry() {
+    return new LockOptions(template, waitNanos, false, reconnectGrace);
+  }
+
+  /** Gives this lock a longer {@link ClientBuilder#reconnectGrace} than the client's. Each value uses one session. */
+  public LockOptions withReconnectGrace(Duration grace) {
+    return new LockOptions(template, waitNanos, reentrant, Wire.checkGrace(grace));
   }
 
   /** Takes the read side of a read-write lock. An exclusive lock is the write side. */
@@ -34,7 +52,10 @@ public final class LockOptions {
     return with(template.toBuilder().setMode(Mode.MODE_SHARED).clearLimit());
   }
 
-  /** Takes one of a semaphore's permits. All users of the key must give the same limit. */
+  /**
+   * Limits the key to this many owners. A thread is one owner however often it acquires, so prefer
+   * {@link HoldfastClient#semaphore}, which counts acquires.
+   */
   public LockOptions withPermits(int limit) {
     return with(template.toBuilder().setMode(Mode.MODE_PERMIT).setLimit(limit));
   }
@@ -80,6 +101,6 @@ public final class LockOptions {
   }
 
   private LockOptions with(AcquireRequest.Builder changed) {
-    return new LockOptions(changed.build(), waitNanos);
+    return new LockOptions(changed.build(), waitNanos, reentrant, reconnectGrace);
   }
 }

@@ -10,26 +10,61 @@ import holdfast.v1.Requests.KeyAndMode;
 import holdfast.v1.Session.SessionCommand;
 import holdfast.v1.Session.SessionReply;
 import holdfast.v1.Types.Holder;
+import holdfast.v1.Types.Mode;
 import holdfast.v1.Types.NotAcquiredReason;
 import java.util.List;
+import java.util.Set;
 import java.util.concurrent.TimeUnit;
 
-/** A validated request for one or more keys. {@code terms} holds the fields that all keys share. */
-record LockRequest(List<String> keys, AcquireRequest terms) {
+/**
+ * A validated request for one or more keys. {@code terms} holds the fields that all keys share. A {@code scoped} lock
+ * has work running under it from the grant to the release.
+ */
+record LockRequest(List<String> keys, AcquireRequest terms, boolean scoped) {
   static final long MAX_WAIT = TimeUnit.HOURS.toNanos(24);
   static final int MAX_KEY_BYTES = 512;
   private static final int MAX_KEYS = 16;
+  private static final int MAX_PERMITS = 1000;
+  private static final long MIN_INTERVAL = TimeUnit.MILLISECONDS.toNanos(100);
+  private static final long MAX_MIN_HOLD = TimeUnit.HOURS.toNanos(24);
 
-  static LockRequest of(String namespace, List<String> keys, LockOptions options) {
+  static LockRequest of(String namespace, List<String> keys, LockOptions options, boolean scoped) {
     if (keys.isEmpty() || keys.size() > MAX_KEYS) {
       throw new InvalidArgumentException("a lock needs 1 to " + MAX_KEYS + " keys");
     }
     keys.forEach(key -> Wire.checkText("key", key, MAX_KEY_BYTES));
+    if (keys.size() > 1 && Set.copyOf(keys).size() < keys.size()) {
+      throw new InvalidArgumentException("the keys " + keys + " are not all different");
+    }
+    checkRanges(options.template);
     AcquireRequest.Builder terms = options.template.toBuilder().setNamespace(namespace);
     if (terms.getTraceparent().isEmpty()) {
       terms.setTraceparent(Tracing.traceparent());
     }
-    return new LockRequest(List.copyOf(keys), terms.build());
+    return new LockRequest(List.copyOf(keys), terms.build(), scoped);
+  }
+
+  /** The daemon checks these too, but it does not see a local reentry. */
+  private static void checkRanges(AcquireRequest terms) {
+    if (terms.getMode() == Mode.MODE_PERMIT) {
+      checkPermits(terms.getLimit());
+    }
+    if (terms.hasLease() && Wire.nanos(terms.getLease()) < MIN_INTERVAL) {
+      throw new InvalidArgumentException("lease must be at least 100 ms");
+    }
+    if (Wire.nanos(terms.getFeed()) > 0 && Wire.nanos(terms.getFeed()) < MIN_INTERVAL) {
+      throw new InvalidArgumentException("heartbeat must be zero or at least 100 ms");
+    }
+    if (Wire.nanos(terms.getMinHold()) > MAX_MIN_HOLD) {
+      throw new InvalidArgumentException("min hold must be at most 24 hours");
+    }
+  }
+
+  static int checkPermits(int permits) {
+    if (permits < 1 || permits > MAX_PERMITS) {
+      throw new InvalidArgumentException("a semaphore has 1 to " + MAX_PERMITS + " permits, not " + permits);
+    }
+    return permits;
   }
 
   SessionCommand.Builder command(String id, long wait, long waitedBefore) {

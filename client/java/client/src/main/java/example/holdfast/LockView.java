@@ -41,9 +41,10 @@ record LockView(HoldfastClient client, String key, LockOptions options) implemen
 
   @Override
   public void unlock() {
-    client.threadLocks.get().holding(key).stream()
-        .filter(lock -> lock.keys().size() == 1 && lock.request.terms().getMode() == options.template.getMode())
-        .findFirst()
+    client.threadLocks.get()
+        .find(key, lock -> lock.keys().size() == 1
+            && !lock.request.scoped()
+            && lock.request.terms().getMode() == options.template.getMode())
         .orElseThrow(() -> new IllegalMonitorStateException("this thread does not hold '" + key + "'"))
         .close();
   }

@@ -2,6 +2,9 @@
 
 package example.holdfast;
 
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
@@ -11,7 +14,7 @@ final class SessionPool {
   private final Dialer dialer;
   private final Set<Transport> transports = ConcurrentHashMap.newKeySet();
   private final Set<Acquisition> backingOff = ConcurrentHashMap.newKeySet();
-  private Transport current;
+  private final Map<Long, Transport> current = new HashMap<>(); // by reconnect grace
   private volatile boolean closed;
 
   SessionPool(Dialer dialer) {
@@ -22,8 +25,9 @@ final class SessionPool {
     return new IllegalStateException("the client is closed");
   }
 
-  Acquisition acquire(LockRequest request, long wait) {
-    Acquisition acquisition = new Acquisition(request, wait);
+  Acquisition acquire(LockRequest request, LockOptions options) {
+    long grace = Math.max(options.reconnectGrace, dialer.settings.reconnectGrace());
+    Acquisition acquisition = new Acquisition(request, options.waitNanos, grace);
     acquisition.attempt();
     return acquisition;
   }
@@ -32,28 +36,52 @@ final class SessionPool {
     return closed;
   }
 
+  /** Returns when the locks without running work are released. The dialer closes after the last session. */
   void close() {
     synchronized (this) {
       closed = true;
     }
-    transports.forEach(transport -> transport.session.end(LossReason.SESSION_CLOSED, closedError()));
-    transports.forEach(transport -> transport.closed.join());
+    List<Transport> open = List.copyOf(transports);
+    CompletableFuture.allOf(open.stream().map(transport -> transport.closed).toArray(CompletableFuture[]::new))
+        .thenRun(dialer::close);
     backingOff.forEach(acquisition -> acquisition.result.completeExceptionally(closedError()));
+    open.stream().map(transport -> transport.session.close(closedError())).toList().forEach(Futures::join);
+    for (Transport transport : open) {
+      if (transport.session.endUnlessWorking(closedError())) {
+        Futures.join(transport.closed);
+      }
+    }
   }
 
-  private synchronized ClientSession submit(Call call) {
+  /** Returns null if the daemon must be asked. */
+  private HeldLock reenter(LockRequest request) {
+    if (request.terms().getOwner().isEmpty() || closed) {
+      return null;
+    }
+    for (Transport transport : transports) {
+      HeldLock lock = transport.session.reenter(request);
+      if (lock != null) {
+        return lock;
+      }
+    }
+    return null;
+  }
+
+  private synchronized ClientSession submit(Call call, long grace) {
     if (closed) {
       throw closedError();
     }
-    if (current == null || !current.session.acquire(call)) {
-      Transport transport = new Transport(dialer);
-      transports.add(transport);
-      transport.closed.thenRun(() -> transports.remove(transport));
-      transport.session.acquire(call);
-      transport.start();
-      current = transport;
+    Transport existing = current.get(grace);
+    if (existing != null && existing.session.acquire(call)) {
+      return existing.session;
     }
-    return current.session;
+    Transport transport = new Transport(dialer, dialer.settings.withReconnectGrace(grace));
+    transports.add(transport);
+    transport.closed.thenRun(() -> transports.remove(transport));
+    transport.session.acquire(call);
+    transport.start();
+    current.put(grace, transport);
+    return transport.session;
   }
 
   /** One acquire with its retries. */
@@ -62,19 +90,21 @@ final class SessionPool {
     final CompletableFuture<HeldLock> result = new CompletableFuture<>();
     private final LockRequest request;
     private final long wait;
+    private final long grace;
     private final long start = System.nanoTime();
     private Runnable withdraw = () -> { };
     private int failures;
 
-    private Acquisition(LockRequest request, long wait) {
+    private Acquisition(LockRequest request, long wait, long grace) {
       this.request = request;
+      this.grace = grace;
       this.wait = wait;
     }
 
     /** Leaves nothing held, even if the lock has been granted. */
     synchronized void cancel() {
       result.cancel(false);
-      result.thenAccept(HeldLock::startRelease);
+      result.thenAccept(HeldLock::discard);
       withdraw.run();
     }
 
@@ -88,16 +118,22 @@ final class SessionPool {
         return;
       }
       Call call = new Call(request, Math.min(Math.max(wait - elapsed(), 0), LockRequest.MAX_WAIT));
+      call.outageLimit = dialer.retryPeriod(wait) - elapsed();
       call.result.whenComplete((lock, failure) -> {
         if (failure != null) {
           onFailure(call, failure);
         } else if (!result.complete(lock)) {
-          lock.startRelease();
+          lock.discard();
         }
       });
       try {
-        ClientSession session = submit(call);
-        withdraw = () -> session.cancel(call);
+        HeldLock reentered = reenter(request);
+        if (reentered != null) {
+          call.result.complete(reentered);
+        } else {
+          ClientSession session = submit(call, grace);
+          withdraw = () -> session.cancel(call);
+        }
       } catch (HoldfastException | IllegalStateException e) {
         result.completeExceptionally(e);
       }
@@ -110,9 +146,12 @@ final class SessionPool {
       long remaining = dialer.retryPeriod(wait) - elapsed();
       if (retryable && remaining > 0) {
         backingOff.add(this);
+        if (closed) {
+          result.completeExceptionally(closedError());
+        }
         dialer.schedule(this::attempt, Math.min(Dialer.backoff(failures++), remaining));
       } else {
-        result.completeExceptionally(failure);
+        result.completeExceptionally(failure instanceof UnavailableException e ? dialer.explain(e) : failure);
       }
     }
   }

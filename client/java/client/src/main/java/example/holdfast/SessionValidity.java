@@ -22,6 +22,11 @@ final class SessionValidity {
     }
   }
 
+  /** A detached session lasts as long as its holds, because no daemon counts its TTL. */
+  void detached(long lastLeaseEnd) {
+    until = Math.max(until, lastLeaseEnd);
+  }
+
   long until() {
     return until;
   }

@@ -17,6 +17,10 @@ record Settings(
     Credentials credentials,
     Executor executor) {
 
+  Settings withReconnectGrace(long grace) {
+    return new Settings(addresses, namespace, name, ttl, grace, connectTimeout, credentials, executor);
+  }
+
   boolean resumable() {
     return reconnectGrace > 0;
   }

@@ -3,36 +3,51 @@
 package example.holdfast;
 
 import java.util.ArrayDeque;
+import java.util.ArrayList;
 import java.util.Deque;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
+import java.util.function.Predicate;
 
 /**
  * The locks that one thread acquired with blocking calls. They share an owner, which makes them reentrant and lets the
- * daemon detect deadlocks. Synchronized because any thread may release a lock.
+ * daemon detect deadlocks. Synchronized because any thread may release a lock. It never calls a session under its own
+ * monitor.
  */
 final class ThreadLocks {
-  private final Map<String, Deque<HeldLock>> byKey = new HashMap<>(); // innermost first
-  private String owner = ""; // forgotten with the last lock, so that a pooled thread starts afresh
+  private static final int MAX_EXPIRED = 256;
 
-  /** Returns the options with the owner that the thread must use for these keys. */
+  private record Entry(HeldLock lock, boolean reentrant) {}
+
+  private final Map<String, Deque<Entry>> byKey = new HashMap<>(); // innermost first
+  private final Deque<HeldLock> expired = new ArrayDeque<>(1); // the latest, so that a late unlock reports the loss
+  private String owner = ""; // forgotten with the last lock, so that a pooled thread starts afresh
+  private int reentrantLocks;
+
+  /**
+   * Returns the options with the owner that the thread must use for these keys. A lost lock fails the call until it
+   * has expired, or for as long as scoped work runs under it. After that it may be left over from an earlier task.
+   */
   LockOptions nest(List<String> keys, LockOptions options) {
-    if (!options.template.getOwner().isEmpty()) {
+    if (!options.reentrant || !options.template.getOwner().isEmpty()) {
       return options;
     }
     String chosen = null;
-    for (String key : keys) {
-      for (HeldLock outer : holding(key)) {
-        LockLostException loss = outer.loss();
-        if (loss != null) {
-          throw loss;
-        }
-        if (chosen != null && !chosen.equals(outer.owner())) {
-          throw new SelfWaitException("this thread holds some of " + keys + " as different owners");
-        }
-        chosen = outer.owner();
+    for (HeldLock outer : reenterable(keys)) {
+      LockLostException loss = outer.loss();
+      if (outer.expired.isDone() && !outer.request.scoped()) {
+        continue;
       }
+      if (loss != null) {
+        throw loss;
+      }
+      if (chosen != null && !chosen.equals(outer.owner())) {
+        throw new SelfWaitException(
+            "this thread holds some of " + keys + " as different owners; release them, or acquire them one by one");
+      }
+      chosen = outer.owner();
     }
     synchronized (this) {
       chosen = chosen == null ? owner : chosen;
@@ -40,28 +55,59 @@ final class ThreadLocks {
     return chosen.isEmpty() ? options : options.withOwner(chosen);
   }
 
-  synchronized List<HeldLock> holding(String key) {
-    return byKey.containsKey(key) ? List.copyOf(byKey.get(key)) : List.of();
+  synchronized List<HeldLock> reenterable(List<String> keys) {
+    List<HeldLock> locks = new ArrayList<>();
+    for (String key : keys) {
+      if (byKey.containsKey(key)) {
+        byKey.get(key).stream().filter(Entry::reentrant).forEach(entry -> locks.add(entry.lock));
+      }
+    }
+    return locks;
   }
 
-  synchronized HeldLock add(HeldLock lock) {
-    if (lock.request.terms().getOwner().isEmpty()) {
-      owner = lock.owner();
+  /** The innermost matching lock on the key that has not been released. */
+  synchronized Optional<HeldLock> find(String key, Predicate<HeldLock> matches) {
+    return byKey.getOrDefault(key, new ArrayDeque<>(0)).stream().map(Entry::lock).filter(matches).findFirst()
+        .or(() -> expired.stream().filter(lock -> lock.keys().contains(key)).filter(matches).findFirst());
+  }
+
+  synchronized HeldLock add(HeldLock lock, boolean reentrant) {
+    Entry entry = new Entry(lock, reentrant);
+    if (reentrant) {
+      reentrantLocks++;
+      owner = lock.request.terms().getOwner().isEmpty() ? lock.owner() : owner;
     }
-    lock.keys().forEach(key -> byKey.computeIfAbsent(key, unused -> new ArrayDeque<>(1)).push(lock));
-    lock.released.thenRun(() -> remove(lock));
+    lock.keys().forEach(key -> byKey.computeIfAbsent(key, unused -> new ArrayDeque<>(1)).push(entry));
+    lock.released.thenRun(() -> remove(entry));
+    lock.expired.thenRun(() -> expire(entry));
     return lock;
   }
 
-  private synchronized void remove(HeldLock lock) {
-    for (String key : lock.keys()) {
-      Deque<HeldLock> locks = byKey.get(key);
-      locks.remove(lock);
-      if (locks.isEmpty()) {
+  private synchronized void expire(Entry entry) {
+    if (owner.equals(entry.lock.owner())) {
+      owner = ""; // the daemon may still have the hold, and would take this owner's next call for a reentry
+    }
+    if (!entry.lock.released.isDone() && !entry.lock.request.scoped()) {
+      remove(entry);
+      expired.push(entry.lock);
+      if (expired.size() > MAX_EXPIRED) {
+        expired.removeLast();
+      }
+    }
+  }
+
+  private synchronized void remove(Entry entry) {
+    boolean present = false;
+    for (String key : entry.lock.keys()) {
+      Deque<Entry> entries = byKey.get(key);
+      present = entries != null && entries.remove(entry);
+      if (present && entries.isEmpty()) {
         byKey.remove(key);
       }
     }
-    if (byKey.isEmpty()) {
+    if (!present) {
+      expired.remove(entry.lock);
+    } else if (entry.reentrant && --reentrantLocks == 0) {
       owner = "";
     }
   }

@@ -15,27 +15,26 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /** Carries one session over successive gRPC streams. Its private methods run on the I/O thread. */
 final class Transport implements ClientSession.Listener {
-  private static final Logger LOG = LoggerFactory.getLogger(HoldfastClient.class);
   private static final long CLOSE_TIMEOUT = TimeUnit.SECONDS.toNanos(1);
 
   final ClientSession session;
   /** Completes when the session has ended and its connection is closed. */
   final CompletableFuture<Void> closed = new CompletableFuture<>();
   private final Dialer dialer;
+  private final Settings settings;
   private volatile boolean flushScheduled;
   private Attempt attempt; // null between streams
   private Future<?> timer;
   private boolean established;
   private int failures;
 
-  Transport(Dialer dialer) {
+  Transport(Dialer dialer, Settings settings) {
     this.dialer = dialer;
-    session = new ClientSession(dialer.settings, this);
+    this.settings = settings;
+    session = new ClientSession(settings, this);
   }
 
   void start() {
@@ -102,7 +101,7 @@ final class Transport implements ClientSession.Listener {
   private void onFailure(Types.Error error) {
     HoldfastException cause = Wire.exception(error);
     boolean retryable = established
-        ? dialer.settings.resumable() && !Wire.endsSession(error) && !(cause instanceof InvalidArgumentException)
+        ? session.canResume() && !Wire.endsSession(error) && !(cause instanceof InvalidArgumentException)
         : cause instanceof UnavailableException;
     if (session.hasEnded()) {
       closed.complete(null);
@@ -111,7 +110,7 @@ final class Transport implements ClientSession.Listener {
       session.end(takenOver ? LossReason.TAKEN_OVER : LossReason.SESSION_CLOSED, cause);
     } else if (established) {
       if (failures == 0) {
-        LOG.warn("Resuming the session: {}", error.getMessage());
+        Log.warn("Resuming the session: " + error.getMessage());
       }
       dialer.schedule(this::connect, Dialer.backoff(failures++));
     } else if (++failures < dialer.settings.addresses().size()) {

@@ -37,6 +37,18 @@ final class Wire {
     return Math.min(TimeUnit.NANOSECONDS.convert(duration), BootClock.FOREVER);
   }
 
+  /** Checks a TTL or a reconnect grace. */
+  static long checkSessionTime(String name, Duration duration) {
+    if (duration.compareTo(Duration.ofSeconds(2)) < 0 || duration.compareTo(Duration.ofMinutes(10)) > 0) {
+      throw new InvalidArgumentException(name + " must be from 2 seconds to 10 minutes, not " + duration);
+    }
+    return duration.toNanos();
+  }
+
+  static long checkGrace(Duration grace) {
+    return grace.isZero() ? 0 : checkSessionTime("reconnect grace", grace);
+  }
+
   /** Rejects what would break the shared stream or change in encoding. The daemon validates the rest. */
   static String checkText(String name, String text, int maxBytes) {
     byte[] bytes = text.getBytes(StandardCharsets.UTF_8);

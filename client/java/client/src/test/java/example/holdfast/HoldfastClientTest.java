@@ -98,11 +98,12 @@ class HoldfastClientTest {
   @Test
   void lossSurvivesTryWithResourcesAndStopsReentry() {
     LockLostException loss = assertThrows(LockLostException.class, () -> {
-      try (HeldLock lock = client.acquire(key, DEFAULTS.withMaxHold(Duration.ofSeconds(1)))) {
+      client.withLock(key, DEFAULTS.withMaxHold(Duration.ofSeconds(1)), lock -> {
         lock.whenLost().join();
         assertThrows(LockLostException.class, () -> client.acquire(key));
         lock.ensureHeld();
-      }
+        return null;
+      });
     });
     assertEquals(LossReason.MAX_HOLD, loss.reason());
   }
@@ -142,7 +143,7 @@ class HoldfastClientTest {
     String span = "2".repeat(16);
     SpanContext context = SpanContext.create(trace, span, TraceFlags.getSampled(), TraceState.getDefault());
     try (Scope scope = Span.wrap(context).makeCurrent()) {
-      LockRequest request = LockRequest.of("", List.of(key), DEFAULTS);
+      LockRequest request = LockRequest.of("", List.of(key), DEFAULTS, false);
       assertEquals("00-" + trace + "-" + span + "-01", request.terms().getTraceparent());
     }
   }

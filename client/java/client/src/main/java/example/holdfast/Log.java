@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package example.holdfast;
+
+import io.grpc.netty.shaded.io.netty.util.concurrent.DefaultThreadFactory;
+import java.util.concurrent.ArrayBlockingQueue;
+import java.util.concurrent.Executor;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/** Logs on a thread of its own, so that a slow appender cannot delay a heartbeat. A long backlog is dropped. */
+final class Log {
+  private static final Logger LOGGER = LoggerFactory.getLogger(HoldfastClient.class);
+  private static final Executor WRITER = new ThreadPoolExecutor(
+      0, 1, 10, TimeUnit.SECONDS, new ArrayBlockingQueue<>(1024),
+      new DefaultThreadFactory("holdfast-log", true), new ThreadPoolExecutor.DiscardPolicy());
+
+  private Log() {}
+
+  /** Loads this class, and with it the logging backend, in the calling thread and not in the I/O thread. */
+  static void init() {}
+
+  static void warn(String message) {
+    WRITER.execute(() -> LOGGER.warn("{}", message));
+  }
+}

@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package example.holdfast;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.io.IOException;
+import java.lang.ref.WeakReference;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ForkJoinPool;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.Lock;
+import org.junit.jupiter.api.Test;
+
+class ReentryTest extends DaemonTestBase {
+  private static final LockOptions BRIEF = DEFAULTS.withMaxHold(Duration.ofSeconds(1));
+
+  @Test
+  void nonReentrantCallsNeitherReenterNorAreReentered() throws InterruptedException {
+    try (HeldLock job = client.acquire("k", DEFAULTS.withoutReentry())) {
+      assertTrue(client.tryAcquire("k").isEmpty());
+      assertThrows(InvalidArgumentException.class,
+          () -> client.acquire("k", DEFAULTS.withoutReentry().withOwner(job.owner())));
+    }
+    try (HeldLock outer = client.acquire("k")) {
+      assertTrue(client.tryAcquire("k", DEFAULTS.withoutReentry()).isEmpty());
+    }
+    Lock view = client.asLock("k", DEFAULTS.withoutReentry());
+    view.lock();
+    assertFalse(view.tryLock());
+    view.unlock();
+    assertTrue(daemon.isFree("k"));
+  }
+
+  @Test
+  void waitingPoolWorkerRunsNoOtherTaskInsideItsLock() throws InterruptedException {
+    HeldLock blocker = client.acquireAsync("busy", DEFAULTS).join();
+    CountDownLatch finish = new CountDownLatch(1);
+    CountDownLatch occupied = new CountDownLatch(1);
+    // The pool's other worker is kept busy, so that it cannot steal the task.
+    ForkJoinPool.commonPool().submit(() -> {
+      occupied.countDown();
+      return finish.await(60, TimeUnit.SECONDS);
+    });
+    occupied.await();
+    CompletableFuture<Boolean> entered = new CompletableFuture<>();
+    ForkJoinPool.commonPool().submit(() -> client.withLock("k", lock -> {
+      CompletableFuture.runAsync(() -> entered.complete(client.tryAcquire("k").isPresent()));
+      assertThrows(LockBusyException.class, () -> client.acquire("busy", DEFAULTS.withWait(Duration.ofMillis(200))));
+      finish.countDown();
+      return Futures.join(entered);
+    }));
+    assertFalse(entered.join());
+    blocker.close();
+  }
+
+  @Test
+  void semaphoreLimitsTheTasksOfOneDispatcher() throws InterruptedException {
+    DistributedSemaphore semaphore = client.semaphore("s", 3);
+    List<HeldLock> permits = List.of(semaphore.acquire(), semaphore.acquire(), semaphore.acquire());
+    assertTrue(semaphore.tryAcquire().isEmpty());
+    CompletableFuture<Long> fourth =
+        semaphore.withPermitAsync(DEFAULTS, permit -> CompletableFuture.completedFuture(permit.token()));
+    CompletableFuture.runAsync(permits.get(0)::close).join();
+    fourth.join();
+    assertTrue(semaphore.withPermit(permit -> semaphore.tryAcquire()).isEmpty());
+    assertThrows(InvalidArgumentException.class, () -> semaphore.acquire(DEFAULTS.withOwner(permits.get(1).owner())));
+    assertThrows(InvalidArgumentException.class, () -> client.semaphore("s", 0));
+  }
+
+  @Test
+  void reentryNeedsNoDaemon() throws IOException, InterruptedException {
+    LockOptions options = DEFAULTS.withReconnectGrace(Duration.ofSeconds(30));
+    HeldLock outer = client.acquire("k", options);
+    daemon.kill();
+    client.acquire("k").close();
+    client.acquire("k", DEFAULTS.withShared()).close();
+    HeldLock inner = client.acquireAsync("k", DEFAULTS.withOwner(outer.owner())).join();
+    assertEquals(outer.token(), inner.token());
+    assertThrows(InvalidArgumentException.class, () -> client.acquire("k", DEFAULTS.withLease(Duration.ofMillis(1))));
+    outer.close();
+    daemon.start();
+    assertFalse(daemon.isFree("k"));
+    inner.close();
+    assertTrue(daemon.isFree("k"));
+  }
+
+  @Test
+  void localAndRemoteReentriesAreReleasedInAnyOrder() throws InterruptedException {
+    List<HeldLock> locks = List.of(
+        client.acquire("k"),
+        client.acquire("k"),
+        client.acquireAll(List.of("j", "k"), DEFAULTS),
+        client.acquire("k", DEFAULTS.withLease(Duration.ofSeconds(40))));
+    for (int index : List.of(0, 3, 2, 1)) {
+      assertFalse(daemon.isFree("k"));
+      locks.get(index).close();
+    }
+    assertTrue(daemon.isFree("k") && daemon.isFree("j"));
+  }
+
+  @Test
+  void expiredLockDoesNotFailTheThreadsNextCall() throws InterruptedException {
+    HeldLock other = client.acquire("other");
+    HeldLock forgotten = client.acquire("k", BRIEF);
+    forgotten.whenLost().join();
+    try (HeldLock next = client.acquire("k")) {
+      assertTrue(next.token() > forgotten.token());
+      assertThrows(LockLostException.class, forgotten::close);
+      assertFalse(daemon.isFree("k"));
+    }
+    other.close();
+  }
+
+  @Test
+  void viewReportsAnExpiredLockAtUnlock() throws InterruptedException {
+    Lock view = client.asLock("k", BRIEF);
+    view.lock();
+    assertTrue(daemon.becomesFree("k"));
+    assertThrows(LockLostException.class, view::unlock);
+    assertThrows(IllegalMonitorStateException.class, view::unlock);
+  }
+
+  @Test
+  void expiredLocksAreGarbage() throws InterruptedException {
+    WeakReference<HeldLock> first = new WeakReference<>(client.acquire("first", BRIEF));
+    for (int i = 0; i < 300; i++) {
+      client.acquire("k" + i, BRIEF);
+    }
+    while (first.get() != null) {
+      System.gc();
+      client.acquire("tick", BRIEF.withoutReentry()).whenLost().join();
+    }
+    assertTrue(daemon.isFree("first"));
+  }
+}
