@@ -64,6 +64,10 @@ bool DrainState::DrainMore(Chore& chore) {
     const Session& session = *sessions_.Find(*it);
     if (session.channel != 0) {
       outbox_.Send(session.channel, Draining{chore.limit});
+      // The drain waits only for holds, so it may be over before this client can ask to detach.
+      if (session.detachable && session.holds->empty() && !session.waiters->empty()) {
+        session_life_.LeaveToNext(session);
+      }
     } else if (session.outlives_stream()) {
       session_life_.LeaveToNext(session);
     }

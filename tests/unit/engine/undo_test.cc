@@ -233,5 +233,25 @@ TEST(Retries, AnUndoWhoseAnswerWasLostIsDoneWithBeforeTheNext) {
   EXPECT_EQ(rig.OwnerOf("k"), kAlice);
 }
 
+bool IsFreeAfterUndo(int acquires) {
+  EngineRig rig;
+  rig.Open(1);
+  Acquire acquire = rig.MakeAcquire("k", kAlice);
+  acquire.min_hold = absl::Minutes(50);
+  Grant grant;
+  for (int i = 0; i < acquires; ++i) grant = rig.Take(1, acquire);
+  for (int i = 1; i < acquires; ++i) rig.GiveUp(1, grant);
+  const Release undo{{}, grant.name, grant.owner, grant.hold_id, "", false, /*undo=*/true};
+  EXPECT_TRUE(rig.Answer<ReleaseAnswer>(1, rig.Tell(1, undo)).has_value());
+  EXPECT_EQ(rig.OwnerOf("k"), "");
+  return rig.Answer<Grant>(1, rig.Ask(1, rig.MakeAcquire("k", kBob))).has_value();
+}
+
+TEST(ReleaseWithUndo, DropsTheMinimumHold) { EXPECT_TRUE(IsFreeAfterUndo(1)); }
+
+TEST(ReleaseWithUndo, KeepsTheMinimumHoldOfAHoldThatWasReentered) {
+  EXPECT_FALSE(IsFreeAfterUndo(2));
+}
+
 }  // namespace
 }  // namespace holdfast::engine
