@@ -8,6 +8,8 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "src/base/names.h"
 
@@ -73,6 +75,13 @@ absl::Duration Dialer::AttemptTimeout() const {
 absl::Duration Dialer::RetryPeriod(absl::Duration wait) const {
   return std::max(ever_connected_ ? wait : absl::ZeroDuration(),
                   absl::FromChrono(options_.connect_timeout));
+}
+
+absl::Status Dialer::WithAdvice(const absl::Status& status) const {
+  if (ever_connected_ || !absl::IsUnavailable(status)) return status;
+  return absl::UnavailableError(absl::StrCat(
+      "no daemon at ", absl::StrJoin(options_.addresses, ", "), " (", status.message(),
+      "); start one with `holdfastd`, or set HOLDFAST_ADDRESS or ClientOptions::addresses"));
 }
 
 void Pause(absl::Duration span, const std::stop_token& stop) {

@@ -27,6 +27,8 @@ class Dialer {
   absl::Duration AttemptTimeout() const;
   // Short for a client that has never connected, whose address is probably wrong.
   absl::Duration RetryPeriod(absl::Duration wait) const;
+  // Adds advice to an UNAVAILABLE status if no daemon was ever reached.
+  absl::Status WithAdvice(const absl::Status& status) const;
   void NoteConnected() { ever_connected_ = true; }
 
  private:

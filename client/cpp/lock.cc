@@ -8,7 +8,14 @@
 namespace holdfast {
 namespace {
 
-absl::Status EmptyLockError() { return absl::FailedPreconditionError("the Lock holds nothing"); }
+using State = std::shared_ptr<client::LockState>;
+
+bool IsInherited(const State& state) { return state != nullptr && state->inherited(); }
+bool IsUsable(const State& state) { return state != nullptr && !state->inherited(); }
+
+absl::Status WhyUnusable(const State& state) {
+  return state ? client::ForkError() : absl::FailedPreconditionError("the Lock holds nothing");
+}
 
 }  // namespace
 
@@ -20,28 +27,37 @@ Lock& Lock::operator=(Lock&& other) noexcept {
   return *this;
 }
 
-Lock::~Lock() { Release().IgnoreError(); }
+Lock::~Lock() {
+  if (IsInherited(state_)) client::Leak(state_);
+  Release().IgnoreError();
+}
 
-int64_t Lock::token() const { return state_ ? state_->claim().grants.front().fencing_token() : 0; }
+int64_t Lock::token() const { return state_ ? state_->claim().first_grant().fencing_token() : 0; }
 
 std::vector<int64_t> Lock::tokens() const {
   std::vector<int64_t> tokens;
   if (state_ == nullptr) return tokens;
-  for (const v1::Grant& grant : state_->claim().grants) tokens.push_back(grant.fencing_token());
+  for (const auto& share : state_->claim().shares) tokens.push_back(share->grant.fencing_token());
   return tokens;
 }
 
-std::string Lock::owner() const { return state_ ? state_->claim().grants.front().owner() : ""; }
+std::string Lock::owner() const { return state_ ? state_->claim().first_grant().owner() : ""; }
 
 std::stop_token Lock::stop_token() const {
-  if (state_) return state_->claim().stop.get_token();
+  if (IsUsable(state_)) return state_->claim().stop.get_token();
   std::stop_source stopped;
   stopped.request_stop();
   return stopped.get_token();
 }
 
-absl::Status Lock::Check() const { return state_ ? state_->Check() : EmptyLockError(); }
-absl::Status Lock::Heartbeat() { return state_ ? state_->Heartbeat() : EmptyLockError(); }
-absl::Status Lock::Release() { return state_ ? state_->Release() : absl::OkStatus(); }
+absl::Status Lock::Check() const {
+  return IsUsable(state_) ? state_->Check() : WhyUnusable(state_);
+}
+
+absl::Status Lock::Heartbeat() {
+  return IsUsable(state_) ? state_->Heartbeat() : WhyUnusable(state_);
+}
+
+absl::Status Lock::Release() { return IsUsable(state_) ? state_->Release() : absl::OkStatus(); }
 
 }  // namespace holdfast

@@ -12,17 +12,15 @@ void LockState::set_on_release(std::function<void()> on_release) {
   on_release_ = std::move(on_release);
 }
 
+std::shared_ptr<SharedSession> LockState::session() {
+  const std::lock_guard lock(mutex_);
+  return session_;
+}
+
 absl::Status LockState::WhileHeld(absl::Status (SharedSession::*action)(Claim&)) {
-  // A stop callback must not become the session's last owner: it may run on the session's thread.
-  if (claim_->stop.stop_requested() && !claim_->loss.ok()) return claim_->loss;
-  std::unique_lock lock(mutex_);
-  const std::shared_ptr<SharedSession> session = session_;
-  lock.unlock();
-  absl::Status status =
-      session == nullptr ? absl::OkStatus() : std::invoke(action, *session, *claim_);
-  lock.lock();
-  if (session_ == nullptr) status.Update(absl::FailedPreconditionError("the lock was released"));
-  lock.unlock();
+  const std::shared_ptr<SharedSession> shared = session();
+  absl::Status status = shared == nullptr ? claim_->loss() : std::invoke(action, *shared, *claim_);
+  if (session() == nullptr) status.Update(absl::FailedPreconditionError("the lock was released"));
   return status;
 }
 

@@ -15,6 +15,10 @@ class LockState {
   LockState(std::shared_ptr<SharedSession> session, std::shared_ptr<Claim> claim);
 
   const Claim& claim() const { return *claim_; }
+  // Whether this is a forked child's copy. Then nothing else may be called but claim().
+  bool inherited() const { return fork_guard_.inherited(); }
+  // Null once released.
+  std::shared_ptr<SharedSession> session();
   // Set it before the lock is returned to its user.
   void set_on_release(std::function<void()> on_release);
 
@@ -25,6 +29,7 @@ class LockState {
  private:
   absl::Status WhileHeld(absl::Status (SharedSession::*action)(Claim&));
 
+  const ForkGuard fork_guard_;
   const std::shared_ptr<Claim> claim_;
   std::function<void()> on_release_;
   std::mutex mutex_;

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "client/cpp/failures.h"
+#include "client/cpp/fork_guard.h"
 #include "client/lib/backoff.h"
 #include "client/lib/convert.h"
 #include "holdfast/v1/lock.grpc.pb.h"
@@ -41,7 +42,8 @@ class Observer {
       if (done_) return absl::OkStatus();
       if (stop_.stop_requested()) return StoppedError();
       const bool in_time = clock.Now() - start < dialer_.RetryPeriod(absl::InfiniteDuration());
-      if (!status.ok() && !(absl::IsUnavailable(status) && in_time)) return status;
+      if (!status.ok() && !(absl::IsUnavailable(status) && in_time))
+        return dialer_.WithAdvice(status);
       Pause(backoff_.Next(), stop_);
     }
   }
@@ -83,8 +85,9 @@ class Observer {
     const absl::StatusOr<v1::KeyState> state = Inspect(stub);
     if (!state.ok()) return state.status();
     stale_ = false;
-    Report(state->holders().empty() ? Leader()
-                                    : Leader{state->holders(0).note(), state->fencing_token()});
+    // A deposed leader is listed until it acknowledges its loss.
+    const bool vacant = state->holders().empty() || state->fencing_token() == ended_term_;
+    Report(vacant ? Leader() : Leader{state->holders(0).note(), state->fencing_token()});
     return absl::OkStatus();
   }
 
@@ -97,6 +100,7 @@ class Observer {
     }
     const bool ended =
         event.kind() == v1::WATCH_EVENT_KIND_RELEASED || event.kind() == v1::WATCH_EVENT_KIND_LOST;
+    if (ended) ended_term_ = std::max(ended_term_, event.fencing_token());
     if (ended && event.fencing_token() == current_term_) Report({});
   }
 
@@ -107,6 +111,7 @@ class Observer {
     done_ = !on_change_(leader.token == 0 ? std::nullopt : std::optional(leader));
   }
 
+  const GrpcUse grpc_use_;
   Dialer& dialer_;
   const std::string& key_;
   const LeaderCallback& on_change_;
@@ -114,6 +119,7 @@ class Observer {
   Backoff backoff_;
   int64_t current_term_ = -1;  // zero during a vacancy
   int64_t last_term_ = 0;
+  int64_t ended_term_ = 0;
   bool stale_ = true;
   bool done_ = false;
 };

@@ -1,11 +1,39 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/cpp/request.h"
 
+#include <algorithm>
+
+#include "absl/strings/str_cat.h"
 #include "client/lib/convert.h"
+#include "src/base/durations.h"
 #include "src/base/limits.h"
 #include "src/base/names.h"
 
 namespace holdfast::client {
+namespace {
+
+// The daemon checks these too, but it never sees a local re-entry.
+absl::Status CheckRanges(const LockOptions& options) {
+  const auto check = [](const char* name, const auto& value, absl::Duration least,
+                        bool may_be_zero) {
+    const absl::Duration span = value ? absl::FromChrono(*value) : least;
+    if (span >= least || (may_be_zero && span == absl::ZeroDuration())) return absl::OkStatus();
+    return absl::InvalidArgumentError(
+        absl::StrCat(name, " must be at least ", DurationText(least)));
+  };
+  absl::Status status = check("wait", options.wait, absl::ZeroDuration(), true);
+  status.Update(check("lease", options.lease, limits::kMinLease, false));
+  status.Update(check("max_hold", options.max_hold, absl::ZeroDuration(), true));
+  status.Update(check("min_hold", options.min_hold, absl::ZeroDuration(), true));
+  status.Update(check("heartbeat", options.heartbeat, limits::kMinFeed, true));
+  if (options.permits && (*options.permits == 0 || *options.permits > limits::kMaxPermitLimit)) {
+    status.Update(absl::InvalidArgumentError(
+        absl::StrCat("a semaphore has 1 to ", limits::kMaxPermitLimit, " permits")));
+  }
+  return status;
+}
+
+}  // namespace
 
 absl::StatusOr<v1::AcquireAllRequest> MakeRequest(const ClientOptions& client,
                                                   const std::vector<std::string>& keys,
@@ -16,16 +44,17 @@ absl::StatusOr<v1::AcquireAllRequest> MakeRequest(const ClientOptions& client,
   if (options.shared && options.permits) {
     return absl::InvalidArgumentError("shared and permits exclude each other");
   }
-  if (options.wait && options.wait->count() < 0) {
-    return absl::InvalidArgumentError("wait must not be negative");
-  }
   v1::AcquireAllRequest request;
   if (client.traceparent) request.set_traceparent(client.traceparent());
-  absl::Status status = CheckText(options.note, "note", limits::kMaxNoteBytes);
+  absl::Status status = CheckRanges(options);
+  status.Update(CheckText(options.note, "note", limits::kMaxNoteBytes));
   status.Update(CheckText(request.traceparent(), "traceparent", limits::kMaxTraceparentBytes));
   if (!options.owner.empty()) status.Update(CheckOwner(options.owner));
   for (const std::string& key : keys) {
     status.Update(CheckKey(key));
+    if (std::ranges::count(keys, key) > 1) {
+      status.Update(absl::InvalidArgumentError("the keys of a lock must differ"));
+    }
     v1::KeyAndMode& entry = *request.add_keys();
     entry.set_key(key);
     if (options.shared) entry.set_mode(v1::MODE_SHARED);

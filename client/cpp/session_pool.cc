@@ -24,13 +24,11 @@ absl::StatusOr<std::shared_ptr<SharedSession>> SessionPool::Get(const std::stop_
 }
 
 void SessionPool::Close() {
-  std::call_once(close_once_, [this] {
-    thread_.request_stop();
-    thread_.join();
-    for (const std::weak_ptr<SharedSession>& weak : sessions_) {
-      if (const auto session = weak.lock()) session->Close();
-    }
-  });
+  thread_.request_stop();
+  thread_.join();
+  for (const std::weak_ptr<SharedSession>& weak : sessions_) {
+    if (const auto session = weak.lock()) session->Close();
+  }
 }
 
 void SessionPool::Run(const std::stop_token& stop) {
@@ -87,6 +85,7 @@ absl::Status SessionPool::Open(SharedSession& session, size_t turn) const {
   options.ttl = absl::FromChrono(dialer_.options().ttl);
   options.open_timeout = dialer_.AttemptTimeout();
   options.reconnect_grace = absl::FromChrono(dialer_.options().reconnect_grace);
+  options.away_timeout = absl::FromChrono(dialer_.options().connect_timeout);
   // A copy, because the session can outlive the client.
   options.reconnect = [dialer = std::make_shared<Dialer>(dialer_.options()), turn]() mutable {
     return dialer->Dial(++turn);

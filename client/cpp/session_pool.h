@@ -18,11 +18,10 @@ namespace holdfast::client {
 class SessionPool {
  public:
   explicit SessionPool(Dialer& dialer);
-  ~SessionPool() { Close(); }
 
   // If there is no usable session, waits for one attempt at each address.
   absl::StatusOr<std::shared_ptr<SharedSession>> Get(const std::stop_token& stop);
-  // Closes all sessions. The caller must stop the calls of Get.
+  // Closes all sessions. Call it once, before the destructor, and stop the calls of Get first.
   void Close();
 
  private:
@@ -38,7 +37,6 @@ class SessionPool {
 
   Dialer& dialer_;
   const std::shared_ptr<Monitor> monitor_ = std::make_shared<Monitor>();
-  std::once_flag close_once_;
 
   // Guarded by the monitor.
   std::shared_ptr<SharedSession> current_;

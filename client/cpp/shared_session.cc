@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/cpp/shared_session.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "client/cpp/failures.h"
 #include "client/cpp/request.h"
+#include "client/lib/convert.h"
 #include "src/base/status.h"
 
 namespace holdfast::client {
@@ -33,13 +35,13 @@ Loss LossFrom(const absl::Status& refusal) {
   return {.reason = v1::LOSS_REASON_UNSPECIFIED, .message = std::string(refusal.message())};
 }
 
-void EndClaim(Claim& claim, const absl::Status& loss) {
-  std::call_once(claim.ended, [&] { claim.loss = loss; });
-  claim.stop.request_stop();
-}
-
-void Lose(Claim& claim, const v1::Grant& grant, const Loss& loss) {
-  EndClaim(claim, LostError(grant.key(), loss));
+std::shared_ptr<Share> ShareOf(v1::Grant grant, const v1::AcquireAllRequest& request) {
+  auto share = std::make_shared<Share>();
+  share->limit = request.keys(0).limit();
+  share->lease = FromMessage(request.has_lease() ? request.lease() : grant.lease());
+  share->has_heartbeat = FromMessage(request.feed()) > absl::ZeroDuration();
+  share->grant = std::move(grant);
+  return share;
 }
 
 }  // namespace
@@ -56,48 +58,107 @@ absl::Status SharedSession::Open(std::shared_ptr<grpc::Channel> channel, Session
 }
 
 void SharedSession::Close() {
-  std::call_once(close_once_, [this] {
-    closed_ = true;
-    std::unique_lock lock(mutex_);
-    const auto claims = claims_;
-    lock.unlock();
-    for (const auto& [hold_id, claim] : claims) Check(*claim).IgnoreError();
-    if (session_ != nullptr) session_->Close();
-  });
+  std::unique_lock lock(mutex_);
+  if (closed_.exchange(true)) return;
+  acquires_ended_.wait(lock, [&] { return acquires_ == 0; });
+  const auto claims = claims_;
+  lock.unlock();
+  for (const auto& [hold_id, claim] : claims) Check(*claim).IgnoreError();
+  lock.lock();
+  const bool stays_open = scoped_claims_ > 0;
+  lock.unlock();
+  for (const auto& [hold_id, claim] : claims) {
+    if (stays_open && !claim->scoped) ReleaseShares(*claim, ReleaseMode::kPosted).IgnoreError();
+  }
+  lock.lock();
+  waits_for_scoped_ = true;
+  lock.unlock();
+  CloseIfUnused();
+}
+
+void SharedSession::CloseIfUnused() {
+  std::unique_lock lock(mutex_);
+  if (!waits_for_scoped_ || scoped_claims_ > 0 || session_ == nullptr) return;
+  lock.unlock();
+  std::call_once(session_closed_, [this] { session_->Close(); });
 }
 
 absl::StatusOr<std::shared_ptr<Claim>> SharedSession::Acquire(const v1::AcquireAllRequest& request,
+                                                              bool scoped,
                                                               const std::stop_token& stop) {
+  std::unique_lock lock(mutex_);
+  if (closed_) return StoppedError();
+  ++acquires_;
+  lock.unlock();
+  auto claim = RequestClaim(request, scoped, stop);
+  lock.lock();
+  if (--acquires_ == 0) acquires_ended_.notify_all();
+  return claim;
+}
+
+absl::StatusOr<std::shared_ptr<Claim>> SharedSession::RequestClaim(
+    const v1::AcquireAllRequest& request, bool scoped, const std::stop_token& stop) {
   auto grants = RequestGrants(*session_, request, stop);
   if (!grants.ok()) {
-    if (RetiresSession(grants.status())) Retire();
+    if (RetiresSession(grants.status()) && !session_->IsMoving()) Retire();
     if (HoldIsGone(grants.status())) {
       return LostError(request.keys(0).key(), LossFrom(grants.status()));
     }
     return PublicError(grants.status());
   }
   auto claim = std::make_shared<Claim>();
-  claim->grants = *std::move(grants);
+  claim->scoped = scoped;
+  for (v1::Grant& grant : *grants) claim->shares.push_back(ShareOf(std::move(grant), request));
   {
     const std::lock_guard lock(mutex_);
-    for (const v1::Grant& grant : claim->grants) claims_.emplace(grant.hold_id(), claim);
+    Register(claim);
   }
   // Also catches a loss whose event came before the claim was registered.
-  if (!Check(*claim).ok()) return Release(*claim);
+  absl::Status status = Check(*claim);
+  if (status.ok()) return claim;
+  ReleaseShares(*claim, ReleaseMode::kUndo).IgnoreError();
+  return closed_ ? StoppedError() : status;
+}
+
+std::shared_ptr<Claim> SharedSession::Reenter(std::vector<std::shared_ptr<Share>> shares,
+                                              bool scoped) {
+  const std::lock_guard lock(mutex_);
+  const auto is_released = [](const auto& share) { return share->claims == 0; };
+  if (closed_ || std::ranges::any_of(shares, is_released)) return nullptr;
+  auto claim = std::make_shared<Claim>();
+  claim->scoped = scoped;
+  claim->shares = std::move(shares);
+  for (const auto& share : claim->shares) ++share->claims;
+  Register(claim);
   return claim;
 }
 
+void SharedSession::Register(const std::shared_ptr<Claim>& claim) {
+  for (const auto& share : claim->shares) claims_.emplace(share->grant.hold_id(), claim);
+  if (claim->scoped) ++scoped_claims_;
+}
+
 absl::Status SharedSession::Check(Claim& claim) {
-  for (const v1::Grant& grant : claim.grants) {
-    if (closed_ || !session_->IsHeld(grant.hold_id())) Lose(claim, grant, LossOf(grant.hold_id()));
+  for (const auto& share : claim.shares) {
+    const v1::Grant& grant = share->grant;
+    if (closed_ || !session_->IsHeld(grant.hold_id())) {
+      claim.End(LostError(grant.key(), LossOf(grant.hold_id())));
+    }
   }
-  return claim.stop.stop_requested() ? claim.loss : absl::OkStatus();
+  absl::Status loss = claim.loss();
+  if (!loss.ok()) claim.stop.request_stop();
+  return loss;
+}
+
+bool SharedSession::IsExpired(const Claim& claim) {
+  return std::ranges::any_of(
+      claim.shares, [&](const auto& share) { return session_->IsExpired(share->grant.hold_id()); });
 }
 
 absl::Status SharedSession::Feed(Claim& claim) {
   absl::Status fed;
-  for (const v1::Grant& grant : claim.grants) {
-    if (fed.ok() && Check(claim).ok()) fed = session_->Feed(grant.hold_id());
+  for (const auto& share : claim.shares) {
+    if (fed.ok() && Check(claim).ok()) fed = session_->Feed(share->grant.hold_id());
   }
   absl::Status status = Check(claim);
   status.Update(PublicError(fed));
@@ -106,15 +167,41 @@ absl::Status SharedSession::Feed(Claim& claim) {
 
 absl::Status SharedSession::Release(Claim& claim) {
   absl::Status status = Check(claim);
-  EndClaim(claim, status);
-  for (const v1::Grant& grant : claim.grants) status.Update(ReleaseHold(claim, grant));
+  claim.End(status);
+  claim.stop.request_stop();
+  status.Update(ReleaseShares(claim, ReleaseMode::kAwaited));
+  if (claim.scoped) CloseIfUnused();
   return status;
 }
 
-absl::Status SharedSession::ReleaseHold(Claim& claim, const v1::Grant& grant) {
-  const bool last = Detach(claim, grant.hold_id());
+absl::Status SharedSession::ReleaseShares(Claim& claim, ReleaseMode mode) {
   absl::Status status;
-  if (session_->IsHeld(grant.hold_id())) {
+  std::unique_lock lock(mutex_);
+  if (std::exchange(claim.released, true)) return status;
+  for (const auto& share : claim.shares) {
+    const std::string& hold_id = share->grant.hold_id();
+    for (auto [it, end] = claims_.equal_range(hold_id); it != end;) {
+      it = it->second.get() == &claim ? claims_.erase(it) : std::next(it);
+    }
+    if (--share->claims > 0) continue;
+    const bool last_of_hold = !claims_.contains(hold_id);
+    lock.unlock();
+    status.Update(ReleaseShare(share->grant, last_of_hold, mode));
+    lock.lock();
+  }
+  if (claim.scoped) --scoped_claims_;
+  return status;
+}
+
+absl::Status SharedSession::ReleaseShare(const v1::Grant& grant, bool last_of_hold,
+                                         ReleaseMode mode) {
+  const bool held = session_->IsHeld(grant.hold_id());
+  absl::Status status;
+  if (mode == ReleaseMode::kUndo || (held && mode == ReleaseMode::kPosted)) {
+    session_->PostRelease(grant.hold_id(), mode == ReleaseMode::kUndo);
+    return status;
+  }
+  if (held) {
     status = PublicError(session_->Release(grant.hold_id()).status());
     // After an outage the session or the daemon completes the release, or the lease ends it.
     if (status.ok() || absl::IsUnavailable(status) ||
@@ -123,16 +210,8 @@ absl::Status SharedSession::ReleaseHold(Claim& claim, const v1::Grant& grant) {
     }
   }
   // Not awaited: the lock may be lost because the daemon is unreachable.
-  if (last) session_->PostLostAck(grant.hold_id());
+  if (last_of_hold) session_->PostLostAck(grant.hold_id());
   return HoldIsGone(status) ? LostError(grant.key(), LossFrom(status)) : status;
-}
-
-bool SharedSession::Detach(const Claim& claim, const std::string& hold_id) {
-  const std::lock_guard lock(mutex_);
-  for (auto [it, end] = claims_.equal_range(hold_id); it != end;) {
-    it = it->second.get() == &claim ? claims_.erase(it) : std::next(it);
-  }
-  return !claims_.contains(hold_id);
 }
 
 void SharedSession::OnEvent(const SessionEvent& event) {
@@ -144,8 +223,10 @@ void SharedSession::OnEvent(const SessionEvent& event) {
   const decltype(claims_) affected(begin, end);
   lock.unlock();
   for (const auto& [hold_id, claim] : affected) {
-    for (const v1::Grant& grant : claim->grants) {
-      if (grant.hold_id() == hold_id) Lose(*claim, grant, LossOf(hold_id));
+    for (const auto& share : claim->shares) {
+      if (share->grant.hold_id() != hold_id) continue;
+      claim->End(LostError(share->grant.key(), LossOf(hold_id)));
+      notifier_->Post(claim->stop);
     }
   }
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <atomic>
+#include <condition_variable>
 #include <functional>
 #include <map>
 #include <memory>
@@ -10,17 +11,12 @@
 #include <string>
 #include <vector>
 
+#include "client/cpp/claim.h"
+#include "client/cpp/fork_guard.h"
+#include "client/cpp/loss_notifier.h"
 #include "client/lib/session.h"
 
 namespace holdfast::client {
-
-// One successful acquire: a count on each of its holds.
-struct Claim {
-  std::vector<v1::Grant> grants;
-  std::stop_source stop;
-  std::once_flag ended;  // by the first loss or by the release
-  absl::Status loss;     // may be read once stop has been requested
-};
 
 // A Session that many locks use. It routes losses to their claims, and closes when its last user
 // lets go. Thread-safe.
@@ -31,33 +27,56 @@ class SharedSession {
   ~SharedSession() { Close(); }
 
   absl::Status Open(std::shared_ptr<grpc::Channel> channel, SessionOptions options);
+  // Ends all claims as lost and releases their keys. Those of scoped claims stay locked, and the
+  // session open, until each is released. The caller must stop the calls of Acquire.
   void Close();
   // Whether new acquires need another session.
   bool retired() const { return retired_; }
 
-  absl::StatusOr<std::shared_ptr<Claim>> Acquire(const v1::AcquireAllRequest& request,
+  absl::StatusOr<std::shared_ptr<Claim>> Acquire(const v1::AcquireAllRequest& request, bool scoped,
                                                  const std::stop_token& stop);
-  // These three require a claim that has not been released.
+  // A new claim on shares of this session, without a request. Null if one has been released.
+  std::shared_ptr<Claim> Reenter(std::vector<std::shared_ptr<Share>> shares, bool scoped);
+
+  // These require a claim that has not been released.
   absl::Status Check(Claim& claim);
+  bool IsExpired(const Claim& claim);
   absl::Status Feed(Claim& claim);
   absl::Status Release(Claim& claim);
 
  private:
+  enum class ReleaseMode {
+    kAwaited,
+    kPosted,
+    kUndo,  // posted, of a claim that the application never received
+  };
+
+  absl::StatusOr<std::shared_ptr<Claim>> RequestClaim(const v1::AcquireAllRequest& request,
+                                                      bool scoped, const std::stop_token& stop);
+  void Register(const std::shared_ptr<Claim>& claim);  // with mutex_ held
+  absl::Status ReleaseShares(Claim& claim, ReleaseMode mode);
+  absl::Status ReleaseShare(const v1::Grant& grant, bool last_of_hold, ReleaseMode mode);
+  void CloseIfUnused();
   void OnEvent(const SessionEvent& event);
   void Retire();
   Loss LossOf(const std::string& hold_id);
-  absl::Status ReleaseHold(Claim& claim, const v1::Grant& grant);
-  // Returns whether it was the hold's last claim.
-  bool Detach(const Claim& claim, const std::string& hold_id);
 
+  const GrpcUse grpc_use_;
   const std::function<void()> on_retired_;
-  std::unique_ptr<Session> session_;
+  const std::shared_ptr<LossNotifier> notifier_ = std::make_shared<LossNotifier>();
   std::atomic<bool> retired_ = false;
   std::atomic<bool> closed_ = false;
-  std::once_flag close_once_;
+  std::once_flag session_closed_;
 
   std::mutex mutex_;
+  std::condition_variable acquires_ended_;  // awaited by Close
+  // Guarded by mutex_.
   std::multimap<std::string, std::shared_ptr<Claim>> claims_;  // by hold id
+  int acquires_ = 0;                                           // in progress
+  int scoped_claims_ = 0;
+  bool waits_for_scoped_ = false;  // Close has done everything else
+
+  std::unique_ptr<Session> session_;  // last, because its threads use the other members
 };
 
 }  // namespace holdfast::client

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "client/lib/convert.h"
 #include "src/base/limits.h"
@@ -37,19 +38,24 @@ google::protobuf::Duration Rest(const google::protobuf::Duration& wait, absl::Du
 
 // As it is said when so much of its wait is over.
 v1::SessionCommand After(absl::Duration over, v1::SessionCommand command) {
-  if (command.has_acquire() && command.acquire().has_wait()) {
-    v1::AcquireRequest& acquire = *command.mutable_acquire();
-    *acquire.mutable_wait() = Rest(acquire.wait(), over);
-    *acquire.mutable_waited_before() = ToMessage(std::min(over, limits::kMaxWait));
-  }
-  if (command.has_acquire_all() && command.acquire_all().has_wait()) {
-    v1::AcquireAllRequest& all = *command.mutable_acquire_all();
-    *all.mutable_wait() = Rest(all.wait(), over);
+  ShortenWait(over, command);
+  if (command.acquire().has_wait()) {
+    *command.mutable_acquire()->mutable_waited_before() =
+        ToMessage(std::min(over, limits::kMaxWait));
   }
   return command;
 }
 
 }  // namespace
+
+void ShortenWait(absl::Duration over, v1::SessionCommand& command) {
+  if (command.acquire().has_wait()) {
+    *command.mutable_acquire()->mutable_wait() = Rest(command.acquire().wait(), over);
+  }
+  if (command.acquire_all().has_wait()) {
+    *command.mutable_acquire_all()->mutable_wait() = Rest(command.acquire_all().wait(), over);
+  }
+}
 
 uint64_t CommandBook::Begin(v1::SessionCommand command, BootTime now, bool awaited) {
   const uint64_t id = NewRequestId();
@@ -99,14 +105,40 @@ std::vector<v1::SessionCommand> CommandBook::SendAgain(BootTime now) {
   return commands;
 }
 
-std::vector<v1::SessionCommand> CommandBook::SendNew(BootTime now) {
+std::vector<v1::SessionCommand> CommandBook::SendNew(BootTime now, bool late) {
   std::vector<v1::SessionCommand> commands;
   for (auto it = entries_.lower_bound(first_new_); it != entries_.end(); ++it) {
-    it->second.sent = now;
-    commands.push_back(it->second.command);
+    Entry& entry = it->second;
+    entry.sent = now;
+    commands.push_back(late ? After(now - entry.begun, entry.command) : entry.command);
   }
   first_new_ = last_request_id_ + 1;
   return commands;
+}
+
+void CommandBook::ShedAcquires() {
+  std::erase_if(entries_, [](const auto& item) {
+    return !item.second.awaited && IsAcquire(item.second.command);
+  });
+  size_t left = entries_.size();
+  for (auto it = entries_.rbegin(); it != entries_.rend() && left > kMost; ++it) {
+    Entry& entry = it->second;
+    if (!IsAcquire(entry.command) || !entry.sent.has_value() || entry.reply.has_value()) continue;
+    v1::Error& error = *entry.reply.emplace().mutable_error();
+    error.set_code(static_cast<int>(absl::StatusCode::kUnavailable));
+    error.set_reason(v1::ERROR_REASON_DRAINING);
+    error.set_message("the daemon is shutting down");
+    --left;
+  }
+}
+
+bool CommandBook::OwesUndo() const {
+  return std::ranges::any_of(entries_, [](const auto& item) {
+    const v1::SessionCommand& command = item.second.command;
+    const absl::Duration min_hold = FromMessage(
+        command.has_acquire() ? command.acquire().min_hold() : command.acquire_all().min_hold());
+    return !item.second.awaited && min_hold > absl::ZeroDuration();
+  });
 }
 
 }  // namespace holdfast::client

@@ -22,6 +22,9 @@
 
 namespace holdfast::client {
 
+// Takes time that has passed off the wait of an acquire. Other commands stay as they are.
+void ShortenWait(absl::Duration over, v1::SessionCommand& command);
+
 class CommandBook {
  public:
   // A message of that many must suffice for them, cancels included, and a daemon has to remember
@@ -57,9 +60,16 @@ class CommandBook {
   // time that is over, and acquires that nobody waits for are cancelled at once.
   std::vector<v1::SessionCommand> SendAgain(BootTime now);
   // What has not been sent at all.
-  std::vector<v1::SessionCommand> SendNew(BootTime now);
+  // `late`: it waited for a resume, so waits are shortened as in SendAgain.
+  std::vector<v1::SessionCommand> SendNew(BootTime now, bool late = false);
+  // After `detached` no unanswered acquire holds anything. Forgets those that nobody waits for, and
+  // refuses the newest others until the rest fits into a resume.
+  void ShedAcquires();
 
+  bool empty() const { return entries_.empty(); }
   bool full() const { return entries_.size() >= kMost; }
+  // Whether an abandoned acquire may still be granted with a minimum hold, which needs an undo.
+  bool OwesUndo() const;
 
  private:
   const std::string id_prefix_;

@@ -63,7 +63,7 @@ void HoldBook::OnLost(const std::string& hold_id, v1::LossReason reason) {
 void HoldBook::OnResumed(BootTime sent, const v1::SessionOpened& opened, BootTime now) {
   Advance(now);
   if (session_over_) return;
-  session_.OnPong(sent);
+  session_.OnResumed(sent);
   for (const v1::Grant& grant : opened.kept()) {
     const auto it = holds_.find(grant.hold_id());
     // What was over before stays so: somebody else may have held it since.
@@ -71,6 +71,14 @@ void HoldBook::OnResumed(BootTime sent, const v1::SessionOpened& opened, BootTim
     it->second.validity.OnGrantAgain(sent, TimesOf(grant));
   }
   for (const v1::Lost& lost : opened.lost()) OnLost(lost.hold_id(), lost.reason());
+}
+
+void HoldBook::OnDetached(BootTime now) {
+  Advance(now);
+  if (session_over_) return;
+  for (const auto& [id, hold] : holds_) {
+    if (!hold.expired) session_.OnDetached(hold.validity.until());
+  }
 }
 
 void HoldBook::OnSessionEnd(const std::string& message, bool told) {
@@ -101,10 +109,12 @@ void HoldBook::Advance(BootTime now) {
 }
 
 void HoldBook::Check(const std::string& hold_id, Hold& hold, BootTime now) {
-  if (session_over_) {
+  // After a detach the two end together, and the hold's own limit is the cause.
+  if (session_over_ && session_.until() != hold.validity.until()) {
     Lose(hold_id, hold, {.reason = v1::LOSS_REASON_SESSION_CLOSED, .message = {}});
   }
   if (hold.validity.until() <= now) {
+    hold.expired = true;
     Lose(hold_id, hold,
          {.reason = v1::LOSS_REASON_LEASE_EXPIRED,
           .message = {},
@@ -153,6 +163,11 @@ std::optional<Loss> HoldBook::LossOf(const std::string& hold_id, BootTime now) {
   return hold != nullptr ? hold->loss : std::nullopt;
 }
 
+bool HoldBook::IsExpired(const std::string& hold_id, BootTime now) {
+  const Hold* const hold = Find(hold_id, now);
+  return hold == nullptr || hold->expired || session_over_;
+}
+
 const v1::KnownHold* HoldBook::KnownAs(const std::string& hold_id) const {
   const auto it = holds_.find(hold_id);
   return it == holds_.end() || it->second.count == 0 ? nullptr : &it->second.known;
@@ -161,7 +176,9 @@ const v1::KnownHold* HoldBook::KnownAs(const std::string& hold_id) const {
 std::vector<v1::KnownHold> HoldBook::Known() const {
   std::vector<v1::KnownHold> known;
   known.reserve(holds_.size());
-  for (const auto& [id, hold] : holds_) known.push_back(hold.known);
+  for (const auto& [id, hold] : holds_) {
+    if (!hold.expired) known.push_back(hold.known);
+  }
   return known;
 }
 

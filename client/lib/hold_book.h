@@ -43,6 +43,8 @@ class HoldBook {
   // The session was taken up again by an `open` that was sent at `sent`: with `kept` it is as if
   // they had been granted anew.
   void OnResumed(BootTime sent, const v1::SessionOpened& opened, BootTime now);
+  // The daemon has let the session go, so only their leases limit the holds.
+  void OnDetached(BootTime now);
   // The session is over: all is lost. `told`: the daemon ended it.
   void OnSessionEnd(const std::string& message, bool told);
   // One acquire is being given back. The hold of a single one is not held from here on, and only
@@ -64,9 +66,11 @@ class HoldBook {
   // 0: it is not held.
   BootTime ValidUntil(const std::string& hold_id, BootTime now);
   std::optional<Loss> LossOf(const std::string& hold_id, BootTime now);
+  // Whether the hold is past its own validity, its session is over, or it is not known.
+  bool IsExpired(const std::string& hold_id, BootTime now);
   // Null: not known.
   const v1::KnownHold* KnownAs(const std::string& hold_id) const;
-  // All under which somebody may still work, for a resume: also what is lost.
+  // All under which somebody may still work, for a resume: also what is lost, until it expires.
   std::vector<v1::KnownHold> Known() const;
   // The hold whose validity ends first; empty: nothing is held.
   std::string FirstToEnd() const;
@@ -80,6 +84,7 @@ class HoldBook {
     BootTime heard;      // when its first grant was
     uint32_t count = 1;  // 0: it is being given back
     std::optional<Loss> loss;
+    bool expired = false;
   };
 
   static bool IsLive(const Hold& hold) { return hold.count > 0 && !hold.loss.has_value(); }

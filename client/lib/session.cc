@@ -30,7 +30,7 @@ absl::StatusOr<std::unique_ptr<Session>> Session::Open(std::shared_ptr<grpc::Cha
   }
   auto core = std::make_unique<SessionCore>(std::move(options));
   if (absl::Status status = core->Open(channel); !status.ok()) return status;
-  if (core->resumable() && core->opened().resume_secret().empty()) {
+  if (core->has_grace() && core->opened().resume_secret().empty()) {
     return Fail(Reason::kUnsupported, "reconnect_grace",
                 "this daemon does not take sessions up again: it is older than reconnect_grace");
   }
@@ -62,11 +62,7 @@ absl::StatusOr<v1::ReleaseResponse> Session::Release(const std::string& hold_id)
   if (!known.has_value()) {
     return Fail(Reason::kNotOwner, "hold_id", "this session has no such hold");
   }
-  v1::SessionCommand command;
-  command.mutable_release()->set_namespace_(known->namespace_());
-  command.mutable_release()->set_key(known->key());
-  command.mutable_release()->set_owner(known->owner());
-  command.mutable_release()->set_hold_id(hold_id);
+  v1::SessionCommand command = ReleaseOf(*known);
   auto reply = Checked(core_->Call(std::move(command), core_->options().patience));
   if (!reply.ok()) return reply.status();
   return std::move(*reply->mutable_release());
@@ -84,6 +80,10 @@ absl::Status Session::LostAck(const std::string& hold_id) {
   return Checked(core_->Call(std::move(command), core_->options().patience)).status();
 }
 
+void Session::PostRelease(const std::string& hold_id, bool undo) {
+  core_->PostRelease(hold_id, undo);
+}
+
 void Session::PostLostAck(const std::string& hold_id) { core_->PostLostAck(hold_id); }
 
 void Session::Close() { core_->Close(); }
@@ -91,6 +91,8 @@ void Session::Close() { core_->Close(); }
 bool Session::IsHeld(const std::string& hold_id) { return core_->IsHeld(hold_id); }
 BootTime Session::ValidUntil(const std::string& hold_id) { return core_->ValidUntil(hold_id); }
 std::optional<Loss> Session::LossOf(const std::string& hold_id) { return core_->LossOf(hold_id); }
+bool Session::IsExpired(const std::string& hold_id) { return core_->IsExpired(hold_id); }
+bool Session::IsMoving() { return core_->IsMoving(); }
 const v1::SessionOpened& Session::opened() const { return core_->opened(); }
 absl::Status Session::end_status() const { return core_->end_status(); }
 

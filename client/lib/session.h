@@ -27,7 +27,8 @@
 // daemon or another one on the same store, and its holds stay valid meanwhile
 // for as long as was known before. Commands wait for the return as they wait for
 // an answer. Nothing of that needs the user, who is told kAway and kBack, and
-// kLost of whatever could not be kept.
+// kLost of whatever could not be kept. A session that has `reconnect` but no grace
+// does the same, but only when its daemon drains.
 //
 // Threading: all methods may be called from any thread. Acquire and the other
 // commands block for their answer. on_event is called on a thread of the
@@ -67,8 +68,8 @@ struct SessionEvent {
     kLost,       // `hold_id`
     kContended,  // `hold_id`: somebody waits for its key
     kDraining,   // the daemon shuts down within `limit`, and the holds are lost then, of which
-                 // `hold_id` is one; empty: there is none. Not told with a reconnect_grace
-    kAway,       // the stream broke, and the session tries to come back. `limit`: for so long
+                 // `hold_id` is one; empty: there is none. Not told if the session moves
+    kAway,       // the stream is over, and the session tries to come back. `limit`: for so long
                  // `hold_id` stays valid, the first to end; the session where it is empty
     kBack,       // it has been taken up again
     kEnded,      // the session is over; see end_status(). What it held is lost
@@ -94,6 +95,10 @@ struct SessionOptions {
   // serves now. Called on a thread of the session's own, one call at a time.
   std::function<absl::StatusOr<std::shared_ptr<grpc::Channel>>()> reconnect;
   std::function<void(const SessionEvent&)> on_event;
+  // While the session has no daemon: how long a command waits for one, if its own wait is shorter,
+  // and how long Close does in order to release. Unset: `patience` limits commands, and Close does
+  // not wait.
+  std::optional<absl::Duration> away_timeout;
 };
 
 class SessionCore;
@@ -117,6 +122,9 @@ class Session {
   // COMMAND_FORGOTTEN: it is over, but the first answer was lost with a stream, so nobody knows
   // whether by this.
   absl::StatusOr<v1::ReleaseResponse> Release(const std::string& hold_id);
+  // Release without waiting for the response. `undo`: the grant was never used, so its minimum
+  // hold does not apply.
+  void PostRelease(const std::string& hold_id, bool undo);
   // The worker lives: for holds that were acquired with `feed`.
   absl::Status Feed(const std::string& hold_id);
   // Work under a lost hold has stopped: lets the daemon grant the key before the hold's time is
@@ -131,6 +139,10 @@ class Session {
   BootTime ValidUntil(const std::string& hold_id);
   // nullopt: held, or not known (never granted, released, or acknowledged as lost).
   std::optional<Loss> LossOf(const std::string& hold_id);
+  // Whether the hold is past its own validity or its session is over. A hold can be lost earlier.
+  bool IsExpired(const std::string& hold_id);
+  // Whether the session is between two daemons.
+  bool IsMoving();
 
   // Gives everything back, as destroying the session does. Calls that wait for an answer are told
   // that it is over.

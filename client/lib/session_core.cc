@@ -43,8 +43,19 @@ std::string RandomPrefix() {
 
 }  // namespace
 
+v1::SessionCommand ReleaseOf(const v1::KnownHold& hold) {
+  v1::SessionCommand command;
+  v1::ReleaseRequest& release = *command.mutable_release();
+  release.set_namespace_(hold.namespace_());
+  release.set_key(hold.key());
+  release.set_owner(hold.owner());
+  release.set_hold_id(hold.hold_id());
+  return command;
+}
+
 SessionCore::SessionCore(SessionOptions options)
-    : options_(std::move(options)), commands_(resumable() ? RandomPrefix() : "") {}
+    : options_(std::move(options)),
+      commands_(has_grace() || wants_detach() ? RandomPrefix() : "") {}
 
 absl::Status SessionCore::Open(const std::shared_ptr<grpc::Channel>& channel) {
   BeginStream(Lock(mutex_), channel);
@@ -59,8 +70,18 @@ absl::Status SessionCore::Open(const std::shared_ptr<grpc::Channel>& channel) {
   return absl::OkStatus();
 }
 
+void SessionCore::SettleBeforeClose(Lock& lock) {
+  const absl::Duration away_timeout = options_.away_timeout.value_or(absl::ZeroDuration());
+  const BootTime away_limit = clock_.Now() + away_timeout;
+  WaitPatiently(lock, std::max(options_.patience, away_timeout), [&] {
+    if (!moving()) return state_ != State::kOpen || book_->session_over() || !commands_.OwesUndo();
+    return clock_.Now() >= away_limit || (book_->Known().empty() && !commands_.OwesUndo());
+  });
+}
+
 void SessionCore::Close() {
   Lock lock(mutex_);
+  if (book_.has_value() && !closing_) SettleBeforeClose(lock);
   closing_ = true;
   timer_.Wake();
   lock.unlock();
@@ -94,11 +115,20 @@ absl::StatusOr<v1::SessionReply> SessionCore::Call(v1::SessionCommand command, a
   const bool is_acquire = command.has_acquire() || command.has_acquire_all();
   Lock lock(mutex_);
   if (state_ == State::kOver || closing_) return WhyOver();
-  // A refused release would leave its hold renewed.
-  if (is_acquire && resumable() && commands_.full()) {
-    return Fail(Reason::kLimitReached, "in_flight",
-                absl::StrCat("a session with a reconnect_grace may have ", CommandBook::kMost,
-                             " commands without an answer"));
+  const absl::Duration wait =
+      FromMessage(command.has_acquire() ? command.acquire().wait() : command.acquire_all().wait());
+  const BootTime begun = clock_.Now();
+  const BootTime away_limit =
+      begun + std::max(wait, options_.away_timeout.value_or(absl::InfiniteDuration()));
+  const auto is_futile = [&] {
+    return stop.stop_requested() || state_ == State::kOver ||
+           (is_acquire && book_->session_over()) || (moving() && clock_.Now() >= away_limit);
+  };
+  // Only acquires wait for room: a release that is held back would leave its hold renewed.
+  if (is_acquire && IsFull()) {
+    WaitPatiently(lock, span, [&] { return !IsFull() || is_futile(); });
+    if (IsFull() || is_futile()) return WhyNoReply(stop, clock_.Now() - begun);
+    ShortenWait(clock_.Now() - begun, command);
   }
   if (command.has_release()) {
     command.mutable_release()->set_nested(book_->OnRelease(command.release().hold_id()));
@@ -109,22 +139,39 @@ absl::StatusOr<v1::SessionReply> SessionCore::Call(v1::SessionCommand command, a
 
   lock = Lock(mutex_);
   CommandBook::Entry& entry = *commands_.Find(id);
-  WaitPatiently(lock, span, [&] {
-    return entry.reply.has_value() || stop.stop_requested() || state_ == State::kOver ||
-           (is_acquire && book_->session_over());
-  });
+  WaitPatiently(lock, span, [&] { return entry.reply.has_value() || is_futile(); });
   if (entry.reply.has_value()) {
     v1::SessionReply reply = *std::move(entry.reply);
+    const bool was_full = IsFull();
     commands_.Forget(id);
+    if (was_full) WakeWaiters();
     return reply;
   }
-  if (state_ == State::kOver) return WhyOver();
-  const bool over = is_acquire && book_->session_over();
-  if (commands_.GiveUp(id)) Cancel(id);
+  absl::Status why = WhyNoReply(stop, std::min(span, clock_.Now() - begun));
+  if (state_ == State::kOver) return why;
+  if (commands_.GiveUp(id) && state_ != State::kAway) Cancel(id);
   Flush(std::move(lock));
+  return why;
+}
+
+bool SessionCore::IsFull() const {
+  return commands_.full() && (survival_ == Survival::kGrace || state_ != State::kOpen);
+}
+
+absl::Status SessionCore::WhyNoReply(const std::stop_token& stop, absl::Duration waited) const {
+  if (state_ == State::kOver) return WhyOver();
   if (stop.stop_requested()) return Fail(Reason::kCancelled, "", "stop was requested");
-  if (over) return absl::UnavailableError("the session ended while the command waited");
-  return NoAnswer("a command", span);
+  if (book_->session_over()) {
+    return absl::UnavailableError("the session ended while the command waited");
+  }
+  return NoAnswer("a command", absl::Floor(waited, absl::Milliseconds(100)));
+}
+
+void SessionCore::PostRelease(const std::string& hold_id, bool undo) {
+  Lock lock(mutex_);
+  if (state_ == State::kOver || closing_) return;
+  GiveBack(hold_id, undo, clock_.Now());
+  Flush(std::move(lock));
 }
 
 void SessionCore::PostLostAck(const std::string& hold_id) {
@@ -204,6 +251,16 @@ BootTime SessionCore::ValidUntil(const std::string& hold_id) {
 std::optional<Loss> SessionCore::LossOf(const std::string& hold_id) {
   const Lock lock(mutex_);
   return book_->LossOf(hold_id, clock_.Now());
+}
+
+bool SessionCore::IsExpired(const std::string& hold_id) {
+  const Lock lock(mutex_);
+  return book_->IsExpired(hold_id, clock_.Now());
+}
+
+bool SessionCore::IsMoving() {
+  const Lock lock(mutex_);
+  return moving();
 }
 
 std::optional<v1::KnownHold> SessionCore::KnownAs(const std::string& hold_id) {

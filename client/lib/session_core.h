@@ -27,6 +27,8 @@
 
 namespace holdfast::client {
 
+v1::SessionCommand ReleaseOf(const v1::KnownHold& hold);
+
 class SessionCore final : private Link::Listener {
  public:
   explicit SessionCore(SessionOptions options);
@@ -42,18 +44,21 @@ class SessionCore final : private Link::Listener {
   // acquire is taken back.
   absl::StatusOr<v1::SessionReply> Call(v1::SessionCommand command, absl::Duration span,
                                         const std::stop_token& stop = {});
+  void PostRelease(const std::string& hold_id, bool undo);
   void PostLostAck(const std::string& hold_id);
 
   std::optional<v1::KnownHold> KnownAs(const std::string& hold_id);
   bool IsHeld(const std::string& hold_id);
   BootTime ValidUntil(const std::string& hold_id);
   std::optional<Loss> LossOf(const std::string& hold_id);
+  bool IsExpired(const std::string& hold_id);
+  bool IsMoving();
 
   // From a successful Open on.
   const v1::SessionOpened& opened() const { return opened_; }
   absl::Status end_status();
   const SessionOptions& options() const { return options_; }
-  bool resumable() const { return options_.reconnect_grace > absl::ZeroDuration(); }
+  bool has_grace() const { return options_.reconnect_grace > absl::ZeroDuration(); }
 
  private:
   using Lock = std::unique_lock<std::mutex>;
@@ -61,7 +66,15 @@ class SessionCore final : private Link::Listener {
     kAway,     // there is no stream, or it is about to end
     kOpening,  // the daemon has not answered `open`
     kOpen,
-    kOver,  // for good
+    kDetaching,  // `detach` was sent: new commands wait for the next daemon
+    kOver,       // for good
+  };
+  // What the end of the current stream means for the holds.
+  enum class Survival {
+    kNone,        // they are lost
+    kDetachable,  // the same, but the session can detach from a draining daemon
+    kDetached,    // they stay valid; until a resume is accepted
+    kGrace,       // they stay valid
   };
 
   // Each has its own condition variable, so that a reply wakes one of a thousand callers.
@@ -70,11 +83,28 @@ class SessionCore final : private Link::Listener {
     std::condition_variable wake;
   };
 
+  bool wants_detach() const {
+    return !has_grace() && options_.reconnect && options_.ttl > absl::ZeroDuration();
+  }
+  // These three need the lock.
+  bool outlives_stream() const {
+    return survival_ == Survival::kDetached || survival_ == Survival::kGrace;
+  }
+  bool connected() const { return state_ == State::kOpen || state_ == State::kDetaching; }
+  bool moving() const {
+    return state_ != State::kOpen && state_ != State::kOver && !book_->session_over();
+  }
+
   // ---- Callers (session_core.cc)
+  // Waits for what a half-close would leave behind in the store.
+  void SettleBeforeClose(Lock& lock);
+  // Whether a resume could not carry one more acquire.
+  bool IsFull() const;
   // Until `is_over`, or until this process has been waiting for `span`.
   void WaitPatiently(Lock& lock, absl::Duration span, const std::function<bool()>& is_over);
   void WakeWaiters();
   absl::Status WhyOver() const;
+  absl::Status WhyNoReply(const std::stop_token& stop, absl::Duration waited) const;
   void Cancel(uint64_t request_id);
   // These let go of the lock: sends what is queued; tells the listener what happened.
   void Flush(Lock lock);
@@ -83,9 +113,11 @@ class SessionCore final : private Link::Listener {
   // ---- What the daemon says (session_reactions.cc)
   void OnMessage(v1::SessionResponse& message) override;
   void OnEvent(v1::SessionEvent& event, BootTime now);
+  void OnDraining(const v1::Draining& draining, BootTime now);
+  void OnDetached(BootTime now);
   void OnOpened(v1::SessionOpened& opened, BootTime now);
   void OnReply(v1::SessionReply& reply, BootTime now);
-  void GiveBack(const v1::Grant& grant, BootTime now);
+  void GiveBack(const std::string& hold_id, bool undo, BootTime now);
   void OnPong(const v1::Pong& pong, BootTime now);
 
   // ---- Streams, and the session's own thread (session_streams.cc)
@@ -118,6 +150,7 @@ class SessionCore final : private Link::Listener {
   // Guarded by mutex_.
   std::list<Waiter> waiters_;
   State state_ = State::kAway;
+  Survival survival_ = Survival::kNone;
   std::shared_ptr<Link> link_;  // also after its end, until the next one
   bool link_ended_ = true;      // it will call no more
   bool closing_ = false;

@@ -4,8 +4,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "client/lib/convert.h"
 #include "client/lib/session_core.h"
+#include "src/base/features.h"
 #include "src/base/status.h"
 
 namespace holdfast::client {
@@ -48,13 +50,12 @@ void SessionCore::OnMessage(v1::SessionResponse& message) {
   Lock lock(mutex_);
   if (state_ == State::kAway) return;  // given up: what it says is asked again on the next stream
   const BootTime now = clock_.Now();
-  bool leaves = false;
   for (v1::SessionEvent& event : *message.mutable_events()) {
     OnEvent(event, now);
-    leaves = event.has_draining() && resumable();
-    if (leaves) break;  // behind it all who wait are refused: the next daemon is asked instead
+    // Behind that event all who wait are refused: the next daemon is asked instead.
+    if (state_ == State::kAway) break;
   }
-  if (leaves) NoteAway(now);  // the daemon waits for nothing but its clients to go
+  const bool leaves = state_ == State::kAway;
   const std::shared_ptr<Link> link = link_;
   Tell(std::move(lock));
   if (leaves) return link->BreakOff();
@@ -81,14 +82,41 @@ void SessionCore::OnEvent(v1::SessionEvent& event, BootTime now) {
                          .limit = {}});
       break;
     case v1::SessionEvent::kDraining:
-      if (resumable()) break;
-      events_.push_back({.kind = SessionEvent::Kind::kDraining,
-                         .hold_id = book_.has_value() ? book_->FirstToEnd() : "",
-                         .limit = FromMessage(event.draining().limit())});
+      OnDraining(event.draining(), now);
+      break;
+    case v1::SessionEvent::kDetached:
+      OnDetached(now);
       break;
     case v1::SessionEvent::EVENT_NOT_SET:
       break;  // something newer than this client
   }
+}
+
+void SessionCore::OnDraining(const v1::Draining& draining, BootTime now) {
+  if (!book_.has_value()) return;
+  if (outlives_stream()) return NoteAway(now);  // the daemon waits only for its clients to go
+  book_->Advance(now);
+  const size_t holds = book_->Known().size();
+  const bool idle = holds == 0 && commands_.empty();
+  if (survival_ == Survival::kDetachable && !idle && holds <= limits::kMaxHoldsToResume) {
+    state_ = State::kDetaching;
+    Ping(now);  // the pong reports the latest renewals, which leaves more time for the move
+    v1::SessionCommand detach;
+    detach.set_request_id(commands_.NewRequestId());
+    detach.mutable_detach();
+    return link_->Add(std::move(detach));
+  }
+  events_.push_back({.kind = SessionEvent::Kind::kDraining,
+                     .hold_id = book_->FirstToEnd(),
+                     .limit = FromMessage(draining.limit())});
+}
+
+void SessionCore::OnDetached(BootTime now) {
+  if (survival_ != Survival::kDetachable) return;
+  survival_ = Survival::kDetached;
+  book_->OnDetached(now);
+  commands_.ShedAcquires();
+  NoteAway(now);
 }
 
 void SessionCore::OnOpened(v1::SessionOpened& opened, BootTime now) {
@@ -98,10 +126,19 @@ void SessionCore::OnOpened(v1::SessionOpened& opened, BootTime now) {
   backoff_.Reset();
   link_->Admit(opened.max_commands_per_message());
   resume_secret_ = opened.resume_secret();
+  if (absl::c_linear_search(opened.features(), kDetachFeature)) {
+    survival_ = Survival::kDetachable;
+  } else {
+    // An older daemon accepts the resume of a detached session with its fallback grace.
+    survival_ = has_grace() || book_.has_value() ? Survival::kGrace : Survival::kNone;
+  }
   if (book_.has_value()) {
     events_.push_back({.kind = SessionEvent::Kind::kBack, .hold_id = {}, .limit = {}});
     book_->OnResumed(open_sent_, opened, now);
     Ping(now);  // confirms the resume
+    for (v1::SessionCommand& command : commands_.SendNew(now, /*late=*/true)) {
+      link_->Add(std::move(command));
+    }
     return timer_.Wake();
   }
   opened_.Swap(&opened);
@@ -114,6 +151,8 @@ void SessionCore::OnOpened(v1::SessionOpened& opened, BootTime now) {
 void SessionCore::OnReply(v1::SessionReply& reply, BootTime now) {
   CommandBook::Entry* const entry = commands_.Find(reply.request_id());
   if (entry == nullptr) return;
+  // It is repeated at the next daemon, where it keeps its place in the queue.
+  if (state_ == State::kDetaching && reply.error().reason() == v1::ERROR_REASON_DRAINING) return;
   const v1::SessionCommand& asked = entry->command;
   if (asked.has_release()) {
     book_->OnGivenBack(asked.release().hold_id());
@@ -130,17 +169,16 @@ void SessionCore::OnReply(v1::SessionReply& reply, BootTime now) {
     return;
   }
   // Whoever asked has given up.
-  for (const Granted& granted : grants) GiveBack(*granted.grant, now);
+  for (const Granted& granted : grants) GiveBack(granted.grant->hold_id(), /*undo=*/true, now);
   commands_.Forget(reply.request_id());
 }
 
-void SessionCore::GiveBack(const v1::Grant& grant, BootTime now) {
-  v1::SessionCommand release;
-  release.mutable_release()->set_namespace_(grant.namespace_());
-  release.mutable_release()->set_key(grant.key());
-  release.mutable_release()->set_owner(grant.owner());
-  release.mutable_release()->set_hold_id(grant.hold_id());
-  release.mutable_release()->set_nested(book_->OnRelease(grant.hold_id()));
+void SessionCore::GiveBack(const std::string& hold_id, bool undo, BootTime now) {
+  const v1::KnownHold* const known = book_->KnownAs(hold_id);
+  if (known == nullptr) return;
+  v1::SessionCommand release = ReleaseOf(*known);
+  release.mutable_release()->set_undo(undo);
+  release.mutable_release()->set_nested(book_->OnRelease(hold_id));
   commands_.Begin(std::move(release), now, /*awaited=*/false);
 }
 

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/lib/convert.h"
 #include "client/lib/session_core.h"
+#include "src/base/features.h"
 #include "src/base/status.h"
 
 namespace holdfast::client {
@@ -60,9 +61,11 @@ v1::SessionRequest SessionCore::FirstMessage(BootTime now) {
   open.set_protocol(kProtocol);
   open.set_client_name(options_.client_name);
   *open.mutable_ttl() = ToMessage(options_.ttl);
-  if (!resumable()) return first;
-  *open.mutable_reconnect_grace() = ToMessage(options_.reconnect_grace);
+  if (has_grace()) *open.mutable_reconnect_grace() = ToMessage(options_.reconnect_grace);
+  if (wants_detach()) open.add_features(kDetachFeature);
   if (!book_.has_value()) return first;
+  // Only a daemon that does not know the feature uses this, and it needs one to resume.
+  if (wants_detach()) *open.mutable_reconnect_grace() = ToMessage(limits::kMinTtl);
   open.mutable_resume()->set_session_id(opened_.session_id());
   open.mutable_resume()->set_resume_secret(resume_secret_);
   for (v1::KnownHold& known : book_->Known()) {
@@ -76,7 +79,7 @@ v1::SessionRequest SessionCore::FirstMessage(BootTime now) {
 
 void SessionCore::OnLinkEnd(const absl::Status& end) {
   Lock lock(mutex_);
-  const bool may_return = resumable() && book_.has_value() && !closing_;
+  const bool may_return = outlives_stream() && !closing_;
   if (may_return && (state_ == State::kAway || !IsLastWord(end))) {
     NoteAway(clock_.Now());
   } else {
@@ -92,7 +95,7 @@ void SessionCore::OnLinkEnd(const absl::Status& end) {
 
 void SessionCore::NoteAway(BootTime now) {
   book_->Advance(now);
-  if (state_ == State::kOpen && !book_->session_over()) {
+  if (connected() && !book_->session_over()) {
     events_.push_back({.kind = SessionEvent::Kind::kAway,
                        .hold_id = book_->FirstToEnd(),
                        .limit = book_->NextDeadline() - now});
@@ -145,7 +148,7 @@ void SessionCore::ComeBack() {
 }
 
 bool SessionCore::IsStuck(BootTime now) const {
-  if (!resumable() || state_ == State::kAway || state_ == State::kOver) return false;
+  if (!outlives_stream() || state_ == State::kAway || state_ == State::kOver) return false;
   return book_->session_over() || StuckAt() <= now;
 }
 
@@ -169,14 +172,14 @@ void SessionCore::Ping(BootTime now) {
 }
 
 BootTime SessionCore::NextPing() const {
-  if (state_ != State::kOpen || book_->session_over()) return BootTime::Infinite();
+  if (!connected() || book_->session_over()) return BootTime::Infinite();
   return last_ping_ + PingInterval(FromMessage(opened_.ttl()), book_->ShortestLease(), valid_for_);
 }
 
 BootTime SessionCore::NextLook() const {
   const BootTime next = std::min(book_->NextDeadline(), NextPing());
   if (state_ == State::kAway) return link_ended_ ? std::min(next, next_try_) : next;
-  return resumable() && state_ != State::kOver ? std::min(next, StuckAt()) : next;
+  return outlives_stream() && state_ != State::kOver ? std::min(next, StuckAt()) : next;
 }
 
 }  // namespace holdfast::client

@@ -54,6 +54,12 @@ void SessionValidity::OnPong(BootTime sent) {
   if (ttl_ > absl::ZeroDuration()) until_ = std::max(until_, sent + (ttl_ - margin_));
 }
 
+void SessionValidity::OnDetached(BootTime last_hold) { until_ = std::max(until_, last_hold); }
+
+void SessionValidity::OnResumed(BootTime sent) {
+  if (ttl_ > absl::ZeroDuration()) until_ = sent + (ttl_ - margin_);
+}
+
 absl::Duration PingInterval(absl::Duration ttl, std::optional<absl::Duration> shortest_lease,
                             std::optional<absl::Duration> valid_for) {
   absl::Duration span = ttl > absl::ZeroDuration() ? ttl : absl::InfiniteDuration();

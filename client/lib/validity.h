@@ -77,6 +77,10 @@ class SessionValidity {
   SessionValidity(BootTime sent, absl::Duration ttl, absl::Duration safety_margin);
 
   void OnPong(BootTime sent);
+  // The daemon has left the holds to their leases, the last of which is valid until `last_hold`.
+  void OnDetached(BootTime last_hold);
+  // A resume was accepted. Its daemon enforces the ttl again, so this can move until() back.
+  void OnResumed(BootTime sent);
   BootTime until() const { return until_; }
 
  private:

@@ -14,7 +14,6 @@ from support.waiting import stays, until
 LONG = 20_000
 # Libraries that do not implement these rules yet.
 PENDING = [
-    "cpp",
     "go",
     "node",
 ]
@@ -113,6 +112,8 @@ def test_waiters_keep_their_order_in_a_move(connect, two_daemons):
     holder.call("campaign", "e", value="holder")
     early = connect(first.address, second.address).start("campaign", "e", value="early")
     await_waiter(first, "e")
+    # A resume shifts a waiter's place by the time that it takes to connect.
+    until(lambda: state(first, "e").waiters[0].waiting_for.seconds >= 1, 20, "the first waiter has a lead")
     late = connect(second.address).start("campaign", "e", value="late")
     until(lambda: len(state(second, "e").waiters) == 2, 20, "both wait")
     stop(first)

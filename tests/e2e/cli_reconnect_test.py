@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""holdfast run --reconnect-grace: the command outlives its daemon, and never its lock."""
+"""holdfast run, with --reconnect-grace or in a planned restart: the command outlives its daemon, and never its lock."""
 
 import os
 import signal
@@ -32,10 +32,10 @@ def ends_well(ran):
     assert ran.wait(10) == 7, ran.err.text()
 
 
-@pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM])
-def test_the_command_runs_on_and_keeps_its_lock_while_the_daemon_is_restarted(store, number):
+@pytest.mark.parametrize(("number", "flags"), [(signal.SIGKILL, [GRACE]), (signal.SIGTERM, [GRACE]), (signal.SIGTERM, [])])
+def test_the_command_runs_on_and_keeps_its_lock_while_the_daemon_is_restarted(store, number, flags):
     with Daemon(store, "--no-grace") as daemon:
-        with start_holdfast(daemon.address, "run", "k", GRACE, "--", "bash", "-c", WORK) as ran:
+        with start_holdfast(daemon.address, "run", "k", *flags, "--", "bash", "-c", WORK) as ran:
             pid = pid_of(ran)
             with UnaryClient(daemon.address) as client:
                 token = client.inspect("k").fencing_token
@@ -51,6 +51,28 @@ def test_the_command_runs_on_and_keeps_its_lock_while_the_daemon_is_restarted(st
                 assert outcome(client.try_acquire("k")) == "BUSY"
                 ends_well(ran)
                 assert client.inspect("k").free
+
+
+def test_a_run_without_a_grace_that_has_moved_is_freed_at_once_when_it_is_killed(memory):
+    with Daemon(memory) as daemon, start_holdfast(daemon.address, "run", "k", "--", "bash", "-c", WORK) as ran:
+        pid_of(ran)
+        daemon.program.signal(signal.SIGTERM)
+        daemon.program.wait(5)
+        daemon.start()
+        ran.err.wait_for("the daemon is back", 5)
+        with UnaryClient(daemon.address) as client:
+            stays(lambda: not client.inspect("k").free, 0.5, "the resume is confirmed, and the lock is held")
+            ran.kill()
+            client.wait_free("k", 5)
+
+
+def test_a_run_without_a_grace_stops_its_command_in_time_if_no_daemon_returns(memory):
+    with Daemon(memory) as daemon, start_holdfast(daemon.address, "run", "k", "--lease=4s", "--", "bash", "-c", WORK) as ran:
+        pid = pid_of(ran)
+        daemon.program.signal(signal.SIGTERM)
+        daemon.program.wait(5)
+        assert process_ends(pid, 4), "it outlives the lock"
+        assert ran.wait(8) == 125
 
 
 def test_two_never_run_at_once_however_often_the_daemon_is_killed(store, folder):

@@ -50,7 +50,7 @@ constexpr char kRunFooter[] =
     "connection reset or a deletion in the store. Work started through at, systemd-run,\n"
     "containers, ssh or sudo is not terminated.\n"
     "\n"
-    "A daemon restart stops the command. For jobs that are expensive to restart, set\n"
+    "The command survives a planned daemon restart. To survive a daemon's crash too, set\n"
     "--reconnect-grace. If holdfast is then killed with KILL, the lock stays held for that\n"
     "long, and for at least 10s.";
 
@@ -208,7 +208,7 @@ void DefineRun(CLI::App* app, RunOptions* to) {
   define.Duration("--at-least", &to->at_least,
                   "minimum hold time, which prevents a second run due to clock skew");
   define.Duration("--reconnect-grace", &to->reconnect_grace,
-                  "keep the lock through a daemon restart, for example 20s (default: off)");
+                  "keep the lock through a daemon crash, for example 20s (default: off)");
   const auto on_lost = [to](const std::string& text) {
     static const std::map<std::string, OnLost> kChoices = {
         {"term", OnLost::kTerm}, {"kill", OnLost::kKill}, {"continue", OnLost::kContinue}};

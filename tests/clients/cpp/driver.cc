@@ -1,8 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Exposes the C++ library to the shared suite; see ../README.md.
+#include <sys/wait.h>
+#include <unistd.h>
+
 #include <condition_variable>
 #include <cstdlib>
+#include <deque>
+#include <future>
 #include <iostream>
 #include <map>
 #include <mutex>
@@ -23,8 +28,8 @@ using Strings = std::vector<std::string>;
 template <typename T>
 class Registry {
  public:
-  void Put(const std::string& name, T value) {
-    auto shared = std::make_shared<T>(std::move(value));
+  void Put(const std::string& name, T value) { Share(name, std::make_shared<T>(std::move(value))); }
+  void Share(const std::string& name, std::shared_ptr<T> shared) {
     const std::lock_guard lock(mutex_);
     entries_[name].swap(shared);
   }
@@ -38,8 +43,46 @@ class Registry {
   std::map<std::string, std::shared_ptr<T>> entries_;
 };
 
+// A running WithLock block. Its thread runs the jobs of later requests.
+class Block {
+ public:
+  explicit Block(LockClient* client) : client_(client) {}
+
+  // The block's body: returns after Leave.
+  void Serve() {
+    while (true) {
+      std::unique_lock lock(mutex_);
+      changed_.wait(lock, [&] { return !jobs_.empty(); });
+      const std::function<void(LockClient&)> job = std::move(jobs_.front());
+      jobs_.pop_front();
+      lock.unlock();
+      if (!job) return;
+      job(*client_);
+    }
+  }
+  void Post(std::function<void(LockClient&)> job) {
+    const std::lock_guard lock(mutex_);
+    jobs_.push_back(std::move(job));
+    changed_.notify_one();
+  }
+  absl::Status Leave() {
+    Post(nullptr);
+    return result.get_future().get();
+  }
+
+  std::promise<absl::Status> result;
+
+ private:
+  LockClient* const client_;
+  std::mutex mutex_;
+  std::condition_variable changed_;
+  std::deque<std::function<void(LockClient&)>> jobs_;
+};
+
 Registry<LockClient> clients;
 Registry<Lock> locks;
+Registry<Block> blocks;
+Registry<std::vector<absl::StatusOr<Lock>>> unreleased;
 
 std::optional<std::chrono::milliseconds> Millis(const json& request, const char* name) {
   if (!request.contains(name)) return std::nullopt;
@@ -153,13 +196,100 @@ Response Siblings(LockClient& client, const json& request) {
 }
 
 Response Burst(LockClient& client, const json& request) {
+  const auto max_hold = Millis(request, "max_hold_ms");
   auto held = InParallel(request["count"], [&](size_t i) {
     return client.Acquire(request.value("prefix", "") + std::to_string(i),
-                          {.wait = std::chrono::minutes(1)});
+                          {.wait = std::chrono::minutes(1), .max_hold = max_hold});
   });
   absl::Status status;
-  for (auto& lock : held) status.Update(lock.ok() ? lock->Release() : lock.status());
-  return Unless(status, {{"acquired", held.size()}});
+  for (auto& lock : held) status.Update(lock.ok() && !max_hold ? lock->Release() : lock.status());
+  const json result = {{"acquired", held.size()}};
+  if (max_hold) unreleased.Put(request["id"].dump(), std::move(held));
+  return Unless(status, result);
+}
+
+Response Crowd(LockClient& client, const json& request) {
+  const auto results = InParallel(request["count"], [&](size_t) {
+    auto lock = client.Acquire(request["key"], {.wait = std::chrono::minutes(1)});
+    if (lock.ok()) lock->Release().IgnoreError();
+    return lock;
+  });
+  return Ok({{"acquired", std::ranges::count(results, true, &absl::StatusOr<Lock>::ok)}});
+}
+
+Response Dispatch(LockClient& client, const json& request) {
+  const std::string key = request["key"];
+  const holdfast::Semaphore semaphore = client.Semaphore(key, request.value("limit", 1U));
+  std::vector<Lock> held;
+  for (int left = request["count"]; left > 0; --left) {
+    auto lock = request.contains("limit") ? semaphore.TryAcquire()
+                                          : client.TryAcquire(key, {.reentrant = false});
+    if (lock.ok()) held.push_back(*std::move(lock));
+  }
+  return Ok({{"acquired", held.size()}});
+}
+
+void Respond(const json& request, const Response& result) {
+  json response = result.ok() ? *result : Describe(result.status());
+  if (!result.ok()) response["error"] = KindOf(result.status());
+  response["id"] = request["id"];
+  static std::mutex writing;
+  const std::lock_guard lock(writing);
+  std::cout << response << std::endl;
+}
+
+void Enter(LockClient& client, const json& request) {
+  const auto block = std::make_shared<Block>(&client);
+  bool entered = false;
+  const absl::Status status = client.WithLock(request["key"], [&](Lock& lock) {
+    entered = true;
+    blocks.Share(request["lock"], block);
+    locks.Share(request["lock"], std::shared_ptr<Lock>(block, &lock));
+    Respond(request, Ok({{"tokens", lock.tokens()}}));
+    block->Serve();
+    locks.Put(request["lock"], Lock());
+    blocks.Share(request["lock"], nullptr);
+    return absl::OkStatus();
+  });
+  entered ? block->result.set_value(status) : Respond(request, status);
+}
+
+Response Inside(LockClient& client, const json& request) {
+  json result;
+  const auto work = [&](Lock& lock) {
+    result["tokens"] = lock.tokens();
+    return absl::OkStatus();
+  };
+  const absl::Status status =
+      client.WithLock(request["key"], work, {.wait = Millis(request, "wait_ms")});
+  return Unless(status, result);
+}
+
+// A stop callback responds, so that it is the callback that stalls.
+void AwaitLoss(const Lock& lock, const json& request) {
+  std::promise<void> done;
+  const std::stop_callback on_loss(lock.stop_token(), [&] {
+    Respond(request, Ok(Describe(lock.Check())));
+    AwaitStop({}, Millis(request, "stall_ms").value_or(std::chrono::milliseconds(0)));
+    done.set_value();
+  });
+  done.get_future().wait();
+}
+
+Response Fork(LockClient& client, Lock& lock) {
+  constexpr int kHeldInChild = 3;
+  const pid_t child = fork();
+  if (child == 0) {
+    alarm(20);
+    const bool held = lock.Check().ok();
+    lock.Release().IgnoreError();
+    client.Close();
+    std::exit(held ? kHeldInChild : 0);  // NOLINT(concurrency-mt-unsafe): destroys the registries
+  }
+  int status = -1;
+  waitpid(child, &status, 0);
+  const bool held = WIFEXITED(status) && WEXITSTATUS(status) == kHeldInChild;
+  return Ok({{"held_in_child", held}, {"status", held ? 0 : status}});
 }
 
 Response Observe(LockClient& client, const json& request) {
@@ -185,30 +315,32 @@ Response Handle(const json& request) {
   if (op == "burst") return Burst(*client, request);
   if (op == "campaign") return Keep(request, client->Campaign(request["key"], request["value"]));
   if (op == "observe") return Observe(*client, request);
-  if (op == "await_loss") {
-    AwaitStop(lock->stop_token(), std::chrono::hours(1));
-    return Ok(Describe(lock->Check()));
-  }
+  if (op == "crowd") return Crowd(*client, request);
+  if (op == "dispatch") return Dispatch(*client, request);
+  if (op == "fork") return Fork(*client, *lock);
   if (op != "close") return absl::UnimplementedError("unknown op " + op);
   client->Close();
   return Ok();
 }
 
-void Respond(const json& request) {
-  const Response result = Handle(request);
-  json response = result.ok() ? *result : Describe(result.status());
-  if (!result.ok()) response["error"] = KindOf(result.status());
-  response["id"] = request["id"];
-  static std::mutex writing;
-  const std::lock_guard lock(writing);
-  std::cout << response << std::endl;
+void Serve(const json& request) {
+  const std::string op = request["op"];
+  const std::string name = request.value("lock", "");
+  const std::shared_ptr<Block> block = blocks.Get(name);
+  if (op == "enter") return Enter(*clients.Get(request["client"]), request);
+  if (op == "await_loss") return AwaitLoss(*locks.Get(name), request);
+  if (op == "inside") {
+    return block->Post(
+        [request](LockClient& client) { Respond(request, Inside(client, request)); });
+  }
+  Respond(request, op == "release" && block != nullptr ? Unless(block->Leave()) : Handle(request));
 }
 
 }  // namespace
 
 int main() {
   for (std::string line; std::getline(std::cin, line);) {
-    std::thread(Respond, json::parse(line)).detach();
+    std::thread(Serve, json::parse(line)).detach();
   }
   std::_Exit(0);  // requests may still be using the registries
 }

@@ -2,6 +2,8 @@
 //
 // The shared validity vectors, and what is particular to C++. Needs a daemon in HOLDFAST_ADDRESS.
 #include <gtest/gtest.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include <fstream>
 #include <future>
@@ -143,13 +145,116 @@ TEST_F(LockTest, ALockThatOutlivesItsClientIsLost) {
   EXPECT_TRUE(client_.Acquire(key_, {.wait = 20s}).ok());
 }
 
-TEST_F(LockTest, AStopCallbackSeesTheReasonAndReentryFails) {
-  const Lock lock = client_.Acquire(key_, {.max_hold = 1s}).value();
+std::string AwaitLoss(const Lock& lock) {
   std::promise<std::string> reason;
   const std::stop_callback on_loss(lock.stop_token(),
                                    [&] { reason.set_value(LostReason(lock.Check())); });
-  EXPECT_EQ(reason.get_future().get(), "MAX_HOLD");
-  EXPECT_TRUE(IsLost(client_.Acquire(key_).status()));
+  return reason.get_future().get();
+}
+
+TEST_F(LockTest, AnExpiredLockDoesNotFailItsThreadsNextAcquire) {
+  const Lock chain = client_.Acquire(key_ + "/outer").value();
+  const Lock expired = client_.Acquire(key_, {.max_hold = 1s}).value();
+  EXPECT_EQ(AwaitLoss(expired), "MAX_HOLD");
+  const Lock next = client_.Acquire(key_, {.wait = 20s}).value();
+  EXPECT_GT(next.token(), expired.token());
+  EXPECT_EQ(client_.TryAcquire(key_).value().token(), next.token());
+}
+
+TEST_F(LockTest, ReentryFailsInsideABlockWhoseLockIsLost) {
+  const auto work = [&](Lock& lock) {
+    AwaitLoss(lock);
+    EXPECT_TRUE(IsLost(client_.Acquire(key_).status()));
+    return absl::CancelledError();
+  };
+  EXPECT_EQ(LostReason(client_.WithLock(key_, work, {.max_hold = 1s})), "MAX_HOLD");
+}
+
+TEST_F(LockTest, AStopCallbackMayReleaseAndClose) {
+  Lock lock = client_.Acquire(key_, {.max_hold = 1s}).value();
+  std::promise<absl::Status> released;
+  const std::stop_callback on_loss(lock.stop_token(), [&] {
+    const absl::Status status = lock.Release();
+    client_.Close();
+    released.set_value(status);
+  });
+  EXPECT_EQ(LostReason(released.get_future().get()), "MAX_HOLD");
+}
+
+TEST_F(LockTest, ReenteredHandlesReleaseInAnyOrder) {
+  Lock outer = client_.AcquireAll({key_, key_ + "/other"}).value();
+  Lock inner = client_.Acquire(key_, {.shared = true}).value();
+  EXPECT_TRUE(outer.Release().ok());
+  EXPECT_TRUE(client_.TryAcquire(key_ + "/other", {.reentrant = false}).ok());
+  EXPECT_TRUE(inner.Check().ok());
+  EXPECT_FALSE(IsFree());
+  EXPECT_TRUE(inner.Release().ok());
+  EXPECT_TRUE(IsFree());
+}
+
+TEST_F(LockTest, AReentryThatAsksForMoreIsCountedByTheDaemon) {
+  Lock outer = client_.Acquire(key_).value();
+  Lock inner = client_.AcquireAll({key_, key_ + "/other"}).value();
+  EXPECT_TRUE(inner.Release().ok());
+  EXPECT_FALSE(IsFree());
+  EXPECT_TRUE(outer.Release().ok());
+  EXPECT_TRUE(IsFree());
+}
+
+TEST_F(LockTest, AThreadThatWasGivenAnOwnerDoesNotEnterItsOtherKeys) {
+  const Lock given = client_.Acquire(key_ + "/given").value();
+  const Lock other = client_.Acquire(key_).value();
+  std::thread([&] {
+    const Lock guest = client_.Acquire(key_ + "/given", {.owner = given.owner()}).value();
+    EXPECT_TRUE(IsBusy(client_.TryAcquire(key_).status()));
+  }).join();
+}
+
+TEST_F(LockTest, WorkMayDestroyItsClientAndKeepsTheKey) {
+  std::optional<LockClient> own = LockClient::Create().value();
+  const absl::Status status = own->WithLock(key_, [&](Lock& lock) {
+    const Lock inner = own->Acquire(key_).value();
+    own.reset();
+    EXPECT_TRUE(lock.stop_token().stop_requested());
+    EXPECT_FALSE(IsFree());
+    return absl::OkStatus();
+  });
+  EXPECT_EQ(LostReason(status), "SESSION_CLOSED");
+  EXPECT_TRUE(IsFree());
+}
+
+TEST_F(LockTest, MistakesAreErrorsAlsoInALocalReentry) {
+  const Lock lock = client_.Acquire(key_).value();
+  EXPECT_TRUE(absl::IsInvalidArgument(client_.Acquire(key_, {.lease = 1ms}).status()));
+  EXPECT_TRUE(absl::IsInvalidArgument(client_.AcquireAll({key_, key_}).status()));
+  EXPECT_TRUE(absl::IsInvalidArgument(client_.Semaphore("s", 0).TryAcquire().status()));
+  EXPECT_TRUE(
+      absl::IsInvalidArgument(client_.Semaphore("s", 2).Acquire({.shared = true}).status()));
+}
+
+TEST_F(LockTest, ThePermitsOptionReentersAndWarnsOnce) {
+  testing::internal::CaptureStderr();
+  std::vector<Lock> permits(3);
+  for (Lock& permit : permits) permit = client_.TryAcquire(key_, {.permits = 1}).value();
+  const std::string said = testing::internal::GetCapturedStderr();
+  EXPECT_NE(said.find("Semaphore"), std::string::npos);
+  EXPECT_EQ(said.find("Semaphore"), said.rfind("Semaphore"));
+}
+
+TEST_F(LockTest, AForkedChildGetsErrorsInsteadOfHanging) {
+  const Lock lock = client_.Acquire(key_).value();
+  const pid_t child = fork();
+  if (child == 0) {
+    alarm(20);
+    _exit(absl::IsFailedPrecondition(client_.Acquire(key_).status()) &&
+                  absl::IsFailedPrecondition(LockClient::Create().status()) &&
+                  lock.stop_token().stop_requested()
+              ? 0
+              : 1);
+  }
+  int status = -1;
+  waitpid(child, &status, 0);
+  EXPECT_EQ(status, 0);
 }
 
 TEST_F(LockTest, CloseCancelsObserversAndAcquires) {

@@ -73,6 +73,18 @@ TEST(CommandBook, AnAcquireThatNobodyWaitsForIsSentAgainToBeCancelled) {
   EXPECT_GT(again[1].request_id(), id);
 }
 
+TEST(CommandBook, ADetachRefusesTheNewestAcquiresThatAResumeCannotCarry) {
+  CommandBook book("random-");
+  for (size_t i = 0; i < CommandBook::kMost; ++i) book.Begin(Acquire(absl::Seconds(30)), At(100));
+  const uint64_t release = book.Begin(Release(), At(100));
+  book.SendNew(At(100));
+  book.ShedAcquires();
+  EXPECT_EQ(book.Find(release - 1)->reply->error().reason(), v1::ERROR_REASON_DRAINING);
+  const auto again = book.SendAgain(At(101));
+  EXPECT_EQ(again.size(), CommandBook::kMost);
+  EXPECT_TRUE(again.back().has_release());
+}
+
 TEST(CommandBook, AnAcquireThatNeverWentOutNeedsNoCancel) {
   CommandBook book("random-");
   EXPECT_FALSE(book.GiveUp(book.Begin(Acquire(absl::Seconds(30)), At(100))));

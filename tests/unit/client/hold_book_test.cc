@@ -179,6 +179,33 @@ TEST_F(HoldBookTest, TheNextDaemonIsToldOfAllUnderWhichSomebodyMayWork) {
   EXPECT_EQ(book_.Known().size(), 1);
 }
 
+TEST_F(HoldBookTest, AnExpiredHoldIsInNoResume) {
+  const BootTime now = AfterBoot(absl::Seconds(101));
+  v1::Grant grant = GrantOf("h");
+  *grant.mutable_max_hold_remaining() = ToMessage(absl::Seconds(1));
+  book_.OnGrant(now, grant, now);
+  book_.Advance(now + absl::Seconds(1));
+  EXPECT_TRUE(book_.Known().empty());
+  EXPECT_TRUE(book_.LossOf("h", now + absl::Seconds(1))->at_max_hold);
+}
+
+TEST(DetachedHoldBook, OnlyTheLeaseCountsUntilAResumeBringsTheTtlBack) {
+  const auto at = [](int seconds) { return AfterBoot(absl::Seconds(seconds)); };
+  HoldBook book(SessionValidity(at(100), absl::Seconds(2), absl::ZeroDuration()));
+  v1::SessionOpened opened;
+  v1::Grant& grant = *opened.add_kept();
+  grant.set_hold_id("h");
+  *grant.mutable_lease() = ToMessage(absl::Seconds(30));
+  book.OnGrant(at(100), grant, at(100));
+  HoldBook late = book;
+  late.OnDetached(at(102));
+  EXPECT_FALSE(late.IsHeld("h", at(102)));
+  book.OnDetached(at(101));
+  EXPECT_EQ(book.ValidUntil("h", at(110)), at(130));
+  book.OnResumed(at(110), opened, at(111));
+  EXPECT_EQ(book.ValidUntil("h", at(111)), at(112));
+}
+
 TEST_F(HoldBookTest, TheFirstToEndIsOneThatLives) {
   EXPECT_EQ(book_.FirstToEnd(), "");
   const BootTime now = AfterBoot(absl::Seconds(101));

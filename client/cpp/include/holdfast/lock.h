@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <stop_token>
 #include <string>
@@ -11,11 +12,13 @@
 
 namespace holdfast {
 namespace client {
+class ClientCore;
 class LockState;
-}
+}  // namespace client
 
 // A held lock on one or more keys, released by its destructor. It may outlive its client, and is
-// lost then. Methods are thread-safe. A default-constructed or moved-from Lock holds nothing.
+// lost then. Methods are thread-safe. A default-constructed or moved-from Lock holds nothing, and
+// neither does the copy in a forked child.
 class [[nodiscard]] Lock {
  public:
   Lock() = default;
@@ -31,8 +34,8 @@ class [[nodiscard]] Lock {
   // The secret with which another thread or service can reenter; see LockOptions::owner.
   std::string owner() const;
 
-  // Stop is requested when the lock is lost or released. A std::stop_callback can run on the
-  // client's I/O thread: it must not block, and may call only Check and the accessors.
+  // Stop is requested when the lock is lost or released. A std::stop_callback never runs on a
+  // thread that keeps locks alive, so it may block, release the lock or close the client.
   std::stop_token stop_token() const;
 
   // OK if the lock is held at this moment; else IsLost, or kFailedPrecondition after Release. It
@@ -43,14 +46,18 @@ class [[nodiscard]] Lock {
   absl::Status Heartbeat();
 
   // Unlike the destructor, reports whether the lock was lost. Further calls return OK. If the
-  // daemon is silent, the release continues in the background after 10 s.
+  // daemon is silent, the release continues in the background after 10 s; while the session moves
+  // to another daemon, after the connect timeout if that is shorter.
   absl::Status Release();
 
  private:
-  friend class LockClient;
+  friend class client::ClientCore;
   explicit Lock(std::shared_ptr<client::LockState> state);
 
   std::shared_ptr<client::LockState> state_;
 };
+
+// Work that runs under a lock. It should return soon after the lock's stop token fires.
+using LockedWork = std::function<absl::Status(Lock&)>;
 
 }  // namespace holdfast

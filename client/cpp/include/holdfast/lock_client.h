@@ -22,6 +22,7 @@
 #include "holdfast/errors.h"
 #include "holdfast/lock.h"
 #include "holdfast/options.h"
+#include "holdfast/semaphore.h"
 
 namespace holdfast {
 
@@ -34,7 +35,8 @@ struct Leader {
 using LeaderCallback = std::function<bool(const std::optional<Leader>&)>;
 
 // Acquires locks over one shared session, which it replaces if it ends. Thread-safe: create one
-// for the whole process. After a failed or cancelled acquire, nothing stays held.
+// for the whole process. After a failed or cancelled acquire, nothing stays held. In a forked
+// child its calls fail, and closing or destroying it leaves the parent's locks alone.
 class LockClient {
  public:
   // Validates the options. The client connects on first use.
@@ -50,6 +52,14 @@ class LockClient {
   // 1 to 16 keys, all or none, without deadlock in any order. The lock is lost if any key is.
   absl::StatusOr<Lock> AcquireAll(const std::vector<std::string>& keys, LockOptions options = {});
 
+  // Runs `work` under the lock and then releases it. Returns the acquire's failure, else the loss
+  // of the lock, else the work's status. Close signals the work, but keeps the key until the work
+  // returns.
+  absl::Status WithLock(const std::string& key, const LockedWork& work, LockOptions options = {});
+
+  // A semaphore with 1 to 1,000 permits. All users of the key must give the same number.
+  holdfast::Semaphore Semaphore(std::string key, uint32_t permits);
+
   // Waits until the caller leads the election, and publishes `value` to observers. Candidates are
   // elected in order of arrival. Leadership has no max hold: release the lock to resign.
   absl::StatusOr<Lock> Campaign(const std::string& election, std::string value,
@@ -59,15 +69,15 @@ class LockClient {
   absl::Status Observe(const std::string& election, const LeaderCallback& on_change,
                        const std::stop_token& stop = {});
 
-  // Releases all locks, which report themselves as lost, and cancels waiting calls. The
-  // destructor does the same, but must not run while calls are in progress.
+  // Cancels waiting calls and releases all locks, which report themselves as lost. It does not wait
+  // for work under WithLock, whose key stays locked. The destructor does the same, but must not run
+  // while other calls than WithLock are in progress.
   void Close();
 
  private:
-  struct Parts;
-  explicit LockClient(std::unique_ptr<Parts> parts);
+  explicit LockClient(std::shared_ptr<client::ClientCore> core);
 
-  std::unique_ptr<Parts> parts_;
+  std::shared_ptr<client::ClientCore> core_;
 };
 
 }  // namespace holdfast

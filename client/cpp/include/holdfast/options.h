@@ -25,8 +25,8 @@ struct ClientOptions {
 
   // How long the daemon keeps the locks of a silent client.
   std::chrono::milliseconds ttl = std::chrono::seconds(10);
-  // Lets locks survive a broken connection or a daemon restart. In exchange, they stay held for
-  // this long if the process is killed.
+  // Lets locks survive a broken connection or a daemon's crash; a planned restart needs none. In
+  // exchange, they stay held for this long if the process is killed.
   std::chrono::milliseconds reconnect_grace{0};
   // How long to try to reach a daemon. Once the client has connected, an acquire keeps trying for
   // its whole wait if that is longer.
@@ -54,7 +54,8 @@ struct LockOptions {
 
   // Takes the read side of a read-write lock. An exclusive lock is the write side.
   bool shared = false;
-  // Takes one of a semaphore's permits. All users of the key must give the same number.
+  // Prefer LockClient::Semaphore. This takes one of so many permits for each owner, so a thread
+  // that acquires again reenters its permit.
   std::optional<uint32_t> permits{};
   // Waits in order of arrival across daemons.
   bool fifo = false;
@@ -69,7 +70,8 @@ struct LockOptions {
   std::optional<std::chrono::milliseconds> heartbeat{};
 
   // Whether the lock reenters, and can be reentered by, the calling thread's other locks on the
-  // key. Turn it off for a lock that you move to another thread or hold across a co_await.
+  // key, and shares their owner on other keys. Turn it off for a lock that you move to another
+  // thread or hold across a co_await.
   bool reentrant = true;
   // Acts as the Lock::owner() of another lock, possibly from another process.
   std::string owner{};
