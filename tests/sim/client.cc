@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "src/base/epoch.h"
 #include "src/base/limits.h"
 #include "src/base/lock_modes.h"
 #include "src/base/status.h"
@@ -99,6 +100,12 @@ void SimClient::Open() {
   last_answered_ping_ = Now();  // the sending of `open`
   engine::OpenSession open;
   open.ttl = ToDuration(plan_.ttl);
+  // Until a drain, the feature must change none of the promises.
+  open.detachable = plan_.number % 2 == 1;
+  if (open.detachable) {
+    open.session_id = absl::StrCat("session-", plan_.number, ".", life_);
+    open.epoch = OfferedEpoch(0, 0);
+  }
   daemon_->Send(channel_, 0, std::move(open));
 }
 

@@ -17,10 +17,10 @@ uint64_t Setting(const char* variable, uint64_t fallback) {
   return text != nullptr && absl::SimpleAtoi(text, &value) ? value : fallback;
 }
 
-TEST(Fleet, KeepsItsPromisesWhileHoldsMove) {
+void Search(Clients clients) {
   Coverage coverage;
   if (const uint64_t seed = Setting("HOLDFAST_SIM_SEED", 0); seed != 0) {
-    const Outcome outcome = RunScenario(seed, &coverage, /*with_trace=*/true);
+    const Outcome outcome = RunScenario(seed, clients, &coverage, /*with_trace=*/true);
     EXPECT_EQ(outcome.violation, "") << outcome.trace;
     return;
   }
@@ -28,12 +28,12 @@ TEST(Fleet, KeepsItsPromisesWhileHoldsMove) {
   const uint64_t seeds = Setting("HOLDFAST_SIM_SEEDS", kDefaultSeeds);
   int failures = 0;
   for (uint64_t seed = first; seed < first + seeds && failures < kMaxReported; ++seed) {
-    const Outcome outcome = RunScenario(seed, &coverage);
+    const Outcome outcome = RunScenario(seed, clients, &coverage);
     if (outcome.violation.empty()) continue;
     ++failures;
     ADD_FAILURE() << outcome.violation << "; replay with HOLDFAST_SIM_SEED=" << seed;
   }
-  if (HasFailure() || seeds < 1000) return;
+  if (testing::Test::HasFailure() || seeds < 1000) return;
   for (const char* event :
        {"grants", "re-entries", "holds kept by a resume", "abandoned resumes",
         "revocations reported", "max holds reached", "other losses", "drains", "daemon kills",
@@ -41,21 +41,29 @@ TEST(Fleet, KeepsItsPromisesWhileHoldsMove) {
     EXPECT_GT(coverage[event], 0) << event;
     std::cout << event << ": " << coverage[event] << "\n";
   }
+  EXPECT_EQ(coverage["holds detached"] > 0, clients == Clients::kDetachable);
+  std::cout << "holds detached: " << coverage["holds detached"] << "\n";
 }
+
+TEST(Fleet, KeepsItsPromisesWhileHoldsMove) { Search(Clients::kWithGrace); }
+
+TEST(Fleet, KeepsItsPromisesWhileDefaultSessionsMoveOnDrain) { Search(Clients::kDetachable); }
 
 // Each of these once failed, and needs a coincidence that the default seeds lack.
 TEST(Fleet, RareSchedulesPass) {
   Coverage coverage;
   for (const uint64_t seed : {9770, 12995, 319443, 509002, 522328, 664330, 677691, 689869, 704191,
                               876362, 931637, 936127, 995887}) {
-    EXPECT_EQ(RunScenario(seed, &coverage).violation, "") << seed;
+    EXPECT_EQ(RunScenario(seed, Clients::kWithGrace, &coverage).violation, "") << seed;
   }
 }
 
 TEST(Fleet, ASeedReplaysTheSameRun) {
   Coverage coverage;
   for (uint64_t seed = 1; seed <= 44; ++seed) {
-    EXPECT_EQ(RunScenario(seed, &coverage).digest, RunScenario(seed, &coverage, true).digest)
+    const Clients clients = seed % 5 < 2 ? Clients::kDetachable : Clients::kWithGrace;
+    EXPECT_EQ(RunScenario(seed, clients, &coverage).digest,
+              RunScenario(seed, clients, &coverage, true).digest)
         << seed;
   }
 }

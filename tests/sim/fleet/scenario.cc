@@ -20,7 +20,7 @@ Profile ProfileOf(uint64_t seed) {
 
 class Scenario {
  public:
-  Scenario(uint64_t seed, Coverage* coverage, bool with_trace);
+  Scenario(uint64_t seed, Clients clients, Coverage* coverage, bool with_trace);
   Outcome Run();
 
  private:
@@ -35,6 +35,7 @@ class Scenario {
   World world_;
   const Profile profile_;
   const bool is_redlock_;
+  const bool drains_often_;
   Checker checker_;
   engine::EngineOptions options_;
   std::unique_ptr<Backend> backend_;
@@ -45,10 +46,11 @@ class Scenario {
   int free_keys_ = 0;
 };
 
-Scenario::Scenario(uint64_t seed, Coverage* coverage, bool with_trace)
+Scenario::Scenario(uint64_t seed, Clients clients, Coverage* coverage, bool with_trace)
     : world_(seed, with_trace),
       profile_(ProfileOf(seed)),
       is_redlock_(seed % 4 == 0),
+      drains_often_(clients == Clients::kDetachable),
       checker_(&world_, profile_ != Profile::kChaos, coverage) {
   workload_.longest_work = 3 * kSecond;
   if (profile_ == Profile::kHealthy) {
@@ -58,6 +60,7 @@ Scenario::Scenario(uint64_t seed, Coverage* coverage, bool with_trace)
     workload_.leases = {absl::Seconds(3), absl::Seconds(4)};
   } else {
     workload_.leases = {absl::Milliseconds(700), absl::Seconds(2), absl::Seconds(4)};
+    workload_.longest_restart = seed % 2 == 0 ? 100 * kMillisecond : 4 * kSecond;
   }
   options_.max_lease = workload_.leases.back();
   options_.default_fifo = world_.Chance(0.3);
@@ -70,7 +73,10 @@ Scenario::Scenario(uint64_t seed, Coverage* coverage, bool with_trace)
     backend_ = MakeReplicatedBackend(&world_, options_.max_lease);
   }
   for (int64_t left = world_.Between(1, 3); left > 0; --left) StartNode();
-  for (size_t i = 0; i < 2; ++i) clients_.push_back(std::make_unique<SessionClient>(&workload_, i));
+  for (size_t i = 0; i < 2; ++i) {
+    const bool detachable = clients == Clients::kDetachable && (i == 0 || world_.Chance(0.5));
+    clients_.push_back(std::make_unique<SessionClient>(&workload_, i, detachable));
+  }
   if (world_.Chance(0.5)) lease_client_.emplace(&workload_);
 }
 
@@ -108,7 +114,8 @@ void Scenario::InjectFault() {
 }
 
 void Scenario::InjectShortFault(SessionClient& client, Node& node) {
-  switch (world_.Between(0, 5)) {
+  // Detachable sessions move only on drain.
+  switch (drains_often_ && world_.Chance(0.5) ? 3 : world_.Between(0, 5)) {
     case 0:
       return client.Move(world_.Millis(0, 100));
     case 1:
@@ -181,8 +188,8 @@ void Scenario::CheckAllKeysFree() {
 
 }  // namespace
 
-Outcome RunScenario(uint64_t seed, Coverage* coverage, bool with_trace) {
-  return Scenario(seed, coverage, with_trace).Run();
+Outcome RunScenario(uint64_t seed, Clients clients, Coverage* coverage, bool with_trace) {
+  return Scenario(seed, clients, coverage, with_trace).Run();
 }
 
 }  // namespace holdfast::sim::fleet

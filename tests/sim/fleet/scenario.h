@@ -14,12 +14,17 @@
 
 namespace holdfast::sim::fleet {
 
+enum class Clients {
+  kWithGrace,
+  kDetachable,  // at least one has the libraries' default session
+};
+
 struct Outcome {
   std::string violation;  // empty: none
   uint64_t digest = 0;    // equal for equal runs
   std::string trace;      // the last events, if requested
 };
 
-Outcome RunScenario(uint64_t seed, Coverage* coverage, bool with_trace = false);
+Outcome RunScenario(uint64_t seed, Clients clients, Coverage* coverage, bool with_trace = false);
 
 }  // namespace holdfast::sim::fleet

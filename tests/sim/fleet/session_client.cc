@@ -14,12 +14,13 @@ constexpr absl::Duration kFeed = absl::Milliseconds(1000);
 
 }  // namespace
 
-SessionClient::SessionClient(const Workload* workload, size_t number)
+SessionClient::SessionClient(const Workload* workload, size_t number, bool detachable)
     : workload_(*workload),
       world_(*workload->world),
       clock_(RandomClock(&world_)),
       name_(absl::StrCat("session-client-", number)),
-      confirms_at_once_(world_.Chance(0.6)) {
+      confirms_at_once_(world_.Chance(0.6)),
+      detachable_(detachable) {
   workload_.checker->Add(this);
   Move(10 * kMillisecond);
   Work();
@@ -45,9 +46,16 @@ void SessionClient::EndSession() {
     lock = Lock();
   }
   session_.reset();
+  detached_ = false;
 }
 
 void SessionClient::Disconnect(Nanos unnoticed) {
+  if (detachable_ && open_ && !detached_) {
+    // A broken stream is a cause for the loss, but a drain is not.
+    if (!detaching_) locks_ = {};
+    EndSession();
+  }
+  detaching_ = false;
   ++attempt_;
   pings_.clear();
   // An attempt that never opened may be half-closed too.
@@ -112,7 +120,8 @@ void SessionClient::Connect(Nanos delay) {
   }
   engine::OpenSession open;
   open.ttl = kSessionTtl;
-  open.reconnect_grace = kReconnectGrace;
+  open.detachable = detachable_;
+  if (!detachable_) open.reconnect_grace = kReconnectGrace;
   open.session_id = session_id_;
   open.resume = session_.has_value();
   open.earlier_epoch = secret_epoch_;
@@ -152,6 +161,8 @@ void SessionClient::OnEvent(const engine::Event& event) {
   if (const auto* pong = std::get_if<engine::Pong>(&event.body)) return OnPong(*pong);
   if (const auto* lost = std::get_if<engine::Lost>(&event.body)) return OnLost(*lost);
   if (const auto* reply = std::get_if<engine::Reply>(&event.body)) {
+    const auto* status = std::get_if<absl::Status>(&reply->result);
+    if (detaching_ && status != nullptr && ReasonOf(*status) == Reason::kDraining) return;
     for (int key = 0; key < kKeys; ++key) {
       if (locks_.at(key).pending && locks_.at(key).pending_id == reply->request_id)
         OnReply(key, *reply);
@@ -161,16 +172,38 @@ void SessionClient::OnEvent(const engine::Event& event) {
     if (!absl::IsUnavailable(end->status)) EndSession();
     Move(world_.Millis(5, 50));
   } else if (std::holds_alternative<engine::Draining>(event.body)) {
-    Move(world_.Millis(5, 50));
+    OnDraining();
+  } else if (std::holds_alternative<engine::Detached>(event.body)) {
+    OnDetached();
   }
+}
+
+void SessionClient::OnDraining() {
+  if (!detachable_) return Move(world_.Millis(5, 50));
+  detaching_ = true;
+  stream_->Send(engine::Detach{});
+}
+
+void SessionClient::OnDetached() {
+  world_.Note(name_, " is detached");
+  detached_ = true;
+  for (const Lock& lock : locks_) {
+    if (!lock.validity.has_value()) continue;
+    workload_.checker->Count("holds detached");
+    session_->OnDetached(lock.validity->until());
+  }
+  if (world_.Chance(0.3)) return MoveAfterAbandonedAttempt(world_.Millis(0, 400));
+  Move(world_.Between(0, workload_.longest_restart));
 }
 
 void SessionClient::OnOpened(const engine::SessionOpened& opened) {
   world_.Note(name_, " is connected");
   open_ = true;
   secret_epoch_ = offered_epoch_;
-  if (!session_.has_value()) session_.emplace(open_sent_, kReconnectGrace, opened.safety_margin);
-  session_->OnPong(open_sent_);
+  detached_ = false;
+  const absl::Duration span = detachable_ ? kSessionTtl : kReconnectGrace;
+  if (!session_.has_value()) session_.emplace(open_sent_, span, opened.safety_margin);
+  session_->OnResumed(open_sent_);
   for (const engine::Grant& kept : opened.kept) {
     workload_.checker->OnKept(kept);
     for (Lock& lock : locks_) {
@@ -285,7 +318,7 @@ void SessionClient::Act(int key) {
   Feed(key);
   Lock& lock = locks_.at(key);
   const engine::Grant* const held = ValidGrant(key);
-  if (lock.pending.has_value()) return;
+  if (lock.pending.has_value() || detaching_) return;
   if (lock.known && held == nullptr) {
     lock.count = 0;
     Send(lock, engine::LostAck{{}, lock.grant.hold_id});

@@ -14,7 +14,9 @@ namespace holdfast::sim::fleet {
 
 class SessionClient final : public Holder {
  public:
-  SessionClient(const Workload* workload, size_t number);
+  // `detachable`: it has no reconnect grace, so it moves only on drain, and any other move below
+  // ends its session.
+  SessionClient(const Workload* workload, size_t number, bool detachable);
 
   const engine::Grant* ValidGrant(int key) override;
 
@@ -47,6 +49,8 @@ class SessionClient final : public Holder {
   void Disconnect(Nanos unnoticed);
   void EndSession();
   void OnEvent(const engine::Event& event);
+  void OnDraining();
+  void OnDetached();
   void OnOpened(const engine::SessionOpened& opened);
   void OnReply(int key, const engine::Reply& reply);
   void OnPong(const engine::Pong& pong);
@@ -65,6 +69,7 @@ class SessionClient final : public Holder {
   const DriftingClock clock_;
   const std::string name_;
   const bool confirms_at_once_;  // released clients wait until their next ping is due
+  const bool detachable_;
   uint64_t last_id_ = 0;
   std::array<Lock, kKeys> locks_;
 
@@ -76,6 +81,8 @@ class SessionClient final : public Holder {
   Stream* stream_ = nullptr;
   uint64_t attempt_ = 0;  // events and timers of other attempts are ignored
   bool open_ = false;
+  bool detaching_ = false;  // it has sent Detach on this stream
+  bool detached_ = false;   // until a resume is accepted
   BootTime open_sent_;
   BootTime last_ping_;
   uint64_t ping_timer_ = 0;

@@ -15,8 +15,9 @@ struct Workload {
   Checker* checker = nullptr;
   const Nodes* nodes = nullptr;
   std::vector<absl::Duration> leases = {};
-  Nanos longest_work = 0;  // under one lock
-  bool running = true;     // false: all clients have crashed
+  Nanos longest_work = 0;                     // under one lock
+  Nanos longest_restart = 50 * kMillisecond;  // before a detached client finds a daemon
+  bool running = true;                        // false: all clients have crashed
 };
 
 // As the gRPC front and the client library convert it.
