@@ -12,7 +12,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
-from movers import Ledger, Mover
+from movers import DefaultMover, Ledger, Mover
 from support.daemon import Daemon
 from support.process import LASTING_THREAD
 from support.waiting import boot_now, boot_to, until
@@ -21,7 +21,7 @@ from topologies import KEYS, TOPOLOGIES
 HERE = pathlib.Path(__file__).resolve().parent
 LEASE = 5
 CLIENTS = 6
-ROW = "{:<10} {:>12} {:>13} {:>13} {:>7} {:>7} {:>12} {:>12}"
+ROW = "{:<10} {:>12} {:>13} {:>13} {:>14} {:>7} {:>7} {:>12} {:>12}"
 
 
 def restart_daemons(daemons, stop):
@@ -29,7 +29,7 @@ def restart_daemons(daemons, stop):
     restarts = 0
     while not stop.wait(random.uniform(2, 8)):
         daemon = random.choice(daemons)
-        daemon.program.signal(random.choice([signal.SIGKILL, signal.SIGTERM]))
+        daemon.program.signal(random.choice([signal.SIGKILL, signal.SIGTERM, signal.SIGTERM]))
         daemon.program.wait(30)
         daemon.restart(ready=False)
         restarts += 1
@@ -54,7 +54,8 @@ def run(topology, faults, histories):
         daemons = [stack.enter_context(Daemon(url, f"--max-lease={LEASE}s", "--drain-limit=1s",
                                               listen=f"unix://{folder}/{n}.sock"))
                    for n in range(1 if topology == "embedded" else 3)]
-        movers = [Mover([daemon.address for daemon in daemons], KEYS, LEASE, ledger, stop) for _ in range(CLIENTS)]
+        addresses = [daemon.address for daemon in daemons]
+        movers = [kind(addresses, KEYS, LEASE, ledger, stop) for kind in [Mover, DefaultMover] * (CLIENTS // 2)]
         pool = stack.enter_context(ThreadPoolExecutor(CLIENTS + 1, LASTING_THREAD))
         stack.callback(stop.set)
         running = [pool.submit(mover.run) for mover in movers]
@@ -69,7 +70,8 @@ def run(topology, faults, histories):
     history.write_text(json.dumps(ledger.history))
     with history.open() as source:
         checked = subprocess.run([HERE.parents[1] / "scripts/go", "-C", HERE / "checker", "run", "."], stdin=source, check=False)
-    print(ROW.format(topology, faults, restarts.result(), sum(mover.kept for mover in movers), ledger.count("acquire"),
+    kept = [sum(mover.kept for mover in movers if type(mover) is kind) for kind in (Mover, DefaultMover)]
+    print(ROW.format(topology, faults, restarts.result(), *kept, ledger.count("acquire"),
                      ledger.count("write"), ledger.lost_updates(), "NO" if checked.returncode else "yes"), flush=True)
     return checked.returncode == 0 and ledger.lost_updates() == 0
 
@@ -81,7 +83,8 @@ def main():
     parser.add_argument("--histories", type=pathlib.Path, default="build/torture", help="where histories are written")
     options = parser.parse_args()
     options.histories.mkdir(parents=True, exist_ok=True)
-    print(ROW.format("", "store faults", "daemon faults", "resumed holds", "grants", "writes", "lost updates", "linearizable"))
+    print(ROW.format("", "store faults", "daemon faults", "resumed holds", "detached holds", "grants", "writes",
+                     "lost updates", "linearizable"))
     unsafe = [name for name in options.topology or TOPOLOGIES if not run(name, options.faults, options.histories)]
     sys.exit(f"unsafe: {', '.join(unsafe)}" if unsafe else 0)
 

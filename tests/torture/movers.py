@@ -30,6 +30,10 @@ class Ledger:
 
 
 class Mover:
+    """Has a reconnect grace, and moves on drain and at random."""
+
+    WRITES = (1, 1, 5, 5, 60)  # under one lock
+
     def __init__(self, addresses, keys, lease, ledger, stop):
         self._addresses, self._keys, self._lease, self._ledger, self._stop = addresses, keys, lease, ledger, stop
         self._session = None
@@ -46,8 +50,7 @@ class Mover:
 
     def _stay_connected(self):
         session = self._session
-        if session and not session.ended.done() and (session.draining.done() or random.random() < 0.02):
-            session.break_off()
+        if session and not session.ended.done() and self._leave(session):
             session.ended.result(10)
             self._away_until = boot_now() + random.choice([0, 0, self._lease / 2])
         if session and (not session.ended.done() or boot_now() < self._away_until):
@@ -64,9 +67,19 @@ class Mover:
         if resumes and random.random() < 0.3:
             self._open(resumes, pings=False).close()  # an abandoned attempt, arriving late
 
+    def _leave(self, session):
+        """Returns whether it has begun to leave its stream."""
+        leaves = session.draining.done() or random.random() < 0.02
+        if leaves:
+            session.break_off()
+        return leaves
+
     def _open(self, resumes, **options):
         return RawSession(random.choice(self._addresses), resumes=resumes, acks=False, ttl=3, lease=self._lease,
-                          reconnect_grace=self._lease, **options)
+                          **self._survival(), **options)
+
+    def _survival(self):
+        return {"reconnect_grace": self._lease}
 
     def _lock_once(self):
         called = boot_now()
@@ -83,7 +96,7 @@ class Mover:
 
     def _work(self, hold, last_use):
         """Reads, waits and writes for a while. Returns when it last relied on the lock."""
-        for _ in range(random.choice([1, 1, 5, 5, 60])):
+        for _ in range(random.choice(self.WRITES)):
             value = self._ledger.counters[hold.key]
             self._stop.wait(0.03)
             with suppress(Refused, TimeoutError):
@@ -95,3 +108,17 @@ class Mover:
                 self._ledger.record("write", hold, now, now)
             hold, last_use = self._session.holds[hold.hold_id], now
         return last_use
+
+
+class DefaultMover(Mover):
+    """Has the libraries' defaults: it moves only on drain, and any other end of its stream loses its locks."""
+
+    WRITES = (1, 60, 100)  # long enough to meet a drain
+
+    def _leave(self, session):
+        if session.draining.done():
+            session.detach()
+        return session.draining.done()
+
+    def _survival(self):
+        return {"features": ["detach"]}

@@ -55,7 +55,7 @@ def refusal_of(rpc_error):
     """What a failed call says in its trailing metadata, checked to say the same thing three times."""
     metadata = dict(rpc_error.trailing_metadata() or ())
     packed = metadata.get("holdfast-error-bin")
-    if packed is None:
+    if packed is None or rpc_error.cancelled():  # our own cancel can cross the trailers
         error = types_pb2.Error(code=rpc_error.code().value[0], message=rpc_error.details() or "")
         return Refused(error)
     refused = Refused(types_pb2.Error.FromString(packed))
