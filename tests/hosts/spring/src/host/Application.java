@@ -15,9 +15,10 @@ import net.javacrumbs.shedlock.spring.annotation.EnableSchedulerLock;
 import net.javacrumbs.shedlock.spring.annotation.SchedulerLock;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
+import org.springframework.context.ApplicationListener;
 import org.springframework.context.annotation.Bean;
-import org.springframework.context.annotation.DependsOn;
 import org.springframework.context.annotation.Profile;
+import org.springframework.context.event.ContextClosedEvent;
 import org.springframework.scheduling.annotation.EnableScheduling;
 import org.springframework.scheduling.annotation.Scheduled;
 import org.springframework.web.bind.annotation.GetMapping;
@@ -37,11 +38,15 @@ public class Application {
     SpringApplication.run(Application.class, args);
   }
 
-  /** Forces the unfavourable shutdown order: Spring closes the client before it waits for scheduled jobs. */
   @Bean
-  @DependsOn("taskScheduler")
   HoldfastClient holdfast() {
     return HoldfastClient.create();
+  }
+
+  /** The least favourable shutdown order: the client is closed before Spring waits for requests and jobs. */
+  @Bean
+  ApplicationListener<ContextClosedEvent> closeFirst(HoldfastClient client) {
+    return event -> client.close();
   }
 
   @Bean
