@@ -35,6 +35,15 @@ def test_threads_that_share_a_scope_exclude_each_other(client, key):
         scope(asyncio.sleep)
 
 
+def test_other_calls_go_through_an_overridden_acquire(key):
+    class Prefixed(holdfast.Client):
+        def acquire(self, key, **options):
+            return super().acquire(f"tenant/{key}", **options)
+
+    with Prefixed() as client, client.lock(key) as lock:
+        assert lock.key == client.try_acquire(key).key == f"tenant/{key}"
+
+
 def test_nesting_across_modes_and_key_sets(client, key):
     with client.lock(key) as outer:
         with client.lock([f"{key}/2", key], wait=0, shared=True) as inner:

@@ -186,18 +186,6 @@ def test_a_stuck_log_handler_delays_no_heartbeat_and_sees_no_token(key):
     """)
 
 
-def test_a_stall_does_not_fail_the_first_connect(key):
-    python(f"""
-        import asyncio, ctypes, holdfast
-        async def main():
-            acquire = asyncio.create_task(holdfast.aio.Client(connect_timeout=1).acquire({key!r}))
-            await asyncio.sleep(0)
-            ctypes.PyDLL(None).sleep(2)  # keeps the GIL
-            await acquire
-        asyncio.run(main())
-    """)
-
-
 def test_children_of_a_holder_run_normally(client, key):
     with client.lock(key):
         assert {subprocess.call(["true"], preexec_fn=int) for _ in range(200)} == {0}

@@ -3,7 +3,9 @@
 
 import asyncio
 import contextlib
+import ctypes
 import os
+import select
 import socket
 import subprocess
 import threading
@@ -140,6 +142,22 @@ def test_a_proxys_status_is_reported(status, error):
 
     with http2(react) as address, pytest.raises(error, match=f"HTTP status {status}"):
         holdfast.Client(address, connect_timeout=2).acquire("k")
+
+
+def test_a_stall_of_the_process_does_not_fail_the_first_connect(key):
+    stalls = [3]
+
+    def relay(connection):
+        if stalls:
+            ctypes.PyDLL(None).sleep(stalls.pop())  # keeps the GIL
+            return
+        with socket.create_connection(os.environ["HOLDFAST_ADDRESS"].split(":")) as upstream:
+            other = {connection: upstream, upstream: connection}
+            while data := (source := select.select(other, [], [])[0][0]).recv(65536):
+                other[source].sendall(data)
+
+    with peer(relay) as address, holdfast.Client(address, connect_timeout=2) as client:
+        assert client.acquire(key).held
 
 
 def test_a_server_that_is_silent_or_not_http2_is_named_and_skipped(key):

@@ -154,7 +154,7 @@ class Client(BaseClient):
     def lock(self, key: Keys, *, wait: Seconds | None = None, **options: Unpack[LockOptions]) -> LockScope:
         """`acquire` as a context manager or decorator. Leaving it raises `LockLostError` if the lock was lost."""
         check_call(key, options)
-        return LockScope(lambda: self._hold(Lock, key, wait, options))
+        return LockScope(lambda: self._call_acquire(key, wait, options))
 
     def semaphore(
         self, key: str, n: int, /, *, wait: Seconds | None = None, **options: Unpack[LockOptions]
@@ -172,7 +172,7 @@ class Client(BaseClient):
     def try_acquire(self, key: Keys, **options: Unpack[LockOptions]) -> Lock | None:
         """Returns None instead of waiting for another holder."""
         try:
-            return self._hold(Lock, key, 0, options)
+            return self._call_acquire(key, 0, options)
         except LockBusyError:
             return None
 
@@ -193,9 +193,15 @@ class Client(BaseClient):
         """
         run_blocking(self._close())
 
+    _own_acquire = acquire
+
+    def _call_acquire(self, key: Keys, wait: Seconds | None, options: LockOptions) -> Lock:
+        # A signal handler can raise, and so drop the handle, after a call with **arguments but not after a plain one.
+        if self.acquire == self._own_acquire:
+            return self._hold(Lock, key, wait, options)
+        return self.acquire(key, wait=wait, **options)  # a subclass's
+
     def _hold(self, kind: type[L], key: Keys, wait: Seconds | None, options: LockOptions) -> L:
-        # Signal handlers do not run while a plain call returns, but they do after one with **arguments. So callers
-        # use plain calls, and the handle reaches them.
         lock = kind()
         try:
             run_blocking(self._acquire(lock, key, wait, options))

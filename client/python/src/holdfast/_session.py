@@ -245,6 +245,7 @@ class Session:
         movable = self.opened and _DETACH in self.opened.features and len(self.holds.by_id) <= MAX_RESUMED
         if movable and (self.holds.by_id or self.calls):
             self.leaving = True
+            self._ping(now)  # the latest renewals, to last through the move
             self.calls.add_control(SessionCommand(detach={}))
         else:
             self.retired = True

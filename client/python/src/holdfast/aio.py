@@ -213,7 +213,7 @@ class Client(BaseClient):
     async def try_acquire(self, key: Keys, **options: Unpack[LockOptions]) -> Lock | None:
         """Returns None instead of waiting for another holder."""
         try:
-            return await self._hold(Lock, key, 0, options)
+            return await self.acquire(key, wait=0, **options)
         except LockBusyError:
             return None
 

@@ -47,33 +47,29 @@ class HoldfastLock(locking.Lock):
         self._held: list[Lock] = []
 
     def acquire(self, blocking: bool | float = True, shared: bool = False, timeout: float | None = None) -> bool:
-        return self._take(blocking, shared, timeout) is not None
-
-    def __enter__(self, blocking: bool | float = True, shared: bool = False, timeout: float | None = None) -> Self:
-        """Stopping the coordinator does not free the key before the block ends."""
-        if not (lock := self._take(blocking, shared, timeout)):
-            raise coordination.LockAcquireFailed(f"Acquiring lock {self.name!r} failed")
-        try:
-            lock.__enter__()
-        except BaseException as error:
-            self._held.remove(lock)
-            lock.release_nowait()
-            if isinstance(error, HoldfastError):
-                raise _translate(error) from error
-            raise
-        return self
-
-    def _take(self, blocking: bool | float, shared: bool, timeout: float | None) -> Lock | None:
         blocking, timeout = utils.convert_blocking(blocking, timeout)
         key, wait = quote(self.name, safe="/:"), timeout if blocking else 0
         try:
-            lock = self._client().acquire(key, wait=wait, shared=shared, max_hold=self._max_hold, reentrant=False)
+            self._held.append(
+                self._client().acquire(key, wait=wait, shared=shared, max_hold=self._max_hold, reentrant=False)
+            )
         except LockBusyError:
-            return None
+            return False
         except HoldfastError as error:
             raise _translate(error) from error
-        self._held.append(lock)
-        return lock
+        return True
+
+    def __enter__(self, blocking: bool = True, shared: bool = False, timeout: int | None = None) -> Self:
+        """Stopping the coordinator does not free the key before the block ends."""
+        super().__enter__(blocking, shared, timeout)
+        held = self._held.copy()  # `release` takes the oldest, so any of them may end up as this block's
+        for lock in held:
+            with contextlib.suppress(HoldfastError):
+                lock._begin_block()
+        if held and not any(lock.held for lock in held):
+            self.release()
+            raise coordination.LockAcquireFailed(f"lock {self.name!r} was lost before its block began")
+        return self
 
     def release(self) -> bool:
         try:
