@@ -1,0 +1,77 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The previous release's libraries, and programs written for them, work with today's code."""
+import os
+import pathlib
+import shutil
+import subprocess
+
+import pytest
+
+from support.daemon import BIN
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+RELEASE = (ROOT / "tests/upgrade/previous-release").read_text().strip()
+PREVIOUS_BIN = os.path.abspath(os.environ["HOLDFAST_PREVIOUS_BIN"])
+TODAYS_BIN = os.path.abspath(BIN)
+
+
+def git(*arguments):
+    return subprocess.run(["git", *arguments], cwd=ROOT, check=True, stdout=subprocess.PIPE).stdout
+
+
+RELEASED_FILES = git("ls-tree", "-r", "--name-only", RELEASE).decode().splitlines()
+RELEASED_LANGUAGES = [path.split("/")[2] for path in RELEASED_FILES if pathlib.PurePath(path).match("tests/clients/*/task")]
+each_language = pytest.mark.parametrize("language", os.environ.get("LANGS", "").split() or RELEASED_LANGUAGES)
+
+
+def extract_release(tree, *paths):
+    subprocess.run(["tar", "-x", "--touch", "-C", tree], input=git("archive", RELEASE, "--", *paths), check=True)
+
+
+def run_suite(tree, language, programs, selection):
+    env = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
+    subprocess.run([tree / "tests/clients/run", language, "--", "-k", selection], check=True, timeout=3600,
+                   env={**env, "HOLDFAST_BIN": programs, "HOLDFAST_PREVIOUS_BIN": PREVIOUS_BIN, "HOLDFAST_TODAYS_BIN": TODAYS_BIN})
+
+
+@pytest.fixture(scope="module")
+def released_tree(tmp_path_factory):
+    """It shares the downloaded tools, but has its own Python packages."""
+    tree = tmp_path_factory.mktemp("released")
+    extract_release(tree)
+    (tree / ".deps").mkdir()
+    for tools in (ROOT / ".deps").iterdir():
+        if not tools.name.startswith("python"):
+            (tree / ".deps" / tools.name).symlink_to(tools)
+    yield tree
+    shutil.rmtree(tree)
+
+
+@pytest.fixture(scope="module")
+def upgraded_tree(tmp_path_factory):
+    """Today's libraries and their build tasks, under the released suite and READMEs."""
+    tree = tmp_path_factory.mktemp("upgraded")
+    for path in git("ls-files", "--cached", "--others", "--exclude-standard").decode().splitlines():
+        if (ROOT / path).is_file() and not pathlib.PurePath(path).match("tests/clients/*_test.py"):
+            (tree / path).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(ROOT / path, tree / path)
+    suite = [path for path in RELEASED_FILES if path.startswith("tests/clients/") and not path.endswith("/task")]
+    extract_release(tree, "README.md", *(f"client/{language}/README.md" for language in RELEASED_LANGUAGES), *suite)
+    (tree / ".deps").symlink_to(ROOT / ".deps")
+    yield tree
+    shutil.rmtree(tree)
+
+
+@each_language
+def test_released_libraries_work_with_todays_daemon(released_tree, language):
+    run_suite(released_tree, language, TODAYS_BIN, "not test_task")
+
+
+@each_language
+def test_released_drivers_and_examples_run_on_todays_libraries(upgraded_tree, language):
+    run_suite(upgraded_tree, language, TODAYS_BIN, "not test_task or package")
+
+
+@each_language
+def test_todays_libraries_work_with_the_released_daemon(language):
+    run_suite(ROOT, language, PREVIOUS_BIN, "scenarios_test or rollback_test")
