@@ -58,15 +58,17 @@ struct ClientCore::Call {
 ClientCore::ClientCore(ClientOptions options)
     : dialer_(std::move(options)), queues_(MaxExtraWaiters(dialer_.options())) {}
 
-absl::StatusOr<Lock> ClientCore::Acquire(const std::vector<std::string>& keys,
-                                         const LockOptions& options, bool scoped) {
+absl::StatusOr<Lock> ClientCore::Acquire(const std::vector<std::string>& keys, LockOptions options,
+                                         bool scoped) {
   if (inherited()) return ForkError();
   auto request = MakeRequest(dialer_.options(), keys, options);
   if (!request.ok()) return request.status();
   const EitherStop stop(options.stop, closed_.get_token());
   if (stop.token().stop_requested()) return StoppedError();
-  absl::StatusOr<HeldLocks::Owner> owner = HeldLocks::Owner{.id = options.owner, .lends = false};
-  if (options.reentrant && options.owner.empty()) owner = held_->OwnerOfThread(keys);
+  const bool as_thread = options.reentrant && options.owner.empty();
+  absl::StatusOr<HeldLocks::Owner> owner =
+      HeldLocks::Owner{.id = std::move(options.owner), .lends = false};
+  if (as_thread) owner = held_->OwnerOfThread(keys);
   if (!owner.ok()) return owner.status();
   request->set_owner(owner->id);
   Call call{.request = *std::move(request),
@@ -75,7 +77,7 @@ absl::StatusOr<Lock> ClientCore::Acquire(const std::vector<std::string>& keys,
             .start = MachineClock().Now(),
             .wait = options.wait ? absl::FromChrono(*options.wait) : absl::InfiniteDuration(),
             .stop = stop.token()};
-  if (call.reenters && options.permits && options.owner.empty()) WarnOfPermitReentry(keys.front());
+  if (call.reenters && as_thread && options.permits) WarnOfPermitReentry(keys.front());
   StateOr state = call.reenters ? held_->Reenter(call.request, scoped) : nullptr;
   if (*state == nullptr) state = AcquireInTurn(call);
   if (!state.ok()) return dialer_.WithAdvice(state.status());

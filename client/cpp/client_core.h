@@ -27,7 +27,7 @@ class ClientCore {
   bool inherited() const { return fork_guard_.inherited(); }
 
   // `scoped`: the caller releases the lock when its work returns, so Close must not.
-  absl::StatusOr<Lock> Acquire(const std::vector<std::string>& keys, const LockOptions& options,
+  absl::StatusOr<Lock> Acquire(const std::vector<std::string>& keys, LockOptions options,
                                bool scoped);
   absl::Status Observe(const std::string& election, const LeaderCallback& on_change,
                        const std::stop_token& stop);

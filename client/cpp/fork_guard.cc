@@ -5,6 +5,7 @@
 
 #include <atomic>
 #include <cstdlib>
+#include <utility>
 
 #include "absl/strings/numbers.h"
 
@@ -36,6 +37,15 @@ bool GrpcUse::WasInherited() {
   const char* const setting = std::getenv("GRPC_ENABLE_FORK_SUPPORT");
   bool supported = false;
   return setting == nullptr || !absl::SimpleAtob(setting, &supported) || !supported;
+}
+
+void Leak(std::shared_ptr<void> inherited) {
+  // A union does not destroy its member.
+  union Forgotten {
+    std::shared_ptr<void> pointer;
+    ~Forgotten() {}  // NOLINT(modernize-use-equals-default): that would be deleted
+  };
+  [[maybe_unused]] const Forgotten forgotten{std::move(inherited)};
 }
 
 absl::Status ForkError() {

@@ -6,7 +6,6 @@
 
 #include <cstdint>
 #include <memory>
-#include <utility>
 
 #include "absl/status/status.h"
 
@@ -37,9 +36,6 @@ class GrpcUse {
 absl::Status ForkError();
 
 // Lets go of an inherited object without destroying it.
-template <typename T>
-void Leak(std::shared_ptr<T>& inherited) {
-  static_cast<void>(std::make_unique<std::shared_ptr<T>>(std::move(inherited)).release());
-}
+void Leak(std::shared_ptr<void> inherited);
 
 }  // namespace holdfast::client

@@ -28,7 +28,7 @@ Lock& Lock::operator=(Lock&& other) noexcept {
 }
 
 Lock::~Lock() {
-  if (IsInherited(state_)) client::Leak(state_);
+  if (IsInherited(state_)) client::Leak(std::exchange(state_, nullptr));
   Release().IgnoreError();
 }
 

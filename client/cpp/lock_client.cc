@@ -18,7 +18,7 @@ LockClient& LockClient::operator=(LockClient&& other) noexcept {
 
 LockClient::~LockClient() {
   if (core_ == nullptr) return;
-  core_->inherited() ? client::Leak(core_) : core_->Close();
+  core_->inherited() ? client::Leak(std::move(core_)) : core_->Close();
 }
 
 absl::StatusOr<LockClient> LockClient::Create(ClientOptions options) {
@@ -39,14 +39,14 @@ absl::StatusOr<Lock> LockClient::TryAcquire(const std::string& key, LockOptions 
 
 absl::StatusOr<Lock> LockClient::AcquireAll(const std::vector<std::string>& keys,
                                             LockOptions options) {
-  return core_->Acquire(keys, options, /*scoped=*/false);
+  return core_->Acquire(keys, std::move(options), /*scoped=*/false);
 }
 
 absl::Status LockClient::WithLock(const std::string& key, const LockedWork& work,
                                   LockOptions options) {
   // The copy lets another thread destroy the client meanwhile.
   const std::shared_ptr<client::ClientCore> core = core_;
-  return client::RunLocked(core->Acquire({key}, options, /*scoped=*/true), work);
+  return client::RunLocked(core->Acquire({key}, std::move(options), /*scoped=*/true), work);
 }
 
 Semaphore LockClient::Semaphore(std::string key, uint32_t permits) {

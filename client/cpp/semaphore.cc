@@ -18,7 +18,7 @@ absl::StatusOr<Lock> TakePermit(const std::shared_ptr<client::ClientCore>& core,
   if (core == nullptr) return client::StoppedError();
   options.permits = permits;
   options.reentrant = false;
-  return core->Acquire({key}, options, scoped);
+  return core->Acquire({key}, std::move(options), scoped);
 }
 
 }  // namespace
