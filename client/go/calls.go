@@ -3,6 +3,7 @@
 package holdfast
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -10,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "holdfast.example/holdfast/api/v1"
@@ -19,11 +21,23 @@ const (
 	responseTimeout = 10 * time.Second // beyond an acquire's wait
 	maxBatch        = 256
 	maxInFlight     = 65536
-	// A resume repeats all calls in flight, each perhaps with a cancel, in one message of 4,096 commands.
-	maxInFlightResumable = 2048
+	// With a grace, a resume must repeat all calls in flight, each perhaps with a cancel.
+	maxInFlightResumable = maxResumed / 2
+	maxResumed           = 4096    // holds, and commands, in a resume
+	maxRepeatedBytes     = 4 << 20 // leaves half of the message to the holds
 )
 
-var errNoResponse = fmt.Errorf("%w: the daemon did not respond", ErrUnavailable)
+var (
+	errNoResponse = fmt.Errorf("%w: the daemon did not respond", ErrUnavailable)
+	errNoDaemon   = fmt.Errorf("%w: the connection ended, and no daemon has resumed the session", ErrUnavailable)
+)
+
+func inFlightLimit(config Config) int {
+	if config.ReconnectGrace > 0 {
+		return maxInFlightResumable
+	}
+	return maxInFlight
+}
 
 type callKind int
 
@@ -36,10 +50,18 @@ const (
 
 // call is a command that awaits its reply. Its result can be read once done is closed.
 type call struct {
-	kind    callKind
-	request *request // of an acquire
-	wait    time.Duration
-	hold    *hold // of the other kinds
+	kind callKind
+
+	// Of an acquire.
+	request     *request
+	owner       string
+	loan        loan
+	wait        time.Duration
+	outageLimit time.Duration // how long it waits for a resume
+
+	// Of the other kinds.
+	hold *hold
+	undo bool
 
 	commandID   string
 	requestID   uint64 // zero until sent
@@ -68,13 +90,19 @@ func (c *call) await(ctx context.Context) error {
 	}
 }
 
+// risksMinHold reports whether the key could keep a minimum hold that nobody wants, unless the
+// call runs to its reply.
+func (c *call) risksMinHold() bool {
+	return c.undo || c.kind == acquireCall && c.finished && c.request.minHold.AsDuration() > 0
+}
+
 func (c *call) command(now time.Duration) *pb.SessionCommand {
 	switch c.kind {
 	case releaseCall:
 		known := c.hold.known
 		return &pb.SessionCommand{Command: &pb.SessionCommand_Release{Release: &pb.ReleaseRequest{
 			Namespace: known.Namespace, Key: known.Key, Owner: known.Owner, HoldId: known.HoldId, CommandId: c.commandID,
-			Nested: len(c.hold.claims) > 0,
+			Nested: len(c.hold.claims) > 0, Undo: c.undo,
 		}}}
 	case lostAckCall:
 		return &pb.SessionCommand{Command: &pb.SessionCommand_LostAck{LostAck: &pb.LostAck{HoldId: c.hold.known.HoldId}}}
@@ -85,7 +113,11 @@ func (c *call) command(now time.Duration) *pb.SessionCommand {
 	if c.repeated {
 		waited = durationpb.New(min(now-c.begun, maxWait))
 	}
-	return c.request.command(c.commandID, max(c.wait-(now-c.begun), 0), waited)
+	wait := max(c.wait-(now-c.begun), 0)
+	if c.finished {
+		wait = 0 // it only fetches a grant whose reply was lost, to undo it
+	}
+	return c.request.command(c.commandID, c.owner, wait, waited)
 }
 
 // callTable tracks a session's unanswered commands. Request ids are assigned on sending, because
@@ -93,33 +125,40 @@ func (c *call) command(now time.Duration) *pb.SessionCommand {
 type callTable struct {
 	ready       signal // there is something to send
 	limit       int
-	idPrefix    string // empty if commands are never repeated
+	idPrefix    string
 	lastCommand uint64
 	lastRequest uint64
-	acquires    int
+	wanted      map[ownerKey]int // by the acquires that name an owner
 	queued      []*call
 	control     []*pb.SessionCommand // pings and cancels, which go first
 	inFlight    map[uint64]*call
 }
 
-// full reserves room for releases, without which the waiting acquires could not finish.
-func (t *callTable) full() bool { return t.acquires >= t.limit-maxBatch }
-
 func (t *callTable) empty() bool { return len(t.queued) == 0 && len(t.inFlight) == 0 }
 
 func (t *callTable) add(c *call, now time.Duration) *call {
 	c.begun, c.done = now, make(chan struct{})
-	if t.idPrefix != "" {
-		t.lastCommand++
-		c.commandID = t.idPrefix + strconv.FormatUint(t.lastCommand, 10)
-	}
-	if c.kind == acquireCall {
-		t.acquires++
-	}
+	t.lastCommand++
+	c.commandID = t.idPrefix + strconv.FormatUint(t.lastCommand, 10)
+	t.want(c, 1)
 	t.queued = append(t.queued, c)
 	t.ready.notify()
 	return c
 }
+
+func (t *callTable) want(c *call, change int) {
+	if c.owner == "" {
+		return
+	}
+	for _, key := range c.request.keys {
+		k := ownerKey{c.owner, key}
+		if t.wanted[k] += change; t.wanted[k] == 0 {
+			delete(t.wanted, k)
+		}
+	}
+}
+
+func (t *callTable) undoing() bool { return slices.ContainsFunc(t.all(), (*call).risksMinHold) }
 
 func (t *callTable) addControl(command *pb.SessionCommand) uint64 {
 	t.lastRequest++
@@ -139,8 +178,8 @@ func (t *callTable) abandon(c *call, err error) {
 	case c.finished || c.kind != acquireCall:
 	case c.requestID != 0:
 		t.cancel(c)
-	default:
-		t.acquires--
+	case !c.repeated:
+		t.want(c, -1)
 		t.queued = slices.DeleteFunc(t.queued, func(other *call) bool { return other == c })
 	}
 	c.finish(err)
@@ -150,10 +189,12 @@ func (t *callTable) all() []*call {
 	return slices.AppendSeq(slices.Clone(t.queued), maps.Values(t.inFlight))
 }
 
-func (t *callTable) expire(now time.Duration) {
+func (t *callTable) expire(now time.Duration, resuming bool) {
 	for _, c := range t.all() {
 		if now > c.begun+c.wait+responseTimeout {
 			t.abandon(c, errNoResponse)
+		} else if resuming && c.kind == acquireCall && now > c.begun+c.outageLimit {
+			t.abandon(c, errNoDaemon)
 		}
 	}
 }
@@ -168,9 +209,12 @@ func (t *callTable) send(c *call, now time.Duration) *pb.SessionCommand {
 }
 
 // batch returns the commands of the next message.
-func (t *callTable) batch(now time.Duration) []*pb.SessionCommand {
+func (t *callTable) batch(now time.Duration, onlyControl bool) []*pb.SessionCommand {
 	controls := min(len(t.control), maxBatch)
 	calls := min(len(t.queued), maxBatch, t.limit-len(t.inFlight))
+	if onlyControl {
+		calls = 0
+	}
 	commands := append(make([]*pb.SessionCommand, 0, controls+calls), t.control[:controls]...)
 	for _, c := range t.queued[:calls] {
 		commands = append(commands, t.send(c, now))
@@ -182,20 +226,38 @@ func (t *callTable) batch(now time.Duration) []*pb.SessionCommand {
 	return commands
 }
 
-// repeat returns the commands that accompany a resume, in their original order.
+// repeat returns the commands that accompany a resume: acquires last, otherwise in their original
+// order. Those that do not fit are queued again.
 func (t *callTable) repeat(now time.Duration) []*pb.SessionCommand {
-	var commands []*pb.SessionCommand
+	rank := func(c *call) int {
+		if c.kind == acquireCall {
+			return 1
+		}
+		return 0
+	}
+	calls := slices.SortedFunc(maps.Values(t.inFlight), func(a, b *call) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.requestID, b.requestID))
+	})
+	clear(t.inFlight)
 	t.control = nil
-	for _, id := range slices.Sorted(maps.Keys(t.inFlight)) {
-		c := t.inFlight[id]
-		delete(t.inFlight, id)
-		c.repeated = true
-		commands = append(commands, t.send(c, now))
-		if c.finished && c.kind == acquireCall {
+	var commands []*pb.SessionCommand
+	var later []*call
+	size := 0
+	for _, c := range calls {
+		c.repeated, c.requestID = true, 0
+		if len(commands)+2 > maxResumed || size > maxRepeatedBytes {
+			later = append(later, c)
+			continue
+		}
+		command := t.send(c, now)
+		commands, size = append(commands, command), size+proto.Size(command)
+		// A cancel would hide a grant whose reply was lost, and leave its minimum hold.
+		if c.finished && c.kind == acquireCall && !c.risksMinHold() {
 			t.cancel(c)
 			commands, t.control = append(commands, t.control...), nil
 		}
 	}
+	t.queued = append(later, t.queued...)
 	return commands
 }
 
@@ -206,8 +268,8 @@ func (t *callTable) take(requestID uint64) *call {
 		t.ready.notify()
 	}
 	delete(t.inFlight, requestID)
-	if c != nil && c.kind == acquireCall {
-		t.acquires--
+	if c != nil {
+		t.want(c, -1)
 	}
 	return c
 }

@@ -13,10 +13,13 @@
 package holdfast
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 )
@@ -24,14 +27,16 @@ import (
 // Client acquires locks over one shared session, which it replaces if it ends.
 // It is safe for concurrent use. Create one for the whole process.
 type Client struct {
-	config     Config
-	dialer     *dialer
-	ctx        context.Context // ends on Close
-	cancel     context.CancelFunc
-	transports sync.WaitGroup
+	config    Config
+	dialer    *dialer
+	admission *admission
+	log       *warnings
+	ctx       context.Context // ends on Close
+	cancel    context.CancelFunc
 
-	mu      sync.Mutex
-	session *session
+	mu       sync.Mutex
+	session  *session                   // takes new acquires
+	sessions map[*session]chan struct{} // all that run; the channel is closed with the connection
 }
 
 // New validates the configuration. The client connects on first use.
@@ -44,17 +49,35 @@ func New(config Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{config: config, dialer: d}
+	c := &Client{
+		config: config, dialer: d, admission: newAdmission(inFlightLimit(config) - maxBatch),
+		log: newWarnings(config.Logger), sessions: map[*session]chan struct{}{},
+	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c, nil
 }
 
-// Close releases all locks, which their handles report as lost, and fails waiting calls.
+// Close fails waiting and later calls, and reports every lock as lost. It releases the locks, except
+// those of running [Client.WithLock] calls: each stays locked until its function returns, which Close
+// does not wait for. If the daemon is restarting, Close waits for it for up to the connect timeout.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.cancel()
+	sessions := maps.Clone(c.sessions)
+	var releases []*call
+	for s := range sessions {
+		if calls, lingers := s.close(); lingers {
+			releases = append(releases, calls...)
+			delete(sessions, s)
+		}
+	}
 	c.mu.Unlock()
-	c.transports.Wait()
+	ctx, cancel := context.WithTimeout(context.Background(), c.config.ConnectTimeout)
+	defer cancel()
+	_ = awaitAll(ctx, releases) // they continue in the background
+	for _, disconnected := range sessions {
+		<-disconnected
+	}
 	return nil
 }
 
@@ -72,13 +95,16 @@ func (c *Client) TryAcquire(ctx context.Context, key string, options ...Option) 
 // AcquireAll acquires 1 to 16 keys, all or none, without deadlock in any order.
 // The lock is lost if any of its keys is.
 func (c *Client) AcquireAll(ctx context.Context, keys []string, options ...Option) (*Lock, error) {
-	return c.acquire(ctx, context.WithoutCancel(ctx), keys, options)
+	return c.acquire(ctx, keys, options)
 }
 
 // WithLock runs work under the lock and releases it, even after a panic. The context of work ends
 // with ctx or with the lock. If the lock was lost, the result matches [ErrLost].
 func (c *Client) WithLock(ctx context.Context, key string, work func(context.Context, *Lock) error, options ...Option) (err error) {
-	lock, err := c.acquire(ctx, ctx, []string{key}, options)
+	if work == nil {
+		return fmt.Errorf("%w: the function to run under the lock is nil", ErrInvalidArgument)
+	}
+	lock, err := c.acquire(ctx, []string{key}, append(slices.Clip(options), func(r *request) { r.scoped = true }))
 	if err != nil {
 		return err
 	}
@@ -90,34 +116,63 @@ func (c *Client) WithLock(ctx context.Context, key string, work func(context.Con
 	return work(lock.Context(), lock)
 }
 
-func (c *Client) acquire(ctx, parent context.Context, keys []string, options []Option) (*Lock, error) {
+func (c *Client) acquire(ctx context.Context, keys []string, options []Option) (*Lock, error) {
 	r, err := newRequest(ctx, c.config.Namespace, keys, options)
 	if err != nil {
 		return nil, err
 	}
+	if c.ctx.Err() != nil {
+		return nil, cmp.Or(ctx.Err(), ErrClosed)
+	}
 	if err := resolveNesting(ctx, c, r); err != nil {
 		return nil, err
 	}
+	start := time.Now()
+	if r.wait == 0 {
+		return c.retry(ctx, r, 0, start)
+	}
+	ticket := c.admission.join(r.keys)
+	defer ticket.leave()
+	if !ticket.tryAdmit() {
+		if r.owner != "" || r.reader != nil {
+			// An owner that holds the key, perhaps in another process, must not queue behind its waiters.
+			if lock, err := c.retry(ctx, r, 0, start); !errors.Is(err, ErrBusy) {
+				return lock, err
+			}
+		}
+		// If the wait ends here, the request is sent as a try-acquire.
+		queued, cancel := context.WithDeadline(ctx, start.Add(r.wait))
+		defer cancel()
+		defer context.AfterFunc(c.ctx, cancel)()
+		ticket.admit(queued.Done())
+	}
+	return c.retry(ctx, r, r.wait, start)
+}
+
+// retry sends the request until it has a result. Its wait and the connect timeout count from start.
+func (c *Client) retry(ctx context.Context, r *request, total time.Duration, start time.Time) (*Lock, error) {
 	var outage error
-	for attempt, start := 0, time.Now(); ctx.Err() == nil; attempt++ {
-		wait := max(r.wait-time.Since(start), 0)
-		s, pending, err := c.startAcquire(r, min(wait, maxWait))
+	for attempt := 0; ctx.Err() == nil; attempt++ {
+		wait := max(total-time.Since(start), 0)
+		pending := &call{kind: acquireCall, request: r, wait: min(wait, maxWait)}
+		pending.outageLimit = max(r.wait, c.config.ConnectTimeout) - time.Since(start)
+		s, err := c.startAcquire(pending)
 		if err != nil {
 			return nil, err
 		}
-		lock, err := s.finishAcquire(ctx, parent, c, pending)
+		lock, err := s.finishAcquire(ctx, c, pending)
 		switch {
 		case err == nil:
 			return lock, nil
 		case ctx.Err() != nil:
 		case wait > maxWait && errors.Is(err, ErrBusy) && !errors.Is(err, ErrDeadlock):
 			backoff(ctx, 0, forever)
-		case errors.Is(err, ErrUnavailable) || errors.Is(err, ErrLost) && r.owner == "":
+		case errors.Is(err, ErrUnavailable) || errors.Is(err, ErrLost):
+			outage = c.explain(err)
 			remaining := c.retryPeriod(r.wait) - time.Since(start)
 			if remaining <= 0 {
-				return nil, err
+				return nil, outage
 			}
-			outage = err
 			backoff(ctx, attempt, remaining)
 		default:
 			return nil, err
@@ -129,6 +184,15 @@ func (c *Client) acquire(ctx, parent context.Context, keys []string, options []O
 	return nil, ctx.Err()
 }
 
+// explain adds advice to the error of a client that has never reached a daemon.
+func (c *Client) explain(err error) error {
+	if c.dialer.connected.Load() || !errors.Is(err, ErrUnavailable) {
+		return err
+	}
+	return fmt.Errorf("%w; no daemon was reached at %s: start holdfastd, or set HOLDFAST_ADDRESS or Config.Addresses",
+		err, strings.Join(c.config.Addresses, ", "))
+}
+
 // retryPeriod is short for a client that has never connected, whose address is probably wrong.
 func (c *Client) retryPeriod(wait time.Duration) time.Duration {
 	if c.dialer.connected.Load() {
@@ -137,24 +201,32 @@ func (c *Client) retryPeriod(wait time.Duration) time.Duration {
 	return c.config.ConnectTimeout
 }
 
-func (c *Client) startAcquire(r *request, wait time.Duration) (*session, *call, error) {
+// startAcquire gives the call to a session, and returns that session.
+func (c *Client) startAcquire(pending *call) (*session, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ctx.Err() != nil {
-		return nil, nil, ErrClosed
+		return nil, ErrClosed
 	}
-	if c.session != nil {
-		if pending, err := c.session.startAcquire(r, wait); pending != nil || err != nil {
-			return c.session, pending, err
+	if r := pending.request; r.owner != "" || r.reader != nil {
+		for s := range c.sessions { // a retired session still has its locks
+			if entered, err := s.reenter(pending); entered || err != nil {
+				return s, err
+			}
 		}
 	}
-	s := newSession(c.config)
-	c.session = s
-	pending, err := s.startAcquire(r, wait)
-	c.transports.Go(func() {
-		stop := context.AfterFunc(c.ctx, func() { s.end(ErrClosed) })
-		defer stop()
+	if c.session != nil && c.session.startAcquire(pending) {
+		return c.session, nil
+	}
+	s, disconnected := newSession(c.config, c.log), make(chan struct{})
+	c.session, c.sessions[s] = s, disconnected
+	s.startAcquire(pending)
+	go func() {
+		defer close(disconnected)
 		(&transport{session: s, dialer: c.dialer}).run()
-	})
-	return s, pending, err
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.sessions, s)
+	}()
+	return s, nil
 }

@@ -125,7 +125,7 @@ func TestContentionWithCancellationExcludesAndLeavesNothing(t *testing.T) {
 	s := lock.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.holds.byID) != 0 || !s.calls.empty() || s.calls.acquires != 0 {
+	if len(s.holds.byID) != 0 || !s.calls.empty() || len(s.holds.byOwner) != 0 {
 		t.Errorf("%d holds and %d calls remain", len(s.holds.byID), len(s.calls.all()))
 	}
 }
@@ -147,7 +147,7 @@ func TestTraceparentComesFromTheContext(t *testing.T) {
 	span := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: trace.FlagsSampled})
 	r, err := newRequest(trace.ContextWithSpanContext(t.Context(), span), "", []string{"k"}, nil)
 	expect(t, err, nil)
-	if got := r.command("", 0, nil).GetAcquire().GetTraceparent(); got != "00-01000000000000000000000000000000-0200000000000000-01" {
+	if got := r.command("", "", 0, nil).GetAcquire().GetTraceparent(); got != "00-01000000000000000000000000000000-0200000000000000-01" {
 		t.Errorf("got %q", got)
 	}
 }

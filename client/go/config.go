@@ -26,8 +26,8 @@ type Config struct {
 
 	// TTL is how long the daemon keeps the locks of a silent client. The default is 10 s.
 	TTL time.Duration
-	// ReconnectGrace lets locks survive a broken connection or a daemon restart. In exchange, they
-	// stay held for this long if the process is killed. It is off by default.
+	// ReconnectGrace lets locks survive a broken connection or a daemon crash. In exchange, they stay
+	// held for this long if the process is killed. It is off by default. A planned restart needs none.
 	ReconnectGrace time.Duration
 	// ConnectTimeout is how long to try to reach a daemon. Once the client has connected, an acquire
 	// keeps trying for its whole wait if that is longer. The default is 5 s.
@@ -74,5 +74,13 @@ func (c Config) resolve() (Config, error) {
 	if min(c.TTL, c.ReconnectGrace, c.ConnectTimeout) < 0 {
 		return c, fmt.Errorf("%w: TTL, ReconnectGrace and ConnectTimeout must not be negative", ErrInvalidArgument)
 	}
-	return c, cmp.Or(checkText("namespace", c.Namespace, 64), checkText("name", c.Name, 128))
+	return c, cmp.Or(checkSessionTime("TTL", c.TTL), checkSessionTime("ReconnectGrace", c.ReconnectGrace),
+		checkText("namespace", c.Namespace, 64), checkText("name", c.Name, 128))
+}
+
+func checkSessionTime(field string, d time.Duration) error {
+	if d != 0 && (d < 2*time.Second || d > 10*time.Minute) {
+		return fmt.Errorf("%w: %s must be from 2s to 10m, not %v", ErrInvalidArgument, field, d)
+	}
+	return nil
 }

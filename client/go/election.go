@@ -30,12 +30,14 @@ type Leader struct {
 // Campaign waits until the caller leads the election, and publishes value to observers.
 // Candidates are elected in order of arrival. Leadership has no max hold.
 func (c *Client) Campaign(ctx context.Context, election, value string, options ...Option) (*Leadership, error) {
-	lock, err := c.Acquire(ctx, election, slices.Concat(options, []Option{WithFIFO(), WithMaxHold(0), WithNote(value)})...)
+	lock, err := c.Acquire(ctx, election, slices.Concat(options, []Option{WithFIFO(), WithMaxHold(0), WithNote(value), asElection})...)
 	if err != nil {
 		return nil, err
 	}
 	return &Leadership{lock}, nil
 }
+
+func asElection(r *request) { r.election = true }
 
 // Observe yields the current leader and then each change. It reconnects after an outage, and can
 // miss terms that ended meanwhile. An error, including that of ctx, ends the sequence.
@@ -55,8 +57,9 @@ func (c *Client) Observe(ctx context.Context, election string) iter.Seq2[Leader,
 			if o.stopped {
 				return
 			}
-			if !errors.Is(err, ErrUnavailable) || time.Since(start) > c.retryPeriod(forever) || !backoff(ctx, attempt, forever) {
-				yield(Leader{}, causeOr(ctx, err))
+			timedOut := attempt+1 >= len(c.config.Addresses) && time.Since(start) > c.retryPeriod(forever)
+			if !errors.Is(err, ErrUnavailable) || timedOut || !backoff(ctx, attempt, forever) {
+				yield(Leader{}, causeOr(ctx, c.explain(err)))
 				return
 			}
 		}
@@ -71,6 +74,7 @@ type observer struct {
 	started, stopped bool
 	current          Leader
 	lastTerm         int64
+	endedTerm        int64 // Inspect lists a deposed leader until it acknowledges
 }
 
 func (o *observer) watch(ctx context.Context, service pb.LockServiceClient) error {
@@ -128,7 +132,7 @@ func (o *observer) inspect(ctx context.Context, service pb.LockServiceClient) er
 	if err != nil {
 		return rpcError(err, trailer)
 	}
-	if state := response.GetState(); len(state.GetHolders()) > 0 {
+	if state := response.GetState(); len(state.GetHolders()) > 0 && state.GetFencingToken() != o.endedTerm {
 		o.report(Leader{state.GetHolders()[0].GetNote(), state.GetFencingToken()})
 	} else {
 		o.report(Leader{})
@@ -148,6 +152,9 @@ func (o *observer) apply(response *pb.WatchResponse) (gap bool) {
 				o.report(Leader{event.GetNote(), event.GetFencingToken()})
 			}
 		case pb.WatchEventKind_WATCH_EVENT_KIND_RELEASED, pb.WatchEventKind_WATCH_EVENT_KIND_LOST:
+			if ours {
+				o.endedTerm = max(o.endedTerm, event.GetFencingToken())
+			}
 			if ours && event.GetFencingToken() == o.current.Token {
 				o.report(Leader{})
 			}

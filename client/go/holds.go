@@ -4,7 +4,6 @@ package holdfast
 
 import (
 	"cmp"
-	"log/slog"
 	"slices"
 	"time"
 
@@ -21,22 +20,49 @@ type hold struct {
 	token     int64
 	validity  validity.Hold
 	claims    []*claim
+	grants    int // the daemon's count, less the releases under way; local reentries add none
 	returning int // unanswered releases and acknowledgements
 	loss      *LostError
+	used      bool // the application has received it
+	borrowed  bool // its owner is that of an enclosing lock
+	expired   bool // it is past its validity, and in no resume
 }
 
-// claim is one successful acquire: a count on each of its holds, shared by reentered handles.
+// claim is one successful acquire of its holds, shared by reentered handles.
 type claim struct {
 	request *request
 	holds   []*hold
-	locks   []*Lock
+	locks   []*Lock // empty until the application receives it
 	loss    *LostError
+	loan    loan
+	lent    bool // a nested acquire has its owner
 }
+
+func (c *claim) add(h *hold) {
+	h.claims = append(h.claims, c)
+	c.holds = append(c.holds, h)
+	c.loss = cmp.Or(c.loss, h.loss)
+}
+
+// scoped reports whether a WithLock function runs under the claim.
+func (c *claim) scoped() bool {
+	return slices.ContainsFunc(c.locks, func(l *Lock) bool { return l.scoped })
+}
+
+func (c *claim) lose(loss *LostError) {
+	c.loss = cmp.Or(c.loss, loss)
+	for _, lock := range c.locks {
+		lock.cancel(c.loss)
+	}
+}
+
+type ownerKey struct{ owner, key string }
 
 // holdTable tracks what a session holds. The session's mutex guards it, its holds and their claims.
 type holdTable struct {
-	byID   map[string]*hold
-	logger *slog.Logger
+	byID    map[string]*hold
+	byOwner map[ownerKey]*hold
+	log     *warnings
 }
 
 func (t *holdTable) grant(c *call, grants []*pb.Grant, defaultLease *durationpb.Duration, now time.Duration) *claim {
@@ -46,29 +72,55 @@ func (t *holdTable) grant(c *call, grants []*pb.Grant, defaultLease *durationpb.
 		if h == nil {
 			h = &hold{token: g.GetFencingToken(), validity: validity.NewHold(c.sent, now, g), known: &pb.KnownHold{
 				Namespace: g.GetNamespace(), Key: g.GetKey(), Owner: g.GetOwner(), HoldId: g.GetHoldId(),
-				Mode: g.GetMode(), Limit: c.request.limit, Feed: c.request.feed,
+				Mode: g.GetMode(), Limit: c.request.limit,
 			}}
-			t.byID[g.GetHoldId()] = h
-		} else {
+			h.borrowed = c.loan.lender != nil
+			t.byID[g.GetHoldId()], t.byOwner[h.ownerKey()] = h, h
+		} else if h.loss == nil {
 			h.validity.Regrant(c.sent, now, g)
 		}
 		if lease := cmp.Or(c.request.lease, defaultLease); lease.AsDuration() > h.known.Lease.AsDuration() {
 			h.known.Lease = lease
 		}
-		h.claims = append(h.claims, granted)
-		granted.holds = append(granted.holds, h)
-		granted.loss = cmp.Or(granted.loss, h.loss)
+		if h.known.Feed.AsDuration() == 0 {
+			h.known.Feed = c.request.feed
+		}
+		h.grants++
+		granted.add(h)
 	}
 	return granted
 }
 
-func (h *hold) detach(c *claim) {
-	h.claims = slices.DeleteFunc(h.claims, func(other *claim) bool { return other == c })
+func (h *hold) ownerKey() ownerKey { return ownerKey{h.known.Owner, h.known.Key} }
+
+// covers reports whether a reentry asks for nothing that the hold lacks.
+func (h *hold) covers(r *request) bool {
+	sameMode := r.mode == h.known.Mode && r.limit == h.known.Limit
+	return (sameMode || r.mode == pb.Mode_MODE_SHARED && h.known.Mode == pb.Mode_MODE_EXCLUSIVE) &&
+		r.lease.AsDuration() <= h.known.Lease.AsDuration() &&
+		(r.feed.AsDuration() == 0 || h.known.Feed.AsDuration() > 0)
+}
+
+// detach takes the claim off its holds, which it keeps for its tokens.
+func (c *claim) detach() {
+	c.loan.end()
+	for _, h := range c.holds {
+		h.claims = slices.DeleteFunc(h.claims, func(other *claim) bool { return other == c })
+	}
 }
 
 func (t *holdTable) returned(h *hold) {
 	if h.returning--; h.returning == 0 && len(h.claims) == 0 {
+		t.forget(h)
+	}
+}
+
+func (t *holdTable) forget(h *hold) {
+	if t.byID[h.known.HoldId] == h {
 		delete(t.byID, h.known.HoldId)
+	}
+	if t.byOwner[h.ownerKey()] == h {
+		delete(t.byOwner, h.ownerKey())
 	}
 }
 
@@ -78,14 +130,10 @@ func (t *holdTable) lose(h *hold, reason LossReason, detail string) {
 	}
 	h.loss = &LostError{Key: h.known.Key, Reason: reason, detail: detail}
 	for _, c := range h.claims {
-		c.loss = cmp.Or(c.loss, h.loss)
-		for _, lock := range c.locks {
-			lock.cancel(c.loss)
-		}
+		c.lose(h.loss)
 	}
 	if len(h.claims) > 0 {
-		// A slow log handler must not stall the session.
-		go t.logger.Warn("holdfast: lock lost", "key", h.known.Key, "error", h.loss)
+		t.log.warn("holdfast: lock lost", "key", h.known.Key, "error", h.loss)
 	}
 }
 
@@ -99,29 +147,40 @@ func (t *holdTable) check(h *hold, now time.Duration) {
 	}
 }
 
-// expire checks all holds, and returns the next expiry and the shortest lease of the live ones.
-func (t *holdTable) expire(now time.Duration) (next, shortestLease time.Duration) {
+// limits returns the next expiry and the shortest lease of the live holds.
+func (t *holdTable) limits() (next, shortestLease time.Duration) {
 	next, shortestLease = validity.Never, validity.Never
 	for _, h := range t.byID {
-		if t.check(h, now); h.loss == nil && len(h.claims) > 0 {
+		if h.loss == nil && len(h.claims) > 0 {
 			next, shortestLease = min(next, h.validity.Until()), min(shortestLease, h.validity.FirstLease())
 		}
 	}
 	return next, shortestLease
 }
 
-// known lists all holds for a resume. It includes lost ones, under which work may still run.
+func (t *holdTable) unexpired() (count int) {
+	for _, h := range t.byID {
+		if !h.expired {
+			count++
+		}
+	}
+	return count
+}
+
+// known lists the unexpired holds for a resume. It includes lost ones, under which work may still run.
 func (t *holdTable) known() []*pb.KnownHold {
 	known := make([]*pb.KnownHold, 0, len(t.byID))
 	for _, h := range t.byID {
-		known = append(known, proto.CloneOf(h.known))
+		if !h.expired {
+			known = append(known, proto.CloneOf(h.known))
+		}
 	}
 	return known
 }
 
 func (t *holdTable) resumed(sent, now time.Duration, opened *pb.SessionOpened) {
 	for _, kept := range opened.GetKept() {
-		if h := t.byID[kept.GetHoldId()]; h != nil {
+		if h := t.byID[kept.GetHoldId()]; h != nil && h.loss == nil {
 			h.validity.Regrant(sent, now, kept)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	pb "holdfast.example/holdfast/api/v1"
 )
@@ -20,20 +21,39 @@ type Lock struct {
 	parent   context.Context
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
-	released bool // guarded by session.mu
+	unlink   context.CancelFunc // detaches ctx from parent; nil if that cannot be cancelled
+	scoped   bool               // a WithLock function runs under this handle
+	released bool               // guarded by session.mu
 }
 
 // newLock must run without the session's mutex, because parent may be another lock's context.
 func newLock(parent context.Context, client *Client, s *session) *Lock {
 	l := &Lock{client: client, session: s, parent: parent}
+	if parent.Done() != nil {
+		// Cancelling a context calls methods of its parent, which may be the application's code.
+		// This layer keeps them out of cancel, which runs under the session's mutex.
+		parent, l.unlink = context.WithCancel(parent)
+	}
 	l.ctx, l.cancel = context.WithCancelCause(parent)
 	return l
 }
 
-func (l *Lock) attachLocked(c *claim) *Lock {
+// finish ends the handle's context. It must run without the session's mutex.
+func (l *Lock) finish(cause error) {
+	l.cancel(cause)
+	if l.unlink != nil {
+		l.unlink()
+	}
+}
+
+// attachLocked makes l a handle of the claim, or returns why the claim can have no more.
+func (l *Lock) attachLocked(c *claim, now time.Duration) error {
+	if err := l.session.checkLocked(c, now); err != nil {
+		return err
+	}
 	l.claim = c
 	c.locks = append(c.locks, l)
-	return l
+	return nil
 }
 
 // Key returns the first key.
@@ -53,6 +73,7 @@ func (l *Lock) Tokens() []int64 {
 }
 
 // Owner returns the secret with which another service can reenter the lock; see [WithOwner].
+// Locks acquired under each other's context can have the same owner.
 func (l *Lock) Owner() string { return l.claim.holds[0].known.Owner }
 
 // String describes the lock without revealing its owner.
@@ -74,19 +95,26 @@ func (l *Lock) Err() error {
 }
 
 // Reenter returns another handle to the lock, which stays held until all handles are released.
+// It sends nothing. A permit of a [Semaphore] cannot be reentered.
 func (l *Lock) Reenter() (*Lock, error) {
+	if l.claim.request.semaphore {
+		return nil, fmt.Errorf("%w: a permit cannot be reentered; acquire another from the Semaphore", ErrInvalidArgument)
+	}
 	inner := newLock(l.parent, l.client, l.session)
 	now := l.session.enter()
-	defer l.session.mu.Unlock()
-	err := l.session.checkLocked(l.claim, now)
-	if l.released {
-		err = ErrReleased
+	err := ErrReleased
+	if !l.released {
+		err = inner.attachLocked(l.claim, now)
 	}
+	l.session.mu.Unlock()
 	if err != nil {
-		inner.cancel(err)
+		inner.finish(err)
 		return nil, err
 	}
-	return inner.attachLocked(l.claim), nil
+	if l.claim.request.mode == pb.Mode_MODE_PERMIT {
+		l.client.log.permitReentered(l.Key())
+	}
+	return inner, nil
 }
 
 // Heartbeat reports progress on a lock acquired with [WithHeartbeat].
@@ -108,6 +136,7 @@ func (l *Lock) Heartbeat(ctx context.Context) error {
 // silent it returns [ErrUnavailable] after 10 s, and the release continues in the background.
 func (l *Lock) Release() error {
 	calls, loss := l.startRelease()
+	l.finish(ErrReleased)
 	return cmp.Or(loss, awaitAll(context.Background(), calls))
 }
 
@@ -120,6 +149,9 @@ func (l *Lock) startRelease() (calls []*call, loss error) {
 	loss = l.session.checkLocked(l.claim, now)
 	l.released = true
 	l.cancel(ErrReleased)
+	if l.scoped {
+		l.session.blocks--
+	}
 	l.claim.locks = slices.DeleteFunc(l.claim.locks, func(other *Lock) bool { return other == l })
 	if len(l.claim.locks) == 0 {
 		calls = l.session.releaseLocked(l.claim, now)
@@ -159,25 +191,4 @@ func (c lockContext) Value(key any) any {
 func FromContext(ctx context.Context) *Lock {
 	lock, _ := ctx.Value(lockKey{}).(*Lock)
 	return lock
-}
-
-// resolveNesting refuses a request that would wait for a lock in its own context. Such a request
-// cannot reenter, because a context also flows into parallel goroutines, which would all enter.
-func resolveNesting(ctx context.Context, client *Client, r *request) error {
-	for outer := FromContext(ctx); outer != nil; outer = FromContext(outer.parent) {
-		held := outer.claim.request
-		i := slices.IndexFunc(r.keys, func(key string) bool { return slices.Contains(held.keys, key) })
-		switch {
-		case i < 0 || outer.client != client || r.owner == outer.Owner() || outer.Err() == ErrReleased:
-		case r.mode == pb.Mode_MODE_SHARED && held.mode == r.mode:
-			// Readers may all enter. As another owner this one could queue behind a writer that waits for outer.
-			if len(r.keys) == 1 {
-				r.owner = cmp.Or(r.owner, outer.Owner())
-			}
-		case r.mode == pb.Mode_MODE_PERMIT && held.mode == r.mode && held.limit > 1:
-		default:
-			return fmt.Errorf("%w: this context already holds %q; use Lock.Reenter", ErrSelfWait, r.keys[i])
-		}
-	}
-	return nil
 }

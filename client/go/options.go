@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -17,9 +18,12 @@ import (
 )
 
 const (
-	maxKeys = 16
-	maxWait = 24 * time.Hour // of one request
-	forever = 100 * 365 * 24 * time.Hour
+	maxKeys    = 16
+	maxPermits = 1000
+	minPeriod  = 100 * time.Millisecond // of a lease or a progress heartbeat
+	maxMinHold = 24 * time.Hour
+	maxWait    = 24 * time.Hour // of one request
+	forever    = 100 * 365 * 24 * time.Hour
 )
 
 // An Option changes how a lock is acquired.
@@ -32,6 +36,7 @@ func WithWait(d time.Duration) Option { return func(r *request) { r.wait = min(d
 func WithShared() Option { return func(r *request) { r.mode, r.limit = pb.Mode_MODE_SHARED, 0 } }
 
 // WithPermits takes one of a semaphore's n permits. All users of the key must give the same n.
+// Reentering such a permit takes no further one. Prefer [Client.Semaphore], which counts every acquire.
 func WithPermits(n uint32) Option {
 	return func(r *request) { r.mode, r.limit = pb.Mode_MODE_PERMIT, n }
 }
@@ -65,31 +70,80 @@ type request struct {
 	ordering                            pb.Ordering
 	wait                                time.Duration
 	lease, maxHold, minHold, feed       *durationpb.Duration
+
+	scoped, semaphore, election bool // which call made the request
+
+	// Enclosing locks, from the context.
+	reader *Lock // a read lock on the same key, to reenter
+	lender *Lock // a lock on other keys, whose owner to borrow
 }
 
 func newRequest(ctx context.Context, namespace string, keys []string, options []Option) (*request, error) {
+	if ctx == nil {
+		return nil, fmt.Errorf("%w: the context is nil", ErrInvalidArgument)
+	}
 	r := &request{namespace: namespace, keys: slices.Clone(keys), mode: pb.Mode_MODE_EXCLUSIVE, wait: forever}
 	for _, option := range options {
+		if option == nil {
+			return nil, fmt.Errorf("%w: an option is nil", ErrInvalidArgument)
+		}
 		option(r)
+	}
+	if r.semaphore {
+		if r.owner != "" || r.mode != pb.Mode_MODE_EXCLUSIVE {
+			return nil, fmt.Errorf("%w: WithOwner, WithShared and WithPermits do not apply to a Semaphore", ErrInvalidArgument)
+		}
+		r.mode = pb.Mode_MODE_PERMIT
 	}
 	if span := trace.SpanContextFromContext(ctx); span.IsValid() {
 		r.traceparent = fmt.Sprintf("00-%s-%s-%s", span.TraceID(), span.SpanID(), span.TraceFlags())
 	}
-	if len(keys) == 0 || len(keys) > maxKeys {
-		return nil, fmt.Errorf("%w: a lock needs 1 to %d keys", ErrInvalidArgument, maxKeys)
-	}
-	if r.wait < 0 {
-		return nil, fmt.Errorf("%w: wait must not be negative", ErrInvalidArgument)
-	}
-	for _, key := range keys {
-		if err := checkKey(key); err != nil {
-			return nil, err
-		}
-	}
-	return r, cmp.Or(checkText("owner", r.owner, 256), checkText("note", r.note, 1024))
+	return r, cmp.Or(checkKeys(keys), r.checkRanges(), checkText("owner", r.owner, 256), checkText("note", r.note, 1024))
 }
 
-func checkKey(key string) error { return checkText("key", key, 512) }
+// checkRanges does not leave these to the daemon, which never sees a local reentry.
+func (r *request) checkRanges() error {
+	var problem string
+	switch feed, minHold := r.feed.AsDuration(), r.minHold.AsDuration(); {
+	case r.wait < 0:
+		problem = "wait must not be negative"
+	case r.mode == pb.Mode_MODE_PERMIT && (r.limit == 0 || r.limit > maxPermits):
+		problem = fmt.Sprintf("a semaphore needs 1 to %d permits, not %d", maxPermits, r.limit)
+	case r.lease != nil && r.lease.AsDuration() < minPeriod:
+		problem = fmt.Sprintf("WithLease needs at least %v, not %v", minPeriod, r.lease.AsDuration())
+	case feed != 0 && feed < minPeriod:
+		problem = fmt.Sprintf("WithHeartbeat needs at least %v, not %v", minPeriod, feed)
+	case r.maxHold.AsDuration() < 0:
+		problem = "WithMaxHold must not be negative"
+	case minHold < 0 || minHold > maxMinHold:
+		problem = fmt.Sprintf("WithMinHold needs 0 to %v, not %v", maxMinHold, minHold)
+	default:
+		return nil
+	}
+	return fmt.Errorf("%w: %s", ErrInvalidArgument, problem)
+}
+
+func checkKeys(keys []string) error {
+	if len(keys) == 0 || len(keys) > maxKeys {
+		return fmt.Errorf("%w: a lock needs 1 to %d keys", ErrInvalidArgument, maxKeys)
+	}
+	for i, key := range keys {
+		if err := checkKey(key); err != nil {
+			return err
+		}
+		if slices.Contains(keys[:i], key) {
+			return fmt.Errorf("%w: key %q is given twice", ErrInvalidArgument, key)
+		}
+	}
+	return nil
+}
+
+func checkKey(key string) error {
+	if key == "" || strings.ContainsFunc(key, func(r rune) bool { return r < ' ' }) {
+		return fmt.Errorf("%w: a key must not be empty or contain control characters", ErrInvalidArgument)
+	}
+	return checkText("key", key, 512)
+}
 
 // checkText rejects what would break the shared stream. The daemon validates the rest.
 func checkText(field, text string, limit int) error {
@@ -99,16 +153,16 @@ func checkText(field, text string, limit int) error {
 	return nil
 }
 
-func (r *request) command(id string, wait time.Duration, waited *durationpb.Duration) *pb.SessionCommand {
+func (r *request) command(id, owner string, wait time.Duration, waited *durationpb.Duration) *pb.SessionCommand {
 	if len(r.keys) == 1 {
 		return &pb.SessionCommand{Command: &pb.SessionCommand_Acquire{Acquire: &pb.AcquireRequest{
-			Namespace: r.namespace, Key: r.keys[0], Mode: r.mode, Limit: r.limit, Owner: r.owner,
+			Namespace: r.namespace, Key: r.keys[0], Mode: r.mode, Limit: r.limit, Owner: owner,
 			Lease: r.lease, MaxHold: r.maxHold, MinHold: r.minHold, Feed: r.feed, Ordering: r.ordering,
 			Note: r.note, Traceparent: r.traceparent, CommandId: id, Wait: durationpb.New(wait), WaitedBefore: waited,
 		}}}
 	}
 	all := &pb.AcquireAllRequest{
-		Namespace: r.namespace, Owner: r.owner,
+		Namespace: r.namespace, Owner: owner,
 		Lease: r.lease, MaxHold: r.maxHold, MinHold: r.minHold, Feed: r.feed, Ordering: r.ordering,
 		Note: r.note, Traceparent: r.traceparent, CommandId: id, Wait: durationpb.New(wait),
 	}

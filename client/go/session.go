@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,6 +21,12 @@ import (
 // Timers stop during a suspend, so the clock is read at least this often.
 const maxTick = 250 * time.Millisecond
 
+const (
+	detachFeature = "detach"
+	// A daemon without that feature accepts a moving session only with a grace. This is the shortest.
+	fallbackGrace = 2 * time.Second
+)
+
 var (
 	errSessionExpired = fmt.Errorf("%w: no heartbeat was confirmed within the session's TTL", ErrUnavailable)
 	errDraining       = fmt.Errorf("%w: the daemon is shutting down", ErrUnavailable)
@@ -29,6 +36,7 @@ var (
 // Methods whose names end in Locked require mu.
 type session struct {
 	config     Config
+	log        *warnings
 	ctx        context.Context // ends with the session
 	cancel     context.CancelCauseFunc
 	reschedule signal // tick is due earlier than planned
@@ -38,39 +46,52 @@ type session struct {
 	holds    holdTable
 	opened   *pb.SessionOpened // the latest; nil before the first
 	validity *validity.Session
-	online   bool // the current stream has been opened
-	retired  bool // takes no new acquires, and ends when idle
 	openSent time.Duration
 	pings    map[uint64]time.Duration // send times of the unanswered ones
 	lastPing time.Duration
 	validFor time.Duration // from the last pong
 	nextTick time.Duration
+	blocks   int // running WithLock functions
+
+	online      bool // the current stream has been opened
+	unconfirmed bool // it resumed the session, and no ping has been answered
+	leaving     bool // its daemon is draining, and the session is moving
+	resumable   bool // the holds would survive its end
+	retired     bool // takes no new acquires, and ends when idle
+
+	closed       bool          // by the client
+	lingered     bool          // blocks were running then
+	closingSince time.Duration // the close, or the end of the last block
 }
 
-func newSession(config Config) *session {
+func newSession(config Config, log *warnings) *session {
 	s := &session{
 		config:     config,
+		log:        log,
 		reschedule: make(signal, 1),
-		calls:      callTable{ready: make(signal, 1), limit: maxInFlight, inFlight: map[uint64]*call{}},
-		holds:      holdTable{byID: map[string]*hold{}, logger: config.Logger},
-		pings:      map[uint64]time.Duration{},
-		validFor:   validity.Never,
+		calls: callTable{
+			ready: make(signal, 1), limit: inFlightLimit(config), idPrefix: rand.Text(),
+			inFlight: map[uint64]*call{}, wanted: map[ownerKey]int{},
+		},
+		holds:    holdTable{byID: map[string]*hold{}, byOwner: map[ownerKey]*hold{}, log: log},
+		pings:    map[uint64]time.Duration{},
+		validFor: validity.Never,
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
-	if s.resumable() {
-		s.calls.limit, s.calls.idPrefix = maxInFlightResumable, rand.Text()
-	}
 	return s
 }
 
-func (s *session) resumable() bool { return s.config.ReconnectGrace > 0 }
+// serving reports whether a command would reach a daemon that runs it. It requires mu.
+func (s *session) serving() bool { return s.online && !s.leaving }
 
 // enter locks the session, ends it if it has expired, and returns the time.
 func (s *session) enter() time.Duration {
 	s.mu.Lock()
 	now := clock.Now()
 	if until := s.validity.Until(); now >= until && s.ctx.Err() == nil {
-		s.holds.expire(until)
+		for _, h := range s.holds.byID {
+			s.holds.check(h, until)
+		}
 		s.endLocked(errSessionExpired)
 	}
 	return now
@@ -97,71 +118,10 @@ func (s *session) endLocked(cause error) {
 			c.finish(nil) // the hold ends with the session
 		}
 	}
+	s.holds.byID, s.holds.byOwner, s.calls.queued = nil, nil, nil
+	clear(s.calls.inFlight)
 	s.retired = true
 	s.cancel(cause)
-}
-
-// startAcquire returns neither a call nor an error if the session is retired.
-func (s *session) startAcquire(r *request, wait time.Duration) (*call, error) {
-	now := s.enter()
-	defer s.mu.Unlock()
-	if s.retired {
-		return nil, nil
-	}
-	if s.calls.full() {
-		return nil, fmt.Errorf("%w: %d acquires are already waiting", ErrResourceExhausted, s.calls.acquires)
-	}
-	return s.calls.add(&call{kind: acquireCall, request: r, wait: wait}, now), nil
-}
-
-// finishAcquire waits for the call. The lock's context derives from parent.
-func (s *session) finishAcquire(ctx, parent context.Context, client *Client, c *call) (*Lock, error) {
-	err := c.await(ctx)
-	lock := newLock(parent, client, s)
-	now := s.enter()
-	defer s.mu.Unlock()
-	if err == nil {
-		if err = s.checkLocked(c.claim, now); err == nil {
-			return lock.attachLocked(c.claim), nil
-		}
-	}
-	lock.cancel(err)
-	s.calls.abandon(c, err)
-	if c.claim != nil {
-		s.releaseLocked(c.claim, now)
-	}
-	return nil, err
-}
-
-func (s *session) checkLocked(c *claim, now time.Duration) error {
-	for _, h := range c.holds {
-		s.holds.check(h, now)
-	}
-	if c.loss != nil {
-		return c.loss
-	}
-	return nil
-}
-
-// releaseLocked returns the calls to wait for.
-func (s *session) releaseLocked(c *claim, now time.Duration) (calls []*call) {
-	for _, h := range c.holds {
-		h.detach(c)
-		switch {
-		case s.ctx.Err() != nil:
-		case h.loss == nil:
-			calls = append(calls, s.returnLocked(releaseCall, h, now))
-		case len(h.claims) == 0:
-			// Not awaited: the lock may be lost because the daemon is unreachable.
-			s.returnLocked(lostAckCall, h, now)
-		}
-	}
-	return calls
-}
-
-func (s *session) returnLocked(kind callKind, h *hold, now time.Duration) *call {
-	h.returning++
-	return s.calls.add(&call{kind: kind, hold: h}, now)
 }
 
 // openRequest returns the first message of a stream.
@@ -170,13 +130,25 @@ func (s *session) openRequest() *pb.SessionRequest {
 	defer s.mu.Unlock()
 	s.openSent = now
 	open := &pb.SessionOpen{Protocol: 1, ClientName: s.config.Name, Ttl: durationpb.New(s.config.TTL)}
-	if s.resumable() {
-		open.ReconnectGrace = durationpb.New(s.config.ReconnectGrace)
+	if s.config.ReconnectGrace == 0 {
+		open.Features = []string{detachFeature}
+	}
+	if grace := s.requestedGrace(); grace > 0 {
+		open.ReconnectGrace = durationpb.New(grace)
 	}
 	if s.opened != nil {
+		s.expireLocked(now)
 		open.Resume = &pb.SessionResume{SessionId: s.opened.SessionId, ResumeSecret: s.opened.ResumeSecret, Holds: s.holds.known()}
 	}
 	return &pb.SessionRequest{Open: open, Commands: s.calls.repeat(now)}
+}
+
+// requestedGrace returns the reconnect grace of the next or pending open. It requires mu.
+func (s *session) requestedGrace() time.Duration {
+	if s.config.ReconnectGrace == 0 && s.opened != nil {
+		return fallbackGrace
+	}
+	return s.config.ReconnectGrace
 }
 
 func (s *session) nextBatch() []*pb.SessionCommand {
@@ -185,17 +157,17 @@ func (s *session) nextBatch() []*pb.SessionCommand {
 	if !s.online || s.ctx.Err() != nil {
 		return nil
 	}
-	return s.calls.batch(now)
+	return s.calls.batch(now, s.leaving)
 }
 
-// disconnected notes the end of a stream, and reports whether it had been opened.
-func (s *session) disconnected() bool {
+// disconnected notes the end of a stream, and reports whether it had been opened and the holds survive it.
+func (s *session) disconnected() (wasOnline, resumable bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	wasOnline := s.online
-	s.online = false
+	wasOnline = s.online
+	s.online, s.leaving = false, false
 	clear(s.pings)
-	return wasOnline
+	return wasOnline, s.resumable
 }
 
 // receive applies a message. After an error the stream must be dropped.
@@ -210,34 +182,69 @@ func (s *session) receive(response *pb.SessionResponse) error {
 		case *pb.SessionEvent_Opened:
 			s.openedLocked(e.Opened, now)
 		case *pb.SessionEvent_Reply:
+			if e.Reply.GetError().GetReason() == pb.ErrorReason_ERROR_REASON_DRAINING {
+				s.drainingLocked(now)
+				if s.leaving {
+					break // the resume repeats the command
+				}
+			}
 			s.replyLocked(e.Reply, now)
 		case *pb.SessionEvent_Pong:
 			s.pongLocked(e.Pong, now)
 		case *pb.SessionEvent_Lost:
 			s.holds.lose(s.holds.byID[e.Lost.GetHoldId()], lossReason(e.Lost.GetReason()), "")
 		case *pb.SessionEvent_Draining:
-			if s.resumable() {
-				return errDraining // what follows refuses the waiters, which move with the session instead
-			}
-			s.retired = true
+			s.drainingLocked(now)
+		case *pb.SessionEvent_Detached:
+			s.detachedLocked()
+		}
+		if s.leaving && s.resumable {
+			return errDraining
 		}
 	}
-	if s.retired && s.calls.empty() && len(s.holds.byID) == 0 {
-		s.endLocked(errDraining)
-	}
+	s.endIfDoneLocked(now)
 	return nil
 }
 
-func (s *session) openedLocked(opened *pb.SessionOpened, now time.Duration) {
-	if s.opened == nil {
-		s.validity = validity.NewSession(s.openSent, opened.GetTtl().AsDuration(), s.config.ReconnectGrace, opened.GetSafetyMargin().AsDuration())
-		s.lastPing = s.openSent
-	} else {
-		s.validity.Pong(s.openSent, now)
-		s.holds.resumed(s.openSent, now, opened)
-		s.pingLocked(now) // confirms the resume
+// drainingLocked starts to move the session, or retires it if it cannot move or need not.
+func (s *session) drainingLocked(now time.Duration) {
+	if s.leaving || s.resumable {
+		s.leaving = true
+		return
 	}
-	s.opened, s.online = opened, true
+	s.expireLocked(now)
+	holds := s.holds.unexpired()
+	if !slices.Contains(s.opened.GetFeatures(), detachFeature) || holds > maxResumed || holds == 0 && s.calls.empty() {
+		s.retired = true
+		return
+	}
+	s.leaving = true
+	s.pingLocked(now) // the latest renewals, to last through the move
+	s.calls.addControl(&pb.SessionCommand{Command: &pb.SessionCommand_Detach{Detach: &pb.Detach{}}})
+}
+
+func (s *session) detachedLocked() {
+	s.leaving, s.resumable = true, true
+	for _, h := range s.holds.byID {
+		if h.loss == nil {
+			s.validity.Extend(h.validity.LeaseEnd())
+		}
+	}
+}
+
+func (s *session) openedLocked(opened *pb.SessionOpened, now time.Duration) {
+	grace := s.requestedGrace()
+	if s.config.ReconnectGrace == 0 && slices.Contains(opened.GetFeatures(), detachFeature) {
+		grace = 0
+	}
+	// After a move this can be earlier than before: the new daemon ends a silent session after its TTL.
+	s.validity = validity.NewSession(s.openSent, opened.GetTtl().AsDuration(), grace, opened.GetSafetyMargin().AsDuration())
+	s.lastPing = s.openSent
+	if s.unconfirmed = s.opened != nil; s.unconfirmed {
+		s.holds.resumed(s.openSent, now, opened)
+		s.pingLocked(now)
+	}
+	s.opened, s.online, s.resumable = opened, true, grace > 0
 	s.calls.ready.notify()
 	s.reschedule.notify()
 }
@@ -280,7 +287,7 @@ func (s *session) grantLocked(c *call, reply *pb.SessionReply, now time.Duration
 
 // refusedLocked handles an error reply, and returns what it means to the caller.
 func (s *session) refusedLocked(c *call, e *Error, now time.Duration) error {
-	if e.endsSession() || e.Reason == pb.ErrorReason_ERROR_REASON_DRAINING {
+	if e.endsSession() {
 		s.retired = true
 	}
 	if c.kind == acquireCall {
@@ -294,7 +301,7 @@ func (s *session) refusedLocked(c *call, e *Error, now time.Duration) error {
 			return nil // the daemon retries it
 		}
 		if len(c.hold.claims) == 0 {
-			s.returnLocked(lostAckCall, c.hold, now) // drops whatever count the daemon still has
+			s.acknowledgeLocked(c.hold, now) // drops whatever count the daemon still has
 		}
 		if c.repeated && e.holdIsGone() || e.Reason == pb.ErrorReason_ERROR_REASON_COMMAND_FORGOTTEN {
 			return nil // the first attempt released it
@@ -322,9 +329,12 @@ func (s *session) pongLocked(pong *pb.Pong, now time.Duration) {
 			delete(s.pings, id)
 		}
 	}
+	s.unconfirmed = false
 	s.validity.Pong(sent, now)
 	for _, h := range s.holds.byID {
-		h.validity.Pong(sent, now, pong)
+		if h.loss == nil {
+			h.validity.Pong(sent, now, pong)
+		}
 	}
 	s.validFor = validity.Never
 	if pong.GetValidFor() != nil {
@@ -338,8 +348,10 @@ func (s *session) pongLocked(pong *pb.Pong, now time.Duration) {
 func (s *session) tick() (pause time.Duration, stalled bool) {
 	now := s.enter()
 	defer s.mu.Unlock()
-	s.calls.expire(now)
-	nextExpiry, shortestLease := s.holds.expire(now)
+	s.calls.expire(now, s.opened != nil && !s.serving())
+	s.expireLocked(now)
+	s.endIfDoneLocked(now)
+	nextExpiry, shortestLease := s.holds.limits()
 	s.nextTick = min(nextExpiry, s.validity.Until(), now+maxTick)
 	if s.online {
 		interval := validity.PingInterval(s.config.TTL, shortestLease, s.validFor)
@@ -349,7 +361,7 @@ func (s *session) tick() (pause time.Duration, stalled bool) {
 		s.nextTick = min(s.nextTick, s.lastPing+interval)
 	}
 	for _, sent := range s.pings {
-		stalled = stalled || s.resumable() && now-sent > s.config.TTL*2/3
+		stalled = stalled || s.resumable && now-sent > s.config.TTL*2/3
 	}
 	return max(s.nextTick-now, time.Millisecond), stalled
 }

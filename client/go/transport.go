@@ -34,7 +34,8 @@ func (t *transport) run() {
 	established := false
 	for failures := 0; s.ctx.Err() == nil; failures++ {
 		err := t.dialer.with(t.stream)
-		if s.disconnected() {
+		wasOnline, resumable := s.disconnected()
+		if wasOnline {
 			established, failures = true, 0
 		}
 		e, isRPC := errors.AsType[*Error](err)
@@ -47,11 +48,11 @@ func (t *transport) run() {
 				backoff(s.ctx, 0, forever) // limits the dial rate, however many callers retry
 				s.end(err)
 			}
-		case !s.resumable() || isRPC && e.endsSession() || errors.Is(err, ErrInvalidArgument):
+		case !resumable || isRPC && e.endsSession() || errors.Is(err, ErrInvalidArgument):
 			s.end(err)
 		default:
 			if failures == 0 {
-				s.config.Logger.Warn("holdfast: connection ended, resuming the session", "error", err)
+				s.log.warn("holdfast: connection ended, resuming the session", "error", err)
 			}
 			backoff(s.ctx, failures, forever)
 		}

@@ -12,17 +12,6 @@ from drivers import TIMEOUT, Client, Driver
 from support.waiting import stays, until
 
 LONG = 20_000
-# Libraries that do not implement these rules yet.
-PENDING = [
-    "go",
-    "node",
-]
-
-
-@pytest.fixture(autouse=True)
-def skip_pending(driver):
-    if driver.language in PENDING:
-        pytest.skip("not implemented in this library yet")
 
 
 def only(driver, *languages):

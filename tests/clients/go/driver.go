@@ -41,7 +41,7 @@ func (o object) texts(name string) (texts []string) {
 	return texts
 }
 
-var clients, locks sync.Map
+var clients, locks, blocks sync.Map
 
 func lookup[T any](from *sync.Map, name string) *T {
 	value, _ := from.Load(name)
@@ -59,12 +59,19 @@ func handle(ctx context.Context, r object) (object, error) {
 	case "acquire":
 		return acquire(ctx, client, r)
 	case "release":
+		if b := lookup[block](&blocks, r.text("lock")); b != nil {
+			return object{}, b.leave()
+		}
 		return object{}, lock.Release()
 	case "check":
 		return object{"held": lock.Err() == nil}, nil
 	case "await_loss":
-		<-lock.Context().Done()
-		loss := describe(context.Cause(lock.Context()))
+		lost := make(chan error)
+		context.AfterFunc(lock.Context(), func() {
+			lost <- context.Cause(lock.Context())
+			time.Sleep(r.millis("stall_ms"))
+		})
+		loss := describe(<-lost)
 		delete(loss, "error")
 		return loss, nil
 	case "heartbeat":
@@ -75,6 +82,14 @@ func handle(ctx context.Context, r object) (object, error) {
 		return siblings(ctx, client, r)
 	case "burst":
 		return burst(ctx, client, r)
+	case "crowd":
+		return crowd(ctx, client, r)
+	case "enter":
+		return enter(ctx, client, r)
+	case "inside":
+		return lookup[block](&blocks, r.text("lock")).inside(r)
+	case "dispatch":
+		return dispatch(ctx, client, r)
 	case "campaign":
 		leadership, err := client.Campaign(ctx, r.text("key"), r.text("value"))
 		if err != nil {
@@ -99,6 +114,7 @@ func connect(r object) error {
 }
 
 func keep(r object, lock *holdfast.Lock) object {
+	blocks.Delete(r.text("lock"))
 	locks.Store(r.text("lock"), lock)
 	return object{"tokens": lock.Tokens(), "owner": lock.Owner()}
 }
@@ -171,14 +187,96 @@ func siblings(ctx context.Context, client *holdfast.Client, r object) (object, e
 
 func burst(ctx context.Context, client *holdfast.Client, r object) (object, error) {
 	held := make([]*holdfast.Lock, r.number("count"))
+	options := []holdfast.Option{holdfast.WithWait(time.Minute)}
+	if r["max_hold_ms"] != nil {
+		options = append(options, holdfast.WithMaxHold(r.millis("max_hold_ms")))
+	}
 	err := parallel(len(held), func(i int) (err error) {
-		held[i], err = client.Acquire(ctx, fmt.Sprint(r.text("prefix"), i), holdfast.WithWait(time.Minute))
+		held[i], err = client.Acquire(ctx, fmt.Sprint(r.text("prefix"), i), options...)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
+	if r["max_hold_ms"] != nil {
+		unreleased.Store(&held, nil)
+		return object{"acquired": len(held)}, nil
+	}
+	return releaseAll(held)
+}
+
+// unreleased keeps the handles of bursts reachable.
+var unreleased sync.Map
+
+func releaseAll(held []*holdfast.Lock) (object, error) {
 	return object{"acquired": len(held)}, parallel(len(held), func(i int) error { return held[i].Release() })
+}
+
+func nothing(context.Context, *holdfast.Lock) error { return nil }
+
+func crowd(ctx context.Context, client *holdfast.Client, r object) (object, error) {
+	return object{"acquired": r.number("count")}, parallel(r.number("count"), func(int) error {
+		return client.WithLock(ctx, r.text("key"), nothing, holdfast.WithWait(time.Minute))
+	})
+}
+
+func dispatch(ctx context.Context, client *holdfast.Client, r object) (object, error) {
+	try := func() (*holdfast.Lock, error) { return client.TryAcquire(ctx, r.text("key")) }
+	if r["limit"] != nil {
+		semaphore := client.Semaphore(r.text("key"), uint32(r.number("limit")))
+		try = func() (*holdfast.Lock, error) { return semaphore.TryAcquire(ctx) }
+	}
+	var held []*holdfast.Lock
+	for range r.number("count") {
+		if lock, err := try(); err == nil {
+			held = append(held, lock)
+		} else if !errors.Is(err, holdfast.ErrBusy) {
+			return nil, err
+		}
+	}
+	return releaseAll(held)
+}
+
+// block is a running WithLock call.
+type block struct {
+	client *holdfast.Client
+	ctx    context.Context
+	leave  func() error
+}
+
+func enter(ctx context.Context, client *holdfast.Client, r object) (object, error) {
+	entered, stop, result := make(chan object), make(chan struct{}), make(chan error, 1)
+	go func() {
+		defer close(result)
+		result <- client.WithLock(ctx, r.text("key"), func(ctx context.Context, lock *holdfast.Lock) error {
+			response, signal := keep(r, lock), sync.OnceFunc(func() { close(stop) })
+			blocks.Store(r.text("lock"), &block{client, ctx, func() error { signal(); return <-result }})
+			entered <- response
+			<-stop
+			return nil
+		})
+	}()
+	select {
+	case response := <-entered:
+		return response, nil
+	case err := <-result:
+		return nil, err
+	}
+}
+
+func (b *block) inside(r object) (object, error) {
+	if outer := holdfast.FromContext(b.ctx); outer.Key() == r.text("key") {
+		inner, err := outer.Reenter()
+		if err != nil {
+			return nil, err
+		}
+		return object{"tokens": inner.Tokens()}, inner.Release()
+	}
+	result := object{}
+	return result, b.client.WithLock(b.ctx, r.text("key"), func(_ context.Context, inner *holdfast.Lock) error {
+		result["tokens"] = inner.Tokens()
+		return nil
+	}, holdfast.WithWait(r.millis("wait_ms")))
 }
 
 func observe(ctx context.Context, client *holdfast.Client, r object) (object, error) {

@@ -72,7 +72,7 @@ type AcquireRequest struct {
 	// session's own stream any will do.)
 	CommandId string `protobuf:"bytes,16,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
 	// How long the request had waited on earlier streams of a session that was taken up again: it stands
-	// in line as if it had come then. Needs a session with a `reconnect_grace`. At most 24 h.
+	// in line as if it had come then. Needs a session that can be resumed. At most 24 h.
 	WaitedBefore  *durationpb.Duration `protobuf:"bytes,17,opt,name=waited_before,json=waitedBefore,proto3" json:"waited_before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -889,7 +889,10 @@ type ReleaseRequest struct {
 	CommandId string `protobuf:"bytes,5,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
 	// The caller has another grant of this session hold and keeps using it, so this release never
 	// ends the hold, even if a store failover has lost the re-entry.
-	Nested        bool `protobuf:"varint,6,opt,name=nested,proto3" json:"nested,omitempty"`
+	Nested bool `protobuf:"varint,6,opt,name=nested,proto3" json:"nested,omitempty"`
+	// The caller abandoned the acquire and never used this grant of a session hold. If this release
+	// ends the hold, its `min_hold` does not apply.
+	Undo          bool `protobuf:"varint,7,opt,name=undo,proto3" json:"undo,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -962,6 +965,13 @@ func (x *ReleaseRequest) GetCommandId() string {
 func (x *ReleaseRequest) GetNested() bool {
 	if x != nil {
 		return x.Nested
+	}
+	return false
+}
+
+func (x *ReleaseRequest) GetUndo() bool {
+	if x != nil {
+		return x.Undo
 	}
 	return false
 }
@@ -1221,7 +1231,7 @@ const file_holdfast_v1_requests_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05lease\x121\n" +
 	"\x06waited\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06waited\x12G\n" +
 	"\x12max_hold_remaining\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x10maxHoldRemaining\x12>\n" +
-	"\rsafety_margin\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\fsafetyMargin\"\xa6\x01\n" +
+	"\rsafety_margin\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\fsafetyMargin\"\xba\x01\n" +
 	"\x0eReleaseRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
@@ -1229,7 +1239,8 @@ const file_holdfast_v1_requests_proto_rawDesc = "" +
 	"\ahold_id\x18\x04 \x01(\tR\x06holdId\x12\x1d\n" +
 	"\n" +
 	"command_id\x18\x05 \x01(\tR\tcommandId\x12\x16\n" +
-	"\x06nested\x18\x06 \x01(\bR\x06nested\":\n" +
+	"\x06nested\x18\x06 \x01(\bR\x06nested\x12\x12\n" +
+	"\x04undo\x18\a \x01(\bR\x04undo\":\n" +
 	"\x0fReleaseResponse\x12'\n" +
 	"\x0fremaining_count\x18\x01 \x01(\rR\x0eremainingCount\"\xf2\x02\n" +
 	"\bKeyState\x12\x10\n" +

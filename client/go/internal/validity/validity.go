@@ -70,6 +70,9 @@ func (h *Hold) Pong(sent, now time.Duration, pong *pb.Pong) {
 // Until returns the first moment at which the hold is not valid.
 func (h *Hold) Until() time.Duration { return min(h.leaseEnd, h.maxHoldEnd) }
 
+// LeaseEnd returns when the last confirmed lease ends.
+func (h *Hold) LeaseEnd() time.Duration { return h.leaseEnd }
+
 // FirstLease returns the lease of the first grant.
 func (h *Hold) FirstLease() time.Duration { return h.firstLease }
 
@@ -92,6 +95,9 @@ func (s *Session) Pong(sent, now time.Duration) {
 		s.until = max(s.until, sent+s.span)
 	}
 }
+
+// Extend keeps a detached session valid until the lease of one of its holds ends.
+func (s *Session) Extend(leaseEnd time.Duration) { s.until = max(s.until, leaseEnd) }
 
 // Until returns the first moment at which the session is not valid, or Never for a nil Session.
 func (s *Session) Until() time.Duration {

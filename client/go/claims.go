@@ -1,0 +1,236 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package holdfast
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	pb "holdfast.example/holdfast/api/v1"
+)
+
+// This file has a session's side of a lock's life: acquire, reentry, release and expiry.
+
+// startAcquire returns false if the session is retired.
+func (s *session) startAcquire(c *call) bool {
+	now := s.enter()
+	defer s.mu.Unlock()
+	if s.retired {
+		return false
+	}
+	c.owner = s.ownerLocked(c.request, now)
+	s.borrowLocked(c, now)
+	s.calls.add(c, now)
+	return true
+}
+
+// reenter finishes the call without the daemon if its owner already holds all that it asks for.
+func (s *session) reenter(c *call) (entered bool, err error) {
+	now := s.enter()
+	defer s.mu.Unlock()
+	r, owner := c.request, s.ownerLocked(c.request, now)
+	var holds []*hold
+	for _, key := range r.keys {
+		h := s.holds.byOwner[ownerKey{owner, key}]
+		if h != nil && !h.expired && now >= h.validity.Until() {
+			s.expireLocked(now)
+		}
+		switch {
+		case h == nil || len(h.claims) == 0:
+		case h.loss != nil:
+			return false, h.loss
+		case h.covers(r):
+			holds = append(holds, h)
+		}
+	}
+	if len(holds) < len(r.keys) {
+		return false, nil
+	}
+	if r.mode == pb.Mode_MODE_PERMIT {
+		s.log.permitReentered(r.keys[0])
+	}
+	c.claim, c.done = &claim{request: r}, make(chan struct{})
+	for _, h := range holds {
+		c.claim.add(h)
+	}
+	c.finish(nil)
+	return true, nil
+}
+
+// finishAcquire waits for the call. After an error it holds nothing.
+func (s *session) finishAcquire(ctx context.Context, client *Client, c *call) (*Lock, error) {
+	err := c.await(ctx)
+	if !c.request.scoped {
+		ctx = context.WithoutCancel(ctx)
+	}
+	lock := newLock(ctx, client, s)
+	if err = s.deliver(c, lock, err); err != nil {
+		lock.finish(err)
+		return nil, err
+	}
+	return lock, nil
+}
+
+// deliver gives the call's grant to lock, or abandons the call if it failed or the grant is already lost.
+func (s *session) deliver(c *call, lock *Lock, err error) error {
+	now := s.enter()
+	defer s.mu.Unlock()
+	if err == nil {
+		err = lock.attachLocked(c.claim, now)
+	}
+	if err != nil {
+		c.loan.end()
+		s.calls.abandon(c, err)
+		if c.claim != nil {
+			s.releaseLocked(c.claim, now)
+		}
+		return err
+	}
+	c.claim.loan = c.loan
+	for _, h := range c.claim.holds {
+		h.used = true
+	}
+	if lock.scoped = c.request.scoped; lock.scoped {
+		s.blocks++
+	}
+	return nil
+}
+
+func (s *session) checkLocked(c *claim, now time.Duration) error {
+	for _, h := range c.holds {
+		s.holds.check(h, now)
+	}
+	if c.loss != nil {
+		return c.loss
+	}
+	return nil
+}
+
+// releaseLocked returns the calls to wait for. Repeating it sends nothing twice.
+func (s *session) releaseLocked(c *claim, now time.Duration) (calls []*call) {
+	c.detach()
+	for _, h := range c.holds {
+		calls = append(calls, s.settleLocked(h, now)...)
+	}
+	return calls
+}
+
+// settleLocked returns to the daemon the grants that the hold's remaining claims do not need.
+func (s *session) settleLocked(h *hold, now time.Duration) (calls []*call) {
+	if current := s.holds.byID[h.known.HoldId]; s.ctx.Err() != nil || current != nil && current != h {
+		return nil
+	}
+	// A lost hold is acknowledged instead, unless it was never used: only a release drops its minimum hold.
+	for h.grants > len(h.claims) && (h.loss == nil || !h.used && len(h.claims) == 0) {
+		h.grants--
+		h.returning++
+		calls = append(calls, s.calls.add(&call{kind: releaseCall, hold: h, undo: !h.used}, now))
+	}
+	if h.loss != nil && len(h.claims) == 0 && h.grants > 0 {
+		s.acknowledgeLocked(h, now)
+	}
+	return calls
+}
+
+// acknowledgeLocked is not awaited: the lock may be lost because the daemon is unreachable.
+func (s *session) acknowledgeLocked(h *hold, now time.Duration) {
+	h.grants = 0
+	h.returning++
+	s.calls.add(&call{kind: lostAckCall, hold: h}, now)
+}
+
+// expireLocked drops the holds that are past their validity, and the plain handles on them.
+func (s *session) expireLocked(now time.Duration) {
+	var expired []*hold
+	for _, h := range s.holds.byID {
+		if now >= h.validity.Until() {
+			s.holds.check(h, now)
+			h.expired = true
+			expired = append(expired, h)
+		}
+	}
+	for _, h := range expired {
+		for _, c := range slices.Clone(h.claims) {
+			if len(c.locks) == 0 || c.scoped() {
+				continue // its caller is about to release it
+			}
+			c.detach()
+			for _, other := range c.holds {
+				if !other.expired {
+					s.settleLocked(other, now)
+				}
+			}
+		}
+		if len(h.claims) == 0 && h.returning == 0 {
+			s.forgetExpiredLocked(h, now)
+		}
+	}
+}
+
+// forgetExpiredLocked keeps a hold for one more lease if the daemon's copy matters: the daemon may still
+// be renewing it, or would let the next borrower of its owner reenter it.
+func (s *session) forgetExpiredLocked(h *hold, now time.Duration) {
+	maybeRenewed := h.loss != nil && h.loss.Reason == LossLeaseExpired
+	switch {
+	case (maybeRenewed || h.borrowed) && now < h.validity.Until()+h.validity.FirstLease():
+	case maybeRenewed:
+		s.acknowledgeLocked(h, now)
+	default:
+		s.holds.forget(h)
+	}
+}
+
+// close fails the waiting acquires, signals every handle and releases the plain ones. If blocks are
+// running, the session lingers until they return, and the caller should wait only for the releases.
+func (s *session) close() (releases []*call, lingers bool) {
+	now := s.enter()
+	defer s.mu.Unlock()
+	if s.ctx.Err() != nil {
+		return nil, false
+	}
+	if !s.closed {
+		s.closed, s.retired, s.closingSince, s.lingered = true, true, now, s.blocks > 0
+	}
+	for _, c := range s.calls.all() {
+		if c.kind == acquireCall {
+			s.calls.abandon(c, ErrClosed)
+		}
+	}
+	for _, h := range s.holds.byID {
+		for _, c := range slices.Clone(h.claims) {
+			_ = s.checkLocked(c, now) // an earlier loss keeps its reason
+			c.lose(&LostError{Key: c.request.keys[0], Reason: LossSessionClosed, detail: ErrClosed.Error()})
+			if c.locks = slices.DeleteFunc(c.locks, func(l *Lock) bool { return !l.scoped }); len(c.locks) == 0 {
+				releases = append(releases, s.releaseLocked(c, now)...)
+			}
+		}
+	}
+	s.endIfDoneLocked(now)
+	return releases, s.blocks > 0
+}
+
+// endIfDoneLocked ends a retired session that has nothing left to do.
+func (s *session) endIfDoneLocked(now time.Duration) {
+	switch {
+	case !s.retired || s.ctx.Err() != nil:
+	case s.blocks > 0:
+		s.closingSince = now
+	case s.closed:
+		if s.mayCloseLocked(now - s.closingSince) {
+			s.endLocked(ErrClosed)
+		}
+	case s.calls.empty() && s.holds.unexpired() == 0:
+		s.endLocked(errDraining)
+	}
+}
+
+// mayCloseLocked reports whether half-closing the stream would release everything, or time is up.
+func (s *session) mayCloseLocked(elapsed time.Duration) bool {
+	// The process may exit as soon as the last block returns, so its release is awaited.
+	pending := s.calls.undoing() || s.lingered && !s.calls.empty()
+	if s.serving() {
+		return !pending && !s.unconfirmed || elapsed > max(responseTimeout, s.config.ConnectTimeout)
+	}
+	return !pending && s.holds.unexpired() == 0 || elapsed > s.config.ConnectTimeout
+}
