@@ -9,6 +9,7 @@ SHELL := /bin/bash
 JOBS := $(shell echo $$((2 * $$(nproc))))
 SEEDS ?= 10000
 FAILOVERS ?= 50
+SEQUENCES ?= 300
 SECONDS ?= 60
 MINUTES ?= 10
 
@@ -90,6 +91,8 @@ model: ## check the model of failover, with and without each of its rules
 torture: ## break real stores and daemons, and check that no key has two holders
 	@scripts/install-deps build test
 	@scripts/build dev
+	@tests/torture/search/run sentinel cluster --seeds=1-$(SEQUENCES)
+	@tests/torture/search/run address valkey etcd zookeeper --seeds=1-$$(($(SEQUENCES) / 6 + 1))
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/torture/mixed.py
 	@/usr/bin/python3 tests/torture/torture.py --failovers='$(FAILOVERS)' --replication=async --replication=acked:1 --replication=acked:2 --partitions=5 --leader-deaths=10
 

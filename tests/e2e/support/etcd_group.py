@@ -4,6 +4,7 @@
 import base64
 import contextlib
 import json
+import shutil
 import urllib.request
 
 from support.process import Program
@@ -28,8 +29,8 @@ class EtcdGroup:
     def url(self):
         return "etcd://" + ",".join(f"127.0.0.1:{port}" for port in self.members) + "/holdfast"
 
-    def leader(self):
-        for port in self.members:
+    def leader(self, among=None):
+        for port in among or self.members:
             status = self._ask(port, "maintenance/status", {})
             if status and status.get("leader") == status["header"]["member_id"]:
                 return port
@@ -46,6 +47,22 @@ class EtcdGroup:
 
     def start(self, port, state="existing"):
         self._start(port, state)
+
+    def wipe(self, port):
+        if port in self._programs:
+            self.kill(port)
+        shutil.rmtree(f"{self._folder}/etcd-{port}", ignore_errors=True)
+
+    def start_alone(self, port):
+        """As a cluster of its own."""
+        self._start(port, "new", [port])
+
+    def recreate(self):
+        """Starts the same cluster again without its data."""
+        for port in self.members:
+            self.wipe(port)
+        for port in self.members:
+            self._start(port, "new")
 
     def start_again(self, port):
         self.start(port)
@@ -91,9 +108,9 @@ class EtcdGroup:
     def __exit__(self, *_):
         self.close()
 
-    def _start(self, port, state):
+    def _start(self, port, state, members=None):
         peer = f"http://127.0.0.1:{self._peers[port]}"
-        cluster = ",".join(f"m{one}=http://127.0.0.1:{at}" for one, at in self._peers.items())
+        cluster = ",".join(f"m{one}=http://127.0.0.1:{self._peers[one]}" for one in members or self.members)
         self._programs[port] = Program(
             ["etcd", "--name", f"m{port}", "--data-dir", f"{self._folder}/etcd-{port}", "--listen-client-urls",
              f"http://127.0.0.1:{port}", "--advertise-client-urls", f"http://127.0.0.1:{port}", "--listen-peer-urls", peer,

@@ -52,6 +52,9 @@ class UnaryClient:
     def renew(self, grant, **fields):
         return self.call("Renew", _claim(requests_pb2.RenewRequest, grant, fields))
 
+    def begin_renew(self, grant, timeout=30, **fields):
+        return self.stub.Renew.future(_claim(requests_pb2.RenewRequest, grant, fields), timeout=timeout)
+
     def inspect(self, key, namespace=""):
         return self.call("Inspect", lock_pb2.InspectRequest(key=key, namespace=namespace)).state
 

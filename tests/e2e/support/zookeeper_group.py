@@ -4,6 +4,7 @@
 import contextlib
 import os
 import re
+import shutil
 import socket
 
 from kazoo.client import KazooClient
@@ -33,8 +34,8 @@ class ZooKeeperGroup:
     def url(self):
         return "zookeeper://" + ",".join(f"127.0.0.1:{port}" for port in self.members) + "/holdfast"
 
-    def leader(self):
-        return next((port for port in self.members if self._mode(port) in ("leader", "standalone")), None)
+    def leader(self, among=None):
+        return next((port for port in among or self.members if self._mode(port) in ("leader", "standalone")), None)
 
     def kill(self, port):
         self._programs.pop(port).kill()
@@ -47,6 +48,22 @@ class ZooKeeperGroup:
 
     def start(self, port):
         self._start(port)
+
+    def wipe(self, port):
+        if port in self._programs:
+            self.kill(port)
+        shutil.rmtree(f"{self._folder}/zookeeper-{port}", ignore_errors=True)
+
+    def start_alone(self, port):
+        """As a standalone server."""
+        self._start(port, alone=True)
+
+    def recreate(self):
+        """Starts the same ensemble again without its data."""
+        for port in self.members:
+            self.wipe(port)
+        for port in self.members:
+            self._start(port)
 
     def start_again(self, port):
         self.start(port)
@@ -130,13 +147,13 @@ class ZooKeeperGroup:
         for child in children:
             yield from self._below(client, f"{path}/{child}")
 
-    def _start(self, port):
+    def _start(self, port, alone=False):
         folder = f"{self._folder}/zookeeper-{port}"
         os.makedirs(folder, exist_ok=True)
         config = [f"dataDir={folder}", f"clientPort={port}", "clientPortAddress=127.0.0.1", "tickTime=200", "initLimit=50",
                   "syncLimit=10", "maxClientCnxns=0", "admin.enableServer=false", "4lw.commands.whitelist=*", "forceSync=no",
                   "minSessionTimeout=400", "maxSessionTimeout=40000"]
-        if len(self.members) > 1:
+        if len(self.members) > 1 and not alone:
             config += [f"server.{n}=127.0.0.1:{peer}:{election}" for n, (peer, election) in enumerate(self._peers, 1)]
             with open(f"{folder}/myid", "w", encoding="ascii") as file:
                 file.write(str(self.members.index(port) + 1))

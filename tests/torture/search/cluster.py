@@ -1,0 +1,217 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A Redis Cluster of three shards with a replica each."""
+import subprocess
+from contextlib import suppress
+from typing import ClassVar
+
+import redis
+from load import TAGS
+from schedule import NotApplicable, pick
+
+from servers import RedisTopology, Server
+from support.waiting import until
+
+_SLOTS = 16384
+
+
+class Cluster(RedisTopology):
+    WEIGHTS: ClassVar = {"crash": 8, "failover": 6, "stall": 3, "lag": 3, "restart": 4, "stall-replica": 1, "kill-replica": 1,
+               "restart-replica": 1, "add-replica": 1, "reshard": 6, "interrupt-migration": 6, "fix": 3, "reassign-slots": 4,
+               "add-shard": 3, "remove-shard": 3}
+    program = "redis-server"
+
+    def start(self, _seed, lease):
+        self._ids = {}
+        for number in range(6):
+            server = self._add(("CLUSTER", "SET-CONFIG-EPOCH", number + 1))
+            if number < 3:
+                server.call("CLUSTER", "ADDSLOTSRANGE", _SLOTS * number // 3, _SLOTS * (number + 1) // 3 - 1)
+        for primary, replica in zip(self.servers[:3], self.servers[3:], strict=True):
+            until(lambda a=replica, b=primary: a.try_call("CLUSTER", "REPLICATE", self._ids[b]), 30, "the nodes meet")
+        self._slots = [self.servers[0].call("CLUSTER", "KEYSLOT", tag) for tag in TAGS]
+        until(lambda: self.servers[-1].uptime() > lease, 30, "the nodes are too old for a grace period")
+        until(lambda: all(server.call("CLUSTER", "NODES").count("slave") == 3 for server in self.servers), 30, "all know all")
+        self.url = f"redis+cluster://{','.join(f'127.0.0.1:{server.port}' for server in self.servers)}/"
+
+    def primaries(self):
+        """In the order of the tags' slots, so that a step's choice selects a shard that is in use."""
+        owners = [self._owner_of(slot) for slot in self._slots]
+        return [owner for owner in owners if owner]
+
+    def replicas_of(self, primary):
+        return [server for server in self.servers if server.info().get("master_port") == str(primary.port)]
+
+    def rejoin(self, _server):
+        return ()  # nodes.conf has its role
+
+    def is_available(self):
+        view = next((server for server in self.servers if server.responds), None)
+        ranges = view and view.try_call("CLUSTER", "SLOTS") or []
+        owners = [server for server in self.servers if any(server.port == primary[1] for _, _, primary, *_ in ranges)]
+        return sum(last - first + 1 for first, last, *_ in ranges) == _SLOTS and all(
+            "cluster_state:ok" in (owner.try_call("CLUSTER", "INFO") or "") and owner.is_primary()
+            and owner.try_call("EVAL", "return 1", 0, timeout=0.5) for owner in owners)  # a failover can pause writes
+
+    def heal(self):
+        super().heal()
+        for _ in range(3):
+            self.timeline.run(5, until=self.is_available)
+            if self.is_available() and not self._has_open():
+                break
+            self.timeline.note(f"fix {self.fix(0)}")
+
+    def failover(self, choice):
+        primary = pick(self.primaries(), choice)
+        replica, how = pick(self.replicas_of(primary), 0), ((), ("FORCE",), ("TAKEOVER",))[choice // 4]
+        if how:
+            self.lose_writes([replica], lambda: replica.try_call("CLUSTER", "FAILOVER", *how))
+        else:
+            replica.try_call("CLUSTER", "FAILOVER")
+        return f"{' '.join(how)} from {primary} to {replica}"
+
+    def add_replica(self, choice):
+        primary, replica = pick(self.primaries(), choice), self._add()
+        self.timeline.run(3, until=lambda: replica.try_call("CLUSTER", "REPLICATE", self._ids[primary]))
+        return f"{replica} of {primary}"
+
+    def reshard(self, choice):
+        slot, source, target = self._plan_move(choice)
+        self._move(slot, source, target)
+        return f"slot {slot} from {source} to {target}"
+
+    def interrupt_migration(self, choice):
+        """Moves some of a slot's keys. Then one side may fail, and an operator may run `--cluster fix`."""
+        slot, source, target = self._plan_move(choice)
+        self._open(slot, source, target)
+        keys = source.call("CLUSTER", "GETKEYSINSLOT", slot, 1000)
+        self._migrate(source, target, [key for key in keys if ("#state" in key) == (choice % 2 == 0) or "mutex" in key])
+        text = f"slot {slot} from {source} to {target}"
+        if choice >= 6:
+            self.timeline.run(0.3)
+            text += f", then a restart of {self._restart(target if choice >= 8 else source, 'empty')}"
+        return text
+
+    def fix(self, _choice):
+        entry = pick([server for server in self.servers if server.is_primary()], 0)
+        with suppress(subprocess.TimeoutExpired):
+            fixed = subprocess.run(["redis-cli", "--cluster", "fix", f"127.0.0.1:{entry.port}"], input="yes\n" * 5, text=True,
+                                   capture_output=True, timeout=5, check=False)
+            return " ".join(fixed.stdout.splitlines()[-3:]) if fixed.returncode else "succeeded"
+        return "timed out"
+
+    def reassign_slots(self, choice):
+        """A whole shard dies. The others forget it, and a survivor or a new node takes its slots."""
+        dead = pick(self.primaries(), choice)
+        heirs = [primary for primary in self.primaries() if primary is not dead]
+        heir = self._add_primary() if choice >= 8 else pick(heirs, choice // 3)
+        ranges = self._ranges_of(dead)
+        gone = [dead, *self.replicas_of(dead)]
+        for server in gone:
+            server.kill()
+            self.servers.remove(server)
+        self.timeline.run((0, 1.5)[choice % 2])
+        self._forget(gone)
+        heir.try_call("CLUSTER", "ADDSLOTSRANGE", *(end for span in ranges for end in span))
+        heir.try_call("CLUSTER", "BUMPEPOCH")
+        return f"from {dead} to {heir}"
+
+    def add_shard(self, choice):
+        slot, source, _ = self._plan_move(choice)
+        target = self._add_primary()
+        self._move(slot, source, target)
+        return f"{target} with slot {slot}"
+
+    def remove_shard(self, choice):
+        """Empties and stops a small shard, which is added first if there is none."""
+        def small():
+            return [primary for primary in self.primaries() if sum(b - a + 1 for a, b in self._ranges_of(primary)) <= len(TAGS)]
+
+        if not small():
+            self.add_shard(choice)
+            self.timeline.run(1.5)
+        source = pick(small(), choice)
+        target = pick([server for server in self.servers if server is not source and self._ranges_of(server)], choice)
+        for first, last in self._ranges_of(source):
+            for slot in range(first, last + 1):
+                self._require_closed(slot)
+                self._move(slot, source, target)
+        self.servers.remove(source)
+        self._forget([source])
+        source.kill()
+        return str(source)
+
+    def _add(self, *commands):
+        server = Server(self.folder, program=self.program)
+        server.options = ("--cluster-enabled", "yes", "--cluster-port", server.bus, "--cluster-node-timeout", 1000,
+                          "--cluster-require-full-coverage", "no", "--cluster-replica-validity-factor", 0)
+        server.start(*self.SERVER_OPTIONS)
+        self._ids[server] = server.call("CLUSTER", "MYID")
+        for command in commands:
+            server.call(*command)
+        for other in self.servers:
+            server.call("CLUSTER", "MEET", "127.0.0.1", other.port, other.bus)
+        self.servers.append(server)
+        return server
+
+    def _add_primary(self):
+        server = self._add()
+        self.timeline.run(4, until=lambda: "cluster_state:ok" in server.call("CLUSTER", "INFO") and all(
+            self._ids[server] in (other.try_call("CLUSTER", "NODES") or self._ids[server]) for other in self.servers))
+        return server
+
+    def _forget(self, gone):
+        for server in self.servers:
+            for one in gone:
+                server.try_call("CLUSTER", "FORGET", self._ids[one])
+
+    @staticmethod
+    def _ranges_of(server):
+        return [(first, last) for first, last, primary, *_ in server.try_call("CLUSTER", "SLOTS") or [] if primary[1] == server.port]
+
+    def _owner_of(self, slot):
+        return next((server for server in self.servers if any(a <= slot <= b for a, b in self._ranges_of(server))), None)
+
+    def _has_open(self, slot=""):
+        return any(f"[{slot}" in (server.try_call("CLUSTER", "NODES") or "") for server in self.servers)
+
+    def _require_closed(self, slot):
+        if self._has_open(f"{slot}-"):
+            raise NotApplicable  # redis-cli also refuses to reshard until the slot is fixed
+
+    def _plan_move(self, choice):
+        slot = pick(self._slots, choice)
+        source = self._owner_of(slot)
+        if not source:
+            raise NotApplicable
+        self._require_closed(slot)
+        return slot, source, pick([server for server in self.servers if server is not source and self._ranges_of(server)], choice // 3)
+
+    def _open(self, slot, source, target):
+        target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", self._ids[source])
+        source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", self._ids[target])
+
+    @staticmethod
+    def _migrate(source, target, keys):
+        if keys:
+            source.call("MIGRATE", "127.0.0.1", target.port, "", 0, 2000, "REPLACE", "KEYS", *keys)
+
+    def _move(self, slot, source, target):
+        self._open(slot, source, target)
+        while keys := source.call("CLUSTER", "GETKEYSINSLOT", slot, 10):
+            self._migrate(source, target, keys)
+        target.call("CLUSTER", "SETSLOT", slot, "NODE", self._ids[target])
+        for server in (source, *self.servers):
+            server.try_call("CLUSTER", "SETSLOT", slot, "NODE", self._ids[target])
+
+
+class ValkeyCluster(Cluster):
+    WEIGHTS: ClassVar = {**Cluster.WEIGHTS, "atomic-migration": 20}
+    program = "valkey-server"
+
+    def atomic_migration(self, choice):
+        slot, source, target = self._plan_move(choice)
+        try:
+            source.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", self._ids[target])
+        except redis.ResponseError as error:
+            raise NotApplicable from error
+        return f"slot {slot} from {source} to {target}"

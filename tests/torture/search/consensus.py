@@ -1,0 +1,106 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Three members of etcd or ZooKeeper."""
+from typing import ClassVar
+
+from schedule import NotApplicable, pick
+
+from support.etcd_group import EtcdGroup
+from support.zookeeper_group import ZooKeeperGroup
+
+
+class Consensus:
+    WEIGHTS: ClassVar = {"kill": 6, "stall": 5, "restart": 6, "return-alone": 6, "wipe-all": 2}
+    may_lose_tokens = False
+
+    def __init__(self, folder, timeline):
+        self._folder, self.timeline = folder, timeline
+        self._group = None
+        self._dead, self._stalled, self._alone = set(), set(), None
+
+    def start(self, _seed, _lease):
+        self._group = self.GROUP(self._folder, members=3)
+        self.url = self._group.url
+
+    def on_load(self):
+        pass
+
+    def is_available(self):
+        return len(self._healthy()) >= 2 and self._leader() is not None
+
+    def heal(self):
+        for member in list(self._stalled):
+            self._resume(member)
+        for member in list(self._dead):
+            self._revive(member)
+
+    def close(self):
+        if self._group:
+            self._group.close()
+
+    def logs(self):
+        return {}
+
+    def kill(self, choice):
+        member = self._victim(choice)
+        self._group.kill(member)
+        self._dead.add(member)
+        return member
+
+    def stall(self, choice):
+        member, seconds = self._victim(choice), (1.0, 2.5, 4.0)[choice // 4]
+        self._stalled.add(member)
+        self._group.stop(member)
+        self.timeline.after(seconds, lambda: self._resume(member))
+        return f"{member} for {seconds} s"
+
+    def restart(self, choice):
+        member = self.kill(choice)
+        self._revive(member)
+        return member
+
+    def return_alone(self, choice):
+        """A member loses its disk, and returns at its address as a cluster of its own."""
+        if self._alone:
+            raise NotApplicable
+        self._alone = self._victim(choice)
+        self._group.wipe(self._alone)
+        self._group.start_alone(self._alone)
+        return self._alone
+
+    def wipe_all(self, _choice):
+        """The cluster is created again, without its data."""
+        if self._alone:
+            raise NotApplicable
+        self.may_lose_tokens = True
+        self._dead.clear()
+        self._stalled.clear()
+        self._group.recreate()
+        return ""
+
+    def _healthy(self):
+        return [member for member in self._group.members if member not in {*self._dead, *self._stalled, self._alone}]
+
+    def _leader(self):
+        return self._group.leader(among=self._healthy())
+
+    def _victim(self, choice):
+        return choice % 2 and self._leader() or pick(self._healthy(), choice // 2)
+
+    def _resume(self, member):
+        if member in self._stalled:
+            self._group.go_on(member)
+            self._stalled.remove(member)
+            self.timeline.note(f"{member} continues")
+
+    def _revive(self, member):
+        self._group.start(member)
+        self._dead.remove(member)
+        self.timeline.note(f"{member} is back")
+
+
+class Etcd(Consensus):
+    GROUP = EtcdGroup
+
+
+class ZooKeeper(Consensus):
+    GROUP = ZooKeeperGroup

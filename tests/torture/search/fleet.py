@@ -1,0 +1,92 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The daemons, and the operations on them."""
+import math
+import signal
+
+from schedule import NotApplicable, pick
+
+from support.daemon import Daemon
+from support.waiting import boot_now
+
+WEIGHTS = {"daemon-joins": 3, "daemon-crashes": 3, "daemon-drains": 3, "daemon-pauses": 3}
+SIZE = 4  # two of them join later
+
+
+class Member:
+    def __init__(self, name, folder):
+        self.name, self.address = name, f"unix://{folder}/{name}.sock"
+        self.lives = []
+        self.busy = False
+        self.faults = []  # [from, until, kind]
+
+
+class Fleet:
+    def __init__(self, url, lease, folder, timeline):
+        self._url, self._lease, self._timeline = url, lease, timeline
+        self.members = [Member(f"daemon{number}", folder) for number in range(SIZE)]
+
+    def start(self):
+        for member in self.members[:2]:
+            self._start(member, "--no-grace").wait_serving(30)
+
+    def running(self):
+        return [member for member in self.members if member.lives]
+
+    def close(self):
+        for member in self.running():
+            member.lives[-1].kill()
+
+    def crashed(self):
+        """The daemons that have exited by themselves."""
+        return [member.name for member in self.running() if member.lives[-1].program.process.poll() is not None]
+
+    def daemon_joins(self, _choice):
+        member = pick([member for member in self.members if not member.lives], 0)
+        self._start(member)
+        return member.name
+
+    def daemon_crashes(self, choice):
+        member = self._begin(choice, "crash")
+        member.lives[-1].kill()
+        self._timeline.after((0, 1.5)[choice // 6], lambda: self._restart(member))
+        return member.name
+
+    def daemon_drains(self, choice):
+        member = self._begin(choice, "drain")
+        program = member.lives[-1].program
+        program.signal(signal.SIGTERM)
+        self._timeline.when(lambda: program.process.poll() is not None, lambda: self._restart(member))
+        return member.name
+
+    def daemon_pauses(self, choice):
+        member, seconds = self._begin(choice, "pause"), (1.5, 3, 4.5)[choice // 4]
+
+        def resume():
+            member.lives[-1].program.go_on()
+            self._end(member, "continues")
+
+        member.lives[-1].program.stop()
+        self._timeline.after(seconds, resume)
+        return f"{member.name} for {seconds} s"
+
+    def _begin(self, choice, kind):
+        member = pick(self.running(), choice)
+        if member.busy:
+            raise NotApplicable
+        member.busy = True
+        member.faults.append([boot_now(), math.inf, kind])
+        return member
+
+    def _end(self, member, how):
+        member.busy = False
+        member.faults[-1][1] = boot_now()
+        self._timeline.note(f"{member.name} {how}")
+
+    def _restart(self, member):
+        self._start(member)
+        self._end(member, "is back")
+
+    def _start(self, member, *options):
+        member.lives.append(Daemon(self._url, f"--max-lease={self._lease}s", "--drain-limit=500ms", *options,
+                                   listen=member.address, ready=False))
+        return member.lives[-1]

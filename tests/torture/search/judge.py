@@ -1,0 +1,69 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Checks what the clients saw against docs/guarantees.md. Each check yields (kind, time, text) for every fault."""
+import itertools
+from collections import defaultdict
+
+from load import TAGS, tag_of
+
+# Beyond a grace period: two servers' clock skew, the reconnection to the store, and a busy test machine.
+PAUSE_SLACK = 6
+
+
+def _by_key(uses):
+    keys = defaultdict(list)
+    for use in sorted(uses, key=lambda use: use.began):
+        keys[use.key].append(use)
+    return keys.values()
+
+
+def _name(use):
+    return f"{use.client} (token {use.token}, {use.daemon.name})"
+
+
+def overlaps(uses):
+    for of_key in _by_key(uses):
+        for number, use in enumerate(of_key):
+            others = [other for other in of_key[:number] if other.ended > use.began and not (use.shared and other.shared)]
+            if len(others) >= max(use.permits, 1):
+                length = min(other.ended for other in others) - use.began
+                text = f"{use.key} was granted to {_name(use)} while {' and '.join(map(_name, others))} relied on it for {length:.1f} s"
+                yield "permits" if use.permits else "overlap", use.began, text
+
+
+def falling_tokens(uses):
+    for of_key in _by_key(uses):
+        for earlier, later in itertools.combinations([use for use in of_key if not use.reentry], 2):
+            may_equal = earlier.shared and later.shared
+            if earlier.began < later.sent and later.token + may_equal <= earlier.token:
+                yield "token", later.began, f"{later.key} went from {_name(earlier)} to {_name(later)}"
+                break
+
+
+def _time_within(spans, start, end):
+    return sum(max(0, min(end, last) - max(start, first)) for first, last, *_ in spans)
+
+
+def false_losses(uses, lease, outages, fleet_faults):
+    """A lock may expire when its store or a daemon was away for part of its last lease. It must never be taken early."""
+    for use in (use for use in uses if use.loss not in ("", "DRAINED")):
+        since = use.lost_at - lease - 1
+        away = _time_within(outages, since, use.lost_at) + _time_within(fleet_faults, since, use.lost_at)
+        crashed = any(kind == "crash" and since < last for _, last, kind in fleet_faults)
+        if use.valid_for > lease / 6 or not (crashed or away > lease / 6):
+            text = f"{_name(use)} lost {use.key} ({use.loss}) with {use.valid_for:.1f} s left, after outages of {away:.1f} s"
+            yield "loss", use.lost_at, text
+
+
+def pauses(uses, end):
+    """For each hash tag, the spans without a grant."""
+    for tag in TAGS:
+        grants = sorted(use.began for use in uses if tag_of(use.key) == tag)
+        yield from ((tag, first, last) for first, last in itertools.pairwise([*grants, end]))
+
+
+def long_pauses(uses, end, lease, disturbances):
+    """A pause ends within one grace period of the last operation or outage."""
+    for tag, first, last in pauses(uses, end):
+        calm = max([first, *(moment for moment in disturbances if moment < last)])
+        if last - calm > lease + PAUSE_SLACK:
+            yield "pause", first, f"no key with the tag {tag} was granted for {last - first:.1f} s, {last - calm:.1f} s of them undisturbed"

@@ -1,0 +1,254 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Clients that lock ever-new keys, so that every moment has recent grants, long holds and rivals for both."""
+import itertools
+import random
+import threading
+from contextlib import suppress
+from dataclasses import dataclass
+
+import grpc
+from holdfast.v1 import types_pb2
+
+from support.raw_session import RawSession
+from support.requests import Refused, outcome, seconds
+from support.unary_client import UnaryClient
+from support.waiting import boot_now
+
+TICK = 0.2
+KEY_INTERVAL = 0.15
+STOPPING = 0.6  # how long work goes on after the client is notified of a loss
+TAGS = ("b", "c", "a")  # one hash slot on each of three shards
+_KINDS = ("mutex", "permit1", "mutex", "rw", "permit2")
+
+
+@dataclass
+class Use:
+    """One grant, and the time for which its client relied on it."""
+    key: str
+    shared: bool
+    permits: int  # 0: not a semaphore
+    token: int
+    client: str
+    daemon: object  # the fleet's Member that served it last
+    sent: float
+    began: float
+    planned_end: float
+    ended: float = 0
+    reentry: bool = False  # its owner still held the key, because a release or a grant was lost
+    loss: str = ""  # the daemon's reason, or "expired" by the client's own clock
+    lost_at: float = 0
+    valid_until: float = 0
+    valid_for: float = 0  # what was left of its validity when it was lost
+
+
+def tag_of(key):
+    return key[1] if key.startswith("{") else ""
+
+
+class Load:
+    def __init__(self, fleet, lease, seed):
+        self.fleet, self.lease = fleet, lease
+        self.uses = []
+        self.stop = threading.Event()
+        self._began = boot_now()
+        clients = [SessionClient(self, f"resumable{n}", random.Random(f"{seed}r{n}"), None) for n in range(2)]
+        for member in fleet.members:
+            clients.append(SessionClient(self, f"session@{member.name}", random.Random(f"{seed}s{member.name}"), member))
+        clients.append(SessionlessClient(self, random.Random(f"{seed}u")))
+        self._errors = []
+        self._threads = [threading.Thread(target=self._run, args=(client,), daemon=True) for client in clients]
+        for thread in self._threads:
+            thread.start()
+
+    def close(self):
+        self.stop.set()
+        for thread in self._threads:
+            thread.join(15)
+        if self._errors:
+            raise self._errors[0]
+
+    def requests(self, chance, count):
+        """Some keys with their modes. Half are new; the others are up to two leases old."""
+        newest = int((boot_now() - self._began) / KEY_INTERVAL)
+        ages = {chance.randrange(6 if n % 2 else int(2 * self.lease / KEY_INTERVAL)) for n in range(count)}
+        for number in (newest - age for age in ages if age <= newest):
+            kind, tag = _KINDS[number % len(_KINDS)], (*TAGS, None)[number % (len(TAGS) + 1)]
+            key = f"{{{tag}}}{kind}-{number}" if tag else f"{kind}-{number}"
+            if kind.startswith("permit"):
+                yield key, {"mode": types_pb2.MODE_PERMIT, "limit": int(kind[-1])}
+            else:
+                yield key, {"mode": types_pb2.MODE_SHARED} if kind == "rw" and chance.random() < 0.6 else {}
+
+    def begin_use(self, chance, client, daemon, key, fields, token, sent):
+        now = boot_now()
+        use = Use(key, fields.get("mode") == types_pb2.MODE_SHARED, fields.get("limit", 0), token, client, daemon, sent, now,
+                  now + chance.choice([0.3, 0.3, 1.5, self.lease * 0.9, self.lease * 1.5]), ended=now)
+        self.uses.append(use)
+        return use
+
+    def _run(self, client):
+        try:
+            while not self.stop.wait(TICK):
+                client.tick()
+            client.close()
+        except Exception as error:  # noqa: BLE001 - close() raises it on the main thread
+            self._errors.append(error)
+
+
+class SessionClient:
+    """With a `home` daemon it opens plain sessions there. Without one it resumes its session at any daemon."""
+
+    def __init__(self, load, name, chance, home):
+        self._load, self._name, self._chance, self._home = load, name, chance, home
+        self._session = self._daemon = None
+        self._asked = {}  # by key: the future and the request's fields
+        self._held = {}  # by hold id: its Use
+        self._ids = itertools.count()
+
+    def tick(self):
+        session = self._session
+        if session:
+            self._collect()
+            self._work()
+            moves = not self._home and self._chance.random() < 0.02
+            if not session.ended.done() and (moves or session.draining.done() and not self._home):
+                session.break_off()
+                session.ended.result(10)
+        if session and not session.ended.done():
+            self._ask()
+        else:
+            with suppress(Refused, TimeoutError):
+                self._connect()
+
+    def close(self):
+        if self._session:
+            self._work()
+            self._session.close()
+
+    def _connect(self):
+        old, lease = self._session, self._load.lease
+        # As a load balancer would, skip the daemons that are down.
+        daemons = [member for member in self._load.fleet.running() if not member.busy and self._home in (None, member)]
+        if not daemons:
+            return
+        daemon = self._chance.choice(daemons)
+        resumes = old if old and not self._home and boot_now() < old.clock.until else None
+        if old:
+            old.unanswered().clear()
+            self._collect()
+        self._session = RawSession(daemon.address, resumes=resumes, acks=False, ttl=lease, lease=lease,
+                                   reconnect_grace=0 if self._home else lease)
+        self._session.ping()
+        self._daemon = daemon
+        for hold_id, use in list(self._held.items()):
+            if hold_id in self._session.holds:
+                use.daemon = daemon
+                continue
+            if resumes and not use.loss and old.holds[hold_id].is_valid():
+                use.daemon = daemon
+                self._note_loss(use, "not kept by a resume")
+            del self._held[hold_id]
+        if old:
+            old.close()
+
+    def _ask(self):
+        busy = {use.key for use in self._held.values()} | set(self._asked)
+        with self._session.batched():
+            for key, fields in self._load.requests(self._chance, 8):
+                if key not in busy:
+                    # An owner that returns to a key tests the reclaim of one hold beside the record of an earlier one.
+                    owner = f"{self._name}-{self._session.session_id}-{self._chance.choice([0, next(self._ids)])}"
+                    wait = 1 if self._chance.random() < 0.2 else None
+                    self._asked[key] = self._session.begin_acquire(key, owner=owner, wait=wait, **fields), fields
+
+    def _collect(self):
+        for key, (future, fields) in list(self._asked.items()):
+            if not future.done():
+                continue
+            del self._asked[key]
+            if future.exception() is None and outcome(future.result()) == "ACQUIRED":
+                hold = self._session.holds[future.result().grant.hold_id]
+                if hold.is_valid():
+                    use = self._load.begin_use(self._chance, self._name, self._daemon, key, fields, hold.token, future.sent)
+                    use.reentry, use.valid_until = hold.count > 1, hold.valid_until
+                    self._held[hold.hold_id] = use
+
+    def _work(self):
+        session, now = self._session, boot_now()
+        for hold_id, use in list(self._held.items()):
+            hold = session.holds[hold_id]
+            # A pong does not extend a hold that is lost.
+            use.valid_until = min(use.valid_until, hold.valid_until) if hold.lost or use.loss else hold.valid_until
+            valid = now < use.valid_until
+            if valid:
+                use.ended = now
+            if not use.loss and (hold.lost or not valid) and not (self._home and session.ended.done()):
+                self._note_loss(use, hold.lost or "expired")
+            stopped = now >= use.lost_at + STOPPING if use.loss else now >= use.planned_end
+            if valid and not stopped:
+                continue
+            del self._held[hold_id]
+            hold.given_back = True
+            if hold.lost:
+                session.begin(lost_ack={"hold_id": hold_id})
+            else:
+                session.begin_release(hold)
+
+    @staticmethod
+    def _note_loss(use, reason):
+        use.loss, use.lost_at = reason, boot_now()
+        use.valid_for = max(0, use.valid_until - use.lost_at)
+
+
+class SessionlessClient:
+    """Acquires, renews and releases, each at any daemon."""
+
+    def __init__(self, load, chance):
+        self._load, self._chance = load, chance
+        self._clients = {member: UnaryClient(member.address) for member in load.fleet.members}
+        self._calls = []  # the future, and what to do with its response
+        self._held = []  # [use, grant, valid until, when to renew]
+
+    def tick(self):
+        for call in [call for call in self._calls if call[0].done()]:
+            self._calls.remove(call)
+            with suppress(grpc.RpcError):
+                call[1](call[0].result())
+        now = boot_now()
+        for held in list(self._held):
+            use, grant, valid_until, renew_at = held
+            use.ended = max(use.began, min(now, valid_until))
+            if now >= min(valid_until, use.planned_end):
+                self._held.remove(held)
+                self._calls.append((self._clients[self._any()].begin_release(grant, timeout=2), lambda _: None))
+            elif now >= renew_at:
+                held[3] = now + self._load.lease / 3
+                self._renew(held, now)
+        for key, fields in self._load.requests(self._chance, 4):
+            self._acquire(key, fields, now)
+
+    def close(self):
+        for client in self._clients.values():
+            client.close()
+
+    def _any(self):
+        return self._chance.choice(self._load.fleet.running())
+
+    def _acquire(self, key, fields, sent):
+        daemon, lease = self._any(), self._load.lease
+
+        def on_response(response):
+            grant = response.grant
+            valid_until = sent + seconds(grant.waited) + seconds(grant.lease) - seconds(grant.safety_margin)
+            if outcome(response) == "ACQUIRED" and boot_now() < valid_until:
+                use = self._load.begin_use(self._chance, "sessionless", daemon, key, fields, grant.fencing_token, sent)
+                self._held.append([use, grant, valid_until, sent + self._chance.choice([lease / 3, lease])])
+
+        self._calls.append((self._clients[daemon].begin_acquire(key, timeout=2, lease=lease, **fields), on_response))
+
+    def _renew(self, held, sent):
+        def on_response(response):
+            if boot_now() < held[2]:
+                held[2] = max(held[2], sent + seconds(response.lease) - seconds(response.safety_margin))
+
+        self._calls.append((self._clients[self._any()].begin_renew(held[1], timeout=2), on_response))

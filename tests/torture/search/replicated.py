@@ -1,0 +1,162 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A primary with one or two replicas, behind Sentinel or behind an address that moves."""
+from typing import ClassVar
+
+from schedule import NotApplicable, pick
+
+from servers import RedisTopology, Server
+from support.lossy_proxy import LossyProxy
+from support.waiting import until
+
+_NAME = "locks"
+
+
+class Replicated(RedisTopology):
+    """Subclasses provide primary() and promote()."""
+    WEIGHTS: ClassVar = {"crash": 10, "failover": 8, "failback": 8, "stall": 4, "lag": 5, "restart": 3, "stall-replica": 2,
+               "kill-replica": 2, "restart-replica": 1, "add-replica": 2, "remove-replica": 1}
+
+    def start(self, seed, _lease):
+        self._former = None
+        first = self._add()
+        for _ in range(1 + seed % 2):
+            self._add("--replicaof", "127.0.0.1", first.port)
+        until(lambda: all(replica.info().get("master_link_status") == "up" for replica in self.servers[1:]), 30, "replicas sync")
+        self.watch(seed, first)
+        until(lambda: self.servers[-1].uptime() >= 3, 10, "the replicas are old enough to end a grace period early")
+
+    def primaries(self):
+        primary = self.primary()
+        return [primary] if primary and primary.responds else []
+
+    def replicas_of(self, primary):
+        return [server for server in self.servers if server is not primary and server.responds]
+
+    def rejoin(self, server):
+        primary = self.primary()
+        return ("--replicaof", "127.0.0.1", primary.port) if primary not in (None, server) else ()
+
+    def is_available(self):
+        return any(primary.is_primary() for primary in self.primaries())
+
+    def failover(self, choice):
+        """Planned: the old primary lives on, and takes writes until it is told otherwise."""
+        primary = self._await_primary()
+        replicas = self.replicas_of(primary)
+        if choice % 2:
+            self.lose_writes(replicas, lambda: self._switch(primary, replicas))
+        else:
+            self._switch(primary, replicas)
+        return f"from {primary} to {self.primary()}"
+
+    def failback(self, choice):
+        """To the former primary, usually before it was made a replica. Without one, a failover comes first."""
+        if not (self._former and self._former.responds):
+            self.failover(0)
+            self.timeline.run(1.5)
+        primary = self._await_primary()
+        self._switch(primary, [self._former])
+        if choice % 3 == 0:
+            primary.kill()
+        return f"from {primary} to {self.primary()}"
+
+    def add_replica(self, _choice):
+        return str(self._add("--replicaof", "127.0.0.1", self._await_primary().port))
+
+    def remove_replica(self, choice):
+        replica = pick(self.replicas_of(self._await_primary()), choice)
+        replica.kill()
+        self.servers.remove(replica)
+        return str(replica)
+
+    def _add(self, *options):
+        self.servers.append(Server(self.folder))
+        return self.servers[-1].start(*self.SERVER_OPTIONS, *options)
+
+    def _await_primary(self):
+        return pick(self.timeline.run(4, until=self.primaries), 0)
+
+    def _switch(self, primary, candidates):
+        if not candidates or primary in candidates:
+            raise NotApplicable
+        self.promote(primary, candidates)
+        self._former = primary
+
+
+class Sentinel(Replicated):
+    def watch(self, seed, first):
+        count = 3 if seed % 5 == 0 else 1
+        self._sentinels = []
+        for number in range(count):
+            config = f"{self.folder}/sentinel{number}.conf"
+            with open(config, "w", encoding="ascii") as file:
+                file.write(f"sentinel monitor {_NAME} 127.0.0.1 {first.port} {count // 2 + 1}\n"
+                           f"sentinel down-after-milliseconds {_NAME} 800\nsentinel failover-timeout {_NAME} 1000\n")
+            self._sentinels.append(Server(self.folder, config, "--sentinel").start())
+        wanted = {"num-slaves": str(len(self.servers) - 1), "num-other-sentinels": str(count - 1)}
+        until(lambda: all(wanted.items() <= self._view(sentinel).items() for sentinel in self._sentinels), 30, "sentinels meet")
+        self.url = f"redis+sentinel://{','.join(f'127.0.0.1:{sentinel.port}' for sentinel in self._sentinels)}/{_NAME}"
+
+    def primary(self):
+        address = self._sentinels[0].try_call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", _NAME)
+        return next((server for server in self.servers if address and server.port == int(address[1])), None)
+
+    def promote(self, primary, _candidates):
+        """Sentinel chooses."""
+        if not self.timeline.run(4, until=lambda: self._sentinels[0].try_call("SENTINEL", "FAILOVER", _NAME)):
+            raise NotApplicable
+        self.timeline.run(3, until=lambda: self.primary() is not primary)
+
+    def close(self):
+        super().close()
+        for sentinel in getattr(self, "_sentinels", []):
+            sentinel.kill()
+
+    def logs(self):
+        return {**super().logs(), "sentinel": self._sentinels[0].program.out.text()}
+
+    @staticmethod
+    def _view(sentinel):
+        fields = sentinel.call("SENTINEL", "MASTER", _NAME)
+        return dict(zip(fields[::2], fields[1::2], strict=True))
+
+
+class MovingAddress(Replicated):
+    """As a managed service does it: the address leads to the primary, and a failover closes its connections."""
+
+    def watch(self, _seed, first):
+        self._primary = first
+        self._address = LossyProxy(f"{self.folder}/address", ("127.0.0.1", first.port))
+        self.url = f"redis+unix://{self._address.path}"
+
+    def primary(self):
+        return self._primary
+
+    def crash(self, choice):
+        crashed = super().crash(choice)
+        self.timeline.after(0.5, lambda: self._replace(choice))
+        return crashed
+
+    def promote(self, primary, candidates):
+        successor = candidates[0]
+        successor.try_call("REPLICAOF", "NO", "ONE")
+        self._primary = successor
+        self._address.lead_to(("127.0.0.1", successor.port))
+        self._address.cut()
+        for server in self.replicas_of(successor):
+            self.timeline.after(4 if server is primary else 1, lambda server=server: self._attach(server))
+
+    def heal(self):
+        super().heal()
+        for server in self.servers:
+            self._attach(server)
+
+    def _replace(self, choice):
+        candidates = self.replicas_of(self._primary)
+        if candidates and not self._primary.program:
+            self.promote(self._primary, [pick(candidates, choice)])
+            self.timeline.note(f"{self._primary} is promoted")
+
+    def _attach(self, server):
+        if server is not self._primary:
+            server.try_call("REPLICAOF", "127.0.0.1", self._primary.port)

@@ -1,0 +1,183 @@
+# SPDX-License-Identifier: Apache-2.0
+"""One Redis server as the operations need it, and the operations that every Redis topology has."""
+import os
+import pathlib
+import shutil
+from contextlib import suppress
+
+import redis
+from schedule import pick
+
+from support.process import Program
+from support.sentinel_group import free_ports
+from support.waiting import until
+
+_STALLS = (1.0, 2.5, 4.0)
+_RESTARTS = ("empty", "from a stale RDB", "from its AOF")
+
+
+class Server:
+    def __init__(self, folder, *options, program="redis-server"):
+        self.port, self.bus = free_ports(2)
+        self.folder = pathlib.Path(folder) / str(self.port)
+        self.folder.mkdir()
+        self._command, self.options = program, options
+        self.program = None
+        self.stalled = self.lagging = False
+
+    def __str__(self):
+        return f"server {self.port}"
+
+    @property
+    def responds(self):
+        return self.program is not None and not self.stalled
+
+    def start(self, *options):
+        self.program = Program([self._command, *self.options, "--port", self.port, "--bind", "127.0.0.1", "--dir", self.folder,
+                                *options])
+        until(lambda: self.try_call("PING"), 20, f"{self} responds")
+        return self
+
+    def kill(self):
+        if self.program:
+            self.program.kill()
+        self.program, self.stalled, self.lagging = None, False, False
+
+    def call(self, *command, timeout=3):
+        """On a connection of its own, because failovers close connections. The response is not interpreted."""
+        connection = redis.Connection(host="127.0.0.1", port=self.port, socket_timeout=timeout, decode_responses=True)
+        try:
+            connection.send_command(*command)
+            return connection.read_response()
+        finally:
+            connection.disconnect()
+
+    def try_call(self, *command, timeout=1):
+        """None if it fails."""
+        with suppress(redis.RedisError, OSError):
+            return self.call(*command, timeout=timeout) if self.responds else None
+        return None
+
+    def info(self, section="replication"):
+        return dict(line.split(":", 1) for line in (self.try_call("INFO", section) or "").splitlines() if ":" in line)
+
+    def is_primary(self):
+        return self.info().get("role") == "master"
+
+    def uptime(self):
+        return int(self.info("server").get("uptime_in_seconds", 0))
+
+    def set_lagging(self, lagging):
+        self.lagging = lagging
+        self.try_call("CONFIG", "SET", "masterauth", "wrong" if lagging else "")
+        if lagging:
+            self.try_call("CLIENT", "KILL", "TYPE", "master")
+
+
+class RedisTopology:
+    """Subclasses provide primaries(), replicas_of(), rejoin() and is_available()."""
+    SERVER_OPTIONS = ("--save", "", "--repl-diskless-sync-delay", "0", "--appendonly", "yes", "--appendfsync", "no")
+    may_lose_tokens = False
+
+    def __init__(self, folder, timeline):
+        self.folder, self.timeline = folder, timeline
+        self.servers = []
+
+    def on_load(self):
+        """Leaves each server a snapshot that has Holdfast's state and some locks."""
+        for server in self.servers:
+            server.call("SAVE")
+            shutil.copy(server.folder / "dump.rdb", server.folder / "stale.rdb")
+
+    def heal(self):
+        for server in self.servers:
+            self._resume(server)
+            if server.lagging:
+                server.set_lagging(False)
+        for server in self.servers:
+            self._revive(server)
+
+    def close(self):
+        for server in self.servers:
+            server.kill()
+
+    def logs(self):
+        return {str(server): server.program.out.text() for server in self.servers if server.program}
+
+    def stall(self, choice):
+        return self._stall(pick(self.primaries(), choice), _STALLS[choice // 4])
+
+    def stall_replica(self, choice):
+        return self._stall(pick(self._replicas(), choice), _STALLS[choice // 4])
+
+    def lag(self, choice):
+        """One replica, or all of a primary's, receive nothing more until the sequence ends."""
+        primary = pick(self.primaries(), choice)
+        replicas = self.replicas_of(primary)
+        replicas = replicas if choice % 4 else [pick(replicas, choice // 4)]
+        for replica in replicas:
+            replica.set_lagging(True)
+        return ", ".join(map(str, replicas))
+
+    def crash(self, choice):
+        """A primary dies with writes that its replicas lack, and may return as soon as it has a successor."""
+        primary = pick(self.primaries(), choice)
+        replicas = self.replicas_of(primary)
+        self.lose_writes(replicas, primary.kill)
+        if choice >= 4:
+            self.timeline.when(lambda: any(replica.is_primary() for replica in replicas), lambda: self._revive(primary))
+        return str(primary)
+
+    def kill_replica(self, choice):
+        replica = pick(self._replicas(), choice)
+        replica.kill()
+        return str(replica)
+
+    def restart(self, choice):
+        """Too quickly for a failover."""
+        return self._restart(pick(self.primaries(), choice), _RESTARTS[choice // 4])
+
+    def restart_replica(self, choice):
+        return self._restart(pick(self._replicas(), choice), _RESTARTS[choice // 4])
+
+    def lose_writes(self, replicas, fault):
+        healthy = [replica for replica in replicas if not replica.lagging]
+        for replica in healthy:
+            replica.set_lagging(True)
+        self.timeline.run(0.7)
+        fault()
+        for replica in healthy:
+            replica.set_lagging(False)
+
+    def _replicas(self):
+        return [replica for primary in self.primaries() for replica in self.replicas_of(primary)]
+
+    def _stall(self, server, seconds):
+        server.stalled = True
+        server.program.stop()
+        self.timeline.after(seconds, lambda: self._resume(server))
+        return f"{server} for {seconds} s"
+
+    def _resume(self, server):
+        if server.stalled:
+            server.program.go_on()
+            server.stalled = False
+            self.timeline.note(f"{server} continues")
+
+    def _revive(self, server):
+        if not server.program:
+            server.start(*self.SERVER_OPTIONS, *self.rejoin(server))
+            self.timeline.note(f"{server} is back")
+
+    def _restart(self, server, how):
+        follows = self.rejoin(server) if not server.is_primary() else ()
+        server.kill()
+        options = []
+        if "AOF" not in how:
+            shutil.rmtree(server.folder / "appendonlydir", ignore_errors=True)
+            (server.folder / "dump.rdb").unlink(missing_ok=True)
+            options = ["--appendonly", "no"]
+        if "RDB" in how and (server.folder / "stale.rdb").exists():
+            os.link(server.folder / "stale.rdb", server.folder / "dump.rdb")
+        server.start(*self.SERVER_OPTIONS, *options, *follows)
+        return f"{server}, {how}"

@@ -1,0 +1,117 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs one sequence on servers of its own, and has it judged."""
+import tempfile
+import threading
+from contextlib import ExitStack, closing
+from dataclasses import dataclass, field
+
+import judge
+import redis
+from consensus import Etcd, ZooKeeper
+from load import TAGS, Load, tag_of
+from replicated import MovingAddress, Sentinel
+from schedule import NotApplicable, Timeline
+
+from cluster import Cluster, ValkeyCluster
+from fleet import WEIGHTS, Fleet
+from support.waiting import boot_now
+
+TOPOLOGIES = {"sentinel": Sentinel, "address": MovingAddress, "cluster": Cluster, "valkey": ValkeyCluster, "etcd": Etcd,
+              "zookeeper": ZooKeeper}
+LEASE = 6  # longer than two failovers, so that a replica that missed both can still look recent
+
+
+@dataclass
+class Result:
+    faults: list = field(default_factory=list)  # (kind, time, text)
+    events: list = field(default_factory=list)  # (time, text)
+    logs: dict = field(default_factory=dict)
+    grants: int = 0
+    losses: int = 0
+    longest_pause: float = 0
+    recovered: bool = True  # false: the store itself did not work again
+
+    @property
+    def kinds(self):
+        return {kind for kind, _, _ in self.faults}
+
+
+def weights_of(topology):
+    return {**TOPOLOGIES[topology].WEIGHTS, **WEIGHTS}
+
+
+class OutageMonitor:
+    """The spans in which the store, or a shard of it, could not serve any client."""
+
+    def __init__(self, store):
+        self.spans = []
+        self._stop = threading.Event()
+        self._thread = threading.Thread(target=self._run, args=(store,), daemon=True)
+        self._thread.start()
+
+    def close(self):
+        self._stop.set()
+        self._thread.join()
+
+    def _run(self, store):
+        last = boot_now()
+        while not self._stop.wait(0.3):
+            if not store.is_available():
+                self.spans.append((last, boot_now()))
+            last = boot_now()
+
+
+def _perform(step, store, fleet, timeline):
+    operation = getattr(fleet if step.operation in WEIGHTS else store, step.operation.replace("-", "_"))
+    timeline.note(f"{step} begins")
+    try:
+        timeline.note(f"{step.operation} {operation(step.choice)}")
+    except NotApplicable:
+        timeline.note(f"{step.operation} does not apply")
+    except redis.RedisError as error:  # an operator's command can fail too
+        timeline.note(f"{step.operation} failed: {error}")
+    timeline.run(step.gap)
+
+
+def _await_grants(load, timeline, seconds):
+    """Waits until every shard has granted a lock from now on."""
+    since = boot_now()
+    return timeline.run(seconds, until=lambda: set(TAGS) <= {tag_of(use.key) for use in load.uses if use.sent > since})
+
+
+def run(topology, seed, sequence):
+    timeline, result = Timeline(), Result()
+    with ExitStack() as stack:
+        folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="holdfast-"))
+        store = stack.enter_context(closing(TOPOLOGIES[topology](folder, timeline)))
+        store.start(seed, LEASE)
+        fleet = stack.enter_context(closing(Fleet(store.url, LEASE, folder, timeline)))
+        fleet.start()
+        with closing(Load(fleet, LEASE, seed)) as load, closing(OutageMonitor(store)) as outages:
+            assert _await_grants(load, timeline, 30), "no lock is granted before the first operation"
+            store.on_load()
+            timeline.run(1.5)
+            timeline.began = boot_now()
+            for step in sequence:
+                _perform(step, store, fleet, timeline)
+            timeline.drain(5)
+            store.heal()
+            result.recovered = bool(timeline.run(20, until=store.is_available))
+            if result.recovered:
+                _await_grants(load, timeline, 2 * LEASE + judge.PAUSE_SLACK)
+                timeline.run(2)  # for the rivals to try the keys that were held meanwhile
+            end = boot_now()
+        result.faults = [("crash", end, f"{name} has exited") for name in fleet.crashed()]
+        result.logs = store.logs() | {member.name: "\n".join(life.log.text() for life in member.lives) for member in fleet.running()}
+
+    fleet_faults = [fault for member in fleet.members for fault in member.faults]
+    disturbances = [*(moment for moment, _ in timeline.log), *(last for _, last in outages.spans)]
+    result.faults += [*judge.overlaps(load.uses), *judge.false_losses(load.uses, LEASE, outages.spans, fleet_faults),
+                      *judge.long_pauses(load.uses, end, LEASE, disturbances)]
+    if not store.may_lose_tokens:
+        result.faults += judge.falling_tokens(load.uses)
+    result.faults = [(kind, moment - timeline.began, text) for kind, moment, text in result.faults]
+    result.events = [(moment - timeline.began, text) for moment, text in timeline.log]
+    result.grants, result.losses = len(load.uses), sum(bool(use.loss) for use in load.uses)
+    result.longest_pause = max(last - first for _, first, last in judge.pauses(load.uses, end))
+    return result
