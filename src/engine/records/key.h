@@ -56,6 +56,8 @@ struct KeySteps {
 struct HoldersInStore {
   std::vector<HolderState> holders;
   BootTime asked;
+  // The store has shown the key as taken since its waiters came, and has not failed since.
+  bool seen_taken = false;
 };
 
 struct KeyQueue {

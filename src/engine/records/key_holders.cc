@@ -10,7 +10,20 @@
 namespace holdfast::engine {
 
 void KeyHolders::NoteInStore(const Key& key, std::vector<HolderState> holders, BootTime asked) {
-  key.in_store().mine() = {std::move(holders), asked};
+  key.in_store().mine() = {std::move(holders), asked, /*seen_taken=*/true};
+}
+
+void KeyHolders::NoteTaken(const Key& key, bool taken) {
+  if (!key.queue()->waiters.empty()) key.in_store().mine().seen_taken = taken;
+}
+
+bool KeyHolders::IsKnownTaken(const Key& key, BootTime now) {
+  // After so long without a response, what the store said before no longer counts.
+  constexpr absl::Duration kSilence = absl::Seconds(1);
+  const StepList& steps = key.steps()->list;
+  if (steps.empty()) return true;  // the store has responded to everything
+  if (steps.front().in_flight() && now - steps.front().sent >= kSilence) return false;
+  return key.in_store()->seen_taken || !key.holds->empty();
 }
 
 void KeyHolders::ForgetInStore(const Key& key, absl::string_view hold_id) {

@@ -15,6 +15,12 @@ class KeyHolders {
   static void NoteInStore(const Key& key, std::vector<HolderState> holders, BootTime asked);
   static void ForgetInStore(const Key& key, absl::string_view hold_id);
   static std::vector<HolderState> Of(const Key& key, BootTime now);
+
+  // The store has granted the key or found it busy (true), or has failed (false).
+  static void NoteTaken(const Key& key, bool taken);
+  // Whether a waiter may be told that the key is busy. Without the store's word, an outage would
+  // look the same.
+  static bool IsKnownTaken(const Key& key, BootTime now);
 };
 
 }  // namespace holdfast::engine

@@ -92,6 +92,7 @@ void Describe(const Granted& granted, const Step& step, const Waiter& waiter, co
 void Grants::OnAnswer(const Key& key, const Step& step, StoreReply* reply) {
   const LocalId waiter = step.take()->waiter == nullptr ? 0 : step.take()->waiter->id;
   if (const auto* granted = std::get_if<Granted>(&reply->result)) {
+    KeyHolders::NoteTaken(key, true);
     OnGranted(key, step, *granted);
     deadlocks_.AfterGrant(key, step.ref);
   } else if (auto* busy = std::get_if<Busy>(&reply->result)) {

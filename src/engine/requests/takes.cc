@@ -10,6 +10,7 @@
 #include "src/base/status.h"
 #include "src/engine/api/stored_note.h"
 #include "src/engine/api/validate.h"
+#include "src/engine/records/key_holders.h"
 
 namespace holdfast::engine {
 
@@ -191,8 +192,9 @@ void Takes::Start(std::unique_ptr<Waiter> owned) {
   if (waiter.waits() && !queue_.BeginWait(waiter)) return;
   // Somebody is in front. Only the key's owner may pass; a new owner cannot be that. But those in
   // front may just be on their way to a permit or to read, and leave room. And a FIFO place counts
-  // from when the store knows it.
-  if (!waiter.owner_is_new || !RulesOf(waiter.command.mode).alone || waiter.number > 0) {
+  // from when the store knows it. A try-acquire waits for the store's response to those in front.
+  if (!waiter.owner_is_new || !RulesOf(waiter.command.mode).alone || waiter.number > 0 ||
+      (!waiter.waits() && !KeyHolders::IsKnownTaken(key, turn_.now))) {
     steps_.AddTake(waiter, TakeKind::kProbe);
   } else if (waiter.waits()) {
     announcer_.TellWaiting(waiter);

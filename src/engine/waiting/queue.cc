@@ -16,6 +16,12 @@ namespace {
 constexpr int64_t kOrderUnitNanos = 1'000'000;
 constexpr uint64_t kOrdersInUnit = 1 << 12;
 
+absl::Status NoResponse() {
+  return Fail(Reason::kStoreUnreachable, "",
+              "the store did not respond in time, so it is unknown whether the key is held; "
+              "what it may have granted is undone");
+}
+
 // Behind those who came before it. Not in front of the first one, which may be at the store:
 // PutEarliestFirst.
 std::list<const Waiter*>::iterator PlaceIn(std::list<const Waiter*>& line, const Waiter& waiter) {
@@ -88,6 +94,7 @@ const Waiter& Queue::Add(std::unique_ptr<Waiter> owned, const Key& key, bool in_
     std::list<const Waiter*>& line = key.queue().mine().waiters;
     waiter.place_in_line = line.insert(PlaceIn(line, waiter), &waiter);
     waiter.in_line = true;
+    if (line.size() == 1) KeyHolders::NoteTaken(key, !key.holds->empty());
     if (line.size() >= kCrowdedQueue) turn_.telemetry.crowded_key = key.name;
     places_.Join(waiter);
     if (waiter.may_block()) by_owner_[waiter.command.owner].insert(waiter.id);
@@ -217,6 +224,8 @@ void Queue::Expire(const Waiter& waiter) {
     Answer(waiter, StatusOf(*waiter.key->steps()->trouble));
   } else if (IsInGrace(waiter, turn_)) {
     Answer(waiter, turn_.InGrace());
+  } else if (!KeyHolders::IsKnownTaken(*waiter.key, turn_.now)) {
+    Answer(waiter, NoResponse());
   } else {
     Answer(waiter, Refusal(waiter, NotAcquiredReason::kWaitExpired));
   }

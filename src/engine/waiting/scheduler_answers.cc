@@ -6,6 +6,7 @@
 
 #include "src/base/limits.h"
 #include "src/engine/api/store_trouble.h"
+#include "src/engine/records/key_holders.h"
 #include "src/engine/waiting/scheduler.h"
 
 namespace holdfast::engine {
@@ -72,6 +73,7 @@ void Scheduler::OnTrouble(const Key& key, StepAt at, const StoreFailure& failure
   }
   const bool release = at->release() != nullptr;
   steps_.NoteTrouble(key, at, failure);
+  KeyHolders::NoteTaken(key, false);
   if (release) {
     steps_.FailRelease(key, at, failure);
   } else if (waiter != nullptr && (!waiter->waits() || waiter->deadline <= turn_.now)) {

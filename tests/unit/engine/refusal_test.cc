@@ -191,5 +191,49 @@ TEST(Refusal, WhereNoLockIsStoredAnyMoreTheHoldIsLost) {
   EXPECT_EQ(rig.Find<Lost>(1)->reason, LossReason::kStoreLostIt);
 }
 
+uint64_t WaitHalfASecond(EngineRig& rig) {
+  Acquire acquire = rig.MakeAcquire("k");
+  acquire.wait = absl::Milliseconds(500);
+  return rig.Ask(1, acquire);
+}
+
+TEST(Refusal, AWaitThatEndsWithoutTheStoresResponseIsNotBusy) {
+  EngineRig rig;
+  rig.Open(1);
+  rig.HoldUp();
+  const uint64_t first = WaitHalfASecond(rig);
+  const uint64_t second = WaitHalfASecond(rig);
+  rig.Pass(absl::Milliseconds(600));
+  EXPECT_EQ(rig.Refused(1, first), Reason::kStoreUnreachable);
+  EXPECT_EQ(rig.Refused(1, second), Reason::kStoreUnreachable);
+  rig.LetGo();
+  EXPECT_EQ(rig.OwnerOf("k"), "");
+}
+
+TEST(Refusal, ATryAcquireBehindAnUnansweredWaiterSharesItsFate) {
+  EngineRig rig;
+  rig.Open(1);
+  rig.HoldUp();
+  WaitHalfASecond(rig);
+  const uint64_t attempt = rig.Ask(1, rig.MakeAcquire("k"));
+  rig.Down(/*carry_out=*/false);
+  EXPECT_EQ(rig.Refused(1, attempt), Reason::kStoreUnreachable);
+}
+
+TEST(Refusal, AWaitThatEndsDuringAHandoffIsBusyUnlessTheStoreHasFallenSilent) {
+  EngineRig rig;
+  rig.Open(1);
+  const Grant grant = rig.Take(1, rig.MakeAcquire("k", kAlice));
+  const uint64_t early = WaitHalfASecond(rig);
+  Acquire patient = rig.MakeAcquire("k");
+  patient.wait = absl::Seconds(2);
+  const uint64_t late = rig.Ask(1, patient);
+  rig.HoldUp();
+  rig.GiveUp(1, grant);
+  rig.Pass(absl::Milliseconds(2100));
+  EXPECT_TRUE(rig.Answer<NotAcquired>(1, early).has_value());
+  EXPECT_EQ(rig.Refused(1, late), Reason::kStoreUnreachable);
+}
+
 }  // namespace
 }  // namespace holdfast::engine
