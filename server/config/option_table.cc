@@ -138,11 +138,17 @@ absl::Status SetNamespace(absl::string_view value, Options& options) {
 }
 
 absl::Status SetRedisPrefix(absl::string_view value, Options& options) {
-  // Braces would move Redis Cluster's hash tag from the key to the prefix.
-  const bool braces = value.find_first_of("{}") != absl::string_view::npos;
-  if (value.size() > kMaxPrefixBytes || !CheckPrefix(value).ok() || braces) {
-    return NotAllowed(absl::StrCat("0 to ", kMaxPrefixBytes,
-                                   " bytes of UTF-8 without control characters and braces"));
+  if (value.size() > kMaxPrefixBytes || !CheckPrefix(value).ok()) {
+    return NotAllowed(
+        absl::StrCat("0 to ", kMaxPrefixBytes, " bytes of UTF-8 without control characters"));
+  }
+  // With anything else, Redis would take the hash tag from a lock's key or from nothing.
+  const size_t open = value.find('{');
+  const size_t close = value.find('}');
+  const bool has_tag =
+      open != absl::string_view::npos && close != absl::string_view::npos && close > open + 1;
+  if (!has_tag && value.find_first_of("{}") != absl::string_view::npos) {
+    return NotAllowed("a prefix whose braces enclose a hash tag, such as {holdfast}:");
   }
   options.redis_prefix = std::string(value);
   return absl::OkStatus();
@@ -286,7 +292,8 @@ const OptionSpec kTable[] = {
      [](const Options& o) { return std::vector<std::string>{MaskStoreUrl(o.store)}; }},
     {"namespace", "NAME", kEverywhere, false, "default namespace", SetNamespace,
      [](const Options& o) { return std::vector<std::string>{o.default_namespace}; }},
-    {"redis-prefix", "TEXT", kEverywhere, false, "prefix of all Redis keys", SetRedisPrefix,
+    {"redis-prefix", "TEXT", kEverywhere, false,
+     "prefix of all Redis keys; a hash tag keeps them on one shard", SetRedisPrefix,
      [](const Options& o) { return std::vector<std::string>{o.redis_prefix}; }},
     {"max-lease", "DURATION", kEverywhere, false, "maximum lease, and the length of a grace period",
      [](absl::string_view v, Options& o) {

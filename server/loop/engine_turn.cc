@@ -67,11 +67,11 @@ void EngineLoop::Impl::OnStoreEvent(StoreEvent event) {
       break;
     case StoreEvent::Kind::kGrace:
       if (event.remaining > absl::ZeroDuration()) {
-        LogWarn(absl::StrCat("the store is in its grace period for another ",
-                             DurationText(absl::Ceil(event.remaining, absl::Seconds(1))), ": ",
-                             event.detail,
-                             ". Nothing is granted until then. If no lock is in use, run `holdfast "
-                             "end-grace` or start with --no-grace"),
+        LogWarn(absl::StrCat(
+                    "the store is in its grace period for another ",
+                    DurationText(absl::Ceil(event.remaining, absl::Seconds(1))), ": ", event.detail,
+                    ". Nothing is granted until then. If the cause is a loss of data and no lock "
+                    "is in use, run `holdfast end-grace` or start with --no-grace"),
                 {{"store", store_description}});
       } else {
         LogInfo("the store's grace period is over", {{"store", store_description}});

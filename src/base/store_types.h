@@ -45,7 +45,7 @@ struct Place {
 // only, in which nobody is granted anything; after it the answer is HoldGone. So it is where the
 // key is held by a foreign program or under a token that is not smaller, in a way that leaves no
 // room; holds with smaller tokens give way: the data that shows them is older than this hold. Else
-// Granted{replayed}.
+// Granted{replayed}. A permit always has room: the limit binds only new grants.
 struct Reclaim {
   int64_t token = 0;
   uint32_t count = 1;  // of this hold

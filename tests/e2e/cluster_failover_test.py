@@ -5,6 +5,7 @@ import signal
 
 import pytest
 
+from support.cli import holdfast
 from support.daemon import Daemon
 from support.raw_session import RawSession
 from support.redis_cluster import RedisCluster
@@ -119,6 +120,22 @@ def test_writes_that_the_replica_missed_are_restored_before_grants_resume(cluste
         assert session.lost.empty()
         assert (session.release(hold), client.release(lease)) == (0, 0)
         assert other.acquire(held).fencing_token > hold.token
+
+
+def test_a_release_is_repeated_also_after_an_earlier_full_grace_period(cluster):
+    primary = cluster.servers[0]
+    key, other = cluster.key_at(primary), cluster.key_at(primary, "other")
+    with start(cluster, LONG, "--no-grace") as daemon, RawSession(daemon.address, lease=LONG) as session, \
+            UnaryClient(daemon.address) as client:
+        cluster.ask(primary, "FLUSHALL")
+        daemon.log.wait_for("the shard at", 20)
+        assert not client.is_granted(other)
+        assert holdfast(daemon.address, "end-grace", "--note=nothing is held").returncode == 0
+        hold = session.acquire(key, wait=LONG / 3)
+        stop_replication(cluster, primary)
+        session.release(hold)
+        promote(cluster, primary)
+        client.acquire(key, wait=LONG / 3)
 
 
 def test_a_daemon_that_cannot_reclaim_keeps_the_grace_period_open(cluster):

@@ -85,9 +85,10 @@ def test_a_daemon_that_died_is_waited_for(group):
 def test_a_replica_that_is_not_listed_is_minded(group):
     """It may be promoted with data that knows nothing of a daemon that came meanwhile."""
     primary, replica = group.servers
-    with started(group, "--no-grace"):
+    with started(group, "--no-grace") as first:
         let_all_write(group)
         group.cut_replication(primary)
+        first.kill()  # or it would stand in for the replica
         with started(group, ready=False) as late, UnaryClient(late.address) as client:
             late.log.wait_for("does not know this daemon", 10)
             with pytest.raises(Refused) as refused:

@@ -24,13 +24,14 @@ inline forget_answer(d) {
   daemon[d].sure = 0
 }
 
-inline forget_reach(d) { daemon[d].reach = 0; daemon[d].wait = 0; daemon[d].counts = 0 }
+inline forget_reach(d) { daemon[d].reach = 0; daemon[d].wait = 0; daemon[d].counts = 0; forget_missing(d) }
 inline hang_up(d) { daemon[d].to = 0; daemon[d].id = 0 }
 
 // Another marker than it knew.
 inline learn(d) {
   if
   :: daemon[d].number != data[at].number ->
+     mind_origin(d);
      daemon[d].number = data[at].number;
      daemon[d].late = daemon[d].answer > 0;
      forget_reach(d)
@@ -40,14 +41,14 @@ inline learn(d) {
 
 inline open_grace(d) {
   // Early only where this server was a replica when the last heartbeat that it has was written, and that is fresh.
-  ok = same(d) && data[at].marker != 0 &&
+  ok = same(d) && data[at].marker != 0 && !has_returned(at) && (!in_grace(at) || !rule(SETTLED)) &&
        (data[at].listed[at] > 0 || !rule(LISTED)) &&
        (data[at].marker == server[at].previous || !rule(PREVIOUS));
   if
   :: !rule(GRACE)
   :: rule(GRACE) && ok ->
      data[at].settling = 1;
-     data[at].grace = (rule(REST) -> data[at].grace : 0);
+     data[at].grace = 0;
      printf("[grace until all entries are settled] ")
   :: rule(GRACE) && !ok && data[at].marker == 0 && !server[at].unsure ->
      data[at].grace = server[at].young;
@@ -59,6 +60,7 @@ inline open_grace(d) {
   fi;
   data[at].blind = (data[at].marker == 0 && !server[at].unsure && server[at].young == 0 -> 0 : FRESH);
   for (k : 0 .. SERVERS - 1) { data[at].listed[k] = 0 }
+  note_opening(at);
   data[at].marker = daemon[d].id;
   list_replicas(at);
   for (k : 0 .. LIVES - 1) { data[at].reclaimed[k] = 0 }
@@ -73,7 +75,7 @@ inline open_grace(d) {
 inline enter(d) {
   if
   :: !rule(MARKER) -> ok = 1
-  :: rule(MARKER) && data[at].marker != daemon[d].id -> open_grace(d); learn(d); ok = 0
+  :: rule(MARKER) && (data[at].marker != daemon[d].id || has_returned(at)) -> open_grace(d); learn(d); ok = 0
   :: else -> ok = data[at].number == daemon[d].number; learn(d)
   fi
 }
@@ -104,6 +106,10 @@ inline heartbeat(d) {
   fi;
   if
   :: ok ->
+     if
+     :: same(d) && daemon[d].reach < REACH - 1 -> note_missing(d)
+     :: else
+     fi;
      list_replicas(at);
      data[at].until[entry(d)] = REACH;
      if
@@ -129,13 +135,13 @@ inline count(d) {
   ok = data[at].blind == 0 || daemon[d].known || !rule(BLIND);
   for (k : 0 .. SERVERS - 1) {
     if
-    :: k == at
-    :: k != at && server[k].follows == at + 1 -> ok = ok && data[k].until[entry(d)] >= daemon[d].reach
+    :: k == at || need_not_know(d, k)
+    :: k != at && !need_not_know(d, k) && server[k].follows == at + 1 -> ok = ok && data[k].until[entry(d)] >= daemon[d].reach
     :: else -> ok = ok && (data[at].listed[k] == 0 || !rule(UNLISTED))
     fi
   }
   if
-  :: ok || daemon[d].wait == 0 || !more -> daemon[d].counts = 1; daemon[d].known = (daemon[d].reach > REACH - 2 -> daemon[d].reach + 2 - REACH : 0); daemon[d].wait = 0
+  :: ok || daemon[d].wait == 0 || !more -> daemon[d].counts = 1; forget_missing(d); daemon[d].known = (daemon[d].reach > REACH - 2 -> daemon[d].reach + 2 - REACH : 0); daemon[d].wait = 0
   :: else
   fi
 }
@@ -156,6 +162,7 @@ inline take(d) {
   if
   :: ok ->
      daemon[d].answer = LEASE;
+     set_recent(d, 1);
      make_token(d);
      daemon[d].sure = ACKED == 0 || !more;
      daemon[d].on = (daemon[d].sure -> 0 : at)
@@ -169,12 +176,13 @@ inline reclaim(d) {
   :: else
   fi;
   if
-  :: daemon[d].valid > 0 &&
+  :: daemon[d].valid > 0 && remembers(d) &&
      (data[at].holder != d || data[at].lease < daemon[d].valid || !rule(LENGTHEN)) ->
      data[at].holder = d;
      data[at].lease = daemon[d].valid
   :: else  // A renewal that came first has more, and a reclaim shortens nothing.
   fi;
+  set_recent(d, 0);
   reclaim_token(d);
   data[at].reclaimed[entry(d)] = data[at].settling;
   settle(at)
@@ -186,7 +194,7 @@ inline reclaim(d) {
 #define breaks(d) 0
 #endif
 #define knows_marker(d) (connected(d) && (!rule(MARKER) || !rule(HEARTBEAT) || \
-                         data[at].marker == daemon[d].id && data[at].number == daemon[d].number))
+                         data[at].marker == daemon[d].id && data[at].number == daemon[d].number && !has_returned(at)))
 
 proctype life(byte d) {
   do
@@ -220,9 +228,28 @@ proctype life(byte d) {
        fi;
        printf("daemon %d releases\n", d) }
   :: d_step { knows_marker(d) && in_grace(at) && !data[at].reclaimed[entry(d)] &&
-              (data[at].settling || (daemon[d].valid > 0 && data[at].holder != d)) ->
+              (data[at].settling || (daemon[d].valid > 0 && remembers(d) && data[at].holder != d)) ->
        reclaim(d);
        tidy();
        printf("daemon %d has reclaimed\n", d) }
+#ifdef RESET
+  :: d_step { more && same(d) && knows_marker(d) && !data[at].reset && (daemon[d].known && daemon[d].counts || !rule(KNOWN)) ->
+       reset_list(d);
+       daemon[d].promised = 1;
+       tidy();
+       printf("daemon %d resets the list of replicas\n", d) }
+#if LIVES == 3
+  :: d_step { d == 0 && more && same(0) && knows_marker(0) && daemon[0].answer == 0 && daemon[0].known && daemon[0].counts ->
+       reset_list(d);
+       data[at].until[0] = daemon[0].valid;
+       data[at].reclaimed[0] = 0;
+       daemon[0].alive = 0;
+       hang_up(0);
+       daemon[0].number = 0;
+       daemon[2].alive = 1;
+       tidy();
+       printf("DAEMON 0 SIGNS OFF, daemon 2 is its next life\n") }
+#endif
+#endif
   od
 }

@@ -26,6 +26,9 @@
 #ifndef LIVES
 #define LIVES 2    // of daemons; the third is a restarted one's
 #endif
+#if defined(FAILBACK) || defined(SESSIONLESS) || defined(RESET)
+#define SEQUENCES  // see sequences.pml
+#endif
 #define REACH (LEASE + FRESH + 1)  // how far ahead holds_until is written
 #define NOBODY LIVES
 
@@ -51,6 +54,12 @@ typedef Data {
   bit reclaimed[LIVES];
   byte beat[LIVES];
   byte until[LIVES];
+#ifdef SEQUENCES
+  byte parent;     // the number that the data had when this incarnation was opened
+  byte opened;     // ticks until that was a lease ago
+  bit reset;       // the list of replicas was reset,
+  bit parent_reset;  // already then
+#endif
 }
 Data data[COPIES];
 
@@ -61,6 +70,10 @@ typedef Server {
   bit unsure;      // was flushed or promoted in this life
   bit leads;       // takes writes
   byte follows;    // 1 + the server that it has a working link to, as a replica
+#ifdef SEQUENCES
+  bit former;      // was the primary, and has not been a replica since
+  bit returned;    // is the primary again, and no daemon has noticed
+#endif
 }
 Server server[SERVERS];
 byte primary;      // where a daemon that connects is sent
@@ -80,6 +93,13 @@ typedef Daemon {
   bit sure;        // as many replicas have it as --replication=acked:N demands; until then
   byte on;         // the server that it waits at,
   byte has;        // and the replicas that have it, a bit each
+#ifdef SEQUENCES
+  byte from;       // the incarnation of the marker that it knows
+  bit promised;    // it has reset the list under that marker
+  byte missing;    // the replicas that were listed before its entry, a bit each
+  bit saw_reset;   // the list was reset before its entry
+  bit recent;      // it remembers the sessionless lease that it granted
+#endif
 }
 Daemon daemon[LIVES];
 
@@ -96,6 +116,7 @@ inline tidy() { i = 0; j = 0; k = 0; id = 0; ok = 0 }
 #define at daemon[d].to
 
 #include "tokens.pml"
+#include "sequences.pml"
 #include "servers.pml"
 #include "daemons.pml"
 #ifdef UNREAD

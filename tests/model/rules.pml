@@ -5,7 +5,7 @@
 #define GRACE 1        // a new marker opens a grace
 #define MARKER 2       // scripts compare the marker
 #define NUMBER 3       // the marker has a number, new with each grace
-#define REST 4         // a grace that may end early leaves an earlier one its rest
+#define SETTLED 4      // a promotion during a grace period ends none early
 #define CLOSING 5      // "reclaimed" is said after closing the connections to earlier incarnations
 #define ASKING 6       // each batch ends by asking the server who it is
 #define HEARTBEAT 7    // heartbeats compare the marker, too
@@ -21,6 +21,10 @@
 #define BLIND 17       // new data does not know which replicas were listed a moment ago
 #define CLOCKS 18      // servers' clocks differ by no more than the daemons allow for
 #define LENGTHEN 19    // a reclaim shortens no lease (LEASE=2)
+#define ORIGIN 20      // a daemon that comes from a primary whose data this one lacks opens a full grace (SESSIONLESS)
+#define EPOCH 21       // so does the sentinels' epoch, at a primary that returns (FAILBACK)
+#define PROMISE 22     // and a daemon whose reset of the replica list the data lacks (RESET)
+#define KNOWN 23       // only a daemon that counts resets the list (RESET)
 
 #ifndef WITHOUT
 #define WITHOUT 0

@@ -15,6 +15,7 @@ inline copy(to, from) {
     data[to].reclaimed[k] = data[from].reclaimed[k];
     data[to].until[k] = data[from].until[k];
   }
+  copy_sequences(to, from);
   copy_tokens(to, from)
 }
 
@@ -31,6 +32,7 @@ inline clear(to) {
     data[to].reclaimed[k] = 0;
     data[to].until[k] = 0;
   }
+  clear_sequences(to);
   clear_tokens(to)
 }
 
@@ -42,7 +44,7 @@ inline draw_id() {
      ok = 1;
      for (k : 0 .. SERVERS - 1) { ok = ok && server[k].id != id && server[k].previous != id }
      for (k : 0 .. COPIES - 1) { ok = ok && data[k].marker != id }
-     for (k : 0 .. LIVES - 1) { ok = ok && daemon[k].id != id }
+     for (k : 0 .. LIVES - 1) { ok = ok && daemon[k].id != id && !comes_from(k, id) }
      if
      :: ok -> break
      :: else
@@ -55,7 +57,7 @@ inline draw_number() {
   do
   :: id++;
      ok = 1;
-     for (k : 0 .. COPIES - 1) { ok = ok && data[k].number != id }
+     for (k : 0 .. COPIES - 1) { ok = ok && data[k].number != id && !is_parent(k, id) }
      for (k : 0 .. LIVES - 1) { ok = ok && daemon[k].number != id }
      if
      :: ok -> break

@@ -12,6 +12,7 @@ inline pass() {
     fi;
     down(data[i].grace);
     down(data[i].blind);
+    age_sequences(i);
     for (j : 0 .. LIVES - 1) {
       down(data[i].until[j])
     }
@@ -91,6 +92,7 @@ inline attach(s) {
   :: server[s].leads -> demote(s)
   :: else
   fi;
+  set_former(s, 0);
   server[s].follows = primary + 1;
   server[s].id = server[primary].id;
   server[s].previous = 0;
@@ -100,6 +102,10 @@ inline attach(s) {
 
 // With whatever data it has.
 inline promote(s) {
+#ifdef FAILBACK
+  set_former(primary, 1);
+  set_former(s, 0);
+#endif
   primary = s;
   server[s].leads = 1;
   server[s].follows = 0;
@@ -192,6 +198,18 @@ proctype machine(byte s) {
        promote(s);
        fault();
        printf("SERVER %d IS PROMOTED, the old primary demoted\n", s) }
+#ifdef FAILBACK
+  :: d_step { more && s != primary && server[s].former ->
+       demote(primary);
+       set_former(primary, 1);
+       set_former(s, 0);
+       primary = s;
+       server[s].leads = 1;
+       server[s].returned = 1;
+       server[s].unsure = 1;  // Sentinel sends it REPLICAOF NO ONE all the same
+       fault();
+       printf("SERVER %d IS THE PRIMARY AGAIN, with the data and the id that it had\n", s) }
+#endif
 #ifdef PARTITION
   :: d_step { more && s != primary && !server[s].leads ->
        promote(s);

@@ -152,6 +152,32 @@ TEST_F(GraceTest, AFlushThatAnotherDaemonNoticedIsHeardOfBeforeAnyAnswer) {
   EXPECT_NE(server_->Get({"PTTL", "t:default:k"}), "-1");
 }
 
+TEST_F(GraceTest, AReclaimMayOverfillASemaphoreButAGrantMayNot) {
+  auto client = Up(NoGrace());
+  const auto permit = [&](const std::string& owner, int64_t token) {
+    AcquireOp op = Acquire(Hold("k", owner));
+    op.hold.hold_id = owner + std::to_string(token);
+    op.mode = Mode::kPermit;
+    op.limit = 1;
+    if (token != 0) op.reclaim = Reclaim{.token = token};
+    return op;
+  };
+  server_->Run({"FLUSHALL"});
+  As<InGrace>(client->Ask(permit("c", 0)));
+  As<Granted>(client->Ask(permit("a", 100)));
+  EXPECT_EQ(As<Granted>(client->Ask(permit("b", 200))).token, 200);
+  // The same owner released its permit and took another.
+  EXPECT_EQ(As<Granted>(client->Ask(permit("b", 300))).token, 300);
+  As<HoldGone>(client->Ask(permit("b", 200)));
+  EXPECT_EQ(As<KeyReport>(client->Ask(InspectOp{Hold("k", "a").name})).holds, 2u);
+
+  server_->Run({"HSET", "t:#state", "grace", "0"});
+  As<Released>(client->Ask(ReleaseOp{permit("a", 100).hold, ReleaseKind::kAll, ""}));
+  As<Busy>(client->Ask(permit("c", 0)));
+  As<Released>(client->Ask(ReleaseOp{permit("b", 300).hold, ReleaseKind::kAll, ""}));
+  As<Granted>(client->Ask(permit("c", 0)));
+}
+
 TEST_F(GraceTest, AReleaseAfterAFlushIsTriedAgainAndOpensGraceToo) {
   auto client = Up(Short(true));
   As<Granted>(client->Ask(Acquire(Hold("k", "a"))));

@@ -14,7 +14,8 @@ absl::StatusOr<std::unique_ptr<Store>> MakeRedisStore(RedisStoreOptions options,
   if (!url->seeds.empty()) {
     // A key's own hash tag has to be the first.
     if (options.prefix.find('{') != std::string::npos) {
-      return Fail(Reason::kInvalidField, "redis-prefix", "a prefix in a cluster has no braces");
+      return Fail(Reason::kInvalidField, "redis-prefix",
+                  "a prefix cannot have a hash tag with redis+cluster://; remove the braces");
     }
     return std::make_unique<redis::ClusterStore>(std::move(options), *url, loop);
   }

@@ -17,6 +17,13 @@ std::vector<SharedText> MissingOps(const HoldRecord& hold, const Reclaim& reclai
   return missing;
 }
 
+// Whether a reclaim is newer than its session's other hold, which has `token`. Readers share a
+// token. A session has one hold at a time, but a sessionless reclaim may be of a hold that was
+// released through another daemon.
+bool Replaces(const AcquireOp& op, int64_t token) {
+  return op.reclaim->token > token || (op.reclaim->token == token && !op.hold.session.empty());
+}
+
 }  // namespace
 
 LockTable::Result LockTable::PutBack(const AcquireOp& op, BootTime now) {
@@ -36,12 +43,17 @@ LockTable::Result LockTable::PutBack(const AcquireOp& op, BootTime now) {
   }
   if (there == nullptr && IsSuperseded(found, ref)) return GoneFrom(found, ref.owner);
   if (now >= grace_until_) return GoneFrom(found, ref.owner);
+  if (there != nullptr && found->mode != Mode::kExclusive &&
+      Replaces(op, RulesOf(found->mode).limited ? there->number : found->token)) {
+    BeginChange(ref.name);
+    EndHold(*found, found->holds.PlaceOf(*there),
+            std::max(there->min_until, now + there->release_delay), now);
+    EndChange(ref.name, now);
+    return PutBack(op, now);
+  }
   const bool has_room = found != nullptr && HasRoomFor(*found, op);
-  if (found != nullptr && !has_room) {
-    // Of permits nobody knows which one is not held any more.
-    const bool full =
-        RulesOf(op.mode).limited && found->mode == op.mode && found->limit == op.limit;
-    if (full || NewestToken(*found) >= op.reclaim->token) return GoneFrom(found, ref.owner);
+  if (found != nullptr && !has_room && NewestToken(*found) >= op.reclaim->token) {
+    return GoneFrom(found, ref.owner);
   }
   if (has_room) {
     if (auto hindrance = Hindrance(found, op)) return *hindrance;

@@ -144,7 +144,8 @@ bool HasRoomFor(const KeyRecord& record, const AcquireOp& reclaimed) {
   if (CountOf(&record, reclaimed.hold.owner) > 0) {
     return Agrees(record, reclaimed.mode, reclaimed.limit);
   }
-  return same_limit && HasRoom(record, reclaimed.mode);
+  // Nobody knows which of the stored permits have ended, so a reclaim may overfill a semaphore.
+  return same_limit && CanJoin(record.mode, reclaimed.mode) && !record.token_is_open;
 }
 
 int64_t NewestToken(const KeyRecord& record) {

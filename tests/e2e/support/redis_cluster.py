@@ -18,6 +18,7 @@ class RedisCluster:
     def __init__(self, folder, *options, primaries=3):
         self._folder = folder
         self._programs = {}  # by port
+        self._options = options
         self.clients = {}
         ports = free_ports(4 * primaries)
         self.servers = ports[:2 * primaries]
@@ -51,11 +52,33 @@ class RedisCluster:
     def primaries(self):
         return [port for port in self._alive() if self._info(port)["role"] == "master"]
 
+    def agrees(self):
+        return len({self._map_by(port) for port in self._alive()}) == 1
+
+    def add_primary(self):
+        """Without slots. Returns its port once all nodes know it."""
+        port, bus = free_ports(2)
+        others = self._alive()
+        self._start(port, bus, self._options)
+        self.ids[port] = self.ask(port, "CLUSTER MYID")
+        for other in others:
+            self.ask(other, "CLUSTER MEET", "127.0.0.1", port, bus)
+        until(lambda: self.ask(port, "CLUSTER INFO")["cluster_state"] == "ok" and self.agrees() and all(
+            self.ids[port] in str(self.ask(other, "CLUSTER NODES")) for other in others), 30, "the new node has joined")
+        return port
+
+    def remove(self, ports):
+        """They are killed, and the others forget them."""
+        for port in ports:
+            self._programs.pop(port).kill()
+        for other, port in itertools.product(self._alive(), ports):
+            self.ask(other, "CLUSTER FORGET", self.ids[port])
+
     def move(self, slot, to):
         """Moves the slot with its keys, as an operator's tools do."""
         # One that has not heard of the last move would tell the others what is over, and a slot might end up with
         # nobody.
-        until(lambda: len({self._map_by(port) for port in self._alive()}) == 1, 10, "all know of the last move")
+        until(self.agrees, 10, "all know of the last move")
         self.begin_move(slot, to)
         self.move_keys(slot, to)
         self.end_move(slot, to)

@@ -127,7 +127,9 @@ TEST(Options, ErrorsSayWhereWhatAndWhatIsAllowed) {
     EXPECT_THAT(Failure({std::string("--listen=") + listen}), HasSubstr("HOST:PORT")) << listen;
   }
   EXPECT_THAT(Failure({"--namespace=Upper"}), HasSubstr("a-z"));
-  EXPECT_THAT(Failure({"--redis-prefix={x}"}), HasSubstr("braces"));
+  for (const char* prefix : {"--redis-prefix={x", "--redis-prefix={}x", "--redis-prefix=}{x}"}) {
+    EXPECT_THAT(Failure({prefix}), HasSubstr("braces")) << prefix;
+  }
   for (const char* size :
        {"", "0", "65535", "2GiB", "4 MiB", "4MB", "-1", "99999999999999999999"}) {
     EXPECT_THAT(Failure({std::string("--max-unsent=") + size}), HasSubstr("from 64KiB to 1GiB"))

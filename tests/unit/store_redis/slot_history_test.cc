@@ -14,47 +14,44 @@ class SteppedClock final : public Clock {
 
 class SlotHistoryTest : public ::testing::Test {
  protected:
-  uint32_t Up() {
-    const uint32_t server = history_.NewServer();
-    history_.NoteUp(server, 1);
-    return server;
-  }
-
   SteppedClock clock_;
   SlotHistory history_{clock_};
 };
 
 TEST_F(SlotHistoryTest, ASlotThatWasNeverUsedHasLostNothing) {
-  EXPECT_FALSE(history_.LostFor(7).has_value());
-  EXPECT_FALSE(history_.Opened(7, Up(), "marker", /*in_grace=*/true));
+  EXPECT_FALSE(history_.move(7).at.has_value());
+  EXPECT_FALSE(history_.Opened(7, "marker", /*in_grace=*/true));
 }
 
-TEST_F(SlotHistoryTest, AServerThatIsGoneMayHaveGrantedUntilThen) {
-  const uint32_t server = Up();
-  history_.Opened(7, server, "marker", false);
-  EXPECT_FALSE(history_.LostFor(7).has_value());
-  history_.NoteDown(server);
-  clock_.now = clock_.now + absl::Seconds(3);
-  EXPECT_EQ(history_.LostFor(7), absl::Seconds(3));
-  EXPECT_FALSE(history_.LostFor(8).has_value());
-  history_.NoteUp(server, 1);
-  EXPECT_FALSE(history_.LostFor(7).has_value()) << "it is back as it was";
-  history_.NoteDown(server);
-  history_.NoteUp(server, 2);
-  EXPECT_TRUE(history_.LostFor(7).has_value()) << "it is another one now";
+TEST(LostInMove, ASlotThatMovesInheritsTheClustersLastLoss) {
+  const auto at = [](int seconds) { return BootTime() + absl::Seconds(seconds); };
+  const struct {
+    const char* what;
+    SlotMove move;
+    BootTime cluster_lost_at;
+    std::optional<BootTime> lost;
+  } cases[] = {
+      {"a slot that stays is not concerned", {}, at(500), std::nullopt},
+      {"a clean move, long after the last loss", {at(500), std::nullopt}, at(1), at(1)},
+      {"a move just after a loss", {at(500), std::nullopt}, at(490), at(490)},
+      {"a move while a node is down", {at(500), std::nullopt}, at(520), at(500)},
+      {"a migration that was given up", {at(500), 7}, at(1), at(500)},
+  };
+  for (const auto& one : cases) {
+    EXPECT_EQ(LostInMove(one.move, one.cluster_lost_at), one.lost) << one.what;
+  }
 }
 
 TEST_F(SlotHistoryTest, ALossIsToldOnceUntilTheSlotAnswers) {
-  const uint32_t server = Up();
   for (const int slot : {1, 2, 3}) {
-    history_.Opened(slot, server, "a", false);
+    history_.Opened(slot, "a", false);
     history_.NoteAnswer(slot);
   }
-  EXPECT_TRUE(history_.Opened(1, server, "b", true));
-  EXPECT_FALSE(history_.Opened(2, server, "b", true)) << "all holds are put back already";
+  EXPECT_TRUE(history_.Opened(1, "b", true));
+  EXPECT_FALSE(history_.Opened(2, "b", true)) << "all holds are put back already";
   history_.NoteAnswer(3);  // after that, from its earlier data
-  EXPECT_TRUE(history_.Opened(3, server, "b", true));
-  EXPECT_FALSE(history_.Opened(1, server, "b", true)) << "the same data as before";
+  EXPECT_TRUE(history_.Opened(3, "b", true));
+  EXPECT_FALSE(history_.Opened(1, "b", true)) << "the same data as before";
 }
 
 TEST_F(SlotHistoryTest, WhenASlotWasLastInUseIsKnown) {
@@ -65,9 +62,9 @@ TEST_F(SlotHistoryTest, WhenASlotWasLastInUseIsKnown) {
 }
 
 TEST_F(SlotHistoryTest, ASlotThatArrivesWholeIsNoLoss) {
-  history_.Opened(1, Up(), "a", false);
+  history_.Opened(1, "a", false);
   history_.NoteAnswer(1);
-  EXPECT_FALSE(history_.Opened(1, Up(), "b", /*in_grace=*/false));
+  EXPECT_FALSE(history_.Opened(1, "b", /*in_grace=*/false));
 }
 
 }  // namespace

@@ -72,5 +72,17 @@ TEST(SlotTrouble, IsReadOffTheServersWords) {
   EXPECT_EQ(ReadSlotTrouble("").kind, Kind::kNone);
 }
 
+TEST(SlotMap, OpenSlotsAreReadWithTheirTargets) {
+  const std::vector<Migration> migrations = ParseMigrations(
+      "aaa 10.0.0.1:7000@17000 myself,master - 0 0 1 connected 0-99 [5->-bbb] [200-<-ccc] "
+      "[6->-gone] [99999->-bbb]\n"
+      "bbb ::1:7001@17001,b.example master - 0 0 2 connected\n");
+  ASSERT_EQ(migrations.size(), 3u);
+  EXPECT_EQ(migrations[0], (Migration{5, true, {"bbb", {"::1", 7001}}}));
+  EXPECT_EQ(migrations[0].target.address.hostname, "b.example");
+  EXPECT_EQ(migrations[1], (Migration{200, false, {}}));
+  EXPECT_EQ(migrations[2], (Migration{6, true, {}}));
+}
+
 }  // namespace
 }  // namespace holdfast::redis

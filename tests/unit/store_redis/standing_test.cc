@@ -123,5 +123,23 @@ TEST_F(StandingTest, AfterAPauseNobodyIsSureOfItAnyMore) {
   EXPECT_TRUE(other.Counts(now_ + absl::Seconds(40)));
 }
 
+TEST_F(StandingTest, OnlyAResetAfterTheEntryStandsInForAMissingReplica) {
+  Write({.new_opening = true, .blind = {}, .replicas = {"a:1"}, .resets = 3}, absl::Seconds(1));
+  EXPECT_EQ(standing_.WantedReset(now_), 4);
+  Write({.blind = {}, .replicas = {"a:1"}, .resets = 3}, absl::Seconds(1));
+  EXPECT_FALSE(Counts());
+  // A replica that stalls stays connected, and is listed again.
+  Write({.blind = {}, .replicas = {"a:1"}, .resets = 4}, absl::Seconds(1));
+  EXPECT_TRUE(Counts());
+  EXPECT_EQ(standing_.WantedReset(now_), 0);
+}
+
+TEST_F(StandingTest, AReplicaThatIsListedAfterTheEntryIsNotWaitedFor) {
+  Write({.new_opening = true, .blind = {}, .replicas = {"a:1"}}, absl::Seconds(1));
+  Write({.blind = {}, .replicas = {"a:1", "b:1"}}, absl::Seconds(1));
+  Say(100, {{"a:1", 100}});
+  EXPECT_TRUE(Counts());
+}
+
 }  // namespace
 }  // namespace holdfast::redis

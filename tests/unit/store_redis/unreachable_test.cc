@@ -74,5 +74,11 @@ TEST(Unreachable, TheWayThereIsSaidByItsClassWithoutSecrets) {
   }
 }
 
+TEST(Unreachable, AShardingProxyIsToldToUseAHashTag) {
+  EXPECT_NE(WhyUnfit("EVAL", "CROSSSLOT Keys in request don't hash to the same slot")
+                .find("--redis-prefix='{holdfast}:'"),
+            std::string::npos);
+}
+
 }  // namespace
 }  // namespace holdfast::redis

@@ -10,14 +10,15 @@ constexpr char kServerLostData[] = "a server of the cluster may have lost data";
 
 }  // namespace
 
-ClusterGrace::ClusterGrace(const RedisStoreOptions& options, const NodeSet& nodes, ShardSet* shards,
+ClusterGrace::ClusterGrace(const RedisStoreOptions& options, NodeSet* nodes, ShardSet* shards,
                            uv_loop_t* loop, Emit emit)
     : options_(options),
       clock_(*options.clock),
-      nodes_(nodes),
+      nodes_(*nodes),
       shards_(*shards),
       emit_(std::move(emit)),
       history_(clock_),
+      moves_(options, nodes, &history_),
       timer_(loop, [this] { Report("it is over"); }) {}
 
 void ClusterGrace::OnStoreUp() {
@@ -30,10 +31,10 @@ void ClusterGrace::OnStoreUp() {
 
 void ClusterGrace::OnNodeUp(ClusterNode& node) {
   const NodePast& past = node.store().past();
-  history_.NoteUp(node.number, past.lives());
+  moves_.OnNodeUp(node);
   const absl::Duration grace = options_.max_lease - past.WholeFor();
   const bool skipped = options_.no_grace && !first_up_at_.has_value();
-  if (grace <= absl::ZeroDuration() || skipped || node.is_fresh()) return;
+  if (grace <= absl::ZeroDuration() || skipped || node.is_fresh() || node.slots == 0) return;
   Learn(node, grace, kServerLostData);
   history_.NoteForgotten();
   // Also after an outage of all servers: what was held then has to be reclaimed.
@@ -48,27 +49,26 @@ NodeStore::SlotPast ClusterGrace::PastOf(int slot, const NodeStore& store) const
   std::optional<BootTime> safe_at = ended_at_;
   if (!safe_at.has_value() && options_.no_grace) safe_at = first_up_at_.value_or(clock_.Now());
   std::optional<BootTime> complete_at;
-  if (route.now != nullptr && &route.now->store() == &store) {
+  if (route.now != nullptr && &route.now->store() == &store &&
+      moves_.KnowsMigrationsOf(*route.now)) {
     complete_at = shards_.CompleteAt(slot, *route.now);
   }
   safe_at = std::max(safe_at, complete_at);
 
   NodeStore::SlotPast past;
-  // First, so that what was whole then is still whole for longer.
-  if (safe_at.has_value()) past.vouched = clock_.Now() - *safe_at;
-  past.node_whole_for = store.past().WholeFor();
-  past.whole_for = absl::InfiniteDuration();
-  for (const auto& [key, node] : nodes_.all()) {
-    if (node->slots == 0 || node->is_fresh()) continue;
-    past.whole_for = std::min(past.whole_for,
-                              node->up() ? node->store().past().WholeFor() : absl::ZeroDuration());
-  }
-  if (route.now != nullptr && route.now->is_fresh() && route.came_whole) {
-    past.node_whole_for = past.whole_for;
-  }
+  const BootTime lost_at = moves_.LostAt();
+  const SlotMove& move = history_.move(slot);
+  // One reading of the clock, so that the ages keep the order of the times.
+  const BootTime now = clock_.Now();
+  if (safe_at.has_value()) past.vouched = now - *safe_at;
+  past.whole_for = now - lost_at;
+  // All that a fresh node has came from other nodes.
+  const bool is_fresh = route.now != nullptr && route.now->is_fresh();
+  past.node_whole_for = now - (is_fresh ? BootTime() : store.past().whole_since());
+  past.moved_at = move.at;
+  if (const std::optional<BootTime> lost = LostInMove(move, lost_at)) past.lost = now - *lost;
   // A complete shard has had the slot for a while, so other shards' losses do not concern it.
   if (complete_at.has_value()) past.whole_for = past.node_whole_for;
-  past.left = history_.LostFor(slot);
   past.seen = history_.SeenFor(slot);
   past.token = token_;
   past.max_lease = history_.max_lease();
@@ -80,7 +80,7 @@ bool ClusterGrace::OnSlotOpened(ClusterNode& node, int slot, const std::string& 
   ShardRegistry* const shard = node.store().registry();
   if (why == kWhyMarkerGone && shard != nullptr) shard->Distrust();
   Learn(node, grace, why);
-  const bool forgot = history_.Opened(slot, node.number, marker, grace > absl::ZeroDuration());
+  const bool forgot = history_.Opened(slot, marker, grace > absl::ZeroDuration());
   if (forgot) emit_({StoreEvent::Kind::kForgot, {}, {}, why});
   return forgot;
 }
@@ -100,8 +100,9 @@ void ClusterGrace::Learn(ClusterNode& node, absl::Duration remaining, const std:
 void ClusterGrace::OnShardComplete(ShardRegistry& shard) {
   ClusterNode* const primary = shards_.PrimaryOf(shard);
   if (primary == nullptr || primary->grace_until <= clock_.Now()) return;
-  if (shards_.CompleteAt(shard).has_value()) return Reopen(*primary);
-  // The proof is a moment older than the server's record. The next one will do.
+  if (shards_.CompleteAt(shard).has_value() && moves_.KnowsMigrationsOf(*primary))
+    return Reopen(*primary);
+  // The proof is a moment older than the server's record, or another node has not been polled yet.
   if (primary->store().past().all_daemons_register()) shard.CheckSoon();
 }
 

@@ -10,7 +10,7 @@
 #include <string>
 
 #include "src/store/redis/cluster/shard_set.h"
-#include "src/store/redis/cluster/slot_history.h"
+#include "src/store/redis/cluster/slot_moves.h"
 
 namespace holdfast::redis {
 
@@ -19,10 +19,11 @@ class ClusterGrace {
   using Emit = std::function<void(StoreEvent)>;
 
   // Everything outlives it.
-  ClusterGrace(const RedisStoreOptions& options, const NodeSet& nodes, ShardSet* shards,
-               uv_loop_t* loop, Emit emit);
+  ClusterGrace(const RedisStoreOptions& options, NodeSet* nodes, ShardSet* shards, uv_loop_t* loop,
+               Emit emit);
 
   SlotHistory& history() { return history_; }
+  SlotMoves& moves() { return moves_; }
   void NoteToken(int64_t token) { token_ = std::max(token_, token); }
 
   // After each kUp, and before kDown. No grace period is reported in between.
@@ -56,6 +57,7 @@ class ClusterGrace {
   ShardSet& shards_;
   const Emit emit_;
   SlotHistory history_;
+  SlotMoves moves_;
   UvTimer timer_;
   bool store_up_ = false;
   std::optional<BootTime> first_up_at_;

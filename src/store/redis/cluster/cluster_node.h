@@ -27,10 +27,9 @@ class ClusterNode final : private StoreListener {
     virtual void OnNodeEvent(ClusterNode& node, StoreEvent event) = 0;
   };
 
-  ClusterNode(uint32_t number, NodePlace place, std::unique_ptr<NodeStore> store, Owner* owner)
-      : number(number), place(std::move(place)), store_(std::move(store)), owner_(*owner) {}
+  ClusterNode(NodePlace place, std::unique_ptr<NodeStore> store, Owner* owner)
+      : place(std::move(place)), store_(std::move(store)), owner_(*owner) {}
 
-  const uint32_t number;
   const NodePlace place;
 
   absl::Status Start() { return store_->Start(this); }
@@ -50,8 +49,10 @@ class ClusterNode final : private StoreListener {
   }
 
   // Of the cluster's store.
-  size_t slots = 0;     // that it has by the latest map
-  bool joined = false;  // it was not in the first one
+  size_t slots = 0;           // that it has by the latest map
+  uint64_t slots_digest = 0;  // of the same
+  BootTime moved_at;          // when one of its slots last arrived or was migrating
+  bool joined = false;        // it was not in the first one
   bool watched = false;
   BootTime grace_until;  // the latest of its slots, as far as is known
 

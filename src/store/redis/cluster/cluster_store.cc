@@ -33,7 +33,7 @@ ClusterStore::ClusterStore(RedisStoreOptions options, const RedisUrl& url, uv_lo
           }),
       nodes_(clock_, this),
       shards_(options_, url_, nodes_, loop, this),
-      grace_(options_, nodes_, &shards_, loop,
+      grace_(options_, &nodes_, &shards_, loop,
              [this](StoreEvent event) { Emit(std::move(event)); }),
       listening_(layout_, this),
       retry_timer_(loop, [] {}) {}
@@ -55,7 +55,9 @@ void ClusterStore::Stop() {
 // ---- Servers
 
 void ClusterStore::OnMap(const SlotMap& map) {
+  grace_.moves().BeforeMap();
   shards_.Apply(nodes_.Apply(map));
+  grace_.moves().AfterMap();
   nodes_.DropUnused();
 }
 
@@ -65,9 +67,8 @@ std::unique_ptr<ClusterNode> ClusterStore::MakeNode(const NodePlace& place) {
   NodeStore::Cluster* const cluster = this;
   ClusterNode::Owner* const owner = this;
   auto store = std::make_unique<NodeStore>(options_, url, loop_, cluster);
-  auto node =
-      std::make_unique<ClusterNode>(grace_.history().NewServer(), place, std::move(store), owner);
-  node->joined = up_ && known_ids_.insert(place.id).second;
+  auto node = std::make_unique<ClusterNode>(place, std::move(store), owner);
+  node->joined = known_ids_.insert(place.id).second && up_;
   // Only a file named in the URL can fail here, and it did so before.
   if (absl::Status status = node->Start(); !status.ok()) why_down_ = status.ToString();
   return node;
@@ -75,6 +76,7 @@ std::unique_ptr<ClusterNode> ClusterStore::MakeNode(const NodePlace& place) {
 
 void ClusterStore::OnSlotMoved(int slot, ClusterNode* from, ClusterNode& to) {
   slots_moved_ = true;
+  grace_.moves().OnSlotMoved(slot, to);
   listening_.OnMoved(slot, from, to);
   if (to.up()) to.store().LookAfter(slot);
 }
@@ -92,7 +94,6 @@ void ClusterStore::OnNodeUp(ClusterNode& node) {
 }
 
 void ClusterStore::OnNodeDown(ClusterNode& node, const std::string& why) {
-  grace_.history().NoteDown(node.number);
   map_keeper_.AskSoon();
   nodes_.SettleAllOf(node);
   shards_.Connect();
@@ -112,6 +113,14 @@ void ClusterStore::NoteUp(const std::string& detail) {
   };
   const NodeSet::Nodes& nodes = nodes_.all();
   if (!up_ && !(std::all_of(nodes.begin(), nodes.end(), was_tried) && shards_.AllTried())) return;
+  if (layout_record_ == Record::kReading) return;
+  if (layout_record_ == Record::kUnread) {
+    layout_record_ = Record::kReading;
+    return grace_.moves().ReadRecord([this] {
+      layout_record_ = Record::kRead;
+      OnShardTried();
+    });
+  }
   up_ = true;
   why_down_.clear();
   StoreEvent up{StoreEvent::Kind::kUp, {}, {}, detail};
@@ -273,9 +282,14 @@ void ClusterStore::OnAnswerOf(int slot, bool marked) {
 }
 
 bool ClusterStore::OnSlotOpened(const NodeStore& store, int slot, const std::string& marker,
-                                absl::Duration grace, const std::string& why) {
+                                absl::Duration grace, const std::string& why, BootTime sent) {
+  grace_.moves().OnSlotOpened(slot, sent);
   ClusterNode* const node = nodes_.Find(store);
   return node != nullptr && grace_.OnSlotOpened(*node, slot, marker, grace, why);
+}
+
+void ClusterStore::OnMigrations(const NodeStore& store, const MigrationWatch::View& before) {
+  if (ClusterNode* const node = nodes_.Find(store)) grace_.moves().OnMigrations(*node, before);
 }
 
 void ClusterStore::OnGrace(const NodeStore& store, absl::Duration remaining,

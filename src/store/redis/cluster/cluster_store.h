@@ -67,7 +67,8 @@ class ClusterStore final : public Store,
   }
   int AnySlotOf(const NodeStore& store) const override { return nodes_.FirstSlotOf(store); }
   bool OnSlotOpened(const NodeStore& store, int slot, const std::string& marker,
-                    absl::Duration grace, const std::string& why) override;
+                    absl::Duration grace, const std::string& why, BootTime sent) override;
+  void OnMigrations(const NodeStore& store, const MigrationWatch::View& before) override;
   void OnGrace(const NodeStore& store, absl::Duration remaining, const std::string& why) override;
   void OnAnswerOf(int slot, bool marked) override;
   void OnElsewhere(int slot, const RedisAddress& address) override;
@@ -106,6 +107,8 @@ class ClusterStore final : public Store,
   UvTimer retry_timer_;  // causes a loop iteration, which ends with Flush()
 
   absl::flat_hash_set<std::string> known_ids_;  // of servers: one may come back at another address
+  enum class Record { kUnread, kReading, kRead };
+  Record layout_record_ = Record::kUnread;
   bool up_ = false;
   bool watched_ = false;
   bool slots_moved_ = false;  // since the last Flush()

@@ -6,7 +6,6 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "src/base/status.h"
 #include "src/store/redis/cluster/slot_map.h"
 #include "src/store/redis/net/unreachable.h"
@@ -27,10 +26,15 @@ bool NodePast::IsSame(const ServerInfo& server) const {
 
 void NodePast::Meet(const ServerInfo& server, int slot, Done done) {
   const bool same = !incarnation_.empty() && server.run_id == run_id_ && IsSame(server);
+  if (server.run_id.empty()) {
+    // A daemon that reconnects cannot tell the server from its replacement.
+    const absl::Duration uptime =
+        incarnation_.empty() ? server.uptime.value_or(absl::ZeroDuration()) : absl::ZeroDuration();
+    not_before_ = clock_.Now() - uptime;
+  }
   if (!same) {
     run_id_ = server.run_id;
     incarnation_ = server.NodeIncarnation();
-    if (run_id_.empty()) incarnation_ = absl::StrFormat("hidden:%016x", random_());
     promoted_ = server.was_promoted();
     losses_.clear();
     whole_since_ = clock_.Now();
@@ -74,7 +78,7 @@ void NodePast::Learn(const redisReply& reply, const Done& done) {
       clock_.Now() - absl::Milliseconds(reply.element[met_row::kWholeFor]->integer);
   if (!losses_.empty() && losses != losses_) ++lives_;
   // What is known can only be found to be too good, but for the first time.
-  whole_since_ = losses_.empty() ? since : std::max(whole_since_, since);
+  whole_since_ = std::max(not_before_, losses_.empty() ? since : std::max(whole_since_, since));
   losses_ = losses;
   unregistered_ = reply.element[met_row::kUnregistered]->integer != 0;
   max_lease_ = absl::Milliseconds(reply.element[met_row::kMaxLease]->integer);

@@ -24,12 +24,8 @@ class NodePast {
 
   // Everything outlives it.
   NodePast(Connection* connection, const ScriptSet& scripts, const KeyLayout& layout,
-           std::function<uint64_t()> random, const Clock& clock)
-      : connection_(*connection),
-        scripts_(scripts),
-        layout_(layout),
-        random_(std::move(random)),
-        clock_(clock) {}
+           const Clock& clock)
+      : connection_(*connection), scripts_(scripts), layout_(layout), clock_(clock) {}
 
   // On a new connection, and again and again. The record is in `slot`, which the server has;
   // kNoSlot: it has none yet. `done` is not called when the connection breaks; a failure says why
@@ -43,6 +39,8 @@ class NodePast {
   const std::string& incarnation() const { return incarnation_; }
   const std::string& losses() const { return losses_; }
   absl::Duration WholeFor() const { return clock_.Now() - whole_since_; }
+  BootTime whole_since() const { return whole_since_; }
+  bool hides_run_id() const { return run_id_.empty(); }
   // How often it has become another, or has lost data.
   uint32_t lives() const { return lives_; }
   // The greatest --max-lease among the daemons, as the record last showed it.
@@ -60,7 +58,6 @@ class NodePast {
   Connection& connection_;
   const ScriptSet& scripts_;
   const KeyLayout& layout_;
-  const std::function<uint64_t()> random_;
   const Clock& clock_;
   std::string run_id_;
   std::string incarnation_;
@@ -68,6 +65,7 @@ class NodePast {
   bool unregistered_ = false;
   std::string losses_;  // empty: not known
   BootTime whole_since_;
+  BootTime not_before_;  // bounds whole_since_ if the record cannot show a restart
   uint32_t lives_ = 0;
   absl::Duration max_lease_;
 };

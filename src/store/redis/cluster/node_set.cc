@@ -12,14 +12,17 @@ namespace {
 // How long a change takes to reach all servers of a cluster.
 constexpr absl::Duration kGossipDelay = absl::Seconds(5);
 
+std::string KeyOf(const NodePlace& place) {
+  return absl::StrCat(place.id, "@", place.address.host, ":", place.address.port);
+}
+
 }  // namespace
 
 std::vector<ClusterNode*> NodeSet::Apply(const SlotMap& map) {
   for (auto& [key, node] : nodes_) node->slots = 0;
   std::vector<ClusterNode*> owners(kHashSlots);
   for (const auto& [first, last, place] : map.ranges) {
-    const std::string key =
-        absl::StrCat(place.id, "@", place.address.host, ":", place.address.port);
+    const std::string key = KeyOf(place);
     if (!nodes_.contains(key)) nodes_.emplace(key, host_.MakeNode(place));
     ClusterNode* const node = nodes_.at(key).get();
     node->slots += static_cast<size_t>(last - first) + 1;
@@ -40,6 +43,19 @@ std::vector<ClusterNode*> NodeSet::Apply(const SlotMap& map) {
     }
   }
   return owners;
+}
+
+ClusterNode& NodeSet::Add(const NodePlace& place) {
+  if (ClusterNode* const known = WithId(place.id)) return *known;
+  return *nodes_.emplace(KeyOf(place), host_.MakeNode(place)).first->second;
+}
+
+ClusterNode* NodeSet::WithId(const std::string& id) const {
+  ClusterNode* found = nullptr;
+  for (const auto& [key, node] : nodes_) {
+    if (node->place.id == id && (found == nullptr || node->slots > 0)) found = node.get();
+  }
+  return found;
 }
 
 void NodeSet::DropUnused() {
@@ -69,7 +85,6 @@ void NodeSet::Settle(int slot) {
   Route& to = route(slot);
   ClusterNode* const from = std::exchange(to.now, to.next);
   if (to.now == nullptr || to.now == from) return;
-  to.came_whole = from != nullptr && from->up();
   host_.OnSlotMoved(slot, from, *to.now);
 }
 
@@ -95,7 +110,10 @@ std::vector<ClusterNode*> NodeSet::AllUp() const {
 
 ClusterNode* NodeSet::UpAt(const RedisAddress& address) const {
   for (const auto& [key, node] : nodes_) {
-    if (node->place.address == address && node->up()) return node.get();
+    const RedisAddress& own = node->place.address;
+    const bool is_named =
+        own == address || (own.hostname == address.host && own.port == address.port);
+    if (is_named && node->up()) return node.get();
   }
   return nullptr;
 }

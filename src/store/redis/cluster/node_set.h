@@ -22,7 +22,6 @@ class NodeSet {
   struct Route {
     ClusterNode* now = nullptr;   // null: no node has the slot
     ClusterNode* next = nullptr;  // once `now` has responded to everything
-    bool came_whole = false;      // from a node that was up
     BootTime redirected_at;       // when the slot's own server last named `next`
     BootTime sought_since;        // no request for the slot has been carried out since
   };
@@ -40,6 +39,8 @@ class NodeSet {
 
   // Returns each slot's primary according to the map; null if it has none.
   std::vector<ClusterNode*> Apply(const SlotMap& map);
+  // The node with this id, which is added if there is none. It need not have a slot.
+  ClusterNode& Add(const NodePlace& place);
   // Deletes, with the next Flush(), the nodes that are down and that no slot needs.
   void DropUnused();
   // A server says that the slot is at `address`.
@@ -53,6 +54,8 @@ class NodeSet {
   const Nodes& all() const { return nodes_; }
   std::vector<ClusterNode*> AllUp() const;
   ClusterNode* UpAt(const RedisAddress& address) const;
+  // Of several addresses, the one that has slots. Null if there is none.
+  ClusterNode* WithId(const std::string& id) const;
   // Null if the store's node has been dropped.
   ClusterNode* Find(const NodeStore& store) const;
   // The lowest slot that is routed to the store; kNoSlot if there is none.

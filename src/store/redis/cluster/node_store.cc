@@ -48,7 +48,10 @@ NodeStore::NodeStore(const RedisStoreOptions& options, const RedisUrl& url, uv_l
       responder_(node_.responder()),
       layout_(node_.layout()),
       scripts_(node_.scripts()),
-      past_(&connection_, scripts_, layout_, options.random, clock_),
+      past_(&connection_, scripts_, layout_, clock_),
+      migrations_(
+          &connection_, clock_,
+          [this](const MigrationWatch::View& before) { cluster_.OnMigrations(*this, before); }),
       gate_(layout_, loop, clock_, this),
       tick_timer_(loop, [this] { OnTick(); }),
       open_timer_(loop, [this] { OpenMore(); }) {}
@@ -70,10 +73,12 @@ void NodeStore::Open(const std::function<void()>& done) {
   const auto on_met = [this, done](const absl::Status& met) {
     if (!met.ok()) return connection_.Break(std::string(met.message()));
     ReportMaxLease();
-    tick_timer_.Start(kAskEvery);
-    if (!node_.handshake().MarkInUse()) node_.server_clock().Reset();
-    node_.SetUp();
-    done();
+    migrations_.Poll([this, done] {
+      tick_timer_.Start(kAskEvery);
+      if (!node_.handshake().MarkInUse()) node_.server_clock().Reset();
+      node_.SetUp();
+      done();
+    });
   };
   past_.Meet(node_.handshake().server(), cluster_.AnySlotOf(*this), on_met);
 }
@@ -102,6 +107,7 @@ void NodeStore::OnTick() {
   const int slot = cluster_.AnySlotOf(*this);
   if (asked && ++ticks_ % kTicksPerMeeting == 0) RefreshPast();
   if (asked && slot != kNoSlot) past_.ReadMaxLease(slot, [this] { ReportMaxLease(); });
+  if (asked) migrations_.Poll();
   connection_.Flush();
 }
 
@@ -109,6 +115,7 @@ void NodeStore::OnDown(bool /*was_up*/) {
   tick_timer_.Stop();
   open_timer_.Stop();
   to_open_.clear();
+  migrations_.OnDisconnected();
   for (std::unique_ptr<Command>& command : gate_.Clear()) node_.OnLost(std::move(command), false);
 }
 
@@ -176,6 +183,7 @@ void NodeStore::NotCarriedOut(std::unique_ptr<Command> command, const SlotTroubl
     cluster_.OnElsewhere(slot, trouble.to);
     return gate_.NotDone(std::move(command), SlotGate::Why::kElsewhere);
   }
+  if (migrations_.view().migrations.empty()) migrations_.Poll();
   if (command->script == Script::kRenew) {
     for (StoreRequest& renewal : command->requests) RenewAlone(std::move(renewal), false);
     return gate_.NotDone(slot, SlotGate::Why::kMoving);
@@ -241,6 +249,11 @@ void NodeStore::LookAfter(int slot) {
   if (!open_timer_.active()) open_timer_.Start(kBetweenSlots);
 }
 
+void NodeStore::Reopen(int slot) {
+  gate_.Close(slot);
+  LookAfter(slot);
+}
+
 void NodeStore::OpenMore() {
   for (size_t i = 0; i < kSlotsAtOnce && !to_open_.empty(); ++i) {
     const int slot = to_open_.front();
@@ -258,8 +271,16 @@ void NodeStore::OpenMore() {
 }
 
 void NodeStore::OpenSlot(int slot) {
+  // Only the node itself can tell whether it got the slot with or without its data.
+  if (cluster_.PastOf(slot, *this).moved_at >= migrations_.view().asked_at) {
+    return migrations_.Poll([this, slot] { SendOpenSlot(slot); });
+  }
+  SendOpenSlot(slot);
+}
+
+void NodeStore::SendOpenSlot(int slot) {
   static_assert(call_arg::kMarker == 1 && slot_arg::kNodeWholeFor == 2 &&
-                slot_arg::kWholeFor == 3 && slot_arg::kLosses == 4 && slot_arg::kLeft == 5 &&
+                slot_arg::kWholeFor == 3 && slot_arg::kLosses == 4 && slot_arg::kLostFor == 5 &&
                 slot_arg::kSeen == 6 && slot_arg::kVouched == 7 && slot_arg::kToken == 8 &&
                 slot_arg::kMaxLease == 9);
   const SlotPast past = cluster_.PastOf(slot, *this);
@@ -268,11 +289,12 @@ void NodeStore::OpenSlot(int slot) {
                     "1", layout_.OfSlot(slot).state_key(), past_.incarnation(),
                     absl::StrCat(absl::ToInt64Milliseconds(past.node_whole_for)),
                     absl::StrCat(absl::ToInt64Milliseconds(past.whole_for)), past_.losses(),
-                    MillisOr(past.left), MillisOr(past.seen), MillisOr(past.vouched),
+                    MillisOr(past.lost), MillisOr(past.seen), MillisOr(past.vouched),
                     absl::StrCat(past.token), MillisOr(past.max_lease)},
                    [this, slot, sent = clock_.Now()](const redisReply* reply) {
                      if (reply != nullptr) OnMarker(slot, sent, *reply);
                    });
+  connection_.Flush();
 }
 
 void NodeStore::OnMarker(int slot, BootTime sent, const redisReply& reply) {
@@ -284,7 +306,7 @@ void NodeStore::OnMarker(int slot, BootTime sent, const redisReply& reply) {
   std::string marker(TextOf(reply.element[opened_slot_row::kMarker]));
   const absl::Duration grace = absl::Milliseconds(reply.element[opened_slot_row::kGrace]->integer);
   const std::string why(TextOf(reply.element[opened_slot_row::kWhy]));
-  if (cluster_.OnSlotOpened(*this, slot, marker, grace, why)) RefuseUnconfirmed(why);
+  if (cluster_.OnSlotOpened(*this, slot, marker, grace, why, sent)) RefuseUnconfirmed(why);
   gate_.Opened(slot, std::move(marker));
 }
 
@@ -305,6 +327,11 @@ void NodeStore::OnNotOpened(int slot, const redisReply& reply) {
     return gate_.NotOpened(slot, SlotGate::Why::kElsewhere);
   }
   if (trouble.kind == SlotTrouble::Kind::kMoving) {
+    for (const std::unique_ptr<Command>& command : gate_.TakeRenewals(slot)) {
+      for (StoreRequest& renewal : command->requests) RenewAlone(std::move(renewal), false);
+    }
+    if (migrations_.view().migrations.empty()) migrations_.Poll();
+    connection_.Flush();
     return gate_.NotOpened(slot, SlotGate::Why::kMoving);
   }
   if (trouble.kind == SlotTrouble::Kind::kDown) {
@@ -359,6 +386,9 @@ void NodeStore::OnRenewedAlone(StoreRequest renewal, bool asked, BootTime sent,
   const bool whole = reply->type == REDIS_REPLY_ARRAY && reply->elements == renewed_row::kCells;
   Result result = whole ? DecodeRenewal(absl::MakeConstSpan(reply->element, reply->elements))
                         : Result(Unexpected(*reply));
+  // The data may have been lost on its way. Once the slot is open again, the hold can be reclaimed.
+  if (std::holds_alternative<HoldGone>(result))
+    result = StoreFailure{StoreFailureKind::kRefused, false, kMoves};
   NoteChange(renewal, sent, result);
   responder_.Answer(renewal.id, std::move(result));
 }

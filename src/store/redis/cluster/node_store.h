@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "src/store/redis/cluster/migration_watch.h"
 #include "src/store/redis/cluster/node_past.h"
 #include "src/store/redis/cluster/shard_registry.h"
 #include "src/store/redis/cluster/slot_gate.h"
@@ -24,7 +25,8 @@ class NodeStore final : private Node::Host, private SlotGate::Host {
   struct SlotPast {
     absl::Duration node_whole_for;          // the server has lost no data that the slot had
     absl::Duration whole_for;               // nor has any other of the cluster
-    std::optional<absl::Duration> left;     // since a server was lost that had the slot before
+    std::optional<absl::Duration> lost;     // since LostInMove()
+    std::optional<BootTime> moved_at;       // SlotMove::at
     std::optional<absl::Duration> seen;     // since this daemon last saw its marker somewhere
     std::optional<absl::Duration> vouched;  // since the operator vouched that nobody holds
     int64_t token = 0;                      // the greatest that this daemon has seen
@@ -39,7 +41,9 @@ class NodeStore final : private Node::Host, private SlotGate::Host {
     virtual int AnySlotOf(const NodeStore& node) const = 0;
     // Comes before any answer about the slot. Answers whether its data may lack what was there.
     virtual bool OnSlotOpened(const NodeStore& node, int slot, const std::string& marker,
-                              absl::Duration grace, const std::string& why) = 0;
+                              absl::Duration grace, const std::string& why, BootTime sent) = 0;
+    // The node's MigrationWatch has polled.
+    virtual void OnMigrations(const NodeStore& node, const MigrationWatch::View& before) = 0;
     // A call about the slot was carried out. `marked`: only since its marker was the known one.
     virtual void OnAnswerOf(int slot, bool marked) = 0;
     // The server says where the slot is. HandOver() follows.
@@ -91,6 +95,8 @@ class NodeStore final : private Node::Host, private SlotGate::Host {
   // Opens the slot soon, if it is in use, before anybody asks for it. So its marker names this
   // server, and what others lose later does not matter to it.
   void LookAfter(int slot);
+  // The same for a slot that is open already.
+  void Reopen(int slot);
   // A renewal that touches nothing but the lock. `asked`: the server is the slot's next.
   void RenewAlone(StoreRequest renewal, bool asked);
 
@@ -100,6 +106,9 @@ class NodeStore final : private Node::Host, private SlotGate::Host {
   void HearFromElsewhere(const HeardNews& heard) { node_.feed().OnHeardElsewhere(heard); }
 
   const NodePast& past() const { return past_; }
+  MigrationWatch& migrations() { return migrations_; }
+  const MigrationWatch& migrations() const { return migrations_; }
+  Connection& connection() { return connection_; }
 
  private:
   void Open(const std::function<void()>& done) override;
@@ -122,6 +131,7 @@ class NodeStore final : private Node::Host, private SlotGate::Host {
   void HandOver(int slot, SlotGate::Commands commands) override;
   void GiveUp(SlotGate::Commands commands, SlotGate::Why why) override;
 
+  void SendOpenSlot(int slot);
   void OnMarker(int slot, BootTime sent, const redisReply& reply);
   void OnNotOpened(int slot, const redisReply& reply);
   void NotCarriedOut(std::unique_ptr<Command> command, const SlotTrouble& trouble);
@@ -147,6 +157,7 @@ class NodeStore final : private Node::Host, private SlotGate::Host {
   ShardRegistry* registry_ = nullptr;
   absl::Duration greatest_max_lease_;
   NodePast past_;
+  MigrationWatch migrations_;
   SlotGate gate_;
   UvTimer tick_timer_;
   UvTimer open_timer_;

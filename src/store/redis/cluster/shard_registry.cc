@@ -27,7 +27,7 @@ ShardRegistry::ShardRegistry(const RedisStoreOptions& options, const RedisUrl& u
       layout_(KeyLayout(options.prefix).OfShard(anchor)),
       scripts_(options.max_lease),
       connection_(ConnectionTo(options, url), loop, clock_, this),
-      handshake_(&connection_, &scripts_, ScriptSet::Scope::kRegistry, options.random, log_),
+      handshake_(&connection_, &scripts_, ScriptSet::Scope::kRegistry, log_),
       server_clock_(clock_, log_),
       pipeline_(&connection_, &scripts_, layout_, clock_, this),
       recovery_({&connection_, &handshake_, &layout_, &scripts_, &server_clock_, last_repeat_id,
@@ -80,13 +80,13 @@ void ShardRegistry::SetPrimary(std::optional<RedisUrl> primary) {
 
 void ShardRegistry::OnConnected() {
   if (!primary_.has_value()) return connection_.Break("the shard has no primary");
-  handshake_.Begin([this] { recovery_.Open(0, [] {}); });
+  handshake_.Begin([this] { recovery_.Open(0, std::nullopt, [] {}); });
 }
 
 void ShardRegistry::AskWho() {
   complete_at_.reset();
   handshake_.Repeat([this] {
-    recovery_.Open(0, [this] {
+    recovery_.Open(0, std::nullopt, [this] {
       if (recovery_.in_use()) pipeline_.Resume();
     });
   });
@@ -94,7 +94,6 @@ void ShardRegistry::AskWho() {
 
 void ShardRegistry::OnOpened(const Opening::Outcome& opened, bool /*changed*/) {
   connection_.Healthy();
-  may_end_early_ = opened.early;
   if (opened.forgot) {
     log_(LogLevel::kInfo,
          absl::StrCat("the shard at ", connection_.server().Describe(), ": ", opened.why));
@@ -105,7 +104,6 @@ void ShardRegistry::OnOpened(const Opening::Outcome& opened, bool /*changed*/) {
 void ShardRegistry::OnDisconnected(const std::string& why) {
   why_down_ = primary_.has_value() ? why : "the shard has no primary";
   complete_at_.reset();
-  if (recovery_.in_use()) recovery_.NoteLeft();
   recovery_.OnDisconnected();
   pipeline_.Reset();
   NoteTried();
@@ -146,9 +144,7 @@ Pipeline::Verdict ShardRegistry::OnAnswer(std::unique_ptr<Command> command,
 }
 
 // Slots notice their own losses. The engine is asked here only so that it reports back.
-void ShardRegistry::OnDataLost(const std::string& why) {
-  loss_ = may_end_early_ ? owner_.OnShardLostData(why) : 0;
-}
+void ShardRegistry::OnDataLost(const std::string& why) { loss_ = owner_.OnShardLostData(why); }
 
 void ShardRegistry::OnReclaimed(const ReclaimedOp& op) {
   if (loss_ != 0) recovery_.OnReclaimed(op.forgets >= loss_, op.unclaimed_for);
@@ -185,6 +181,7 @@ void ShardRegistry::CheckSoon() {
 void ShardRegistry::Distrust() {
   complete_at_.reset();
   distrusted_ = true;
+  distrusted_at_ = clock_.Now();
   Check();
 }
 
@@ -211,7 +208,8 @@ void ShardRegistry::OnChecked(const redisReply& reply, const std::string& digest
   complete_at_.reset();
   if (HasCells(reply, shard_row::kShape)) {
     server_clock_.Observe(reply.element[shard_row::kNow]->integer, sent);
-    if (reply.element[shard_row::kComplete]->integer != 0 && digest == digest_) {
+    if (reply.element[shard_row::kComplete]->integer != 0 && digest == digest_ &&
+        sent > distrusted_at_) {
       complete_at_ = sent;
       owner_.OnShardComplete(*this);
     }

@@ -61,7 +61,8 @@ class ShardRegistry final : private Connection::Owner,
   std::optional<BootTime> complete_at() const { return complete_at_; }
   // Advances complete_at() soon, if it is set.
   void CheckSoon();
-  // A slot has lost data unnoticed by the registry. Nothing is proved for a while, for any daemon.
+  // A slot may have lost data unnoticed by the registry. Nothing is proved for a while, for any
+  // daemon.
   void Distrust();
   // Ends the shard's grace period for all daemons, on an operator's word.
   void EndGrace();
@@ -123,7 +124,7 @@ class ShardRegistry final : private Connection::Owner,
   std::optional<BootTime> complete_at_;
   std::string why_down_;
   uint64_t loss_ = 0;  // the number of this shard's last kForgot; 0: none
-  bool may_end_early_ = false;
+  BootTime distrusted_at_;
   bool tried_ = false;
   bool trusted_;  // the next check carries an operator's word
   bool distrusted_ = false;

@@ -33,7 +33,10 @@ void ShardSet::Apply(const std::vector<ClusterNode*>& primaries) {
     }
   }
   summaries.erase(nullptr);
-  for (const auto& [node, summary] : summaries) ShardAt(summary.anchor);
+  for (const auto& [node, summary] : summaries) {
+    node->slots_digest = summary.digest;
+    ShardAt(summary.anchor);
+  }
 
   std::vector<int> obsolete;
   for (auto& [anchor, shard] : shards_) {

@@ -97,6 +97,19 @@ SlotGate::Commands SlotGate::TakeWaiting(int number) {
   return TakeAll(slot);
 }
 
+SlotGate::Commands SlotGate::TakeRenewals(int number) {
+  Slot& slot = At(number);
+  Commands renewals;
+  for (std::unique_ptr<Command>& command : TakeAll(slot)) {
+    if (command->script == Script::kRenew) {
+      renewals.push_back(std::move(command));
+    } else {
+      slot.waiting.push_back(std::move(command));
+    }
+  }
+  return renewals;
+}
+
 SlotGate::Commands SlotGate::TakeAll(Slot& slot) {
   Commands all = std::exchange(slot.refused, {});
   for (std::unique_ptr<Command>& command : slot.waiting) all.push_back(std::move(command));
@@ -127,6 +140,10 @@ void SlotGate::Leave(int number) {
 
 void SlotGate::CloseAll() {
   for (auto& [number, slot] : slots_) slot->marker.clear();
+}
+
+void SlotGate::Close(int number) {
+  if (const auto it = slots_.find(number); it != slots_.end()) it->second->marker.clear();
 }
 
 SlotGate::Commands SlotGate::Clear() {

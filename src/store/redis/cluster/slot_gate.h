@@ -58,6 +58,8 @@ class SlotGate {
   void Open(int slot);
   void Opened(int slot, std::string marker);
   void NotOpened(int slot, Why why);
+  // Those that wait for the slot to be opened.
+  Commands TakeRenewals(int slot);
   // With another reason, which is for the host to tell them.
   Commands TakeWaiting(int slot);
 
@@ -66,6 +68,7 @@ class SlotGate {
   void Leave(int slot);
   // The markers are to be looked at anew.
   void CloseAll();
+  void Close(int slot);
 
   // The connection is over. Answers what never went out.
   Commands Clear();

@@ -1,30 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/redis/cluster/slot_history.h"
 
+#include <algorithm>
+
 #include "absl/hash/hash.h"
 
 namespace holdfast::redis {
 
-uint32_t SlotHistory::NewServer() {
-  servers_.emplace_back();
-  return static_cast<uint32_t>(servers_.size() - 1);
-}
-
-void SlotHistory::NoteUp(uint32_t server, uint32_t lives) {
-  servers_[server].up = true;
-  servers_[server].lives = lives;
-}
-
-void SlotHistory::NoteDown(uint32_t server) {
-  if (servers_[server].up) servers_[server].left_at = clock_.Now();
-  servers_[server].up = false;
-}
-
-std::optional<absl::Duration> SlotHistory::LostFor(int slot) const {
-  const Use& use = uses_[static_cast<size_t>(slot)];
-  const Server& server = servers_[use.server];
-  if (use.server == 0 || (server.up && server.lives == use.lives)) return std::nullopt;
-  return clock_.Now() - server.left_at;
+std::optional<BootTime> LostInMove(const SlotMove& move, BootTime cluster_lost_at) {
+  // Keys may have stayed behind on the node that was to get them.
+  if (!move.at.has_value() || move.bound_for.has_value()) return move.at;
+  return std::min(*move.at, cluster_lost_at);
 }
 
 void SlotHistory::NoteAnswer(int slot) {
@@ -39,14 +25,12 @@ std::optional<absl::Duration> SlotHistory::SeenFor(int slot) const {
   return clock_.Now() - use.answered_at;
 }
 
-bool SlotHistory::Opened(int slot, uint32_t server, const std::string& marker, bool in_grace) {
+bool SlotHistory::Opened(int slot, const std::string& marker, bool in_grace) {
   Use& use = uses_[static_cast<size_t>(slot)];
   const size_t hash = absl::HashOf(marker);
-  const bool lost = in_grace && use.server != 0 && use.marker != hash;
+  const bool lost = in_grace && use.marker.has_value() && use.marker != hash;
   const bool is_news = lost && use.answered_in == forgettings_;
   if (is_news) ++forgettings_;
-  use.server = server;
-  use.lives = servers_[server].lives;
   use.marker = hash;
   return is_news;
 }

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What this daemon remembers of each hash slot: which server had it when it last used it, so that
-// it knows whether something of it may have been lost since. Pure but for the clock that it is
-// given.
+// What this daemon remembers of each hash slot: its marker, and whether it has moved since, so that
+// it knows whether something of it may have been lost. Pure but for the clock that it is given.
 #pragma once
 
 #include <cstdint>
@@ -15,22 +14,29 @@
 
 namespace holdfast::redis {
 
+// How a slot has moved since this daemon last opened it.
+struct SlotMove {
+  // When it last changed its node or was migrating. Unset: it has stayed where it was.
+  std::optional<BootTime> at = std::nullopt;
+  // A hash of the id of the node to which it was migrating, unless it has arrived there.
+  std::optional<size_t> bound_for = std::nullopt;
+};
+
+// The rule for slots that move. Returns the last moment at which a lock may have been granted or
+// renewed that the slot's data now lacks, or nullopt if the move cannot have lost one.
+// `cluster_lost_at`: when any node last lost data, was down, or got slots without their data.
+std::optional<BootTime> LostInMove(const SlotMove& move, BootTime cluster_lost_at);
+
 class SlotHistory {
  public:
-  explicit SlotHistory(const Clock& clock) : clock_(clock), uses_(kHashSlots), servers_(1) {}
+  explicit SlotHistory(const Clock& clock) : clock_(clock), uses_(kHashSlots) {}
 
-  // Servers have numbers. `lives`: how often it has become another or has lost data (NodePast).
-  uint32_t NewServer();
-  void NoteUp(uint32_t server, uint32_t lives);
-  void NoteDown(uint32_t server);
+  SlotMove& move(int slot) { return uses_[static_cast<size_t>(slot)].move; }
+  const SlotMove& move(int slot) const { return uses_[static_cast<size_t>(slot)].move; }
 
-  // Since the server was lost that had the slot; nullopt: it is there as it was, or there was none.
-  // Until then it may have granted what the next one does not know.
-  std::optional<absl::Duration> LostFor(int slot) const;
-
-  // The slot is open at a server, with this marker. Answers whether holds have to be put back that
-  // this daemon knows: the data may lack them, and nobody has been told so since it last answered.
-  bool Opened(int slot, uint32_t server, const std::string& marker, bool in_grace);
+  // The slot is open, with this marker. Answers whether holds have to be put back that this daemon
+  // knows: the data may lack them, and nobody has been told so since it last answered.
+  bool Opened(int slot, const std::string& marker, bool in_grace);
   // The same for all slots of a server.
   void NoteForgotten() { ++forgettings_; }
 
@@ -46,24 +52,17 @@ class SlotHistory {
 
  private:
   struct Use {
-    uint32_t server = 0;  // 0: never
-    uint32_t lives = 0;   // of the server then
     uint32_t answered_in = 0;
     BootTime answered_at;
-    size_t marker = 0;  // a hash of it
-  };
-  struct Server {
-    bool up = false;
-    uint32_t lives = 0;
-    BootTime left_at;
+    std::optional<size_t> marker;  // a hash of it; unset: never opened
+    SlotMove move;
   };
 
   const Clock& clock_;
   absl::Duration max_lease_;
   BootTime max_lease_seen_;
-  std::vector<Use> uses_;        // by slot
-  std::vector<Server> servers_;  // by number
-  uint32_t forgettings_ = 0;     // how often holds had to be put back
+  std::vector<Use> uses_;     // by slot
+  uint32_t forgettings_ = 0;  // how often holds had to be put back
 };
 
 }  // namespace holdfast::redis

@@ -3,9 +3,13 @@
 
 #include <hiredis/hiredis.h>
 
+#include <algorithm>
+#include <utility>
+
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "src/store/redis/protocol/hash_slot.h"
 
 namespace holdfast::redis {
@@ -40,7 +44,41 @@ RedisAddress AddressOf(absl::string_view words) {
   return address;
 }
 
+// A line of CLUSTER NODES begins "ID IP:PORT@BUS[,HOSTNAME]".
+NodePlace PlaceOf(absl::string_view id, const std::vector<absl::string_view>& lines) {
+  for (absl::string_view line : lines) {
+    const std::vector<absl::string_view> words = absl::StrSplit(line, absl::MaxSplits(' ', 2));
+    if (words.size() < 2 || words[0] != id) continue;
+    NodePlace place{std::string(id), AddressOf(line.substr(0, line.find('@')))};
+    const std::vector<absl::string_view> names = absl::StrSplit(words[1], ',');
+    if (names.size() > 1) place.address.hostname = std::string(names[1]);
+    if (place.address.port > 0) return place;
+  }
+  return {};
+}
+
 }  // namespace
+
+std::vector<Migration> ParseMigrations(absl::string_view nodes) {
+  constexpr size_t kArrowBytes = 3;
+  const std::vector<absl::string_view> lines = absl::StrSplit(nodes, '\n');
+  std::vector<Migration> migrations;
+  // Only the node's own line has them: "[SLOT->-TARGET]" and "[SLOT-<-SOURCE]".
+  for (absl::string_view word : absl::StrSplit(nodes, absl::ByAnyChar(" \r\n"))) {
+    if (!absl::ConsumePrefix(&word, "[") || !absl::ConsumeSuffix(&word, "]")) continue;
+    const size_t arrow = std::min(word.find("->-"), word.find("-<-"));
+    Migration migration;
+    if (arrow == absl::string_view::npos ||
+        !absl::SimpleAtoi(word.substr(0, arrow), &migration.slot) || migration.slot < 0 ||
+        migration.slot >= kHashSlots) {
+      continue;
+    }
+    migration.leaves = word[arrow + 1] == '>';
+    if (migration.leaves) migration.target = PlaceOf(word.substr(arrow + kArrowBytes), lines);
+    migrations.push_back(std::move(migration));
+  }
+  return migrations;
+}
 
 bool ParseSlotMap(const redisReply& reply, const RedisAddress& asked, SlotMap* map) {
   if (reply.type != REDIS_REPLY_ARRAY) return false;

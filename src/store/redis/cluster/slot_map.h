@@ -35,6 +35,17 @@ struct SlotMap {
 // it is reached is at `asked`.
 bool ParseSlotMap(const redisReply& reply, const RedisAddress& asked, SlotMap* map);
 
+// A slot that a node has opened for a migration, and not closed yet.
+struct Migration {
+  int slot = 0;
+  bool leaves = false;  // the node is the source; otherwise it imports the slot
+  NodePlace target;     // if it leaves; without an id if the node does not list it
+
+  friend bool operator==(const Migration&, const Migration&) = default;
+};
+// The open slots of the node that sent this response to CLUSTER NODES.
+std::vector<Migration> ParseMigrations(absl::string_view nodes);
+
 // Why a call was not carried out at all.
 struct SlotTrouble {
   enum class Kind {

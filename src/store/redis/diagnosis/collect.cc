@@ -91,12 +91,14 @@ absl::StatusOr<std::vector<std::string>> AskForDenied(ProbeConnection& connectio
                            "HGETALL $key",
                            "HDEL $key f",
                            "HLEN $key",
+                           "HKEYS $key",
                            "ZADD $key 1 m",
                            "ZREM $key m",
                            "ZRANGE $key 0 1",
                            "ZSCORE $key m",
                            cluster ? "SPUBLISH $channel m" : "PUBLISH $channel m",
                            cluster ? "SSUBSCRIBE $channel" : "SUBSCRIBE $channel"});
+  if (cluster) call.insert(call.end(), {"GET $key", "SET $key v", "CLUSTER NODES"});
   if (settings.acked_replicas > 0) call.emplace_back("WAIT 1 1");
   const auto reply = connection.Call(call);
   if (absl::IsPermissionDenied(reply.status())) return std::vector<std::string>{"EVAL"};
@@ -188,6 +190,8 @@ ServerFacts CollectServer(const RedisUrl& server, int first_slot, const Diagnosi
 
   const KeyLayout layout(settings.prefix, server.db, server.node);
   MeasureClock(*connection, timer, &facts);
+  if (facts.info.ok() && HidesFailovers(*facts.info))
+    facts.wait = connection->Call({"WAIT", "0", "1"}).status();
   facts.config = AskForConfig(*connection);
   facts.denied = AskForDenied(*connection, layout, settings);
   const int64_t server_now_ms =

@@ -39,6 +39,11 @@ struct Fields {
   }
 };
 
+// Whether a server with this INFO has replicas, but no replication id to show their promotion.
+inline bool HidesFailovers(const Fields& info) {
+  return info.Number("connected_slaves") > 0 && info.Text("master_replid").empty();
+}
+
 // A failed StatusOr says why the server did not answer that question.
 struct ServerFacts {
   std::string address;
@@ -50,7 +55,8 @@ struct ServerFacts {
   // Of the commands and channels that Holdfast uses, those that its user may not.
   absl::StatusOr<std::vector<std::string>> denied;
   absl::StatusOr<std::vector<absl::Duration>> max_leases;  // of the daemons that may hold locks
-  std::vector<std::string> other_prefixes;                 // of daemons on the same database
+  absl::Status wait;                        // the response to WAIT; asked only if HidesFailovers()
+  std::vector<std::string> other_prefixes;  // of daemons on the same database
 };
 
 struct SentinelFacts {

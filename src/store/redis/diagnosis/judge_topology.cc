@@ -87,12 +87,24 @@ void JudgeSplitBrain(const Fields& info, const DiagnosisSettings& settings, cons
              StrCat("Set ", all, " on the daemons, or min-replicas-to-write 1 on the servers."));
 }
 
+void JudgeHiddenFailover(const ServerFacts& server, const Check& check) {
+  if (server.wait.ok())
+    return check.Ok("no replication id, so every replica acknowledges each grant");
+  check.Fail(
+      StrCat("the server has replicas, no replication id and no WAIT: ", server.wait.message()),
+      "A failover can lose a lock without a sign. The key then has two holders.",
+      "Use a plan that has WAIT, or another store.");
+}
+
 }  // namespace
 
 void JudgeReplication(const ServerFacts& server, const DiagnosisSettings& settings,
                       Findings* findings) {
   JudgeReplicas(server, settings, Check(findings, "redis-replication", server.address));
-  if (server.info->Number("connected_slaves") > 0 && settings.topology != Topology::kRedlock) {
+  if (HidesFailovers(*server.info)) {
+    JudgeHiddenFailover(server, Check(findings, "redis-failover-detection", server.address));
+  } else if (server.info->Number("connected_slaves") > 0 &&
+             settings.topology != Topology::kRedlock) {
     JudgeSplitBrain(*server.info, settings, Check(findings, "redis-split-brain", server.address));
   }
 }

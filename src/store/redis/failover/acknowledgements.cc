@@ -12,6 +12,8 @@ namespace {
 
 // Ms. The server does nothing else for this connection meanwhile.
 constexpr absl::string_view kPatience = "500";
+// While a server that hides its failovers has no replica.
+constexpr absl::Duration kRecountInterval = absl::Seconds(1);
 
 bool Wins(const decltype(StoreReply::result)& result) {
   return std::holds_alternative<Granted>(result) || std::holds_alternative<Renewed>(result);
@@ -19,13 +21,40 @@ bool Wins(const decltype(StoreReply::result)& result) {
 
 }  // namespace
 
+void Acknowledgements::OnServer(const ServerInfo& server, const std::string& wait_error) {
+  hides_failover_ = server.repl_id.empty();
+  wait_error_ = wait_error;
+  NoteReported(hides_failover_ ? server.connected_replicas : 0);
+}
+
+void Acknowledgements::NoteReported(size_t replicas) {
+  counted_at_ = clock_.Now();
+  if (std::exchange(reported_, replicas) == replicas || replicas == 0) return;
+  if (wait_error_.empty()) {
+    return log_(LogLevel::kInfo, absl::StrCat("the server hides its replication id, so each grant "
+                                              "and renewal waits for its replicas: ",
+                                              replicas));
+  }
+  log_(LogLevel::kError,
+       absl::StrCat("the server has replicas, but reports no replication id and refuses WAIT (",
+                    wait_error_,
+                    "). A failover can give a lock a second holder; use a plan that has WAIT, or "
+                    "another store"));
+}
+
 void Acknowledgements::Ask() {
   if (!std::exchange(owed_, false)) return;
-  if (replicas_ > 0) {
-    connection_.Call({"WAIT", std::to_string(replicas_), kPatience},
-                     [this](const redisReply* reply) {
-                       if (reply != nullptr) OnWaited(*reply);
+  if (const size_t required = this->required(); required > 0) {
+    connection_.Call({"WAIT", std::to_string(required), kPatience},
+                     [this, required](const redisReply* reply) {
+                       if (reply != nullptr) OnWaited(*reply, required);
                      });
+  }
+  if (hides_failover_ && (waits() || clock_.Now() >= counted_at_ + kRecountInterval)) {
+    counted_at_ = clock_.Now();
+    connection_.Call({"INFO", "replication"}, [this](const redisReply* reply) {
+      if (reply != nullptr) OnCounted(*reply);
+    });
   }
   if (repl_id_.empty()) return;
   connection_.Call({"INFO", "replication"}, [this](const redisReply* reply) {
@@ -43,16 +72,28 @@ bool Acknowledgements::Hold(uint64_t id, const decltype(StoreReply::result)& res
   return true;
 }
 
-void Acknowledgements::OnWaited(const redisReply& reply) {
+void Acknowledgements::OnWaited(const redisReply& reply, size_t required) {
   if (reply.type != REDIS_REPLY_INTEGER) {
     return Fail(Refusal(absl::StrCat("WAIT: ", TextOf(&reply)), /*maybe_applied=*/true));
   }
-  if (reply.integer < static_cast<int64_t>(replicas_)) {
+  acknowledged_ = static_cast<size_t>(reply.integer);
+  if (acknowledged_ < required) {
     return Fail({StoreFailureKind::kRefused, true,
-                 absl::StrCat("only ", reply.integer, " of ", replicas_,
-                              " replicas have it (--replication)")});
+                 absl::StrCat("only ", acknowledged_, " of ", required, " replicas have it",
+                              required == configured_ ? " (--replication)" : "")});
   }
-  if (repl_id_.empty()) TellAll();
+  if (repl_id_.empty() && !hides_failover_) TellAll();
+}
+
+// A replica that has attached since the last count may lack what waits here.
+void Acknowledgements::OnCounted(const redisReply& reply) {
+  if (IsError(&reply))
+    return Fail(Refusal(absl::StrCat("INFO: ", TextOf(&reply)), /*maybe_applied=*/true));
+  ServerInfo server;
+  ParseInfo(TextOf(&reply), &server);
+  NoteReported(server.connected_replicas);
+  if (std::exchange(acknowledged_, 0) >= required()) return TellAll();
+  Fail({StoreFailureKind::kRefused, true, "the server's replicas have changed"});
 }
 
 void Acknowledgements::OnSaidWho(const redisReply& reply) {

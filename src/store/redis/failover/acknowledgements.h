@@ -6,16 +6,23 @@
 // here for those of a WAIT and an INFO behind the calls that wrote: one of each for all that a turn
 // of the loop has sent. What came before such an answer is covered by it, since a server answers in
 // order.
+//
+// Behind a proxy that hides the replication id a failover cannot be seen. Grants and renewals then
+// wait for all replicas that the server reports, so that none is lost in it.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "src/base/clock.h"
 #include "src/base/store_types.h"
 #include "src/store/redis/net/connection.h"
+#include "src/store/redis/net/log.h"
+#include "src/store/redis/net/server_info.h"
 
 namespace holdfast::redis {
 
@@ -23,9 +30,17 @@ class Acknowledgements {
  public:
   using Tell = std::function<void(uint64_t id, decltype(StoreReply::result) result)>;
 
-  // `replicas`: how many must have it. `connection` outlives it.
-  Acknowledgements(size_t replicas, Connection* connection, Tell tell)
-      : replicas_(replicas), connection_(*connection), tell_(std::move(tell)) {}
+  // `replicas`: how many must have it. `connection` and `clock` outlive it.
+  Acknowledgements(size_t replicas, Connection* connection, const Clock& clock, LogFunction log,
+                   Tell tell)
+      : configured_(replicas),
+        connection_(*connection),
+        clock_(clock),
+        log_(std::move(log)),
+        tell_(std::move(tell)) {}
+
+  // After each handshake. `wait_error`: the server's response to WAIT, if that was an error.
+  void OnServer(const ServerInfo& server, const std::string& wait_error);
 
   // The server's data has this replication id as long as it stays the primary. Empty: it has no
   // replicas, so nobody asks.
@@ -35,7 +50,7 @@ class Acknowledgements {
   }
 
   // A call that writes was appended to the connection's output.
-  void NoteWrite() { owed_ = waits(); }
+  void NoteWrite() { owed_ = waits() || hides_failover_; }
   // Appends the questions for what was written since the last ones. Before the output is flushed.
   void Ask();
   // Whether the answer waits; then `tell` gets it, or a refusal in its place.
@@ -44,15 +59,25 @@ class Acknowledgements {
   void Fail(const StoreFailure& why);
 
  private:
-  bool waits() const { return replicas_ > 0 || !repl_id_.empty(); }
-  void OnWaited(const redisReply& reply);
+  size_t required() const { return std::max(configured_, wait_error_.empty() ? reported_ : 0); }
+  bool waits() const { return required() > 0 || !repl_id_.empty(); }
+  void NoteReported(size_t replicas);
+  void OnCounted(const redisReply& reply);
+  void OnWaited(const redisReply& reply, size_t required);
   void OnSaidWho(const redisReply& reply);
   void TellAll();
 
-  const size_t replicas_;
+  const size_t configured_;
   Connection& connection_;
+  const Clock& clock_;
+  const LogFunction log_;
   const Tell tell_;
   std::string repl_id_;
+  bool hides_failover_ = false;
+  size_t reported_ = 0;      // replicas of a server that hides its failovers
+  size_t acknowledged_ = 0;  // by the last WAIT
+  BootTime counted_at_;
+  std::string wait_error_;
   bool owed_ = false;  // something was written since the last question
   std::vector<std::pair<uint64_t, decltype(StoreReply::result)>> held_;
 };

@@ -5,7 +5,6 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "src/store/redis/net/unreachable.h"
 
 namespace holdfast::redis {
@@ -18,16 +17,12 @@ bool IsDenied(const redisReply* reply) {
 }  // namespace
 
 Handshake::Handshake(Connection* connection, ScriptSet* scripts, ScriptSet::Scope scope,
-                     std::function<uint64_t()> random, LogFunction log)
-    : connection_(*connection),
-      scripts_(*scripts),
-      scope_(scope),
-      random_(std::move(random)),
-      log_(std::move(log)) {}
+                     LogFunction log)
+    : connection_(*connection), scripts_(*scripts), scope_(scope), log_(std::move(log)) {}
 
 void Handshake::Begin(const Done& done) {
   client_id_ = 0;
-  incarnation_.clear();
+  is_new_ = true;
   own_address_.clear();
   connection_.Call({"CLIENT", "INFO"}, [this](const redisReply* reply) {
     own_address_ = ParseOwnAddress(TextOf(reply));
@@ -49,6 +44,7 @@ void Handshake::Repeat(const Done& done) {
 }
 
 bool Handshake::MarkInUse() {
+  is_new_ = false;
   used_client_id_ = client_id_;
   return std::exchange(used_run_id_, server_.run_id) == server_.run_id;
 }
@@ -109,11 +105,6 @@ void Handshake::Finish(const Done& done) {
   if (server_.role != kPrimaryRole) {
     return connection_.Break(
         absl::StrCat("the server does not say that it is a primary: ", server_.role));
-  }
-  if (!server_.run_id.empty()) {
-    incarnation_ = server_.Incarnation();
-  } else if (incarnation_.empty()) {
-    incarnation_ = absl::StrFormat("hidden:%016x%016x", random_(), random_());
   }
   done();
 }

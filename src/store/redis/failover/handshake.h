@@ -22,8 +22,7 @@ class Handshake {
 
   // `connection` and `scripts` outlive it. The scripts of Scope::kRegistry are not loaded: the
   // caller sends them as text.
-  Handshake(Connection* connection, ScriptSet* scripts, ScriptSet::Scope scope,
-            std::function<uint64_t()> random, LogFunction log);
+  Handshake(Connection* connection, ScriptSet* scripts, ScriptSet::Scope scope, LogFunction log);
 
   // On a new connection.
   void Begin(const Done& done);
@@ -34,9 +33,10 @@ class Handshake {
   // previous such connection went to the same server process.
   bool MarkInUse();
 
+  // Whether the connection has not been in use yet.
+  bool is_new() const { return is_new_; }
   const ServerInfo& server() const { return server_; }
-  // Random for each connection if the server hides its run id.
-  const std::string& incarnation() const { return incarnation_; }
+  std::string incarnation() const { return server_.Incarnation(); }
   // The addresses under which a former primary may have listed this server, separated by a space.
   std::string Addresses() const;
 
@@ -49,12 +49,11 @@ class Handshake {
   Connection& connection_;
   ScriptSet& scripts_;
   const ScriptSet::Scope scope_;
-  const std::function<uint64_t()> random_;
   const LogFunction log_;
 
   ServerInfo server_;
   std::string own_address_;
-  std::string incarnation_;
+  bool is_new_ = true;
   std::string refusal_;         // why the server denied a command; empty if it did not
   int64_t client_id_ = 0;       // 0: unknown
   int64_t used_client_id_ = 0;  // of the last connection in use, which went to `used_run_id_`

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/redis/failover/opening.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -13,7 +14,13 @@
 namespace holdfast::redis {
 namespace {
 
+constexpr absl::Duration kAlways = absl::Hours(24 * 365 * 100);
+
 absl::Status Unfit(absl::string_view why) { return Fail(Reason::kStoreUnreachable, "", why); }
+
+std::string MillisText(absl::Duration span) {
+  return absl::StrCat(absl::ToInt64Milliseconds(std::max(span, absl::ZeroDuration())));
+}
 
 }  // namespace
 
@@ -29,24 +36,40 @@ Opening::Opening(Connection* connection, Handshake* handshake, const KeyLayout& 
       server_clock_(server_clock),
       no_grace_(no_grace) {}
 
-void Opening::Open(int64_t token, const Done& done) {
+// Only a new connection can have reached a restarted server. Without a run id, a daemon that
+// reconnects cannot even tell a server from its replacement.
+std::string Opening::SameFor() const {
+  const ServerInfo& server = handshake_.server();
+  if (!handshake_.is_new() || (!server.run_id.empty() && !server.repl_id.empty())) return "";
+  absl::Duration same_for = server.run_id.empty() ? absl::ZeroDuration() : kAlways;
+  // Servers count whole seconds.
+  if (server.uptime.has_value()) same_for = *server.uptime + absl::Seconds(1);
+  if (server.run_id.empty() && !marker_.empty()) {
+    same_for = std::min(same_for, clock_.Now() - written_at_);
+  }
+  return MillisText(same_for);
+}
+
+void Opening::Open(const Past& past, const Done& done) {
   // In this order they follow the key below.
   static_assert(registry_key::kDaemons == 2 && registry_key::kReplicas == 3 &&
-                call_arg::kMarker == 1 && open_arg::kNoGrace == 2 && open_arg::kBefore == 3 &&
-                open_arg::kLeft == 4 && open_arg::kToken == 5 && open_arg::kLife == 6 &&
-                open_arg::kAddress == 7 && open_arg::kClock == 8 && open_arg::kLastMarker == 9 &&
-                open_arg::kMaxLease == 10 && open_arg::kEnd == 11);
+                call_arg::kMarker == 1 && open_arg::kNoGrace == 2 && open_arg::kLeft == 3 &&
+                open_arg::kToken == 4 && open_arg::kLife == 5 && open_arg::kAddress == 6 &&
+                open_arg::kClock == 7 && open_arg::kLastMarker == 8 && open_arg::kMaxLease == 9 &&
+                open_arg::kHoldsFor == 10 && open_arg::kReset == 11 && open_arg::kEpoch == 12 &&
+                open_arg::kSameFor == 13 && open_arg::kEnd == 14);
   const BootTime now = clock_.Now();
-  const std::string left = absl::StrCat(absl::ToInt64Milliseconds(now - left_at_));
   const std::optional<int64_t> clock_ms = server_clock_.Now();
-  connection_->Call({"EVAL", scripts_.open_text(), "3", layout_.state_key(), layout_.DaemonsKey(),
-                     layout_.ReplicasKey(), handshake_.incarnation(), no_grace_ ? kYes : "",
-                     before_, left, absl::StrCat(token), life_, handshake_.Addresses(),
-                     clock_ms.has_value() ? absl::StrCat(*clock_ms) : "", marker_,
-                     absl::StrCat(absl::ToInt64Milliseconds(max_lease_))},
-                    [this, now, done](const redisReply* reply) {
-                      if (reply != nullptr) done(Judge(*reply, now), *reply);
-                    });
+  connection_->Call(
+      {"EVAL", scripts_.open_text(), "3", layout_.state_key(), layout_.DaemonsKey(),
+       layout_.ReplicasKey(), handshake_.incarnation(), no_grace_ ? kYes : "",
+       MillisText(now - written_at_), absl::StrCat(past.token), life_, handshake_.Addresses(),
+       clock_ms.has_value() ? absl::StrCat(*clock_ms) : "", marker_, MillisText(max_lease_),
+       MillisText(past.held_until - now), absl::StrCat(past.reset),
+       past.epoch.has_value() ? absl::StrCat(*past.epoch) : "", SameFor()},
+      [this, now, done](const redisReply* reply) {
+        if (reply != nullptr) done(Judge(*reply, now), *reply);
+      });
 }
 
 absl::StatusOr<Opening::Outcome> Opening::Judge(const redisReply& reply, BootTime sent) {
@@ -62,7 +85,6 @@ absl::StatusOr<Opening::Outcome> Opening::Judge(const redisReply& reply, BootTim
   if (code != answer::kDone) return Unfit(absl::StrCat("open.lua answered ", code));
   no_grace_ = false;
   const bool same_server = handshake_.MarkInUse();
-  before_ = handshake_.incarnation();
   const std::string last =
       std::exchange(marker_, std::string(TextOf(reply.element[opened_row::kMarker])));
   const bool another = last != marker_;
@@ -81,8 +103,11 @@ absl::StatusOr<Opening::Outcome> Opening::Judge(const redisReply& reply, BootTim
                 .replicas = TextsOf(*reply.element[opened_row::kReplicas]),
                 .max_lease = absl::Milliseconds(reply.element[opened_row::kMaxLease]->integer),
                 .announcing = absl::Milliseconds(reply.element[opened_row::kAnnouncing]->integer),
-                .known_lease = absl::Milliseconds(reply.element[opened_row::kKnownLease]->integer)},
-      .sent = sent};
+                .known_lease = absl::Milliseconds(reply.element[opened_row::kKnownLease]->integer),
+                .connected = reply.element[opened_row::kConnected]->integer,
+                .resets = reply.element[opened_row::kResets]->integer},
+      .sent = sent,
+      .server_ms = reply.element[opened_row::kNow]->integer};
 }
 
 }  // namespace holdfast::redis

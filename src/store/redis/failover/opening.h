@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "absl/status/statusor.h"
@@ -32,6 +33,7 @@ class Opening {
     BootTime dated;         // what was done before is in the data
     Standing::Entry entry;  // of this daemon, which stands there now
     BootTime sent;
+    int64_t server_ms = 0;  // the server's clock
   };
   // A failure's message says why the server cannot be used; the caller breaks the connection.
   using Done = std::function<void(absl::StatusOr<Outcome>, const redisReply&)>;
@@ -42,18 +44,24 @@ class Opening {
           const ScriptSet& scripts, bool no_grace, const Clock& clock, const std::string& life,
           const ServerClock& server_clock);
 
-  // After a handshake. `token` is the greatest fencing token seen: no later one will be smaller,
-  // whatever this server knows. `done` is not called when the connection breaks.
-  void Open(int64_t token, const Done& done);
+  // What the daemon knows that the server may not.
+  struct Past {
+    int64_t token = 0;  // the greatest that it has seen; no later one will be smaller
+    std::optional<int64_t> epoch = std::nullopt;  // the sentinels' configuration epoch
+    BootTime held_until = {};                     // by any grant or renewal
+    int64_t reset = 0;                            // Registration::reset()
+  };
+  // After a handshake. `done` is not called when the connection breaks.
+  void Open(const Past& past, const Done& done);
 
-  // A connection that was in use is over. What was granted on it may be held for a lease from now
-  // on, and the next server may be another one.
-  void NoteLeft() { left_at_ = clock_.Now(); }
+  // The daemon's entry was written by a call that was sent at `sent`.
+  void NoteWritten(BootTime sent) { written_at_ = sent; }
   // The greatest --max-lease among the daemons, as the store last reported it. If the store loses
   // its data, the grace period lasts at least that long.
   void NoteMaxLease(absl::Duration greatest) { max_lease_ = greatest; }
 
  private:
+  std::string SameFor() const;
   absl::StatusOr<Outcome> Judge(const redisReply& reply, BootTime sent);
 
   Connection* const connection_;
@@ -65,9 +73,8 @@ class Opening {
   const ServerClock& server_clock_;
   bool no_grace_;
 
-  std::string before_;  // the incarnation of the last success,
-  std::string marker_;  // and its marker
-  BootTime left_at_;
+  std::string marker_;  // of the last success
+  BootTime written_at_;
   absl::Duration max_lease_;
 };
 

@@ -15,7 +15,20 @@ namespace {
 constexpr char kRaisedMaxLease[] =
     "this daemon has a greater --max-lease than the others, which have to read it first";
 constexpr char kMissingReplica[] =
-    "a replica that was there a moment ago does not know this daemon, and might be promoted";
+    "a replica that could be promoted does not know this daemon yet; the wait ends sooner only if "
+    "that replica or a daemon that ran before responds";
+
+bool IsSessionless(const StoreRequest& request) {
+  return std::visit(
+      [](const auto& op) {
+        if constexpr (requires { op.hold; }) {
+          return op.hold.session.empty();
+        } else {
+          return false;
+        }
+      },
+      request.op);
+}
 
 }  // namespace
 
@@ -45,21 +58,24 @@ Recovery::Recovery(const Parts& parts, absl::Duration max_lease, bool no_grace, 
       grace_timer_(loop, [this] { OnGraceTimer(); }),
       replicas_timer_(loop, [this] { OnStanding(); }) {}
 
-void Recovery::Open(int64_t token, const std::function<void()>& done) {
-  if (in_use_) NoteLeft();
-  opening_.Open(token,
-                [this, done](absl::StatusOr<Opening::Outcome> outcome, const redisReply& reply) {
-                  if (outcome.ok()) {
-                    OnOutcome(*std::move(outcome));
-                  } else {
-                    host_.OnError(reply);
-                    parts_.connection->Break(std::string(outcome.status().message()));
-                  }
-                  done();
-                });
+void Recovery::Open(int64_t token, std::optional<int64_t> epoch,
+                    const std::function<void()>& done) {
+  opening_.Open(
+      {.token = token, .epoch = epoch, .held_until = held_until_, .reset = registration_.reset()},
+      [this, done](absl::StatusOr<Opening::Outcome> outcome, const redisReply& reply) {
+        if (outcome.ok()) {
+          OnOutcome(*std::move(outcome));
+        } else {
+          host_.OnError(reply);
+          parts_.connection->Break(std::string(outcome.status().message()));
+        }
+        done();
+      });
 }
 
 void Recovery::OnOutcome(Opening::Outcome opened) {
+  if (!opened.same_server) parts_.server_clock->Reset();
+  parts_.server_clock->Observe(opened.server_ms, opened.sent);
   repl_id_ = opened.repl_id;
   NoteEntry(opened.entry, opened.early, opened.sent);
   if (in_use_ || opened.forgot || !registration_.standing().waits_for_replicas()) {
@@ -71,10 +87,11 @@ void Recovery::OnOutcome(Opening::Outcome opened) {
 }
 
 void Recovery::NoteEntry(const Standing::Entry& entry, bool early, BootTime sent) {
+  opening_.NoteWritten(sent);
   opening_.NoteMaxLease(entry.max_lease);
   WarnOfGreaterMaxLease(max_lease_, entry.max_lease,
                         std::exchange(greatest_max_lease_, entry.max_lease), parts_.log);
-  has_replicas_ = !entry.replicas.empty();
+  has_replicas_ = !entry.replicas.empty() || entry.connected > 0;
   host_.OnReplication(has_replicas_ ? repl_id_ : "");
   registration_.OnWritten(entry, early, sent);
 }
@@ -83,7 +100,6 @@ void Recovery::Use(const Opening::Outcome& opened) {
   const bool changed = marker_ != opened.marker || opened.grace > absl::ZeroDuration();
   marker_ = opened.marker;
   in_use_ = true;
-  if (!opened.same_server) parts_.server_clock->Reset();
   host_.OnOpened(opened, changed);
   if (opened.forgot) {
     recent_changes_.set_restoring(true);
@@ -144,7 +160,9 @@ void Recovery::NoteChange(const StoreRequest& request, BootTime sent, const Resu
   } else if (const auto* renewed = std::get_if<Renewed>(&result)) {
     held_until_ = std::max(held_until_, sent + renewed->lease_remaining);
   }
-  if (has_replicas_) recent_changes_.Note(request, result, sent);
+  // A replica can attach, fall behind and be promoted before the next heartbeat shows it. Only a
+  // missed sessionless lease would then be unsafe.
+  if (has_replicas_ || IsSessionless(request)) recent_changes_.Note(request, result, sent);
 }
 
 void Recovery::OnReclaimed(bool current, absl::Duration unclaimed_for) {
@@ -168,7 +186,16 @@ void Recovery::EncodeEntry(absl::string_view head, absl::string_view script,
   out->Begin(2 + kRegistryArgs);
   out->Arg(head);
   out->Arg(script);
-  EncodeRegistry(marker_, registration_.life(), registration_.HasReclaimed(marker_), leaves_,
+  const BootTime now = clock_.Now();
+  const Standing& standing = registration_.standing();
+  // A daemon that leaves makes the next reset, whatever its number is.
+  const int64_t reset = leaves_.has_value() ? 1 : registration_.reset();
+  EncodeRegistry(marker_,
+                 {.life = registration_.life(),
+                  .reclaimed = registration_.HasReclaimed(marker_),
+                  .leaves = leaves_,
+                  .reset = standing.Counts(now) ? reset : 0,
+                  .wants_reset = standing.WantedReset(now)},
                  *parts_.layout, out);
 }
 
@@ -187,6 +214,9 @@ Pipeline::Verdict Recovery::OnEntryWritten(const redisReply& reply, BootTime sen
   entry.blind = absl::Milliseconds(reply.element[kBlind]->integer);
   entry.replicas = TextsOf(*reply.element[kReplicas]);
   entry.max_lease = absl::Milliseconds(reply.element[kMaxLease]->integer);
+  entry.connected = reply.element[kConnected]->integer;
+  entry.resets = reply.element[kResets]->integer;
+  entry.reset_wanted = reply.element[kResetWanted]->integer;
   NoteEntry(entry, early && grace > absl::ZeroDuration(), sent);
   NoteGrace(grace, "every daemon has reclaimed what it held");
   return {};

@@ -66,11 +66,9 @@ class Recovery {
   Recovery(const Parts& parts, absl::Duration max_lease, bool no_grace, uint64_t instance,
            uv_loop_t* loop, Host* host);
 
-  // After each handshake. `token`: see Opening::Open. `done` is called once the server has
-  // responded; if it cannot be used, the connection is broken first.
-  void Open(int64_t token, const std::function<void()>& done);
-  // Locks that were granted on the current connection may be held for a lease from now.
-  void NoteLeft() { opening_.NoteLeft(); }
+  // After each handshake; see Opening::Past for `token` and `epoch`. `done` is called once the
+  // server has responded; if it cannot be used, the connection is broken first.
+  void Open(int64_t token, std::optional<int64_t> epoch, const std::function<void()>& done);
   void OnDisconnected();
   // Shortens the registry entry to what is still held, and stops the timers.
   void SignOff();

@@ -12,6 +12,10 @@ namespace {
 constexpr int64_t kWritesPerPause = 4;
 // While others wait for what this daemon finds out.
 constexpr absl::Duration kHurry = absl::Milliseconds(100);
+// While this daemon waits for a reset. Replicas that are connected have its entry before the first.
+constexpr absl::Duration kWhileWaiting = absl::Milliseconds(250);
+// Bounds how long a new daemon waits for this one to reset the replica list.
+constexpr absl::Duration kMaxWriteInterval = absl::Seconds(5);
 
 }  // namespace
 
@@ -28,12 +32,23 @@ Registration::Registration(absl::Duration max_lease, uint64_t life, Connection* 
       standing_(max_lease) {}
 
 void Registration::OnWritten(const Standing::Entry& entry, bool early, BootTime sent) {
-  early_ = early;
+  if (entry.new_opening) reset_ = 0;
   if (entry.new_opening || !standing_.Counts(sent)) told_ = false;
   standing_.OnWritten(entry, sent);
-  next_write_ = sent + (early ? kHurry : PauseAfter(max_lease_) / kWritesPerPause);
+  const BootTime now = clock_.Now();
+  next_write_ = sent + (early                             ? kHurry
+                        : standing_.WantedReset(now) != 0 ? kWhileWaiting
+                                                          : Interval());
+  if (entry.reset_wanted > std::max(entry.resets, reset_) && standing_.Counts(now)) {
+    reset_ = entry.reset_wanted;
+    next_write_ = now;
+  }
   if (standing_.waits_for_replicas()) AskReplicas();
   Arm();
+}
+
+absl::Duration Registration::Interval() const {
+  return std::min(PauseAfter(max_lease_) / kWritesPerPause, kMaxWriteInterval);
 }
 
 void Registration::OnDisconnected() {
@@ -61,7 +76,7 @@ void Registration::OnTimer() {
   if (!connection_.connected()) return;
   standing_.Settle(clock_.Now());
   if (clock_.Now() >= next_write_) {
-    next_write_ = clock_.Now() + PauseAfter(max_lease_) / kWritesPerPause;
+    next_write_ = clock_.Now() + Interval();
     host_.write();
   } else if (standing_.waits_for_replicas()) {
     AskReplicas();

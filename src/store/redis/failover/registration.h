@@ -47,7 +47,12 @@ class Registration {
     return marker == reclaimed_ && clock_.Now() >= rest_ends_;
   }
 
+  // The last reset of the replica list that this daemon has decided on under the current marker; 0
+  // if there is none. Data that lacks it must not end a grace period early.
+  int64_t reset() const { return reset_; }
+
  private:
+  absl::Duration Interval() const;
   void OnTimer();
   void AskReplicas();
   void Arm();
@@ -59,7 +64,7 @@ class Registration {
   const Host host_;
   UvTimer timer_;
   Standing standing_;
-  bool early_ = false;
+  int64_t reset_ = 0;
   bool told_ = false;  // that grants count
   BootTime next_write_;
   std::string reclaimed_;

@@ -18,13 +18,14 @@ void Standing::OnWritten(const Entry& entry, BootTime sent) {
     counts_ = false;
     since_ = sent;
     offset_ = 0;
-    have_it_.clear();
+    missing_ = entry.replicas;
+    resets_ = entry.resets;
   }
   if (counts_) return;
   blind_until_ = sent + entry.blind;
-  missing_ = entry.replicas;
+  // A replica that is listed again after a reset, or for the first time, gets the entry first.
   std::erase_if(missing_, [&](const std::string& replica) {
-    return std::find(have_it_.begin(), have_it_.end(), replica) != have_it_.end();
+    return entry.resets > resets_ || std::ranges::count(entry.replicas, replica) == 0;
   });
   Settle(sent);
 }
@@ -32,22 +33,17 @@ void Standing::OnWritten(const Entry& entry, BootTime sent) {
 void Standing::OnReplicas(const ServerInfo& server, BootTime now) {
   if (offset_ == 0) offset_ = server.offset;
   for (const ServerInfo::Replica& replica : server.replicas) {
-    if (replica.offset < offset_) continue;
-    have_it_.push_back(replica.address);
-    std::erase(missing_, replica.address);
+    if (replica.offset >= offset_) std::erase(missing_, replica.address);
   }
   Settle(now);
 }
 
 void Standing::OnLeft() {
-  if (counts_) return;
-  offset_ = 0;
-  have_it_.clear();
+  if (!counts_) offset_ = 0;
 }
 
 void Standing::Settle(BootTime now) {
-  const bool all_have_it = missing_.empty() && (known_ || now >= blind_until_);
-  if (!all_have_it && now < since_ + span_ + 2 * kClockSkew) return;
+  if (!AllHaveIt(now) && now < since_ + span_ + 2 * kClockSkew) return;
   known_ = true;
   if (!IsAnnouncing(now)) counts_ = has_counted_ = true;
 }

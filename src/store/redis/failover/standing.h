@@ -3,7 +3,8 @@
 // Whether this life of the daemon is known wherever it would be missed: a grace period may end
 // early on a promoted server once every daemon that its data knows has reclaimed, so nothing is
 // granted before each replica whose data may count as fresh has the daemon's entry
-// (docs/store-internals.md, "Failover"; tests/model is the proof).
+// (docs/store-internals.md, "Failover"; tests/model is the proof). If a replica stays away, another
+// daemon that it knows can reset the list of replicas instead.
 //
 // Pure: no connection, no clock.
 #pragma once
@@ -31,6 +32,9 @@ class Standing {
     absl::Duration max_lease = {};      // the greatest among the daemons
     absl::Duration announcing = {};     // until the others have read it, if this daemon raised it
     absl::Duration known_lease = {};    // the greatest that all of them know until then
+    int64_t connected = 0;              // replicas
+    int64_t resets = 0;                 // of the list of replicas, so far
+    int64_t reset_wanted = 0;           // the number of the reset that some daemon waits for
   };
 
   explicit Standing(absl::Duration max_lease) : pause_(PauseAfter(max_lease)), span_(max_lease) {}
@@ -56,9 +60,12 @@ class Standing {
   absl::Duration Remaining(BootTime now) const;
   bool IsAnnouncing(BootTime now) const { return now < announced_; }
   bool waits_for_replicas() const { return !counts_ && !missing_.empty(); }
+  // The number of the reset that would end this daemon's wait; 0 if it needs none.
+  int64_t WantedReset(BootTime now) const { return counts_ || AllHaveIt(now) ? 0 : resets_ + 1; }
 
  private:
   bool HasPaused(BootTime now) const { return now > written_ + pause_; }
+  bool AllHaveIt(BootTime now) const { return missing_.empty() && (known_ || now >= blind_until_); }
 
   const absl::Duration pause_;
   absl::Duration span_;  // the greatest max lease among the daemons
@@ -73,8 +80,8 @@ class Standing {
   BootTime since_;    // the entry has been there without a pause
   BootTime blind_until_;
   std::vector<std::string> missing_;  // replicas that may lack the entry
-  std::vector<std::string> have_it_;
-  int64_t offset_ = 0;  // of a replica that has it; 0: not known yet
+  int64_t resets_ = 0;                // at `since_`
+  int64_t offset_ = 0;                // of a replica that has it; 0: not known yet
 };
 
 }  // namespace holdfast::redis

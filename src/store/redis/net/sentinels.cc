@@ -15,6 +15,19 @@ constexpr absl::Duration kAskEvery = absl::Seconds(1);
 constexpr absl::Duration kRotateAfter = absl::Seconds(2);
 constexpr absl::string_view kSwitch = "+switch-master";
 
+// From the response to SENTINEL MASTER, which alternates names and values.
+std::optional<int64_t> EpochIn(const redisReply* reply) {
+  if (reply == nullptr || reply->type != REDIS_REPLY_ARRAY) return std::nullopt;
+  for (size_t i = 0; i + 1 < reply->elements; i += 2) {
+    int64_t epoch = 0;
+    if (TextOf(reply->element[i]) == "config-epoch" &&
+        absl::SimpleAtoi(TextOf(reply->element[i + 1]), &epoch)) {
+      return epoch;
+    }
+  }
+  return std::nullopt;
+}
+
 }  // namespace
 
 Sentinels::Link::Link(Connection::Options options, uv_loop_t* loop, const Clock& clock,
@@ -77,22 +90,26 @@ void Sentinels::Find(Connection::Found found) {
 
 void Sentinels::Ask() {
   if (!asking_.connection().connected() || std::exchange(asked_, true)) return;
+  const auto epoch = std::make_shared<std::optional<int64_t>>();
+  asking_.connection().Call({"SENTINEL", "MASTER", url_.primary_name},
+                            [epoch](const redisReply* reply) { *epoch = EpochIn(reply); });
   asking_.connection().Call({"SENTINEL", "GET-MASTER-ADDR-BY-NAME", url_.primary_name},
-                            [this](const redisReply* reply) {
+                            [this, epoch](const redisReply* reply) {
                               asked_ = false;
-                              if (reply != nullptr && !stopped_) OnAnswer(reply);
+                              if (reply != nullptr && !stopped_) OnAnswer(reply, *epoch);
                             });
   asking_.connection().Flush();
 }
 
-void Sentinels::OnAnswer(const redisReply* reply) {
+void Sentinels::OnAnswer(const redisReply* reply, std::optional<int64_t> epoch) {
   RedisAddress address;
   if (reply->type == REDIS_REPLY_ARRAY && reply->elements == 2 &&
       absl::SimpleAtoi(TextOf(reply->element[1]), &address.port)) {
     address.host = std::string(TextOf(reply->element[0]));
     asking_.connection().Healthy();
     ask_timer_.Start(kAskEvery);
-    return Learn(address);
+    Learn(address, epoch);
+    return Settle(url_.At(address));
   }
   const std::string at = asking_.connection().server().Describe();
   // Another one may know it.
@@ -120,14 +137,17 @@ void Sentinels::OnReply(const redisReply* reply) {
     return;
   }
   address.host = std::string(words[3]);
-  Learn(address);
+  // The event lacks the epoch, so a connection that waits gets its address from a sentinel.
+  Learn(address, std::nullopt);
+  Ask();
 }
 
-void Sentinels::Learn(const RedisAddress& address) {
-  const bool is_another = primary_.port != 0 && primary_ != address;
+void Sentinels::Learn(const RedisAddress& address, std::optional<int64_t> epoch) {
+  const bool failed_back = epoch_.has_value() && epoch > epoch_;
+  const bool switched = primary_.port != 0 && (primary_ != address || failed_back);
   primary_ = address;
-  if (is_another) on_switch_(url_.At(address));
-  Settle(url_.At(address));
+  epoch_ = epoch;
+  if (switched) on_switch_(url_.At(address));
 }
 
 void Sentinels::Settle(const absl::StatusOr<RedisUrl>& primary) {

@@ -9,6 +9,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -20,7 +21,7 @@ namespace holdfast::redis {
 
 class Sentinels final : private ReplyHandler {
  public:
-  // Called with the server that is the primary now, where another one was before.
+  // Called with the server that is the primary after a failover.
   using OnSwitch = std::function<void(const RedisUrl&)>;
 
   // `url` has sentinels. The rest of `options` is how to connect to one of them; `clock` outlives
@@ -34,6 +35,10 @@ class Sentinels final : private ReplyHandler {
 
   // Where the primary is. The answer comes when a sentinel has one, or none of them did.
   void Find(Connection::Found found);
+
+  // The configuration epoch that came with the last address. Each failover raises it, also one that
+  // returns to an earlier primary. Unset if the sentinel does not allow SENTINEL MASTER.
+  std::optional<int64_t> epoch() const { return epoch_; }
 
   // While the primary stays unusable the sentinels are asked in turn, because one may be stale.
   void OnPrimaryDown();
@@ -58,10 +63,10 @@ class Sentinels final : private ReplyHandler {
 
   Connection::Options OptionsOf(Connection::Options options, size_t first);
   void Ask();
-  void OnAnswer(const redisReply* reply);
+  void OnAnswer(const redisReply* reply, std::optional<int64_t> epoch);
   void OnAskingFailed(const std::string& why);
   void OnReply(const redisReply* reply) override;  // of the listening connection
-  void Learn(const RedisAddress& address);
+  void Learn(const RedisAddress& address, std::optional<int64_t> epoch);
   void Settle(const absl::StatusOr<RedisUrl>& primary);
 
   const RedisUrl url_;
@@ -74,6 +79,7 @@ class Sentinels final : private ReplyHandler {
   bool asked_ = false;
   bool stopped_ = false;
   RedisAddress primary_;  // as last heard; without a port: never
+  std::optional<int64_t> epoch_;
   std::vector<Connection::Found> waiting_;
 };
 

@@ -14,6 +14,8 @@ namespace holdfast::redis {
 
 namespace {
 
+constexpr char kHiddenRunId[] = "hidden";
+
 // "ip=10.0.0.2,port=6379,state=online,offset=42,lag=0"
 ServerInfo::Replica ParseReplica(absl::string_view text) {
   ServerInfo::Replica replica;
@@ -39,11 +41,12 @@ bool NamesReplica(absl::string_view field) {
 }  // namespace
 
 std::string ServerInfo::Incarnation() const {
-  return run_id.empty() ? "" : absl::StrCat(run_id, ":", repl_id);
+  return absl::StrCat(run_id.empty() ? kHiddenRunId : run_id, ":", repl_id);
 }
 
 std::string ServerInfo::NodeIncarnation() const {
-  if (run_id.empty() || !was_promoted()) return run_id;
+  if (run_id.empty()) return kHiddenRunId;
+  if (!was_promoted()) return run_id;
   return absl::StrCat(run_id, ":", former_repl_id, ":", former_offset);
 }
 
@@ -73,6 +76,11 @@ void ParseInfo(absl::string_view text, ServerInfo* info) {
       info->role = std::string(field.second);
     } else if (NamesReplica(field.first)) {
       info->replicas.push_back(ParseReplica(field.second));
+    } else if (field.first == "connected_slaves") {
+      if (!absl::SimpleAtoi(field.second, &info->connected_replicas)) info->connected_replicas = 0;
+    } else if (field.first == "uptime_in_seconds") {
+      uint32_t seconds = 0;
+      if (absl::SimpleAtoi(field.second, &seconds)) info->uptime = absl::Seconds(seconds);
     } else if (field.first == "master_repl_offset") {
       if (!absl::SimpleAtoi(field.second, &info->offset)) info->offset = 0;
     } else if (field.first == "arch_bits") {

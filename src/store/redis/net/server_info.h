@@ -4,10 +4,12 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/strings/string_view.h"
+#include "absl/time/time.h"
 
 namespace holdfast::redis {
 
@@ -31,9 +33,11 @@ struct ServerInfo {
   int word_bits = 64;
   int64_t offset = 0;  // of the end of its data
   std::vector<Replica> replicas;
+  size_t connected_replicas = 0;  // a proxy may count them without listing them
+  std::optional<absl::Duration> uptime;
 
-  // One life of a primary: a restart, a promotion or a flush makes a new one. Empty where the
-  // server hides who it is.
+  // One life of a primary: a restart, a promotion or a flush makes a new one, unless the server
+  // hides its ids.
   std::string Incarnation() const;
   // The same of a cluster's node: it stays when a first replica attaches, which gives the server's
   // data a new history.

@@ -136,6 +136,10 @@ std::string WhyNoDatabase(const RedisUrl& url, absl::string_view answer) {
 std::string WhyUnfit(absl::string_view command, absl::string_view answer) {
   if (std::string why = WhyNotNow(answer); !why.empty()) return why;
   if (Says(answer, "NOPERM")) return WhyNotPermitted(command, answer);
+  if (Says(answer, "CROSSSLOT")) {
+    return "the store is sharded behind a proxy (CROSSSLOT): put a hash tag into the prefix, as in "
+           "--redis-prefix='{holdfast}:'";
+  }
   if (absl::StrContains(answer, "can't run this command") ||
       absl::StrContains(answer, "can't access at least one of the keys")) {
     return StrCat("the store's user may not do what the scripts do (", answer, ")");

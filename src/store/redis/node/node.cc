@@ -43,7 +43,7 @@ Node::Node(const RedisStoreOptions& options, const Connection::Options& server, 
       layout_(options.prefix, server.url.db, server.url.node),
       scripts_(options.max_lease, server.url.db, server.url.node, options.prefix.empty()),
       connection_(server, loop, *options.clock, this),
-      handshake_(&connection_, &scripts_, ScriptSet::Scope::kAll, options.random, log_),
+      handshake_(&connection_, &scripts_, ScriptSet::Scope::kAll, log_),
       server_clock_(*options.clock, log_),
       pipeline_(&connection_, &scripts_, layout_, *options.clock, this),
       responder_(options.acked_replicas, &connection_, *options.clock, log_, this),
@@ -80,16 +80,26 @@ void Node::Stop() {
 // ---- The connection
 
 void Node::OnConnected() {
-  if (needs_wait_) {
-    connection_.Call({"WAIT", "0", "1"}, [this](const redisReply* reply) {
-      if (!IsError(reply)) return;
-      connection_.Break(absl::StrCat(
+  handshake_.Begin([this] {
+    if (needs_wait_ || handshake_.server().repl_id.empty()) return TryWait();
+    responder_.acknowledgements().OnServer(handshake_.server(), "");
+    host_.Open([] {});
+  });
+}
+
+void Node::TryWait() {
+  connection_.Call({"WAIT", "0", "1"}, [this](const redisReply* reply) {
+    if (reply == nullptr) return;
+    const std::string error(IsError(reply) ? TextOf(reply) : "");
+    if (needs_wait_ && IsError(reply)) {
+      return connection_.Break(absl::StrCat(
           "the server does not say what its replicas have, which --replication=acked:N needs "
           "(async does without it, and without its promise): WAIT: ",
-          TextOf(reply)));
-    });
-  }
-  handshake_.Begin([this] { host_.Open([] {}); });
+          error));
+    }
+    responder_.acknowledgements().OnServer(handshake_.server(), error);
+    host_.Open([] {});
+  });
 }
 
 void Node::AskWho() {

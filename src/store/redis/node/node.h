@@ -99,6 +99,7 @@ class Node final : private Connection::Owner,
   void Dispatch(StoreRequest&& request);
   void DispatchAcquire(StoreRequest&& request);
   void DrainBacklog();
+  void TryWait();
 
   void OnConnected() override;
   void OnDisconnected(const std::string& why) override;

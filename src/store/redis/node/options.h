@@ -24,7 +24,7 @@ struct RedisStoreOptions {
   // How many replicas must have a grant or a renewal before it counts; 0: none.
   size_t acked_replicas = 0;
   std::string daemon_id;  // for the log
-  // For the pauses between attempts, and to name a server that hides its run id.
+  // For the pauses between attempts, and for the daemon's name in the registry.
   std::function<uint64_t()> random;
   const Clock* clock = nullptr;  // outlives the store
   redis::LogFunction log;        // may be empty

@@ -58,7 +58,8 @@ void RedisStore::Stop() {
 
 void RedisStore::Open(const std::function<void()>& done) {
   if (node_.handshake().server().in_cluster) return node_.connection().Break(WhyNotAlone());
-  recovery_.Open(node_.encoder().greatest_token(), done);
+  recovery_.Open(node_.encoder().greatest_token(),
+                 sentinels_ != nullptr ? sentinels_->epoch() : std::nullopt, done);
 }
 
 void RedisStore::OnOpened(const Opening::Outcome& opened, bool changed) {
@@ -71,8 +72,7 @@ void RedisStore::OnOpened(const Opening::Outcome& opened, bool changed) {
   if (changed) node_.feed().Announce();
 }
 
-void RedisStore::OnDown(bool was_up) {
-  if (was_up && node_.responder().has_granted()) recovery_.NoteLeft();
+void RedisStore::OnDown(bool /*was_up*/) {
   if (sentinels_ != nullptr) sentinels_->OnPrimaryDown();
   recovery_.OnDisconnected();
 }

@@ -212,18 +212,31 @@ enum Cell : size_t {
   kUpToDate,    // the daemon's entry was there, and as new as the data
   kAge,         // ms for which no replica had been listed: so old the data was
   kBlind,       // ms for which replicas may have fresh data that are not in the list
-  kReplicas,    // those that were listed lately
+  kReplicas,    // those that were listed lately, before this call
   kMaxLease,    // ms: the greatest among the daemons
   kAnnouncing,  // ms until the other daemons have read that of this one
   kKnownLease,  // ms: the greatest that all of them know until then
+  kConnected,   // replicas
+  kResets,      // of the replica list, so far
   kCells
 };
-inline constexpr absl::string_view kShape = "nttssbbttattt";
+inline constexpr absl::string_view kShape = "nttssbbttatttnn";
 }  // namespace opened_row
 
 namespace registry_row {
-enum Cell : size_t { kNow = 1, kGrace, kEarly, kBlind, kReplicas, kMaxLease, kCells };
-inline constexpr absl::string_view kShape = "nttbtat";
+enum Cell : size_t {
+  kNow = 1,
+  kGrace,
+  kEarly,
+  kBlind,
+  kReplicas,
+  kMaxLease,
+  kConnected,
+  kResets,
+  kResetWanted,
+  kCells
+};
+inline constexpr absl::string_view kShape = "nttbtatnnn";
 }  // namespace registry_row
 
 namespace met_row {  // of meet.lua

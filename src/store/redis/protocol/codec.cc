@@ -288,8 +288,7 @@ void EncodeBeat(const std::string& marker, const std::string& life, const KeyLay
       .End(beat_arg::kEnd);
 }
 
-void EncodeRegistry(const std::string& marker, const std::string& life, bool reclaimed,
-                    std::optional<absl::Duration> leaves, const KeyLayout& layout,
+void EncodeRegistry(const std::string& marker, const RegistryCall& call, const KeyLayout& layout,
                     RespWriter* out) {
   static_assert(registry_key::kDaemons == 2 && registry_key::kReplicas == 3);
   out->Arg(int64_t{registry_key::kEnd - 1});
@@ -298,9 +297,11 @@ void EncodeRegistry(const std::string& marker, const std::string& life, bool rec
   out->Arg(layout.ReplicasKey());
   InPlace(out, call_arg::kMarker)
       .Put(call_arg::kMarker, marker)
-      .Put(registry_arg::kLife, life)
-      .Put(registry_arg::kReclaimed, reclaimed ? kYes : "")
-      .Put(registry_arg::kLeaves, leaves.has_value() ? absl::StrCat(Millis(*leaves)) : "")
+      .Put(registry_arg::kLife, call.life)
+      .Put(registry_arg::kReclaimed, call.reclaimed ? kYes : "")
+      .Put(registry_arg::kLeaves, call.leaves.has_value() ? absl::StrCat(Millis(*call.leaves)) : "")
+      .Put(registry_arg::kReset, absl::StrCat(call.reset))
+      .Put(registry_arg::kWantsReset, absl::StrCat(call.wants_reset))
       .End(registry_arg::kEnd);
 }
 

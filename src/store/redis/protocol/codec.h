@@ -75,9 +75,16 @@ void EncodeApply(absl::Span<const StoreRequest> requests, const Expected& expect
                  StringPacker* packer, RespWriter* out);
 void EncodeBeat(const std::string& marker, const std::string& life, const KeyLayout& layout,
                 RespWriter* out);
-// `leaves`: when the daemon holds nothing any more, from now on; empty: it stays.
-void EncodeRegistry(const std::string& marker, const std::string& life, bool reclaimed,
-                    std::optional<absl::Duration> leaves, const KeyLayout& layout, RespWriter* out);
+// See registry_arg.
+struct RegistryCall {
+  std::string life;
+  bool reclaimed = false;
+  std::optional<absl::Duration> leaves;
+  int64_t reset = 0;
+  int64_t wants_reset = 0;
+};
+void EncodeRegistry(const std::string& marker, const RegistryCall& call, const KeyLayout& layout,
+                    RespWriter* out);
 void EncodeForce(const ForceOp& op, const std::string& after, const std::string& marker,
                  const KeyLayout& layout, RespWriter* out);
 // Somebody watches, for limits::kWatchSpan.

@@ -138,6 +138,10 @@ std::string KeyLayout::NodeKey() const {
   return absl::StrCat(prefix_, prefix_.empty() ? beside::kNodeBare : beside::kNode, tag_);
 }
 
+std::string KeyLayout::LayoutKey() const {
+  return absl::StrCat(prefix_, prefix_.empty() ? beside::kLayoutBare : beside::kLayout, tag_);
+}
+
 std::string KeyLayout::DaemonsKey() const {
   return absl::StrCat(prefix_, prefix_.empty() ? beside::kDaemonsBare : beside::kDaemons, tag_);
 }

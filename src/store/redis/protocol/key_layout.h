@@ -38,7 +38,8 @@
 // (node_field), in the first slot that it has. #forced@<node> and #watch@<node> are channels of one
 // node, whose scripts publish there; cluster/ has more. #shard{abc} (state_field and shard_field),
 // #daemons{abc} and #replicas{abc} are the failover registry of a shard, in its anchor slot
-// (cluster/shard_set.h); all three expire.
+// (cluster/shard_set.h); all three expire. #layout{abc}, in a few fixed slots, is a string that
+// expires too (cluster/layout_record.h).
 //
 // Times are ms since 1970 by the server's clock. A hash with one field that does not begin with '#'
 // and a whole number in it, and no #h, is the lock of a program that uses the layout directly.
@@ -72,6 +73,8 @@ inline constexpr absl::string_view kReplicas = "#replicas";
 inline constexpr absl::string_view kReplicasBare = "#holdfast:replicas";
 inline constexpr absl::string_view kNode = "#node";
 inline constexpr absl::string_view kNodeBare = "#holdfast:node";
+inline constexpr absl::string_view kLayout = "#layout";
+inline constexpr absl::string_view kLayoutBare = "#holdfast:layout";
 inline constexpr absl::string_view kShard = "#shard";
 inline constexpr absl::string_view kShardBare = "#holdfast:shard";
 inline constexpr absl::string_view kEnds = "#ends:";
@@ -158,9 +161,17 @@ inline constexpr absl::string_view kMaxLeaseKnown = "max_lease_known";
 inline constexpr absl::string_view kMaxLeaseBefore = "max_lease_before";
 inline constexpr absl::string_view kWatchedUntil = "watch";  // somebody watches
 inline constexpr absl::string_view kSwept = "swept";  // when #alive was last cleared of the dead
-// The grace period may end before its time, but not before this (an earlier one did not end early);
-// empty: it may not.
+// "0": the running grace period may end early. Earlier releases wrote the time before which it may
+// not. Empty: it may not.
 inline constexpr absl::string_view kEarly = "early";
+// How often the list of replicas was reset, and the number of the reset that a daemon waits for.
+inline constexpr absl::string_view kResets = "resets";
+inline constexpr absl::string_view kResetWanted = "reset_wanted";
+// The marker and kResets that the data had when this incarnation was first opened.
+inline constexpr absl::string_view kParent = "parent";
+inline constexpr absl::string_view kParentResets = "parent_resets";
+// The greatest configuration epoch that the sentinels have given for this incarnation.
+inline constexpr absl::string_view kEpoch = "epoch";
 }  // namespace state_field
 
 namespace replicas_field {
@@ -227,6 +238,7 @@ class KeyLayout {
   std::string DaemonsKey() const;
   std::string ReplicasKey() const;
   std::string NodeKey() const;
+  std::string LayoutKey() const;
 
   // A pattern for SCAN that matches the locks of `ns` whose key begins with `key_prefix`, and
   // little else (ParseLockKey tells).

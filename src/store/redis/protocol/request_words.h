@@ -54,22 +54,27 @@ enum Place : size_t {
 namespace open_arg {
 enum Place : size_t {
   kNoGrace = call_arg::kNext,  // kYes: nobody holds, says the operator
-  kBefore,      // the incarnation that this life of the daemon was connected to last; empty: none
-  kLeft,        // ms since then
-  kToken,       // the greatest that it has seen
-  kLife,        // of the daemon
-  kAddress,     // of the server, as its primary had it listed
+  kLeft,                       // ms since this daemon last wrote its entry under kLastMarker
+  kToken,                      // the greatest that it has seen
+  kLife,                       // of the daemon
+  kAddress,                    // of the server, as its primary had it listed
   kClock,       // ms since 1970 by the clock of the server before; empty: there was none
   kLastMarker,  // that this daemon used last, with its opening; or empty
   kMaxLease,    // ms: the greatest among the daemons under that marker
+  kHoldsFor,    // ms until the last lease ends that it has granted or renewed
+  kReset,       // the last reset of the replica list that it made under that marker; 0: none
+  kEpoch,       // the sentinels' configuration epoch; empty: not known
+  kSameFor,     // ms for which a server that hides an id has been the same; empty: its ids show it
   kEnd
 };
 }
 namespace registry_arg {
 enum Place : size_t {
   kLife = call_arg::kNext,
-  kReclaimed,  // kYes: what it held before this grace period stands here again, or is over
-  kLeaves,     // ms until it holds nothing any more; empty: it stays
+  kReclaimed,   // kYes: what it held before this grace period stands here again, or is over
+  kLeaves,      // ms until it holds nothing any more; empty: it stays
+  kReset,       // it resets the replica list, unless the reset of this number was made; 0: no
+  kWantsReset,  // it asks the other daemons for the reset of this number; 0: no
   kEnd
 };
 }
@@ -79,7 +84,7 @@ enum Place : size_t {
   kNodeWholeFor = call_arg::kNext,  // so long this server has lost no data,
   kWholeFor,                        // and no other of the cluster
   kLosses,                          // of this server, as meet.lua said
-  kLeft,                            // since this daemon lost another server that had the slot
+  kLostFor,                         // since locks may have been lost while the slot moved
   kSeen,                            // since it last saw the slot's marker somewhere
   kVouched,                         // since the operator vouched that nobody holds
   kToken,                           // the greatest that it has seen

@@ -16,7 +16,7 @@ Responder::Responder(size_t acked_replicas, Connection* connection, const Clock&
     : clock_(clock),
       log_(std::move(log)),
       owner_(*owner),
-      acknowledgements_(acked_replicas, connection,
+      acknowledgements_(acked_replicas, connection, clock, log_,
                         [this](uint64_t id, Result result) { Deliver(id, std::move(result)); }) {}
 
 void Responder::Answer(uint64_t id, Result&& result) {

@@ -4,8 +4,8 @@
 -- the longest lease has passed since.
 -- KEYS: STATE
 -- ARGV: MARKER (of the server, without an opening), SLOT_NODE_WHOLE_FOR and SLOT_WHOLE_FOR (ms since this server, and since
--- any of the cluster, may have lost something), SLOT_LOSSES (of this server, when that was known), SLOT_LEFT (ms since this
--- daemon lost another server that had the slot; or empty), SLOT_SEEN (ms since it saw the marker; or empty), SLOT_VOUCHED (ms since the operator vouched that nobody holds; or
+-- any of the cluster, may have lost something), SLOT_LOSSES (of this server, when that was known), SLOT_LOST_FOR (ms since
+-- locks may have been lost while the slot moved; or empty), SLOT_SEEN (ms since it saw the marker; or empty), SLOT_VOUCHED (ms since the operator vouched that nobody holds; or
 -- empty), SLOT_TOKEN, SLOT_MAX_LEASE (ms: the greatest that any node has reported lately)
 -- Answers as open.lua; or ANSWER_NEW_INCARNATION, now, 0: the server has lost data since it was met.
 local state, inc, state_key = KEYS[STATE], ARGV[MARKER], KEYS[STATE]
@@ -31,12 +31,14 @@ if st[2] ~= inc then
     grace, why = now + span, WHY_MARKER_GONE -- and nobody knows when: it came here without its keys
   end
 end
-if ARGV[SLOT_LEFT] ~= '' and now + span - ARGV[SLOT_LEFT] > grace then
-  grace, why = now + span - ARGV[SLOT_LEFT], 'this daemon comes from another server'
+if ARGV[SLOT_LOST_FOR] ~= '' and now + span - ARGV[SLOT_LOST_FOR] > grace then
+  grace, why = now + span - ARGV[SLOT_LOST_FOR], 'it has moved while a server may have lost data'
 end
 if ARGV[SLOT_VOUCHED] ~= '' and grace - span <= now - ARGV[SLOT_VOUCHED] then grace = 0 end
 local opening = st[6]
-if not opening or st[2] ~= inc or grace > grace_before then opening = time[1] .. '.' .. time[2] end
+-- Daemons see the same event a moment apart. That lengthens a running grace period, but is no reason to reclaim again.
+local begins = grace > math.max(now, grace_before > now and grace_before + CLOCK_SKEW or 0)
+if not opening or st[2] ~= inc or begins then opening = time[1] .. '.' .. time[2] end
 redis.call('HSET', state, STATE_FORMAT, FORMAT, STATE_INCARNATION, inc, STATE_GRACE, string.format(INT, grace > now and grace or 0),
   STATE_MAX_LEASE, string.format(INT, span), STATE_OPENING, opening)
 if tonumber(ARGV[SLOT_TOKEN]) > (tonumber(st[5] or 0) or math.huge) then

@@ -3,21 +3,37 @@
 -- also says that what it held before stands here again; with the last word of that kind the grace is over.
 -- KEYS: STATE, DAEMONS, REPLICAS
 -- ARGV: MARKER, REGISTRY_LIFE, REGISTRY_RECLAIMED, REGISTRY_LEAVES (ms until it holds nothing any more, then it is
--- forgotten; or nothing)
--- Answers ANSWER_DONE, now, grace ms, whether it may end early, blind ms, the replicas listed lately, the greatest max lease; or
--- ANSWER_NEW_INCARNATION, now, grace ms.
+-- forgotten; or nothing), REGISTRY_RESET, REGISTRY_WANTS_RESET
+-- Answers a registry_row (answer_words.h); or ANSWER_NEW_INCARNATION, now, grace ms.
+-- #include common_registry
 local state_key, life, reclaimed = KEYS[STATE], ARGV[REGISTRY_LIFE], ARGV[REGISTRY_RECLAIMED] == YES
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
-local st = redis.call('HMGET', state_key, STATE_INCARNATION, STATE_OPENING, STATE_GRACE, STATE_MAX_LEASE, STATE_EARLY)
+local st = redis.call('HMGET', state_key, STATE_INCARNATION, STATE_OPENING, STATE_GRACE, STATE_MAX_LEASE, STATE_EARLY,
+  STATE_RESETS, STATE_RESET_WANTED)
 if (st[1] or '') .. '/' .. (st[2] or '') ~= ARGV[MARKER] then
 -- #include common_newinc
 end
 local opening, grace, early = st[2], tonumber(st[3] or 0) or 0, tonumber(st[5] or '')
 local span = math.max(tonumber(st[4] or 0) or 0, MAX_LEASE)
+local resets, wanted = tonumber(st[6] or 0) or 0, tonumber(st[7] or 0) or 0
+redis.call('HDEL', state_key, '') -- as in common_registry
 if ARGV[REGISTRY_LEAVES] ~= '' then
   redis.call('HSET', KEYS[DAEMONS], life, string.format(INT, now + ARGV[REGISTRY_LEAVES]) .. ' ')
-  return {ANSWER_DONE, now, 0, 0, 0, {}, span}
+  -- Data that lacks this call waits for this daemon in vain, so its successor need not wait for a missing replica.
+  if ARGV[REGISTRY_RESET] ~= '0' and redis.call('EXISTS', KEYS[REPLICAS]) == 1 then
+    reset_replicas(resets + 1)
+    list_replicas(now, true)
+  end
+  return {ANSWER_DONE, now, 0, 0, 0, {}, span, 0, 0, 0}
+end
+if tonumber(ARGV[REGISTRY_RESET]) > resets then
+  resets = tonumber(ARGV[REGISTRY_RESET])
+  reset_replicas(resets)
+end
+if tonumber(ARGV[REGISTRY_WANTS_RESET]) > wanted then
+  wanted = tonumber(ARGV[REGISTRY_WANTS_RESET])
+  redis.call('HSET', state_key, STATE_RESET_WANTED, string.format(INT, wanted))
 end
 
 -- The greatest max lease of the daemons that may still hold something. It ends the name of each; older releases omit it.
@@ -37,8 +53,7 @@ if span ~= tonumber(st[4] or 0) then redis.pcall('HSET', state_key, STATE_MAX_LE
 local has_said = string.sub(redis.call('HGET', KEYS[DAEMONS], life) or '', -#opening) == opening
 local newly = reclaimed and not has_said
 reclaimed = reclaimed or has_said
--- #include common_registry
-local blind, listed = register({now = now, span = span, grace = grace, early = early, opening = opening, life = life,
+local blind, listed, connected = register({now = now, span = span, grace = grace, early = early, opening = opening, life = life,
   reclaimed = reclaimed, dated = now})
 if early and newly and grace > now then
   local ends, daemons = early, redis.call('HGETALL', KEYS[DAEMONS])
@@ -56,4 +71,8 @@ if early and newly and grace > now then
     redis.call('HSET', state_key, STATE_GRACE, string.format(INT, grace))
   end
 end
-return {ANSWER_DONE, now, math.max(0, grace - now), early and 1 or 0, blind, listed, span}
+if early and grace <= now then -- earlier releases read the field without looking at the time
+  early = nil
+  redis.call('HSET', state_key, STATE_EARLY, '')
+end
+return {ANSWER_DONE, now, math.max(0, grace - now), early and 1 or 0, blind, listed, span, connected, resets, wanted}

@@ -118,7 +118,9 @@ local function take_many(step, key, ask, all, crowd)
     return false
   end
   if wanted.mode == v.mode and not agrees then return {ANSWER_MODE_REFUSED, v.mode.number, v.limit} end
-  if flag(FLAG_ONLY_REENTRY) or not agrees or (v.writer > now and not step.reclaimed) or not has_room(v) then
+  -- Nobody knows which of the stored permits have ended, so a reclaim may overfill a semaphore.
+  local fits = has_room(v) or step.reclaimed and v.mode.limited
+  if flag(FLAG_ONLY_REENTRY) or not agrees or (v.writer > now and not step.reclaimed) or not fits then
     return refuse_many(key, flags, v, wanted)
   end
   return join_many(step, key, ask, v)

@@ -48,8 +48,14 @@ local function complete(step, takers, lock, claim, times, under)
   return as_it_is(step, takers, lock, claim)
 end
 
+-- Whether a reclaim under the token `under` is newer than its session's other hold on a key that several may hold. Readers
+-- share a token. A session has one hold at a time, but a sessionless reclaim may be of a hold that was released elsewhere.
+local function replaces(claim, under, token)
+  return under > token or under == token and string.byte(claim.who, -1) ~= 31
+end
+
 local function put_back(step, takers, lock, claim, found, narrow, times, under)
-  local owner, mark = claim.owner, match(claim.flags, MODE_OF_FLAGS)
+  local owner = claim.owner
   local v = narrow or is_many(found) and many().whole(found) or view(lock, found)
   if not v then return {ANSWER_NO_LOCK} end
   -- Another hold of its session's is one that has ended since.
@@ -57,6 +63,10 @@ local function put_back(step, takers, lock, claim, found, narrow, times, under)
   local is_there, ops = there and there.id == claim.id, match(claim.op, '^\30(.*)')
   if is_there and ops then catch_up(lock, claim, there, ops, times) end
   if superseded or is_there then return as_it_is(step, takers, lock, claim) end
+  if there and v.mark and replaces(claim, under, v.mode.limited and there.number or tonumber(v.token or 0)) then
+    many().give(step, lock, {kind = KIND_RELEASE_HOLD, owner = owner, who = claim.who, id = there.id, op = ''}, call('HGETALL', lock))
+    return put_back(step, takers, lock, claim, call('HGETALL', lock), nil, times, under)
+  end
   -- They are separated as in the stored field, so a new hold takes them like one op.
   claim.op = ops or claim.op
   step.reclaimed = under
@@ -71,9 +81,7 @@ local function put_back(step, takers, lock, claim, found, narrow, times, under)
   local code = type(row) == 'table' and row[ROW_CODE] or ANSWER_GRANTED
   if code == ANSWER_BUSY or code == ANSWER_MODE_REFUSED then
     if narrow then v = many().whole(call('HGETALL', lock)) end
-    -- Of permits nobody knows which one is not held any more.
-    local full = mark and v.mark == mark and v.mode.limited
-    if full or newest_token(v) >= under then
+    if newest_token(v) >= under then
       step.reclaimed = nil
       return row_gone(#v.holds > 0 or v.foreign > 0, v.counts and (v.counts[owner] or 0) or v.owner == owner and v.total or 0)
     end

@@ -1,0 +1,103 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Slots that change their node or stay open: a grace period follows only if data may have been lost on the way."""
+from contextlib import ExitStack, closing
+
+import pytest
+
+from support.daemon import Daemon
+from support.raw_session import RawSession
+from support.redis_cluster import SLOTS, RedisCluster
+from support.requests import Refused, outcome
+from support.unary_client import UnaryClient
+from support.waiting import stays, until
+
+MAX_LEASE = 10
+
+
+@pytest.fixture
+def stack():
+    with ExitStack() as entered:
+        yield entered
+
+
+@pytest.fixture
+def cluster(folder, stack):
+    """Old enough that the start of its nodes is no reason for a grace period."""
+    servers = stack.enter_context(closing(RedisCluster(folder, "--cluster-allow-replica-migration", "no")))
+    until(lambda: servers.clients[servers.servers[-1]].info("server")["uptime_in_seconds"] > MAX_LEASE + 1, 30, "the nodes have aged")
+    return servers
+
+
+@pytest.fixture
+def start(cluster, stack):
+    def start_daemon(ready=True):
+        daemon = stack.enter_context(Daemon(cluster.url, f"--max-lease={MAX_LEASE}s", ready=ready))
+        return daemon, stack.enter_context(UnaryClient(daemon.address))
+    return start_daemon
+
+
+def first_decision(client, key):
+    """What the store says about the key once it can be reached."""
+    def decision():
+        try:
+            return outcome(client.try_acquire(key, lease=0.1))
+        except Refused as refused:
+            return refused.reason if refused.reason == "GRACE_PERIOD" else None
+    return until(decision, 20, "the slot is served")
+
+
+@pytest.mark.parametrize("rival_starts", ["before", "after the holder's daemon died"])
+def test_a_dead_shards_slots_have_a_grace_period_at_their_new_node(cluster, start, rival_starts):
+    dead, heir = cluster.servers[:2]
+    key = cluster.key_at(dead)
+    first, holder = start()
+    rival = start()[1] if rival_starts == "before" else None
+    holder.acquire(key, lease=MAX_LEASE)
+    first.kill()
+    cluster.remove([cluster.replica_of(dead), dead])
+    cluster.ask(heir, "CLUSTER ADDSLOTSRANGE", 0, SLOTS // 3 - 1)
+    assert first_decision(rival or start(ready=False)[1], key) == "GRACE_PERIOD"
+
+
+def test_a_migration_whose_target_lost_the_keys_has_a_grace_period(cluster, start):
+    source, target = cluster.servers[:2]
+    key = cluster.key_at(source)
+    slot = cluster.slot_of(key)
+    (_, holder), (_, rival) = start(), start()
+    rival.release(rival.acquire(key))
+    grant = holder.acquire(key, lease=MAX_LEASE)
+    cluster.begin_move(slot, target)
+    cluster.move_keys(slot, target, only=lambda name: name.endswith(key))
+    for client in (holder, rival):
+        client.renew(grant)  # through the target, so both daemons have seen the migration
+    cluster.restart(target)
+    for node in (source, target):
+        cluster.ask(node, "CLUSTER SETSLOT", slot, "STABLE")
+    assert first_decision(rival, key) == "GRACE_PERIOD"
+
+
+def test_the_first_slot_of_a_new_node_keeps_its_lock_while_it_stays_open(cluster, start, stack):
+    key = cluster.key_at(cluster.servers[0])
+    slot = cluster.slot_of(key)
+    daemon, _ = start()
+    target = cluster.add_primary()
+    hold = stack.enter_context(RawSession(daemon.address, lease=6)).acquire(key)
+    cluster.begin_move(slot, target)
+    cluster.move_keys(slot, target)
+    stays(hold.is_valid, 8, "the lock is renewed")
+
+
+def test_removing_an_emptied_shard_pauses_nothing(cluster, start):
+    home = cluster.servers[0]
+    used, unused = cluster.key_at(home, "used"), cluster.key_at(home, "unused")
+    daemon, client = start()
+    small = cluster.add_primary()
+    for key in (used, unused):
+        cluster.move(cluster.slot_of(key), small)
+    client.release(client.acquire(used, wait=MAX_LEASE / 2))
+    for key in (used, unused):
+        cluster.move(cluster.slot_of(key), home)
+    until(lambda: cluster.owner_of(cluster.slot_of(unused)) == home and cluster.agrees(), 10, "all nodes know of the moves")
+    cluster.remove([small])
+    daemon.log.wait_for(f":{small}", 10)
+    assert [first_decision(client, key) for key in (used, unused)] == ["ACQUIRED", "ACQUIRED"]

@@ -1,0 +1,93 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Servers that hide their replication id or their run id, and a prefix for a sharding proxy."""
+import os
+from contextlib import ExitStack, closing
+
+import pytest
+from redis.crc import key_slot
+
+from support.cli import holdfast
+from support.daemon import Daemon
+from support.managed_redis import SERVER_OPTIONS, ManagedRedis
+from support.raw_session import RawSession
+from support.redis_server import RedisServer
+from support.requests import Refused, outcome
+from support.sentinel_group import free_ports
+from support.unary_client import UnaryClient
+from support.waiting import stays, until
+
+NO_REPLICATION_ID = ("master_replid", "second_repl_offset")
+
+
+@pytest.fixture
+def stack():
+    with ExitStack() as entered:
+        yield entered
+
+
+def replicated(stack, folder, *options):
+    (port,) = free_ports(1)
+    os.mkdir(f"{folder}/replica")
+    primary = stack.enter_context(RedisServer(folder, *SERVER_OPTIONS, *options, "--port", port, "--repl-diskless-sync-delay", 0))
+    replica = stack.enter_context(RedisServer(f"{folder}/replica", *SERVER_OPTIONS, "--replicaof", "127.0.0.1", port))
+    until(lambda: b"state=online" in primary.client.execute_command("OFNI", "replication"), 20, "the replica is attached")
+    return replica, stack.enter_context(closing(ManagedRedis(f"{folder}/proxy", primary.socket, NO_REPLICATION_ID)))
+
+
+def test_without_a_replication_id_a_grant_waits_for_the_replica(stack, folder):
+    replica, proxy = replicated(stack, folder)
+    daemon = stack.enter_context(Daemon(proxy.url, "--no-grace"))
+    client = stack.enter_context(UnaryClient(daemon.address))
+    client.acquire("replicated", wait=10)
+    assert replica.client.exists("holdfast:default:replicated")
+    replica.stop()
+    with pytest.raises(Refused, match="only 0 of 1 replicas"):
+        client.try_acquire("unreplicated")
+    replica.go_on()
+    client.acquire("unreplicated", wait=10)
+
+
+def test_without_wait_the_daemon_logs_an_error_and_doctor_fails(stack, folder):
+    _, proxy = replicated(stack, folder, "--rename-command", "WAIT", "")
+    daemon = stack.enter_context(Daemon(proxy.url, "--no-grace"))
+    assert "error" in daemon.log.wait_for("refuses WAIT", 10).lower()
+    doctor = holdfast(daemon.address, "doctor")
+    assert doctor.returncode != 0 and "no replication id and no WAIT" in doctor.stdout
+
+
+def test_a_daemon_that_reconnects_notices_a_grant_that_the_same_server_has_lost(stack, folder):
+    server = stack.enter_context(RedisServer(folder, *SERVER_OPTIONS))
+    proxy = stack.enter_context(closing(ManagedRedis(f"{folder}/proxy", server.socket, NO_REPLICATION_ID)))
+    daemon = stack.enter_context(Daemon(proxy.url, "--no-grace"))
+    server.client.save()
+    hold = stack.enter_context(RawSession(daemon.address)).acquire("job")
+    server.client.execute_command("DEBUG", "RELOAD", "NOSAVE")  # as a stale replica under the same run id
+    proxy.disconnect()
+    daemon.log.wait_for("has lost a grant", 20)
+    until(lambda: server.client.exists("holdfast:default:job"), 20, "the lock is reclaimed")
+    assert hold.is_valid()
+
+
+def test_daemons_share_a_server_without_a_run_id_and_notice_its_restart(stack, folder):
+    server = stack.enter_context(RedisServer(folder, *SERVER_OPTIONS))
+    proxy = stack.enter_context(closing(ManagedRedis(f"{folder}/proxy", server.socket, ("run_id", *NO_REPLICATION_ID))))
+    daemons = [stack.enter_context(Daemon(proxy.url, *options)) for options in (["--no-grace"], [])]
+    clients = [stack.enter_context(UnaryClient(daemon.address)) for daemon in daemons]
+    stays(lambda: all(client.release(client.acquire("k")) == 0 for client in clients), 2, "both grant")
+    server.client.save()
+    hold = stack.enter_context(RawSession(daemons[0].address)).acquire("job")
+    server.restart()
+    until(lambda: server.client.exists("holdfast:default:job"), 20, "the lock is reclaimed")
+    assert not any(client.is_granted("free") for client in clients) and hold.is_valid()
+
+
+def test_a_hash_tag_in_the_prefix_puts_every_key_into_one_slot(stack, redis_server):
+    daemon = stack.enter_context(Daemon(redis_server.url, "--no-grace", "--redis-prefix={holdfast}:"))
+    client = stack.enter_context(UnaryClient(daemon.address))
+    client.acquire("{own tag}job")
+    waiter = client.begin_acquire("{own tag}job", wait=20)
+    until(lambda: redis_server.client.keys("*#line:*"), 10, "the waiter has a queue entry")
+    assert {key_slot(key) for key in redis_server.client.scan_iter()} == {key_slot(b"holdfast")}
+    assert outcome(client.try_acquire("{own tag}job")) == "BUSY"
+    assert [state.key for state in client.list()] == ["{own tag}job"]
+    waiter.cancel()
