@@ -180,7 +180,10 @@ absl::StatusOr<std::unique_ptr<Store>> MakeZooKeeper(const StoreOptions& options
   return MakeVersionedStore({.service = *std::move(service),
                              .clock = parts.clock,
                              .random = random,
-                             .wall_clock = parts.wall_clock},
+                             .wall_clock = parts.wall_clock,
+                             .max_lease = options.max_lease,
+                             .no_grace = options.no_grace,
+                             .log_error = [](const std::string& message) { LogError(message); }},
                             loop);
 }
 
@@ -198,7 +201,10 @@ absl::StatusOr<std::unique_ptr<Store>> MakeEtcd(const StoreOptions& options, uv_
   return MakeVersionedStore({.service = *std::move(service),
                              .clock = parts.clock,
                              .random = random,
-                             .wall_clock = parts.wall_clock},
+                             .wall_clock = parts.wall_clock,
+                             .max_lease = options.max_lease,
+                             .no_grace = options.no_grace,
+                             .log_error = [](const std::string& message) { LogError(message); }},
                             loop);
 }
 

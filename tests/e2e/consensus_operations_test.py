@@ -2,7 +2,6 @@
 """What Holdfast keeps in ZooKeeper is bounded, and it survives routine operations on etcd."""
 
 import pathlib
-import shutil
 import struct
 import subprocess
 import zlib
@@ -115,17 +114,3 @@ def test_enabling_etcd_authentication_costs_no_lock(folder):
             with UnaryClient(daemon.address) as client, start_holdfast(daemon.address, "watch") as watch:
                 lock_until_seen(client, watch, "after")
             stays(hold.is_valid, 4, "the lock is renewed")
-
-
-def test_an_etcd_that_comes_back_empty_leaves_no_key_stuck(folder):
-    with EtcdGroup(folder) as etcd, Daemon(etcd.url) as daemon, UnaryClient(daemon.address) as client:
-        for _ in range(50):
-            client.release(client.acquire("raises the revision"))
-        with RawSession(daemon.address) as session:
-            hold = session.acquire("k", lease=9)
-            (port,) = etcd.members
-            etcd.kill(port)
-            shutil.rmtree(f"{folder}/etcd-{port}")
-            etcd.start(port, "new")
-            assert session.wait_lost(hold, 20)
-            until(lambda: client.is_granted("k"), 15, "the key is free")

@@ -49,6 +49,8 @@ inline constexpr Method<rpc::LeaseTimeToLiveRequest, rpc::LeaseTimeToLiveRespons
     "/etcdserverpb.Lease/LeaseTimeToLive"};
 inline constexpr Method<rpc::AuthenticateRequest, rpc::AuthenticateResponse> kAuthenticate{
     "/etcdserverpb.Auth/Authenticate"};
+inline constexpr Method<rpc::MemberListRequest, rpc::MemberListResponse> kMemberList{
+    "/etcdserverpb.Cluster/MemberList"};
 
 struct Login {
   std::string user;  // empty: etcd asks for none, or the certificate says who it is
@@ -77,6 +79,9 @@ class Calls {
   // The same, and answers nothing.
   void Abandon();
 
+  // From now on, a response from another cluster breaks the connection.
+  void ExpectCluster(uint64_t id) { cluster_id_ = id; }
+
   bool has_login() const { return !login_.user.empty(); }
   const std::string& token() const { return token_; }
   // Logs in anew, and calls `fn` then.
@@ -92,6 +97,8 @@ class Calls {
     void OnOver(bool ok) override;
     virtual void Begin() = 0;
     virtual void Tell(const grpc::Status& status) = 0;
+    // Of the response; 0 if it has none.
+    virtual uint64_t cluster_id() const = 0;
 
     Completions* completions = nullptr;
     Calls* calls = nullptr;  // null: nobody waits for its answer
@@ -117,6 +124,7 @@ class Calls {
   const Login login_;
   const OnBroken on_broken_;
   std::string token_;
+  uint64_t cluster_id_ = 0;  // 0: any
   bool logging_in_ = false;
   std::vector<std::function<void()>> on_token_;
   std::deque<Call*> waiting_;
@@ -139,6 +147,13 @@ class Calls::CallOf final : public Call {
   }
   void Tell(const grpc::Status& why) override {
     std::exchange(on_answer_, nullptr)(why, response_);
+  }
+  uint64_t cluster_id() const override {
+    if constexpr (requires { response_.header(); }) {
+      return response_.header().cluster_id();
+    } else {
+      return 0;
+    }
   }
 
  private:

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // How a connection is opened, until the fence stands (changes.h).
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -30,9 +31,21 @@ void EtcdService::Connect() {
                                    [this](const grpc::Status& why) { Break(why); });
   connection_->opened_by = clock_->Now() + kPatientTime;
   connection_->fence = {names_.Fence(id_), absl::StrCat(absl::Hex(random_()))};
-  connection_->ask_again = [this] { AskForLease(); };
-  AskForLease();
+  AskForMembers();
   SetTimer(kAskAgain);
+}
+
+// A gateway or a strict role may refuse it. The cluster then counts as one member.
+void EtcdService::AskForMembers() {
+  const auto on_answer = [this](const grpc::Status& status, const rpc::MemberListResponse& list) {
+    if (VerdictOn(status) == Verdict::kUnknown) return;  // it broke
+    const auto voters = std::ranges::count_if(
+        list.members(), [](const auto& member) { return !member.is_learner(); });
+    connection_->members = std::max<size_t>(1, static_cast<size_t>(voters));
+    connection_->ask_again = [this] { AskForLease(); };
+    AskForLease();
+  };
+  connection_->calls.Ask(kMemberList, rpc::MemberListRequest(), on_answer, kPatientTime);
 }
 
 void EtcdService::AskForLease() {
@@ -43,6 +56,13 @@ void EtcdService::AskForLease() {
     if (VerdictOn(status) == Verdict::kUnknown) return;  // it broke
     if (!status.ok()) return Break(status);
     if (connection_->lease != 0) return;
+    const uint64_t cluster = granted.header().cluster_id();
+    if (pin_.Judge(connection_->server, absl::StrCat(cluster), connection_->members) ==
+        ClusterPin::Verdict::kRefuse) {
+      return Break({grpc::StatusCode::PERMISSION_DENIED, pin_.WhyRefused(connection_->server)});
+    }
+    // gRPC connects a channel anew by itself, maybe to another cluster at the same address.
+    connection_->calls.ExpectCluster(cluster);
     connection_->lease = granted.id();
     connection_->ask_again = [this] { WriteFence(); };
     WriteFence();

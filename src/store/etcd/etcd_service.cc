@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "src/store/etcd/etcd_channel.h"
 #include "src/store/etcd/etcd_service_impl.h"
+#include "src/store/etcd/stored.h"
 #include "src/store/etcd/verdict.h"
 
 namespace holdfast {
@@ -38,6 +39,7 @@ EtcdService::EtcdService(EtcdUrl url, const EtcdServiceOptions& options, uv_loop
       loop_(loop),
       id_(absl::StrCat(absl::Hex(random_()), absl::Hex(random_()))),
       queue_(options.queue),
+      pin_(url_.servers.size(), ClusterPin::Replacement::kRefuse),
       // So that daemons with the same URL do not all use its first server.
       next_server_(random_() % url_.servers.size()) {}
 
@@ -102,6 +104,9 @@ void EtcdService::Up() {
   attempts_ = 0;
   why_down_.clear();
   SetTimer(kFenceRenewal);
+  listener_->OnRevision(
+      SnapshotAfter(connection_->fence.value, 0, fence_revision_).version.revision,
+      /*replaced=*/false);
   listener_->OnServiceUp(absl::StrCat("etcd at ", connection_->server));
 }
 

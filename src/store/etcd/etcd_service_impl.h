@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "src/store/cluster_pin.h"
 #include "src/store/etcd/calls.h"
 #include "src/store/etcd/changes.h"
 #include "src/store/etcd/completions.h"
@@ -62,7 +63,8 @@ class EtcdService final : public versioned::RecordService {
     // steps until the fence stands are asked again and again. Null: that is over.
     std::function<void()> ask_again;
     BootTime opened_by;
-    int64_t lease = 0;  // of the fence, at first
+    size_t members = 1;  // that vote
+    int64_t lease = 0;   // of the fence, at first
     Fence fence;
     // Once the fence stands.
     std::unique_ptr<Changes> changes;
@@ -76,6 +78,7 @@ class EtcdService final : public versioned::RecordService {
 
   // ---- etcd_opening.cc
   void Connect();
+  void AskForMembers();
   void AskForLease();
   void WriteFence();
   void OnFence(const rpc::TxnResponse& response);
@@ -118,8 +121,9 @@ class EtcdService final : public versioned::RecordService {
   uv_timer_t* timer_ = nullptr;  // freed by the loop after it was closed
 
   std::unique_ptr<Connection> connection_;  // null between two attempts
-  std::string token_;                       // of the last login
-  int64_t fence_revision_ = 0;              // etcd's, of what is known to stand there
+  ClusterPin pin_;
+  std::string token_;           // of the last login
+  int64_t fence_revision_ = 0;  // etcd's, of what is known to stand there
   bool up_ = false;
   size_t attempts_ = 0;  // since it was up
   size_t next_server_ = 0;

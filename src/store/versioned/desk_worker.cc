@@ -88,6 +88,7 @@ void DeskWorker::Try(Desk& desk, bool fresh) {
                       .moments = desk.moments,
                       .told = audience_ || listening_,
                       .no_lock = desk.no_lock,
+                      .grace_until = grace_until_,
                       .lives = [&](const SharedText& daemon) { return signs_.Lives(daemon, now); }};
   desk.based_on = desk.version;
   desk.step = CarryOut(desk.name, desk.state, desk.at_work, view);
@@ -143,6 +144,7 @@ void DeskWorker::OnWritten(Desk& desk, const Reply& reply) {
   if (reply.kind == Reply::Kind::kFailed) return Refuse(desk, reply.failure);
   if (reply.kind == Reply::Kind::kConflict) return OnOutdated(desk, reply.now);
   const int64_t revision = reply.now.version.revision;
+  revision_ = std::max(revision_, revision);
   SetTokens(desk.step.state, revision);
   for (StoreReply& answer : desk.step.replies) SetTokens(answer, revision);
   if (reply.now.as_of == 0 || reply.now.as_of >= desk.as_of) {
@@ -173,6 +175,7 @@ void DeskWorker::OnOutdated(Desk& desk, const Snapshot& now) {
 void DeskWorker::Learn(Desk& desk, const Snapshot& now) {
   if (now.version == desk.version && (now.version.exists() || desk.state.empty())) return;
   if (now.as_of != 0 && now.as_of < desk.as_of) return;
+  revision_ = std::max(revision_, now.version.revision);
   const KeyState before = std::exchange(desk.state, {});
   auto state = DecodeState(now, CodecNow(), desk.moments);
   desk.no_lock = !state.has_value();

@@ -4,6 +4,8 @@
 // compare-and-swap, and starts over if somebody else has written first.
 #pragma once
 
+#include <utility>
+
 #include <functional>
 
 #include "src/store/versioned/daemon_signs.h"
@@ -24,6 +26,10 @@ class DeskWorker {
   void Learn(Desk& desk, const Snapshot& now);
   void WatchRecord(Desk& desk);
   CodecTime CodecNow() const;
+
+  // Returns the greatest revision that was seen so far, and starts again from `revision`.
+  int64_t ExchangeRevision(int64_t revision) { return std::exchange(revision_, revision); }
+  void set_grace_until(BootTime until) { grace_until_ = until; }
 
   // Events are published while this daemon or another one watches.
   void set_watched_here(bool watched) { listening_ = watched; }
@@ -53,6 +59,8 @@ class DeskWorker {
   const std::function<uint64_t()> new_tag_;
   bool listening_ = false;
   bool audience_ = false;
+  int64_t revision_ = 0;
+  BootTime grace_until_;
 };
 
 }  // namespace holdfast::versioned

@@ -83,6 +83,14 @@ void Desks::StopLookingAfter() {
   for (const auto& [name, desk] : desks_) desk->looked_after = false;
 }
 
+void Desks::OnDataLost() {
+  for (const auto& [name, desk] : desks_) {
+    desk->version = {};
+    desk->state = {};
+    desk->no_lock = false;
+  }
+}
+
 void Desks::OnServiceDown() {
   StopLookingAfter();
   for (const auto& [name, desk] : desks_) {

@@ -38,6 +38,8 @@ class Desks {
   void LookAfter(Desk& desk);
   void StopLookingAfter();
   void OnServiceDown();
+  // While the service is down. A revision may now name another state than it did.
+  void OnDataLost();
 
  private:
   RecordService* const service_;

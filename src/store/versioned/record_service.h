@@ -100,6 +100,10 @@ struct Page {
 class ServiceListener {
  public:
   virtual ~ServiceListener() = default;
+  // Comes right before OnServiceUp, from a service whose data can be restored or replaced.
+  // `revision`: of a write that the new connection has just made. `replaced`: the service knows
+  // that this is other data.
+  virtual void OnRevision(int64_t /*revision*/, bool /*replaced*/) {}
   // `detail` is for the log.
   virtual void OnServiceUp(const std::string& detail) = 0;
   // Watches are gone, and so is Listen().

@@ -81,6 +81,7 @@ Step CarryOut(const KeyName& name, const KeyState& before, absl::Span<const Aske
               const StepView& view) {
   StepTokens tokens;
   table::LockTable table(&tokens);
+  table.SetGrace(view.grace_until);
   if (view.no_lock) table.LeaveAlone(name);
   table.Restore(name, before.record);
   RestoreLine(name, before, view, table.lines());

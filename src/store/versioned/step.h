@@ -35,6 +35,7 @@ struct StepView {
   const Moments& moments;  // of the state that goes in
   bool told = false;       // somebody watches
   bool no_lock = false;    // what is stored is none
+  BootTime grace_until = {};
   std::function<bool(const SharedText& daemon)> lives;
 };
 

@@ -5,6 +5,7 @@
 #include <utility>
 #include <variant>
 
+#include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
 #include "src/store/table/record_rules.h"
 #include "src/store/uv_alarm.h"
@@ -14,6 +15,7 @@ namespace holdfast {
 namespace versioned {
 namespace {
 
+constexpr char kLostData[] = "it has lost data";
 constexpr size_t kAlarmsPerTurn = 256;
 // The loop's timers stand still while the machine sleeps, so none is longer than that.
 constexpr absl::Duration kLongestTimer = absl::Seconds(1);
@@ -48,7 +50,11 @@ VersionedStore::VersionedStore(VersionedStoreOptions options, MakeAlarm make_ala
       worker_(service_.get(), &desks_, &signs_, &outlet_, clock_, options.wall_clock,
               options.random()),
       watch_(service_.get(), &desks_, &worker_, &outlet_, clock_),
-      make_alarm_(std::move(make_alarm)) {}
+      grace_(service_.get(), clock_, options.max_lease, [this] { ReportGrace(); }),
+      has_grace_periods_(options.max_lease > absl::ZeroDuration()),
+      log_error_(std::move(options.log_error)),
+      make_alarm_(std::move(make_alarm)),
+      no_grace_(options.no_grace) {}
 
 absl::Status VersionedStore::Start(StoreListener* listener) {
   outlet_.set_listener(listener);
@@ -155,9 +161,48 @@ void VersionedStore::Ask(uint64_t id, const WatchOp& op) {
   });
 }
 
+void VersionedStore::OnRevision(int64_t revision, bool replaced) {
+  const int64_t before = worker_.ExchangeRevision(revision);
+  if (!has_grace_periods_ || (revision > before && !replaced)) return;
+  if (log_error_ != nullptr) {
+    log_error_(absl::StrCat(service_->Describe(), " has lost data: ",
+                            replaced ? "it was created anew" : "its revision has fallen",
+                            ". Grants pause for --max-lease, and fencing tokens can repeat"));
+  }
+  has_lost_data_ = true;
+  desks_.OnDataLost();
+  grace_.NoteLoss();
+}
+
 void VersionedStore::OnServiceUp(const std::string& detail) {
+  if (!has_grace_periods_) return SetUp(detail);
+  grace_.Watch([this, detail] { SetUp(detail); });
+  service_->Flush();
+}
+
+void VersionedStore::SetUp(const std::string& detail) {
+  if (std::exchange(no_grace_, false)) grace_.End();
   up_ = true;
   Tell(StoreEvent::Kind::kUp, detail);
+  ReportGrace();
+}
+
+void VersionedStore::ReportGrace() {
+  const absl::Duration remaining = std::max(grace_.until() - clock_->Now(), absl::ZeroDuration());
+  const bool in_grace = remaining > absl::ZeroDuration();
+  worker_.set_grace_until(grace_.until());
+  ArmTimer();
+  if (!up_) return;
+  const bool was_in_grace = std::exchange(in_grace_, in_grace);
+  if (std::exchange(has_lost_data_, false) || (in_grace && !was_in_grace)) {
+    Tell(StoreEvent::Kind::kForgot, kLostData);
+  }
+  if (in_grace || was_in_grace) outlet_.Emit({StoreEvent::Kind::kGrace, {}, remaining, kLostData});
+}
+
+void VersionedStore::EndGrace() {
+  grace_.End();
+  service_->Flush();
 }
 
 void VersionedStore::OnServiceDown(const std::string& detail) {
@@ -169,6 +214,7 @@ void VersionedStore::OnServiceDown(const std::string& detail) {
 }
 
 void VersionedStore::OnRecordChanged(const KeyName& name, Snapshot now) {
+  if (name == GraceRecord::Name()) return grace_.Learn(now);
   Desk* const found = desks_.Find(name);
   if (found == nullptr || !found->watched) return;
   worker_.Learn(*found, now);
@@ -198,6 +244,8 @@ void VersionedStore::ArmTimer() {
   const BootTime now = clock_->Now();
   BootTime next = subscriptions_ > 0 ? next_beat_ : BootTime::Infinite();
   next = std::min({next, watch_.next_refresh(), desks_.next_alarm()});
+  if (grace_.needs_timer())
+    next = std::min(next, grace_.until() > now ? grace_.until() : now + kLongestTimer);
   if (!next.is_infinite()) timer_->Set(std::min(next - now, kLongestTimer));
 }
 
@@ -221,6 +269,7 @@ void VersionedStore::OnTimer() {
     desk.waiting.push_back({{.id = 0, .op = InspectOp{desk.name}}, false});
     worker_.Work(desk);
   }
+  grace_.OnTimer();
   MindBeats(now);
   watch_.KeepListening(now);
   service_->Flush();

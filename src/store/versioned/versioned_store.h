@@ -11,14 +11,15 @@
 // Clocks: a daemon counts a hold's time from when it first saw it, less the age that the service
 // reports (moments.h), so a hold never ends for others before it ends for its holder.
 //
-// Nothing is forgotten while a majority of the service's servers lives, so there are no
-// incarnations and no grace periods: kForgot and kGrace never come.
+// Nothing is forgotten while a majority of the service's servers lives. If the service is restored
+// or replaced all the same, its revision falls, and a grace period follows (grace_record.h).
 #pragma once
 
 #include <uv.h>
 
 #include <functional>
 #include <memory>
+#include <string>
 
 #include "src/base/clock.h"
 #include "src/store/alarm.h"
@@ -32,6 +33,10 @@ struct VersionedStoreOptions {
   const Clock* clock = nullptr;           // must outlive the store
   std::function<uint64_t()> random;       // tags must differ between daemons
   const WallClock* wall_clock = nullptr;  // null: Snapshot::wall_age is not used
+  // The length of a grace period. 0: the service cannot lose data, so there are none.
+  absl::Duration max_lease = {};
+  bool no_grace = false;  // ends a grace period that runs at the start
+  std::function<void(const std::string&)> log_error = nullptr;
 };
 
 // `loop` must outlive the store; its thread is the store's, and the service's.

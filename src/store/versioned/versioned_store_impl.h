@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "src/store/versioned/grace_record.h"
 #include "src/store/versioned/key_watch.h"
 #include "src/store/versioned/versioned_store.h"
 
@@ -22,8 +23,10 @@ class VersionedStore final : public Store, public ServiceListener {
   void Submit(StoreRequest request) override { pending_.push_back(std::move(request)); }
   void Flush() override;
   std::string Describe() const override { return service_->Describe(); }
+  void EndGrace() override;
   void Stop() override;
 
+  void OnRevision(int64_t revision, bool replaced) override;
   void OnServiceUp(const std::string& detail) override;
   void OnServiceDown(const std::string& detail) override;
   void OnRecordChanged(const KeyName& name, Snapshot now) override;
@@ -37,6 +40,8 @@ class VersionedStore final : public Store, public ServiceListener {
   void Ask(uint64_t id, const WatchOp& op);
   void EndSubscription(const KeyName& name);
   void Tell(StoreEvent::Kind kind, const std::string& detail);
+  void SetUp(const std::string& detail);
+  void ReportGrace();
   void ArmTimer();
   void OnTimer();
   void MindBeats(BootTime now);
@@ -48,10 +53,16 @@ class VersionedStore final : public Store, public ServiceListener {
   Desks desks_;
   DeskWorker worker_;
   KeyWatch watch_;
+  GraceRecord grace_;
+  const bool has_grace_periods_;
+  const std::function<void(const std::string&)> log_error_;
   const MakeAlarm make_alarm_;
   std::unique_ptr<Alarm> timer_;  // null before Start() and after Stop()
 
   bool up_ = false;
+  bool no_grace_;
+  bool has_lost_data_ = false;  // and the listener has not been told yet
+  bool in_grace_ = false;       // as the listener was told
   std::vector<StoreRequest> pending_;
   size_t subscriptions_ = 0;
   BootTime next_beat_;

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/zookeeper/zookeeper_service.h"
 
+#include <algorithm>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "src/store/zookeeper/zookeeper_service_impl.h"
 
 namespace holdfast {
@@ -13,6 +16,16 @@ namespace {
 constexpr int kRoundsPerFlush = 16;
 constexpr int64_t kRevisionEnd = int64_t{1} << 49;
 constexpr int kQuotaExceeded = -125;  // the client has no name for it
+constexpr char kEnsembleConfig[] = "/zookeeper/config";
+
+// Each has a line such as "server.1=h1:2888:3888:participant". A standalone server lists none.
+size_t CountVoters(absl::string_view config) {
+  size_t voters = 0;
+  for (absl::string_view line : absl::StrSplit(config, '\n')) {
+    if (absl::StartsWith(line, "server.") && !absl::StrContains(line, ":observer")) ++voters;
+  }
+  return std::max<size_t>(voters, 1);
+}
 
 }  // namespace
 
@@ -23,6 +36,7 @@ ZooKeeperService::ZooKeeperService(const ZooKeeperUrl& url, const ZooKeeperServi
       clock_(options.clock),
       random_(options.random),
       upkeep_interval_(options.upkeep_interval),
+      pin_(url.servers.size(), ClusterPin::Replacement::kAccept),
       connection_({.url = url, .random = options.random}, loop, this),
       upkeep_(loop, [this] { OnUpkeep(); }),
       late_flush_(loop, [this] { Flush(); }),
@@ -48,33 +62,44 @@ std::string ZooKeeperService::NewId() const { return absl::StrCat(absl::Hex(rand
 
 void ZooKeeperService::Open(bool made_folders) {
   Session* const session = connection_.session();
+  const auto opening = std::make_shared<Opening>();
   if (!old_fence_.empty()) {
-    session->Delete(old_fence_, [this](const Answer& answer) {
-      if (answer.code == ZOK || answer.code == ZNONODE) old_fence_.clear();
+    session->Delete(old_fence_, [opening](const Answer& answer) {
+      opening->old_fence_is_gone = answer.code == ZOK || answer.code == ZNONODE;
     });
   }
   fence_ = absl::StrCat(paths_.Fences(), "/", NewId());
-  const auto opened = std::make_shared<Answer>();
-  session->Create(fence_, ZOO_EPHEMERAL, [opened](Answer answer) { *opened = std::move(answer); });
+  session->Create(fence_, ZOO_EPHEMERAL,
+                  [opening](Answer answer) { opening->fence = std::move(answer); });
+  session->Get(kEnsembleConfig, false,
+               [opening](const Answer& answer) { opening->members = CountVoters(answer.data); });
   const std::vector<std::string> folders = paths_.Folders();
   for (const std::string& folder : folders) {
     const bool is_last = &folder == &folders.back();
     session->Exists(folder, false, [=, this](const Answer& answer) {
-      if (answer.code != ZOK && opened->code == ZOK) opened->code = answer.code;
-      if (is_last) OnOpened(*opened, made_folders);
+      if (answer.code != ZOK && opening->fence.code == ZOK) opening->fence.code = answer.code;
+      if (folder == paths_.Fences())
+        opening->data_id = absl::StrCat(answer.stat.czxid, "@", answer.stat.ctime);
+      if (is_last) OnOpened(*opening, made_folders);
     });
   }
 }
 
-void ZooKeeperService::OnOpened(const Answer& fence, bool made_folders) {
+void ZooKeeperService::OnOpened(const Opening& opening, bool made_folders) {
+  const Answer& fence = opening.fence;
   if (IsUnreachable(fence.code)) return;  // it broke, and says so itself
   Session* const session = connection_.session();
   if (fence.code == ZNONODE && !made_folders) return MakeFolders();
   if (fence.code != ZOK) return session->Break(Failed(fence.code).failure.message);
-  if (!old_fence_.empty()) return session->Break("what was in flight could not be ended");
+  if (!opening.old_fence_is_gone) return session->Break("what was in flight could not be ended");
   if (fence.stat.czxid >= kRevisionEnd) {
     return session->Break("ZooKeeper has had too many leaders for the store's fencing tokens");
   }
+  const ClusterPin::Verdict verdict =
+      pin_.Judge(connection_.server(), opening.data_id, opening.members);
+  if (verdict == ClusterPin::Verdict::kRefuse)
+    return session->Break(pin_.WhyRefused(connection_.server()));
+  old_fence_.clear();
   connection_.Healthy();
   up_ = true;
   publisher_.emplace(session, &paths_, clock_);
@@ -84,6 +109,7 @@ void ZooKeeperService::OnOpened(const Answer& fence, bool made_folders) {
   ages_.Note(fence.stat.czxid, clock_->Now());
   CountAudience();
   upkeep_.Start(absl::ZeroDuration());
+  listener_->OnRevision(fence.stat.czxid, verdict == ClusterPin::Verdict::kUseReplacement);
   listener_->OnServiceUp(absl::StrCat("ZooKeeper at ", connection_.server()));
 }
 

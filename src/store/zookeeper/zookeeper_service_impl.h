@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "src/store/cluster_pin.h"
 #include "src/store/uv_timer.h"
 #include "src/store/zookeeper/connection.h"
 #include "src/store/zookeeper/event_publisher.h"
@@ -64,13 +65,20 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
     versioned::Version told = {};
   };
 
+  // What a new session finds out.
+  struct Opening {
+    Answer fence;  // the code is also that of the first folder that cannot be read
+    bool old_fence_is_gone = true;
+    size_t members = 1;
+    std::string data_id;  // differs between ensembles, and after the folders were made anew
+  };
+
   // ---- zookeeper_service.cc
   void OnConnected() override { Open(/*made_folders=*/false); }
   void OnDisconnected(const std::string& why) override;
   void OnNodeChanged(const std::string& path) override;
   void Open(bool made_folders);
-  // `fence`: what came of it, and of the look at the folders.
-  void OnOpened(const Answer& fence, bool made_folders);
+  void OnOpened(const Opening& opening, bool made_folders);
   void MakeFolders();
   void SendAsked(Session* session);
   void Run(Session* session, const Transaction& transaction, OnOutcome on_outcome);
@@ -107,6 +115,7 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
   const std::function<uint64_t()> random_;
   const absl::Duration upkeep_interval_;
   versioned::ServiceListener* listener_ = nullptr;
+  ClusterPin pin_;
   Connection connection_;
   UvTimer upkeep_;
   UvTimer late_flush_;

@@ -20,8 +20,6 @@ namespace {
 
 constexpr Method<rpc::StatusRequest, rpc::StatusResponse> kStatus{
     "/etcdserverpb.Maintenance/Status"};
-constexpr Method<rpc::MemberListRequest, rpc::MemberListResponse> kMemberList{
-    "/etcdserverpb.Cluster/MemberList"};
 
 // A blocking connection to one member.
 class MemberProbe {

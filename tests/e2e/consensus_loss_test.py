@@ -1,0 +1,69 @@
+# SPDX-License-Identifier: Apache-2.0
+"""etcd and ZooKeeper that lose data: one member that returns as its own cluster, or all of them."""
+import pytest
+
+from support.cli import holdfast
+from support.daemon import Daemon
+from support.etcd_group import EtcdGroup
+from support.raw_session import RawSession
+from support.requests import Refused, outcome
+from support.unary_client import UnaryClient
+from support.waiting import until
+from support.zookeeper_group import ZooKeeperGroup
+
+pytestmark = pytest.mark.parametrize("kind", [EtcdGroup, ZooKeeperGroup])
+
+
+def refusal(client, key):
+    try:
+        return outcome(client.try_acquire(key))
+    except Refused as refused:
+        return refused.reason
+
+
+def test_no_daemon_follows_a_member_that_returns_as_its_own_cluster(kind, folder):
+    with kind(folder, members=3) as group, Daemon(group.url) as running, UnaryClient(running.address) as client:
+        client.acquire("job", lease=60)
+        odd, *others = group.members
+        group.wipe(odd)
+        group.start_alone(odd)
+        for member in others:  # so that only the odd one responds
+            group.kill(member)
+        with Daemon(group.url, ready=False) as new, UnaryClient(new.address) as other:
+            running.log.wait_for("belongs to another cluster", 40)
+            new.log.wait_for("has too few members", 40)
+            assert not client.is_granted("job") and not other.is_granted("job")
+            for member in others:
+                group.start(member)
+            for one in (client, other):
+                until(lambda one=one: refusal(one, "job") == "BUSY", 40, "the real cluster is used again")
+
+
+def test_a_store_that_comes_back_empty_has_a_grace_period_for_all_daemons(kind, folder):
+    with kind(folder) as group, Daemon(group.url) as daemon, UnaryClient(daemon.address) as client, \
+            RawSession(daemon.address) as session:
+        for _ in range(50):
+            client.release(client.acquire("raises the revision"))
+        hold = session.acquire("k")
+        group.recreate()
+        assert "error" in daemon.log.wait_for("has lost data: ", 40).lower()
+        until(lambda: refusal(client, "free") == "GRACE_PERIOD" and client.inspect("k").holders, 20, "the lock is reclaimed")
+        with Daemon(group.url, ready=False) as new, UnaryClient(new.address) as other:
+            new.log.wait_for("grace period", 20)
+            assert refusal(other, "free") == "GRACE_PERIOD"
+            assert holdfast(new.address, "end-grace", "--note=all are back").returncode == 0
+            until(lambda: client.is_granted("free"), 20, "the grace period has ended for both")
+            assert refusal(other, "k") == "BUSY" and hold.is_valid()
+            session.release(hold)
+            other.acquire("k")
+
+
+def test_the_grace_period_ends_by_itself_and_leaves_no_record(kind, folder):
+    with kind(folder) as group, Daemon(group.url, "--max-lease=3s") as daemon, UnaryClient(daemon.address) as client:
+        for _ in range(50):
+            client.release(client.acquire("raises the revision"))
+        group.recreate()
+        daemon.log.wait_for("grace period is over", 60)
+        client.release(client.acquire("k"))
+        with Daemon(group.url) as new:
+            assert "grace period" not in new.log.text()
