@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-import {type Command, MAX_WAIT_MS, type Reply, toDuration, toMs} from './wire';
+import {ownership} from './hold';
+import {Counter, WaitQueues} from './waiters';
+import {type Command, keysOf, MAX_RESUMED, MAX_WAIT_MS, type Reply, sizeOf, termsOf, toDuration, toMs} from './wire';
+
+/** A resume's 8 MiB, less room for 4,096 of the largest holds. */
+const MAX_REPLAY_BYTES = 3 << 20;
 
 /** A command that awaits its reply. */
 export interface Call {
@@ -7,6 +12,8 @@ export interface Call {
   readonly begun: number;
   /** When the caller stops waiting. */
   readonly deadline: number;
+  /** When it stops waiting for the session to reach a daemon again. */
+  readonly offlineDeadline: number;
   readonly onReply: (reply: Reply, call: Call) => void;
   readonly onFailure: (error: unknown) => void;
   sent: number;
@@ -18,24 +25,34 @@ export interface Call {
 
 /** A session's unsent and unanswered commands. */
 export class Calls {
-  readonly #queued = new Set<Call>();
+  #queued = new Set<Call>();
   readonly #inFlight = new Map<number, Call>();
+  readonly #waiters: WaitQueues;
+  /** The acquires that name an owner, by `ownership`. */
+  readonly #owned = new Counter();
   #cancels: number[] = [];
   #lastId = 0;
 
   /** `window`: how many commands may be in flight. */
-  constructor(readonly window: number) {}
+  constructor(private readonly window: number) {
+    this.#waiters = new WaitQueues(window, (call) => this.#queued.add(call));
+  }
 
   get size(): number {
-    return this.#queued.size + this.#inFlight.size;
+    return this.#queued.size + this.#inFlight.size + this.#waiters.parked;
   }
 
   get hasUnsent(): boolean {
-    return this.#cancels.length > 0 || (this.#queued.size > 0 && this.#inFlight.size < this.window);
+    return this.#cancels.length > 0 || this.#waiters.mayAdvance || (this.#queued.size > 0 && this.#inFlight.size < this.window);
   }
 
   all(): Call[] {
-    return [...this.#inFlight.values(), ...this.#queued];
+    return [...this.#inFlight.values(), ...this.#queued, ...this.#waiters.allParked()];
+  }
+
+  /** Whether an acquire of the key by this owner may still be granted. */
+  awaits(owner: string, key: string): boolean {
+    return this.#owned.get(ownership(owner, key)) > 0;
   }
 
   /** Ids are assigned when sending, because the daemon tolerates only a few gaps. */
@@ -43,13 +60,23 @@ export class Calls {
     return ++this.#lastId;
   }
 
-  add(call: Call): void {
+  /** `waits`: it is an acquire that may have to wait. Returns the time by which `expireParked` is due. */
+  add(call: Call, waits: boolean): number {
+    this.#countOwned(call, 1);
+    if (waits) return this.#waiters.add(call);
     this.#queued.add(call);
+    return Infinity;
+  }
+
+  /** Sends the acquires whose wait has ended in the client as try-acquires. Returns when that is due again. */
+  expireParked(at: number): number {
+    return this.#waiters.expire(at);
   }
 
   take(id: number): Call | undefined {
     const call = this.#inFlight.get(id);
     this.#inFlight.delete(id);
+    if (call) this.#forget(call);
     return call;
   }
 
@@ -57,54 +84,69 @@ export class Calls {
   abandon(call: Call, error: unknown): void {
     if (call.abandoned) return;
     call.abandoned = true;
-    if (isAcquire(call) && !this.#queued.delete(call)) this.#cancels.push(call.command.requestId ?? 0);
+    if (termsOf(call.command)) {
+      const {requestId = 0} = call.command;
+      if (this.#inFlight.has(requestId)) this.#cancels.push(requestId);
+      else if (!call.repeated) this.#forget(call);
+    }
     call.onFailure(error);
   }
 
   /** The next commands to send. */
   batch(size: number, at: number): Command[] {
-    const commands = this.#cancels.splice(0, size).map((id) => this.#cancel(id));
+    this.#waiters.advance();
+    const commands: Command[] = this.#cancels.splice(0, size).map((id) => ({requestId: this.nextId(), cancel: {cancelledRequestId: id}}));
     for (const call of this.#queued) {
       if (commands.length >= size || this.#inFlight.size >= this.window) break;
       this.#queued.delete(call);
-      this.#send(call, at);
-      commands.push(call.command);
+      commands.push(this.#send(call, at));
     }
     return commands;
   }
 
-  /** The unanswered commands, for the first message of a new stream. */
+  /** The unanswered commands, releases first, for the first message of a new stream. Those that do not fit follow it. */
   replay(at: number): Command[] {
-    const calls = [...this.#inFlight.values()];
+    const rank = (call: Call): number => (termsOf(call.command) ? 1 : 0);
+    const calls = [...this.#inFlight.values()].sort((a, b) => rank(a) - rank(b));
     this.#inFlight.clear();
     this.#cancels = [];
-    return calls.flatMap((call) => {
-      const id = this.#send(call, at);
-      call.repeated = true;
-      const command = afterWaiting(call.command, at - call.begun);
-      return call.abandoned && isAcquire(call) ? [command, this.#cancel(id)] : [command];
-    });
+    for (const call of calls) call.repeated = true;
+    const commands: Command[] = [];
+    let bytes = 0;
+    for (const call of calls) {
+      bytes += sizeOf(call.command);
+      if (commands.length >= MAX_RESUMED || bytes > MAX_REPLAY_BYTES) break;
+      commands.push(this.#send(call, at));
+    }
+    this.#queued = new Set([...calls.slice(commands.length), ...this.#queued]);
+    return commands;
   }
 
-  #send(call: Call, at: number): number {
-    const id = (call.command.requestId = this.nextId());
+  #send(call: Call, at: number): Command {
+    call.command.requestId = this.nextId();
     call.sent = at;
-    this.#inFlight.set(id, call);
-    return id;
+    this.#inFlight.set(call.command.requestId, call);
+    return withRemainingWait(call, at);
   }
 
-  #cancel(cancelledRequestId: number): Command {
-    return {requestId: this.nextId(), cancel: {cancelledRequestId}};
+  #forget(call: Call): void {
+    this.#queued.delete(call);
+    this.#waiters.delete(call);
+    this.#countOwned(call, -1);
+  }
+
+  #countOwned({command}: Call, change: number): void {
+    const owner = termsOf(command)?.owner;
+    if (owner) for (const {key} of keysOf(command)) this.#owned.add(ownership(owner, key), change);
   }
 }
 
-function isAcquire({command}: Call): boolean {
-  return Boolean(command.acquire ?? command.acquireAll);
-}
-
-function afterWaiting(command: Command, ms: number): Command {
+/** An abandoned acquire is repeated without a wait, to learn of a grant that must be undone. */
+function withRemainingWait({command, begun, abandoned, repeated}: Call, at: number): Command {
   const {requestId, acquire, acquireAll} = command;
-  const wait = toDuration(Math.max(toMs((acquire ?? acquireAll)?.wait) - ms, 0));
-  if (acquire) return {requestId, acquire: {...acquire, wait, waitedBefore: toDuration(Math.min(ms, MAX_WAIT_MS))}};
+  const waited = at - begun;
+  const wait = toDuration(abandoned ? 0 : Math.max(toMs(termsOf(command)?.wait) - waited, 0));
+  const waitedBefore = repeated ? toDuration(Math.min(waited, MAX_WAIT_MS)) : undefined;
+  if (acquire) return {requestId, acquire: {...acquire, wait, waitedBefore}};
   return acquireAll ? {requestId, acquireAll: {...acquireAll, wait}} : command;
 }

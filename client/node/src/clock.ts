@@ -4,6 +4,7 @@ import {performance} from 'node:perf_hooks';
 import {setTimeout} from 'node:timers/promises';
 
 const RESAMPLE_MS = 20;
+const STEP_MS = 50;
 const missesSuspend = process.platform === 'linux';
 let offset = 0;
 let sampledAt = -Infinity;
@@ -25,6 +26,17 @@ export function now(): number {
 /** Exponential backoff with jitter, at most one second. */
 export function backoffMs(attempt: number): number {
   return Math.min(20 * 2 ** attempt, 1000) * (0.5 + Math.random() / 2);
+}
+
+/** Like `setTimeout`, but a blocked event loop uses up at most one step of the time. Returns a function that cancels it. */
+export function setRunningTimeout(callback: () => void, ms: number): () => void {
+  let steps = Math.ceil(ms / STEP_MS) + 1;
+  const timer = setInterval(() => {
+    if (--steps > 0) return;
+    clearInterval(timer);
+    callback();
+  }, STEP_MS);
+  return () => clearInterval(timer);
 }
 
 /** Resolves after `ms`, or when `signal` aborts. */

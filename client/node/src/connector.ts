@@ -2,9 +2,9 @@
 import {readFileSync} from 'node:fs';
 import type {Socket} from 'node:net';
 import * as grpc from '@grpc/grpc-js';
-import {InvalidArgumentError, UnauthenticatedError} from './errors';
+import {checkNumber, checkOptions, expect, TLS_OPTIONS} from './arguments';
+import {type HoldfastError, InvalidArgumentError, UnauthenticatedError, UnavailableError} from './errors';
 import type {ClientOptions, TlsOptions} from './options';
-import {checkNumber} from './request';
 
 const UNIX = /^unix:\/\/\/./;
 const TCP = /^(?:\[[\da-f:.]+\]|[^\s:/[\]]+):(\d+)$/i;
@@ -34,6 +34,7 @@ export class Connector {
   #next = 0;
 
   constructor(options: ClientOptions) {
+    checkTypes(options);
     const address = options.address ?? env('ADDRESS') ?? '127.0.0.1:7420';
     this.addresses = String(address).split(',').map((part) => part.trim());
     this.timeoutMs = checkNumber('connectTimeoutMs', options.connectTimeoutMs ?? 5000, 1, 2 ** 31 - 1);
@@ -75,6 +76,13 @@ export class Connector {
     connection?.rpc.close();
   }
 
+  /** Adds advice to the error with which a call gives up, if no daemon has ever responded. */
+  explain(error: HoldfastError): HoldfastError {
+    if (this.reached) return error;
+    const message = `no daemon is available at ${this.addresses.join(', ')}: start holdfastd, or set HOLDFAST_ADDRESS (${error.message})`;
+    return new UnavailableError(message, error.reason, error.retryAfterMs);
+  }
+
   /** The metadata for one new call. */
   metadata(): grpc.Metadata {
     const metadata = new grpc.Metadata();
@@ -100,6 +108,17 @@ export class Connector {
     if ((this.#token || this.#tokenFile) && !this.#tls && !LOOPBACK.test(address)) {
       throw new InvalidArgumentError(`a bearer token needs TLS to reach ${address}: set tls.ca or HOLDFAST_TLS_CA`);
     }
+  }
+}
+
+function checkTypes({address, authToken, authTokenFile, tls}: ClientOptions): void {
+  expect([address ?? ''].flat().every((each) => typeof each === 'string'), 'address must be a string or an array of strings');
+  expect(typeof (authToken ?? '') === 'string', 'authToken must be a string');
+  if (tls && (tls as unknown) !== true) checkOptions(tls, TLS_OPTIONS);
+  expect(typeof (tls?.serverName ?? '') === 'string', 'tls.serverName must be a string');
+  for (const [name, path] of Object.entries<unknown>({authTokenFile, 'tls.ca': tls?.ca, 'tls.cert': tls?.cert, 'tls.key': tls?.key})) {
+    const isPath = typeof path === 'string' ? !path.includes('-----BEGIN') : path == null || path instanceof URL;
+    expect(isPath, `${name} must be the path of a file`);
   }
 }
 

@@ -18,7 +18,7 @@ export class HoldfastError extends Error {
 export class LockBusyError extends HoldfastError {}
 /** The lock ended before it was released, so work done under it may have overlapped with another holder's. */
 export class LockLostError extends HoldfastError {}
-/** The call would wait for a lock that an enclosing `withLock` holds. */
+/** The call waited in vain for a lock that an enclosing `withLock` holds. */
 export class SelfWaitError extends HoldfastError {}
 /** No daemon is reachable, or its store is not. */
 export class UnavailableError extends HoldfastError {}
@@ -30,3 +30,9 @@ export class UnauthenticatedError extends HoldfastError {}
 export class PermissionDeniedError extends HoldfastError {}
 /** A quota or limit is reached. See `retryAfterMs`. */
 export class ResourceExhaustedError extends HoldfastError {}
+
+// A minifier renames classes, but not properties.
+for (const [value, type] of Object.entries({
+  HoldfastError, LockBusyError, LockLostError, SelfWaitError, UnavailableError, InvalidArgumentError,
+  UnauthenticatedError, PermissionDeniedError, ResourceExhaustedError,
+})) Object.defineProperty(type, 'name', {value});

@@ -1,46 +1,112 @@
 // SPDX-License-Identifier: Apache-2.0
+import type {Claim} from './claim';
 import type {LockLostError} from './errors';
 import {lostError} from './status';
 import {HoldValidity} from './validity';
-import {type Duration, type Grant, toMs} from './wire';
+import {type Duration, type Grant, type KeyAndMode, MODES, type Terms, toMs} from './wire';
+
+/** What a resume must repeat from the request. */
+interface HoldTerms {
+  limit?: number;
+  feed?: Duration;
+  lease?: Duration;
+}
 
 /** One key of one owner in one session. Reentrant locks share it. */
 export class Hold {
   readonly validity: HoldValidity;
   readonly firstLeaseMs: number;
-  /** Grants that the application has not released. */
-  users = 1;
-  /** Grants for which no release has been sent. */
+  readonly claims = new Set<Claim>();
+  /** Grants for which no release has been sent. Local re-entry makes more claims than that. */
   grants = 1;
+  /** Whether a released claim had reached the application, so that the minimum hold applies. */
+  used = false;
   loss?: LockLostError;
-  listeners?: Set<() => void>;
+  /** It expired on this clock alone, so the daemon may still be renewing it. */
+  overdue = false;
 
-  constructor(
-    readonly grant: Grant,
-    /** What a resume must repeat from the request. */
-    readonly terms: {limit?: number; feed?: Duration; lease?: Duration},
-    sent: number,
-    at: number,
-  ) {
+  constructor(readonly grant: Grant, readonly terms: HoldTerms, sent: number, at: number) {
     this.validity = new HoldValidity(grant, sent, at);
     this.firstLeaseMs = toMs(grant.lease);
   }
 
-  reenter(grant: Grant, lease: Duration | undefined, sent: number, at: number): void {
-    this.users++;
+  /** Whether a `withLock` callback runs under it. */
+  get working(): boolean {
+    for (const claim of this.claims) if (claim.scoped) return true;
+    return false;
+  }
+
+  /** When the session can forget it. An overdue hold gets the time that an unrenewed lease would have. */
+  get keepUntil(): number {
+    return this.validity.until + (this.overdue ? toMs(this.terms.lease) : 0);
+  }
+
+  /** Whether a re-entry asks for nothing more, and so needs no daemon. */
+  covers({mode, limit}: KeyAndMode, {lease, feed}: Terms): boolean {
+    const held = this.grant.mode;
+    const compatible = (held === mode && this.terms.limit === limit) || (held === MODES.exclusive && mode === MODES.shared);
+    return compatible && toMs(lease) <= toMs(this.terms.lease) && (!toMs(feed) || toMs(this.terms.feed) > 0);
+  }
+
+  reenter(grant: Grant, {lease, feed}: HoldTerms, sent: number, at: number): void {
     this.grants++;
     this.validity.reenter(grant, sent, at);
     if (toMs(lease) > toMs(this.terms.lease)) this.terms.lease = lease;
+    if (!toMs(this.terms.feed)) this.terms.feed = feed;
   }
 
   expire(at: number): void {
-    if (at >= this.validity.until) this.lose(this.validity.expiryReason);
+    if (this.loss || at < this.validity.until) return;
+    this.lose(this.validity.expiryReason);
+    this.overdue = this.validity.expiryReason === 'LEASE_EXPIRED';
   }
 
   lose(reason: string, detail?: string): void {
-    if (this.loss || !this.users) return;
-    this.loss = lostError(this.grant.key, reason, detail);
-    // Deferred, so that application code never runs in the middle of a session's state change.
-    for (const listener of this.listeners ?? []) queueMicrotask(listener);
+    this.overdue = false;
+    const loss = (this.loss ??= lostError(this.grant.key, reason, detail));
+    for (const claim of this.claims) claim.lose(loss);
+  }
+}
+
+/** An index key for one owner's use of one key. */
+export function ownership(owner: string, key: string): string {
+  return `${owner.length}:${owner}${key}`;
+}
+
+/** A session's holds. */
+export class Holds implements Iterable<Hold> {
+  readonly #byId = new Map<string, Hold>();
+  readonly #byOwner = new Map<string, Hold>();
+
+  get size(): number {
+    return this.#byId.size;
+  }
+
+  [Symbol.iterator](): Iterator<Hold> {
+    return this.#byId.values();
+  }
+
+  get(holdId: string): Hold | undefined {
+    return this.#byId.get(holdId);
+  }
+
+  find(owner: string, key: string): Hold | undefined {
+    return this.#byOwner.get(ownership(owner, key));
+  }
+
+  /** What a resume lists. That includes lost holds, under which work may still run. */
+  unexpired(at: number): Hold[] {
+    return [...this].filter((hold) => at < hold.validity.until);
+  }
+
+  add(hold: Hold): void {
+    this.#byId.set(hold.grant.holdId, hold);
+    this.#byOwner.set(ownership(hold.grant.owner, hold.grant.key), hold);
+  }
+
+  delete(hold: Hold): void {
+    const {holdId, owner, key} = hold.grant;
+    if (this.get(holdId) === hold) this.#byId.delete(holdId);
+    if (this.find(owner, key) === hold) this.#byOwner.delete(ownership(owner, key));
   }
 }

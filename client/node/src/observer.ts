@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 import type {ServiceError} from '@grpc/grpc-js';
-import {backoffMs, now, pause} from './clock';
+import {backoffMs, now, pause, setRunningTimeout} from './clock';
 import type {Connection, Connector} from './connector';
 import {HoldfastError, UnavailableError} from './errors';
 import {fromStatus} from './status';
@@ -8,6 +8,7 @@ import {eventKind, INSPECT, type InspectResponse, toNumber, WATCH, type WatchRes
 
 /** A watch has no heartbeat. Inspecting the key this often detects a dead connection. */
 const PROBE_MS = 10_000;
+const MAX_ENDED = 100;
 
 export interface Leader {
   /** The value that the leader campaigned with. */
@@ -18,7 +19,8 @@ export interface Leader {
 
 /** Follows one election's leader across connections. */
 export class Observer {
-  #lostHoldId?: string;
+  /** The ids of the latest holds that were seen to end. A leader that has shared its owner has several. */
+  #ended: string[] = [];
 
   constructor(
     private readonly connector: Connector,
@@ -35,7 +37,6 @@ export class Observer {
       const connection = connector.connect();
       try {
         for await (const leader of this.#watch(connection)) {
-          connector.reached = true;
           attempt = 0;
           if (leader?.token !== token) yield leader;
           token = leader?.token;
@@ -45,7 +46,7 @@ export class Observer {
         const error = cause instanceof HoldfastError ? cause : fromStatus(cause as ServiceError, connection.address);
         if (!(error instanceof UnavailableError)) throw error;
         connector.discard(connection);
-        if (!connector.reached && now() >= deadline && attempt >= connector.addresses.length) throw error;
+        if (!connector.reached && now() >= deadline && attempt >= connector.addresses.length) throw connector.explain(error);
       }
       await pause(backoffMs(attempt), signal);
     }
@@ -56,25 +57,26 @@ export class Observer {
     const call = connection.rpc.makeServerStreamRequest(...WATCH, {namespace, prefix: key}, connector.metadata());
     call.on('error', () => undefined); // The final cancel has no reader.
     const cancel = (): void => call.cancel();
-    const opening = setTimeout(cancel, connector.timeoutMs);
+    const opened = setRunningTimeout(cancel, connector.timeoutMs);
     const probe = setInterval(() => void this.#inspect(connection).catch(cancel), PROBE_MS);
     signal.addEventListener('abort', cancel);
     const stop = (): void => clearInterval(probe);
     call.on('status', stop);
     try {
       for await (const {events} of call as AsyncIterable<WatchResponse>) {
-        clearTimeout(opening);
+        opened();
+        connector.reached = true;
         let changed = events.length === 0;
         for (const event of events) {
           const kind = eventKind(event.kind);
           // A lost hold stays in the store until its holder has stopped, and no event follows that.
-          if (event.key === key && kind === 'LOST') this.#lostHoldId = event.holdId;
+          if (event.key === key && (kind === 'LOST' || kind === 'RELEASED')) this.#ended = [event.holdId, ...this.#ended].slice(0, MAX_ENDED);
           changed ||= kind === 'GAP' || (event.key === key && kind !== 'WAITING');
         }
         if (changed) yield await this.#inspect(connection);
       }
     } finally {
-      clearTimeout(opening);
+      opened();
       signal.removeEventListener('abort', cancel);
       cancel();
     }
@@ -88,7 +90,7 @@ export class Observer {
       connection.rpc.makeUnaryRequest(...INSPECT, {namespace, key}, connector.metadata(), options, (error, value) =>
         error ? reject(error) : resolve(value));
     });
-    const holder = response?.state?.holders.find(({holdId}) => holdId !== this.#lostHoldId);
+    const holder = response?.state?.holders.find(({holdId}) => !this.#ended.includes(holdId));
     return holder && {value: holder.note, token: toNumber(holder.fencingToken)};
   }
 }

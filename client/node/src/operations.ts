@@ -1,17 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // The lock commands on a session.
 import type {Call} from './calls';
+import {Claim} from './claim';
 import {backoffMs, now} from './clock';
 import {HoldfastError, LockBusyError, ResourceExhaustedError, UnavailableError} from './errors';
 import {Hold} from './hold';
 import type {Session} from './session';
 import {fromFailure, lostError} from './status';
-import {busyReason, type Command, type Grant, type Reply, toMs} from './wire';
+import {busyReason, type Command, type Grant, keysOf, type Reply, termsOf, toMs} from './wire';
 
-const RESPONSE_TIMEOUT_MS = 10_000;
+export const RESPONSE_TIMEOUT_MS = 10_000;
 const MAX_RELEASE_ATTEMPTS = 600;
-/** The part of the window that waiting acquires leave free, so that releases can always be sent. */
-const RELEASE_RESERVE = 128;
 
 function ignore(): void {}
 
@@ -19,63 +18,99 @@ function isGone(error: HoldfastError): boolean {
   return error.reason === 'NOT_OWNER' || error.reason === 'LEASE_EXPIRED';
 }
 
-export function acquire(session: Session, command: Command, signal?: AbortSignal): Promise<Hold[]> {
+interface AcquireOptions {
+  scoped: boolean;
+  signal?: AbortSignal;
+  offlineDeadline: number;
+}
+
+export function acquire(session: Session, command: Command, {scoped, signal, offlineDeadline}: AcquireOptions): Promise<Claim> {
   return new Promise((resolve, reject) => {
-    if (session.calls.size >= session.calls.window - RELEASE_RESERVE) {
-      throw new ResourceExhaustedError(`the client already has ${session.calls.size} commands in flight`, 'LIMIT_REACHED');
-    }
-    const terms = command.acquire ?? command.acquireAll;
-    if (terms && session.resumable) terms.commandId = session.newCommandId();
+    const terms = termsOf(command) ?? {};
+    terms.commandId = session.newCommandId();
     const cancel = (): void => session.abandon(call, signal?.reason);
     const onReply = (reply: Reply): void => {
       signal?.removeEventListener('abort', cancel);
       const grants = reply.acquire?.grant ? [reply.acquire.grant] : (reply.acquireAll?.grants ?? []);
-      const holds = grants.map((grant) => record(session, call, grant));
-      if (call.abandoned) for (const hold of holds) release(session, hold).catch(ignore);
-      else if (holds.length) resolve(holds);
-      else reject(refusal(command, reply));
+      if (!grants.length) return reject(refusal(call, reply));
+      const claim = new Claim(session, grants.map((grant) => record(session, call, grant)), scoped);
+      if (call.abandoned) giveUp(claim);
+      else resolve(claim);
     };
-    signal?.addEventListener('abort', cancel);
-    const call = session.submit(command, toMs(terms?.wait) + RESPONSE_TIMEOUT_MS, onReply, (error) => {
+    const onFailure = (error: unknown): void => {
       signal?.removeEventListener('abort', cancel);
       reject(error);
-    });
+    };
+    signal?.addEventListener('abort', cancel);
+    const {owner, wait} = terms;
+    const waits = toMs(wait) > 0 && !(owner && keysOf(command).some(({key}) => session.holds.find(owner, key)));
+    const call = session.submit(command, toMs(wait) + RESPONSE_TIMEOUT_MS, onReply, onFailure, {waits, offlineDeadline});
   });
 }
 
-function record(session: Session, {command: {acquire, acquireAll}, sent}: Call, grant: Grant): Hold {
-  const terms = acquire ?? acquireAll;
-  const lease = terms?.lease ?? session.opened?.lease ?? undefined;
-  let hold = session.holds.get(grant.holdId);
-  if (hold?.users) hold.reenter(grant, lease, sent, now());
-  else hold = new Hold(grant, {limit: (acquire ?? acquireAll?.keys[0])?.limit, feed: terms?.feed, lease}, sent, now());
+/** Shares the holds that the command's owner has in the session, if it asks for nothing more. */
+export function reenter(session: Session, command: Command, scoped: boolean): Claim | undefined {
+  const terms = termsOf(command);
+  if (!terms?.owner) return undefined;
+  const at = now();
+  session.expire(at);
+  const holds: Hold[] = [];
+  for (const wanted of keysOf(command)) {
+    const hold = session.holds.find(terms.owner, wanted.key);
+    hold?.expire(at);
+    if (!hold?.claims.size || hold.loss || !hold.covers(wanted, terms) || holds.includes(hold)) return undefined;
+    holds.push(hold);
+  }
+  return new Claim(session, holds, scoped);
+}
+
+function record(session: Session, {command, sent}: Call, grant: Grant): Hold {
+  const {feed, lease = session.opened?.lease ?? undefined} = termsOf(command) ?? {};
+  const terms = {limit: keysOf(command)[0].limit, feed, lease};
+  const known = session.holds.get(grant.holdId);
+  const hold = known?.claims.size ? known : new Hold(grant, terms, sent, now());
+  if (hold === known) hold.reenter(grant, terms, sent, now());
   session.track(hold);
   return hold;
 }
 
-function refusal(command: Command, reply: Reply): HoldfastError {
-  if (reply.error) return fromFailure(reply.error);
+function refusal({command, repeated}: Call, reply: Reply): HoldfastError {
+  if (reply.error) {
+    const error = fromFailure(reply.error);
+    return repeated && isGone(error) ? new UnavailableError('the grant expired during a reconnect') : error;
+  }
   const reason = busyReason((reply.acquire ?? reply.acquireAll)?.reason);
   return new LockBusyError(`lock ${JSON.stringify(reply.acquireAll?.busyKey ?? command.acquire?.key)} is busy (${reason})`, reason);
 }
 
-/** Releases one grant. For a lost hold it does not wait for the daemon. */
-export function release(session: Session, hold: Hold): Promise<void> {
-  hold.users--;
-  if (!hold.loss) return sendRelease(session, hold);
-  if (!hold.users) {
-    // A hold that expired only on this side is still being renewed, so it needs its releases too.
-    while (hold.grants) sendRelease(session, hold).catch(ignore);
-    session.submit({lostAck: {holdId: hold.grant.holdId}}, RESPONSE_TIMEOUT_MS, ignore, ignore);
+/** Takes the claim off the holds, and releases the grants that no other claim needs. Returns what to wait for. */
+export function release(claim: Claim, holds = claim.holds): Promise<void>[] {
+  const {session} = claim;
+  const releases: Promise<void>[] = [];
+  for (const hold of holds) {
+    if (!hold.claims.delete(claim)) continue;
+    hold.used ||= claim.delivered;
+    if (!hold.loss) {
+      while (hold.grants > hold.claims.size) releases.push(sendRelease(session, hold));
+    } else if (!hold.claims.size) {
+      // A hold that expired only on this side is still being renewed, so it needs its releases too.
+      while (hold.grants) sendRelease(session, hold).catch(ignore);
+      session.submit({lostAck: {holdId: hold.grant.holdId}}, RESPONSE_TIMEOUT_MS, ignore, ignore);
+    }
   }
-  return Promise.resolve();
+  return releases;
+}
+
+/** A release that the application did not ask for, and that nobody waits for. */
+export function giveUp(claim: Claim, holds = claim.holds): void {
+  for (const pending of release(claim, holds)) pending.catch(ignore);
 }
 
 /** Retries continue after the caller's timeout, because the daemon renews a hold until it is released. */
 function sendRelease(session: Session, hold: Hold): Promise<void> {
   const isLast = --hold.grants === 0;
   const {namespace, key, owner, holdId} = hold.grant;
-  const release = {namespace, key, owner, holdId, commandId: session.newCommandId()};
+  const release = {namespace, key, owner, holdId, undo: !hold.used, commandId: session.newCommandId()};
   return new Promise((resolve, reject) => {
     let retries = 0;
     // The lock was valid until its release, and a session's end frees it.
@@ -88,7 +123,7 @@ function sendRelease(session: Session, hold: Hold): Promise<void> {
         setTimeout(send, backoffMs(retries++));
         return;
       }
-      if (isLast && session.holds.get(holdId) === hold) session.holds.delete(holdId);
+      if (isLast) session.holds.delete(hold);
       if (!error || error.reason === 'COMMAND_FORGOTTEN') resolve();
       else if (!isGone(error)) reject(error);
       else if (call.repeated || retries) resolve();

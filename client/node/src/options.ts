@@ -20,7 +20,7 @@ export interface ClientOptions {
   name?: string;
   /** How long a silent client keeps its locks, from 2 s to 10 min. Default: 10 s. */
   ttlMs?: number;
-  /** How long the session can be resumed after its connection breaks. Default: it cannot. */
+  /** How long the session can be resumed after its connection breaks, from 2 s to 10 min. A planned restart needs none. */
   reconnectGraceMs?: number;
   /** Default: 5 s. */
   connectTimeoutMs?: number;
@@ -37,7 +37,7 @@ export interface LockOptions {
   waitMs?: number;
   /** Cancels the acquire, leaving nothing held. It has no effect once the lock is granted. */
   signal?: AbortSignal;
-  /** `shared` is the read side of a read-write lock; `permit` is a semaphore. Default: `exclusive`. */
+  /** `shared` is the read side of a read-write lock; for `permit`, prefer `Client.semaphore`. Default: `exclusive`. */
   mode?: 'exclusive' | 'shared' | 'permit';
   /** The number of permits. */
   limit?: number;
@@ -51,11 +51,15 @@ export interface LockOptions {
   heartbeatMs?: number;
   /** Default: the daemon's. */
   ordering?: 'fifo' | 'barging';
-  /** Another lock's `owner`, to acquire on its behalf. Default: a new owner. */
+  /** Another lock's `owner`, to acquire on its behalf. Default: a new owner, or that of the enclosing `withLock` for another key. */
   owner?: string;
   /** Shown by `holdfast inspect`. */
   note?: string;
+  /** The call is no part of an enclosing `withLock`: it is a new owner, and never a `SelfWaitError`. */
+  independent?: boolean;
 }
+
+export type PermitOptions = Omit<LockOptions, 'mode' | 'limit' | 'owner' | 'independent'>;
 
 /** One key, or up to 16 that are acquired all or nothing. */
 export type Keys = string | readonly string[];

@@ -1,20 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Builds acquire commands. The daemon checks the exact bounds. The checks here reject values that cannot be
 // encoded or are too large to send, which would break the stream that all locks share.
+import {checkNumber, checkText, expect} from './arguments';
 import {InvalidArgumentError} from './errors';
 import type {LockOptions} from './options';
 import {traceparent} from './tracing';
 import {type Command, type Duration, MAX_WAIT_MS, MODES, ORDERINGS, toDuration} from './wire';
-
-export function checkText(name: string, value: unknown, maxBytes: number): string {
-  if (typeof value === 'string' && Buffer.byteLength(value) <= maxBytes && !/\p{Surrogate}/u.test(value)) return value;
-  throw new InvalidArgumentError(`${name} must be a well-formed string of at most ${maxBytes} bytes`);
-}
-
-export function checkNumber(name: string, value: unknown, min = 0, max = Number.MAX_SAFE_INTEGER): number {
-  if (typeof value === 'number' && value >= min && value <= max) return value;
-  throw new InvalidArgumentError(`${name} must be a number from ${min} to ${max}`);
-}
 
 function duration(name: string, ms?: number): Duration | undefined {
   return ms === undefined ? undefined : toDuration(checkNumber(name, ms));
@@ -27,6 +18,8 @@ function choice(name: string, value: string, values: Record<string, number>): nu
 
 export function acquireCommand(namespace: string, keys: readonly string[], options: LockOptions, waitMs: number): Command {
   checkNumber('the key count', keys.length, 1, 16);
+  expect(Number.isInteger(options.limit) || options.limit === undefined, 'limit must be an integer');
+  expect((options.mode === 'permit') === (options.limit !== undefined), "limit and mode 'permit' need each other: use client.semaphore(key, permits)");
   const acquire = {
     namespace,
     key: checkText('key', keys[0], 512),

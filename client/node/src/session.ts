@@ -4,7 +4,9 @@ import {type Call, Calls} from './calls';
 import {backoffMs, now} from './clock';
 import type {Connector} from './connector';
 import {type HoldfastError, UnavailableError} from './errors';
-import type {Hold} from './hold';
+import {type Hold, Holds} from './hold';
+import {giveUp, RESPONSE_TIMEOUT_MS} from './operations';
+import {lostError} from './status';
 import {Stream} from './stream';
 import {pingInterval, SessionValidity} from './validity';
 import * as wire from './wire';
@@ -13,9 +15,12 @@ import * as wire from './wire';
 const BATCH_SIZE = 32;
 /** An open stream keeps the process alive, so a session closes after this long without use. */
 const IDLE_MS = 250;
-/** A resume carries every unanswered command, and possibly its cancel, in one message of 4,096. */
+/** With a reconnect grace, the daemon takes back the commands that do not fit into a resume. */
 const RESUMABLE_WINDOW = 2048;
 const WINDOW = 60_000;
+const DETACH = 'detach';
+/** For a move to a daemon without the detach feature. */
+const FALLBACK_GRACE_MS = 2000;
 const FINAL_REASONS = ['INVALID_FIELD', 'UNSUPPORTED', 'SESSION_NOT_FOUND', 'SESSION_EXPIRED', 'SESSION_CLOSED', 'TAKEN_OVER'];
 
 export interface SessionOptions {
@@ -24,15 +29,23 @@ export interface SessionOptions {
   reconnectGraceMs: number;
 }
 
-/** Keeps one session alive across its streams: opening, batching, heartbeats, expiry and resume. */
+interface Closing {
+  readonly error: HoldfastError;
+  /** Since when no `withLock` callback has needed the session. */
+  since?: number;
+  readonly done: Promise<void>;
+  readonly resolve: () => void;
+}
+
+/** Keeps one session alive across its streams: opening, batching, heartbeats, expiry, resume and the move on drain. */
 export class Session {
-  readonly holds = new Map<string, Hold>();
+  readonly holds = new Holds();
   readonly calls: Calls;
-  readonly resumable: boolean;
   opened?: wire.Opened;
   /** Why the session ended. */
   error?: HoldfastError;
-  draining = false;
+  /** It cannot leave its draining daemon, and takes no new acquires. */
+  retired = false;
 
   readonly #connector: Connector;
   readonly #options: SessionOptions;
@@ -40,10 +53,16 @@ export class Session {
   readonly #idPrefix = randomBytes(12).toString('base64url');
   readonly #pings = new Map<number, number>();
   #commandCount = 0;
-  #state: 'opening' | 'open' | 'disconnected' | 'ended' = 'disconnected';
+  /** `leaving`: `detach` was sent, and new commands wait for the next daemon. */
+  #state: 'opening' | 'open' | 'leaving' | 'disconnected' | 'ended' = 'disconnected';
+  /** Whether the holds would survive the end of the stream. */
+  #resumable: boolean;
+  #closing?: Closing;
   #stream?: Stream;
   #validity?: SessionValidity;
   #openSent = 0;
+  #stalledMs = 0;
+  #stalledAtOpen = 0;
   #lastPing = 0;
   #lastUse = 0;
   #validFor = Infinity;
@@ -57,20 +76,32 @@ export class Session {
     this.#connector = connector;
     this.#options = options;
     this.#onEnd = onEnd;
-    this.resumable = options.reconnectGraceMs > 0;
-    this.calls = new Calls(this.resumable ? RESUMABLE_WINDOW : WINDOW);
+    this.#resumable = options.reconnectGraceMs > 0;
+    this.calls = new Calls(this.#resumable ? RESUMABLE_WINDOW : WINDOW);
     this.#connect(now());
+  }
+
+  /** For how long a blocked event loop has kept the session from running. */
+  get stalledMs(): number {
+    return this.#stalledMs + Math.max(now() - this.#timerAt, 0);
   }
 
   newCommandId(): string {
     return this.#idPrefix + String(++this.#commandCount);
   }
 
-  submit(command: wire.Command, timeoutMs: number, onReply: Call['onReply'], onFailure: Call['onFailure']): Call {
+  submit(
+    command: wire.Command,
+    timeoutMs: number,
+    onReply: Call['onReply'],
+    onFailure: Call['onFailure'],
+    {waits = false, offlineDeadline = Infinity} = {},
+  ): Call {
     const begun = (this.#lastUse = now());
-    const call = {command, begun, deadline: begun + timeoutMs, onReply, onFailure, sent: 0, repeated: false, abandoned: false};
+    const deadline = begun + timeoutMs;
+    const call = {command, begun, deadline, offlineDeadline, onReply, onFailure, sent: 0, repeated: false, abandoned: false};
     if (this.error) onFailure(this.error);
-    else this.calls.add(call);
+    else this.#wakeBy(this.calls.add(call, waits));
     this.#flushSoon();
     return call;
   }
@@ -81,7 +112,7 @@ export class Session {
   }
 
   track(hold: Hold): void {
-    this.holds.set(hold.grant.holdId, hold);
+    this.holds.add(hold);
     this.#wakeBy(Math.min(hold.validity.until, this.#lastPing + pingInterval(this.#options.ttlMs, hold.firstLeaseMs)));
   }
 
@@ -92,23 +123,60 @@ export class Session {
     this.#end(new UnavailableError('no heartbeat was answered within the session ttl', 'SESSION_EXPIRED'));
   }
 
-  async close(error: HoldfastError): Promise<void> {
-    if (this.error) return;
-    this.#end(error);
-    await this.#stream?.close();
+  /** Signals every holder and releases the plain handles. The session ends after the last `withLock` callback. */
+  close(error: HoldfastError): Promise<void> {
+    if (this.#closing || this.error) return this.#closing?.done ?? Promise.resolve();
+    let resolve = (): void => undefined;
+    const done = new Promise<void>((settle) => (resolve = settle));
+    this.#closing = {error, done, resolve};
+    for (const call of this.calls.all()) if (wire.termsOf(call.command)) this.abandon(call, error);
+    const working = this.#working();
+    for (const claim of new Set([...this.holds].flatMap((hold) => [...hold.claims]))) {
+      claim.lose(lostError(claim.holds[0].grant.key, 'SESSION_CLOSED', error.message));
+      // If no callback is running, the half-close releases everything at once.
+      if (!claim.delivered || (working && !claim.scoped)) giveUp(claim);
+    }
+    this.#continueClosing(now());
+    return done;
+  }
+
+  #working(): boolean {
+    return [...this.holds].some((hold) => hold.working);
+  }
+
+  #continueClosing(at: number): void {
+    const closing = this.#closing;
+    if (!closing || this.error) return;
+    // A half-close would leave the minimum hold of a grant that has yet to be undone.
+    const pending = this.calls.all().filter(({command}) => command.release ?? wire.toMs(wire.termsOf(command)?.minHold));
+    if (this.#working()) {
+      if (pending.every((call) => at >= call.begun + RESPONSE_TIMEOUT_MS)) closing.resolve();
+      return;
+    }
+    closing.since ??= at;
+    const waiting = this.#state === 'open'
+      ? pending.length > 0 && at < closing.since + RESPONSE_TIMEOUT_MS
+      : pending.length + this.holds.size > 0 && at < closing.since + this.#connector.timeoutMs;
+    if (waiting) return;
+    const stream = this.#stream;
+    this.#stream = undefined;
+    this.#end(closing.error, stream?.close());
   }
 
   #connect(at: number): void {
     this.#stream = new Stream(this.#connector, (message) => this.#receive(message), (error) => this.#disconnect(error));
     this.#state = 'opening';
     this.#openSent = at;
+    this.#stalledAtOpen = this.stalledMs;
     const {name, ttlMs, reconnectGraceMs} = this.#options;
     const resume = this.opened && {
       sessionId: this.opened.sessionId,
       resumeSecret: this.opened.resumeSecret,
-      holds: [...this.holds.values()].map(({grant, terms}) => ({...grant, ...terms})),
+      holds: this.holds.unexpired(at).map(({grant, terms}) => ({...grant, ...terms})),
     };
-    const open = {protocol: 1, clientName: name, ttl: wire.toDuration(ttlMs), reconnectGrace: wire.toDuration(reconnectGraceMs), resume};
+    const reconnectGrace = wire.toDuration(reconnectGraceMs || (resume ? FALLBACK_GRACE_MS : 0));
+    const features = reconnectGraceMs ? [] : [DETACH];
+    const open = {protocol: 1, clientName: name, ttl: wire.toDuration(ttlMs), reconnectGrace, features, resume};
     this.#stream.write({open, commands: this.calls.replay(at)});
     this.#wakeBy(at + IDLE_MS);
   }
@@ -116,7 +184,7 @@ export class Session {
   #disconnect(error: HoldfastError): void {
     this.#stream?.abort();
     this.#stream = undefined;
-    if (!this.resumable || !this.opened) return this.#end(error);
+    if (!this.#resumable || !this.opened) return this.#end(error);
     if (FINAL_REASONS.includes(error.reason)) return this.#end(new UnavailableError(error.message, error.reason));
     this.#state = 'disconnected';
     this.#pings.clear();
@@ -124,43 +192,57 @@ export class Session {
     this.#wakeBy(this.#retryAt);
   }
 
-  #end(error: HoldfastError): void {
+  /** `flushed` settles when the daemon has seen the end. */
+  #end(error: HoldfastError, flushed = Promise.resolve()): void {
     this.#state = 'ended';
     this.error = error;
-    clearTimeout(this.#timer);
-    for (const hold of this.holds.values()) hold.lose('SESSION_CLOSED', error.message);
+    this.#stopTimer();
+    for (const hold of this.holds) {
+      hold.lose('SESSION_CLOSED', error.message);
+      this.holds.delete(hold);
+    }
     for (const call of this.calls.all()) this.calls.abandon(call, error);
-    this.holds.clear();
     this.#onEnd();
+    void flushed.then(this.#closing?.resolve);
   }
 
   #receive({events}: wire.SessionResponse): void {
     const at = now();
     this.expire(at);
-    for (const {reply, pong, lost, opened, draining} of events) {
+    for (const {reply, pong, lost, opened, draining, detached} of events) {
       if (this.error || !this.#stream) return;
-      if (reply) {
-        const call = this.calls.take(wire.toNumber(reply.requestId));
-        call?.onReply(reply, call);
-      } else if (pong) this.#onPong(pong, at);
+      if (reply) this.#onReply(reply, this.#stream, at);
+      else if (pong) this.#onPong(pong, at);
       else if (lost) this.#onLost(lost);
       else if (opened) this.#onOpened(opened, at);
-      else if (draining) this.#onDraining(this.#stream);
+      else if (draining) this.#onDraining(this.#stream, at);
+      else if (detached) this.#onDetached();
     }
+    this.expire(now()); // A blocked event loop can deliver `opened` too late.
+    this.#continueClosing(at);
     this.#flushSoon();
+  }
+
+  #onReply(reply: wire.Reply, stream: Stream, at: number): void {
+    if (reply.error && wire.errorReason(reply.error.reason) === 'DRAINING') {
+      this.#onDraining(stream, at);
+      if (!this.retired) return; // The resume repeats the command.
+    }
+    const call = this.calls.take(wire.toNumber(reply.requestId));
+    call?.onReply(reply, call);
   }
 
   #onOpened(opened: wire.Opened, at: number): void {
     const sent = (this.#lastPing = this.#openSent);
+    const resumed = this.opened !== undefined;
+    const graceMs = this.#options.reconnectGraceMs || (resumed && !opened.features.includes(DETACH) ? FALLBACK_GRACE_MS : 0);
     this.opened = opened;
+    this.#resumable = graceMs > 0;
     this.#state = 'open';
     this.#attempts = 0;
     this.#connector.reached = true;
-    if (!this.#validity) {
-      this.#validity = new SessionValidity(sent, wire.toMs(opened.ttl), this.#options.reconnectGraceMs, wire.toMs(opened.safetyMargin));
-      return;
-    }
-    this.#validity.pong(sent, at);
+    this.#validity = new SessionValidity(sent, wire.toMs(opened.ttl), graceMs, wire.toMs(opened.safetyMargin));
+    if (!resumed) return;
     for (const grant of opened.kept) this.holds.get(grant.holdId)?.validity.resume(grant, sent, at);
     for (const lost of opened.lost) this.#onLost(lost);
     this.#ping(at); // Confirms the resume.
@@ -170,10 +252,26 @@ export class Session {
     this.holds.get(holdId)?.lose(wire.lossReason(reason));
   }
 
-  #onDraining(stream: Stream): void {
-    if (this.resumable) return this.#disconnect(new UnavailableError('the daemon is shutting down', 'DRAINING'));
-    this.draining = true;
-    this.#connector.discard(stream.connection);
+  #onDraining(stream: Stream, at: number): void {
+    if (this.#resumable) return this.#disconnect(new UnavailableError('the daemon is shutting down', 'DRAINING'));
+    if (this.retired || this.#state === 'leaving') return;
+    const holds = this.holds.unexpired(at).length;
+    if (this.opened?.features.includes(DETACH) && holds <= wire.MAX_RESUMED && holds + this.calls.size > 0) {
+      this.#state = 'leaving';
+      this.#ping(at); // Fetches the latest renewals, which must last through the move.
+      stream.write({commands: [{requestId: this.calls.nextId(), detach: {}}]});
+    } else {
+      this.retired = true;
+      this.#connector.discard(stream.connection);
+    }
+  }
+
+  #onDetached(): void {
+    for (const {loss, validity} of this.holds) {
+      if (!loss && this.#validity) this.#validity.until = Math.max(this.#validity.until, validity.leaseUntil);
+    }
+    this.#resumable = true;
+    this.#disconnect(new UnavailableError('the daemon is shutting down', 'DRAINING'));
   }
 
   #onPong(pong: wire.Pong, at: number): void {
@@ -182,7 +280,7 @@ export class Session {
     if (sent === undefined) return;
     for (const earlier of this.#pings.keys()) if (earlier <= id) this.#pings.delete(earlier);
     this.#validity?.pong(sent, at);
-    for (const hold of this.holds.values()) hold.validity.pong(pong, sent, at);
+    for (const hold of this.holds) if (!hold.loss) hold.validity.pong(pong, sent, at);
     this.#validFor = pong.validFor ? wire.toMs(pong.validFor) : Infinity;
     this.#wakeBy(at);
   }
@@ -198,40 +296,48 @@ export class Session {
     this.#flushScheduled = true;
     process.nextTick(() => {
       this.#flushScheduled = false;
-      while (this.#state === 'open' && this.calls.hasUnsent) this.#stream?.write({commands: this.calls.batch(BATCH_SIZE, now())});
+      while (this.#state === 'open' && this.calls.hasUnsent) {
+        const commands = this.calls.batch(BATCH_SIZE, now());
+        if (commands.length) this.#stream?.write({commands});
+      }
     });
   }
 
   #wakeBy(time: number): void {
     if (this.error || time >= this.#timerAt) return;
-    clearTimeout(this.#timer);
-    this.#timerAt = time;
+    this.#stopTimer();
+    this.#timerAt = Math.max(time, now());
     // The immediate runs after pending input, so a blocked event loop does not time out an answered command.
     this.#timer = setTimeout(() => setImmediate(() => this.#tick()), Math.max(time - now(), 1));
   }
 
+  #stopTimer(): void {
+    clearTimeout(this.#timer);
+    this.#stalledMs = this.stalledMs;
+    this.#timerAt = Infinity;
+  }
+
   #tick(): void {
     const at = now();
-    this.#timerAt = Infinity;
+    this.#stopTimer();
     this.expire(at);
     if (this.error) return;
-    for (const call of this.calls.all()) {
-      if (at >= call.deadline && !call.abandoned) this.abandon(call, new UnavailableError('the daemon did not respond in time'));
-    }
+    const nextParked = this.#expireCalls(at);
+    this.#expireHolds(at);
     if (!this.holds.size && !this.calls.size && at >= this.#lastUse + IDLE_MS && this.opened) {
       void this.close(new UnavailableError('the session was idle'));
-      return;
     }
-    let next = Math.min(at + IDLE_MS, this.#validity?.until ?? Infinity);
+    this.#continueClosing(at);
+    if (this.error) return;
+    let next = Math.min(at + IDLE_MS, nextParked, this.#validity?.until ?? Infinity);
     let shortestLease = Infinity;
-    for (const hold of this.holds.values()) {
-      hold.expire(at);
-      if (hold.loss || !hold.users) continue;
+    for (const hold of this.holds) {
+      if (hold.loss || !hold.claims.size) continue;
       next = Math.min(next, hold.validity.until);
       shortestLease = Math.min(shortestLease, hold.firstLeaseMs);
     }
     this.#checkStream(at);
-    if (this.#state === 'open') {
+    if (this.#state === 'open' || this.#state === 'leaving') {
       const interval = pingInterval(this.#options.ttlMs, shortestLease, this.#validFor);
       if (at >= this.#lastPing + interval) this.#ping(at);
       next = Math.min(next, this.#lastPing + interval);
@@ -239,13 +345,40 @@ export class Session {
     this.#wakeBy(this.#state === 'disconnected' ? Math.min(next, this.#retryAt) : next);
   }
 
+  /** Returns when the next wait ends in the client. */
+  #expireCalls(at: number): number {
+    const offline = this.opened && this.#state !== 'open';
+    for (const call of this.calls.all()) {
+      if (!call.abandoned && (at >= call.deadline || (offline && at >= call.offlineDeadline))) {
+        this.calls.abandon(call, new UnavailableError('the daemon did not respond in time'));
+      }
+    }
+    const next = this.calls.expireParked(at);
+    this.#flushSoon();
+    return next;
+  }
+
+  /** Forgets expired holds and their plain handles, whether or not the application ever releases them. */
+  #expireHolds(at: number): void {
+    for (const hold of this.holds) {
+      hold.expire(at);
+      if (at < hold.keepUntil || hold.working) continue;
+      this.holds.delete(hold);
+      for (const claim of hold.claims) {
+        for (const each of claim.holds) each.expire(at);
+        // Only what the daemon may still be renewing needs a release.
+        giveUp(claim, claim.holds.filter((each) => !each.loss || each.overdue));
+      }
+    }
+  }
+
   /** Gives up a silent stream, and replaces a broken one. */
   #checkStream(at: number): void {
     if (this.#stream) {
       const [oldestPing = Infinity] = this.#pings.values();
       const silent = this.#state === 'opening'
-        ? at >= this.#openSent + this.#connector.timeoutMs
-        : this.resumable && at >= oldestPing + (this.#options.ttlMs * 2) / 3;
+        ? at >= this.#openSent + this.#connector.timeoutMs + this.#stalledMs - this.#stalledAtOpen
+        : this.#resumable && at >= oldestPing + (this.#options.ttlMs * 2) / 3;
       if (silent) this.#disconnect(new UnavailableError(`${this.#stream.connection.address} does not respond`));
     } else if (at >= this.#retryAt) {
       try {

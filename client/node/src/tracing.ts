@@ -1,17 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
-import {createRequire} from 'node:module';
-import type * as OpenTelemetry from '@opentelemetry/api';
+// Every copy of @opentelemetry/api 1.x shares its state through these symbols. Reading them needs no import, which
+// a bundler would either fail to resolve or resolve outside the bundle.
+import type {ContextManager, Span} from '@opentelemetry/api';
 
-let api: typeof OpenTelemetry | undefined;
-try {
-  api = createRequire(__filename)('@opentelemetry/api') as typeof OpenTelemetry;
-} catch {
-  // The application does not use OpenTelemetry.
-}
+const API = Symbol.for('opentelemetry.js.api.1');
+const SPAN = Symbol.for('OpenTelemetry Context Key SPAN');
+const VALID = /^00-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}$/;
 
 /** The W3C trace context of the active span, if there is one. */
 export function traceparent(): string | undefined {
-  const span = api?.trace.getSpanContext(api.context.active());
-  if (!span || !api?.isSpanContextValid(span)) return undefined;
-  return `00-${span.traceId}-${span.spanId}-${span.traceFlags.toString(16).padStart(2, '0')}`;
+  try {
+    const api = (globalThis as {[API]?: {context?: ContextManager}})[API];
+    const span = (api?.context?.active().getValue(SPAN) as Span | undefined)?.spanContext();
+    const header = span && `00-${span.traceId}-${span.spanId}-${span.traceFlags.toString(16).padStart(2, '0')}`.toLowerCase();
+    return header && VALID.test(header) ? header : undefined;
+  } catch {
+    return undefined; // A faulty tracer must not fail the acquire.
+  }
 }

@@ -20,6 +20,10 @@ export class HoldValidity {
     return Math.min(this.#leaseEnd, this.#maxHoldEnd);
   }
 
+  get leaseUntil(): number {
+    return this.#leaseEnd;
+  }
+
   get expiryReason(): string {
     // The last lease is cut to the max hold, so the two limits differ by about a margin.
     return this.#maxHoldEnd <= this.#leaseEnd + 2 * this.#margin ? 'MAX_HOLD' : 'LEASE_EXPIRED';

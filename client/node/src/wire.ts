@@ -41,11 +41,12 @@ export interface Command {
   requestId?: number;
   acquire?: Terms & KeyAndMode & {waitedBefore?: Duration};
   acquireAll?: Terms & {keys: KeyAndMode[]};
-  release?: HoldName & {commandId: string; nested: boolean};
+  release?: HoldName & {commandId: string; nested: boolean; undo: boolean};
   feed?: {holdId: string};
   lostAck?: {holdId: string};
   cancel?: {cancelledRequestId: number};
   ping?: object;
+  detach?: object;
 }
 
 export interface Grant extends HoldName {
@@ -91,10 +92,18 @@ export interface Opened {
   safetyMargin: Duration | null;
   kept: Grant[];
   lost: Lost[];
+  features: string[];
 }
 
 export interface SessionResponse {
-  events: {opened: Opened | null; reply: Reply | null; pong: Pong | null; lost: Lost | null; draining: object | null}[];
+  events: {
+    opened: Opened | null;
+    reply: Reply | null;
+    pong: Pong | null;
+    lost: Lost | null;
+    draining: object | null;
+    detached: object | null;
+  }[];
 }
 
 export interface WatchResponse {
@@ -135,6 +144,22 @@ export const eventKind = names('WatchEventKind', 'WATCH_EVENT_KIND_');
 export const MODES = {exclusive: 1, shared: 2, permit: 3};
 export const ORDERINGS = {fifo: 1, barging: 2};
 export const MAX_WAIT_MS = 24 * 3_600_000;
+/** How many holds, and how many commands, a resume can carry. */
+export const MAX_RESUMED = 4096;
+
+/** The terms of an acquire; `undefined` for any other command. */
+export function termsOf({acquire, acquireAll}: Command): Terms | undefined {
+  return acquire ?? acquireAll;
+}
+
+export function keysOf({acquire, acquireAll}: Command): KeyAndMode[] {
+  return acquire ? [acquire] : (acquireAll?.keys ?? []);
+}
+
+export function sizeOf(command: Command): number {
+  const [, encode] = SESSION;
+  return encode({commands: [command]}).length;
+}
 
 export function decodeFailure(bytes: Buffer): Failure {
   return root.lookupType('Error').decode(bytes) as unknown as Failure;

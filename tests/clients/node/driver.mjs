@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Node library's driver. See ../README.md.
+import {AsyncResource} from 'node:async_hooks';
 import {once} from 'node:events';
 import {createInterface} from 'node:readline';
 import {Client} from '../../../client/node/dist/index.js';
@@ -19,6 +20,7 @@ const kind = (error) => ERRORS[error.name] ?? 'other';
 const times = (count, work) => Promise.all(Array.from({length: count}, (_, index) => work(index)));
 const clients = new Map();
 const locks = new Map();
+const blocks = new Map();
 
 /** Timers have millisecond resolution, which is too coarse to cross a grant. */
 function abortAfter(microseconds) {
@@ -41,6 +43,7 @@ const operations = {
       address: r.addresses, namespace: r.namespace, ttlMs: r.ttl_ms, reconnectGraceMs: r.reconnect_grace_ms,
       connectTimeoutMs: r.connect_timeout_ms, authToken: r.token, authTokenFile: r.token_file,
       tls: r.tls_ca && {ca: r.tls_ca, cert: r.tls_cert, key: r.tls_key, serverName: r.tls_server_name},
+      ...r.extra,
     }));
   },
   close: (_, client) => client.close(),
@@ -48,8 +51,13 @@ const operations = {
     waitMs: r.wait_ms, mode: r.mode, limit: r.limit, leaseMs: r.lease_ms, maxHoldMs: r.max_hold_ms,
     minHoldMs: r.min_hold_ms, heartbeatMs: r.heartbeat_ms, owner: r.owner, note: r.note,
     signal: r.cancel_after_us === undefined ? undefined : abortAfter(r.cancel_after_us),
+    ...r.extra,
   })),
-  release: (r) => locks.get(r.lock).release(),
+  release(r) {
+    const block = blocks.get(r.lock);
+    blocks.delete(r.lock);
+    return block ? block.leave() : locks.get(r.lock).release();
+  },
   check: (r) => ({held: locks.get(r.lock).held}),
   heartbeat: (r) => locks.get(r.lock).heartbeat(),
   async await_loss(r) {
@@ -66,9 +74,28 @@ const operations = {
     results: await times(r.count, () => client.withLock(r.key, {waitMs: r.wait_ms}, () => 'acquired').catch(kind)),
   })),
   async burst(r, client) {
-    const held = await times(r.count, (index) => client.acquire(r.prefix + index, {waitMs: 60_000}));
-    await Promise.all(held.map((lock) => lock.release()));
+    const held = await times(r.count, (index) => client.acquire(r.prefix + index, {waitMs: 60_000, maxHoldMs: r.max_hold_ms}));
+    if (r.max_hold_ms) locks.set(Symbol(), held);
+    else await Promise.all(held.map((lock) => lock.release()));
     return {acquired: held.length};
+  },
+  crowd: async (r, client) => ({acquired: (await times(r.count, () => client.withLock(r.key, {waitMs: 60_000}, () => true))).length}),
+  enter: (r, client) => new Promise((entered, failed) => {
+    const call = client.withLock(r.key, (lock) => new Promise((end) => {
+      const inside = AsyncResource.bind(({key, wait_ms: waitMs}) =>
+        client.withLock(key, {waitMs, owner: key === r.key ? lock.owner : undefined}, ({tokens}) => ({tokens})));
+      blocks.set(r.lock, {inside, leave: () => (end(), call)});
+      entered(keep(r.lock, lock));
+    }));
+    call.catch(failed);
+  }),
+  inside: (r) => blocks.get(r.lock).inside(r),
+  async dispatch(r, client) {
+    const semaphore = r.limit && client.semaphore(r.key, r.limit);
+    const held = [];
+    for (let job = 0; job < r.count; job++) held.push(await (semaphore ? semaphore.tryAcquire() : client.tryAcquire(r.key)));
+    await Promise.all(held.map((lock) => lock?.release()));
+    return {acquired: held.filter(Boolean).length};
   },
   campaign: async (r, client) => keep(r.lock, await client.campaign(r.key, r.value)),
   async observe(r, client) {

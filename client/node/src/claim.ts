@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+import {now} from './clock';
+import type {LockLostError} from './errors';
+import type {Hold} from './hold';
+import type {Session} from './session';
+
+/** One handle's share of the hold of each of its keys. */
+export class Claim {
+  /** The application has the handle. */
+  delivered = false;
+  onLoss?: () => void;
+  onRelease?: () => void;
+  #loss?: LockLostError;
+
+  /** `scoped`: a `withLock` callback runs under it. */
+  constructor(readonly session: Session, readonly holds: readonly Hold[], readonly scoped: boolean) {
+    for (const hold of holds) {
+      hold.claims.add(this);
+      this.#loss ??= hold.loss;
+    }
+  }
+
+  /** Reads the clock, and returns the loss if there is one. */
+  check(): LockLostError | undefined {
+    if (this.#loss) return this.#loss;
+    const at = now();
+    this.session.expire(at);
+    for (const hold of this.holds) hold.expire(at);
+    return this.#loss;
+  }
+
+  lose(loss: LockLostError): void {
+    if (this.#loss) return;
+    this.#loss = loss;
+    // Deferred, so that application code never runs in the middle of a session's state change.
+    if (this.onLoss) queueMicrotask(this.onLoss);
+  }
+}

@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: Apache-2.0
+import {checkNumber, checkOptions, expect, LOCK_OPTIONS} from './arguments';
+import {blockedKey, borrow, enclosing, type Owner, runIn, type Scope} from './chain';
+import type {Claim} from './claim';
+import {backoffMs, now, pause} from './clock';
+import type {Connector} from './connector';
+import {type HoldfastError, LockBusyError, LockLostError, SelfWaitError, UnavailableError} from './errors';
+import {Lock, type Work} from './lock';
+import {acquire, giveUp, reenter} from './operations';
+import type {Keys, LockOptions} from './options';
+import {acquireCommand} from './request';
+import {Session, type SessionOptions} from './session';
+import {type Command, MAX_WAIT_MS, termsOf} from './wire';
+
+/** How long an acquire without `waitMs` gives an enclosing `withLock` to end, in case it is an unrelated request. */
+const SELF_WAIT_MS = 2000;
+
+export interface Request {
+  keys: Keys;
+  options: LockOptions;
+  /** These stand outside any call chain. */
+  kind?: 'semaphore' | 'election';
+  defaultWaitMs?: number;
+}
+
+/** A lock, with the owner that it can lend to its call chain. */
+interface Acquired {
+  lock: Lock;
+  owner?: Owner;
+}
+
+/** Carries out a client's acquires: picks the owner and the session, and retries. */
+export class Locker {
+  readonly #sessions = new Set<Session>();
+  #current?: Session;
+  #closed?: HoldfastError;
+
+  constructor(private readonly connector: Connector, private readonly namespace: string, private readonly options: SessionOptions) {}
+
+  async acquire(request: Request): Promise<Lock> {
+    return (await this.#acquire(request, false)).lock;
+  }
+
+  /** Runs `work` under the lock, which then stays held even if the client closes. */
+  async run<T>(request: Request, work: Work<T>): Promise<T> {
+    const {lock, owner} = await this.#acquire(request, true);
+    const scopes = request.options.independent ? [] : enclosing();
+    if (!request.kind) scopes.push({client: this, lock, mode: request.options.mode, owner});
+    let result: T;
+    try {
+      result = await runIn(scopes, () => work(lock));
+    } catch (cause) {
+      await lock.release().catch(() => undefined);
+      const {loss} = lock;
+      throw loss && loss !== cause ? Object.assign(new LockLostError(loss.message, loss.reason), {cause}) : cause;
+    }
+    await lock.release();
+    return result;
+  }
+
+  async close(error: HoldfastError): Promise<void> {
+    this.#closed = error;
+    await Promise.all([...this.#sessions].map((session) => session.close(error)));
+    this.connector.discard();
+  }
+
+  async #acquire({keys: given, options, kind, defaultWaitMs = Infinity}: Request, scoped: boolean): Promise<Acquired> {
+    checkOptions(options, LOCK_OPTIONS);
+    expect(typeof (options.independent ?? false) === 'boolean', 'independent must be a boolean');
+    const keys = (Array.isArray(given) ? given.slice() : [given]) as string[];
+    const waitMs = checkNumber('waitMs', options.waitMs ?? defaultWaitMs, 0, Infinity);
+    const scopes = options.independent || kind === 'semaphore' ? [] : enclosing().filter(({client}) => client === this);
+    const chained = !kind && !options.owner && !options.independent && options.mode !== 'permit';
+    const start = now();
+    let stalledMs = 0;
+    for (let attempt = 1, remaining = waitMs; ; attempt++, remaining = start + waitMs - now()) {
+      options.signal?.throwIfAborted();
+      const suspect = waitMs === Infinity && blockedKey(scopes, keys, options) !== undefined;
+      const command = acquireCommand(this.namespace, keys, options, suspect ? SELF_WAIT_MS : remaining);
+      if (this.#closed) throw this.#closed;
+      const deadline = (): number => start + stalledMs + Math.max(this.connector.timeoutMs, this.connector.reached ? waitMs : 0);
+      const local = this.#reenter(command, scoped);
+      const session = local?.session ?? this.#session();
+      const stalledBefore = session.stalledMs;
+      const loan = chained ? this.#borrow(scopes.at(-1), keys, command) : undefined;
+      try {
+        const claim = local ?? (await acquire(session, command, {scoped, signal: options.signal, offlineDeadline: deadline()}));
+        this.#deliver(claim, options.signal);
+        claim.onRelease = loan?.end;
+        const lock = new Lock(claim, kind !== 'semaphore');
+        return {lock, owner: loan?.owner ?? (chained && scoped ? {id: lock.owner, keys: new Set(keys)} : undefined)};
+      } catch (error) {
+        loan?.end();
+        if (error instanceof LockBusyError && error.reason !== 'DEADLOCK' && waitMs > 0) {
+          checkSelfWait(scopes, keys, options);
+          if (remaining > MAX_WAIT_MS) continue;
+        }
+        const expired = error instanceof LockLostError && error.reason !== 'MAX_HOLD' && !options.owner;
+        if (!(error instanceof UnavailableError) && !expired) throw error;
+        if (attempt < this.connector.addresses.length) continue;
+        stalledMs += session.stalledMs - stalledBefore;
+        if (now() >= deadline()) throw this.connector.explain(error);
+        await pause(Math.min(backoffMs(attempt), deadline() - now()), options.signal);
+      }
+    }
+  }
+
+  /** Throws, and undoes the grant, if it was lost in transit or its caller has just given up. */
+  #deliver(claim: Claim, signal?: AbortSignal): void {
+    const failure = this.#closed ?? claim.check();
+    if (failure || signal?.aborted) giveUp(claim);
+    signal?.throwIfAborted();
+    if (failure) throw failure;
+    claim.delivered = true;
+  }
+
+  #reenter(command: Command, scoped: boolean): Claim | undefined {
+    for (const session of this.#sessions) {
+      const claim = reenter(session, command, scoped);
+      if (claim) return claim;
+    }
+    return undefined;
+  }
+
+  /** Gives the command its call chain's owner if possible, so that the daemon can detect deadlocks. */
+  #borrow(scope: Scope | undefined, keys: string[], command: Command): ReturnType<typeof borrow> {
+    const loan = borrow(scope, keys, (owner, key) =>
+      [...this.#sessions].some(({holds, calls}) => holds.find(owner, key) ?? calls.awaits(owner, key)));
+    const terms = termsOf(command);
+    if (loan && terms) terms.owner = loan.owner.id;
+    return loan;
+  }
+
+  #session(): Session {
+    this.#current?.expire(now());
+    if (this.#current && !this.#current.error && !this.#current.retired) return this.#current;
+    const session: Session = new Session(this.connector, this.options, () => {
+      this.#sessions.delete(session);
+      if (this.#closed) this.connector.discard();
+    });
+    this.#sessions.add(session);
+    return (this.#current = session);
+  }
+}
+
+function checkSelfWait(scopes: Scope[], keys: string[], options: LockOptions): void {
+  const key = blockedKey(scopes, keys, options);
+  if (key === undefined) return;
+  throw new SelfWaitError(`this call waited for ${JSON.stringify(key)}, which an enclosing withLock holds: use lock.reenter() ` +
+    'in nested code, or pass {independent: true} if that withLock does not wait for this call');
+}
+
+export async function unlessBusy(acquiring: Promise<Lock>): Promise<Lock | undefined> {
+  try {
+    return await acquiring;
+  } catch (error) {
+    if (error instanceof LockBusyError) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+import {checkNumber, checkOptions, checkText, expect, LOCK_OPTIONS} from './arguments';
+import {type Lock, scopedArguments, type Work} from './lock';
+import type {LockOptions, PermitOptions} from './options';
+import {type Locker, unlessBusy} from './locker';
+
+/** A key that admits a limited number of holders. Each acquire takes one permit, whoever makes it. */
+export class Semaphore {
+  readonly #locker: Locker;
+
+  /** @internal */
+  constructor(locker: Locker, key: string, permits: number) {
+    this.#locker = locker;
+    this.key = checkText('key', key, 512);
+    this.permits = checkNumber('permits', permits, 1, 1000);
+    expect(Number.isInteger(permits), 'permits must be an integer');
+  }
+
+  readonly key: string;
+  readonly permits: number;
+
+  /** Runs `work` with a permit, like `Client.withLock`. */
+  withLock<T>(work: Work<T>): Promise<T>;
+  withLock<T>(options: PermitOptions, work: Work<T>): Promise<T>;
+  async withLock<T>(...rest: [Work<T>] | [PermitOptions, Work<T>]): Promise<T> {
+    const [options, work] = scopedArguments(rest);
+    return this.#locker.run({keys: this.key, options: this.#options(options), kind: 'semaphore'}, work);
+  }
+
+  /** Waits for a permit, like `Client.acquire`. */
+  async acquire(options: PermitOptions = {}): Promise<Lock> {
+    return this.#locker.acquire({keys: this.key, options: this.#options(options), kind: 'semaphore'});
+  }
+
+  /** Like `acquire`, but resolves to `undefined` if all permits are taken. `waitMs` defaults to 0. */
+  async tryAcquire(options: PermitOptions = {}): Promise<Lock | undefined> {
+    return unlessBusy(this.#locker.acquire({keys: this.key, options: this.#options(options), kind: 'semaphore', defaultWaitMs: 0}));
+  }
+
+  #options(options: LockOptions): LockOptions {
+    checkOptions(options, LOCK_OPTIONS);
+    for (const name of ['owner', 'mode', 'limit'] as const) {
+      expect(options[name] === undefined, `a semaphore has no option "${name}": each acquire is a new owner and takes one permit`);
+    }
+    return {...options, mode: 'permit', limit: this.permits};
+  }
+}
