@@ -36,9 +36,9 @@ export class Hold {
     return false;
   }
 
-  /** When the session can forget it. An overdue hold gets the time that an unrenewed lease would have. */
+  /** When the daemon no longer has it. An overdue hold gets the time that an unrenewed lease would have. */
   get keepUntil(): number {
-    return this.validity.until + (this.overdue ? toMs(this.terms.lease) : 0);
+    return this.validity.until + (this.overdue ? toMs(this.terms.lease) : 2 * toMs(this.grant.safetyMargin));
   }
 
   /** Whether a re-entry asks for nothing more, and so needs no daemon. */

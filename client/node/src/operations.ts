@@ -27,7 +27,10 @@ interface AcquireOptions {
 export function acquire(session: Session, command: Command, {scoped, signal, offlineDeadline}: AcquireOptions): Promise<Claim> {
   return new Promise((resolve, reject) => {
     const terms = termsOf(command) ?? {};
+    const {owner, wait} = terms;
     terms.commandId = session.newCommandId();
+    const owned = owner ? keysOf(command).flatMap(({key}) => session.holds.find(owner, key) ?? []) : [];
+    for (const hold of owned) dropIfExpired(hold);
     const cancel = (): void => session.abandon(call, signal?.reason);
     const onReply = (reply: Reply): void => {
       signal?.removeEventListener('abort', cancel);
@@ -42,10 +45,16 @@ export function acquire(session: Session, command: Command, {scoped, signal, off
       reject(error);
     };
     signal?.addEventListener('abort', cancel);
-    const {owner, wait} = terms;
-    const waits = toMs(wait) > 0 && !(owner && keysOf(command).some(({key}) => session.holds.find(owner, key)));
+    const waits = toMs(wait) > 0 && !owned.some((hold) => hold.claims.size > 0);
     const call = session.submit(command, toMs(wait) + RESPONSE_TIMEOUT_MS, onReply, onFailure, {waits, offlineDeadline});
   });
+}
+
+/** The daemon may still have an expired hold, and would let its owner's next acquire re-enter it. */
+function dropIfExpired(hold: Hold): void {
+  const at = now();
+  hold.expire(at);
+  if (at >= hold.validity.until && !hold.working) for (const claim of hold.claims) giveUp(claim, [hold]);
 }
 
 /** Shares the holds that the command's owner has in the session, if it asks for nothing more. */

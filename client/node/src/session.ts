@@ -21,7 +21,8 @@ const WINDOW = 60_000;
 const DETACH = 'detach';
 /** For a move to a daemon without the detach feature. */
 const FALLBACK_GRACE_MS = 2000;
-const FINAL_REASONS = ['INVALID_FIELD', 'UNSUPPORTED', 'SESSION_NOT_FOUND', 'SESSION_EXPIRED', 'SESSION_CLOSED', 'TAKEN_OVER'];
+const ENDED_REASONS = ['SESSION_NOT_FOUND', 'SESSION_EXPIRED', 'SESSION_CLOSED', 'TAKEN_OVER'];
+const FINAL_REASONS = ['INVALID_FIELD', 'UNSUPPORTED', ...ENDED_REASONS];
 
 export interface SessionOptions {
   name: string;
@@ -44,7 +45,7 @@ export class Session {
   opened?: wire.Opened;
   /** Why the session ended. */
   error?: HoldfastError;
-  /** It cannot leave its draining daemon, and takes no new acquires. */
+  /** It takes no new acquires, because the daemon has closed it, or is draining and it cannot move. */
   retired = false;
 
   readonly #connector: Connector;
@@ -224,7 +225,9 @@ export class Session {
   }
 
   #onReply(reply: wire.Reply, stream: Stream, at: number): void {
-    if (reply.error && wire.errorReason(reply.error.reason) === 'DRAINING') {
+    const reason = wire.errorReason(reply.error?.reason);
+    if (ENDED_REASONS.includes(reason)) this.#retire(stream);
+    if (reason === 'DRAINING') {
       this.#onDraining(stream, at);
       if (!this.retired) return; // The resume repeats the command.
     }
@@ -261,9 +264,13 @@ export class Session {
       this.#ping(at); // Fetches the latest renewals, which must last through the move.
       stream.write({commands: [{requestId: this.calls.nextId(), detach: {}}]});
     } else {
-      this.retired = true;
-      this.#connector.discard(stream.connection);
+      this.#retire(stream);
     }
+  }
+
+  #retire(stream: Stream): void {
+    this.retired = true;
+    this.#connector.discard(stream.connection);
   }
 
   #onDetached(): void {

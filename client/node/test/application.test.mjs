@@ -237,3 +237,25 @@ for (const format of ['cjs', 'esm']) {
     assert.match(stdout, /^LockBusyError\n.*00-a{32}-b{16}-01/s);
   });
 }
+
+for (const limits of [{maxHoldMs: 2000}, {leaseMs: 1000}]) {
+  check(`a lock that expired with ${JSON.stringify(limits)} does not fail its owner's next acquire`, async (t) => {
+    const client = connect(t);
+    const expired = await client.acquire('reused', {...limits, owner: 'a-fixed-owner-name'});
+    while (expired.held) block(5);
+    const next = await client.acquire('reused', {owner: expired.owner, waitMs: 10_000});
+    assert.ok(next.token > expired.token);
+    await assert.rejects(expired.release(), {name: 'LockLostError'});
+    assert.equal(await connect(t).tryAcquire('reused'), undefined);
+    await next.release();
+  });
+}
+
+check('a session that an operator closed takes no new acquires', async (t) => {
+  const client = connect(t, {name: 'closed-by-operator'});
+  const lock = await client.acquire('unacknowledged');
+  const sessions = (await cli('sessions', '--json')).trim().split('\n').map((line) => JSON.parse(line));
+  const {session_id: id} = sessions.find((each) => each.client_name === 'closed-by-operator');
+  await Promise.all([once(lock.signal, 'abort'), cli('close-session', id)]);
+  assert.ok(await client.tryAcquire('after-close'));
+});
