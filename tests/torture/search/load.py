@@ -17,6 +17,7 @@ from support.waiting import boot_now
 TICK = 0.2
 KEY_INTERVAL = 0.15
 STOPPING = 0.6  # how long work goes on after the client is notified of a loss
+NOT_RESUMED = "not kept by a resume"
 TAGS = ("b", "c", "a")  # one hash slot on each of three shards
 _KINDS = ("mutex", "permit1", "mutex", "rw", "permit2")
 
@@ -146,7 +147,7 @@ class SessionClient:
                 continue
             if resumes and not use.loss and old.holds[hold_id].is_valid():
                 use.daemon = daemon
-                self._note_loss(use, "not kept by a resume")
+                self._note_loss(use, NOT_RESUMED)
             del self._held[hold_id]
         if old:
             old.close()

@@ -80,7 +80,7 @@ def _await_grants(load, timeline, seconds):
 
 
 def run(topology, seed, sequence):
-    timeline, result = Timeline(), Result()
+    timeline, result, store_steps = Timeline(), Result(), []
     with ExitStack() as stack:
         folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="holdfast-"))
         store = stack.enter_context(closing(TOPOLOGIES[topology](folder, timeline)))
@@ -93,7 +93,10 @@ def run(topology, seed, sequence):
             timeline.run(1.5)
             timeline.began = boot_now()
             for step in sequence:
+                began = boot_now()
                 _perform(step, store, fleet, timeline)
+                if step.operation not in WEIGHTS:
+                    store_steps.append((began, boot_now()))
             timeline.drain(5)
             store.heal()
             result.recovered = bool(timeline.run(20, until=store.is_available))
@@ -106,7 +109,7 @@ def run(topology, seed, sequence):
 
     fleet_faults = [fault for member in fleet.members for fault in member.faults]
     disturbances = [*(moment for moment, _ in timeline.log), *(last for _, last in outages.spans)]
-    result.faults += [*judge.overlaps(load.uses), *judge.false_losses(load.uses, LEASE, outages.spans, fleet_faults),
+    result.faults += [*judge.overlaps(load.uses), *judge.false_losses(load.uses, LEASE, outages.spans, fleet_faults, store_steps),
                       *judge.long_pauses(load.uses, end, LEASE, disturbances)]
     if not store.may_lose_tokens:
         result.faults += judge.falling_tokens(load.uses)
