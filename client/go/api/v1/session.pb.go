@@ -1746,8 +1746,8 @@ func (x *Draining) GetLimit() *durationpb.Duration {
 
 // The daemon has stopped serving the session. It neither renews nor releases the holds, so each stays
 // valid until its own limit, whatever the session's ttl. Drop the stream, ignore what else arrives on
-// it, and resume. Sent in response to `detach`, or unasked at the drain limit, and only to a session
-// with the "detach" feature.
+// it, and resume. Sent only to a session with the "detach" feature: in response to `detach`, or
+// unasked at the drain limit, or at once if the session only waits.
 type Detached struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
