@@ -5,3 +5,18 @@ if(HOLDFAST_SANITIZE)
 endif()
 add_test(NAME torture COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/torture.py --failovers=5)
 holdfast_test_properties(torture LABEL torture TIMEOUT 300)
+
+# holdfast_sequence(NAME TOPOLOGY SEED STEPS): a sequence of tests/torture/search.
+function(holdfast_sequence name topology seed steps)
+  add_test(NAME sequence_${name} COMMAND ${HOLDFAST_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/search/run ${topology} --seeds=${seed}
+    --steps=${steps} --no-shrink --logs=${CMAKE_CURRENT_BINARY_DIR}/logs)
+  holdfast_test_properties(sequence_${name} LABEL torture TIMEOUT 300)
+  # Leases are short, so a starved process would look like a false loss.
+  set_tests_properties(sequence_${name} PROPERTIES RUN_SERIAL ON)
+endfunction()
+
+holdfast_sequence(failback sentinel 1 crash:0:3,failback:1:2)
+holdfast_sequence(two_failovers address 3 crash:0:0.5,crash:0:2)
+holdfast_sequence(slots_reassigned cluster 2 reshard:1:0.5,reassign-slots:3:1)
+holdfast_sequence(other_cluster etcd 1 return-alone:0:2,daemon-joins:0:1)
+holdfast_sequence(member_restarts zookeeper 1 kill:0:0.5,daemon-drains:0:1)

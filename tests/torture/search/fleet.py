@@ -24,21 +24,26 @@ class Fleet:
     def __init__(self, url, lease, folder, timeline):
         self._url, self._lease, self._timeline = url, lease, timeline
         self.members = [Member(f"daemon{number}", folder) for number in range(SIZE)]
+        self.quiet = Member("quiet", folder)  # like a sidecar that is seldom used, it learns little from the store's responses
 
     def start(self):
-        for member in self.members[:2]:
+        for member in (*self.members[:2], self.quiet):
             self._start(member, "--no-grace").wait_serving(30)
 
     def running(self):
+        """Those that take the main load, and the operations."""
         return [member for member in self.members if member.lives]
 
+    def started(self):
+        return [member for member in (*self.members, self.quiet) if member.lives]
+
     def close(self):
-        for member in self.running():
+        for member in self.started():
             member.lives[-1].kill()
 
     def crashed(self):
         """The daemons that have exited by themselves."""
-        return [member.name for member in self.running() if member.lives[-1].program.process.poll() is not None]
+        return [member.name for member in self.started() if member.lives[-1].program.process.poll() is not None]
 
     def daemon_joins(self, _choice):
         member = pick([member for member in self.members if not member.lives], 0)

@@ -19,6 +19,7 @@ KEY_INTERVAL = 0.15
 STOPPING = 0.6  # how long work goes on after the client is notified of a loss
 NOT_RESUMED = "not kept by a resume"
 TAGS = ("b", "c", "a")  # one hash slot on each of three shards
+_RIVAL_DELAY = 12  # in ticks
 _KINDS = ("mutex", "permit1", "mutex", "rw", "permit2")
 
 
@@ -202,13 +203,15 @@ class SessionClient:
 
 
 class SessionlessClient:
-    """Acquires, renews and releases, each at any daemon."""
+    """Acquires at any daemon. In half of the seeds it also renews at any, which no daemon can put back after a failover."""
 
     def __init__(self, load, chance):
         self._load, self._chance = load, chance
-        self._clients = {member: UnaryClient(member.address) for member in load.fleet.members}
+        self._clients = {member: UnaryClient(member.address) for member in (*load.fleet.members, load.fleet.quiet)}
         self._calls = []  # the future, and what to do with its response
         self._held = []  # [use, grant, valid until, when to renew]
+        self._ticks = 0
+        self._roams = chance.random() < 0.5
 
     def tick(self):
         for call in [call for call in self._calls if call[0].done()]:
@@ -221,12 +224,17 @@ class SessionlessClient:
             use.ended = max(use.began, min(now, valid_until))
             if now >= min(valid_until, use.planned_end):
                 self._held.remove(held)
-                self._calls.append((self._clients[self._any()].begin_release(grant, timeout=2), lambda _: None))
+                self._calls.append((self._client_for(use).begin_release(grant, timeout=2), lambda _: None))
             elif now >= renew_at:
                 held[3] = now + self._load.lease / 3
                 self._renew(held, now)
         for key, fields in self._load.requests(self._chance, 4):
-            self._acquire(key, fields, now)
+            self._acquire(self._any(), key, fields, now)
+        # These leases are left to expire, and have one rival. Its daemon has never used their hash slot.
+        self._ticks += 1
+        self._acquire(self._any(), f"rare-{self._ticks}", {}, now, untouched=True)
+        if self._ticks > _RIVAL_DELAY:
+            self._acquire(self._load.fleet.quiet, f"rare-{self._ticks - _RIVAL_DELAY}", {}, now)
 
     def close(self):
         for client in self._clients.values():
@@ -235,15 +243,20 @@ class SessionlessClient:
     def _any(self):
         return self._chance.choice(self._load.fleet.running())
 
-    def _acquire(self, key, fields, sent):
-        daemon, lease = self._any(), self._load.lease
+    def _client_for(self, use):
+        return self._clients[self._any() if self._roams else use.daemon]
+
+    def _acquire(self, daemon, key, fields, sent, untouched=False):
+        lease = self._load.lease
 
         def on_response(response):
             grant = response.grant
             valid_until = sent + seconds(grant.waited) + seconds(grant.lease) - seconds(grant.safety_margin)
             if outcome(response) == "ACQUIRED" and boot_now() < valid_until:
                 use = self._load.begin_use(self._chance, "sessionless", daemon, key, fields, grant.fencing_token, sent)
-                self._held.append([use, grant, valid_until, sent + self._chance.choice([lease / 3, lease])])
+                if untouched:
+                    use.planned_end = valid_until
+                self._held.append([use, grant, valid_until, sent + (lease if untouched else self._chance.choice([lease / 3, lease]))])
 
         self._calls.append((self._clients[daemon].begin_acquire(key, timeout=2, lease=lease, **fields), on_response))
 
@@ -252,4 +265,4 @@ class SessionlessClient:
             if boot_now() < held[2]:
                 held[2] = max(held[2], sent + seconds(response.lease) - seconds(response.safety_margin))
 
-        self._calls.append((self._clients[self._any()].begin_renew(held[1], timeout=2), on_response))
+        self._calls.append((self._client_for(held[0]).begin_renew(held[1], timeout=2), on_response))

@@ -121,7 +121,7 @@ class RedisTopology:
 
     def crash(self, choice):
         """A primary dies with writes that its replicas lack, and may return as soon as it has a successor."""
-        primary = pick(self.primaries(), choice)
+        primary = pick(self.timeline.run(4, until=self.primaries), choice)
         replicas = self.replicas_of(primary)
         self.lose_writes(replicas, primary.kill)
         if choice >= 4:

@@ -105,7 +105,7 @@ def run(topology, seed, sequence):
                 timeline.run(2)  # for the rivals to try the keys that were held meanwhile
             end = boot_now()
         result.faults = [("crash", end, f"{name} has exited") for name in fleet.crashed()]
-        result.logs = store.logs() | {member.name: "\n".join(life.log.text() for life in member.lives) for member in fleet.running()}
+        result.logs = store.logs() | {member.name: "\n".join(life.log.text() for life in member.lives) for member in fleet.started()}
 
     fleet_faults = [fault for member in fleet.members for fault in member.faults]
     disturbances = [*(moment for moment, _ in timeline.log), *(last for _, last in outages.spans)]
