@@ -315,3 +315,17 @@ func TestADeposedLeaderIsNotAnnouncedAgain(t *testing.T) {
 		t.Errorf("announced the terms %v", terms)
 	}
 }
+
+func TestOwnerIsNotLentAgainForAKeyThatItWasHandedOutFor(t *testing.T) {
+	client, service := connect(t), connect(t)
+	outer := mustAcquire(t, t.Context(), client, t.Name()+"/outer")
+	middle := mustAcquire(t, outer.Context(), client, t.Name()+"/middle")
+	inner := mustAcquire(t, middle.Context(), client, t.Name())
+	mustAcquire(t, t.Context(), service, t.Name(), WithOwner(inner.Owner()))
+	expect(t, errors.Join(inner.Release(), middle.Release()), nil)
+	_, err := client.TryAcquire(outer.Context(), t.Name())
+	expect(t, err, ErrBusy)
+	if mustAcquire(t, outer.Context(), client, t.Name()+"/other").Owner() != outer.Owner() {
+		t.Error("the owner was not lent for another key")
+	}
+}

@@ -87,7 +87,9 @@ func (s *session) deliver(c *call, lock *Lock, err error) error {
 		}
 		return err
 	}
-	c.claim.loan = c.loan
+	if c.claim.loan = c.loan; c.loan.lender != nil {
+		c.claim.handedOut = c.loan.lender.handedOutKeys()
+	}
 	for _, h := range c.claim.holds {
 		h.used = true
 	}

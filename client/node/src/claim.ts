@@ -10,6 +10,7 @@ export class Claim {
   delivered = false;
   onLoss?: () => void;
   onRelease?: () => void;
+  onOwnerRead?: () => void;
   #loss?: LockLostError;
 
   /** `scoped`: a `withLock` callback runs under it. */

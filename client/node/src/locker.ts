@@ -26,6 +26,7 @@ export interface Request {
 /** A lock, with the owner that it can lend to its call chain. */
 interface Acquired {
   lock: Lock;
+  ownerId: string;
   owner?: Owner;
 }
 
@@ -43,9 +44,9 @@ export class Locker {
 
   /** Runs `work` under the lock, which then stays held even if the client closes. */
   async run<T>(request: Request, work: Work<T>): Promise<T> {
-    const {lock, owner} = await this.#acquire(request, true);
+    const {lock, ownerId, owner} = await this.#acquire(request, true);
     const scopes = request.options.independent ? [] : enclosing();
-    if (!request.kind) scopes.push({client: this, lock, mode: request.options.mode, owner});
+    if (!request.kind) scopes.push({client: this, lock, ownerId, mode: request.options.mode, owner});
     let result: T;
     try {
       result = await runIn(scopes, () => work(lock));
@@ -87,8 +88,10 @@ export class Locker {
         const claim = local ?? (await acquire(session, command, {scoped, signal: options.signal, offlineDeadline: deadline()}));
         this.#deliver(claim, options.signal);
         claim.onRelease = loan?.end;
-        const lock = new Lock(claim, kind !== 'semaphore');
-        return {lock, owner: loan?.owner ?? (chained && scoped ? {id: lock.owner, keys: new Set(keys)} : undefined)};
+        claim.onOwnerRead = loan?.handOut;
+        const ownerId = claim.holds[0].grant.owner;
+        const owner = loan?.owner ?? (chained && scoped ? {id: ownerId, keys: new Set(keys), handedOut: new Set<string>()} : undefined);
+        return {lock: new Lock(claim, kind !== 'semaphore'), ownerId, owner};
       } catch (error) {
         loan?.end();
         if (error instanceof LockBusyError && error.reason !== 'DEADLOCK' && waitMs > 0) {

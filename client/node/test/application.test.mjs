@@ -118,7 +118,7 @@ check('a block lends its owner to one child at a time, and never for a key that 
     assert.notEqual((await client.acquire('child-3', {independent: true})).owner, owner);
     assert.notEqual((await client.campaign('child-4', 'a')).owner, owner);
     await client.withLock('parent', {owner}, async () => assert.notEqual((await client.acquire('child-5')).owner, owner));
-    await client.withLock('child-1', async () => assert.equal((await client.acquire('grandchild')).owner, owner));
+    await client.withLock('child-6', async () => assert.equal((await client.acquire('grandchild')).owner, owner));
   });
 });
 
@@ -258,4 +258,17 @@ check('a session that an operator closed takes no new acquires', async (t) => {
   const {session_id: id} = sessions.find((each) => each.client_name === 'closed-by-operator');
   await Promise.all([once(lock.signal, 'abort'), cli('close-session', id)]);
   assert.ok(await client.tryAcquire('after-close'));
+});
+
+check('an owner is not lent again for a key that it was handed out for', async (t) => {
+  const [client, service] = [connect(t), connect(t)];
+  await client.withLock('lender', async (outer) => {
+    await client.withLock('between', () => client.withLock('delegated', async (lock) => {
+      const handle = lock.reenter();
+      await service.acquire('delegated', {owner: handle.owner});
+      await handle.release();
+    }));
+    assert.equal(await client.tryAcquire('delegated'), undefined);
+    await client.withLock('not delegated', (lock) => assert.equal(lock.owner, outer.owner));
+  });
 });

@@ -122,3 +122,12 @@ def test_an_expired_handle_leaves_no_memory(client, key):
         claim = weakref.ref(client.acquire(key, max_hold=0.5)._claim)
         until(lambda: gc.collect() >= 0 and claim() is None)
         assert client.acquire(key, wait=20).held
+
+
+def test_an_owner_is_not_lent_again_for_a_key_that_it_was_handed_out_for(client, key):
+    with client.lock(key + "outer") as outer, holdfast.Client() as service:
+        with client.lock(key) as lock:
+            delegated = service.acquire(key, owner=lock.owner)
+        assert client.try_acquire(key) is None
+        assert delegated.held
+        assert client.acquire(key + "other").owner == outer.owner

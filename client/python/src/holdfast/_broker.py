@@ -4,6 +4,7 @@
 import weakref
 
 from ._calls import RESPONSE_TIMEOUT, AcquireCall, Call
+from ._chain import Chain
 from ._dialer import Dialer
 from ._holds import Claim
 from ._loop import MAX_SLEEP, Loop, Task
@@ -31,7 +32,7 @@ class Broker:
             return
         call.owner, nested = call.request.owner, False
         if claim.chain and not call.owner:
-            nested = self._borrow_owner(call, claim.chain.claims.get(self, {}))
+            nested = self._borrow_owner(call, claim.chain)
         if not call.finished and not (call.owner and self._reenter(call, nested)):
             self._session().acquire(call)
 
@@ -65,10 +66,10 @@ class Broker:
             yield MAX_SLEEP
         done.finish()
 
-    def _borrow_owner(self, call: AcquireCall, chain: dict[str, list[Claim]]) -> bool:
+    def _borrow_owner(self, call: AcquireCall, chain: Chain) -> bool:
         """Gives the call its chain's owner, and returns whether it repeats an acquire of that chain."""
-        request = call.request
-        overlapping = [claim for key in request.keys for claim in chain.get(key, ()) if not claim.released]
+        request, held = call.request, chain.claims.get(self, {})
+        overlapping = [claim for key in request.keys for claim in held.get(key, ()) if not claim.released]
         for outer in overlapping:
             if not (loss := outer.check()):
                 call.owner = outer.holds[0].owner
@@ -78,9 +79,9 @@ class Broker:
                 call.claim.reentered = True
                 call.finish(loss)
                 return True
-        if chain and not overlapping:
+        if held and not overlapping and chain.may_lend(request.keys):
             # One owner for the whole call chain lets the daemon detect deadlocks.
-            first = next(iter(chain.values()))[0]
+            first = next(iter(held.values()))[0]
             if not first.request.owner and not first.check():
                 call.owner = first.holds[0].owner
         if call.owner and any(session.holds.has_lost(call.owner, request.keys) for session in self._sessions):
