@@ -8,13 +8,14 @@ import type {Session} from './session';
 export class Claim {
   /** The application has the handle. */
   delivered = false;
+  /** A `withLock` callback runs under it. */
+  scoped = false;
   onLoss?: () => void;
   onRelease?: () => void;
   onOwnerRead?: () => void;
   #loss?: LockLostError;
 
-  /** `scoped`: a `withLock` callback runs under it. */
-  constructor(readonly session: Session, readonly holds: readonly Hold[], readonly scoped: boolean) {
+  constructor(readonly session: Session, readonly holds: readonly Hold[]) {
     for (const hold of holds) {
       hold.claims.add(this);
       this.#loss ??= hold.loss;

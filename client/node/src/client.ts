@@ -20,6 +20,8 @@ export class Client implements AsyncDisposable {
   readonly #namespace: string;
   readonly #locker: Locker;
   readonly #observers = new Set<AbortController>();
+  /** The options that `campaign` passes to `acquire`. */
+  readonly #campaigns = new WeakSet<LockOptions>();
   #closed?: HoldfastError;
 
   constructor(options: ClientOptions = {}) {
@@ -39,17 +41,21 @@ export class Client implements AsyncDisposable {
   withLock<T>(keys: Keys, options: LockOptions, work: (lock: Lock) => T | Promise<T>): Promise<T>;
   async withLock<T>(keys: Keys, ...rest: [Work<T>] | [LockOptions, Work<T>]): Promise<T> {
     const [options, work] = scopedArguments(rest);
-    return this.#locker.run({keys, options}, work);
+    return this.#locker.run(this.acquire(keys, options), work);
   }
 
-  /** Waits for the lock. Rejects with `LockBusyError` after `waitMs`, or with the reason of `signal`. */
+  /**
+   * Waits for the lock. Rejects with `LockBusyError` after `waitMs`, or with the reason of `signal`.
+   * `withLock`, `tryAcquire` and `campaign` call this method, so a subclass needs to override no other.
+   */
   acquire(keys: Keys, options: LockOptions = {}): Promise<Lock> {
-    return this.#locker.acquire({keys, options});
+    return this.#locker.acquire({keys, options, kind: this.#campaigns.has(options) ? 'election' : undefined});
   }
 
   /** Like `acquire`, but resolves to `undefined` if the lock is busy. `waitMs` defaults to 0. */
-  tryAcquire(keys: Keys, options: LockOptions = {}): Promise<Lock | undefined> {
-    return unlessBusy(this.#locker.acquire({keys, options, defaultWaitMs: 0}));
+  async tryAcquire(keys: Keys, options: LockOptions = {}): Promise<Lock | undefined> {
+    checkOptions(options, LOCK_OPTIONS);
+    return unlessBusy(this.acquire(keys, {...options, waitMs: options.waitMs ?? 0}));
   }
 
   /** A semaphore with up to 1,000 permits. All its users must name the same number. */
@@ -66,7 +72,9 @@ export class Client implements AsyncDisposable {
     checkOptions(options, LOCK_OPTIONS);
     const fixed = {note: value, ordering: 'fifo', maxHoldMs: 0} as const;
     for (const name of Object.keys(fixed)) if (name in options) warnOnce(`campaign ignores the option "${name}"`);
-    const lock = await this.#locker.acquire({keys: election, options: {...options, ...fixed}, kind: 'election'});
+    const candidacy = {...options, ...fixed};
+    this.#campaigns.add(candidacy);
+    const lock = await this.acquire(election, candidacy);
     return Object.assign(lock, {resign: () => lock.release()});
   }
 

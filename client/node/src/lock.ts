@@ -71,7 +71,7 @@ export class Lock implements AsyncDisposable {
   reenter(): Lock {
     this.check();
     expect(this.#reentrant, "a semaphore's permit cannot be re-entered: acquire another");
-    const claim = new Claim(this.#claim.session, this.#claim.holds, false);
+    const claim = new Claim(this.#claim.session, this.#claim.holds);
     claim.delivered = true;
     claim.onOwnerRead = this.#claim.onOwnerRead;
     return new Lock(claim, true);

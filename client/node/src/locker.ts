@@ -20,36 +20,32 @@ export interface Request {
   options: LockOptions;
   /** These stand outside any call chain. */
   kind?: 'semaphore' | 'election';
-  defaultWaitMs?: number;
 }
 
-/** A lock, with the owner that it can lend to its call chain. */
+/** How a lock was acquired, for the block that may run under it. */
 interface Acquired {
-  lock: Lock;
-  ownerId: string;
-  owner?: Owner;
+  request: Request;
+  claim: Claim;
+  /** Whether the lock's owner may be lent to its call chain. */
+  chained: boolean;
+  borrowed?: Owner;
 }
 
 /** Carries out a client's acquires: picks the owner and the session, and retries. */
 export class Locker {
   readonly #sessions = new Set<Session>();
+  readonly #acquired = new WeakMap<Lock, Acquired>();
   #current?: Session;
   #closed?: HoldfastError;
 
   constructor(private readonly connector: Connector, private readonly namespace: string, private readonly options: SessionOptions) {}
 
-  async acquire(request: Request): Promise<Lock> {
-    return (await this.#acquire(request, false)).lock;
-  }
-
   /** Runs `work` under the lock, which then stays held even if the client closes. */
-  async run<T>(request: Request, work: Work<T>): Promise<T> {
-    const {lock, ownerId, owner} = await this.#acquire(request, true);
-    const scopes = request.options.independent ? [] : enclosing();
-    if (!request.kind) scopes.push({client: this, lock, ownerId, mode: request.options.mode, owner});
+  async run<T>(acquiring: Promise<Lock>, work: Work<T>): Promise<T> {
+    const lock = await acquiring;
     let result: T;
     try {
-      result = await runIn(scopes, () => work(lock));
+      result = await runIn(this.#enter(lock), () => work(lock));
     } catch (cause) {
       await lock.release().catch(() => undefined);
       const {loss} = lock;
@@ -65,11 +61,12 @@ export class Locker {
     this.connector.discard();
   }
 
-  async #acquire({keys: given, options, kind, defaultWaitMs = Infinity}: Request, scoped: boolean): Promise<Acquired> {
+  async acquire(request: Request): Promise<Lock> {
+    const {keys: given, options, kind} = request;
     checkOptions(options, LOCK_OPTIONS);
     expect(typeof (options.independent ?? false) === 'boolean', 'independent must be a boolean');
     const keys = (Array.isArray(given) ? given.slice() : [given]) as string[];
-    const waitMs = checkNumber('waitMs', options.waitMs ?? defaultWaitMs, 0, Infinity);
+    const waitMs = checkNumber('waitMs', options.waitMs ?? Infinity, 0, Infinity);
     const scopes = options.independent || kind === 'semaphore' ? [] : enclosing().filter(({client}) => client === this);
     const chained = !kind && !options.owner && !options.independent && options.mode !== 'permit';
     const start = now();
@@ -80,18 +77,18 @@ export class Locker {
       const command = acquireCommand(this.namespace, keys, options, suspect ? SELF_WAIT_MS : remaining);
       if (this.#closed) throw this.#closed;
       const deadline = (): number => start + stalledMs + Math.max(this.connector.timeoutMs, this.connector.reached ? waitMs : 0);
-      const local = this.#reenter(command, scoped);
+      const local = this.#reenter(command);
       const session = local?.session ?? this.#session();
       const stalledBefore = session.stalledMs;
       const loan = chained ? this.#borrow(scopes.at(-1), keys, command) : undefined;
       try {
-        const claim = local ?? (await acquire(session, command, {scoped, signal: options.signal, offlineDeadline: deadline()}));
+        const claim = local ?? (await acquire(session, command, {signal: options.signal, offlineDeadline: deadline()}));
         this.#deliver(claim, options.signal);
         claim.onRelease = loan?.end;
         claim.onOwnerRead = loan?.handOut;
-        const ownerId = claim.holds[0].grant.owner;
-        const owner = loan?.owner ?? (chained && scoped ? {id: ownerId, keys: new Set(keys), handedOut: new Set<string>()} : undefined);
-        return {lock: new Lock(claim, kind !== 'semaphore'), ownerId, owner};
+        const lock = new Lock(claim, kind !== 'semaphore');
+        this.#acquired.set(lock, {request, claim, chained, borrowed: loan?.owner});
+        return lock;
       } catch (error) {
         loan?.end();
         if (error instanceof LockBusyError && error.reason !== 'DEADLOCK' && waitMs > 0) {
@@ -108,6 +105,20 @@ export class Locker {
     }
   }
 
+  /** Begins a block, and returns the scopes inside it. An overridden `acquire` can return a lock from elsewhere. */
+  #enter(lock: Lock): Scope[] {
+    const acquired = this.#acquired.get(lock);
+    if (!acquired) return enclosing();
+    const {request: {options, kind}, claim, chained, borrowed} = acquired;
+    lock.check();
+    claim.scoped = true;
+    const scopes = options.independent ? [] : enclosing();
+    if (kind) return scopes;
+    const ownerId = claim.holds[0].grant.owner;
+    const owner = borrowed ?? (chained ? {id: ownerId, keys: new Set(lock.keys), handedOut: new Set<string>()} : undefined);
+    return [...scopes, {client: this, lock, ownerId, mode: options.mode, owner}];
+  }
+
   /** Throws, and undoes the grant, if it was lost in transit or its caller has just given up. */
   #deliver(claim: Claim, signal?: AbortSignal): void {
     const failure = this.#closed ?? claim.check();
@@ -117,9 +128,9 @@ export class Locker {
     claim.delivered = true;
   }
 
-  #reenter(command: Command, scoped: boolean): Claim | undefined {
+  #reenter(command: Command): Claim | undefined {
     for (const session of this.#sessions) {
-      const claim = reenter(session, command, scoped);
+      const claim = reenter(session, command);
       if (claim) return claim;
     }
     return undefined;

@@ -19,12 +19,11 @@ function isGone(error: HoldfastError): boolean {
 }
 
 interface AcquireOptions {
-  scoped: boolean;
   signal?: AbortSignal;
   offlineDeadline: number;
 }
 
-export function acquire(session: Session, command: Command, {scoped, signal, offlineDeadline}: AcquireOptions): Promise<Claim> {
+export function acquire(session: Session, command: Command, {signal, offlineDeadline}: AcquireOptions): Promise<Claim> {
   return new Promise((resolve, reject) => {
     const terms = termsOf(command) ?? {};
     const {owner, wait} = terms;
@@ -36,7 +35,7 @@ export function acquire(session: Session, command: Command, {scoped, signal, off
       signal?.removeEventListener('abort', cancel);
       const grants = reply.acquire?.grant ? [reply.acquire.grant] : (reply.acquireAll?.grants ?? []);
       if (!grants.length) return reject(refusal(call, reply));
-      const claim = new Claim(session, grants.map((grant) => record(session, call, grant)), scoped);
+      const claim = new Claim(session, grants.map((grant) => record(session, call, grant)));
       if (call.abandoned) giveUp(claim);
       else resolve(claim);
     };
@@ -58,7 +57,7 @@ function dropIfExpired(hold: Hold): void {
 }
 
 /** Shares the holds that the command's owner has in the session, if it asks for nothing more. */
-export function reenter(session: Session, command: Command, scoped: boolean): Claim | undefined {
+export function reenter(session: Session, command: Command): Claim | undefined {
   const terms = termsOf(command);
   if (!terms?.owner) return undefined;
   const at = now();
@@ -70,7 +69,7 @@ export function reenter(session: Session, command: Command, scoped: boolean): Cl
     if (!hold?.claims.size || hold.loss || !hold.covers(wanted, terms) || holds.includes(hold)) return undefined;
     holds.push(hold);
   }
-  return new Claim(session, holds, scoped);
+  return new Claim(session, holds);
 }
 
 function record(session: Session, {command, sent}: Call, grant: Grant): Hold {

@@ -24,7 +24,7 @@ export class Semaphore {
   withLock<T>(options: PermitOptions, work: Work<T>): Promise<T>;
   async withLock<T>(...rest: [Work<T>] | [PermitOptions, Work<T>]): Promise<T> {
     const [options, work] = scopedArguments(rest);
-    return this.#locker.run({keys: this.key, options: this.#options(options), kind: 'semaphore'}, work);
+    return this.#locker.run(this.acquire(options), work);
   }
 
   /** Waits for a permit, like `Client.acquire`. */
@@ -34,7 +34,8 @@ export class Semaphore {
 
   /** Like `acquire`, but resolves to `undefined` if all permits are taken. `waitMs` defaults to 0. */
   async tryAcquire(options: PermitOptions = {}): Promise<Lock | undefined> {
-    return unlessBusy(this.#locker.acquire({keys: this.key, options: this.#options(options), kind: 'semaphore', defaultWaitMs: 0}));
+    checkOptions(options, LOCK_OPTIONS);
+    return unlessBusy(this.acquire({...options, waitMs: options.waitMs ?? 0}));
   }
 
   #options(options: LockOptions): LockOptions {

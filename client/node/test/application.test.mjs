@@ -272,3 +272,39 @@ check('an owner is not lent again for a key that it was handed out for', async (
     await client.withLock('not delegated', (lock) => assert.equal(lock.owner, outer.owner));
   });
 });
+
+check("a subclass's acquire is in the path of every call, and its blocks still outlive a close", async (t) => {
+  class Tenant extends Client {
+    acquire(key, {waitMs} = {}) {
+      return super.acquire(`tenant/${key}`, {waitMs});
+    }
+  }
+  const [client, other] = [new Tenant(), connect(t)];
+  t.after(() => client.close());
+  assert.deepEqual((await client.campaign('election', 'a')).keys, ['tenant/election']);
+  await assert.rejects(client.withLock('key', async (lock) => {
+    assert.equal(await client.tryAcquire('key'), undefined);
+    assert.equal((await client.acquire('nested')).owner, lock.owner);
+    await client.close();
+    assert.equal(await other.tryAcquire('tenant/key'), undefined);
+  }), {name: 'LockLostError'});
+});
+
+check('a block does not start if its client closes between the grant and the callback', async (t) => {
+  const client = connect(t);
+  client.acquire = async (key, options) => {
+    const lock = await Client.prototype.acquire.call(client, key, options);
+    await client.close();
+    return lock;
+  };
+  let started = false;
+  await assert.rejects(client.withLock('too late', () => (started = true)), {reason: 'SESSION_CLOSED'});
+  assert.equal(started, false);
+});
+
+check('withLock works with a test double from acquire', async (t) => {
+  const [client, release] = [connect(t), t.mock.fn(async () => undefined)];
+  t.mock.method(client, 'acquire', async () => ({token: -7, held: true, release}));
+  assert.equal(await client.withLock('stubbed', ({token}) => token), -7);
+  assert.equal(release.mock.callCount(), 1);
+});
