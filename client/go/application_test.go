@@ -329,3 +329,10 @@ func TestOwnerIsNotLentAgainForAKeyThatItWasHandedOutFor(t *testing.T) {
 		t.Error("the owner was not lent for another key")
 	}
 }
+
+func TestElectionRejectsModesThatAdmitSeveralLeaders(t *testing.T) {
+	for _, option := range []Option{WithShared(), WithPermits(2)} {
+		_, err := connect(t).Campaign(t.Context(), t.Name(), "a", option, WithWait(0))
+		expect(t, err, ErrInvalidArgument)
+	}
+}

@@ -89,6 +89,9 @@ func newRequest(ctx context.Context, namespace string, keys []string, options []
 		}
 		option(r)
 	}
+	if r.election && r.mode != pb.Mode_MODE_EXCLUSIVE {
+		return nil, fmt.Errorf("%w: an election has one leader, so it takes neither WithShared nor WithPermits", ErrInvalidArgument)
+	}
 	if r.semaphore {
 		if r.owner != "" || r.mode != pb.Mode_MODE_EXCLUSIVE {
 			return nil, fmt.Errorf("%w: WithOwner, WithShared and WithPermits do not apply to a Semaphore", ErrInvalidArgument)

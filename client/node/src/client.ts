@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-import {checkNumber, checkOptions, checkText, CLIENT_OPTIONS, LOCK_OPTIONS, OBSERVE_OPTIONS, warnOnce} from './arguments';
+import {checkNumber, checkOptions, checkText, CLIENT_OPTIONS, expect, LOCK_OPTIONS, OBSERVE_OPTIONS, warnOnce} from './arguments';
 import {Connector, env} from './connector';
 import {HoldfastError} from './errors';
 import {type Lock, scopedArguments, type Work} from './lock';
@@ -70,6 +70,7 @@ export class Client implements AsyncDisposable {
     options: Pick<LockOptions, 'waitMs' | 'signal' | 'leaseMs' | 'heartbeatMs'> = {},
   ): Promise<Leadership> {
     checkOptions(options, LOCK_OPTIONS);
+    expect(((options as LockOptions).mode ?? 'exclusive') === 'exclusive', 'an election has one leader, so its mode must be exclusive');
     const fixed = {note: value, ordering: 'fifo', maxHoldMs: 0} as const;
     for (const name of Object.keys(fixed)) if (name in options) warnOnce(`campaign ignores the option "${name}"`);
     const candidacy = {...options, ...fixed};

@@ -308,3 +308,9 @@ check('withLock works with a test double from acquire', async (t) => {
   assert.equal(await client.withLock('stubbed', ({token}) => token), -7);
   assert.equal(release.mock.callCount(), 1);
 });
+
+check('an election has one leader, whatever the options', async (t) => {
+  for (const options of [{mode: 'shared'}, {mode: 'permit', limit: 2}]) {
+    await assert.rejects(connect(t).campaign('one leader', 'a', options), invalid(/one leader/));
+  }
+});
