@@ -131,3 +131,16 @@ def test_an_owner_is_not_lent_again_for_a_key_that_it_was_handed_out_for(client,
         assert client.try_acquire(key) is None
         assert delegated.held
         assert client.acquire(key + "other").owner == outer.owner
+
+
+def test_reentry_survives_a_helper_whose_context_is_copied_back(client, key):
+    """Django's sync_to_async and async_to_sync do that."""
+    with client.lock(key) as outer:
+        for number in range(20):
+            helper = contextvars.copy_context()
+            assert helper.run(client.try_acquire, f"{key}{number}")
+            for variable, value in helper.items():
+                variable.set(value)
+        assert client.try_acquire(key + "19") is None
+        with client.lock(key, wait=0) as inner:
+            assert inner.token == outer.token

@@ -14,8 +14,10 @@ from . import _host
 if TYPE_CHECKING:
     from ._holds import Claim
 
-_current = contextvars.ContextVar["weakref.ref[Chain]"]("holdfast.chain")
+# A context also lists the chains that it inherited, because asgiref copies a child's values back into its parent.
+_chains = contextvars.ContextVar["tuple[weakref.ref[Chain], ...]"]("holdfast.chains", default=())
 _probe = contextvars.ContextVar[None]("holdfast.probe")
+_MAX_INHERITED = 15
 _MAX_HANDED_OUT = 1024  # beyond this a chain lends no owner
 
 
@@ -46,11 +48,13 @@ class Chain:
 
     @classmethod
     def current(cls) -> "Chain":
-        holder, reference = current_holder(), _current.get(None)
-        chain = reference() if reference else None
-        if not chain or chain._holder != holder or not chain._in_own_context():
-            chain = cls(holder)
-            _current.set(weakref.ref(chain))
+        holder = current_holder()
+        live = [chain for reference in _chains.get() if (chain := reference())]
+        for chain in live:
+            if chain._holder == holder and chain._in_own_context():
+                return chain
+        chain = cls(holder)
+        _chains.set(tuple(map(weakref.ref, [*live[:_MAX_INHERITED], chain])))
         return chain
 
     def hand_out(self, keys: Sequence[str]) -> None:
