@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The enclosing `withLock` calls. Parallel children and callbacks of unrelated requests see them too, so they
-// never let an acquire into a key: they only name its owner, and explain a wait that does not end.
+// never let an acquire past a holder: they only name its owner, and explain a wait that does not end.
 import {AsyncLocalStorage} from 'node:async_hooks';
 import type {Lock} from './lock';
 import type {LockOptions} from './options';
@@ -58,6 +58,12 @@ export function borrow(scope: Scope | undefined, keys: readonly string[], uses: 
     for (const key of keys) owner.handedOut.add(key);
   };
   return {owner, end, handOut};
+}
+
+/** The owner of a scope that reads all the keys, if the acquire only reads them too. */
+export function enclosingReader(scopes: Scope[], keys: readonly string[], {mode, owner}: LockOptions): string | undefined {
+  if (mode !== 'shared' || owner) return undefined;
+  return scopes.find((scope) => scope.mode === mode && scope.lock.held && keys.every((key) => scope.lock.keys.includes(key)))?.ownerId;
 }
 
 /** A key for which the acquire has to wait until one of the scopes ends. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 import {checkNumber, checkOptions, expect, LOCK_OPTIONS} from './arguments';
-import {blockedKey, borrow, enclosing, type Owner, runIn, type Scope} from './chain';
+import {blockedKey, borrow, enclosing, enclosingReader, type Owner, runIn, type Scope} from './chain';
 import type {Claim} from './claim';
 import {backoffMs, now, pause} from './clock';
 import type {Connector} from './connector';
@@ -71,26 +71,37 @@ export class Locker {
     const chained = !kind && !options.owner && !options.independent && options.mode !== 'permit';
     const start = now();
     let stalledMs = 0;
+    let refused = false;
     for (let attempt = 1, remaining = waitMs; ; attempt++, remaining = start + waitMs - now()) {
       options.signal?.throwIfAborted();
       const suspect = waitMs === Infinity && blockedKey(scopes, keys, options) !== undefined;
-      const command = acquireCommand(this.namespace, keys, options, suspect ? SELF_WAIT_MS : remaining);
+      // A nested reader must not queue behind a writer that waits for its block. If it is refused, it shares that block's hold.
+      const reader = waitMs > 0 ? enclosingReader(scopes, keys, options) : undefined;
+      const joins = reader !== undefined && refused;
+      const probes = reader !== undefined && !refused;
+      const command = acquireCommand(this.namespace, keys, options, probes ? 0 : suspect ? SELF_WAIT_MS : remaining);
+      const terms = termsOf(command);
+      if (joins && terms) terms.owner = reader;
       if (this.#closed) throw this.#closed;
       const deadline = (): number => start + stalledMs + Math.max(this.connector.timeoutMs, this.connector.reached ? waitMs : 0);
       const local = this.#reenter(command);
       const session = local?.session ?? this.#session();
       const stalledBefore = session.stalledMs;
-      const loan = chained ? this.#borrow(scopes.at(-1), keys, command) : undefined;
+      const loan = chained && !joins ? this.#borrow(scopes.at(-1), keys, command) : undefined;
       try {
         const claim = local ?? (await acquire(session, command, {signal: options.signal, offlineDeadline: deadline()}));
         this.#deliver(claim, options.signal);
         claim.onRelease = loan?.end;
         claim.onOwnerRead = loan?.handOut;
         const lock = new Lock(claim, kind !== 'semaphore');
-        this.#acquired.set(lock, {request, claim, chained, borrowed: loan?.owner});
+        this.#acquired.set(lock, {request, claim, chained: chained && !joins, borrowed: loan?.owner});
         return lock;
       } catch (error) {
         loan?.end();
+        if (error instanceof LockBusyError && probes) {
+          refused = true;
+          continue;
+        }
         if (error instanceof LockBusyError && error.reason !== 'DEADLOCK' && waitMs > 0) {
           checkSelfWait(scopes, keys, options);
           if (remaining > MAX_WAIT_MS) continue;

@@ -314,3 +314,17 @@ check('an election has one leader, whatever the options', async (t) => {
     await assert.rejects(connect(t).campaign('one leader', 'a', options), invalid(/one leader/));
   }
 });
+
+check('a nested reader does not wait behind a writer that waits for its block', async (t) => {
+  const [client, other] = [connect(t), connect(t)];
+  let writing;
+  await client.withLock('read twice', {mode: 'shared'}, async (outer) => {
+    const read = (options) => client.withLock('read twice', {mode: 'shared', ...options}, ({owner}) => owner);
+    assert.notEqual(await read(), outer.owner);
+    writing = other.acquire('read twice');
+    await until(() => read({waitMs: 0}).then(() => false, ({name}) => name === 'LockBusyError'));
+    assert.equal(await read({waitMs: 5000}), outer.owner);
+    await assert.rejects(read({waitMs: 100, independent: true}), {name: 'LockBusyError'});
+  });
+  assert.ok((await writing).held);
+});
