@@ -144,3 +144,21 @@ def test_reentry_survives_a_helper_whose_context_is_copied_back(client, key):
         assert client.try_acquire(key + "19") is None
         with client.lock(key, wait=0) as inner:
             assert inner.token == outer.token
+
+
+@pytest.mark.parametrize("holder", ["job", "task"])
+def test_a_lock_does_not_keep_the_result_of_its_job_or_task_alive(client, key, holder):
+    class Guard:
+        def __init__(self):
+            weakref.finalize(self, client.acquire(key).release)
+
+    async def task():
+        return Guard()
+
+    if holder == "task":
+        asyncio.run(task())
+    else:
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(Guard).result()
+    gc.collect()
+    assert is_free(key)

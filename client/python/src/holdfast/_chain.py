@@ -22,16 +22,19 @@ _MAX_HANDED_OUT = 1024  # beyond this a chain lends no owner
 
 
 def current_holder() -> object:
-    """The task, or else the job of a `ThreadPoolExecutor`, or else the thread."""
+    """The task, or else the job of a `ThreadPoolExecutor`, or else the thread.
+
+    A strong reference would keep a task's or job's result alive, whose finalizer may be what releases the lock.
+    """
     if (loop := asyncio._get_running_loop()) and (task := asyncio.current_task(loop)):
-        return task
+        return weakref.ref(task)
     # Unlike asyncio.to_thread and anyio, this pool runs all jobs of a thread in one context.
     if pool := sys.modules.get("concurrent.futures.thread"):
         frame: FrameType | None = sys._getframe()
         module = vars(pool)
         while frame:
-            if frame.f_globals is module and frame.f_code.co_name == "run":
-                return frame
+            if frame.f_globals is module and frame.f_code.co_qualname == "_WorkItem.run":
+                return weakref.ref(frame.f_locals.get("self") or pool)
             frame = frame.f_back
     return _host.thread_id()
 
