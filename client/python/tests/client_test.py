@@ -2,6 +2,7 @@
 """What is specific to Python, against the daemon in HOLDFAST_ADDRESS."""
 
 import asyncio
+import contextlib
 import pickle
 import signal
 import subprocess
@@ -9,6 +10,7 @@ import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
 import pytest
 from helpers import ROOT, force, lose, python
@@ -220,3 +222,17 @@ def test_an_applications_own_stubs_keep_working(tmp_path):
 def test_the_sql_example_rejects_the_stale_writer():
     output = subprocess.check_output([sys.executable, ROOT / "examples/sql-fencing/fencing.py"], text=True, timeout=60)
     assert output == "B wrote: True\nA wrote: False\nA lost the lock: MAX_HOLD\nbalance: 70\n"
+
+
+@pytest.mark.parametrize("kind", [holdfast.aio.Lock, holdfast.aio.LockScope])
+def test_the_asyncio_exits_are_coroutine_functions_for_mocks_and_exit_stacks(key, kind):
+    async def main():
+        async with mock.create_autospec(kind, instance=True):
+            pass
+        async with holdfast.aio.Client() as client:
+            manager = await client.acquire(key) if kind is holdfast.aio.Lock else client.lock(key)
+            async with contextlib.AsyncExitStack() as stack:
+                lock = await stack.enter_async_context(manager)
+            assert not lock.held
+
+    asyncio.run(main())

@@ -47,11 +47,21 @@ class Statement:
 
 class _GuardedExit:
     def __init__(self, function: Callable[..., object]) -> None:
-        self._function = function
+        self._function = self._unbound = function
+
+    def __set_name__(self, owner: object, name: str) -> None:
+        function: Callable[..., Any] = self._function
+
+        @functools.wraps(function)
+        async def coroutine(*arguments: object) -> None:
+            await function(*arguments)
+
+        if name == "__aexit__":  # unittest.mock looks for a coroutine function on the class
+            self._unbound = coroutine
 
     def __get__(self, manager: Any, owner: object = None) -> Callable[..., object]:
         if manager is None:
-            return self._function
+            return self._unbound
         statement = manager._statements[_host.thread_id()] = Statement()
         bound = functools.partial(self._function, manager, statement=statement)
         statement.exit = weakref.ref(bound)
