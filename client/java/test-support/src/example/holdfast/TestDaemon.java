@@ -3,6 +3,7 @@
 package example.holdfast;
 
 import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -44,6 +45,29 @@ public final class TestDaemon implements AutoCloseable {
 
   public void kill() {
     process.destroyForcibly().onExit().join();
+  }
+
+  /** Shuts the daemon down gracefully. */
+  public void stop() {
+    shell("kill $0");
+    process.onExit().join();
+  }
+
+  /** Returns when all of the daemon's threads have stopped. */
+  public void freeze() {
+    shell("kill -STOP $0; while grep -h ^State: /proc/$0/task/*/status | grep -qv stopped; do :; done");
+  }
+
+  public void thaw() {
+    shell("kill -CONT $0");
+  }
+
+  private void shell(String script) {
+    try {
+      new ProcessBuilder("sh", "-c", script, Long.toString(process.pid())).start().onExit().join();
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
   }
 
   public void cli(String... arguments) throws IOException {

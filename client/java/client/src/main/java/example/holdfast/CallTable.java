@@ -8,6 +8,7 @@ import holdfast.v1.Session.Ping;
 import holdfast.v1.Session.SessionCommand;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.Deque;
 import java.util.Iterator;
 import java.util.LinkedHashMap;
@@ -111,6 +112,13 @@ final class CallTable {
     calls.addAll(queued);
     calls.addAll(inFlight.values());
     return calls;
+  }
+
+  /** Whether an acquire at the daemon, even an abandoned one, has the request's owner and one of its keys. */
+  boolean ownerAwaitsAnyKey(LockRequest request) {
+    return inFlight.values().stream().anyMatch(call -> call.isAcquire()
+        && call.request.terms().getOwner().equals(request.terms().getOwner())
+        && !Collections.disjoint(call.request.keys(), request.keys()));
   }
 
   boolean isEmpty() {

@@ -101,6 +101,11 @@ final class ClientSession {
     return holds.reenter(lock, now) ? lock : null;
   }
 
+  /** Whether the request's owner has one of its keys here, even as a lost lock, or may be about to get one. */
+  synchronized boolean ownerHasAnyKey(LockRequest request) {
+    return holds.ownerHasAnyKey(request) || calls.ownerAwaitsAnyKey(request);
+  }
+
   synchronized void cancel(Call call) {
     calls.abandon(call, new CancellationException());
   }
@@ -420,6 +425,7 @@ final class ClientSession {
       hold.longestLease = Math.max(hold.longestLease, lease);
       hold.locks.add(lock);
       lock.holds.add(hold);
+      lock.reentered |= grant.getHoldCount() > 1;
       tickBy(Math.min(hold.validity.until(), lastPing + hold.validity.firstLease() / 3), now);
     }
     LockLostException loss = holds.lossOf(lock, now);

@@ -64,6 +64,10 @@ final class HoldTable {
     return true;
   }
 
+  boolean ownerHasAnyKey(LockRequest request) {
+    return request.keys().stream().anyMatch(key -> byName.containsKey(new Name(request.terms().getOwner(), key)));
+  }
+
   /** Returns null if the lock is valid. For scoped work, a real loss takes precedence over a closed client. */
   LockLostException lossOf(HeldLock lock, long now) {
     if (lock.revoked && !lock.request.scoped()) {

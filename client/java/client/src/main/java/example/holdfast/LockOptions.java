@@ -16,8 +16,16 @@ public final class LockOptions {
   final long waitNanos;
   final boolean reentrant;
   final long reconnectGrace;
+  /** The owner comes from the thread's lock on another key, and gives no right to reenter. */
+  final boolean borrowsOwner;
 
   private LockOptions(AcquireRequest template, long waitNanos, boolean reentrant, long reconnectGrace) {
+    this(template, waitNanos, reentrant, reconnectGrace, false);
+  }
+
+  private LockOptions(
+      AcquireRequest template, long waitNanos, boolean reentrant, long reconnectGrace, boolean borrowsOwner) {
+    this.borrowsOwner = borrowsOwner;
     this.template = template;
     this.waitNanos = waitNanos;
     this.reentrant = reentrant;
@@ -98,6 +106,11 @@ public final class LockOptions {
   /** Sets the W3C trace context. The default is the current OpenTelemetry span, if there is one. */
   public LockOptions withTraceparent(String traceparent) {
     return with(template.toBuilder().setTraceparent(Wire.checkText("traceparent", traceparent, 256)));
+  }
+
+  /** Call it last: the other methods do not keep {@link #borrowsOwner}. */
+  LockOptions withBorrowedOwner(String owner) {
+    return new LockOptions(withOwner(owner).template, waitNanos, reentrant, reconnectGrace, true);
   }
 
   private LockOptions with(AcquireRequest.Builder changed) {

@@ -67,6 +67,10 @@ record LockRequest(List<String> keys, AcquireRequest terms, boolean scoped) {
     return permits;
   }
 
+  LockRequest asNewOwner() {
+    return new LockRequest(keys, terms.toBuilder().clearOwner().build(), scoped);
+  }
+
   SessionCommand.Builder command(String id, long wait, long waitedBefore) {
     if (keys.size() > 1) {
       return SessionCommand.newBuilder().setAcquireAll(all().setCommandId(id).setWait(Wire.duration(wait)));

@@ -27,7 +27,7 @@ final class SessionPool {
 
   Acquisition acquire(LockRequest request, LockOptions options) {
     long grace = Math.max(options.reconnectGrace, dialer.settings.reconnectGrace());
-    Acquisition acquisition = new Acquisition(request, options.waitNanos, grace);
+    Acquisition acquisition = new Acquisition(request, options.borrowsOwner, options.waitNanos, grace);
     acquisition.attempt();
     return acquisition;
   }
@@ -88,15 +88,17 @@ final class SessionPool {
   final class Acquisition {
     /** Can complete on the I/O thread, so user code must not depend on it. */
     final CompletableFuture<HeldLock> result = new CompletableFuture<>();
-    private final LockRequest request;
+    private final boolean borrowsOwner;
     private final long wait;
     private final long grace;
     private final long start = System.nanoTime();
+    private LockRequest request; // guarded by this
     private Runnable withdraw = () -> { };
     private int failures;
 
-    private Acquisition(LockRequest request, long wait, long grace) {
+    private Acquisition(LockRequest request, boolean borrowsOwner, long wait, long grace) {
       this.request = request;
+      this.borrowsOwner = borrowsOwner;
       this.grace = grace;
       this.wait = wait;
     }
@@ -117,17 +119,24 @@ final class SessionPool {
       if (result.isDone()) {
         return;
       }
+      if (isBorrowed(request) && transports.stream().anyMatch(each -> each.session.ownerHasAnyKey(request))) {
+        request = request.asNewOwner();
+      }
       Call call = new Call(request, Math.min(Math.max(wait - elapsed(), 0), LockRequest.MAX_WAIT));
       call.outageLimit = dialer.retryPeriod(wait) - elapsed();
       call.result.whenComplete((lock, failure) -> {
         if (failure != null) {
           onFailure(call, failure);
+        } else if (lock.reentered && isBorrowed(call.request)) {
+          // Work that was given the owner holds the key, perhaps in another process.
+          lock.discard();
+          attemptAsNewOwner();
         } else if (!result.complete(lock)) {
           lock.discard();
         }
       });
       try {
-        HeldLock reentered = reenter(request);
+        HeldLock reentered = borrowsOwner ? null : reenter(request);
         if (reentered != null) {
           call.result.complete(reentered);
         } else {
@@ -139,9 +148,18 @@ final class SessionPool {
       }
     }
 
+    private boolean isBorrowed(LockRequest sent) {
+      return borrowsOwner && !sent.terms().getOwner().isEmpty();
+    }
+
+    private synchronized void attemptAsNewOwner() {
+      request = request.asNewOwner();
+      attempt();
+    }
+
     private void onFailure(Call call, Throwable failure) {
       boolean retryable = failure instanceof UnavailableException
-          || (failure instanceof LockLostException && request.terms().getOwner().isEmpty())
+          || (failure instanceof LockLostException && call.request.terms().getOwner().isEmpty())
           || (failure instanceof LockBusyException busy && !busy.isDeadlock() && call.wait == LockRequest.MAX_WAIT);
       long remaining = dialer.retryPeriod(wait) - elapsed();
       if (retryable && remaining > 0) {

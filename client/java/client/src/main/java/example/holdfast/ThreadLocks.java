@@ -49,10 +49,12 @@ final class ThreadLocks {
       }
       chosen = outer.owner();
     }
-    synchronized (this) {
-      chosen = chosen == null ? owner : chosen;
+    if (chosen != null) {
+      return options.withOwner(chosen);
     }
-    return chosen.isEmpty() ? options : options.withOwner(chosen);
+    synchronized (this) {
+      return owner.isEmpty() ? options : options.withBorrowedOwner(owner);
+    }
   }
 
   synchronized List<HeldLock> reenterable(List<String> keys) {
@@ -75,7 +77,7 @@ final class ThreadLocks {
     Entry entry = new Entry(lock, reentrant);
     if (reentrant) {
       reentrantLocks++;
-      owner = lock.request.terms().getOwner().isEmpty() ? lock.owner() : owner;
+      owner = owner.isEmpty() && lock.request.terms().getOwner().isEmpty() ? lock.owner() : owner;
     }
     lock.keys().forEach(key -> byKey.computeIfAbsent(key, unused -> new ArrayDeque<>(1)).push(entry));
     lock.released.thenRun(() -> remove(entry));

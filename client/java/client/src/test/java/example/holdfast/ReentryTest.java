@@ -106,6 +106,37 @@ class ReentryTest extends DaemonTestBase {
   }
 
   @Test
+  void threadDoesNotEnterAKeyThatAnotherTaskHoldsAsItsOwner() throws InterruptedException {
+    HeldLock outer = client.acquire("outer");
+    for (HoldfastClient other : List.of(client, daemon.client())) {
+      try (HeldLock guest = other.acquireAsync("k", DEFAULTS.withOwner(outer.owner())).join()) {
+        assertTrue(client.tryAcquire("k").isEmpty());
+        assertTrue(guest.isHeld());
+      }
+      assertTrue(daemon.becomesFree("k"));
+    }
+    assertEquals(outer.owner(), client.acquire("k").owner());
+  }
+
+  @Test
+  void retryInsideALockDoesNotInheritTheInterruptedCallsGrant() throws InterruptedException {
+    client.acquire("outer");
+    HeldLock timer = client.acquire("timer", BRIEF.withoutReentry());
+    daemon.freeze();
+    Thread caller = Thread.currentThread();
+    timer.whenLost().thenRun(caller::interrupt);
+    assertThrows(InterruptedException.class, () -> client.acquire("k", DEFAULTS.withMinHold(Duration.ofHours(1))));
+    CompletableFuture.runAsync(() -> {
+      while (caller.getState() != Thread.State.WAITING) {
+        Thread.yield();
+      }
+      daemon.thaw();
+    });
+    client.acquire("k", DEFAULTS.withWait(Duration.ofSeconds(10))).close();
+    assertTrue(daemon.becomesFree("k"));
+  }
+
+  @Test
   void expiredLockDoesNotFailTheThreadsNextCall() throws InterruptedException {
     HeldLock other = client.acquire("other");
     HeldLock forgotten = client.acquire("k", BRIEF);
