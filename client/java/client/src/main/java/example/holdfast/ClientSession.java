@@ -138,8 +138,11 @@ final class ClientSession {
     if (move == Move.NONE && calls.all().stream().noneMatch(Call::risksMinHold)) {
       endUnlessWorking(cause); // the half-close releases everything
     }
-    if (ended || settled != null) {
+    if (ended) {
       return CompletableFuture.completedFuture(null);
+    }
+    if (settled != null) {
+      return settled; // a second caller must not end the session before the first one's releases are delivered
     }
     settled = new CompletableFuture<>();
     retired = true;

@@ -101,6 +101,24 @@ class ScopeTest extends DaemonTestBase {
   }
 
   @Test
+  void secondCloseDuringAMoveDoesNotCutTheReleaseShort() throws IOException, InterruptedException {
+    HeldLock lock = client.acquire("k");
+    daemon.stop();
+    Thread first = new Thread(client::close);
+    first.start();
+    lock.whenLost().join();
+    Thread second = new Thread(client::close);
+    second.start();
+    while (second.isAlive() && second.getState() != Thread.State.WAITING) {
+      Thread.yield();
+    }
+    daemon.start();
+    second.join();
+    assertTrue(daemon.becomesFree("k"));
+    first.join();
+  }
+
+  @Test
   void closeSignalsRunningWorkAndKeepsOnlyItsKey() throws InterruptedException {
     HeldLock plain = client.acquire("plain");
     HeldLock sharing = client.acquire("k", DEFAULTS.withLease(Duration.ofSeconds(2)));
