@@ -2,6 +2,7 @@
 
 package example.holdfast.shedlock;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -41,6 +42,15 @@ class TaskProtectionTest extends DaemonTestBase {
     assertFalse(daemon.isFree("job"));
     lock.extend(HOUR, Duration.ZERO).orElseThrow().unlock();
     assertTrue(daemon.isFree("job"));
+  }
+
+  @Test
+  void unlockDuringAnOutageDoesNotFailTheTask() throws IOException {
+    SimpleLock lock = lock(HOUR, Duration.ZERO);
+    daemon.kill();
+    assertDoesNotThrow(lock::unlock);
+    daemon.start();
+    assertTrue(daemon.becomesFree("job"));
   }
 
   @Test
