@@ -76,6 +76,17 @@ def test_a_migration_whose_target_lost_the_keys_has_a_grace_period(cluster, star
     assert first_decision(rival, key) == "GRACE_PERIOD"
 
 
+def test_a_slot_that_moves_right_after_a_flush_has_a_grace_period(cluster, start):
+    source, target = cluster.servers[:2]
+    key = cluster.key_at(source)
+    (first, holder), (_, rival) = start(), start()
+    holder.acquire(key, lease=MAX_LEASE)
+    first.kill()
+    cluster.ask(source, "FLUSHALL")
+    cluster.move(cluster.slot_of(key), target)
+    assert first_decision(rival, key) == "GRACE_PERIOD"
+
+
 def test_the_first_slot_of_a_new_node_keeps_its_lock_while_it_stays_open(cluster, start, stack):
     key = cluster.key_at(cluster.servers[0])
     slot = cluster.slot_of(key)

@@ -52,6 +52,7 @@ class ClusterNode final : private StoreListener {
   size_t slots = 0;           // that it has by the latest map
   uint64_t slots_digest = 0;  // of the same
   BootTime moved_at;          // when one of its slots last arrived or was migrating
+  BootTime gave_slot_at;      // when this daemon last saw one of them go to another node
   bool joined = false;        // it was not in the first one
   bool watched = false;
   BootTime grace_until;  // the latest of its slots, as far as is known

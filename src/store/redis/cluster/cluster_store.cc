@@ -76,7 +76,7 @@ std::unique_ptr<ClusterNode> ClusterStore::MakeNode(const NodePlace& place) {
 
 void ClusterStore::OnSlotMoved(int slot, ClusterNode* from, ClusterNode& to) {
   slots_moved_ = true;
-  grace_.moves().OnSlotMoved(slot, to);
+  grace_.moves().OnSlotMoved(slot, from, to);
   listening_.OnMoved(slot, from, to);
   if (to.up()) to.store().LookAfter(slot);
 }

@@ -69,6 +69,7 @@ class ClusterStore final : public Store,
   bool OnSlotOpened(const NodeStore& store, int slot, const std::string& marker,
                     absl::Duration grace, const std::string& why, BootTime sent) override;
   void OnMigrations(const NodeStore& store, const MigrationWatch::View& before) override;
+  bool PollSources() override { return grace_.moves().PollSources(); }
   void OnGrace(const NodeStore& store, absl::Duration remaining, const std::string& why) override;
   void OnAnswerOf(int slot, bool marked) override;
   void OnElsewhere(int slot, const RedisAddress& address) override;

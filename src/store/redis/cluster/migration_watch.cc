@@ -53,6 +53,9 @@ void MigrationWatch::OnStatistics(absl::string_view statistics, BootTime asked_a
             .addslots_calls = CallsOf("cluster|addslots", statistics) +
                               CallsOf("cluster|addslotsrange", statistics),
             .asked_at = asked_at};
+  for (const char* command : {"flushall", "flushdb", "cluster|flushslot", "sflush"}) {
+    view.flush_calls += CallsOf(command, statistics);
+  }
   if (absl::StrContains(statistics, "cmdstat_cluster|")) {
     view.setslot_calls = CallsOf("cluster|setslot", statistics);
   }

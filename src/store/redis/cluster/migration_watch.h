@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Follows what operators do to one node's slots, which the slot map does not show: slots that are
-// open for a migration, keys that were migrated away, and slots that were assigned without data.
+// open for a migration, keys that were migrated away or flushed, and slots that were assigned
+// without data.
 //
 // Everything happens on the loop's thread.
 #pragma once
@@ -24,6 +25,7 @@ class MigrationWatch {
     // By the node's statistics, which begin with its process.
     uint64_t migrate_calls = 0;
     uint64_t addslots_calls = 0;
+    uint64_t flush_calls = 0;
     std::optional<uint64_t> setslot_calls = std::nullopt;  // unset: they do not count subcommands
     BootTime asked_at = {};                                // BootTime(): never
   };

@@ -273,6 +273,7 @@ void NodeStore::OpenMore() {
 void NodeStore::OpenSlot(int slot) {
   // Only the node itself can tell whether it got the slot with or without its data.
   if (cluster_.PastOf(slot, *this).moved_at >= migrations_.view().asked_at) {
+    cluster_.PollSources();
     return migrations_.Poll([this, slot] { SendOpenSlot(slot); });
   }
   SendOpenSlot(slot);
@@ -284,6 +285,9 @@ void NodeStore::SendOpenSlot(int slot) {
                 slot_arg::kSeen == 6 && slot_arg::kVouched == 7 && slot_arg::kToken == 8 &&
                 slot_arg::kMaxLease == 9);
   const SlotPast past = cluster_.PastOf(slot, *this);
+  if (past.moved_at.has_value() && !cluster_.PollSources()) {
+    return gate_.NotOpened(slot, SlotGate::Why::kMoving);
+  }
   const bool known = !open_slot_sha_.empty();
   connection_.Call({known ? "EVALSHA" : "EVAL", known ? open_slot_sha_ : scripts_.open_slot_text(),
                     "1", layout_.OfSlot(slot).state_key(), past_.incarnation(),

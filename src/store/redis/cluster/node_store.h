@@ -44,6 +44,8 @@ class NodeStore final : private Node::Host, private SlotGate::Host {
                               absl::Duration grace, const std::string& why, BootTime sent) = 0;
     // The node's MigrationWatch has polled.
     virtual void OnMigrations(const NodeStore& node, const MigrationWatch::View& before) = 0;
+    // As SlotMoves::PollSources().
+    virtual bool PollSources() = 0;
     // A call about the slot was carried out. `marked`: only since its marker was the known one.
     virtual void OnAnswerOf(int slot, bool marked) = 0;
     // The server says where the slot is. HandOver() follows.

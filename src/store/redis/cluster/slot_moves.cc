@@ -50,12 +50,23 @@ void SlotMoves::AfterMap() {
   record_.Write(CurrentLayout(), std::max(options_.max_lease, history_.max_lease()));
 }
 
-void SlotMoves::OnSlotMoved(int slot, ClusterNode& to) {
+void SlotMoves::OnSlotMoved(int slot, ClusterNode* from, ClusterNode& to) {
   if (!mapped_at_.has_value()) return;
+  if (from != nullptr) from->gave_slot_at = clock_.Now();
   to.moved_at = clock_.Now();
   SlotMove& move = history_.move(slot);
   move.at = to.moved_at;
   if (move.bound_for == absl::HashOf(to.place.id)) move.bound_for.reset();
+}
+
+bool SlotMoves::PollSources() {
+  bool known = true;
+  for (ClusterNode* const node : nodes_.AllUp()) {
+    if (node->store().migrations().view().asked_at >= node->gave_slot_at) continue;
+    node->store().migrations().Poll();
+    known = false;
+  }
+  return known;
 }
 
 void SlotMoves::OnNodeUp(ClusterNode& node) {
@@ -73,6 +84,9 @@ void SlotMoves::OnMigrations(ClusterNode& node, const MigrationWatch::View& befo
   // The nodes that were there at the start got their slots with ADDSLOTS too.
   const bool comparable = before.asked_at != BootTime() || node.joined;
   if (comparable && view.addslots_calls > before.addslots_calls) lost_at_ = clock_.Now();
+  if (before.asked_at != BootTime() && view.flush_calls > before.flush_calls) {
+    lost_at_ = clock_.Now();
+  }
   for (const Migration& migration : before.migrations) {
     if (!HasMigration(view, migration)) NoteMigration(migration, /*changed=*/true);
   }

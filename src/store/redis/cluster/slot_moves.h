@@ -27,12 +27,16 @@ class SlotMoves {
   // Before and after each slot map is applied to the nodes.
   void BeforeMap();
   void AfterMap();
-  void OnSlotMoved(int slot, ClusterNode& to);
+  void OnSlotMoved(int slot, ClusterNode* from, ClusterNode& to);
   void OnNodeUp(ClusterNode& node);
   // After each poll of the node's MigrationWatch.
   void OnMigrations(ClusterNode& node, const MigrationWatch::View& before);
   // The slot was opened by a call that was sent at `sent`, and has any grace period that it needs.
   void OnSlotOpened(int slot, BootTime sent);
+
+  // Polls each node that has given a slot away since its last poll, because it may have been
+  // flushed before that. Returns whether there is none.
+  bool PollSources();
 
   // When any node may last have lost data.
   BootTime LostAt() const;
