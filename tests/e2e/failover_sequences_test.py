@@ -106,6 +106,21 @@ def test_a_failback_that_no_running_daemon_saw_has_a_grace_period(fleet):
     assert_grace_period(fleet.client(later))
 
 
+def test_an_epoch_that_the_previous_release_left_behind_starts_no_grace_period(fleet):
+    fleet = fleet(sentinels=1)
+    first, second = fleet.servers
+    (sentinel,) = fleet.group.sentinels
+    fleet.daemon("--no-grace")
+    stale = fleet.call(first, "HGET", "holdfast:#state", "epoch")
+    fleet.group.wait_synced()
+    fleet.call(sentinel, "SENTINEL", "FAILOVER", NAME)
+    until(lambda: fleet.call(second, "HGET", "holdfast:#state", "epoch") != stale, 30, "the daemon has moved")
+    fleet.call(second, "HSET", "holdfast:#state", "epoch", stale)
+    later = fleet.daemon(ready=False)
+    fleet.client(later).acquire("free", wait=10)
+    assert "another server and back" not in later.log.text()
+
+
 def test_a_permit_that_changed_hands_unreplicated_stays_with_its_holder(fleet):
     fleet = fleet()
     one, two = fleet.daemon("--no-grace"), fleet.daemon()

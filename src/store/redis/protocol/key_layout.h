@@ -170,7 +170,7 @@ inline constexpr absl::string_view kResetWanted = "reset_wanted";
 // The marker and kResets that the data had when this incarnation was first opened.
 inline constexpr absl::string_view kParent = "parent";
 inline constexpr absl::string_view kParentResets = "parent_resets";
-// The greatest configuration epoch that the sentinels have given for this incarnation.
+// "EPOCH INCARNATION": the greatest configuration epoch that the sentinels have given for it.
 inline constexpr absl::string_view kEpoch = "epoch";
 }  // namespace state_field
 

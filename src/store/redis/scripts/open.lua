@@ -12,6 +12,10 @@ local stored_format, stored_inc, stored_grace, stored_span, token, opening, stor
   parent_resets, resets, epoch = unpack(redis.call('HMGET', state, STATE_FORMAT, STATE_INCARNATION, STATE_GRACE, STATE_MAX_LEASE,
   STATE_TOKEN, STATE_OPENING, STATE_EARLY, STATE_MAX_LEASE_KNOWN, STATE_MAX_LEASE_BEFORE, STATE_PARENT, STATE_PARENT_RESETS,
   STATE_RESETS, STATE_EPOCH))
+-- The previous release changes the marker and leaves this field as it is.
+local epoch_of
+epoch, epoch_of = string.match(epoch or '', '^(%d+) (.*)$')
+if epoch_of ~= stored_inc then epoch = nil end
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 if stored_format and (tonumber(stored_format) or math.huge) > FORMAT then
@@ -129,7 +133,8 @@ if not opening or facts.marker ~= 'same' or grace > stored_grace then opening = 
 redis.call('HDEL', state, '') -- as in common_registry
 redis.call('HSET', state, STATE_FORMAT, FORMAT, STATE_INCARNATION, inc, STATE_GRACE, string.format(INT, grace),
   STATE_MAX_LEASE, string.format(INT, span), STATE_OPENING, opening, STATE_EARLY, early and '0' or '', STATE_CALM, '',
-  STATE_PARENT, parent or '', STATE_PARENT_RESETS, parent_resets or 0, STATE_EPOCH, epoch >= 0 and string.format(INT, epoch) or '')
+  STATE_PARENT, parent or '', STATE_PARENT_RESETS, parent_resets or 0,
+  STATE_EPOCH, epoch >= 0 and string.format(INT, epoch) .. ' ' .. inc or '')
 if tonumber(ARGV[OPEN_TOKEN]) > (tonumber(token or 0) or math.huge) then
   redis.call('HSET', state, STATE_TOKEN, ARGV[OPEN_TOKEN])
 end
