@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """etcd and ZooKeeper that lose data: one member that returns as its own cluster, or all of them."""
+import pathlib
+import subprocess
+
 import pytest
 
 from support.cli import holdfast
@@ -8,7 +11,7 @@ from support.etcd_group import EtcdGroup
 from support.raw_session import RawSession
 from support.requests import Refused, outcome
 from support.unary_client import UnaryClient
-from support.waiting import until
+from support.waiting import stays, until
 from support.zookeeper_group import ZooKeeperGroup
 
 pytestmark = pytest.mark.parametrize("kind", [EtcdGroup, ZooKeeperGroup])
@@ -19,6 +22,10 @@ def refusal(client, key):
         return outcome(client.try_acquire(key))
     except Refused as refused:
         return refused.reason
+
+
+def copy(source, target):
+    subprocess.run(["cp", "-a", "--sparse=always", source, target], check=True)
 
 
 def test_no_daemon_follows_a_member_that_returns_as_its_own_cluster(kind, folder):
@@ -67,3 +74,20 @@ def test_the_grace_period_ends_by_itself_and_leaves_no_record(kind, folder):
         client.release(client.acquire("k"))
         with Daemon(group.url) as new:
             assert "grace period" not in new.log.text()
+
+
+def test_an_idle_daemon_notices_the_restore_of_a_backup_that_is_newer_than_its_own_writes(kind, folder):
+    with kind(folder) as group, Daemon(group.url) as idle, UnaryClient(idle.address) as rival:
+        (member,) = group.members
+        (data,) = (path for path in pathlib.Path(folder).glob(f"*-{member}") if path.is_dir())
+        with Daemon(group.url) as busy, UnaryClient(busy.address) as holder:
+            copy(data, f"{folder}/backup")
+            for _ in range(50):
+                holder.release(holder.acquire("raises the revision"))
+            holder.acquire("job", lease=60)
+        stays(lambda: "lost data" not in idle.log.text(), 12, "the idle daemon follows the revision")
+        group.wipe(member)
+        copy(f"{folder}/backup", data)
+        group.start(member)
+        idle.log.wait_for("has lost data: ", 40)
+        until(lambda: refusal(rival, "job") == "GRACE_PERIOD", 20, "a grace period begins")

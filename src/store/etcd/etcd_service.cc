@@ -16,9 +16,15 @@ namespace {
 
 // It keeps a login's token in use, too, which etcd forgets after 5 minutes.
 constexpr absl::Duration kFenceRenewal = absl::Minutes(1);
+constexpr absl::Duration kRevisionPoll = absl::Seconds(1);
 constexpr absl::Duration kFirstPause = absl::Milliseconds(50);
 constexpr absl::Duration kLongestPause = absl::Seconds(2);
 constexpr int kMostLostLeases = 3;
+
+// The revision that a record gets when it is written at etcd's `revision`.
+int64_t RecordRevision(int64_t revision) {
+  return SnapshotAfter("any", 0, revision).version.revision;
+}
 
 grpc::Status Unavailable(const std::string& why) { return {grpc::StatusCode::UNAVAILABLE, why}; }
 
@@ -95,18 +101,31 @@ void EtcdService::OnTimer() {
     if (connection_->ask_again != nullptr) connection_->ask_again();
     return SetTimer(kAskAgain);
   }
-  RenewFence();
-  SetTimer(kFenceRenewal);
+  if (clock_->Now() >= renew_fence_at_) {
+    renew_fence_at_ = clock_->Now() + kFenceRenewal;
+    RenewFence();
+  }
+  ReadRevision();
+  SetTimer(kRevisionPoll);
+}
+
+void EtcdService::ReadRevision() {
+  rpc::RangeRequest request;
+  request.set_key(connection_->fence.key);
+  connection_->calls.Ask(kRange, std::move(request),
+                         [this](const grpc::Status& status, rpc::RangeResponse& response) {
+                           if (status.ok())
+                             listener_->OnProgress(RecordRevision(response.header().revision()));
+                         });
 }
 
 void EtcdService::Up() {
   up_ = true;
   attempts_ = 0;
   why_down_.clear();
-  SetTimer(kFenceRenewal);
-  listener_->OnRevision(
-      SnapshotAfter(connection_->fence.value, 0, fence_revision_).version.revision,
-      /*replaced=*/false);
+  renew_fence_at_ = clock_->Now() + kFenceRenewal;
+  SetTimer(kRevisionPoll);
+  listener_->OnRevision(RecordRevision(fence_revision_), /*replaced=*/false);
   listener_->OnServiceUp(absl::StrCat("etcd at ", connection_->server));
 }
 

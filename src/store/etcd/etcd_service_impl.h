@@ -85,6 +85,7 @@ class EtcdService final : public versioned::RecordService {
   void RenewFence();
 
   // ---- etcd_service.cc
+  void ReadRevision();
   void Up();
   void Break(const grpc::Status& why);
   void Down(const std::string& why, bool was_up);
@@ -122,7 +123,8 @@ class EtcdService final : public versioned::RecordService {
 
   std::unique_ptr<Connection> connection_;  // null between two attempts
   ClusterPin pin_;
-  std::string token_;           // of the last login
+  std::string token_;  // of the last login
+  BootTime renew_fence_at_;
   int64_t fence_revision_ = 0;  // etcd's, of what is known to stand there
   bool up_ = false;
   size_t attempts_ = 0;  // since it was up

@@ -104,6 +104,8 @@ class ServiceListener {
   // `revision`: of a write that the new connection has just made. `replaced`: the service knows
   // that this is other data.
   virtual void OnRevision(int64_t /*revision*/, bool /*replaced*/) {}
+  // Every few seconds, from such a service: the data has reached this revision.
+  virtual void OnProgress(int64_t /*revision*/) {}
   // `detail` is for the log.
   virtual void OnServiceUp(const std::string& detail) = 0;
   // Watches are gone, and so is Listen().

@@ -162,7 +162,7 @@ void VersionedStore::Ask(uint64_t id, const WatchOp& op) {
 }
 
 void VersionedStore::OnRevision(int64_t revision, bool replaced) {
-  const int64_t before = worker_.ExchangeRevision(revision);
+  const int64_t before = std::max(worker_.ExchangeRevision(revision), std::exchange(progress_, 0));
   if (!has_grace_periods_ || (revision > before && !replaced)) return;
   if (log_error_ != nullptr) {
     log_error_(absl::StrCat(service_->Describe(), " has lost data: ",

@@ -27,6 +27,7 @@ class VersionedStore final : public Store, public ServiceListener {
   void Stop() override;
 
   void OnRevision(int64_t revision, bool replaced) override;
+  void OnProgress(int64_t revision) override { progress_ = revision; }
   void OnServiceUp(const std::string& detail) override;
   void OnServiceDown(const std::string& detail) override;
   void OnRecordChanged(const KeyName& name, Snapshot now) override;
@@ -61,6 +62,7 @@ class VersionedStore final : public Store, public ServiceListener {
 
   bool up_ = false;
   bool no_grace_;
+  int64_t progress_ = 0;        // so that an idle daemon notices a restore too
   bool has_lost_data_ = false;  // and the listener has not been told yet
   bool in_grace_ = false;       // as the listener was told
   std::vector<StoreRequest> pending_;

@@ -33,6 +33,7 @@ void ZooKeeperService::ReadClock() {
     if (answer.code != ZOK) return;
     const bool stands = std::exchange(clock_seen_, answer.stat.mzxid) == answer.stat.mzxid;
     ages_.Note(clock_seen_, clock_->Now());
+    listener_->OnProgress(clock_seen_);
     if (stands || leader_clock_.NeedsSample(clock_->Now())) WriteClock();
   });
 }
@@ -42,6 +43,7 @@ void ZooKeeperService::WriteClock() {
     if (answer.code != ZOK) return;
     clock_seen_ = answer.stat.mzxid;
     ages_.Note(clock_seen_, clock_->Now());
+    listener_->OnProgress(clock_seen_);
     leader_clock_.NoteWrite(clock_seen_, answer.stat.mtime, sent, clock_->Now());
   });
 }

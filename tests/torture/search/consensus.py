@@ -5,16 +5,17 @@ from typing import ClassVar
 from schedule import NotApplicable, pick
 
 from support.etcd_group import EtcdGroup
+from support.waiting import boot_now
 from support.zookeeper_group import ZooKeeperGroup
 
 
 class Consensus:
     WEIGHTS: ClassVar = {"kill": 6, "stall": 5, "restart": 6, "return-alone": 6, "wipe-all": 2}
-    may_lose_tokens = False
 
     def __init__(self, folder, timeline):
         self._folder, self.timeline = folder, timeline
         self._group = None
+        self.wiped_at = []
         self._dead, self._stalled, self._alone = set(), set(), None
 
     def start(self, _seed, _lease):
@@ -25,7 +26,8 @@ class Consensus:
         pass
 
     def is_available(self):
-        return len(self._healthy()) >= 2 and self._leader() is not None
+        """A stalled member counts as an outage, because its daemons need 3 s, half of a lease, to leave it."""
+        return not self._stalled and len(self._healthy()) >= 2 and self._leader() is not None
 
     def heal(self):
         for member in list(self._stalled):
@@ -71,7 +73,7 @@ class Consensus:
         """The cluster is created again, without its data."""
         if self._alone:
             raise NotApplicable
-        self.may_lose_tokens = True
+        self.wiped_at.append(boot_now())
         self._dead.clear()
         self._stalled.clear()
         self._group.recreate()

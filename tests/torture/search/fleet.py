@@ -16,6 +16,7 @@ class Member:
     def __init__(self, name, folder):
         self.name, self.address = name, f"unix://{folder}/{name}.sock"
         self.lives = []
+        self.started_at = []
         self.busy = False
         self.faults = []  # [from, until, kind]
 
@@ -94,4 +95,5 @@ class Fleet:
     def _start(self, member, *options):
         member.lives.append(Daemon(self._url, f"--max-lease={self._lease}s", "--drain-limit=500ms", *options,
                                    listen=member.address, ready=False))
+        member.started_at.append(boot_now())
         return member.lives[-1]

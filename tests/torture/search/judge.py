@@ -7,6 +7,7 @@ from load import NOT_RESUMED, TAGS, tag_of
 
 # Beyond a grace period: two servers' clock skew, the reconnection to the store, and a busy test machine.
 PAUSE_SLACK = 6
+_CONNECTING = 0.5  # from a daemon's start to its first write
 
 
 def _by_key(uses):
@@ -20,10 +21,17 @@ def _name(use):
     return f"{use.client} (token {use.token}, {use.daemon.name})"
 
 
-def overlaps(uses):
+def _missed_a_wipe(use, earlier, wiped_at):
+    """Only a daemon that reached the store before it was wiped can notice that."""
+    starts = [moment for moment in use.daemon.started_at if moment < use.began]
+    return any(earlier.began < wipe < starts[-1] + _CONNECTING for wipe in wiped_at if wipe < use.began)
+
+
+def overlaps(uses, wiped_at):
     for of_key in _by_key(uses):
         for number, use in enumerate(of_key):
             others = [other for other in of_key[:number] if other.ended > use.began and not (use.shared and other.shared)]
+            others = [other for other in others if not _missed_a_wipe(use, other, wiped_at)]
             if len(others) >= max(use.permits, 1):
                 length = min(other.ended for other in others) - use.began
                 text = f"{use.key} was granted to {_name(use)} while {' and '.join(map(_name, others))} relied on it for {length:.1f} s"

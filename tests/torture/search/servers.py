@@ -77,7 +77,7 @@ class Server:
 class RedisTopology:
     """Subclasses provide primaries(), replicas_of(), rejoin() and is_available()."""
     SERVER_OPTIONS = ("--save", "", "--repl-diskless-sync-delay", "0", "--appendonly", "yes", "--appendfsync", "no")
-    may_lose_tokens = False
+    wiped_at = ()
 
     def __init__(self, folder, timeline):
         self.folder, self.timeline = folder, timeline

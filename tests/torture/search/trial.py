@@ -56,7 +56,8 @@ class OutageMonitor:
     def _run(self, store):
         last = boot_now()
         while not self._stop.wait(0.3):
-            if not store.is_available():
+            # A check that hangs has met a server that clients wait for too.
+            if not store.is_available() or boot_now() - last > 1:
                 self.spans.append((last, boot_now()))
             last = boot_now()
 
@@ -109,9 +110,9 @@ def run(topology, seed, sequence):
 
     fleet_faults = [fault for member in fleet.members for fault in member.faults]
     disturbances = [*(moment for moment, _ in timeline.log), *(last for _, last in outages.spans)]
-    result.faults += [*judge.overlaps(load.uses), *judge.false_losses(load.uses, LEASE, outages.spans, fleet_faults, store_steps),
+    result.faults += [*judge.overlaps(load.uses, store.wiped_at), *judge.false_losses(load.uses, LEASE, outages.spans, fleet_faults, store_steps),
                       *judge.long_pauses(load.uses, end, LEASE, disturbances)]
-    if not store.may_lose_tokens:
+    if not store.wiped_at:
         result.faults += judge.falling_tokens(load.uses)
     result.faults = [(kind, moment - timeline.began, text) for kind, moment, text in result.faults]
     result.events = [(moment - timeline.began, text) for moment, text in timeline.log]
