@@ -43,9 +43,15 @@ struct ClientCore::Call {
   v1::AcquireAllRequest request;
   bool scoped = false;
   bool reenters = false;  // its owner may hold a key already
+  bool borrows = false;   // its owner is that of the thread's lock on another key
   BootTime start;
   absl::Duration wait;
   std::stop_token stop;
+
+  void BecomeNewOwner() {
+    request.clear_owner();
+    borrows = false;
+  }
 
   bool IsRetryable(const absl::Status& status) const {
     if (IsBusy(status)) {
@@ -74,6 +80,7 @@ absl::StatusOr<Lock> ClientCore::Acquire(const std::vector<std::string>& keys, L
   Call call{.request = *std::move(request),
             .scoped = scoped,
             .reenters = !owner->id.empty() && !owner->borrowed,
+            .borrows = owner->borrowed,
             .start = MachineClock().Now(),
             .wait = options.wait ? absl::FromChrono(*options.wait) : absl::InfiniteDuration(),
             .stop = stop.token()};
@@ -99,9 +106,10 @@ ClientCore::StateOr ClientCore::AcquireWithRetries(Call& call) {
   std::optional<Backoff> backoff;  // seeding it is too slow for every acquire
   while (!call.stop.stop_requested()) {
     StateOr state = AcquireOnce(call);
+    if (state.ok() && *state == nullptr) continue;
     if (state.ok() || !call.IsRetryable(state.status())) return state;
     // The daemon refuses an owner for as long as it remembers its lost hold.
-    if (IsLost(state.status())) call.request.clear_owner();
+    if (IsLost(state.status())) call.BecomeNewOwner();
     const absl::Duration remaining =
         dialer_.RetryPeriod(call.wait) - (MachineClock().Now() - call.start);
     if (remaining <= absl::ZeroDuration()) return state;
@@ -114,11 +122,20 @@ ClientCore::StateOr ClientCore::AcquireWithRetries(Call& call) {
 ClientCore::StateOr ClientCore::AcquireOnce(Call& call) {
   auto session = pool_.Get(call.stop);
   if (!session.ok()) return session.status();
+  // The daemon would count this as a re-entry of the abandoned grant, and keep its minimum hold.
+  if (call.borrows && (*session)->HasAbandoned(call.request)) call.BecomeNewOwner();
   const absl::Duration remaining = (call.start + call.wait) - MachineClock().Now();
   *call.request.mutable_wait() =
       ToMessage(std::clamp(remaining, absl::ZeroDuration(), limits::kMaxWait));
   auto claim = (*session)->Acquire(call.request, call.scoped, call.stop);
   if (!claim.ok()) return claim.status();
+  const auto is_reentry = [](const auto& share) { return share->grant.hold_count() > 1; };
+  if (call.borrows && std::ranges::any_of((*claim)->shares, is_reentry)) {
+    // Work that was given the owner holds the key, perhaps in another process.
+    (*session)->Undo(**claim);
+    call.BecomeNewOwner();
+    return nullptr;
+  }
   return std::make_shared<LockState>(*std::move(session), *std::move(claim));
 }
 

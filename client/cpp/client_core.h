@@ -39,6 +39,7 @@ class ClientCore {
 
   StateOr AcquireInTurn(Call& call);
   StateOr AcquireWithRetries(Call& call);
+  // Null: the call has become a new owner, and must ask again.
   StateOr AcquireOnce(Call& call);
   void WarnOfPermitReentry(const std::string& key);
 

@@ -120,6 +120,12 @@ absl::StatusOr<std::shared_ptr<Claim>> SharedSession::RequestClaim(
   return closed_ ? StoppedError() : status;
 }
 
+bool SharedSession::HasAbandoned(const v1::AcquireAllRequest& request) {
+  return std::ranges::any_of(request.keys(), [&](const v1::KeyAndMode& key) {
+    return session_->HasAbandoned(request.owner(), key.key());
+  });
+}
+
 std::shared_ptr<Claim> SharedSession::Reenter(std::vector<std::shared_ptr<Share>> shares,
                                               bool scoped) {
   const std::lock_guard lock(mutex_);
@@ -172,6 +178,11 @@ absl::Status SharedSession::Release(Claim& claim) {
   status.Update(ReleaseShares(claim, ReleaseMode::kAwaited));
   if (claim.scoped) CloseIfUnused();
   return status;
+}
+
+void SharedSession::Undo(Claim& claim) {
+  ReleaseShares(claim, ReleaseMode::kUndo).IgnoreError();
+  if (claim.scoped) CloseIfUnused();
 }
 
 absl::Status SharedSession::ReleaseShares(Claim& claim, ReleaseMode mode) {

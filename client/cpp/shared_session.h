@@ -35,6 +35,8 @@ class SharedSession {
 
   absl::StatusOr<std::shared_ptr<Claim>> Acquire(const v1::AcquireAllRequest& request, bool scoped,
                                                  const std::stop_token& stop);
+  // Whether the request's owner gave up an acquire of one of its keys, which may yet be granted.
+  bool HasAbandoned(const v1::AcquireAllRequest& request);
   // A new claim on shares of this session, without a request. Null if one has been released.
   std::shared_ptr<Claim> Reenter(std::vector<std::shared_ptr<Share>> shares, bool scoped);
 
@@ -43,6 +45,7 @@ class SharedSession {
   bool IsExpired(const Claim& claim);
   absl::Status Feed(Claim& claim);
   absl::Status Release(Claim& claim);
+  void Undo(Claim& claim);  // the release of a claim that the application never received
 
  private:
   enum class ReleaseMode {

@@ -116,6 +116,17 @@ std::vector<v1::SessionCommand> CommandBook::SendNew(BootTime now, bool late) {
   return commands;
 }
 
+bool CommandBook::HasAbandoned(const std::string& owner, const std::string& key) const {
+  return std::ranges::any_of(entries_, [&](const auto& item) {
+    if (item.second.awaited) return false;
+    const v1::AcquireRequest& one = item.second.command.acquire();
+    const v1::AcquireAllRequest& all = item.second.command.acquire_all();
+    const auto is_key = [&](const v1::KeyAndMode& each) { return each.key() == key; };
+    return (one.owner() == owner && one.key() == key) ||
+           (all.owner() == owner && std::ranges::any_of(all.keys(), is_key));
+  });
+}
+
 void CommandBook::ShedAcquires() {
   std::erase_if(entries_, [](const auto& item) {
     return !item.second.awaited && IsAcquire(item.second.command);

@@ -68,7 +68,9 @@ class CommandBook {
 
   bool empty() const { return entries_.empty(); }
   bool full() const { return entries_.size() >= kMost; }
-  // Whether an abandoned acquire may still be granted with a minimum hold, which needs an undo.
+  // Whether an acquire of the key by this owner was given up, and is still unanswered.
+  bool HasAbandoned(const std::string& owner, const std::string& key) const;
+  // Whether an acquire may still be granted with a minimum hold, which a close must undo.
   bool OwesUndo() const;
 
  private:

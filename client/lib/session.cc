@@ -93,6 +93,10 @@ BootTime Session::ValidUntil(const std::string& hold_id) { return core_->ValidUn
 std::optional<Loss> Session::LossOf(const std::string& hold_id) { return core_->LossOf(hold_id); }
 bool Session::IsExpired(const std::string& hold_id) { return core_->IsExpired(hold_id); }
 bool Session::IsMoving() { return core_->IsMoving(); }
+
+bool Session::HasAbandoned(const std::string& owner, const std::string& key) {
+  return core_->HasAbandoned(owner, key);
+}
 const v1::SessionOpened& Session::opened() const { return core_->opened(); }
 absl::Status Session::end_status() const { return core_->end_status(); }
 

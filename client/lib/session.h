@@ -143,6 +143,8 @@ class Session {
   bool IsExpired(const std::string& hold_id);
   // Whether the session is between two daemons.
   bool IsMoving();
+  // Whether an acquire of the key by this owner was given up, and is still unanswered.
+  bool HasAbandoned(const std::string& owner, const std::string& key);
 
   // Gives everything back, as destroying the session does. Calls that wait for an answer are told
   // that it is over.

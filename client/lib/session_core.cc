@@ -263,6 +263,11 @@ bool SessionCore::IsMoving() {
   return moving();
 }
 
+bool SessionCore::HasAbandoned(const std::string& owner, const std::string& key) {
+  const Lock lock(mutex_);
+  return commands_.HasAbandoned(owner, key);
+}
+
 std::optional<v1::KnownHold> SessionCore::KnownAs(const std::string& hold_id) {
   const Lock lock(mutex_);
   const v1::KnownHold* const known = book_->KnownAs(hold_id);

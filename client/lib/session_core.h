@@ -53,6 +53,7 @@ class SessionCore final : private Link::Listener {
   std::optional<Loss> LossOf(const std::string& hold_id);
   bool IsExpired(const std::string& hold_id);
   bool IsMoving();
+  bool HasAbandoned(const std::string& owner, const std::string& key);
 
   // From a successful Open on.
   const v1::SessionOpened& opened() const { return opened_; }

@@ -210,6 +210,32 @@ TEST_F(LockTest, AThreadThatWasGivenAnOwnerDoesNotEnterItsOtherKeys) {
   }).join();
 }
 
+TEST_F(LockTest, AThreadDoesNotEnterAKeyThatAnotherClientHoldsAsItsOwner) {
+  const Lock outer = client_.Acquire(key_ + "/outer").value();
+  LockClient service = LockClient::Create().value();
+  Lock guest = service.Acquire(key_, {.owner = outer.owner()}).value();
+  EXPECT_TRUE(IsBusy(client_.TryAcquire(key_).status()));
+  EXPECT_TRUE(guest.Release().ok());
+  EXPECT_TRUE(client_.Acquire(key_, {.wait = 10s, .reentrant = false}).ok());
+}
+
+TEST_F(LockTest, ARetryInsideALockDoesNotKeepTheCancelledCallsMinimumHold) {
+  const Lock outer = client_.Acquire(key_ + "/outer").value();
+  // The cancel has to cross the grant, so try it at many moments.
+  for (int round = 0; round < 200; ++round) {
+    const std::string key = key_ + std::to_string(round);
+    std::stop_source cancel;
+    const BootTime due = MachineClock().Now() + absl::Microseconds(2 * round);
+    const std::jthread canceller([&] {
+      while (MachineClock().Now() < due) std::this_thread::yield();
+      cancel.request_stop();
+    });
+    if (client_.Acquire(key, {.stop = cancel.get_token(), .min_hold = 5min}).ok()) continue;
+    ASSERT_TRUE(client_.Acquire(key, {.wait = 10s}).ok());
+    ASSERT_TRUE(client_.Acquire(key, {.wait = 10s, .reentrant = false}).ok());
+  }
+}
+
 TEST_F(LockTest, WorkMayDestroyItsClientAndKeepsTheKey) {
   std::optional<LockClient> own = LockClient::Create().value();
   const absl::Status status = own->WithLock(key_, [&](Lock& lock) {
