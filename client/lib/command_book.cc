@@ -57,6 +57,12 @@ void ShortenWait(absl::Duration over, v1::SessionCommand& command) {
   }
 }
 
+bool HasMinHold(const v1::SessionCommand& command) {
+  return FromMessage(command.has_acquire()
+                         ? command.acquire().min_hold()
+                         : command.acquire_all().min_hold()) > absl::ZeroDuration();
+}
+
 uint64_t CommandBook::Begin(v1::SessionCommand command, BootTime now, bool awaited) {
   const uint64_t id = NewRequestId();
   command.set_request_id(id);
@@ -145,10 +151,7 @@ void CommandBook::ShedAcquires() {
 
 bool CommandBook::OwesUndo() const {
   return std::ranges::any_of(entries_, [](const auto& item) {
-    const v1::SessionCommand& command = item.second.command;
-    const absl::Duration min_hold = FromMessage(
-        command.has_acquire() ? command.acquire().min_hold() : command.acquire_all().min_hold());
-    return !item.second.awaited && min_hold > absl::ZeroDuration();
+    return !item.second.reply.has_value() && HasMinHold(item.second.command);
   });
 }
 

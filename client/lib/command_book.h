@@ -24,6 +24,8 @@ namespace holdfast::client {
 
 // Takes time that has passed off the wait of an acquire. Other commands stay as they are.
 void ShortenWait(absl::Duration over, v1::SessionCommand& command);
+// Whether it is an acquire with a minimum hold.
+bool HasMinHold(const v1::SessionCommand& command);
 
 class CommandBook {
  public:

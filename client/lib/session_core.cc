@@ -33,6 +33,8 @@ absl::Status NoAnswer(absl::string_view what, absl::Duration after) {
       absl::StrCat("the daemon did not answer ", what, " within ", DurationText(after)));
 }
 
+absl::Status BeingClosed() { return Fail(Reason::kCancelled, "", "the session is being closed"); }
+
 // For command_ids: an owner's other sessions must not have the same.
 std::string RandomPrefix() {
   std::random_device random;
@@ -71,6 +73,8 @@ absl::Status SessionCore::Open(const std::shared_ptr<grpc::Channel>& channel) {
 }
 
 void SessionCore::SettleBeforeClose(Lock& lock) {
+  settling_ = true;
+  WakeWaiters();
   const absl::Duration away_timeout = options_.away_timeout.value_or(absl::ZeroDuration());
   const BootTime away_limit = clock_.Now() + away_timeout;
   WaitPatiently(lock, std::max(options_.patience, away_timeout), [&] {
@@ -113,20 +117,23 @@ absl::StatusOr<v1::SessionReply> SessionCore::Call(v1::SessionCommand command, a
     WakeWaiters();
   });
   const bool is_acquire = command.has_acquire() || command.has_acquire_all();
+  const bool has_min_hold = HasMinHold(command);
   Lock lock(mutex_);
   if (state_ == State::kOver || closing_) return WhyOver();
+  if (settling_ && has_min_hold) return BeingClosed();
   const absl::Duration wait =
       FromMessage(command.has_acquire() ? command.acquire().wait() : command.acquire_all().wait());
   const BootTime begun = clock_.Now();
   const BootTime away_limit =
       begun + std::max(wait, options_.away_timeout.value_or(absl::InfiniteDuration()));
   const auto is_futile = [&] {
-    return stop.stop_requested() || state_ == State::kOver ||
+    return stop.stop_requested() || state_ == State::kOver || (settling_ && has_min_hold) ||
            (is_acquire && book_->session_over()) || (moving() && clock_.Now() >= away_limit);
   };
   // Only acquires wait for room: a release that is held back would leave its hold renewed.
   if (is_acquire && IsFull()) {
     WaitPatiently(lock, span, [&] { return !IsFull() || is_futile(); });
+    if (settling_ && has_min_hold) return BeingClosed();
     if (IsFull() || is_futile()) return WhyNoReply(stop, clock_.Now() - begun);
     ShortenWait(clock_.Now() - begun, command);
   }
@@ -147,7 +154,9 @@ absl::StatusOr<v1::SessionReply> SessionCore::Call(v1::SessionCommand command, a
     if (was_full) WakeWaiters();
     return reply;
   }
-  absl::Status why = WhyNoReply(stop, std::min(span, clock_.Now() - begun));
+  absl::Status why = settling_ && has_min_hold
+                         ? BeingClosed()
+                         : WhyNoReply(stop, std::min(span, clock_.Now() - begun));
   if (state_ == State::kOver) return why;
   if (commands_.GiveUp(id) && state_ != State::kAway) Cancel(id);
   Flush(std::move(lock));

@@ -154,6 +154,7 @@ class SessionCore final : private Link::Listener {
   Survival survival_ = Survival::kNone;
   std::shared_ptr<Link> link_;  // also after its end, until the next one
   bool link_ended_ = true;      // it will call no more
+  bool settling_ = false;       // Close has begun: nobody gets a grant with a minimum hold
   bool closing_ = false;
   absl::Status end_;
   std::string resume_secret_;

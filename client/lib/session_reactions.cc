@@ -164,13 +164,17 @@ void SessionCore::OnReply(v1::SessionReply& reply, BootTime now) {
     book_->OnGrant(*entry->sent, *granted.grant, now, granted.terms);
   }
   if (!grants.empty()) timer_.Wake();  // there is a new deadline, and maybe a shorter lease
-  if (entry->awaited) {
+  if (entry->awaited && !(settling_ && HasMinHold(asked))) {
     entry->reply.emplace().Swap(&reply);
     return;
   }
-  // Whoever asked has given up.
+  // Whoever asked has given up, or is about to because the session closes.
   for (const Granted& granted : grants) GiveBack(granted.grant->hold_id(), /*undo=*/true, now);
-  commands_.Forget(reply.request_id());
+  if (!entry->awaited) return commands_.Forget(reply.request_id());
+  v1::Error& error = *entry->reply.emplace().mutable_error();
+  error.set_code(static_cast<int>(CodeOf(Reason::kCancelled)));
+  error.set_reason(v1::ERROR_REASON_CANCELLED);
+  error.set_message("the session is being closed");
 }
 
 void SessionCore::GiveBack(const std::string& hold_id, bool undo, BootTime now) {

@@ -5,14 +5,17 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <cstdlib>
 #include <fstream>
 #include <future>
+#include <mutex>
 #include <nlohmann/json.hpp>
 #include <thread>
 
 #include "client/lib/convert.h"
 #include "client/lib/endpoint.h"
 #include "client/lib/hold_book.h"
+#include "client/lib/session.h"
 #include "holdfast/lock_client.h"
 
 namespace holdfast::client {
@@ -234,6 +237,41 @@ TEST_F(LockTest, ARetryInsideALockDoesNotKeepTheCancelledCallsMinimumHold) {
     ASSERT_TRUE(client_.Acquire(key, {.wait = 10s}).ok());
     ASSERT_TRUE(client_.Acquire(key, {.wait = 10s, .reentrant = false}).ok());
   }
+}
+
+TEST_F(LockTest, ClosingASessionUndoesAGrantThatIsOnItsWay) {
+  std::promise<void> deaf;
+  std::promise<void> hear;
+  std::once_flag once;
+  SessionOptions options;
+  options.on_event = [&](const SessionEvent& event) {
+    if (event.kind != SessionEvent::Kind::kContended) return;
+    std::call_once(once, [&] {
+      deaf.set_value();
+      hear.get_future().wait();  // no reply is read meanwhile
+    });
+  };
+  const auto channel = Connect(std::getenv("HOLDFAST_ADDRESS"), {}, {}).value();
+  const auto session = Session::Open(channel, options).value();
+  v1::AcquireRequest request;
+  request.set_key(key_ + "/contended");
+  ASSERT_TRUE(session->Acquire(request).ok());
+  const std::jthread rival([&](const std::stop_token& stop) {
+    client_.Acquire(key_ + "/contended", {.stop = stop}).IgnoreError();
+  });
+  deaf.get_future().wait();
+
+  request.set_key(key_);
+  *request.mutable_wait() = ToMessage(absl::Minutes(1));
+  *request.mutable_min_hold() = ToMessage(absl::Minutes(5));
+  auto answer = std::async(std::launch::async, [&] { return session->Acquire(request).status(); });
+  while (IsFree()) std::this_thread::yield();
+  std::thread closer([&] { session->Close(); });
+  EXPECT_EQ(answer.wait_for(10s), std::future_status::ready);
+  hear.set_value();
+  closer.join();
+  EXPECT_TRUE(absl::IsCancelled(answer.get()));
+  EXPECT_TRUE(client_.Acquire(key_, {.wait = 10s}).ok());
 }
 
 TEST_F(LockTest, WorkMayDestroyItsClientAndKeepsTheKey) {
