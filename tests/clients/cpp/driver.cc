@@ -281,6 +281,7 @@ Response Fork(LockClient& client, Lock& lock) {
   const pid_t child = fork();
   if (child == 0) {
     alarm(20);
+    close(STDOUT_FILENO);  // exit would repeat a response that another thread was flushing
     const bool held = lock.Check().ok();
     lock.Release().IgnoreError();
     client.Close();
