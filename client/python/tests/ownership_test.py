@@ -12,6 +12,10 @@ import pytest
 from helpers import is_free, until
 
 import holdfast
+from holdfast._calls import AcquireCall, Call
+from holdfast._chain import Chain
+from holdfast._holds import Claim
+from holdfast._request import Request
 
 
 def test_a_copy_of_the_context_does_not_reenter(client, key):
@@ -124,13 +128,58 @@ def test_an_expired_handle_leaves_no_memory(client, key):
         assert client.acquire(key, wait=20).held
 
 
-def test_an_owner_is_not_lent_again_for_a_key_that_it_was_handed_out_for(client, key):
+def test_a_borrowed_owner_does_not_reenter_a_key_that_it_delegated(client, key):
     with client.lock(key + "outer") as outer, holdfast.Client() as service:
         with client.lock(key) as lock:
             delegated = service.acquire(key, owner=lock.owner)
         assert client.try_acquire(key) is None
         assert delegated.held
         assert client.acquire(key + "other").owner == outer.owner
+
+
+@pytest.mark.parametrize("guest", ["same client", "other client"])
+@pytest.mark.parametrize("shared", [False, True])
+def test_a_borrowed_owner_does_not_enter_beside_work_that_was_given_it(client, key, guest, shared):
+    with client.lock(key + "outer") as outer, holdfast.Client() as service, ThreadPoolExecutor(1) as pool:
+        acquire = (client if guest == "same client" else service).acquire
+        delegated = pool.submit(acquire, key, owner=outer.owner, shared=shared).result()
+        assert client.try_acquire(key, min_hold=120) is None
+        with pytest.raises((holdfast.LockBusyError, holdfast.SelfWaitError) if shared else holdfast.LockBusyError):
+            client.acquire([key + "outer", key], wait=0.2)
+        assert delegated.held
+        delegated.release()
+        assert is_free(key, wait=10)
+
+
+def test_a_retry_inside_a_lock_does_not_keep_the_minimum_hold_of_a_cancelled_acquire(client, key):
+    with client.lock(key + "outer"):
+        broker, chain = client._broker(), Chain.current()
+        cancelled, retry = (
+            AcquireCall(Claim(Request("", key, 20, options), chain), 20, 20) for options in ({"min_hold": 120}, {})
+        )
+
+        def cross():
+            """Runs in one step of the I/O thread, so the first grant cannot arrive before the retry."""
+            broker.acquire(cancelled)
+            session = broker._session()
+            message, batch = session.batch(), session.batch
+            broker.abandon(cancelled)
+            session.calls._control.pop()  # the cancel comes too late
+            broker.acquire(retry)
+
+            def first_batch():
+                session.batch = batch
+                message.MergeFrom(batch())
+                return message
+
+            session.batch = first_batch
+
+        broker.loop.post(cross)
+        until(lambda: retry.finished)
+        assert not retry.error
+        retry.claim.delivered = True
+        broker.loop.post(lambda: broker.release(retry.claim, Call()))
+        assert is_free(key, wait=10)
 
 
 def test_reentry_survives_a_helper_whose_context_is_copied_back(client, key):

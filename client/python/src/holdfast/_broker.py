@@ -79,14 +79,27 @@ class Broker:
                 call.claim.reentered = True
                 call.finish(loss)
                 return True
-        if held and not overlapping and chain.may_lend(request.keys):
+        if held and not overlapping and call.may_borrow:
             # One owner for the whole call chain lets the daemon detect deadlocks.
             first = next(iter(held.values()))[0]
             if not first.request.owner and not first.check():
                 call.owner = first.holds[0].owner
         if call.owner and any(session.holds.has_lost(call.owner, request.keys) for session in self._sessions):
             call.owner = ""  # the daemon would reenter the lost hold
+        if call.owner:
+            own = {key for claim in overlapping if claim.holds[0].owner == call.owner for key in claim.request.keys}
+            call.borrowed = [key for key in request.keys if key not in own]
+            if key := next((key for key in call.borrowed if self._owner_has(call.owner, key)), None):
+                if own:
+                    call.finish(call.collide(key))
+                else:
+                    call.owner, call.borrowed = "", []
         return False
+
+    def _owner_has(self, owner: str, key: str) -> bool:
+        return any(
+            (owner, key) in session.holds.by_owner or session.calls.awaits(owner, key) for session in self._sessions
+        )
 
     def _reenter(self, call: AcquireCall, nested: bool) -> bool:
         """Shares the owner's holds, unless the request asks for more. A repeated acquire keeps the first's limits."""

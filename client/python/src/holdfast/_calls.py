@@ -11,7 +11,7 @@ from typing import Literal
 from ._holds import Claim, Hold
 from ._pb.session_pb2 import SessionCommand, SessionRequest
 from ._validity import clock, seconds
-from .errors import HoldfastError, UnavailableError
+from .errors import HoldfastError, LockBusyError, UnavailableError
 
 RESPONSE_TIMEOUT = 10  # beyond an acquire's wait
 MAX_RESUMED = 4096  # holds, and commands, in a resume
@@ -69,9 +69,16 @@ class AcquireCall(Command):
         super().__init__(wait + RESPONSE_TIMEOUT)
         self.claim, self.request, self.wait = claim, claim.request, wait
         self.owner = ""
+        self.may_borrow = True
+        self.borrowed: list[str] = []  # the keys that the chain does not hold, so its owner must not reenter them
+        self.collided = False  # other work has one of them under that owner
         self.offline_deadline = self.begun + offline_timeout
         self.waiter = False  # counts toward the limits on waiters
         self.parked_at: str | None = None
+
+    def collide(self, key: str) -> LockBusyError:
+        self.collided = True
+        return LockBusyError(f"lock {key!r} is busy, held by other work with the same owner")
 
     def encode(self, command: SessionCommand, now: float) -> None:
         waited = now - self.begun
@@ -108,6 +115,7 @@ class CallTable:
         self._in_flight: dict[int, Command] = {}
         self._parked: dict[str, OrderedDict[AcquireCall, None]] = {}
         self._waiters: Counter[str] = Counter()  # by key, queued or in flight
+        self._owned: Counter[tuple[str, str]] = Counter()  # the acquires that name an owner, by owner and key
         self._all_waiters = 0
         self._room_freed = False
 
@@ -116,6 +124,10 @@ class CallTable:
 
     def all(self) -> list[Command]:
         return [*self._in_flight.values(), *self._queued, *itertools.chain(*self._parked.values())]
+
+    def awaits(self, owner: str, key: str) -> bool:
+        """Whether an acquire of the key by this owner, even a cancelled one, may still be granted."""
+        return (owner, key) in self._owned
 
     def undoing(self) -> bool:
         """Whether ending the session now could leave the minimum hold of an abandoned acquire."""
@@ -127,6 +139,7 @@ class CallTable:
 
     def add(self, call: Command, *, waits: bool = False) -> None:
         call.command_id = f"{self._prefix}{next(self._command_ids)}"
+        self._count_owned(call, 1)
         if not waits or not isinstance(call, AcquireCall):
             self._queued[call] = None
         elif key := next((key for key in call.request.keys if key in self._parked), None) or self._full_key(call):
@@ -144,11 +157,13 @@ class CallTable:
         """Cancels an acquire whose caller has given up."""
         if call.parked_at:
             self._unpark(call)
+            self._count_owned(call, -1)
         elif self._in_flight.get(call.request_id) is call:
             self.add_control(SessionCommand(cancel={"cancelled_request_id": call.request_id}))
         elif call in self._queued and not call.repeated:
             del self._queued[call]
             self._leave(call)
+            self._count_owned(call, -1)
 
     def expire(self, now: float, online: bool) -> float:
         """Fails what is overdue, and returns when the next parked acquire's wait ends."""
@@ -200,7 +215,15 @@ class CallTable:
         call = self._in_flight.pop(request_id, None)
         if isinstance(call, AcquireCall):
             self._leave(call)
+            self._count_owned(call, -1)
         return call
+
+    def _count_owned(self, call: Command, change: int) -> None:
+        if isinstance(call, AcquireCall) and call.owner:
+            for key in call.request.keys:
+                self._owned[call.owner, key] += change
+                if not self._owned[call.owner, key]:
+                    del self._owned[call.owner, key]
 
     def _send(self, call: Command, message: SessionRequest, now: float) -> None:
         call.request_id, call.sent = next(self._request_ids), now

@@ -5,7 +5,6 @@ import asyncio
 import contextvars
 import sys
 import weakref
-from collections.abc import Sequence
 from types import FrameType
 from typing import TYPE_CHECKING
 
@@ -18,7 +17,6 @@ if TYPE_CHECKING:
 _chains = contextvars.ContextVar["tuple[weakref.ref[Chain], ...]"]("holdfast.chains", default=())
 _probe = contextvars.ContextVar[None]("holdfast.probe")
 _MAX_INHERITED = 15
-_MAX_HANDED_OUT = 1024  # beyond this a chain lends no owner
 
 
 def current_holder() -> object:
@@ -45,7 +43,6 @@ class Chain:
     def __init__(self, holder: object) -> None:
         #: For each client, the unreleased claims by key. That client's I/O thread alone uses them.
         self.claims: dict[object, dict[str, list[Claim]]] = {}
-        self._handed_out: set[str] = set()
         self._holder = holder
         self._token = _probe.set(None)
 
@@ -59,15 +56,6 @@ class Chain:
         chain = cls(holder)
         _chains.set(tuple(map(weakref.ref, [*live[:_MAX_INHERITED], chain])))
         return chain
-
-    def hand_out(self, keys: Sequence[str]) -> None:
-        """Notes that the application knows the owner of these keys. Whoever it tells can hold them past the release."""
-        if len(self._handed_out) <= _MAX_HANDED_OUT:
-            self._handed_out.update(keys)
-
-    def may_lend(self, keys: Sequence[str]) -> bool:
-        """False if an acquire with the chain's owner could reenter a lock that someone else still holds."""
-        return len(self._handed_out) <= _MAX_HANDED_OUT and not any(key in self._handed_out for key in keys)
 
     def _in_own_context(self) -> bool:
         """A copy of a context has the same values, but only the original accepts its tokens, each once."""

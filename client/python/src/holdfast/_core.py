@@ -75,6 +75,7 @@ class BaseClient:
         request, broker = Request(self._dialer.config.namespace, keys, wait, options), self._broker()
         chain = Chain.current() if request.reentrant else None
         start, stalled, attempt = clock(), broker.loop.stalled, 0
+        may_borrow = True
 
         def retry_until() -> float:
             return start + self._dialer.retry_period(request.wait) + broker.loop.stalled - stalled
@@ -82,13 +83,20 @@ class BaseClient:
         while True:
             remaining = max(request.wait - (clock() - start), 0)
             call = AcquireCall(Claim(request, chain), min(remaining, MAX_WAIT), retry_until() - clock())
+            call.may_borrow = may_borrow
             lock._request(broker, call)
             yield call
             call.claim.delivered = not call.error
             if not (error := call.error or call.claim.check()):
                 break
             lock._abandon()
-            if isinstance(error, errors.LockBusyError):
+            if call.collided and len(call.borrowed) == len(request.keys):
+                may_borrow = False
+                continue
+            if call.collided:
+                # A new owner would wait for the chain's own keys, so this one polls.
+                again = clock() - start < request.wait
+            elif isinstance(error, errors.LockBusyError):
                 again = remaining > MAX_WAIT and not isinstance(error, errors.DeadlockError)
             elif isinstance(error, errors.LockLostError):
                 # A grant can also expire while the caller's event loop is busy.

@@ -73,8 +73,6 @@ class Handle:
     @property
     def owner(self) -> str:
         """The secret with which another task or service can reenter the lock."""
-        if chain := self._claim.chain:
-            chain.hand_out(self._claim.request.keys)
         return self._claim.holds[0].owner
 
     @property

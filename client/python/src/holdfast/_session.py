@@ -17,6 +17,7 @@ from .errors import ClientClosedError, HoldfastError, LockLostError, LossReason,
 _DRAINING = "the daemon is shutting down"
 _CLOSED = "the client was closed"
 _DETACH = "detach"
+_OTHER_MODE = ("UPGRADE_REFUSED", "MODE_MISMATCH")  # the owner holds the key in another mode
 _FALLBACK_GRACE = 2  # for a move to a daemon without that feature
 _MIN_TICK = 0.01  # a tick visits every hold and call
 
@@ -278,6 +279,8 @@ class Session:
         if isinstance(call, AcquireCall):
             if error and call.repeated and error.code in HOLD_ENDED:
                 error = UnavailableError("the grant expired during a reconnect")
+            elif error and error.code in _OTHER_MODE and call.borrowed == list(call.request.keys):
+                error = call.collide(call.borrowed[0])
             call.finish(error or self._grant(call, reply, now))
         elif isinstance(call, HoldCall):
             call.finish(self._refused(call, error) if error else None)
@@ -289,9 +292,10 @@ class Session:
         if isinstance(grants, HoldfastError):
             return grants
         self.attach(call.claim, self.holds.grant(call.request, grants, self._default_lease, call.sent, now))
-        if call.finished:
-            self.release(call.claim, undo=True)  # the grant crossed the cancel
-        return None
+        reentered = [grant.key for grant in grants if grant.hold_count > 1 and grant.key in call.borrowed]
+        if call.finished or reentered:  # the grant crossed the cancel, or would admit a second holder
+            self.release(call.claim, undo=True)
+        return call.collide(reentered[0]) if reentered else None
 
     def _refused(self, call: HoldCall, error: HoldfastError) -> HoldfastError | None:
         """Returns what the error means to the caller."""
