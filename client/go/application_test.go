@@ -316,7 +316,7 @@ func TestADeposedLeaderIsNotAnnouncedAgain(t *testing.T) {
 	}
 }
 
-func TestOwnerIsNotLentAgainForAKeyThatItWasHandedOutFor(t *testing.T) {
+func TestABorrowedOwnerDoesNotReenterAKeyThatItDelegated(t *testing.T) {
 	client, service := connect(t), connect(t)
 	outer := mustAcquire(t, t.Context(), client, t.Name()+"/outer")
 	middle := mustAcquire(t, outer.Context(), client, t.Name()+"/middle")
@@ -334,5 +334,22 @@ func TestElectionRejectsModesThatAdmitSeveralLeaders(t *testing.T) {
 	for _, option := range []Option{WithShared(), WithPermits(2)} {
 		_, err := connect(t).Campaign(t.Context(), t.Name(), "a", option, WithWait(0))
 		expect(t, err, ErrInvalidArgument)
+	}
+}
+
+func TestABorrowedOwnerDoesNotEnterBesideWorkThatWasGivenIt(t *testing.T) {
+	for name, options := range map[string][]Option{"exclusive": nil, "shared": {WithShared()}} {
+		t.Run(name, func(t *testing.T) {
+			client, service := connect(t), connect(t)
+			outer := mustAcquire(t, t.Context(), client, t.Name()+"/outer")
+			guest := mustAcquire(t, t.Context(), service, t.Name(), append(options, WithOwner(outer.Owner()))...)
+			_, err := client.TryAcquire(outer.Context(), t.Name(), WithMinHold(2*time.Minute))
+			expect(t, err, ErrBusy)
+			_, err = client.AcquireAll(outer.Context(), []string{t.Name() + "/free", t.Name()}, WithWait(200*time.Millisecond))
+			expect(t, err, ErrBusy)
+			expect(t, guest.Release(), nil)
+			mustAcquire(t, t.Context(), service, t.Name())
+			mustAcquire(t, t.Context(), service, t.Name()+"/free")
+		})
 	}
 }

@@ -39,7 +39,7 @@ func resolveNesting(ctx context.Context, client *Client, r *request) error {
 			if r.lender == nil && state == nil && held.chained() {
 				r.lender = outer
 			}
-		case r.owner == outer.owner() || errors.Is(state, ErrReleased) || errors.Is(state, errExpired):
+		case r.owner == outer.Owner() || errors.Is(state, ErrReleased) || errors.Is(state, errExpired):
 		case r.mode == pb.Mode_MODE_PERMIT && held.mode == r.mode && held.limit > 1:
 		case state != nil:
 			return state
@@ -84,7 +84,7 @@ func (s *session) holdsLocked(l *Lock, now time.Duration) bool {
 // ownerLocked returns the owner that the request reenters as, if any.
 func (s *session) ownerLocked(r *request, now time.Duration) string {
 	if s.holdsLocked(r.reader, now) {
-		return r.reader.owner()
+		return r.reader.Owner()
 	}
 	return r.owner
 }
@@ -93,44 +93,23 @@ func (s *session) ownerLocked(r *request, now time.Duration) string {
 // the daemon could take the call for a reentry.
 func (s *session) borrowLocked(c *call, now time.Duration) {
 	lender := c.request.lender
-	if !s.holdsLocked(lender, now) || lender.claim.lent || lender.claim.handedOut.mayContain(c.request.keys) {
+	if !s.holdsLocked(lender, now) || lender.claim.lent {
 		return
 	}
 	for _, key := range c.request.keys {
-		if k := (ownerKey{lender.owner(), key}); s.holds.byOwner[k] != nil || s.calls.wanted[k] > 0 {
+		if k := (ownerKey{lender.Owner(), key}); s.holds.byOwner[k] != nil || s.calls.wanted[k] > 0 {
 			return
 		}
 	}
 	lender.claim.lent = true
-	c.owner, c.loan = lender.owner(), loan{lender.claim}
+	c.owner, c.loan = lender.Owner(), loan{lender.claim}
 }
 
-// handedOut is the set of keys whose owner the application has read. Whoever it told can hold such a
-// key past the release, and a later borrower of the owner would enter beside them.
-type handedOut map[string]bool
+// errOwnerHoldsKey means that work which was given a borrowed owner holds the key, perhaps in another
+// process. The acquire is repeated as a new owner.
+var errOwnerHoldsKey = errors.New("holdfast: the borrowed owner already holds the key")
 
-// maxHandedOut bounds the set. Beyond it, the owner is no longer lent.
-const maxHandedOut = 1024
-
-func (h handedOut) add(keys []string) {
-	if len(h) <= maxHandedOut {
-		for _, key := range keys {
-			h[key] = true
-		}
-	}
-}
-
-func (h handedOut) mayContain(keys []string) bool {
-	return len(h) > maxHandedOut || slices.ContainsFunc(keys, func(key string) bool { return h[key] })
-}
-
-// handedOutKeys returns the set that the claim shares with its lender and its borrowers.
-func (c *claim) handedOutKeys() handedOut {
-	if c.handedOut == nil {
-		c.handedOut = handedOut{}
-	}
-	return c.handedOut
-}
+func isReentry(grant *pb.Grant) bool { return grant.GetHoldCount() > 1 }
 
 // loan is the use of another claim's owner, from an acquire to its release. The zero value is none.
 type loan struct{ lender *claim }

@@ -87,9 +87,7 @@ func (s *session) deliver(c *call, lock *Lock, err error) error {
 		}
 		return err
 	}
-	if c.claim.loan = c.loan; c.loan.lender != nil {
-		c.claim.handedOut = c.loan.lender.handedOutKeys()
-	}
+	c.claim.loan = c.loan
 	for _, h := range c.claim.holds {
 		h.used = true
 	}

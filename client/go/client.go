@@ -165,6 +165,8 @@ func (c *Client) retry(ctx context.Context, r *request, total time.Duration, sta
 		case err == nil:
 			return lock, nil
 		case ctx.Err() != nil:
+		case errors.Is(err, errOwnerHoldsKey):
+			r.lender = nil
 		case wait > maxWait && errors.Is(err, ErrBusy) && !errors.Is(err, ErrDeadlock):
 			backoff(ctx, 0, forever)
 		case errors.Is(err, ErrUnavailable) || errors.Is(err, ErrLost):

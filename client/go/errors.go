@@ -96,6 +96,11 @@ func (e *Error) holdIsGone() bool {
 	return e.Reason == pb.ErrorReason_ERROR_REASON_LEASE_EXPIRED || e.Reason == pb.ErrorReason_ERROR_REASON_NOT_OWNER
 }
 
+// ownerHasOtherMode reports whether an acquire was refused because of how its owner holds the key.
+func (e *Error) ownerHasOtherMode() bool {
+	return e.Reason == pb.ErrorReason_ERROR_REASON_UPGRADE_REFUSED || e.Reason == pb.ErrorReason_ERROR_REASON_MODE_MISMATCH
+}
+
 func daemonError(e *pb.Error) *Error {
 	return &Error{codes.Code(e.GetCode()), e.GetReason(), e.GetField(), e.GetMessage(), e.GetRetryAfter().AsDuration()}
 }

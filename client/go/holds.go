@@ -36,8 +36,6 @@ type claim struct {
 	loss    *LostError
 	loan    loan
 	lent    bool // a nested acquire has its owner
-
-	handedOut handedOut // nil until it is needed
 }
 
 func (c *claim) add(h *hold) {

@@ -74,14 +74,7 @@ func (l *Lock) Tokens() []int64 {
 
 // Owner returns the secret with which another service can reenter the lock; see [WithOwner].
 // Locks acquired under each other's context can have the same owner.
-func (l *Lock) Owner() string {
-	l.session.mu.Lock()
-	defer l.session.mu.Unlock()
-	l.claim.handedOutKeys().add(l.claim.request.keys)
-	return l.owner()
-}
-
-func (l *Lock) owner() string { return l.claim.holds[0].known.Owner }
+func (l *Lock) Owner() string { return l.claim.holds[0].known.Owner }
 
 // String describes the lock without revealing its owner.
 func (l *Lock) String() string { return fmt.Sprintf("lock %q, token %d", l.Key(), l.Token()) }

@@ -276,6 +276,10 @@ func (s *session) grantLocked(c *call, reply *pb.SessionReply, now time.Duration
 		s.releaseLocked(granted, now) // the grant crossed the cancel
 		return nil
 	}
+	if c.loan.lender != nil && slices.ContainsFunc(grants, isReentry) {
+		s.releaseLocked(granted, now)
+		return errOwnerHoldsKey
+	}
 	c.claim = granted
 	for _, h := range granted.holds {
 		if min(h.validity.Until(), s.lastPing+h.validity.FirstLease()/3) < s.nextTick {
@@ -293,6 +297,9 @@ func (s *session) refusedLocked(c *call, e *Error, now time.Duration) error {
 	if c.kind == acquireCall {
 		if c.repeated && e.holdIsGone() {
 			return fmt.Errorf("%w: the grant expired during a reconnect", ErrUnavailable)
+		}
+		if c.loan.lender != nil && e.ownerHasOtherMode() {
+			return errOwnerHoldsKey
 		}
 		return e
 	}

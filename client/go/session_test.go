@@ -192,3 +192,14 @@ func TestAnExpiredLockIsInNoResumeButIsAcknowledged(t *testing.T) {
 		t.Error("no lost_ack was sent")
 	}
 }
+
+func TestAnOwnerIsNotLentForAKeyWithAnUnansweredCancelledAcquire(t *testing.T) {
+	f := newFixture(t)
+	outer := f.acquire("outer")
+	nested := func(r *request) { r.lender = outer }
+	cancelled := f.start("k", nested, WithMinHold(time.Minute))
+	f.cancelCall(cancelled)
+	if retry := f.start("k", nested); cancelled.owner != outer.Owner() || retry.owner != "" {
+		t.Errorf("the owners are %q and, in the retry, %q", cancelled.owner, retry.owner)
+	}
+}
