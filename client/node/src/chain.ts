@@ -9,8 +9,6 @@ import type {LockOptions} from './options';
 export interface Owner {
   readonly id: string;
   readonly keys: Set<string>;
-  /** The keys whose owner the application has read. Whoever it told can hold them past the release. */
-  readonly handedOut: Set<string>;
 }
 
 export interface Scope {
@@ -26,11 +24,7 @@ export interface Scope {
 export interface Loan {
   readonly owner: Owner;
   readonly end: () => void;
-  readonly handOut: () => void;
 }
-
-/** Beyond this many handed-out keys, an owner is no longer lent. */
-const MAX_HANDED_OUT = 1024;
 
 const storage = new AsyncLocalStorage<Scope[]>();
 
@@ -46,18 +40,15 @@ export function runIn<T>(scopes: Scope[], work: () => T): T {
 /** Takes the scope's owner for `keys`, unless another child has it or it would re-enter one of them. */
 export function borrow(scope: Scope | undefined, keys: readonly string[], uses: (owner: string, key: string) => boolean): Loan | undefined {
   const owner = scope?.owner;
-  if (!owner || scope.lent || !scope.lock.held || owner.handedOut.size > MAX_HANDED_OUT) return undefined;
-  if (keys.some((key) => owner.keys.has(key) || owner.handedOut.has(key) || uses(owner.id, key))) return undefined;
+  if (!owner || scope.lent || !scope.lock.held) return undefined;
+  if (keys.some((key) => owner.keys.has(key) || uses(owner.id, key))) return undefined;
   scope.lent = true;
   for (const key of keys) owner.keys.add(key);
   const end = (): void => {
     scope.lent = false;
     for (const key of keys) owner.keys.delete(key);
   };
-  const handOut = (): void => {
-    for (const key of keys) owner.handedOut.add(key);
-  };
-  return {owner, end, handOut};
+  return {owner, end};
 }
 
 /** The owner of a scope that reads all the keys, if the acquire only reads them too. */

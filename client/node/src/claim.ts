@@ -12,7 +12,6 @@ export class Claim {
   scoped = false;
   onLoss?: () => void;
   onRelease?: () => void;
-  onOwnerRead?: () => void;
   #loss?: LockLostError;
 
   constructor(readonly session: Session, readonly holds: readonly Hold[]) {

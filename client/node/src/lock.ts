@@ -38,7 +38,6 @@ export class Lock implements AsyncDisposable {
 
   /** A secret. Any client that passes it as `owner` enters this lock. */
   get owner(): string {
-    this.#claim.onOwnerRead?.();
     return this.#claim.holds[0].grant.owner;
   }
 
@@ -73,7 +72,6 @@ export class Lock implements AsyncDisposable {
     expect(this.#reentrant, "a semaphore's permit cannot be re-entered: acquire another");
     const claim = new Claim(this.#claim.session, this.#claim.holds);
     claim.delivered = true;
-    claim.onOwnerRead = this.#claim.onOwnerRead;
     return new Lock(claim, true);
   }
 

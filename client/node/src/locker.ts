@@ -6,7 +6,7 @@ import {backoffMs, now, pause} from './clock';
 import type {Connector} from './connector';
 import {type HoldfastError, LockBusyError, LockLostError, SelfWaitError, UnavailableError} from './errors';
 import {Lock, type Work} from './lock';
-import {acquire, giveUp, reenter} from './operations';
+import {acquire, giveUp, ownerHoldsKey, reenter} from './operations';
 import type {Keys, LockOptions} from './options';
 import {acquireCommand} from './request';
 import {Session, type SessionOptions} from './session';
@@ -72,6 +72,7 @@ export class Locker {
     const start = now();
     let stalledMs = 0;
     let refused = false;
+    let mayBorrow = chained;
     for (let attempt = 1, remaining = waitMs; ; attempt++, remaining = start + waitMs - now()) {
       options.signal?.throwIfAborted();
       const suspect = waitMs === Infinity && blockedKey(scopes, keys, options) !== undefined;
@@ -87,17 +88,20 @@ export class Locker {
       const local = this.#reenter(command);
       const session = local?.session ?? this.#session();
       const stalledBefore = session.stalledMs;
-      const loan = chained && !joins ? this.#borrow(scopes.at(-1), keys, command) : undefined;
+      const loan = mayBorrow && !joins ? this.#borrow(scopes.at(-1), keys, command) : undefined;
       try {
-        const claim = local ?? (await acquire(session, command, {signal: options.signal, offlineDeadline: deadline()}));
+        const claim = local ?? (await acquire(session, command, {signal: options.signal, offlineDeadline: deadline(), borrowed: !!loan}));
         this.#deliver(claim, options.signal);
         claim.onRelease = loan?.end;
-        claim.onOwnerRead = loan?.handOut;
         const lock = new Lock(claim, kind !== 'semaphore');
         this.#acquired.set(lock, {request, claim, chained: chained && !joins, borrowed: loan?.owner});
         return lock;
       } catch (error) {
         loan?.end();
+        if (loan && ownerHoldsKey(error)) {
+          mayBorrow = false; // Work that was given the owner holds the key, perhaps in another process.
+          continue;
+        }
         if (error instanceof LockBusyError && probes) {
           refused = true;
           continue;
@@ -126,7 +130,7 @@ export class Locker {
     const scopes = options.independent ? [] : enclosing();
     if (kind) return scopes;
     const ownerId = claim.holds[0].grant.owner;
-    const owner = borrowed ?? (chained ? {id: ownerId, keys: new Set(lock.keys), handedOut: new Set<string>()} : undefined);
+    const owner = borrowed ?? (chained ? {id: ownerId, keys: new Set(lock.keys)} : undefined);
     return [...scopes, {client: this, lock, ownerId, mode: options.mode, owner}];
   }
 

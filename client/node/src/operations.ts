@@ -18,12 +18,19 @@ function isGone(error: HoldfastError): boolean {
   return error.reason === 'NOT_OWNER' || error.reason === 'LEASE_EXPIRED';
 }
 
+/** Whether an acquire failed because its owner already holds one of the keys. */
+export function ownerHoldsKey(error: unknown): boolean {
+  return error instanceof HoldfastError && ['REENTRY_REFUSED', 'UPGRADE_REFUSED', 'MODE_MISMATCH'].includes(error.reason);
+}
+
 interface AcquireOptions {
   signal?: AbortSignal;
   offlineDeadline: number;
+  /** The owner is that of an enclosing lock, and gives no right to re-enter. */
+  borrowed?: boolean;
 }
 
-export function acquire(session: Session, command: Command, {signal, offlineDeadline}: AcquireOptions): Promise<Claim> {
+export function acquire(session: Session, command: Command, {signal, offlineDeadline, borrowed}: AcquireOptions): Promise<Claim> {
   return new Promise((resolve, reject) => {
     const terms = termsOf(command) ?? {};
     const {owner, wait} = terms;
@@ -36,7 +43,9 @@ export function acquire(session: Session, command: Command, {signal, offlineDead
       const grants = reply.acquire?.grant ? [reply.acquire.grant] : (reply.acquireAll?.grants ?? []);
       if (!grants.length) return reject(refusal(call, reply));
       const claim = new Claim(session, grants.map((grant) => record(session, call, grant)));
-      if (call.abandoned) giveUp(claim);
+      const intrudes = borrowed && grants.some(({holdCount}) => holdCount > 1);
+      if (call.abandoned || intrudes) giveUp(claim);
+      if (intrudes) reject(new HoldfastError('the borrowed owner already holds the key', 'REENTRY_REFUSED'));
       else resolve(claim);
     };
     const onFailure = (error: unknown): void => {

@@ -52,6 +52,7 @@ export interface Command {
 export interface Grant extends HoldName {
   mode: number;
   fencingToken: Int64;
+  holdCount: number;
   lease: Duration | null;
   waited: Duration | null;
   maxHoldRemaining: Duration | null;

@@ -260,7 +260,7 @@ check('a session that an operator closed takes no new acquires', async (t) => {
   assert.ok(await client.tryAcquire('after-close'));
 });
 
-check('an owner is not lent again for a key that it was handed out for', async (t) => {
+check('a borrowed owner does not re-enter a key that it delegated', async (t) => {
   const [client, service] = [connect(t), connect(t)];
   await client.withLock('lender', async (outer) => {
     await client.withLock('between', () => client.withLock('delegated', async (lock) => {
@@ -327,4 +327,31 @@ check('a nested reader does not wait behind a writer that waits for its block', 
     await assert.rejects(read({waitMs: 100, independent: true}), {name: 'LockBusyError'});
   });
   assert.ok((await writing).held);
+});
+
+for (const mode of ['exclusive', 'shared']) {
+  check(`a borrowed owner does not enter beside ${mode} work that was given it`, async (t) => {
+    const [client, service] = [connect(t), connect(t)];
+    const [key, free] = [`guest-${mode}`, `free-${mode}`];
+    await client.withLock(`host-${mode}`, async ({owner}) => {
+      const guest = await service.acquire(key, {owner, mode});
+      assert.equal(await client.tryAcquire(key, {minHoldMs: 120_000}), undefined);
+      await assert.rejects(client.acquire([free, key], {waitMs: 200}), {name: 'LockBusyError'});
+      await guest.release();
+      await service.acquire([free, key], {waitMs: 10_000});
+    });
+  });
+}
+
+check('a retry inside a block does not keep the minimum hold of a cancelled acquire', async (t) => {
+  const client = connect(t);
+  await client.withLock('around-retry', async ({owner}) => {
+    const controller = new globalThis.AbortController();
+    const cancelled = client.acquire('retried', {minHoldMs: 120_000, signal: controller.signal});
+    await new Promise(process.nextTick); // It has been sent, and no reply can have been read.
+    controller.abort();
+    await assert.rejects(cancelled, {name: 'AbortError'});
+    await client.withLock('retried', (lock) => assert.notEqual(lock.owner, owner));
+    await client.acquire('retried', {independent: true, waitMs: 10_000});
+  });
 });
