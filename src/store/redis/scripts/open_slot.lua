@@ -17,7 +17,7 @@ if st[1] and (tonumber(st[1]) or math.huge) > FORMAT then return {ANSWER_NEWER_F
 
 local span = math.max(tonumber(st[4] or 0) or 0, MAX_LEASE, tonumber(ARGV[SLOT_MAX_LEASE]))
 local grace = tonumber(st[3] or 0) or now + span -- what cannot be read may have been anything
-local why, grace_before = 'same incarnation', grace
+local why, grace_before = 'another daemon has found that data may be lost', grace
 if st[2] ~= inc then
 -- #include common_losses
   if losses() ~= ARGV[SLOT_LOSSES] then return {ANSWER_NEW_INCARNATION, now, 0} end
