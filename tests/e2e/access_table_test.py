@@ -53,7 +53,7 @@ COMMANDS = {
     "renew": lambda s, key: s.begin(renew=requests_pb2.RenewRequest(key=key, **NOBODYS)).result(30),
     "release": lambda s, key: s.begin(release=requests_pb2.ReleaseRequest(key=key, **NOBODYS)).result(30),
 }
-KEYLESS_COMMANDS = {"feed", "cancel", "lost_ack", "ping"}
+KEYLESS_COMMANDS = {"feed", "cancel", "lost_ack", "ping", "detach"}
 
 RIGHTS = {
     "locker": {"acquire"},

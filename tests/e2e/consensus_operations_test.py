@@ -52,7 +52,8 @@ def test_released_keys_leave_no_watches(zookeeper):
             until(lambda: zookeeper.metric("watch_count") >= 40, 10, "held keys are watched")
             for i, grant in enumerate(grants):
                 (client, other)[i % 2].release(grant)
-            until(lambda: zookeeper.metric("watch_count") <= 2, 10, "the watches are removed")
+            # Each daemon keeps one on the audience and one on the grace record.
+            until(lambda: zookeeper.metric("watch_count") <= 4, 10, "the watches are removed")
 
 
 def test_locks_and_events_outlive_the_parent_node_of_events(zookeeper):

@@ -50,7 +50,8 @@ def test_etcd_permissions(folder):
 def test_etcd_members_of_two_clusters_and_a_missing_one(folder):
     with EtcdGroup(folder) as one, EtcdGroup(folder) as two:
         (missing,) = free_ports(1)
-        with Daemon(f"etcd://127.0.0.1:{one.members[0]},127.0.0.1:{two.members[0]},127.0.0.1:{missing}/") as daemon:
+        with Daemon(f"etcd://127.0.0.1:{one.members[0]},127.0.0.1:{two.members[0]},127.0.0.1:{missing}/", ready=False) as daemon:
+            daemon.log.wait_for("has too few members", 20)
             report = assert_names(daemon, "error", "etcd-split-brain", "2 different clusters")
             assert report.names("warning", "etcd-member", str(missing))
 
