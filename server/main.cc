@@ -16,6 +16,7 @@
 #include "server/config/options.h"
 #include "server/config/tls_files.h"
 #include "server/daemon.h"
+#include "server/process/stdin_watch.h"
 #include "server/process/version.h"
 
 // How jemalloc is to go about it (jemalloc(3)). What a crowd of clients needed goes back to the
@@ -91,6 +92,7 @@ int main(int argc, char** argv) {
   } else if (options->check_policy) {
     return CheckPolicy(options->policy);
   } else {
+    if (options->exit_on_stdin_close) ExitOnStdinClose();
     return RunDaemon(*options, argv[0], load);
   }
   return 0;

@@ -61,6 +61,7 @@ struct Options {
 
   // Not in the file: where it is, and what to do instead of serving.
   std::string config;
+  bool exit_on_stdin_close = false;
   bool check_config = false;
   bool check_policy = false;
   bool print_config = false;

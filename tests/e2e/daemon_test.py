@@ -35,6 +35,20 @@ def test_it_says_where_it_serves_and_what_to_try(memory):
         assert f"--address={daemon.address} run demo" in said and "memory:" in said
 
 
+def test_it_can_be_tied_to_its_standard_input(tmp_path):
+    command = [f"{BIN}/holdfastd", f"--listen=unix://{tmp_path}/s", "--exit-on-stdin-close"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as daemon:
+        try:
+            assert daemon.stdout.readline()
+            daemon.stdin.write(b"x" * 200_000)  # more than a pipe holds
+            with UnaryClient(f"unix://{tmp_path}/s") as client:
+                assert client.acquire("k").key == "k"
+            daemon.stdin.close()
+            assert daemon.wait(5) == 0
+        finally:
+            daemon.kill()
+
+
 def test_more_connections_than_the_soft_limit_of_files_leave_it_serving(memory):
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (64, hard))
