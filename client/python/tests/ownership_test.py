@@ -12,10 +12,12 @@ import pytest
 from helpers import is_free, until
 
 import holdfast
+from holdfast._broker import Broker
 from holdfast._calls import AcquireCall, Call
 from holdfast._chain import Chain
 from holdfast._holds import Claim
 from holdfast._request import Request
+from holdfast._session import Session
 
 
 def test_a_copy_of_the_context_does_not_reenter(client, key):
@@ -211,3 +213,16 @@ def test_a_lock_does_not_keep_the_result_of_its_job_or_task_alive(client, key, h
             pool.submit(Guard).result()
     gc.collect()
     assert is_free(key)
+
+
+@pytest.mark.parametrize("parked_on", [0, 1])
+def test_a_parked_acquire_can_be_abandoned_while_a_retired_session_lives(client, parked_on):
+    broker = Broker(client._dialer, client)
+    broker._sessions = [Session(client._dialer.config, broker, print) for _ in range(2)]
+    session = broker._sessions[parked_on]
+    calls = [AcquireCall(Claim(Request("", "hot", 60, {}), None), 60, 60) for _ in range(129)]
+    for call in calls:
+        session.acquire(call)
+    assert calls[-1].parked_at
+    broker.abandon(calls[-1])
+    assert session.calls.all() == calls[:-1]

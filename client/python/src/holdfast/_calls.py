@@ -154,8 +154,8 @@ class CallTable:
         return command.request_id
 
     def withdraw(self, call: AcquireCall) -> None:
-        """Cancels an acquire whose caller has given up."""
-        if call.parked_at:
+        """Cancels an acquire whose caller has given up. Does nothing if it belongs to another session."""
+        if call.parked_at and call in self._parked.get(call.parked_at, ()):
             self._unpark(call)
             self._count_owned(call, -1)
         elif self._in_flight.get(call.request_id) is call:
