@@ -32,7 +32,8 @@ with tempfile.TemporaryDirectory() as folder:
     for install in ['pip install "$WHEEL"', *blocks(PAGE, "sh")]:
         run("sh", "-ec", install)
         for page in (PAGE, "README.md"):
-            outputs = run("python", "-c", "print('---')\n".join(blocks(page, "python"))).split("---")
+            programs = [block for block in blocks(page, "python") if "def test_" not in block]  # testing_test.py runs those
+            outputs = run("python", "-c", "print('---')\n".join(programs)).split("---")
             assert all(re.search(r"fencing token \d+", output) for output in outputs), outputs
         assert list(pathlib.Path(folder).glob("venv/lib/*/site-packages/holdfast/py.typed"))
         run("pip", "uninstall", "-y", "holdfast-client")

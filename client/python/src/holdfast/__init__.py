@@ -2,6 +2,8 @@
 """The Python client of the Holdfast distributed lock service.
 
 A lock is renewed while the process lives, up to its max hold of 3 minutes by default.
+
+PYTEST_DONT_REWRITE: pytest would warn if this package were imported before its plugin is loaded.
 """
 
 import pkgutil

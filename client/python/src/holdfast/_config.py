@@ -32,18 +32,14 @@ class ClientOptions(TypedDict, total=False):
     token_file: File  #: Overrides `token`, and is read for each stream. HOLDFAST_AUTH_TOKEN_FILE.
 
 
-def _env(name: str) -> str:
-    return os.environ.get(f"HOLDFAST_{name}", "")
-
-
 def _setting(options: ClientOptions, name: str, default: str) -> object:
     value = options.get(name)
     return default if value in (None, "") else value
 
 
-def _addresses(address: object) -> list[str]:
+def _addresses(address: object, default: str) -> list[str]:
     if address in (None, "", [], ()):
-        address = _env("ADDRESS") or "127.0.0.1:7420"
+        address = default or "127.0.0.1:7420"
     listed = address.split(",") if isinstance(address, str) else address
     if isinstance(listed, Iterable) and not isinstance(listed, (bytes, Mapping)):
         addresses = [one.strip() if isinstance(one, str) else "" for one in listed]
@@ -53,10 +49,13 @@ def _addresses(address: object) -> list[str]:
 
 
 class Config:
-    def __init__(self, address: str | Sequence[str] | None, options: ClientOptions) -> None:
+    def __init__(self, address: str | Sequence[str] | None, options: ClientOptions, *, use_env: bool = True) -> None:
+        def env(name: str) -> str:
+            return os.environ.get(f"HOLDFAST_{name}", "") if use_env else ""
+
         check_names(options, ClientOptions.__annotations__, "address")
-        self.addresses = _addresses(address)
-        self.namespace = check_text("namespace", _setting(options, "namespace", _env("NAMESPACE")), 64)
+        self.addresses = _addresses(address, env("ADDRESS"))
+        self.namespace = check_text("namespace", _setting(options, "namespace", env("NAMESPACE")), 64)
         program = os.path.basename("".join(sys.argv[:1])).encode(errors="replace").decode()
         self.name = check_text("name", _setting(options, "name", f"{program:.29} (Python)"), 128)
         self.ttl = check_seconds("ttl", options.get("ttl", 10), 2, 600)
@@ -67,11 +66,11 @@ class Config:
         # Leaves time for the other addresses if one is silent.
         self.attempt_timeout = max(self.connect_timeout / len(self.addresses), min(self.connect_timeout, 1))
         self.tls_ca, self.tls_cert, self.tls_key = (
-            check_path(name, _setting(options, name, _env(name.upper()))) for name in ("tls_ca", "tls_cert", "tls_key")
+            check_path(name, _setting(options, name, env(name.upper()))) for name in ("tls_ca", "tls_cert", "tls_key")
         )
-        server_name = _setting(options, "tls_server_name", _env("TLS_SERVER_NAME"))
+        server_name = _setting(options, "tls_server_name", env("TLS_SERVER_NAME"))
         self.tls_server_name = check_text("tls_server_name", server_name, 260)
         self.token = check_text("token", _setting(options, "token", ""), 65536)
         self.token_file = check_path("token_file", _setting(options, "token_file", ""))
         if not self.token and not self.token_file:
-            self.token, self.token_file = _env("AUTH_TOKEN"), _env("AUTH_TOKEN_FILE")
+            self.token, self.token_file = env("AUTH_TOKEN"), env("AUTH_TOKEN_FILE")

@@ -41,13 +41,15 @@ def _close_at_exit() -> None:
 
 
 class BaseClient:
+    _use_env = True  # False in the clients of a test server
+
     def __init__(self, address: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
         """Validates the settings. The client connects on first use.
 
         `address` names daemons on one store as HOST:PORT or unix:///path, in a list or separated by commas.
         The default is HOLDFAST_ADDRESS, or 127.0.0.1:7420.
         """
-        self._dialer = Dialer(Config(address, options))
+        self._dialer = Dialer(Config(address, options, use_env=self._use_env))
         self._brokers: dict[tuple[int, int], Broker] = {}  # by process: a forked child never touches its parent's
         self._closed = self._warned_of_permits = False
 

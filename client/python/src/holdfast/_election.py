@@ -10,7 +10,7 @@ from collections.abc import Generator
 from dataclasses import dataclass
 
 from ._broker import Broker
-from ._calls import RESPONSE_TIMEOUT, Call
+from ._calls import Call
 from ._dialer import backoff
 from ._grpc import Connection
 from ._loop import Task, sleep
@@ -109,14 +109,7 @@ class Observer:
 
     def _inspect(self, connection: Connection) -> Task[None]:
         request = pb.InspectRequest(namespace=self._dialer.config.namespace, key=self._key)
-        call, deadline = connection.call("Inspect", request, half_close=True), clock() + RESPONSE_TIMEOUT
-        while not (response := next(call.receive(pb.InspectResponse), None)):
-            if clock() > deadline:
-                raise UnavailableError(f"daemon {connection.address}: no response")
-            connection.flush()
-            yield deadline - clock()
-            connection.read()
-        state = response.state
+        state = (yield from connection.unary("Inspect", request, pb.InspectResponse)).state
         # A deposed leader stays listed until it acknowledges the loss.
         leads = state.holders and state.fencing_token != self._ended_term
         self._announce(Leader(state.holders[0].note, state.fencing_token) if leads else None)

@@ -13,8 +13,11 @@ from h2.exceptions import H2Error
 from h2.settings import SettingCodes
 
 from . import _host
+from ._calls import RESPONSE_TIMEOUT
 from ._link import Link, Route
+from ._loop import Task
 from ._status import call_error
+from ._validity import clock
 from .errors import HoldfastError, UnavailableError
 
 M = TypeVar("M", bound=Message)
@@ -89,10 +92,10 @@ class Connection:
     def congested(self) -> bool:
         return self._link.congested or any(stream.unsent for stream in self._streams.values())
 
-    def call(self, method: str, request: Message, *, half_close: bool) -> Stream:
+    def call(self, method: str, request: Message, *, half_close: bool, service: str = "LockService") -> Stream:
         try:
             stream = Stream(self._h2.get_next_available_stream_id(), self.address)
-            self._h2.send_headers(stream.number, [(":path", f"/holdfast.v1.LockService/{method}"), *self._headers])
+            self._h2.send_headers(stream.number, [(":path", f"/holdfast.v1.{service}/{method}"), *self._headers])
         except H2Error as error:
             self._fail(f"HTTP/2: {error}")
         if self._failure:
@@ -101,6 +104,17 @@ class Connection:
         stream.send(request)
         stream.half_closing = half_close
         return stream
+
+    def unary(self, method: str, request: Message, kind: type[M], service: str = "LockService") -> Task[M]:
+        """Makes a call, and reads and flushes until its response arrives."""
+        call, deadline = self.call(method, request, half_close=True, service=service), clock() + RESPONSE_TIMEOUT
+        while (response := next(call.receive(kind), None)) is None:
+            if clock() > deadline:
+                raise UnavailableError(f"daemon {self.address}: no response")
+            self.flush()
+            yield deadline - clock()
+            self.read()
+        return response
 
     def read(self) -> None:
         try:
