@@ -2,7 +2,7 @@
 // The enclosing `withLock` calls. Parallel children and callbacks of unrelated requests see them too, so they
 // never let an acquire past a holder: they only name its owner, and explain a wait that does not end.
 import {AsyncLocalStorage} from 'node:async_hooks';
-import type {Lock} from './lock';
+import type {Lock} from './api';
 import type {LockOptions} from './options';
 
 /** The owner of a call chain, with the keys that it waits for or has not released. */

@@ -34,6 +34,6 @@ export class Claim {
     if (this.#loss) return;
     this.#loss = loss;
     // Deferred, so that application code never runs in the middle of a session's state change.
-    if (this.onLoss) queueMicrotask(this.onLoss);
+    if (this.onLoss) void Promise.resolve().then(this.onLoss);
   }
 }

@@ -1,21 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
+import type {Client as ClientInterface, Leadership, Lock, Semaphore as SemaphoreInterface, Work} from './api';
 import {checkNumber, checkOptions, checkText, CLIENT_OPTIONS, expect, LOCK_OPTIONS, OBSERVE_OPTIONS, warnOnce} from './arguments';
 import {Connector, env} from './connector';
 import {HoldfastError} from './errors';
-import {type Lock, scopedArguments, type Work} from './lock';
+import {scopedArguments} from './lock';
 import {Locker, unlessBusy} from './locker';
 import {type Leader, Observer} from './observer';
 import type {ClientOptions, Keys, LockOptions} from './options';
 import {Semaphore} from './semaphore';
 
-/** A leader's lock. */
-export interface Leadership extends Lock {
-  /** Ends the term, like `release`. */
-  resign(): Promise<void>;
-}
-
-/** A connection to Holdfast. Create one per process: it connects on first use, and all its locks share a session. */
-export class Client implements AsyncDisposable {
+/** See the interface in api.ts. */
+export class Client implements ClientInterface {
   readonly #connector: Connector;
   readonly #namespace: string;
   readonly #locker: Locker;
@@ -36,7 +31,6 @@ export class Client implements AsyncDisposable {
     });
   }
 
-  /** Runs `work` under the lock. Rejects with `LockLostError` if the lock was lost, else with what `work` throws. */
   withLock<T>(keys: Keys, work: (lock: Lock) => T | Promise<T>): Promise<T>;
   withLock<T>(keys: Keys, options: LockOptions, work: (lock: Lock) => T | Promise<T>): Promise<T>;
   async withLock<T>(keys: Keys, ...rest: [Work<T>] | [LockOptions, Work<T>]): Promise<T> {
@@ -44,26 +38,19 @@ export class Client implements AsyncDisposable {
     return this.#locker.run(this.acquire(keys, options), work);
   }
 
-  /**
-   * Waits for the lock. Rejects with `LockBusyError` after `waitMs`, or with the reason of `signal`.
-   * `withLock`, `tryAcquire` and `campaign` call this method, so a subclass needs to override no other.
-   */
   acquire(keys: Keys, options: LockOptions = {}): Promise<Lock> {
     return this.#locker.acquire({keys, options, kind: this.#campaigns.has(options) ? 'election' : undefined});
   }
 
-  /** Like `acquire`, but resolves to `undefined` if the lock is busy. `waitMs` defaults to 0. */
   async tryAcquire(keys: Keys, options: LockOptions = {}): Promise<Lock | undefined> {
     checkOptions(options, LOCK_OPTIONS);
     return unlessBusy(this.acquire(keys, {...options, waitMs: options.waitMs ?? 0}));
   }
 
-  /** A semaphore with up to 1,000 permits. All its users must name the same number. */
-  semaphore(key: string, permits: number): Semaphore {
+  semaphore(key: string, permits: number): SemaphoreInterface {
     return new Semaphore(this.#locker, key, permits);
   }
 
-  /** Waits to lead the election. Candidates win in order of arrival, and a term has no max hold. */
   async campaign(
     election: string,
     value: string,
@@ -79,10 +66,6 @@ export class Client implements AsyncDisposable {
     return Object.assign(lock, {resign: () => lock.release()});
   }
 
-  /**
-   * Yields the current leader, then each change; `undefined` means no leader. A very short term may be skipped.
-   * Ends when `signal` aborts or the client closes.
-   */
   async *observe(election: string, options: {signal?: AbortSignal} = {}): AsyncGenerator<Leader | undefined, void> {
     checkOptions(options, OBSERVE_OPTIONS);
     const {signal} = options;
@@ -100,10 +83,6 @@ export class Client implements AsyncDisposable {
     }
   }
 
-  /**
-   * Fails pending calls and frees the locks, whose holders see a loss. The key of a running `withLock` stays locked
-   * until its callback ends, and `close` does not wait for that. An idle client need not be closed.
-   */
   async close(): Promise<void> {
     const error = (this.#closed ??= new HoldfastError('the client is closed'));
     for (const observer of this.#observers) observer.abort();

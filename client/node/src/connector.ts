@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 import {readFileSync} from 'node:fs';
-import type {Socket} from 'node:net';
 import * as grpc from '@grpc/grpc-js';
 import {checkNumber, checkOptions, expect, TLS_OPTIONS} from './arguments';
 import {type HoldfastError, InvalidArgumentError, UnauthenticatedError, UnavailableError} from './errors';
 import type {ClientOptions, TlsOptions} from './options';
+import type {Rpc} from './rpc';
 
 const UNIX = /^unix:\/\/\/./;
 const TCP = /^(?:\[[\da-f:.]+\]|[^\s:/[\]]+):(\d+)$/i;
@@ -12,9 +12,12 @@ const LOOPBACK = /^(localhost|127(\.(25[0-5]|2[0-4]\d|1?\d?\d)){3}|\[::1\]):/i;
 
 export interface Connection {
   address: string;
-  rpc: grpc.Client;
-  sockets: Set<Socket>;
+  rpc: Rpc;
+  sockets: Set<{destroy(): void}>;
 }
+
+/** How to connect to the addresses of this process's test servers. */
+export const testTransports = new Map<string, () => Connection>();
 
 /** The variable `HOLDFAST_<name>`. An empty one counts as unset. */
 export function env(name: string): string | undefined {
@@ -49,9 +52,11 @@ export class Connector {
   connect(): Connection {
     if (this.#current) return this.#current;
     const address = this.addresses[this.#next++ % this.addresses.length];
+    const testTransport = testTransports.get(address);
+    if (testTransport) return (this.#current = testTransport());
     const isUnix = UNIX.test(address);
     const tls = isUnix ? undefined : this.#tls;
-    const sockets = new Set<Socket>();
+    const sockets = new Set<{destroy(): void}>();
     const rpc = new grpc.Client(isUnix ? address : `dns:${address}`, trackSockets(credentials(tls), sockets), {
       'grpc.enable_http_proxy': 0,
       'grpc.enable_retries': 0,
@@ -133,7 +138,7 @@ function credentials(tls?: TlsOptions): grpc.ChannelCredentials {
 }
 
 /** The credentials' connector is the only place where grpc-js exposes a channel's sockets. */
-function trackSockets(channel: grpc.ChannelCredentials, sockets: Set<Socket>): grpc.ChannelCredentials {
+function trackSockets(channel: grpc.ChannelCredentials, sockets: Connection['sockets']): grpc.ChannelCredentials {
   const create = channel._createSecureConnector.bind(channel);
   channel._createSecureConnector = (...parameters) => {
     const connector = create(...parameters);

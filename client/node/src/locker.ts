@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
+import type {Lock, Work} from './api';
 import {checkNumber, checkOptions, expect, LOCK_OPTIONS} from './arguments';
 import {blockedKey, borrow, enclosing, enclosingReader, type Owner, runIn, type Scope} from './chain';
 import type {Claim} from './claim';
 import {backoffMs, now, pause} from './clock';
 import type {Connector} from './connector';
 import {type HoldfastError, LockBusyError, LockLostError, SelfWaitError, UnavailableError} from './errors';
-import {Lock, type Work} from './lock';
+import {Lock as Handle} from './lock';
 import {acquire, giveUp, ownerHoldsKey, reenter} from './operations';
 import type {Keys, LockOptions} from './options';
 import {acquireCommand} from './request';
@@ -93,7 +94,7 @@ export class Locker {
         const claim = local ?? (await acquire(session, command, {signal: options.signal, offlineDeadline: deadline(), borrowed: !!loan}));
         this.#deliver(claim, options.signal);
         claim.onRelease = loan?.end;
-        const lock = new Lock(claim, kind !== 'semaphore');
+        const lock = new Handle(claim, kind !== 'semaphore');
         this.#acquired.set(lock, {request, claim, chained: chained && !joins, borrowed: loan?.owner});
         return lock;
       } catch (error) {

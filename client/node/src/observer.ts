@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 import type {ServiceError} from '@grpc/grpc-js';
-import {backoffMs, now, pause, setRunningTimeout} from './clock';
+import {backoffMs, clearInterval, now, pause, setInterval, setRunningTimeout} from './clock';
 import type {Connection, Connector} from './connector';
 import {HoldfastError, UnavailableError} from './errors';
 import {fromStatus} from './status';

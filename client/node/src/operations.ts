@@ -2,7 +2,7 @@
 // The lock commands on a session.
 import type {Call} from './calls';
 import {Claim} from './claim';
-import {backoffMs, now} from './clock';
+import {backoffMs, now, setTimeout} from './clock';
 import {HoldfastError, LockBusyError, ResourceExhaustedError, UnavailableError} from './errors';
 import {Hold} from './hold';
 import type {Session} from './session';

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
+import type {Lock, Semaphore as SemaphoreInterface, Work} from './api';
 import {checkNumber, checkOptions, checkText, expect, LOCK_OPTIONS} from './arguments';
-import {type Lock, scopedArguments, type Work} from './lock';
+import {scopedArguments} from './lock';
 import type {LockOptions, PermitOptions} from './options';
 import {type Locker, unlessBusy} from './locker';
 
-/** A key that admits a limited number of holders. Each acquire takes one permit, whoever makes it. */
-export class Semaphore {
+/** See the interface in api.ts. */
+export class Semaphore implements SemaphoreInterface {
   readonly #locker: Locker;
 
   /** @internal */
@@ -19,7 +20,6 @@ export class Semaphore {
   readonly key: string;
   readonly permits: number;
 
-  /** Runs `work` with a permit, like `Client.withLock`. */
   withLock<T>(work: Work<T>): Promise<T>;
   withLock<T>(options: PermitOptions, work: Work<T>): Promise<T>;
   async withLock<T>(...rest: [Work<T>] | [PermitOptions, Work<T>]): Promise<T> {
@@ -27,12 +27,10 @@ export class Semaphore {
     return this.#locker.run(this.acquire(options), work);
   }
 
-  /** Waits for a permit, like `Client.acquire`. */
   async acquire(options: PermitOptions = {}): Promise<Lock> {
     return this.#locker.acquire({keys: this.key, options: this.#options(options), kind: 'semaphore'});
   }
 
-  /** Like `acquire`, but resolves to `undefined` if all permits are taken. `waitMs` defaults to 0. */
   async tryAcquire(options: PermitOptions = {}): Promise<Lock | undefined> {
     checkOptions(options, LOCK_OPTIONS);
     return unlessBusy(this.acquire({...options, waitMs: options.waitMs ?? 0}));

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import {randomBytes} from 'node:crypto';
 import {type Call, Calls} from './calls';
-import {backoffMs, now} from './clock';
+import {backoffMs, clearTimeout, nextTick, now, setImmediate, setTimeout} from './clock';
 import type {Connector} from './connector';
 import {type HoldfastError, UnavailableError} from './errors';
 import {type Hold, Holds} from './hold';
@@ -40,6 +40,9 @@ interface Closing {
 
 /** Keeps one session alive across its streams: opening, batching, heartbeats, expiry, resume and the move on drain. */
 export class Session {
+  /** The sessions of this process that have not ended. */
+  static readonly active = new Set<Session>();
+
   readonly holds = new Holds();
   readonly calls: Calls;
   opened?: wire.Opened;
@@ -80,6 +83,11 @@ export class Session {
     this.#resumable = options.reconnectGraceMs > 0;
     this.calls = new Calls(this.#resumable ? RESUMABLE_WINDOW : WINDOW);
     this.#connect(now());
+    Session.active.add(this);
+  }
+
+  get addresses(): readonly string[] {
+    return this.#connector.addresses;
   }
 
   /** For how long a blocked event loop has kept the session from running. */
@@ -197,6 +205,7 @@ export class Session {
   #end(error: HoldfastError, flushed = Promise.resolve()): void {
     this.#state = 'ended';
     this.error = error;
+    Session.active.delete(this);
     this.#stopTimer();
     for (const hold of this.holds) {
       hold.lose('SESSION_CLOSED', error.message);
@@ -301,7 +310,7 @@ export class Session {
   #flushSoon(): void {
     if (this.#flushScheduled || !this.calls.hasUnsent) return;
     this.#flushScheduled = true;
-    process.nextTick(() => {
+    nextTick(() => {
       this.#flushScheduled = false;
       while (this.#state === 'open' && this.calls.hasUnsent) {
         const commands = this.calls.batch(BATCH_SIZE, now());

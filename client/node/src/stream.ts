@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-import type {ClientDuplexStream, StatusObject} from '@grpc/grpc-js';
+import type {StatusObject} from '@grpc/grpc-js';
+import {clearTimeout, setTimeout} from './clock';
 import type {Connection, Connector} from './connector';
 import type {HoldfastError} from './errors';
+import type {DuplexCall} from './rpc';
 import {fromStatus} from './status';
 import {SESSION, type SessionResponse} from './wire';
 
@@ -11,7 +13,7 @@ const CLOSE_TIMEOUT_MS = 1000;
 export class Stream {
   readonly connection: Connection;
   readonly #connector: Connector;
-  readonly #call: ClientDuplexStream<object, SessionResponse>;
+  readonly #call: DuplexCall;
   readonly #ended: Promise<void>;
   #active = true;
 

@@ -117,13 +117,13 @@ export interface InspectResponse {
 
 const root = Root.fromJSON(schema as unknown as INamespace);
 
-type Method<Response> = [path: string, encode: (request: object) => Buffer, decode: (bytes: Buffer) => Response];
+export type Method<Response> = [path: string, encode: (request: object) => Buffer, decode: (bytes: Buffer) => Response];
 
-function method<Response>(name: string): Method<Response> {
+export function method<Response>(name: string, service = 'LockService'): Method<Response> {
   const request = root.lookupType(`${name}Request`);
   const response = root.lookupType(`${name}Response`);
   return [
-    `/holdfast.v1.LockService/${name}`,
+    `/holdfast.v1.${service}/${name}`,
     (message) => request.encode(message).finish() as Buffer,
     (bytes) => response.decode(bytes) as Response,
   ];

@@ -9,7 +9,8 @@ import {resolve} from 'node:path';
 const readme = readFileSync('client/node/README.md', 'utf8');
 const folder = mkdtempSync(`${tmpdir()}/holdfast-node-`);
 const [checkout, cwd] = [`${folder}/checkout`, `${folder}/app`];
-const env = {...process.env, HOLDFAST: checkout, npm_config_audit: 'false', npm_config_prefer_offline: 'true', npm_config_loglevel: 'error'};
+const env = {...process.env, HOLDFAST: checkout, HOLDFAST_TEST_BINARY: `${process.env.HOLDFAST_BIN}/holdfastd`,
+  npm_config_audit: 'false', npm_config_prefer_offline: 'true', npm_config_loglevel: 'error'};
 const run = (file, ...args) => execFileSync(file, args, {cwd, env, encoding: 'utf8', timeout: 600_000});
 
 function blocks(language) {
@@ -28,11 +29,14 @@ try {
   rmSync(checkout, {recursive: true});
 
   // These never close their client, so they also show that an idle one lets the process exit.
-  for (const code of blocks('js')) assert.match(run('node', '--input-type=module', '-e', code), /fencing token \d+/);
+  for (const code of blocks('js')) {
+    assert.match(run('node', '--input-type=module', '-e', code), code.includes('node:test') ? /pass 1\b/ : /fencing token \d+/);
+  }
   assert.equal(run('node', '-e', "new (require('holdfast-client').Client)().withLock('k', (lock) => console.log(lock.held))"), 'true\n');
+  cpSync('tests/clients/node/types.mts', `${cwd}/types.mts`);
   for (const code of blocks('ts')) {
     writeFileSync(`${cwd}/example.mts`, code);
-    run(resolve('client/node/node_modules/.bin/tsc'), '--strict', '--skipLibCheck', '--target', 'es2022', '--module', 'node16', 'example.mts');
+    run(resolve('client/node/node_modules/.bin/tsc'), '--strict', '--skipLibCheck', '--target', 'es2022', '--module', 'node16', 'example.mts', 'types.mts');
     assert.match(run('node', 'example.mjs'), /fencing tokens \[ \d+, \d+ \]/);
   }
 } finally {
