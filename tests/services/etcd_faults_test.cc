@@ -27,7 +27,7 @@ class EtcdFaults : public ::testing::Test {
  protected:
   void SetUp() override {
     cluster_ = EtcdCluster::Start(3);
-    if (cluster_ == nullptr) GTEST_SKIP() << "no etcd here";
+    ASSERT_NE(cluster_, nullptr) << "etcd did not start";
   }
   void TearDown() override {
     client_.reset();

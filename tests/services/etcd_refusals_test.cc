@@ -71,7 +71,7 @@ class EtcdRefusals : public ::testing::Test {
 };
 
 TEST_F(EtcdRefusals, WithoutRoomNewLocksAreRefusedAndOldOnesCanBeGivenBack) {
-  if (!StartServer({"--quota-backend-bytes=3000000"})) GTEST_SKIP() << "no etcd here";
+  ASSERT_TRUE(StartServer({"--quota-backend-bytes=3000000"})) << "etcd did not start";
   const auto client = Make(server_->url("test"));
   ASSERT_TRUE(client->StartAndWait());
   const Version first = client->Commit("first", {}, "x").now.version;
@@ -96,7 +96,7 @@ TEST_F(EtcdRefusals, WithoutRoomNewLocksAreRefusedAndOldOnesCanBeGivenBack) {
 }
 
 TEST_F(EtcdRefusals, SayWhatIsWrongWithALogin) {
-  if (!StartServer()) GTEST_SKIP() << "no etcd here";
+  ASSERT_TRUE(StartServer()) << "etcd did not start";
   AskForPasswords();
   EXPECT_THAT(Refusal(server_->url("locks")), HasSubstr("put user and password into"));
   EXPECT_THAT(Refusal(UrlAs("daemon:wrong@", "locks")), HasSubstr("refuses the password"));
@@ -108,7 +108,7 @@ TEST_F(EtcdRefusals, SayWhatIsWrongWithALogin) {
 }
 
 TEST_F(EtcdRefusals, APasswordThatNobodyAsksForDoesNoHarm) {
-  if (!StartServer()) GTEST_SKIP() << "no etcd here";
+  ASSERT_TRUE(StartServer()) << "etcd did not start";
   const auto client = Make(UrlAs("daemon:pw@", "locks"));
   ASSERT_TRUE(client->StartAndWait());
   EXPECT_EQ(client->Commit("k", {}, "one").kind, Kind::kDone);
@@ -125,7 +125,7 @@ TEST_F(EtcdRefusals, AnExpiredTokenIsRenewedUnnoticed) {
       StartServer({absl::StrCat("--auth-token=jwt,pub-key=", folder, "/pub.pem,priv-key=", folder,
                                 "/key.pem,sign-method=RS256,ttl=1s")});
   std::filesystem::remove_all(folder);
-  if (!started) GTEST_SKIP() << "no etcd here";
+  ASSERT_TRUE(started) << "etcd did not start";
   AskForPasswords();
   const auto client = Make(UrlAs("daemon:pw@", "locks"));
   ASSERT_TRUE(client->StartAndWait());
@@ -144,7 +144,7 @@ TEST_F(EtcdRefusals, AnExpiredTokenIsRenewedUnnoticed) {
 }
 
 TEST_F(EtcdRefusals, WhereALeaseIsGoneTheNextChangeTakesAnother) {
-  if (!StartServer()) GTEST_SKIP() << "no etcd here";
+  ASSERT_TRUE(StartServer()) << "etcd did not start";
   const auto client = Make(server_->url("test"));
   ASSERT_TRUE(client->StartAndWait());
   ASSERT_EQ(client->Commit("k", {}, "one").kind, Kind::kDone);
@@ -161,7 +161,7 @@ TEST_F(EtcdRefusals, WhereALeaseIsGoneTheNextChangeTakesAnother) {
 }
 
 TEST_F(EtcdRefusals, WhereItsFenceIsGoneTheServiceConnectsAnew) {
-  if (!StartServer()) GTEST_SKIP() << "no etcd here";
+  ASSERT_TRUE(StartServer()) << "etcd did not start";
   const auto client = Make(server_->url("test"));
   ASSERT_TRUE(client->StartAndWait());
   EXPECT_THAT(server_->Control(0, {"del", "--prefix", "test/!fence/"}), HasSubstr("1"));
@@ -174,7 +174,7 @@ TEST_F(EtcdRefusals, WhereItsFenceIsGoneTheServiceConnectsAnew) {
 
 // What a connection had taken when it was given up arrives when the next one is in use.
 TEST_F(EtcdRefusals, WhatArrivesAfterTheServiceIsUpAgainIsNotCarriedOut) {
-  if (!StartServer()) GTEST_SKIP() << "no etcd here";
+  ASSERT_TRUE(StartServer()) << "etcd did not start";
   const int port = FreePort();
   HoldingProxy proxy(&loop_, port, server_->port(0));
   const auto client = Make(absl::StrCat("etcd://127.0.0.1:", port, "/late"));

@@ -95,7 +95,7 @@ std::vector<std::pair<std::string, int64_t>> ServiceClient::ReadBeats() {
 
 void ServiceTest::SetUp() {
   environment_ = GetParam().make();
-  if (environment_ == nullptr) GTEST_SKIP() << "no server for it here";
+  ASSERT_NE(environment_, nullptr) << GetParam().name << " did not start";
   client_ = NewClient();
   other_ = NewClient();
 }

@@ -24,7 +24,7 @@ class ZooKeeperFaults : public ::testing::Test {
   static void SetUpTestSuite() { servers_ = ZooKeeperServers::Start(3); }
   static void TearDownTestSuite() { servers_.reset(); }
   void SetUp() override {
-    if (servers_ == nullptr) GTEST_SKIP() << "no ZooKeeper here";
+    ASSERT_NE(servers_, nullptr) << "ZooKeeper did not start";
     client_ = Connect(servers_->addresses());
   }
   void TearDown() override {

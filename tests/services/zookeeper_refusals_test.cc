@@ -26,9 +26,7 @@ class ZooKeeperRefusals : public ::testing::Test {
  protected:
   static void SetUpTestSuite() { server_ = ZooKeeperServers::Start(1); }
   static void TearDownTestSuite() { server_.reset(); }
-  void SetUp() override {
-    if (server_ == nullptr) GTEST_SKIP() << "no ZooKeeper here";
-  }
+  void SetUp() override { ASSERT_NE(server_, nullptr) << "ZooKeeper did not start"; }
 
   std::unique_ptr<ServiceClient> Make(const std::string& login, const std::string& path,
                                       const Clock* clock = nullptr) {
