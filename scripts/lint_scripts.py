@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs ruff and shellcheck on Python and shell files, and mypy on Python outside tests. See .lint-exempt."""
+"""lint_scripts.py shell|python: runs shellcheck, or ruff and (outside tests) mypy. See .lint-exempt."""
 
 import re
 import subprocess
@@ -21,17 +21,20 @@ def written_in(path: Path, suffix: str, interpreter: bytes) -> bool:
         return path.suffix == suffix or bool(re.match(rb"#!.*\b%s\b" % interpreter, file.readline(200)))
 
 
-def main() -> int:
+def main(language: str) -> int:
     files = checked_files()
     python = [path for path in files if written_in(path, ".py", b"python3?")]
     typed = [path for path in python if "tests" not in path.parts and not path.stem.endswith("_test")]
-    commands: list[list[str | Path]] = [
-        ["shellcheck", "--external-sources", "--format=gcc", *(path for path in files if written_in(path, ".sh", b"(ba)?sh"))],
-        [sys.executable, "-m", "ruff", "check", "--quiet", "--no-cache", "--output-format=concise", *python],
-        [sys.executable, "-m", "mypy", *typed],
-    ]
-    return max(subprocess.call(command) != 0 for command in commands)
+    shell = [path for path in files if written_in(path, ".sh", b"(ba)?sh")]
+    commands: dict[str, list[list[str | Path]]] = {
+        "shell": [["shellcheck", "--external-sources", "--format=gcc", *shell]],
+        "python": [
+            [sys.executable, "-m", "ruff", "check", "--quiet", "--no-cache", "--output-format=concise", *python],
+            [sys.executable, "-m", "mypy", *typed],
+        ],
+    }
+    return max(subprocess.call(command) != 0 for command in commands[language])
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main(sys.argv[1]))

@@ -32,3 +32,6 @@ holdfast_test_properties(scripts LABEL unit TIMEOUT 60)
 
 add_test(NAME hardening COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q -p no:cacheprovider ${CMAKE_CURRENT_SOURCE_DIR}/hardening_test.py)
 holdfast_test_properties(hardening LABEL unit TIMEOUT 120)
+
+add_test(NAME ecosystems COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q -p no:cacheprovider ${CMAKE_CURRENT_SOURCE_DIR}/ecosystems_test.py)
+holdfast_test_properties(ecosystems LABEL unit TIMEOUT 300)

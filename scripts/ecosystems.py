@@ -1,0 +1,118 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""ecosystems.py LANGUAGE...: prints `LANGUAGE: REASON` for each whose registry or toolchain is unavailable here.
+
+The language's own client downloads one small package into an empty cache, so the machine's mirrors and proxies apply.
+That package is none of our pins: a wrong pin must fail a build, not skip it. Languages in LANGS are mandatory, and
+are never printed. Any other failure of the client is an error.
+"""
+
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[1]
+TIMEOUT_SECONDS = 60
+CANNOT_INSTALL = 69  # from install-deps: no root, or not Debian
+POM = """<project><modelVersion>4.0.0</modelVersion><artifactId>probe</artifactId><packaging>pom</packaging>
+<parent><groupId>org.apache</groupId><artifactId>apache</artifactId><version>33</version><relativePath/></parent></project>"""
+
+
+@dataclass(frozen=True)
+class Ecosystem:
+    registry: str
+    missing_tools: Callable[[], list[str]]
+    download: Callable[[Path], list[str]]  # the command, given an empty folder to run in
+    refusals: tuple[str, ...]  # patterns of a failed download, the most informative first; group 1 is the cause
+
+
+def pip_wheel() -> Path | None:
+    """The pip that Debian puts into a virtual environment."""
+    return max(Path("/usr/share/python-wheels").glob("pip-*.whl"), default=None)
+
+
+def not_on_path(*programs: str) -> list[str]:
+    return [program for program in programs if not shutil.which(program)]
+
+
+def pip_download(folder: Path) -> list[str]:
+    # A folder of local wheels must not answer for the registry.
+    return ["env", f"PIP_FIND_LINKS={folder}", "/usr/bin/python3", f"{pip_wheel()}/pip", "download", "--no-deps", "--no-input",
+            "--no-cache-dir", "--disable-pip-version-check", "--retries=2", "six==1.16.0"]
+
+
+def go_download(folder: Path) -> list[str]:
+    return ["env", f"GOMODCACHE={folder}/cache", "go", "mod", "download", "-modcacherw", "github.com/google/uuid@v1.6.0"]
+
+
+def maven_download(folder: Path) -> list[str]:
+    (folder / "pom.xml").write_text(POM)
+    return ["mvn", "-q", "-B", f"-Dmaven.repo.local={folder}/cache", "validate"]
+
+
+ECOSYSTEMS = {
+    "python": Ecosystem("PyPI", lambda: [] if pip_wheel() else ["python3-venv"], pip_download,
+                        (r"\[Errno -?\d+\] ([\w ]+)", "ERROR: (No matching distribution.*)", r"ERROR: (.*(?:HTTP|Connection).*)")),
+    "go": Ecosystem("the Go module proxy", lambda: not_on_path("go"), go_download, (r"uuid@v1\.6\.0: (?:.*: )?(.+)",)),
+    "java": Ecosystem("Maven Central", lambda: not_on_path("javac", "mvn"), maven_download,
+                      (r"Non-resolvable parent POM.*: (.+?) and 'parent\.relativePath'", "(Non-resolvable parent POM)")),
+}
+
+
+def install_toolchain(language: str) -> str | None:
+    """Returns why the toolchain is still missing, if it is."""
+    missing_tools = ECOSYSTEMS[language].missing_tools
+    if missing_tools():
+        status = subprocess.call([ROOT / "scripts/install-deps", language], stdin=subprocess.DEVNULL, stdout=sys.stderr)
+        if status not in (0, CANNOT_INSTALL):
+            sys.exit(f"ecosystems: installing the toolchain for {language} failed")
+    missing = missing_tools()
+    return f"{' and '.join(missing)} cannot be found or installed" if missing else None
+
+
+def probe_registry(language: str) -> str | None:
+    """Returns why the registry is unreachable, if it is."""
+    ecosystem = ECOSYSTEMS[language]
+    unreachable = f"{ecosystem.registry} cannot be reached"
+    with tempfile.TemporaryDirectory(prefix="holdfast-") as folder, subprocess.Popen(
+        ecosystem.download(Path(folder)), cwd=folder, text=True, errors="replace", start_new_session=True,
+        stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+    ) as client:
+        try:
+            output = client.communicate(timeout=TIMEOUT_SECONDS)[0]
+        except subprocess.TimeoutExpired:
+            os.killpg(client.pid, signal.SIGKILL)
+            return f"{unreachable} (no response in {TIMEOUT_SECONDS} s)"
+    if client.returncode == 0:
+        return None
+    for pattern in ecosystem.refusals:
+        if match := re.search(pattern, output):
+            cause = re.sub(r"\w+://\S+", "URL", match[1])  # a mirror's URL can hold a password
+            return f"{unreachable} ({cause:.100})"
+    sys.exit(f"{output}ecosystems: the download from {ecosystem.registry} failed for another reason than the network")
+
+
+def main(languages: list[str]) -> None:
+    mandatory = os.environ.get("LANGS", "").split()
+    known = sorted(task.parent.name for task in ROOT.glob("tests/clients/*/task"))
+    if unknown := [language for language in mandatory if language not in known]:
+        sys.exit(f"unknown language '{unknown[0]}' in LANGS; choose from: {' '.join(known)}")
+    optional = [language for language in languages if language in ECOSYSTEMS and language not in mandatory]
+    missing = {language: install_toolchain(language) for language in optional}  # one apt at a time
+    with ThreadPoolExecutor() as pool:
+        reasons = list(pool.map(lambda language: missing[language] or probe_registry(language), optional))
+    for language, reason in zip(optional, reasons, strict=True):
+        if reason:
+            print(f"{language}: {reason}")
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])

@@ -1,0 +1,175 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What CI skips on a machine that lacks an ecosystem.
+
+The real scripts run in a scratch tree whose builds and linters are stubs. The real pip, Go and Maven, where they are
+installed, ask a registry on loopback.
+"""
+
+import contextlib
+import functools
+import http.server
+import os
+import pathlib
+import shutil
+import socket
+import subprocess
+import threading
+import zipfile
+
+import pytest
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+HAS_PIP = any(pathlib.Path("/usr/share/python-wheels").glob("pip-*.whl"))
+INSTALLED = {"python": HAS_PIP, "go": shutil.which("go"), "java": shutil.which("mvn") and shutil.which("javac")}
+each_installed = pytest.mark.parametrize("language", [
+    pytest.param(language, marks=pytest.mark.skipif(not found, reason="its toolchain is not installed"))
+    for language, found in INSTALLED.items()
+])
+
+
+def write(path, text):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(text)
+
+
+class Tree:
+    def __init__(self, root, registry):
+        self.root = root
+        for script in (".ci/run", "scripts/lint", "scripts/lint_scripts.py", "scripts/ecosystems.py", "tests/clients/run"):
+            (root / script).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(ROOT / script, root / script)
+        for stub in ("install-deps", "build-hiredis", "build", "tidy", "python"):
+            self.stub(f"scripts/{stub}")
+        for stub in ("bin/shellcheck", "bin/protoc", "bin/cmake", "bin/git", ".deps/buf/node_modules/.bin/buf", "tests/console/task"):
+            self.stub(stub)
+        for language in ("python", "go", "java", "node"):
+            self.stub(f"tests/clients/{language}/task")
+        self.stub("bin/make", "exec tests/clients/run")
+        for empty in (".lint-exempt", "tests/unit/layout_test.py", "tests/upgrade/previous-release"):
+            write(root / empty, "")
+        write(root / "tests/clients/suite_test.py", "import os\ndef test(): open('../../ran', 'a').write(f'suite {os.environ[\"LANGS\"]}\\n')")
+        self.use(registry)
+
+    def stub(self, path, body=""):
+        write(self.root / path, f'#!/bin/sh\necho "{path} $1" >>{self.root}/ran\n{body}\n')
+        (self.root / path).chmod(0o755)
+
+    def use(self, registry):
+        mirror = f"<mirror><id>test</id><mirrorOf>*</mirrorOf><url>{registry}</url></mirror>"
+        write(self.root / ".m2/settings.xml", f"<settings><mirrors>{mirror}</mirrors></settings>")
+        self.env = {
+            "PATH": f"{self.root}/bin:{os.environ['PATH']}", "HOME": str(self.root), "HOLDFAST_BIN": str(self.root),
+            "PIP_CONFIG_FILE": os.devnull, "PIP_INDEX_URL": registry, "GOPROXY": registry, "GOSUMDB": "off",
+            "MAVEN_OPTS": f"-Duser.home={self.root} -XX:TieredStopAtLevel=1", "MAVEN_SKIP_RC": "1",
+        }
+
+    def go_is(self, script):
+        """Leaves only Go to be probed, and replaces its client."""
+        self.stub("bin/go", script)
+        self.env["LANGS"] = "python java"
+
+    def run(self, *command, **env):
+        (self.root / "ran").write_text("")
+        done = subprocess.run(command, cwd=self.root, env=self.env | env, text=True, timeout=200, check=False,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        self.ran = (self.root / "ran").read_text().splitlines()
+        return done.returncode, done.stdout.splitlines()
+
+
+@pytest.fixture
+def tree(tmp_path):
+    with socket.socket() as closed:  # bound but not listening, so that nobody else gets the port
+        closed.bind(("127.0.0.1", 0))
+        yield Tree(tmp_path, f"http://127.0.0.1:{closed.getsockname()[1]}")
+
+
+@contextlib.contextmanager
+def serving(folder):
+    handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=folder)
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
+        threading.Thread(target=server.serve_forever, args=[0.01]).start()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()
+
+
+def publish(folder):
+    """Stand-ins for the three packages that are asked for."""
+    (folder / "six").mkdir(parents=True)
+    with zipfile.ZipFile(folder / "six/six-1.16.0-py3-none-any.whl", "w") as wheel:
+        wheel.writestr("six-1.16.0.dist-info/METADATA", "Metadata-Version: 2.1\nName: six\nVersion: 1.16.0\n")
+        wheel.writestr("six-1.16.0.dist-info/WHEEL", "Wheel-Version: 1.0\n")
+    module = "github.com/google/uuid"
+    write(folder / module / "@v/v1.6.0.info", '{"Version": "v1.6.0"}')
+    write(folder / module / "@v/v1.6.0.mod", f"module {module}\n")
+    with zipfile.ZipFile(folder / module / "@v/v1.6.0.zip", "w") as archive:
+        archive.writestr(f"{module}@v1.6.0/go.mod", f"module {module}\n")
+    write(folder / "org/apache/apache/33/apache-33.pom", "<project><modelVersion>4.0.0</modelVersion><groupId>org.apache</groupId>"
+          "<artifactId>apache</artifactId><version>33</version><packaging>pom</packaging></project>")
+
+
+def test_ci_passes_without_the_registries_and_ends_with_what_it_skipped(tree):
+    status, lines = tree.run(".ci/run")
+    assert status == 0, lines
+    assert [line.split(": ")[1] for line in lines[-7:]] == [
+        "ruff and mypy on scripts and tests", "linters of go", "linters of java", "linters of python",
+        "tests of go", "tests of java", "tests of python",
+    ]
+    for line, language, registry in zip(lines[-3:], ("go", "java", "python"), ("the Go module proxy", "Maven Central", "PyPI"), strict=True):
+        assert (f"{registry} cannot be reached" if INSTALLED[language] else "cannot be found or installed") in line
+    assert {"bin/shellcheck --external-sources", "tests/clients/node/task lint", "tests/console/task lint", "suite node"} <= set(tree.ran)
+    assert not [line for line in tree.ran if line.startswith(("scripts/python", *(f"tests/clients/{name}/" for name in INSTALLED)))]
+
+
+@each_installed
+def test_a_registry_is_reachable_once_it_delivers(tree, language):
+    folder = tree.root / "registry"
+    publish(folder)
+    with serving(folder / "missing") as refusing, serving(folder) as delivering:
+        tree.use(delivering)
+        assert tree.run("scripts/ecosystems.py", language) == (0, [])
+        tree.use(refusing)
+        status, lines = tree.run("scripts/ecosystems.py", language, PIP_FIND_LINKS=str(folder / "six"))
+        assert status == 0 and "cannot be reached" in lines[0], lines
+
+
+@pytest.mark.parametrize("command", [["tests/clients/run"], ["scripts/lint", "clients"]])
+def test_a_language_in_langs_is_mandatory(tree, command):
+    tree.go_is("echo 'go: github.com/google/uuid@v1.6.0: connection refused'; exit 1")
+    tree.stub("tests/clients/go/task", "exit 1")
+    assert tree.run(*command)[0] == 0
+    assert tree.run(*command, LANGS="python java go")[0] == 1
+    status, lines = tree.run(*command, LANGS="golang")
+    assert status == 1 and "unknown language 'golang'" in lines[0]
+
+
+def test_a_language_that_is_an_argument_is_mandatory(tree):
+    assert tree.run("tests/clients/run", "go")[0] == 0
+    assert "suite go" in tree.ran
+
+
+@pytest.mark.parametrize("broken", ["tests/clients/go/task", "tests/clients/suite_test.py", "bin/go", "bin/shellcheck"])
+def test_any_other_failure_stays_a_failure(tree, broken):
+    tree.go_is("")
+    assert tree.run(".ci/run")[0] == 0
+    tree.stub(broken, "exit 1")
+    status, lines = tree.run(".ci/run")
+    assert status != 0 and lines[-1].startswith("ci: failed in: ")
+    assert not [line for line in lines if line.startswith("skipped: ")]
+
+
+def test_a_missing_toolchain_is_a_skip_unless_its_installation_fails(tree):
+    tree.stub("scripts/install-deps", "exit 69")
+    assert tree.run("scripts/ecosystems.py", "go", "java", PATH="/missing") == (
+        0, ["go: go cannot be found or installed", "java: javac and mvn cannot be found or installed"])
+    assert tree.ran == ["scripts/install-deps go", "scripts/install-deps java"]
+    tree.stub("scripts/install-deps", "exit 100")
+    assert tree.run("scripts/ecosystems.py", "go", PATH="/missing")[0] == 1
+
+
+def test_a_silent_registry_is_unreachable(tree):
+    tree.go_is("sleep 600")
+    program = "import ecosystems; ecosystems.TIMEOUT_SECONDS = 0.1; ecosystems.main(['go'])"
+    assert tree.run("/usr/bin/python3", "-c", program, PYTHONPATH="scripts") == (
+        0, ["go: the Go module proxy cannot be reached (no response in 0.1 s)"])
