@@ -201,3 +201,15 @@ def test_protocols_can_be_mocked():
     client, lock = mock.create_autospec(protocols.AsyncClient), mock.create_autospec(protocols.AsyncLock, token=7)
     client.acquire.return_value = lock
     assert asyncio.run(client.acquire("k", wait=1)).token == 7
+
+
+def test_daemon_outlives_its_server_object_until_exit():
+    ran = python("""
+        import gc
+        from holdfast.testing import Server
+        client = Server().client(connect_timeout=2)
+        gc.collect()
+        assert client.acquire("k").held
+        print(client._dialer.config.addresses[0])
+    """)
+    assert not folder_of(ran.stdout.strip()).exists()

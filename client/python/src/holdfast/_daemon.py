@@ -22,13 +22,13 @@ _POLL_INTERVAL = 0.002
 _MAX_SOCKET_PATH = 100  # sun_path has 104 bytes on macOS, 108 on Linux
 _SOCKET = "holdfast.sock"
 
-_running: "weakref.WeakSet[Daemon]" = weakref.WeakSet()
+_running: set["Daemon"] = set()
 
 
 def _after_fork() -> None:
     """A child's copy of the pipe would keep the daemon alive after the test process was killed."""
-    for daemon in _running:
-        daemon.disown()
+    while _running:
+        _running.pop().disown()
 
 
 if hasattr(os, "register_at_fork"):
@@ -95,7 +95,7 @@ class Daemon:
             if isinstance(error, OSError):
                 raise UnavailableError(f"cannot run {binary}: {error.strerror}") from error
             raise
-        self.stop = weakref.finalize(self, _stop, self._process, self._folder)
+        self._finalizer = weakref.finalize(self, _stop, self._process, self._folder)  # also runs at exit
         _running.add(self)
         try:
             self._await_listening(binary)
@@ -103,9 +103,13 @@ class Daemon:
             self.stop()
             raise
 
+    def stop(self) -> None:
+        _running.discard(self)
+        self._finalizer()
+
     def disown(self) -> None:
         """Leaves the daemon to the parent of this forked process."""
-        self.stop.detach()
+        self._finalizer.detach()
         if self._process.stdin:
             self._process.stdin.close()
         self._process.returncode = 0  # it is no child of this process
