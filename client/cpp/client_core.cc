@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "client/cpp/failures.h"
 #include "client/cpp/observer.h"
 #include "client/cpp/request.h"
@@ -42,15 +43,26 @@ size_t MaxExtraWaiters(const ClientOptions& options) {
 struct ClientCore::Call {
   v1::AcquireAllRequest request;
   bool scoped = false;
-  bool reenters = false;  // its owner may hold a key already
-  bool borrows = false;   // its owner is that of the thread's lock on another key
+  bool reenters = false;              // its owner may hold a key already
+  std::vector<std::string> borrowed;  // see HeldLocks::Owner
   BootTime start;
   absl::Duration wait;
   std::stop_token stop;
 
   void BecomeNewOwner() {
     request.clear_owner();
-    borrows = false;
+    borrowed.clear();
+  }
+
+  bool Borrows(const std::string& key) const { return std::ranges::count(borrowed, key) > 0; }
+
+  bool IsConflictOnBorrowedKey(const absl::Status& status) const {
+    const std::string field = ModeConflictField(status);
+    for (int i = 0; i < request.keys_size(); ++i) {
+      const bool named = field == "mode" || field == absl::StrCat("keys[", i, "].mode");
+      if (named) return Borrows(request.keys(i).key());
+    }
+    return false;
   }
 
   bool IsRetryable(const absl::Status& status) const {
@@ -79,13 +91,14 @@ absl::StatusOr<Lock> ClientCore::Acquire(const std::vector<std::string>& keys, L
   request->set_owner(owner->id);
   Call call{.request = *std::move(request),
             .scoped = scoped,
-            .reenters = !owner->id.empty() && !owner->borrowed,
-            .borrows = owner->borrowed,
+            .reenters = !owner->id.empty() && owner->borrowed.size() < keys.size(),
+            .borrowed = std::move(owner->borrowed),
             .start = MachineClock().Now(),
             .wait = options.wait ? absl::FromChrono(*options.wait) : absl::InfiniteDuration(),
             .stop = stop.token()};
   if (call.reenters && as_thread && options.permits) WarnOfPermitReentry(keys.front());
-  StateOr state = call.reenters ? held_->Reenter(call.request, scoped) : nullptr;
+  const bool holds_all = call.reenters && call.borrowed.empty();
+  StateOr state = holds_all ? held_->Reenter(call.request, scoped) : nullptr;
   if (*state == nullptr) state = AcquireInTurn(call);
   if (!state.ok()) return dialer_.WithAdvice(state.status());
   held_->Add(*state, options.reentrant, owner->lends);
@@ -106,12 +119,21 @@ ClientCore::StateOr ClientCore::AcquireWithRetries(Call& call) {
   std::optional<Backoff> backoff;  // seeding it is too slow for every acquire
   while (!call.stop.stop_requested()) {
     StateOr state = AcquireOnce(call);
-    if (state.ok() && *state == nullptr) continue;
-    if (state.ok() || !call.IsRetryable(state.status())) return state;
+    absl::Duration period = dialer_.RetryPeriod(call.wait);
+    if (state.ok() && *state == nullptr) {
+      if (!call.reenters) {
+        call.BecomeNewOwner();
+        continue;
+      }
+      // A new owner would wait for the thread's own keys, so this one polls.
+      state = BusyError(absl::StrJoin(call.borrowed, "' or '"), v1::NOT_ACQUIRED_REASON_BUSY);
+      period = call.wait;
+    } else if (state.ok() || !call.IsRetryable(state.status())) {
+      return state;
+    }
     // The daemon refuses an owner for as long as it remembers its lost hold.
     if (IsLost(state.status())) call.BecomeNewOwner();
-    const absl::Duration remaining =
-        dialer_.RetryPeriod(call.wait) - (MachineClock().Now() - call.start);
+    const absl::Duration remaining = period - (MachineClock().Now() - call.start);
     if (remaining <= absl::ZeroDuration()) return state;
     if (!backoff.has_value()) backoff.emplace();
     Pause(std::min(backoff->Next(), remaining), call.stop);
@@ -123,17 +145,23 @@ ClientCore::StateOr ClientCore::AcquireOnce(Call& call) {
   auto session = pool_.Get(call.stop);
   if (!session.ok()) return session.status();
   // The daemon would count this as a re-entry of the abandoned grant, and keep its minimum hold.
-  if (call.borrows && (*session)->HasAbandoned(call.request)) call.BecomeNewOwner();
+  for (const std::string& key : call.borrowed) {
+    if ((*session)->HasAbandoned(call.request.owner(), key)) return nullptr;
+  }
   const absl::Duration remaining = (call.start + call.wait) - MachineClock().Now();
   *call.request.mutable_wait() =
       ToMessage(std::clamp(remaining, absl::ZeroDuration(), limits::kMaxWait));
   auto claim = (*session)->Acquire(call.request, call.scoped, call.stop);
-  if (!claim.ok()) return claim.status();
-  const auto is_reentry = [](const auto& share) { return share->grant.hold_count() > 1; };
-  if (call.borrows && std::ranges::any_of((*claim)->shares, is_reentry)) {
+  if (!claim.ok()) {
+    if (call.IsConflictOnBorrowedKey(claim.status())) return nullptr;
+    return claim.status();
+  }
+  const auto is_reentry = [&](const auto& share) {
+    return share->grant.hold_count() > 1 && call.Borrows(share->grant.key());
+  };
+  if (std::ranges::any_of((*claim)->shares, is_reentry)) {
     // Work that was given the owner holds the key, perhaps in another process.
     (*session)->Undo(**claim);
-    call.BecomeNewOwner();
     return nullptr;
   }
   return std::make_shared<LockState>(*std::move(session), *std::move(claim));

@@ -39,7 +39,7 @@ class ClientCore {
 
   StateOr AcquireInTurn(Call& call);
   StateOr AcquireWithRetries(Call& call);
-  // Null: the call has become a new owner, and must ask again.
+  // Null: other work has a borrowed key under the call's owner.
   StateOr AcquireOnce(Call& call);
   void WarnOfPermitReentry(const std::string& key);
 

@@ -12,6 +12,7 @@ namespace {
 constexpr char kBusyTag[] = "holdfast/busy";
 constexpr char kLostTag[] = "holdfast/lost";
 constexpr char kSelfWaitTag[] = "holdfast/self-wait";
+constexpr char kModeConflictTag[] = "holdfast/mode-conflict";
 constexpr char kDeadlock[] = "deadlock";
 
 absl::Status Tagged(absl::Status status, absl::string_view tag, absl::string_view value = "") {
@@ -85,12 +86,18 @@ bool RetiresSession(const absl::Status& status) {
   }
 }
 
+std::string ModeConflictField(const absl::Status& status) {
+  return TagValue(status, kModeConflictTag);
+}
+
 absl::Status PublicError(const absl::Status& status) {
   switch (ReasonOf(status)) {
     case Reason::kUpgradeRefused:
-      return SelfWaitError(status.message());
-    case Reason::kLimitMismatch:
+      return Tagged(SelfWaitError(status.message()), kModeConflictTag, FieldOf(status));
     case Reason::kModeMismatch:
+      return Tagged(absl::InvalidArgumentError(status.message()), kModeConflictTag,
+                    FieldOf(status));
+    case Reason::kLimitMismatch:
       return absl::InvalidArgumentError(status.message());
     default:
       return RetiresSession(status) ? absl::UnavailableError(status.message()) : status;

@@ -17,6 +17,9 @@ absl::Status LostError(const std::string& key, const Loss& loss);
 absl::Status StoppedError();
 
 bool IsDeadlock(const absl::Status& status);
+// If an acquire was refused because its owner holds a key in another mode, the request's field that
+// names the key: "mode" or "keys[N].mode". Else empty.
+std::string ModeConflictField(const absl::Status& status);
 // Whether new acquires need another session.
 bool RetiresSession(const absl::Status& status);
 // Maps a failure of a session or a call to the documented kinds.

@@ -44,18 +44,20 @@ absl::StatusOr<HeldLocks::Owner> HeldLocks::OwnerOfThread(const std::vector<std:
   Owner owner;
   for (const std::string& key : keys) {
     const Entry outer = Latest(by_thread_and_key_, {ThreadSerial(), key});
-    if (outer.state == nullptr) continue;
-    if (absl::Status status = outer.state->Check(); !status.ok()) {
-      if (WasLeftToExpire(*outer.state)) continue;
-      return status;
+    const absl::Status status = outer.state == nullptr ? absl::OkStatus() : outer.state->Check();
+    if (outer.state == nullptr || (!status.ok() && WasLeftToExpire(*outer.state))) {
+      owner.borrowed.push_back(key);
+      continue;
     }
+    if (!status.ok()) return status;
     const std::string& holder = outer.state->claim().first_grant().owner();
     if (!owner.id.empty() && owner.id != holder) {
       return SelfWaitError(
           "this thread holds several of the keys as different owners; take them together, or "
           "release them first");
     }
-    owner = {.id = holder, .lends = outer.lends};
+    owner.id = holder;
+    owner.lends = outer.lends;
   }
   return owner.id.empty() ? Borrow(keys) : owner;
 }
@@ -68,7 +70,7 @@ HeldLocks::Owner HeldLocks::Borrow(const std::vector<std::string>& keys) {
   const bool has_key = std::ranges::any_of(keys, [&](const std::string& key) {
     return Latest(by_owner_and_key_, {id, key}).state != nullptr;
   });
-  return has_key ? Owner() : Owner{.id = id, .borrowed = true};
+  return has_key ? Owner() : Owner{.id = id, .borrowed = keys};
 }
 
 std::shared_ptr<LockState> HeldLocks::Reenter(const v1::AcquireAllRequest& request, bool scoped) {

@@ -17,8 +17,9 @@ namespace holdfast::client {
 class HeldLocks : public std::enable_shared_from_this<HeldLocks> {
  public:
   struct Owner {
-    std::string id;         // empty: the daemon makes one
-    bool borrowed = false;  // from the thread's lock on another key
+    std::string id;  // empty: the daemon makes one
+    // The keys that the thread does not hold. It borrows the owner for them, and must not reenter.
+    std::vector<std::string> borrowed{};
     // Whether the thread's acquires of other keys may borrow it. An owner that came from elsewhere
     // is not lent: two threads would then both enter a key that neither had.
     bool lends = true;

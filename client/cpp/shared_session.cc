@@ -120,10 +120,8 @@ absl::StatusOr<std::shared_ptr<Claim>> SharedSession::RequestClaim(
   return closed_ ? StoppedError() : status;
 }
 
-bool SharedSession::HasAbandoned(const v1::AcquireAllRequest& request) {
-  return std::ranges::any_of(request.keys(), [&](const v1::KeyAndMode& key) {
-    return session_->HasAbandoned(request.owner(), key.key());
-  });
+bool SharedSession::HasAbandoned(const std::string& owner, const std::string& key) {
+  return session_->HasAbandoned(owner, key);
 }
 
 std::shared_ptr<Claim> SharedSession::Reenter(std::vector<std::shared_ptr<Share>> shares,

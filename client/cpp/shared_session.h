@@ -35,8 +35,8 @@ class SharedSession {
 
   absl::StatusOr<std::shared_ptr<Claim>> Acquire(const v1::AcquireAllRequest& request, bool scoped,
                                                  const std::stop_token& stop);
-  // Whether the request's owner gave up an acquire of one of its keys, which may yet be granted.
-  bool HasAbandoned(const v1::AcquireAllRequest& request);
+  // Whether the owner gave up an acquire of the key, which may yet be granted.
+  bool HasAbandoned(const std::string& owner, const std::string& key);
   // A new claim on shares of this session, without a request. Null if one has been released.
   std::shared_ptr<Claim> Reenter(std::vector<std::shared_ptr<Share>> shares, bool scoped);
 

@@ -222,6 +222,45 @@ TEST_F(LockTest, AThreadDoesNotEnterAKeyThatAnotherClientHoldsAsItsOwner) {
   EXPECT_TRUE(client_.Acquire(key_, {.wait = 10s, .reentrant = false}).ok());
 }
 
+TEST_F(LockTest, ANestedAcquireTreatsItsOwnersOtherWorkAsARivalInEveryMode) {
+  const std::string own = key_ + "/outer";
+  const Lock outer = client_.Acquire(own).value();
+  LockClient service = LockClient::Create().value();
+  for (LockClient* other : {&client_, &service}) {
+    for (LockOptions mode :
+         {LockOptions{}, LockOptions{.shared = true}, LockOptions{.permits = 2}}) {
+      mode.owner = outer.owner();
+      mode.reentrant = false;
+      Lock guest = other->Acquire(key_, mode).value();
+      EXPECT_PRED1(IsBusy, client_.TryAcquire(key_).status());
+      EXPECT_PRED1(IsBusy, client_.AcquireAll({own, key_}, {.wait = 0s}).status());
+      EXPECT_PRED1(IsBusy, client_.AcquireAll({key_, own}, {.wait = 100ms}).status());
+      EXPECT_EQ(guest.Release(), absl::OkStatus());
+      ASSERT_TRUE(client_.Acquire(key_, {.wait = 10s, .reentrant = false}).ok());
+    }
+  }
+  EXPECT_PRED1(IsBusy, service.TryAcquire(own).status());
+}
+
+TEST_F(LockTest, AMultiKeyReentryWaitsForItsOwnersOtherWork) {
+  const std::string own = key_ + "/outer";
+  Lock outer = client_.Acquire(own).value();
+  Lock guest = client_.Acquire(key_, {.reentrant = false, .owner = outer.owner()}).value();
+  const int64_t guest_token = guest.token();
+  const Lock timer = client_.Acquire(key_ + "/timer", {.max_hold = 1s, .reentrant = false}).value();
+  const std::stop_callback later(timer.stop_token(), [&] { guest.Release().IgnoreError(); });
+  Lock both = client_.AcquireAll({own, key_}, {.wait = 30s}).value();
+  EXPECT_EQ(both.tokens()[0], outer.token());
+  EXPECT_GT(both.tokens()[1], guest_token);
+  EXPECT_TRUE(both.Release().ok() && outer.Release().ok());
+  EXPECT_TRUE(client_.AcquireAll({own, key_}, {.wait = 10s, .reentrant = false}).ok());
+}
+
+TEST_F(LockTest, AReaderCannotUpgradeInAMultiKeyAcquire) {
+  const Lock lock = client_.Acquire(key_, {.shared = true}).value();
+  EXPECT_PRED1(IsSelfWait, client_.AcquireAll({key_, key_ + "/other"}, {.wait = 10s}).status());
+}
+
 TEST_F(LockTest, ARetryInsideALockDoesNotKeepTheCancelledCallsMinimumHold) {
   const Lock outer = client_.Acquire(key_ + "/outer").value();
   // The cancel has to cross the grant, so try it at many moments.

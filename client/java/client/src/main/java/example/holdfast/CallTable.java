@@ -8,7 +8,6 @@ import holdfast.v1.Session.Ping;
 import holdfast.v1.Session.SessionCommand;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
-import java.util.Collections;
 import java.util.Deque;
 import java.util.Iterator;
 import java.util.LinkedHashMap;
@@ -115,10 +114,10 @@ final class CallTable {
   }
 
   /** Whether an acquire at the daemon, even an abandoned one, has the request's owner and one of its keys. */
-  boolean ownerAwaitsAnyKey(LockRequest request) {
+  boolean ownerAwaits(String owner, String key) {
     return inFlight.values().stream().anyMatch(call -> call.isAcquire()
-        && call.request.terms().getOwner().equals(request.terms().getOwner())
-        && !Collections.disjoint(call.request.keys(), request.keys()));
+        && call.request.terms().getOwner().equals(owner)
+        && call.request.keys().contains(key));
   }
 
   boolean isEmpty() {

@@ -101,9 +101,9 @@ final class ClientSession {
     return holds.reenter(lock, now) ? lock : null;
   }
 
-  /** Whether the request's owner has one of its keys here, even as a lost lock, or may be about to get one. */
-  synchronized boolean ownerHasAnyKey(LockRequest request) {
-    return holds.ownerHasAnyKey(request) || calls.ownerAwaitsAnyKey(request);
+  /** Whether the owner has the key here, even as a lost lock, or may be about to get it. */
+  synchronized boolean ownerHas(String owner, String key) {
+    return holds.ownerHas(owner, key) || calls.ownerAwaits(owner, key);
   }
 
   synchronized void cancel(Call call) {
@@ -403,7 +403,8 @@ final class ClientSession {
     }
     HoldfastException failure = reply.hasError() ? onRefused(call, reply.getError(), now) : null;
     if (failure != null) {
-      call.result.completeExceptionally(failure);
+      // Not under the monitor: a refused acquire may be repeated at once, which takes the pool's monitors.
+      completions.add(() -> call.result.completeExceptionally(failure));
     } else if (!call.isAcquire()) {
       completions.add(() -> call.result.complete(null));
     } else if (reply.getAcquire().hasGrant()) {
@@ -428,7 +429,9 @@ final class ClientSession {
       hold.longestLease = Math.max(hold.longestLease, lease);
       hold.locks.add(lock);
       lock.holds.add(hold);
-      lock.reentered |= grant.getHoldCount() > 1;
+      if (grant.getHoldCount() > 1) {
+        lock.reentered.add(grant.getKey());
+      }
       tickBy(Math.min(hold.validity.until(), lastPing + hold.validity.firstLease() / 3), now);
     }
     LockLostException loss = holds.lossOf(lock, now);

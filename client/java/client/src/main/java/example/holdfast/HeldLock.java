@@ -21,8 +21,8 @@ public final class HeldLock implements AutoCloseable {
   final CompletableFuture<Void> expired = new CompletableFuture<>();
   /** Set when the client is closed while the session goes on. Guarded by the session's monitor. */
   boolean revoked;
-  /** Whether the daemon counted the grant as a reentry. Set before the lock is published. */
-  boolean reentered;
+  /** The keys whose grant the daemon counted as a reentry. Complete before the lock is published. */
+  final List<String> reentered = new ArrayList<>(0);
   private final ClientSession session;
   private final Executor executor;
   private final CompletableFuture<LockLostException> lost = new CompletableFuture<>();

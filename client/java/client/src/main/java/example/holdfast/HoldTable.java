@@ -64,8 +64,8 @@ final class HoldTable {
     return true;
   }
 
-  boolean ownerHasAnyKey(LockRequest request) {
-    return request.keys().stream().anyMatch(key -> byName.containsKey(new Name(request.terms().getOwner(), key)));
+  boolean ownerHas(String owner, String key) {
+    return byName.containsKey(new Name(owner, key));
   }
 
   /** Returns null if the lock is valid. For scoped work, a real loss takes precedence over a closed client. */

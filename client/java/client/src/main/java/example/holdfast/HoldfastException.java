@@ -5,6 +5,8 @@ package example.holdfast;
 /** The base class of this library's exceptions. */
 public class HoldfastException extends RuntimeException {
   private static final long serialVersionUID = 1L;
+  /** If an acquire was refused because its owner holds a key in another mode, the request's field for that key. */
+  transient String modeConflictField;
 
   HoldfastException(String message) {
     super(message);

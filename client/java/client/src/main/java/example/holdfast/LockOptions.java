@@ -6,6 +6,7 @@ import holdfast.v1.Requests.AcquireRequest;
 import holdfast.v1.Types.Mode;
 import holdfast.v1.Types.Ordering;
 import java.time.Duration;
+import java.util.List;
 
 /** How to acquire a lock. Immutable: each {@code with} method returns a copy. */
 public final class LockOptions {
@@ -16,16 +17,16 @@ public final class LockOptions {
   final long waitNanos;
   final boolean reentrant;
   final long reconnectGrace;
-  /** The owner comes from the thread's lock on another key, and gives no right to reenter. */
-  final boolean borrowsOwner;
+  /** The keys for which the owner comes from the thread's lock on another key, and gives no right to reenter. */
+  final List<String> borrowedKeys;
 
   private LockOptions(AcquireRequest template, long waitNanos, boolean reentrant, long reconnectGrace) {
-    this(template, waitNanos, reentrant, reconnectGrace, false);
+    this(template, waitNanos, reentrant, reconnectGrace, List.of());
   }
 
   private LockOptions(
-      AcquireRequest template, long waitNanos, boolean reentrant, long reconnectGrace, boolean borrowsOwner) {
-    this.borrowsOwner = borrowsOwner;
+      AcquireRequest template, long waitNanos, boolean reentrant, long reconnectGrace, List<String> borrowedKeys) {
+    this.borrowedKeys = borrowedKeys;
     this.template = template;
     this.waitNanos = waitNanos;
     this.reentrant = reentrant;
@@ -108,9 +109,9 @@ public final class LockOptions {
     return with(template.toBuilder().setTraceparent(Wire.checkText("traceparent", traceparent, 256)));
   }
 
-  /** Call it last: the other methods do not keep {@link #borrowsOwner}. */
-  LockOptions withBorrowedOwner(String owner) {
-    return new LockOptions(withOwner(owner).template, waitNanos, reentrant, reconnectGrace, true);
+  /** Call it last: the other methods do not keep {@link #borrowedKeys}. */
+  LockOptions withThreadOwner(String owner, List<String> borrowed) {
+    return new LockOptions(withOwner(owner).template, waitNanos, reentrant, reconnectGrace, List.copyOf(borrowed));
   }
 
   private LockOptions with(AcquireRequest.Builder changed) {

@@ -71,6 +71,12 @@ record LockRequest(List<String> keys, AcquireRequest terms, boolean scoped) {
     return new LockRequest(keys, terms.toBuilder().clearOwner().build(), scoped);
   }
 
+  /** Whether the failure says that the owner holds this key in a mode that excludes the requested one. */
+  boolean isModeConflict(Throwable failure, String key) {
+    String field = keys.size() == 1 ? "mode" : "keys[" + keys.indexOf(key) + "].mode";
+    return failure instanceof HoldfastException e && field.equals(e.modeConflictField);
+  }
+
   SessionCommand.Builder command(String id, long wait, long waitedBefore) {
     if (keys.size() > 1) {
       return SessionCommand.newBuilder().setAcquireAll(all().setCommandId(id).setWait(Wire.duration(wait)));

@@ -2,6 +2,7 @@
 
 package example.holdfast;
 
+import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -27,7 +28,7 @@ final class SessionPool {
 
   Acquisition acquire(LockRequest request, LockOptions options) {
     long grace = Math.max(options.reconnectGrace, dialer.settings.reconnectGrace());
-    Acquisition acquisition = new Acquisition(request, options.borrowsOwner, options.waitNanos, grace);
+    Acquisition acquisition = new Acquisition(request, options.borrowedKeys, options.waitNanos, grace);
     acquisition.attempt();
     return acquisition;
   }
@@ -88,17 +89,17 @@ final class SessionPool {
   final class Acquisition {
     /** Can complete on the I/O thread, so user code must not depend on it. */
     final CompletableFuture<HeldLock> result = new CompletableFuture<>();
-    private final boolean borrowsOwner;
     private final long wait;
     private final long grace;
     private final long start = System.nanoTime();
     private LockRequest request; // guarded by this
+    private List<String> borrowedKeys; // guarded by this
     private Runnable withdraw = () -> { };
     private int failures;
 
-    private Acquisition(LockRequest request, boolean borrowsOwner, long wait, long grace) {
+    private Acquisition(LockRequest request, List<String> borrowedKeys, long wait, long grace) {
       this.request = request;
-      this.borrowsOwner = borrowsOwner;
+      this.borrowedKeys = borrowedKeys;
       this.grace = grace;
       this.wait = wait;
     }
@@ -119,24 +120,27 @@ final class SessionPool {
       if (result.isDone()) {
         return;
       }
-      if (isBorrowed(request) && transports.stream().anyMatch(each -> each.session.ownerHasAnyKey(request))) {
-        request = request.asNewOwner();
+      List<String> borrowed = borrowedKeys;
+      if (borrowed.stream().anyMatch(this::ownerHas)) {
+        onCollision();
+        return;
       }
       Call call = new Call(request, Math.min(Math.max(wait - elapsed(), 0), LockRequest.MAX_WAIT));
       call.outageLimit = dialer.retryPeriod(wait) - elapsed();
       call.result.whenComplete((lock, failure) -> {
-        if (failure != null) {
+        if (borrowed.stream().anyMatch(key -> call.request.isModeConflict(failure, key))) {
+          onCollision();
+        } else if (failure != null) {
           onFailure(call, failure);
-        } else if (lock.reentered && isBorrowed(call.request)) {
-          // Work that was given the owner holds the key, perhaps in another process.
+        } else if (!Collections.disjoint(lock.reentered, borrowed)) {
           lock.discard();
-          attemptAsNewOwner();
+          onCollision();
         } else if (!result.complete(lock)) {
           lock.discard();
         }
       });
       try {
-        HeldLock reentered = borrowsOwner ? null : reenter(request);
+        HeldLock reentered = borrowed.isEmpty() ? reenter(request) : null;
         if (reentered != null) {
           call.result.complete(reentered);
         } else {
@@ -148,13 +152,31 @@ final class SessionPool {
       }
     }
 
-    private boolean isBorrowed(LockRequest sent) {
-      return borrowsOwner && !sent.terms().getOwner().isEmpty();
+    private boolean ownerHas(String key) {
+      return transports.stream().anyMatch(each -> each.session.ownerHas(request.terms().getOwner(), key));
     }
 
-    private synchronized void attemptAsNewOwner() {
-      request = request.asNewOwner();
-      attempt();
+    /** Work that was given the owner has a borrowed key, perhaps in another process. */
+    private synchronized void onCollision() {
+      long remaining = wait - elapsed();
+      if (borrowedKeys.size() == request.keys().size()) {
+        request = request.asNewOwner();
+        borrowedKeys = List.of();
+        attempt();
+      } else if (remaining > 0) {
+        attemptLater(remaining); // a new owner would wait for the thread's own keys, so this one polls
+      } else {
+        result.completeExceptionally(
+            new LockBusyException("lock '" + String.join("' or '", borrowedKeys) + "' is busy", false));
+      }
+    }
+
+    private void attemptLater(long remaining) {
+      backingOff.add(this);
+      if (closed) {
+        result.completeExceptionally(closedError());
+      }
+      dialer.schedule(this::attempt, Math.min(Dialer.backoff(failures++), remaining));
     }
 
     private void onFailure(Call call, Throwable failure) {
@@ -163,11 +185,7 @@ final class SessionPool {
           || (failure instanceof LockBusyException busy && !busy.isDeadlock() && call.wait == LockRequest.MAX_WAIT);
       long remaining = dialer.retryPeriod(wait) - elapsed();
       if (retryable && remaining > 0) {
-        backingOff.add(this);
-        if (closed) {
-          result.completeExceptionally(closedError());
-        }
-        dialer.schedule(this::attempt, Math.min(Dialer.backoff(failures++), remaining));
+        attemptLater(remaining);
       } else {
         result.completeExceptionally(failure instanceof UnavailableException e ? dialer.explain(e) : failure);
       }

@@ -35,6 +35,7 @@ final class ThreadLocks {
       return options;
     }
     String chosen = null;
+    List<String> borrowed = new ArrayList<>(keys);
     for (HeldLock outer : reenterable(keys)) {
       LockLostException loss = outer.loss();
       if (outer.expired.isDone() && !outer.request.scoped()) {
@@ -48,12 +49,13 @@ final class ThreadLocks {
             "this thread holds some of " + keys + " as different owners; release them, or acquire them one by one");
       }
       chosen = outer.owner();
+      borrowed.removeAll(outer.keys());
     }
     if (chosen != null) {
-      return options.withOwner(chosen);
+      return options.withThreadOwner(chosen, borrowed);
     }
     synchronized (this) {
-      return owner.isEmpty() ? options : options.withBorrowedOwner(owner);
+      return owner.isEmpty() ? options : options.withThreadOwner(owner, borrowed);
     }
   }
 

@@ -105,10 +105,16 @@ final class Wire {
           message, error.hasRetryAfter() ? Duration.ofNanos(nanos(error.getRetryAfter())) : null);
       case UNAVAILABLE, DEADLINE_EXCEEDED, ABORTED, CANCELLED -> new UnavailableException(message);
       default -> switch (error.getReason()) {
-        case ERROR_REASON_UPGRADE_REFUSED -> new SelfWaitException(message);
-        case ERROR_REASON_LIMIT_MISMATCH, ERROR_REASON_MODE_MISMATCH -> new InvalidArgumentException(message);
+        case ERROR_REASON_UPGRADE_REFUSED -> modeConflict(new SelfWaitException(message), error);
+        case ERROR_REASON_MODE_MISMATCH -> modeConflict(new InvalidArgumentException(message), error);
+        case ERROR_REASON_LIMIT_MISMATCH -> new InvalidArgumentException(message);
         default -> new HoldfastException(message);
       };
     };
+  }
+
+  private static HoldfastException modeConflict(HoldfastException failure, Types.Error error) {
+    failure.modeConflictField = error.getField();
+    return failure;
   }
 }

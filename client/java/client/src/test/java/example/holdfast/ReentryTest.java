@@ -119,6 +119,45 @@ class ReentryTest extends DaemonTestBase {
   }
 
   @Test
+  void nestedAcquireTreatsItsOwnersOtherWorkAsARivalInEveryMode() throws InterruptedException {
+    HeldLock outer = client.acquire("outer");
+    for (HoldfastClient other : List.of(client, daemon.client())) {
+      for (LockOptions mode : List.of(DEFAULTS, DEFAULTS.withShared(), DEFAULTS.withPermits(2))) {
+        try (HeldLock guest = other.acquireAsync("k", mode.withOwner(outer.owner())).join()) {
+          assertTrue(client.tryAcquire("k").isEmpty());
+          for (Duration wait : List.of(Duration.ZERO, Duration.ofMillis(100))) {
+            assertThrows(
+                LockBusyException.class, () -> client.acquireAll(List.of("outer", "k"), DEFAULTS.withWait(wait)));
+          }
+          assertTrue(guest.isHeld());
+        }
+        assertTrue(daemon.becomesFree("k"));
+      }
+    }
+    assertFalse(daemon.isFree("outer"));
+    outer.close();
+    assertTrue(daemon.becomesFree("outer"));
+  }
+
+  @Test
+  void multiKeyReentryWaitsForItsOwnersOtherWork() throws InterruptedException {
+    HeldLock outer = client.acquire("outer");
+    HeldLock guest = daemon.client().acquire("k", DEFAULTS.withOwner(outer.owner()));
+    client.acquire("timer", BRIEF.withoutReentry()).whenLost().thenRun(guest::close);
+    try (HeldLock both = client.acquireAll(List.of("outer", "k"), DEFAULTS)) {
+      assertEquals(outer.token(), both.token());
+      assertTrue(both.tokens().get(1) > guest.token());
+    }
+  }
+
+  @Test
+  void readerCannotUpgradeInAMultiKeyAcquire() throws InterruptedException {
+    client.acquire("k", DEFAULTS.withShared());
+    assertThrows(SelfWaitException.class,
+        () -> client.acquireAll(List.of("j", "k"), DEFAULTS.withWait(Duration.ofSeconds(10))));
+  }
+
+  @Test
   void retryInsideALockDoesNotInheritTheInterruptedCallsGrant() throws InterruptedException {
     client.acquire("outer");
     HeldLock timer = client.acquire("timer", BRIEF.withoutReentry());
