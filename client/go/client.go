@@ -18,6 +18,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -40,8 +41,10 @@ type Client struct {
 }
 
 // New validates the configuration. The client connects on first use.
-func New(config Config) (*Client, error) {
-	config, err := config.resolve()
+func New(config Config) (*Client, error) { return newClient(config, os.Getenv) }
+
+func newClient(config Config, getenv func(string) string) (*Client, error) {
+	config, err := config.resolve(getenv)
 	if err != nil {
 		return nil, err
 	}

@@ -52,24 +52,24 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-func (c Config) resolve() (Config, error) {
+func (c Config) resolve(getenv func(string) string) (Config, error) {
 	c.Addresses = slices.Clone(c.Addresses)
 	if len(c.Addresses) == 0 {
-		for address := range strings.SplitSeq(cmp.Or(os.Getenv("HOLDFAST_ADDRESS"), "127.0.0.1:7420"), ",") {
+		for address := range strings.SplitSeq(cmp.Or(getenv("HOLDFAST_ADDRESS"), "127.0.0.1:7420"), ",") {
 			c.Addresses = append(c.Addresses, strings.TrimSpace(address))
 		}
 	}
-	c.Namespace = cmp.Or(c.Namespace, os.Getenv("HOLDFAST_NAMESPACE"))
+	c.Namespace = cmp.Or(c.Namespace, getenv("HOLDFAST_NAMESPACE"))
 	c.Name = cmp.Or(c.Name, fmt.Sprintf("%.30s (Go)", strings.ToValidUTF8(filepath.Base(os.Args[0]), "?")))
 	c.TTL = cmp.Or(c.TTL, 10*time.Second)
 	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, 5*time.Second)
-	c.TLSCA = cmp.Or(c.TLSCA, os.Getenv("HOLDFAST_TLS_CA"))
-	c.TLSCert = cmp.Or(c.TLSCert, os.Getenv("HOLDFAST_TLS_CERT"))
-	c.TLSKey = cmp.Or(c.TLSKey, os.Getenv("HOLDFAST_TLS_KEY"))
-	c.TLSServerName = cmp.Or(c.TLSServerName, os.Getenv("HOLDFAST_TLS_SERVER_NAME"))
+	c.TLSCA = cmp.Or(c.TLSCA, getenv("HOLDFAST_TLS_CA"))
+	c.TLSCert = cmp.Or(c.TLSCert, getenv("HOLDFAST_TLS_CERT"))
+	c.TLSKey = cmp.Or(c.TLSKey, getenv("HOLDFAST_TLS_KEY"))
+	c.TLSServerName = cmp.Or(c.TLSServerName, getenv("HOLDFAST_TLS_SERVER_NAME"))
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	if c.Token == "" && c.TokenFile == "" {
-		c.Token, c.TokenFile = os.Getenv("HOLDFAST_AUTH_TOKEN"), os.Getenv("HOLDFAST_AUTH_TOKEN_FILE")
+		c.Token, c.TokenFile = getenv("HOLDFAST_AUTH_TOKEN"), getenv("HOLDFAST_AUTH_TOKEN_FILE")
 	}
 	if min(c.TTL, c.ReconnectGrace, c.ConnectTimeout) < 0 {
 		return c, fmt.Errorf("%w: TTL, ReconnectGrace and ConnectTimeout must not be negative", ErrInvalidArgument)
