@@ -13,6 +13,7 @@
   </licenses>
   <modules>
     <module>client</module>
+    <module>junit</module>
     <module>shedlock-default-core</module>
     <module>shedlock</module>
   </modules>
@@ -20,6 +21,7 @@
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <grpc.version>1.85.0</grpc.version>
+    <junit.version>5.12.2</junit.version>
     <protobuf.version>3.25.9</protobuf.version>
     <shedlock.version>6.6.1</shedlock.version>
     <holdfast.root>${project.basedir}/../../..</holdfast.root>
@@ -33,7 +35,7 @@
     <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter</artifactId>
-      <version>5.12.2</version>
+      <version>${junit.version}</version>
       <scope>test</scope>
     </dependency>
   </dependencies>
@@ -88,6 +90,7 @@
           <configLocation>checkstyle.xml</configLocation>
           <sourceDirectories>
             <directory>client/src</directory>
+            <directory>junit/src</directory>
             <directory>shedlock/src</directory>
             <directory>test-support/src</directory>
             <directory>../../tests/clients/java</directory>

@@ -6,29 +6,42 @@ import io.grpc.netty.shaded.io.netty.util.concurrent.DefaultThreadFactory;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Executors;
+import java.util.function.Function;
 
 /** Configures a {@link HoldfastClient}. What is not set takes the environment variable or default shown. */
 public final class ClientBuilder {
   private static final Executor CALLBACKS =
       Executors.newCachedThreadPool(new DefaultThreadFactory("holdfast-callback", true));
 
-  private List<String> addresses = List.of(env("ADDRESS").orElse("127.0.0.1:7420").split(","));
-  private String namespace = env("NAMESPACE").orElse("");
+  private List<String> addresses;
+  private String namespace;
   private String name = "java " + ProcessHandle.current().pid();
   private Duration ttl = Duration.ofSeconds(10);
   private Duration reconnectGrace = Duration.ZERO;
   private Duration connectTimeout = Duration.ofSeconds(5);
-  private Path tlsCa = envPath("TLS_CA");
-  private Path tlsCert = envPath("TLS_CERT");
-  private Path tlsKey = envPath("TLS_KEY");
-  private String tlsServerName = env("TLS_SERVER_NAME").orElse(null);
-  private String token = env("AUTH_TOKEN").orElse(null);
-  private Path tokenFile = envPath("AUTH_TOKEN_FILE");
+  private Path tlsCa;
+  private Path tlsCert;
+  private Path tlsKey;
+  private String tlsServerName;
+  private String token;
+  private Path tokenFile;
 
-  ClientBuilder() {}
+  ClientBuilder(Map<String, String> environment) {
+    Function<String, Optional<String>> env =
+        suffix -> Optional.ofNullable(environment.get("HOLDFAST_" + suffix)).filter(value -> !value.isEmpty());
+    addresses = List.of(env.apply("ADDRESS").orElse("127.0.0.1:7420").split(","));
+    namespace = env.apply("NAMESPACE").orElse("");
+    tlsCa = env.apply("TLS_CA").map(Path::of).orElse(null);
+    tlsCert = env.apply("TLS_CERT").map(Path::of).orElse(null);
+    tlsKey = env.apply("TLS_KEY").map(Path::of).orElse(null);
+    tlsServerName = env.apply("TLS_SERVER_NAME").orElse(null);
+    token = env.apply("AUTH_TOKEN").orElse(null);
+    tokenFile = env.apply("AUTH_TOKEN_FILE").map(Path::of).orElse(null);
+  }
 
   /** Daemons on one store as HOST:PORT or unix:///path. HOLDFAST_ADDRESS (comma-separated), or 127.0.0.1:7420. */
   public ClientBuilder addresses(String... addresses) {
@@ -122,13 +135,5 @@ public final class ClientBuilder {
         Wire.checkDuration("connect timeout", connectTimeout),
         new Credentials(tlsCa, tlsCert, tlsKey, tlsServerName, token, tokenFile),
         CALLBACKS));
-  }
-
-  private static Optional<String> env(String name) {
-    return Optional.ofNullable(System.getenv("HOLDFAST_" + name)).filter(value -> !value.isEmpty());
-  }
-
-  private static Path envPath(String name) {
-    return env(name).map(Path::of).orElse(null);
   }
 }

@@ -106,6 +106,13 @@ final class ClientSession {
     return holds.ownerHas(owner, key) || calls.ownerAwaits(owner, key);
   }
 
+  synchronized List<HeldLock> locksOn(String key) {
+    return holds.all().stream()
+        .filter(hold -> hold.grant.getKey().equals(key))
+        .flatMap(hold -> hold.locks.stream())
+        .toList();
+  }
+
   synchronized void cancel(Call call) {
     calls.abandon(call, new CancellationException());
   }

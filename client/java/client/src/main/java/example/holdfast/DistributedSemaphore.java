@@ -11,7 +11,7 @@ import java.util.function.Function;
  * A counting semaphore. Each acquire takes one permit, whichever thread calls it, and any thread may release the
  * permit. Thread-safe. The methods behave as those of {@link HoldfastClient} do.
  */
-public final class DistributedSemaphore {
+public class DistributedSemaphore {
   private final HoldfastClient client;
   private final String key;
   private final int permits;

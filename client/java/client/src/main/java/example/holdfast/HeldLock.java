@@ -12,7 +12,7 @@ import java.util.concurrent.Executor;
  *
  * <p>Close it even if it was lost: that lets the next owner start before the lease ends.
  */
-public final class HeldLock implements AutoCloseable {
+public class HeldLock implements AutoCloseable {
   final List<Hold> holds = new ArrayList<>(1); // complete before the lock is published
   final LockRequest request;
   /** Completes when the release begins. */
@@ -118,6 +118,11 @@ public final class HeldLock implements AutoCloseable {
     if (released.complete(null)) {
       session.release(this, true);
     }
+  }
+
+  /** Completes, possibly under the session's monitor, when the lock is lost or its release begins. */
+  CompletableFuture<?> whenEnded() {
+    return CompletableFuture.anyOf(lost, released);
   }
 
   LockLostException loss() {

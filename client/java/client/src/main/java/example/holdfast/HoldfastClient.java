@@ -27,13 +27,15 @@ import java.util.function.Function;
  * <p>Blocking calls are reentrant within a thread, unless they use {@link LockOptions#withoutReentry}. Each
  * asynchronous call is a separate owner. Futures never complete on the I/O thread, so callbacks may block. After a
  * failure, an interrupt or a cancellation, nothing stays held.
+ *
+ * <p>This class and the locks, semaphores and observers that it returns are not final, so that tests can mock them.
  */
-public final class HoldfastClient implements AutoCloseable {
+public class HoldfastClient implements AutoCloseable {
   final ThreadLocal<ThreadLocks> threadLocks = ThreadLocal.withInitial(ThreadLocks::new);
+  final Dialer dialer;
+  final SessionPool sessions;
   private final Set<LeaderObserver> observers = ConcurrentHashMap.newKeySet();
   private final AtomicBoolean warnedOfPermitReentry = new AtomicBoolean();
-  private final Dialer dialer;
-  private final SessionPool sessions;
 
   HoldfastClient(Settings settings) {
     dialer = new Dialer(settings);
@@ -46,7 +48,7 @@ public final class HoldfastClient implements AutoCloseable {
   }
 
   public static ClientBuilder builder() {
-    return new ClientBuilder();
+    return new ClientBuilder(System.getenv());
   }
 
   /** Waits for an exclusive lock, which is lost after its max hold of 3 minutes by default. */

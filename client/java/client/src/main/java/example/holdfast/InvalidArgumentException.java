@@ -6,7 +6,7 @@ package example.holdfast;
 public final class InvalidArgumentException extends HoldfastException {
   private static final long serialVersionUID = 1L;
 
-  InvalidArgumentException(String message) {
+  public InvalidArgumentException(String message) {
     super(message);
   }
 }

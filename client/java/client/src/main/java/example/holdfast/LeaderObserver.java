@@ -18,7 +18,7 @@ import java.util.function.Consumer;
  * Follows an election. It reconnects after an outage, and can miss terms that ended meanwhile.
  * One thread at a time may call {@link #next}; any thread may close it.
  */
-public final class LeaderObserver implements AutoCloseable {
+public class LeaderObserver implements AutoCloseable {
   private final Dialer dialer;
   private final String key;
   private final Consumer<LeaderObserver> onClose;

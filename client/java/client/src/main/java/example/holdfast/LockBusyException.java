@@ -7,7 +7,7 @@ public final class LockBusyException extends HoldfastException {
   private static final long serialVersionUID = 1L;
   private final boolean deadlock;
 
-  LockBusyException(String message, boolean deadlock) {
+  public LockBusyException(String message, boolean deadlock) {
     super(message);
     this.deadlock = deadlock;
   }

@@ -9,7 +9,7 @@ public final class LockLostException extends HoldfastException {
   private final LossReason reason;
   private final boolean keyKept;
 
-  LockLostException(String key, LossReason reason, String detail) {
+  public LockLostException(String key, LossReason reason, String detail) {
     this(key, reason, detail, false);
   }
 

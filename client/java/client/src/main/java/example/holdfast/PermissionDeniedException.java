@@ -6,7 +6,7 @@ package example.holdfast;
 public final class PermissionDeniedException extends HoldfastException {
   private static final long serialVersionUID = 1L;
 
-  PermissionDeniedException(String message) {
+  public PermissionDeniedException(String message) {
     super(message);
   }
 }

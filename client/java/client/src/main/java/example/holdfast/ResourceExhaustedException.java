@@ -10,7 +10,7 @@ public final class ResourceExhaustedException extends HoldfastException {
   private static final long serialVersionUID = 1L;
   private final Duration retryAfter;
 
-  ResourceExhaustedException(String message, Duration retryAfter) {
+  public ResourceExhaustedException(String message, Duration retryAfter) {
     super(message);
     this.retryAfter = retryAfter;
   }

@@ -6,7 +6,7 @@ package example.holdfast;
 public final class SelfWaitException extends HoldfastException {
   private static final long serialVersionUID = 1L;
 
-  SelfWaitException(String message) {
+  public SelfWaitException(String message) {
     super(message);
   }
 }

@@ -37,6 +37,11 @@ final class SessionPool {
     return closed;
   }
 
+  /** The unreleased locks on the key. */
+  List<HeldLock> locksOn(String key) {
+    return transports.stream().flatMap(transport -> transport.session.locksOn(key).stream()).toList();
+  }
+
   /** Returns when the locks without running work are released. The dialer closes after the last session. */
   void close() {
     synchronized (this) {

@@ -6,7 +6,7 @@ package example.holdfast;
 public final class UnauthenticatedException extends HoldfastException {
   private static final long serialVersionUID = 1L;
 
-  UnauthenticatedException(String message) {
+  public UnauthenticatedException(String message) {
     super(message);
   }
 }

@@ -6,7 +6,7 @@ package example.holdfast;
 public final class UnavailableException extends HoldfastException {
   private static final long serialVersionUID = 1L;
 
-  UnavailableException(String message) {
+  public UnavailableException(String message) {
     super(message);
   }
 }
