@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 holdfast_library(holdfast_lock DEPS holdfast_client)
 target_include_directories(holdfast_lock PUBLIC include)
+add_subdirectory(testing)
 
 if(HOLDFAST_CLIENT_ONLY)
   include(CMakePackageConfigHelpers)
@@ -10,7 +11,7 @@ if(HOLDFAST_CLIENT_ONLY)
   configure_package_config_file(holdfastConfig.cmake.in holdfastConfig.cmake
     INSTALL_DESTINATION ${package_dir} PATH_VARS CMAKE_INSTALL_LIBDIR CMAKE_INSTALL_INCLUDEDIR)
   write_basic_package_version_file(holdfastConfigVersion.cmake COMPATIBILITY SameMajorVersion)
-  install(TARGETS ${archives})
+  install(TARGETS ${archives} holdfast_testing)
   install(DIRECTORY include/ TYPE INCLUDE)
   install(FILES ${CMAKE_CURRENT_BINARY_DIR}/holdfastConfig.cmake ${CMAKE_CURRENT_BINARY_DIR}/holdfastConfigVersion.cmake
     DESTINATION ${package_dir})

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "client/cpp/failures.h"
+#include "client/cpp/lock_handle.h"
 #include "client/cpp/observer.h"
 #include "client/cpp/request.h"
 #include "client/lib/backoff.h"
@@ -76,8 +77,27 @@ struct ClientCore::Call {
 ClientCore::ClientCore(ClientOptions options)
     : dialer_(std::move(options)), queues_(MaxExtraWaiters(dialer_.options())) {}
 
-absl::StatusOr<Lock> ClientCore::Acquire(const std::vector<std::string>& keys, LockOptions options,
-                                         bool scoped) {
+absl::StatusOr<std::shared_ptr<ClientCore>> ClientCore::Create(ClientOptions options) {
+  if (GrpcUse::WasInherited()) return ForkError();
+  std::shared_ptr<ClientCore> core(new ClientCore(std::move(options)), [](ClientCore* unused) {
+    if (!unused->inherited()) delete unused;
+  });
+  if (absl::Status status = core->dialer_.Validate(); !status.ok()) return status;
+  return core;
+}
+
+absl::StatusOr<Lock> ClientCore::Acquire(const std::vector<std::string>& keys,
+                                         LockOptions options) {
+  return AcquireLock(keys, std::move(options), /*scoped=*/false);
+}
+
+absl::StatusOr<Lock> ClientCore::AcquireScoped(const std::vector<std::string>& keys,
+                                               LockOptions options) {
+  return AcquireLock(keys, std::move(options), /*scoped=*/true);
+}
+
+absl::StatusOr<Lock> ClientCore::AcquireLock(const std::vector<std::string>& keys,
+                                             LockOptions options, bool scoped) {
   if (inherited()) return ForkError();
   auto request = MakeRequest(dialer_.options(), keys, options);
   if (!request.ok()) return request.status();
@@ -102,7 +122,7 @@ absl::StatusOr<Lock> ClientCore::Acquire(const std::vector<std::string>& keys, L
   if (*state == nullptr) state = AcquireInTurn(call);
   if (!state.ok()) return dialer_.WithAdvice(state.status());
   held_->Add(*state, options.reentrant, owner->lends);
-  return Lock(*std::move(state));
+  return MakeLock(*std::move(state));
 }
 
 ClientCore::StateOr ClientCore::AcquireInTurn(Call& call) {

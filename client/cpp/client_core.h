@@ -17,26 +17,33 @@
 namespace holdfast::client {
 
 // What is behind a LockClient and its semaphores. Thread-safe.
-class ClientCore {
+class ClientCore final : public LockClientInterface {
  public:
-  explicit ClientCore(ClientOptions options);
-  ~ClientCore() { Close(); }
+  // Validates the options, and reads no environment variable.
+  static absl::StatusOr<std::shared_ptr<ClientCore>> Create(ClientOptions options);
+  ~ClientCore() override { Close(); }
 
-  absl::Status Validate() const { return dialer_.Validate(); }
-  // Whether this is a forked child's copy, which must not be destroyed.
-  bool inherited() const { return fork_guard_.inherited(); }
-
-  // `scoped`: the caller releases the lock when its work returns, so Close must not.
-  absl::StatusOr<Lock> Acquire(const std::vector<std::string>& keys, LockOptions options,
-                               bool scoped);
+  absl::StatusOr<Lock> Acquire(const std::vector<std::string>& keys, LockOptions options) override;
+  absl::StatusOr<Lock> AcquireScoped(const std::vector<std::string>& keys,
+                                     LockOptions options) override;
   absl::Status Observe(const std::string& election, const LeaderCallback& on_change,
-                       const std::stop_token& stop);
-  void Close();
+                       const std::stop_token& stop) override;
+  void Close() override;
+
+  // The unreleased locks on a key.
+  std::vector<std::shared_ptr<LockState>> LocksOn(const std::string& key) { return held_->On(key); }
 
  private:
   struct Call;
   using StateOr = absl::StatusOr<std::shared_ptr<LockState>>;
 
+  explicit ClientCore(ClientOptions options);
+
+  // Whether this is a forked child's copy, which must not be destroyed.
+  bool inherited() const { return fork_guard_.inherited(); }
+  // `scoped`: the caller releases the lock when its work returns, so Close must not.
+  absl::StatusOr<Lock> AcquireLock(const std::vector<std::string>& keys, LockOptions options,
+                                   bool scoped);
   StateOr AcquireInTurn(Call& call);
   StateOr AcquireWithRetries(Call& call);
   // Null: other work has a borrowed key under the call's owner.

@@ -23,25 +23,28 @@ void DefaultFrom(const char* variable, std::string& value) {
 
 }  // namespace
 
-Dialer::Dialer(ClientOptions options) : options_(std::move(options)) {
-  if (options_.addresses.empty()) {
+ClientOptions WithEnvironment(ClientOptions options) {
+  if (options.addresses.empty()) {
     std::string list;
     DefaultFrom("HOLDFAST_ADDRESS", list);
     if (list.empty()) list = kDefaultAddress;
     for (const absl::string_view address : absl::StrSplit(list, ',')) {
-      options_.addresses.emplace_back(absl::StripAsciiWhitespace(address));
+      options.addresses.emplace_back(absl::StripAsciiWhitespace(address));
     }
   }
-  DefaultFrom("HOLDFAST_NAMESPACE", options_.key_namespace);
-  DefaultFrom("HOLDFAST_TLS_CA", options_.tls_ca);
-  DefaultFrom("HOLDFAST_TLS_CERT", options_.tls_cert);
-  DefaultFrom("HOLDFAST_TLS_KEY", options_.tls_key);
-  DefaultFrom("HOLDFAST_TLS_SERVER_NAME", options_.tls_server_name);
-  if (options_.token.empty() && options_.token_file.empty()) {
-    DefaultFrom("HOLDFAST_AUTH_TOKEN", options_.token);
-    DefaultFrom("HOLDFAST_AUTH_TOKEN_FILE", options_.token_file);
+  DefaultFrom("HOLDFAST_NAMESPACE", options.key_namespace);
+  DefaultFrom("HOLDFAST_TLS_CA", options.tls_ca);
+  DefaultFrom("HOLDFAST_TLS_CERT", options.tls_cert);
+  DefaultFrom("HOLDFAST_TLS_KEY", options.tls_key);
+  DefaultFrom("HOLDFAST_TLS_SERVER_NAME", options.tls_server_name);
+  if (options.token.empty() && options.token_file.empty()) {
+    DefaultFrom("HOLDFAST_AUTH_TOKEN", options.token);
+    DefaultFrom("HOLDFAST_AUTH_TOKEN_FILE", options.token_file);
   }
+  return options;
 }
+
+Dialer::Dialer(ClientOptions options) : options_(std::move(options)) {}
 
 absl::Status Dialer::Validate() const {
   if (options_.ttl.count() <= 0 || options_.connect_timeout.count() <= 0 ||

@@ -11,10 +11,13 @@
 
 namespace holdfast::client {
 
+// Fills empty options from the HOLDFAST_* variables, and sets the default address.
+ClientOptions WithEnvironment(ClientOptions options);
+
 // Connects to the configured daemons. Thread-safe.
 class Dialer {
  public:
-  // Fills empty options from the environment.
+  // The options must have an address.
   explicit Dialer(ClientOptions options);
   absl::Status Validate() const;
 

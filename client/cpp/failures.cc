@@ -37,6 +37,15 @@ std::optional<std::chrono::milliseconds> RetryAfter(const absl::Status& status) 
   return absl::ToChronoMilliseconds(absl::Ceil(*after, absl::Milliseconds(1)));
 }
 
+absl::Status MakeBusyError(const std::string& key) {
+  return client::BusyError(key, v1::NOT_ACQUIRED_REASON_BUSY);
+}
+
+absl::Status MakeLostError(const std::string& key, const std::string& reason) {
+  return Tagged(absl::AbortedError(absl::StrCat("lock '", key, "' was lost: ", reason)), kLostTag,
+                reason);
+}
+
 namespace client {
 
 absl::Status BusyError(const std::string& key, v1::NotAcquiredReason reason) {

@@ -117,4 +117,13 @@ void HeldLocks::Add(const std::shared_ptr<LockState>& state, bool reentrant, boo
   });
 }
 
+std::vector<std::shared_ptr<LockState>> HeldLocks::On(const std::string& key) {
+  std::vector<std::shared_ptr<LockState>> locks;
+  const std::lock_guard lock(mutex_);
+  for (const auto& [name, entry] : by_owner_and_key_) {
+    if (name.second == key) locks.push_back(entry.state);
+  }
+  return locks;
+}
+
 }  // namespace holdfast::client

@@ -32,6 +32,8 @@ class HeldLocks : public std::enable_shared_from_this<HeldLocks> {
   std::shared_ptr<LockState> Reenter(const v1::AcquireAllRequest& request, bool scoped);
   // Records a lock until it is released, and with `reentrant` as the calling thread's.
   void Add(const std::shared_ptr<LockState>& state, bool reentrant, bool lends);
+  // The recorded locks on a key. It visits all of them, so it is for tests.
+  std::vector<std::shared_ptr<LockState>> On(const std::string& key);
 
  private:
   struct Entry {

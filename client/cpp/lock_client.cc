@@ -7,25 +7,23 @@
 
 namespace holdfast {
 
-LockClient::LockClient(std::shared_ptr<client::ClientCore> core) : core_(std::move(core)) {}
+LockClient::LockClient(std::shared_ptr<LockClientInterface> impl) : impl_(std::move(impl)) {}
 LockClient::LockClient(LockClient&&) noexcept = default;
 
 LockClient& LockClient::operator=(LockClient&& other) noexcept {
   LockClient previous(std::move(other));
-  core_.swap(previous.core_);
+  impl_.swap(previous.impl_);
   return *this;
 }
 
 LockClient::~LockClient() {
-  if (core_ == nullptr) return;
-  core_->inherited() ? client::Leak(std::move(core_)) : core_->Close();
+  if (impl_ != nullptr) impl_->Close();
 }
 
 absl::StatusOr<LockClient> LockClient::Create(ClientOptions options) {
-  if (client::GrpcUse::WasInherited()) return client::ForkError();
-  auto core = std::make_shared<client::ClientCore>(std::move(options));
-  if (absl::Status status = core->Validate(); !status.ok()) return status;
-  return LockClient(std::move(core));
+  auto core = client::ClientCore::Create(client::WithEnvironment(std::move(options)));
+  if (!core.ok()) return core.status();
+  return LockClient(*std::move(core));
 }
 
 absl::StatusOr<Lock> LockClient::Acquire(const std::string& key, LockOptions options) {
@@ -39,18 +37,18 @@ absl::StatusOr<Lock> LockClient::TryAcquire(const std::string& key, LockOptions 
 
 absl::StatusOr<Lock> LockClient::AcquireAll(const std::vector<std::string>& keys,
                                             LockOptions options) {
-  return core_->Acquire(keys, std::move(options), /*scoped=*/false);
+  return impl_->Acquire(keys, std::move(options));
 }
 
 absl::Status LockClient::WithLock(const std::string& key, const LockedWork& work,
                                   LockOptions options) {
   // The copy lets another thread destroy the client meanwhile.
-  const std::shared_ptr<client::ClientCore> core = core_;
-  return client::RunLocked(core->Acquire({key}, std::move(options), /*scoped=*/true), work);
+  const std::shared_ptr<LockClientInterface> impl = impl_;
+  return client::RunLocked(impl->AcquireScoped({key}, std::move(options)), work);
 }
 
 Semaphore LockClient::Semaphore(std::string key, uint32_t permits) {
-  return {core_, std::move(key), permits};
+  return {impl_, std::move(key), permits};
 }
 
 absl::StatusOr<Lock> LockClient::Campaign(const std::string& election, std::string value,
@@ -64,9 +62,9 @@ absl::StatusOr<Lock> LockClient::Campaign(const std::string& election, std::stri
 
 absl::Status LockClient::Observe(const std::string& election, const LeaderCallback& on_change,
                                  const std::stop_token& stop) {
-  return core_->Observe(election, on_change, stop);
+  return impl_->Observe(election, on_change, stop);
 }
 
-void LockClient::Close() { core_->Close(); }
+void LockClient::Close() { impl_->Close(); }
 
 }  // namespace holdfast

@@ -9,26 +9,27 @@
 namespace holdfast {
 namespace {
 
-absl::StatusOr<Lock> TakePermit(const std::shared_ptr<client::ClientCore>& core,
+absl::StatusOr<Lock> TakePermit(const std::shared_ptr<LockClientInterface>& impl,
                                 const std::string& key, uint32_t permits, LockOptions options,
                                 bool scoped) {
   if (!options.owner.empty() || options.shared || options.permits) {
     return absl::InvalidArgumentError("a semaphore's acquire takes no owner, shared or permits");
   }
-  if (core == nullptr) return client::StoppedError();
+  if (impl == nullptr) return client::StoppedError();
   options.permits = permits;
   options.reentrant = false;
-  return core->Acquire({key}, std::move(options), scoped);
+  return scoped ? impl->AcquireScoped({key}, std::move(options))
+                : impl->Acquire({key}, std::move(options));
 }
 
 }  // namespace
 
-Semaphore::Semaphore(const std::shared_ptr<client::ClientCore>& core, std::string key,
+Semaphore::Semaphore(const std::shared_ptr<LockClientInterface>& client, std::string key,
                      uint32_t permits)
-    : core_(core), key_(std::move(key)), permits_(permits) {}
+    : client_(client), key_(std::move(key)), permits_(permits) {}
 
 absl::StatusOr<Lock> Semaphore::Acquire(LockOptions options) const {
-  return TakePermit(core_.lock(), key_, permits_, std::move(options), /*scoped=*/false);
+  return TakePermit(client_.lock(), key_, permits_, std::move(options), /*scoped=*/false);
 }
 
 absl::StatusOr<Lock> Semaphore::TryAcquire(LockOptions options) const {
@@ -38,7 +39,7 @@ absl::StatusOr<Lock> Semaphore::TryAcquire(LockOptions options) const {
 
 absl::Status Semaphore::WithPermit(const LockedWork& work, LockOptions options) const {
   return client::RunLocked(
-      TakePermit(core_.lock(), key_, permits_, std::move(options), /*scoped=*/true), work);
+      TakePermit(client_.lock(), key_, permits_, std::move(options), /*scoped=*/true), work);
 }
 
 }  // namespace holdfast

@@ -96,6 +96,7 @@ EDGES = {
                        " PkgConfig::libuv PkgConfig::libsystemd PkgConfig::microhttpd PkgConfig::prometheus",
     "holdfast_client": "holdfast_proto holdfast_base gRPC::grpc++",
     "holdfast_lock": "holdfast_client",
+    "holdfast_testing": "holdfast_lock holdfast_client",
     "holdfast_cli": "holdfast_client holdfast_base CLI11::CLI11 nlohmann_json::nlohmann_json",
 }
 

@@ -30,4 +30,8 @@ std::string LostReason(const absl::Status& status);
 // When to try again, if the daemon knows.
 std::optional<std::chrono::milliseconds> RetryAfter(const absl::Status& status);
 
+// For mocks: statuses that IsBusy and IsLost recognize.
+absl::Status MakeBusyError(const std::string& key);
+absl::Status MakeLostError(const std::string& key, const std::string& reason);
+
 }  // namespace holdfast

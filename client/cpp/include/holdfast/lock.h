@@ -11,10 +11,21 @@
 #include "absl/status/status.h"
 
 namespace holdfast {
-namespace client {
-class ClientCore;
-class LockState;
-}  // namespace client
+
+// What a Lock calls; see Lock for the methods. Implement it to mock a lock. The Lock's destructor
+// calls Release, also if that was called before.
+class LockInterface {
+ public:
+  virtual ~LockInterface() = default;
+
+  virtual int64_t token() const = 0;
+  virtual std::vector<int64_t> tokens() const { return {token()}; }
+  virtual std::string owner() const { return ""; }
+  virtual std::stop_token stop_token() const { return {}; }
+  virtual absl::Status Check() const { return absl::OkStatus(); }
+  virtual absl::Status Heartbeat() { return Check(); }
+  virtual absl::Status Release() = 0;
+};
 
 // A held lock on one or more keys, released by its destructor. It may outlive its client, and is
 // lost then. Methods are thread-safe. A default-constructed or moved-from Lock holds nothing, and
@@ -22,6 +33,8 @@ class LockState;
 class [[nodiscard]] Lock {
  public:
   Lock() = default;
+  // For tests: a lock that calls a mock.
+  explicit Lock(std::shared_ptr<LockInterface> impl);
   Lock(Lock&&) noexcept = default;
   Lock& operator=(Lock&& other) noexcept;
   ~Lock();
@@ -51,10 +64,7 @@ class [[nodiscard]] Lock {
   absl::Status Release();
 
  private:
-  friend class client::ClientCore;
-  explicit Lock(std::shared_ptr<client::LockState> state);
-
-  std::shared_ptr<client::LockState> state_;
+  std::shared_ptr<LockInterface> impl_;
 };
 
 // Work that runs under a lock. It should return soon after the lock's stop token fires.

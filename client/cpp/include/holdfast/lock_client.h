@@ -16,6 +16,7 @@
 #include <optional>
 #include <stop_token>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -34,6 +35,28 @@ struct Leader {
 // Receives nullopt while there is no leader. Returns whether to continue.
 using LeaderCallback = std::function<bool(const std::optional<Leader>&)>;
 
+// What a LockClient and its semaphores call. Implement it to mock a client.
+class LockClientInterface {
+ public:
+  virtual ~LockClientInterface() = default;
+
+  // Every acquire ends here. TryAcquire sets `wait` to zero, a semaphore sets `permits`, and
+  // Campaign passes its value as `note`.
+  virtual absl::StatusOr<Lock> Acquire(const std::vector<std::string>& keys,
+                                       LockOptions options) = 0;
+  // The acquire of WithLock and WithPermit, whose lock Close must not release.
+  virtual absl::StatusOr<Lock> AcquireScoped(const std::vector<std::string>& keys,
+                                             LockOptions options) {
+    return Acquire(keys, std::move(options));
+  }
+  virtual absl::Status Observe(const std::string& /*election*/, const LeaderCallback& /*on_change*/,
+                               const std::stop_token& /*stop*/) {
+    return absl::UnimplementedError("this client does not implement Observe");
+  }
+  // The LockClient's destructor calls it too.
+  virtual void Close() {}
+};
+
 // Acquires locks over one shared session, which it replaces if it ends. Thread-safe: create one
 // for the whole process. After a failed or cancelled acquire, nothing stays held. In a forked
 // child its calls fail, and closing or destroying it leaves the parent's locks alone.
@@ -41,6 +64,9 @@ class LockClient {
  public:
   // Validates the options. The client connects on first use.
   static absl::StatusOr<LockClient> Create(ClientOptions options = {});
+
+  // For tests: a client that calls a mock, which must not be null.
+  explicit LockClient(std::shared_ptr<LockClientInterface> impl);
 
   LockClient(LockClient&&) noexcept;
   LockClient& operator=(LockClient&&) noexcept;
@@ -75,9 +101,7 @@ class LockClient {
   void Close();
 
  private:
-  explicit LockClient(std::shared_ptr<client::ClientCore> core);
-
-  std::shared_ptr<client::ClientCore> core_;
+  std::shared_ptr<LockClientInterface> impl_;
 };
 
 }  // namespace holdfast

@@ -11,6 +11,8 @@
 
 namespace holdfast {
 
+class LockClientInterface;
+
 // A counting semaphore, from LockClient::Semaphore. Each acquire takes one permit, also if the
 // thread has one already. The options `owner`, `shared` and `permits` are errors here. Thread-safe
 // and cheap to copy. Once its client is closed, its calls fail with kCancelled.
@@ -24,9 +26,9 @@ class Semaphore {
 
  private:
   friend class LockClient;
-  Semaphore(const std::shared_ptr<client::ClientCore>& core, std::string key, uint32_t permits);
+  Semaphore(const std::shared_ptr<LockClientInterface>& client, std::string key, uint32_t permits);
 
-  std::weak_ptr<client::ClientCore> core_;
+  std::weak_ptr<LockClientInterface> client_;
   std::string key_;
   uint32_t permits_;
 };
