@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """compiled_examples.py go|java|cpp: installs a library outside the checkout and runs its README's examples.
 
-The first example is a whole program. The others are function bodies that are given a client.
-Each that takes a lock must print its fencing token.
+The first example is a whole program, and the one under "Testing" a file of two tests. The others are function bodies
+that are given a client. Each that takes a lock must print its fencing token.
 """
 
 import os
@@ -16,8 +16,11 @@ import tempfile
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 
-def blocks(page, language):
-    return re.findall(rf"^```{language}\n(.*?)^```", (ROOT / page).read_text(encoding="utf-8"), re.MULTILINE | re.DOTALL)
+def blocks(page, language, testing=False):
+    """The page's code blocks outside its "Testing" section, or inside it."""
+    sections = (ROOT / page).read_text(encoding="utf-8").split("\n## ")
+    text = "\n".join(section for section in sections if section.startswith("Testing\n") == testing)
+    return re.findall(rf"^```{language}\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
 
 
 def write(path, text):
@@ -35,6 +38,10 @@ def shell(script, folder, **env):
 def expect_tokens(command, folder, **env):
     output = shell(command, folder, **env)
     assert re.search(r"fencing token [1-9]\d*", output), f"{command} printed {output!r}"
+
+
+def run_tests(command, folder, **env):
+    return shell(f'PATH="$HOLDFAST_BIN:$PATH" {command}', folder, HOLDFAST_TEST_ADDRESS="", HOLDFAST_TEST_BINARY="", **env)
 
 
 GO_FRAGMENTS = """package main
@@ -65,10 +72,20 @@ def go(folder):
     shell("go build", app, **env)
     for i in range(len(fragments)):
         expect_tokens(f"./app {i}", app)
+    write(app / "main_test.go", *blocks("client/go/README.md", "go", testing=True))
+    assert run_tests("go test -v -vet=off", app, **env).count("--- PASS") == 2
 
 
 JAVA_POM = """<project><modelVersion>4.0.0</modelVersion><groupId>app</groupId><artifactId>app</artifactId><version>1</version>
 <dependencies>%s</dependencies></project>"""
+JAVA_TEST_DEPENDENCIES = "".join(
+    f"<dependency><groupId>{group}</groupId><artifactId>{artifact}</artifactId><version>{version}</version></dependency>"
+    for group, artifact, version in [
+        ("org.junit.jupiter", "junit-jupiter", "5.11.4"),  # older than the extension's own
+        ("org.junit.platform", "junit-platform-console", "1.11.4"),
+        ("org.mockito", "mockito-subclass", "5.17.0"),
+    ]
+)
 JAVA_FRAGMENTS = """import example.holdfast.*; import example.holdfast.shedlock.*;
 import java.time.*; import net.javacrumbs.shedlock.core.*;
 class Fragments {
@@ -80,7 +97,8 @@ def java(folder):
     page = "client/java/README.md"
     program, *fragments = blocks(page, "java")
     dependency = blocks(page, "xml")[0]
-    write(folder / "pom.xml", JAVA_POM % (dependency + dependency.replace("holdfast-client", "holdfast-shedlock")))
+    ours = "".join(dependency.replace("holdfast-client", f"holdfast-{name}") for name in ("client", "shedlock", "junit"))
+    write(folder / "pom.xml", JAVA_POM % (ours + JAVA_TEST_DEPENDENCIES))
     write(folder / "Main.java", program)
     write(folder / "Fragments.java", JAVA_FRAGMENTS % "".join(f'{{\n{body}}} System.out.println("---");' for body in fragments))
     shell(blocks(page, "sh")[0], folder)
@@ -89,6 +107,10 @@ def java(folder):
     expect_tokens(run + "Main.java", folder)
     for body, output in zip(fragments, shell(run + "Fragments.java", folder).split("---")[:-1], strict=True):
         assert ("fencing token" in body) == ("fencing token" in output), output
+    write(folder / "ShippingTest.java", *blocks(page, "java", testing=True))
+    shell("javac -J-XX:TieredStopAtLevel=1 -cp 'lib/*' -d lib ShippingTest.java", folder)
+    launcher = "org.junit.platform.console.ConsoleLauncher execute -cp lib -c ShippingTest"
+    assert " 2 tests successful" in run_tests(run + launcher, folder)
 
 
 CPP_PROJECT = """cmake_minimum_required(VERSION 3.25)
@@ -96,7 +118,10 @@ project(app)
 add_executable(app main.cc)
 %s
 add_executable(fragments fragments.cc)
-target_link_libraries(fragments holdfast::holdfast)"""
+target_link_libraries(fragments holdfast::holdfast)
+find_package(GTest REQUIRED)
+add_executable(tests tests.cc)
+target_link_libraries(tests holdfast::testing GTest::gmock_main)"""
 CPP_FRAGMENTS = """#include <holdfast/lock_client.h>
 #include <iostream>
 #if defined(GOOGLE_PROTOBUF_VERSION) || defined(GPR_PLATFORM_STRING)
@@ -120,9 +145,11 @@ def cpp(folder):
     write(folder / "CMakeLists.txt", CPP_PROJECT % blocks(page, "cmake")[0])
     write(folder / "main.cc", program)
     write(folder / "fragments.cc", CPP_FRAGMENTS % ",".join(f"[](holdfast::LockClient& client) {{\n{body}}}" for body in fragments))
+    write(folder / "tests.cc", *blocks(page, "cpp", testing=True))
     expect_tokens('cmake -B out -DCMAKE_PREFIX_PATH="$PREFIX"; cmake --build out; out/app', folder, **env)
     for i in range(len(fragments)):
         expect_tokens(f"out/fragments {i}", folder)
+    assert "[  PASSED  ] 2 tests" in run_tests("out/tests", folder)
 
 
 if __name__ == "__main__":
