@@ -199,13 +199,17 @@ func TestTheDaemonEndsWithAKilledTest(t *testing.T) {
 	defer os.RemoveAll(filepath.Dir(socket))
 	conn, err := net.Dial("unix", socket)
 	expect(t, err, nil)
-	defer conn.Close()
 
 	expect(t, test.Process.Kill(), nil)
 	expectText(t, test.Wait(), "killed")
-	expect(t, conn.SetReadDeadline(time.Now().Add(30*time.Second)), nil)
-	if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Fatal("the daemon is still running")
+	// A live daemon ends a silent connection too, so only a refused one proves that it has exited.
+	for deadline := time.Now().Add(30 * time.Second); err == nil; conn, err = net.Dial("unix", socket) {
+		expect(t, conn.SetReadDeadline(deadline), nil)
+		_, err := io.Copy(io.Discard, conn)
+		conn.Close()
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatal("the daemon is still running")
+		}
 	}
 }
 

@@ -31,6 +31,16 @@ using testing::Return;
 
 fs::path SocketOf(const std::string& address) { return address.substr(sizeof "unix://" - 1); }
 
+// Returns -1 if nothing listens.
+int ConnectTo(const std::string& address) {
+  sockaddr_un name = {.sun_family = AF_UNIX, .sun_path = {}};
+  SocketOf(address).string().copy(name.sun_path, sizeof name.sun_path - 1);
+  const int fd = socket(AF_UNIX, SOCK_STREAM, 0);
+  if (connect(fd, reinterpret_cast<sockaddr*>(&name), sizeof name) == 0) return fd;
+  close(fd);
+  return -1;
+}
+
 class TestServerTest : public testing::Test {
  protected:
   void SetUp() override {
@@ -212,15 +222,19 @@ TEST_F(TestServerTest, TheDaemonEndsWithAKilledTest) {
   for (char c = 0; read(report[0], &c, 1) == 1 && c != '\n';) address += c;
   close(report[0]);
   ASSERT_THAT(address, testing::StartsWith("unix:///"));
-  sockaddr_un name = {.sun_family = AF_UNIX, .sun_path = {}};
-  SocketOf(address).string().copy(name.sun_path, sizeof name.sun_path - 1);
-  pollfd connection = {.fd = socket(AF_UNIX, SOCK_STREAM, 0), .events = POLLRDHUP, .revents = 0};
-  EXPECT_EQ(connect(connection.fd, reinterpret_cast<sockaddr*>(&name), sizeof name), 0);
+  int connection = ConnectTo(address);
+  EXPECT_GE(connection, 0);
 
   kill(test, SIGKILL);
   waitpid(test, nullptr, 0);
-  EXPECT_EQ(poll(&connection, 1, 30'000), 1) << "the daemon is still running";
-  close(connection.fd);
+  // A live daemon ends a silent connection too, so only a refused one proves that it has exited.
+  for (int round = 0; round < 3 && connection >= 0; ++round) {
+    pollfd ended = {.fd = connection, .events = POLLRDHUP, .revents = 0};
+    poll(&ended, 1, 10'000);
+    close(connection);
+    connection = ConnectTo(address);
+  }
+  EXPECT_LT(connection, 0) << "the daemon is still running";
   std::error_code ignored;
   fs::remove_all(SocketOf(address).parent_path(), ignored);
 }

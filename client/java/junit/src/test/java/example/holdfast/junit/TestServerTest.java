@@ -15,6 +15,7 @@ import example.holdfast.LockOptions;
 import example.holdfast.LossReason;
 import java.io.IOException;
 import java.io.UncheckedIOException;
+import java.net.SocketException;
 import java.net.UnixDomainSocketAddress;
 import java.nio.channels.Channels;
 import java.nio.channels.SocketChannel;
@@ -125,14 +126,24 @@ class TestServerTest {
     Process test = spawn(Map.of("HOLDFAST_TEST_BINARY", BINARY.toString(), "HOLDFAST_CONFIG", missing,
         "HOLDFAST_AUTH_TOKEN_FILE", missing, "HOLDFAST_NAMESPACE", missing), "lock");
     Path socket = socketOf(test.inputReader().readLine());
-    try (SocketChannel connection = SocketChannel.open(UnixDomainSocketAddress.of(socket))) {
-      // The daemon's first byte shows that it has accepted the connection, whose end is then no error.
-      assertTrue(Channels.newInputStream(connection).read() >= 0);
-      test.toHandle().destroyForcibly(); // unlike the Process's method, it leaves the child's input open
-      Channels.newInputStream(connection).readAllBytes(); // times out if the daemon lives on
-    }
+    SocketChannel.open(UnixDomainSocketAddress.of(socket)).close();
+    test.toHandle().destroyForcibly(); // unlike the Process's method, it leaves the child's input open
+    // A live daemon ends a silent connection too, so only a refused one proves that it has exited.
+    assertThrows(SocketException.class, () -> {
+      for (int round = 0; round < 3; round++) {
+        awaitEnd(SocketChannel.open(UnixDomainSocketAddress.of(socket)));
+      }
+    });
     assertEquals(128 + 9, test.onExit().join().exitValue());
     new ProcessBuilder("rm", "-r", socket.getParent().toString()).start().onExit().join();
+  }
+
+  private static void awaitEnd(SocketChannel connection) {
+    try (connection) {
+      Channels.newInputStream(connection).readAllBytes();
+    } catch (IOException e) {
+      // A reset is an end too.
+    }
   }
 
   private String report(Map<String, String> environment) throws IOException {
