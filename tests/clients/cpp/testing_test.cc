@@ -202,6 +202,7 @@ TEST_F(TestServerTest, AForkedChildLeavesTheDaemonAlone) {
 TEST_F(TestServerTest, TheDaemonEndsWithAKilledTest) {
   // The test runs itself again, because gRPC does not work in a forked child.
   if (std::getenv("SERVE_UNTIL_KILLED") != nullptr) {
+    fs::remove(scratch_);  // TearDown will not run
     const TestServer server = TestServer::Start().value();
     std::cerr << server.address() + "\n";
     alarm(60);
