@@ -56,6 +56,8 @@
 
 namespace holdfast {
 
+class Directory;
+
 class StoreListener {
  public:
   virtual ~StoreListener() = default;
@@ -101,6 +103,9 @@ class Store {
   // Ends the current grace period, because an operator vouches that no forgotten lock is in use.
   // kGrace follows on success. Later grace periods are not affected.
   virtual void EndGrace() {}
+
+  // See directory.h. It lives as long as the store. Null: the store has none.
+  virtual Directory* directory() { return nullptr; }
 
   // For the log and for people: "redis://127.0.0.1:6379/0", without secrets.
   virtual std::string Describe() const = 0;

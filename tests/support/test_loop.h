@@ -58,6 +58,7 @@ class StoreClient : public StoreListener {
   // Starts the store and waits for kUp.
   bool StartAndWait();
   absl::Status Start() { return store_->Start(this); }
+  Directory* directory() { return store_->directory(); }
 
   // Submits without waiting; the answer is found under the id.
   uint64_t Submit(decltype(StoreRequest::op) op);

@@ -13,6 +13,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "src/base/status.h"
+#include "src/store/memory/memory_directory.h"
 #include "src/store/memory/state_folder.h"
 #include "src/store/table/lock_table.h"
 #include "src/store/table/token_source.h"
@@ -81,7 +82,7 @@ StoreEvent Event(StoreEvent::Kind kind, std::string detail) {
 class MemoryStore final : public Store, public table::TableObserver {
  public:
   MemoryStore(MemoryStoreOptions options, uv_loop_t* loop)
-      : options_(std::move(options)), loop_(loop) {}
+      : options_(std::move(options)), loop_(loop), directory_(options_.folder, options_.clock) {}
   ~MemoryStore() override { Stop(); }
 
   absl::Status Start(StoreListener* listener) override;
@@ -91,6 +92,7 @@ class MemoryStore final : public Store, public table::TableObserver {
     grace_until_ = BootTime();
     table_->SetGrace(grace_until_);
   }
+  Directory* directory() override { return &directory_; }
   std::string Describe() const override { return absl::StrCat("memory:", options_.folder); }
   void Stop() override;
 
@@ -114,6 +116,7 @@ class MemoryStore final : public Store, public table::TableObserver {
 
   const MemoryStoreOptions options_;
   uv_loop_t* const loop_;
+  MemoryDirectory directory_;
   uv_timer_t* timer_ = nullptr;  // freed by the loop after it was closed
   StoreListener* listener_ = nullptr;
   std::unique_ptr<StateFolder> folder_;  // null: without

@@ -65,6 +65,7 @@ Redlock::Redlock(RedlockOptions options, std::vector<std::unique_ptr<Store>> ser
       life_(absl::StrFormat("q%016x.", options_.random())) {
   Member::Owner* const owner = this;
   for (std::unique_ptr<Store>& server : servers) {
+    if (Directory* const directory = server->directory()) directory_.Add(directory);
     members_.push_back(std::make_unique<Member>(members_.size(), std::move(server),
                                                 options_.max_lease, clock_, owner));
   }

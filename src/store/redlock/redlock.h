@@ -21,6 +21,7 @@
 #include "src/store/alarm.h"
 #include "src/store/redlock/acquires.h"
 #include "src/store/redlock/broadcasts.h"
+#include "src/store/redlock/quorum_directory.h"
 #include "src/store/redlock/redlock_store.h"
 
 namespace holdfast::redlock {
@@ -37,6 +38,7 @@ class Redlock final : public Store, private Member::Owner, private Coordinator {
   void EndGrace() override {
     for (const auto& member : members_) member->EndGrace();
   }
+  Directory* directory() override { return &directory_; }
   std::string Describe() const override;
   void Stop() override;
 
@@ -76,6 +78,7 @@ class Redlock final : public Store, private Member::Owner, private Coordinator {
   Notifications notifications_;
   Acquires acquires_;
   Broadcasts broadcasts_;
+  QuorumDirectory directory_;
   std::unique_ptr<Alarm> alarm_;
   StoreListener* listener_ = nullptr;
 

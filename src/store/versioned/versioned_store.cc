@@ -51,6 +51,7 @@ VersionedStore::VersionedStore(VersionedStoreOptions options, MakeAlarm make_ala
               options.random()),
       watch_(service_.get(), &desks_, &worker_, &outlet_, clock_),
       grace_(service_.get(), clock_, options.max_lease, [this] { ReportGrace(); }),
+      directory_(service_.get()),
       has_grace_periods_(options.max_lease > absl::ZeroDuration()),
       log_error_(std::move(options.log_error)),
       make_alarm_(std::move(make_alarm)),

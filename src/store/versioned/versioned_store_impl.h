@@ -10,6 +10,7 @@
 
 #include "src/store/versioned/grace_record.h"
 #include "src/store/versioned/key_watch.h"
+#include "src/store/versioned/record_directory.h"
 #include "src/store/versioned/versioned_store.h"
 
 namespace holdfast::versioned {
@@ -24,6 +25,7 @@ class VersionedStore final : public Store, public ServiceListener {
   void Flush() override;
   std::string Describe() const override { return service_->Describe(); }
   void EndGrace() override;
+  Directory* directory() override { return &directory_; }
   void Stop() override;
 
   void OnRevision(int64_t revision, bool replaced) override;
@@ -55,6 +57,7 @@ class VersionedStore final : public Store, public ServiceListener {
   DeskWorker worker_;
   KeyWatch watch_;
   GraceRecord grace_;
+  RecordDirectory directory_;
   const bool has_grace_periods_;
   const std::function<void(const std::string&)> log_error_;
   const MakeAlarm make_alarm_;

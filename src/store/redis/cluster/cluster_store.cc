@@ -36,6 +36,10 @@ ClusterStore::ClusterStore(RedisStoreOptions options, const RedisUrl& url, uv_lo
       grace_(options_, &nodes_, &shards_, loop,
              [this](StoreEvent event) { Emit(std::move(event)); }),
       listening_(layout_, this),
+      directory_(
+          layout_.OfSlot(RedisDirectory::kClusterSlot),
+          [this] { return nodes_.ConnectionFor(RedisDirectory::kClusterSlot); },
+          [this] { map_keeper_.AskSoon(); }),
       retry_timer_(loop, [] {}) {}
 
 absl::Status ClusterStore::Start(StoreListener* listener) {

@@ -19,6 +19,7 @@
 #include "src/store/redis/cluster/node_set.h"
 #include "src/store/redis/cluster/shard_set.h"
 #include "src/store/redis/node/options.h"
+#include "src/store/redis/requests/redis_directory.h"
 #include "src/store/store.h"
 
 namespace holdfast::redis {
@@ -38,6 +39,7 @@ class ClusterStore final : public Store,
   void Submit(StoreRequest request) override { queue_.push_back(std::move(request)); }
   void Flush() override;
   void EndGrace() override { grace_.EndGrace(); }
+  Directory* directory() override { return &directory_; }
   std::string Describe() const override { return url_.Describe(); }
   void Stop() override;
 
@@ -105,6 +107,7 @@ class ClusterStore final : public Store,
   ShardSet shards_;
   ClusterGrace grace_;
   ClusterListening listening_;
+  RedisDirectory directory_;
   UvTimer retry_timer_;  // causes a loop iteration, which ends with Flush()
 
   absl::flat_hash_set<std::string> known_ids_;  // of servers: one may come back at another address

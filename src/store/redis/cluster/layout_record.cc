@@ -83,11 +83,6 @@ Layout Inherit(Layout current, const Layout& recorded, BootTime now) {
 LayoutRecord::LayoutRecord(const std::string& prefix, const NodeSet& nodes, const Clock& clock)
     : keys_(prefix), nodes_(nodes), clock_(clock) {}
 
-Connection* LayoutRecord::ConnectionFor(int slot) const {
-  ClusterNode* const node = nodes_.route(slot).now;
-  return node != nullptr && node->up() ? &node->store().connection() : nullptr;
-}
-
 // The value is the record's lifetime in ms, a colon and the layout. Its expiry tells its age.
 void LayoutRecord::Read(const std::function<void(const Layout&)>& on_layout,
                         std::function<void()> done) {
@@ -96,7 +91,7 @@ void LayoutRecord::Read(const std::function<void(const Layout&)>& on_layout,
     if (--*pending == 0) done();
   };
   for (int slot = kCopyStride / 2; slot < kHashSlots; slot += kCopyStride) {
-    Connection* const connection = ConnectionFor(slot);
+    Connection* const connection = nodes_.ConnectionFor(slot);
     if (connection == nullptr) continue;
     const std::string key = keys_.OfSlot(slot).LayoutKey();
     // Asked second, so a record that is replaced in between can only seem newer.
@@ -130,7 +125,7 @@ void LayoutRecord::Write(Layout layout, absl::Duration max_lease) {
       absl::StrCat(absl::ToInt64Milliseconds(max_lease + 2 * kMaxRewriteInterval));
   const std::string value = absl::StrCat(lifetime, ":", EncodeLayout(layout, now));
   for (int slot = kCopyStride / 2; slot < kHashSlots; slot += kCopyStride) {
-    if (Connection* const connection = ConnectionFor(slot)) {
+    if (Connection* const connection = nodes_.ConnectionFor(slot)) {
       connection->Call({"SET", keys_.OfSlot(slot).LayoutKey(), value, "PX", lifetime},
                        [](const redisReply*) {});
       connection->Flush();

@@ -54,7 +54,6 @@ class LayoutRecord {
 
  private:
   // Null if the slot's node is down.
-  Connection* ConnectionFor(int slot) const;
 
   const KeyLayout keys_;
   const NodeSet& nodes_;

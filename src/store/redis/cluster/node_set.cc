@@ -50,6 +50,11 @@ ClusterNode& NodeSet::Add(const NodePlace& place) {
   return *nodes_.emplace(KeyOf(place), host_.MakeNode(place)).first->second;
 }
 
+Connection* NodeSet::ConnectionFor(int slot) const {
+  ClusterNode* const node = route(slot).now;
+  return node != nullptr && node->up() ? &node->store().connection() : nullptr;
+}
+
 ClusterNode* NodeSet::WithId(const std::string& id) const {
   ClusterNode* found = nullptr;
   for (const auto& [key, node] : nodes_) {

@@ -54,6 +54,8 @@ class NodeSet {
   const Nodes& all() const { return nodes_; }
   std::vector<ClusterNode*> AllUp() const;
   ClusterNode* UpAt(const RedisAddress& address) const;
+  // To the slot's primary; null while that is down or unknown.
+  Connection* ConnectionFor(int slot) const;
   // Of several addresses, the one that has slots. Null if there is none.
   ClusterNode* WithId(const std::string& id) const;
   // Null if the store's node has been dropped.

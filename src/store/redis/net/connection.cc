@@ -260,7 +260,7 @@ bool Connection::Send(absl::string_view wire, ReplyHandler* handler) {
   return true;
 }
 
-bool Connection::Call(std::initializer_list<absl::string_view> args,
+bool Connection::Call(absl::Span<const absl::string_view> args,
                       std::function<void(const redisReply*)> fn) {
   auto handler = std::make_unique<FunctionHandler>(std::move(fn));
   if (!Send(writer_.Command(args), handler.get())) return false;

@@ -14,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/types/span.h"
 #include "src/base/clock.h"
 #include "src/store/redis/net/async_socket.h"
 #include "src/store/redis/net/redis_url.h"
@@ -71,8 +72,7 @@ class Connection final : private AsyncSocket::Listener {
   // to be, and the handler will not be called.
   bool Send(absl::string_view wire, ReplyHandler* handler);
   // The same for people's pace: `fn` is called once.
-  bool Call(std::initializer_list<absl::string_view> args,
-            std::function<void(const redisReply*)> fn);
+  bool Call(absl::Span<const absl::string_view> args, std::function<void(const redisReply*)> fn);
   // Appends a SUBSCRIBE or UNSUBSCRIBE of one channel. `handler` gets its confirmations and
   // messages and has to outlive the connection.
   bool Subscribe(absl::string_view channel, ReplyHandler* handler);

@@ -9,6 +9,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
+#include "absl/types/span.h"
 #include "src/store/redis/net/wire_buffer.h"
 
 namespace holdfast::redis {
@@ -39,7 +40,7 @@ class RespWriter {
   absl::string_view wire() const { return out_.bytes(); }
 
   // A whole command at once.
-  absl::string_view Command(std::initializer_list<absl::string_view> args) {
+  absl::string_view Command(absl::Span<const absl::string_view> args) {
     Begin(args.size());
     for (absl::string_view arg : args) Arg(arg);
     return wire();

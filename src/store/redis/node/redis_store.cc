@@ -21,7 +21,8 @@ RedisStore::RedisStore(const RedisStoreOptions& options, const RedisUrl& url, uv
       node_(options, PrimaryOptions(options, url), loop, this),
       recovery_({&node_.connection(), &node_.handshake(), &node_.layout(), &node_.scripts(),
                  &node_.server_clock(), &last_repeat_id_, &clock_, node_.log()},
-                options.max_lease, options.no_grace, options.random(), loop, this) {}
+                options.max_lease, options.no_grace, options.random(), loop, this),
+      directory_(node_.layout(), [this] { return node_.up() ? &node_.connection() : nullptr; }) {}
 
 std::unique_ptr<Sentinels> RedisStore::MakeSentinels(const RedisStoreOptions& options,
                                                      const RedisUrl& url, uv_loop_t* loop) {

@@ -11,6 +11,7 @@
 #include "src/store/redis/failover/recovery.h"
 #include "src/store/redis/net/sentinels.h"
 #include "src/store/redis/node/node.h"
+#include "src/store/redis/requests/redis_directory.h"
 #include "src/store/store.h"
 
 namespace holdfast::redis {
@@ -24,6 +25,7 @@ class RedisStore final : public Store, private Node::Host, private Recovery::Hos
   void Submit(StoreRequest request) override { node_.Submit(std::move(request)); }
   void Flush() override { node_.Flush(); }
   void EndGrace() override { recovery_.EndGrace(); }
+  Directory* directory() override { return &directory_; }
   std::string Describe() const override { return node_.Describe(); }
   void Stop() override;
 
@@ -69,6 +71,7 @@ class RedisStore final : public Store, private Node::Host, private Recovery::Hos
   uint64_t losses_ = 0;  // how many kForgot were emitted
   Node node_;
   Recovery recovery_;
+  RedisDirectory directory_;
 };
 
 }  // namespace holdfast::redis

@@ -142,6 +142,11 @@ std::string KeyLayout::LayoutKey() const {
   return absl::StrCat(prefix_, prefix_.empty() ? beside::kLayoutBare : beside::kLayout, tag_);
 }
 
+std::string KeyLayout::DirectoryKey(absl::string_view table) const {
+  return absl::StrCat(prefix_, prefix_.empty() ? beside::kDirectoryBare : beside::kDirectory, tag_,
+                      ":", table);
+}
+
 std::string KeyLayout::DaemonsKey() const {
   return absl::StrCat(prefix_, prefix_.empty() ? beside::kDaemonsBare : beside::kDaemons, tag_);
 }

@@ -17,6 +17,8 @@
 //                                    (state_field) in whose grace it has reclaimed all it held
 //   <prefix>#replicas                a hash: address and port of each replica that was lately
 //                                    listed, and when last (replicas_field has the others)
+//   <prefix>#fleet:<table>           a hash, and with ":expiries" appended a sorted set: one table
+//                                    of the directory (scripts/directory.lua)
 //   <prefix>#free:<namespace>:<key>  the channel that tells of its release, while somebody waits:
 //                                    the daemon that the key is kept for, or nothing. With byte 31
 //                                    and a daemon's life appended, the same for that daemon alone
@@ -77,6 +79,8 @@ inline constexpr absl::string_view kLayout = "#layout";
 inline constexpr absl::string_view kLayoutBare = "#holdfast:layout";
 inline constexpr absl::string_view kShard = "#shard";
 inline constexpr absl::string_view kShardBare = "#holdfast:shard";
+inline constexpr absl::string_view kDirectory = "#fleet";
+inline constexpr absl::string_view kDirectoryBare = "#holdfast:fleet";
 inline constexpr absl::string_view kEnds = "#ends:";
 inline constexpr absl::string_view kLine = "#line:";
 inline constexpr absl::string_view kFree = "#free:";
@@ -239,6 +243,7 @@ class KeyLayout {
   std::string ReplicasKey() const;
   std::string NodeKey() const;
   std::string LayoutKey() const;
+  std::string DirectoryKey(absl::string_view table) const;
 
   // A pattern for SCAN that matches the locks of `ns` whose key begins with `key_prefix`, and
   // little else (ParseLockKey tells).

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "src/base/clock.h"
+#include "src/store/directory.h"
+
+namespace holdfast::memory {
+
+// The embedded store's directory. It has one daemon, so only the history outlives the process: a
+// file for each entry, written without fsync and never expired. Callbacks come from within the
+// call.
+class MemoryDirectory final : public Directory {
+ public:
+  // Without a `state_folder` the history is in memory too. `clock` outlives it.
+  MemoryDirectory(const std::string& state_folder, const Clock* clock)
+      : history_folder_(state_folder.empty() ? "" : state_folder + "/history"), clock_(*clock) {}
+
+  void Write(Change change, OnDone done) override;
+  void Get(Table table, std::vector<std::string> names, OnEntries done) override;
+  void List(Table table, OnEntries done) override;
+
+ private:
+  struct Stored {
+    std::string value;
+    BootTime written;
+    BootTime expires;
+  };
+  using Entries = std::map<std::string, Stored>;
+
+  bool IsOnDisk(Table table) const { return table == Table::kHistory && !history_folder_.empty(); }
+  std::string ReadFile(const std::string& name) const;
+  absl::Status WriteFile(const std::string& name, const std::string& value) const;
+  void Sweep(BootTime now);
+
+  const std::string history_folder_;
+  const Clock& clock_;
+  std::map<Table, Entries> tables_;
+  BootTime swept_;
+};
+
+}  // namespace holdfast::memory

@@ -1,0 +1,58 @@
+-- SPDX-License-Identifier: Apache-2.0
+-- One request to a table of the directory (src/store/directory.h). A field's value is "WRITTEN EXPIRES VALUE", with times in ms.
+-- KEYS: the table, a hash; its names by expiry, a sorted set
+-- ARGV: 'get', names... | 'scan', cursor | 'put' or 'append', name, value, ms to keep it | 'remove', name, value
+-- Reads answer the time, the next cursor, and names and fields by turns.
+local entries, expiries, request = KEYS[1], KEYS[2], ARGV[1]
+local time = redis.call('TIME')
+local now = time[1] * 1000 + math.floor(time[2] / 1000)
+
+local function value_of(name)
+  local expires, value = string.match(redis.call('HGET', entries, name) or '', '^%d+ (%d+) (.*)$')
+  return expires and tonumber(expires) > now and value or ''
+end
+
+local function remove(name)
+  redis.call('HDEL', entries, name)
+  redis.call('ZREM', expiries, name)
+end
+
+-- Each write removes more entries than it adds, so the table keeps to its size at a constant cost.
+local function sweep()
+  for _ = 1, 4 do
+    local first = redis.call('ZRANGE', expiries, 0, 0, 'WITHSCORES')
+    if not first[1] or tonumber(first[2]) > now and redis.call('ZCARD', expiries) <= MAX_ENTRIES then return end
+    remove(first[1])
+  end
+end
+
+local function put(name, value, keep)
+  local expires = string.format('%.0f', now + keep)
+  redis.call('HSET', entries, name, string.format('%.0f', now) .. ' ' .. expires .. ' ' .. value)
+  redis.call('ZADD', expiries, expires, name)
+  if redis.call('PTTL', entries) < tonumber(keep) or redis.call('PTTL', expiries) < 0 then
+    redis.call('PEXPIRE', entries, keep)
+    redis.call('PEXPIRE', expiries, keep)
+  end
+  sweep()
+end
+
+if request == 'get' then
+  local found = {}
+  for i, field in ipairs(redis.call('HMGET', entries, unpack(ARGV, 2))) do
+    if field then found[#found + 1], found[#found + 2] = ARGV[i + 1], field end
+  end
+  return {now, '0', found}
+elseif request == 'scan' then
+  local page = redis.call('HSCAN', entries, ARGV[2], 'COUNT', 100)
+  return {now, page[1], page[2]}
+elseif request == 'put' then
+  put(ARGV[2], ARGV[3], ARGV[4])
+elseif request == 'append' then
+  local log = value_of(ARGV[2]) .. ARGV[3]
+  if #log > MAX_LOG_BYTES then log = string.sub(log, string.find(log, '\n', #log - MAX_LOG_BYTES, true) + 1) end
+  put(ARGV[2], log, ARGV[4])
+elseif value_of(ARGV[2]) == ARGV[3] then
+  remove(ARGV[2])
+end
+return 0
