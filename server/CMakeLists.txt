@@ -6,6 +6,7 @@ holdfast_library(holdfast_server RECURSE EXCLUDE main.cc
        holdfast_proto holdfast_base gRPC::grpc++ spdlog::spdlog CLI11::CLI11
        yaml-cpp::yaml-cpp nlohmann_json::nlohmann_json PkgConfig::libuv PkgConfig::libsystemd
        PkgConfig::microhttpd PkgConfig::prometheus)
+holdfast_private_messages(holdfast_server fleet/records.proto)
 file(GLOB web_files CONFIGURE_DEPENDS admin/web/*.html admin/web/*.css admin/web/*.js admin/web/*.svg)
 embed_files(holdfast_server HEADER server/admin/embedded_web.h NAMESPACE holdfast::server::web FILES ${web_files})
 target_compile_definitions(holdfast_server PRIVATE HOLDFAST_VERSION="${PROJECT_VERSION}")

@@ -20,6 +20,8 @@
 #include "server/config/store_factory.h"
 #include "server/config/tls_files.h"
 #include "server/diagnosis/doctor.h"
+#include "server/fleet/fleet.h"
+#include "server/fleet/own_info.h"
 #include "server/front/front.h"
 #include "server/grpc_server.h"
 #include "server/loop/engine_loop.h"
@@ -43,6 +45,8 @@ namespace {
 constexpr uint64_t kFewOpenFiles = 4096;
 // For clients to take in the end of their streams, once everything is given back.
 constexpr absl::Duration kStreamsEndWithin = absl::Seconds(1);
+// For the store to take the last heartbeat and the losses of the drain.
+constexpr std::chrono::milliseconds kSignOffWithin{500};
 
 // 0 means "none" to people, infinity to the engine.
 absl::Duration MaxHoldOf(const Options& options) {
@@ -50,9 +54,10 @@ absl::Duration MaxHoldOf(const Options& options) {
                                                           : options.default_max_hold;
 }
 
-engine::EngineOptions EngineOptionsOf(const Options& options,
+engine::EngineOptions EngineOptionsOf(const Options& options, const std::string& daemon_id,
                                       std::shared_ptr<const Policy> policy) {
   engine::EngineOptions to;
+  to.daemon_id = daemon_id;
   to.default_namespace = options.default_namespace;
   to.max_lease = options.max_lease;
   to.default_max_hold = MaxHoldOf(options);
@@ -119,6 +124,9 @@ class Daemon {
 
  private:
   absl::Status Start();
+  std::unique_ptr<Fleet> MakeFleet(uv_loop_s* loop, Directory& directory,
+                                   const engine::Engine& engine) const;
+  void SignOff();
   void StartWatchdog();
   void OnServing(bool serving);
   void StartDrain(absl::Duration limit);
@@ -134,6 +142,7 @@ class Daemon {
   MachineClock clock_;
   MachineWallClock wall_clock_;
   RandomIds ids_;
+  const std::string id_ = engine::NewDaemonId(ids_);
   NewsBytes news_;
   // Made by Start(), as are grpc_ and bulk_: they have threads, which come after that of the
   // signals.
@@ -162,20 +171,21 @@ Daemon::Daemon(const Options& options, std::function<absl::StatusOr<Options>()> 
       policy_file_(*policy_file),
       access_(policy),
       loop_(
-          EngineOptionsOf(options, policy),
+          EngineOptionsOf(options, id_, policy),
           [this](uv_loop_s* loop) {
-            return MakeStore(StoreOptionsOf(options_, front_.daemon_id), loop,
+            return MakeStore(StoreOptionsOf(options_, id_), loop,
                              StoreParts{&clock_, &wall_clock_, &ids_, &*grpc_});
           },
           &ids_, clock_,
           EngineLoop::Hooks{[this](bool serving) { OnServing(serving); },
-                            [this](const engine::DrainDone& done) { drained_.set_value(done); }}),
+                            [this](const engine::DrainDone& done) { drained_.set_value(done); },
+                            std::bind_front(&Daemon::MakeFleet, this)}),
       front_{&loop_,
              &clock_,
              /*connections=*/nullptr,
              /*bulk=*/nullptr,
              &news_,
-             ids_.NewId(),
+             id_,
              options.default_namespace,
              options.max_lease,
              MaxHoldOf(options),
@@ -193,8 +203,8 @@ absl::Status Daemon::Start() {
   front_.connections =
       &connections_.emplace(options_.max_unsent_bytes, cancels, front_.bulk, access_.has_policy());
   front_.access = &access_;
-  front_.doctor =
-      &doctor_.emplace(&loop_, StoreOptionsOf(options_, front_.daemon_id), &clock_, &wall_clock_);
+  front_.host = HostName();
+  front_.doctor = &doctor_.emplace(&loop_, StoreOptionsOf(options_, id_), &clock_, &wall_clock_);
   front_.drain = [this](std::optional<absl::Duration> limit) {
     StartDrain(limit.value_or(options_.drain_limit));
   };
@@ -205,6 +215,9 @@ absl::Status Daemon::Start() {
         AdminEndpoint::Start(options_.admin, front_, tls_.get());
     if (!admin.ok()) return admin.status();
     admin_ = *std::move(admin);
+    loop_.WithFleet([address = AdvertisedAddress(admin_->address())](Fleet& fleet) {
+      fleet.set_admin_address(address);
+    });
   }
   WarnIfOpenToAll(*sockets, options_, tls_.get());
   absl::StatusOr<std::unique_ptr<GrpcServer>> server =
@@ -221,6 +234,19 @@ absl::Status Daemon::Start() {
     if (now.status.store_up) doctor_->LogUnsafeSettings();
   });
   return absl::OkStatus();
+}
+
+std::unique_ptr<Fleet> Daemon::MakeFleet(uv_loop_s* loop, Directory& directory,
+                                         const engine::Engine& engine) const {
+  return std::make_unique<Fleet>(FleetContext{loop, directory, engine, clock_, wall_clock_, id_},
+                                 OwnDaemonInfo(options_, id_));
+}
+
+void Daemon::SignOff() {
+  const auto written = std::make_shared<std::promise<void>>();
+  const std::future<void> done = written->get_future();
+  loop_.WithFleet([written](Fleet& fleet) { fleet.SignOff([written] { written->set_value(); }); });
+  done.wait_for(kSignOffWithin);
 }
 
 PolicyFile::Apply Daemon::PolicySetter() {
@@ -289,6 +315,7 @@ int Daemon::Run(const std::string& program) {
     return EX_UNAVAILABLE;
   }
   StartWatchdog();
+  LogInfo("the daemon has started", {{"daemon", id_}});
   TellReady();
   started_ = true;
   PrintHello(server_->addresses(), loop_.store_description(), program, tls_ != nullptr,
@@ -300,6 +327,7 @@ int Daemon::Run(const std::string& program) {
   server_->Shutdown(kStreamsEndWithin);
   admin_.reset();
   access_.EndAuditInterval();
+  SignOff();
   loop_.Stop();
   grpc_->Stop();
   // Not given back: with the last one gRPC would wait for its own threads, one of which may be

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "client/lib/convert.h"
+#include "client/lib/process_metadata.h"
 
 namespace holdfast::client {
 namespace {
@@ -61,13 +62,13 @@ Client::Client(std::shared_ptr<grpc::Channel> channel, absl::Duration patience)
 absl::StatusOr<v1::AcquireResponse> Client::Acquire(const v1::AcquireRequest& request) {
   return Unary<v1::AcquireResponse>(
       FromMessage(request.wait()) + patience_,
-      [&](auto& context, auto& answer) { return stub_->Acquire(&context, request, &answer); });
+      [&](auto& context, auto& answer) { AddProcessMetadata(context); return stub_->Acquire(&context, request, &answer); });
 }
 
 absl::StatusOr<v1::AcquireAllResponse> Client::AcquireAll(const v1::AcquireAllRequest& request) {
   return Unary<v1::AcquireAllResponse>(
       FromMessage(request.wait()) + patience_,
-      [&](auto& context, auto& answer) { return stub_->AcquireAll(&context, request, &answer); });
+      [&](auto& context, auto& answer) { AddProcessMetadata(context); return stub_->AcquireAll(&context, request, &answer); });
 }
 
 absl::StatusOr<v1::RenewResponse> Client::Renew(const v1::RenewRequest& request) {
@@ -132,6 +133,12 @@ absl::Status Client::EndGrace(const v1::EndGraceRequest& request) {
     return admin_->EndGrace(&context, request, &answer);
   };
   return Unary<v1::EndGraceResponse>(patience_, call).status();
+}
+
+absl::StatusOr<v1::ListDaemonsResponse> Client::ListDaemons() {
+  return Unary<v1::ListDaemonsResponse>(patience_, [&](auto& context, auto& answer) {
+    return admin_->ListDaemons(&context, v1::ListDaemonsRequest(), &answer);
+  });
 }
 
 absl::Status Client::ListSessions(const std::function<void(const v1::SessionInfo&)>& on_session) {

@@ -53,6 +53,7 @@ class Client {
   absl::Status Drain(const v1::DrainRequest& request);
   // Does not wait for the store to end the grace period.
   absl::Status EndGrace(const v1::EndGraceRequest& request);
+  absl::StatusOr<v1::ListDaemonsResponse> ListDaemons();
   // Hands over one session after the other, as List does keys.
   absl::Status ListSessions(const std::function<void(const v1::SessionInfo&)>& on_session);
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "client/lib/convert.h"
+#include "client/lib/process_metadata.h"
 
 namespace holdfast::client {
 
@@ -14,6 +15,7 @@ Link::Link(const std::shared_ptr<grpc::Channel>& channel, Listener* listener)
 void Link::Start(v1::SessionRequest first) {
   outgoing_ = std::move(first);
   writing_ = true;
+  AddProcessMetadata(context_);
   stub_->async()->Session(&context_, this);
   AddHold();
   StartWrite(&outgoing_);

@@ -1,10 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/admin/console_api.h"
 
-#include <unistd.h>
-
 #include <algorithm>
-#include <climits>
 #include <future>
 
 #include "absl/strings/ascii.h"
@@ -14,6 +11,7 @@
 #include "server/admin/probes.h"
 #include "server/codec/convert.h"
 #include "server/diagnosis/doctor.h"
+#include "server/diagnosis/loop_questions.h"
 #include "server/process/version.h"
 
 namespace holdfast::server {
@@ -27,12 +25,6 @@ constexpr size_t kMaxListingBytes = size_t{16} << 20;
 constexpr absl::Duration kMaxListingTime = absl::Seconds(5);
 constexpr std::chrono::seconds kDiagnosisTimeout{10};
 
-std::string HostName() {
-  char name[HOST_NAME_MAX + 1] = "";
-  gethostname(name, sizeof name - 1);
-  return name;
-}
-
 // `wanted` is in lower case.
 bool MatchesSearch(const engine::InspectAnswer& lock, const std::string& wanted) {
   const auto has = [&](absl::string_view text) {
@@ -40,7 +32,10 @@ bool MatchesSearch(const engine::InspectAnswer& lock, const std::string& wanted)
   };
   return wanted.empty() || has(lock.report.name.key) ||
          std::ranges::any_of(lock.report.holders, has, &HolderState::note) ||
-         std::ranges::any_of(lock.clients, has, &engine::HolderClient::name);
+         std::ranges::any_of(lock.clients, [&](const engine::ClientPtr& client) {
+           return client != nullptr &&
+                  (has(client->name) || has(client->host) || has(client->daemon_id));
+         });
 }
 
 size_t TextBytes(const engine::InspectAnswer& lock) {
@@ -78,6 +73,7 @@ ConsoleApi::Result ConsoleApi::Dispatch() const {
   if (route == "GET /api/locks") return Locks();
   if (route == "GET /api/key") return Key();
   if (route == "GET /api/sessions") return Sessions();
+  if (route == "GET /api/daemons") return Daemons();
   if (route == "GET /api/doctor") return Findings();
   if (route == "POST /api/force-release") return ForceRelease();
   return absl::NotFoundError("the console's API has no such method and path");
@@ -101,7 +97,8 @@ ConsoleApi::Result ConsoleApi::Status() const {
   const BootTime now = front_.clock->Now();
   const AccessControl& access = *front_.access;
   const bool is_admin = access.Allows(user_.principal, engine::Action::kAdmin);
-  json status = {{"host", HostName()},
+  json status = {{"host", front_.host},
+                 {"daemonId", front_.daemon_id},
                  {"version", std::string(Version())},
                  {"store", is_admin ? front_.loop->store_description() : ""},
                  {"defaultNamespace", std::string(front_.default_namespace)},
@@ -176,6 +173,15 @@ ConsoleApi::Result ConsoleApi::Sessions() const {
     next = page->next;
   } while (next != 0 && static_cast<size_t>(all.sessions_size()) < kMaxRows);
   return json{{"sessions", ToJson(all).value("sessions", json::array())}, {"truncated", next != 0}};
+}
+
+ConsoleApi::Result ConsoleApi::Daemons() const {
+  if (absl::Status allowed = RequireAdmin(); !allowed.ok()) return allowed;
+  const LoopQuestions ask(front_.loop, front_.clock);
+  LoopQuestions::FleetQuestion question = ask.Fleet(/*with_activity=*/false);
+  const absl::StatusOr<FleetReport> report = ask.Await(question);
+  if (!report.ok()) return report.status();
+  return ToJson(report->daemons);
 }
 
 ConsoleApi::Result ConsoleApi::Findings() const {

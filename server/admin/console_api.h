@@ -32,6 +32,7 @@ class ConsoleApi {
   Result Locks() const;         // List
   Result Key() const;           // Inspect
   Result Sessions() const;      // ListSessions
+  Result Daemons() const;       // ListDaemons
   Result Findings() const;      // Diagnose
   Result ForceRelease() const;  // ForceRelease
 

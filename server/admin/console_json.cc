@@ -55,8 +55,12 @@ json ToJson(const engine::InspectAnswer& lock) {
     held_for = std::max(held_for, holder.held_for);
     expires_in = std::max(expires_in, holder.expires_in);
   }
-  for (const engine::HolderClient& client : lock.clients) {
-    holders[client.holder]["client"] = std::string(client.name);
+  for (size_t i = 0; i < lock.clients.size(); ++i) {
+    if (lock.clients[i] == nullptr) continue;
+    v1::ClientInfo client;
+    ToMessage(*lock.clients[i], client);
+    holders[i]["client"] = client.name();
+    holders[i]["clientInfo"] = ToJson(client);
   }
   json row;
   row["key"] = std::string(report.name.key);

@@ -103,6 +103,10 @@ absl::StatusOr<std::optional<absl::Duration>> FromMessage(
   return std::optional<absl::Duration>(absl::Seconds(seconds) + absl::Nanoseconds(nanos));
 }
 
+absl::Duration DurationOf(const google::protobuf::Duration& duration) {
+  return absl::Seconds(duration.seconds()) + absl::Nanoseconds(duration.nanos());
+}
+
 void ToMessage(absl::Duration duration, google::protobuf::Duration& to) {
   const int64_t seconds = absl::ToInt64Seconds(duration);
   to.set_seconds(seconds);

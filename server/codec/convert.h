@@ -49,6 +49,7 @@ void ToMessage(const engine::ReleaseAnswer& answer, v1::ReleaseResponse& to);
 void ToMessage(const engine::InspectAnswer& answer, v1::KeyState& to);
 void ToMessage(const engine::InspectAnswer& answer, v1::InspectResponse& to);
 void ToMessage(const engine::HistoryEvent& event, BootTime now, v1::HistoryEvent& to);
+void ToMessage(const engine::ClientInfo& client, v1::ClientInfo& to);
 void ToMessage(const engine::SessionState& session, v1::SessionInfo& to);
 void ToMessage(const engine::CloseSessionAnswer& answer, v1::CloseSessionResponse& to);
 void ToMessage(const engine::ForceAnswer& answer, v1::ForceReleaseResponse& to);
@@ -64,6 +65,8 @@ void ToMessage(const engine::Event& event, v1::SessionEvent& to);
 // Unset: nullopt. From 0 to 315,576,000,000 s, the two parts agreeing, or INVALID_ARGUMENT.
 absl::StatusOr<std::optional<absl::Duration>> FromMessage(
     bool is_set, const google::protobuf::Duration& duration, absl::string_view field);
+// Of a duration that needs no check.
+absl::Duration DurationOf(const google::protobuf::Duration& duration);
 // Rounded down to the nanosecond; not for infinite ones, which are unset fields.
 void ToMessage(absl::Duration duration, google::protobuf::Duration& to);
 

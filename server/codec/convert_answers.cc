@@ -105,12 +105,32 @@ void HolderToMessage(const HolderState& holder, int64_t token, v1::Holder& to) {
   to.set_foreign(holder.foreign);
 }
 
+template <typename Message>
+void AddClients(const std::vector<engine::ClientPtr>& clients, Message& to) {
+  for (size_t i = 0; i < clients.size(); ++i) {
+    if (clients[i] == nullptr) continue;
+    v1::Holder& holder = *to.mutable_holders(static_cast<int>(i));
+    ToMessage(*clients[i], *holder.mutable_client());
+    holder.set_client_name(clients[i]->name);
+    holder.set_peer(clients[i]->peer);
+  }
+}
+
+// `record` has an owner, or comes from another daemon with the fingerprint only.
+template <typename Record, typename Message>
+void SetOwnerAndClient(const Record& record, Message& to) {
+  to.set_owner_fingerprint(record.owner.empty() ? std::string(record.fingerprint)
+                                                : OwnerFingerprint(record.owner));
+  if (record.client != nullptr) ToMessage(*record.client, *to.mutable_client());
+}
+
 // `to`: the answer to an acquire, or to one of several keys.
 template <typename Message>
 void RefusalToMessage(const engine::NotAcquired& answer, Message& to) {
   to.set_outcome(v1::OUTCOME_NOT_ACQUIRED);
   to.set_reason(static_cast<v1::NotAcquiredReason>(answer.reason));
   for (const HolderState& holder : answer.holders) HolderToMessage(holder, 0, *to.add_holders());
+  AddClients(answer.clients, to);
   to.set_queue_length(answer.queue_length);
   to.set_holders_hidden(answer.holders_hidden);
   for (const engine::CycleStep& step : answer.cycle) {
@@ -235,8 +255,8 @@ void ToMessage(const engine::ReleaseAnswer& answer, v1::ReleaseResponse& to) {
 void ToMessage(const engine::WaiterInLine& waiter, v1::WaiterInLine& to) {
   to.set_daemon(waiter.daemon);
   to.set_ordering(waiter.fifo ? v1::ORDERING_FIFO : v1::ORDERING_BARGING);
-  if (!waiter.daemon.empty()) return;
-  to.set_owner_fingerprint(OwnerFingerprint(waiter.owner));
+  if (!waiter.has_details()) return;
+  SetOwnerAndClient(waiter, to);
   SetNoteAndTrace(waiter.note, to);
   to.set_mode(static_cast<v1::Mode>(waiter.mode));
   ToMessage(waiter.waiting_for, *to.mutable_waiting_for());
@@ -254,11 +274,7 @@ void ToMessage(const engine::InspectAnswer& answer, v1::KeyState& to) {
   for (const HolderState& holder : report.holders) {
     HolderToMessage(holder, holder.token != 0 ? holder.token : report.token, *to.add_holders());
   }
-  for (const engine::HolderClient& client : answer.clients) {
-    v1::Holder& holder = *to.mutable_holders(static_cast<int>(client.holder));
-    holder.set_client_name(client.name);
-    holder.set_peer(client.peer);
-  }
+  AddClients(answer.clients, to);
   to.set_queue_length(answer.queue_length);
   for (const engine::WaiterInLine& waiter : answer.waiters) ToMessage(waiter, *to.add_waiters());
   if (report.kept_for > absl::ZeroDuration()) ToMessage(report.kept_for, *to.mutable_kept_for());
@@ -277,7 +293,7 @@ void ToMessage(const engine::HistoryEvent& event, BootTime now, v1::HistoryEvent
   to.set_kind(static_cast<v1::HistoryEventKind>(event.kind));
   ToMessage(now - event.at, *to.mutable_age());
   if (event.kind == Kind::kLost) to.set_loss_reason(static_cast<v1::LossReason>(event.reason));
-  if (!event.owner.empty()) to.set_owner_fingerprint(OwnerFingerprint(event.owner));
+  SetOwnerAndClient(event, to);
   to.set_hold_id(event.hold_id);
   to.set_fencing_token(event.token);
   // A store's error may be any bytes.
@@ -288,6 +304,17 @@ void ToMessage(const engine::HistoryEvent& event, BootTime now, v1::HistoryEvent
     to.set_client_name(event.actor);
   }
   if (!event.granted.is_infinite()) ToMessage(event.at - event.granted, *to.mutable_held_for());
+}
+
+void ToMessage(const engine::ClientInfo& client, v1::ClientInfo& to) {
+  to.set_name(client.name);
+  to.set_host(client.host);
+  to.set_pid(client.pid);
+  to.set_principal(client.principal);
+  to.set_peer(client.peer);
+  to.set_daemon_id(client.daemon_id);
+  to.set_daemon_host(client.daemon_host);
+  to.set_daemon_gone(client.daemon_gone);
 }
 
 void ToMessage(const engine::SessionState& session, v1::SessionInfo& to) {

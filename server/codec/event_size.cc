@@ -19,8 +19,15 @@ size_t BytesOf(const std::vector<HolderState>& holders) {
   return bytes;
 }
 
+size_t BytesOf(const engine::ClientPtr& client) {
+  if (client == nullptr) return 0;
+  return kFields + 2 * (client->name.size() + client->peer.size()) + client->host.size() +
+         client->principal.size() + client->daemon_host.size();
+}
+
 size_t BytesOf(const engine::NotAcquired& answer) {
   size_t bytes = BytesOf(answer.holders);
+  for (const engine::ClientPtr& client : answer.clients) bytes += BytesOf(client);
   for (const engine::CycleStep& step : answer.cycle) {
     bytes += sizeof(step) + kFields + BytesOf(step.name) + step.owner.size() + step.note.size();
   }
@@ -34,15 +41,14 @@ size_t BytesOf(const engine::Grant& grant) {
 size_t BytesOf(const engine::InspectAnswer& key) {
   size_t bytes = sizeof(key) + kFields + BytesOf(key.report.name) + BytesOf(key.report.holders);
   for (const engine::WaiterInLine& waiter : key.waiters) {
-    bytes +=
-        sizeof(waiter) + kFields + waiter.daemon.size() + waiter.owner.size() + waiter.note.size();
+    bytes += sizeof(waiter) + kFields + waiter.daemon.size() + waiter.owner.size() +
+             waiter.note.size() + BytesOf(waiter.client);
   }
-  for (const engine::HolderClient& client : key.clients) {
-    bytes += sizeof(client) + client.name.size() + client.peer.size();
-  }
+  for (const engine::ClientPtr& client : key.clients) bytes += BytesOf(client);
   if (key.history == nullptr) return bytes;
   for (const engine::HistoryEvent& event : key.history->events) {
-    bytes += sizeof(event) + kFields + event.note.size() + event.actor.size();
+    bytes +=
+        sizeof(event) + kFields + event.note.size() + event.actor.size() + BytesOf(event.client);
   }
   return bytes;
 }
@@ -91,6 +97,7 @@ size_t BytesOf(const KeyNews& news) {
 
 void LeaveOut(engine::NotAcquired& answer) {
   answer.holders = {};
+  answer.clients = {};
   answer.cycle = {};
 }
 

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/diagnosis/judge_daemon.h"
+#include "server/diagnosis/judge_fleet.h"
 #include "server/diagnosis/judge_key.h"
 #include "server/diagnosis/loop_questions.h"
 #include "server/process/log.h"
@@ -125,6 +126,7 @@ void Doctor::Serve(const std::vector<Request>& requests) {
   if (snapshot.has_value() && !snapshot->stats.crowded_key.key.empty()) {
     hot_key = ask.Inspect(snapshot->stats.crowded_key);
   }
+  LoopQuestions::FleetQuestion fleet_question = ask.Fleet(/*with_activity=*/true);
   std::vector<std::optional<LoopQuestions::Inspection>> keys;
   keys.reserve(requests.size());
   for (const Request& request : requests) {
@@ -133,6 +135,7 @@ void Doctor::Serve(const std::vector<Request>& requests) {
 
   const absl::StatusOr<engine::InspectAnswer> hot_state =
       hot_key.has_value() ? ask.Await(*hot_key) : engine::InspectAnswer();
+  const absl::StatusOr<FleetReport> fleet = ask.Await(fleet_question);
   for (size_t i = 0; i < requests.size(); ++i) {
     const Request& request = requests[i];
     auto& inspection = keys[i];
@@ -145,6 +148,7 @@ void Doctor::Serve(const std::vector<Request>& requests) {
     if (snapshot.has_value()) {
       JudgeActivity(*snapshot, label, &findings);
       JudgeHotKey(hot_state, label, &findings);
+      JudgeFleet(fleet, label, &findings);
     }
     v1::DiagnoseResponse response;
     response.set_daemon_id(store_.daemon_id);

@@ -15,7 +15,6 @@ namespace {
 using absl::StrCat;
 using engine::HistoryEvent;
 
-constexpr absl::Duration kRecently = absl::Minutes(10);
 constexpr int kFlappingOutages = 3;
 
 // What to do about a loss; null if an operator or the client itself caused it.
@@ -132,9 +131,10 @@ void JudgeLosses(absl::Span<const HistoryEvent> events, BootTime now, const KeyL
   if (by_reason.empty()) check.Ok(StrCat("none in the last ", DurationText(kRecently)));
   for (const auto& [reason, losses] : by_reason) {
     const HistoryEvent& last = *losses.back();
-    const std::string message = StrCat(
+    std::string message = StrCat(
         losses.size(), " recorded as ", engine::kLossReasonNames[static_cast<size_t>(reason)],
         "; the last was ", label(last.name), ", ", RoundedText(now - last.at), " ago");
+    if (last.client != nullptr) absl::StrAppend(&message, ", on ", last.client->host);
     if (const char* const fix = FixForLoss(reason)) {
       check.Warn(message, "The holder's work was interrupted, or went on without the lock.", fix);
     } else {

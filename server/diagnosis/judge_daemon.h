@@ -13,6 +13,10 @@
 
 namespace holdfast::server {
 
+// Older events are no reason for a warning.
+inline constexpr absl::Duration kRecently = absl::Minutes(10);
+inline constexpr absl::Duration kLongWait = absl::Seconds(10);
+
 // How a finding refers to a key that the caller did not name.
 using KeyLabel = std::function<std::string(const KeyName&)>;
 

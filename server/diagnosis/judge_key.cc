@@ -15,9 +15,17 @@ using absl::StrAppend;
 using absl::StrCat;
 
 constexpr size_t kHoldersShown = 4;
-constexpr absl::Duration kLongWait = absl::Seconds(10);
 
-void JudgeHolder(const HolderState& holder, const Check& check) {
+// "billing on pod-7, pid 12, identity alice, daemon k3fa6zq2 on pod-7".
+std::string ClientLabel(const engine::ClientInfo& client) {
+  std::string text = StrCat(client.name.empty() ? "a client" : client.name, " on ", client.host);
+  if (client.pid != 0) StrAppend(&text, ", pid ", client.pid);
+  if (client.principal != engine::kAnonymous) StrAppend(&text, ", identity ", client.principal);
+  return StrCat(text, ", daemon ", client.daemon_id, " on ", client.daemon_host);
+}
+
+// `client` may be null.
+void JudgeHolder(const HolderState& holder, const engine::ClientInfo* client, const Check& check) {
   std::string message =
       holder.foreign ? "held by another lock library" : "held by " + OwnerFingerprint(holder.owner);
   if (const absl::string_view note = engine::SplitNote(holder.note).note; !note.empty()) {
@@ -35,18 +43,27 @@ void JudgeHolder(const HolderState& holder, const Check& check) {
                       "Once it has stopped, run `holdfast force-release KEY --immediate`.");
   }
   StrAppend(&message, ", expires in ", RoundedText(holder.expires_in));
-  if (!holder.foreign) {
-    StrAppend(&message, holder.session.empty() ? ", sessionless" : ", renewed by its session");
-  }
-  check.Ok(message);
+  if (!holder.foreign && holder.session.empty()) StrAppend(&message, ", sessionless");
+  if (client != nullptr) StrAppend(&message, "; ", ClientLabel(*client));
+  if (holder.session.empty()) return check.Ok(message);
+  if (client == nullptr) return check.Ok(StrCat(message, "; in a session at an unknown daemon"));
+  if (!client->daemon_gone) return check.Ok(StrCat(message, "; renewed by its session"));
+  check.Warn(StrCat(message, "; that daemon is gone"),
+             "Nothing renews the lock, and it stays taken until it expires.",
+             "Wait, or run `holdfast force-release KEY --immediate` once the holder has stopped.");
 }
 
 void JudgeWaiters(const engine::InspectAnswer& state, const Check& check) {
   if (state.queue_length == 0) return check.Ok("none");
-  absl::Duration longest;
-  for (const auto& waiter : state.waiters) longest = std::max(longest, waiter.waiting_for);
+  const auto oldest =
+      std::ranges::max_element(state.waiters, {}, &engine::WaiterInLine::waiting_for);
+  const absl::Duration longest =
+      oldest == state.waiters.end() ? absl::ZeroDuration() : oldest->waiting_for;
   std::string message = StrCat(state.queue_length, " waiting");
-  if (longest > absl::ZeroDuration()) StrAppend(&message, ", one for ", RoundedText(longest));
+  if (longest > absl::ZeroDuration()) {
+    StrAppend(&message, ", one for ", RoundedText(longest));
+    if (oldest->client != nullptr) StrAppend(&message, ": ", ClientLabel(*oldest->client));
+  }
   if (longest <= kLongWait) return check.Ok(message);
   check.Warn(message, "Unless it is a standby for a leader, its work is delayed.",
              "Check whether the holder makes progress. `holdfast force-release` stops it.");
@@ -71,7 +88,10 @@ void JudgeKey(const KeyName& name, const absl::StatusOr<engine::InspectAnswer>& 
                                     RoundedText(report.kept_for)));
   }
   const size_t shown = std::min(report.holders.size(), kHoldersShown);
-  for (size_t i = 0; i < shown; ++i) JudgeHolder(report.holders[i], check);
+  for (size_t i = 0; i < shown; ++i) {
+    JudgeHolder(report.holders[i], i < state->clients.size() ? state->clients[i].get() : nullptr,
+                check);
+  }
   if (report.holds > shown) check.Ok(StrCat("further holders: ", report.holds - shown));
   JudgeWaiters(*state, Check(findings, "key-waiters", name.ToString()));
   if (state->history != nullptr) {

@@ -35,12 +35,6 @@ class InspectionSink final : public EventSink {
 LoopQuestions::LoopQuestions(EngineLoop* loop, const Clock* clock)
     : loop_(*loop), clock_(*clock), deadline_(clock->Now() + kLoopAnswerTimeout) {}
 
-template <typename Value>
-bool LoopQuestions::IsReadyInTime(const std::future<Value>& future) const {
-  return future.wait_for(absl::ToChronoMilliseconds(deadline_ - clock_.Now())) ==
-         std::future_status::ready;
-}
-
 std::optional<LoopSnapshot> LoopQuestions::Snapshot() const {
   const auto result = std::make_shared<std::promise<LoopSnapshot>>();
   std::future<LoopSnapshot> snapshot = result->get_future();
@@ -60,13 +54,11 @@ LoopQuestions::Inspection LoopQuestions::Inspect(const KeyName& name) const {
   return inspection;
 }
 
-absl::StatusOr<engine::InspectAnswer> LoopQuestions::Await(Inspection& inspection) const {
-  if (!IsReadyInTime(inspection)) return absl::DeadlineExceededError("the store does not respond");
-  try {
-    return inspection.get();
-  } catch (const std::future_error&) {  // the loop dropped the sink
-    return absl::UnavailableError("the daemon is shutting down");
-  }
+LoopQuestions::FleetQuestion LoopQuestions::Fleet(bool with_activity) const {
+  const auto result = std::make_shared<std::promise<absl::StatusOr<FleetReport>>>();
+  FleetQuestion question = result->get_future();
+  loop_.ReportFleet(with_activity, [result](auto report) { result->set_value(std::move(report)); });
+  return question;
 }
 
 }  // namespace holdfast::server

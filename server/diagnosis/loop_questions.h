@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "absl/status/statusor.h"
+#include "server/fleet/fleet_report.h"
 #include "server/loop/engine_loop.h"
 #include "server/loop/loop_snapshot.h"
 #include "src/base/clock.h"
@@ -16,6 +17,7 @@ namespace holdfast::server {
 class LoopQuestions {
  public:
   using Inspection = std::future<absl::StatusOr<engine::InspectAnswer>>;
+  using FleetQuestion = std::future<absl::StatusOr<FleetReport>>;
 
   LoopQuestions(EngineLoop* loop, const Clock* clock);
 
@@ -23,11 +25,25 @@ class LoopQuestions {
   std::optional<LoopSnapshot> Snapshot() const;
   // Asks for a key's state and history, without blocking.
   Inspection Inspect(const KeyName& name) const;
-  absl::StatusOr<engine::InspectAnswer> Await(Inspection& inspection) const;
+  // The same for Fleet::Report.
+  FleetQuestion Fleet(bool with_activity) const;
+
+  template <typename Answer>
+  absl::StatusOr<Answer> Await(std::future<absl::StatusOr<Answer>>& question) const {
+    if (!IsReadyInTime(question)) return absl::DeadlineExceededError("the store does not respond");
+    try {
+      return question.get();
+    } catch (const std::future_error&) {  // the loop dropped the question
+      return absl::UnavailableError("the daemon is shutting down");
+    }
+  }
 
  private:
   template <typename Value>
-  bool IsReadyInTime(const std::future<Value>& future) const;
+  bool IsReadyInTime(const std::future<Value>& future) const {
+    return future.wait_for(absl::ToChronoMilliseconds(deadline_ - clock_.Now())) ==
+           std::future_status::ready;
+  }
 
   EngineLoop& loop_;
   const Clock& clock_;

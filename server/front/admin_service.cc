@@ -19,7 +19,7 @@ using Calls = v1::AdminService::WithRawMethod_ForceRelease<
     v1::AdminService::WithRawMethod_ListSessions<v1::AdminService::WithRawMethod_CloseSession<
         v1::AdminService::WithRawMethod_Drain<v1::AdminService::WithRawMethod_Diagnose<
             v1::AdminService::WithRawMethod_EndGrace<Base>>>>>>;
-using AdminMethods = Calls<v1::AdminService::Service>;
+using AdminMethods = Calls<v1::AdminService::WithRawMethod_ListDaemons<v1::AdminService::Service>>;
 
 class AdminService final : public GuardedService<AdminMethods> {
  public:
@@ -36,6 +36,8 @@ class AdminService final : public GuardedService<AdminMethods> {
                [this](auto call) { EndGrace(std::move(call)); });
     ServeUnary(queue, &AdminMethods::RequestDiagnose, RpcRule::kAdmin,
                [this](auto call) { StartDiagnose(front_, std::move(call)); });
+    ServeUnary(queue, &AdminMethods::RequestListDaemons, RpcRule::kAdmin,
+               [this](auto call) { StartListDaemons(front_, std::move(call)); });
     ServeWriter(queue, &AdminMethods::RequestListSessions, RpcRule::kAdmin, [this](auto call) {
       auto listing = ListSessions(call->request);
       PagedCall::Start(front_, std::move(call), std::move(listing));

@@ -44,6 +44,7 @@ struct Front {
   std::function<void(std::optional<absl::Duration> limit)> drain = nullptr;
   AccessControl* access = nullptr;
   Doctor* doctor = nullptr;  // server/diagnosis/doctor.h
+  std::string host = {};     // this machine's or pod's name
 };
 
 // Answers stay well below the 4 MiB that gRPC's clients accept by default.

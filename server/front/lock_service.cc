@@ -133,8 +133,9 @@ class LockService final : public GuardedService<Methods> {
         front_, std::move(call),
         [&](engine::CommandHead head, const grpc::ByteBuffer&) -> absl::StatusOr<engine::Inspect> {
           if (!status.ok()) return status;
-          return engine::Inspect{std::move(head),
-                                 NameOf(message.namespace_(), message.key(), front_)};
+          return engine::Inspect{.head = std::move(head),
+                                 .name = NameOf(message.namespace_(), message.key(), front_),
+                                 .token_only = true};
         },
         [asked = message.fencing_token()](const UnaryCall::Result& result) {
           return EncodeCheck(result, asked);

@@ -46,15 +46,17 @@ std::vector<std::string> CertificateNamesOf(const grpc_auth_context* context) {
   return names;
 }
 
-// "ipv4:127.0.0.1:7000", "ipv6:%5B::1%5D:7000" or "unix:".
-bool IsOnThisHost(absl::string_view peer) {
-  if (absl::StartsWith(peer, "unix")) return true;
-  if (!absl::ConsumePrefix(&peer, "ipv4:") && !absl::ConsumePrefix(&peer, "ipv6:")) return false;
-  return IsLoopbackAddress(absl::StrReplaceAll(peer.substr(0, peer.rfind(':')),
-                                               {{"%5B", ""}, {"%5D", ""}, {"[", ""}, {"]", ""}}));
+}  // namespace
+
+std::string IpAddressOf(absl::string_view peer) {
+  if (!absl::ConsumePrefix(&peer, "ipv4:") && !absl::ConsumePrefix(&peer, "ipv6:")) return "";
+  return absl::StrReplaceAll(peer.substr(0, peer.rfind(':')),
+                             {{"%5B", ""}, {"%5D", ""}, {"[", ""}, {"]", ""}});
 }
 
-}  // namespace
+bool IsOnThisHost(absl::string_view peer) {
+  return absl::StartsWith(peer, "unix") || IsLoopbackAddress(IpAddressOf(peer));
+}
 
 PeerCredentials PeerCredentialsOf(const grpc_auth_context* context, std::string peer) {
   const bool tls =

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/codec/convert.h"
+#include "server/front/caller_info.h"
 #include "server/front/session_stream.h"
 #include "src/base/limits.h"
 #include "src/base/names.h"
@@ -191,6 +192,7 @@ absl::Status SessionStream::OnOpen(v1::SessionRequest& message) {
   const std::lock_guard<std::mutex> lock(mutex_);
   // Of a stream that is over nobody would end the session.
   if (closed_ || finished_) return absl::CancelledError();
+  open->client = SessionClientOf(front_, *connection_, context(), principal_, open->client_name);
   return front_.loop->Post({channel_, self_, {*std::move(open)}, connection_->lane})
              ? absl::OkStatus()
              : QueueFull();

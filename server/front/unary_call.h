@@ -10,6 +10,7 @@
 #include <memory>
 #include <vector>
 
+#include "server/front/caller_info.h"
 #include "server/front/front.h"
 #include "server/loop/engine_loop.h"
 #include "server/rpc/server_call.h"
@@ -88,6 +89,12 @@ void UnaryCall::Start(const Front& front, std::unique_ptr<UnaryTransport> transp
       make(HeadFor(front, *call->connection_, call->principal(), call->channel_), call->request());
   if (observer != nullptr) call->observer_ = std::move(*observer);
   if (command.ok()) {
+    if constexpr (requires { command->client; }) {
+      if (command->session_id.empty()) {
+        command->client = SessionlessClientOf(front, *call->connection_, call->context(),
+                                              command->head.principal);
+      }
+    }
     call->Send(engine::Command(*std::move(command)));
   } else {
     call->Send(command.status());

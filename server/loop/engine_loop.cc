@@ -102,6 +102,7 @@ void EngineLoop::Impl::Run(std::promise<absl::Status>* started) {
     });
     store_->Stop();
   }
+  fleet_.reset();
   probe_.reset();
   loss_log_.reset();
   sinks_.clear();
@@ -118,6 +119,9 @@ absl::Status EngineLoop::Impl::StartStore(uv_loop_t* loop) {
   if (!store.ok()) return store.status();
   store_ = *std::move(store);
   probe_.emplace(loop, store_.get(), ids_.NewId());
+  if (hooks_.make_fleet != nullptr && store_->directory() != nullptr) {
+    fleet_ = hooks_.make_fleet(loop, *store_->directory(), engine_);
+  }
   store_description = store_->Describe();
   return store_->Start(this);
 }
@@ -152,6 +156,18 @@ void EngineLoop::PostUnrefusable(Batch batch) { impl_->Post(std::move(batch), /*
 void EngineLoop::InTurn(std::function<void()> fn) { impl_->InTurn(std::move(fn)); }
 void EngineLoop::Snapshot(std::function<void(LoopSnapshot)> take) {
   InTurn([this, take = std::move(take)] { take(impl_->TakeSnapshot()); });
+}
+void EngineLoop::WithFleet(std::function<void(Fleet&)> use) {
+  InTurn([this, use = std::move(use)] {
+    if (impl_->fleet() != nullptr) use(*impl_->fleet());
+  });
+}
+void EngineLoop::ReportFleet(bool with_activity, OnFleetReport done) {
+  InTurn([this, with_activity, done = std::move(done)] {
+    if (impl_->fleet() == nullptr)
+      return done(absl::UnimplementedError("the store has no directory"));
+    impl_->fleet()->Report(with_activity, done);
+  });
 }
 void EngineLoop::EndGrace() { impl_->EndGrace(); }
 

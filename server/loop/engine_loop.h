@@ -36,6 +36,8 @@ struct uv_loop_s;
 
 namespace holdfast::server {
 
+class Fleet;
+struct FleetReport;
 struct LoopSnapshot;
 
 // Where the events of one channel go.
@@ -69,11 +71,15 @@ class EngineLoop {
   // Makes the store on the loop's thread. Its URL or folder may be unusable.
   using StoreFactory = std::function<absl::StatusOr<std::unique_ptr<Store>>(uv_loop_s*)>;
 
-  // Both are called on the loop's thread and must not block.
+  // They are called on the loop's thread and must not block.
   struct Hooks {
     // Whether new work is taken (store up, no grace, not draining), at first and when it changes.
     std::function<void(bool serving)> on_serving;
     std::function<void(const engine::DrainDone&)> on_drained;
+    // Called once, before the store starts. Without it, or if the store has no directory, answers
+    // name no holder's client and no other daemon's waiters.
+    std::function<std::unique_ptr<Fleet>(uv_loop_s*, Directory&, const engine::Engine&)>
+        make_fleet = nullptr;
   };
 
   // `ids` and `clock` outlive the loop.
@@ -114,6 +120,11 @@ class EngineLoop {
 
   // Calls `take` within a turn with the counters and the state (loop_snapshot.h). Any thread.
   void Snapshot(std::function<void(LoopSnapshot)> take);
+
+  // Calls `use` within a turn, if there is a fleet. Any thread.
+  void WithFleet(std::function<void(Fleet&)> use);
+  // See Fleet::Report. `done` is called within a turn, unless the loop stops first. Any thread.
+  void ReportFleet(bool with_activity, std::function<void(absl::StatusOr<FleetReport>)> done);
 
   // See Store::EndGrace. Any thread.
   void EndGrace();

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "server/fleet/fleet.h"
 #include "server/loop/command_queue.h"
 #include "server/loop/engine_loop.h"
 #include "server/loop/loop_snapshot.h"
@@ -56,6 +57,7 @@ class EngineLoop::Impl final : public StoreListener {
     });
   }
   LoopSnapshot TakeSnapshot() const;
+  Fleet* fleet() { return fleet_.get(); }
   void HelpHere(bool helps);
   void WorkHere(bool alone, size_t together);
   void WakeForMore();
@@ -122,7 +124,8 @@ class EngineLoop::Impl final : public StoreListener {
   std::unique_ptr<Store> store_;
   std::optional<WriteProbe> probe_;
   std::optional<LossLog> loss_log_;
-  std::string store_error_;  // of the latest kDown
+  std::unique_ptr<Fleet> fleet_;  // may be null
+  std::string store_error_;       // of the latest kDown
   absl::flat_hash_map<uint64_t, std::shared_ptr<EventSink>> sinks_;
   std::vector<CommandQueue::Portion> portions_;  // kept for its memory
   size_t commands_per_turn_;

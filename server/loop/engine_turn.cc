@@ -85,6 +85,10 @@ void EngineLoop::Impl::OnStoreEvent(StoreEvent event) {
       break;
   }
   engine_.OnStoreEvent(event, ToldAt());
+  if (fleet_ != nullptr &&
+      (event.kind == StoreEvent::Kind::kUp || event.kind == StoreEvent::Kind::kForgot)) {
+    fleet_->Republish();
+  }
 }
 
 size_t EngineLoop::Impl::PartOf(size_t waiting) const {
@@ -110,6 +114,7 @@ void EngineLoop::Impl::TakePortion(const CommandQueue::Portion& portion, BootTim
   if (portion.begins && batch.sink != nullptr) sinks_[batch.channel] = std::move(batch.sink);
   for (engine::Command& command : portion.commands) {
     if (std::holds_alternative<engine::ChannelClosed>(command)) closed_.push_back(batch.channel);
+    if (fleet_ != nullptr) fleet_->OnCommand(command);
     engine_.Handle(std::move(command), now);
   }
   if (!portion.ends) return;
@@ -133,6 +138,7 @@ void EngineLoop::Impl::EndTurn() {
   BootTime now = clock_.Now();
   const BootTime rounds_end = now + kRoundsEndAfter;
   if (engine_.NextDeadline() <= now) engine_.Advance(now);
+  if (fleet_ != nullptr) fleet_->Send();
   bool flushed = false;
   for (int round = 0;; ++round) {
     engine_.TakeOutput(&out_);
@@ -152,6 +158,7 @@ void EngineLoop::Impl::EndTurn() {
     flushed = true;
   }
   NoticeServing(now);
+  if (fleet_ != nullptr && fleet_->Exchange(events_, engine_.status())) WakeForMore();
   Deliver(events_);
   events_.clear();
   // If the answers are about to come, after them.

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "src/engine/invariants.h"
+#include "src/engine/records/hold_telemetry.h"
 #include "src/engine/router.h"
 
 namespace holdfast::engine {
@@ -44,6 +45,27 @@ EngineStatus Engine::status() const {
 }
 
 const Telemetry& Engine::telemetry() const { return router_->parts().turn.telemetry; }
+
+std::optional<SessionPresence> Engine::FindSession(const SharedText& session_id) const {
+  const Session* const session = router_->parts().sessions.LatestNamed(session_id);
+  if (session == nullptr) return std::nullopt;
+  return SessionPresence{session->client, session->channel != 0 && !session->ending};
+}
+
+std::vector<KeyWaiters> Engine::LongestWaits(absl::Duration at_least, BootTime now) const {
+  return router_->parts().inspection.LongestWaits(at_least, now);
+}
+
+std::vector<HistoryEvent> Engine::SomeHolds(size_t count) const {
+  std::vector<HistoryEvent> grants;
+  for (const auto& [id, hold] : router_->parts().holds.all()) {
+    if (count-- == 0) break;
+    if (hold->partial || hold->end_recorded) continue;
+    grants.push_back(GrantEventOf(*hold));
+    grants.back().client = hold->session->client;
+  }
+  return grants;
+}
 
 std::optional<std::string> Engine::FindInconsistency() const {
   return engine::FindInconsistency(router_->parts());

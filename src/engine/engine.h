@@ -18,6 +18,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "src/base/clock.h"
 #include "src/base/ids.h"
@@ -37,6 +38,12 @@ struct EngineStatus {
   size_t holds = 0;  // of sessions; bare leases are known to the store only
   size_t waiters = 0;
   bool timers_are_late = false;  // more were due than Advance could do
+};
+
+// Of a session that the engine has a record of.
+struct SessionPresence {
+  ClientPtr client;
+  bool connected = false;  // false: its client may have resumed it at another daemon
 };
 
 class Router;
@@ -69,6 +76,13 @@ class Engine {
   EngineStatus status() const;
   // Counters and recent events (telemetry/telemetry.h).
   const Telemetry& telemetry() const;
+
+  // These take a bounded time, and change nothing.
+  std::optional<SessionPresence> FindSession(const SharedText& session_id) const;
+  // The keys whose first waiter has waited `at_least` so long, the longest wait first.
+  std::vector<KeyWaiters> LongestWaits(absl::Duration at_least, BootTime now) const;
+  // The grants of up to `count` holds of sessions, with their clients.
+  std::vector<HistoryEvent> SomeHolds(size_t count) const;
 
   // Checks the engine's own bookkeeping; the answer names what is wrong. For tests.
   std::optional<std::string> FindInconsistency() const;

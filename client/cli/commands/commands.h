@@ -21,6 +21,7 @@ int Execute(const GlobalOptions& global, const PingOptions& options);
 int Execute(const GlobalOptions& global, const WhoAmIOptions& options);
 int Execute(const GlobalOptions& global, const BenchOptions& options);
 int Execute(const GlobalOptions& global, const CheckTokenOptions& options);
+int Execute(const GlobalOptions& global, const DaemonsOptions& options);
 int Execute(const GlobalOptions& global, const SessionsOptions& options);
 int Execute(const GlobalOptions& global, const CloseSessionOptions& options);
 int Execute(const GlobalOptions& global, const DrainOptions& options);

@@ -60,7 +60,7 @@ void AddHistory(const v1::InspectResponse& answer, bool all, json& object, std::
   if (all) {
     object["history"] = json::array();
     absl::StrAppend(&text, answer.history().empty() ? "no recent events" : "recent events",
-                    " at this daemon\n");
+                    " at this daemon, or losses at others\n");
   }
   const v1::HistoryEvent* last_loss = nullptr;
   for (const v1::HistoryEvent& event : answer.history()) {

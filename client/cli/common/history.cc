@@ -6,6 +6,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "client/cli/common/client_text.h"
 #include "client/cli/common/quote.h"
 #include "client/lib/convert.h"
 #include "src/base/durations.h"
@@ -38,7 +39,7 @@ std::string EventHeadline(const v1::HistoryEvent& event) {
     case v1::HISTORY_EVENT_KIND_LOST:
       return absl::StrCat("lost (", EventLossName(event), ") by ", owner);
     case v1::HISTORY_EVENT_KIND_ABANDONED:
-      return absl::StrCat("this daemon stopped renewing the hold of ", owner);
+      return absl::StrCat("its daemon stopped renewing the hold of ", owner);
     case v1::HISTORY_EVENT_KIND_NOT_FOUND:
       return absl::StrCat("already expired or removed when ", owner, " renewed or released it");
     case v1::HISTORY_EVENT_KIND_FORCE_RELEASE:
@@ -69,6 +70,7 @@ nlohmann::json ToJson(const v1::HistoryEvent& event, absl::Time now) {
   set_if_any("traceparent", event.traceparent());
   set_if_any("client_name", event.client_name());
   set_if_any("principal", event.principal());
+  if (event.has_client()) object["client"] = ToJson(event.client());
   if (event.kind() == v1::HISTORY_EVENT_KIND_LOST) object["loss_reason"] = EventLossName(event);
   if (event.fencing_token() != 0) object["fencing_token"] = event.fencing_token();
   if (event.has_held_for()) {
@@ -84,7 +86,11 @@ std::string Describe(const v1::HistoryEvent& event, absl::Time now) {
     absl::StrAppend(&text, " after ", DurationText(client::FromMessage(event.held_for())));
   }
   if (event.fencing_token() != 0) absl::StrAppend(&text, ", token ", event.fencing_token());
-  if (!event.client_name().empty()) absl::StrAppend(&text, ", client ", Plain(event.client_name()));
+  if (event.has_client()) {
+    absl::StrAppend(&text, ", ", Describe(event.client()));
+  } else if (!event.client_name().empty()) {
+    absl::StrAppend(&text, ", client ", Plain(event.client_name()));
+  }
   if (!event.traceparent().empty()) absl::StrAppend(&text, ", trace ", Plain(event.traceparent()));
   return text;
 }

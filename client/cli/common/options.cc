@@ -289,7 +289,7 @@ void DefineTop(CLI::App* app, TopOptions* to) {
                    : absl::OkStatus();
       }));
   app->add_flag("--once", to->once, "print one sample and exit; implied without a terminal");
-  app->footer("Keys: q quits, Tab shows sessions, s sorts, / filters, arrows scroll.");
+  app->footer("Keys: q quits, Tab shows sessions, w waiters, s sorts, / filters, arrows scroll.");
 }
 
 void DefineCompletion(CLI::App* app, CompletionOptions* to) {
@@ -309,7 +309,7 @@ void DefineBench(CLI::App* app, BenchOptions* to) {
 
 void DefineInspect(CLI::App* app, InspectOptions* to) {
   Definer(app).Key(&to->key);
-  app->add_flag("--history", to->history, "also list the key's recent events at this daemon");
+  app->add_flag("--history", to->history, "also list the key's recent events, and its losses at all daemons");
 }
 
 void DefineCloseSession(CLI::App* app, CloseSessionOptions* to) {
@@ -431,6 +431,7 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   CLI::App* const check_token_app =
       command("check-token", "check whether a fencing token is current");
   DefineCheckToken(check_token_app, &check_token);
+  CLI::App* const daemons_app = command("daemons", "list the daemons on the store");
   CLI::App* const sessions_app = command("sessions", "list the daemon's sessions");
   CLI::App* const close_session_app =
       command("close-session", "close a session and release its locks");
@@ -494,6 +495,7 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   if (ping_app->parsed()) line.command = PingOptions();
   if (whoami_app->parsed()) line.command = WhoAmIOptions();
   if (check_token_app->parsed()) line.command = std::move(check_token);
+  if (daemons_app->parsed()) line.command = DaemonsOptions();
   if (sessions_app->parsed()) line.command = SessionsOptions();
   if (close_session_app->parsed()) line.command = std::move(close_session);
   if (force_release_app->parsed()) line.command = std::move(force_release);

@@ -117,6 +117,8 @@ struct CheckTokenOptions {
 
 struct SessionsOptions {};
 
+struct DaemonsOptions {};
+
 struct CloseSessionOptions {
   std::string session_id;
   std::string note;
@@ -142,7 +144,7 @@ struct CommandLine {
   GlobalOptions global;
   std::variant<RunOptions, AcquireOptions, RenewOptions, ReleaseOptions, InspectOptions,
                ListOptions, WatchOptions, PingOptions, WhoAmIOptions, DoctorOptions, TopOptions,
-               CompletionOptions, CheckTokenOptions, SessionsOptions, CloseSessionOptions,
+               CompletionOptions, CheckTokenOptions, SessionsOptions, DaemonsOptions, CloseSessionOptions,
                ForceReleaseOptions, DrainOptions, EndGraceOptions, BenchOptions>
       command;
 };

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/cli/common/advice.h"
+#include "client/cli/common/client_text.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/flag_names.h"
 #include "client/cli/common/mode.h"
@@ -210,6 +211,7 @@ json ToJson(const v1::Holder& holder) {
   if (!holder.traceparent().empty()) object["traceparent"] = holder.traceparent();
   if (!holder.client_name().empty()) object["client_name"] = holder.client_name();
   if (!holder.peer().empty()) object["peer"] = holder.peer();
+  if (holder.has_client()) object["client"] = ToJson(holder.client());
   if (holder.has_held_for()) object["held_for_ms"] = Millis(holder.held_for());
   if (holder.has_expires_in()) object["expires_in_ms"] = Millis(holder.expires_in());
   return object;
@@ -218,7 +220,8 @@ json ToJson(const v1::Holder& holder) {
 json ToJson(const v1::WaiterInLine& waiter) {
   json object = {{"daemon", waiter.daemon()},
                  {"ordering", waiter.ordering() == v1::ORDERING_FIFO ? "FIFO" : "BARGING"}};
-  if (!waiter.daemon().empty()) return object;
+  if (waiter.owner_fingerprint().empty()) return object;
+  if (waiter.has_client()) object["client"] = ToJson(waiter.client());
   object["owner_fingerprint"] = waiter.owner_fingerprint();
   object["note"] = waiter.note();
   if (!waiter.traceparent().empty()) object["traceparent"] = waiter.traceparent();
@@ -258,7 +261,7 @@ json ToJson(const v1::Grant& grant) {
 
 std::string Describe(const v1::WaiterInLine& waiter) {
   const std::string fifo = waiter.ordering() == v1::ORDERING_FIFO ? ", FIFO" : "";
-  if (!waiter.daemon().empty()) {
+  if (waiter.owner_fingerprint().empty()) {
     return absl::StrCat("waits at another daemon, ", waiter.daemon(), fifo);
   }
   std::string text = absl::StrCat(waiter.owner_fingerprint(), " waits");
@@ -267,6 +270,7 @@ std::string Describe(const v1::WaiterInLine& waiter) {
   absl::StrAppend(&text, " for ", DurationText(FromMessage(waiter.waiting_for())), ", gives up in ",
                   DurationText(FromMessage(waiter.gives_up_in())),
                   mode.empty() ? "" : absl::StrCat(", ", mode), fifo);
+  if (waiter.has_client()) absl::StrAppend(&text, ", ", Describe(waiter.client()));
   return text;
 }
 
@@ -281,8 +285,12 @@ std::string Describe(const v1::Holder& holder) {
                   holder.has_expires_in()
                       ? absl::StrCat("in ", DurationText(FromMessage(holder.expires_in())))
                       : "never");
-  if (holder.has_session()) absl::StrAppend(&text, " unless its session renews it");
-  if (!holder.client_name().empty()) {
+  if (holder.has_session() && !holder.client().daemon_gone()) {
+    absl::StrAppend(&text, " unless its session renews it");
+  }
+  if (holder.has_client()) {
+    absl::StrAppend(&text, ", ", Describe(holder.client()));
+  } else if (!holder.client_name().empty()) {  // from a daemon before 0.2.0
     absl::StrAppend(&text, ", client ", Plain(holder.client_name()), " at ", Plain(holder.peer()));
   }
   if (!holder.traceparent().empty())

@@ -9,6 +9,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/strip.h"
 #include "client/cli/common/mode.h"
 #include "client/cli/top/table.h"
@@ -38,6 +39,21 @@ absl::Duration AgeOfLock(const LockRow& row) {
                                      : client::FromMessage(row.state.holders(0).held_for());
 }
 
+// "pod-7 billing[12] alice k3fa6zq2". A narrow screen cuts the end, so the host comes first.
+std::string ClientCell(const v1::ClientInfo& client) {
+  if (client.host().empty()) return "-";
+  return absl::StrCat(client.daemon_gone() ? "(daemon gone) " : "", client.host(), " ", client.name(),
+                      client.pid() == 0 ? "" : absl::StrCat("[", client.pid(), "]"),
+                      client.principal() == "anonymous" ? "" : " " + client.principal(), " ",
+                      client.daemon_id());
+}
+
+std::vector<std::string> WaiterCells(const v1::KeyState& state, const v1::WaiterInLine& waiter) {
+  return {state.key(), absl::AsciiStrToLower(ModeName(waiter.mode())), ShortDuration(waiter.waiting_for()),
+          waiter.note().empty() ? waiter.owner_fingerprint() : waiter.note(),
+          ClientCell(waiter.client())};
+}
+
 std::vector<std::string> LockCells(const LockRow& row, bool has_rates) {
   const v1::KeyState& state = row.state;
   const std::string waiters = absl::StrCat(state.queue_length());
@@ -46,7 +62,7 @@ std::vector<std::string> LockCells(const LockRow& row, bool has_rates) {
     return {state.key(), state.free() ? "free" : "reserved",
             waiters,     rate,
             "-",         state.free() ? "-" : ShortDuration(state.kept_for()),
-            ""};
+            "", ""};
   }
   const v1::Holder& holder = state.holders(0);
   std::string mode = absl::AsciiStrToLower(ModeName(state.mode()));
@@ -58,7 +74,8 @@ std::vector<std::string> LockCells(const LockRow& row, bool has_rates) {
           rate,
           holder.has_held_for() ? ShortDuration(holder.held_for()) : "-",
           holder.has_expires_in() ? ShortDuration(holder.expires_in()) : "never",
-          holder.note().empty() ? holder.owner_fingerprint() : holder.note()};
+          holder.note().empty() ? holder.owner_fingerprint() : holder.note(),
+ ClientCell(holder.client())};
 }
 
 std::string Summary(const Sample& sample) {
@@ -72,7 +89,7 @@ std::string Summary(const Sample& sample) {
   const std::string rate = RateText(sample.grants_per_second) + (sample.missed_events ? "+" : "");
   return absl::StrCat("Store: ", held, sample.truncated ? "+" : "", " held, ",
                       sample.has_rates ? rate : "-", " grants/s, ", sample.losses,
-                      " lost.  Daemon: ", waiters, " waiting, ",
+                      " lost, ", waiters, " waiting.  Daemon: ",
                       sample.sessions_failure.empty() ? absl::StrCat(sample.sessions.size()) : "-",
                       sample.sessions.size() == 1 ? " session." : " sessions.");
 }
@@ -93,9 +110,10 @@ bool View::Press(absl::string_view key) {
     return true;
   }
   if (is("/")) edits_filter_ = true;
-  if (is("\t")) shows_sessions_ = !shows_sessions_;
+  if (is("\t")) page_ = page_ == Page::kLocks ? Page::kSessions : Page::kLocks;
+  if (is("w")) page_ = page_ == Page::kWaiters ? Page::kLocks : Page::kWaiters;
   if (is("s")) order_ = static_cast<Order>((static_cast<size_t>(order_) + 1) % kOrderNames.size());
-  if (is("\t", "s", "g", "\033[H", "\033[1~")) first_row_ = 0;
+  if (is("\t", "w", "s", "g", "\033[H", "\033[1~")) first_row_ = 0;
   if (is("G", "\033[F", "\033[4~")) first_row_ = kLastRow;
   if (is("j", "\033[B", "\033OB")) ++first_row_;
   if (is("k", "\033[A", "\033OA")) first_row_ -= std::min<size_t>(first_row_, 1);
@@ -130,9 +148,9 @@ std::vector<std::string> View::LockTable(const Sample& sample, size_t width) {
   std::vector<const LockRow*> rows;
   for (const LockRow& row : sample.locks) {
     const auto& holders = row.state.holders();
-    const auto has_note = [&](const auto& one) { return absl::StrContains(one.note(), filter_); };
+    const auto matches = [&](const v1::Holder& one) { return absl::StrContains(one.note(), filter_) || absl::StrContains(ClientCell(one.client()), filter_); };
     if (absl::StrContains(row.state.key(), filter_) ||
-        std::any_of(holders.begin(), holders.end(), has_note)) {
+        std::any_of(holders.begin(), holders.end(), matches)) {
       rows.push_back(&row);
     }
   }
@@ -150,8 +168,26 @@ std::vector<std::string> View::LockTable(const Sample& sample, size_t width) {
   }
   const std::vector<Column> columns = {{"KEY"},        {"MODE"},       {"WAIT", true},
                                        {"RATE", true}, {"HELD", true}, {"LEASE", true},
-                                       {"HOLDER"}};
+                                       {"HOLDER"}, {"CLIENT"}};
   return LayOutTable(columns, std::move(cells), width);
+}
+
+std::vector<std::string> View::WaiterTable(const Sample& sample, size_t width) {
+  std::vector<std::pair<absl::Duration, std::vector<std::string>>> waiters;
+  for (const LockRow& row : sample.locks) {
+    for (const v1::WaiterInLine& waiter : row.state.waiters()) {
+      std::vector<std::string> cells = WaiterCells(row.state, waiter);
+      if (!absl::StrContains(absl::StrJoin(cells, "\n"), filter_)) continue;
+      waiters.emplace_back(client::FromMessage(waiter.waiting_for()), std::move(cells));
+    }
+  }
+  std::ranges::sort(waiters, std::greater());
+  std::vector<const std::vector<std::string>*> rows;
+  rows.reserve(waiters.size());
+  for (const auto& waiter : waiters) rows.push_back(&waiter.second);
+  std::vector<std::vector<std::string>> cells;
+  for (const auto* row : Visible(std::move(rows))) cells.push_back(*row);
+  return LayOutTable({{"KEY"}, {"MODE"}, {"WAITED", true}, {"WAITER"}, {"CLIENT"}}, std::move(cells), width);
 }
 
 std::vector<std::string> View::SessionTable(const Sample& sample, size_t width) {
@@ -178,8 +214,9 @@ std::vector<std::string> View::SessionTable(const Sample& sample, size_t width) 
 
 std::string View::Help() const {
   if (edits_filter_) return absl::StrCat("Filter: ", filter_, "_   Enter keep  Esc clear");
-  std::string help = absl::StrCat("q quit  Tab ", shows_sessions_ ? "locks" : "sessions");
-  if (!shows_sessions_) {
+  std::string help = absl::StrCat("q quit  Tab ", page_ == Page::kLocks ? "sessions" : "locks");
+  if (page_ != Page::kWaiters) absl::StrAppend(&help, "  w waiters");
+  if (page_ == Page::kLocks) {
     absl::StrAppend(&help, "  s sort: ", kOrderNames[static_cast<size_t>(order_)]);
   }
   absl::StrAppend(&help, "  / filter", filter_.empty() ? "" : ": ", filter_);
@@ -195,10 +232,10 @@ std::vector<std::string> View::Render(size_t width, std::optional<size_t> height
   page_rows_ = std::max(height.value_or(kLastRow), kOtherLines + 1) - kOtherLines;
   std::vector<std::string> lines = {FitToWidth(title_, width)};
   if (sample_.has_value()) {
-    const std::string& failure = shows_sessions_ ? sample_->sessions_failure : sample_->failure;
+    const std::string& failure = page_ == Page::kSessions ? sample_->sessions_failure : sample_->failure;
     lines.push_back(FitToWidth(Summary(*sample_), width));
     lines.push_back(FitToWidth(failure.empty() ? LastLoss(*sample_) : failure, width));
-    const auto table = shows_sessions_ ? SessionTable(*sample_, width) : LockTable(*sample_, width);
+    const auto table = page_ == Page::kSessions ? SessionTable(*sample_, width) : page_ == Page::kWaiters ? WaiterTable(*sample_, width) : LockTable(*sample_, width);
     lines.insert(lines.end(), table.begin(), table.end());
   } else {
     lines.push_back(FitToWidth("Connecting...", width));

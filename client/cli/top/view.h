@@ -27,6 +27,7 @@ class View {
   std::vector<std::string> Render(size_t width, std::optional<size_t> height);
 
  private:
+  enum class Page : uint8_t { kLocks, kWaiters, kSessions };
   enum class Order : uint8_t { kWaiters, kRate, kAge, kKey };
 
   void EditFilter(absl::string_view key);
@@ -34,12 +35,13 @@ class View {
   template <typename Row>
   std::vector<const Row*> Visible(std::vector<const Row*> rows);
   std::vector<std::string> LockTable(const Sample& sample, size_t width);
+  std::vector<std::string> WaiterTable(const Sample& sample, size_t width);
   std::vector<std::string> SessionTable(const Sample& sample, size_t width);
   std::string Help() const;
 
   const std::string title_;
   std::optional<Sample> sample_;
-  bool shows_sessions_ = false;
+  Page page_ = Page::kLocks;
   Order order_ = Order::kWaiters;
   std::string filter_;
   bool edits_filter_ = false;

@@ -21,6 +21,7 @@
 #include "src/base/names.h"
 #include "src/base/store_types.h"
 #include "src/engine/api/access.h"
+#include "src/engine/api/client_info.h"
 #include "src/engine/api/history_event.h"
 
 namespace holdfast::engine {
@@ -92,6 +93,7 @@ struct OpenSession {
   uint64_t earlier_epoch = 0;    // resume: of the secret that the client presents
   std::vector<KnownHold> known;  // resume: all that its client holds
   bool detachable = false;       // it can leave a draining daemon with its holds (Detach)
+  ClientPtr client = nullptr;
 
   bool resumable() const { return detachable || reconnect_grace > absl::ZeroDuration(); }
 };
@@ -128,6 +130,7 @@ struct Acquire {
   SharedText traceparent;
   SharedText command_id;
   absl::Duration waited_before = {};  // on earlier streams: counts for its place in line
+  ClientPtr client = nullptr;         // only without a session
 
   BootTime came() const { return head.received - waited_before; }
 };
@@ -155,6 +158,7 @@ struct AcquireAll {
   SharedText note;
   SharedText traceparent;
   SharedText command_id;
+  ClientPtr client = nullptr;  // only without a session
 };
 
 struct Renew {
@@ -213,6 +217,7 @@ struct Inspect {
   CommandHead head;
   KeyName name;
   bool history = false;
+  bool token_only = false;  // the caller needs no clients and no other daemon's waiters
 };
 
 // One page. Answered by ListAnswer; go on with its cursor until that is empty.
@@ -308,7 +313,8 @@ struct NotAcquired {
   uint32_t queue_length = 0;
   std::vector<CycleStep>
       cycle;  // kDeadlock: the refused one first; the last one waits for a key of his
-  bool holders_hidden = false;  // the caller may not inspect the key
+  bool holders_hidden = false;          // the caller may not inspect the key
+  std::vector<ClientPtr> clients = {};  // as in InspectAnswer
 };
 
 // One for each key, in the request's order. Each has a `waited` and lease of its own.
@@ -344,13 +350,20 @@ struct WaiterInLine {
   bool fifo = false;
   absl::Duration waiting_for;
   absl::Duration gives_up_in;
+  uint64_t number = 0;  // as in Place
+  ClientPtr client = nullptr;
+  SharedText fingerprint = {};  // in place of `owner`, if it waits at another daemon
+
+  // False for a place in the store's wait queue whose daemon has not published its waiters.
+  bool has_details() const { return !owner.empty() || !fingerprint.empty(); }
 };
 
-// The client behind a hold of one of this daemon's sessions.
-struct HolderClient {
-  size_t holder = 0;  // index in KeyReport::holders
-  SharedText name;
-  std::string peer;
+// The requests that wait for one key at one daemon.
+struct KeyWaiters {
+  KeyName name;
+  uint32_t count = 0;
+  uint32_t barging = 0;  // of `count`
+  std::vector<WaiterInLine> first = {};
 };
 
 // Times in `events` are relative to `now`.
@@ -362,9 +375,11 @@ struct KeyHistory {
 struct InspectAnswer {
   KeyReport report;
   uint32_t queue_length = 0;
-  std::vector<WaiterInLine> waiters = {};  // of an Inspect
-  std::vector<HolderClient> clients = {};
+  std::vector<WaiterInLine> waiters = {};
+  // One for each holder, or none. The engine leaves it empty, and the server looks them up.
+  std::vector<ClientPtr> clients = {};
   std::shared_ptr<const KeyHistory> history = nullptr;  // if the Inspect asked for it
+  bool token_only = false;                              // as the Inspect said
 };
 
 struct ListAnswer {
@@ -444,6 +459,7 @@ struct SessionOpened {
   // Each lease counts from when the command was received.
   std::vector<Grant> kept = {};
   std::vector<Lost> lost = {};
+  ClientPtr client = nullptr;
 };
 
 struct Contended {

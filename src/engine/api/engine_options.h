@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
+#include "src/base/ids.h"
 #include "src/base/limits.h"
 #include "src/base/names.h"
 #include "src/engine/api/access.h"
@@ -21,7 +22,12 @@ struct ReleaseDelay {
   absl::Duration delay;
 };
 
+// Short, because every attempt to acquire carries it.
+inline SharedText NewDaemonId(IdSource& ids) { return ids.NewShortId().view().substr(0, 8); }
+
 struct EngineOptions {
+  // How other daemons know this one until it restarts. Empty: the engine makes an id.
+  SharedText daemon_id;
   // Its counters exist from the start. Commands always name their namespace.
   SharedText default_namespace = "default";
   absl::Duration default_lease = limits::kDefaultLease;

@@ -8,6 +8,7 @@
 #include "src/base/clock.h"
 #include "src/base/key_news.h"
 #include "src/base/names.h"
+#include "src/engine/api/client_info.h"
 
 namespace holdfast::engine {
 
@@ -36,8 +37,10 @@ struct HistoryEvent {
   SharedText hold_id = {};
   SharedText note =
       {};  // as stored (stored_note.h); or the operator's reason; or the store's error
-  SharedText session = {};  // kLost
-  SharedText actor = {};    // the client's name; kForceRelease: the principal
+  SharedText session = {};      // kLost
+  SharedText actor = {};        // the client's name; kForceRelease: the principal
+  ClientPtr client = nullptr;   // kLost, and events of other daemons
+  SharedText fingerprint = {};  // in place of `owner`, in events of other daemons
 };
 
 }  // namespace holdfast::engine

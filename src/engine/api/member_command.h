@@ -25,7 +25,8 @@ inline Acquire MemberCommand(const AcquireAll& command, size_t asked) {
                  .ordering = command.ordering,
                  .note = command.note,
                  .traceparent = command.traceparent,
-                 .command_id = command.command_id};
+                 .command_id = command.command_id,
+                 .client = command.client};
 }
 
 }  // namespace holdfast::engine

@@ -51,6 +51,7 @@ struct ForDetails {  // the note and age of a hold that a resume brought
 struct ForInspect {
   ReplyTo to;
   bool history = false;
+  bool token_only = false;
 };
 struct ForList {
   ReplyTo to;

@@ -39,6 +39,7 @@ const Session& Sessions::Open(OpenSession command) {
   if (session.tenant != nullptr) ++session.tenant->sessions.mine();
   session.client_name = command.client_name;
   session.peer = std::move(command.peer);
+  session.client = std::move(command.client);
   session.ttl = command.ttl.value_or(limits::kDefaultTtl);
   session.lease =
       std::min(command.lease.value_or(turn_.options.default_lease), turn_.options.max_lease);
@@ -139,6 +140,7 @@ void Sessions::Attach(const Session& session, const OpenSession& command) {
   if (mine.channel != 0) by_channel_.erase(mine.channel);
   mine.channel = command.head.reply_to.channel;
   mine.peer = command.peer;
+  mine.client = command.client;
   mine.credential = command.head.credential;
   mine.last_ping = std::max(mine.last_ping, command.head.received);
   mine.resumed = true;

@@ -24,7 +24,7 @@ void MakeTake(Step& step, const Turn& turn, const Waiter& waiter, TakeKind kind)
   step.ref.owner = waiter.command.owner;
   step.ref.hold_id = waiter.replayed_hold.empty() ? turn.ids->NewShortId() : waiter.replayed_hold;
   if (waiter.session == 0 && waiter.replayed_hold.empty()) {
-    step.ref.hold_id = SessionlessHoldId(step.ref.hold_id, waiter.lease);
+    step.ref.hold_id = SessionlessHoldId(step.ref.hold_id, waiter.command.client, waiter.lease);
   }
   step.ref.session = waiter.command.session_id;
   step.ref.epoch = waiter.epoch;

@@ -19,15 +19,10 @@ constexpr absl::string_view kOfAQuestion = "retry later";
 // Of the waiters of one key, for each place that a report shows.
 constexpr size_t kLookedAt = 2 * limits::kMaxWaitersInReport;
 
-WaiterInLine Describe(const Waiter& waiter, BootTime now) {
-  return {.daemon = "",
-          .owner = waiter.command.owner,
-          .note = waiter.command.note,
-          .mode = waiter.command.mode,
-          .fifo = waiter.number > 0,
-          .waiting_for = now - waiter.callers[0].received,
-          .gives_up_in = std::max(waiter.deadline - now, absl::ZeroDuration())};
-}
+// Bounds of LongestWaits.
+constexpr size_t kMaxKeysVisited = 4096;
+constexpr size_t kMaxKeysWithWaiters = 64;
+constexpr size_t kMaxWaitersListed = 128;
 
 }  // namespace
 
@@ -36,7 +31,7 @@ void Inspection::Handle(Inspect command) {
   if (valid.ok() && !turn_.store_up) valid = StatusOf(turn_.store_down, kOfAQuestion);
   if (!valid.ok()) return outbox_.Reply(command.head.reply_to, valid);
   outbox_.Ask(InspectOp{std::move(command.name)},
-              ForInspect{command.head.reply_to, command.history});
+              ForInspect{command.head.reply_to, command.history, command.token_only});
 }
 
 void Inspection::Handle(List command) {
@@ -47,17 +42,42 @@ void Inspection::Handle(List command) {
               ForList{command.head.reply_to, command.head.principal});
 }
 
-InspectAnswer Inspection::WithLocalDetails(KeyReport report) const {
-  InspectAnswer answer{std::move(report), 0};
-  if (const Key* key = keys_.Find(answer.report.name)) {
-    answer.queue_length = static_cast<uint32_t>(key->queue()->waiters.size());
+WaiterInLine Inspection::Describe(const Waiter& waiter, BootTime now) const {
+  const Session* const session = waiter.session == 0 ? nullptr : sessions_.Find(waiter.session);
+  return {.daemon = "",
+          .owner = waiter.command.owner,
+          .note = waiter.command.note,
+          .mode = waiter.command.mode,
+          .fifo = waiter.number > 0,
+          .waiting_for = now - waiter.callers[0].received,
+          .gives_up_in = std::max(waiter.deadline - now, absl::ZeroDuration()),
+          .number = waiter.number,
+          .client = session != nullptr ? session->client : waiter.command.client};
+}
+
+std::vector<KeyWaiters> Inspection::LongestWaits(absl::Duration at_least, BootTime now) const {
+  std::vector<std::pair<BootTime, const Key*>> keys;
+  size_t visited = 0;
+  for (const auto& [id, key] : keys_.busy()) {
+    if (++visited > kMaxKeysVisited) break;
+    const Waiter* const head = key->queue()->head();
+    if (head == nullptr || !head->waits()) continue;
+    const BootTime began = head->callers[0].received;
+    if (now - began >= at_least) keys.emplace_back(began, key);
   }
-  for (size_t i = 0; i < answer.report.holders.size(); ++i) {
-    if (const Session* session = sessions_.Named(answer.report.holders[i].session)) {
-      answer.clients.push_back({i, session->client_name, session->peer});
+  std::ranges::sort(keys, {}, [](const auto& key) { return std::pair(key.first, key.second->id); });
+  keys.resize(std::min(keys.size(), kMaxKeysWithWaiters));
+  std::vector<KeyWaiters> waits;
+  for (const auto& [began, key] : keys) {
+    const auto& waiters = key->queue()->waiters;
+    KeyWaiters& wait = waits.emplace_back(
+        KeyWaiters{key->name, static_cast<uint32_t>(waiters.size()), key->places()->barging});
+    for (const Waiter* waiter : waiters) {
+      if (wait.first.size() == kMaxWaitersListed / keys.size()) break;
+      wait.first.push_back(Describe(*waiter, now));
     }
   }
-  return answer;
+  return waits;
 }
 
 KeyHistory Inspection::HistoryOf(const KeyName& name) const {
@@ -75,8 +95,8 @@ void Inspection::OnReport(const ForInspect& asked, StoreReply* reply) {
   const ReplyTo to = asked.to;
   auto* report = std::get_if<KeyReport>(&reply->result);
   if (report == nullptr) return ReplyFailure(to, *reply);
-  InspectAnswer answer = WithLocalDetails(std::move(*report));
-  AddWaiters(answer);
+  InspectAnswer answer = WithWaiters(std::move(*report), limits::kMaxWaitersInReport);
+  answer.token_only = asked.token_only;
   if (asked.history) answer.history = std::make_shared<KeyHistory>(HistoryOf(answer.report.name));
   outbox_.Reply(to, std::move(answer));
 }
@@ -89,7 +109,7 @@ void Inspection::OnPage(const ForList& asked, StoreReply* reply) {
   answer.next_cursor = std::move(page->next_cursor);
   for (KeyReport& report : page->keys) {
     if (!turn_.Allows(asked.principal, Action::kInspect, report.name)) continue;
-    answer.keys.push_back(WithLocalDetails(std::move(report)));
+    answer.keys.push_back(WithWaiters(std::move(report), limits::kMaxHoldersInAnswer));
   }
   outbox_.Reply(to, std::move(answer));
 }
@@ -99,15 +119,17 @@ void Inspection::ReplyFailure(ReplyTo to, const StoreReply& reply) {
   outbox_.Reply(to, StatusOf(failure != nullptr ? *failure : turn_.store_down, kOfAQuestion));
 }
 
-void Inspection::AddWaiters(InspectAnswer& answer) const {
+InspectAnswer Inspection::WithWaiters(KeyReport report, size_t max_waiters) const {
+  InspectAnswer answer{std::move(report), 0};
   std::vector<WaiterInLine>& list = answer.waiters;
   const Key* const key = keys_.Find(answer.report.name);
+  if (key != nullptr) answer.queue_length = static_cast<uint32_t>(key->queue()->waiters.size());
   const std::vector<Place>& places = answer.report.line;
   const auto add_ours = [&](absl::FunctionRef<bool(const Waiter&)> which) {
     if (key == nullptr) return;
     size_t looked = 0;
     for (const Waiter* waiter : key->queue()->waiters) {
-      if (++looked > kLookedAt || list.size() == limits::kMaxWaitersInReport) return;
+      if (++looked > kLookedAt || list.size() == max_waiters) return;
       if (which(*waiter)) list.push_back(Describe(*waiter, turn_.now));
     }
   };
@@ -122,12 +144,14 @@ void Inspection::AddWaiters(InspectAnswer& answer) const {
       continue;
     }
     ++answer.queue_length;
-    if (list.size() == limits::kMaxWaitersInReport) continue;
+    if (list.size() == max_waiters) continue;
     WaiterInLine other;
     other.daemon = place.daemon;
     other.fifo = place.number > 0;
+    other.number = place.number;
     list.push_back(std::move(other));
   }
+  return answer;
 }
 
 }  // namespace holdfast::engine

@@ -22,13 +22,14 @@ class Inspection {
   void Handle(List command);
   void OnReport(const ForInspect& asked, StoreReply* reply);
   void OnPage(const ForList& asked, StoreReply* reply);
+  // As in Engine.
+  std::vector<KeyWaiters> LongestWaits(absl::Duration at_least, BootTime now) const;
 
  private:
-  // Adds the queue length and the holders' clients.
-  InspectAnswer WithLocalDetails(KeyReport report) const;
+  // Adds the queue length and at most `max_waiters` waiters.
+  InspectAnswer WithWaiters(KeyReport report, size_t max_waiters) const;
+  WaiterInLine Describe(const Waiter& waiter, BootTime now) const;
   KeyHistory HistoryOf(const KeyName& name) const;
-  // Everybody who waits, as far as this engine and the store know.
-  void AddWaiters(InspectAnswer& answer) const;
   void ReplyFailure(ReplyTo to, const StoreReply& reply);
 
   const Turn& turn_;

@@ -42,6 +42,7 @@ void RecordLost(const Hold& hold, LossReason reason, const Turn& turn) {
   FillEvent(hold, HistoryEvent::Kind::kLost, turn.now, event);
   event.reason = reason;
   event.session = hold.session->session_id;
+  event.client = hold.session->client;
 }
 
 void RecordGivenUp(const Hold& hold, LossReason otherwise, const Turn& turn) {

@@ -58,6 +58,7 @@ struct Session {
   const Tenant* tenant = nullptr;  // null: no quotas
   SharedText client_name;
   std::string peer;
+  ClientPtr client;                    // of its latest stream
   absl::Duration ttl;                  // zero: the stream alone stands for it
   absl::Duration reconnect_grace;      // zero: it does not outlive a broken stream
   bool detachable = false;             // it can leave a draining daemon with its holds
@@ -97,7 +98,11 @@ struct Session {
   SessionOpened Describe() const {
     // The part of a reconnect grace beyond the ttl adds only the drift of two clocks.
     const absl::Duration drift = std::max(reconnect_grace - ttl, absl::ZeroDuration()) / 500;
-    return {session_id, ttl, lease, SafetyMargin(ttl) + drift};
+    return {.session_id = session_id,
+            .ttl = ttl,
+            .lease = lease,
+            .safety_margin = SafetyMargin(ttl) + drift,
+            .client = client};
   }
   // Its client counts on it for the longer of ttl and reconnect_grace, from its last ping on.
   BootTime ends() const {

@@ -22,7 +22,7 @@ constexpr absl::string_view kOwnOpLetter = "e";
 Turn::Turn(EngineOptions options_in, IdSource* ids_in)
     : options(std::move(options_in)),
       ids(ids_in),
-      daemon(ids_in->NewShortId().view().substr(0, 8)),
+      daemon(options.daemon_id.empty() ? NewDaemonId(*ids_in) : options.daemon_id),
       op_prefix_(absl::StrCat(kOwnOpLetter, daemon)) {}
 
 SharedText Turn::NewOpId() {

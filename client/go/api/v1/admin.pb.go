@@ -26,6 +26,63 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type DaemonState int32
+
+const (
+	DaemonState_DAEMON_STATE_UNSPECIFIED DaemonState = 0
+	DaemonState_DAEMON_STATE_RUNNING     DaemonState = 1
+	DaemonState_DAEMON_STATE_DRAINING    DaemonState = 2
+	// It has shut down in order.
+	DaemonState_DAEMON_STATE_STOPPED DaemonState = 3
+	// It has missed three heartbeats: it crashed, hangs or cannot reach the store.
+	DaemonState_DAEMON_STATE_DEAD DaemonState = 4
+)
+
+// Enum value maps for DaemonState.
+var (
+	DaemonState_name = map[int32]string{
+		0: "DAEMON_STATE_UNSPECIFIED",
+		1: "DAEMON_STATE_RUNNING",
+		2: "DAEMON_STATE_DRAINING",
+		3: "DAEMON_STATE_STOPPED",
+		4: "DAEMON_STATE_DEAD",
+	}
+	DaemonState_value = map[string]int32{
+		"DAEMON_STATE_UNSPECIFIED": 0,
+		"DAEMON_STATE_RUNNING":     1,
+		"DAEMON_STATE_DRAINING":    2,
+		"DAEMON_STATE_STOPPED":     3,
+		"DAEMON_STATE_DEAD":        4,
+	}
+)
+
+func (x DaemonState) Enum() *DaemonState {
+	p := new(DaemonState)
+	*p = x
+	return p
+}
+
+func (x DaemonState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (DaemonState) Descriptor() protoreflect.EnumDescriptor {
+	return file_holdfast_v1_admin_proto_enumTypes[0].Descriptor()
+}
+
+func (DaemonState) Type() protoreflect.EnumType {
+	return &file_holdfast_v1_admin_proto_enumTypes[0]
+}
+
+func (x DaemonState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use DaemonState.Descriptor instead.
+func (DaemonState) EnumDescriptor() ([]byte, []int) {
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{0}
+}
+
 // How bad a finding is.
 type Severity int32
 
@@ -67,11 +124,11 @@ func (x Severity) String() string {
 }
 
 func (Severity) Descriptor() protoreflect.EnumDescriptor {
-	return file_holdfast_v1_admin_proto_enumTypes[0].Descriptor()
+	return file_holdfast_v1_admin_proto_enumTypes[1].Descriptor()
 }
 
 func (Severity) Type() protoreflect.EnumType {
-	return &file_holdfast_v1_admin_proto_enumTypes[0]
+	return &file_holdfast_v1_admin_proto_enumTypes[1]
 }
 
 func (x Severity) Number() protoreflect.EnumNumber {
@@ -80,7 +137,7 @@ func (x Severity) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Severity.Descriptor instead.
 func (Severity) EnumDescriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{0}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{1}
 }
 
 type ForceReleaseRequest struct {
@@ -462,6 +519,243 @@ func (x *ListSessionsResponse) GetSessions() []*SessionInfo {
 	return nil
 }
 
+type ListDaemonsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListDaemonsRequest) Reset() {
+	*x = ListDaemonsRequest{}
+	mi := &file_holdfast_v1_admin_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListDaemonsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListDaemonsRequest) ProtoMessage() {}
+
+func (x *ListDaemonsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_holdfast_v1_admin_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListDaemonsRequest.ProtoReflect.Descriptor instead.
+func (*ListDaemonsRequest) Descriptor() ([]byte, []int) {
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{5}
+}
+
+// A daemon as of its last heartbeat.
+type DaemonInfo struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in SessionOpened, ClientInfo and the daemon's log. Each start has a new one.
+	DaemonId string      `protobuf:"bytes,1,opt,name=daemon_id,json=daemonId,proto3" json:"daemon_id,omitempty"`
+	State    DaemonState `protobuf:"varint,2,opt,name=state,proto3,enum=holdfast.v1.DaemonState" json:"state,omitempty"`
+	// A host name; in Kubernetes, the pod.
+	Host    string `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`
+	Pid     uint32 `protobuf:"varint,4,opt,name=pid,proto3" json:"pid,omitempty"`
+	Version string `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`
+	// HOST:PORT of its admin endpoint; empty if it has none.
+	AdminAddress string `protobuf:"bytes,6,opt,name=admin_address,json=adminAddress,proto3" json:"admin_address,omitempty"`
+	// The options that must agree between the daemons on a store, by their flag names.
+	Settings map[string]string `protobuf:"bytes,7,rep,name=settings,proto3" json:"settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Sessions uint32            `protobuf:"varint,8,opt,name=sessions,proto3" json:"sessions,omitempty"`
+	// Of sessions.
+	Holds          uint32               `protobuf:"varint,9,opt,name=holds,proto3" json:"holds,omitempty"`
+	Waiters        uint32               `protobuf:"varint,10,opt,name=waiters,proto3" json:"waiters,omitempty"`
+	Uptime         *durationpb.Duration `protobuf:"bytes,11,opt,name=uptime,proto3" json:"uptime,omitempty"`
+	SinceHeartbeat *durationpb.Duration `protobuf:"bytes,12,opt,name=since_heartbeat,json=sinceHeartbeat,proto3" json:"since_heartbeat,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *DaemonInfo) Reset() {
+	*x = DaemonInfo{}
+	mi := &file_holdfast_v1_admin_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DaemonInfo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DaemonInfo) ProtoMessage() {}
+
+func (x *DaemonInfo) ProtoReflect() protoreflect.Message {
+	mi := &file_holdfast_v1_admin_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DaemonInfo.ProtoReflect.Descriptor instead.
+func (*DaemonInfo) Descriptor() ([]byte, []int) {
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *DaemonInfo) GetDaemonId() string {
+	if x != nil {
+		return x.DaemonId
+	}
+	return ""
+}
+
+func (x *DaemonInfo) GetState() DaemonState {
+	if x != nil {
+		return x.State
+	}
+	return DaemonState_DAEMON_STATE_UNSPECIFIED
+}
+
+func (x *DaemonInfo) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *DaemonInfo) GetPid() uint32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
+}
+
+func (x *DaemonInfo) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *DaemonInfo) GetAdminAddress() string {
+	if x != nil {
+		return x.AdminAddress
+	}
+	return ""
+}
+
+func (x *DaemonInfo) GetSettings() map[string]string {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+func (x *DaemonInfo) GetSessions() uint32 {
+	if x != nil {
+		return x.Sessions
+	}
+	return 0
+}
+
+func (x *DaemonInfo) GetHolds() uint32 {
+	if x != nil {
+		return x.Holds
+	}
+	return 0
+}
+
+func (x *DaemonInfo) GetWaiters() uint32 {
+	if x != nil {
+		return x.Waiters
+	}
+	return 0
+}
+
+func (x *DaemonInfo) GetUptime() *durationpb.Duration {
+	if x != nil {
+		return x.Uptime
+	}
+	return nil
+}
+
+func (x *DaemonInfo) GetSinceHeartbeat() *durationpb.Duration {
+	if x != nil {
+		return x.SinceHeartbeat
+	}
+	return nil
+}
+
+type ListDaemonsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The running ones first, each group by host. At most 5,000.
+	Daemons []*DaemonInfo `protobuf:"bytes,1,rep,name=daemons,proto3" json:"daemons,omitempty"`
+	// The daemon that responds.
+	DaemonId string `protobuf:"bytes,2,opt,name=daemon_id,json=daemonId,proto3" json:"daemon_id,omitempty"`
+	// There are more.
+	Truncated     bool `protobuf:"varint,3,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListDaemonsResponse) Reset() {
+	*x = ListDaemonsResponse{}
+	mi := &file_holdfast_v1_admin_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListDaemonsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListDaemonsResponse) ProtoMessage() {}
+
+func (x *ListDaemonsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_holdfast_v1_admin_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListDaemonsResponse.ProtoReflect.Descriptor instead.
+func (*ListDaemonsResponse) Descriptor() ([]byte, []int) {
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ListDaemonsResponse) GetDaemons() []*DaemonInfo {
+	if x != nil {
+		return x.Daemons
+	}
+	return nil
+}
+
+func (x *ListDaemonsResponse) GetDaemonId() string {
+	if x != nil {
+		return x.DaemonId
+	}
+	return ""
+}
+
+func (x *ListDaemonsResponse) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
+}
+
 type CloseSessionRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	SessionId string                 `protobuf:"bytes,1,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
@@ -473,7 +767,7 @@ type CloseSessionRequest struct {
 
 func (x *CloseSessionRequest) Reset() {
 	*x = CloseSessionRequest{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[5]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -485,7 +779,7 @@ func (x *CloseSessionRequest) String() string {
 func (*CloseSessionRequest) ProtoMessage() {}
 
 func (x *CloseSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[5]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -498,7 +792,7 @@ func (x *CloseSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSessionRequest.ProtoReflect.Descriptor instead.
 func (*CloseSessionRequest) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{5}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CloseSessionRequest) GetSessionId() string {
@@ -527,7 +821,7 @@ type CloseSessionResponse struct {
 
 func (x *CloseSessionResponse) Reset() {
 	*x = CloseSessionResponse{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[6]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -539,7 +833,7 @@ func (x *CloseSessionResponse) String() string {
 func (*CloseSessionResponse) ProtoMessage() {}
 
 func (x *CloseSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[6]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -552,7 +846,7 @@ func (x *CloseSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSessionResponse.ProtoReflect.Descriptor instead.
 func (*CloseSessionResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{6}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CloseSessionResponse) GetEnded() uint32 {
@@ -581,7 +875,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[7]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -593,7 +887,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[7]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -606,7 +900,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{7}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DrainRequest) GetLimit() *durationpb.Duration {
@@ -631,7 +925,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[8]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -643,7 +937,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[8]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -656,7 +950,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{8}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 type EndGraceRequest struct {
@@ -669,7 +963,7 @@ type EndGraceRequest struct {
 
 func (x *EndGraceRequest) Reset() {
 	*x = EndGraceRequest{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[9]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -681,7 +975,7 @@ func (x *EndGraceRequest) String() string {
 func (*EndGraceRequest) ProtoMessage() {}
 
 func (x *EndGraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[9]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -694,7 +988,7 @@ func (x *EndGraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndGraceRequest.ProtoReflect.Descriptor instead.
 func (*EndGraceRequest) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *EndGraceRequest) GetNote() string {
@@ -712,7 +1006,7 @@ type EndGraceResponse struct {
 
 func (x *EndGraceResponse) Reset() {
 	*x = EndGraceResponse{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[10]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -724,7 +1018,7 @@ func (x *EndGraceResponse) String() string {
 func (*EndGraceResponse) ProtoMessage() {}
 
 func (x *EndGraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[10]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -737,7 +1031,7 @@ func (x *EndGraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndGraceResponse.ProtoReflect.Descriptor instead.
 func (*EndGraceResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 type DiagnoseRequest struct {
@@ -752,7 +1046,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[11]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -764,7 +1058,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[11]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -777,7 +1071,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DiagnoseRequest) GetNamespace() string {
@@ -813,7 +1107,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[12]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -825,7 +1119,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[12]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -838,7 +1132,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Finding) GetSeverity() Severity {
@@ -894,7 +1188,7 @@ type DiagnoseResponse struct {
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[13]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -906,7 +1200,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[13]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -919,7 +1213,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DiagnoseResponse) GetDaemonId() string {
@@ -980,7 +1274,30 @@ const file_holdfast_v1_admin_proto_rawDesc = "" +
 	"credential\x18\f \x01(\tR\n" +
 	"credential\"L\n" +
 	"\x14ListSessionsResponse\x124\n" +
-	"\bsessions\x18\x01 \x03(\v2\x18.holdfast.v1.SessionInfoR\bsessions\"H\n" +
+	"\bsessions\x18\x01 \x03(\v2\x18.holdfast.v1.SessionInfoR\bsessions\"\x14\n" +
+	"\x12ListDaemonsRequest\"\x81\x04\n" +
+	"\n" +
+	"DaemonInfo\x12\x1b\n" +
+	"\tdaemon_id\x18\x01 \x01(\tR\bdaemonId\x12.\n" +
+	"\x05state\x18\x02 \x01(\x0e2\x18.holdfast.v1.DaemonStateR\x05state\x12\x12\n" +
+	"\x04host\x18\x03 \x01(\tR\x04host\x12\x10\n" +
+	"\x03pid\x18\x04 \x01(\rR\x03pid\x12\x18\n" +
+	"\aversion\x18\x05 \x01(\tR\aversion\x12#\n" +
+	"\radmin_address\x18\x06 \x01(\tR\fadminAddress\x12A\n" +
+	"\bsettings\x18\a \x03(\v2%.holdfast.v1.DaemonInfo.SettingsEntryR\bsettings\x12\x1a\n" +
+	"\bsessions\x18\b \x01(\rR\bsessions\x12\x14\n" +
+	"\x05holds\x18\t \x01(\rR\x05holds\x12\x18\n" +
+	"\awaiters\x18\n" +
+	" \x01(\rR\awaiters\x121\n" +
+	"\x06uptime\x18\v \x01(\v2\x19.google.protobuf.DurationR\x06uptime\x12B\n" +
+	"\x0fsince_heartbeat\x18\f \x01(\v2\x19.google.protobuf.DurationR\x0esinceHeartbeat\x1a;\n" +
+	"\rSettingsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x83\x01\n" +
+	"\x13ListDaemonsResponse\x121\n" +
+	"\adaemons\x18\x01 \x03(\v2\x17.holdfast.v1.DaemonInfoR\adaemons\x12\x1b\n" +
+	"\tdaemon_id\x18\x02 \x01(\tR\bdaemonId\x12\x1c\n" +
+	"\ttruncated\x18\x03 \x01(\bR\ttruncated\"H\n" +
 	"\x13CloseSessionRequest\x12\x1d\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\tR\tsessionId\x12\x12\n" +
@@ -1009,16 +1326,23 @@ const file_holdfast_v1_admin_proto_rawDesc = "" +
 	"\x10DiagnoseResponse\x12\x1b\n" +
 	"\tdaemon_id\x18\x01 \x01(\tR\bdaemonId\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x120\n" +
-	"\bfindings\x18\x03 \x03(\v2\x14.holdfast.v1.FindingR\bfindings*u\n" +
+	"\bfindings\x18\x03 \x03(\v2\x14.holdfast.v1.FindingR\bfindings*\x91\x01\n" +
+	"\vDaemonState\x12\x1c\n" +
+	"\x18DAEMON_STATE_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14DAEMON_STATE_RUNNING\x10\x01\x12\x19\n" +
+	"\x15DAEMON_STATE_DRAINING\x10\x02\x12\x18\n" +
+	"\x14DAEMON_STATE_STOPPED\x10\x03\x12\x15\n" +
+	"\x11DAEMON_STATE_DEAD\x10\x04*u\n" +
 	"\bSeverity\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vSEVERITY_OK\x10\x01\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x02\x12\x12\n" +
 	"\x0eSEVERITY_ERROR\x10\x03\x12\x14\n" +
-	"\x10SEVERITY_SKIPPED\x10\x042\xe1\x03\n" +
+	"\x10SEVERITY_SKIPPED\x10\x042\xb3\x04\n" +
 	"\fAdminService\x12S\n" +
 	"\fForceRelease\x12 .holdfast.v1.ForceReleaseRequest\x1a!.holdfast.v1.ForceReleaseResponse\x12U\n" +
-	"\fListSessions\x12 .holdfast.v1.ListSessionsRequest\x1a!.holdfast.v1.ListSessionsResponse0\x01\x12S\n" +
+	"\fListSessions\x12 .holdfast.v1.ListSessionsRequest\x1a!.holdfast.v1.ListSessionsResponse0\x01\x12P\n" +
+	"\vListDaemons\x12\x1f.holdfast.v1.ListDaemonsRequest\x1a .holdfast.v1.ListDaemonsResponse\x12S\n" +
 	"\fCloseSession\x12 .holdfast.v1.CloseSessionRequest\x1a!.holdfast.v1.CloseSessionResponse\x12>\n" +
 	"\x05Drain\x12\x19.holdfast.v1.DrainRequest\x1a\x1a.holdfast.v1.DrainResponse\x12G\n" +
 	"\bEndGrace\x12\x1c.holdfast.v1.EndGraceRequest\x1a\x1d.holdfast.v1.EndGraceResponse\x12G\n" +
@@ -1036,55 +1360,67 @@ func file_holdfast_v1_admin_proto_rawDescGZIP() []byte {
 	return file_holdfast_v1_admin_proto_rawDescData
 }
 
-var file_holdfast_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_holdfast_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_holdfast_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_holdfast_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_holdfast_v1_admin_proto_goTypes = []any{
-	(Severity)(0),                // 0: holdfast.v1.Severity
-	(*ForceReleaseRequest)(nil),  // 1: holdfast.v1.ForceReleaseRequest
-	(*ForceReleaseResponse)(nil), // 2: holdfast.v1.ForceReleaseResponse
-	(*ListSessionsRequest)(nil),  // 3: holdfast.v1.ListSessionsRequest
-	(*SessionInfo)(nil),          // 4: holdfast.v1.SessionInfo
-	(*ListSessionsResponse)(nil), // 5: holdfast.v1.ListSessionsResponse
-	(*CloseSessionRequest)(nil),  // 6: holdfast.v1.CloseSessionRequest
-	(*CloseSessionResponse)(nil), // 7: holdfast.v1.CloseSessionResponse
-	(*DrainRequest)(nil),         // 8: holdfast.v1.DrainRequest
-	(*DrainResponse)(nil),        // 9: holdfast.v1.DrainResponse
-	(*EndGraceRequest)(nil),      // 10: holdfast.v1.EndGraceRequest
-	(*EndGraceResponse)(nil),     // 11: holdfast.v1.EndGraceResponse
-	(*DiagnoseRequest)(nil),      // 12: holdfast.v1.DiagnoseRequest
-	(*Finding)(nil),              // 13: holdfast.v1.Finding
-	(*DiagnoseResponse)(nil),     // 14: holdfast.v1.DiagnoseResponse
-	(*durationpb.Duration)(nil),  // 15: google.protobuf.Duration
-	(*Holder)(nil),               // 16: holdfast.v1.Holder
+	(DaemonState)(0),             // 0: holdfast.v1.DaemonState
+	(Severity)(0),                // 1: holdfast.v1.Severity
+	(*ForceReleaseRequest)(nil),  // 2: holdfast.v1.ForceReleaseRequest
+	(*ForceReleaseResponse)(nil), // 3: holdfast.v1.ForceReleaseResponse
+	(*ListSessionsRequest)(nil),  // 4: holdfast.v1.ListSessionsRequest
+	(*SessionInfo)(nil),          // 5: holdfast.v1.SessionInfo
+	(*ListSessionsResponse)(nil), // 6: holdfast.v1.ListSessionsResponse
+	(*ListDaemonsRequest)(nil),   // 7: holdfast.v1.ListDaemonsRequest
+	(*DaemonInfo)(nil),           // 8: holdfast.v1.DaemonInfo
+	(*ListDaemonsResponse)(nil),  // 9: holdfast.v1.ListDaemonsResponse
+	(*CloseSessionRequest)(nil),  // 10: holdfast.v1.CloseSessionRequest
+	(*CloseSessionResponse)(nil), // 11: holdfast.v1.CloseSessionResponse
+	(*DrainRequest)(nil),         // 12: holdfast.v1.DrainRequest
+	(*DrainResponse)(nil),        // 13: holdfast.v1.DrainResponse
+	(*EndGraceRequest)(nil),      // 14: holdfast.v1.EndGraceRequest
+	(*EndGraceResponse)(nil),     // 15: holdfast.v1.EndGraceResponse
+	(*DiagnoseRequest)(nil),      // 16: holdfast.v1.DiagnoseRequest
+	(*Finding)(nil),              // 17: holdfast.v1.Finding
+	(*DiagnoseResponse)(nil),     // 18: holdfast.v1.DiagnoseResponse
+	nil,                          // 19: holdfast.v1.DaemonInfo.SettingsEntry
+	(*durationpb.Duration)(nil),  // 20: google.protobuf.Duration
+	(*Holder)(nil),               // 21: holdfast.v1.Holder
 }
 var file_holdfast_v1_admin_proto_depIdxs = []int32{
-	15, // 0: holdfast.v1.ForceReleaseResponse.free_within:type_name -> google.protobuf.Duration
-	16, // 1: holdfast.v1.ForceReleaseResponse.holders:type_name -> holdfast.v1.Holder
-	15, // 2: holdfast.v1.SessionInfo.age:type_name -> google.protobuf.Duration
-	15, // 3: holdfast.v1.SessionInfo.since_last_ping:type_name -> google.protobuf.Duration
-	15, // 4: holdfast.v1.SessionInfo.ttl:type_name -> google.protobuf.Duration
-	4,  // 5: holdfast.v1.ListSessionsResponse.sessions:type_name -> holdfast.v1.SessionInfo
-	15, // 6: holdfast.v1.CloseSessionResponse.free_within:type_name -> google.protobuf.Duration
-	15, // 7: holdfast.v1.DrainRequest.limit:type_name -> google.protobuf.Duration
-	0,  // 8: holdfast.v1.Finding.severity:type_name -> holdfast.v1.Severity
-	13, // 9: holdfast.v1.DiagnoseResponse.findings:type_name -> holdfast.v1.Finding
-	1,  // 10: holdfast.v1.AdminService.ForceRelease:input_type -> holdfast.v1.ForceReleaseRequest
-	3,  // 11: holdfast.v1.AdminService.ListSessions:input_type -> holdfast.v1.ListSessionsRequest
-	6,  // 12: holdfast.v1.AdminService.CloseSession:input_type -> holdfast.v1.CloseSessionRequest
-	8,  // 13: holdfast.v1.AdminService.Drain:input_type -> holdfast.v1.DrainRequest
-	10, // 14: holdfast.v1.AdminService.EndGrace:input_type -> holdfast.v1.EndGraceRequest
-	12, // 15: holdfast.v1.AdminService.Diagnose:input_type -> holdfast.v1.DiagnoseRequest
-	2,  // 16: holdfast.v1.AdminService.ForceRelease:output_type -> holdfast.v1.ForceReleaseResponse
-	5,  // 17: holdfast.v1.AdminService.ListSessions:output_type -> holdfast.v1.ListSessionsResponse
-	7,  // 18: holdfast.v1.AdminService.CloseSession:output_type -> holdfast.v1.CloseSessionResponse
-	9,  // 19: holdfast.v1.AdminService.Drain:output_type -> holdfast.v1.DrainResponse
-	11, // 20: holdfast.v1.AdminService.EndGrace:output_type -> holdfast.v1.EndGraceResponse
-	14, // 21: holdfast.v1.AdminService.Diagnose:output_type -> holdfast.v1.DiagnoseResponse
-	16, // [16:22] is the sub-list for method output_type
-	10, // [10:16] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	20, // 0: holdfast.v1.ForceReleaseResponse.free_within:type_name -> google.protobuf.Duration
+	21, // 1: holdfast.v1.ForceReleaseResponse.holders:type_name -> holdfast.v1.Holder
+	20, // 2: holdfast.v1.SessionInfo.age:type_name -> google.protobuf.Duration
+	20, // 3: holdfast.v1.SessionInfo.since_last_ping:type_name -> google.protobuf.Duration
+	20, // 4: holdfast.v1.SessionInfo.ttl:type_name -> google.protobuf.Duration
+	5,  // 5: holdfast.v1.ListSessionsResponse.sessions:type_name -> holdfast.v1.SessionInfo
+	0,  // 6: holdfast.v1.DaemonInfo.state:type_name -> holdfast.v1.DaemonState
+	19, // 7: holdfast.v1.DaemonInfo.settings:type_name -> holdfast.v1.DaemonInfo.SettingsEntry
+	20, // 8: holdfast.v1.DaemonInfo.uptime:type_name -> google.protobuf.Duration
+	20, // 9: holdfast.v1.DaemonInfo.since_heartbeat:type_name -> google.protobuf.Duration
+	8,  // 10: holdfast.v1.ListDaemonsResponse.daemons:type_name -> holdfast.v1.DaemonInfo
+	20, // 11: holdfast.v1.CloseSessionResponse.free_within:type_name -> google.protobuf.Duration
+	20, // 12: holdfast.v1.DrainRequest.limit:type_name -> google.protobuf.Duration
+	1,  // 13: holdfast.v1.Finding.severity:type_name -> holdfast.v1.Severity
+	17, // 14: holdfast.v1.DiagnoseResponse.findings:type_name -> holdfast.v1.Finding
+	2,  // 15: holdfast.v1.AdminService.ForceRelease:input_type -> holdfast.v1.ForceReleaseRequest
+	4,  // 16: holdfast.v1.AdminService.ListSessions:input_type -> holdfast.v1.ListSessionsRequest
+	7,  // 17: holdfast.v1.AdminService.ListDaemons:input_type -> holdfast.v1.ListDaemonsRequest
+	10, // 18: holdfast.v1.AdminService.CloseSession:input_type -> holdfast.v1.CloseSessionRequest
+	12, // 19: holdfast.v1.AdminService.Drain:input_type -> holdfast.v1.DrainRequest
+	14, // 20: holdfast.v1.AdminService.EndGrace:input_type -> holdfast.v1.EndGraceRequest
+	16, // 21: holdfast.v1.AdminService.Diagnose:input_type -> holdfast.v1.DiagnoseRequest
+	3,  // 22: holdfast.v1.AdminService.ForceRelease:output_type -> holdfast.v1.ForceReleaseResponse
+	6,  // 23: holdfast.v1.AdminService.ListSessions:output_type -> holdfast.v1.ListSessionsResponse
+	9,  // 24: holdfast.v1.AdminService.ListDaemons:output_type -> holdfast.v1.ListDaemonsResponse
+	11, // 25: holdfast.v1.AdminService.CloseSession:output_type -> holdfast.v1.CloseSessionResponse
+	13, // 26: holdfast.v1.AdminService.Drain:output_type -> holdfast.v1.DrainResponse
+	15, // 27: holdfast.v1.AdminService.EndGrace:output_type -> holdfast.v1.EndGraceResponse
+	18, // 28: holdfast.v1.AdminService.Diagnose:output_type -> holdfast.v1.DiagnoseResponse
+	22, // [22:29] is the sub-list for method output_type
+	15, // [15:22] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_holdfast_v1_admin_proto_init() }
@@ -1098,8 +1434,8 @@ func file_holdfast_v1_admin_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_holdfast_v1_admin_proto_rawDesc), len(file_holdfast_v1_admin_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   14,
+			NumEnums:      2,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

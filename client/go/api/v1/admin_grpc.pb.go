@@ -25,6 +25,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	AdminService_ForceRelease_FullMethodName = "/holdfast.v1.AdminService/ForceRelease"
 	AdminService_ListSessions_FullMethodName = "/holdfast.v1.AdminService/ListSessions"
+	AdminService_ListDaemons_FullMethodName  = "/holdfast.v1.AdminService/ListDaemons"
 	AdminService_CloseSession_FullMethodName = "/holdfast.v1.AdminService/CloseSession"
 	AdminService_Drain_FullMethodName        = "/holdfast.v1.AdminService/Drain"
 	AdminService_EndGrace_FullMethodName     = "/holdfast.v1.AdminService/EndGrace"
@@ -49,6 +50,10 @@ type AdminServiceClient interface {
 	// The sessions of this daemon, oldest first. Sessions that come or go during
 	// the call may or may not be seen.
 	ListSessions(ctx context.Context, in *ListSessionsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListSessionsResponse], error)
+	// The daemons on this daemon's store, from their heartbeats. One that has died or stopped stays
+	// listed for an hour. Daemons older than 0.2.0 are not listed.
+	// Errors: INVALID_ARGUMENT, UNAVAILABLE.
+	ListDaemons(ctx context.Context, in *ListDaemonsRequest, opts ...grpc.CallOption) (*ListDaemonsResponse, error)
 	// Ends a session of this daemon. What it waits for is refused (SESSION_CLOSED),
 	// and each of its holds is lost (SESSION_CLOSED): as with ForceRelease, the key
 	// is granted on after its lost_ack, or when the client ends the stream, or at
@@ -113,6 +118,16 @@ func (c *adminServiceClient) ListSessions(ctx context.Context, in *ListSessionsR
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type AdminService_ListSessionsClient = grpc.ServerStreamingClient[ListSessionsResponse]
 
+func (c *adminServiceClient) ListDaemons(ctx context.Context, in *ListDaemonsRequest, opts ...grpc.CallOption) (*ListDaemonsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListDaemonsResponse)
+	err := c.cc.Invoke(ctx, AdminService_ListDaemons_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminServiceClient) CloseSession(ctx context.Context, in *CloseSessionRequest, opts ...grpc.CallOption) (*CloseSessionResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CloseSessionResponse)
@@ -171,6 +186,10 @@ type AdminServiceServer interface {
 	// The sessions of this daemon, oldest first. Sessions that come or go during
 	// the call may or may not be seen.
 	ListSessions(*ListSessionsRequest, grpc.ServerStreamingServer[ListSessionsResponse]) error
+	// The daemons on this daemon's store, from their heartbeats. One that has died or stopped stays
+	// listed for an hour. Daemons older than 0.2.0 are not listed.
+	// Errors: INVALID_ARGUMENT, UNAVAILABLE.
+	ListDaemons(context.Context, *ListDaemonsRequest) (*ListDaemonsResponse, error)
 	// Ends a session of this daemon. What it waits for is refused (SESSION_CLOSED),
 	// and each of its holds is lost (SESSION_CLOSED): as with ForceRelease, the key
 	// is granted on after its lost_ack, or when the client ends the stream, or at
@@ -211,6 +230,9 @@ func (UnimplementedAdminServiceServer) ForceRelease(context.Context, *ForceRelea
 }
 func (UnimplementedAdminServiceServer) ListSessions(*ListSessionsRequest, grpc.ServerStreamingServer[ListSessionsResponse]) error {
 	return status.Error(codes.Unimplemented, "method ListSessions not implemented")
+}
+func (UnimplementedAdminServiceServer) ListDaemons(context.Context, *ListDaemonsRequest) (*ListDaemonsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListDaemons not implemented")
 }
 func (UnimplementedAdminServiceServer) CloseSession(context.Context, *CloseSessionRequest) (*CloseSessionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CloseSession not implemented")
@@ -273,6 +295,24 @@ func _AdminService_ListSessions_Handler(srv interface{}, stream grpc.ServerStrea
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type AdminService_ListSessionsServer = grpc.ServerStreamingServer[ListSessionsResponse]
+
+func _AdminService_ListDaemons_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListDaemonsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).ListDaemons(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_ListDaemons_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).ListDaemons(ctx, req.(*ListDaemonsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
 
 func _AdminService_CloseSession_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(CloseSessionRequest)
@@ -356,6 +396,10 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ForceRelease",
 			Handler:    _AdminService_ForceRelease_Handler,
+		},
+		{
+			MethodName: "ListDaemons",
+			Handler:    _AdminService_ListDaemons_Handler,
 		},
 		{
 			MethodName: "CloseSession",

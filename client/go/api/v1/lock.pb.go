@@ -47,8 +47,8 @@ const (
 	HistoryEventKind_HISTORY_EVENT_KIND_RELEASED    HistoryEventKind = 2
 	// A session's hold ended without a release; see `loss_reason`.
 	HistoryEventKind_HISTORY_EVENT_KIND_LOST HistoryEventKind = 3
-	// This daemon stopped renewing the hold. Its session moved to another daemon, or its client never
-	// received the grant, or it was left to expire.
+	// A daemon stopped renewing the hold. Its session moved to another daemon, or its client never
+	// received the grant, or it was left to expire, or the daemon died.
 	HistoryEventKind_HISTORY_EVENT_KIND_ABANDONED HistoryEventKind = 4
 	// A renewal or release of a sessionless lock found that it had expired or been removed.
 	HistoryEventKind_HISTORY_EVENT_KIND_NOT_FOUND HistoryEventKind = 5
@@ -252,8 +252,9 @@ func (x *InspectRequest) GetHistory() bool {
 type InspectResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	State *KeyState              `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
-	// Oldest first. A daemon records only the requests that it served, in bounded memory, until it
-	// restarts. Store events since the first event of the key are included.
+	// Oldest first. Losses and force-releases are those of all daemons, from a bounded history in the
+	// store. The other events are this daemon's, from its memory, and include the store's events since
+	// the first event of the key.
 	History       []*HistoryEvent `protobuf:"bytes,2,rep,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -320,7 +321,9 @@ type HistoryEvent struct {
 	// At the end of a session's hold: the time since its grant.
 	HeldFor *durationpb.Duration `protobuf:"bytes,10,opt,name=held_for,json=heldFor,proto3" json:"held_for,omitempty"`
 	// Who called ForceRelease.
-	Principal     string `protobuf:"bytes,11,opt,name=principal,proto3" json:"principal,omitempty"`
+	Principal string `protobuf:"bytes,11,opt,name=principal,proto3" json:"principal,omitempty"`
+	// Of a lost hold, or one whose daemon died. For a force-release only the daemon is set.
+	Client        *ClientInfo `protobuf:"bytes,12,opt,name=client,proto3" json:"client,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -430,6 +433,13 @@ func (x *HistoryEvent) GetPrincipal() string {
 		return x.Principal
 	}
 	return ""
+}
+
+func (x *HistoryEvent) GetClient() *ClientInfo {
+	if x != nil {
+		return x.Client
+	}
+	return nil
 }
 
 type ListRequest struct {
@@ -1062,7 +1072,7 @@ const file_holdfast_v1_lock_proto_rawDesc = "" +
 	"\ahistory\x18\x03 \x01(\bR\ahistory\"s\n" +
 	"\x0fInspectResponse\x12+\n" +
 	"\x05state\x18\x01 \x01(\v2\x15.holdfast.v1.KeyStateR\x05state\x123\n" +
-	"\ahistory\x18\x02 \x03(\v2\x19.holdfast.v1.HistoryEventR\ahistory\"\xbe\x03\n" +
+	"\ahistory\x18\x02 \x03(\v2\x19.holdfast.v1.HistoryEventR\ahistory\"\xef\x03\n" +
 	"\fHistoryEvent\x121\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1d.holdfast.v1.HistoryEventKindR\x04kind\x12+\n" +
 	"\x03age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03age\x128\n" +
@@ -1077,7 +1087,8 @@ const file_holdfast_v1_lock_proto_rawDesc = "" +
 	"clientName\x124\n" +
 	"\bheld_for\x18\n" +
 	" \x01(\v2\x19.google.protobuf.DurationR\aheldFor\x12\x1c\n" +
-	"\tprincipal\x18\v \x01(\tR\tprincipal\"C\n" +
+	"\tprincipal\x18\v \x01(\tR\tprincipal\x12/\n" +
+	"\x06client\x18\f \x01(\v2\x17.holdfast.v1.ClientInfoR\x06client\"C\n" +
 	"\vListRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\"9\n" +
@@ -1194,17 +1205,18 @@ var file_holdfast_v1_lock_proto_goTypes = []any{
 	(*KeyState)(nil),            // 16: holdfast.v1.KeyState
 	(*durationpb.Duration)(nil), // 17: google.protobuf.Duration
 	(LossReason)(0),             // 18: holdfast.v1.LossReason
-	(Mode)(0),                   // 19: holdfast.v1.Mode
-	(*AcquireRequest)(nil),      // 20: holdfast.v1.AcquireRequest
-	(*AcquireAllRequest)(nil),   // 21: holdfast.v1.AcquireAllRequest
-	(*RenewRequest)(nil),        // 22: holdfast.v1.RenewRequest
-	(*ReleaseRequest)(nil),      // 23: holdfast.v1.ReleaseRequest
-	(*SessionRequest)(nil),      // 24: holdfast.v1.SessionRequest
-	(*AcquireResponse)(nil),     // 25: holdfast.v1.AcquireResponse
-	(*AcquireAllResponse)(nil),  // 26: holdfast.v1.AcquireAllResponse
-	(*RenewResponse)(nil),       // 27: holdfast.v1.RenewResponse
-	(*ReleaseResponse)(nil),     // 28: holdfast.v1.ReleaseResponse
-	(*SessionResponse)(nil),     // 29: holdfast.v1.SessionResponse
+	(*ClientInfo)(nil),          // 19: holdfast.v1.ClientInfo
+	(Mode)(0),                   // 20: holdfast.v1.Mode
+	(*AcquireRequest)(nil),      // 21: holdfast.v1.AcquireRequest
+	(*AcquireAllRequest)(nil),   // 22: holdfast.v1.AcquireAllRequest
+	(*RenewRequest)(nil),        // 23: holdfast.v1.RenewRequest
+	(*ReleaseRequest)(nil),      // 24: holdfast.v1.ReleaseRequest
+	(*SessionRequest)(nil),      // 25: holdfast.v1.SessionRequest
+	(*AcquireResponse)(nil),     // 26: holdfast.v1.AcquireResponse
+	(*AcquireAllResponse)(nil),  // 27: holdfast.v1.AcquireAllResponse
+	(*RenewResponse)(nil),       // 28: holdfast.v1.RenewResponse
+	(*ReleaseResponse)(nil),     // 29: holdfast.v1.ReleaseResponse
+	(*SessionResponse)(nil),     // 30: holdfast.v1.SessionResponse
 }
 var file_holdfast_v1_lock_proto_depIdxs = []int32{
 	16, // 0: holdfast.v1.InspectResponse.state:type_name -> holdfast.v1.KeyState
@@ -1213,38 +1225,39 @@ var file_holdfast_v1_lock_proto_depIdxs = []int32{
 	17, // 3: holdfast.v1.HistoryEvent.age:type_name -> google.protobuf.Duration
 	18, // 4: holdfast.v1.HistoryEvent.loss_reason:type_name -> holdfast.v1.LossReason
 	17, // 5: holdfast.v1.HistoryEvent.held_for:type_name -> google.protobuf.Duration
-	16, // 6: holdfast.v1.ListResponse.keys:type_name -> holdfast.v1.KeyState
-	1,  // 7: holdfast.v1.WatchEvent.kind:type_name -> holdfast.v1.WatchEventKind
-	18, // 8: holdfast.v1.WatchEvent.loss_reason:type_name -> holdfast.v1.LossReason
-	19, // 9: holdfast.v1.WatchEvent.mode:type_name -> holdfast.v1.Mode
-	8,  // 10: holdfast.v1.WatchResponse.events:type_name -> holdfast.v1.WatchEvent
-	13, // 11: holdfast.v1.WhoAmIResponse.rights:type_name -> holdfast.v1.Right
-	15, // 12: holdfast.v1.WhoAmIResponse.quotas:type_name -> holdfast.v1.WhoAmIResponse.QuotasEntry
-	20, // 13: holdfast.v1.LockService.Acquire:input_type -> holdfast.v1.AcquireRequest
-	21, // 14: holdfast.v1.LockService.AcquireAll:input_type -> holdfast.v1.AcquireAllRequest
-	22, // 15: holdfast.v1.LockService.Renew:input_type -> holdfast.v1.RenewRequest
-	23, // 16: holdfast.v1.LockService.Release:input_type -> holdfast.v1.ReleaseRequest
-	24, // 17: holdfast.v1.LockService.Session:input_type -> holdfast.v1.SessionRequest
-	2,  // 18: holdfast.v1.LockService.Inspect:input_type -> holdfast.v1.InspectRequest
-	5,  // 19: holdfast.v1.LockService.List:input_type -> holdfast.v1.ListRequest
-	7,  // 20: holdfast.v1.LockService.Watch:input_type -> holdfast.v1.WatchRequest
-	10, // 21: holdfast.v1.LockService.CheckToken:input_type -> holdfast.v1.CheckTokenRequest
-	12, // 22: holdfast.v1.LockService.WhoAmI:input_type -> holdfast.v1.WhoAmIRequest
-	25, // 23: holdfast.v1.LockService.Acquire:output_type -> holdfast.v1.AcquireResponse
-	26, // 24: holdfast.v1.LockService.AcquireAll:output_type -> holdfast.v1.AcquireAllResponse
-	27, // 25: holdfast.v1.LockService.Renew:output_type -> holdfast.v1.RenewResponse
-	28, // 26: holdfast.v1.LockService.Release:output_type -> holdfast.v1.ReleaseResponse
-	29, // 27: holdfast.v1.LockService.Session:output_type -> holdfast.v1.SessionResponse
-	3,  // 28: holdfast.v1.LockService.Inspect:output_type -> holdfast.v1.InspectResponse
-	6,  // 29: holdfast.v1.LockService.List:output_type -> holdfast.v1.ListResponse
-	9,  // 30: holdfast.v1.LockService.Watch:output_type -> holdfast.v1.WatchResponse
-	11, // 31: holdfast.v1.LockService.CheckToken:output_type -> holdfast.v1.CheckTokenResponse
-	14, // 32: holdfast.v1.LockService.WhoAmI:output_type -> holdfast.v1.WhoAmIResponse
-	23, // [23:33] is the sub-list for method output_type
-	13, // [13:23] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	19, // 6: holdfast.v1.HistoryEvent.client:type_name -> holdfast.v1.ClientInfo
+	16, // 7: holdfast.v1.ListResponse.keys:type_name -> holdfast.v1.KeyState
+	1,  // 8: holdfast.v1.WatchEvent.kind:type_name -> holdfast.v1.WatchEventKind
+	18, // 9: holdfast.v1.WatchEvent.loss_reason:type_name -> holdfast.v1.LossReason
+	20, // 10: holdfast.v1.WatchEvent.mode:type_name -> holdfast.v1.Mode
+	8,  // 11: holdfast.v1.WatchResponse.events:type_name -> holdfast.v1.WatchEvent
+	13, // 12: holdfast.v1.WhoAmIResponse.rights:type_name -> holdfast.v1.Right
+	15, // 13: holdfast.v1.WhoAmIResponse.quotas:type_name -> holdfast.v1.WhoAmIResponse.QuotasEntry
+	21, // 14: holdfast.v1.LockService.Acquire:input_type -> holdfast.v1.AcquireRequest
+	22, // 15: holdfast.v1.LockService.AcquireAll:input_type -> holdfast.v1.AcquireAllRequest
+	23, // 16: holdfast.v1.LockService.Renew:input_type -> holdfast.v1.RenewRequest
+	24, // 17: holdfast.v1.LockService.Release:input_type -> holdfast.v1.ReleaseRequest
+	25, // 18: holdfast.v1.LockService.Session:input_type -> holdfast.v1.SessionRequest
+	2,  // 19: holdfast.v1.LockService.Inspect:input_type -> holdfast.v1.InspectRequest
+	5,  // 20: holdfast.v1.LockService.List:input_type -> holdfast.v1.ListRequest
+	7,  // 21: holdfast.v1.LockService.Watch:input_type -> holdfast.v1.WatchRequest
+	10, // 22: holdfast.v1.LockService.CheckToken:input_type -> holdfast.v1.CheckTokenRequest
+	12, // 23: holdfast.v1.LockService.WhoAmI:input_type -> holdfast.v1.WhoAmIRequest
+	26, // 24: holdfast.v1.LockService.Acquire:output_type -> holdfast.v1.AcquireResponse
+	27, // 25: holdfast.v1.LockService.AcquireAll:output_type -> holdfast.v1.AcquireAllResponse
+	28, // 26: holdfast.v1.LockService.Renew:output_type -> holdfast.v1.RenewResponse
+	29, // 27: holdfast.v1.LockService.Release:output_type -> holdfast.v1.ReleaseResponse
+	30, // 28: holdfast.v1.LockService.Session:output_type -> holdfast.v1.SessionResponse
+	3,  // 29: holdfast.v1.LockService.Inspect:output_type -> holdfast.v1.InspectResponse
+	6,  // 30: holdfast.v1.LockService.List:output_type -> holdfast.v1.ListResponse
+	9,  // 31: holdfast.v1.LockService.Watch:output_type -> holdfast.v1.WatchResponse
+	11, // 32: holdfast.v1.LockService.CheckToken:output_type -> holdfast.v1.CheckTokenResponse
+	14, // 33: holdfast.v1.LockService.WhoAmI:output_type -> holdfast.v1.WhoAmIResponse
+	24, // [24:34] is the sub-list for method output_type
+	14, // [14:24] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_holdfast_v1_lock_proto_init() }

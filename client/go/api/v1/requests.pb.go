@@ -1033,8 +1033,7 @@ type KeyState struct {
 	FencingToken int64 `protobuf:"varint,4,opt,name=fencing_token,json=fencingToken,proto3" json:"fencing_token,omitempty"`
 	// At most 1,000, in a listing 16.
 	Holders []*Holder `protobuf:"bytes,5,rep,name=holders,proto3" json:"holders,omitempty"`
-	// How many wait in line: this daemon's waiters, and (not in a listing) those of others as far as
-	// the store tells them apart, so perhaps more.
+	// How many requests wait, at all daemons. The count of other daemons can be half a second old.
 	QueueLength uint32 `protobuf:"varint,6,opt,name=queue_length,json=queueLength,proto3" json:"queue_length,omitempty"`
 	// Set when the key was released but is kept back by its `min_hold`: until then.
 	KeptFor *durationpb.Duration `protobuf:"bytes,7,opt,name=kept_for,json=keptFor,proto3" json:"kept_for,omitempty"`
@@ -1042,7 +1041,7 @@ type KeyState struct {
 	Limit uint32 `protobuf:"varint,8,opt,name=limit,proto3" json:"limit,omitempty"`
 	// How many holds there are, listed or not.
 	HolderCount uint32 `protobuf:"varint,9,opt,name=holder_count,json=holderCount,proto3" json:"holder_count,omitempty"`
-	// Who waits, the next one first; at most 100, none in a listing.
+	// Who waits, the next one first; at most 100. A listing has at most 16, daemon by daemon.
 	Waiters       []*WaiterInLine `protobuf:"bytes,10,rep,name=waiters,proto3" json:"waiters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -804,11 +804,123 @@ func (x *Grant) GetLeaseClass() uint32 {
 	return 0
 }
 
-// One who waits for a key, or a place in its line that belongs to another daemon.
+// The program behind a hold or a wait, for people. A client reports `name`, `host` and `pid` itself,
+// in the metadata `holdfast-client-name`, `holdfast-client-host` and `holdfast-client-pid` of a
+// Session, Acquire or AcquireAll call. Only `principal` is authenticated.
+type ClientInfo struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// SessionOpen.client_name, or else the metadata, or else the call's user agent.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// A host name; in Kubernetes, the pod. If the client reports none: the daemon's host for a local
+	// connection, or the IP address.
+	Host string `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	// 0: unknown.
+	Pid uint32 `protobuf:"varint,3,opt,name=pid,proto3" json:"pid,omitempty"`
+	// As in WhoAmIResponse.
+	Principal string `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
+	// Where the client's connection comes from.
+	Peer string `protobuf:"bytes,5,opt,name=peer,proto3" json:"peer,omitempty"`
+	// The daemon that serves the session, or that granted the sessionless lock.
+	DaemonId   string `protobuf:"bytes,6,opt,name=daemon_id,json=daemonId,proto3" json:"daemon_id,omitempty"`
+	DaemonHost string `protobuf:"bytes,7,opt,name=daemon_host,json=daemonHost,proto3" json:"daemon_host,omitempty"`
+	// That daemon has stopped or missed its heartbeats. Set by Inspect and List.
+	DaemonGone    bool `protobuf:"varint,8,opt,name=daemon_gone,json=daemonGone,proto3" json:"daemon_gone,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClientInfo) Reset() {
+	*x = ClientInfo{}
+	mi := &file_holdfast_v1_types_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClientInfo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClientInfo) ProtoMessage() {}
+
+func (x *ClientInfo) ProtoReflect() protoreflect.Message {
+	mi := &file_holdfast_v1_types_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClientInfo.ProtoReflect.Descriptor instead.
+func (*ClientInfo) Descriptor() ([]byte, []int) {
+	return file_holdfast_v1_types_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ClientInfo) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ClientInfo) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *ClientInfo) GetPid() uint32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
+}
+
+func (x *ClientInfo) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
+func (x *ClientInfo) GetPeer() string {
+	if x != nil {
+		return x.Peer
+	}
+	return ""
+}
+
+func (x *ClientInfo) GetDaemonId() string {
+	if x != nil {
+		return x.DaemonId
+	}
+	return ""
+}
+
+func (x *ClientInfo) GetDaemonHost() string {
+	if x != nil {
+		return x.DaemonHost
+	}
+	return ""
+}
+
+func (x *ClientInfo) GetDaemonGone() bool {
+	if x != nil {
+		return x.DaemonGone
+	}
+	return false
+}
+
+// A request that waits for a key.
 type WaiterInLine struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty for this daemon's waiters. Else a short name of that daemon's life: only `ordering` is
-	// known here of those who wait there, and with BARGING they all have one place.
+	// Empty for this daemon's waiters; else the id of the other daemon. That daemon publishes the
+	// details within half a second. Until then, or if it is older than 0.2.0, only `ordering` is set,
+	// and one entry stands for all of its BARGING waiters.
 	Daemon string `protobuf:"bytes,1,opt,name=daemon,proto3" json:"daemon,omitempty"`
 	// A short hash of the owner.
 	OwnerFingerprint string   `protobuf:"bytes,2,opt,name=owner_fingerprint,json=ownerFingerprint,proto3" json:"owner_fingerprint,omitempty"`
@@ -820,14 +932,15 @@ type WaiterInLine struct {
 	// Until its wait limit.
 	GivesUpIn *durationpb.Duration `protobuf:"bytes,7,opt,name=gives_up_in,json=givesUpIn,proto3" json:"gives_up_in,omitempty"`
 	// The trace context of the acquire.
-	Traceparent   string `protobuf:"bytes,8,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	Traceparent   string      `protobuf:"bytes,8,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	Client        *ClientInfo `protobuf:"bytes,9,opt,name=client,proto3" json:"client,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WaiterInLine) Reset() {
 	*x = WaiterInLine{}
-	mi := &file_holdfast_v1_types_proto_msgTypes[2]
+	mi := &file_holdfast_v1_types_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -839,7 +952,7 @@ func (x *WaiterInLine) String() string {
 func (*WaiterInLine) ProtoMessage() {}
 
 func (x *WaiterInLine) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_types_proto_msgTypes[2]
+	mi := &file_holdfast_v1_types_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -852,7 +965,7 @@ func (x *WaiterInLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaiterInLine.ProtoReflect.Descriptor instead.
 func (*WaiterInLine) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_types_proto_rawDescGZIP(), []int{2}
+	return file_holdfast_v1_types_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *WaiterInLine) GetDaemon() string {
@@ -911,6 +1024,13 @@ func (x *WaiterInLine) GetTraceparent() string {
 	return ""
 }
 
+func (x *WaiterInLine) GetClient() *ClientInfo {
+	if x != nil {
+		return x.Client
+	}
+	return nil
+}
+
 // One who holds a key now, for people: the owner itself is never shown.
 type Holder struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -933,17 +1053,19 @@ type Holder struct {
 	Foreign bool `protobuf:"varint,10,opt,name=foreign,proto3" json:"foreign,omitempty"`
 	// The trace context of the acquire.
 	Traceparent string `protobuf:"bytes,11,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
-	// The name and address of the holder's client. Set by Inspect and List if the hold belongs to a
-	// session of this daemon.
-	ClientName    string `protobuf:"bytes,12,opt,name=client_name,json=clientName,proto3" json:"client_name,omitempty"`
-	Peer          string `protobuf:"bytes,13,opt,name=peer,proto3" json:"peer,omitempty"`
+	// The same as in `client`.
+	ClientName string `protobuf:"bytes,12,opt,name=client_name,json=clientName,proto3" json:"client_name,omitempty"`
+	Peer       string `protobuf:"bytes,13,opt,name=peer,proto3" json:"peer,omitempty"`
+	// Unset for a foreign program's lock, for a daemon older than 0.2.0, in ForceReleaseResponse, and
+	// if the store has lost the entry or is slow to return it.
+	Client        *ClientInfo `protobuf:"bytes,14,opt,name=client,proto3" json:"client,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Holder) Reset() {
 	*x = Holder{}
-	mi := &file_holdfast_v1_types_proto_msgTypes[3]
+	mi := &file_holdfast_v1_types_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -955,7 +1077,7 @@ func (x *Holder) String() string {
 func (*Holder) ProtoMessage() {}
 
 func (x *Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_types_proto_msgTypes[3]
+	mi := &file_holdfast_v1_types_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -968,7 +1090,7 @@ func (x *Holder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holder.ProtoReflect.Descriptor instead.
 func (*Holder) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_types_proto_rawDescGZIP(), []int{3}
+	return file_holdfast_v1_types_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Holder) GetOwnerFingerprint() string {
@@ -1062,6 +1184,13 @@ func (x *Holder) GetPeer() string {
 	return ""
 }
 
+func (x *Holder) GetClient() *ClientInfo {
+	if x != nil {
+		return x.Client
+	}
+	return nil
+}
+
 var File_holdfast_v1_types_proto protoreflect.FileDescriptor
 
 const file_holdfast_v1_types_proto_rawDesc = "" +
@@ -1091,7 +1220,19 @@ const file_holdfast_v1_types_proto_rawDesc = "" +
 	"\rsafety_margin\x18\v \x01(\v2\x19.google.protobuf.DurationR\fsafetyMargin\x12\x1c\n" +
 	"\tnamespace\x18\f \x01(\tR\tnamespace\x12\x1f\n" +
 	"\vlease_class\x18\r \x01(\rR\n" +
-	"leaseClass\"\xda\x02\n" +
+	"leaseClass\"\xd7\x01\n" +
+	"\n" +
+	"ClientInfo\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04host\x18\x02 \x01(\tR\x04host\x12\x10\n" +
+	"\x03pid\x18\x03 \x01(\rR\x03pid\x12\x1c\n" +
+	"\tprincipal\x18\x04 \x01(\tR\tprincipal\x12\x12\n" +
+	"\x04peer\x18\x05 \x01(\tR\x04peer\x12\x1b\n" +
+	"\tdaemon_id\x18\x06 \x01(\tR\bdaemonId\x12\x1f\n" +
+	"\vdaemon_host\x18\a \x01(\tR\n" +
+	"daemonHost\x12\x1f\n" +
+	"\vdaemon_gone\x18\b \x01(\bR\n" +
+	"daemonGone\"\x8b\x03\n" +
 	"\fWaiterInLine\x12\x16\n" +
 	"\x06daemon\x18\x01 \x01(\tR\x06daemon\x12+\n" +
 	"\x11owner_fingerprint\x18\x02 \x01(\tR\x10ownerFingerprint\x12\x12\n" +
@@ -1101,7 +1242,8 @@ const file_holdfast_v1_types_proto_rawDesc = "" +
 	"\vwaiting_for\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"waitingFor\x129\n" +
 	"\vgives_up_in\x18\a \x01(\v2\x19.google.protobuf.DurationR\tgivesUpIn\x12 \n" +
-	"\vtraceparent\x18\b \x01(\tR\vtraceparent\"\xcf\x03\n" +
+	"\vtraceparent\x18\b \x01(\tR\vtraceparent\x12/\n" +
+	"\x06client\x18\t \x01(\v2\x17.holdfast.v1.ClientInfoR\x06client\"\x80\x04\n" +
 	"\x06Holder\x12+\n" +
 	"\x11owner_fingerprint\x18\x01 \x01(\tR\x10ownerFingerprint\x12\x17\n" +
 	"\ahold_id\x18\x02 \x01(\tR\x06holdId\x12%\n" +
@@ -1120,7 +1262,8 @@ const file_holdfast_v1_types_proto_rawDesc = "" +
 	"\vtraceparent\x18\v \x01(\tR\vtraceparent\x12\x1f\n" +
 	"\vclient_name\x18\f \x01(\tR\n" +
 	"clientName\x12\x12\n" +
-	"\x04peer\x18\r \x01(\tR\x04peer*R\n" +
+	"\x04peer\x18\r \x01(\tR\x04peer\x12/\n" +
+	"\x06client\x18\x0e \x01(\v2\x17.holdfast.v1.ClientInfoR\x06client*R\n" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eMODE_EXCLUSIVE\x10\x01\x12\x0f\n" +
@@ -1197,7 +1340,7 @@ func file_holdfast_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_holdfast_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_holdfast_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_holdfast_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_holdfast_v1_types_proto_goTypes = []any{
 	(Mode)(0),                   // 0: holdfast.v1.Mode
 	(Reentry)(0),                // 1: holdfast.v1.Reentry
@@ -1208,30 +1351,33 @@ var file_holdfast_v1_types_proto_goTypes = []any{
 	(ErrorReason)(0),            // 6: holdfast.v1.ErrorReason
 	(*Error)(nil),               // 7: holdfast.v1.Error
 	(*Grant)(nil),               // 8: holdfast.v1.Grant
-	(*WaiterInLine)(nil),        // 9: holdfast.v1.WaiterInLine
-	(*Holder)(nil),              // 10: holdfast.v1.Holder
-	(*durationpb.Duration)(nil), // 11: google.protobuf.Duration
+	(*ClientInfo)(nil),          // 9: holdfast.v1.ClientInfo
+	(*WaiterInLine)(nil),        // 10: holdfast.v1.WaiterInLine
+	(*Holder)(nil),              // 11: holdfast.v1.Holder
+	(*durationpb.Duration)(nil), // 12: google.protobuf.Duration
 }
 var file_holdfast_v1_types_proto_depIdxs = []int32{
 	6,  // 0: holdfast.v1.Error.reason:type_name -> holdfast.v1.ErrorReason
-	11, // 1: holdfast.v1.Error.retry_after:type_name -> google.protobuf.Duration
+	12, // 1: holdfast.v1.Error.retry_after:type_name -> google.protobuf.Duration
 	0,  // 2: holdfast.v1.Grant.mode:type_name -> holdfast.v1.Mode
-	11, // 3: holdfast.v1.Grant.lease:type_name -> google.protobuf.Duration
-	11, // 4: holdfast.v1.Grant.waited:type_name -> google.protobuf.Duration
-	11, // 5: holdfast.v1.Grant.max_hold_remaining:type_name -> google.protobuf.Duration
-	11, // 6: holdfast.v1.Grant.safety_margin:type_name -> google.protobuf.Duration
+	12, // 3: holdfast.v1.Grant.lease:type_name -> google.protobuf.Duration
+	12, // 4: holdfast.v1.Grant.waited:type_name -> google.protobuf.Duration
+	12, // 5: holdfast.v1.Grant.max_hold_remaining:type_name -> google.protobuf.Duration
+	12, // 6: holdfast.v1.Grant.safety_margin:type_name -> google.protobuf.Duration
 	0,  // 7: holdfast.v1.WaiterInLine.mode:type_name -> holdfast.v1.Mode
 	2,  // 8: holdfast.v1.WaiterInLine.ordering:type_name -> holdfast.v1.Ordering
-	11, // 9: holdfast.v1.WaiterInLine.waiting_for:type_name -> google.protobuf.Duration
-	11, // 10: holdfast.v1.WaiterInLine.gives_up_in:type_name -> google.protobuf.Duration
-	0,  // 11: holdfast.v1.Holder.mode:type_name -> holdfast.v1.Mode
-	11, // 12: holdfast.v1.Holder.held_for:type_name -> google.protobuf.Duration
-	11, // 13: holdfast.v1.Holder.expires_in:type_name -> google.protobuf.Duration
-	14, // [14:14] is the sub-list for method output_type
-	14, // [14:14] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	12, // 9: holdfast.v1.WaiterInLine.waiting_for:type_name -> google.protobuf.Duration
+	12, // 10: holdfast.v1.WaiterInLine.gives_up_in:type_name -> google.protobuf.Duration
+	9,  // 11: holdfast.v1.WaiterInLine.client:type_name -> holdfast.v1.ClientInfo
+	0,  // 12: holdfast.v1.Holder.mode:type_name -> holdfast.v1.Mode
+	12, // 13: holdfast.v1.Holder.held_for:type_name -> google.protobuf.Duration
+	12, // 14: holdfast.v1.Holder.expires_in:type_name -> google.protobuf.Duration
+	9,  // 15: holdfast.v1.Holder.client:type_name -> holdfast.v1.ClientInfo
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_holdfast_v1_types_proto_init() }
@@ -1245,7 +1391,7 @@ func file_holdfast_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_holdfast_v1_types_proto_rawDesc), len(file_holdfast_v1_types_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -7,6 +7,11 @@ from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
 
+DAEMON_STATE_DEAD: DaemonState
+DAEMON_STATE_DRAINING: DaemonState
+DAEMON_STATE_RUNNING: DaemonState
+DAEMON_STATE_STOPPED: DaemonState
+DAEMON_STATE_UNSPECIFIED: DaemonState
 DESCRIPTOR: _descriptor.FileDescriptor
 SEVERITY_ERROR: Severity
 SEVERITY_OK: Severity
@@ -29,6 +34,41 @@ class CloseSessionResponse(_message.Message):
     ended: int
     free_within: _duration_pb2.Duration
     def __init__(self, ended: _Optional[int] = ..., free_within: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+
+class DaemonInfo(_message.Message):
+    __slots__ = ["admin_address", "daemon_id", "holds", "host", "pid", "sessions", "settings", "since_heartbeat", "state", "uptime", "version", "waiters"]
+    class SettingsEntry(_message.Message):
+        __slots__ = ["key", "value"]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    ADMIN_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    DAEMON_ID_FIELD_NUMBER: _ClassVar[int]
+    HOLDS_FIELD_NUMBER: _ClassVar[int]
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    PID_FIELD_NUMBER: _ClassVar[int]
+    SESSIONS_FIELD_NUMBER: _ClassVar[int]
+    SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    SINCE_HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    UPTIME_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    WAITERS_FIELD_NUMBER: _ClassVar[int]
+    admin_address: str
+    daemon_id: str
+    holds: int
+    host: str
+    pid: int
+    sessions: int
+    settings: _containers.ScalarMap[str, str]
+    since_heartbeat: _duration_pb2.Duration
+    state: DaemonState
+    uptime: _duration_pb2.Duration
+    version: str
+    waiters: int
+    def __init__(self, daemon_id: _Optional[str] = ..., state: _Optional[_Union[DaemonState, str]] = ..., host: _Optional[str] = ..., pid: _Optional[int] = ..., version: _Optional[str] = ..., admin_address: _Optional[str] = ..., settings: _Optional[_Mapping[str, str]] = ..., sessions: _Optional[int] = ..., holds: _Optional[int] = ..., waiters: _Optional[int] = ..., uptime: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., since_heartbeat: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class DiagnoseRequest(_message.Message):
     __slots__ = ["key", "namespace"]
@@ -112,6 +152,20 @@ class ForceReleaseResponse(_message.Message):
     overlap_possible: bool
     def __init__(self, ended: _Optional[int] = ..., free_within: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., overlap_possible: bool = ..., holders: _Optional[_Iterable[_Union[_types_pb2.Holder, _Mapping]]] = ...) -> None: ...
 
+class ListDaemonsRequest(_message.Message):
+    __slots__ = []
+    def __init__(self) -> None: ...
+
+class ListDaemonsResponse(_message.Message):
+    __slots__ = ["daemon_id", "daemons", "truncated"]
+    DAEMONS_FIELD_NUMBER: _ClassVar[int]
+    DAEMON_ID_FIELD_NUMBER: _ClassVar[int]
+    TRUNCATED_FIELD_NUMBER: _ClassVar[int]
+    daemon_id: str
+    daemons: _containers.RepeatedCompositeFieldContainer[DaemonInfo]
+    truncated: bool
+    def __init__(self, daemons: _Optional[_Iterable[_Union[DaemonInfo, _Mapping]]] = ..., daemon_id: _Optional[str] = ..., truncated: bool = ...) -> None: ...
+
 class ListSessionsRequest(_message.Message):
     __slots__ = []
     def __init__(self) -> None: ...
@@ -149,6 +203,9 @@ class SessionInfo(_message.Message):
     ttl: _duration_pb2.Duration
     waiting: int
     def __init__(self, session_id: _Optional[str] = ..., client_name: _Optional[str] = ..., principal: _Optional[str] = ..., peer: _Optional[str] = ..., age: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., since_last_ping: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., ttl: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., holds: _Optional[int] = ..., waiting: _Optional[int] = ..., connected: bool = ..., closing: bool = ..., credential: _Optional[str] = ...) -> None: ...
+
+class DaemonState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []
 
 class Severity(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []

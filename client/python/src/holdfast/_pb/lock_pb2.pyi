@@ -47,8 +47,9 @@ class CheckTokenResponse(_message.Message):
     def __init__(self, current: bool = ..., current_token: _Optional[int] = ...) -> None: ...
 
 class HistoryEvent(_message.Message):
-    __slots__ = ["age", "client_name", "fencing_token", "held_for", "hold_id", "kind", "loss_reason", "note", "owner_fingerprint", "principal", "traceparent"]
+    __slots__ = ["age", "client", "client_name", "fencing_token", "held_for", "hold_id", "kind", "loss_reason", "note", "owner_fingerprint", "principal", "traceparent"]
     AGE_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_FIELD_NUMBER: _ClassVar[int]
     CLIENT_NAME_FIELD_NUMBER: _ClassVar[int]
     FENCING_TOKEN_FIELD_NUMBER: _ClassVar[int]
     HELD_FOR_FIELD_NUMBER: _ClassVar[int]
@@ -60,6 +61,7 @@ class HistoryEvent(_message.Message):
     PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
     TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
     age: _duration_pb2.Duration
+    client: _types_pb2.ClientInfo
     client_name: str
     fencing_token: int
     held_for: _duration_pb2.Duration
@@ -70,7 +72,7 @@ class HistoryEvent(_message.Message):
     owner_fingerprint: str
     principal: str
     traceparent: str
-    def __init__(self, kind: _Optional[_Union[HistoryEventKind, str]] = ..., age: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., loss_reason: _Optional[_Union[_types_pb2.LossReason, str]] = ..., owner_fingerprint: _Optional[str] = ..., hold_id: _Optional[str] = ..., fencing_token: _Optional[int] = ..., note: _Optional[str] = ..., traceparent: _Optional[str] = ..., client_name: _Optional[str] = ..., held_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., principal: _Optional[str] = ...) -> None: ...
+    def __init__(self, kind: _Optional[_Union[HistoryEventKind, str]] = ..., age: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., loss_reason: _Optional[_Union[_types_pb2.LossReason, str]] = ..., owner_fingerprint: _Optional[str] = ..., hold_id: _Optional[str] = ..., fencing_token: _Optional[int] = ..., note: _Optional[str] = ..., traceparent: _Optional[str] = ..., client_name: _Optional[str] = ..., held_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., principal: _Optional[str] = ..., client: _Optional[_Union[_types_pb2.ClientInfo, _Mapping]] = ...) -> None: ...
 
 class InspectRequest(_message.Message):
     __slots__ = ["history", "key", "namespace"]

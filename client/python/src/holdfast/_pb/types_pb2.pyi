@@ -60,6 +60,26 @@ REENTRY_ALLOW: Reentry
 REENTRY_REFUSE: Reentry
 REENTRY_UNSPECIFIED: Reentry
 
+class ClientInfo(_message.Message):
+    __slots__ = ["daemon_gone", "daemon_host", "daemon_id", "host", "name", "peer", "pid", "principal"]
+    DAEMON_GONE_FIELD_NUMBER: _ClassVar[int]
+    DAEMON_HOST_FIELD_NUMBER: _ClassVar[int]
+    DAEMON_ID_FIELD_NUMBER: _ClassVar[int]
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    PEER_FIELD_NUMBER: _ClassVar[int]
+    PID_FIELD_NUMBER: _ClassVar[int]
+    PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
+    daemon_gone: bool
+    daemon_host: str
+    daemon_id: str
+    host: str
+    name: str
+    peer: str
+    pid: int
+    principal: str
+    def __init__(self, name: _Optional[str] = ..., host: _Optional[str] = ..., pid: _Optional[int] = ..., principal: _Optional[str] = ..., peer: _Optional[str] = ..., daemon_id: _Optional[str] = ..., daemon_host: _Optional[str] = ..., daemon_gone: bool = ...) -> None: ...
+
 class Error(_message.Message):
     __slots__ = ["code", "field", "message", "reason", "retry_after"]
     CODE_FIELD_NUMBER: _ClassVar[int]
@@ -105,7 +125,8 @@ class Grant(_message.Message):
     def __init__(self, key: _Optional[str] = ..., owner: _Optional[str] = ..., hold_id: _Optional[str] = ..., mode: _Optional[_Union[Mode, str]] = ..., fencing_token: _Optional[int] = ..., hold_count: _Optional[int] = ..., lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., waited: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_hold_remaining: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., session_id: _Optional[str] = ..., safety_margin: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., namespace: _Optional[str] = ..., lease_class: _Optional[int] = ...) -> None: ...
 
 class Holder(_message.Message):
-    __slots__ = ["client_name", "expires_in", "fencing_token", "foreign", "has_session", "held_for", "hold_count", "hold_id", "mode", "note", "owner_fingerprint", "peer", "traceparent"]
+    __slots__ = ["client", "client_name", "expires_in", "fencing_token", "foreign", "has_session", "held_for", "hold_count", "hold_id", "mode", "note", "owner_fingerprint", "peer", "traceparent"]
+    CLIENT_FIELD_NUMBER: _ClassVar[int]
     CLIENT_NAME_FIELD_NUMBER: _ClassVar[int]
     EXPIRES_IN_FIELD_NUMBER: _ClassVar[int]
     FENCING_TOKEN_FIELD_NUMBER: _ClassVar[int]
@@ -119,6 +140,7 @@ class Holder(_message.Message):
     OWNER_FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
     PEER_FIELD_NUMBER: _ClassVar[int]
     TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
+    client: ClientInfo
     client_name: str
     expires_in: _duration_pb2.Duration
     fencing_token: int
@@ -132,10 +154,11 @@ class Holder(_message.Message):
     owner_fingerprint: str
     peer: str
     traceparent: str
-    def __init__(self, owner_fingerprint: _Optional[str] = ..., hold_id: _Optional[str] = ..., mode: _Optional[_Union[Mode, str]] = ..., note: _Optional[str] = ..., held_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expires_in: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., hold_count: _Optional[int] = ..., fencing_token: _Optional[int] = ..., has_session: bool = ..., foreign: bool = ..., traceparent: _Optional[str] = ..., client_name: _Optional[str] = ..., peer: _Optional[str] = ...) -> None: ...
+    def __init__(self, owner_fingerprint: _Optional[str] = ..., hold_id: _Optional[str] = ..., mode: _Optional[_Union[Mode, str]] = ..., note: _Optional[str] = ..., held_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expires_in: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., hold_count: _Optional[int] = ..., fencing_token: _Optional[int] = ..., has_session: bool = ..., foreign: bool = ..., traceparent: _Optional[str] = ..., client_name: _Optional[str] = ..., peer: _Optional[str] = ..., client: _Optional[_Union[ClientInfo, _Mapping]] = ...) -> None: ...
 
 class WaiterInLine(_message.Message):
-    __slots__ = ["daemon", "gives_up_in", "mode", "note", "ordering", "owner_fingerprint", "traceparent", "waiting_for"]
+    __slots__ = ["client", "daemon", "gives_up_in", "mode", "note", "ordering", "owner_fingerprint", "traceparent", "waiting_for"]
+    CLIENT_FIELD_NUMBER: _ClassVar[int]
     DAEMON_FIELD_NUMBER: _ClassVar[int]
     GIVES_UP_IN_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
@@ -144,6 +167,7 @@ class WaiterInLine(_message.Message):
     OWNER_FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
     TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
     WAITING_FOR_FIELD_NUMBER: _ClassVar[int]
+    client: ClientInfo
     daemon: str
     gives_up_in: _duration_pb2.Duration
     mode: Mode
@@ -152,7 +176,7 @@ class WaiterInLine(_message.Message):
     owner_fingerprint: str
     traceparent: str
     waiting_for: _duration_pb2.Duration
-    def __init__(self, daemon: _Optional[str] = ..., owner_fingerprint: _Optional[str] = ..., note: _Optional[str] = ..., mode: _Optional[_Union[Mode, str]] = ..., ordering: _Optional[_Union[Ordering, str]] = ..., waiting_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., gives_up_in: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., traceparent: _Optional[str] = ...) -> None: ...
+    def __init__(self, daemon: _Optional[str] = ..., owner_fingerprint: _Optional[str] = ..., note: _Optional[str] = ..., mode: _Optional[_Union[Mode, str]] = ..., ordering: _Optional[_Union[Ordering, str]] = ..., waiting_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., gives_up_in: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., traceparent: _Optional[str] = ..., client: _Optional[_Union[ClientInfo, _Mapping]] = ...) -> None: ...
 
 class Mode(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []

@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/cli/common/client_text.h"
+
+#include <nlohmann/json.hpp>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "client/cli/common/quote.h"
+
+namespace holdfast::cli {
+
+std::string Describe(const v1::ClientInfo& client) {
+  std::string daemon = absl::StrCat("daemon ", Plain(client.daemon_id()));
+  if (!client.daemon_host().empty()) absl::StrAppend(&daemon, " on ", Plain(client.daemon_host()));
+  if (client.daemon_gone()) absl::StrAppend(&daemon, ", which is gone");
+  if (client.host().empty()) return daemon;
+  std::vector<std::string> details;
+  if (client.pid() != 0) details.push_back(absl::StrCat("pid ", client.pid()));
+  if (client.principal() != "anonymous") details.push_back("identity " + Plain(client.principal()));
+  return absl::StrCat("client ", Plain(client.name()), client.name().empty() ? "on " : " on ",
+                      Plain(client.host()),
+                      details.empty() ? "" : absl::StrCat(" (", absl::StrJoin(details, ", "), ")"),
+                      ", ", daemon);
+}
+
+nlohmann::json ToJson(const v1::ClientInfo& client) {
+  return {{"name", client.name()},
+          {"host", client.host()},
+          {"pid", client.pid()},
+          {"principal", client.principal()},
+          {"peer", client.peer()},
+          {"daemon_id", client.daemon_id()},
+          {"daemon_host", client.daemon_host()},
+          {"daemon_gone", client.daemon_gone()}};
+}
+
+}  // namespace holdfast::cli

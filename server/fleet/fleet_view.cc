@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/fleet/fleet_view.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "server/codec/convert.h"
+#include "src/engine/api/hold_id.h"
+
+namespace holdfast::server {
+namespace {
+
+using engine::HistoryEvent;
+using engine::InspectAnswer;
+using engine::KeyWaiters;
+using engine::WaiterInLine;
+using WaitersByDaemon = std::map<std::string, KeyWaiters>;
+
+// The published waiters of other running daemons, without those that have got the key since.
+WaitersByDaemon OtherWaiters(const KeyReport& report, const FleetView& view) {
+  const auto published = view.waiters.find(report.name);
+  if (published == view.waiters.end()) return {};
+  std::vector<std::string> holders;
+  for (const HolderState& holder : report.holders) {
+    holders.push_back(OwnerFingerprint(holder.owner));
+  }
+  WaitersByDaemon others;
+  for (auto [daemon, waiters] : published->second) {
+    if (daemon == view.own_id || view.IsGone(daemon)) continue;
+    std::erase_if(waiters.first, [&, &counts = waiters](const WaiterInLine& waiter) {
+      if (std::ranges::count(holders, waiter.fingerprint.view()) == 0) return false;
+      if (counts.count > 0) --counts.count;
+      if (!waiter.fifo && counts.barging > 0) --counts.barging;
+      return true;
+    });
+    others.emplace(daemon, std::move(waiters));
+  }
+  return others;
+}
+
+// Appends the waiters that have this number in the store's wait queue. Returns whether there is
+// one.
+bool AppendWaiters(const KeyWaiters& waiters, uint64_t number, std::vector<WaiterInLine>& to) {
+  const size_t before = to.size();
+  std::ranges::copy_if(waiters.first, std::back_inserter(to),
+                       [number](const WaiterInLine& waiter) { return waiter.number == number; });
+  return to.size() > before;
+}
+
+void MergeWaiters(InspectAnswer& answer, const FleetView& view) {
+  const WaitersByDaemon others = OtherWaiters(answer.report, view);
+  std::vector<WaiterInLine> merged;
+  // Barging waiters have no place while their own daemon has the key, and a Redlock has no queue.
+  const std::vector<Place>& line = answer.report.line;
+  for (const auto& [daemon, waiters] : others) {
+    if (line.empty()) {
+      merged.insert(merged.end(), waiters.first.begin(), waiters.first.end());
+      answer.queue_length += waiters.count;
+    } else if (std::ranges::count(line, Place{daemon, 0}) == 0) {
+      AppendWaiters(waiters, 0, merged);
+      answer.queue_length += waiters.barging;
+    }
+  }
+  for (WaiterInLine& place : answer.waiters) {
+    const auto other = others.find(place.daemon);
+    if (other == others.end() || !AppendWaiters(other->second, place.number, merged)) {
+      merged.push_back(std::move(place));
+    } else if (!place.fifo) {
+      answer.queue_length += std::max(other->second.barging, 1U) - 1;
+    }
+  }
+  merged.resize(std::min(merged.size(), limits::kMaxWaitersInReport));
+  answer.waiters = std::move(merged);
+}
+
+// A daemon that dies records no loss, but its last heartbeat names some of its holds.
+void AddHoldsOfDeadDaemons(const KeyName& name, const FleetView& view,
+                           std::vector<HistoryEvent>& events) {
+  for (const auto& [id, daemon] : view.daemons) {
+    if (daemon.info.state() != v1::DAEMON_STATE_DEAD || id == view.own_id) continue;
+    for (const HistoryEvent& grant : daemon.holds) {
+      if (grant.name != name) continue;
+      events.push_back(grant);
+      HistoryEvent& end = events.emplace_back(grant);
+      end.kind = HistoryEvent::Kind::kAbandoned;
+      end.at = std::max(grant.at, view.now.boot - DurationOf(daemon.info.since_heartbeat()));
+      end.note = "the daemon died after this last heartbeat";
+    }
+  }
+}
+
+engine::KeyHistory MergeHistory(const KeyName& name, engine::KeyHistory history,
+                                const FleetView& view) {
+  history.now = history.now + kViewTimeShift;
+  for (HistoryEvent& event : history.events) {
+    event.at = event.at + kViewTimeShift;
+    event.granted = event.granted + kViewTimeShift;
+  }
+  if (const auto stored = view.history.find(HistoryNameOf(name)); stored != view.history.end()) {
+    std::ranges::copy_if(stored->second, std::back_inserter(history.events),
+                         [&](const HistoryEvent& event) {
+                           return event.name == name && event.client->daemon_id != view.own_id;
+                         });
+  }
+  AddHoldsOfDeadDaemons(name, view, history.events);
+  std::ranges::stable_sort(history.events, {}, &HistoryEvent::at);
+  history.now = std::max(history.now, view.now.boot);
+  return history;
+}
+
+}  // namespace
+
+void FleetView::Add(Directory::Table table, const Directory::Entry& entry) {
+  switch (table) {
+    case Directory::Table::kClients:
+      if (engine::ClientPtr client = DecodeClient(entry)) clients[entry.name] = std::move(client);
+      return;
+    case Directory::Table::kDaemons:
+      if (auto daemon = DecodeDaemon(entry, now)) daemons[entry.name] = *std::move(daemon);
+      return;
+    case Directory::Table::kWaiters:
+      for (KeyWaiters& key : DecodeWaiters(entry, now)) {
+        auto& by_daemon = waiters[key.name];
+        by_daemon[entry.name] = std::move(key);
+      }
+      return;
+    case Directory::Table::kHistory:
+      history[entry.name] = DecodeEvents(entry, now);
+      return;
+  }
+}
+
+bool FleetView::IsGone(const std::string& daemon_id) const {
+  const auto daemon = daemons.find(daemon_id);
+  return daemon_id != own_id && daemon != daemons.end() && daemon->second.is_gone();
+}
+
+SharedText ClientIdOf(const HolderState& holder) {
+  if (holder.foreign) return {};
+  return holder.session.empty() ? SharedText(engine::ClientOfHoldId(holder.hold_id))
+                                : holder.session;
+}
+
+std::vector<engine::ClientPtr> ClientsOf(const std::vector<HolderState>& holders,
+                                         const FleetView& view) {
+  std::vector<engine::ClientPtr> clients;
+  for (const HolderState& holder : holders) {
+    const auto known = view.clients.find(ClientIdOf(holder));
+    engine::ClientPtr& client =
+        clients.emplace_back(known == view.clients.end() ? nullptr : known->second);
+    if (client == nullptr || !view.IsGone(client->daemon_id)) continue;
+    const auto orphan = std::make_shared<engine::ClientInfo>(*client);
+    orphan->daemon_gone = true;
+    client = orphan;
+  }
+  return clients;
+}
+
+void CompleteInspection(InspectAnswer& answer, const FleetView& view) {
+  answer.clients = ClientsOf(answer.report.holders, view);
+  MergeWaiters(answer, view);
+  if (answer.history == nullptr) return;
+  answer.history =
+      std::make_shared<engine::KeyHistory>(MergeHistory(answer.report.name, *answer.history, view));
+}
+
+void CompleteListing(engine::ListAnswer& page, const FleetView& view) {
+  for (InspectAnswer& key : page.keys) {
+    key.clients = ClientsOf(key.report.holders, view);
+    for (const auto& [daemon, waiters] : OtherWaiters(key.report, view)) {
+      key.queue_length += waiters.count;
+      key.waiters.insert(key.waiters.end(), waiters.first.begin(), waiters.first.end());
+    }
+    key.waiters.resize(std::min(key.waiters.size(), limits::kMaxHoldersInAnswer));
+  }
+}
+
+}  // namespace holdfast::server
