@@ -58,6 +58,11 @@ class Cluster:
     def pods(self, namespace, count):
         return self.wait_for(namespace, "pods", lambda pods: len(pods) == count, f"{count} pods are admitted")
 
+    def admit(self, namespace, pod):
+        """The pod as the API server would store it."""
+        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "trial", **pod.get("metadata", {})}, "spec": pod["spec"]}
+        return json.loads(self.kubectl("-n", namespace, "create", "--dry-run=server", "-o=json", "-f-", stdin=json.dumps(pod)))
+
     def close(self):
         self._running.close()
 
@@ -83,6 +88,7 @@ class Cluster:
             f"{self._bin}/kube-apiserver", f"--etcd-servers=http://127.0.0.1:{etcd_port}", "--bind-address=127.0.0.1",
             "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", f"--secure-port={port}",
             f"--cert-dir={folder}/certs", f"--token-auth-file={folder}/tokens.csv", "--authorization-mode=RBAC",
+            "--feature-gates=MutatingAdmissionPolicy=true", "--runtime-config=admissionregistration.k8s.io/v1beta1=true",
             "--service-cluster-ip-range=10.96.0.0/16", "--service-account-issuer=https://kubernetes.default.svc",
             f"--service-account-key-file={folder}/accounts.key",
             f"--service-account-signing-key-file={folder}/accounts.key"]))

@@ -10,6 +10,7 @@ import yaml
 
 from cluster import ROOT
 from pod_runner import check_probes, daemon_of
+from workload import application, check_client, names
 
 KUBERNETES = ROOT / "deploy/kubernetes"
 OVERLAYS = sorted(path.name for path in (KUBERNETES / "overlays").iterdir())
@@ -65,3 +66,47 @@ def test_every_kind_of_workload_gets_the_same_sidecar(cluster, new_namespace, tm
     cluster.kubectl("-n", namespace, "create", "job", "manual", "--from=cronjob/cronjob")
     pods = cluster.pods(namespace, 6)
     assert all(daemon_of(pod) == daemon_of(pods[0]) and pod["metadata"]["labels"]["holdfast"] == "sidecar" for pod in pods)
+    for pod in pods:
+        check_client(pod, "report")
+
+
+def kustomize(cluster, folder, text):
+    folder.mkdir(exist_ok=True)
+    (folder / "workload.yaml").write_text(text)
+    (folder / "kustomization.yaml").write_text(json.dumps({
+        "resources": ["workload.yaml"], "components": [os.path.relpath(KUBERNETES / "sidecar", folder)]}))
+    return list(yaml.safe_load_all(cluster.kubectl("kustomize", folder)))
+
+
+@pytest.mark.parametrize("flow_style", [False, True])
+@pytest.mark.parametrize("first", [False, True])
+def test_the_sidecar_follows_the_pods_proxy_and_keeps_its_settings(cluster, new_namespace, tmp_path, first, flow_style):
+    pod, namespace = application(), new_namespace()
+    # Workloads written for earlier releases set these themselves.
+    pod["spec"]["containers"][1] |= {"env": [{"name": "HOLDFAST_ADDRESS", "value": "unix:///run/holdfast/holdfast.sock"}],
+                                     "volumeMounts": [{"name": "holdfast", "mountPath": "/run/holdfast", "readOnly": True}]}
+    metadata = {"labels": {"holdfast": "sidecar"}, "annotations": {"holdfast.example/start": "first"} if first else {}}
+    text = yaml.safe_dump_all([
+        {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "a", **copy.deepcopy(metadata)},
+         "spec": {"jobTemplate": {"spec": {"template": pod}}}},
+        {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "a", **metadata}, "spec": {"template": pod}},
+        {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "unlabelled"}, "spec": {"template": pod}},
+    ], default_flow_style=flow_style, default_style='"' if flow_style else None).replace("--- ", "---\n")
+    deployment, unlabelled, cronjob = kustomize(cluster, tmp_path, text)
+    assert unlabelled["spec"]["template"] == pod
+    assert cronjob["spec"]["jobTemplate"]["spec"]["template"] == deployment["spec"]["template"]
+    pod = cluster.admit(namespace, deployment["spec"]["template"])
+    own = ["setup", "proxy", "migrate"]
+    assert names(pod["spec"]["initContainers"]) == (["holdfastd", *own] if first else [*own, "holdfastd"])
+    check_client(pod, "app", "worker", *(own if first else []))
+    assert pod["spec"]["securityContext"]["supplementalGroups"] == [174200, 7420]
+    assert names(pod["spec"]["containers"][0]["env"]).count("HOLDFAST_ADDRESS_OLD") == 1
+    assert "cache" in names(pod["spec"]["containers"][0]["volumeMounts"])
+    assert names(daemon_of(pod)["env"]).count("HOLDFAST_ADDRESS") == 1
+
+
+def test_two_bases_with_the_sidecar_can_be_combined(cluster, tmp_path):
+    for workload in list(workloads())[:2]:
+        kustomize(cluster, tmp_path / workload["kind"], yaml.safe_dump(workload))
+    (tmp_path / "kustomization.yaml").write_text("resources: [Deployment, StatefulSet]")
+    assert [one["kind"] for one in yaml.safe_load_all(cluster.kubectl("kustomize", tmp_path))] == ["Deployment", "StatefulSet"]

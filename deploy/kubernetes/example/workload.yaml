@@ -6,7 +6,7 @@ kind: Job
 metadata:
   name: report
   labels:
-    holdfast: sidecar # asks for the daemon
+    holdfast: sidecar # adds the daemon, its socket and HOLDFAST_ADDRESS
 spec:
   completions: 6
   parallelism: 3
@@ -20,16 +20,12 @@ spec:
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000
-        supplementalGroups: [7420] # may open the socket
         seccompProfile:
           type: RuntimeDefault
       containers:
         - name: report
           image: holdfast:dev # for its command line; yours has a gRPC client, or that program
           command: [holdfast, run, report, --wait=1h, --, sh, -c, 'echo "$HOSTNAME works, token $HOLDFAST_TOKEN"; sleep 5']
-          env:
-            - name: HOLDFAST_ADDRESS
-              value: unix:///run/holdfast/holdfast.sock
           resources:
             requests:
               cpu: 10m
@@ -41,7 +37,3 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
-          volumeMounts:
-            - name: holdfast # the sidecar's
-              mountPath: /run/holdfast
-              readOnly: true

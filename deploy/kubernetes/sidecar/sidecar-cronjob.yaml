@@ -14,16 +14,15 @@ spec:
             holdfast: sidecar
         spec:
           initContainers:
-            # A native sidecar (Kubernetes 1.29): it starts before the application and is stopped after it.
             - name: holdfastd
               image: holdfast:dev
               restartPolicy: Always
               env:
                 - name: HOLDFAST_LISTEN
                   value: unix:///run/holdfast/holdfast.sock
-                - name: HOLDFAST_ADMIN # probes and metrics
+                - name: HOLDFAST_ADMIN
                   value: 0.0.0.0:7421
-                - name: HOLDFAST_ADDRESS # for `kubectl exec ... -- holdfast doctor`
+                - name: HOLDFAST_ADDRESS
                   value: unix:///run/holdfast/holdfast.sock
               envFrom:
                 - secretRef:
@@ -31,8 +30,6 @@ spec:
               ports:
                 - name: holdfast-admin
                   containerPort: 7421
-              # Ready once the store has been reached, so a wrong URL stops a rollout. Later outages fail no probe:
-              # a restart does not repair the store, and it drops sessions.
               startupProbe:
                 httpGet:
                   path: /startupz
@@ -51,7 +48,7 @@ spec:
                   port: holdfast-admin
                 periodSeconds: 10
                 timeoutSeconds: 5
-              resources: # no limit of the processor: a daemon that is throttled renews late
+              resources:
                 requests:
                   cpu: 20m
                   memory: 32Mi
