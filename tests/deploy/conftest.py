@@ -7,6 +7,7 @@ import tempfile
 
 import pytest
 
+from chart import Charts
 from cluster import Cluster
 from support.certificates import Authority
 from support.redis_server import RedisServer
@@ -32,6 +33,11 @@ def cluster():
                        operator_resource("PodMonitor"), operator_resource("PrometheusRule"))
         running.kubectl("taint", "nodes", "--all", "node.kubernetes.io/not-ready-")
         yield running
+
+
+@pytest.fixture(scope="session")
+def charts(tmp_path_factory):
+    return Charts(tmp_path_factory.mktemp("charts"))
 
 
 @pytest.fixture

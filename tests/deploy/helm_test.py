@@ -2,18 +2,19 @@
 """The Helm chart: install, upgrade and uninstall against an API server."""
 
 import json
-import shutil
+import re
+import shlex
 import subprocess
 
 import pytest
 import yaml
 
+from chart import CHART
 from cluster import ROOT
 from pod_runner import PodRunner, check_probes, daemon_of
 from support.cli import holdfast
 from support.daemon import BIN
 
-CHART = ROOT / "deploy/helm/holdfast"
 STORE = "--set=store.url=redis://redis:6379/0"
 TLS = "--set=central.tls.secretName=holdfast-tls"
 POLICY = {"identities": {"orders": {"certificate": "orders"}},
@@ -97,10 +98,8 @@ def test_monitoring_selects_the_pods_and_has_the_projects_rules(cluster, new_nam
     assert cluster.get(namespace, "prometheusrule", "holdfast")["spec"] == alerts
 
 
-def test_a_parent_chart_includes_the_sidecar(cluster, new_namespace, folder, redis_server, tmp_path):
-    shutil.copytree(CHART.parent, tmp_path / "helm")
-    namespace, example = new_namespace(), tmp_path / "helm/example"
-    cluster.helm("dependency", "update", "--skip-refresh", example)
+def test_a_parent_chart_includes_the_sidecar(cluster, new_namespace, folder, redis_server, charts):
+    namespace, example = new_namespace(), charts.example
     cluster.helm("install", "-n", namespace, "report", example)
     cluster.helm("upgrade", "-n", namespace, "report", example, "--set=holdfast.config.log-format=json")
     cluster.kubectl("-n", namespace, "create", "job", "manual", "--from=cronjob/report")
@@ -108,3 +107,53 @@ def test_a_parent_chart_includes_the_sidecar(cluster, new_namespace, folder, red
     assert daemon_of(pod)["restartPolicy"] == "Always"
     assert cluster.get(namespace, "networkpolicies") == []
     check_probes(cluster, pod, folder, redis_server)
+
+
+def test_the_documented_command_accepts_the_commas_of_a_sentinel_url(cluster, new_namespace, folder, redis_server):
+    url = "redis+sentinel://a:26379,b:26379,c:26379/mymaster"
+    command = re.search(r"^helm (install (.*\\\n)*.*)", (ROOT / "docs/deploy.md").read_text(), re.MULTILINE)[1]
+    command = re.sub(r"store\.url=\S+", f"store.url={url}", command.replace("\\\n", ""))
+    namespace = new_namespace()
+    cluster.helm("-n", namespace, *(CHART if word == "deploy/helm/holdfast" else word for word in shlex.split(command)))
+    with PodRunner(cluster, cluster.pods(namespace, 2)[0], folder, redis_server.url) as runner:
+        assert runner.secret_store == url
+
+
+@pytest.mark.parametrize("reuse", ["--reuse-values", "--reset-then-reuse-values"])
+def test_an_upgrade_from_the_released_chart_keeps_the_pods_settings(cluster, new_namespace, charts, reuse):
+    namespace = new_namespace()
+    cluster.helm("install", "-n", namespace, "holdfast", charts.released, STORE, TLS, "--set=image.tag=pinned")
+    before = cluster.get(namespace, "deployment", "holdfast")["spec"]["template"]["spec"]
+    cluster.helm("upgrade", "-n", namespace, "holdfast", CHART, reuse,
+                 "--set=config.drain-limit=1m,startupProbe.periodSeconds=2,securityContext.runAsUser=9")
+    before["terminationGracePeriodSeconds"] = 80
+    before["containers"][0]["startupProbe"]["periodSeconds"] = 2
+    before["containers"][0]["securityContext"]["runAsUser"] = 9
+    assert cluster.get(namespace, "deployment", "holdfast")["spec"]["template"]["spec"] == before
+
+
+def test_a_misspelt_policy_fails_the_upgrade_and_leaves_the_old_one(cluster, new_namespace, tmp_path):
+    namespace, file = new_namespace(), tmp_path / "policy.yaml"
+    release = ["-n", namespace, "holdfast", CHART, STORE, TLS]
+    file.write_text(yaml.safe_dump(POLICY))
+    cluster.helm("install", *release, f"--set-file=policy={file}")
+    before = cluster.get(namespace, "secret", "holdfast-policy")["data"]
+    file.write_text(yaml.safe_dump(POLICY).replace("acquire", "aquire"))
+    with pytest.raises(RuntimeError, match='unknown action "aquire"'):
+        cluster.helm("upgrade", *release, f"--set-file=policy={file}")
+    cluster.kubectl("-n", namespace, "create", "secret", "generic", "mine", f"--from-file={file}")
+    with pytest.raises(RuntimeError, match='mine: policy.yaml.*"aquire"'):
+        cluster.helm("upgrade", *release, "--set=existingPolicySecret=mine")
+    assert cluster.get(namespace, "secret", "holdfast-policy")["data"] == before
+
+
+def test_a_misspelling_below_the_schemas_depth_fails_at_the_api_server(cluster, new_namespace):
+    with pytest.raises(RuntimeError, match="nodeSelectorTerm"):
+        cluster.helm("install", "-n", new_namespace(), "holdfast", CHART, STORE, TLS,
+                     "--set=affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerm=a")
+
+
+def test_values_of_another_shape_get_a_warning(cluster):
+    install = ["install", "--dry-run=client", "holdfast", CHART, STORE, TLS]
+    assert "WARNING" not in cluster.helm(*install)
+    assert "WARNING: the values set central," in cluster.helm(*install, "--set=shape=node")

@@ -2,14 +2,26 @@
 
 # central: a Deployment behind a Service.
 # node:    a DaemonSet on the host socket /run/holdfast/holdfast.sock. Needs a privileged namespace.
-# sidecar: no workload. A parent chart adds the daemon to its own pods with the holdfast.sidecar templates.
+# sidecar: no workload. The daemon joins pods by injection, or through the holdfast.pod template in a parent chart.
 shape: central
 
+# Adds the sidecar to every new pod with the label `holdfast: sidecar`. Needs shape: sidecar, and
+# MutatingAdmissionPolicy (Kubernetes 1.36, or 1.34 with its feature gate).
+injection:
+  enabled: false
+  namespaces: [] # default: the release's. Each must exist, and gets a copy of the ConfigMap and the Secrets.
+
+global: {}
+#  imageRegistry: mirror.example # overrides image.registry
+#  imagePullSecrets: [mirror] # added to imagePullSecrets
+
 image:
+  registry: "" # replaces the host in repository, if that has one
   repository: holdfast
   tag: "" # default: the chart's appVersion
+  digest: "" # sha256:...
   pullPolicy: IfNotPresent
-imagePullSecrets: []
+imagePullSecrets: [] # names, or {name: NAME}
 
 # Set one of url and existingSecret. The embedded store cannot be shared, so it is not accepted.
 store:
@@ -59,6 +71,10 @@ monitoring: # both need the Prometheus operator's CRDs
   rules:
     enabled: false
     labels: {}
+    # Changes to the rules in alerts.yaml, by name: enabled, threshold, for, labels and annotations.
+    alerts: {}
+    #  HoldfastLongHold: {threshold: 7200, for: 5m, labels: {severity: critical}}
+    #  HoldfastLateRenewals: {enabled: false}
 
 # There is no CPU limit, because a throttled daemon renews late.
 resources:
@@ -68,19 +84,67 @@ resources:
   limits:
     memory: 1Gi
 
-# For the store's TLS and password files.
+# The daemon's container.
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 7420
+  runAsGroup: 7420 # owns the socket
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+  seccompProfile:
+    type: RuntimeDefault
+# true leaves out the default user and group, which OpenShift assigns. auto asks the cluster.
+openshift: auto
+
+# Ready once the store has been reached, so a wrong URL stops a rollout. Later outages fail no probe.
+# Each takes the fields of a Kubernetes probe. exec, tcpSocket or grpc replaces httpGet.
+startupProbe:
+  enabled: true
+  httpGet:
+    path: /startupz
+    port: holdfast-admin
+  periodSeconds: 1
+  failureThreshold: 300
+readinessProbe:
+  enabled: true
+  httpGet:
+    path: /readyz?exclude=store
+    port: holdfast-admin
+  periodSeconds: 5
+  timeoutSeconds: 5
+livenessProbe:
+  enabled: true
+  httpGet:
+    path: /livez
+    port: holdfast-admin
+  periodSeconds: 10
+  timeoutSeconds: 5
+
+# For example for the store's TLS and password files.
 extraVolumes: []
 extraVolumeMounts: []
-extraEnv: []
+extraEnv: [] # an entry replaces the chart's variable of the same name
+extraEnvFrom: []
 
-# The following apply to the central and node shapes.
-terminationGracePeriodSeconds: 30 # more than drain-limit plus 10 s
+# The pod. A sidecar's pod is the application's, and keeps a longer grace period of its own.
+terminationGracePeriodSeconds: null # default: drain-limit plus 20 s, and at least 30 s
 podLabels: {}
 podAnnotations: {}
+
+# Injection refuses the following, because they would change who the application is and where it runs.
+podSecurityContext: {} # its user, group and seccomp profile replace the defaults of securityContext
+serviceAccount:
+  create: false
+  name: "" # default: the release's full name if create is set, else the namespace's default account
+  annotations: {}
+  automount: false # the daemon does not call the Kubernetes API
 priorityClassName: "" # overrides node.priorityClassName
 nodeSelector: {}
 tolerations: [] # overrides node.tolerations
 affinity: {} # default for central: prefer different nodes
+topologySpreadConstraints: [] # an entry without labelSelector selects the pods with this release's daemon
 
 nameOverride: ""
 fullnameOverride: ""

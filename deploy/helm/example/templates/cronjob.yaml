@@ -1,5 +1,20 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
-{{- $holdfast := .Subcharts.holdfast -}}
+{{- define "report.pod" -}}
+spec:
+  restartPolicy: OnFailure
+  automountServiceAccountToken: false
+  containers:
+    - name: report
+      {{- include "holdfast.image" .Subcharts.holdfast | nindent 6 }}
+      command: [holdfast, run, report, --, sh, -c, 'echo "token $HOLDFAST_TOKEN"']
+      securityContext:
+        runAsNonRoot: true
+        allowPrivilegeEscalation: false
+        capabilities:
+          drop: [ALL]
+        seccompProfile:
+          type: RuntimeDefault
+{{- end -}}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -9,36 +24,4 @@ spec:
   jobTemplate:
     spec:
       template:
-        metadata:
-          labels:
-            {{- include "holdfast.podLabels" $holdfast | nindent 12 }}
-          annotations:
-            {{- include "holdfast.podAnnotations" $holdfast | nindent 12 }}
-        spec:
-          restartPolicy: OnFailure
-          automountServiceAccountToken: false
-          securityContext:
-            runAsNonRoot: true
-            runAsUser: 1000
-            supplementalGroups: [7420] # may open the socket
-            seccompProfile:
-              type: RuntimeDefault
-          initContainers:
-            {{- include "holdfast.sidecar" $holdfast | nindent 12 }}
-          containers:
-            - name: report
-              {{- include "holdfast.image" $holdfast | nindent 14 }}
-              command: [holdfast, run, report, --, sh, -c, 'echo "token $HOLDFAST_TOKEN"']
-              env:
-                - name: HOLDFAST_ADDRESS
-                  value: unix:///run/holdfast/holdfast.sock
-              securityContext:
-                allowPrivilegeEscalation: false
-                capabilities:
-                  drop: [ALL]
-              volumeMounts:
-                - name: holdfast
-                  mountPath: /run/holdfast
-                  readOnly: true
-          volumes:
-            {{- include "holdfast.volumes" $holdfast | nindent 12 }}
+        {{- include "holdfast.pod" (list .Subcharts.holdfast (include "report.pod" .)) | nindent 8 }}

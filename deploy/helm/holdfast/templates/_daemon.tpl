@@ -1,11 +1,9 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 
-{{- /* The fields of the daemon's container that all shapes share. */}}
-{{- define "holdfast.container" -}}
+{{- /* The variables that the chart sets. */}}
+{{- define "holdfast.ownEnv" -}}
 {{- $central := eq .Values.shape "central" -}}
 {{- $tls := and $central .Values.central.tls.secretName -}}
-name: holdfastd
-{{ include "holdfast.image" . }}
 env:
   - name: HOLDFAST_CONFIG
     value: /etc/holdfast/holdfastd.yaml
@@ -39,9 +37,32 @@ env:
   - name: HOLDFAST_POLICY
     value: /run/secrets/holdfast-policy/policy.yaml
   {{- end }}
+{{- end }}
+
+{{- /* The fields of the daemon's container that all shapes share. */}}
+{{- define "holdfast.container" -}}
+{{- $central := eq .Values.shape "central" -}}
+{{- $tls := and $central .Values.central.tls.secretName -}}
+{{- $defaults := .Files.Get "defaults.yaml" | fromYaml -}}
+name: holdfastd
+{{ include "holdfast.image" . }}
+env:
+  {{- $replaced := dict }}
+  {{- range .Values.extraEnv }}
+  {{- $_ := set $replaced .name true }}
+  {{- end }}
+  {{- range (include "holdfast.ownEnv" . | fromYaml).env }}
+  {{- if not (hasKey $replaced .name) }}
+  {{- list . | toYaml | nindent 2 }}
+  {{- end }}
+  {{- end }}
   {{- with .Values.extraEnv }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
+{{- with .Values.extraEnvFrom }}
+envFrom:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
 ports:
   {{- if $central }}
   - name: holdfast
@@ -49,37 +70,18 @@ ports:
   {{- end }}
   - name: holdfast-admin
     containerPort: 7421
-{{- /* Ready once the store has been reached, so a wrong URL stops a rollout. Later outages fail no probe. */}}
-startupProbe:
-  httpGet:
-    path: /startupz
-    port: holdfast-admin
-  periodSeconds: 1
-  failureThreshold: 300
-readinessProbe:
-  httpGet:
-    path: /readyz?exclude=store
-    port: holdfast-admin
-  periodSeconds: 5
-  timeoutSeconds: 5
-livenessProbe:
-  httpGet:
-    path: /livez
-    port: holdfast-admin
-  periodSeconds: 10
-  timeoutSeconds: 5
+{{- range $name := list "startupProbe" "readinessProbe" "livenessProbe" }}
+{{- $probe := get (include "holdfast.reusesOldValues" $ | empty | ternary $.Values $defaults) $name | default dict }}
+{{- $probe = mergeOverwrite (deepCopy $probe) (get $.Values $name | default dict) }}
+{{- if and $probe (dig "enabled" true $probe) }}
+{{ $name }}:
+  {{- omit $probe "enabled" (or $probe.exec $probe.tcpSocket $probe.grpc | empty | ternary "" "httpGet") | toYaml | nindent 2 }}
+{{- end }}
+{{- end }}
 resources:
   {{- toYaml .Values.resources | nindent 2 }}
 securityContext:
-  runAsNonRoot: true
-  runAsUser: 7420
-  runAsGroup: 7420
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities:
-    drop: [ALL]
-  seccompProfile:
-    type: RuntimeDefault
+  {{- include "holdfast.securityContext" . | nindent 2 }}
 volumeMounts:
   - name: holdfast
     mountPath: /run/holdfast
@@ -129,42 +131,29 @@ volumeMounts:
 {{- end }}
 {{- end }}
 
-{{- /* Restarts the pods when a setting changes that the daemon reads only at start. */}}
-{{- define "holdfast.podAnnotations" -}}
-holdfast.example/settings: {{ list .Values.config .Values.store.url | toJson | sha256sum | quote }}
+{{- /* A container's fields override its pod's, so defaults give way to podSecurityContext, and to OpenShift. */}}
+{{- define "holdfast.securityContext" -}}
+{{- $defaults := (.Files.Get "defaults.yaml" | fromYaml).securityContext }}
+{{- $context := .Values.securityContext | default dict | deepCopy }}
+{{- if include "holdfast.reusesOldValues" . }}
+{{- $context = mergeOverwrite (deepCopy $defaults) $context }}
+{{- end }}
+{{- $openshift := .Values.openshift }}
+{{- if not (kindIs "bool" $openshift) }}
+{{- $openshift = and (ne .Values.shape "node") (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}
+{{- end }}
+{{- $assigned := $openshift | ternary (dict "runAsUser" true "runAsGroup" true) dict }}
+{{- range $key, $value := $context }}
+{{- $setElsewhere := or (hasKey $assigned $key) (hasKey ($.Values.podSecurityContext | default dict) $key) }}
+{{- if or (kindIs "invalid" $value) (and $setElsewhere (eq (toJson $value) (toJson (get $defaults $key)))) }}
+{{- $_ := unset $context $key }}
+{{- end }}
+{{- end }}
+{{- toYaml $context }}
 {{- end }}
 
-{{- /* An entry of initContainers: a native sidecar, which starts before the application and stops after it. */}}
-{{- define "holdfast.sidecar" -}}
-{{- if ne .Values.shape "sidecar" }}
-{{- fail "the holdfast.sidecar template needs shape: sidecar" }}
-{{- end -}}
-- restartPolicy: Always
-  {{- include "holdfast.container" . | nindent 2 }}
-{{- end }}
-
-{{- /* The metadata of the central and node shapes' pods. */}}
-{{- define "holdfast.podMetadata" -}}
-labels:
-  {{- $own := merge (include "holdfast.podLabels" . | fromYaml) (include "holdfast.labels" . | fromYaml) }}
-  {{- merge $own .Values.podLabels | toYaml | nindent 2 }}
-annotations:
-  {{- merge (include "holdfast.podAnnotations" . | fromYaml) .Values.podAnnotations | toYaml | nindent 2 }}
-{{- end }}
-
-{{- /* The fields of the pod that the central and node shapes share. */}}
-{{- define "holdfast.podFields" -}}
-automountServiceAccountToken: false
-enableServiceLinks: false
-terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | int }}
-{{- with .Values.imagePullSecrets }}
-imagePullSecrets:
-  {{- toYaml . | nindent 2 }}
-{{- end }}
-{{- with .Values.nodeSelector }}
-nodeSelector:
-  {{- toYaml . | nindent 2 }}
-{{- end }}
-volumes:
-  {{- include "holdfast.volumes" . | nindent 2 }}
+{{- /* The daemon's runAsUser and runAsGroup, as far as the values say. */}}
+{{- define "holdfast.account" -}}
+{{- $pod := pick (.Values.podSecurityContext | default dict) "runAsUser" "runAsGroup" }}
+{{- pick (include "holdfast.securityContext" . | fromYaml) "runAsUser" "runAsGroup" | mergeOverwrite $pod | toYaml }}
 {{- end }}

@@ -31,6 +31,20 @@ labels:
 {{- end }}
 
 {{- define "holdfast.image" -}}
-image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
-imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{- $image := .Values.image }}
+{{- $name := $image.repository }}
+{{- with (.Values.global).imageRegistry | default $image.registry }}
+{{- /* As in Docker, the first component is a host if it has a dot or a port, or is localhost. */}}
+{{- $name = printf "%s/%s" (trimSuffix "/" .) (regexReplaceAll "^([^/]*[.:][^/]*|localhost)/" $name "") }}
+{{- end }}
+{{- if or $image.tag (not $image.digest) }}
+{{- $name = printf "%s:%s" $name ($image.tag | default .Chart.AppVersion) }}
+{{- end -}}
+image: {{ list $name $image.digest | compact | join "@" | quote }}
+imagePullPolicy: {{ $image.pullPolicy }}
+{{- end }}
+
+{{- /* The namespaces in which this release's daemons run, as a JSON list. */}}
+{{- define "holdfast.namespaces" -}}
+{{ (.Values.injection).namespaces | default (list .Release.Namespace) | toJson }}
 {{- end }}

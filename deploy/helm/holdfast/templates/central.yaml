@@ -19,17 +19,8 @@ spec:
       {{- include "holdfast.podMetadata" . | nindent 6 }}
     spec:
       {{- include "holdfast.podFields" . | nindent 6 }}
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ quote . }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- if not .Values.affinity }}
       affinity:
-        {{- if .Values.affinity }}
-        {{- toYaml .Values.affinity | nindent 8 }}
-        {{- else }}
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
@@ -38,7 +29,7 @@ spec:
                 labelSelector:
                   matchLabels:
                     {{- include "holdfast.podLabels" . | nindent 20 }}
-        {{- end }}
+      {{- end }}
       containers:
         - lifecycle:
             preStop: # until the Service sends no new clients here

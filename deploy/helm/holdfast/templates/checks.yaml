@@ -17,3 +17,47 @@
 {{- fail (printf "config.%s is set by the chart; see values.yaml" .) }}
 {{- end }}
 {{- end }}
+
+{{- with .Values.policy }}
+{{- include "holdfast.checkPolicy" (list "policy" .) }}
+{{- end }}
+{{- range $namespace := include "holdfast.namespaces" . | fromJsonArray }}
+{{- /* The Secret may be created later, and `helm template` sees none. */}}
+{{- with and $.Values.existingPolicySecret (lookup "v1" "Secret" $namespace $.Values.existingPolicySecret) }}
+{{- $where := printf "Secret %s/%s: policy.yaml" $namespace .metadata.name }}
+{{- include "holdfast.checkPolicy" (list $where (dig "data" "policy.yaml" "" . | required (print $where " is missing") | b64dec)) }}
+{{- end }}
+{{- end }}
+
+{{- /* Values that would have no effect. */}}
+{{- $injection := (.Values.injection).enabled }}
+{{- $sidecar := eq .Values.shape "sidecar" }}
+{{- range $path, $switch := dict
+  "injection.namespaces" "injection.enabled"
+  "serviceAccount.annotations" "serviceAccount.create"
+  "monitoring.rules.alerts" "monitoring.rules.enabled" }}
+{{- if and (include "holdfast.isSet" (list $ $path)) (not (include "holdfast.isSet" (list $ $switch))) }}
+{{- fail (printf "%s has no effect without %s" $path $switch) }}
+{{- end }}
+{{- end }}
+{{- range list "podSecurityContext" "serviceAccount" "priorityClassName" "nodeSelector" "tolerations" "affinity" "topologySpreadConstraints" }}
+{{- if and $injection (include "holdfast.isSet" (list $ .)) }}
+{{- fail (printf "%s: injection leaves this to the application; set it in the workload" .) }}
+{{- end }}
+{{- end }}
+{{- range list "image.registry" "image.digest" "securityContext" "podSecurityContext" "serviceAccount" "openshift" "startupProbe" "readinessProbe" "livenessProbe" "extraEnvFrom" "topologySpreadConstraints" }}
+{{- if and $sidecar $.Chart.IsRoot (not $injection) (include "holdfast.isSet" (list $ .)) }}
+{{- fail (printf "%s reaches no pod; set injection.enabled, or make this chart a dependency of the application's" .) }}
+{{- end }}
+{{- end }}
+{{- /* Other charts share global, so only what resembles this chart's keys is refused. */}}
+{{- range $key, $_ := .Values.global }}
+{{- if and $.Chart.IsRoot (regexMatch "(?i)^(image.?(re|pull.?sec)|registry$|pullsecrets?$)" $key) }}
+{{- include "holdfast.checkWord" (list "global" "key" $key (list "imageRegistry" "imagePullSecrets")) }}
+{{- end }}
+{{- end }}
+
+{{- $account := include "holdfast.account" . | fromYaml }}
+{{- if and (ne .Values.shape "central") (hasKey $account "runAsUser") (not (hasKey $account "runAsGroup")) }}
+{{- fail "with runAsUser, also set securityContext.runAsGroup: clients open the socket as members of that group" }}
+{{- end }}

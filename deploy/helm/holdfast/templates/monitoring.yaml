@@ -8,6 +8,10 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
+  {{- with (.Values.injection).namespaces }}
+  namespaceSelector:
+    matchNames: {{ toJson . }}
+  {{- end }}
   selector:
     matchLabels:
       {{- include "holdfast.podLabels" . | nindent 6 }}
@@ -26,5 +30,5 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  {{- .Files.Get "alerts.yaml" | required "alerts.yaml is missing from the chart" | nindent 2 }}
+  {{- include "holdfast.alerts" . | nindent 2 }}
 {{- end }}

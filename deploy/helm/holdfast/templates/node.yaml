@@ -1,5 +1,6 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 {{- if eq .Values.shape "node" }}
+{{- $account := include "holdfast.account" . | fromYaml }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -18,25 +19,17 @@ spec:
       {{- include "holdfast.podMetadata" . | nindent 6 }}
     spec:
       {{- include "holdfast.podFields" . | nindent 6 }}
-      {{- with .Values.priorityClassName | default .Values.node.priorityClassName }}
-      priorityClassName: {{ quote . }}
-      {{- end }}
-      {{- with .Values.tolerations | default .Values.node.tolerations }}
-      tolerations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.affinity }}
-      affinity:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
       initContainers:
         - name: own-folder # the kubelet creates it as root
           {{- include "holdfast.image" . | nindent 10 }}
-          command: [chown, "7420:7420", /run/holdfast]
+          command: [chown, "{{ dig "runAsUser" 7420 $account | int64 }}:{{ dig "runAsGroup" 7420 $account | int64 }}", /run/holdfast]
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           securityContext:
             runAsUser: 0
+            {{- if (.Values.podSecurityContext).runAsNonRoot }}
+            runAsNonRoot: false
+            {{- end }}
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities:
