@@ -144,7 +144,12 @@ def test_a_misspelt_policy_fails_the_upgrade_and_leaves_the_old_one(cluster, new
     cluster.kubectl("-n", namespace, "create", "secret", "generic", "mine", f"--from-file={file}")
     with pytest.raises(RuntimeError, match='mine: policy.yaml.*"aquire"'):
         cluster.helm("upgrade", *release, "--set=existingPolicySecret=mine")
+    file.write_text("")
+    with pytest.raises(RuntimeError, match="policy is empty"):
+        cluster.helm("upgrade", *release, f"--set-file=policy={file}")
     assert cluster.get(namespace, "secret", "holdfast-policy")["data"] == before
+    cluster.helm("upgrade", *release, "--set=policy=null")
+    assert "WARNING: policy is empty" in cluster.helm("upgrade", *release, f"--set-file=policy={file}")
 
 
 def test_a_misspelling_below_the_schemas_depth_fails_at_the_api_server(cluster, new_namespace):

@@ -44,6 +44,7 @@ INVALID = [
     ("sessions: 100", "sessions: -1"), ("sessions: 100", "sessions: 1.5"), ("sessions: 100", "sessions: 1000000001"),
     ("unlimited", "none"), ("per-second", "per-minute"), ("certificate", "cert"), ("spiffe", "URI:spiffe"), ("ns/", "*/"),
     ("billing/*", "billing*"), (HASH, "the-token"), ("unix-user", "unix_user"), ("[7420, root]", "[]"), ("[7420, root]", "[[1]]"),
+    ("root", "roott"), ("1000680000", "staff"),
     ("    quotas:\n", "    unix-group: 7420\n    quotas:\n"), ("quotas: {holds: 1}", "unix-user: 1"), ("  anonymous:", "  any one:"),
     ("identity: billing", "identity: biling"), ("    namespace: default\n", ""), ("namespace: default", "namespace: Default"),
     ("prefix:", "prefixes:"), ("reports/", "reports/*"), ("[reports/, 2024]", ""), ("acquire,", "aquire,"),

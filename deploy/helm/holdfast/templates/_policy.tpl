@@ -93,6 +93,13 @@ Takes (list WHERE POLICY), where POLICY is a map or text.
 {{- if or (regexMatch `(?i)^(uri|dns|ip|email):|^$|[[:cntrl:]]` $value) (regexMatch `/\*|\*$` (trimSuffix "/*" $value | default "-")) }}
 {{- fail (printf "%s must be a subject alternative name without URI: or DNS:, or CN=NAME; only a final /* is a wildcard" $at) }}
 {{- end }}
+{{- else if not (regexMatch `^\+?[0-9]+$` $value) }}
+{{- /* The accounts of the image: Debian's base-passwd, and holdfast. */}}
+{{- $users := "holdfast root daemon bin sys sync games man lp mail news uucp proxy www-data backup list irc _apt nobody" }}
+{{- $groups := "holdfast root daemon bin sys adm tty disk lp mail news uucp man proxy kmem dialout fax voice cdrom floppy tape sudo audio dip www-data backup operator list irc src shadow utmp video sasl plugdev staff games users nogroup" }}
+{{- if not (eq $kind "unix-user" | ternary $users $groups | splitList " " | has $value) }}
+{{- fail (printf "%s: the image has no account %q; give its number instead" $at (abbrev 24 $value)) }}
+{{- end }}
 {{- end }}
 {{- $credential := printf "%s %s" $kind $value }}
 {{- if ne (get $owners $credential | default $name) $name }}

@@ -22,6 +22,12 @@
 {{- include "holdfast.checkPolicy" (list "policy" .) }}
 {{- end }}
 {{- range $namespace := include "holdfast.namespaces" . | fromJsonArray }}
+{{- /* An empty file in --set-file must not turn access control off. */}}
+{{- if and (kindIs "string" $.Values.policy) (not $.Values.policy) (not $.Values.existingPolicySecret) }}
+{{- if lookup "v1" "Secret" $namespace (print (include "holdfast.fullname" $) "-policy") }}
+{{- fail "policy is empty, which would allow everything; to remove the policy, set policy=null" }}
+{{- end }}
+{{- end }}
 {{- /* The Secret may be created later, and `helm template` sees none. */}}
 {{- with and $.Values.existingPolicySecret (lookup "v1" "Secret" $namespace $.Values.existingPolicySecret) }}
 {{- $where := printf "Secret %s/%s: policy.yaml" $namespace .metadata.name }}
