@@ -1,16 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
 cmake_minimum_required(VERSION 3.25)
-project(holdfast VERSION 0.1.0 LANGUAGES C CXX)
+file(STRINGS VERSION version)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS VERSION)
+project(holdfast VERSION ${version} LANGUAGES C CXX)
 
 option(HOLDFAST_CLIENT_ONLY "Build and install only the C++ client library" OFF)
 if(HOLDFAST_CLIENT_ONLY)
   set(CMAKE_POSITION_INDEPENDENT_CODE ON) # for users who link it into a shared library
-  set(HOLDFAST_WERROR OFF) # their compiler may be newer than ours
 endif()
 option(HOLDFAST_TESTS "Build the tests and benchmarks" ON)
 option(HOLDFAST_SANITIZE "Build with AddressSanitizer and UndefinedBehaviorSanitizer" OFF)
 option(HOLDFAST_FUZZ "Build only the libFuzzer targets" OFF)
-option(HOLDFAST_WERROR "Treat warnings as errors" ON)
+option(HOLDFAST_WERROR "Treat warnings as errors" $ENV{HOLDFAST_WERROR})
+option(HOLDFAST_REQUIRE_ALL "Fail instead of leaving out a part whose library is missing" OFF)
 option(HOLDFAST_EMBED_GRPC "Link gRPC and its parts into the programs" OFF)
 
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)
@@ -22,6 +24,7 @@ include(HoldfastPrecompile)
 include(HoldfastTargets)
 include(HoldfastProto)
 include(HoldfastEmbed)
+include(HoldfastVersion)
 
 # Every floor names the floors below it; nothing else may be linked. tests/unit/layout_test.py knows
 # the same edges and fails when one is added here only.

@@ -4,6 +4,8 @@ WORKDIR /src
 COPY scripts/install-deps scripts/
 RUN scripts/install-deps build profile
 COPY . .
+# For --version: the build context has no .git.
+ARG HOLDFAST_COMMIT
 RUN --mount=type=cache,target=/root/.cache/ccache scripts/build release && strip build-release/bin/holdfast build-release/bin/holdfastd
 RUN scripts/check-hardening build-release/bin/holdfast build-release/bin/holdfastd build-release/compile_commands.json
 
@@ -11,7 +13,7 @@ FROM debian:trixie-slim
 RUN apt-get update \
  && apt-get install -y --no-install-recommends ca-certificates libcares2 libhiredis1.1.0 \
       libjemalloc2 liblmdb0 libmicrohttpd12t64 libprometheus-cpp-core1.0 \
-      libspdlog1.15 libssl3t64 libsystemd0 libuv1t64 \
+      libspdlog1.15 libssl3t64 libuv1t64 \
       libyaml-cpp0.8 libzookeeper-st2 zlib1g \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/* \
  && groupadd --system --gid 7420 holdfast \

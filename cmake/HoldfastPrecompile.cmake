@@ -7,7 +7,7 @@
 function(holdfast_precompile name)
   cmake_parse_arguments(ARG "TEST" "" "" ${ARGN})
   set(owner holdfast_pch)
-  set(libraries holdfast_options)
+  set(libraries holdfast_options absl::strings)
   set(options)
   set(headers <algorithm> <atomic> <deque> <functional> <map> <memory> <optional> <set> <string> <variant> <vector>
               <absl/container/btree_map.h> <absl/container/btree_set.h> <absl/container/flat_hash_map.h>

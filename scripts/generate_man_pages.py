@@ -34,7 +34,7 @@ def tagged(entries: Entries) -> str:
 
 
 def page(name: str, section: int, summary: str, parts: dict[str, str]) -> str:
-    version = output_of("holdfast", "--version").strip()
+    version = output_of("holdfast", "--version").split()[0]
     head = f'.TH {roff(name.upper())} {section} "" "Holdfast {version}" "Holdfast Manual"\n.ad l\n.nh\n'
     parts = {"NAME": rf"{roff(name)} \- {roff(summary)}", **parts}
     return head + "".join(f".SH {title}\n{text}\n" for title, text in parts.items() if text)

@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
+if(NOT HOLDFAST_WITH_ADMIN)
+  set(left_out admin/http_server.cc metrics/exposition.cc metrics/metric_list.cc metrics/process_metrics.cc)
+endif()
 # Everything but main, so that tests can run a daemon inside their own process.
-holdfast_library(holdfast_server RECURSE EXCLUDE main.cc
+holdfast_library(holdfast_server RECURSE EXCLUDE main.cc ${left_out}
   DEPS holdfast_engine holdfast_store holdfast_store_memory holdfast_store_redis holdfast_store_redlock
        holdfast_store_versioned holdfast_store_zookeeper holdfast_store_etcd
-       holdfast_proto holdfast_base gRPC::grpc++ spdlog::spdlog CLI11::CLI11
-       yaml-cpp::yaml-cpp nlohmann_json::nlohmann_json PkgConfig::libuv PkgConfig::libsystemd
-       PkgConfig::microhttpd PkgConfig::prometheus)
+       holdfast_proto holdfast_base holdfast_version gRPC::grpc++ spdlog::spdlog CLI11::CLI11
+       yaml-cpp::yaml-cpp nlohmann_json::nlohmann_json PkgConfig::libuv admin_libraries)
 holdfast_private_messages(holdfast_server fleet/records.proto)
 file(GLOB web_files CONFIGURE_DEPENDS admin/web/*.html admin/web/*.css admin/web/*.js admin/web/*.svg)
 embed_files(holdfast_server HEADER server/admin/embedded_web.h NAMESPACE holdfast::server::web FILES ${web_files})
-target_compile_definitions(holdfast_server PRIVATE HOLDFAST_VERSION="${PROJECT_VERSION}")
 holdfast_program(holdfastd SOURCE main.cc DEPS holdfast_server allocator)

@@ -35,9 +35,9 @@
 #include "server/process/repeater.h"
 #include "server/process/signals.h"
 #include "server/process/systemd.h"
-#include "server/process/version.h"
 #include "src/base/clock.h"
 #include "src/base/durations.h"
+#include "src/base/version.h"
 
 namespace holdfast::server {
 namespace {

@@ -141,11 +141,8 @@ void Serving::StartAccepting() {
 }
 
 void Serving::ServeWithPeerCredentials(int file) {
-  if (clients_.AddUnixPeer(file)) {
-    grpc::AddInsecureChannelFromFd(server_.get(), file);
-  } else {
-    close(file);
-  }
+  const auto hand_over = [&] { grpc::AddInsecureChannelFromFd(server_.get(), file); };
+  if (!clients_.AddUnixPeer(file, hand_over)) close(file);
 }
 
 void Serving::CutClients() const {

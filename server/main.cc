@@ -16,8 +16,9 @@
 #include "server/config/options.h"
 #include "server/config/tls_files.h"
 #include "server/daemon.h"
+#include "server/process/ca_bundle.h"
 #include "server/process/stdin_watch.h"
-#include "server/process/version.h"
+#include "src/base/version.h"
 
 // How jemalloc is to go about it (jemalloc(3)). What a crowd of clients needed goes back to the
 // system soon, on a thread of jemalloc's own: glibc's malloc_trim would keep all others from the
@@ -66,6 +67,7 @@ int main(int argc, char** argv) {
   using namespace holdfast::server;
   // As Debian builds it, Abseil looks for deadlocks at each lock that gRPC takes.
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
+  UseSystemCaBundle();
   const std::vector<std::string> arguments(argv + 1, argv + argc);
   const auto load = [&arguments] { return LoadOptions(arguments, ProcessEnvironment); };
   const absl::StatusOr<Options> options = load();
@@ -79,7 +81,7 @@ int main(int argc, char** argv) {
   if (options->help) {
     Print(stdout, HelpText());
   } else if (options->version) {
-    Print(stdout, absl::StrCat("holdfastd ", Version(), "\n"));
+    Print(stdout, absl::StrCat("holdfastd ", holdfast::VersionAndCommit(), "\n"));
   } else if (options->print_config) {
     Print(stdout, PrintConfig(*options));
   } else if (options->check_config) {

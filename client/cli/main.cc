@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <grpc/support/log.h>
+#include <grpcpp/version_info.h>
 
 #include <cstdlib>
 #include <iostream>
@@ -10,10 +11,26 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/common/options.h"
 
+#if GRPC_CPP_VERSION_MINOR >= 65  // logs through Abseil
+#include "absl/log/globals.h"
+#endif
+
+namespace {
+
+void SilenceGrpc() {
+#if GRPC_CPP_VERSION_MINOR >= 65
+  absl::SetMinLogLevel(absl::LogSeverityAtLeast::kFatal);
+#else
+  gpr_set_log_function([](gpr_log_func_args*) {});
+#endif
+}
+
+}  // namespace
+
 int main(int argc, char** argv) {
   using namespace holdfast::cli;
   // What gRPC complains of comes back as a status, which is explained.
-  if (std::getenv("GRPC_VERBOSITY") == nullptr) gpr_set_log_function([](gpr_log_func_args*) {});
+  if (std::getenv("GRPC_VERBOSITY") == nullptr) SilenceGrpc();
   auto parsed =
       ParseCommandLine(std::vector<std::string>(argv + 1, argv + argc), std::cout, std::cerr);
   if (const int* const exit_code = std::get_if<int>(&parsed)) return *exit_code;

@@ -7,7 +7,6 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/ascii.h"
-#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
@@ -15,6 +14,7 @@
 #include "server/access/policy_fields.h"
 #include "server/config/yaml_document.h"
 #include "src/base/count_text.h"
+#include "src/base/hex.h"
 #include "src/base/names.h"
 
 namespace holdfast::server {
@@ -60,13 +60,13 @@ absl::Status ReadQuotas(const PolicyField& field, absl::string_view what, engine
 // The SHA-256 as bytes.
 absl::StatusOr<std::string> ReadTokenDigest(const PolicyField& value) {
   const std::string hex = absl::AsciiStrToLower(value.text());
-  if (hex.size() != kHashOfNothing.size() ||
-      !std::all_of(hex.begin(), hex.end(), absl::ascii_isxdigit)) {
+  const std::optional<std::string> digest = DecodeHex(hex);
+  if (hex.size() != kHashOfNothing.size() || !digest.has_value()) {
     return value.Error(
         "token-sha256 must be the 64 hex digits of the token's SHA-256, not the token");
   }
   if (hex == kHashOfNothing) return value.Error("token-sha256 is the hash of an empty token");
-  return absl::HexStringToBytes(hex);
+  return *digest;
 }
 
 absl::StatusOr<std::string> ReadCertificateName(const PolicyField& value) {

@@ -4,16 +4,18 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "build_features.h"
 #include "server/admin/probes.h"
-#include "server/process/version.h"
 #include "src/base/pem.h"
+#include "src/base/version.h"
 
 namespace holdfast::server {
 namespace {
 
 ProcessFacts FactsAtStart(const Front& front) {
   const std::string& store = front.loop->store_description();
-  return {.version = std::string(Version()),
+  return {.version = Version(),
+          .commit = Commit(),
           .store_scheme = store.substr(0, store.find_first_of(": ")),
           .started = absl::FromUnixMillis(MachineWallClock().UnixMillis()),
           .certificate_expiry = std::nullopt};
@@ -26,6 +28,8 @@ AdminEndpoint::AdminEndpoint(const Front& front, const TlsFiles* tls)
       facts_(FactsAtStart(front)),
       monitor_(front.loop, front.clock),
       console_(front, &monitor_) {}
+
+#if HOLDFAST_WITH_ADMIN
 
 absl::StatusOr<std::unique_ptr<AdminEndpoint>> AdminEndpoint::Start(const std::string& address,
                                                                     const Front& front,
@@ -65,5 +69,17 @@ HttpResponse AdminEndpoint::Metrics() {
   return {200, RenderMetrics(monitor_.Observe(), facts),
           "text/plain; version=0.0.4; charset=utf-8"};
 }
+
+#else
+
+absl::StatusOr<std::unique_ptr<AdminEndpoint>> AdminEndpoint::Start(const std::string& /*address*/,
+                                                                    const Front& /*front*/,
+                                                                    const TlsFiles* /*tls*/) {
+  return absl::UnavailableError(
+      "--admin: this holdfastd was built without it, because libmicrohttpd or prometheus-cpp was "
+      "missing");
+}
+
+#endif
 
 }  // namespace holdfast::server

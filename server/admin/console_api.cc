@@ -12,7 +12,7 @@
 #include "server/codec/convert.h"
 #include "server/diagnosis/doctor.h"
 #include "server/diagnosis/loop_questions.h"
-#include "server/process/version.h"
+#include "src/base/version.h"
 
 namespace holdfast::server {
 namespace {

@@ -90,7 +90,7 @@ void SetNoteAndTrace(absl::string_view stored, Message& to) {
 // `token` is 0 where it is not known.
 void HolderToMessage(const HolderState& holder, int64_t token, v1::Holder& to) {
   to.set_owner_fingerprint(OwnerFingerprint(holder.owner));
-  to.set_hold_id(holder.hold_id);
+  to.set_hold_id(std::string(holder.hold_id));
   to.set_mode(static_cast<v1::Mode>(holder.mode));
   SetNoteAndTrace(holder.note, to);
   if (holder.held_for != absl::InfiniteDuration()) {
@@ -136,8 +136,8 @@ void RefusalToMessage(const engine::NotAcquired& answer, Message& to) {
   for (const engine::CycleStep& step : answer.cycle) {
     v1::CycleStep& message = *to.add_cycle();
     if (step.owner.empty()) continue;  // hidden by the policy
-    message.set_namespace_(step.name.ns);
-    message.set_key(step.name.key);
+    message.set_namespace_(std::string(step.name.ns));
+    message.set_key(std::string(step.name.key));
     message.set_owner_fingerprint(OwnerFingerprint(step.owner));
     message.set_note(std::string(engine::SplitNote(step.note).note));
   }
@@ -186,9 +186,9 @@ struct EventToMessage {
   }
   void operator()(const engine::Lost& lost) { ToMessage(lost, *to.mutable_lost()); }
   void operator()(const engine::Contended& contended) {
-    to.mutable_contended()->set_key(contended.name.key);
-    to.mutable_contended()->set_namespace_(contended.name.ns);
-    to.mutable_contended()->set_hold_id(contended.hold_id);
+    to.mutable_contended()->set_key(std::string(contended.name.key));
+    to.mutable_contended()->set_namespace_(std::string(contended.name.ns));
+    to.mutable_contended()->set_hold_id(std::string(contended.hold_id));
   }
   void operator()(const engine::Watched&) {}  // to a call of its own
   void operator()(const engine::Draining& draining) {
@@ -203,10 +203,10 @@ struct EventToMessage {
 }  // namespace
 
 void ToMessage(const engine::Grant& grant, v1::Grant& message) {
-  message.set_namespace_(grant.name.ns);
-  message.set_key(grant.name.key);
-  message.set_owner(grant.owner);
-  message.set_hold_id(grant.hold_id);
+  message.set_namespace_(std::string(grant.name.ns));
+  message.set_key(std::string(grant.name.key));
+  message.set_owner(std::string(grant.owner));
+  message.set_hold_id(std::string(grant.hold_id));
   message.set_mode(static_cast<v1::Mode>(grant.mode));
   message.set_fencing_token(grant.token);
   message.set_hold_count(grant.hold_count);
@@ -215,7 +215,7 @@ void ToMessage(const engine::Grant& grant, v1::Grant& message) {
   if (grant.max_hold_remaining.has_value()) {
     ToMessage(*grant.max_hold_remaining, *message.mutable_max_hold_remaining());
   }
-  message.set_session_id(grant.session_id);
+  message.set_session_id(std::string(grant.session_id));
   message.set_lease_class(grant.lease_class);
   ToMessage(SafetyMargin(grant.lease), *message.mutable_safety_margin());
 }
@@ -236,7 +236,7 @@ void ToMessage(const engine::AllGranted& answer, v1::AcquireAllResponse& to) {
 
 void ToMessage(const engine::NoneGranted& answer, v1::AcquireAllResponse& to) {
   RefusalToMessage(answer.why, to);
-  to.set_busy_key(answer.busy.key);
+  to.set_busy_key(std::string(answer.busy.key));
 }
 
 void ToMessage(const engine::RenewAnswer& answer, v1::RenewResponse& to) {
@@ -265,7 +265,7 @@ void ToMessage(const engine::WaiterInLine& waiter, v1::WaiterInLine& to) {
 
 void ToMessage(const engine::InspectAnswer& answer, v1::KeyState& to) {
   const KeyReport& report = answer.report;
-  to.set_key(report.name.key);
+  to.set_key(std::string(report.name.key));
   to.set_free(report.free());
   to.set_mode(report.free() ? v1::MODE_UNSPECIFIED : static_cast<v1::Mode>(report.mode));
   to.set_limit(report.free() ? 0 : report.limit);
@@ -294,14 +294,14 @@ void ToMessage(const engine::HistoryEvent& event, BootTime now, v1::HistoryEvent
   ToMessage(now - event.at, *to.mutable_age());
   if (event.kind == Kind::kLost) to.set_loss_reason(static_cast<v1::LossReason>(event.reason));
   SetOwnerAndClient(event, to);
-  to.set_hold_id(event.hold_id);
+  to.set_hold_id(std::string(event.hold_id));
   to.set_fencing_token(event.token);
   // A store's error may be any bytes.
   if (IsUtf8(event.note)) SetNoteAndTrace(event.note, to);
   if (event.kind == Kind::kForceRelease) {
-    to.set_principal(event.actor);
+    to.set_principal(std::string(event.actor));
   } else {
-    to.set_client_name(event.actor);
+    to.set_client_name(std::string(event.actor));
   }
   if (!event.granted.is_infinite()) ToMessage(event.at - event.granted, *to.mutable_held_for());
 }
@@ -318,10 +318,10 @@ void ToMessage(const engine::ClientInfo& client, v1::ClientInfo& to) {
 }
 
 void ToMessage(const engine::SessionState& session, v1::SessionInfo& to) {
-  to.set_session_id(session.session_id);
+  to.set_session_id(std::string(session.session_id));
   to.set_client_name(session.client_name);
-  to.set_principal(session.principal);
-  to.set_credential(session.credential);
+  to.set_principal(std::string(session.principal));
+  to.set_credential(std::string(session.credential));
   to.set_peer(session.peer);
   ToMessage(session.age, *to.mutable_age());
   ToMessage(session.since_last_ping, *to.mutable_since_last_ping());
@@ -349,10 +349,10 @@ void ToMessage(const engine::ForceAnswer& answer, v1::ForceReleaseResponse& to) 
 }
 
 void ToMessage(const engine::Lost& lost, v1::Lost& to) {
-  to.set_namespace_(lost.name.ns);
-  to.set_key(lost.name.key);
-  to.set_owner(lost.owner);
-  to.set_hold_id(lost.hold_id);
+  to.set_namespace_(std::string(lost.name.ns));
+  to.set_key(std::string(lost.name.key));
+  to.set_owner(std::string(lost.owner));
+  to.set_hold_id(std::string(lost.hold_id));
   to.set_fencing_token(lost.token);
   to.set_reason(static_cast<v1::LossReason>(lost.reason));
 }
@@ -364,9 +364,9 @@ void ToMessage(const engine::Watched& watched, v1::WatchEvent& to) {
   }
   const KeyNews& news = *watched.news;
   to.set_kind(KindOf(news.kind));
-  to.set_key(news.name.key);
+  to.set_key(std::string(news.name.key));
   to.set_owner_fingerprint(OwnerFingerprint(news.owner));
-  to.set_hold_id(news.hold_id);
+  to.set_hold_id(std::string(news.hold_id));
   to.set_fencing_token(news.token);
   if (news.kind == KeyNews::Kind::kLost) {
     to.set_loss_reason(static_cast<v1::LossReason>(news.reason));

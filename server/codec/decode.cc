@@ -8,6 +8,7 @@
 
 #include <optional>
 #include <string>
+#include <tuple>
 
 #include "absl/strings/str_cat.h"
 #include "server/codec/field_count.h"
@@ -52,7 +53,7 @@ std::optional<std::string> FieldOfBadText(const UnknownFieldSet& fields, const D
     const FieldDescriptor* field = type.FindFieldByNumber(value.number());
     if (field == nullptr || value.type() != UnknownField::TYPE_LENGTH_DELIMITED) continue;
     if (field->type() == FieldDescriptor::TYPE_STRING && !IsUtf8(value.length_delimited())) {
-      return field->name();
+      return std::string(field->name());
     }
     UnknownFieldSet inner;
     if (field->type() == FieldDescriptor::TYPE_MESSAGE && depth < kMaxDepth &&
@@ -126,7 +127,7 @@ absl::Status DecodeSession(const grpc::ByteBuffer& bytes, v1::SessionRequest& me
   for (int i = 0; i < fields.field_count(); ++i) {
     const UnknownField& value = fields.field(i);
     if (value.type() != UnknownField::TYPE_LENGTH_DELIMITED) continue;
-    const std::string& part = value.length_delimited();
+    const std::string part(value.length_delimited());
     if (value.number() == v1::SessionRequest::kCommandsFieldNumber) {
       if (!message.add_commands()->ParseFromString(part)) {
         message.mutable_commands()->RemoveLast();
@@ -143,7 +144,7 @@ absl::Status DecodeSession(const grpc::ByteBuffer& bytes, v1::SessionRequest& me
 // In one piece: gRPC's own writer counts the bytes once more, and asks for memory in parts.
 grpc::ByteBuffer Encode(const google::protobuf::Message& message) {
   grpc_slice bytes = grpc_slice_malloc(message.ByteSizeLong());
-  message.SerializeWithCachedSizesToArray(GRPC_SLICE_START_PTR(bytes));
+  std::ignore = message.SerializeWithCachedSizesToArray(GRPC_SLICE_START_PTR(bytes));
   const grpc::Slice whole(bytes, grpc::Slice::STEAL_REF);
   return {&whole, 1};
 }

@@ -12,8 +12,8 @@
 #include "absl/strings/strip.h"
 #include "server/config/option_table.h"
 #include "server/config/store_factory.h"
-#include "server/process/version.h"
 #include "src/base/edit_distance.h"
+#include "src/base/version.h"
 
 namespace holdfast::server {
 

@@ -10,6 +10,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "build_features.h"
 #include "server/process/log.h"
 #include "src/base/edit_distance.h"
 #include "src/base/status.h"
@@ -31,6 +32,33 @@ namespace holdfast::server {
 namespace {
 
 constexpr size_t kLongestScheme = 64;  // of what is looked at for advice
+
+// What a store that was left out of the build would need must not be linked.
+constexpr bool kWithRedis = HOLDFAST_WITH_REDIS;
+constexpr bool kWithRedisTls = HOLDFAST_WITH_REDIS_TLS;
+constexpr bool kWithZooKeeper = HOLDFAST_WITH_ZOOKEEPER;
+
+absl::Status LeftOut(absl::string_view part, absl::string_view library) {
+  return absl::InvalidArgumentError(
+      absl::StrCat("this holdfastd was built without ", part, ", because ", library,
+                   " was missing; the release archive and the Debian build have every store"));
+}
+
+absl::StatusOr<redis::RedisUrl> ParseRedis(absl::string_view url) {
+  if constexpr (!kWithRedis) {
+    return LeftOut("the Redis store", "hiredis 1.2");
+  } else {
+    if (!kWithRedisTls && absl::StartsWith(url, "rediss")) {
+      return LeftOut("TLS to Redis", "hiredis_ssl");
+    }
+    return redis::ParseRedisUrl(url);
+  }
+}
+
+absl::StatusOr<zookeeper::ZooKeeperUrl> ParseZooKeeper(absl::string_view url) {
+  if constexpr (kWithZooKeeper) return zookeeper::ParseZooKeeperUrl(url);
+  return LeftOut("the ZooKeeper store", "libzookeeper_st");
+}
 
 std::string FromEnvironment(const char* name) {
   const char* value = std::getenv(name);
@@ -110,7 +138,8 @@ absl::StatusOr<std::unique_ptr<Store>> MakeRedis(const StoreOptions& options, uv
   redis.random = [ids = parts.ids] { return RandomNumber(*ids); };
   redis.clock = parts.clock;
   redis.log = LogForRedis;
-  return MakeRedisStore(std::move(redis), loop);
+  if constexpr (kWithRedis) return MakeRedisStore(std::move(redis), loop);
+  return ParseRedis(options.url).status();
 }
 
 // The servers of a Redlock, which are Redis servers without replicas.
@@ -123,13 +152,14 @@ absl::StatusOr<std::vector<redis::RedisUrl>> ParseRedlock(absl::string_view url)
       return absl::InvalidArgumentError(
           "the servers of a redlock: are given as redis://, rediss:// or redis+unix://");
     }
-    absl::StatusOr<redis::RedisUrl> server = redis::ParseRedisUrl(one);
+    absl::StatusOr<redis::RedisUrl> server = ParseRedis(one);
     if (!server.ok()) return server.status();
     // Two databases of one server fail together.
     const std::string where = absl::StrCat(server->path, server->host, ":", server->port);
     if (!seen.insert(where).second) {
-      return absl::InvalidArgumentError(absl::StrCat("redlock: names the server of ",
-                                                     server->Describe(),
+      std::string name;
+      if constexpr (kWithRedis) name = server->Describe();
+      return absl::InvalidArgumentError(absl::StrCat("redlock: names the server of ", name,
                                                      " twice, and each has one vote only"));
     }
     servers.push_back(*std::move(server));
@@ -174,8 +204,11 @@ absl::StatusOr<std::unique_ptr<Store>> MakeZooKeeper(const StoreOptions& options
         "already");
   }
   const auto random = [ids = parts.ids] { return RandomNumber(*ids); };
-  absl::StatusOr<std::unique_ptr<versioned::RecordService>> service =
-      MakeZooKeeperService({.url = options.url, .clock = parts.clock, .random = random}, loop);
+  absl::StatusOr<std::unique_ptr<versioned::RecordService>> service;
+  if constexpr (kWithZooKeeper) {
+    service =
+        MakeZooKeeperService({.url = options.url, .clock = parts.clock, .random = random}, loop);
+  }
   if (!service.ok()) return service.status();
   return MakeVersionedStore({.service = *std::move(service),
                              .clock = parts.clock,
@@ -210,15 +243,18 @@ absl::StatusOr<std::unique_ptr<Store>> MakeEtcd(const StoreOptions& options, uv_
 
 Findings DiagnoseRedisServers(const StoreOptions& options, bool info_only,
                               const ProbeTimer& timer) {
-  const std::vector<redis::RedisUrl> servers =
-      absl::StartsWith(options.url, "redlock:") ? *ParseRedlock(options.url)
-                                                : std::vector{*redis::ParseRedisUrl(options.url)};
-  return redis::DiagnoseRedis(servers,
-                              {.prefix = options.redis_prefix,
-                               .max_lease = options.max_lease,
-                               .acked_replicas = options.acked_replicas,
-                               .info_only = info_only},
-                              timer);
+  const std::vector<redis::RedisUrl> servers = absl::StartsWith(options.url, "redlock:")
+                                                   ? *ParseRedlock(options.url)
+                                                   : std::vector{*ParseRedis(options.url)};
+  if constexpr (kWithRedis) {
+    return redis::DiagnoseRedis(servers,
+                                {.prefix = options.redis_prefix,
+                                 .max_lease = options.max_lease,
+                                 .acked_replicas = options.acked_replicas,
+                                 .info_only = info_only},
+                                timer);
+  }
+  return {};
 }
 
 bool IsFolderOrNothing(absl::string_view rest) { return rest.empty() || rest.front() == '/'; }
@@ -293,9 +329,9 @@ absl::Status CheckStoreUrl(absl::string_view url) {
   const bool fits = name.size() < url.size() && scheme->fits(url.substr(name.size() + 1));
   if (!fits) return absl::InvalidArgumentError(WhatIsAllowed(""));
   if (scheme->make == MakeRedlock) return ParseRedlock(url).status();
-  if (scheme->make == MakeZooKeeper) return zookeeper::ParseZooKeeperUrl(url).status();
+  if (scheme->make == MakeZooKeeper) return ParseZooKeeper(url).status();
   if (scheme->make == MakeEtcd) return etcd::ParseEtcdUrl(url).status();
-  return scheme->make == MakeRedis ? redis::ParseRedisUrl(url).status() : absl::OkStatus();
+  return scheme->make == MakeRedis ? ParseRedis(url).status() : absl::OkStatus();
 }
 
 absl::StatusOr<std::unique_ptr<Store>> MakeStore(const StoreOptions& options, uv_loop_s* loop,
@@ -312,8 +348,8 @@ Findings DiagnoseStore(const StoreOptions& options, const ProbeTimer& timer) {
   if (make == MakeMemory)
     return DiagnoseStateFolder(*StateFolderOf(url), options.empty_state_grace);
   if (make == MakeEtcd) return etcd::DiagnoseEtcd(*etcd::ParseEtcdUrl(url), timer);
-  if (make == MakeZooKeeper) {
-    return zookeeper::DiagnoseZooKeeper(*zookeeper::ParseZooKeeperUrl(url), timer);
+  if constexpr (kWithZooKeeper) {
+    if (make == MakeZooKeeper) return zookeeper::DiagnoseZooKeeper(*ParseZooKeeper(url), timer);
   }
   return DiagnoseRedisServers(options, /*info_only=*/false, timer);
 }

@@ -10,8 +10,8 @@
 #include "server/diagnosis/judge_key.h"
 #include "server/diagnosis/loop_questions.h"
 #include "server/process/log.h"
-#include "server/process/version.h"
 #include "src/base/status.h"
+#include "src/base/version.h"
 
 namespace holdfast::server {
 namespace {

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "server/process/version.h"
 #include "src/base/durations.h"
+#include "src/base/version.h"
 
 namespace holdfast::server {
 namespace {

@@ -9,7 +9,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_join.h"
 #include "server/config/option_table.h"
-#include "server/process/version.h"
+#include "src/base/version.h"
 
 namespace holdfast::server {
 

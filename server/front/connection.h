@@ -85,7 +85,9 @@ class Connections {
   // A connection was accepted, and gRPC gets it after this.
   void Add(int file, bool encrypted) { sockets_.Add(file, encrypted); }
   // See UnixPeers::Add.
-  bool AddUnixPeer(int file) { return unix_peers_.Add(file); }
+  bool AddUnixPeer(int file, absl::FunctionRef<void()> hand_over) {
+    return unix_peers_.Add(file, hand_over);
+  }
 
   // That of a call. Calls that are under way at the same time have the same one if they came over
   // the same connection, and only then.

@@ -82,7 +82,7 @@ absl::StatusOr<std::unique_ptr<Listing>> ListKeys(const Front& front,
                                                   const grpc::ByteBuffer& request) {
   v1::ListRequest message;
   if (absl::Status status = Decode(request, message); !status.ok()) return status;
-  if (message.namespace_().empty()) message.set_namespace_(front.default_namespace);
+  if (message.namespace_().empty()) message.set_namespace_(std::string(front.default_namespace));
   return std::make_unique<KeyListing>(std::move(message));
 }
 

@@ -125,7 +125,7 @@ void SessionStream::ReadOn() {
 
 absl::Status SessionStream::OnMessage(grpc::ByteBuffer& received, bool& posted) {
   google::protobuf::Arena arena;
-  v1::SessionRequest& message = *google::protobuf::Arena::CreateMessage<v1::SessionRequest>(&arena);
+  v1::SessionRequest& message = *v1::SessionRequest::default_instance().New(&arena);
   std::vector<BadCommand> bad;
   absl::Status status = DecodeSession(received, message, bad);
   const size_t bytes = received.Length();

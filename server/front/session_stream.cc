@@ -176,8 +176,7 @@ void SessionStream::Write() {
 
 grpc::ByteBuffer SessionStream::NextMessage() {
   google::protobuf::Arena arena;
-  v1::SessionResponse& message =
-      *google::protobuf::Arena::CreateMessage<v1::SessionResponse>(&arena);
+  v1::SessionResponse& message = *v1::SessionResponse::default_instance().New(&arena);
   while (sent_ < sending_.size() && writing_bytes_ < kMaxAnswerBytes) {
     engine::Event& event = sending_[sent_++];
     writing_bytes_ += EstimatedBytes(event);
@@ -271,7 +270,7 @@ void SessionStream::PostClosed(engine::StreamEnd how) {
 
 void OpenedToMessage(const Front& front, const engine::SessionOpened& opened,
                      v1::SessionOpened& to) {
-  to.set_session_id(opened.session_id);
+  to.set_session_id(std::string(opened.session_id));
   to.set_daemon_id(front.daemon_id);
   ToMessage(opened.ttl, *to.mutable_ttl());
   ToMessage(opened.lease, *to.mutable_lease());

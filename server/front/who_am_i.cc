@@ -35,10 +35,10 @@ void WhoAmI(const Front& front, std::unique_ptr<UnaryTransport> call) {
   const std::shared_ptr<Connection> connection = front.connections->Of(call->context);
   connection->NoteRequest(call->request);
   v1::WhoAmIResponse response;
-  response.set_principal(connection->principal);
+  response.set_principal(std::string(connection->principal));
   if (const std::shared_ptr<const Policy> policy = front.access->policy()) {
-    response.set_principal(call->principal.name);
-    response.set_credential(call->principal.credential);
+    response.set_principal(std::string(call->principal.name));
+    response.set_credential(std::string(call->principal.credential));
     response.set_has_policy(true);
     AddRightsAndQuotas(*policy, call->principal.name, response);
   }

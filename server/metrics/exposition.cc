@@ -101,8 +101,10 @@ void AddDaemonMetrics(const Observation& observed, const ProcessFacts& process, 
                "When the serving certificate expires, in Unix time.")
         .Add(SeriesValue(*process.certificate_expiry));
   }
-  list.Gauge("holdfast_build_info", "Always 1; the labels give the version and the store type.")
-      .Add(1, {{"store", process.store_scheme}, {"version", process.version}});
+  list.Gauge("holdfast_build_info", "Always 1; the labels give the version, commit and store type.")
+      .Add(1, {{"commit", process.commit},
+               {"store", process.store_scheme},
+               {"version", process.version}});
   list.Gauge("process_start_time_seconds", "When the daemon started, in Unix time.")
       .Add(SeriesValue(process.started));
 }

@@ -14,6 +14,7 @@ namespace holdfast::server {
 // What the event loop does not know.
 struct ProcessFacts {
   std::string version;
+  std::string commit;
   std::string store_scheme;
   absl::Time started;
   std::optional<absl::Time> certificate_expiry;

@@ -3,6 +3,7 @@
 
 #include <grpc/grpc.h>
 #include <grpc/grpc_security.h>
+#include <grpcpp/version_info.h>
 
 namespace holdfast::server {
 namespace {
@@ -16,11 +17,13 @@ grpc_ssl_client_certificate_request_type ClientAuthOf(const TlsFiles& files) {
 // gRPC has this in its C interface only.
 class Reloading final : public grpc::ServerCredentials {
  public:
+#if GRPC_CPP_VERSION_MINOR >= 64  // the base class owns the credentials
   explicit Reloading(const TlsFiles& files)
-      : files_(files),
-        credentials_(grpc_ssl_server_credentials_create_with_options(
-            grpc_ssl_server_credentials_create_options_using_config_fetcher(
-                ClientAuthOf(files), &Reloading::Fetch, this))) {}
+      : ServerCredentials(Create(files, this)), files_(files) {}
+
+ private:
+#else
+  explicit Reloading(const TlsFiles& files) : credentials_(Create(files, this)), files_(files) {}
   ~Reloading() override { grpc_server_credentials_release(credentials_); }
 
   void SetAuthMetadataProcessor(
@@ -29,6 +32,15 @@ class Reloading final : public grpc::ServerCredentials {
  private:
   int AddPortToServer(const std::string& address, grpc_server* server) override {
     return grpc_server_add_http2_port(server, address.c_str(), credentials_);
+  }
+
+  grpc_server_credentials* const credentials_;
+#endif
+
+  static grpc_server_credentials* Create(const TlsFiles& files, Reloading* self) {
+    return grpc_ssl_server_credentials_create_with_options(
+        grpc_ssl_server_credentials_create_options_using_config_fetcher(ClientAuthOf(files),
+                                                                        &Reloading::Fetch, self));
   }
 
   // Before the first connection and each one after it, never two at a time.
@@ -49,7 +61,6 @@ class Reloading final : public grpc::ServerCredentials {
 
   const TlsFiles& files_;
   std::shared_ptr<const TlsIdentity> given_;
-  grpc_server_credentials* const credentials_;
 };
 
 }  // namespace

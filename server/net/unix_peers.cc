@@ -1,16 +1,37 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/net/unix_peers.h"
 
+#include <grpcpp/version_info.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
+#include <sys/un.h>
+#include <unistd.h>
 
+#include <algorithm>
+#include <cstring>
+#include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "server/process/log.h"
 
 namespace holdfast::server {
 namespace {
+
+#define HOLDFAST_GRPC_CLOSES_EARLY (GRPC_CPP_VERSION_MINOR >= 65)
+
+// The connection that this thread is giving to gRPC.
+struct HandOver {
+  int file = -1;
+  uint64_t serial = 0;
+  bool is_named = false;
+};
+thread_local HandOver g_hand_over;
+
+std::string PathOfPeer(int file, uint64_t serial) { return absl::StrCat(file, "-", serial); }
 
 std::vector<uint32_t> SupplementaryGroupsOf(int file) {
   socklen_t bytes = 0;
@@ -23,24 +44,56 @@ std::vector<uint32_t> SupplementaryGroupsOf(int file) {
 
 }  // namespace
 
-bool UnixPeers::Add(int file) {
+bool UnixPeers::Add(int file, absl::FunctionRef<void()> hand_over) {
   ucred process = {};
   socklen_t bytes = sizeof(process);
   if (getsockopt(file, SOL_SOCKET, SO_PEERCRED, &process, &bytes) != 0) return false;
   UnixPeer peer{process.uid, process.pid, SupplementaryGroupsOf(file)};
   peer.groups.insert(peer.groups.begin(), process.gid);
-  const std::lock_guard<std::mutex> lock(mutex_);
+  std::unique_lock<std::mutex> lock(mutex_);
   by_file_[file] = {++last_serial_, std::move(peer)};
+  g_hand_over = {file, last_serial_};
+  lock.unlock();
+  hand_over();
+  if (const bool is_named = std::exchange(g_hand_over, {}).is_named;
+      HOLDFAST_GRPC_CLOSES_EARLY && !is_named) {
+    LogWarn("a Unix socket's peer is anonymous: this release of gRPC cannot identify it safely");
+    lock.lock();
+    by_file_.erase(file);
+  }
   return true;
 }
 
 std::optional<UnixPeers::Accepted> UnixPeers::Find(absl::string_view peer) const {
   int file = 0;
-  if (!absl::ConsumePrefix(&peer, "fd:") || !absl::SimpleAtoi(peer, &file)) return std::nullopt;
+  if (!absl::ConsumePrefix(&peer, HOLDFAST_GRPC_CLOSES_EARLY ? "unix:" : "fd:") ||
+      !absl::SimpleAtoi(peer.substr(0, peer.find('-')), &file)) {
+    return std::nullopt;
+  }
   const std::lock_guard<std::mutex> lock(mutex_);
   const auto found = by_file_.find(file);
   if (found == by_file_.end()) return std::nullopt;
+  if (HOLDFAST_GRPC_CLOSES_EARLY && peer != PathOfPeer(file, found->second.serial))
+    return std::nullopt;
   return found->second;
 }
 
 }  // namespace holdfast::server
+
+#if HOLDFAST_GRPC_CLOSES_EARLY
+// Also hides the address that the client bound its socket to, with which it could pose as another.
+extern "C" int getpeername(int file, sockaddr* address, socklen_t* size) noexcept {
+  auto& hand_over = holdfast::server::g_hand_over;
+  if (file < 0 || file != hand_over.file) {
+    return static_cast<int>(syscall(SYS_getpeername, file, address, size));
+  }
+  sockaddr_un name = {};
+  name.sun_family = AF_UNIX;
+  holdfast::server::PathOfPeer(file, hand_over.serial)
+      .copy(name.sun_path, sizeof name.sun_path - 1);
+  std::memcpy(address, &name, std::min<size_t>(*size, sizeof name));
+  *size = sizeof name;
+  hand_over.is_named = true;
+  return 0;
+}
+#endif

@@ -2,9 +2,13 @@
 //
 // Who is at the other end of each Unix socket connection.
 //
-// gRPC does not expose a call's socket. It does name a connection that was handed to it by
-// AddInsecureChannelFromFd "fd:N", and it closes that descriptor only when the connection's last
-// call is destroyed. So while a call exists, its number cannot come to mean another client.
+// gRPC does not expose a call's socket, only the name of its peer. Before 1.65 it names a
+// connection from AddInsecureChannelFromFd "fd:N", and closes that descriptor only when the
+// connection's last call is destroyed. So while a call exists, its number cannot come to mean
+// another client.
+//
+// Later releases close it earlier, so the name must have the connection's serial too. They take it
+// from getpeername, which unix_peers.cc overrides while a connection is handed over.
 #pragma once
 
 #include <cstdint>
@@ -12,6 +16,7 @@
 #include <optional>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/functional/function_ref.h"
 #include "absl/strings/string_view.h"
 #include "server/access/credentials.h"
 
@@ -25,8 +30,9 @@ class UnixPeers {
     UnixPeer peer;
   };
 
-  // Before gRPC has the descriptor. False: the kernel does not name the peer.
-  bool Add(int file);
+  // Calls `hand_over`, which gives the descriptor to gRPC, unless the kernel does not name the
+  // peer. Returns whether it did.
+  bool Add(int file, absl::FunctionRef<void()> hand_over);
   // `peer` as gRPC reports it for a call; nullopt: not such a connection.
   std::optional<Accepted> Find(absl::string_view peer) const;
 

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/process/log.h"
 
-#include <google/protobuf/stubs/logging.h>
-#include <grpc/support/log.h>
 #include <pthread.h>
 #include <spdlog/async.h>
 #include <spdlog/sinks/stdout_sinks.h>
@@ -12,7 +10,6 @@
 
 #include <algorithm>
 #include <atomic>
-#include <cstring>
 #include <memory>
 #include <nlohmann/json.hpp>
 
@@ -21,6 +18,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "server/process/library_log.h"
 #include "src/base/limits.h"
 
 namespace holdfast::server {
@@ -139,17 +137,6 @@ std::shared_ptr<spdlog::details::thread_pool> MakeQueue() {
   return spdlog::thread_pool();
 }
 
-// gRPC reports what its callers learn as statuses anyway: its lines are for finding faults.
-void OnGrpcLog(gpr_log_func_args* args) {
-  const char* file = std::strrchr(args->file, '/');
-  LogDebug(args->message, {{"from", "grpc"}, {"file", file == nullptr ? args->file : file + 1}});
-}
-
-// A request that cannot be parsed is its client's affair, who is told.
-void OnProtobufLog(google::protobuf::LogLevel, const char* file, int, const std::string& message) {
-  LogDebug(message, {{"from", "protobuf"}, {"file", file}});
-}
-
 }  // namespace
 
 void InitLog(LogLevel level, LogFormat format) {
@@ -167,8 +154,7 @@ void InitLog(LogLevel level, LogFormat format) {
       spdlog::async_overflow_policy::overrun_oldest);
   audit->set_pattern(kJsonPattern, spdlog::pattern_time_type::utc);
   spdlog::register_logger(std::move(audit));
-  gpr_set_log_function(OnGrpcLog);
-  google::protobuf::SetLogHandler(OnProtobufLog);
+  CaptureLibraryLogs();
 }
 
 void ChangeLogLevel(LogLevel level) { spdlog::default_logger_raw()->set_level(SpdlogLevel(level)); }

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "src/base/hex.h"
 #include "src/base/status.h"
 
 namespace holdfast {
@@ -117,11 +118,11 @@ absl::Status PercentDecode(absl::string_view part, absl::string_view text, std::
       continue;
     }
     const absl::string_view digits = text.substr(i + 1, 2);
-    if (digits.size() != 2 || digits == "00" ||
-        !std::all_of(digits.begin(), digits.end(), absl::ascii_isxdigit)) {
+    const std::optional<std::string> byte = DecodeHex(digits);
+    if (digits.size() != 2 || digits == "00" || !byte.has_value()) {
       return UrlError(part, "has a wrong %-encoding");
     }
-    out->append(absl::HexStringToBytes(digits));
+    out->append(*byte);
     i += 2;
   }
   return absl::OkStatus();

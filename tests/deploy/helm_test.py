@@ -27,7 +27,7 @@ def settings_of(workload):
 
 def test_the_chart_is_valid_and_has_the_programs_version(cluster):
     cluster.helm("lint", "--strict", CHART, STORE, TLS)
-    version = subprocess.check_output([f"{BIN}/holdfast", "--version"], text=True).strip()
+    version = subprocess.check_output([f"{BIN}/holdfast", "--version"], text=True).split()[0]
     assert yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"] == version
 
 
@@ -57,7 +57,8 @@ def test_install_upgrade_and_uninstall(cluster, new_namespace, folder, redis_ser
     assert settings_of(cluster.get(namespace, kind, "locks-holdfast")) != before
     pods = cluster.wait_for(namespace, "pods", lambda pods: "holdfast:next" in str(pods), "a new pod is admitted")
     if shape == "central":  # the new one never becomes ready here, so both old ones must stay
-        assert sorted(daemon_of(pod)["image"] for pod in pods) == ["holdfast:0.1.0", "holdfast:0.1.0", "holdfast:next"]
+        old = "holdfast:" + yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"]
+        assert sorted(daemon_of(pod)["image"] for pod in pods) == [old, old, "holdfast:next"]
 
     cluster.helm("uninstall", "-n", namespace, "locks")
     assert cluster.get(namespace, f"{kind},configmap,secret,service,networkpolicy", "-l=app.kubernetes.io/instance=locks") == []

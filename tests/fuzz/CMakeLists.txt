@@ -25,7 +25,7 @@ set(patterns
   server/codec/{convert,decode,field_count}.cc
   server/config/{byte_size,option*,store_*,yaml_document}.cc
   server/front/resume_secret.cc
-  server/process/{random_ids,version}.cc)
+  server/process/random_ids.cc)
 list(JOIN patterns " " patterns)
 execute_process(COMMAND bash -c "ls ${patterns}" WORKING_DIRECTORY ${CMAKE_SOURCE_DIR}
   OUTPUT_VARIABLE parsers OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
@@ -37,10 +37,8 @@ add_executable(fuzzer fuzzer.cc ${units})
 foreach(messages src/store/memory/record.proto src/store/versioned/state.proto)
   holdfast_private_messages(fuzzer ../../${messages})
 endforeach()
-set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/unity/fuzzer/server_process.cc
-  PROPERTIES COMPILE_DEFINITIONS HOLDFAST_VERSION="${PROJECT_VERSION}")
 target_compile_options(fuzzer PRIVATE -fsanitize=fuzzer)
-target_link_libraries(fuzzer PRIVATE holdfast_options holdfast_proto hiredis yaml-cpp::yaml-cpp CLI11::CLI11
+target_link_libraries(fuzzer PRIVATE holdfast_options holdfast_proto holdfast_version hiredis yaml-cpp::yaml-cpp CLI11::CLI11
   absl::flat_hash_map absl::statusor absl::strings absl::time OpenSSL::Crypto)
 # The table of URL schemes also refers to the stores' constructors, which no target calls.
 target_link_options(fuzzer PRIVATE -fsanitize=fuzzer -no-pie -Wl,--unresolved-symbols=ignore-all)

@@ -21,6 +21,9 @@ unit_tests(client holdfast_client holdfast_cli)
 add_test(NAME layout COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/layout_test.py)
 holdfast_test_properties(layout LABEL unit TIMEOUT 60)
 
+add_test(NAME version COMMAND ${HOLDFAST_PYTHON} ${CMAKE_SOURCE_DIR}/scripts/set-version --check)
+holdfast_test_properties(version LABEL unit TIMEOUT 60)
+
 add_test(NAME words COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/words_test.py)
 holdfast_test_properties(words LABEL unit TIMEOUT 60)
 

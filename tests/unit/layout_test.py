@@ -80,7 +80,7 @@ EDGES = {
     "holdfast_engine": "holdfast_base",
     "holdfast_store": "holdfast_base",
     "holdfast_store_table": "holdfast_base",
-    "holdfast_store_memory": "holdfast_store_table holdfast_store holdfast_base protobuf::libprotobuf PkgConfig::lmdb PkgConfig::libuv"
+    "holdfast_store_memory": "holdfast_store_table holdfast_store holdfast_base protobuf::libprotobuf lmdb PkgConfig::libuv"
                              " nlohmann_json::nlohmann_json",
     "holdfast_store_versioned": "holdfast_store_table holdfast_store holdfast_base protobuf::libprotobuf"
                                 " PkgConfig::libuv",
@@ -93,11 +93,11 @@ EDGES = {
                        " holdfast_store_redlock holdfast_store_versioned holdfast_store_zookeeper holdfast_store_etcd"
                        " holdfast_proto holdfast_base gRPC::grpc++"
                        " spdlog::spdlog CLI11::CLI11 yaml-cpp::yaml-cpp nlohmann_json::nlohmann_json"
-                       " PkgConfig::libuv PkgConfig::libsystemd PkgConfig::microhttpd PkgConfig::prometheus",
+                       " PkgConfig::libuv admin_libraries holdfast_version",
     "holdfast_client": "holdfast_proto holdfast_base gRPC::grpc++",
     "holdfast_lock": "holdfast_client",
     "holdfast_testing": "holdfast_lock holdfast_client",
-    "holdfast_cli": "holdfast_client holdfast_base CLI11::CLI11 nlohmann_json::nlohmann_json",
+    "holdfast_cli": "holdfast_client holdfast_base holdfast_version CLI11::CLI11 nlohmann_json::nlohmann_json",
 }
 
 # The subfolders of a component, lowest first; "." is the component's own folder. Each includes only itself and earlier ones.

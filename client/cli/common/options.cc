@@ -19,6 +19,7 @@
 #include "src/base/empty_values.h"
 #include "src/base/limits.h"
 #include "src/base/names.h"
+#include "src/base/version.h"
 
 namespace holdfast::cli {
 namespace {
@@ -309,7 +310,8 @@ void DefineBench(CLI::App* app, BenchOptions* to) {
 
 void DefineInspect(CLI::App* app, InspectOptions* to) {
   Definer(app).Key(&to->key);
-  app->add_flag("--history", to->history, "also list the key's recent events, and its losses at all daemons");
+  app->add_flag("--history", to->history,
+                "also list the key's recent events, and its losses at all daemons");
 }
 
 void DefineCloseSession(CLI::App* app, CloseSessionOptions* to) {
@@ -402,7 +404,7 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   CLI::App app(kAbout, "holdfast");
   app.require_subcommand(1);
   app.footer(kFooter);
-  app.set_version_flag("--version", HOLDFAST_VERSION);
+  app.set_version_flag("--version", VersionAndCommit());
   DefineGlobal(&app, &line.global);
   const auto command = [&](const char* name, const char* help) {
     return app.add_subcommand(name, help)->fallthrough();

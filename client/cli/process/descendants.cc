@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -72,7 +73,7 @@ void SignalDescendants(pid_t root, int signal, pid_t except) {
   const long long root_started = Look(proc, root).started;
   alignas(dirent64) char entries[8192];
   ssize_t size = 0;
-  while ((size = getdents64(proc, entries, sizeof(entries))) > 0) {
+  while ((size = syscall(SYS_getdents64, proc, entries, sizeof(entries))) > 0) {
     for (ssize_t at = 0; at < size;) {
       const auto* const entry = reinterpret_cast<const dirent64*>(entries + at);
       at += entry->d_reclen;

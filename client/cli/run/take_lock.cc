@@ -56,8 +56,8 @@ struct Around {
 
 absl::StatusOr<bool> Lives(Client& client, const KeyName& name, const HoldAround& hold) {
   v1::InspectRequest request;
-  request.set_namespace_(name.ns);
-  request.set_key(name.key);
+  request.set_namespace_(std::string(name.ns));
+  request.set_key(std::string(name.key));
   const auto answer = client.Inspect(request);
   if (!answer.ok()) return answer.status();
   const auto& holders = answer->state().holders();

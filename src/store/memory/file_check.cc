@@ -79,6 +79,14 @@ bool ExerciseDatabase(const std::string& path) {
   return code == 0 || code == MDB_MAP_FULL;
 }
 
+// closefrom(3), which glibc has only since 2.34.
+void CloseFrom(int first) {
+  constexpr int kCloseRange = 436;  // the system call of Linux 5.9, on every architecture
+  constexpr int kMostFilesAtStart = 4096;
+  if (syscall(kCloseRange, first, ~0U, 0) == 0) return;
+  for (int file = first; file < kMostFilesAtStart; ++file) close(file);
+}
+
 }  // namespace
 
 bool IsDamagedDatabase(const std::string& path) {
@@ -86,7 +94,7 @@ bool IsDamagedDatabase(const std::string& path) {
   if (child < 0) return false;
   if (child == 0) {
     // The child must not keep the state folder locked or dump core.
-    closefrom(STDERR_FILENO + 1);
+    CloseFrom(STDERR_FILENO + 1);
     prctl(PR_SET_DUMPABLE, 0);
     _exit(ExerciseDatabase(path) ? 0 : 1);
   }

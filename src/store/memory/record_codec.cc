@@ -2,6 +2,7 @@
 #include "src/store/memory/record_codec.h"
 
 #include <algorithm>
+#include <tuple>
 
 #include "src/store/memory/cbor_record.h"
 #include "src/store/memory/record.pb.h"
@@ -18,8 +19,8 @@ constexpr char kFirstByte = 0x08;
 
 void Set(const table::HoldRecord& hold, stored::Hold& to) {
   to.mutable_owner()->assign(hold.owner.data(), hold.owner.size());
-  to.set_hold_id(hold.hold_id);
-  to.set_session(hold.session);
+  to.set_hold_id(std::string(hold.hold_id));
+  to.set_session(std::string(hold.session));
   to.set_epoch(static_cast<int64_t>(hold.epoch));
   to.set_count(hold.count);
   to.set_number(hold.number);
@@ -28,20 +29,20 @@ void Set(const table::HoldRecord& hold, stored::Hold& to) {
   to.set_deadline(hold.deadline.nanos());
   to.set_max_hold_end(hold.max_hold_end.nanos());
   to.set_min_until(hold.min_until.nanos());
-  to.set_note(hold.note);
-  for (const SharedText& op : hold.ops) to.add_ops(op);
+  to.set_note(std::string(hold.note));
+  for (const SharedText& op : hold.ops) to.add_ops(std::string(op));
   for (const table::OpOfAttempt& op : hold.others_ops) {
     stored::OpOfAttempt& other = *to.add_others_ops();
-    other.set_op_id(op.op_id);
-    other.set_attempt(op.attempt);
+    other.set_op_id(std::string(op.op_id));
+    other.set_attempt(std::string(op.attempt));
   }
 }
 
 void SetKey(int64_t format, const KeyName& name, const table::KeyRecord& record,
             stored::Record& to) {
   to.set_format(format);
-  to.set_ns(name.ns);
-  to.set_key(name.key);
+  to.set_ns(std::string(name.ns));
+  to.set_key(std::string(name.key));
   to.set_mode(static_cast<int64_t>(record.mode));
   to.set_limit(record.limit);
   to.set_token(record.token);
@@ -101,7 +102,7 @@ size_t RecordEncoder::TakeHold(uint64_t row_of_key, const table::HoldRecord& hol
 }
 
 void RecordEncoder::WriteTo(void* bytes) const {
-  message_->record.SerializeWithCachedSizesToArray(static_cast<uint8_t*>(bytes));
+  std::ignore = message_->record.SerializeWithCachedSizesToArray(static_cast<uint8_t*>(bytes));
 }
 
 std::optional<NamedRecord> DecodeRecord(absl::string_view bytes) {

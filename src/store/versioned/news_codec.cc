@@ -14,14 +14,14 @@ std::string EncodeNews(const std::vector<KeyNews>& news) {
   for (const KeyNews& one : news) {
     stored::News::One& to = *all.add_one();
     to.set_kind(static_cast<int64_t>(one.kind));
-    to.set_ns(one.name.ns);
-    to.set_key(one.name.key);
-    to.set_owner(one.owner);
-    to.set_hold_id(one.hold_id);
-    to.set_session(one.session);
+    to.set_ns(std::string(one.name.ns));
+    to.set_key(std::string(one.name.key));
+    to.set_owner(std::string(one.owner));
+    to.set_hold_id(std::string(one.hold_id));
+    to.set_session(std::string(one.session));
     to.set_mode(static_cast<int64_t>(one.mode));
     to.set_token(one.token);
-    to.set_note(one.note);
+    to.set_note(std::string(one.note));
     to.set_reason(static_cast<int64_t>(one.reason));
     to.set_lease_ns(absl::ToInt64Nanoseconds(one.lease));
     to.set_queue_length(one.queue_length);

@@ -74,9 +74,9 @@ class Reader {
 };
 
 void Write(const table::HoldRecord& hold, Writer& times, stored::Hold& to) {
-  to.set_owner(hold.owner);
-  to.set_hold_id(hold.hold_id);
-  to.set_session(hold.session);
+  to.set_owner(std::string(hold.owner));
+  to.set_hold_id(std::string(hold.hold_id));
+  to.set_session(std::string(hold.session));
   to.set_epoch(static_cast<int64_t>(hold.epoch));
   to.set_count(hold.count);
   to.set_number(hold.number);
@@ -85,12 +85,12 @@ void Write(const table::HoldRecord& hold, Writer& times, stored::Hold& to) {
   times.Set(hold.deadline, to.mutable_deadline());
   times.Set(hold.max_hold_end, to.mutable_max_hold_end());
   times.Set(hold.min_until, to.mutable_min_until());
-  to.set_note(hold.note);
-  for (const SharedText& op : hold.ops) to.add_ops(op);
+  to.set_note(std::string(hold.note));
+  for (const SharedText& op : hold.ops) to.add_ops(std::string(op));
   for (const table::OpOfAttempt& op : hold.others_ops) {
     stored::OpOfAttempt& other = *to.add_others_ops();
-    other.set_op_id(op.op_id);
-    other.set_attempt(op.attempt);
+    other.set_op_id(std::string(op.op_id));
+    other.set_attempt(std::string(op.attempt));
   }
 }
 
@@ -122,7 +122,7 @@ void WriteRecord(const table::KeyRecord& record, Writer& times, stored::Record& 
   times.Set(record.kept_until, to.mutable_kept_until());
   for (const BootTime kept : record.kept_permits) times.Set(kept, to.add_kept_permits());
   for (const table::HoldRecord& hold : record.holds) Write(hold, times, *to.add_holds());
-  to.set_reserved(record.reserved);
+  to.set_reserved(std::string(record.reserved));
   times.Set(record.writer_until, to.mutable_writer_until());
   to.set_token_is_open(record.token_is_open);
 }
@@ -147,7 +147,7 @@ void WriteLine(const KeyState& state, BootTime now, stored::Record& to) {
   absl::flat_hash_map<SharedText, uint32_t> indexes;
   const auto index_of = [&](const SharedText& daemon) {
     const auto [it, is_new] = indexes.try_emplace(daemon, static_cast<uint32_t>(indexes.size()));
-    if (is_new) to.add_daemons(daemon);
+    if (is_new) to.add_daemons(std::string(daemon));
     return it->second;
   };
   const size_t places = std::min(state.line.size(), kMaxPlacesWritten);

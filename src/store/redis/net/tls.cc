@@ -3,15 +3,19 @@
 
 #include <arpa/inet.h>
 #include <hiredis/hiredis.h>
-#include <hiredis/hiredis_ssl.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 #include <sys/stat.h>
 
 #include "absl/strings/str_cat.h"
+#include "build_features.h"
 #include "src/base/status.h"
 #include "src/store/redis/net/unreachable.h"
+
+#if HOLDFAST_WITH_REDIS_TLS
+#include <hiredis/hiredis_ssl.h>
+#endif
 
 namespace holdfast::redis {
 namespace {
@@ -117,11 +121,11 @@ absl::Status TlsContext::Begin(redisContext* context) const {
     SSL_set1_host(ssl, host_.c_str());
     SSL_set_tlsext_host_name(ssl, host_.c_str());
   }
-  if (redisInitiateSSL(context, ssl) != REDIS_OK) {  // else the context owns `ssl`
-    SSL_free(ssl);
-    return Fail(Reason::kStoreUnreachable, "", WhyNoTls(context->errstr));
-  }
-  return absl::OkStatus();
+#if HOLDFAST_WITH_REDIS_TLS  // without it, the store factory refuses TLS URLs
+  if (redisInitiateSSL(context, ssl) == REDIS_OK) return absl::OkStatus();  // which owns `ssl` now
+#endif
+  SSL_free(ssl);
+  return Fail(Reason::kStoreUnreachable, "", WhyNoTls(context->errstr));
 }
 
 }  // namespace holdfast::redis
