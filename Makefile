@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Every target installs what it lacks (Debian 12 or 13), and costs seconds when nothing has changed.
+# Every target installs what it lacks, and costs seconds when nothing has changed. `run` and `build` work on any Linux;
+# the others need Debian 12 or 13.
 
-SHELL := /bin/bash
+SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 # Two ctest slots per core, because most tests wait (see holdfast_test_properties).
@@ -13,7 +14,7 @@ SEQUENCES ?= 300
 SECONDS ?= 60
 MINUTES ?= 10
 
-.PHONY: help run build test test-clients test-hosts test-sanitizers test-upgrade test-versions test-console test-monitoring soak mutation fuzz sim model torture bench bench-instructions bench-profile docs lint format image check-image deb check-deb check-deploy clean
+.PHONY: help run build test test-clients test-hosts test-sanitizers test-upgrade test-versions test-console test-monitoring soak mutation fuzz sim model torture bench bench-instructions bench-profile docs lint lint-workflows format check-build dist check-dist image check-image deb check-deb check-deploy clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
@@ -125,8 +126,21 @@ docs: build ## regenerate the configuration and CLI references
 lint: ## formatting, contract, layout, linters and type checkers
 	@scripts/lint
 
+lint-workflows: ## check the hosted workflow with actionlint
+	@tools=$$(scripts/conda-env actionlint actionlint=1.7.12 shellcheck); PATH=$$tools/bin:$$PATH actionlint .github/workflows/*.yml
+
 format: ## format the C++ sources and the contract
 	@scripts/lint --fix
+
+check-build: ## `make run` in a clean Debian 13, with and without root; CASES=tests compiles the tests there
+	@scripts/check-build $(CASES)
+
+dist: ## the archive and the Python and npm packages, in build-dist
+	@scripts/build-dist
+
+check-dist: dist ## use them on a bare glibc, in an empty venv and in an empty npm project
+	@scripts/install-deps test python
+	@PYTHONPATH=tests/e2e /usr/bin/python3 -B -m pytest -v -p no:cacheprovider tests/dist
 
 image: ## the container image, without Docker
 	@scripts/build-image
@@ -147,4 +161,4 @@ check-deploy: ## check deploy/, and install the manifests and the chart on a rea
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B -m pytest -v -p no:cacheprovider tests/deploy
 
 clean: ## remove what was built (not .deps)
-	@rm -rf build build-debug build-release build-asan build-fuzz
+	@rm -rf build build-debug build-release build-dist build-asan build-fuzz

@@ -1,0 +1,76 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# Calls the same commands as a developer. Checked by `make lint-workflows`, but never run yet.
+name: build
+
+on:
+  pull_request:
+  push:
+    branches: [main]
+    tags: ['v*']
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  test:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+        debian: [12, 13]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    container:
+      image: debian:${{ matrix.debian }}
+      options: --init --privileged # for network namespaces
+    env:
+      LANGS: python node go java cpp # so that an unreachable registry is a failure
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the contract is compared with a released commit
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # Formatting, warnings and clang-tidy's findings are defined by Debian 12's compilers.
+      - run: ${{ matrix.debian == 12 && '.ci/run' || 'make test' }}
+
+  package:
+    if: startsWith(github.ref, 'refs/tags/') || github.event_name == 'workflow_dispatch'
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+        target: [check-dist, check-deb, check-image, check-build]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    container:
+      image: debian:12
+      options: --init --privileged # for chroot and mounts
+      volumes: ['/var/lib/containers'] # buildah's overlay cannot be on Docker's
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates curl git make
+      - uses: actions/checkout@v4
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - if: startsWith(github.ref, 'refs/tags/')
+        run: test "$GITHUB_REF_NAME" = "v$(cat VERSION)"
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: make lint-workflows ${{ matrix.target }}
+      - if: matrix.target == 'check-dist' || matrix.target == 'check-deb'
+        uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.target == 'check-dist' && 'dist' || 'deb' }}-${{ runner.arch }}
+          if-no-files-found: error
+          path: |
+            build-dist/holdfast*.tar.gz
+            build-dist/holdfast*.tgz
+            build-dist/holdfast*.whl
+            build-dist/SHA256SUMS
+            build-release/packages/*.deb
