@@ -24,13 +24,13 @@ constexpr size_t kMaxPublishedNoteBytes = 200;
 constexpr int kMissedHeartbeats = 3;
 
 // The stored form of a note, with the note itself cut to a length that suits a shared entry.
-SharedText ShortNote(absl::string_view stored_note) {
+std::string ShortNote(absl::string_view stored_note) {
   const engine::NoteParts parts = engine::SplitNote(stored_note);
   absl::string_view start = parts.note.substr(0, kMaxPublishedNoteBytes);
   while (!IsUtf8(start)) start.remove_suffix(1);
   SharedText note = start;
   engine::AppendTraceparent(parts.traceparent, note);
-  return note;
+  return std::string(note);
 }
 
 absl::Duration Since(int64_t unix_ms, Moment now) {
@@ -72,13 +72,13 @@ void Fill(const HistoryEvent& event, Moment now, stored::Event& to) {
   if (!event.granted.is_infinite()) {
     to.set_held_for_ms(absl::ToInt64Milliseconds(event.at - event.granted));
   }
-  to.set_namespace_(event.name.ns);
-  to.set_key(event.name.key);
+  to.set_namespace_(std::string(event.name.ns));
+  to.set_key(std::string(event.name.key));
   if (!event.owner.empty()) to.set_owner_fingerprint(OwnerFingerprint(event.owner));
-  to.set_hold_id(event.hold_id);
+  to.set_hold_id(std::string(event.hold_id));
   to.set_token(event.token);
   to.set_note(ShortNote(event.note));
-  to.set_actor(event.actor);
+  to.set_actor(std::string(event.actor));
   if (event.client != nullptr) Fill(*event.client, *to.mutable_client());
 }
 
@@ -164,8 +164,8 @@ std::string EncodeWaiters(absl::Span<const engine::KeyWaiters> keys, Moment now)
   record.set_written_unix_ms(now.unix_ms);
   for (const engine::KeyWaiters& waiters : keys) {
     stored::Waiters::Key& key = *record.add_keys();
-    key.set_namespace_(waiters.name.ns);
-    key.set_key(waiters.name.key);
+    key.set_namespace_(std::string(waiters.name.ns));
+    key.set_key(std::string(waiters.name.key));
     key.set_count(waiters.count);
     key.set_barging(waiters.barging);
     for (const engine::WaiterInLine& waiter : waiters.first) Fill(waiter, *key.add_first());

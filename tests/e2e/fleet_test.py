@@ -128,7 +128,7 @@ def test_fifo_waiters_of_several_daemons_are_listed_in_order(redis_server, stack
     daemons[0].session("holder").acquire("k")
     for number, daemon in enumerate([1, 2, 1, 0]):
         daemons[daemon].session(f"w{number}").begin_acquire("k", wait=60)
-        until(lambda last=f"w{number}": last in daemons[daemon - 1].waiters_of("k"), 10, "it is published")
+        until(lambda last=f"w{number}", other=daemons[daemon - 1]: last in other.waiters_of("k"), 10, "it is published")
     for daemon in daemons:
         until(lambda daemon=daemon: daemon.waiters_of("k") == ["w0", "w1", "w2", "w3"], 10, "the order is that of arrival")
         assert daemon.client.inspect("k").queue_length == 4

@@ -104,7 +104,7 @@ EDGES = {
 LAYERS = {
     "src/engine": "api telemetry support records core holding waiting requests multikey observe lifecycle .",
     "src/store/redis": "net protocol diagnosis scripting failover requests watch node cluster .",
-    "server": "process config access rpc loop diagnosis net codec standard front metrics admin .",
+    "server": "process config access rpc codec fleet loop diagnosis net standard front metrics admin .",
     "client/cli": "common process run top commands .",
 }
 GENERATED = {"src/store/redis/embedded_scripts.h", "server/admin/embedded_web.h"}
