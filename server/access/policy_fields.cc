@@ -31,8 +31,6 @@ absl::Status SyntaxError(const YAML::Exception& error, absl::string_view text) {
     hint = "; indent with spaces, not tabs";
   } else if (absl::StrContains(text, "\u00a0")) {
     hint = "; the file has a no-break space (U+00A0)";
-  } else if (absl::StrContains(text, '\r') && !absl::StrContains(text, '\n')) {
-    hint = "; end lines with LF or CRLF, not CR";
   }
   return PolicyField{{}, error.mark.line + 1}.Error(
       absl::StrCat("not YAML: ", absl::CHexEscape(error.msg), hint));

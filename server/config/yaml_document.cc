@@ -5,12 +5,15 @@
 #include <unistd.h>
 #include <yaml-cpp/eventhandler.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <sstream>
 #include <system_error>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_split.h"
 
 namespace holdfast::server {
 namespace {
@@ -40,6 +43,47 @@ class DocumentStarts final : public YAML::EventHandler {
   YAML::Mark latest_;
 };
 
+// One byte for each code unit of a UTF-16 or UTF-32 text, which YAML tells by its first bytes.
+// Whatever is not ASCII becomes '?', except that line separators are given in UTF-8.
+std::string Narrowed(const std::string& text) {
+  const absl::string_view head = absl::string_view(text).substr(0, 4);
+  const auto zeros = std::ranges::count(head, '\0');
+  const bool big_endian = absl::StartsWith(head, "\xfe\xff") || head.find('\0') == 0;
+  if (zeros == 0 && !big_endian && !absl::StartsWith(head, "\xff\xfe")) return text;
+  const size_t width = head.find(absl::string_view("\0\0", 2)) == absl::string_view::npos ? 2 : 4;
+  std::string narrow;
+  for (size_t at = 0; at + width <= text.size(); at += width) {
+    uint32_t unit = 0;
+    for (size_t i = 0; i < width; ++i) {
+      unit = unit << 8U | static_cast<unsigned char>(text[at + (big_endian ? i : width - 1 - i)]);
+    }
+    if (unit == 0x85 || unit == 0x2028 || unit == 0x2029) {
+      narrow += "\u2028";
+    } else {
+      narrow += unit < 0x80 ? static_cast<char>(unit) : '?';
+    }
+  }
+  return narrow;
+}
+
+// yaml-cpp ends a line at LF only, so a comment would swallow the settings after any other line
+// end.
+void CheckLineEnds(const std::string& text) {
+  YAML::Mark mark;
+  const std::string narrow = Narrowed(text);
+  for (absl::string_view line : absl::StrSplit(narrow, '\n')) {
+    line = line.substr(0, line.find_last_not_of("\r \t") + 1);
+    if (absl::StrContains(line, '\r')) {
+      throw YAML::ParserException(mark, "end lines with LF or CRLF, not CR");
+    }
+    for (const absl::string_view separator : {"\xc2\x85", "\u2028", "\u2029"}) {
+      if (line.find(':', line.find(separator, line.find('#'))) == absl::string_view::npos) continue;
+      throw YAML::ParserException(mark, "end lines with LF or CRLF, not U+0085, U+2028 or U+2029");
+    }
+    ++mark.line;
+  }
+}
+
 absl::Status LastFileError() {
   return absl::InvalidArgumentError(std::generic_category().message(errno));
 }
@@ -47,6 +91,7 @@ absl::Status LastFileError() {
 }  // namespace
 
 std::vector<YAML::Node> LoadYamlDocuments(const std::string& text) {
+  CheckLineEnds(text);
   // At a token that cannot begin a node, yaml-cpp reports empty documents without advancing.
   std::istringstream stream(text);
   YAML::Parser parser(stream);

@@ -13,7 +13,8 @@
 namespace holdfast::server {
 
 // The documents of a text, at most 16. Throws YAML::Exception like YAML::LoadAll, which never
-// returns for some invalid texts, such as a single comma.
+// returns for some invalid texts, such as a single comma. It also throws for line ends that
+// YAML::LoadAll would misread, such as CR alone.
 std::vector<YAML::Node> LoadYamlDocuments(const std::string& text);
 
 // The contents of a file of at most 4 MiB. The error's message is the cause, without the path.

@@ -18,6 +18,17 @@ def from_file(tmp_path, text, **variables):
     return configure(f"--config={tmp_path}/c.yaml", **variables)
 
 
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "utf-32"])
+@pytest.mark.parametrize("line_end", ["\n", "\r\n", "\r", "\x85", "\u2028", "\u2029"])
+def test_a_comment_never_swallows_the_store(tmp_path, line_end, encoding):
+    (tmp_path / "c.yaml").write_bytes(f"# Production \u010d{line_end}store: redis://h/1{line_end}".encode(encoding))
+    code, text = configure(f"--config={tmp_path}/c.yaml")
+    if "\n" in line_end:
+        assert code == 0 and "redis://h/1" in text
+    else:
+        assert code == 64 and "c.yaml:1: not YAML: end lines with LF or CRLF" in text
+
+
 @pytest.mark.parametrize(
     ("name", "written", "canonical"),
     [
