@@ -13,6 +13,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "server/process/log.h"
@@ -20,9 +21,8 @@
 namespace holdfast::server {
 namespace {
 
-// One client that leaves connections open must not lock out the kubelet or Prometheus.
-constexpr unsigned kMaxHttpConnections = 256;
-constexpr unsigned kMaxHttpConnectionsPerAddress = 64;
+// The library still counts a connection for a moment after HttpConnections has shut it down.
+constexpr unsigned kMaxLibraryConnections = 2 * HttpConnections::kMaxConnections;
 constexpr unsigned kHttpIdleSeconds = 20;
 constexpr size_t kMaxHeaderBytes = size_t{32} << 10;
 constexpr size_t kMaxBodyBytes = size_t{16} << 10;
@@ -62,6 +62,10 @@ MHD_Result CollectValue(void* into, MHD_ValueKind kind, const char* name, size_t
   return MHD_YES;
 }
 
+int FileOf(MHD_Connection* connection) {
+  return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+}
+
 std::unique_ptr<HttpRequest> BeginRequest(MHD_Connection* connection, const char* method,
                                           const char* path) {
   auto request = std::make_unique<HttpRequest>();
@@ -69,8 +73,7 @@ std::unique_ptr<HttpRequest> BeginRequest(MHD_Connection* connection, const char
   request->path = path;
   MHD_get_connection_values_n(connection, MHD_HEADER_KIND, CollectValue, &request->headers);
   MHD_get_connection_values_n(connection, MHD_GET_ARGUMENT_KIND, CollectValue, &request->query);
-  const int file =
-      MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+  const int file = FileOf(connection);
   const NumericAddress peer = AddressOfSocket(file, getpeername);
   request->peer = peer.ToString();
   // A service mesh forwards remote clients from a loopback address to the pod's address.
@@ -94,29 +97,13 @@ MHD_Result SendResponse(MHD_Connection* connection, HttpResponse response) {
   return queued;
 }
 
-// Called for the headers, for each part of the body, and once more at its end.
-MHD_Result OnRequestData(void* handler, MHD_Connection* connection, const char* path,
-                         const char* method, const char* /*version*/, const char* data,
-                         size_t* data_size, void** state) {
-  auto* const request = static_cast<HttpRequest*>(*state);
-  if (request == nullptr) {
-    *state = BeginRequest(connection, method, path).release();
-    return MHD_YES;
-  }
-  if (const size_t size = std::exchange(*data_size, 0); size > 0) {
-    // A response cannot be sent in the middle of a body, so the excess is read and dropped.
-    if (request->body.size() <= kMaxBodyBytes) request->body.append(data, size);
-    return MHD_YES;
-  }
-  if (request->body.size() > kMaxBodyBytes) {
-    return SendResponse(connection,
-                        {413, absl::StrCat("the body is longer than ", kMaxBodyBytes, " bytes\n")});
-  }
-  return SendResponse(connection, (*static_cast<HttpServer::Handler*>(handler))(*request));
+HttpResponse BodyTooLong() {
+  return {413, absl::StrCat("the body is longer than ", kMaxBodyBytes, " bytes\n")};
 }
 
-void OnRequestEnd(void*, MHD_Connection*, void** state, MHD_RequestTerminationCode) {
-  delete static_cast<HttpRequest*>(std::exchange(*state, nullptr));
+bool DeclaresLongBody(const HttpRequest& request) {
+  uint64_t length = 0;
+  return absl::SimpleAtoi(request.Header("content-length"), &length) && length > kMaxBodyBytes;
 }
 
 // The first byte has arrived unless the client was silent for long, because of TCP_DEFER_ACCEPT.
@@ -127,6 +114,46 @@ bool BeginsTlsHandshake(int file) {
 }
 
 }  // namespace
+
+struct HttpServer::Callbacks {
+  // Called for the headers, for each part of the body, and once more at its end.
+  static MHD_Result OnRequestData(void* server, MHD_Connection* connection, const char* path,
+                                  const char* method, const char* /*version*/, const char* data,
+                                  size_t* data_size, void** state) {
+    HttpServer& self = *static_cast<HttpServer*>(server);
+    const int file = FileOf(connection);
+    auto* request = static_cast<HttpRequest*>(*state);
+    if (request == nullptr) {
+      *state = request = BeginRequest(connection, method, path).release();
+      if (!DeclaresLongBody(*request)) return MHD_YES;
+      self.connections_.Linger(file);
+      return SendResponse(connection, BodyTooLong());
+    }
+    if (const size_t size = std::exchange(*data_size, 0); size > 0) {
+      // A response cannot be sent in the middle of a chunked body, so the excess is dropped.
+      if (request->body.size() <= kMaxBodyBytes) request->body.append(data, size);
+      return MHD_YES;
+    }
+    self.connections_.SetTimeout(file, absl::InfiniteDuration());
+    HttpResponse response =
+        request->body.size() > kMaxBodyBytes ? BodyTooLong() : self.handler_(*request);
+    self.connections_.SetTimeout(file, HttpConnections::kResponseTimeout);
+    return SendResponse(connection, std::move(response));
+  }
+
+  static void OnRequestEnd(void* server, MHD_Connection* connection, void** state,
+                           MHD_RequestTerminationCode /*why*/) {
+    delete static_cast<HttpRequest*>(std::exchange(*state, nullptr));
+    static_cast<HttpServer*>(server)->connections_.SetTimeout(FileOf(connection),
+                                                              HttpConnections::kNextRequestTimeout);
+  }
+
+  static void OnConnection(void* server, MHD_Connection* connection, void** /*state*/,
+                           MHD_ConnectionNotificationCode event) {
+    if (event != MHD_CONNECTION_NOTIFY_CLOSED) return;
+    static_cast<HttpServer*>(server)->connections_.Remove(FileOf(connection));
+  }
+};
 
 HttpServer::HttpServer(ListenSocket socket, const TlsFiles* tls, Handler handler)
     : socket_(std::move(socket)),
@@ -157,8 +184,7 @@ HttpServer::Instance HttpServer::StartInstance(const TlsIdentity* identity) {
   unsigned flags = MHD_USE_NO_LISTEN_SOCKET | MHD_USE_THREAD_PER_CONNECTION |
                    MHD_USE_INTERNAL_POLLING_THREAD | MHD_USE_POLL | MHD_USE_ITC;
   std::vector<MHD_OptionItem> options = {
-      {MHD_OPTION_CONNECTION_LIMIT, kMaxHttpConnections, nullptr},
-      {MHD_OPTION_PER_IP_CONNECTION_LIMIT, kMaxHttpConnectionsPerAddress, nullptr},
+      {MHD_OPTION_CONNECTION_LIMIT, kMaxLibraryConnections, nullptr},
       {MHD_OPTION_CONNECTION_TIMEOUT, kHttpIdleSeconds, nullptr},
       {MHD_OPTION_CONNECTION_MEMORY_LIMIT, kMaxHeaderBytes, nullptr}};
   const auto add_text = [&options](MHD_OPTION option, const char* text) {
@@ -171,9 +197,10 @@ HttpServer::Instance HttpServer::StartInstance(const TlsIdentity* identity) {
     add_text(MHD_OPTION_HTTPS_PRIORITIES, "NORMAL:-VERS-TLS1.0:-VERS-TLS1.1");
   }
   options.push_back({MHD_OPTION_END, 0, nullptr});
-  return {MHD_start_daemon(flags, 0, nullptr, nullptr, OnRequestData, &handler_,
-                           MHD_OPTION_NOTIFY_COMPLETED, OnRequestEnd, nullptr, MHD_OPTION_ARRAY,
-                           options.data(), MHD_OPTION_END),
+  return {MHD_start_daemon(flags, 0, nullptr, nullptr, Callbacks::OnRequestData, this,
+                           MHD_OPTION_NOTIFY_COMPLETED, Callbacks::OnRequestEnd, this,
+                           MHD_OPTION_NOTIFY_CONNECTION, Callbacks::OnConnection, this,
+                           MHD_OPTION_ARRAY, options.data(), MHD_OPTION_END),
           MHD_stop_daemon};
 }
 
@@ -189,8 +216,10 @@ void HttpServer::Accept(int file) {
   sockaddr_storage storage = {};
   auto* const peer = reinterpret_cast<sockaddr*>(&storage);
   socklen_t size = sizeof storage;
-  if (instance != nullptr && getpeername(file, peer, &size) == 0) {
-    MHD_add_connection(instance, file, peer, size);  // closes the file if it is over a limit
+  if (instance != nullptr && getpeername(file, peer, &size) == 0 &&
+      connections_.Add(file, AddressOfSocket(file, getpeername).host)) {
+    // It closes the file if it fails.
+    if (MHD_add_connection(instance, file, peer, size) != MHD_YES) connections_.Remove(file);
   } else {
     close(file);
   }

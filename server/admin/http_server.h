@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // An HTTP/1.1 server over libmicrohttpd. Each connection has a thread, so a slow client or a
-// blocking handler does not delay a probe. Connections, headers and bodies are bounded.
+// blocking handler does not delay a probe. Connections, headers, bodies and the time that a request
+// takes to arrive are bounded.
 #pragma once
 
 #include <functional>
@@ -11,6 +12,7 @@
 
 #include "absl/status/statusor.h"
 #include "server/admin/http.h"
+#include "server/admin/http_connections.h"
 #include "server/config/tls_files.h"
 #include "server/net/connection_acceptor.h"
 #include "server/net/listen_socket.h"
@@ -37,6 +39,7 @@ class HttpServer {
   const std::string& address() const { return socket_.address(); }
 
  private:
+  struct Callbacks;  // of the library
   using Instance = std::unique_ptr<MHD_Daemon, void (*)(MHD_Daemon*)>;
 
   HttpServer(ListenSocket socket, const TlsFiles* tls, Handler handler);
@@ -48,6 +51,7 @@ class HttpServer {
   const ListenSocket socket_;
   Handler handler_;
   const TlsFiles* const tls_;
+  HttpConnections connections_;
   Instance plain_;
   // Used by the acceptor's thread, which replaces them when the certificate has changed.
   std::shared_ptr<const TlsIdentity> identity_;
