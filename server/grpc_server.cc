@@ -53,10 +53,7 @@ void SetArguments(const Front& front, grpc::ServerBuilder& builder) {
 class Serving final : public GrpcServer {
  public:
   Serving(std::vector<ListenSocket> sockets, const TlsFiles* tls, const Front& front)
-      : clients_(*front.connections),
-        has_tls_(tls != nullptr),
-        has_policy_(front.access->has_policy()),
-        sockets_(std::move(sockets)) {
+      : clients_(*front.connections), has_tls_(tls != nullptr), sockets_(std::move(sockets)) {
     services_.push_back(MakeLockService(front));
     services_.push_back(MakeAdminService(front));
     services_.push_back(MakeReflectionService({kLockServiceName, "holdfast.v1.AdminService",
@@ -90,10 +87,8 @@ class Serving final : public GrpcServer {
 
   Connections& clients_;
   const bool has_tls_;
-  const bool has_policy_;
   std::vector<std::unique_ptr<Service>> services_;
   HealthService* health_;
-  std::unique_ptr<grpc::experimental::ExternalConnectionAcceptor> unix_connections_;
   std::unique_ptr<grpc::experimental::ExternalConnectionAcceptor> tcp_connections_;
   std::unique_ptr<grpc::Server> server_;
   std::vector<ListenSocket> sockets_;
@@ -108,8 +103,6 @@ absl::Status Serving::Start(const TlsFiles* tls, const Front& front, GrpcThread*
   SetArguments(front, builder);
   for (const auto& service : services_) builder.RegisterService(service->methods());
   using Type = grpc::ServerBuilder::experimental_type::ExternalConnectionType;
-  unix_connections_ = builder.experimental().AddExternalConnectionAcceptor(
-      Type::FROM_FD, grpc::InsecureServerCredentials());
   tcp_connections_ = builder.experimental().AddExternalConnectionAcceptor(
       Type::FROM_FD, tls == nullptr ? grpc::InsecureServerCredentials() : TlsCredentials(*tls));
   server_ = builder.BuildAndStart();
@@ -131,11 +124,11 @@ void Serving::StartAccepting() {
     const bool is_tcp = tcp.contains(listener);
     clients_.Add(file, is_tcp && has_tls_);
     accepted_.insert_or_assign(file, KnownSocket(file));
-    if (!is_tcp && has_policy_) return ServeWithPeerCredentials(file);
+    if (!is_tcp) return ServeWithPeerCredentials(file);
     grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters connection;
     connection.listener_fd = listener;
     connection.fd = file;
-    (is_tcp ? tcp_connections_ : unix_connections_)->HandleNewConnection(&connection);
+    tcp_connections_->HandleNewConnection(&connection);
   };
   acceptor_.emplace(std::move(listeners), FilesForConnections(), on_connection);
 }
