@@ -122,6 +122,7 @@ def test_sentinel(folder):
         with Daemon(group.url, "--no-grace") as daemon:
             assert_names(daemon, "warning", "redis-split-brain", "asynchronous")
             group.clients[group.primary()].config_set("min-replicas-to-write", 1)
+            assert_names(daemon, "ok", "daemons", ": 1 running")  # the killed ones had other settings
             assert_quiet(daemon)
             stale = group.clients[group.sentinels[2]]
             stale.sentinel_remove(NAME)
