@@ -13,6 +13,8 @@ services:
       HOLDFAST_STORE: redis://redis:6379/0
       HOLDFAST_NO_GRACE: ${HOLDFAST_NO_GRACE:-}
       HOLDFAST_ADMIN: 0.0.0.0:7421
+      # Docker forwards from the bridge, not from loopback. Remove this if you publish 7421 beyond 127.0.0.1.
+      HOLDFAST_CONSOLE_FORWARDED: "true"
     ports: ["127.0.0.1:7420:7420", "127.0.0.1:7421:7421"]
     depends_on:
       redis: {condition: service_healthy}

@@ -151,6 +151,7 @@ class Daemon {
   EngineLoop loop_;
   std::optional<GrpcThread> grpc_;
   Front front_;
+  std::optional<FileChecks> files_;
   std::optional<Doctor> doctor_;
   std::optional<BulkThread> bulk_;  // ends first: what it takes in is posted to the loop
 
@@ -195,6 +196,8 @@ Daemon::Daemon(const Options& options, std::function<absl::StatusOr<Options>()> 
 
 absl::Status Daemon::Start() {
   grpc_.emplace(&loop_).Start();
+  // A rollout must stop at a daemon that asks for more replicas than there are.
+  if (options_.acked_replicas > 0) loop_.RequireFirstGrant();
   absl::Status status = loop_.Start();
   if (!status.ok()) return status;
   loop_.AwaitStore();
@@ -204,7 +207,9 @@ absl::Status Daemon::Start() {
       &connections_.emplace(options_.max_unsent_bytes, cancels, front_.bulk, access_.has_policy());
   front_.access = &access_;
   front_.host = HostName();
-  front_.doctor = &doctor_.emplace(&loop_, StoreOptionsOf(options_, id_), &clock_, &wall_clock_);
+  files_.emplace(&options_, load_, &policy_file_, tls_.get(), &clock_);
+  front_.doctor = &doctor_.emplace(&loop_, StoreOptionsOf(options_, id_), &*files_, &access_,
+                                   &clock_, &wall_clock_);
   front_.drain = [this](std::optional<absl::Duration> limit) {
     StartDrain(limit.value_or(options_.drain_limit));
   };
@@ -212,7 +217,7 @@ absl::Status Daemon::Start() {
   if (!sockets.ok()) return sockets.status();
   if (!options_.admin.empty()) {
     absl::StatusOr<std::unique_ptr<AdminEndpoint>> admin =
-        AdminEndpoint::Start(options_.admin, front_, tls_.get());
+        AdminEndpoint::Start(options_, front_, tls_.get(), &*files_);
     if (!admin.ok()) return admin.status();
     admin_ = *std::move(admin);
     loop_.WithFleet([address = AdvertisedAddress(admin_->address())](Fleet& fleet) {

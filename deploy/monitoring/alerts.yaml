@@ -5,7 +5,14 @@ groups:
   - name: holdfast
     rules:
       - alert: HoldfastDown
-        expr: up == 0 and on (job, instance) last_over_time(holdfast_build_info[1h])
+        # A target is a daemon by its past metrics or, if it never started, by its name. ALERTS keeps the alert on after an hour.
+        expr: |
+          up == 0 and on (job, instance) (
+            last_over_time(holdfast_build_info[1h])
+            or last_over_time(ALERTS{alertname="HoldfastDown"}[1h])
+            or up{container="holdfastd"}
+            or up{job=~"(.*[/-])?holdfastd?"}
+          )
         for: 2m
         labels:
           severity: critical
@@ -72,12 +79,68 @@ groups:
 
       - alert: HoldfastLocksLost
         # An operator intends `forced`, and `taken_over` means that the client resumed at another daemon.
-        expr: increase(holdfast_losses_total{reason!~"forced|taken_over"}[5m]) > 0
+        # increase() misses a counter's first value, so the other two terms count that of a new daemon and of a new namespace.
+        expr: |
+          (
+            increase(holdfast_losses_total{reason!~"forced|taken_over"}[5m]) != 0
+            or
+            holdfast_losses_total{reason!~"forced|taken_over"}
+              and ignoring (lock_namespace, reason) process_start_time_seconds + 300 > time()
+            or
+            holdfast_losses_total{reason!~"forced|taken_over"}
+              and count_over_time(holdfast_losses_total[5m])
+                < ignoring (lock_namespace, reason) group_left max without (store, version, commit) (count_over_time(holdfast_build_info[5m]))
+          ) > 0
         labels:
           severity: warning
         annotations:
           summary: Locks in the lock namespace {{ $labels.lock_namespace }} at {{ $labels.instance }} were lost ({{ $labels.reason }}).
           runbook: docs/runbook.md#holdfastlockslost
+
+      - alert: HoldfastLocksLostAtExit
+        # Every daemon on the store reports these, so take the maximum.
+        expr: max by (namespace, job, reason) (holdfast_exited_daemon_losses{reason!~"forced|taken_over"}) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Locks were lost at a daemon that no longer runs ({{ $labels.reason }}).
+          runbook: docs/runbook.md#holdfastlockslostatexit
+
+      - alert: HoldfastLocksRevoked
+        expr: |
+          (
+            increase(holdfast_revoked_locks_total[5m]) != 0
+            or
+            holdfast_revoked_locks_total and process_start_time_seconds + 300 > time()
+          ) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: A policy change ended locks at {{ $labels.instance }}.
+          runbook: docs/runbook.md#holdfastlocksrevoked
+
+      - alert: HoldfastAccessDenied
+        # A denial of `other`, such as inspect or admin, keeps nobody from locking.
+        expr: |
+          (
+            increase(holdfast_denials_total{action!="other"}[5m]) != 0
+            or
+            holdfast_denials_total{action!="other"} and ignoring (action) process_start_time_seconds + 300 > time()
+          ) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: The policy of {{ $labels.instance }} refuses clients ({{ $labels.action }}).
+          runbook: docs/runbook.md#holdfastaccessdenied
+
+      - alert: HoldfastInvalidFile
+        expr: holdfast_config_file_valid == 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: The daemon {{ $labels.instance }} cannot load its current {{ $labels.file }} files, and may not start again.
+          runbook: docs/runbook.md#holdfastinvalidfile
 
       - alert: HoldfastLongHold
         expr: holdfast_oldest_hold_age_seconds > 3600
@@ -98,10 +161,13 @@ groups:
           runbook: docs/runbook.md#holdfasteventlooplag
 
       - alert: HoldfastCertificateExpiring
-        expr: holdfast_tls_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+        # Daemons before 0.2.0 have only the second metric.
+        expr: |
+          (holdfast_certificate_file_expiry_timestamp_seconds or ignoring (file) holdfast_tls_certificate_expiry_timestamp_seconds)
+            - time() < 7 * 86400
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: The TLS certificate of {{ $labels.instance }} expires in less than a week.
+          summary: The TLS certificate of {{ $labels.instance }}{{ with $labels.file }} in {{ . }}{{ end }} expires in less than a week.
           runbook: docs/runbook.md#holdfastcertificateexpiring

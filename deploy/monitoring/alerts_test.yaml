@@ -162,3 +162,146 @@ tests:
             exp_annotations:
               summary: The TLS certificate of bad expires in less than a week.
               runbook: docs/runbook.md#holdfastcertificateexpiring
+
+  - name: a daemon is down for hours, or has never started
+    interval: 1m
+    input_series:
+      - {series: 'up{job="j", instance="bad"}', values: 1 0x200}
+      - {series: 'holdfast_build_info{job="j", instance="bad"}', values: 1 stale}
+      - {series: 'up{job="holdfast", instance="bad"}', values: 0x200}
+      - {series: 'up{job="pods", container="holdfastd", instance="bad"}', values: 0x200}
+      - {series: 'up{job="holdfast/redis", instance="other"}', values: 0x200}
+    alert_rule_test:
+      - alertname: HoldfastDown
+        eval_time: 3h
+        exp_alerts:
+          - exp_labels: {severity: critical, job: j, instance: bad}
+            exp_annotations:
+              summary: Prometheus cannot scrape the daemon bad.
+              runbook: docs/runbook.md#holdfastdown
+          - exp_labels: {severity: critical, job: holdfast, instance: bad}
+            exp_annotations:
+              summary: Prometheus cannot scrape the daemon bad.
+              runbook: docs/runbook.md#holdfastdown
+          - exp_labels: {severity: critical, job: pods, container: holdfastd, instance: bad}
+            exp_annotations:
+              summary: Prometheus cannot scrape the daemon bad.
+              runbook: docs/runbook.md#holdfastdown
+
+  - name: the first loss in a namespace, as opposed to an old one at a new target
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_build_info{instance="bad", version="1"}', values: 1x20}
+      - {series: 'holdfast_losses_total{instance="bad", lock_namespace="new", reason="max_hold"}', values: _x8 1x12}
+      - {series: 'holdfast_losses_total{instance="bad", lock_namespace="old", reason="max_hold"}', values: 3x20}
+      - {series: 'holdfast_build_info{instance="good", version="1"}', values: _x8 1x12}
+      - {series: 'holdfast_losses_total{instance="good", lock_namespace="old", reason="max_hold"}', values: _x8 3x12}
+    alert_rule_test:
+      - alertname: HoldfastLocksLost
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: bad, lock_namespace: new, reason: max_hold}
+            exp_annotations:
+              summary: Locks in the lock namespace new at bad were lost (max_hold).
+              runbook: docs/runbook.md#holdfastlockslost
+      - {alertname: HoldfastLocksLost, eval_time: 15m}
+
+  - name: a loss before the first scrape after a restart
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{instance="bad"}', values: 0x8 500x12}
+      - {series: 'holdfast_losses_total{instance="bad", lock_namespace="n", reason="max_hold"}', values: 1x20}
+      - {series: 'process_start_time_seconds{instance="good"}', values: 0x8 500x12}
+      - {series: 'holdfast_losses_total{instance="good", lock_namespace="n", reason="max_hold"}', values: 1x8 0x12}
+    alert_rule_test:
+      - alertname: HoldfastLocksLost
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: bad, lock_namespace: n, reason: max_hold}
+            exp_annotations:
+              summary: Locks in the lock namespace n at bad were lost (max_hold).
+              runbook: docs/runbook.md#holdfastlockslost
+      - {alertname: HoldfastLocksLost, eval_time: 15m}
+
+  - name: two daemons report one crash
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_exited_daemon_losses{job="j", instance="a", reason="crashed"}', values: 0 2 2}
+      - {series: 'holdfast_exited_daemon_losses{job="j", instance="b", reason="crashed"}', values: 0 0 2}
+      - {series: 'holdfast_exited_daemon_losses{job="j", instance="a", reason="forced"}', values: 0 1 1}
+    alert_rule_test:
+      - alertname: HoldfastLocksLostAtExit
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: j, reason: crashed}
+            exp_annotations:
+              summary: Locks were lost at a daemon that no longer runs (crashed).
+              runbook: docs/runbook.md#holdfastlockslostatexit
+
+  - name: a policy change ends a lock
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_revoked_locks_total{instance="bad"}', values: 0 0 1 1}
+      - {series: 'holdfast_revoked_locks_total{instance="good"}', values: 4 4 4 4}
+    alert_rule_test:
+      - alertname: HoldfastLocksRevoked
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: bad}
+            exp_annotations:
+              summary: A policy change ended locks at bad.
+              runbook: docs/runbook.md#holdfastlocksrevoked
+
+  - name: a client is denied, also before the first scrape
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_denials_total{instance="bad", action="acquire"}', values: 0 0 1 1}
+      - {series: 'holdfast_denials_total{instance="bad", action="authenticate"}', values: 1 1 1 1}
+      - {series: 'process_start_time_seconds{instance="bad"}', values: 0x3}
+      - {series: 'holdfast_denials_total{instance="good", action="other"}', values: 0 0 1 1}
+    alert_rule_test:
+      - alertname: HoldfastAccessDenied
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: bad, action: acquire}
+            exp_annotations:
+              summary: The policy of bad refuses clients (acquire).
+              runbook: docs/runbook.md#holdfastaccessdenied
+          - exp_labels: {severity: warning, instance: bad, action: authenticate}
+            exp_annotations:
+              summary: The policy of bad refuses clients (authenticate).
+              runbook: docs/runbook.md#holdfastaccessdenied
+
+  - name: a file stays invalid, as opposed to being in the middle of a change
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_config_file_valid{instance="bad", file="policy"}', values: 1 0x200}
+      - {series: 'holdfast_config_file_valid{instance="good", file="policy"}', values: 1x179 0 1x20}
+    alert_rule_test:
+      - alertname: HoldfastInvalidFile
+        eval_time: 3h
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: bad, file: policy}
+            exp_annotations:
+              summary: The daemon bad cannot load its current policy files, and may not start again.
+              runbook: docs/runbook.md#holdfastinvalidfile
+
+  - name: a CA has expired, and a serving certificate alerts once
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_certificate_file_expiry_timestamp_seconds{instance="bad", file="store-cacert"}', values: 60x15}
+      - {series: 'holdfast_certificate_file_expiry_timestamp_seconds{instance="bad", file="tls-cert"}', values: 518400x15}
+      - {series: 'holdfast_certificate_file_expiry_timestamp_seconds{instance="bad", file="tls-client-ca"}', values: 691200x15}
+      - {series: 'holdfast_tls_certificate_expiry_timestamp_seconds{instance="bad"}', values: 518400x15}
+    alert_rule_test:
+      - alertname: HoldfastCertificateExpiring
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: bad, file: store-cacert}
+            exp_annotations:
+              summary: The TLS certificate of bad in store-cacert expires in less than a week.
+              runbook: docs/runbook.md#holdfastcertificateexpiring
+          - exp_labels: {severity: warning, instance: bad, file: tls-cert}
+            exp_annotations:
+              summary: The TLS certificate of bad in tls-cert expires in less than a week.
+              runbook: docs/runbook.md#holdfastcertificateexpiring

@@ -49,6 +49,7 @@ class AccessControl {
     if (has_policy_) denials_.Note(principal, peer, status);
   }
   void EndAuditInterval() { denials_.EndInterval(); }
+  DenialCounts denials() const { return denials_.totals(); }
 
  private:
   const bool has_policy_;

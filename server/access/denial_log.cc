@@ -29,13 +29,28 @@ std::string ActionOf(const absl::Status& status) {
   return absl::StrReplaceAll(field, {{"-", "_"}, {".", "_"}});
 }
 
+DenialKind KindOfDenial(const absl::Status& status) {
+  if (absl::IsResourceExhausted(status)) return DenialKind::kQuota;
+  const std::string action = ActionOf(status);
+  if (action == "authenticate") return DenialKind::kAuthenticate;
+  return action == engine::NameOf(engine::Action::kAcquire) ? DenialKind::kAcquire
+                                                            : DenialKind::kOther;
+}
+
 }  // namespace
+
+DenialCounts DenialLog::totals() const {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return totals_;
+}
 
 void DenialLog::Note(const Principal& principal, absl::string_view peer,
                      const absl::Status& status) {
   if (!IsAudited(status)) return;
   {
     const std::lock_guard<std::mutex> lock(mutex_);
+    DenialCount& count = totals_[static_cast<size_t>(KindOfDenial(status))];
+    count = {count.total + 1, clock_.Now()};
     if (++counts_[principal.name] > kLinesPerInterval) return;
   }
   const KeyName name = engine::DeniedNameOf(status).value_or(KeyName());

@@ -11,6 +11,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "server/access/credentials.h"
+#include "server/access/denial_counts.h"
 
 namespace holdfast::server {
 
@@ -21,9 +22,12 @@ class DenialLog {
   void Note(const Principal& principal, absl::string_view peer, const absl::Status& status);
   // To be called once a second. Logs how many lines were suppressed, and allows new ones.
   void EndInterval();
+  DenialCounts totals() const;
 
  private:
-  std::mutex mutex_;
+  MachineClock clock_;
+  mutable std::mutex mutex_;
+  DenialCounts totals_;  // guarded by mutex_
   // In this interval, by principal. Guarded by mutex_; the policy's identities bound its size.
   absl::flat_hash_map<SharedText, uint64_t> counts_;
 };

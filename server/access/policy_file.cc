@@ -64,9 +64,18 @@ void PolicyFile::Poll(const Apply& apply) {
   if (latest_ == before && latest_ != taken_) TakeLatest(apply);
 }
 
+absl::Status PolicyFile::status() const {
+  const std::lock_guard<std::mutex> lock(status_mutex_);
+  return status_;
+}
+
 void PolicyFile::TakeLatest(const Apply& apply) {
   taken_ = latest_;
   const absl::StatusOr<std::shared_ptr<const Policy>> policy = ParseLatest();
+  {
+    const std::lock_guard<std::mutex> lock(status_mutex_);
+    status_ = policy.status();
+  }
   if (!policy.ok()) {
     LogError("the new policy is refused, the old one stays in force",
              {{"reason", std::string(policy.status().message())}});

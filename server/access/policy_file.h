@@ -30,6 +30,8 @@ class PolicyFile {
   // To be called regularly. A new version counts once two calls have seen it, because it may still
   // be being written.
   void Poll(const Apply& apply);
+  // Why the latest version was refused; OK if it is in force.
+  absl::Status status() const;
 
  private:
   absl::StatusOr<std::shared_ptr<const Policy>> ParseLatest() const;
@@ -40,6 +42,9 @@ class PolicyFile {
   // Guarded by mutex_.
   absl::StatusOr<std::string> latest_;
   absl::StatusOr<std::string> taken_;  // or refused
+  // Apart, because parsing may wait for the user database.
+  mutable std::mutex status_mutex_;
+  absl::Status status_;  // guarded by status_mutex_
 };
 
 }  // namespace holdfast::server

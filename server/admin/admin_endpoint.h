@@ -10,7 +10,10 @@
 #include "absl/status/statusor.h"
 #include "server/admin/console.h"
 #include "server/admin/http_server.h"
+#include "server/config/options.h"
 #include "server/config/tls_files.h"
+#include "server/diagnosis/exit_losses.h"
+#include "server/diagnosis/file_checks.h"
 #include "server/front/front.h"
 #include "server/metrics/exposition.h"
 #include "server/metrics/monitor.h"
@@ -19,22 +22,27 @@ namespace holdfast::server {
 
 class AdminEndpoint {
  public:
-  // `front`, its running loop and `tls` (which may be null) outlive it. UNAVAILABLE says why the
-  // address cannot be used.
-  static absl::StatusOr<std::unique_ptr<AdminEndpoint>> Start(const std::string& address,
+  // `front`, its running loop, `tls` (which may be null) and `files` outlive it. UNAVAILABLE says
+  // why the address cannot be used.
+  static absl::StatusOr<std::unique_ptr<AdminEndpoint>> Start(const Options& options,
                                                               const Front& front,
-                                                              const TlsFiles* tls);
+                                                              const TlsFiles* tls,
+                                                              FileChecks* files);
 
   const std::string& address() const { return server_->address(); }
 
  private:
-  AdminEndpoint(const Front& front, const TlsFiles* tls);
+  AdminEndpoint(const Options& options, const Front& front, const TlsFiles* tls, FileChecks* files);
   HttpResponse Handle(const HttpRequest& request);
   HttpResponse Metrics();
 
+  const bool console_forwarded_;
   const TlsFiles* const tls_;
+  FileChecks& files_;
+  const AccessControl& access_;
   const ProcessFacts facts_;
   Monitor monitor_;
+  ExitLosses exit_losses_;
   Console console_;
   std::unique_ptr<HttpServer> server_;  // ends first
 };

@@ -69,7 +69,8 @@ absl::StatusOr<ConsoleUser> AdmitToConsole(const HttpRequest& request, AccessCon
     }
     return absl::PermissionDeniedError(
         "the console is open to http://localhost on the daemon's host, for example through "
-        "`kubectl port-forward`; other clients need HTTPS and a token of --policy");
+        "`kubectl port-forward`, or a published container port with --console-forwarded; other "
+        "clients need HTTPS and a token of --policy");
   }
   absl::StatusOr<Principal> principal = access.Authenticate(peer, authorization);
   if (principal.ok()) {

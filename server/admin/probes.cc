@@ -28,8 +28,12 @@ std::string WithStoreError(absl::string_view what, const LoopSnapshot& loop) {
 }
 
 HealthCheck StartupCheck(const LoopSnapshot& loop) {
-  if (loop.stats.store.connects > 0) return {"startup", ""};
-  return {"startup", WithStoreError("the store has never been reached", loop)};
+  if (loop.stats.store.connects == 0) {
+    return {"startup", WithStoreError("the store has never been reached", loop)};
+  }
+  if (!loop.awaits_first_grant) return {"startup", ""};
+  return {"startup", absl::StrCat("the store has not yet granted a lock with this --replication",
+                                  loop.store_refusing ? ": " : "", loop.store_refusal)};
 }
 
 HealthCheck StoreCheck(const LoopSnapshot& loop) {

@@ -22,7 +22,8 @@ std::vector<HealthCheck> CheckHealth(const Observation& observed);
 
 // The event loop runs. The store does not count: restarting the daemon cannot fix it.
 HttpResponse Livez(const Observation& observed);
-// The daemon has reached its store at least once.
+// The daemon has reached its store at least once and, if replicas must acknowledge grants, has
+// got a lock.
 HttpResponse Startupz(const Observation& observed);
 // The daemon can grant locks now. Each `exclude` parameter names checks to ignore.
 HttpResponse Readyz(const Observation& observed, const HttpRequest& request);

@@ -257,6 +257,11 @@ const OptionSpec kTable[] = {
     {"admin", "ADDRESS", kEverywhere, false,
      "HOST:PORT of the HTTP endpoint for metrics, probes and the console; off unless set", SetAdmin,
      [](const Options& o) { return File(o.admin); }},
+    {"console-forwarded", "", kEverywhere, false,
+     "treat every client of --admin as local; only for a container's port that is published on the "
+     "host's loopback address",
+     [](absl::string_view v, Options& o) { return SetSwitch(v, o.console_forwarded); },
+     [](const Options& o) { return Switch(o.console_forwarded); }},
     {"tls-cert", "FILE", kEverywhere, false,
      "PEM certificate chain; enables TLS on all TCP addresses",
      [](absl::string_view v, Options& o) { return SetFile(v, o.tls_cert); },

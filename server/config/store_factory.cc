@@ -354,6 +354,24 @@ Findings DiagnoseStore(const StoreOptions& options, const ProbeTimer& timer) {
   return DiagnoseRedisServers(options, /*info_only=*/false, timer);
 }
 
+std::vector<StoreFiles> FilesOfStore(absl::string_view url) {
+  const auto files_of = [](const auto& parsed) {
+    return StoreFiles{parsed.ca_file, parsed.cert_file, parsed.key_file, parsed.user_file,
+                      parsed.password_file};
+  };
+  const auto make = FindScheme(SchemeOf(url))->make;
+  std::vector<StoreFiles> files;
+  if (make == MakeRedis) files.push_back(files_of(*ParseRedis(url)));
+  if (make == MakeEtcd) files.push_back(files_of(*etcd::ParseEtcdUrl(url)));
+  if (make == MakeRedlock)
+    std::ranges::transform(*ParseRedlock(url), std::back_inserter(files), files_of);
+  if (make == MakeZooKeeper) {
+    const auto parsed = ParseZooKeeper(url);
+    files.push_back({"", "", "", parsed->user_file, parsed->password_file});
+  }
+  return files;
+}
+
 Findings DiagnoseEviction(const StoreOptions& options, const ProbeTimer& timer) {
   const auto make = FindScheme(SchemeOf(options.url))->make;
   if (make != MakeRedis && make != MakeRedlock) return {};

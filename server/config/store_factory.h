@@ -58,6 +58,17 @@ std::string MaskStoreUrl(absl::string_view url);
 absl::StatusOr<std::unique_ptr<Store>> MakeStore(const StoreOptions& options, uv_loop_s* loop,
                                                  const StoreParts& parts);
 
+// The files that a store reads again for each connection. An empty path is not used.
+struct StoreFiles {
+  std::string ca;
+  std::string certificate;
+  std::string key;
+  std::string user;
+  std::string password;
+};
+// One for each server of a Redlock, else at most one. The URL has passed CheckStoreUrl.
+std::vector<StoreFiles> FilesOfStore(absl::string_view url);
+
 // Runs the store's read-only checks, and blocks until they are done. Any thread.
 Findings DiagnoseStore(const StoreOptions& options, const ProbeTimer& timer);
 

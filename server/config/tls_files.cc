@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/config/tls_files.h"
 
-#include <fstream>
-#include <iterator>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "server/config/yaml_document.h"
 #include "server/process/log.h"
 #include "src/base/status.h"
 
@@ -16,10 +15,13 @@ constexpr absl::Duration kLookEvery = absl::Seconds(1);
 
 absl::Status ReadInto(const char* option, const std::string& path, PemFile& to) {
   to.where = absl::StrCat(option, "=", path);
-  std::ifstream file(path, std::ios::binary);
-  to.text.assign(std::istreambuf_iterator<char>(file), {});
-  if (file.good() || file.eof()) return absl::OkStatus();
-  return Fail(Reason::kInvalidField, "", absl::StrCat(to.where, ": the file cannot be read"));
+  absl::StatusOr<std::string> text = ReadSmallFile(path);
+  if (!text.ok()) {
+    return Fail(Reason::kInvalidField, "",
+                absl::StrCat(to.where, ": the file cannot be read: ", text.status().message()));
+  }
+  to.text = *std::move(text);
+  return absl::OkStatus();
 }
 
 absl::StatusOr<TlsIdentity> Read(const Options& options) {
@@ -72,15 +74,20 @@ void TlsFiles::LookForChange() {
 
 void TlsFiles::Take(const absl::StatusOr<TlsIdentity>& read) {
   taken_ = read;
-  const absl::Status status = read.ok() ? Check(*read) : read.status();
-  if (!status.ok()) {
+  status_ = read.ok() ? Check(*read) : read.status();
+  if (!status_.ok()) {
     LogError("the new TLS files are refused, the old ones stay in force",
-             {{"reason", std::string(status.message())}});
+             {{"reason", std::string(status_.message())}});
     return;
   }
   if (*read != *current_) current_ = std::make_shared<const TlsIdentity>(*read);
   LogInfo("the TLS files were read: new connections go by them",
           {{"valid_until", ExpiryText(read->certificate.text)}});
+}
+
+absl::Status TlsFiles::status() const {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return status_;
 }
 
 std::shared_ptr<const TlsIdentity> TlsFiles::current() const {

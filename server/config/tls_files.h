@@ -42,6 +42,8 @@ class TlsFiles {
   bool requires_clients() const { return asks_clients() && !options_.tls_client_optional; }
   // What is in force; another pointer after each change.
   std::shared_ptr<const TlsIdentity> current() const;
+  // Why the latest files were refused; OK if they are in force.
+  absl::Status status() const;
 
  private:
   explicit TlsFiles(const Options& options) : options_(options) {}
@@ -54,7 +56,8 @@ class TlsFiles {
   std::shared_ptr<const TlsIdentity> current_;
   absl::StatusOr<TlsIdentity> seen_;   // at the last look
   absl::StatusOr<TlsIdentity> taken_;  // or refused
-  std::optional<Repeater> looks_;      // ends first
+  absl::Status status_;
+  std::optional<Repeater> looks_;  // ends first
 };
 
 }  // namespace holdfast::server

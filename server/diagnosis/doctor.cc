@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "server/diagnosis/judge_access.h"
 #include "server/diagnosis/judge_daemon.h"
 #include "server/diagnosis/judge_fleet.h"
 #include "server/diagnosis/judge_key.h"
@@ -65,9 +66,14 @@ void LogEvictionPolicies(const Findings& findings) {
 
 }  // namespace
 
-Doctor::Doctor(EngineLoop* loop, StoreOptions store, const Clock* clock,
-               const WallClock* wall_clock)
-    : loop_(*loop), store_(std::move(store)), clock_(*clock), wall_clock_(*wall_clock) {
+Doctor::Doctor(EngineLoop* loop, StoreOptions store, FileChecks* files, const AccessControl* access,
+               const Clock* clock, const WallClock* wall_clock)
+    : loop_(*loop),
+      store_(std::move(store)),
+      files_(*files),
+      access_(*access),
+      clock_(*clock),
+      wall_clock_(*wall_clock) {
   thread_ = std::thread([this] { Run(); });
 }
 
@@ -118,6 +124,7 @@ void Doctor::Run() {
 
 void Doctor::Serve(const std::vector<Request>& requests) {
   const Findings of_store = stopping_ ? Findings() : DiagnoseStore(store_, NewTimer());
+  const FileReport files = files_.Report();
 
   // The questions are all sent first, so that they share one timeout.
   const LoopQuestions ask(&loop_, &clock_);
@@ -149,7 +156,9 @@ void Doctor::Serve(const std::vector<Request>& requests) {
       JudgeActivity(*snapshot, label, &findings);
       JudgeHotKey(hot_state, label, &findings);
       JudgeFleet(fleet, label, &findings);
+      if (access_.has_policy()) JudgePolicyEffects(access_.denials(), *snapshot, &findings);
     }
+    JudgeFiles(files, absl::FromUnixMillis(wall_clock_.UnixMillis()), &findings);
     v1::DiagnoseResponse response;
     response.set_daemon_id(store_.daemon_id);
     response.set_version(std::string(Version()));

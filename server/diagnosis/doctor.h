@@ -12,7 +12,9 @@
 
 #include "absl/status/statusor.h"
 #include "holdfast/v1/admin.pb.h"
+#include "server/access/access_control.h"
 #include "server/config/store_factory.h"
+#include "server/diagnosis/file_checks.h"
 #include "server/loop/engine_loop.h"
 #include "src/base/clock.h"
 #include "src/base/names.h"
@@ -27,8 +29,9 @@ class Doctor {
   using MayInspect = std::function<bool(const KeyName&)>;
   using OnDone = std::function<void(absl::StatusOr<v1::DiagnoseResponse>)>;
 
-  // The loop and the clocks outlive it.
-  Doctor(EngineLoop* loop, StoreOptions store, const Clock* clock, const WallClock* wall_clock);
+  // The pointers outlive it.
+  Doctor(EngineLoop* loop, StoreOptions store, FileChecks* files, const AccessControl* access,
+         const Clock* clock, const WallClock* wall_clock);
   ~Doctor() { Stop(); }
   Doctor(const Doctor&) = delete;
   Doctor& operator=(const Doctor&) = delete;
@@ -58,6 +61,8 @@ class Doctor {
 
   EngineLoop& loop_;
   const StoreOptions store_;
+  FileChecks& files_;
+  const AccessControl& access_;
   const Clock& clock_;
   const WallClock& wall_clock_;
   std::atomic<bool> stopping_ = false;  // changed under mutex_

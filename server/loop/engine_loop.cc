@@ -118,7 +118,7 @@ absl::Status EngineLoop::Impl::StartStore(uv_loop_t* loop) {
   absl::StatusOr<std::unique_ptr<Store>> store = make_store_(loop);
   if (!store.ok()) return store.status();
   store_ = *std::move(store);
-  probe_.emplace(loop, store_.get(), ids_.NewId());
+  probe_.emplace(loop, store_.get(), ids_.NewId(), requires_first_grant);
   if (hooks_.make_fleet != nullptr && store_->directory() != nullptr) {
     fleet_ = hooks_.make_fleet(loop, *store_->directory(), engine_);
   }
@@ -133,6 +133,8 @@ LoopSnapshot EngineLoop::Impl::TakeSnapshot() const {
           .status = engine_.status(),
           .stats = telemetry.Snapshot(now),
           .store_refusing = probe_.has_value() && probe_->refusing(),
+          .store_refusal = probe_.has_value() ? probe_->refusal() : "",
+          .awaits_first_grant = probe_.has_value() && probe_->awaits_first_grant(),
           .store_error = store_error_,
           .incidents = telemetry.history.LatestIncidents(LoopSnapshot::kMaxIncidents)};
 }
@@ -143,6 +145,7 @@ EngineLoop::EngineLoop(engine::EngineOptions options, StoreFactory make_store, I
 
 EngineLoop::~EngineLoop() = default;
 
+void EngineLoop::RequireFirstGrant() { impl_->requires_first_grant = true; }
 absl::Status EngineLoop::Start() { return impl_->Start(); }
 void EngineLoop::AwaitStore() { impl_->AwaitStore(); }
 uint64_t EngineLoop::NewChannel() {

@@ -90,6 +90,9 @@ class EngineLoop {
   EngineLoop(const EngineLoop&) = delete;
   EngineLoop& operator=(const EngineLoop&) = delete;
 
+  // Before Start(). The loop then tries a lock of its own, and does not count as serving until the
+  // store has granted one. For settings under which a reachable store may never grant.
+  void RequireFirstGrant();
   // Starts thread and store. A failure is the store's: it cannot be used, and the thread has ended.
   absl::Status Start();
   // Then, so that the first clients are not refused for a connection that is being made: returns

@@ -21,9 +21,11 @@
 #include "server/loop/engine_loop.h"
 #include "server/loop/loop_snapshot.h"
 #include "server/loop/loss_log.h"
+#include "server/loop/revocation_audit.h"
 #include "server/loop/shared_loop.h"
 #include "server/loop/write_probe.h"
 #include "src/base/limits.h"
+#include "src/engine/telemetry/telemetry.h"
 
 namespace holdfast::server {
 
@@ -73,7 +75,8 @@ class EngineLoop::Impl final : public StoreListener {
 
   std::atomic<uint64_t> next_channel{1};  // 0 is the engine's own
   std::atomic<uint64_t> turns{0};
-  std::string store_description;  // written before Start() returns
+  bool requires_first_grant = false;  // set before Start()
+  std::string store_description;      // written before Start() returns
 
  private:
   BootTime ToldAt() const { return told_at_.is_infinite() ? clock_.Now() : told_at_; }
@@ -124,6 +127,7 @@ class EngineLoop::Impl final : public StoreListener {
   std::unique_ptr<Store> store_;
   std::optional<WriteProbe> probe_;
   std::optional<LossLog> loss_log_;
+  RevocationAudit revocations_{&engine_.telemetry().history.revocations};
   std::unique_ptr<Fleet> fleet_;  // may be null
   std::string store_error_;       // of the latest kDown
   absl::flat_hash_map<uint64_t, std::shared_ptr<EventSink>> sinks_;

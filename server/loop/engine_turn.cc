@@ -55,6 +55,7 @@ void EngineLoop::Impl::OnStoreEvent(StoreEvent event) {
   switch (event.kind) {
     case StoreEvent::Kind::kUp:
       LogInfo("the store can be reached", {{"store", store_description}, {"detail", event.detail}});
+      probe_->OnStoreUp();
       break;
     case StoreEvent::Kind::kDown:
       store_error_ = event.detail;
@@ -171,6 +172,7 @@ void EngineLoop::Impl::EndTurn() {
   now = clock_.Now();
   MeasureTurn(now);
   loss_log_->Poll(now);
+  revocations_.Poll();
   if (drained_.has_value()) {
     EndAllStreams();
     if (hooks_.on_drained) hooks_.on_drained(*std::exchange(drained_, std::nullopt));
@@ -228,8 +230,8 @@ void EngineLoop::Impl::EndAllStreams() {
 
 void EngineLoop::Impl::NoticeServing(BootTime now) {
   const engine::EngineStatus status = engine_.status();
-  const bool serving =
-      status.store_up && status.grace_until <= now && !status.draining && !probe_->refusing();
+  const bool serving = status.store_up && status.grace_until <= now && !status.draining &&
+                       !probe_->refusing() && !probe_->awaits_first_grant();
   if (serving_ == serving) return;
   serving_ = serving;
   if (hooks_.on_serving) hooks_.on_serving(serving);

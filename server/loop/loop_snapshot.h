@@ -19,8 +19,10 @@ struct LoopSnapshot {
   BootTime at;
   engine::EngineStatus status;
   engine::Stats stats;
-  bool store_refusing = false;  // it is reachable and refuses all grants
-  std::string store_error;      // why it was last unreachable
+  bool store_refusing = false;      // it is reachable and refuses all grants
+  std::string store_refusal;        // in its words
+  bool awaits_first_grant = false;  // see EngineLoop::RequireFirstGrant
+  std::string store_error;          // why it was last unreachable
   // The latest losses and force-releases of all keys, and the store's events; oldest first.
   std::vector<engine::HistoryEvent> incidents;
 

@@ -3,6 +3,7 @@
 
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "server/process/log.h"
 #include "src/base/limits.h"
 
@@ -15,8 +16,16 @@ constexpr uint64_t kProbeRequest = (uint64_t{1} << 62) - 1;
 
 }  // namespace
 
-WriteProbe::WriteProbe(uv_loop_t* loop, Store* store, std::string id)
-    : store_(*store), id_(std::move(id)), timer_(loop, [this] { Probe(); }) {}
+WriteProbe::WriteProbe(uv_loop_t* loop, Store* store, std::string id, bool from_start)
+    : store_(*store),
+      id_(std::move(id)),
+      timer_(loop, [this] { Probe(); }),
+      awaits_first_grant_(from_start),
+      suspicious_(from_start) {}
+
+void WriteProbe::OnStoreUp() {
+  if (suspicious_) timer_.Start(absl::ZeroDuration());
+}
 
 bool WriteProbe::Judge(const StoreReply& reply) {
   const bool own = reply.id == kProbeRequest;
@@ -26,11 +35,17 @@ bool WriteProbe::Judge(const StoreReply& reply) {
                              failure->kind == StoreFailureKind::kOutOfMemory)) {
     if (own && suspicious_) SetRefusing(failure);
     suspicious_ = true;
-    if (!timer_.active()) timer_.Start(kProbeInterval);
-  } else if (own || std::holds_alternative<Granted>(reply.result)) {
-    suspicious_ = false;
-    timer_.Stop();
+  } else if (std::holds_alternative<Granted>(reply.result)) {
+    suspicious_ = awaits_first_grant_ = false;
     SetRefusing(nullptr);
+  } else if (own && (failure == nullptr || failure->kind != StoreFailureKind::kUnreachable)) {
+    suspicious_ = awaits_first_grant_;
+    SetRefusing(nullptr);
+  }
+  if (!suspicious_) {
+    timer_.Stop();
+  } else if (!timer_.active()) {
+    timer_.Start(kProbeInterval);
   }
   return own;
 }
@@ -38,7 +53,8 @@ bool WriteProbe::Judge(const StoreReply& reply) {
 void WriteProbe::Probe() {
   if (std::exchange(in_flight_, true)) return;
   AcquireOp op;
-  op.hold.name = {"default", "holdfast-health"};
+  // A key for each daemon: a busy key would pass for a store that accepts writes.
+  op.hold.name = {"default", absl::StrCat("holdfast-health-", id_)};
   op.hold.owner = op.hold.hold_id = id_;
   op.lease = limits::kMinLease;  // left to expire
   op.untold = true;
@@ -46,6 +62,7 @@ void WriteProbe::Probe() {
 }
 
 void WriteProbe::SetRefusing(const StoreFailure* failure) {
+  refusal_ = failure == nullptr ? "" : failure->message;
   if (refusing_ == (failure != nullptr)) return;
   refusing_ = !refusing_;
   if (failure == nullptr) return LogInfo("the store no longer refuses grants");

@@ -89,8 +89,35 @@ void AddStoreMetrics(const LoopSnapshot& loop, MetricList& list) {
       .Add(SeriesValue(std::max(loop.status.grace_until - loop.at, absl::ZeroDuration())));
 }
 
+void AddAccessMetrics(const engine::Stats& stats, const ProcessFacts& process, MetricList& list) {
+  list.Counter("holdfast_denials_total", "Requests that the policy refused, by action.");
+  for (size_t i = 0; i < process.denials.size(); ++i) {
+    list.Add(SeriesValue(process.denials[i].total), {{"action", std::string(kDenialKindNames[i])}});
+  }
+  list.Counter("holdfast_revoked_locks_total", "Session locks that a policy change ended.")
+      .Add(SeriesValue(stats.revocations.holds));
+}
+
+void AddFileMetrics(const FileReport& files, MetricList& list) {
+  if (!files.statuses.empty()) {
+    list.Gauge("holdfast_config_file_valid",
+               "Whether the current version of a file can be loaded.");
+  }
+  for (const auto& [file, status] : files.statuses) list.Add(status.ok() ? 1 : 0, {{"file", file}});
+  if (!files.expiries.empty()) {
+    list.Gauge("holdfast_certificate_file_expiry_timestamp_seconds",
+               "The earliest expiry of the certificates in a file, in Unix time.");
+  }
+  for (const auto& [file, expiry] : files.expiries)
+    list.Add(SeriesValue(expiry.at), {{"file", file}});
+}
+
 void AddDaemonMetrics(const Observation& observed, const ProcessFacts& process, MetricList& list) {
   const engine::EngineStatus& status = observed.loop->status;
+  list.Gauge("holdfast_exited_daemon_losses",
+             "Locks lost in the last 10 minutes at daemons of this store that no longer run.");
+  for (const auto& [reason, locks] : process.exit_losses)
+    list.Add(SeriesValue(locks), {{"reason", reason}});
   list.Gauge("holdfast_sessions", "Open sessions.").Add(SeriesValue(status.sessions));
   list.Gauge("holdfast_draining", "Whether the daemon is shutting down.")
       .Add(status.draining ? 1 : 0);
@@ -115,6 +142,8 @@ std::string RenderMetrics(const Observation& observed, const ProcessFacts& proce
   MetricList list;
   AddLockMetrics(observed.loop->stats, list);
   AddStoreMetrics(*observed.loop, list);
+  AddAccessMetrics(observed.loop->stats, process, list);
+  AddFileMetrics(process.files, list);
   AddDaemonMetrics(observed, process, list);
   AddProcessMetrics(list);
   return list.Serialize();

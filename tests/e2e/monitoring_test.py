@@ -3,10 +3,12 @@
 
 import pathlib
 import re
+import select
 import signal
 import socket
+import subprocess
 import time
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from urllib.parse import urlsplit
 
 import pytest
@@ -105,6 +107,48 @@ def test_idle_connections_do_not_delay_a_probe(daemon):
         for _ in range(300):
             connections.enter_context(socket.create_connection((url.hostname, url.port), 10, ("127.0.0.2", 0)))
         assert fetch(f"{daemon.admin}/livez").status == 200
+
+
+def send(daemon, data):
+    url = urlsplit(daemon.admin)
+    connection = socket.create_connection((url.hostname, url.port), 10)
+    connection.sendall(data)
+    return connection
+
+
+def test_a_declared_long_body_is_refused_before_it_is_sent(daemon):
+    with send(daemon, b"POST /metrics HTTP/1.1\r\nHost: localhost\r\nContent-Length: 16385\r\n\r\n") as connection:
+        assert connection.recv(100).startswith(b"HTTP/1.1 413")
+
+
+@pytest.mark.parametrize("beginning", [b"GET /metrics HTTP/1.1\r\nX-Slow: ",
+                                       b"POST /metrics HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9999\r\n\r\n"])
+def test_trickling_requests_keep_no_probe_out_and_are_ended(daemon, beginning):
+    with ExitStack() as connections:
+        slow = [connections.enter_context(send(daemon, beginning)) for _ in range(100)]
+        assert fetch(f"{daemon.admin}/livez").status == 200
+
+        def all_ended():
+            for connection in slow:
+                with suppress(ConnectionError):
+                    connection.send(b"a")
+            return len(select.select(slow, [], [], 0)[0]) == len(slow)
+
+        until(all_ended, 18, "the deadline ends all of them")
+
+
+def test_the_console_opens_through_a_published_port_only_if_that_is_set(memory):
+    compose = (pathlib.Path(__file__).parents[2] / "deploy/compose.yaml").read_text(encoding="utf-8")
+    assert 'HOLDFAST_CONSOLE_FORWARDED: "true"' in compose and '"127.0.0.1:7421:7421"' in compose
+    own = subprocess.run(["hostname", "-I"], capture_output=True, text=True, check=False).stdout.split()
+    bridge = next((address for address in own if "." in address), None) or pytest.skip("this machine has only loopback")
+    for forwarded, status in (("false", 403), ("true", 200)):
+        with Daemon(memory, ADMIN, f"--console-forwarded={forwarded}") as daemon:
+            def status_with(url=f"{daemon.admin}/api/status", **headers):
+                return fetch(url, headers={"Host": "localhost:7421", **headers}, source=bridge).status
+
+            assert status_with() == status
+            assert status_with(Host="example.com") == status_with(Origin="http://example.com") == 403
 
 
 def test_each_acquire_is_counted_once_by_outcome(daemon, client, open_session):

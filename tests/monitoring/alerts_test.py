@@ -7,8 +7,10 @@ from types import SimpleNamespace
 import pytest
 
 from prometheus_server import MONITORING, RULES, Prometheus
+from support.access import Caller, PolicyFile, refusal, rule
 from support.admin_http import ADMIN
 from support.certificates import Authority, put
+from support.cli import holdfast
 from support.daemon import Daemon
 from support.raw_session import RawSession
 from support.waiting import boot_now, boot_to, until
@@ -41,6 +43,24 @@ def install_an_expiring_certificate(system):
         put(source, target)
 
 
+def crash_another_daemon(system):
+    with Daemon(system.redis.url, "--no-grace") as other, RawSession(other.address) as session:
+        session.acquire("k")
+        until(lambda: '"holds":1' in holdfast(system.daemon.address, "--json", "daemons").stdout, 10, "its heartbeat has the lock")
+        other.kill()
+
+
+def revoke_a_lock(system):
+    system.session.acquire("k")
+    system.policy.rules = [rule("anonymous", "acquire", prefix="other/")]
+    system.policy.write()
+
+
+def present_an_unknown_token(system):
+    with Caller(system.daemon.address, "stranger") as caller:
+        assert refusal(caller.acquire, "k")
+
+
 CAUSES = {
     "HoldfastDown": lambda system: system.daemon.kill(),
     "HoldfastStoreDown": lambda system: system.redis.kill(),
@@ -49,6 +69,10 @@ CAUSES = {
     "HoldfastLongWaits": wait_behind_a_holder,
     "HoldfastLateRenewals": stall_the_store_at_a_renewal,
     "HoldfastLocksLost": lambda system: system.session.acquire("k", max_hold=0.3),
+    "HoldfastLocksLostAtExit": crash_another_daemon,
+    "HoldfastLocksRevoked": revoke_a_lock,
+    "HoldfastAccessDenied": present_an_unknown_token,
+    "HoldfastInvalidFile": lambda system: system.policy.write("rulez: []"),
     "HoldfastLongHold": lambda system: system.session.acquire("k"),
     "HoldfastEventLoopLag": lambda system: pause(system.daemon.program, 2),
     "HoldfastCertificateExpiring": install_an_expiring_certificate,
@@ -59,9 +83,11 @@ CAUSES = {
 def system(folder, redis_server):
     authority = Authority(folder)
     tls_files = authority.issue("daemon")
-    with Daemon(redis_server.url, ADMIN, "--no-grace", f"--tls-cert={tls_files[0]}", f"--tls-key={tls_files[1]}",
+    policy = PolicyFile(folder, {}, [rule("anonymous", "acquire"), {"identity": "anonymous", "allow": "admin"}])
+    with Daemon(redis_server.url, ADMIN, "--no-grace", policy.option, f"--tls-cert={tls_files[0]}", f"--tls-key={tls_files[1]}",
                 listen=f"unix://{folder}/holdfast.sock") as daemon, RawSession(daemon.address) as session:
-        yield SimpleNamespace(daemon=daemon, redis=redis_server, session=session, authority=authority, tls_files=tls_files)
+        yield SimpleNamespace(daemon=daemon, redis=redis_server, session=session, authority=authority, tls_files=tls_files,
+                              policy=policy)
 
 
 def test_each_alert_has_a_cause_a_unit_test_and_a_runbook_section():

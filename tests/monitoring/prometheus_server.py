@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A Prometheus that scrapes one daemon and evaluates the shipped rules without their delays."""
+"""A Prometheus that scrapes daemons and evaluates the shipped rules without their delays."""
 
 import json
 import pathlib
@@ -21,21 +21,22 @@ def free_address():
 
 
 class Prometheus:
-    """Ready once it has a baseline for the daemon's counters."""
+    """Ready once it has a baseline for the daemons' counters."""
 
-    def __init__(self, folder, daemon):
+    def __init__(self, folder, *daemons):
         folder = pathlib.Path(folder)
+        targets = [urlsplit(daemon.admin).netloc for daemon in daemons]
         (folder / "rules.yaml").write_text(re.sub(r" +for: .*\n", "", RULES).replace("> 3600", "> 3"))
         (folder / "prometheus.yaml").write_text(json.dumps({
             "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
             "rule_files": ["rules.yaml"],
-            "scrape_configs": [{"job_name": "holdfast", "static_configs": [{"targets": [urlsplit(daemon.admin).netloc]}]}],
+            "scrape_configs": [{"job_name": "holdfast", "static_configs": [{"targets": targets}]}],
         }))
         self._address = free_address()
         self._program = Program(["prometheus", f"--config.file={folder}/prometheus.yaml",
                                  f"--storage.tsdb.path={folder}/tsdb", f"--web.listen-address={self._address}"])
         self._program.err.wait_for("Server is ready", 60)
-        until(lambda: self.query("count_over_time(holdfast_build_info[1m]) >= 2"), 60, "two scrapes")
+        until(lambda: len(self.query("count_over_time(holdfast_build_info[1m]) >= 2")) == len(targets), 60, "two scrapes")
 
     def api(self, path, **parameters):
         answer = json.loads(fetch(f"http://{self._address}/api/v1/{path}?{urlencode(parameters)}").text)
@@ -45,8 +46,12 @@ class Prometheus:
     def query(self, expression):
         return self.api("query", query=expression)["result"]
 
+    def alerts(self):
+        """The labels of each alert that fires."""
+        return [alert["labels"] for alert in self.api("alerts")["alerts"] if alert["state"] == "firing"]
+
     def firing(self):
-        return {alert["labels"]["alertname"] for alert in self.api("alerts")["alerts"] if alert["state"] == "firing"}
+        return {labels["alertname"] for labels in self.alerts()}
 
     def __enter__(self):
         return self

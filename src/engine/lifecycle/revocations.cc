@@ -6,6 +6,26 @@
 #include "src/engine/api/loss.h"
 
 namespace holdfast::engine {
+namespace {
+
+// `hold` is null if the whole session is closed.
+void RecordRevocation(const Session& session, const Hold* hold, const Turn& turn) {
+  HistoryEvent& event = turn.telemetry.history.revocations.Next();
+  event = {.kind = HistoryEvent::Kind::kLost,
+           .at = turn.now,
+           .session = session.session_id,
+           .actor = session.principal,
+           .client = session.client};
+  if (hold != nullptr) {
+    event.name = hold->key->name;
+    event.hold_id = hold->hold_id;
+  }
+  const size_t holds = hold != nullptr ? 1 : session.holds->size();
+  RevocationStats& stats = turn.telemetry.revocations;
+  if (holds > 0) stats = {stats.holds + holds, turn.now};
+}
+
+}  // namespace
 
 void Revocations::Handle(SetPolicy command) {
   tenants_.Replace(std::move(command.policy));
@@ -38,6 +58,7 @@ void Revocations::ReviewSession(LocalId id) {
   const bool may_return = session->outlives_stream() &&
                           turn_.policy->AllowsSome(session->principal, Action::kAcquire, {});
   if (!may_return) {
+    RecordRevocation(*session, nullptr, turn_);
     sessions_.BeginClosing(*session);
     chores_.Begin({.kind = Chore::Kind::kCloseSession, .session = id});
   } else if (const uint64_t channel = session->channel; channel != 0) {
@@ -80,6 +101,7 @@ void Revocations::ReviewHold(LocalId id) {
   const Hold* const hold = holds_.Find(id);
   if (hold == nullptr || hold->lost || hold->partial || hold->session->ending) return;
   if (turn_.Allows(hold->session->principal, Action::kAcquire, hold->key->name)) return;
+  if (!hold->session->closing) RecordRevocation(*hold->session, hold, turn_);
   holds_.Lose(*hold, LossReason::kForced, /*gone=*/false);
   watchdog_.Revoke(*hold);
 }

@@ -44,6 +44,8 @@ struct History {
   EventRing routine{1024};
   EventRing incidents{8192};
   EventRing store{16};
+  // For the audit log: holds that a new policy ended, and, without a name, sessions that it closed.
+  EventRing revocations{8192};
 
   // What is recorded of a key, and of the store since the key's first event; oldest first. `open`
   // are the grants of holds that have not ended.

@@ -80,6 +80,11 @@ struct RenewalStats {
   BootTime last_late = {};
 };
 
+struct RevocationStats {
+  uint64_t holds = 0;  // of sessions, ended by a new policy
+  BootTime last = {};
+};
+
 // A wait queue of this length makes its key a hot one.
 inline constexpr size_t kCrowdedQueue = 16;
 
@@ -88,6 +93,7 @@ struct Stats {
   StoreStats store;
   RenewalStats renewals;
   KeyName crowded_key = {};  // where a waiter last joined such a queue; empty: nowhere yet
+  RevocationStats revocations = {};
 };
 
 }  // namespace holdfast::engine

@@ -75,7 +75,7 @@ Telemetry::Gauges Telemetry::TotalGauges() const {
 }
 
 Stats Telemetry::Snapshot(BootTime now) const {
-  Stats copy{{}, store, renewals, crowded_key};
+  Stats copy{{}, store, renewals, crowded_key, revocations};
   for (const Namespace& ns : namespaces_) {
     NamespaceStats& stats = copy.namespaces.emplace_back(ns.stats);
     stats.holds = ns.holds.size();

@@ -70,6 +70,7 @@ class Telemetry {
   StoreStats store;
   RenewalStats renewals;
   KeyName crowded_key;  // as in Stats
+  RevocationStats revocations;
   History history;
 
  private:

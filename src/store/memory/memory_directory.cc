@@ -3,6 +3,7 @@
 
 #include <filesystem>
 #include <fstream>
+#include <sstream>
 #include <system_error>
 
 #include "absl/strings/str_cat.h"
@@ -12,8 +13,15 @@ namespace holdfast::memory {
 namespace {
 
 constexpr absl::Duration kDirectorySweepInterval = absl::Minutes(1);
+// The extension keeps it out of the history's listing.
+constexpr char kHeartbeatFile[] = "heartbeat.last";
 
 }  // namespace
+
+MemoryDirectory::MemoryDirectory(const std::string& state_folder, const Clock* clock)
+    : history_folder_(state_folder.empty() ? "" : state_folder + "/history"),
+      clock_(*clock),
+      previous_daemon_(LoadHeartbeat()) {}
 
 void MemoryDirectory::Write(Change change, OnDone done) {
   if (IsOnDisk(change.table)) {
@@ -32,6 +40,7 @@ void MemoryDirectory::Write(Change change, OnDone done) {
   } else if (change.kind != Change::Kind::kRemove) {
     stored.written = now;
     stored.expires = now + change.keep;
+    if (change.table == Table::kDaemons) SaveHeartbeat(change.name, stored.value);
   }
   done(absl::OkStatus());
 }
@@ -47,6 +56,8 @@ void MemoryDirectory::Get(Table table, std::vector<std::string> names, OnEntries
     } else if (const auto it = entries.find(name);
                it != entries.end() && it->second.expires > now) {
       found.push_back({std::move(name), it->second.value, now - it->second.written});
+    } else if (table == Table::kDaemons && previous_daemon_ && previous_daemon_->name == name) {
+      found.push_back(*previous_daemon_);
     }
   }
   done(std::move(found));
@@ -55,6 +66,10 @@ void MemoryDirectory::Get(Table table, std::vector<std::string> names, OnEntries
 void MemoryDirectory::List(Table table, OnEntries done) {
   std::vector<std::string> names;
   for (const auto& [name, stored] : tables_[table]) names.push_back(name);
+  if (table == Table::kDaemons && previous_daemon_ &&
+      !tables_[table].contains(previous_daemon_->name)) {
+    names.push_back(previous_daemon_->name);
+  }
   if (IsOnDisk(table)) {
     std::error_code error;
     for (std::filesystem::directory_iterator file(history_folder_, error), end; file != end;
@@ -73,14 +88,44 @@ absl::Status MemoryDirectory::WriteFile(const std::string& name, const std::stri
   const std::string path = absl::StrCat(history_folder_, "/", name);
   const std::string temporary = absl::StrCat(history_folder_, "/next.tmp");
   std::error_code error;
-  if (std::filesystem::create_directory(history_folder_, error)) {
-    std::filesystem::permissions(history_folder_, std::filesystem::perms::owner_all, error);
-  }
+  CreateFolder();
   std::ofstream file(temporary, std::ios::binary);
   file << value;
   file.close();
   if (file) std::filesystem::rename(temporary, path, error);
   return file && !error ? absl::OkStatus() : absl::UnavailableError("cannot write " + path);
+}
+
+void MemoryDirectory::CreateFolder() const {
+  std::error_code error;
+  if (std::filesystem::create_directory(history_folder_, error)) {
+    std::filesystem::permissions(history_folder_, std::filesystem::perms::owner_all, error);
+  }
+}
+
+// Overwrites in place: ext4 would flush a file that is truncated or renamed, on the loop's thread.
+void MemoryDirectory::SaveHeartbeat(const std::string& name, const std::string& value) const {
+  if (history_folder_.empty()) return;
+  const std::string path = absl::StrCat(history_folder_, "/", kHeartbeatFile);
+  std::ofstream file(path, std::ios::binary | std::ios::in);
+  if (!file) {
+    CreateFolder();
+    file.open(path, std::ios::binary);
+  }
+  file << absl::StrCat(name, " ", value.size(), "\n", value);
+}
+
+std::optional<Directory::Entry> MemoryDirectory::LoadHeartbeat() const {
+  if (history_folder_.empty()) return std::nullopt;
+  const std::string text = ReadFile(kHeartbeatFile);
+  const size_t line_end = text.find('\n');
+  std::string name;
+  size_t size = 0;
+  if (line_end == std::string::npos ||
+      !(std::istringstream(text.substr(0, line_end)) >> name >> size)) {
+    return std::nullopt;
+  }
+  return Entry{std::move(name), text.substr(line_end + 1, size)};
 }
 
 void MemoryDirectory::Sweep(BootTime now) {

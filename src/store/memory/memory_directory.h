@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -11,14 +12,13 @@
 
 namespace holdfast::memory {
 
-// The embedded store's directory. It has one daemon, so only the history outlives the process: a
-// file for each entry, written without fsync and never expired. Callbacks come from within the
-// call.
+// The embedded store's directory. It has one daemon, so only the history outlives the process (a
+// file for each entry, written without fsync and never expired), and the last heartbeat, which the
+// next process lists. Callbacks come from within the call.
 class MemoryDirectory final : public Directory {
  public:
   // Without a `state_folder` the history is in memory too. `clock` outlives it.
-  MemoryDirectory(const std::string& state_folder, const Clock* clock)
-      : history_folder_(state_folder.empty() ? "" : state_folder + "/history"), clock_(*clock) {}
+  MemoryDirectory(const std::string& state_folder, const Clock* clock);
 
   void Write(Change change, OnDone done) override;
   void Get(Table table, std::vector<std::string> names, OnEntries done) override;
@@ -35,10 +35,14 @@ class MemoryDirectory final : public Directory {
   bool IsOnDisk(Table table) const { return table == Table::kHistory && !history_folder_.empty(); }
   std::string ReadFile(const std::string& name) const;
   absl::Status WriteFile(const std::string& name, const std::string& value) const;
+  void CreateFolder() const;
+  void SaveHeartbeat(const std::string& name, const std::string& value) const;
+  std::optional<Entry> LoadHeartbeat() const;
   void Sweep(BootTime now);
 
   const std::string history_folder_;
   const Clock& clock_;
+  const std::optional<Entry> previous_daemon_;
   std::map<Table, Entries> tables_;
   BootTime swept_;
 };
