@@ -4,7 +4,6 @@
 import json
 import pathlib
 import re
-import socket
 from urllib.parse import urlencode, urlsplit
 
 from support.admin_http import fetch
@@ -13,11 +12,6 @@ from support.waiting import until
 
 MONITORING = pathlib.Path(__file__).resolve().parents[2] / "deploy/monitoring"
 RULES = (MONITORING / "alerts.yaml").read_text(encoding="utf-8")
-
-
-def free_address():
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return f"127.0.0.1:{listener.getsockname()[1]}"
 
 
 class Prometheus:
@@ -32,9 +26,9 @@ class Prometheus:
             "rule_files": ["rules.yaml"],
             "scrape_configs": [{"job_name": "holdfast", "static_configs": [{"targets": targets}]}],
         }))
-        self._address = free_address()
         self._program = Program(["prometheus", f"--config.file={folder}/prometheus.yaml",
-                                 f"--storage.tsdb.path={folder}/tsdb", f"--web.listen-address={self._address}"])
+                                 f"--storage.tsdb.path={folder}/tsdb", "--web.listen-address=127.0.0.1:0"])
+        self._address = re.search(r"127\.0\.0\.1:\d+", self._program.err.wait_for("Listening on", 60))[0]
         self._program.err.wait_for("Server is ready", 60)
         until(lambda: len(self.query("count_over_time(holdfast_build_info[1m]) >= 2")) == len(targets), 60, "two scrapes")
 
