@@ -6,6 +6,7 @@
 #include <CLI/CLI.hpp>
 #include <set>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "server/config/option_table.h"
@@ -144,9 +145,10 @@ absl::StatusOr<Given> ReadFile(const std::string& path) {
     }
     return documents.empty() ? Given() : ReadMapping(documents[0], path);
   } catch (const YAML::Exception& error) {
-    const char* const hint = error.msg == YAML::ErrorMsg::MAP_VALUE
-                                 ? "; quote a value that ends in a colon, as in store: \"memory:\""
-                                 : "";
+    const char* hint = error.msg == YAML::ErrorMsg::MAP_VALUE
+                           ? "; quote a value that ends in a colon, as in store: \"memory:\""
+                           : "";
+    if (absl::StrContains(*text, "\u00a0")) hint = "; the file has a no-break space (U+00A0)";
     return UsageError(
         absl::StrCat(path, ":", error.mark.line + 1, ": not YAML: ", error.msg, hint));
   }

@@ -18,6 +18,10 @@ def from_file(tmp_path, text, **variables):
     return configure(f"--config={tmp_path}/c.yaml", **variables)
 
 
+def test_a_no_break_space_is_named(tmp_path):
+    assert "no-break space" in from_file(tmp_path, "store:\u00a0redis://h/1\nmax-lease: 3s\n")[1]
+
+
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "utf-32"])
 @pytest.mark.parametrize("line_end", ["\n", "\r\n", "\r", "\x85", "\u2028", "\u2029"])
 def test_a_comment_never_swallows_the_store(tmp_path, line_end, encoding):
