@@ -6,6 +6,7 @@
 
 #include <atomic>
 #include <cstdio>
+#include <filesystem>
 #include <future>
 #include <mutex>
 #include <optional>
@@ -358,6 +359,11 @@ int RunDaemon(const Options& options, const std::string& program,
         "few files may be open, and each connection is one: raise the limit (ulimit -n, "
         "LimitNOFILE=), for once it is reached no new connection is served",
         {{"open_files", absl::StrCat(files)}});
+  }
+  std::error_code no_size;
+  if (!options.config.empty() && std::filesystem::file_size(options.config, no_size) == 0) {
+    LogWarn("the configuration file is empty; check that this is the intended store",
+            {{"config", options.config}, {"store", MaskStoreUrl(options.store)}});
   }
   PolicyFile policy_file(options.policy);
   const absl::StatusOr<std::shared_ptr<const Policy>> policy = policy_file.Load();

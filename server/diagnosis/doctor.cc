@@ -134,6 +134,7 @@ void Doctor::Serve(const std::vector<Request>& requests) {
     hot_key = ask.Inspect(snapshot->stats.crowded_key);
   }
   LoopQuestions::FleetQuestion fleet_question = ask.Fleet(/*with_activity=*/true);
+  LoopQuestions::HandoverQuestion handover_question = ask.Handovers();
   std::vector<std::optional<LoopQuestions::Inspection>> keys;
   keys.reserve(requests.size());
   for (const Request& request : requests) {
@@ -143,6 +144,7 @@ void Doctor::Serve(const std::vector<Request>& requests) {
   const absl::StatusOr<engine::InspectAnswer> hot_state =
       hot_key.has_value() ? ask.Await(*hot_key) : engine::InspectAnswer();
   const absl::StatusOr<FleetReport> fleet = ask.Await(fleet_question);
+  const auto handovers = ask.Await(handover_question);
   for (size_t i = 0; i < requests.size(); ++i) {
     const Request& request = requests[i];
     auto& inspection = keys[i];
@@ -156,6 +158,7 @@ void Doctor::Serve(const std::vector<Request>& requests) {
       JudgeActivity(*snapshot, label, &findings);
       JudgeHotKey(hot_state, label, &findings);
       JudgeFleet(fleet, label, &findings);
+      if (handovers.ok()) JudgeHandovers(*handovers, &findings);
       if (access_.has_policy()) JudgePolicyEffects(access_.denials(), *snapshot, &findings);
     }
     JudgeFiles(files, absl::FromUnixMillis(wall_clock_.UnixMillis()), &findings);

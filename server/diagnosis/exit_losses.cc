@@ -34,7 +34,7 @@ bool AreHeartbeatsReliable(const LoopSnapshot& snapshot) {
 
 void ExitLosses::State::Take(const absl::StatusOr<FleetReport>& report, BootTime asked) {
   const std::lock_guard<std::mutex> lock(mutex);
-  reading = false;
+  --reading;
   answered.notify_all();
   if (!report.ok()) return;
   losses.clear();
@@ -62,19 +62,35 @@ void ExitLosses::State::Take(const absl::StatusOr<FleetReport>& report, BootTime
   next_read = std::max(next_read, asked + kMaxFleetReadIntervalPerDaemon * (share * daemons));
 }
 
+void ExitLosses::State::Take(const absl::StatusOr<std::vector<EngineLoop::Handover>>& open,
+                             BootTime asked) {
+  const std::lock_guard<std::mutex> lock(mutex);
+  --reading;
+  answered.notify_all();
+  if (!open.ok()) return;
+  handovers.clear();
+  for (const EngineLoop::Handover& handover : *open) {
+    if (!IsRecentLoss(handover)) continue;
+    handovers.push_back({"not_resumed", handover.locks, asked + (kRecently - handover.age)});
+  }
+}
+
 std::map<std::string, uint64_t> ExitLosses::Recent(const LoopSnapshot& snapshot) {
   const BootTime now = clock_.Now();
   std::unique_lock<std::mutex> lock(state_->mutex);
-  if (!state_->reading && now >= state_->next_read && AreHeartbeatsReliable(snapshot)) {
-    state_->reading = true;
+  if (state_->reading == 0 && now >= state_->next_read && AreHeartbeatsReliable(snapshot)) {
+    state_->reading = 2;
     state_->next_read = now + kMinFleetReadInterval;
     loop_.ReportFleet(/*with_activity=*/true,
                       [state = state_, now](const auto& report) { state->Take(report, now); });
-    state_->answered.wait_for(lock, kFleetReadWait, [this] { return !state_->reading; });
+    loop_.ReportHandovers([state = state_, now](const auto& open) { state->Take(open, now); });
+    state_->answered.wait_for(lock, kFleetReadWait, [this] { return state_->reading == 0; });
   }
-  std::map<std::string, uint64_t> by_reason = {{"crashed", 0}, {"drained", 0}};
-  for (const Loss& loss : state_->losses) {
-    if (loss.counts_until > now) by_reason[loss.reason] += loss.locks;
+  std::map<std::string, uint64_t> by_reason = {{"crashed", 0}, {"drained", 0}, {"not_resumed", 0}};
+  for (const std::vector<Loss>* losses : {&state_->losses, &state_->handovers}) {
+    for (const Loss& loss : *losses) {
+      if (loss.counts_until > now) by_reason[loss.reason] += loss.locks;
+    }
   }
   return by_reason;
 }

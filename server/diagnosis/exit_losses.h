@@ -25,9 +25,9 @@ class ExitLosses {
   // Both outlive it.
   ExitLosses(EngineLoop* loop, const Clock* clock) : loop_(*loop), clock_(*clock) {}
 
-  // Locks that were lost in the last 10 minutes at daemons that no longer run, by loss reason or
-  // "crashed". Reads the store if that is due, and waits briefly for it. The more daemons there
-  // are, the more rarely each one reads, so that the store's load grows linearly.
+  // Locks that were lost in the last 10 minutes at daemons that no longer run, by loss reason,
+  // "crashed" or "not_resumed". Reads the store if that is due, and waits briefly for it. The more
+  // daemons there are, the more rarely each one reads, so that the store's load grows linearly.
   std::map<std::string, uint64_t> Recent(const LoopSnapshot& snapshot);
 
  private:
@@ -40,11 +40,13 @@ class ExitLosses {
   struct State {
     std::mutex mutex;  // guards the rest
     std::condition_variable answered;
-    bool reading = false;
+    int reading = 0;  // requests
     BootTime next_read;
     std::vector<Loss> losses;
+    std::vector<Loss> handovers;
 
     void Take(const absl::StatusOr<FleetReport>& report, BootTime asked);
+    void Take(const absl::StatusOr<std::vector<EngineLoop::Handover>>& open, BootTime asked);
   };
 
   EngineLoop& loop_;

@@ -16,6 +16,7 @@ using absl::StrCat;
 using engine::HistoryEvent;
 
 constexpr int kFlappingOutages = 3;
+constexpr absl::Duration kTimeToResume = absl::Seconds(20);
 
 // What to do about a loss; null if an operator or the client itself caused it.
 const char* FixForLoss(LossReason reason) {
@@ -141,6 +142,20 @@ void JudgeLosses(absl::Span<const HistoryEvent> events, BootTime now, const KeyL
       check.Ok(message);
     }
   }
+}
+
+bool IsRecentLoss(const EngineLoop::Handover& handover) {
+  return handover.age > kTimeToResume && handover.age < kRecently;
+}
+
+void JudgeHandovers(absl::Span<const EngineLoop::Handover> open, Findings* findings) {
+  const Check check(findings, "not-resumed");
+  const auto sessions = std::ranges::count_if(open, IsRecentLoss);
+  if (sessions == 0) return check.Ok(StrCat("none in the last ", DurationText(kRecently)));
+  check.Warn(
+      StrCat("sessions that left a draining daemon with locks and reached no other: ", sessions),
+      "Their holders lost the locks, and the keys stayed taken until the leases ended.",
+      "Stop applications before their only daemon, or start its successor sooner.");
 }
 
 void JudgeActivity(const LoopSnapshot& snapshot, const KeyLabel& label, Findings* findings) {

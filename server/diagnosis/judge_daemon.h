@@ -8,6 +8,7 @@
 #include <string>
 
 #include "absl/types/span.h"
+#include "server/loop/engine_loop.h"
 #include "server/loop/loop_snapshot.h"
 #include "src/store/diagnosis.h"
 
@@ -30,6 +31,10 @@ void JudgeActivity(const LoopSnapshot& snapshot, const KeyLabel& label, Findings
 // Reports the recent losses among `events`, one finding for each reason.
 void JudgeLosses(absl::Span<const engine::HistoryEvent> events, BootTime now, const KeyLabel& label,
                  const Check& check);
+
+// Whether it is recent, and old enough that a client with default settings has given up.
+bool IsRecentLoss(const EngineLoop::Handover& handover);
+void JudgeHandovers(absl::Span<const EngineLoop::Handover> open, Findings* findings);
 
 // "4s", "2m10s": rounded for people.
 std::string RoundedText(absl::Duration duration);

@@ -61,4 +61,12 @@ LoopQuestions::FleetQuestion LoopQuestions::Fleet(bool with_activity) const {
   return question;
 }
 
+LoopQuestions::HandoverQuestion LoopQuestions::Handovers() const {
+  const auto result =
+      std::make_shared<std::promise<absl::StatusOr<std::vector<EngineLoop::Handover>>>>();
+  HandoverQuestion question = result->get_future();
+  loop_.ReportHandovers([result](auto open) { result->set_value(std::move(open)); });
+  return question;
+}
+
 }  // namespace holdfast::server

@@ -3,6 +3,7 @@
 
 #include <future>
 #include <optional>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "server/fleet/fleet_report.h"
@@ -18,6 +19,7 @@ class LoopQuestions {
  public:
   using Inspection = std::future<absl::StatusOr<engine::InspectAnswer>>;
   using FleetQuestion = std::future<absl::StatusOr<FleetReport>>;
+  using HandoverQuestion = std::future<absl::StatusOr<std::vector<EngineLoop::Handover>>>;
 
   LoopQuestions(EngineLoop* loop, const Clock* clock);
 
@@ -27,6 +29,7 @@ class LoopQuestions {
   Inspection Inspect(const KeyName& name) const;
   // The same for Fleet::Report.
   FleetQuestion Fleet(bool with_activity) const;
+  HandoverQuestion Handovers() const;
 
   template <typename Answer>
   absl::StatusOr<Answer> Await(std::future<absl::StatusOr<Answer>>& question) const {

@@ -103,6 +103,7 @@ void EngineLoop::Impl::Run(std::promise<absl::Status>* started) {
     store_->Stop();
   }
   fleet_.reset();
+  handovers_.reset();
   probe_.reset();
   loss_log_.reset();
   sinks_.clear();
@@ -121,6 +122,8 @@ absl::Status EngineLoop::Impl::StartStore(uv_loop_t* loop) {
   probe_.emplace(loop, store_.get(), ids_.NewId(), requires_first_grant);
   if (hooks_.make_fleet != nullptr && store_->directory() != nullptr) {
     fleet_ = hooks_.make_fleet(loop, *store_->directory(), engine_);
+    handovers_ = std::make_unique<HandoverLog>(loop, store_->directory(),
+                                               &engine_.telemetry().history.routine);
   }
   store_description = store_->Describe();
   return store_->Start(this);
@@ -170,6 +173,12 @@ void EngineLoop::ReportFleet(bool with_activity, OnFleetReport done) {
     if (impl_->fleet() == nullptr)
       return done(absl::UnimplementedError("the store has no directory"));
     impl_->fleet()->Report(with_activity, done);
+  });
+}
+void EngineLoop::ReportHandovers(OnHandovers done) {
+  InTurn([this, done = std::move(done)] {
+    if (impl_->handovers() == nullptr) return done(std::vector<Handover>());
+    impl_->handovers()->Read(done);
   });
 }
 void EngineLoop::EndGrace() { impl_->EndGrace(); }

@@ -129,6 +129,15 @@ class EngineLoop {
   // See Fleet::Report. `done` is called within a turn, unless the loop stops first. Any thread.
   void ReportFleet(bool with_activity, std::function<void(absl::StatusOr<FleetReport>)> done);
 
+  // A session that a draining daemon left with locks, and that no daemon has resumed.
+  struct Handover {
+    uint64_t locks = 0;
+    absl::Duration age;
+  };
+  using OnHandovers = std::function<void(absl::StatusOr<std::vector<Handover>>)>;
+  // Those of all daemons on the store. `done` is called as by ReportFleet. Any thread.
+  void ReportHandovers(OnHandovers done);
+
   // See Store::EndGrace. Any thread.
   void EndGrace();
 

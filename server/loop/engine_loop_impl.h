@@ -19,6 +19,7 @@
 #include "server/fleet/fleet.h"
 #include "server/loop/command_queue.h"
 #include "server/loop/engine_loop.h"
+#include "server/loop/handover_log.h"
 #include "server/loop/loop_snapshot.h"
 #include "server/loop/loss_log.h"
 #include "server/loop/revocation_audit.h"
@@ -60,6 +61,7 @@ class EngineLoop::Impl final : public StoreListener {
   }
   LoopSnapshot TakeSnapshot() const;
   Fleet* fleet() { return fleet_.get(); }
+  HandoverLog* handovers() { return handovers_.get(); }
   void HelpHere(bool helps);
   void WorkHere(bool alone, size_t together);
   void WakeForMore();
@@ -128,8 +130,9 @@ class EngineLoop::Impl final : public StoreListener {
   std::optional<WriteProbe> probe_;
   std::optional<LossLog> loss_log_;
   RevocationAudit revocations_{&engine_.telemetry().history.revocations};
-  std::unique_ptr<Fleet> fleet_;  // may be null
-  std::string store_error_;       // of the latest kDown
+  std::unique_ptr<Fleet> fleet_;            // may be null
+  std::unique_ptr<HandoverLog> handovers_;  // null if there is no fleet
+  std::string store_error_;                 // of the latest kDown
   absl::flat_hash_map<uint64_t, std::shared_ptr<EventSink>> sinks_;
   std::vector<CommandQueue::Portion> portions_;  // kept for its memory
   size_t commands_per_turn_;

@@ -116,6 +116,7 @@ void EngineLoop::Impl::TakePortion(const CommandQueue::Portion& portion, BootTim
   for (engine::Command& command : portion.commands) {
     if (std::holds_alternative<engine::ChannelClosed>(command)) closed_.push_back(batch.channel);
     if (fleet_ != nullptr) fleet_->OnCommand(command);
+    if (handovers_ != nullptr) handovers_->OnCommand(command);
     engine_.Handle(std::move(command), now);
   }
   if (!portion.ends) return;
@@ -159,7 +160,9 @@ void EngineLoop::Impl::EndTurn() {
     flushed = true;
   }
   NoticeServing(now);
-  if (fleet_ != nullptr && fleet_->Exchange(events_, engine_.status())) WakeForMore();
+  const engine::EngineStatus status = engine_.status();
+  if (handovers_ != nullptr && handovers_->Poll(events_, status.draining)) WakeForMore();
+  if (fleet_ != nullptr && fleet_->Exchange(events_, status)) WakeForMore();
   Deliver(events_);
   events_.clear();
   // If the answers are about to come, after them.

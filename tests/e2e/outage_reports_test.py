@@ -5,14 +5,14 @@ import os
 import pathlib
 import signal
 import time
-from contextlib import closing
+from contextlib import ExitStack, closing
 
 import pytest
 
 from support.access import Caller, PolicyFile, by_token, refusal, rule
 from support.admin_http import ADMIN, Metrics, audit_record, fetch
 from support.certificates import Authority, put
-from support.cli import holdfast
+from support.cli import holdfast, start_holdfast
 from support.daemon import Daemon
 from support.doctor import Report, assert_names
 from support.raw_session import RawSession
@@ -53,6 +53,12 @@ def test_an_invalid_file_is_reported_until_it_is_repaired(file, memory, folder, 
                 listen=f"unix://{folder}/s") as daemon:
         path = {"policy": policy.path, "config": config, "tls": key}[file]
         break_and_repair(daemon, file, path, str(path))
+
+
+def test_an_empty_configuration_is_logged(memory, folder):
+    pathlib.Path(folder, "config.yaml").touch()
+    with Daemon(memory, f"--config={folder}/config.yaml") as daemon:
+        assert memory in daemon.log.wait_for("the configuration file is empty", 10)
 
 
 def test_an_unusable_password_file_is_reported_before_the_next_connection(redis_server, folder):
@@ -136,6 +142,26 @@ def test_the_next_daemon_reports_what_its_predecessor_lost(stop, reason, store):
     with Daemon(store, ADMIN, "--no-grace") as successor:
         wait_for_metric(successor, 1, "holdfast_exited_daemon_losses", reason=reason)
         assert Metrics(successor)("holdfast_exited_daemon_losses") == 1
+
+
+def test_a_move_that_ends_nowhere_is_a_loss_and_a_completed_one_is_not(redis_server, folder):
+    with ExitStack() as stack:
+        def daemon_at(name):
+            return stack.enter_context(Daemon(redis_server.url, ADMIN, "--no-grace", "--drain-limit=1s", listen=f"unix://{folder}/{name}"))
+
+        observer = daemon_at("observer")
+        for name in ("replaced", "gone"):
+            daemon = daemon_at(name)
+            holder = stack.enter_context(start_holdfast(daemon.address, "run", name, "--", "sh", "-c", "echo in; exec sleep 90"))
+            holder.out.wait_for("in", 15)
+            daemon.program.signal(signal.SIGTERM)
+            assert daemon.program.wait() == 0
+            if name == "replaced":
+                wait_for_metric(daemon_at(name), 1, "holdfast_holds")
+        assert holder.wait(40) == 125
+        wait_for_metric(observer, 1, "holdfast_exited_daemon_losses", reason="not_resumed")
+        stays(lambda: Metrics(observer)("holdfast_exited_daemon_losses") == 1, 6, "only one of the two counts")
+        assert_names(observer, "warning", "not-resumed", "reached no other: 1")
 
 
 def test_daemons_that_lack_a_replica_do_not_start_until_it_is_there(folder):

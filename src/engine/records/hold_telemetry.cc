@@ -54,7 +54,9 @@ void RecordGivenUp(const Hold& hold, LossReason otherwise, const Turn& turn) {
 
 void RecordAbandoned(const Hold& hold, const Turn& turn) {
   if (hold.being_released() || !IsFirstEnd(hold)) return;
-  FillEvent(hold, HistoryEvent::Kind::kAbandoned, turn.now, turn.telemetry.history.routine.Next());
+  HistoryEvent& event = turn.telemetry.history.routine.Next();
+  FillEvent(hold, HistoryEvent::Kind::kAbandoned, turn.now, event);
+  event.session = hold.session->session_id;
 }
 
 void RecordDropped(const Hold& hold, const Turn& turn) {
