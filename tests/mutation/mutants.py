@@ -39,3 +39,25 @@ MUTANTS = [
     ("lua-revocation-forgotten", REDIS, "force.lua", "then note_revocation(h) end", "then end"),
     ("lua-grant-in-grace", GRACE, "apply.lua", "in_grace = grace > now", "in_grace = false"),
 ]
+
+# Rules of the failover protocol, each removed as a whole: (name, the search's arguments, [(file, original text, replacement)]).
+# The random search on real servers must find two holders. The seeds are among those of `make torture`.
+ANY_ORIGIN = ("grace_rule.lua", "if facts.origin == 'elsewhere' then", "if false then")
+REMOVED_RULES = [
+    ("failback", ("sentinel", "--seeds=99,131,151"), [
+        ("registry.lua", "if early and grace <= now then", "if false then"),
+        ("grace_rule.lua", "facts.early and facts.grace > now", "facts.early"),
+        ("grace_rule.lua", "  elseif facts.doubt then", "  elseif false then"),
+        ANY_ORIGIN]),
+    ("permit-reclaim", ("sentinel", "--seeds=12"), [("apply_many.lua", " or step.reclaimed and v.mode.limited", "")]),
+    ("second-failover", ("address", "--seeds=33"), [
+        ("grace_rule.lua", " or facts.grace > now and 'the previous primary was still in a grace period'", ""),
+        ("recovery.cc", "has_replicas_ || IsSessionless(request)", "has_replicas_"),
+        ANY_ORIGIN]),
+    ("reassigned-slots", ("cluster", "--seeds=44,85,90"), [
+        ("cluster_grace.cc", "LostInMove(move, lost_at))", "LostInMove(move, lost_at); lost && history_.SeenFor(slot))")]),
+    ("other-cluster", ("etcd", "--seeds=1,3,4"), [
+        ("cluster_pin.cc", "if (id != pinned_) {", "if (false) {"),
+        ("calls.cc", "cluster_id_ != 0 && ", "false && "),
+        ("versioned_store.cc", "!has_grace_periods_ || (revision > before && !replaced)", "true")]),
+]

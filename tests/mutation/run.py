@@ -9,10 +9,11 @@ import subprocess
 import sys
 import tempfile
 
-from mutants import MUTANTS
+from mutants import MUTANTS, REMOVED_RULES
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 COPY = ROOT / "build-mutation"
+SEARCH_ATTEMPTS = 3  # real servers do not repeat their timing
 
 
 def copy_tree():
@@ -45,39 +46,65 @@ def run_test(command: list[pathlib.Path | str]) -> tuple[int, str]:
         return code, output.read()
 
 
+def build(*targets):
+    built = subprocess.run(["ninja", "-C", COPY / "build", *targets], capture_output=True, text=True, check=False)
+    if built.returncode:
+        sys.exit(built.stdout)
+
+
+def overlap_in(arguments):
+    """Builds the daemon and runs the failover search. Returns the sequences with two holders, or None."""
+    build("holdfastd", "holdfast_python_stubs")
+    for _ in range(SEARCH_ATTEMPTS):
+        _, output = run_test(["/usr/bin/python3", "-B", COPY / "tests/torture/search/run", *arguments, "--no-shrink"])
+        if not re.search(r"^\d+ passed", output, re.MULTILINE):
+            sys.exit(output)
+        if found := re.findall(r"^(\w+ \d+): FAILED \([^)]*(?:overlap|permits)", output, re.MULTILINE):
+            return ", ".join(found)
+    return None
+
+
 def failure_of(suite):
     """Builds and runs the suite. Returns its first failure, or None if it passes."""
     program, pattern = suite
-    built = subprocess.run(["ninja", "-C", COPY / "build", program], capture_output=True, text=True, check=False)
-    if built.returncode:
-        sys.exit(built.stdout)
+    build(program)
     code, output = run_test([COPY / "build/bin/tests" / program, f"--gtest_filter={pattern}", "--gtest_break_on_failure"])
     if code == 0:
         return None
     return (re.findall(r"^.*; replay with .*|^seed \d+: .*", output, re.MULTILINE) or re.findall(r"RUN +\] (.*)", output))[-1]
 
 
+@contextlib.contextmanager
+def planted(name, edits, files):
+    with contextlib.ExitStack() as undo:
+        for file, old, new in edits:
+            paths = [path for path in files if path.name == file and path.read_text().count(old) == 1]
+            if len(paths) != 1:
+                sys.exit(f"{name}: {old!r} does not occur exactly once in {file}")
+            original = paths[0].read_text()
+            undo.callback(paths[0].write_text, original)
+            paths[0].write_text(original.replace(old, new))
+        yield
+
+
 def main():
-    chosen = [mutant for mutant in MUTANTS if mutant[0] in sys.argv[1:] or len(sys.argv) == 1]
+    mutants = [(name, failure_of, suite, [edit]) for name, suite, *edit in MUTANTS]
+    mutants += [(name, overlap_in, arguments, edits) for name, arguments, edits in REMOVED_RULES]
+    chosen = [mutant for mutant in mutants if mutant[0] in sys.argv[1:] or len(sys.argv) == 1]
     if len(chosen) < len(sys.argv) - 1:
         sys.exit("unknown mutant; the names are in mutants.py")
     files = copy_tree()
     # A mutant then recompiles one source instead of its folder.
-    separate = "|".join(sorted({f"/{mutant[2]}$" for mutant in MUTANTS}))
+    separate = "|".join(sorted({f"/{file}$" for *_, edits in mutants for file, _, _ in edits}))
     subprocess.run(["cmake", "--preset", "dev", "-DHOLDFAST_WERROR=OFF", "-DCMAKE_CXX_FLAGS_RELWITHDEBINFO=-O1 -DNDEBUG",
                     f"-DHOLDFAST_SEPARATE={separate}"], cwd=COPY, stdout=subprocess.DEVNULL, check=True)
-    for suite in sorted({mutant[1] for mutant in chosen}):
-        if failure := failure_of(suite):
+    for check, suite in dict.fromkeys((check, suite) for _, check, suite, _ in chosen):
+        if failure := check(suite):
             sys.exit(f"{suite[0]} fails without a mutant: {failure}")
     survivors = []
-    for name, suite, file, old, new in chosen:
-        paths = [path for path in files if path.name == file and path.read_text().count(old) == 1]
-        if len(paths) != 1:
-            sys.exit(f"{name}: {old!r} does not occur exactly once in {file}")
-        original = paths[0].read_text()
-        paths[0].write_text(original.replace(old, new))
-        failure = failure_of(suite)
-        paths[0].write_text(original)
+    for name, check, suite, edits in chosen:
+        with planted(name, edits, files):
+            failure = check(suite)
         print(f"{name:<26} {suite[0]:<12} {failure or 'SURVIVED'}", flush=True)
         if failure is None:
             survivors.append(name)

@@ -16,7 +16,7 @@ from support.waiting import boot_now
 
 TICK = 0.2
 KEY_INTERVAL = 0.15
-STOPPING = 0.6  # how long work goes on after the client is notified of a loss
+STOPPING = 1.5  # how long work goes on after the client is notified of a loss
 NOT_RESUMED = "not kept by a resume"
 TAGS = ("b", "c", "a")  # one hash slot on each of three shards
 _RIVAL_DELAY = 12  # in ticks
@@ -27,8 +27,7 @@ _KINDS = ("mutex", "permit1", "mutex", "rw", "permit2")
 class Use:
     """One grant, and the time for which its client relied on it."""
     key: str
-    shared: bool
-    permits: int  # 0: not a semaphore
+    fields: dict  # of the request: its mode and limit
     token: int
     client: str
     daemon: object  # the fleet's Member that served it last
@@ -42,15 +41,25 @@ class Use:
     valid_until: float = 0
     valid_for: float = 0  # what was left of its validity when it was lost
 
+    @property
+    def shared(self):
+        return self.fields.get("mode") == types_pb2.MODE_SHARED
+
+    @property
+    def permits(self):
+        """0: not a semaphore."""
+        return self.fields.get("limit", 0)
+
 
 def tag_of(key):
     return key[1] if key.startswith("{") else ""
 
 
 class Load:
-    def __init__(self, fleet, lease, seed):
-        self.fleet, self.lease = fleet, lease
-        self.uses = []
+    def __init__(self, fleet, lease, seed, *, sticky):
+        """With `sticky`, a lock stays with the daemon that granted it for as long as that daemon runs."""
+        self.fleet, self.lease, self.sticky = fleet, lease, sticky
+        self.uses, self.lost = [], []
         self.stop = threading.Event()
         self._began = boot_now()
         clients = [SessionClient(self, f"resumable{n}", random.Random(f"{seed}r{n}"), None) for n in range(2)]
@@ -70,7 +79,8 @@ class Load:
             raise self._errors[0]
 
     def requests(self, chance, count):
-        """Some keys with their modes. Half are new; the others are up to two leases old."""
+        """Some keys with their modes. Half are new, and the others up to two leases old. Those just lost are always among them."""
+        yield from {use.key: use.fields for use in self.lost[-8:] if boot_now() < use.lost_at + STOPPING}.items()
         newest = int((boot_now() - self._began) / KEY_INTERVAL)
         ages = {chance.randrange(6 if n % 2 else int(2 * self.lease / KEY_INTERVAL)) for n in range(count)}
         for number in (newest - age for age in ages if age <= newest):
@@ -83,7 +93,7 @@ class Load:
 
     def begin_use(self, chance, client, daemon, key, fields, token, sent):
         now = boot_now()
-        use = Use(key, fields.get("mode") == types_pb2.MODE_SHARED, fields.get("limit", 0), token, client, daemon, sent, now,
+        use = Use(key, fields, token, client, daemon, sent, now,
                   now + chance.choice([0.3, 0.3, 1.5, self.lease * 0.9, self.lease * 1.5]), ended=now)
         self.uses.append(use)
         return use
@@ -112,7 +122,7 @@ class SessionClient:
         if session:
             self._collect()
             self._work()
-            moves = not self._home and self._chance.random() < 0.02
+            moves = not self._home and self._chance.random() < 0.02 and not self._load.sticky
             if not session.ended.done() and (moves or session.draining.done() and not self._home):
                 session.break_off()
                 session.ended.result(10)
@@ -158,6 +168,7 @@ class SessionClient:
         with self._session.batched():
             for key, fields in self._load.requests(self._chance, 8):
                 if key not in busy:
+                    busy.add(key)
                     # An owner that returns to a key tests the reclaim of one hold beside the record of an earlier one.
                     owner = f"{self._name}-{self._session.session_id}-{self._chance.choice([0, next(self._ids)])}"
                     wait = 1 if self._chance.random() < 0.2 else None
@@ -196,10 +207,10 @@ class SessionClient:
             else:
                 session.begin_release(hold)
 
-    @staticmethod
-    def _note_loss(use, reason):
+    def _note_loss(self, use, reason):
         use.loss, use.lost_at = reason, boot_now()
         use.valid_for = max(0, use.valid_until - use.lost_at)
+        self._load.lost.append(use)
 
 
 class SessionlessClient:
@@ -211,7 +222,7 @@ class SessionlessClient:
         self._calls = []  # the future, and what to do with its response
         self._held = []  # [use, grant, valid until, when to renew]
         self._ticks = 0
-        self._roams = chance.random() < 0.5
+        self._roams = chance.random() < 0.5 and not load.sticky
 
     def tick(self):
         for call in [call for call in self._calls if call[0].done()]:

@@ -39,6 +39,23 @@ class Replicated(RedisTopology):
     def is_available(self):
         return any(primary.is_primary() for primary in self.primaries())
 
+    def crash(self, choice):
+        """In one variant the successor dies too, before another replica has its data."""
+        primary = self._await_primary()
+        replicas = self.replicas_of(primary)
+        if choice < 8 or len(replicas) < 2:
+            return self._crash(choice)
+        for replica in replicas:
+            replica.set_lagging(True)
+        first = self._crash(0)
+        if not self.timeline.run(4, until=self.primaries):
+            return first
+        self.timeline.run(0.5)
+        second = self._crash(choice)
+        for replica in replicas:
+            replica.set_lagging(False)
+        return f"{first}, then {second}"
+
     def failover(self, choice):
         """Planned: the old primary lives on, and takes writes until it is told otherwise."""
         primary = self._await_primary()
@@ -50,8 +67,8 @@ class Replicated(RedisTopology):
         return f"from {primary} to {self.primary()}"
 
     def failback(self, choice):
-        """To the former primary, usually before it was made a replica. Without one, a failover comes first."""
-        if not (self._former and self._former.responds):
+        """To the former primary, usually before it was made a replica. In one variant, or without one, a failover comes first."""
+        if choice % 2 or not (self._former and self._former.responds):
             self.failover(0)
             self.timeline.run(1.5)
         primary = self._await_primary()
@@ -68,6 +85,9 @@ class Replicated(RedisTopology):
         replica.kill()
         self.servers.remove(replica)
         return str(replica)
+
+    def _crash(self, choice):
+        return super().crash(choice)
 
     def _add(self, *options):
         self.servers.append(Server(self.folder))
@@ -132,11 +152,6 @@ class MovingAddress(Replicated):
     def primary(self):
         return self._primary
 
-    def crash(self, choice):
-        crashed = super().crash(choice)
-        self.timeline.after(0.5, lambda: self._replace(choice))
-        return crashed
-
     def promote(self, primary, candidates):
         successor = candidates[0]
         successor.try_call("REPLICAOF", "NO", "ONE")
@@ -150,6 +165,11 @@ class MovingAddress(Replicated):
         super().heal()
         for server in self.servers:
             self._attach(server)
+
+    def _crash(self, choice):
+        crashed = super()._crash(choice)
+        self.timeline.after(0.5, lambda: self._replace(choice))
+        return crashed
 
     def _replace(self, choice):
         candidates = self.replicas_of(self._primary)

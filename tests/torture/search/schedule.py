@@ -29,7 +29,10 @@ class Step(NamedTuple):
 def sequence_of(seed, weights):
     chance = random.Random(seed)
     operations = chance.choices(list(weights), list(weights.values()), k=chance.choice([2, 3, 4, 4, 5, 5]))
-    return [Step(operation, chance.randrange(12), chance.choice(_GAPS)) for operation in operations]
+    steps = [Step(operation, chance.randrange(12), chance.choice(_GAPS)) for operation in operations]
+    # Most real primaries were promoted at some time, which leaves traces in their data.
+    was_promoted = "failback" in weights and seed % 4 == 3
+    return [Step("crash", 0, 3), *steps[:4]] if was_promoted else steps
 
 
 def pick(candidates, choice):
