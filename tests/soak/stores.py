@@ -36,7 +36,7 @@ class Embedded:
         self.url = f"memory:{self._state}"
 
     def gauges(self):
-        return {"store file bytes": sum(file.stat().st_blocks * 512 for file in self._state.iterdir())}
+        return {"store file bytes": sum(file.stat().st_blocks * 512 for file in self._state.rglob("*"))}
 
     def restart(self):
         """It restarts with its daemon."""

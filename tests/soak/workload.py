@@ -12,6 +12,7 @@ from support.requests import outcome
 from support.unary_client import UnaryClient
 
 HELD_ROUNDS = 3  # over a second, so that the stores begin to watch the key
+LOST_KEYS = 3  # so few that their histories fill during the warm-up
 NOTE = "x" * 200
 
 
@@ -20,6 +21,7 @@ class Workload:
         self.keys = 0
         self.events = collections.Counter()  # by kind
         self.watch_error = None
+        self._address = address
         self._holder = RawSession(address, ttl=30)
         self._waiter = RawSession(other_address, ttl=30)
         self._sessionless = UnaryClient(address)
@@ -43,10 +45,18 @@ class Workload:
                        for n, key in keys.items() if n % 10 in (2, 3)]
         assert all(outcome(call.result()) == "ACQUIRED" for call in abandoned)
         self._held.append((holds, waiters))
+        self._lose_a_lock()
         if len(self._held) > HELD_ROUNDS:
             holds, waiters = self._held.popleft()
             self._release(self._holder, holds)
             self._release(self._waiter, self._holds(self._waiter, waiters))
+
+    def _lose_a_lock(self):
+        """A new client dies with a lock. That writes to the store's tables of clients and of losses."""
+        session = RawSession(self._address, ttl=30, client_name=f"client-{self.keys}")
+        session.acquire(f"lost-{self.keys // 7 % LOST_KEYS}", wait=20, note=NOTE)
+        session.break_off()
+        session.close()
 
     @staticmethod
     def _holds(session, acquires):

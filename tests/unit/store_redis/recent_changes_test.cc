@@ -65,6 +65,15 @@ TEST(RecentChanges, AnUndoIsRepeatedUnlessItsCommandWasGrantedAgain) {
   EXPECT_EQ(UndosIn(recent.Take(kStart, kStart)), std::vector<SharedText>{"undone"});
 }
 
+TEST(RecentChanges, AReleaseIsForgottenAfterTheLongestLease) {
+  RecentChanges recent(absl::Seconds(10));
+  for (const int second : {0, 1, 11}) {
+    recent.Note({1, ReleaseOp{BareLease(second), ReleaseKind::kAll, ""}}, Released{},
+                kStart + absl::Seconds(second));
+  }
+  EXPECT_EQ(recent.Take(kStart, kStart + absl::Seconds(11)).changes.size(), 2);
+}
+
 TEST(RecentChanges, AReleaseThatMayHaveCountedOnOldDataIsNotRepeated) {
   const auto repeats = [](bool restoring, ReleaseKind kind) {
     RecentChanges recent;

@@ -22,7 +22,11 @@ void RecentChanges::Note(const StoreRequest& request, const decltype(StoreReply:
     if (op == nullptr || released->hold_count > 0) return;
     leases_.erase(op->hold.hold_id);
     if (!restoring_ || op->kind == ReleaseKind::kAll || op->hold.session.empty()) {
-      if (ends_.size() >= kMostEnds) ends_.pop_front();
+      // After the longest lease, a hold has expired on every replica too.
+      while (!ends_.empty() &&
+             (ends_.size() >= kMostEnds || ends_.front().second + max_lease_ < sent)) {
+        ends_.pop_front();
+      }
       ends_.emplace_back(op->hold, sent);
     }
     if (op->kind == ReleaseKind::kUndo && !op->hold.session.empty()) {

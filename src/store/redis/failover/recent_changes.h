@@ -14,12 +14,16 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/time/time.h"
 #include "src/base/clock.h"
+#include "src/base/limits.h"
 #include "src/base/store_types.h"
 
 namespace holdfast::redis {
 
 class RecentChanges {
  public:
+  explicit RecentChanges(absl::Duration max_lease = limits::kDefaultMaxLease)
+      : max_lease_(max_lease) {}
+
   // The server has answered a request that was sent then.
   void Note(const StoreRequest& request, const decltype(StoreReply::result)& result, BootTime sent);
 
@@ -49,6 +53,7 @@ class RecentChanges {
   void NoteLease(Lease lease);
   void Prune(BootTime newest);
 
+  absl::Duration max_lease_;
   std::deque<std::pair<HoldRef, BootTime>> ends_;
   // By op id. An undo may have ended the hold of another daemon's attempt, whose id is not known.
   std::map<SharedText, std::pair<HoldRef, BootTime>> undos_;

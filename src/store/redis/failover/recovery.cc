@@ -54,6 +54,7 @@ Recovery::Recovery(const Parts& parts, absl::Duration max_lease, bool no_grace, 
                      [this] { OnStanding(); }}),
       opening_(parts.connection, parts.handshake, *parts.layout, *parts.scripts, no_grace, clock_,
                registration_.life(), *parts.server_clock),
+      recent_changes_(max_lease),
       reclaim_(parts.last_repeat_id),
       grace_timer_(loop, [this] { OnGraceTimer(); }),
       replicas_timer_(loop, [this] { OnStanding(); }) {}
