@@ -48,11 +48,18 @@ absl::Status MakeLostError(const std::string& key, const std::string& reason) {
 
 namespace client {
 
-absl::Status BusyError(const std::string& key, v1::NotAcquiredReason reason) {
+absl::Status BusyError(const std::string& key, v1::NotAcquiredReason reason, const google::protobuf::RepeatedPtrField<v1::Holder>& holders) {
   const bool deadlock = reason == v1::NOT_ACQUIRED_REASON_DEADLOCK;
-  return Tagged(absl::AlreadyExistsError(absl::StrCat(
-                    "lock '", key, "' is busy", deadlock ? ", and waiting would deadlock" : "")),
-                kBusyTag, deadlock ? kDeadlock : "");
+  std::string message = absl::StrCat("lock '", key, "' is busy");
+  if (deadlock) {
+    absl::StrAppend(&message, ", and waiting would deadlock");
+  } else if (!holders.empty() && holders[0].has_client()) {
+    const v1::ClientInfo& holder = holders[0].client();
+    absl::StrAppend(&message, ", held by client '", holder.name(), "' on ", holder.host(),
+                    holder.pid() == 0 ? "" : absl::StrCat(", pid ", holder.pid()), ", identity ",
+                    holder.principal(), ", daemon ", holder.daemon_id());
+  }
+  return Tagged(absl::AlreadyExistsError(message), kBusyTag, deadlock ? kDeadlock : "");
 }
 
 absl::Status SelfWaitError(absl::string_view message) {

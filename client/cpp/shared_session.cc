@@ -18,12 +18,12 @@ absl::StatusOr<std::vector<v1::Grant>> RequestGrants(Session& session,
   if (request.keys_size() == 1) {
     const auto one = session.Acquire(SingleKeyRequest(request), stop);
     if (!one.ok()) return one.status();
-    if (!one->has_grant()) return BusyError(request.keys(0).key(), one->reason());
+    if (!one->has_grant()) return BusyError(request.keys(0).key(), one->reason(), one->holders());
     return std::vector{one->grant()};
   }
   const auto all = session.AcquireAll(request, stop);
   if (!all.ok()) return all.status();
-  if (all->grants().empty()) return BusyError(all->busy_key(), all->reason());
+  if (all->grants().empty()) return BusyError(all->busy_key(), all->reason(), all->holders());
   return std::vector<v1::Grant>(all->grants().begin(), all->grants().end());
 }
 

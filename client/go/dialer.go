@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 )
 
@@ -159,7 +160,7 @@ func (t bearerToken) read() (string, error) {
 		token = string(content)
 	}
 	token = strings.TrimSpace(token)
-	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
+	if !isPrintableWord(token) {
 		return "", errors.New("the bearer token must be one word of printable ASCII")
 	}
 	return token, nil
@@ -175,6 +176,19 @@ func (t bearerToken) GetRequestMetadata(context.Context, ...string) (map[string]
 
 // RequireTransportSecurity defers to dialer.transport, which also permits local plaintext.
 func (bearerToken) RequireTransportSecurity() bool { return false }
+
+// withProcessMetadata tells the daemon this process's host and id, by which operators find a holder.
+func withProcessMetadata(ctx context.Context) context.Context {
+	ctx = metadata.AppendToOutgoingContext(ctx, "holdfast-client-pid", strconv.Itoa(os.Getpid()))
+	if host, err := os.Hostname(); err == nil && isPrintableWord(host) {
+		ctx = metadata.AppendToOutgoingContext(ctx, "holdfast-client-host", host)
+	}
+	return ctx
+}
+
+func isPrintableWord(text string) bool {
+	return text != "" && !strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' })
+}
 
 // backoff pauses for up to a second, with jitter. It returns false if ctx ends first.
 func backoff(ctx context.Context, attempt int, limit time.Duration) bool {

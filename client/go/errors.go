@@ -129,7 +129,20 @@ func busyError(key string, reason pb.NotAcquiredReason, holders []*pb.Holder) er
 	if len(holders) == 0 {
 		return fmt.Errorf("%w: %q", ErrBusy, key)
 	}
-	return fmt.Errorf("%w: %q is held by %q", ErrBusy, key, cmp.Or(holders[0].GetNote(), holders[0].GetOwnerFingerprint()))
+	holder := holders[0]
+	return fmt.Errorf("%w: %q is held by %q%s", ErrBusy, key, cmp.Or(holder.GetNote(), holder.GetOwnerFingerprint()), clientText(holder.GetClient()))
+}
+
+// clientText continues a busy error with the holder's client, if the daemon knows it.
+func clientText(client *pb.ClientInfo) string {
+	if client.GetHost() == "" {
+		return ""
+	}
+	text := fmt.Sprintf(", client %q on %s", client.GetName(), client.GetHost())
+	if client.GetPid() != 0 {
+		text += fmt.Sprintf(", pid %d", client.GetPid())
+	}
+	return fmt.Sprintf("%s, identity %s, daemon %s", text, client.GetPrincipal(), client.GetDaemonId())
 }
 
 // LossReason says why a lock was lost. A newer daemon can send others than those below.

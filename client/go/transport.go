@@ -87,7 +87,7 @@ func (t *transport) stream(conn *grpc.ClientConn) error {
 	stop := context.AfterFunc(t.session.ctx, func() { time.AfterFunc(closeTimeout, giveUp) })
 	defer stop()
 
-	stream, err := pb.NewLockServiceClient(conn).Session(ctx)
+	stream, err := pb.NewLockServiceClient(conn).Session(withProcessMetadata(ctx))
 	if err != nil {
 		return causeOr(ctx, rpcError(err, nil))
 	}

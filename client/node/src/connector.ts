@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 import {readFileSync} from 'node:fs';
+import {hostname} from 'node:os';
 import * as grpc from '@grpc/grpc-js';
 import {checkNumber, checkOptions, expect, TLS_OPTIONS} from './arguments';
 import {type HoldfastError, InvalidArgumentError, UnauthenticatedError, UnavailableError} from './errors';
 import type {ClientOptions, TlsOptions} from './options';
 import type {Rpc} from './rpc';
 
+const PRINTABLE_WORD = /^[!-~]+$/;
 const UNIX = /^unix:\/\/\/./;
 const TCP = /^(?:\[[\da-f:.]+\]|[^\s:/[\]]+):(\d+)$/i;
 const LOOPBACK = /^(localhost|127(\.(25[0-5]|2[0-4]\d|1?\d?\d)){3}|\[::1\]):/i;
@@ -91,6 +93,9 @@ export class Connector {
   /** The metadata for one new call. */
   metadata(): grpc.Metadata {
     const metadata = new grpc.Metadata();
+    metadata.set('holdfast-client-pid', String(process.pid));
+    const host = hostname();
+    if (PRINTABLE_WORD.test(host)) metadata.set('holdfast-client-host', host);
     if (!this.#token && !this.#tokenFile) return metadata;
     let token = this.#token ?? '';
     try {
@@ -99,7 +104,7 @@ export class Connector {
       throw new UnauthenticatedError(`cannot read the token file: ${(error as Error).message}`);
     }
     // gRPC's own check would put the token into its message.
-    if (!/^[!-~]+$/.test(token.trim())) throw new UnauthenticatedError('the bearer token is empty or not printable ASCII');
+    if (!PRINTABLE_WORD.test(token.trim())) throw new UnauthenticatedError('the bearer token is empty or not printable ASCII');
     metadata.set('authorization', `Bearer ${token.trim()}`);
     return metadata;
   }

@@ -7,7 +7,7 @@ import {HoldfastError, LockBusyError, ResourceExhaustedError, UnavailableError} 
 import {Hold} from './hold';
 import type {Session} from './session';
 import {fromFailure, lostError} from './status';
-import {busyReason, type Command, type Grant, keysOf, type Reply, termsOf, toMs} from './wire';
+import {busyReason, type Command, type Grant, type Holder, keysOf, type Reply, termsOf, toMs} from './wire';
 
 export const RESPONSE_TIMEOUT_MS = 10_000;
 const MAX_RELEASE_ATTEMPTS = 600;
@@ -96,8 +96,17 @@ function refusal({command, repeated}: Call, reply: Reply): HoldfastError {
     const error = fromFailure(reply.error);
     return repeated && isGone(error) ? new UnavailableError('the grant expired during a reconnect') : error;
   }
-  const reason = busyReason((reply.acquire ?? reply.acquireAll)?.reason);
-  return new LockBusyError(`lock ${JSON.stringify(reply.acquireAll?.busyKey ?? command.acquire?.key)} is busy (${reason})`, reason);
+  const response = reply.acquire ?? reply.acquireAll;
+  const reason = busyReason(response?.reason);
+  const key = JSON.stringify(reply.acquireAll?.busyKey ?? command.acquire?.key);
+  return new LockBusyError(`lock ${key} is busy (${reason})${heldBy(response?.holders[0])}`, reason);
+}
+
+function heldBy(holder: Holder | undefined): string {
+  if (!holder?.client) return '';
+  const {name, host, pid, principal, daemonId} = holder.client;
+  const process = pid ? `, pid ${String(pid)}` : '';
+  return `, held by client ${JSON.stringify(name)} on ${host}${process}, identity ${principal}, daemon ${daemonId}`;
 }
 
 /** Takes the claim off the holds, and releases the grants that no other claim needs. Returns what to wait for. */

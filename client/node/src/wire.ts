@@ -67,10 +67,14 @@ export interface Failure {
   retryAfter?: Duration | null;
 }
 
+export interface Holder {
+  client: {name: string; host: string; pid: number; principal: string; daemonId: string} | null;
+}
+
 export interface Reply {
   requestId: Int64;
-  acquire: {grant: Grant | null; reason: number} | null;
-  acquireAll: {grants: Grant[]; reason: number; busyKey: string} | null;
+  acquire: {grant: Grant | null; reason: number; holders: Holder[]} | null;
+  acquireAll: {grants: Grant[]; reason: number; busyKey: string; holders: Holder[]} | null;
   error: Failure | null;
 }
 

@@ -123,13 +123,16 @@ class Dialer:
             self._turn = (self._turn + 1) % len(self.config.addresses)
 
     def _metadata(self) -> list[tuple[str, str]]:
+        process = [("holdfast-client-pid", str(os.getpid()))]
+        if _TOKEN.fullmatch(host := _socket.gethostname()):
+            process.append(("holdfast-client-host", host))
         token, file = self.config.token, self.config.token_file
         if not token and not file:
-            return []
+            return process
         token = (_read("token_file", file).decode("latin-1") if file else token).strip()
         if not _TOKEN.fullmatch(token):
             raise InvalidArgumentError("the bearer token must be one word of printable ASCII")
-        return [("authorization", f"Bearer {token}")]
+        return [*process, ("authorization", f"Bearer {token}")]
 
     def _route(self, address: str) -> Route:
         if unix := _UNIX.fullmatch(address):

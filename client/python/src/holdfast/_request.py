@@ -129,5 +129,14 @@ class Request:
         key = reply.acquire_all.busy_key or self.keys[0]
         if response.reason == pb.NOT_ACQUIRED_REASON_DEADLOCK:
             return DeadlockError(f"waiting for lock {key!r} would deadlock")
-        note = response.holders[0].note if response.holders else ""
-        return LockBusyError(f"lock {key!r} is busy" + (f", held by {note!r}" if note else ""))
+        holder = _describe(response.holders[0]) if response.holders else ""
+        return LockBusyError(f"lock {key!r} is busy" + (f", held by {holder}" if holder else ""))
+
+
+def _describe(holder: pb.Holder) -> str:
+    """Its note and its client, as far as they are known."""
+    parts, client = [repr(holder.note)] if holder.note else [], holder.client
+    if client.host:
+        pid = f", pid {client.pid}" if client.pid else ""
+        parts.append(f"client {client.name!r} on {client.host}{pid}, identity {client.principal}, daemon {client.daemon_id}")
+    return ", ".join(parts)

@@ -38,7 +38,7 @@ record Credentials(Path ca, Path cert, Path key, String serverName, String token
     } catch (IOException e) {
       throw new InvalidArgumentException("cannot read the token file: " + e);
     }
-    Metadata headers = new Metadata();
+    Metadata headers = ProcessMetadata.create();
     if (value != null) {
       if (!value.strip().matches("[!-~]+")) {
         throw new InvalidArgumentException("the bearer token must be one word of printable ASCII");

@@ -9,6 +9,7 @@ import holdfast.v1.Requests.AcquireResponse;
 import holdfast.v1.Requests.KeyAndMode;
 import holdfast.v1.Session.SessionCommand;
 import holdfast.v1.Session.SessionReply;
+import holdfast.v1.Types.ClientInfo;
 import holdfast.v1.Types.Holder;
 import holdfast.v1.Types.Mode;
 import holdfast.v1.Types.NotAcquiredReason;
@@ -121,7 +122,15 @@ record LockRequest(List<String> keys, AcquireRequest terms, boolean scoped) {
     if (reason == NotAcquiredReason.NOT_ACQUIRED_REASON_DEADLOCK) {
       return new LockBusyException("waiting for lock '" + key + "' would deadlock", true);
     }
-    String note = holders.isEmpty() ? "" : holders.get(0).getNote();
-    return new LockBusyException("lock '" + key + "' is busy" + (note.isEmpty() ? "" : ": " + note), false);
+    Holder holder = holders.isEmpty() ? Holder.getDefaultInstance() : holders.get(0);
+    String note = holder.getNote().isEmpty() ? "" : ": " + holder.getNote();
+    String client = holder.hasClient() ? ", held by " + describe(holder.getClient()) : "";
+    return new LockBusyException("lock '" + key + "' is busy" + note + client, false);
+  }
+
+  private static String describe(ClientInfo client) {
+    return "client '" + client.getName() + "' on " + client.getHost()
+        + (client.getPid() == 0 ? "" : ", pid " + Integer.toUnsignedString(client.getPid()))
+        + ", identity " + client.getPrincipal() + ", daemon " + client.getDaemonId();
   }
 }
