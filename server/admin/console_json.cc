@@ -26,7 +26,6 @@ json HolderJson(const HolderState& holder) {
   const engine::NoteParts parts = engine::SplitNote(holder.note);
   json object;
   object["owner"] = OwnerFingerprint(holder.owner);
-  object["client"] = "";
   object["note"] = std::string(parts.note);
   object["traceparent"] = std::string(parts.traceparent);
   object["foreign"] = holder.foreign;
@@ -59,8 +58,7 @@ json ToJson(const engine::InspectAnswer& lock) {
     if (lock.clients[i] == nullptr) continue;
     v1::ClientInfo client;
     ToMessage(*lock.clients[i], client);
-    holders[i]["client"] = client.name();
-    holders[i]["clientInfo"] = ToJson(client);
+    holders[i]["client"] = ToJson(client);
   }
   json row;
   row["key"] = std::string(report.name.key);

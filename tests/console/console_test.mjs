@@ -3,9 +3,10 @@ import assert from 'node:assert/strict';
 import {createHash} from 'node:crypto';
 import {once} from 'node:events';
 import {writeFileSync} from 'node:fs';
+import {hostname} from 'node:os';
 import {after, before, test} from 'node:test';
 import {RawSession} from '../e2e/node/raw_session.mjs';
-import {Daemon, launchBrowser, openConsole} from './harness.mjs';
+import {Daemon, launchBrowser, openConsole, startRedis} from './harness.mjs';
 
 const SCREENSHOTS = `${process.env.HOLDFAST_BIN ?? 'build/bin'}/../console`;
 const TRACE = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01';
@@ -17,7 +18,7 @@ after(() => browser.close());
 function consoleTest(name, body, {daemonOptions = () => [], pageOptions = {}} = {}) {
   test(name, async (context) => {
     const daemon = new Daemon();
-    await daemon.start(...daemonOptions(daemon));
+    await daemon.start(...await daemonOptions(daemon, context));
     context.after(() => daemon.close());
     const page = await openConsole(browser, daemon, pageOptions);
     context.after(() => page.close());
@@ -133,6 +134,30 @@ consoleTest('markup in a key or note stays text', async (page, daemon) => {
   await page.locator('#incidents a', {hasText: key}).first().click();
   await sees(page, '#details .timeline', 'Force-release');
   assert.equal(await page.locator('.view img, .view script, .view b, dialog img').count(), 0);
+});
+
+consoleTest('another daemon is listed with its holder and waiter, also after its death', async (page, daemon, context) => {
+  const other = new Daemon();
+  await other.start(...daemon.shared, '--max-lease=50s');
+  context.after(() => other.close());
+  const holder = other.hold('invoices', ['--note=batch 12', '--lease=50s']);
+  await row(page, `holdfast run on ${hostname()}`).click();
+  await sees(page, '#details dd', String(holder.pid));
+  const waiter = other.hold('invoices', ['--note=report']);
+  await sees(page, '#details li', `process ${waiter.pid}`);
+  await page.screenshot({path: `${SCREENSHOTS}/holder-elsewhere.png`});
+  await other.kill();
+  await sees(page, '#details .error', 'Its daemon is gone');
+  await page.click('nav >> text=Daemons');
+  await sees(page, '#daemon-count', '1 running, 1 dead');
+  await sees(page, '#daemons [data-index="0"]', other.url.replace('http://', ''));
+  await sees(page, '#daemons [data-index="0"] .warning', 'max-lease=50s');
+}, {daemonOptions: async (daemon, context) => (daemon.shared = [`--store=${await startRedis(context)}`, '--no-grace'])});
+
+consoleTest('a note with line breaks stays in its row', async (page, daemon) => {
+  await daemon.cli('acquire', 'k', '--note=first\nsecond\r\nthird', '--lease=1m');
+  const cell = row(page, 'third').getByRole('gridcell').nth(1);
+  assert.ok((await cell.boundingBox()).height < (await row(page, 'third').boundingBox()).height);
 });
 
 consoleTest('sessions, findings and the dark theme', async (page, daemon) => {

@@ -3,10 +3,11 @@
 // A daemon with its console open in Chromium.
 import {execFile, spawn} from 'node:child_process';
 import {once} from 'node:events';
-import {mkdtempSync, rmSync} from 'node:fs';
+import {existsSync, mkdtempSync, rmSync} from 'node:fs';
 import {tmpdir} from 'node:os';
 import path from 'node:path';
 import readline from 'node:readline';
+import {setTimeout} from 'node:timers/promises';
 import {promisify} from 'node:util';
 import {chromium} from 'playwright-core';
 
@@ -60,6 +61,19 @@ export class Daemon {
     await this.kill();
     rmSync(this.folder, {recursive: true, force: true});
   }
+}
+
+// Returns its URL. It ends with the test.
+export async function startRedis(context) {
+  const folder = mkdtempSync(path.join(tmpdir(), 'holdfast-'));
+  const socket = `${folder}/redis.sock`;
+  const server = spawn('setpriv', ['--pdeathsig', 'KILL', '--', 'redis-server', '--port', '0', '--unixsocket', socket, '--save', ''], {stdio: 'ignore'});
+  context.after(() => {
+    server.kill('SIGKILL');
+    rmSync(folder, {recursive: true, force: true});
+  });
+  while (!existsSync(socket) && server.exitCode === null) await setTimeout(10);
+  return `redis+unix://${socket}`;
 }
 
 export function launchBrowser() {

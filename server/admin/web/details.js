@@ -3,7 +3,7 @@
 import {explain, get, Poller} from './api.js';
 import {byId, element, update} from './dom.js';
 import {askToForceRelease} from './force.js';
-import {count, duration, enumWord, seconds, timeAgo} from './format.js';
+import {clientText, count, duration, enumWord, seconds, timeAgo} from './format.js';
 import {reloadLocks} from './locks.js';
 import {currentRoute, linkTo} from './route.js';
 import {renderTimeline} from './timeline.js';
@@ -37,15 +37,29 @@ function forceButton(holdId) {
 }
 
 /**
+ * @param {import('./types').Client | undefined} client
+ * @returns {Record<string, string | undefined>}
+ */
+function clientFacts(client) {
+  return client ? {
+    Host: client.host,
+    Process: client.pid?.toString(),
+    Identity: client.principal === 'anonymous' ? '' : client.principal,
+    Address: client.peer,
+    Daemon: `${client.daemonId} on ${client.daemonHost}`,
+  } : {};
+}
+
+/**
  * @param {import('./types').Holder} holder
  * @returns {Element}
  */
 function renderHolder(holder) {
   const heldFor = seconds(holder.heldFor);
-  const origin = holder.foreign ? 'a program without Holdfast' : holder.hasSession ? 'a session of another daemon' : 'sessionless';
+  const origin = holder.foreign ? 'a program without Holdfast' : holder.hasSession ? 'a session at an unknown daemon' : 'sessionless';
   const facts = {
-    'Client': holder.peer ? holder.clientName : origin,
-    'Address': holder.peer,
+    'Client': holder.client ? holder.client.name : origin,
+    ...clientFacts(holder.client),
     'Note': holder.note,
     'Trace': holder.traceparent,
     'Since': heldFor === undefined ? '' : `${timeAgo(heldFor)} (${duration(heldFor)})`,
@@ -56,6 +70,7 @@ function renderHolder(holder) {
   const entries = Object.entries(facts).filter(([, value]) => value);
   return element('div', {class: 'holder'},
     element('dl', {}, ...entries.flatMap(([name, value]) => [element('dt', {}, name), element('dd', {class: name === 'Trace' ? 'mono trace' : ''}, value)])),
+    holder.client?.daemonGone && holder.hasSession && element('p', {class: 'error'}, 'Its daemon is gone, so the lock ends with its lease.'),
     forceButton(holder.foreign ? '' : holder.holdId ?? ''));
 }
 
@@ -64,9 +79,12 @@ function renderHolder(holder) {
  * @returns {Element}
  */
 function renderWaiter(waiter) {
-  if (waiter.daemon) return element('li', {class: 'muted'}, `At another daemon (${waiter.daemon})`);
+  if (!waiter.ownerFingerprint) return element('li', {class: 'muted'}, `At another daemon (${waiter.daemon})`);
+  const {client} = waiter;
+  const origin = [clientText(client), client?.pid && `process ${client.pid}`, clientFacts(client).Identity, `daemon ${client?.daemonId}`];
   const times = `for ${duration(seconds(waiter.waitingFor))}, gives up in ${duration(seconds(waiter.givesUpIn))}`;
-  return element('li', {}, `${waiter.note || waiter.ownerFingerprint} `, element('span', {class: 'muted'}, times));
+  return element('li', {}, `${waiter.note || waiter.ownerFingerprint} `, element('span', {class: 'muted'}, times),
+    client && remark(origin.filter(Boolean).join(' · ')));
 }
 
 /** @param {import('./dom.js').Child[]} content */
@@ -92,8 +110,8 @@ function showKey({state, history = []}) {
       remark(`Released, but not granted for another ${duration(seconds(state.keptFor))}.`), forceButton('')),
     waiters.length > 0 && heading(`Wait queue (${count(state.queueLength)})`, 'whole store'),
     waiters.length > 0 && element('ol', {}, ...waiters.map(renderWaiter)),
-    heading('Timeline', 'this daemon'),
-    history.length ? renderTimeline(history.map((event) => ({event}))) : remark('This daemon has no recent events for the key.'),
+    heading('Timeline', 'this daemon, and losses at all'),
+    history.length ? renderTimeline(history.map((event) => ({event}))) : remark('The key has no recent events.'),
   ]);
 }
 

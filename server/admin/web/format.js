@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Numbers, durations and enum names as the console shows them.
+// Numbers, durations, enum names and clients as the console shows them.
 
 /**
  * @param {string | undefined} duration in protobuf's JSON form, such as "1.5s"
@@ -63,4 +63,12 @@ export function timeAgo(age) {
  */
 export function enumWord(name, prefix) {
   return String(name ?? '').replace(prefix, '').toLowerCase();
+}
+
+/**
+ * @param {import('./types').Client | undefined} client
+ * @returns {string} such as "billing on pod-7"; empty if it is unknown
+ */
+export function clientText(client) {
+  return [client?.name, client?.host].filter(Boolean).join(' on ');
 }

@@ -2,7 +2,7 @@
 // The list of a namespace's locks, with search.
 import {explain, get, Poller} from './api.js';
 import {byId} from './dom.js';
-import {count, counted, duration} from './format.js';
+import {clientText, count, counted, duration} from './format.js';
 import {currentRoute, linkTo} from './route.js';
 import {VirtualTable} from './table.js';
 
@@ -37,7 +37,7 @@ function holderText(row) {
   const [first] = row.holders;
   if (!first) return 'released, in its minimum hold or release delay';
   if (first.foreign) return 'a program without Holdfast';
-  const name = [first.client, first.note].filter(Boolean).join(' · ') || first.owner;
+  const name = [first.client?.daemonGone && 'daemon gone', clientText(first.client), first.note].filter(Boolean).join(' · ') || first.owner;
   return row.holderCount > 1 ? `${count(row.holderCount)} holders: ${name}, …` : name;
 }
 
@@ -49,9 +49,8 @@ const COLUMNS = [
   {title: 'Held for', width: '84px', class: 'number', text: (row) => duration(row.heldFor === null ? null : row.heldFor + elapsed())},
   {title: 'Lease left', width: '72px', class: 'number', text: (row) => duration(row.expiresIn === null ? null : row.expiresIn - elapsed())},
   {
-    title: 'Waiters here',
-    hint: 'Requests that wait at this daemon. Open the key to see other daemons too.',
-    width: '84px',
+    title: 'Waiters',
+    width: '56px',
     class: 'number',
     text: (row) => count(row.waiters),
     tone: (row) => (row.waiters ? 'warning' : 'muted'),
@@ -80,7 +79,7 @@ function showMatches() {
 /** @param {import('./types').LockList} list */
 function showList(list) {
   rows = list.locks.map((lock) => {
-    const texts = lock.holders.flatMap((holder) => [holder.owner, holder.client, holder.note, holder.traceparent]);
+    const texts = lock.holders.flatMap(({owner, client, note, traceparent}) => [owner, clientText(client), client?.daemonId, note, traceparent]);
     return {...lock, searchText: [lock.key, ...texts].join('\n').toLowerCase()};
   });
   // Contended locks come first.

@@ -2,6 +2,7 @@
 // The frame of the console: navigation, theme, shortcuts and the daemon's status.
 import {ApiError, get, Poller} from './api.js';
 import {showCharts} from './charts.js';
+import {routeDaemons} from './daemons.js';
 import {closeDetails, routeDetails} from './details.js';
 import {byId, element, update} from './dom.js';
 import {routeHealth, showHealth} from './health.js';
@@ -29,7 +30,7 @@ function showStatus(status) {
   const failure = status.checks.find((check) => check.failure)?.failure;
   if (failure) showState('Not ready', 'error', `No new locks are granted: ${failure}`);
   else showState('Ready', 'ok', '');
-  const identity = [status.host, status.store, `v${status.version}`, status.hasPolicy && status.principal];
+  const identity = [status.host, status.daemonId, status.store, `v${status.version}`, status.hasPolicy && status.principal];
   update(byId('identity'), [identity.filter(Boolean).join(' · ')]);
   byId('sign-in').hidden = !status.hasPolicy || status.authenticated;
   byId('namespace').setAttribute('placeholder', status.defaultNamespace);
@@ -53,7 +54,7 @@ function showRoute() {
     link.ariaCurrent = view === route.view ? 'page' : null;
     byId(`${view}-view`).hidden = view !== route.view;
   }
-  for (const follow of [routeLocks, routeDetails, routeSessions, routeHealth]) follow(route);
+  for (const follow of [routeLocks, routeDetails, routeDaemons, routeSessions, routeHealth]) follow(route);
 }
 
 function switchTheme() {

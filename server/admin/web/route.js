@@ -6,7 +6,7 @@
 /** @returns {Route} */
 export function currentRoute() {
   const fields = new URLSearchParams(location.hash.slice(1));
-  const view = ['sessions', 'health'].find((name) => name === fields.get('view')) ?? 'locks';
+  const view = ['daemons', 'sessions', 'health'].find((name) => name === fields.get('view')) ?? 'locks';
   return {view, namespace: fields.get('namespace') ?? '', key: fields.get('key') ?? ''};
 }
 

@@ -5,6 +5,8 @@ import {element, notice, update} from './dom.js';
 
 const ROW_HEIGHT = 34;
 const SPARE_ROWS = 4;
+// A cell keeps its spaces, but must stay on one line.
+const LINE_BREAKS = /[\n\v\f\r\u0085\u2028\u2029]+/g;
 
 /**
  * @template Row
@@ -77,7 +79,8 @@ export class VirtualTable {
     const cells = this.columns.map((column) => {
       const text = column.text(row);
       const title = column.class === 'number' ? undefined : text;
-      return element('span', {role: 'gridcell', class: `${column.class ?? ''} ${column.tone?.(row) ?? ''}`, title}, text);
+      const line = text.replace(LINE_BREAKS, ' ');
+      return element('span', {role: 'gridcell', class: `${column.class ?? ''} ${column.tone?.(row) ?? ''}`, title}, line);
     });
     return element('div', {
       'id': `${this.root.id}-${index}`,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // History events as a list, newest first.
 import {element} from './dom.js';
-import {duration, enumWord, seconds, timeAgo} from './format.js';
+import {clientText, duration, enumWord, seconds, timeAgo} from './format.js';
 import {linkTo} from './route.js';
 
 /** @type {Record<string, [title: string, tone: string] | undefined>} */
@@ -9,7 +9,7 @@ const KINDS = {
   granted: ['Granted', 'accent'],
   released: ['Released', 'muted'],
   lost: ['Lost', 'error'],
-  abandoned: ['No longer renewed by this daemon', 'muted'],
+  abandoned: ['No longer renewed by its daemon', 'muted'],
   not_found: ['Already expired or removed at renewal or release', 'warning'],
   force_release: ['Force-release', 'warning'],
   store_down: ['Store unreachable', 'error'],
@@ -40,7 +40,8 @@ function renderEvent({event, namespace, key}) {
   const reason = enumWord(event.lossReason, 'LOSS_REASON_');
   const details = [
     event.principal && `by ${event.principal}`,
-    event.clientName || event.ownerFingerprint,
+    clientText(event.client) || event.clientName || event.ownerFingerprint,
+    event.client && `daemon ${event.client.daemonId}`,
     event.note,
     event.heldFor && `held for ${duration(seconds(event.heldFor))}`,
   ];

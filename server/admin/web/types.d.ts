@@ -22,6 +22,7 @@ export interface Incident {
 
 export interface Status {
   host: string;
+  daemonId: string;
   version: string;
   store: string;
   defaultNamespace: string;
@@ -41,7 +42,7 @@ export interface Lock {
   expiresIn: number | null;
   waiters: number;
   holderCount: number;
-  holders: {owner: string; client: string; note: string; traceparent: string; foreign: boolean}[];
+  holders: {owner: string; client?: Client; note: string; traceparent: string; foreign: boolean}[];
 }
 
 export interface LockList {
@@ -58,7 +59,37 @@ export interface SessionList {
 
 type Duration = string;
 
+export interface Client {
+  name?: string;
+  host?: string;
+  pid?: number;
+  principal?: string;
+  peer?: string;
+  daemonId?: string;
+  daemonHost?: string;
+  daemonGone?: boolean;
+}
+
+export interface Daemon {
+  daemonId: string;
+  state?: string;
+  host?: string;
+  version?: string;
+  adminAddress?: string;
+  settings?: Record<string, string>;
+  holds?: number;
+  waiters?: number;
+  sinceHeartbeat?: Duration;
+}
+
+export interface DaemonList {
+  daemons: Daemon[];
+  daemonId: string;
+  truncated?: boolean;
+}
+
 export interface HistoryEvent {
+  client?: Client;
   kind: string;
   age?: Duration;
   lossReason?: string;
@@ -75,8 +106,7 @@ export interface Holder {
   holdId?: string;
   note?: string;
   traceparent?: string;
-  clientName?: string;
-  peer?: string;
+  client?: Client;
   heldFor?: Duration;
   expiresIn?: Duration;
   fencingToken?: string;
@@ -86,6 +116,7 @@ export interface Holder {
 
 export interface Waiter {
   daemon?: string;
+  client?: Client;
   ownerFingerprint?: string;
   note?: string;
   waitingFor?: Duration;
