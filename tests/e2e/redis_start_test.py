@@ -6,7 +6,7 @@ import time
 import pytest
 
 from support.daemon import Daemon
-from support.redis_server import RedisServer
+from support.redis_server import BESIDE_LOCKS, RedisServer
 from support.requests import Refused
 from support.unary_client import UnaryClient
 from support.waiting import boot_now, boot_to, until
@@ -79,4 +79,5 @@ def test_a_million_keys_used_once_leave_nothing_behind(redis_server):
     with Daemon(redis_server.url, "--no-grace") as daemon, UnaryClient(daemon.address) as client:
         for number in range(1000):
             client.release(client.acquire(f"once/{number}"))
-        assert sorted(redis_server.client.keys("*")) == [b"holdfast:#daemons", b"holdfast:#replicas", b"holdfast:#state"]
+        assert {name.decode() for name in redis_server.client.keys("*")} <= BESIDE_LOCKS
+        assert redis_server.client.hlen("holdfast:#fleet:clients") == 1

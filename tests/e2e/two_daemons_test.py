@@ -189,11 +189,11 @@ def test_who_waits_is_shown_in_order_at_whichever_daemon(redis_server, daemons, 
     for n, note in ((1, "first"), (2, "second"), (1, "third")):
         sessions[n].begin_acquire("k", wait=20, ordering=FIFO, note=note)
         until(lambda: note in [w.note for w in inspect(daemons[n]).waiters], 5, "it stands in line")
+    for daemon in daemons:
+        until(lambda daemon=daemon: [w.note for w in inspect(daemon).waiters] == ["first", "second", "third"], 5, "all are named")
     waiters = inspect(daemons[1]).waiters
-    assert [w.note for w in waiters] == ["first", "", "third"]
     assert [bool(w.daemon) for w in waiters] == [False, True, False]
     assert all(w.ordering == FIFO for w in waiters) and waiters[0].owner_fingerprint
-    assert [w.note for w in inspect(daemons[2]).waiters] == ["", "second", ""]
     assert [bool(w.daemon) for w in inspect(daemons[0]).waiters] == [True, True, True]
     assert inspect(daemons[0]).queue_length == 3
 

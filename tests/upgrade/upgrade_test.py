@@ -97,3 +97,16 @@ def test_a_mixed_pair_shares_locks_and_sessions(shared_store, folder, releases):
             with UnaryClient(other.address) as client:
                 assert all(outcome(client.try_acquire(key)) != "ACQUIRED" for key in MODES)
         assert [session.release(session.holds[hold.hold_id]) for hold in holds] == [0, 0, 0]
+
+
+@both_ways
+def test_a_mixed_pair_reads_and_renews_the_others_sessionless_lock(shared_store, releases):
+    with ExitStack() as stack:
+        daemons = [stack.enter_context(Daemon(shared_store, "--no-grace", programs=programs)) for programs in releases]
+        first, second = (stack.enter_context(UnaryClient(daemon.address)) for daemon in daemons)
+        grant = first.acquire("k", lease=50, note="job 7")
+        assert [(holder.hold_id, holder.note) for state in second.list() for holder in state.holders] == [(grant.hold_id, "job 7")]
+        assert second.try_acquire("k").holders[0].note == "job 7"
+        assert second.renew(grant).lease.seconds >= 49
+        second.release(grant)
+        assert first.inspect("k").free

@@ -8,7 +8,8 @@ from support.waiting import until
 
 
 # What is there as long as there are daemons.
-BESIDE_LOCKS = {f"holdfast:#{name}" for name in ("alive", "daemons", "replicas", "state")}
+BESIDE_LOCKS = {f"holdfast:#{name}" for name in ("alive", "daemons", "replicas", "state")} | {
+    f"holdfast:#fleet:{table}{index}" for table in ("daemons", "clients", "waiters", "history") for index in ("", ":expiries")}
 
 
 def answers(client):

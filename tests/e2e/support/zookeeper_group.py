@@ -96,7 +96,7 @@ class ZooKeeperGroup:
 
     def delete_records(self):
         with self._client() as client:
-            client.delete("/holdfast/records", recursive=True)
+            client.delete("/holdfast/records/default", recursive=True)
 
     def expire_sessions(self):
         """Ends all sessions but its own, as if their clients had been silent for too long. Returns how many."""
