@@ -35,7 +35,9 @@ engine::ClientInfo DescribeCaller(const Front& front, const Connection& connecti
       .daemon_id = front.daemon_id,
       .daemon_host = front.host};
   if (client.name.empty()) {
-    client.name = std::string(MetadataText(context, "user-agent", limits::kMaxClientNameBytes));
+    const absl::string_view agent =
+        MetadataText(context, "user-agent", limits::kMaxClientNameBytes);
+    client.name = std::string(agent.substr(0, agent.find(' ')));
   }
   if (client.host.empty()) {
     client.host = IsOnThisHost(peer.address) ? front.host : IpAddressOf(peer.address);

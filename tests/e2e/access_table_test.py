@@ -39,6 +39,7 @@ RPCS = {
     "WhoAmI": (ANYONE, lambda c, _: c.whoami()),
     "ForceRelease": ("force-release", lambda c, key: c.admin.ForceRelease(admin_pb2.ForceReleaseRequest(key=key))),
     "ListSessions": ("admin", lambda c, _: list(c.admin.ListSessions(admin_pb2.ListSessionsRequest()))),
+    "ListDaemons": ("admin", lambda c, _: c.admin.ListDaemons(admin_pb2.ListDaemonsRequest())),
     "CloseSession": ("admin", lambda c, _: c.admin.CloseSession(admin_pb2.CloseSessionRequest(session_id="none"))),
     # An invalid limit, so that the daemon survives being allowed to drain.
     "Drain": ("admin", lambda c, _: c.admin.Drain(admin_pb2.DrainRequest(limit=duration(-1)))),

@@ -37,7 +37,10 @@ def test_locks_waiters_rates_and_losses_appear_live(top, client, open_session):
     hold = session.acquire("b-busy", note="pod-2")
     waiter = client.begin_acquire("b-busy", wait=30)
     screen = top.wait_until(lambda text: re.search(r"b-busy +exclusive +1 .* pod-2", text) and "2 held" in text)
-    assert keys_on(screen) == ["b-busy", "a-quiet"] and "1 waiting, 1 session" in screen
+    assert keys_on(screen) == ["b-busy", "a-quiet"] and "1 waiting.  Daemon: 1 session" in screen
+    top.type("w")
+    top.wait_until(lambda text: "WAITED" in text and re.search(r"b-busy +exclusive .* grpc-python", text))
+    top.type("w")
     top.type("sss")
     top.wait_until(lambda text: "sort: key" in text and keys_on(text) == ["a-quiet", "b-busy"])
     top.type("\t")
@@ -123,7 +126,7 @@ def test_a_pipe_gets_one_sample(daemon, client, folder):
     client.acquire("orders/1", note="pod-1")
     client.acquire("other")
     text = holdfast(daemon.address, "top", "orders/", "--interval=100ms").stdout
-    assert re.search(r"^orders/1 +exclusive .* pod-1$", text, re.MULTILINE) and "other" not in text and "\x1b" not in text
+    assert re.search(r"^orders/1 +exclusive .* pod-1 +\S+ grpc-python\S+ \w+$", text, re.MULTILINE) and "other" not in text and "\x1b" not in text
     lines = holdfast(daemon.address, "--json", "top", "--interval=100ms").stdout.splitlines()
     assert sorted(json.loads(line)["key"] for line in lines) == ["orders/1", "other"]
     assert holdfast(f"unix://{folder}/none", "top").returncode == 69
