@@ -7,6 +7,12 @@
 set(HOLDFAST_SEPARATE "" CACHE STRING
     "Regular expression: matching sources are compiled on their own ('.' turns unity builds off)")
 
+set(HOLDFAST_BARELY_OPTIMISE -Og)
+# -O2 implies these options, and GCC 13 and later reject a precompiled header if they differ.
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13 AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+  list(APPEND HOLDFAST_BARELY_OPTIMISE -munroll-only-small-loops -mvzeroupper)
+endif()
+
 # holdfast_unity_file(FILE include...)
 #
 # Writes a source that includes the others. An unchanged file keeps its timestamp.
@@ -46,7 +52,7 @@ function(holdfast_unity_sources result target)
     list(APPEND units ${unit})
     # No lock request runs through these folders, so the development build barely optimises them.
     if(group MATCHES "^(client_cli|server_(admin|config|metrics|process|standard)|.*_diagnosis)$")
-      set_property(SOURCE ${unit} PROPERTY COMPILE_OPTIONS $<$<CONFIG:RelWithDebInfo>:-Og>)
+      set_property(SOURCE ${unit} PROPERTY COMPILE_OPTIONS "$<$<CONFIG:RelWithDebInfo>:${HOLDFAST_BARELY_OPTIMISE}>")
     endif()
   endforeach()
   set(${result} ${units} PARENT_SCOPE)

@@ -21,7 +21,7 @@ unit_tests(client holdfast_client holdfast_cli)
 add_test(NAME layout COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/layout_test.py)
 holdfast_test_properties(layout LABEL unit TIMEOUT 60)
 
-add_test(NAME version COMMAND ${HOLDFAST_PYTHON} ${CMAKE_SOURCE_DIR}/scripts/set-version --check)
+add_test(NAME version COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q -p no:cacheprovider ${CMAKE_CURRENT_SOURCE_DIR}/version_test.py)
 holdfast_test_properties(version LABEL unit TIMEOUT 60)
 
 add_test(NAME words COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/words_test.py)
