@@ -57,7 +57,10 @@ bool UnixPeers::Add(int file, absl::FunctionRef<void()> hand_over) {
   hand_over();
   if (const bool is_named = std::exchange(g_hand_over, {}).is_named;
       HOLDFAST_GRPC_CLOSES_EARLY && !is_named) {
-    LogWarn("a Unix socket's peer is anonymous: this release of gRPC cannot identify it safely");
+    static std::once_flag warned;
+    std::call_once(warned, [] {
+      LogWarn("Unix socket peers are anonymous: this release of gRPC cannot identify them safely");
+    });
     lock.lock();
     by_file_.erase(file);
   }
