@@ -49,8 +49,9 @@ void JudgeHolder(const HolderState& holder, const engine::ClientInfo* client, co
   if (client == nullptr) return check.Ok(StrCat(message, "; in a session at an unknown daemon"));
   if (!client->daemon_gone) return check.Ok(StrCat(message, "; renewed by its session"));
   check.Warn(StrCat(message, "; that daemon is gone"),
-             "Nothing renews the lock, and it stays taken until it expires.",
-             "Wait, or run `holdfast force-release KEY --immediate` once the holder has stopped.");
+             "Unless the session resumes at another daemon, the lock stays taken until it expires.",
+             "Wait. If its remaining time only falls and the holder has stopped, you can run "
+             "`holdfast force-release KEY --immediate`.");
 }
 
 void JudgeWaiters(const engine::InspectAnswer& state, const Check& check) {
@@ -67,6 +68,21 @@ void JudgeWaiters(const engine::InspectAnswer& state, const Check& check) {
   if (longest <= kLongWait) return check.Ok(message);
   check.Warn(message, "Unless it is a standby for a leader, its work is delayed.",
              "Check whether the holder makes progress. `holdfast force-release` stops it.");
+}
+
+// Returns whether the key's history has a recent hold whose daemon died.
+bool JudgeCrashes(const engine::KeyHistory& history, const Check& check) {
+  bool found = false;
+  for (const engine::HistoryEvent& event : history.events) {
+    const absl::Duration age = history.now - event.at;
+    if (event.client == nullptr || !event.client->daemon_gone || age > kRecently) continue;
+    found = true;
+    check.Warn(StrCat("held by ", ClientLabel(*event.client), " when that daemon died, about ",
+                      RoundedText(age), " ago"),
+               "Unless it released the lock or resumed elsewhere, its work was interrupted.",
+               "Look for a crash, an OOM kill or a network fault at that daemon.");
+  }
+  return found;
 }
 
 }  // namespace
@@ -94,9 +110,13 @@ void JudgeKey(const KeyName& name, const absl::StatusOr<engine::InspectAnswer>& 
   }
   if (report.holds > shown) check.Ok(StrCat("further holders: ", report.holds - shown));
   JudgeWaiters(*state, Check(findings, "key-waiters", name.ToString()));
-  if (state->history != nullptr) {
-    JudgeLosses(state->history->events, state->history->now, &KeyName::ToString,
-                Check(findings, "key-losses", name.ToString()));
+  if (state->history == nullptr) return;
+  const engine::KeyHistory& history = *state->history;
+  const Check losses(findings, "key-losses", name.ToString());
+  const bool has_losses = std::ranges::count(history.events, engine::HistoryEvent::Kind::kLost,
+                                             &engine::HistoryEvent::kind) > 0;
+  if (!JudgeCrashes(history, losses) || has_losses) {
+    JudgeLosses(history.events, history.now, &KeyName::ToString, losses);
   }
 }
 

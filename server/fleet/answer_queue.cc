@@ -10,6 +10,8 @@ namespace {
 constexpr size_t kMaxHeldAnswers = 4096;
 constexpr size_t kMaxCachedClients = 4096;
 constexpr absl::Duration kClientCacheTime = absl::Seconds(1);
+// Short, because a new client's entry may be on its way.
+constexpr absl::Duration kUnknownClientCacheTime = absl::Milliseconds(100);
 
 engine::NotAcquired* BusyAnswerIn(engine::Reply& reply) {
   auto* const of_set = std::get_if<engine::NoneGranted>(&reply.result);
@@ -84,7 +86,7 @@ bool AnswerQueue::AddKnownClients(const std::set<std::string>& ids, FleetView& v
     if (session.has_value() && session->connected && session->client != nullptr) {
       view.clients[id] = session->client;
     } else if (cached != cache_.end() && cached->second.until > context_.clock.Now()) {
-      view.clients[id] = cached->second.client;
+      if (cached->second.client != nullptr) view.clients[id] = cached->second.client;
     } else {
       all = false;
     }
@@ -99,15 +101,20 @@ void AnswerQueue::BeginLookup() {
   view_ = NewView(context_);
   AddKnownClients(query.clients, *view_);
   timer_.Start(timeout_);
-  ReadView(context_, query, view_, [this](const FleetView& view, const absl::Status&) {
-    if (cache_.size() >= kMaxCachedClients) cache_.clear();
-    const BootTime now = context_.clock.Now();
-    for (const auto& [id, client] : view.clients) {
-      CachedClient& cached = cache_[id];
-      if (cached.until <= now) cached = {client, now + kClientCacheTime};
-    }
-    if (&view == view_.get()) EndLookup();
-  });
+  ReadView(context_, query, view_,
+           [this, ids = query.clients](const FleetView& view, const absl::Status&) {
+             if (cache_.size() >= kMaxCachedClients) cache_.clear();
+             const BootTime now = context_.clock.Now();
+             for (const std::string& id : ids) {
+               CachedClient& cached = cache_[id];
+               if (const auto found = view.clients.find(id); found == view.clients.end()) {
+                 cached = {nullptr, now + kUnknownClientCacheTime};
+               } else if (cached.until <= now || cached.client == nullptr) {
+                 cached = {found->second, now + kClientCacheTime};
+               }
+             }
+             if (&view == view_.get()) EndLookup();
+           });
 }
 
 void AnswerQueue::EndLookup() {

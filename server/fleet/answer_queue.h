@@ -33,7 +33,7 @@ class AnswerQueue {
 
  private:
   struct CachedClient {
-    engine::ClientPtr client;
+    engine::ClientPtr client;  // null: the directory has none, as for a daemon of an older release
     BootTime until;
   };
 

@@ -41,6 +41,7 @@ class Fleet {
 
   // Without `with_activity` the report has the daemons only. Fails with UNAVAILABLE.
   void Report(bool with_activity, OnFleetReport done);
+  const std::string& daemon_id() const { return context_.daemon_id; }
   void set_admin_address(const std::string& address) { heartbeat_.set_admin_address(address); }
   // Writes the remaining history and the last heartbeat, and then calls `done`.
   void SignOff(const std::function<void()>& done);

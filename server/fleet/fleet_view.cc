@@ -17,6 +17,11 @@ using engine::KeyWaiters;
 using engine::WaiterInLine;
 using WaitersByDaemon = std::map<std::string, KeyWaiters>;
 
+engine::ClientPtr WithDaemonGone(engine::ClientInfo client) {
+  client.daemon_gone = true;
+  return std::make_shared<engine::ClientInfo>(std::move(client));
+}
+
 // The published waiters of other running daemons, without those that have got the key since.
 WaitersByDaemon OtherWaiters(const KeyReport& report, const FleetView& view) {
   const auto published = view.waiters.find(report.name);
@@ -75,23 +80,34 @@ void MergeWaiters(InspectAnswer& answer, const FleetView& view) {
 }
 
 // A daemon that dies records no loss, but its last heartbeat names some of its holds.
-void AddHoldsOfDeadDaemons(const KeyName& name, const FleetView& view,
+void AddHoldsOfDeadDaemons(const InspectAnswer& answer, const FleetView& view,
                            std::vector<HistoryEvent>& events) {
+  // The session was resumed if another daemon serves the hold, or has seen its end.
+  const auto has_moved = [&](const HistoryEvent& grant) {
+    for (size_t i = 0; i < answer.clients.size(); ++i) {
+      const engine::ClientPtr& client = answer.clients[i];
+      if (answer.report.holders[i].hold_id != grant.hold_id || client == nullptr) continue;
+      if (client->daemon_id != grant.client->daemon_id) return true;
+    }
+    return std::ranges::count(events, grant.hold_id, &HistoryEvent::hold_id) > 0;
+  };
   for (const auto& [id, daemon] : view.daemons) {
     if (daemon.info.state() != v1::DAEMON_STATE_DEAD || id == view.own_id) continue;
     for (const HistoryEvent& grant : daemon.holds) {
-      if (grant.name != name) continue;
+      if (grant.name != answer.report.name || has_moved(grant)) continue;
       events.push_back(grant);
       HistoryEvent& end = events.emplace_back(grant);
       end.kind = HistoryEvent::Kind::kAbandoned;
+      end.client = WithDaemonGone(*grant.client);
       end.at = std::max(grant.at, view.now.boot - DurationOf(daemon.info.since_heartbeat()));
       end.note = "the daemon died after this last heartbeat";
     }
   }
 }
 
-engine::KeyHistory MergeHistory(const KeyName& name, engine::KeyHistory history,
-                                const FleetView& view) {
+engine::KeyHistory MergeHistory(const InspectAnswer& answer, const FleetView& view) {
+  const KeyName& name = answer.report.name;
+  engine::KeyHistory history = *answer.history;
   history.now = history.now + kViewTimeShift;
   for (HistoryEvent& event : history.events) {
     event.at = event.at + kViewTimeShift;
@@ -103,7 +119,7 @@ engine::KeyHistory MergeHistory(const KeyName& name, engine::KeyHistory history,
                            return event.name == name && event.client->daemon_id != view.own_id;
                          });
   }
-  AddHoldsOfDeadDaemons(name, view, history.events);
+  AddHoldsOfDeadDaemons(answer, view, history.events);
   std::ranges::stable_sort(history.events, {}, &HistoryEvent::at);
   history.now = std::max(history.now, view.now.boot);
   return history;
@@ -149,10 +165,7 @@ std::vector<engine::ClientPtr> ClientsOf(const std::vector<HolderState>& holders
     const auto known = view.clients.find(ClientIdOf(holder));
     engine::ClientPtr& client =
         clients.emplace_back(known == view.clients.end() ? nullptr : known->second);
-    if (client == nullptr || !view.IsGone(client->daemon_id)) continue;
-    const auto orphan = std::make_shared<engine::ClientInfo>(*client);
-    orphan->daemon_gone = true;
-    client = orphan;
+    if (client != nullptr && view.IsGone(client->daemon_id)) client = WithDaemonGone(*client);
   }
   return clients;
 }
@@ -161,8 +174,7 @@ void CompleteInspection(InspectAnswer& answer, const FleetView& view) {
   answer.clients = ClientsOf(answer.report.holders, view);
   MergeWaiters(answer, view);
   if (answer.history == nullptr) return;
-  answer.history =
-      std::make_shared<engine::KeyHistory>(MergeHistory(answer.report.name, *answer.history, view));
+  answer.history = std::make_shared<engine::KeyHistory>(MergeHistory(answer, view));
 }
 
 void CompleteListing(engine::ListAnswer& page, const FleetView& view) {

@@ -122,8 +122,8 @@ absl::Status EngineLoop::Impl::StartStore(uv_loop_t* loop) {
   probe_.emplace(loop, store_.get(), ids_.NewId(), requires_first_grant);
   if (hooks_.make_fleet != nullptr && store_->directory() != nullptr) {
     fleet_ = hooks_.make_fleet(loop, *store_->directory(), engine_);
-    handovers_ = std::make_unique<HandoverLog>(loop, store_->directory(),
-                                               &engine_.telemetry().history.routine);
+    handovers_ = std::make_unique<HandoverLog>(
+        loop, store_->directory(), &engine_.telemetry().history.routine, fleet_->daemon_id());
   }
   store_description = store_->Describe();
   return store_->Start(this);

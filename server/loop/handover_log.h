@@ -21,7 +21,8 @@ namespace holdfast::server {
 class HandoverLog {
  public:
   // The pointers outlive it. Destroy it only after the store has stopped.
-  HandoverLog(uv_loop_t* loop, Directory* directory, const engine::EventRing* routine);
+  HandoverLog(uv_loop_t* loop, Directory* directory, const engine::EventRing* routine,
+              std::string daemon_id);
 
   // Sees each command before the engine does.
   void OnCommand(const engine::Command& command) {
@@ -34,7 +35,7 @@ class HandoverLog {
   // Called in each turn with the engine's events. Returns whether the store needs a Flush().
   bool Poll(const std::vector<engine::Event>& events, bool draining);
 
-  // The sessions that were left more often than they were resumed, among the latest 100 or so.
+  // The sessions that a daemon has left and no other has resumed since, among the latest 100 or so.
   void Read(EngineLoop::OnHandovers done);
 
  private:
@@ -43,6 +44,7 @@ class HandoverLog {
 
   Directory& directory_;
   const engine::EventRing& routine_;
+  const std::string daemon_id_;
   MachineWallClock wall_clock_;
   UvTimer retry_;
   absl::flat_hash_set<uint64_t> resuming_;  // channels

@@ -20,7 +20,7 @@ from support.raw_session import RawSession
 from support.redis_cluster import RedisCluster
 from support.redis_server import RedisServer
 from support.unary_client import UnaryClient
-from support.waiting import until
+from support.waiting import boot_now, until
 from support.zookeeper_group import ZooKeeperGroup
 
 HOST = socket.gethostname()
@@ -118,9 +118,53 @@ def test_a_dead_daemon_is_named_as_gone(redis_server, stack):
     dying.kill()
     report = assert_names(other, "warning", "key", "that daemon is gone", "k")
     assert report.names("warning", "key", f"billing on {HOST}") and report.names("warning", "daemons", dying_id)
-    assert other.state_of(dying_id) == "dead"
+    assert other.state_of(dying_id) == "dead" and report.names("warning", "key-losses", "when that daemon died")
     assert "which is gone" in (text := holdfast(other.address, "inspect", "k").stdout) and "renews it" not in text
     assert [(event["event"], event["client"]["name"]) for event in other.history("k")] == [("granted", "billing"), ("abandoned", "billing")]
+
+
+def test_a_hold_that_was_resumed_after_a_crash_is_not_abandoned(redis_server, stack):
+    dying, second, idle = (Sidecar(stack, redis_server.url) for _ in range(3))
+    dying_id, session = dying.id, dying.session("billing", lease=60, reconnect_grace=60)
+    session.acquire("k")
+    until(lambda: any(daemon["holds"] for daemon in idle.json("daemons")), 10, "the heartbeat has the hold")
+    dying.kill()
+    second.session("billing", resumes=session)
+    until(lambda: idle.state_of(dying_id) == "dead", 20, "it is dead")
+    assert idle.history("k") == [] and [event["event"] for event in second.history("k")] == ["granted"]
+
+
+def test_heartbeats_go_on_in_a_full_redis(redis_server, stack):
+    daemon = Sidecar(stack, redis_server.url)
+    name = daemon.id
+    until(lambda: redis_server.client.hexists("holdfast:#fleet:daemons", name), 10, "it is listed")
+    redis_server.client.config_set("maxmemory", 1)
+    last = redis_server.client.hget("holdfast:#fleet:daemons", name)
+    until(lambda: redis_server.client.hget("holdfast:#fleet:daemons", name) != last, 15, "the next heartbeat is stored")
+
+
+def test_a_redlock_server_that_restarts_hides_no_history(folder, stack):
+    for number in range(3):
+        os.mkdir(f"{folder}/{number}")
+    servers = [stack.enter_context(RedisServer(f"{folder}/{number}")) for number in range(3)]
+    writer, reader = (Sidecar(stack, "redlock:" + ",".join(server.url for server in servers)) for _ in range(2))
+    for note in "before", "after":
+        servers[0].client.delete("holdfast:#fleet:history")
+        holdfast(writer.address, "force-release", "k", f"--note={note}")
+        until(lambda: all(server.client.exists("holdfast:#fleet:history") for server in servers), 10, "all have it")
+    servers[1].kill()
+    until(lambda: [event["note"] for event in reader.history("k")] == ["before", "after"], 10, "both are listed")
+
+
+def test_a_holder_without_an_entry_is_not_looked_up_for_each_busy_answer(redis_server, stack):
+    first, second = Sidecar(stack, redis_server.url), Sidecar(stack, redis_server.url)
+    first.client.acquire("k")
+    until(lambda: redis_server.client.delete("holdfast:#fleet:clients"), 10, "the entry is gone, as for an older daemon")
+    session, began = second.session("rival"), boot_now()
+    before = redis_server.client.info("commandstats")["cmdstat_eval"]["calls"]
+    assert not any(session.try_acquire("k").holders[0].HasField("client") for _ in range(300))
+    scripts = redis_server.client.info("commandstats")["cmdstat_eval"]["calls"] - before
+    assert scripts <= 10 + 12 * (boot_now() - began)  # ten lookups a second, and heartbeats
 
 
 def test_fifo_waiters_of_several_daemons_are_listed_in_order(redis_server, stack):

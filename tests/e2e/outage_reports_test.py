@@ -164,6 +164,17 @@ def test_a_move_that_ends_nowhere_is_a_loss_and_a_completed_one_is_not(redis_ser
         assert_names(observer, "warning", "not-resumed", "reached no other: 1")
 
 
+def test_an_earlier_reconnect_does_not_hide_a_move_that_ends_nowhere(redis_server):
+    with Daemon(redis_server.url, "--no-grace") as observer, Daemon(redis_server.url, "--no-grace", "--drain-limit=1ms") as daemon, \
+            RawSession(daemon.address, reconnect_grace=10) as session:
+        session.acquire("k")
+        session.break_off()
+        with RawSession(daemon.address, resumes=session):
+            daemon.program.signal(signal.SIGTERM)
+            assert daemon.program.wait() == 0
+        assert_names(observer, "warning", "not-resumed", "reached no other: 1")
+
+
 def test_daemons_that_lack_a_replica_do_not_start_until_it_is_there(folder):
     with closing(SentinelGroup(folder, replicas=1, sentinels=0)) as group:
         primary = group.servers[0]

@@ -110,7 +110,7 @@ function showKey({state, history = []}) {
       remark(`Released, but not granted for another ${duration(seconds(state.keptFor))}.`), forceButton('')),
     waiters.length > 0 && heading(`Wait queue (${count(state.queueLength)})`, 'whole store'),
     waiters.length > 0 && element('ol', {}, ...waiters.map(renderWaiter)),
-    heading('Timeline', 'this daemon, and losses at all'),
+    heading('Timeline', 'this daemon, and all losses'),
     history.length ? renderTimeline(history.map((event) => ({event}))) : remark('The key has no recent events.'),
   ]);
 }

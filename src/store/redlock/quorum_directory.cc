@@ -3,17 +3,32 @@
 
 #include <map>
 #include <memory>
+#include <set>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 
 namespace holdfast::redlock {
 namespace {
 
 using DirectoryEntries = std::vector<Directory::Entry>;
 
+// The longer one, followed by the lines that only the other has.
+std::string UnionOfLogs(std::string log, std::string other) {
+  if (log.size() < other.size()) std::swap(log, other);
+  const std::set<std::string> known = absl::StrSplit(log, '\n');
+  for (const std::string& line :
+       std::vector<std::string>(absl::StrSplit(other, '\n', absl::SkipEmpty()))) {
+    if (!known.contains(line)) absl::StrAppend(&log, line, "\n");
+  }
+  return log;
+}
+
 // Collects the servers' responses to one request.
 class DirectoryPoll {
  public:
-  DirectoryPoll(size_t servers, Directory::OnEntries done)
-      : servers_(servers), done_(std::move(done)) {}
+  DirectoryPoll(size_t servers, bool of_logs, Directory::OnEntries done)
+      : servers_(servers), of_logs_(of_logs), done_(std::move(done)) {}
 
   void Take(absl::StatusOr<DirectoryEntries> response) {
     if (done_ == nullptr) return;
@@ -31,11 +46,16 @@ class DirectoryPoll {
     ++successes_;
     for (Directory::Entry& entry : entries) {
       const auto [known, is_new] = newest_.try_emplace(entry.name);
-      if (is_new || entry.age < known->second.age) known->second = std::move(entry);
+      if (!is_new && of_logs_) {
+        known->second.value = UnionOfLogs(std::move(known->second.value), std::move(entry.value));
+      } else if (is_new || entry.age < known->second.age) {
+        known->second = std::move(entry);
+      }
     }
   }
 
   const size_t servers_;
+  const bool of_logs_;
   Directory::OnEntries done_;
   size_t responses_ = 0;
   size_t successes_ = 0;
@@ -50,24 +70,28 @@ void QuorumDirectory::Write(Change change, OnDone done) {
       status.ok() ? respond(DirectoryEntries()) : respond(status);
     });
   };
-  AskAll(write, [done = std::move(done)](const auto& response) { done(response.status()); });
+  AskAll(change.table, write,
+         [done = std::move(done)](const auto& response) { done(response.status()); });
 }
 
 void QuorumDirectory::Get(Table table, std::vector<std::string> names, OnEntries done) {
   AskAll(
+      table,
       [&](Directory& server, OnEntries respond) { server.Get(table, names, std::move(respond)); },
       std::move(done));
 }
 
 void QuorumDirectory::List(Table table, OnEntries done) {
-  AskAll([&](Directory& server, OnEntries respond) { server.List(table, std::move(respond)); },
-         std::move(done));
+  AskAll(
+      table, [&](Directory& server, OnEntries respond) { server.List(table, std::move(respond)); },
+      std::move(done));
 }
 
-void QuorumDirectory::AskAll(const std::function<void(Directory&, OnEntries)>& ask,
+void QuorumDirectory::AskAll(Table table, const std::function<void(Directory&, OnEntries)>& ask,
                              OnEntries done) {
   if (servers_.empty()) return done(absl::UnimplementedError("the servers have no directory"));
-  const auto poll = std::make_shared<DirectoryPoll>(servers_.size(), std::move(done));
+  const auto poll =
+      std::make_shared<DirectoryPoll>(servers_.size(), table == Table::kHistory, std::move(done));
   for (Directory* const server : servers_) {
     ask(*server, [poll](auto response) { poll->Take(std::move(response)); });
   }

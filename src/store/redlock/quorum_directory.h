@@ -11,7 +11,8 @@
 namespace holdfast::redlock {
 
 // A directory on several servers. A request goes to all of them and is answered once a majority has
-// succeeded, or all have responded and one has. Of an entry's copies the newest counts.
+// succeeded, or all have responded and one has. Of an entry's copies the newest counts, but the
+// copies of a log are merged: a server that has restarted has only its newest lines.
 class QuorumDirectory final : public Directory {
  public:
   // `server` outlives it.
@@ -22,7 +23,7 @@ class QuorumDirectory final : public Directory {
   void List(Table table, OnEntries done) override;
 
  private:
-  void AskAll(const std::function<void(Directory&, OnEntries)>& ask, OnEntries done);
+  void AskAll(Table table, const std::function<void(Directory&, OnEntries)>& ask, OnEntries done);
 
   std::vector<Directory*> servers_;
 };

@@ -28,6 +28,8 @@ end
 
 local function put(name, value, keep)
   local expires = string.format('%.0f', now + keep)
+  -- A full Redis still renews locks, so their daemons must not look dead. It lets a script go on after a first write.
+  if redis.call('HEXISTS', entries, name) == 1 then redis.call('ZREM', expiries, name) end
   redis.call('HSET', entries, name, string.format('%.0f', now) .. ' ' .. expires .. ' ' .. value)
   redis.call('ZADD', expiries, expires, name)
   if redis.call('PTTL', entries) < tonumber(keep) or redis.call('PTTL', expiries) < 0 then
