@@ -27,6 +27,7 @@ try {
   writeFileSync(`${cwd}/package.json`, '{"private": true}');
   run('bash', '-ec', blocks('sh')[0]);
   rmSync(checkout, {recursive: true});
+  assert.equal(readFileSync(`${cwd}/node_modules/holdfast-client/LICENSE`, 'utf8'), readFileSync('LICENSE', 'utf8'));
 
   // These never close their client, so they also show that an idle one lets the process exit.
   for (const code of blocks('js')) {
