@@ -91,7 +91,7 @@ test('the daemon comes from the address, the variable, the package or PATH', asy
   const cwd = temporaryFolder(t);
   const source = `${LOAD} startServer().then((server) => console.log(server.address), (error) => console.log(error.message))`;
   const outcome = (env) => node(['-e', source], {cwd, env: {PATH: cwd, ...env}});
-  assert.match(await outcome(), /install holdfast-server-.*PATH.*TEST_BINARY.*TEST_ADDRESS/);
+  assert.match(await outcome(), /install holdfast-server-.*tgz.*PATH.*TEST_BINARY.*TEST_ADDRESS/);
   symlinkSync(binary, `${cwd}/holdfastd`);
   assert.match(await outcome(), /^unix:/);
   const bin = `${cwd}/node_modules/holdfast-server-${process.platform}-${process.arch}/bin`;
@@ -109,6 +109,14 @@ test('the environment reaches neither daemon nor clients, and a forgotten server
   const source = `${LOAD} startServer().then((server) => server.client().withLock('k', (lock) => console.log(lock.held)))`;
   for (const TMPDIR of [folder, `${folder}/${'long'.repeat(30)}`]) assert.equal(await node(['-e', source], {env: {...env, TMPDIR}}), 'true\n');
   assert.deepEqual(readdirSync(folder), []);
+});
+
+test('env overrides the credentials of a default client', async (t) => {
+  const names = ['AUTH_TOKEN', 'AUTH_TOKEN_FILE', 'TLS_CA', 'TLS_CERT', 'TLS_KEY', 'TLS_SERVER_NAME'];
+  const env = {...Object.fromEntries(names.map((name) => [`HOLDFAST_${name}`, '/not valid'])), ...(await start(t)).env};
+  assert.ok(!Object.values(env).includes('/not valid'));
+  const source = `new (require(${JSON.stringify(path('../dist'))}).Client)().withLock('k', (lock) => console.log(lock.held))`;
+  assert.equal(await node(['-e', source], {env}), 'true\n');
 });
 
 test('the daemon ends with a killed process', {timeout: 60_000}, async (t) => {

@@ -66,6 +66,30 @@ def test_fixture_points_default_clients_at_the_server(monkeypatch, request):
         assert client.try_acquire("k") is None
 
 
+def test_env_overrides_the_credentials_of_a_child_process():
+    names = ("AUTH_TOKEN", "AUTH_TOKEN_FILE", "TLS_CA", "TLS_CERT", "TLS_KEY", "TLS_SERVER_NAME")
+    shell = {f"HOLDFAST_{name}": "/not valid" for name in names}
+    with Server() as server:
+        env = shell | server.env
+        assert "/not valid" not in env.values()
+        subprocess.run([f"{os.environ['HOLDFAST_BIN']}/holdfast", "run", "k", "--", "/bin/true"], env=env, check=True)
+
+
+def test_start_does_not_call_a_mocked_sleep():
+    with contextlib.ExitStack() as stack, mock.patch("time.sleep") as sleep:
+        stack.enter_context(Server())
+    assert not sleep.called
+
+
+def test_namespace_flag_reaches_code_that_names_its_namespace():
+    with Server(args=["--namespace=app"]) as server:
+        lock = server.client(namespace="app").acquire("k")
+        server.lose("k")
+        assert not lock.held
+        with server.hold("k"):
+            assert server.client(namespace="app").try_acquire("k") is None
+
+
 def test_environment_reaches_neither_daemon_nor_clients(monkeypatch):
     for name in ("MAX_LEASE", "AUTH_TOKEN_FILE", "NAMESPACE", "ADDRESS", "CONFIG"):
         monkeypatch.setenv(f"HOLDFAST_{name}", "/not valid")
@@ -146,7 +170,7 @@ def test_lookup_order(monkeypatch, tmp_path):
     with pytest.raises(holdfast.UnavailableError, match="cannot run /package/holdfastd"):
         Server()
     monkeypatch.setitem(sys.modules, "holdfast_server", None)
-    with pytest.raises(holdfast.UnavailableError, match=r"\[server\].*PATH.*TEST_BINARY.*TEST_ADDRESS"):
+    with pytest.raises(holdfast.UnavailableError, match=r"holdfast_server wheel.*PATH.*TEST_BINARY.*TEST_ADDRESS"):
         Server()
     (tmp_path / "holdfastd").symlink_to(BINARY)
     Server().stop()

@@ -37,7 +37,7 @@ export function findBinary(): string {
   const onPath = (process.env.PATH ?? '').split(delimiter).filter(Boolean).map((folder) => resolve(folder, 'holdfastd'));
   const found = env('TEST_BINARY') ?? packagedBinary() ?? onPath.find((path) => existsSync(path));
   if (found) return found;
-  throw new UnavailableError(`holdfastd was not found: install ${SERVER_PACKAGE}, put holdfastd on PATH, ` +
+  throw new UnavailableError(`holdfastd was not found: install ${SERVER_PACKAGE}-*.tgz from \`make dist\`, put holdfastd on PATH, ` +
     'set HOLDFAST_TEST_BINARY to its path, or set HOLDFAST_TEST_ADDRESS to a running daemon');
 }
 

@@ -31,8 +31,8 @@ export interface Server extends AsyncDisposable {
   readonly address: string;
   /** Unique if the daemon was already running. Otherwise empty, which means the daemon's default. */
   readonly namespace: string;
-  /** The variables that point a default client, or a child process, at this server. */
-  readonly env: {HOLDFAST_ADDRESS: string; HOLDFAST_NAMESPACE: string};
+  /** The variables that point a default client, or a child process, at this server. Credentials are empty. */
+  readonly env: {HOLDFAST_ADDRESS: string; HOLDFAST_NAMESPACE: string; [name: string]: string};
 
   /** A new client that ignores the `HOLDFAST_*` variables. It is closed with the server. */
   client(options?: Omit<ClientOptions, 'address' | 'tls'>): Client;
@@ -54,6 +54,7 @@ interface ForceReleaseResponse {
 }
 
 const FORCE_RELEASE = method<ForceReleaseResponse>('ForceRelease', 'AdminService');
+const CREDENTIALS = ['AUTH_TOKEN', 'AUTH_TOKEN_FILE', 'TLS_CA', 'TLS_CERT', 'TLS_KEY', 'TLS_SERVER_NAME'];
 
 class TestServer implements Server {
   readonly #clients: Client[] = [];
@@ -66,7 +67,8 @@ class TestServer implements Server {
   }
 
   get env(): Server['env'] {
-    return {HOLDFAST_ADDRESS: this.address, HOLDFAST_NAMESPACE: this.namespace};
+    const credentials = Object.fromEntries(CREDENTIALS.map((name) => [`HOLDFAST_${name}`, '']));
+    return {HOLDFAST_ADDRESS: this.address, HOLDFAST_NAMESPACE: this.namespace, ...credentials};
   }
 
   client(options: Omit<ClientOptions, 'address' | 'tls'> = {}): Client {

@@ -7,7 +7,7 @@ import shutil
 import socket
 import subprocess
 import tempfile
-import time
+import threading
 import weakref
 from collections.abc import Sequence
 from pathlib import Path
@@ -47,8 +47,8 @@ def find_binary() -> File:
     if found := os.environ.get("HOLDFAST_TEST_BINARY") or _packaged_binary() or shutil.which("holdfastd"):
         return found
     raise UnavailableError(
-        "holdfastd was not found: install holdfast-client[server], put holdfastd on PATH, set HOLDFAST_TEST_BINARY "
-        "to its path, or set HOLDFAST_TEST_ADDRESS to a running daemon"
+        "holdfastd was not found: install the holdfast_server wheel from `make dist`, put holdfastd on PATH, "
+        "set HOLDFAST_TEST_BINARY to its path, or set HOLDFAST_TEST_ADDRESS to a running daemon"
     )
 
 
@@ -120,7 +120,7 @@ class Daemon:
             with socket.socket(socket.AF_UNIX) as probe:
                 if probe.connect_ex(str(self._folder / _SOCKET)) == 0:
                     return
-            time.sleep(_POLL_INTERVAL)
+            threading.Event().wait(_POLL_INTERVAL)  # tests of retry loops replace time.sleep
         outcome = f"did not listen within {_START_TIMEOUT} s" if status is None else f"exited with status {status}"
         log = (self._folder / "stderr").read_text(errors="replace")[-4096:]
         raise UnavailableError(f"{binary} {outcome}: {log.strip()}")

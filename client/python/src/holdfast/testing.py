@@ -23,6 +23,8 @@ __all__ = ["Server"]
 
 C = TypeVar("C", bound=BaseClient)
 
+_CREDENTIALS = ("AUTH_TOKEN", "AUTH_TOKEN_FILE", "TLS_CA", "TLS_CERT", "TLS_KEY", "TLS_SERVER_NAME")
+
 
 class _Client(_blocking.Client):
     _use_env = False
@@ -63,8 +65,9 @@ class Server:
 
     @property
     def env(self) -> dict[str, str]:
-        """The variables that point a default client, or a child process, at this server."""
-        return {"HOLDFAST_ADDRESS": self.address, "HOLDFAST_NAMESPACE": self.namespace}
+        """The variables that point a default client, or a child process, at this server. Credentials are empty."""
+        credentials = {f"HOLDFAST_{name}": "" for name in _CREDENTIALS}
+        return {"HOLDFAST_ADDRESS": self.address, "HOLDFAST_NAMESPACE": self.namespace, **credentials}
 
     def client(self, **options: Unpack[ClientOptions]) -> _blocking.Client:
         """A new client that ignores the HOLDFAST_* variables. It is closed with the server."""

@@ -5,7 +5,6 @@ pytest loads this module in every run. It lives outside the `holdfast` package a
 so runs that use no fixture do not load the client, protobuf or `ssl`.
 """
 
-import os
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
@@ -21,8 +20,6 @@ def holdfast_server() -> Iterator["holdfast.testing.Server"]:
     from holdfast.testing import Server
 
     with Server() as server, pytest.MonkeyPatch.context() as patch:
-        for name in [name for name in os.environ if name.startswith(("HOLDFAST_TLS_", "HOLDFAST_AUTH_"))]:
-            patch.delenv(name)
         for name, value in server.env.items():
             patch.setenv(name, value)
         yield server
