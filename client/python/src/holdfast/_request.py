@@ -138,5 +138,7 @@ def _describe(holder: pb.Holder) -> str:
     parts, client = [repr(holder.note)] if holder.note else [], holder.client
     if client.host:
         pid = f", pid {client.pid}" if client.pid else ""
-        parts.append(f"client {client.name!r} on {client.host}{pid}, identity {client.principal}, daemon {client.daemon_id}")
+        parts.append(
+            f"client {client.name!r} on {client.host}{pid}, identity {client.principal}, daemon {client.daemon_id}"
+        )
     return ", ".join(parts)
