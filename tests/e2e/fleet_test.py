@@ -153,7 +153,9 @@ def test_a_redlock_server_that_restarts_hides_no_history(folder, stack):
         holdfast(writer.address, "force-release", "k", f"--note={note}")
         until(lambda: all(server.client.exists("holdfast:#fleet:history") for server in servers), 10, "all have it")
     servers[1].kill()
-    until(lambda: [event["note"] for event in reader.history("k")] == ["before", "after"], 10, "both are listed")
+    until(lambda: len(reader.history("k")) == 2, 10, "both are listed")
+    for _ in range(20):  # whichever copy is the younger
+        assert [event["note"] for event in reader.history("k")] == ["before", "after"]
 
 
 def test_a_holder_without_an_entry_is_not_looked_up_for_each_busy_answer(redis_server, stack):

@@ -11,7 +11,8 @@ import java.nio.file.Path;
 final class ProcessMetadata {
   private static final Metadata.Key<String> HOST =
       Metadata.Key.of("holdfast-client-host", Metadata.ASCII_STRING_MARSHALLER);
-  private static final Metadata.Key<String> PID = Metadata.Key.of("holdfast-client-pid", Metadata.ASCII_STRING_MARSHALLER);
+  private static final Metadata.Key<String> PID =
+      Metadata.Key.of("holdfast-client-pid", Metadata.ASCII_STRING_MARSHALLER);
 
   private ProcessMetadata() {}
 
