@@ -48,7 +48,8 @@ absl::Status MakeLostError(const std::string& key, const std::string& reason) {
 
 namespace client {
 
-absl::Status BusyError(const std::string& key, v1::NotAcquiredReason reason, const google::protobuf::RepeatedPtrField<v1::Holder>& holders) {
+absl::Status BusyError(const std::string& key, v1::NotAcquiredReason reason,
+                       const google::protobuf::RepeatedPtrField<v1::Holder>& holders) {
   const bool deadlock = reason == v1::NOT_ACQUIRED_REASON_DEADLOCK;
   std::string message = absl::StrCat("lock '", key, "' is busy");
   if (deadlock) {

@@ -12,7 +12,7 @@
 namespace holdfast::client {
 
 absl::Status BusyError(const std::string& key, v1::NotAcquiredReason reason,
- const google::protobuf::RepeatedPtrField<v1::Holder>& holders = {});
+                       const google::protobuf::RepeatedPtrField<v1::Holder>& holders = {});
 absl::Status SelfWaitError(absl::string_view message);
 absl::Status LostError(const std::string& key, const Loss& loss);
 absl::Status StoppedError();

@@ -60,15 +60,19 @@ Client::Client(std::shared_ptr<grpc::Channel> channel, absl::Duration patience)
       patience_(patience) {}
 
 absl::StatusOr<v1::AcquireResponse> Client::Acquire(const v1::AcquireRequest& request) {
-  return Unary<v1::AcquireResponse>(
-      FromMessage(request.wait()) + patience_,
-      [&](auto& context, auto& answer) { AddProcessMetadata(context); return stub_->Acquire(&context, request, &answer); });
+  return Unary<v1::AcquireResponse>(FromMessage(request.wait()) + patience_,
+                                    [&](auto& context, auto& answer) {
+                                      AddProcessMetadata(context);
+                                      return stub_->Acquire(&context, request, &answer);
+                                    });
 }
 
 absl::StatusOr<v1::AcquireAllResponse> Client::AcquireAll(const v1::AcquireAllRequest& request) {
-  return Unary<v1::AcquireAllResponse>(
-      FromMessage(request.wait()) + patience_,
-      [&](auto& context, auto& answer) { AddProcessMetadata(context); return stub_->AcquireAll(&context, request, &answer); });
+  return Unary<v1::AcquireAllResponse>(FromMessage(request.wait()) + patience_,
+                                       [&](auto& context, auto& answer) {
+                                         AddProcessMetadata(context);
+                                         return stub_->AcquireAll(&context, request, &answer);
+                                       });
 }
 
 absl::StatusOr<v1::RenewResponse> Client::Renew(const v1::RenewRequest& request) {

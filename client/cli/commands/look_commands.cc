@@ -64,7 +64,8 @@ void AddHistory(const v1::InspectResponse& answer, bool all, json& object, std::
   }
   const v1::HistoryEvent* last_loss = nullptr;
   for (const v1::HistoryEvent& event : answer.history()) {
-    if (event.kind() == v1::HISTORY_EVENT_KIND_LOST || event.client().daemon_gone()) last_loss = &event;
+    if (event.kind() == v1::HISTORY_EVENT_KIND_LOST || event.client().daemon_gone())
+      last_loss = &event;
     if (event.kind() == v1::HISTORY_EVENT_KIND_RELEASED) last_loss = nullptr;
     if (!all) continue;
     object["history"].push_back(ToJson(event, now));

@@ -18,10 +18,9 @@ std::string Describe(const v1::ClientInfo& client) {
   std::vector<std::string> details;
   if (client.pid() != 0) details.push_back(absl::StrCat("pid ", client.pid()));
   if (client.principal() != "anonymous") details.push_back("identity " + Plain(client.principal()));
-  return absl::StrCat("client ", Plain(client.name()), client.name().empty() ? "on " : " on ",
-                      Plain(client.host()),
-                      details.empty() ? "" : absl::StrCat(" (", absl::StrJoin(details, ", "), ")"),
-                      ", ", daemon);
+  return absl::StrCat(
+      "client ", Plain(client.name()), client.name().empty() ? "on " : " on ", Plain(client.host()),
+      details.empty() ? "" : absl::StrCat(" (", absl::StrJoin(details, ", "), ")"), ", ", daemon);
 }
 
 nlohmann::json ToJson(const v1::ClientInfo& client) {

@@ -144,8 +144,9 @@ struct CommandLine {
   GlobalOptions global;
   std::variant<RunOptions, AcquireOptions, RenewOptions, ReleaseOptions, InspectOptions,
                ListOptions, WatchOptions, PingOptions, WhoAmIOptions, DoctorOptions, TopOptions,
-               CompletionOptions, CheckTokenOptions, SessionsOptions, DaemonsOptions, CloseSessionOptions,
-               ForceReleaseOptions, DrainOptions, EndGraceOptions, BenchOptions>
+               CompletionOptions, CheckTokenOptions, SessionsOptions, DaemonsOptions,
+               CloseSessionOptions, ForceReleaseOptions, DrainOptions, EndGraceOptions,
+               BenchOptions>
       command;
 };
 

@@ -42,14 +42,15 @@ absl::Duration AgeOfLock(const LockRow& row) {
 // "pod-7 billing[12] alice k3fa6zq2". A narrow screen cuts the end, so the host comes first.
 std::string ClientCell(const v1::ClientInfo& client) {
   if (client.host().empty()) return "-";
-  return absl::StrCat(client.daemon_gone() ? "(daemon gone) " : "", client.host(), " ", client.name(),
-                      client.pid() == 0 ? "" : absl::StrCat("[", client.pid(), "]"),
+  return absl::StrCat(client.daemon_gone() ? "(daemon gone) " : "", client.host(), " ",
+                      client.name(), client.pid() == 0 ? "" : absl::StrCat("[", client.pid(), "]"),
                       client.principal() == "anonymous" ? "" : " " + client.principal(), " ",
                       client.daemon_id());
 }
 
 std::vector<std::string> WaiterCells(const v1::KeyState& state, const v1::WaiterInLine& waiter) {
-  return {state.key(), absl::AsciiStrToLower(ModeName(waiter.mode())), ShortDuration(waiter.waiting_for()),
+  return {state.key(), absl::AsciiStrToLower(ModeName(waiter.mode())),
+          ShortDuration(waiter.waiting_for()),
           waiter.note().empty() ? waiter.owner_fingerprint() : waiter.note(),
           ClientCell(waiter.client())};
 }
@@ -62,7 +63,7 @@ std::vector<std::string> LockCells(const LockRow& row, bool has_rates) {
     return {state.key(), state.free() ? "free" : "reserved",
             waiters,     rate,
             "-",         state.free() ? "-" : ShortDuration(state.kept_for()),
-            "", ""};
+            "",          ""};
   }
   const v1::Holder& holder = state.holders(0);
   std::string mode = absl::AsciiStrToLower(ModeName(state.mode()));
@@ -75,7 +76,7 @@ std::vector<std::string> LockCells(const LockRow& row, bool has_rates) {
           holder.has_held_for() ? ShortDuration(holder.held_for()) : "-",
           holder.has_expires_in() ? ShortDuration(holder.expires_in()) : "never",
           holder.note().empty() ? holder.owner_fingerprint() : holder.note(),
- ClientCell(holder.client())};
+          ClientCell(holder.client())};
 }
 
 std::string Summary(const Sample& sample) {
@@ -88,8 +89,8 @@ std::string Summary(const Sample& sample) {
   }
   const std::string rate = RateText(sample.grants_per_second) + (sample.missed_events ? "+" : "");
   return absl::StrCat("Store: ", held, sample.truncated ? "+" : "", " held, ",
-                      sample.has_rates ? rate : "-", " grants/s, ", sample.losses,
-                      " lost, ", waiters, " waiting.  Daemon: ",
+                      sample.has_rates ? rate : "-", " grants/s, ", sample.losses, " lost, ",
+                      waiters, " waiting.  Daemon: ",
                       sample.sessions_failure.empty() ? absl::StrCat(sample.sessions.size()) : "-",
                       sample.sessions.size() == 1 ? " session." : " sessions.");
 }
@@ -148,7 +149,10 @@ std::vector<std::string> View::LockTable(const Sample& sample, size_t width) {
   std::vector<const LockRow*> rows;
   for (const LockRow& row : sample.locks) {
     const auto& holders = row.state.holders();
-    const auto matches = [&](const v1::Holder& one) { return absl::StrContains(one.note(), filter_) || absl::StrContains(ClientCell(one.client()), filter_); };
+    const auto matches = [&](const v1::Holder& one) {
+      return absl::StrContains(one.note(), filter_) ||
+             absl::StrContains(ClientCell(one.client()), filter_);
+    };
     if (absl::StrContains(row.state.key(), filter_) ||
         std::any_of(holders.begin(), holders.end(), matches)) {
       rows.push_back(&row);
@@ -168,7 +172,7 @@ std::vector<std::string> View::LockTable(const Sample& sample, size_t width) {
   }
   const std::vector<Column> columns = {{"KEY"},        {"MODE"},       {"WAIT", true},
                                        {"RATE", true}, {"HELD", true}, {"LEASE", true},
-                                       {"HOLDER"}, {"CLIENT"}};
+                                       {"HOLDER"},     {"CLIENT"}};
   return LayOutTable(columns, std::move(cells), width);
 }
 
@@ -187,7 +191,8 @@ std::vector<std::string> View::WaiterTable(const Sample& sample, size_t width) {
   for (const auto& waiter : waiters) rows.push_back(&waiter.second);
   std::vector<std::vector<std::string>> cells;
   for (const auto* row : Visible(std::move(rows))) cells.push_back(*row);
-  return LayOutTable({{"KEY"}, {"MODE"}, {"WAITED", true}, {"WAITER"}, {"CLIENT"}}, std::move(cells), width);
+  return LayOutTable({{"KEY"}, {"MODE"}, {"WAITED", true}, {"WAITER"}, {"CLIENT"}},
+                     std::move(cells), width);
 }
 
 std::vector<std::string> View::SessionTable(const Sample& sample, size_t width) {
@@ -232,10 +237,13 @@ std::vector<std::string> View::Render(size_t width, std::optional<size_t> height
   page_rows_ = std::max(height.value_or(kLastRow), kOtherLines + 1) - kOtherLines;
   std::vector<std::string> lines = {FitToWidth(title_, width)};
   if (sample_.has_value()) {
-    const std::string& failure = page_ == Page::kSessions ? sample_->sessions_failure : sample_->failure;
+    const std::string& failure =
+        page_ == Page::kSessions ? sample_->sessions_failure : sample_->failure;
     lines.push_back(FitToWidth(Summary(*sample_), width));
     lines.push_back(FitToWidth(failure.empty() ? LastLoss(*sample_) : failure, width));
-    const auto table = page_ == Page::kSessions ? SessionTable(*sample_, width) : page_ == Page::kWaiters ? WaiterTable(*sample_, width) : LockTable(*sample_, width);
+    const auto table = page_ == Page::kSessions  ? SessionTable(*sample_, width)
+                       : page_ == Page::kWaiters ? WaiterTable(*sample_, width)
+                                                 : LockTable(*sample_, width);
     lines.insert(lines.end(), table.begin(), table.end());
   } else {
     lines.push_back(FitToWidth("Connecting...", width));
