@@ -108,6 +108,7 @@ bench: ## the benchmarks
 	@/usr/bin/python3 tests/bench/peers/consensus.py
 	@/usr/bin/python3 tests/bench/peers/compare.py
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/bench/peers/sidecars.py
+	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/bench/peers/many_daemons.py
 
 bench-instructions: ## whether a hot path costs more instructions than it did
 	@scripts/install-deps build test bench
