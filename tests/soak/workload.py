@@ -2,6 +2,7 @@
 """Ever-new keys at one daemon, with a watcher and waiters at another."""
 
 import collections
+import itertools
 import threading
 
 import grpc
@@ -13,6 +14,7 @@ from support.unary_client import UnaryClient
 
 HELD_ROUNDS = 3  # over a second, so that the stores begin to watch the key
 LOST_KEYS = 3  # so few that their histories fill during the warm-up
+ROUNDS_PER_LOSS = 4  # a daemon keeps its last 8,192 losses in memory, which at this rate stays within the noise
 NOTE = "x" * 200
 
 
@@ -22,6 +24,7 @@ class Workload:
         self.events = collections.Counter()  # by kind
         self.watch_error = None
         self._address = address
+        self._rounds = itertools.count()
         self._holder = RawSession(address, ttl=30)
         self._waiter = RawSession(other_address, ttl=30)
         self._sessionless = UnaryClient(address)
@@ -45,7 +48,8 @@ class Workload:
                        for n, key in keys.items() if n % 10 in (2, 3)]
         assert all(outcome(call.result()) == "ACQUIRED" for call in abandoned)
         self._held.append((holds, waiters))
-        self._lose_a_lock()
+        if next(self._rounds) % ROUNDS_PER_LOSS == 0:
+            self._lose_a_lock()
         if len(self._held) > HELD_ROUNDS:
             holds, waiters = self._held.popleft()
             self._release(self._holder, holds)
