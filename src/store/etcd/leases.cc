@@ -11,6 +11,9 @@ constexpr int64_t kShortest = 16;
 constexpr int64_t kLongest = int64_t{1} << 30;  // 34 years
 // An etcd without room refuses new leases, but not transactions within transactions (changes.h).
 constexpr absl::Duration kLongestGivenOut = absl::Minutes(1);
+// Longer leases are exempt from that. A new one each minute would add up to hundreds for each
+// daemon.
+constexpr int64_t kLongestOftenReplaced = 512;
 // From when a lease is given out until the call that it is for was carried out at the latest.
 constexpr absl::Duration kOnItsWay = absl::Seconds(5);
 
@@ -43,7 +46,8 @@ void Leases::Grant(int64_t seconds) {
   Shelf& shelf = shelves_[seconds];
   shelf.asking = true;
   // Its time begins when etcd grants it, by a clock that may be a little faster than ours.
-  const absl::Duration given_out = std::min(absl::Seconds(seconds) / 4, kLongestGivenOut);
+  absl::Duration given_out = absl::Seconds(seconds) / 4;
+  if (seconds <= kLongestOftenReplaced) given_out = std::min(given_out, kLongestGivenOut);
   const absl::Duration ttl =
       (absl::Seconds(seconds) + given_out + kOnItsWay) * 1.002 + absl::Seconds(1);
   const BootTime asked = clock_->Now();
