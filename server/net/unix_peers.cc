@@ -55,8 +55,7 @@ bool UnixPeers::Add(int file, absl::FunctionRef<void()> hand_over) {
   g_hand_over = {file, last_serial_};
   lock.unlock();
   hand_over();
-  if (const bool is_named = std::exchange(g_hand_over, {}).is_named;
-      HOLDFAST_GRPC_CLOSES_EARLY && !is_named) {
+  if (!std::exchange(g_hand_over, {}).is_named && HOLDFAST_GRPC_CLOSES_EARLY) {
     static std::once_flag warned;
     std::call_once(warned, [] {
       LogWarn("Unix socket peers are anonymous: this release of gRPC cannot identify them safely");

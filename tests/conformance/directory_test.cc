@@ -29,10 +29,11 @@ class DirectoryTest : public StoreTest {
 
   void BeginWrite(Kind kind, Table table, const std::string& name, const std::string& value) {
     ++pending_;
-    directory().Write({kind, table, name, value, absl::Minutes(1)}, [this](absl::Status status) {
-      EXPECT_TRUE(status.ok()) << status;
-      --pending_;
-    });
+    directory().Write({kind, table, name, value, absl::Minutes(1)},
+                      [this](const absl::Status& status) {
+                        EXPECT_TRUE(status.ok()) << status;
+                        --pending_;
+                      });
   }
 
   void Finish() {

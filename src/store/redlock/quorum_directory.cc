@@ -33,12 +33,14 @@ class DirectoryPoll {
   void Take(absl::StatusOr<DirectoryEntries> response) {
     if (done_ == nullptr) return;
     ++responses_;
-    if (response.ok()) Merge(*std::move(response));
+    const absl::Status status = response.status();
+    if (status.ok()) Merge(*std::move(response));
     if (2 * successes_ <= servers_ && responses_ < servers_) return;
+    const Directory::OnEntries done = std::exchange(done_, nullptr);
+    if (successes_ == 0) return done(status);
     DirectoryEntries entries;
     for (auto& [name, entry] : newest_) entries.push_back(std::move(entry));
-    if (successes_ > 0) response = std::move(entries);
-    std::exchange(done_, nullptr)(std::move(response));
+    done(std::move(entries));
   }
 
  private:

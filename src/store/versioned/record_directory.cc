@@ -89,10 +89,10 @@ void RecordDirectory::List(Table table, OnEntries done) {
 void RecordDirectory::ListFrom(const std::string& ns, const std::string& cursor,
                                const std::shared_ptr<std::vector<Entry>>& found,
                                const OnEntries& done) {
-  service_.List(ns, "", cursor, [this, ns, found, done](Page page) {
+  service_.List(ns, "", cursor, [this, ns, found, done](const Page& page) {
     if (page.failed) return done(DirectoryStatusOf(page.failure));
-    for (auto& [name, record] : page.records) {
-      found->push_back({std::string(name.key), std::move(record.value)});
+    for (const auto& [name, record] : page.records) {
+      found->push_back({std::string(name.key), record.value});
     }
     if (page.next_cursor.empty() || found->size() >= kMaxEntries) return done(std::move(*found));
     ListFrom(ns, page.next_cursor, found, done);

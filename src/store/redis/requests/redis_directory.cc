@@ -88,7 +88,7 @@ void RedisDirectory::Read(Table table, const std::vector<std::string>& arguments
 }
 
 void RedisDirectory::Call(Table table, const std::vector<std::string>& arguments,
-                          OnReply on_reply) {
+                          const OnReply& on_reply) {
   const absl::Status down = absl::UnavailableError("there is no connection to the store");
   const auto on_response = [this, on_reply, down](const redisReply* reply) {
     if (reply == nullptr) return on_reply(down);

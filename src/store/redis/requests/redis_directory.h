@@ -34,7 +34,7 @@ class RedisDirectory final : public Directory {
   // By name, because a scan can return an entry twice.
   using Found = std::map<std::string, Entry>;
 
-  void Call(Table table, const std::vector<std::string>& arguments, OnReply on_reply);
+  void Call(Table table, const std::vector<std::string>& arguments, const OnReply& on_reply);
   // Goes on scanning for as long as the response has a cursor.
   void Read(Table table, const std::vector<std::string>& arguments, std::shared_ptr<Found> found,
             OnEntries done);
