@@ -17,7 +17,8 @@ from .errors import ClientClosedError, HoldfastError, LockLostError, LossReason,
 _DRAINING = "the daemon is shutting down"
 _CLOSED = "the client was closed"
 _DETACH = "detach"
-_OTHER_MODE = ("UPGRADE_REFUSED", "MODE_MISMATCH")  # the owner holds the key in another mode
+# The owner holds the key in another mode, or by a hold that is lost and not over yet.
+_OWNER_HAS_KEY = ("UPGRADE_REFUSED", "MODE_MISMATCH", "LEASE_EXPIRED")
 _FALLBACK_GRACE = 2  # for a move to a daemon without that feature
 _MIN_TICK = 0.01  # a tick visits every hold and call
 
@@ -279,7 +280,7 @@ class Session:
         if isinstance(call, AcquireCall):
             if error and call.repeated and error.code in HOLD_ENDED:
                 error = UnavailableError("the grant expired during a reconnect")
-            elif error and error.code in _OTHER_MODE and call.borrowed == list(call.request.keys):
+            elif error and error.code in _OWNER_HAS_KEY and call.borrowed == list(call.request.keys):
                 error = call.collide(call.borrowed[0])
             call.finish(error or self._grant(call, reply, now))
         elif isinstance(call, HoldCall):
