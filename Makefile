@@ -26,7 +26,7 @@ run: build ## build and start a daemon
 build: ## leave the daemon and the command line in build/bin
 	@scripts/build dev holdfastd holdfast
 
-test: ## build everything and run all tests
+test: ## build everything and run the main test suites
 	@scripts/install-deps build test
 	@scripts/build dev
 	@ctest --preset dev -j $(JOBS)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The manual's links resolve, its commands work, and its references match the programs."""
 
+import fnmatch
 import os
 import pathlib
 import re
@@ -16,6 +17,13 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 PROGRAMS = os.path.abspath(BIN)
 MANUAL = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]
 FENCE = re.compile(r"^```(\w*)\n(.*?)^```", re.MULTILINE | re.DOTALL)
+GENERATED = re.compile(r"node_modules|target|__pycache__")
+GENERATED_AT_ROOT = re.compile(r"\.git|\.deps|build(-\w+)?")
+TOP_FOLDERS = r"\.ci|client|cmake|deploy|docs|examples|packaging|proto|scripts|server|src|tests"
+# Below a top folder, or with a final slash, or with the extension of a source file.
+PATH = re.compile(rf"(?=[\w.*][\w./*-]*$)(({TOP_FOLDERS})/.*|.*/|.*\w\.(h|cc|c|lua|proto|py|pml|go|java|m?js|ts|cmake|md|json|ya?ml|toml|xml|txt))")
+# Build output, installed files, placeholders, and a source file of hiredis.
+NOT_IN_REPOSITORY = re.compile(r"(build(-\w+)?|\.deps|bin|lib|share)/|.*(NAME|LANG|X\.Y\.Z)|ssl\.c$")
 
 
 def pages():
@@ -53,6 +61,21 @@ def broken_links(page):
     return [(path, anchor) for path, anchor in links(page) if not path.exists() or (anchor and anchor not in anchors(path))]
 
 
+def source_files():
+    """Paths from the root. An unpacked source archive has no git, so the tree is walked."""
+    for folder, children, files in os.walk(ROOT):
+        children[:] = [name for name in children if not (GENERATED_AT_ROOT if folder == str(ROOT) else GENERATED).fullmatch(name)]
+        yield from (pathlib.Path(folder, name).relative_to(ROOT).as_posix() for name in files)
+
+
+def missing_paths(text, files):
+    """The paths in code spans that name nothing in `files`. A path may leave out its leading folders, and may be a glob."""
+    spans = re.findall(r"`([^`\n]+)`", FENCE.sub("", text))
+    paths = {word for span in spans for word in span.split() if PATH.fullmatch(word) and not NOT_IN_REPOSITORY.match(word)}
+    names = [f"/{file}/" for file in files]
+    return sorted(path for path in paths if not fnmatch.filter(names, f"*/{path.strip('/')}/*"))
+
+
 def shell(command, folder, address=""):
     env = {**os.environ, "PATH": f"{PROGRAMS}:{os.environ['PATH']}", "HOLDFAST_ADDRESS": address}
     return subprocess.check_output(["sh", "-ec", command], cwd=folder, env=env, text=True, timeout=60)
@@ -66,6 +89,25 @@ def test_a_missing_file_or_heading_is_a_broken_link(tmp_path):
 
 def test_all_links_resolve():
     assert {page: broken for page in pages() if (broken := broken_links(page))} == {}
+
+
+def test_a_moved_file_or_folder_is_a_missing_path():
+    text = "`a.cc`, `old/a.cc`, `new/`, `old/`, `src/new/*.cc`, `src/new/*.h`, `b.cc`, `scripts/run --fast`, `--flag`, `a/b`"
+    assert missing_paths(text, ["src/new/a.cc", "src/new/ab.cc"]) == ["b.cc", "old/", "old/a.cc", "scripts/run", "src/new/*.h"]
+
+
+def test_paths_named_in_readmes_exist():
+    files = list(source_files())
+    readmes = [file for file in files if file.endswith(("README.md", "CONTRIBUTING.md"))]
+    assert {"README.md", "CONTRIBUTING.md", "tests/dist/README.md"} <= set(readmes)
+    assert {page: missing for page in readmes if (missing := missing_paths(text_of(page), files))} == {}
+
+
+@pytest.mark.parametrize("folder", ["src", "src/engine", "server", "tests"])
+def test_a_readme_names_every_subfolder(folder):
+    below = [file.removeprefix(f"{folder}/") for file in source_files() if file.startswith(f"{folder}/")]
+    subfolders = {path.partition("/")[0] for path in below if "/" in path and not path.startswith(".")}
+    assert {name for name in subfolders if f"`{name}/`" not in text_of(f"{folder}/README.md")} == set()
 
 
 def test_every_page_is_one_click_from_the_readme():
