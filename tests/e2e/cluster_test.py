@@ -12,6 +12,7 @@ from support.redis_cluster import RedisCluster
 from support.requests import Refused
 from support.unary_client import UnaryClient
 from support.waiting import boot_now, boot_to, until
+from support.witness import FencedResource
 
 MAX_LEASE = 6
 
@@ -54,30 +55,33 @@ def test_each_servers_replica_acknowledges_its_grants(cluster):
 
 
 def test_slots_move_under_load_and_nobody_notices(cluster, daemon):
-    """No call fails, no key has two holders, its tokens grow, and what is held stays held."""
+    """No call fails, no key has two holders, its tokens grow, and what is held stays held.
+
+    The workers use two daemons, because one daemon would keep its own clients apart without the store.
+    """
     keys = [f"key-{i}" for i in range(6)]
-    last, inside, faults = dict.fromkeys(keys, 0), dict.fromkeys(keys, 0), []
+    resources, faults, contended = {key: FencedResource() for key in keys}, [], set()
     over = threading.Event()
 
-    def work(number):
-        with RawSession(daemon.address, lease=MAX_LEASE) as session:
-            for key in itertools.islice(itertools.cycle(keys), number, None):
+    def work(address):
+        with RawSession(address, lease=MAX_LEASE) as session:
+            for key in itertools.cycle(keys):
                 if over.is_set():
                     return
                 try:
+                    if resources[key].in_use:
+                        contended.add(key)
                     hold = session.acquire(key, wait=20)
-                    inside[key] += 1
-                    if inside[key] != 1 or hold.token <= last[key]:
-                        faults.append(f"{key} has {inside[key]} holders; token {hold.token} after {last[key]}")
-                    last[key] = hold.token
-                    inside[key] -= 1
+                    resources[key].enter(hold.token)
+                    session.renew(hold)  # a round trip to the store, in which a second holder would enter
+                    resources[key].leave(hold.token)
                     session.release(hold)
                 except Exception as error:  # pylint: disable=broad-except
                     faults.append(f"{key}: {error!r}")
 
-    with RawSession(daemon.address, lease=2) as holder:
+    with Daemon(cluster.url, "--no-grace", f"--max-lease={MAX_LEASE}s") as second, RawSession(daemon.address, lease=2) as holder:
         held = [holder.acquire(f"held-{i}") for i in range(6)]
-        workers = [threading.Thread(target=work, args=(i,), daemon=True) for i in range(4)]
+        workers = [threading.Thread(target=work, args=(at.address,), daemon=True) for at in [daemon, second] * 2]
         for worker in workers:
             worker.start()
         began, moves = boot_now(), 0
@@ -94,8 +98,10 @@ def test_slots_move_under_load_and_nobody_notices(cluster, daemon):
             over.set()
         for worker in workers:
             worker.join(30)
+        faults += [f"{key}: {fault}" for key in keys for fault in resources[key].faults]
         assert not faults, faults[:10]
-        assert moves > 5 * len(slots) and min(last.values()) > 0
+        assert moves > 5 * len(slots) and all(resource.writes for resource in resources.values())
+        assert contended, "no worker asked for a key that was held"
         assert holder.lost.empty()
         for hold in held:
             holder.release(hold)

@@ -39,6 +39,10 @@ class FencedResource:
         self.writes = 0
         self.faults = []
 
+    @property
+    def in_use(self):
+        return self._inside is not None
+
     def enter(self, token):
         with self._lock:
             if self._inside is not None:
