@@ -57,7 +57,7 @@ void WriteProbe::Probe() {
   op.hold.name = {"default", absl::StrCat("holdfast-health-", id_)};
   op.hold.owner = op.hold.hold_id = id_;
   op.lease = limits::kMinLease;  // left to expire
-  op.untold = true;
+  op.attempt()->silent = true;
   store_.Submit({kProbeRequest, std::move(op)});
 }
 

@@ -9,6 +9,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -40,67 +41,97 @@ struct Place {
 
 // ---- Requests -------------------------------------------------------------
 
-// A hold that was there before the store's data was lost (StoreEvent::kForgot), and is still valid
-// by its holder's own clock, is put back as its daemon knows it. That can be done in a grace period
-// only, in which nobody is granted anything; after it the answer is HoldGone. So it is where the
-// key is held by a foreign program or under a token that is not smaller, in a way that leaves no
-// room; holds with smaller tokens give way: the data that shows them is older than this hold. Else
-// Granted{replayed}. A permit always has room: the limit binds only new grants.
+// What an attempt does in its key's wait queue, which all daemons share. Each action includes what
+// the one above it does when the answer is Busy.
+enum class QueueAction {
+  kNone,     // nobody waits for the key at this daemon
+  kWait,     // Busy: the next release is announced. The daemon waits without an entry
+  kEnqueue,  // Busy: `place` is added to the queue, unless it is there
+  kDequeue,  // `place` is in the queue. Granted: it is removed
+  kRequeue,  // `place` is in the queue, for several waiters. Granted: it moves to the end
+};
+
+inline bool Waits(QueueAction action) { return action >= QueueAction::kWait; }
+inline bool Enqueues(QueueAction action) { return action >= QueueAction::kEnqueue; }
+inline bool Dequeues(QueueAction action) { return action >= QueueAction::kDequeue; }
+
+// The five operations of an AcquireOp. Each first raises the owner's hold in this session to the
+// request's epoch, and answers HoldGone if that hold has a greater one.
+namespace operation {
+
+// What the two operations that can add a count have in common.
+//  * `op_id` is among the ops that the owner's hold of this session remembers: nothing changes,
+//    Granted{replayed}. Another daemon may have run a sessionless command, under another hold id.
+//    From this answer on, no attempt undoes that grant.
+//  * Held by `owner`: its hold in this session, whatever its id, gets one more count and at least
+//    this lease. Without such a hold a new one joins. The token stays.
+//  * Held by `owner` in another mode: SHARED re-enters an EXCLUSIVE hold, which stays EXCLUSIVE.
+//    Every other pair is ModeRefused, as is a PERMIT whose limit differs from the key's.
+struct Attempt {
+  QueueAction queue = QueueAction::kNone;
+  Place place = {};             // needed from kEnqueue on, and for every FIFO request
+  absl::Duration waited = {};   // a new entry goes in front of those that have waited less
+  bool others_wait = false;     // Granted: the release of the new ownership is announced
+  bool refuse_reentry = false;  // held by `owner`: ReentryRefused, and nothing changes
+  bool silent = false;          // watchers get no event for the grant; a TellOp may follow
+};
+
+// Takes the key, or re-enters it.
+//  * Free: a new ownership with a new token, and a hold with `hold_id`.
+//  * Held by others: SHARED joins SHARED and gets its token. PERMIT joins while fewer owners than
+//    the limit hold, and gets a token of its own. Otherwise Busy; only the wait queue changes.
+//  * Nobody joins for kWriterPatience after a waiting EXCLUSIVE request was answered Busy.
+//  * A FIFO request does not get a free key while another daemon's entry is first in the queue.
+//    The key is reserved for that daemon (Released::handed_to), and the answer is Busy. Each
+//    daemon orders its own waiters, so entries are compared by daemon alone.
+struct Acquire : Attempt {
+  // SHARED, on one server of a Redlock: nobody joins a new ownership until a quorum has agreed on
+  // its token (RenewOp::agreed). Granted::more_fit says whether that has happened.
+  bool will_agree = false;
+};
+
+// Re-enters the key if `owner` holds it, and never starts an ownership: any other key is Busy,
+// without holders if it is free. This lets a re-entry pass the waiters in front of it.
+struct Probe : Attempt {
+  // The daemon has seen the owner's hold since the last data loss, so the stored hold is not stale
+  // and may be re-entered during a grace period.
+  bool vouched = false;
+};
+
+// Reads a grant again, and changes no count or lease. Granted{replayed} if the owner's hold in this
+// session remembers `op_id` or has `hold_id`; otherwise HoldGone.
+struct Replay {};
+
+// A Replay for a resumed session, whose client states that it still has the hold. So it is answered
+// during a grace period, too. The raised epoch fences out the previous daemon.
+struct TakeOver {};
+
+// Restores a hold after the store lost data (StoreEvent::kForgot), as its daemon knows it. The
+// answer is Granted{replayed} or HoldGone.
+//  * It restores only during a grace period, in which nothing else is granted.
+//  * Stored holds that leave no room are removed if their tokens are smaller, because that data is
+//    older than this hold. A foreign lock, or a token that is not smaller, stays.
+//  * A permit always has room: the limit binds only new grants.
 struct Reclaim {
   int64_t token = 0;
   uint32_t count = 1;  // of this hold
-  // Only in an AcquireOp of a session, in place of `op_id`: recent ops that `count` includes, at
-  // most kOpsPerHold. The hold remembers them, so a retry is not counted again. A hold that is
-  // still there but lacks one of them gets at least `count`.
+  // For a session, in place of `op_id`: recent ops that `count` includes, at most kOpsPerHold. The
+  // hold remembers them, so a retry is not counted again. A hold that is still there but lacks one
+  // of them gets at least `count`.
   std::vector<SharedText> ops = {};
 };
 
-// One attempt to take a key, or to take it once more.
-//  * Free key: a new ownership with a new token, and a hold with `hold_id`.
-//  * Held by `owner`: the hold with the same `session` (whatever its id) gets
-//    count + 1 and at least this lease, or a new hold joins; the token stays.
-//  * Held by `owner` in the same session under a greater epoch: HoldGone; nothing changes.
-//  * Held by others: SHARED joins SHARED (and its token), PERMIT joins PERMIT of the same limit
-//    while fewer owners than that hold; each permit has a number of its own for a token.
-//  * Held by `owner` in another mode: SHARED re-enters a hold that is EXCLUSIVE and stays so; all
-//    else is ModeRefused. So is PERMIT of another limit than the key is held with, by whomever.
-//  * Otherwise held by somebody else, or kept back: Busy; nothing changes but the line.
-//  * A place in the key's line: Busy takes it if `enters`, Granted leaves it if `leaves`. A free
-//  key
-//    that another daemon's place is first of goes to no FIFO place: it is handed to that (as
-//    Released::handed_to says), and this is Busy. The place of a daemon counts whatever its number
-//    is: in which order its own waiters try is its business.
-//  * While an EXCLUSIVE request has said within kWriterPatience that it waits (will_wait, and
-//  Busy),
-//    no owner joins SHARED or PERMIT who does not hold the key yet: Busy.
-//  * `op_id` is among the ops that the owner's hold of this session remembers:
-//    nothing changes, Granted{replayed}. The command of a bare lease may have been run by another
-//    daemon, under another hold.hold_id; whoever is answered so (but for replay_only) relies on it,
-//    and nobody undoes it any more.
-//  * `reclaim`: see there; of the above, only the modes count then.
+}  // namespace operation
+
+// A request that is answered with a grant. `operation` says what the store does for it.
 struct AcquireOp {
+  using Operation = std::variant<operation::Acquire, operation::Probe, operation::Replay,
+                                 operation::TakeOver, operation::Reclaim>;
+
   HoldRef hold;  // hold.hold_id: the id of a new hold
+  Operation operation;
   Mode mode = Mode::kExclusive;
-  uint32_t limit = 0;           // PERMIT: how many owners may hold at once; else 0
-  bool refuse_reentry = false;  // held by owner: ReentryRefused, nothing changes
-  bool only_reentry = false;    // free: Busy without holders, nothing changes
-  // With only_reentry: the data that shows that the owner holds the key is not older than that. So
-  // he takes it once more in a grace period, too.
-  bool vouched = false;
-  // A command that was answered before: nothing changes. Where neither `op_id` is remembered nor
-  // the owner's hold of this session is `hold_id`, HoldGone.
-  bool replay_only = false;
-  bool will_wait = false;    // on Busy: leave a mark, so that a release wakes subscribers
-  bool others_wait = false;  // on Granted of a new ownership: leave that mark as well
-  bool untold = false;       // on Granted: those who watch are not told; a TellOp may follow
-  // SHARED, one of several stores that keep a hold together: nobody joins a new ownership before
-  // they have agreed on its token (RenewOp::agreed). Granted::more_fit says whether that is so.
-  bool will_agree = false;
-  Place place;          // needed for what follows, and for a FIFO request
-  bool enters = false;  // on Busy: stands at the end of the line, unless it stands there already;
-  absl::Duration waited = {};  // or in front of those who came later than so long ago
-  bool leaves = false;         // on Granted: leaves the line,
-  bool stays = false;          // or, with `leaves`, goes to its end: others wait at the same place
+  uint32_t limit = 0;  // PERMIT: how many owners may hold at once; else 0
   absl::Duration lease;
   absl::Duration max_hold = absl::InfiniteDuration();  // of a new hold
   absl::Duration min_hold;                             // of a new hold
@@ -108,7 +139,32 @@ struct AcquireOp {
                                  // past its deadline, or by kAll
   SharedText note;
   SharedText op_id;
-  std::optional<Reclaim> reclaim = std::nullopt;
+
+  // Null if it is another operation.
+  template <typename Kind>
+  const Kind* as() const {
+    return std::get_if<Kind>(&operation);
+  }
+  template <typename Kind>
+  bool is() const {
+    return std::holds_alternative<Kind>(operation);
+  }
+  // Null unless it is an Acquire or a Probe.
+  const operation::Attempt* attempt() const {
+    if (is<operation::Acquire>()) return as<operation::Acquire>();
+    return as<operation::Probe>();
+  }
+  operation::Attempt* attempt() {
+    return const_cast<operation::Attempt*>(std::as_const(*this).attempt());
+  }
+  // Whether it is a Replay or a TakeOver.
+  bool replays() const { return is<operation::Replay>() || is<operation::TakeOver>(); }
+  // Whether the hold is known to be valid, so that a grace period does not refuse the request.
+  bool passes_grace() const {
+    const auto* const probe = as<operation::Probe>();
+    return probe != nullptr ? probe->vouched
+                            : is<operation::TakeOver>() || is<operation::Reclaim>();
+  }
 };
 
 // How much of a hold a ReleaseOp gives back.
@@ -155,6 +211,12 @@ struct PassOnOp {
 // which is all 0.
 using RenewalNote = std::array<uint64_t, 2>;
 
+// What a quorum has agreed on for one hold.
+struct Agreed {
+  int64_t token = 0;
+  uint32_t count = 1;
+};
+
 // Moves a hold's deadline to now + lease, but never back and never past its max_hold.
 struct RenewOp {
   HoldRef hold;
@@ -164,7 +226,7 @@ struct RenewOp {
   // the one that it has), whatever this store knows; and no later ownership of any key has a
   // smaller token. A PERMIT takes only the count. The engine also uses it to restore a count that
   // a failover has lost.
-  std::optional<Reclaim> agreed = std::nullopt;
+  std::optional<Agreed> agreed = std::nullopt;
   RenewalNote note = {};
 };
 

@@ -117,6 +117,10 @@ Fault CheckWaiters(const Parts& parts) {
     ++tries;
     ++of_session[waiter->session];
   }
+  for (const LocalId session : parts.resumes.SessionsOfTakeOvers()) {
+    ++tries;
+    ++of_session[session];
+  }
   const Telemetry::Gauges gauges = parts.turn.telemetry.TotalGauges();
   if (gauges.waiters != waiting) return "the gauge of waiters is wrong";
   if (gauges.holds != parts.holds.all().size()) return "the gauge of holds is wrong";

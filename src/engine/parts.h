@@ -81,7 +81,8 @@ struct Parts {
   Sets sets{&turn,      &agenda, &outbox,   &timers, &log,     &sessions, &keys,
             &announcer, &holds,  &watchdog, &queue,  &retries, &takes,    &releases};
   Watching watching{&turn, &outbox, &announcer, &tenants};
-  Resumes resumes{&turn, &outbox, &sessions, &chores, &holds, &watchdog, &queue, &takes, &sets};
+  Resumes resumes{&turn,     &outbox, &sessions, &keys,   &chores, &holds,
+                  &watchdog, &bounds, &queue,    &grants, &sets};
   SessionLife session_life{&turn,  &agenda, &outbox, &sessions, &chores,
                            &holds, &queue,  &sets,   &watching, &resumes};
   Operators operators{&turn,   &agenda, &outbox,   &timers, &sessions,    &keys,

@@ -84,6 +84,7 @@ void Router::OnStoreReply(StoreReply&& reply, BootTime now) {
                    },
                    [&](ForCut& f) { p.outbox.ReplyAll(f.callers, LostStatus(f.loss)); },
                    [&](ForResume& f) { p.resumes.OnRenewed(f, sent, reply); },
+                   [&](ForTakeOver& f) { p.resumes.OnTakenOver(f, sent, reply); },
                    [&](ForDetails& f) { p.resumes.OnDetails(f, reply); },
                    [&](ForInspect& f) { p.inspection.OnReport(f, &reply); },
                    [&](ForList& f) { p.inspection.OnPage(f, &reply); },
@@ -195,7 +196,6 @@ void Router::Finish() {
 
 void Router::SettleAgenda() {
   std::deque<Reply>& set_answers = parts_.agenda.set_answers();
-  std::deque<Reply>& resume_answers = parts_.agenda.resume_answers();
   while (true) {
     if (const Agenda::DueKey due = parts_.agenda.TakeKey(); due.key != nullptr) {
       parts_.scheduler.Settle(due);
@@ -203,10 +203,6 @@ void Router::SettleAgenda() {
       Reply reply = std::move(set_answers.front());
       set_answers.pop_front();
       parts_.sets.OnAnswer(std::move(reply));
-    } else if (!resume_answers.empty()) {
-      Reply reply = std::move(resume_answers.front());
-      resume_answers.pop_front();
-      parts_.resumes.OnAnswer(std::move(reply));
     } else {
       return;
     }

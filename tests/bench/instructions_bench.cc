@@ -194,11 +194,11 @@ void CountRefusals(Server& server, Rows& rows) {
   server.Ask(holder);
   rows.Count("refusal of a key that another has", [&](int) { server.Ask(Attempt("taken", 1)); });
   AcquireOp waits = Attempt("taken", 1);
-  waits.will_wait = true;
+  waits.attempt()->queue = QueueAction::kWait;
   rows.Count("refusal of one who waits", [&](int) { server.Ask(waits); });
-  waits.enters = true;
+  waits.attempt()->queue = QueueAction::kEnqueue;
   rows.Count("refusal of one who begins to wait", [&](int) { server.Ask(waits); });
-  waits.place.number = 1;
+  waits.attempt()->place.number = 1;
   rows.Count("refusal of one who waits in line", [&](int) { server.Ask(waits); });
   int times = 0;
   const auto again = [&](int) {
@@ -215,13 +215,13 @@ void CountRefusals(Server& server, Rows& rows) {
 void CountLines(Server& server, Rows& rows) {
   const auto in_line = [](int n) {
     AcquireOp op = Attempt(absl::StrCat("line", n), 1);
-    op.will_wait = op.enters = true;
-    op.place.number = static_cast<uint64_t>(n) + 1;
+    op.attempt()->queue = QueueAction::kEnqueue;
+    op.attempt()->place.number = static_cast<uint64_t>(n) + 1;
     return op;
   };
   const auto after = [&](int n) {
     AcquireOp op = in_line(n);
-    op.leaves = true;
+    op.attempt()->queue = QueueAction::kDequeue;
     return op;
   };
   rows.Count(
@@ -234,7 +234,8 @@ void CountLines(Server& server, Rows& rows) {
   rows.Count("his acquire", [&](int n) { server.Ask(after(n)); });
   const auto next_of_all = [&](int n) {
     AcquireOp op = Attempt(absl::StrCat("passed", n), 2);
-    op.will_wait = op.others_wait = true;
+    op.attempt()->queue = QueueAction::kWait;
+    op.attempt()->others_wait = true;
     return op;
   };
   rows.Count(
@@ -258,8 +259,8 @@ void CountLines(Server& server, Rows& rows) {
 void CountHandoffs(Server& server, Rows& rows) {
   const auto waiter = [](int n) {
     AcquireOp op = Attempt("handed", n);
-    op.will_wait = op.enters = true;
-    op.place.daemon = "daemon";
+    op.attempt()->queue = QueueAction::kEnqueue;
+    op.attempt()->place.daemon = "daemon";
     return op;
   };
   server.Ask(waiter(0));
@@ -267,7 +268,7 @@ void CountHandoffs(Server& server, Rows& rows) {
     AcquireOp next = waiter(n + 1);
     server.Ask(next);
     server.Ask(Return(waiter(n)));
-    next.leaves = true;
+    next.attempt()->queue = QueueAction::kDequeue;
     server.Ask(next);
   });
 }

@@ -77,7 +77,7 @@ TEST_P(AcquireTest, ReentryNeverShortensTheLease) {
 
 TEST_P(AcquireTest, RefusedReentryChangesNothing) {
   AcquireOp op = Acquire(Hold("k", "a"));
-  op.refuse_reentry = true;
+  op.attempt()->refuse_reentry = true;
   Expect<Granted>(op);
   Expect<ReentryRefused>(op);
   op.hold = Hold("k", "a", "s2");
@@ -89,7 +89,7 @@ TEST_P(AcquireTest, RefusedReentryChangesNothing) {
 
 TEST_P(AcquireTest, OnlyReentryTakesNoFreeKey) {
   AcquireOp op = Acquire(Hold("k", "a"));
-  op.only_reentry = true;
+  op.operation = operation::Probe{};
   EXPECT_TRUE(Expect<Busy>(op).holders.empty());
   EXPECT_TRUE(Expect<KeyReport>(InspectOp{{"default", "k"}}).free());
   Expect<Granted>(Acquire(Hold("k", "a")));
@@ -107,11 +107,11 @@ TEST_P(AcquireTest, ARepeatedCommandIsNotCountedTwice) {
   EXPECT_EQ(again.token, first.token);
   EXPECT_EQ(again.hold_count, 1u);
   EXPECT_EQ(again.owner_count, 1u);
-  op.refuse_reentry = true;  // a retry of the grant is no re-entry
+  op.attempt()->refuse_reentry = true;  // a retry of the grant is no re-entry
   EXPECT_TRUE(Expect<Granted>(op).replayed);
 
   op.op_id = "op-2";
-  op.refuse_reentry = false;
+  op.attempt()->refuse_reentry = false;
   EXPECT_FALSE(Expect<Granted>(op).replayed);
   op.op_id = "op-1";
   EXPECT_EQ(Expect<Granted>(op).hold_count, 2u);
@@ -147,7 +147,7 @@ TEST_P(AcquireTest, AReplayFindsItsHoldAlsoByName) {
     op.mode = mode;
     op.op_id = "op-1";
     Expect<Granted>(op);
-    op.replay_only = true;
+    op.operation = operation::Replay{};
     op.op_id = "forgotten";
     const Granted again = Expect<Granted>(op);
     EXPECT_TRUE(again.replayed);
@@ -160,12 +160,12 @@ TEST_P(AcquireTest, AReplayFindsItsHoldAlsoByName) {
 TEST_P(AcquireTest, ReplayOnlyTakesNothing) {
   AcquireOp op = Acquire(Hold("k", "a"));
   op.op_id = "op-1";
-  op.replay_only = true;
+  op.operation = operation::Replay{};
   EXPECT_FALSE(Expect<HoldGone>(op).held_by_other);
   EXPECT_TRUE(Expect<KeyReport>(InspectOp{{"default", "k"}}).free());
-  op.replay_only = false;
+  op.operation = operation::Acquire{};
   Expect<Granted>(op);
-  op.replay_only = true;
+  op.operation = operation::Replay{};
   EXPECT_TRUE(Expect<Granted>(op).replayed);
   op.op_id = "op-2";
   op.hold.hold_id = "another-hold";

@@ -14,7 +14,7 @@ class AgreementTest : public StoreTest {
   }
   static RenewOp Agree(const HoldRef& hold, Mode mode, int64_t token, uint32_t count = 1) {
     RenewOp op{hold, absl::ZeroDuration(), mode};
-    op.agreed = Reclaim{token, count};
+    op.agreed = Agreed{token, count};
     return op;
   }
   KeyReport Look() { return Expect<KeyReport>(InspectOp{{"default", "k"}}); }
@@ -77,7 +77,7 @@ TEST_P(AgreementTest, WhoDoesNotHoldTheKeyAgreesOnNothing) {
 TEST_P(AgreementTest, NobodyJoinsAReaderWhoseTokenIsNotAgreedOn) {
   AcquireOp first = Acquire(Hold("k", "a"));
   first.mode = Mode::kShared;
-  first.will_agree = true;
+  first.operation = operation::Acquire{{}, /*will_agree=*/true};
   AcquireOp second = first;
   second.hold = Hold("k", "b");
   const Granted granted = Expect<Granted>(first);

@@ -95,7 +95,7 @@ TEST_P(ForceTest, ImmediateEndsAllHoldsAtOnceAndWakesWhoWaits) {
   Expect<Granted>(Acquire(Hold("k", "a", "s2")));
   Expect<Subscribed>(SubscribeOp{{"default", "k"}});
   AcquireOp waiting = Acquire(Hold("k", "b"));
-  waiting.will_wait = true;
+  waiting.attempt()->queue = QueueAction::kWait;
   Expect<Busy>(waiting);
   const Forced forced = Force("", /*immediate=*/true);
   EXPECT_EQ(forced.holds, 2u);

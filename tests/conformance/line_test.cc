@@ -37,10 +37,8 @@ class LineTest : public StoreTest {
   // A waiter of that daemon; FIFO where it has a number.
   AcquireOp Waiter(const std::string& daemon, uint64_t number = 0) {
     AcquireOp op = Acquire(Hold("k", absl::StrCat("waiter-", daemon, number)));
-    op.will_wait = true;
-    op.place = {daemon, number};
-    op.enters = true;
-    op.leaves = true;
+    op.attempt()->place = {daemon, number};
+    op.attempt()->queue = QueueAction::kDequeue;
     return op;
   }
   template <typename T>
@@ -99,7 +97,7 @@ TEST_P(LineTest, WhoWaitedBeforeStandsInFrontOfThoseWhoCameLater) {
   for (const auto& [daemon, waited] :
        {std::pair{"c", 50}, std::pair{"d", 70}, std::pair{"e", 60}}) {
     AcquireOp waiter = Waiter(daemon, 1);
-    waiter.waited = absl::Seconds(waited);
+    waiter.attempt()->waited = absl::Seconds(waited);
     Do<Busy>(daemon, waiter);
   }
   Wait("f", 1);
@@ -225,8 +223,7 @@ TEST_P(LineTest, WhoOnlyAsksForHisOwnKeyClaimsNone) {
   Wait("b", 1);
   Give();
   AcquireOp probe = Waiter("b", 2);
-  probe.only_reentry = true;
-  probe.leaves = false;
+  probe.operation = operation::Probe{{.queue = QueueAction::kEnqueue, .place = {"b", 2}}};
   Do<Busy>("b", probe);
   EXPECT_EQ(Do<Busy>("c", Waiter("c", 1)).handed_to, "b");
   Do<Granted>("b", Waiter("b", 1));
@@ -250,7 +247,7 @@ TEST_P(LineTest, APlaceOfManyGoesToTheEndWhenOneOfThemIsServed) {
   Wait("c");
   Give();
   AcquireOp one = Waiter("b");
-  one.stays = true;
+  one.attempt()->queue = QueueAction::kRequeue;
   EXPECT_TRUE(Do<Granted>("b", one).others_first);
   EXPECT_EQ(Do<Released>("b", Release(one.hold)).handed_to, "c");
   Do<Granted>("c", Waiter("c"));

@@ -124,12 +124,12 @@ TEST_P(ModesTest, AReaderTakesItsKeyAgain) {
 TEST_P(ModesTest, RefusedReentryAndOnlyReentryMeanTheOwner) {
   Expect<Granted>(Read("a"));
   AcquireOp refuse = Read("a");
-  refuse.refuse_reentry = true;
+  refuse.attempt()->refuse_reentry = true;
   Expect<ReentryRefused>(refuse);
   refuse.hold = Hold("k", "b");
   Expect<Granted>(refuse);
   AcquireOp only = Read("c");
-  only.only_reentry = true;
+  only.operation = operation::Probe{};
   EXPECT_EQ(Expect<Busy>(only).holders.size(), 2u);
   only.hold = Hold("k", "b");
   EXPECT_EQ(Expect<Granted>(only).hold_count, 2u);
@@ -162,7 +162,7 @@ TEST_P(ModesTest, AReaderIsNotMadeAWriter) {
     EXPECT_EQ(Expect<ModeRefused>(Write("a")).held, Mode::kShared);
     EXPECT_EQ(Expect<ModeRefused>(Write("a", "s2")).held, Mode::kShared);
     AcquireOp probe = Write("a");
-    probe.only_reentry = true;
+    probe.operation = operation::Probe{};
     EXPECT_EQ(Expect<ModeRefused>(probe).held, Mode::kShared);
     if (environment_->has_permits()) {
       EXPECT_EQ(Expect<ModeRefused>(Permit("a", 2)).held, Mode::kShared);
@@ -261,7 +261,7 @@ TEST_P(ModesTest, ARepeatedCommandIsNotCountedTwiceInAnyMode) {
     EXPECT_EQ(again.token, first.token);
     EXPECT_EQ(again.mode, op.mode);
     EXPECT_EQ(again.hold_count, 1u);
-    op.replay_only = true;
+    op.operation = operation::Replay{};
     EXPECT_EQ(Expect<Granted>(op).token, first.token);
     EXPECT_EQ(Give(op, ReleaseKind::kUndo).owner_count, 0u);
     Expect<HoldGone>(op);
@@ -372,7 +372,7 @@ TEST_P(ModesTest, TheLastReadersReleaseWakes) {
   Expect<Granted>(Read("b"));
   Expect<Subscribed>(SubscribeOp{a.name});
   AcquireOp waiting = Write("w");
-  waiting.will_wait = true;
+  waiting.attempt()->queue = QueueAction::kWait;
   Expect<Busy>(waiting);
   client_->ForgetEvents();
   Give(Read("a"));
@@ -387,7 +387,7 @@ TEST_P(ModesTest, APermitsReleaseWakes) {
   Expect<Granted>(Permit("b", 2));
   Expect<Subscribed>(SubscribeOp{{"default", "k"}});
   AcquireOp waiting = Permit("c", 2);
-  waiting.will_wait = true;
+  waiting.attempt()->queue = QueueAction::kWait;
   for (const std::string owner : {"a", "b"}) {
     Expect<Busy>(waiting);
     client_->ForgetEvents();

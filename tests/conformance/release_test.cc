@@ -230,7 +230,7 @@ TEST_P(ReleaseTest, AnAttemptThatWasRepeatedOrAskedForIsUndone) {
     Expect<Granted>(op);
     EXPECT_TRUE(Expect<Granted>(op).replayed);
     AcquireOp asks = op;
-    asks.replay_only = true;
+    asks.operation = operation::Replay{};
     asks.hold.hold_id = "whoever";
     EXPECT_TRUE(Expect<Granted>(asks).replayed);
     EXPECT_EQ(Expect<Released>(Release(op.hold, ReleaseKind::kUndo, "op-2")).hold_count, 1u);
@@ -299,7 +299,7 @@ TEST_P(ReleaseTest, AMinHoldKeepsTheKeyFromAnAttemptThatFollowsTheReleaseAtOnce)
   op.min_hold = absl::Seconds(20);
   Expect<Granted>(op);
   AcquireOp waiting = Acquire(Hold("k", "b"));
-  waiting.will_wait = true;
+  waiting.attempt()->queue = QueueAction::kWait;
   Expect<Busy>(waiting);
   const uint64_t released = client_->Submit(Release(op.hold));
   const uint64_t tried = client_->Submit(waiting);

@@ -28,7 +28,7 @@ class TakeUpTest : public StoreTest {
     AcquireOp op = earlier;
     op.hold.epoch = epoch;
     op.op_id = "";
-    op.replay_only = true;
+    op.operation = operation::Replay{};
     return op;
   }
   std::vector<Mode> AllModes() const {

@@ -12,7 +12,7 @@ class WakeTest : public StoreTest {
  protected:
   AcquireOp Waiting(const HoldRef& hold) {
     AcquireOp op = Acquire(hold);
-    op.will_wait = true;
+    op.attempt()->queue = QueueAction::kWait;
     return op;
   }
 };
@@ -69,7 +69,7 @@ TEST_P(WakeTest, AnAttemptBehindAReleaseThatTakesNothingWakesTheOthers) {
   Expect<Subscribed>(SubscribeOp{a.name});
   Expect<Busy>(Waiting(Hold("k", "b")));
   AcquireOp probe = Acquire(Hold("k", "c"));
-  probe.only_reentry = true;
+  probe.operation = operation::Probe{};
   client_->ForgetEvents();
   client_->Submit(Release(a));
   client_->Submit(probe);
@@ -97,7 +97,7 @@ TEST_P(WakeTest, TheMarkGoesWithTheKeyToItsNextHolder) {
   Expect<Released>(Release(a));
   ASSERT_TRUE(client_->WaitEvent(StoreEvent::Kind::kWake).has_value());
   AcquireOp next = Acquire(Hold("k", "b"));
-  next.others_wait = true;
+  next.attempt()->others_wait = true;
   Expect<Granted>(next);
   client_->ForgetEvents();
   Expect<Released>(Release(next.hold));

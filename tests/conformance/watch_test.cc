@@ -196,7 +196,7 @@ TEST_P(WatchTest, AnUndoneAcquireIsToldAsSuch) {
 
 TEST_P(WatchTest, AnUntoldGrantIsNoNewsUntilItIsTold) {
   AcquireOp op = Acquire(Hold("k", "a"));
-  op.untold = true;
+  op.attempt()->silent = true;
   Expect<Granted>(op);
   EXPECT_THAT(ShortNewsOf("k"), IsEmpty());
   KeyNews news;

@@ -41,21 +41,21 @@ struct RequestText {
         absl::StrCat("acquire ", Text(op.hold), " mode ", static_cast<int>(op.mode), " limit ",
                      op.limit, " lease ", Text(op.lease), " max ", Text(op.max_hold), " min ",
                      Text(op.min_hold), " delay ", Text(op.release_delay), " op '", op.op_id, "'");
-    const std::pair<bool, const char*> flags[] = {{op.refuse_reentry, " refuse_reentry"},
-                                                  {op.only_reentry, " only_reentry"},
-                                                  {op.vouched, " vouched"},
-                                                  {op.replay_only, " replay_only"},
-                                                  {op.will_wait, " will_wait"},
-                                                  {op.others_wait, " others_wait"},
-                                                  {op.enters, " enters"},
-                                                  {op.leaves, " leaves"},
-                                                  {op.stays, " stays"}};
-    for (const auto& [set, name] : flags) text += set ? name : "";
-    if (op.reclaim.has_value()) {
-      absl::StrAppend(&text, " reclaim x", op.reclaim->count, " under ", op.reclaim->token);
-      for (const SharedText& op_id : op.reclaim->ops) absl::StrAppend(&text, " '", op_id, "'");
+    const char* const operations[] = {"acquire", "probe", "replay", "take over", "reclaim"};
+    absl::StrAppend(&text, " as ", operations[op.operation.index()],
+                    op.passes_grace() ? " passes_grace" : "");
+    if (const auto* reclaim = op.as<operation::Reclaim>()) {
+      absl::StrAppend(&text, " x", reclaim->count, " under ", reclaim->token);
+      for (const SharedText& op_id : reclaim->ops) absl::StrAppend(&text, " '", op_id, "'");
     }
-    return op.place.daemon.empty() ? text : absl::StrCat(text, " place ", Text(op.place));
+    if (const operation::Attempt* const attempt = op.attempt()) {
+      const char* const actions[] = {"", " wait", " enqueue", " dequeue", " requeue"};
+      absl::StrAppend(&text, actions[static_cast<int>(attempt->queue)],
+                      attempt->others_wait ? " others_wait" : "",
+                      attempt->refuse_reentry ? " refuse_reentry" : "");
+      if (!attempt->place.daemon.empty()) absl::StrAppend(&text, " place ", Text(attempt->place));
+    }
+    return text;
   }
   std::string operator()(const ReleaseOp& op) const {
     const char* const kinds[] = {"one", "all", "undo"};
@@ -136,7 +136,8 @@ std::string Describe(const StoreRequest& request) { return std::visit(RequestTex
 
 std::string Describe(const Result& answer, const StoreRequest* request) {
   const auto* acquire = request != nullptr ? std::get_if<AcquireOp>(&request->op) : nullptr;
-  return std::visit(AnswerText{acquire != nullptr && !acquire->place.daemon.empty()}, answer);
+  const operation::Attempt* const attempt = acquire != nullptr ? acquire->attempt() : nullptr;
+  return std::visit(AnswerText{attempt != nullptr && !attempt->place.daemon.empty()}, answer);
 }
 
 }  // namespace holdfast::testing

@@ -121,27 +121,22 @@ class ListMaker {
   // Of somebody who may hold the key, and asks only for that.
   AcquireOp MakeVouched() {
     AcquireOp op = MakeReclaim();
-    op.reclaim.reset();
     op.hold.hold_id = absl::StrCat("h", ++holds_made_);
-    op.vouched = op.only_reentry = true;
+    op.operation = operation::Probe{{.silent = true}, /*vouched=*/true};
     return op;
   }
 
   AcquireOp MakeReclaim() {
     AcquireOp op = PickFrom(attempts_).op;
-    op.place = {};
-    op.enters = op.leaves = op.stays = op.will_wait = op.others_wait = false;
-    op.refuse_reentry = op.only_reentry = op.replay_only = false;
     op.op_id.clear();
-    op.untold = true;
     const int64_t newest = std::max<int64_t>(tokens_.last(), 100);
-    op.reclaim = Reclaim{.token = newest - 20 + static_cast<int64_t>(Pick(25)),
-                         .count = static_cast<uint32_t>(1 + Pick(3))};
+    op.operation = operation::Reclaim{.token = newest - 20 + static_cast<int64_t>(Pick(25)),
+                                      .count = static_cast<uint32_t>(1 + Pick(3))};
     // Ops of the same holder, which the hold may or may not remember, and later requests repeat.
     for (const auto& attempt : attempts_) {
       const HoldRef& hold = attempt.op.hold;
       const SharedText& op_id = attempt.op.op_id;
-      std::vector<SharedText>& ops = op.reclaim->ops;
+      std::vector<SharedText>& ops = std::get<operation::Reclaim>(op.operation).ops;
       const bool same = !hold.session.empty() && hold.session == op.hold.session &&
                         hold.owner == op.hold.owner && !op_id.empty();
       const bool fits = ops.size() < limits::kOpsPerHold && std::ranges::count(ops, op_id) == 0;
@@ -196,8 +191,10 @@ class ListMaker {
       Ask(step, MakePassOn(step->daemon));
     } else if (!attempts_.empty()) {
       Attempt& again = PickFrom(attempts_);
-      again.op.others_wait = HasLine(again.op.hold.name);
-      if (again.op.place.number > 0) again.op.place.number = ++numbers_;  // in order of arrival
+      if (operation::Attempt* const attempt = again.op.attempt()) {
+        attempt->others_wait = HasLine(again.op.hold.name);
+        if (attempt->place.number > 0) attempt->place.number = ++numbers_;  // in order of arrival
+      }
       if (again.daemon == step->daemon) Ask(step, Chance(70) ? again.op : AnotherAttempt(again.op));
     }
     if (step->requests.empty()) Ask(step, MakeAcquire(step->daemon));
@@ -228,7 +225,7 @@ class ListMaker {
     op.lease = Span(nested_ ? 2000 : crowded_ ? 160 : 80) + LongLease();
     op.release_delay = delays_[IndexOf(name)];
     if (Chance(85)) op.op_id = absl::StrCat("op-", holds_made_);
-    op.others_wait = HasLine(name);
+    op.attempt()->others_wait = HasLine(name);
     if (!plain_ || Chance(10)) AddTerms(&op);
     attempts_.push_back({daemon, op});
     return op;
@@ -238,14 +235,16 @@ class ListMaker {
   void AddTerms(AcquireOp* op) {
     if (Chance(10)) op->mode = AnyMode();
     op->limit = RulesOf(op->mode).limited ? Limit() + (Chance(95) ? 0 : 1) : 0;
-    op->refuse_reentry = Chance(6);
-    op->only_reentry = Chance(8);
-    op->replay_only = Chance(4);
+    operation::Attempt attempt = *op->attempt();
+    attempt.refuse_reentry = Chance(6);
+    attempt.others_wait = attempt.others_wait || Chance(10);
+    op->operation = operation::Acquire{attempt};
+    if (Chance(8)) op->operation = operation::Probe{attempt};
+    if (Chance(4)) op->operation = operation::Replay{};
     if (Chance(20)) op->max_hold = Span(100);
     if (Chance(12)) op->min_hold = Span(60);
     if (Chance(20)) op->note = absl::StrCat("note ", holds_made_);
     if (Chance(2) && holds_made_ > 3) op->hold.hold_id = absl::StrCat("h", holds_made_ - 2);
-    if (Chance(10)) op->others_wait = true;
   }
 
   // The same command, as another daemon runs it.
@@ -277,9 +276,12 @@ class ListMaker {
     }
     if (!here.empty() && Chance(60)) {
       Attempt& waiter = waiters_[PickFrom(here)];
-      waiter.op.leaves = waiter.in_line;
-      waiter.op.stays = waiter.in_line && waiter.op.place.number == 0 && Chance(20);
-      waiter.op.others_wait = HasLine(name) || Chance(20);
+      operation::Attempt& attempt = *waiter.op.attempt();
+      if (waiter.in_line) {
+        const bool shared = attempt.place.number == 0 && Chance(20);
+        attempt.queue = shared ? QueueAction::kRequeue : QueueAction::kDequeue;
+      }
+      attempt.others_wait = HasLine(name) || Chance(20);
       return Ask(step, waiter.op);
     }
     AcquireOp op = MakeAcquire(step->daemon);
@@ -287,10 +289,12 @@ class ListMaker {
     op.mode = modes_[IndexOf(name)];
     op.limit = RulesOf(op.mode).limited ? Limit() : 0;
     op.release_delay = delays_[IndexOf(name)];
-    op.only_reentry = op.replay_only = false;
-    op.will_wait = op.enters = true;
-    op.place = {step->daemon, Chance(50) ? ++numbers_ : 0};
-    op.others_wait = HasLine(name);
+    op.operation = operation::Acquire{{
+        .queue = QueueAction::kEnqueue,
+        .place = {step->daemon, Chance(50) ? ++numbers_ : 0},
+        .others_wait = HasLine(name),
+        .refuse_reentry = op.attempt() != nullptr && op.attempt()->refuse_reentry,
+    }};
     attempts_.back().op = op;
     waiters_.push_back({step->daemon, op});
     Ask(step, op);
@@ -357,7 +361,7 @@ class ListMaker {
       // A waiter gives up.
       for (size_t i = 0; i < waiters_.size(); ++i) {
         if (waiters_[i].daemon != daemon || waiters_[i].op.hold.name != op.name) continue;
-        op.place = waiters_[i].op.place;
+        op.place = waiters_[i].op.attempt()->place;
         waiters_.erase(waiters_.begin() + static_cast<std::ptrdiff_t>(i));
         break;
       }
@@ -384,7 +388,7 @@ class ListMaker {
 
   void Learn(const StoreRequest& request, const Result& answer) {
     const auto* op = std::get_if<AcquireOp>(&request.op);
-    if (op == nullptr || !op->will_wait) return;
+    if (op == nullptr || op->attempt() == nullptr || !Waits(op->attempt()->queue)) return;
     for (size_t i = 0; i < waiters_.size(); ++i) {
       if (waiters_[i].op.hold.hold_id != op->hold.hold_id) continue;
       if (std::holds_alternative<Busy>(answer)) {

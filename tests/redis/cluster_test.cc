@@ -65,8 +65,8 @@ TEST_F(ClusterTest, WhatLiesBesideALockHasItsSlotsTag) {
     auto client = Up(options);
     As<Granted>(client->Ask(Acquire(Hold("k{tag}", "a"))));
     AcquireOp waiting = Acquire(Hold("k{tag}", "b"));
-    waiting.will_wait = waiting.enters = true;
-    waiting.place = {"daemon", 0};
+    waiting.attempt()->queue = QueueAction::kEnqueue;
+    waiting.attempt()->place = {"daemon", 0};
     As<Busy>(client->Ask(waiting));
     EXPECT_EQ(As<KeyReport>(client->Ask(InspectOp{{"default", "k{tag}"}})).line.size(), 1u);
     const RawReply keys = server_->Run({"KEYS", "*"});
@@ -280,8 +280,8 @@ TEST_F(ClusterTest, NothingIsDoneByHalvesWhileASlotIsBeingMoved) {
   auto client = Up(On(*cluster));
   As<Granted>(client->Ask(Acquire(Hold("k", "a"), absl::Seconds(20))));
   AcquireOp waiting = Acquire(Hold("k", "b"));
-  waiting.will_wait = waiting.enters = true;
-  waiting.place = {"daemon", 0};
+  waiting.attempt()->queue = QueueAction::kEnqueue;
+  waiting.attempt()->place = {"daemon", 0};
   As<Busy>(client->Ask(waiting));
 
   // The line has gone to the other server, lock and state have not.

@@ -117,14 +117,15 @@ TEST_F(CrowdTest, WhoTakesItOnceMoreDoesNotHaveAllOthersRead) {
 TEST_F(CrowdTest, AWriterIsToldOfSomeAndGivesUpWithoutAllBeingRead) {
   FillWith(Reader, kCrowd);
   AcquireOp writer = Acquire(Hold("k", "writer"));
-  writer.will_wait = writer.enters = true;
-  writer.place = {"daemon", 1};
+  writer.attempt()->queue = QueueAction::kEnqueue;
+  writer.attempt()->place = {"daemon", 1};
   const Busy busy = As<Busy>(client_->Ask(writer));
   ASSERT_EQ(busy.holders.size(), limits::kMaxHoldersInAnswer);
   EXPECT_GT(busy.free_in, absl::Seconds(20));
   EXPECT_EQ(busy.holders[0].note.size(), limits::kMaxNoteBytes);
   As<Busy>(client_->Ask(Reader(kCrowd + 1)));
-  As<Released>(client_->Ask(PassOnOp{writer.hold.name, writer.place, PassOnOp::Kind::kWriterGone}));
+  As<Released>(client_->Ask(
+      PassOnOp{writer.hold.name, writer.attempt()->place, PassOnOp::Kind::kWriterGone}));
   const auto failure = As<StoreFailure>(client_->Ask(Reader(kCrowd + 1)));
   EXPECT_EQ(failure.kind, StoreFailureKind::kLimit) << "no more join than may";
   EXPECT_EQ(NewWholeReads(), 0);
@@ -287,8 +288,8 @@ TEST_F(CrowdTest, ALongLineIsServedFromItsHead) {
     server_->Run({"CONFIG", "RESETSTAT"});
     for (uint64_t n = 1; n <= 10; ++n) {
       AcquireOp op = Acquire(Hold(key, absl::StrCat("waiter-", n)), absl::Seconds(20));
-      op.place = {"daemon", n};
-      op.leaves = true;
+      op.attempt()->place = {"daemon", n};
+      op.attempt()->queue = QueueAction::kDequeue;
       As<Granted>(client_->Ask(op));
       As<Released>(client_->Ask(Release(op.hold)));
     }

@@ -27,7 +27,7 @@ class DatabasesTest : public RedisTest {
   // A key that somebody waits for is taken and released.
   void TakeAndRelease(StoreClient& client) {
     AcquireOp op = Acquire(Hold("k", "a"), absl::Seconds(20));
-    op.others_wait = true;
+    op.attempt()->others_wait = true;
     As<Granted>(client.Ask(op));
     As<Released>(client.Ask(Release(op.hold)));
   }

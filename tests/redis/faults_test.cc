@@ -201,7 +201,7 @@ TEST_F(FaultsTest, ReleasesWakeWaitersOfOtherDaemons) {
   As<Granted>(client_->Ask(Acquire(a, absl::Seconds(20))));
   As<Subscribed>(other->Ask(SubscribeOp{a.name}));
   AcquireOp waiting = Acquire(Hold("k", "b"));
-  waiting.will_wait = true;
+  waiting.attempt()->queue = QueueAction::kWait;
   As<Busy>(other->Ask(waiting));
   As<Released>(client_->Ask(Release(a)));
   ASSERT_TRUE(other->WaitEvent(Kind::kWake).has_value());
@@ -218,7 +218,7 @@ TEST_F(FaultsTest, ALostSubscriptionIsRenewedAndWakesForWhatWasMissed) {
   EXPECT_EQ(wake->name, a.name);
   EXPECT_FALSE(client_->HasEvent(Kind::kDown));
   AcquireOp waiting = Acquire(Hold("k", "b"));
-  waiting.will_wait = true;
+  waiting.attempt()->queue = QueueAction::kWait;
   As<Busy>(client_->Ask(waiting));
   As<Released>(client_->Ask(Release(a)));
   EXPECT_TRUE(client_->WaitEvent(Kind::kWake).has_value());

@@ -145,7 +145,7 @@ TEST_F(GraceTest, AFlushThatAnotherDaemonNoticedIsHeardOfBeforeAnyAnswer) {
   EXPECT_TRUE(client->HasEvent(Kind::kGrace));
 
   AcquireOp back = Acquire(Hold("k", "a"));
-  back.reclaim = Reclaim{.token = held.token, .count = 1};
+  back.operation = operation::Reclaim{.token = held.token, .count = 1};
   const Granted again = As<Granted>(client->Ask(back));
   EXPECT_EQ(again.token, held.token);
   EXPECT_TRUE(again.replayed);
@@ -159,7 +159,7 @@ TEST_F(GraceTest, AReclaimMayOverfillASemaphoreButAGrantMayNot) {
     op.hold.hold_id = owner + std::to_string(token);
     op.mode = Mode::kPermit;
     op.limit = 1;
-    if (token != 0) op.reclaim = Reclaim{.token = token};
+    if (token != 0) op.operation = operation::Reclaim{.token = token};
     return op;
   };
   server_->Run({"FLUSHALL"});

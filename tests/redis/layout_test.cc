@@ -63,7 +63,7 @@ TEST_F(LayoutTest, ALockIsAHashOfOwnerToCount) {
 TEST_F(LayoutTest, AKeyThatGoesFromOneToTheNextInACallLooksLikeAnyOther) {
   constexpr absl::Duration kLease = absl::Seconds(20);
   AcquireOp holder = Acquire(Hold("k", "a"), kLease, "op-a");
-  holder.others_wait = true;
+  holder.attempt()->others_wait = true;
   int64_t token = As<Granted>(client_->Ask(holder)).token;
   int in_time = 0;
   for (const char* owner : {"b", "c", "d"}) {
@@ -129,7 +129,7 @@ TEST_F(LayoutTest, AnOrdinaryLockIsStoredCompactly) {
   op.hold.session = std::string(26, 's');
   op.hold.hold_id = std::string(26, 'h');
   op.max_hold = absl::Minutes(3);
-  op.others_wait = true;
+  op.attempt()->others_wait = true;
   As<Granted>(client_->Ask(op));
   EXPECT_EQ(server_->Get({"OBJECT", "ENCODING", kKey}), "listpack");
 }
@@ -141,7 +141,7 @@ TEST_F(LayoutTest, KeysUsedOnceLeaveNothingBehind) {
     ids.push_back(client_->Submit(Acquire(hold)));
     if (i % 10 == 0) {
       AcquireOp waiting = Acquire(Hold(absl::StrCat("k", i), "b"));
-      waiting.will_wait = true;
+      waiting.attempt()->queue = QueueAction::kWait;
       ids.push_back(client_->Submit(waiting));
     }
     if (i % 5 != 0) ids.push_back(client_->Submit(Release(hold)));
@@ -158,7 +158,7 @@ TEST_F(LayoutTest, AForeignLockKeepsUsOutUntilItIsReleased) {
   server_->Run({"HINCRBY", kKey, "foreigner", "1"});
   server_->Run({"PEXPIRE", kKey, "20000"});
   AcquireOp op = Acquire(Hold("k", "a"));
-  op.will_wait = true;
+  op.attempt()->queue = QueueAction::kWait;
   const Busy busy = As<Busy>(client_->Ask(op));
   ASSERT_EQ(busy.holders.size(), 1u);
   EXPECT_TRUE(busy.holders[0].foreign);
@@ -252,7 +252,7 @@ TEST_F(LayoutTest, WhatIsNoLockIsNotTouched) {
     for (int i = 0; i < 4; ++i) {
       const HoldRef a = Hold("k", "a");
       AcquireOp op = Acquire(a);
-      op.will_wait = true;
+      op.attempt()->queue = QueueAction::kWait;
       const Result result = i == 0   ? client_->Ask(op)
                             : i == 1 ? client_->Ask(Release(a, ReleaseKind::kAll))
                             : i == 2 ? client_->Ask(RenewOp{a, absl::Seconds(5)})
@@ -293,7 +293,7 @@ TEST_F(LayoutTest, RenewAndReleaseWorkWhenRedisIsFull) {
   EXPECT_EQ(As<StoreFailure>(client_->Ask(Acquire(Hold("k3", "a")))).kind,
             StoreFailureKind::kOutOfMemory);
   AcquireOp waiting = Acquire(Hold("k", "b"));
-  waiting.will_wait = true;
+  waiting.attempt()->queue = QueueAction::kWait;
   EXPECT_EQ(As<Busy>(client_->Ask(waiting)).holders.size(), 1u);
   EXPECT_EQ(As<Renewed>(client_->Ask(RenewOp{a, absl::Seconds(20)})).lease_remaining,
             absl::Seconds(20));
@@ -324,7 +324,7 @@ TEST_F(LayoutTest, AnEmptyPrefixMeansPlainKeys) {
   EXPECT_EQ(page.keys[0].name.key, "k");
   As<Subscribed>(plain->Ask(SubscribeOp{a.name}));
   AcquireOp waiting = Acquire(Hold("k", "b"));
-  waiting.will_wait = true;
+  waiting.attempt()->queue = QueueAction::kWait;
   As<Busy>(plain->Ask(waiting));
   As<Released>(plain->Ask(Release(a)));
   EXPECT_TRUE(plain->WaitEvent(StoreEvent::Kind::kWake).has_value());

@@ -166,12 +166,12 @@ TEST_F(RedisModesTest, AReaderThatTakesAKeyFromAWriterLetsOtherDaemonsReadersIn)
   As<Granted>(client_->Ask(Acquire(Hold("k", "w"), absl::Seconds(20))));
   As<Subscribed>(other->Ask(SubscribeOp{{"default", "k"}}));
   AcquireOp theirs = Read("b");
-  theirs.will_wait = true;
+  theirs.attempt()->queue = QueueAction::kWait;
   As<Busy>(other->Ask(theirs));
   // Release and grant of this daemon's own reader go out as one step.
   const uint64_t released = client_->Submit(Release(Hold("k", "w")));
   AcquireOp ours = Read("a");
-  ours.will_wait = true;
+  ours.attempt()->queue = QueueAction::kWait;
   const uint64_t granted = client_->Submit(ours);
   As<Released>(client_->Wait(released));
   As<Granted>(client_->Wait(granted));

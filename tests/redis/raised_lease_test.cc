@@ -61,13 +61,13 @@ TEST_F(RaisedLeaseTest, ADaemonWithTheOldValueDoesNotWait) {
 TEST_F(RaisedLeaseTest, NoReentryOrReclaimExceedsTheOldValue) {
   const auto raised = Join(2 * kOld);
   AcquireOp reentry = Acquire(hold_, kLonger, "again");
-  reentry.only_reentry = reentry.vouched = true;
+  reentry.operation = operation::Probe{{}, /*vouched=*/true};
   As<InGrace>(raised->Ask(reentry));
   reentry.lease = kOld;
   EXPECT_EQ(As<Granted>(raised->Ask(reentry)).hold_count, 2);
 
   AcquireOp reclaim = Acquire(hold_, kLonger);
-  reclaim.reclaim = Reclaim{.token = token_, .count = 2};
+  reclaim.operation = operation::Reclaim{.token = token_, .count = 2};
   As<InGrace>(raised->Ask(reclaim));
 }
 
@@ -75,7 +75,7 @@ TEST_F(RaisedLeaseTest, ATakeoverExtendsNothingWhateverLeaseItNames) {
   const auto raised = Join(2 * kOld);
   AcquireOp takeover = Acquire(hold_, kLonger, "resume");
   takeover.hold.epoch = 2;
-  takeover.replay_only = takeover.vouched = true;
+  takeover.operation = operation::TakeOver{};
   EXPECT_LE(As<Granted>(raised->Ask(takeover)).lease_remaining, absl::Minutes(10));
 }
 

@@ -25,8 +25,8 @@ class RefusalTest : public RedisTest {
 
   static AcquireOp Fifo(const std::string& key, const std::string& owner) {
     AcquireOp op = Acquire(Hold(key, owner));
-    op.will_wait = op.enters = true;
-    op.place = {"this-daemon", 1};
+    op.attempt()->queue = QueueAction::kEnqueue;
+    op.attempt()->place = {"this-daemon", 1};
     return op;
   }
 
@@ -57,7 +57,8 @@ TEST_F(RefusalTest, ARefusedRequestFailsAloneAndNotItsCall) {
   const HoldRef given = Hold("given", "a");
   As<Granted>(client_->Ask(Acquire(given, absl::Seconds(20))));
   AcquireOp hurried = Acquire(Hold("bad", "h"));
-  hurried.will_wait = hurried.others_wait = true;
+  hurried.attempt()->queue = QueueAction::kWait;
+  hurried.attempt()->others_wait = true;
   const uint64_t before = client_->Submit(Acquire(Hold("before", "a"), absl::Seconds(20)));
   const uint64_t refused = client_->Submit(Fifo("bad", "a"));
   const uint64_t released = client_->Submit(Release(given));

@@ -32,7 +32,7 @@ const KeyName* KeyOf(const StoreRequest& request) {
 
 bool IsReclaim(const StoreRequest& request) {
   const auto* op = std::get_if<AcquireOp>(&request.op);
-  return op != nullptr && op->reclaim.has_value();
+  return op != nullptr && op->is<operation::Reclaim>();
 }
 
 bool Names(const StoreRequest& request, const table::HoldRecord& hold) {
@@ -186,7 +186,7 @@ void Promises::AfterRequest(const StoreRequest& request, const StoreReply& reply
   CheckBystanders(record);
   if (record != nullptr) CheckRecord(*name, *record);
   if (const auto* op = std::get_if<AcquireOp>(&request.op)) {
-    if (op->reclaim.has_value()) {
+    if (op->is<operation::Reclaim>()) {
       CheckRenewal(op->hold);
       tally_->put_back += std::holds_alternative<Granted>(reply.result);
     }

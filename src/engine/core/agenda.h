@@ -50,8 +50,6 @@ class Agenda {
   // Answers to the acquires of sets, oldest first.
   std::deque<Reply>& set_answers() { return set_answers_; }
   const std::deque<Reply>& set_answers() const { return set_answers_; }
-  // And to those that ask for a resumed session's holds.
-  std::deque<Reply>& resume_answers() { return resume_answers_; }
 
  private:
   KeyAgenda& Mark(const Key& key) {
@@ -63,7 +61,6 @@ class Agenda {
   std::deque<const Key*> keys_;
   std::vector<LocalId> sessions_;
   std::deque<Reply> set_answers_;
-  std::deque<Reply> resume_answers_;
 };
 
 }  // namespace holdfast::engine

@@ -14,8 +14,6 @@ engine::Reply& Outbox::NewReply(ReplyTo to) {
   engine::Reply* reply = nullptr;
   if (to.channel == kSetChannel) {
     reply = &agenda_.set_answers().emplace_back();
-  } else if (to.channel == kResumeChannel) {
-    reply = &agenda_.resume_answers().emplace_back();
   } else {
     Event& event = out_.events.emplace_back();
     event.channel = to.channel;

@@ -45,6 +45,9 @@ struct ForCut {  // of what a renewal had won for a lost hold; then the callers 
 struct ForResume {  // whether a hold is still there
   uint64_t question = 0;
 };
+struct ForTakeOver {  // of a hold that a resumed session brings
+  uint64_t question = 0;
+};
 struct ForDetails {  // the note and age of a hold that a resume brought
   LocalId hold = 0;
 };
@@ -72,8 +75,8 @@ struct ForSessionless {  // whether the lock is still held
 };
 
 struct InFlight {
-  std::variant<ForSubscription, ForHolders, ForRenewalByHand, ForCut, ForResume, ForDetails,
-               ForInspect, ForList, ForForce, ForWatch, ForSessionless>
+  std::variant<ForSubscription, ForHolders, ForRenewalByHand, ForCut, ForResume, ForTakeOver,
+               ForDetails, ForInspect, ForList, ForForce, ForWatch, ForSessionless>
       purpose;
   BootTime sent;
 };

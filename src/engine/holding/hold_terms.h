@@ -27,6 +27,15 @@ inline void SetTerms(const Acquire& command, const SharedText& op_id, BootTime s
   terms.max_hold_end = max_hold_end;
 }
 
+// From a resume's description of the hold, whose takeover was `sent` then.
+inline void SetTerms(const KnownHold& known, BootTime sent, absl::Duration max_hold, Hold* hold) {
+  const BootTime max_hold_end = sent + max_hold;
+  if (known.limit == 0 && max_hold_end.is_infinite()) return;
+  HoldTerms& terms = hold->terms.Make();
+  terms.limit = known.limit;
+  terms.max_hold_end = max_hold_end;
+}
+
 // From the store's report on a hold that was granted by another daemon.
 inline void SetStoredDetails(const HolderState& stored, const Turn& turn, Hold* hold) {
   if (!stored.note.empty()) hold->terms.Make().note = stored.note;

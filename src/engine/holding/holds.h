@@ -60,6 +60,9 @@ class Holds {
   // of the one that its session has.
   const Hold& Record(const Waiter& waiter, const HoldRef& asked, const Granted& granted,
                      BootTime sent);
+  // The same for a hold that a resumed session brings, and that was taken over with this lease.
+  const Hold& Adopt(const Session& session, const Key& key, const KnownHold& known,
+                    absl::Duration lease, const Granted& granted, BootTime sent);
   // Takes the note and the age of a hold that a resume brought from the store's report.
   void Restore(const Hold& hold, const HolderState& stored);
   // The store has it until then at least.
@@ -102,7 +105,11 @@ class Holds {
   void TellContended(const Key& key);
 
  private:
-  Hold& Add(const Waiter& waiter, const HoldRef& asked, const Granted& granted, BootTime sent);
+  // A record that is complete but for its terms, count and lease.
+  std::unique_ptr<Hold> Make(const Session& session, const Key& key, const SharedText& owner,
+                             absl::Duration lease, const Granted& granted);
+  Hold& Add(std::unique_ptr<Hold> owned);
+  void TakeCountAndLease(Hold& hold, absl::Duration lease, const Granted& granted, BootTime sent);
   void NotifyLoss(const Hold& hold, LossReason reason);
 
   Turn& turn_;

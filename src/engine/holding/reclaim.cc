@@ -54,7 +54,7 @@ RenewOp Renewing(const Hold& hold, const Turn& turn) {
                           hold.session->early_reentry->channel != 0;
   const bool knows_count = hold.session->confirmed() || hold.seen_in != turn.store_life;
   if (may_differ && knows_count && !CountIsChanging(hold)) {
-    op.agreed = Reclaim{.token = 0, .count = hold.count};
+    op.agreed = Agreed{.token = 0, .count = hold.count};
   }
   return op;
 }
@@ -64,14 +64,13 @@ AcquireOp Reclaiming(const Hold& hold, const Turn& turn) {
   op.hold = hold.ref();
   op.mode = hold.mode;
   op.limit = hold.terms->limit;
-  op.untold = true;
   op.lease = LeaseToRequest(hold, turn);
   op.max_hold = hold.terms->max_hold_end - turn.now;
   op.min_hold = std::max(hold.terms->min_hold_end - turn.now, absl::ZeroDuration());
   op.release_delay = turn.options.ReleaseDelayOf(hold.key->name);
   op.note = hold.terms->note;
-  op.reclaim = Reclaim{.token = hold.token, .count = hold.count};
-  op.reclaim->ops.assign(hold.terms->recent_ops.begin(), hold.terms->recent_ops.end());
+  const auto& ops = hold.terms->recent_ops;
+  op.operation = operation::Reclaim{hold.token, hold.count, {ops.begin(), ops.end()}};
   return op;
 }
 

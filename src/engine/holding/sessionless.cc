@@ -91,7 +91,7 @@ void Sessionless::Check(Lock& lock) {
   const HoldRef hold{lock.id.first, lock.id.second, lock.hold_id, "", 1};
   AcquireOp look;
   look.hold = hold;
-  look.replay_only = true;
+  look.operation = operation::Replay{};
   look.lease = turn_.options.default_lease;
   look.op_id = turn_.NewOpId();
   outbox_.Ask(std::move(look), ForSessionless{hold});

@@ -36,29 +36,17 @@ Grant GrantOf(const Hold& hold, BootTime received) {
   return grant;
 }
 
-// Asks the store for one that the session brings.
-std::unique_ptr<Waiter> WaiterFor(const Session& session, const KnownHold& known, uint64_t question,
-                                  Turn& turn) {
-  auto waiter = std::make_unique<Waiter>();
-  waiter->command.head.connection = session.connection;
-  waiter->command.head.principal = session.principal;
-  waiter->command.name = known.name;
-  waiter->command.owner = known.owner;
-  waiter->command.session_id = session.session_id;
-  waiter->command.mode = known.mode;
-  waiter->command.limit = known.limit;
-  waiter->command.feed = known.feed;
-  waiter->session = session.id;
-  waiter->replay_only = true;
-  waiter->is_brought = true;
-  waiter->replayed_hold = known.hold_id;
-  waiter->op_id = turn.NewOpId();
-  waiter->lease = std::min(std::max(known.lease.value_or(session.lease), limits::kMinLease),
-                           turn.options.max_lease);
-  waiter->max_hold = absl::InfiniteDuration();
-  waiter->deadline = turn.now;
-  waiter->callers = {Caller{{kResumeChannel, question}, turn.now}};
-  return waiter;
+absl::Duration LeaseOf(const KnownHold& known, const Session& session, const Turn& turn) {
+  return std::min(std::max(known.lease.value_or(session.lease), limits::kMinLease),
+                  turn.options.max_lease);
+}
+
+// Whether a release or an undo is pending that may end the hold. A takeover must not overtake it.
+bool IsBeingGivenBack(const Key* key, const Session& session, const KnownHold& known) {
+  return key != nullptr && std::ranges::any_of(key->steps()->list, [&](const Step& step) {
+           return GivesBack(step) && step.ref.owner == known.owner &&
+                  step.ref.session == session.session_id;
+         });
 }
 
 // Whether the last `opened` that the client received came from this record of the session.
@@ -148,20 +136,44 @@ void Resumes::Ask(const Session& session, KnownHold known) {
   } else if (!allowed) {
     return NoteLost(session, known, LossReason::kForced);  // it is not taken over, so it runs out
   }
-  const uint64_t question = ++last_question_;
-  if (hold != nullptr) {
-    outbox_.Ask(Renewing(*hold, turn_), ForResume{question});
-  } else {
-    takes_.Start(WaiterFor(session, known, question, turn_));
+  if (hold == nullptr) return TakeOver(session, std::move(known));
+  outbox_.Ask(Renewing(*hold, turn_), ForResume{++last_question_});
+  questions_.try_emplace(last_question_, Question{session.id, session.channel, std::move(known)});
+}
+
+void Resumes::TakeOver(const Session& session, KnownHold known) {
+  if (!turn_.store_up) return NoteFailure(session, turn_.StoreUnreachable());
+  if (IsBeingGivenBack(keys_.Find(known.name), session, known)) {
+    return NoteFailure(
+        session, absl::UnavailableError("a release of this session is in progress; resume again"));
   }
-  questions_.try_emplace(question, Question{session.id, session.channel, std::move(known)});
+  if (const absl::Status room = bounds_.BeginTakeOver(session); !room.ok()) {
+    return NoteFailure(session, room);
+  }
+  AcquireOp op;
+  op.hold = {known.name, known.owner, known.hold_id, session.session_id, session.epoch};
+  op.operation = operation::TakeOver{};
+  op.mode = known.mode;
+  op.limit = known.limit;
+  op.lease = LeaseOf(known, session, turn_);
+  outbox_.Ask(std::move(op), ForTakeOver{++last_question_});
+  questions_.try_emplace(last_question_, Question{session.id, session.channel, std::move(known),
+                                                  /*takes_over=*/true});
+}
+
+std::vector<LocalId> Resumes::SessionsOfTakeOvers() const {
+  std::vector<LocalId> sessions;
+  for (const auto& [id, question] : questions_) {
+    if (question.takes_over) sessions.push_back(question.session);
+  }
+  return sessions;
 }
 
 void Resumes::AskIfRevoked(const Hold& hold, Question&& question) {
   AcquireOp look;
   look.hold = hold.ref();
   look.lease = hold.lease();
-  look.replay_only = look.vouched = true;
+  look.operation = operation::TakeOver{};
   outbox_.Ask(std::move(look), ForResume{++last_question_});
   questions_.try_emplace(last_question_, std::move(question));
 }
@@ -201,35 +213,42 @@ void Resumes::OnRenewed(const ForResume& question, BootTime sent, const StoreRep
   }
   if (!std::holds_alternative<HoldGone>(reply.result)) {
     const auto* failure = std::get_if<StoreFailure>(&reply.result);
-    return NoteFailure(*session,
-                       failure == nullptr ? turn_.StoreUnreachable() : StatusOf(*failure));
+    NoteFailure(*session, failure == nullptr ? turn_.StoreUnreachable() : StatusOf(*failure));
+    return TellWhenKnown(*session);
   }
   // The store has lost data: the hold is about to be put back.
-  if (hold != nullptr && MayBeForgotten(*hold, turn_))
-    return NoteFailure(*session, turn_.InGrace());
+  if (hold != nullptr && MayBeForgotten(*hold, turn_)) {
+    NoteFailure(*session, turn_.InGrace());
+    return TellWhenKnown(*session);
+  }
   if (hold != nullptr) holds_.LoseMissing(*hold, std::get<HoldGone>(reply.result));
   NoteLost(*session, asked.known, RememberedLoss(*session, asked.known.hold_id));
   TellWhenKnown(*session);
 }
 
-void Resumes::OnAnswer(Reply reply) {
+void Resumes::OnTakenOver(const ForTakeOver& question, BootTime sent, const StoreReply& reply) {
   Question asked;
-  const Session* const session = TakeAnswered(reply.request_id, &asked);
+  const Session* const session = TakeAnswered(question.question, &asked);
+  bounds_.EndTakeOver(asked.session);
+  // Without a record the hold is not renewed. The next resume takes it over again, or it expires.
   if (session == nullptr) return;
-  if (std::holds_alternative<Grant>(reply.result)) {
-    const Hold* const hold = holds_.Named(asked.known.hold_id);
+  KnownHold& known = asked.known;
+  if (const auto* granted = std::get_if<Granted>(&reply.result)) {
+    const Hold& hold = grants_.OnTakenOver(*session, keys_.Of(known.name), known,
+                                           LeaseOf(known, *session, turn_), *granted, sent);
     // A report on a crowded key is large, and busy responses then come from the store anyway.
-    if (hold != nullptr && hold->key->holds->size() <= limits::kMaxHoldersInAnswer) {
-      outbox_.Ask(InspectOp{hold->key->name}, ForDetails{hold->id});
+    if (hold.key->holds->size() <= limits::kMaxHoldersInAnswer) {
+      outbox_.Ask(InspectOp{hold.key->name}, ForDetails{hold.id});
     }
-    Ask(*session, std::move(asked.known));  // it is this daemon's now
-    return TellWhenKnown(*session);
+    Ask(*session, std::move(known));  // it is this daemon's now
+  } else if (const auto* grace = std::get_if<InGrace>(&reply.result)) {
+    turn_.NoteGrace(grace->remaining);
+    NoteFailure(*session, turn_.InGrace());
+  } else if (const auto* failure = std::get_if<StoreFailure>(&reply.result)) {
+    NoteFailure(*session, StatusOf(*failure));
+  } else {
+    NoteLost(*session, known, RememberedLoss(*session, known.hold_id));
   }
-  const auto* status = std::get_if<absl::Status>(&reply.result);
-  if (status != nullptr && ReasonOf(*status) != Reason::kLeaseExpired) {
-    return NoteFailure(*session, *status);
-  }
-  NoteLost(*session, asked.known, RememberedLoss(*session, asked.known.hold_id));
   TellWhenKnown(*session);
 }
 
@@ -259,7 +278,6 @@ void Resumes::NoteFailure(const Session& session, const absl::Status& why) {
   Resuming& resuming = *session.resuming.mine();
   resuming.failure = why;
   --resuming.unanswered;
-  TellWhenKnown(session);
 }
 
 void Resumes::TellWhenKnown(const Session& session) {

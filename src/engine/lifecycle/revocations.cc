@@ -92,9 +92,7 @@ void Revocations::ReviewWaiter(LocalId id) {
   const Waiter* const waiter = queue_.Find(id);
   if (waiter == nullptr) return;
   const absl::Status right = Recheck(waiter->command.head, waiter->key->name);
-  // A hold that a resume brings is reported as lost, so that the rest of the session survives.
-  if (!right.ok())
-    queue_.Answer(*waiter, waiter->is_brought ? LostStatus(LossReason::kForced) : right);
+  if (!right.ok()) queue_.Answer(*waiter, right);
 }
 
 void Revocations::ReviewHold(LocalId id) {

@@ -29,8 +29,7 @@ struct TakeStep {
   TakeKind kind = TakeKind::kTry;
   const Waiter* waiter = nullptr;  // null: it gave up meanwhile
   Place place = {};                // in the store's line, as it was sent
-  bool enters = false;
-  bool leaves = false;
+  QueueAction queue = QueueAction::kNone;
 };
 
 // Gives one count of a hold back, for a caller.

@@ -48,7 +48,6 @@ struct Waiter {
   bool set_holds_some = false;
   bool known_forgotten = false;
   bool takes_up = false;     // the store may know the owner's hold under an earlier epoch
-  bool is_brought = false;   // its client says that it still holds it, and the store shows that
   bool replay_only = false;  // a retry of a command that was answered before,
   SharedText replayed_hold;  // with this hold; empty: which one is forgotten
 
@@ -73,7 +72,7 @@ struct Waiter {
   Owned<bool, Bounds> counts_as_waiter;  // it has found its key busy
   Owned<bool, Announcer> is_told;        // those who watch know that it waits
 
-  // A client's acquire, as opposed to a part of a set, a replay or a resume.
+  // A client's acquire, as opposed to a part of a set or a replay.
   bool is_whole_request() const { return !of_set && !replay_only; }
   bool waits() const { return command.wait > absl::ZeroDuration(); }
   // While it waits its owner may hold other keys. A set with keys in hand gives way by itself,

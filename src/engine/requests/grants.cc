@@ -119,16 +119,31 @@ void Grants::OnGranted(const Key& key, const Step& step, const Granted& granted)
   }
   const Waiter& waiter = *take.waiter;
   if (take.kind != TakeKind::kReplay && IsSpoilt(waiter, step, granted)) return;
-  // A hold that was taken over can be stale data, which a reclaim is about to replace.
-  if (!waiter.is_brought) holds_.LoseReplaced(key, step.ref.owner, granted.mode);
+  holds_.LoseReplaced(key, step.ref.owner, granted.mode);
   Tell(waiter, step, granted);
-  scheduler_.NoteTaken(key);
-  KeyHolders::NoteInStore(key, {}, key.in_store()->asked);
   if (take.kind != TakeKind::kReplay) places_.NoteGranted(waiter, take, granted);
   queue_.Remove(waiter);
+  AttendWaiters(key, step.ref.owner, granted);
+}
+
+const Hold& Grants::OnTakenOver(const Session& session, const Key& key, const KnownHold& known,
+                                absl::Duration lease, const Granted& granted, BootTime sent) {
+  // No other hold counts as replaced: this one can be stale data, which a reclaim will replace.
+  const Hold& hold = holds_.Adopt(session, key, known, lease, granted, sent);
+  watchdog_.Watch(hold, sent, granted.note);
+  KeyHolders::NoteTaken(key, true);
+  agenda_.NoteChange(key);
+  AttendWaiters(key, known.owner, granted);
+  deadlocks_.AfterGrant(key, hold.ref());
+  return hold;
+}
+
+void Grants::AttendWaiters(const Key& key, const SharedText& owner, const Granted& granted) {
+  scheduler_.NoteTaken(key);
+  KeyHolders::NoteInStore(key, {}, key.in_store()->asked);
   agenda_.NoteTried(key);
   // The owner's next one need not wait behind others for a key that it holds.
-  if (const Waiter* nested = queue_.FirstOf(key, step.ref.owner);
+  if (const Waiter* nested = queue_.FirstOf(key, owner);
       nested != nullptr && nested->steps->empty()) {
     steps_.AddTake(*nested, TakeKind::kProbe);
   }
@@ -177,7 +192,7 @@ void Grants::Tell(const Waiter& waiter, const Step& step, const Granted& granted
     hold = &holds_.Record(waiter, step.ref, granted, step.sent);
     watchdog_.Watch(*hold, step.sent, granted.note);
     // Little may be left of a lease that another daemon began.
-    const bool began_elsewhere = granted.replayed && waiter.takes_up && !waiter.is_brought;
+    const bool began_elsewhere = granted.replayed && waiter.takes_up;
     // The confirmation came before this response, so it did not move the hold to the new epoch.
     const bool unfenced = hold->session->confirmed() && step.ref.epoch != hold->session->epoch;
     if (began_elsewhere || unfenced) watchdog_.RenewNow(*hold);

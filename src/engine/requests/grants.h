@@ -43,6 +43,9 @@ class Grants {
 
   // Of a TakeStep.
   void OnAnswer(const Key& key, const Step& step, StoreReply* reply);
+  // Of the takeover of a hold that a resumed session brings. Returns the hold's record.
+  const Hold& OnTakenOver(const Session& session, const Key& key, const KnownHold& known,
+                          absl::Duration lease, const Granted& granted, BootTime sent);
 
  private:
   void OnGranted(const Key& key, const Step& step, const Granted& granted);
@@ -50,6 +53,8 @@ class Grants {
   // there is time.
   bool IsSpoilt(const Waiter& waiter, const Step& step, const Granted& granted);
   void Tell(const Waiter& waiter, const Step& step, const Granted& granted);
+  // Decides when the key's other waiters try next.
+  void AttendWaiters(const Key& key, const SharedText& owner, const Granted& granted);
   void OnBusy(const Key& key, const Step& step, Busy busy);
   void OnGrace(const Key& key, const Step& step, absl::Duration remaining);
   void OnFailure(const Key& key, const Step& step, const StoreFailure& failure);

@@ -71,7 +71,7 @@ void Renewals::Handle(const Renew& command) {
 void Renewals::AskWhatIsLeft(const Renew& command) {
   AcquireOp ask;
   ask.hold = HoldRef{command.name, command.owner, command.hold_id, "", 1};
-  ask.replay_only = true;
+  ask.operation = operation::Replay{};
   ask.lease = turn_.options.default_lease;
   ask.op_id = turn_.NewOpId();
   outbox_.Ask(std::move(ask),

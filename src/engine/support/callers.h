@@ -20,8 +20,6 @@ using Answer = decltype(Reply::result);
 // The answers to the acquires of an AcquireAll go here: the engine itself is their caller. No
 // channel of the server's has this number.
 inline constexpr uint64_t kSetChannel = ~uint64_t{0};
-// And so to those that ask the store for the holds of a resumed session.
-inline constexpr uint64_t kResumeChannel = kSetChannel - 1;
-inline constexpr bool IsTheEngine(uint64_t channel) { return channel >= kResumeChannel; }
+inline constexpr bool IsTheEngine(uint64_t channel) { return channel == kSetChannel; }
 
 }  // namespace holdfast::engine

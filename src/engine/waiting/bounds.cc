@@ -127,7 +127,7 @@ absl::Status Bounds::QuotaToHold(const Waiter& waiter, bool count_tries) const {
       tenant->holds() + (count_tries ? *tenant->tries : 0) >= tenant->quotas.holds;
   const bool over_bound = waiter.session == 0 && sessionless_.size() + sessionless_tries_ >= bound;
   if (!over_quota && !over_bound) return absl::OkStatus();
-  // A replay and a resume ask for a hold that exists already.
+  // A replay asks for a hold that exists already.
   if (*waiter.counts_as_hold || waiter.replay_only || Reenters(waiter)) return absl::OkStatus();
   if (!over_bound && ReentersAnotherSession(waiter)) return absl::OkStatus();
   sessionless_.Recheck(tenant);
@@ -148,7 +148,7 @@ absl::Status Bounds::RoomToTake(const Waiter& waiter, bool count_tenants_tries) 
   }
   absl::Status room = RoomToHold(session, /*count_tries=*/true);
   // Sessions with fewer holds than the average are not the cause.
-  if (turn_.now < turn_.overloaded_until && !waiter.is_brought &&
+  if (turn_.now < turn_.overloaded_until &&
       session.holds->size() >= holds_.all().size() / sessions_.all().size()) {
     room =
         Fail(Reason::kLimitReached, "renewals",
@@ -172,6 +172,19 @@ void Bounds::BeginTry(const Waiter& waiter) {
   waiter.is_trying.mine() = true;
   ++sessions_.Find(waiter.session)->tries.mine();
   ++tries_;
+}
+
+absl::Status Bounds::BeginTakeOver(const Session& session) {
+  absl::Status room = RoomToHold(session, /*count_tries=*/true);
+  if (!room.ok()) return room;
+  ++session.tries.mine();
+  ++tries_;
+  return room;
+}
+
+void Bounds::EndTakeOver(LocalId id) {
+  if (const Session* const session = sessions_.Find(id)) --session->tries.mine();
+  --tries_;
 }
 
 absl::Status Bounds::BeginWait(const Waiter& waiter) {

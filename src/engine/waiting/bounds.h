@@ -43,6 +43,10 @@ class Bounds {
   // Its try goes to the store, and is over.
   void BeginTry(const Waiter& waiter);
   void EndTry(const Waiter& waiter);
+  // A takeover counts as a try, but is exempt from quotas and overload: its hold exists already.
+  // After an error it has not begun. The session may be gone by the end.
+  absl::Status BeginTakeOver(const Session& session);
+  void EndTakeOver(LocalId session);
   // It has found its key busy: it counts against its tenant's waiters, unless there are too many.
   absl::Status BeginWait(const Waiter& waiter);
   void EndWait(const Waiter& waiter);

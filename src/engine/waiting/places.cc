@@ -17,6 +17,19 @@ bool InStoreLine(const Waiter& waiter) {
   return waiter.number > 0 ? waiter.place->in_store_line : waiter.key->places()->in_store_line;
 }
 
+QueueAction QueueActionOf(const Waiter& waiter) {
+  const Key& key = *waiter.key;
+  if (!waiter.waits()) {
+    return key.queue()->waiters.size() > 1 ? QueueAction::kWait : QueueAction::kNone;
+  }
+  const bool fifo = waiter.number > 0;
+  if (InStoreLine(waiter)) {
+    return !fifo && key.places()->barging > 1 ? QueueAction::kRequeue : QueueAction::kDequeue;
+  }
+  // Barging waiters behind an exclusive hold of this daemon get the key by a local handoff.
+  return fifo || !HeldAlone(key) ? QueueAction::kEnqueue : QueueAction::kWait;
+}
+
 }  // namespace
 
 void Places::Join(const Waiter& waiter) {
@@ -38,20 +51,14 @@ void Places::Leave(const Waiter& waiter) {
 
 TakeStep Places::ForAttempt(const Waiter& waiter, TakeKind kind) const {
   TakeStep attempt{.kind = kind, .waiter = &waiter};
-  if (kind == TakeKind::kReplay || (!waiter.waits() && waiter.number == 0)) return attempt;
-  attempt.place = {turn_.daemon, waiter.number};
-  // Those behind a hold of ours that nobody can join get its release by themselves.
-  attempt.enters = waiter.waits() && (waiter.number > 0 || !HeldAlone(*waiter.key));
-  attempt.leaves = InStoreLine(waiter);
+  if (kind == TakeKind::kReplay) return attempt;
+  if (waiter.waits() || waiter.number > 0) attempt.place = {turn_.daemon, waiter.number};
+  attempt.queue = QueueActionOf(waiter);
   return attempt;
 }
 
-bool Places::OthersStay(const Waiter& waiter, const TakeStep& attempt) const {
-  return attempt.leaves && waiter.number == 0 && waiter.key->places()->barging > 1;
-}
-
 void Places::NoteEntered(const Key& key, const TakeStep& attempt) {
-  if (!attempt.enters) return;
+  if (!Enqueues(attempt.queue)) return;
   if (attempt.place.number == 0 && key.places()->barging > 0) {
     key.places().mine().in_store_line = true;
   } else if (attempt.waiter != nullptr) {
@@ -69,7 +76,7 @@ void Places::NoteRefused(const Waiter& waiter, const TakeStep& attempt) {
 
 void Places::NoteGranted(const Waiter& waiter, const TakeStep& attempt, const Granted& granted) {
   KeyPlaces& mine = waiter.key->places().mine();
-  if (attempt.leaves && !granted.replayed) {
+  if (Dequeues(attempt.queue) && !granted.replayed) {
     if (waiter.number > 0) waiter.place.mine().in_store_line = false;
     if (waiter.number == 0 && mine.barging == 1) mine.in_store_line = false;
   }

@@ -29,8 +29,6 @@ class Places {
 
   // What an attempt of the waiter's asks of the store's line; its place is empty for nothing.
   TakeStep ForAttempt(const Waiter& waiter, TakeKind kind) const;
-  // Others share the place that the attempt leaves.
-  bool OthersStay(const Waiter& waiter, const TakeStep& attempt) const;
   // The attempt was in vain, or may have been: then it stands where it asked to.
   void NoteEntered(const Key& key, const TakeStep& attempt);
   void NoteRefused(const Waiter& waiter, const TakeStep& attempt);

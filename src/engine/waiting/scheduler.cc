@@ -194,12 +194,10 @@ void Scheduler::SendTake(const Key& key, StepAt at) {
   // Those in front got their permits, or read: it is this one's turn already.
   const bool joins = !RulesOf(waiter.command.mode).alone && key.queue()->head() == &waiter;
   if (kind == TakeKind::kProbe && joins) kind = TakeKind::kTry;
-  const TakeStep attempt = places_.ForAttempt(waiter, kind);
-  steps_.SetTake(key, at, attempt);
+  steps_.SetTake(key, at, places_.ForAttempt(waiter, kind));
   StoreRequest& request = outbox_.AskForStep(key);
   AcquireOp& take = std::get<AcquireOp>(request.op);  // as which each begins
   FillAcquire(*at, EpochToSend(*at, sessions_), turn_, take);
-  take.stays = places_.OthersStay(waiter, attempt);
   steps_.NoteSent(key, at, request.id);
 }
 

@@ -6,37 +6,44 @@
 #include "src/engine/records/waiter.h"
 
 namespace holdfast::engine {
+namespace {
+
+// `take` is a new request, so its operation is an Acquire.
+void FillOperation(const TakeStep& step, const Turn& turn, AcquireOp& take) {
+  if (step.kind == TakeKind::kReplay) {
+    take.operation = operation::Replay{};
+    return;
+  }
+  const Waiter& waiter = *step.waiter;
+  const Key& key = *waiter.key;
+  const bool vouched = turn.now < turn.grace_until && HoldsForSure(key, waiter.command.owner, turn);
+  if (vouched || step.kind == TakeKind::kProbe) {
+    take.operation.emplace<operation::Probe>().vouched = vouched;
+  }
+  operation::Attempt& attempt = *take.attempt();
+  attempt.queue = step.queue;
+  attempt.place = step.place;
+  if (waiter.command.waited_before > absl::ZeroDuration()) {
+    attempt.waited = turn.now - waiter.command.came();
+  }
+  attempt.others_wait = key.queue()->waiters.size() > 1;
+  attempt.refuse_reentry = waiter.command.reentry == Reentry::kRefuse;
+  attempt.silent = waiter.of_set;
+}
+
+}  // namespace
 
 void FillAcquire(const Step& step, uint64_t epoch, const Turn& turn, AcquireOp& take) {
-  const TakeStep& attempt = *step.take();
-  const TakeKind kind = attempt.kind;
-  const Waiter& waiter = *attempt.waiter;
-  const Key& key = *waiter.key;
-  const size_t waiting = key.queue()->waiters.size();
+  const Waiter& waiter = *step.take()->waiter;
   take.hold = step.ref;
   take.hold.epoch = epoch;
+  FillOperation(*step.take(), turn, take);
   take.mode = waiter.command.mode;
   take.limit = waiter.command.limit;
-  take.refuse_reentry = waiter.command.reentry == Reentry::kRefuse;
-  take.only_reentry = kind == TakeKind::kProbe;
-  take.vouched = kind != TakeKind::kReplay && turn.now < turn.grace_until &&
-                 HoldsForSure(key, waiter.command.owner, turn);
-  take.only_reentry = take.only_reentry || take.vouched;
-  take.vouched = take.vouched || waiter.is_brought;
-  take.replay_only = kind == TakeKind::kReplay;
-  take.will_wait = waiter.waits() || waiting > 1;
-  take.others_wait = waiting > 1;
-  take.untold = waiter.of_set;
-  take.place = attempt.place;
-  take.enters = attempt.enters;
-  if (waiter.command.waited_before > absl::ZeroDuration()) {
-    take.waited = turn.now - waiter.command.came();
-  }
-  take.leaves = attempt.leaves;
   take.lease = waiter.lease;
   take.max_hold = waiter.max_hold;
   take.min_hold = waiter.command.min_hold;
-  take.release_delay = turn.options.ReleaseDelayOf(key.name);
+  take.release_delay = turn.options.ReleaseDelayOf(waiter.key->name);
   take.note = waiter.command.note;
   take.op_id = step.op_id;
 }

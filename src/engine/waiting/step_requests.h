@@ -11,7 +11,7 @@
 
 namespace holdfast::engine {
 
-// The step must be a take that still has its waiter. The caller sets `take.stays`.
+// The step must be a take that still has its waiter.
 void FillAcquire(const Step& step, uint64_t epoch, const Turn& turn, AcquireOp& take);
 void FillRelease(const Step& step, uint64_t epoch, ReleaseOp& release);
 

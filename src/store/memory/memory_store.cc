@@ -313,7 +313,7 @@ std::optional<StoreReply> MemoryStore::CarryOut(const StoreRequest& request, Boo
   if (std::holds_alternative<ReclaimedOp>(request.op)) return std::nullopt;  // it forgets nothing
   if (const auto* op = std::get_if<SubscribeOp>(&request.op)) subscribed_.insert(op->name);
   if (const auto* op = std::get_if<AcquireOp>(&request.op)) {
-    if (daemon_.empty()) daemon_ = op->place.daemon;
+    if (daemon_.empty() && op->attempt() != nullptr) daemon_ = op->attempt()->place.daemon;
   }
   return table_->Apply(request, now, followed);
 }

@@ -26,15 +26,17 @@ std::optional<StoreFailure> WhyNever(const AcquireOp& op) {
 // As the servers see it. They know no line in which all daemons stand.
 AcquireOp AsAsked(const AcquireOp& op, bool is_heard) {
   AcquireOp asked = op;
-  asked.place = {};
-  asked.enters = asked.leaves = asked.stays = false;
-  asked.will_agree = !op.reclaim.has_value();
-  asked.untold = op.untold || is_heard;
+  if (operation::Attempt* const attempt = asked.attempt()) {
+    attempt->place = {};
+    attempt->queue = std::min(attempt->queue, QueueAction::kWait);
+    attempt->silent = attempt->silent || is_heard;
+  }
+  if (auto* acquire = std::get_if<operation::Acquire>(&asked.operation)) acquire->will_agree = true;
   return asked;
 }
 
 RenewOp ToKeep(const AcquireOp& op, const Agreement& agreement) {
-  RenewOp keep{op.hold, absl::ZeroDuration(), op.mode, Reclaim{agreement.token, agreement.count}};
+  RenewOp keep{op.hold, absl::ZeroDuration(), op.mode, Agreed{agreement.token, agreement.count}};
   keep.hold.hold_id = agreement.hold_id;
   return keep;
 }
@@ -61,7 +63,7 @@ void Acquires::BeginAttempt(uint64_t request, AcquireOp op) {
   Attempt& attempt = *attempts_.emplace(id, std::make_unique<Attempt>()).first->second;
   attempt.request = request;
   attempt.op = std::move(op);
-  if (attempt.op.op_id.empty() && !attempt.op.reclaim.has_value())
+  if (attempt.op.op_id.empty() && !attempt.op.is<operation::Reclaim>())
     attempt.op.op_id = coordinator_.NewOp();
   attempt.votes.servers = members_.size();
   attempt.parts.assign(members_.size(), Part::kOpen);
@@ -128,7 +130,7 @@ void Acquires::JudgeVote(Attempt& attempt, const Votes::Vote& vote) {
     return;
   }
   part = Part::kOut;
-  if (attempt.op.replay_only) return;
+  if (attempt.op.replays()) return;
   if (MayHaveTaken(vote.result)) {
     members_[vote.member]->Owe(UndoOf(attempt.op));
   }
@@ -137,7 +139,7 @@ void Acquires::JudgeVote(Attempt& attempt, const Votes::Vote& vote) {
 
 void Acquires::AskToAgree(uint64_t id, Attempt& attempt, size_t member) {
   // A replay changes nothing, but a takeover must leave a quorum with the same count.
-  if (attempt.op.replay_only && attempt.agreement.count == 1) {
+  if (attempt.op.replays() && attempt.agreement.count == 1) {
     attempt.parts[member] = Part::kAgrees;
     return;
   }
@@ -202,7 +204,7 @@ void Acquires::Win(Attempt& attempt) {
 
 void Acquires::Lose(Attempt& attempt) {
   const AcquireOp& op = attempt.op;
-  std::vector<bool> undone(members_.size(), !op.replay_only && !op.reclaim.has_value());
+  std::vector<bool> undone(members_.size(), op.attempt() != nullptr);
   for (const Votes::Vote& vote : attempt.votes.given) {
     if (!MayHaveTaken(vote.result)) undone[vote.member] = false;
   }
@@ -216,7 +218,7 @@ void Acquires::Lose(Attempt& attempt) {
                        : RefusalOf(op, attempt.votes, coordinator_.Pause());
   // Whatever was taken is given back, in front of all that is asked from now on.
   if (auto* failure = std::get_if<StoreFailure>(&refusal)) {
-    failure->maybe_applied = failure->maybe_applied && op.reclaim.has_value();
+    failure->maybe_applied = failure->maybe_applied && op.is<operation::Reclaim>();
   }
   End(attempt, std::move(refusal));
 }

@@ -87,7 +87,7 @@ void Broadcasts::FollowUp(const Question& question, const Votes::Vote& late) {
 
 // It missed something of what the hold's owner did before.
 void Broadcasts::CorrectCount(const HoldRef& hold, size_t member, uint32_t count) {
-  RenewOp keep{hold, absl::ZeroDuration(), Mode::kExclusive, Reclaim{0, std::max(count, 1U)}};
+  RenewOp keep{hold, absl::ZeroDuration(), Mode::kExclusive, Agreed{0, std::max(count, 1U)}};
   members_[member]->Owe(std::move(keep));
   if (count == 0) members_[member]->Owe(ReleaseOp{hold, ReleaseKind::kOne, coordinator_.NewOp()});
 }

@@ -27,7 +27,7 @@ void Mending::Begin(const HoldRef& hold, size_t source, std::vector<size_t> lack
   auto work = std::make_shared<Work>(Work{next_id_++, hold, std::move(lacking), open, {}});
   AcquireOp look;
   look.hold = hold;
-  look.replay_only = true;
+  look.operation = operation::Replay{};
   members_[source]->Ask(std::move(look), [this, work](Result result) {
     if (IsOver(*work)) return;
     auto* known = std::get_if<Granted>(&result);
@@ -41,7 +41,6 @@ AcquireOp Mending::AskFor(const Work& work) const {
   AcquireOp op;
   op.hold = work.hold;
   op.mode = work.known.mode;
-  op.untold = true;
   op.lease = work.known.lease_remaining;
   op.max_hold = work.known.max_hold_remaining;
   return op;
@@ -49,7 +48,7 @@ AcquireOp Mending::AskFor(const Work& work) const {
 
 void Mending::PutBack(const std::shared_ptr<Work>& work, size_t lacking) {
   AcquireOp op = AskFor(*work);
-  op.reclaim = Reclaim{work->known.token, work->known.hold_count};
+  op.operation = operation::Reclaim{work->known.token, work->known.hold_count};
   members_[lacking]->Ask(std::move(op), [this, work, lacking](const Result& result) {
     if (IsOver(*work)) return;
     if (std::holds_alternative<HoldGone>(result)) return AskForVote(work, lacking);
@@ -65,7 +64,7 @@ void Mending::PutBack(const std::shared_ptr<Work>& work, size_t lacking) {
 void Mending::AskForVote(const std::shared_ptr<Work>& work, size_t lacking) {
   AcquireOp op = AskFor(*work);
   op.op_id = new_op_();
-  op.will_agree = true;
+  op.operation = operation::Acquire{{.silent = true}, /*will_agree=*/true};
   members_[lacking]->Ask(std::move(op), [this, work, lacking](const Result& result) {
     if (IsOver(*work)) return;
     EndOne(*work);
@@ -75,7 +74,7 @@ void Mending::AskForVote(const std::shared_ptr<Work>& work, size_t lacking) {
 
 void Mending::Agree(const Work& work, size_t lacking) {
   members_[lacking]->Owe(RenewOp{work.hold, absl::ZeroDuration(), work.known.mode,
-                                 Reclaim{work.known.token, work.known.hold_count}});
+                                 Agreed{work.known.token, work.known.hold_count}});
 }
 
 }  // namespace holdfast::redlock

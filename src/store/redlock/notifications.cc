@@ -75,8 +75,8 @@ void Notifications::MindAudience() {
 
 // The servers cannot: a grant is one only now, and has its token from all of them together.
 void Notifications::TellGranted(const AcquireOp& op, const Granted& granted) {
-  const bool is_new = granted.hold_count == 1 && !granted.replayed && !op.reclaim.has_value();
-  if (!is_heard() || op.untold || !is_new) return;
+  const bool is_new = granted.hold_count == 1 && !granted.replayed && op.attempt() != nullptr;
+  if (!is_heard() || !is_new || op.attempt()->silent) return;
   KeyNews news;
   news.kind = KeyNews::Kind::kGranted;
   news.name = op.hold.name;

@@ -285,7 +285,7 @@ std::optional<Busy> HeldByOthers(const AcquireOp& op, const std::vector<const Bu
   }
   // Readers who keep a reader out do so for a moment: their token is being agreed on, or somebody
   // waits to write.
-  const bool soon = readers && ShareToken(op.mode) && !op.only_reentry;
+  const bool soon = readers && ShareToken(op.mode) && !op.is<operation::Probe>();
   if ((merged.holders.empty() && seen.size() > 1) || soon) return std::nullopt;
   std::vector<absl::Duration> free_in(granted, absl::ZeroDuration());
   for (const Busy* one : busy) free_in.push_back(one->free_in);

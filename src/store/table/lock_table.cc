@@ -61,6 +61,10 @@ void GiveOne(HoldRecord& hold, const ReleaseOp& op) {
   }
 }
 
+bool HasOtherLimit(const KeyRecord& record, const AcquireOp& op) {
+  return CanJoin(record.mode, op.mode) && !Agrees(record, op.mode, op.limit);
+}
+
 KeyNews::Kind EndOfRelease(ReleaseKind kind) {
   if (kind == ReleaseKind::kUndo) return KeyNews::Kind::kUndone;
   return kind == ReleaseKind::kAll ? KeyNews::Kind::kLost : KeyNews::Kind::kReleased;
@@ -88,11 +92,13 @@ StoreReply LockTable::Apply(const StoreRequest& request, BootTime now, bool foll
 
 Result LockTable::Do(const AcquireOp& op, BootTime now) {
   if (!IsKnown(op.mode)) return Failure(StoreFailureKind::kOther, "there is no such mode");
-  if (op.reclaim.has_value()) return PutBack(op, now);
-  if (!op.place.daemon.empty()) lines_.Beat(op.place.daemon, now);
+  if (const auto* reclaim = op.as<operation::Reclaim>()) return Reclaim(op, *reclaim, now);
+  if (op.replays()) return Replay(op, now);
+  const operation::Attempt& attempt = *op.attempt();
+  if (!attempt.place.daemon.empty()) lines_.Beat(attempt.place.daemon, now);
   Result result = Attempt(op, now);
   if (auto* granted = std::get_if<Granted>(&result)) {
-    if (!granted->replayed) LeaveLine(op, *granted, now);
+    if (!granted->replayed) LeaveLine(op.hold.name, attempt, *granted, now);
   } else if (std::holds_alternative<Busy>(result) || std::holds_alternative<InGrace>(result)) {
     StandInLine(op, now);
   }
@@ -106,7 +112,7 @@ Result LockTable::Do(const AcquireOp& op, BootTime now) {
   return result;
 }
 
-const HoldRecord* LockTable::TakeOver(KeyRecord* record, const HoldRef& ref, BootTime now) {
+const HoldRecord* LockTable::RaiseEpoch(KeyRecord* record, const HoldRef& ref, BootTime now) {
   const HoldRecord* const found = FindHold(record, ref, /*any_id=*/true);
   if (found == nullptr || found->epoch == ref.epoch) return found;
   BeginChange(ref.name);
@@ -116,13 +122,22 @@ const HoldRecord* LockTable::TakeOver(KeyRecord* record, const HoldRef& ref, Boo
   return &hold;
 }
 
+Result LockTable::Replay(const AcquireOp& op, BootTime now) {
+  KeyRecord* const record = Settle(op.hold.name, now);
+  const HoldRecord* const mine = RaiseEpoch(record, op.hold, now);
+  if (mine != nullptr && (Remembers(*mine, op.op_id) || mine->hold_id == op.hold.hold_id)) {
+    return GrantOf(*record, *mine, now, true);
+  }
+  return GoneFrom(record, op.hold.owner);
+}
+
 Result LockTable::Attempt(const AcquireOp& op, BootTime now) {
   const HoldRef& ref = op.hold;
-  KeyRecord* record = Settle(ref.name, now);
-  const HoldRecord* const mine = TakeOver(record, ref, now);
+  KeyRecord* const record = Settle(ref.name, now);
+  const HoldRecord* const mine = RaiseEpoch(record, ref, now);
   if (mine == nullptr && IsSuperseded(record, ref)) return GoneFrom(record, ref.owner);
   if (mine != nullptr && Remembers(*mine, op.op_id)) {
-    if (!op.replay_only && !IsOf(*mine, op.op_id, ref.hold_id)) {
+    if (!IsOf(*mine, op.op_id, ref.hold_id)) {
       BeginChange(ref.name);
       HoldRecord& hold = record->holds.Change(*mine);
       Share(hold, op.op_id);
@@ -131,21 +146,24 @@ Result LockTable::Attempt(const AcquireOp& op, BootTime now) {
     }
     return GrantOf(*record, *mine, now, true);
   }
-  if (op.replay_only && mine != nullptr && mine->hold_id == ref.hold_id) {
-    return GrantOf(*record, *mine, now, true);
-  }
-  if (op.replay_only) return GoneFrom(record, ref.owner);
-
   if (CountOf(record, ref.owner) > 0) return TakeAgain(op, *record, mine, now);
-  if (op.only_reentry && !IsHeld(record)) return Busy{};
+  return op.is<operation::Probe>() ? Probe(op, record, now) : Acquire(op, record, now);
+}
+
+Result LockTable::Probe(const AcquireOp& op, const KeyRecord* record, BootTime now) {
+  if (!IsHeld(record)) return Busy{};
+  if (HasOtherLimit(*record, op)) return ModeRefused{op.mode, record->limit};
+  return BusyOf(*record, op.mode, now);
+}
+
+Result LockTable::Acquire(const AcquireOp& op, KeyRecord* record, BootTime now) {
   if (!IsHeld(record)) {
     if (auto result = MindLine(op, record, now)) return *result;
   }
   if (record != nullptr) {
-    const bool joins = CanJoin(record->mode, op.mode);
-    if (joins && !Agrees(*record, op.mode, op.limit)) return ModeRefused{op.mode, record->limit};
+    if (HasOtherLimit(*record, op)) return ModeRefused{op.mode, record->limit};
     const bool room = HasRoom(*record, op.mode) && record->writer_until <= now;
-    if (op.only_reentry || !room) return BusyOf(*record, op.mode, now);
+    if (!room) return BusyOf(*record, op.mode, now);
   }
   if (now < grace_until_) return InGrace{.remaining = grace_until_ - now};
   return TakeNew(op, now);
@@ -154,7 +172,7 @@ Result LockTable::Attempt(const AcquireOp& op, BootTime now) {
 Result LockTable::TakeAgain(const AcquireOp& op, KeyRecord& record, const HoldRecord* mine,
                             BootTime now) {
   const KeyName& name = op.hold.name;
-  if (op.refuse_reentry) return ReentryRefused{};
+  if (op.attempt()->refuse_reentry) return ReentryRefused{};
   if (!Agrees(record, op.mode, op.limit)) return ModeRefused{record.mode, record.limit};
   if (CountOf(&record, op.hold.owner) >= limits::kMaxHoldCount) {
     return Failure(StoreFailureKind::kLimit, "the owner holds the key too often");
@@ -168,7 +186,7 @@ Result LockTable::TakeAgain(const AcquireOp& op, KeyRecord& record, const HoldRe
   HoldRecord& hold = is_new ? record.holds.Add(NewHold(op, now)) : record.holds.Change(*mine);
   if (is_new) hold.number = number;
   Take(hold, op, now);
-  if (is_new && !op.untold) news_.Granted(name, record, hold, now);
+  if (is_new && !op.attempt()->silent) news_.Granted(name, record, hold, now);
   Granted granted = GrantOf(record, hold, now, false);
   EndChange(name, now);
   return granted;
@@ -190,9 +208,10 @@ Result LockTable::TakeNew(const AcquireOp& op, BootTime now) {
   record.limit = op.limit;
   HoldRecord& hold = record.holds.Add(NewHold(op, now));
   (RulesOf(op.mode).limited ? hold.number : record.token) = *token;
-  record.token_is_open = op.will_agree && ShareToken(op.mode) && !shares_token;
+  record.token_is_open =
+      op.as<operation::Acquire>()->will_agree && ShareToken(op.mode) && !shares_token;
   Take(hold, op, now);
-  if (!op.untold) news_.Granted(name, record, hold, now);
+  if (!op.attempt()->silent) news_.Granted(name, record, hold, now);
   Granted granted = GrantOf(record, hold, now, false);
   EndChange(name, now);
   return granted;

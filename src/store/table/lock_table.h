@@ -117,11 +117,19 @@ class LockTable {
   Result Do(const TellOp& op, BootTime now);
   Result Do(const ReclaimedOp& op, BootTime now);
 
+  // One for each operation of an AcquireOp.
+  Result Acquire(const AcquireOp& op, KeyRecord* record, BootTime now);
+  static Result Probe(const AcquireOp& op, const KeyRecord* record, BootTime now);
+  Result Replay(const AcquireOp& op, BootTime now);  // and a TakeOver
+  Result Reclaim(const AcquireOp& op, const operation::Reclaim& reclaim, BootTime now);
+
   // The owner's hold in this session, raised to the epoch of `ref`; null: there is none to reach.
-  const HoldRecord* TakeOver(KeyRecord* record, const HoldRef& ref, BootTime now);
-  // Without its place in line.
+  const HoldRecord* RaiseEpoch(KeyRecord* record, const HoldRef& ref, BootTime now);
+  // Answers a retry or a re-entry, and leaves the rest to Acquire or Probe. It does not touch the
+  // wait queue.
   Result Attempt(const AcquireOp& op, BootTime now);
-  void LeaveLine(const AcquireOp& op, Granted& granted, BootTime now);
+  void LeaveLine(const KeyName& name, const operation::Attempt& attempt, Granted& granted,
+                 BootTime now);
   void StandInLine(const AcquireOp& op, BootTime now);
   // What is to be done before a request for a key that nobody holds: nullopt where it may be taken.
   std::optional<Result> MindLine(const AcquireOp& op, KeyRecord*& record, BootTime now);
@@ -134,7 +142,6 @@ class LockTable {
   Result TakeAgain(const AcquireOp& op, KeyRecord& record, const HoldRecord* mine, BootTime now);
   // For an owner who holds nothing of the key: alone, or beside others.
   Result TakeNew(const AcquireOp& op, BootTime now);
-  Result PutBack(const AcquireOp& op, BootTime now);  // AcquireOp::reclaim
 
   // Drops what is over of a key; null where nothing is left.
   KeyRecord* Settle(const KeyName& name, BootTime now);

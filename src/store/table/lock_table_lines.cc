@@ -12,25 +12,27 @@ namespace holdfast::table {
 
 using Result = decltype(StoreReply::result);
 
-void LockTable::LeaveLine(const AcquireOp& op, Granted& granted, BootTime now) {
-  const KeyName& name = op.hold.name;
-  if (op.leaves) lines_.Leave(name, op.place);
-  if (op.leaves && op.stays) lines_.Enter(name, op.place, now);
-  if (op.place.number > 0) lines_.Served(name, op.place);
+void LockTable::LeaveLine(const KeyName& name, const operation::Attempt& attempt, Granted& granted,
+                          BootTime now) {
+  const Place& place = attempt.place;
+  const bool leaves = Dequeues(attempt.queue);
+  if (leaves) lines_.Leave(name, place);
+  if (attempt.queue == QueueAction::kRequeue) lines_.Enter(name, place, now);
+  if (place.number > 0) lines_.Served(name, place);
   const Place* const first = lines_.First(name, now);
-  const bool others_first = first != nullptr && first->daemon != op.place.daemon;
+  const bool others_first = first != nullptr && first->daemon != place.daemon;
   const bool is_new = granted.owner_count == 1;
   granted.others_first = is_new && others_first;
   // Those who can join are not first in line, perhaps, and of another daemon.
-  if (granted.more_fit && others_first && (is_new || op.leaves)) freed_.push_back({name, ""});
+  if (granted.more_fit && others_first && (is_new || leaves)) freed_.push_back({name, ""});
 }
 
-// `will_wait` and `others_wait` need no mark for a release here: each is told to whoever
-// subscribed.
+// kWait and `others_wait` need no mark here: every release is announced to its subscribers.
 void LockTable::StandInLine(const AcquireOp& op, BootTime now) {
-  if (op.enters) lines_.Enter(op.hold.name, op.place, now - op.waited);
+  const operation::Attempt& attempt = *op.attempt();
+  if (Enqueues(attempt.queue)) lines_.Enter(op.hold.name, attempt.place, now - attempt.waited);
   const auto it = entries_.find(op.hold.name);
-  const bool writer = RulesOf(op.mode).alone && op.will_wait && !op.only_reentry;
+  const bool writer = RulesOf(op.mode).alone && Waits(attempt.queue) && op.is<operation::Acquire>();
   // Nobody joins who has a key alone, so there the mark says nothing.
   if (writer && it != entries_.end() && !RulesOf(it->second->record.mode).alone)
     it->second->record.writer_until = now + limits::kWriterPatience;
@@ -39,14 +41,15 @@ void LockTable::StandInLine(const AcquireOp& op, BootTime now) {
 std::optional<Result> LockTable::MindLine(const AcquireOp& op, KeyRecord*& record, BootTime now) {
   if (now < grace_until_) return std::nullopt;
   const KeyName& name = op.hold.name;
+  const Place& place = op.attempt()->place;
   const bool kept_for_it =
-      record != nullptr && !op.place.daemon.empty() && record->reserved == op.place.daemon;
+      record != nullptr && !place.daemon.empty() && record->reserved == place.daemon;
   if (kept_for_it) {
     EndReservation(name, now);
     record = nullptr;
-  } else if (record == nullptr && op.place.number > 0) {
+  } else if (record == nullptr && place.number > 0) {
     const Place* const first = lines_.First(name, now);
-    if (first == nullptr || first->daemon == op.place.daemon) return std::nullopt;
+    if (first == nullptr || first->daemon == place.daemon) return std::nullopt;
     return Busy{.holders = {}, .free_in = limits::kClaimTime, .handed_to = HandOn(name, now)};
   }
   return std::nullopt;

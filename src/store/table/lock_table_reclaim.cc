@@ -11,7 +11,7 @@
 namespace holdfast::table {
 namespace {
 
-std::vector<SharedText> MissingOps(const HoldRecord& hold, const Reclaim& reclaim) {
+std::vector<SharedText> MissingOps(const HoldRecord& hold, const operation::Reclaim& reclaim) {
   std::vector<SharedText> missing = reclaim.ops;
   std::erase_if(missing, [&](const SharedText& op_id) { return Remembers(hold, op_id); });
   return missing;
@@ -20,23 +20,24 @@ std::vector<SharedText> MissingOps(const HoldRecord& hold, const Reclaim& reclai
 // Whether a reclaim is newer than its session's other hold, which has `token`. Readers share a
 // token. A session has one hold at a time, but a sessionless reclaim may be of a hold that was
 // released through another daemon.
-bool Replaces(const AcquireOp& op, int64_t token) {
-  return op.reclaim->token > token || (op.reclaim->token == token && !op.hold.session.empty());
+bool Replaces(const HoldRef& hold, const operation::Reclaim& reclaim, int64_t token) {
+  return reclaim.token > token || (reclaim.token == token && !hold.session.empty());
 }
 
 }  // namespace
 
-LockTable::Result LockTable::PutBack(const AcquireOp& op, BootTime now) {
+LockTable::Result LockTable::Reclaim(const AcquireOp& op, const operation::Reclaim& reclaim,
+                                     BootTime now) {
   const HoldRef& ref = op.hold;
   KeyRecord* const found = Settle(ref.name, now);
-  const HoldRecord* const there = TakeOver(found, ref, now);
+  const HoldRecord* const there = RaiseEpoch(found, ref, now);
   if (there != nullptr && there->hold_id == ref.hold_id) {
-    const std::vector<SharedText> missing = MissingOps(*there, *op.reclaim);
+    const std::vector<SharedText> missing = MissingOps(*there, reclaim);
     if (missing.empty() || now >= grace_until_) return GrantOf(*found, *there, now, true);
     BeginChange(ref.name);
     HoldRecord& hold = found->holds.Change(*there);
     for (const SharedText& op_id : missing) Remember(hold, op_id, ref.hold_id);
-    hold.count = std::max(hold.count, op.reclaim->count);
+    hold.count = std::max(hold.count, reclaim.count);
     const Granted granted = GrantOf(*found, hold, now, true);
     EndChange(ref.name, now);
     return granted;
@@ -44,15 +45,15 @@ LockTable::Result LockTable::PutBack(const AcquireOp& op, BootTime now) {
   if (there == nullptr && IsSuperseded(found, ref)) return GoneFrom(found, ref.owner);
   if (now >= grace_until_) return GoneFrom(found, ref.owner);
   if (there != nullptr && found->mode != Mode::kExclusive &&
-      Replaces(op, RulesOf(found->mode).limited ? there->number : found->token)) {
+      Replaces(ref, reclaim, RulesOf(found->mode).limited ? there->number : found->token)) {
     BeginChange(ref.name);
     EndHold(*found, found->holds.PlaceOf(*there),
             std::max(there->min_until, now + there->release_delay), now);
     EndChange(ref.name, now);
-    return PutBack(op, now);
+    return Reclaim(op, reclaim, now);
   }
   const bool has_room = found != nullptr && HasRoomFor(*found, op);
-  if (found != nullptr && !has_room && NewestToken(*found) >= op.reclaim->token) {
+  if (found != nullptr && !has_room && NewestToken(*found) >= reclaim.token) {
     return GoneFrom(found, ref.owner);
   }
   if (has_room) {
@@ -69,14 +70,14 @@ LockTable::Result LockTable::PutBack(const AcquireOp& op, BootTime now) {
   const bool was_held = IsHeld(&record);
   HoldRecord& hold = record.holds.Add(NewHold(op, now));
   if (RulesOf(record.mode).limited) {
-    hold.number = number != 0 ? number : op.reclaim->token;
+    hold.number = number != 0 ? number : reclaim.token;
   } else {
-    record.token = std::max(was_held ? record.token : 0, op.reclaim->token);
+    record.token = std::max(was_held ? record.token : 0, reclaim.token);
   }
   Take(hold, op, now);
-  hold.count = op.reclaim->count;
-  for (const SharedText& op_id : op.reclaim->ops) Remember(hold, op_id, ref.hold_id);
-  tokens_->NoteUsed(op.reclaim->token);
+  hold.count = reclaim.count;
+  for (const SharedText& op_id : reclaim.ops) Remember(hold, op_id, ref.hold_id);
+  tokens_->NoteUsed(reclaim.token);
   const Granted granted = GrantOf(record, hold, now, true);
   EndChange(ref.name, now);
   return granted;

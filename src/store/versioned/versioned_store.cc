@@ -92,8 +92,9 @@ void VersionedStore::Flush() {
       EndSubscription(*name);
     } else if (name != nullptr) {
       if (const auto* acquire = std::get_if<AcquireOp>(&requests[i].op)) {
-        if (signs_.own().empty() && !acquire->place.daemon.empty()) {
-          signs_.SetOwn(acquire->place.daemon);
+        const operation::Attempt* const attempt = acquire->attempt();
+        if (signs_.own().empty() && attempt != nullptr && !attempt->place.daemon.empty()) {
+          signs_.SetOwn(attempt->place.daemon);
           next_beat_ = BootTime();
         }
       }

@@ -71,7 +71,7 @@ StoreReply TableServer::Apply(const StoreRequest& request, bool followed) {
   const BootTime now = clock_.Now();
   const auto* acquire = std::get_if<AcquireOp>(&request.op);
   // As in Redis, old data does not prove that an owner still holds the key.
-  if (acquire != nullptr && now < grace_until_ && !acquire->reclaim && !acquire->vouched) {
+  if (acquire != nullptr && now < grace_until_ && !acquire->passes_grace()) {
     return {request.id, InGrace{grace_until_ - now}};
   }
   if (const auto* force = std::get_if<ForceOp>(&request.op); force != nullptr && !force->epoch) {

@@ -124,7 +124,7 @@ TEST_F(Reclaims, TheStoreHearsWhenAllOfItStandsThereAgain) {
   Forget();
   rig_.Refuse([](const StoreRequest& request) {
     const auto* take = std::get_if<AcquireOp>(&request.op);
-    return take != nullptr && take->reclaim.has_value() && take->hold.name.key == "b";
+    return take != nullptr && take->is<operation::Reclaim>() && take->hold.name.key == "b";
   });
   rig_.Pass(absl::Milliseconds(1));
   EXPECT_EQ(rig_.reclaimed(), 0);

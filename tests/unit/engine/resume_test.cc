@@ -275,7 +275,7 @@ TEST_F(ResumeElsewhere, WhatAnotherDaemonHasTakenUpIsLostHere) {
   Break(1);
   AcquireOp there;
   there.hold = HoldRef{{"default", "k"}, kAlice, grant.hold_id, kSession, 8};
-  there.replay_only = true;
+  there.operation = operation::Replay{};
   ASSERT_TRUE(std::holds_alternative<Granted>(
       rig_.table().Apply(StoreRequest{1, there}, rig_.now()).result));
   const SessionOpened opened = TakeUp(2, 6, {As(grant)});

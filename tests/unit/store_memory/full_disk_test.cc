@@ -157,15 +157,14 @@ TEST_F(FullDiskTest, AKeyThatIsReleasedForTheNextIsNotLostWhereThatOneIsRefused)
   ASSERT_GT(Token(small.hold), 0);
   AcquireOp next = Big("handed");
   next.hold.owner = "carol";
-  next.place = {"daemon", 1};
-  next.enters = true;
+  next.attempt()->place = {"daemon", 1};
+  next.attempt()->queue = QueueAction::kEnqueue;
   Do(next);
   Fill();
   while (std::holds_alternative<Granted>(
       Do(Take(Ref("dave", "hold", absl::StrCat("small", next_id_++)))).result)) {
   }
-  next.enters = false;
-  next.leaves = true;
+  next.attempt()->queue = QueueAction::kDequeue;
   Add(Give(small.hold));
   Add(next);
   Flush();

@@ -35,7 +35,7 @@ TEST_F(CrowdMemoryTest, WhatIsNotKnownIsCheap) {
   EXPECT_EQ(Work(Acquire("k")), 1u);
   EXPECT_GT(Work(Acquire("k", Mode::kShared)), 1u) << "there may be others";
   StoreRequest reclaim = Acquire("k");
-  std::get<AcquireOp>(reclaim.op).reclaim = Reclaim{.token = 7};
+  std::get<AcquireOp>(reclaim.op).operation = operation::Reclaim{.token = 7};
   EXPECT_GT(Work(reclaim), 1u) << "it is written in several steps";
 }
 

@@ -10,25 +10,23 @@
 namespace holdfast::redis {
 namespace {
 
-AcquireOp Op(bool waits, bool enters, bool beside_others) {
+AcquireOp Op(QueueAction queue, bool others_wait) {
   AcquireOp op;
-  op.will_wait = waits;
-  op.enters = enters;
-  op.others_wait = beside_others;
+  op.operation = operation::Acquire{{.queue = queue, .others_wait = others_wait}};
   return op;
 }
 
 TEST(FlagsTest, TheEncoderWritesThoseOfTheShortPathAsItKnowsThem) {
-  EXPECT_EQ(FlagsOf(Op(false, false, false)), "");
-  EXPECT_EQ(FlagsOf(Op(true, false, false)), short_flags::kWait);
-  EXPECT_EQ(FlagsOf(Op(true, true, false)), short_flags::kEnter);
-  EXPECT_EQ(FlagsOf(Op(true, false, true)), short_flags::kWaitOthers);
-  EXPECT_EQ(FlagsOf(Op(true, true, true)), short_flags::kEnterOthers);
+  EXPECT_EQ(FlagsOf(Op(QueueAction::kNone, false)), "");
+  EXPECT_EQ(FlagsOf(Op(QueueAction::kWait, false)), short_flags::kWait);
+  EXPECT_EQ(FlagsOf(Op(QueueAction::kEnqueue, false)), short_flags::kEnter);
+  EXPECT_EQ(FlagsOf(Op(QueueAction::kWait, true)), short_flags::kWaitOthers);
+  EXPECT_EQ(FlagsOf(Op(QueueAction::kEnqueue, true)), short_flags::kEnterOthers);
 }
 
 TEST(FlagsTest, ANumberFollowsItsLetter) {
   AcquireOp op;
-  op.place.number = 12;
+  op.attempt()->place.number = 12;
   op.mode = Mode::kPermit;
   op.limit = 7;
   op.release_delay = absl::Milliseconds(1500);
@@ -36,11 +34,8 @@ TEST(FlagsTest, ANumberFollowsItsLetter) {
 }
 
 TEST(FlagsTest, WhoStaysGoesToTheEndInsteadOfLeaving) {
-  AcquireOp op;
-  op.leaves = true;
-  EXPECT_EQ(FlagsOf(op), std::string(1, flag::kLeaves));
-  op.stays = true;
-  EXPECT_EQ(FlagsOf(op), std::string({flag::kOthersWait, flag::kGoesToEnd}));
+  EXPECT_EQ(FlagsOf(Op(QueueAction::kDequeue, false)), "weL");
+  EXPECT_EQ(FlagsOf(Op(QueueAction::kRequeue, false)), "wetZ");
 }
 
 }  // namespace

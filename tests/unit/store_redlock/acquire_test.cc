@@ -100,13 +100,13 @@ TEST_F(AcquireTest, TokensGrowWhicheverServersAnswer) {
 TEST_F(AcquireTest, AReaderWhoCrossesTheFirstOnesSecondRoundHasItsToken) {
   // Another daemon's reader is granted the key at three servers, and has not agreed on a token.
   AcquireOp first = Take(Hold("a"), Mode::kShared);
-  first.will_agree = true;
+  first.operation = operation::Acquire{{}, /*will_agree=*/true};
   for (const size_t i : {2, 3, 4}) servers_[i]->Do(first);
   const Busy busy = Ask<Busy>(Take(Hold("b"), Mode::kShared));
   EXPECT_LE(busy.free_in, absl::Milliseconds(50)) << "that is settled soon";
   const int64_t token = servers_[4]->Look({"default", "k"}).token;
   RenewOp agree{Hold("a"), absl::ZeroDuration(), Mode::kShared};
-  agree.agreed = Reclaim{token, 1};
+  agree.agreed = Agreed{token, 1};
   for (const size_t i : {2, 3, 4}) servers_[i]->Do(agree);
   // Two servers grant it a token of their own.
   for (const size_t i : {0, 1}) walls_[i].millis += 100'000;

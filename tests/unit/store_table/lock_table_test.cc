@@ -126,14 +126,14 @@ TEST_F(LockTableTest, TheOwnerJoinsThroughAnotherSessionWithAHoldOfItsOwn) {
 TEST_F(LockTableTest, ReentryCanBeRefused) {
   Do<Granted>(Take(Ref("alice")));
   AcquireOp again = Take(Ref("alice"));
-  again.refuse_reentry = true;
+  again.attempt()->refuse_reentry = true;
   Do<ReentryRefused>(again);
   EXPECT_EQ(Look().holders[0].count, 1u);
 }
 
 TEST_F(LockTableTest, OnlyReentryTakesNoFreeKey) {
   AcquireOp op = Take(Ref("alice"));
-  op.only_reentry = true;
+  op.operation = operation::Probe{};
   EXPECT_THAT(Do<Busy>(op).holders, IsEmpty());
   EXPECT_TRUE(Look().free());
   Do<Granted>(Take(Ref("alice")));
@@ -145,7 +145,7 @@ TEST_F(LockTableTest, ARepeatedAcquireCountsOnce) {
   op.op_id = "op1";
   Do<Granted>(op);
   Pass(absl::Seconds(1));
-  op.refuse_reentry = true;  // a repeat is no re-entry
+  op.attempt()->refuse_reentry = true;  // a repeat is no re-entry
   const Granted repeat = Do<Granted>(op);
   EXPECT_TRUE(repeat.replayed);
   EXPECT_EQ(repeat.owner_count, 1u);
@@ -155,7 +155,7 @@ TEST_F(LockTableTest, ARepeatedAcquireCountsOnce) {
 TEST_F(LockTableTest, ReplayOnlyNeverTakes) {
   AcquireOp op = Take(Ref("alice"));
   op.op_id = "op1";
-  op.replay_only = true;
+  op.operation = operation::Replay{};
   EXPECT_FALSE(Do<HoldGone>(op).held_by_other);
   EXPECT_TRUE(Look().free());
 }
@@ -281,9 +281,9 @@ TEST_F(LockTableTest, InGraceOnlyTheHolderTakesAgain) {
 TEST_F(LockTableTest, InGraceLostHoldsArePutBackAndTheGreaterTokenWins) {
   const int64_t last = Do<Granted>(Take(Ref("carol", "h", "other"))).token;
   AcquireOp older = Take(Ref("alice"));
-  older.reclaim = Reclaim{.token = last + 100, .count = 2};
+  older.operation = operation::Reclaim{.token = last + 100, .count = 2};
   AcquireOp newer = Take(Ref("bob", "h2"));
-  newer.reclaim = Reclaim{.token = last + 200, .count = 1};
+  newer.operation = operation::Reclaim{.token = last + 200, .count = 1};
   Do<HoldGone>(older);
   table_.SetGrace(clock_.now + absl::Seconds(60));
   const Granted back = Do<Granted>(older);

@@ -152,8 +152,9 @@ TEST_F(VersionedStoreTest, ADeadHoldDoesNotLiveLongerForBeingWrittenAgain) {
   Daemon three = NewDaemon(&clock);
   for (int writes = 0; clock.now - before < absl::Seconds(5); ++writes) {
     AcquireOp take = Take(Ref("other", absl::StrCat("hold-", writes)));
-    take.place = {writes % 2 == 0 ? "daemon-2" : "daemon-3", static_cast<uint64_t>(writes + 1)};
-    take.enters = true;
+    take.attempt()->place = {writes % 2 == 0 ? "daemon-2" : "daemon-3",
+                             static_cast<uint64_t>(writes + 1)};
+    take.attempt()->queue = QueueAction::kEnqueue;
     if (std::holds_alternative<Granted>((writes % 2 == 0 ? two : three).client->Ask(take))) break;
     clock.now = clock.now + absl::Microseconds(2500);
   }

@@ -40,7 +40,7 @@ void RecentChanges::Note(const StoreRequest& request, const decltype(StoreReply:
     Lease lease{op, sent + granted->lease_remaining, sent};
     lease.take.hold.hold_id = granted->hold_id;
     lease.take.mode = granted->mode;
-    lease.take.reclaim = Reclaim{granted->token, granted->hold_count};
+    lease.take.operation = operation::Reclaim{granted->token, granted->hold_count};
     NoteLease(std::move(lease));
   } else if (const auto* renewed = std::get_if<Renewed>(&result)) {
     const auto& op = std::get<RenewOp>(request.op);
@@ -57,7 +57,7 @@ void RecentChanges::NoteLease(Lease lease) {
   const std::string hold_id = lease.take.hold.hold_id;
   const auto [it, is_new] = leases_.try_emplace(hold_id, std::move(lease));
   if (!is_new) {
-    if (lease.take.reclaim.has_value()) it->second.take = std::move(lease.take);
+    if (lease.take.is<operation::Reclaim>()) it->second.take = std::move(lease.take);
     it->second.end = std::max(it->second.end, lease.end);
     it->second.changed = changed;
   }
@@ -91,11 +91,8 @@ RecentChanges::ToRepeat RecentChanges::Take(BootTime since, BootTime now) {
   for (auto& [id, lease] : leases_) {
     if (lease.changed < since || lease.end <= now) continue;
     RenewOp renewal{lease.take.hold, lease.end - now, lease.take.mode};
-    if (lease.take.reclaim.has_value()) {
+    if (lease.take.is<operation::Reclaim>()) {
       lease.take.lease = renewal.lease;
-      lease.take.place = {};
-      lease.take.untold = true;
-      lease.take.will_wait = lease.take.enters = lease.take.leaves = lease.take.stays = false;
       out.changes.push_back({std::move(lease.take), lease.end});
     }
     out.changes.push_back({std::move(renewal), lease.end});

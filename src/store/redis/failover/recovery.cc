@@ -141,9 +141,8 @@ std::optional<Result> Recovery::Refusal(const StoreRequest& request) const {
   const Standing& standing = registration_.standing();
   if (standing.Counts(now)) return std::nullopt;
   if (acquire != nullptr) {
-    const bool is_held = acquire->reclaim.has_value() || acquire->vouched;
-    const bool too_long = !acquire->replay_only && standing.IsTooLong(acquire->lease, now);
-    if (is_held && !too_long) return std::nullopt;
+    const bool too_long = !acquire->replays() && standing.IsTooLong(acquire->lease, now);
+    if (acquire->passes_grace() && !too_long) return std::nullopt;
     return InGrace{standing.Remaining(now)};
   }
   // Not shortened instead: the engine times the next renewal by the lease that it asked for.

@@ -236,8 +236,10 @@ void Node::DispatchAcquire(StoreRequest&& request) {
     return responder_.Answer(
         request.id, Invalid("the lease is longer than the longest that this store allows"));
   }
-  heartbeat_.NoteDaemon(op.place.daemon);
-  if (op.enters) heartbeat_.NoteWaiter(layout_.SlotOf(op.hold.name));
+  if (const operation::Attempt* const attempt = op.attempt()) {
+    heartbeat_.NoteDaemon(attempt->place.daemon);
+    if (Enqueues(attempt->queue)) heartbeat_.NoteWaiter(layout_.SlotOf(op.hold.name));
+  }
   batcher_.Add(Script::kApply, std::move(request));
 }
 

@@ -30,6 +30,11 @@ void AppendFlag(char letter, Number number, std::string* flags) {
   absl::StrAppend(flags, number);
 }
 
+bool MarksWaiters(const AcquireOp& op) {
+  const operation::Attempt* const attempt = op.attempt();
+  return attempt != nullptr && (attempt->others_wait || attempt->queue == QueueAction::kRequeue);
+}
+
 // What a grant of a free key writes is what every hold has: nothing else has to be minded.
 bool IsShort(const AcquireOp& op, absl::string_view flags) {
   using namespace short_flags;
@@ -41,13 +46,16 @@ bool IsShort(const AcquireOp& op, absl::string_view flags) {
 // Whether it may take one of the other short paths: to join a few readers or permits, or as an
 // exclusive waiter to enter its queue or claim the key.
 bool IsPlain(const AcquireOp& op) {
-  const bool special = op.refuse_reentry || op.only_reentry || op.vouched || op.replay_only ||
-                       op.untold || op.stays || op.reclaim.has_value() || op.op_id.empty() ||
-                       op.min_hold > absl::ZeroDuration() || op.waited > absl::ZeroDuration() ||
+  const auto* const acquire = op.as<operation::Acquire>();
+  if (acquire == nullptr) return false;
+  const bool special = acquire->refuse_reentry || acquire->silent ||
+                       acquire->queue == QueueAction::kRequeue || op.op_id.empty() ||
+                       op.min_hold > absl::ZeroDuration() ||
+                       acquire->waited > absl::ZeroDuration() ||
                        op.release_delay > absl::ZeroDuration() || op.lease > op.max_hold;
   if (special) return false;
-  if (RulesOf(op.mode).alone) return op.will_wait && op.enters;
-  return !op.others_wait && !op.leaves && !op.will_agree;
+  if (RulesOf(op.mode).alone) return Enqueues(acquire->queue);
+  return !acquire->others_wait && !Dequeues(acquire->queue) && !acquire->will_agree;
 }
 
 // Whether a call's only request needs nothing but that, where nobody has the key. (A min hold
@@ -71,9 +79,11 @@ std::string TimesOf(const AcquireOp& op, bool is_short) {
 }
 
 // Byte 30 tells apply_reclaim.lua that a list follows, and keeps it from matching a stored op.
-std::string OpsOf(const Reclaim& reclaim) {
+std::string OpsOf(const operation::Reclaim* reclaim) {
   std::string ops;
-  for (const SharedText& op : reclaim.ops) absl::StrAppend(&ops, ops.empty() ? "\x1e" : "\x1f", op);
+  if (reclaim == nullptr) return ops;
+  for (const SharedText& op : reclaim->ops)
+    absl::StrAppend(&ops, ops.empty() ? "\x1e" : "\x1f", op);
   return ops;
 }
 
@@ -91,7 +101,7 @@ void EncodeAcquire(const AcquireOp& op, const Expected* expected, bool follows, 
       .Put(kOps, field::kOps, op.hold.hold_id)
       .Put(kWho, foreseen ? absl::StrCat("1\x1f", expected->now) : "", "\x1f",
            TimesOf(op, is_short), "\x1f", op.hold.epoch, "\x1f", op.hold.session)
-      .Put(kOpId, op.op_id, op.reclaim.has_value() ? OpsOf(*op.reclaim) : "", "\x1f")
+      .Put(kOpId, op.op_id, OpsOf(op.as<operation::Reclaim>()), "\x1f")
       .Put(kShort, is_short      ? lease
                    : IsPlain(op) ? -lease
                                  : 0)
@@ -209,7 +219,7 @@ KnownRecord RecordOfGrant(const AcquireOp& op, int64_t granted) {
   constexpr int kFields = 4;  // the owner, the token, and the hold's record and ops
   return KnownRecord::Of(granted, max_hold == 0 ? ahead : std::min(ahead, max_hold),
                          max_hold == 0 ? 0 : granted + max_hold,
-                         kFields + int{!op.note.empty()} + int{op.others_wait || op.stays});
+                         kFields + int{!op.note.empty()} + int{MarksWaiters(op)});
 }
 
 std::string CalmOf(absl::string_view marker) {
@@ -221,26 +231,32 @@ std::string CalmOf(absl::string_view marker) {
 
 std::string FlagsOf(const AcquireOp& op) {
   std::string flags;
-  if (op.refuse_reentry) flags += flag::kRefuseReentry;
-  if (op.only_reentry) flags += flag::kOnlyReentry;
-  if (op.vouched) flags += flag::kVouched;
-  if (op.replay_only) flags += flag::kReplayOnly;
-  if (op.will_wait) flags += flag::kWillWait;
-  if (op.enters) flags += flag::kEnters;
-  if (op.others_wait || op.stays) flags += flag::kOthersWait;
-  if (op.leaves) flags += op.stays ? flag::kGoesToEnd : flag::kLeaves;
-  if (op.place.number > 0) AppendFlag(flag::kPlace, op.place.number, &flags);
-  if (op.waited > absl::ZeroDuration()) AppendFlag(flag::kWaited, Millis(op.waited), &flags);
-  if (op.untold) flags += flag::kUntold;
-  if (op.will_agree && ShareToken(op.mode)) flags += flag::kWillAgree;
+  const operation::Attempt unqueued{.silent = op.is<operation::Reclaim>()};
+  const operation::Attempt& attempt = op.attempt() != nullptr ? *op.attempt() : unqueued;
+  const auto* const acquire = op.as<operation::Acquire>();
+  if (attempt.refuse_reentry) flags += flag::kRefuseReentry;
+  if (op.is<operation::Probe>()) flags += flag::kOnlyReentry;
+  if (op.passes_grace() && !op.is<operation::Reclaim>()) flags += flag::kVouched;
+  if (op.replays()) flags += flag::kReplayOnly;
+  if (Waits(attempt.queue)) flags += flag::kWillWait;
+  if (Enqueues(attempt.queue)) flags += flag::kEnters;
+  if (MarksWaiters(op)) flags += flag::kOthersWait;
+  if (attempt.queue == QueueAction::kRequeue) flags += flag::kGoesToEnd;
+  if (attempt.queue == QueueAction::kDequeue) flags += flag::kLeaves;
+  if (attempt.place.number > 0) AppendFlag(flag::kPlace, attempt.place.number, &flags);
+  if (attempt.waited > absl::ZeroDuration()) {
+    AppendFlag(flag::kWaited, Millis(attempt.waited), &flags);
+  }
+  if (attempt.silent) flags += flag::kUntold;
+  if (acquire != nullptr && acquire->will_agree && ShareToken(op.mode)) flags += flag::kWillAgree;
   absl::StrAppend(&flags, MarkOf(op.mode));
   if (RulesOf(op.mode).limited) absl::StrAppend(&flags, op.limit);
   if (op.release_delay > absl::ZeroDuration()) {
     AppendFlag(flag::kDelay, Millis(op.release_delay), &flags);
   }
-  if (op.reclaim.has_value()) {
-    AppendFlag(flag::kReclaim, op.reclaim->count, &flags);
-    AppendFlag(flag::kUnderToken, op.reclaim->token, &flags);
+  if (const auto* reclaim = op.as<operation::Reclaim>()) {
+    AppendFlag(flag::kReclaim, reclaim->count, &flags);
+    AppendFlag(flag::kUnderToken, reclaim->token, &flags);
   }
   return flags;
 }

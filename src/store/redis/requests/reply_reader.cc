@@ -46,7 +46,7 @@ Pipeline::Verdict ReplyReader::RetryAfterNewIncarnation(std::unique_ptr<Command>
   std::erase_if(command->requests, [&](const StoreRequest& request) {
     const auto* acquire = std::get_if<AcquireOp>(&request.op);
     const bool refused =
-        acquire != nullptr && !acquire->reclaim.has_value() && grace > absl::ZeroDuration();
+        acquire != nullptr && !acquire->is<operation::Reclaim>() && grace > absl::ZeroDuration();
     if (refused) responder_.Answer(request.id, InGrace{grace});
     return refused;
   });

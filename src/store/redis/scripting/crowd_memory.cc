@@ -15,7 +15,7 @@ constexpr size_t kWorkOfRefusal = 64;
 size_t CrowdMemory::WorkOf(const StoreRequest& request, const KeyName& name) const {
   const auto* acquire = std::get_if<AcquireOp>(&request.op);
   const bool is_more =
-      acquire != nullptr && (acquire->reclaim.has_value() || !RulesOf(acquire->mode).alone);
+      acquire != nullptr && (acquire->is<operation::Reclaim>() || !RulesOf(acquire->mode).alone);
   const size_t least = is_more ? kWorkAmongSome : size_t{1};
   if (keys_.empty()) return least;
   const auto it = keys_.find(name);
