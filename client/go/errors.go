@@ -96,9 +96,15 @@ func (e *Error) holdIsGone() bool {
 	return e.Reason == pb.ErrorReason_ERROR_REASON_LEASE_EXPIRED || e.Reason == pb.ErrorReason_ERROR_REASON_NOT_OWNER
 }
 
-// ownerHasOtherMode reports whether an acquire was refused because of how its owner holds the key.
-func (e *Error) ownerHasOtherMode() bool {
-	return e.Reason == pb.ErrorReason_ERROR_REASON_UPGRADE_REFUSED || e.Reason == pb.ErrorReason_ERROR_REASON_MODE_MISMATCH
+// ownerHoldsKey reports whether an acquire was refused because its owner holds the key in another mode,
+// or by a hold that is lost but not over yet.
+func (e *Error) ownerHoldsKey() bool {
+	switch e.Reason {
+	case pb.ErrorReason_ERROR_REASON_UPGRADE_REFUSED, pb.ErrorReason_ERROR_REASON_MODE_MISMATCH,
+		pb.ErrorReason_ERROR_REASON_LEASE_EXPIRED:
+		return true
+	}
+	return false
 }
 
 func daemonError(e *pb.Error) *Error {

@@ -298,7 +298,7 @@ func (s *session) refusedLocked(c *call, e *Error, now time.Duration) error {
 		if c.repeated && e.holdIsGone() {
 			return fmt.Errorf("%w: the grant expired during a reconnect", ErrUnavailable)
 		}
-		if c.loan.lender != nil && e.ownerHasOtherMode() {
+		if c.loan.lender != nil && e.ownerHoldsKey() {
 			return errOwnerHoldsKey
 		}
 		return e

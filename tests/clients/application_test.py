@@ -5,10 +5,13 @@ import concurrent.futures
 import contextlib
 import signal
 
+import grpc
 import pytest
+from holdfast.v1 import types_pb2
 
 from daemon_calls import await_free, await_waiter, cli, state
 from drivers import TIMEOUT, Client, Driver
+from refusing_relay import RefusingRelay
 from support.waiting import stays, until
 
 LONG = 20_000
@@ -250,6 +253,19 @@ def test_opposite_orders_are_a_deadlock(connect, daemon):
     assert "tokens" in waiting.result(20)
     client.call("release", calls[waiting])
     await_free(daemon, "a", "b")
+
+
+@pytest.mark.parametrize("wait_ms", [0, LONG])
+def test_a_borrowed_owner_with_a_lost_hold_gives_way_to_a_new_one(stack, connect, daemon, wait_ms):
+    relay = stack.enter_context(contextlib.closing(RefusingRelay(daemon.address)))
+    client = connect(relay.address)
+    relay.errors[client.call("enter", "outer")["owner"]] = types_pb2.Error(
+        code=grpc.StatusCode.FAILED_PRECONDITION.value[0], reason=types_pb2.ERROR_REASON_LEASE_EXPIRED, field="owner",
+        message="the owner's hold of this key was lost meanwhile")
+    assert client.error("inside", "k", lock="outer", wait_ms=wait_ms) is None
+    assert relay.refused == ["k"]
+    client.call("release", "outer")
+    await_free(daemon, "outer", "k")
 
 
 @pytest.mark.parametrize("grace", [0, LONG])

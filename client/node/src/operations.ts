@@ -18,9 +18,9 @@ function isGone(error: HoldfastError): boolean {
   return error.reason === 'NOT_OWNER' || error.reason === 'LEASE_EXPIRED';
 }
 
-/** Whether an acquire failed because its owner already holds one of the keys. */
+/** Whether an acquire failed because its owner already holds one of the keys, perhaps by a hold that is lost but not over yet. */
 export function ownerHoldsKey(error: unknown): boolean {
-  return error instanceof HoldfastError && ['REENTRY_REFUSED', 'UPGRADE_REFUSED', 'MODE_MISMATCH'].includes(error.reason);
+  return error instanceof HoldfastError && ['REENTRY_REFUSED', 'UPGRADE_REFUSED', 'MODE_MISMATCH', 'LEASE_EXPIRED'].includes(error.reason);
 }
 
 interface AcquireOptions {

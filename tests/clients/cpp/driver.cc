@@ -245,7 +245,7 @@ void Enter(LockClient& client, const json& request) {
     entered = true;
     blocks.Share(request["lock"], block);
     locks.Share(request["lock"], std::shared_ptr<Lock>(block, &lock));
-    Respond(request, Ok({{"tokens", lock.tokens()}}));
+    Respond(request, Ok({{"tokens", lock.tokens()}, {"owner", lock.owner()}}));
     block->Serve();
     locks.Put(request["lock"], Lock());
     blocks.Share(request["lock"], nullptr);

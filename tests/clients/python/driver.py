@@ -92,7 +92,7 @@ async def perform(op, client=None, lock=None, key=None, **fields):
             block = Block(client, key)
             await asyncio.wait([block.entered, block.task], return_when=asyncio.FIRST_COMPLETED)
             locks[lock], blocks[lock] = await (block.entered if block.entered.done() else block.task), block
-            return {"tokens": [locks[lock].token]}
+            return {"tokens": [locks[lock].token], "owner": locks[lock].owner}
         case "inside":
             result = asyncio.get_running_loop().create_future()
             blocks[lock].jobs.put_nowait((key, fields["wait"], result))

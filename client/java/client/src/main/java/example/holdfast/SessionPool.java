@@ -133,7 +133,10 @@ final class SessionPool {
       Call call = new Call(request, Math.min(Math.max(wait - elapsed(), 0), LockRequest.MAX_WAIT));
       call.outageLimit = dialer.retryPeriod(wait) - elapsed();
       call.result.whenComplete((lock, failure) -> {
-        if (borrowed.stream().anyMatch(key -> call.request.isModeConflict(failure, key))) {
+        // The daemon does not name the key of a lost hold, so it could be one of the thread's own.
+        boolean borrowedHoldIsLost = failure instanceof HoldfastException e && e.ownerHasLostHold
+            && borrowed.size() == call.request.keys().size();
+        if (borrowedHoldIsLost || borrowed.stream().anyMatch(key -> call.request.isModeConflict(failure, key))) {
           onCollision();
         } else if (failure != null) {
           onFailure(call, failure);

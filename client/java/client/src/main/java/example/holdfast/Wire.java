@@ -107,10 +107,16 @@ final class Wire {
       default -> switch (error.getReason()) {
         case ERROR_REASON_UPGRADE_REFUSED -> modeConflict(new SelfWaitException(message), error);
         case ERROR_REASON_MODE_MISMATCH -> modeConflict(new InvalidArgumentException(message), error);
+        case ERROR_REASON_LEASE_EXPIRED -> lostHold(new HoldfastException(message));
         case ERROR_REASON_LIMIT_MISMATCH -> new InvalidArgumentException(message);
         default -> new HoldfastException(message);
       };
     };
+  }
+
+  private static HoldfastException lostHold(HoldfastException failure) {
+    failure.ownerHasLostHold = true;
+    return failure;
   }
 
   private static HoldfastException modeConflict(HoldfastException failure, Types.Error error) {
