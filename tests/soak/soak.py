@@ -11,6 +11,7 @@ from holdfast.v1 import lock_pb2
 import gauges
 from stores import STORES
 from support.daemon import Daemon
+from support.measured_daemon import ALLOCATOR
 from support.unary_client import UnaryClient
 from support.waiting import boot_now, boot_to
 from workload import Workload
@@ -40,7 +41,7 @@ def report(name, workload, samples, daemons):
 def soak(name, folder, minutes, rate):
     """Runs in its own process, whose end also ends the servers."""
     store = STORES[name](folder)
-    daemons = [Daemon(store.url, "--no-grace", ready=False) for _ in range(1 if name == "embedded" else 2)]
+    daemons = [Daemon(store.url, "--no-grace", env=ALLOCATOR, ready=False) for _ in range(1 if name == "embedded" else 2)]
     for daemon in daemons:
         daemon.wait_serving(60)
     workload = Workload(daemons[0].address, daemons[-1].address)
