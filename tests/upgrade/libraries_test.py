@@ -74,4 +74,5 @@ def test_released_drivers_and_examples_run_on_todays_libraries(upgraded_tree, la
 
 @each_language
 def test_todays_libraries_work_with_the_released_daemon(language):
-    run_suite(ROOT, language, PREVIOUS_BIN, "scenarios_test or rollback_test")
+    # A daemon of 0.1.0 does not publish its clients to other daemons.
+    run_suite(ROOT, language, PREVIOUS_BIN, "(scenarios_test or rollback_test) and not holders_process_at_another_daemon")
