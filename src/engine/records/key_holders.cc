@@ -41,6 +41,12 @@ std::vector<HolderState> KeyHolders::Of(const Key& key, BootTime now) {
        !in_store.empty())) {
     const size_t count = std::min(in_store.size(), limits::kMaxHoldersInAnswer);
     holders.assign(in_store.begin(), in_store.begin() + static_cast<int>(count));
+    // The store's report can be seconds old by the time a wait ends.
+    const absl::Duration elapsed = now - key.in_store()->asked;
+    for (HolderState& holder : holders) {
+      holder.held_for += elapsed;
+      holder.expires_in = std::max(holder.expires_in - elapsed, absl::ZeroDuration());
+    }
     return holders;
   }
   for (const Hold* hold : *key.holds) {

@@ -14,6 +14,7 @@ class KeyHolders {
  public:
   static void NoteInStore(const Key& key, std::vector<HolderState> holders, BootTime asked);
   static void ForgetInStore(const Key& key, absl::string_view hold_id);
+  // With their ages and remaining leases as of `now`.
   static std::vector<HolderState> Of(const Key& key, BootTime now);
 
   // The store has granted the key or found it busy (true), or has failed (false).

@@ -123,6 +123,26 @@ TEST(Line, AWaitEndsExactlyWhenTheCallerSaid) {
   EXPECT_EQ(refused->holders[0].owner, kAlice);
 }
 
+TEST(Line, ATimeoutReportsTheHoldersTimesAsOfThatMoment) {
+  for (const bool in_session :
+       {false, true}) {  // a sessionless holder is known only from the store
+    SCOPED_TRACE(in_session);
+    EngineRig rig;
+    if (in_session) rig.Open(1);
+    rig.Take(1, rig.MakeAcquire("k", kAlice));
+    rig.Pass(absl::Seconds(1));
+    Acquire waiting = rig.MakeAcquire("k");
+    waiting.wait = absl::Seconds(3);
+    const uint64_t request = rig.Ask(2, waiting);
+    rig.Pass(absl::Seconds(3));
+    const auto refused = rig.Answer<NotAcquired>(2, request);
+    ASSERT_TRUE(refused.has_value());
+    ASSERT_EQ(refused->holders.size(), 1u);
+    EXPECT_EQ(refused->holders[0].held_for, absl::Seconds(4));
+    EXPECT_EQ(refused->holders[0].expires_in, absl::Seconds(26));
+  }
+}
+
 TEST(Line, WithoutAWaitABusyKeyIsAnAnswer) {
   EngineRig rig;
   rig.Open(1);
