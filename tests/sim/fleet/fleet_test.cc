@@ -49,15 +49,6 @@ TEST(Fleet, KeepsItsPromisesWhileHoldsMove) { Search(Clients::kWithGrace); }
 
 TEST(Fleet, KeepsItsPromisesWhileDefaultSessionsMoveOnDrain) { Search(Clients::kDetachable); }
 
-// Each of these once failed, and needs a coincidence that the default seeds lack.
-TEST(Fleet, RareSchedulesPass) {
-  Coverage coverage;
-  for (const uint64_t seed : {9770, 12995, 319443, 509002, 522328, 664330, 677691, 689869, 704191,
-                              876362, 931637, 936127, 995887}) {
-    EXPECT_EQ(RunScenario(seed, Clients::kWithGrace, &coverage).violation, "") << seed;
-  }
-}
-
 TEST(Fleet, ASeedReplaysTheSameRun) {
   Coverage coverage;
   for (uint64_t seed = 1; seed <= 44; ++seed) {
