@@ -289,7 +289,8 @@ void Daemon::StartWatchdog() {
 }
 
 void Daemon::StartDrain(absl::Duration limit) {
-  LogInfo("draining: no new work is taken, holders are told", {{"limit", DurationText(limit)}});
+  LogInfo("draining: accepting no new work, and notifying sessions",
+          {{"limit", DurationText(limit)}});
   {
     const std::lock_guard<std::mutex> lock(mutex_);
     if (health_ != nullptr) health_->SetDraining();
@@ -340,7 +341,7 @@ int Daemon::Run(const std::string& program) {
   // asleep for 10 s. They end with the process.
   grpc_init();
   if (done.left_to_lease > 0) {
-    LogWarn("drained; some holds were not given back and end with their leases",
+    LogWarn("drained; some locks were not released and will expire with their leases",
             {{"holds", absl::StrCat(done.left_to_lease)}});
   } else {
     LogInfo("drained");
@@ -356,8 +357,8 @@ int RunDaemon(const Options& options, const std::string& program,
   const uint64_t files = RaiseOpenFileLimit();
   if (files < kFewOpenFiles) {
     LogWarn(
-        "few files may be open, and each connection is one: raise the limit (ulimit -n, "
-        "LimitNOFILE=), for once it is reached no new connection is served",
+        "the limit on open files is low, and each connection uses one; raise it (ulimit -n, "
+        "LimitNOFILE=), or new connections are refused once it is reached",
         {{"open_files", absl::StrCat(files)}});
   }
   std::error_code no_size;

@@ -54,13 +54,12 @@ absl::StatusOr<PemFile> Read(const char* option, const std::string& path) {
   std::ifstream file(path, std::ios::binary);
   read.text.assign(std::istreambuf_iterator<char>(file), {});
   if (file.good() || file.eof()) return read;
-  return Fail(Reason::kInvalidField, "", absl::StrCat(read.where, ": the file cannot be read"));
+  return Fail(Reason::kInvalidField, "", absl::StrCat(read.where, ": cannot read the file"));
 }
 
 absl::Status AddIdentity(const TlsOptions& tls, grpc::SslCredentialsOptions& to) {
   if (tls.cert.empty() || tls.key.empty()) {
-    return Fail(Reason::kInvalidField, "",
-                "--tls-cert and --tls-key belong together: a certificate and its key");
+    return Fail(Reason::kInvalidField, "", "--tls-cert and --tls-key must be set together");
   }
   const absl::StatusOr<PemFile> certificate = Read("--tls-cert", tls.cert);
   if (!certificate.ok()) return certificate.status();
@@ -75,9 +74,8 @@ absl::StatusOr<std::shared_ptr<grpc::ChannelCredentials>> Credentials(const TlsO
   const bool has_identity = !tls.cert.empty() || !tls.key.empty();
   if (tls.ca.empty() && !has_identity) return grpc::InsecureChannelCredentials();
   if (tls.ca.empty()) {
-    return Fail(
-        Reason::kInvalidField, "",
-        "--tls-cert and --tls-key need --tls-ca: the authorities that vouch for the daemon");
+    return Fail(Reason::kInvalidField, "",
+                "--tls-cert and --tls-key need --tls-ca, the CA bundle used to verify the daemon");
   }
   const absl::StatusOr<PemFile> authorities = Read("--tls-ca", tls.ca);
   absl::Status status = authorities.ok() ? CheckAuthorities(*authorities) : authorities.status();
@@ -95,8 +93,8 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(absl::string_view address
                                                        const AuthOptions& auth) {
   if (!IsUnixPath(address) && !IsHostAndPort(address)) {
     return Fail(Reason::kInvalidField, "address",
-                absl::StrCat("'", address, "' is no address: HOST:PORT, such as ", kDefaultAddress,
-                             ", or unix:///path"));
+                absl::StrCat("'", address, "' is not a valid address; use HOST:PORT, such as ",
+                             kDefaultAddress, ", or unix:///path"));
   }
   grpc::ChannelArguments arguments;
   // A proxy that the environment names is for the web, not for the daemon next door.

@@ -32,7 +32,7 @@ absl::StatusOr<std::unique_ptr<Session>> Session::Open(std::shared_ptr<grpc::Cha
   if (absl::Status status = core->Open(channel); !status.ok()) return status;
   if (core->has_grace() && core->opened().resume_secret().empty()) {
     return Fail(Reason::kUnsupported, "reconnect_grace",
-                "this daemon does not take sessions up again: it is older than reconnect_grace");
+                "this daemon is too old to support reconnect_grace");
   }
   return std::unique_ptr<Session>(new Session(std::move(core)));
 }

@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "client/lib/convert.h"
+#include "client/lib/transport_failure.h"
 #include "src/base/durations.h"
 #include "src/base/status.h"
 
@@ -29,8 +30,8 @@ std::chrono::nanoseconds Chrono(absl::Duration duration) {
 }
 
 absl::Status NoAnswer(absl::string_view what, absl::Duration after) {
-  return absl::UnavailableError(
-      absl::StrCat("the daemon did not answer ", what, " within ", DurationText(after)));
+  return NoResponseError(
+      absl::StrCat("the daemon did not respond to ", what, " within ", DurationText(after)));
 }
 
 absl::Status BeingClosed() { return Fail(Reason::kCancelled, "", "the session is being closed"); }
@@ -65,7 +66,8 @@ absl::Status SessionCore::Open(const std::shared_ptr<grpc::Channel>& channel) {
   WaitPatiently(lock, options_.open_timeout,
                 [&] { return book_.has_value() || state_ == State::kOver; });
   if (!book_.has_value()) {
-    if (state_ != State::kOver) return NoAnswer("the session's opening", options_.open_timeout);
+    if (state_ != State::kOver)
+      return NoAnswer("the request to open a session", options_.open_timeout);
     return end_.ok() ? absl::UnavailableError("the daemon ended the session at once") : end_;
   }
   watcher_ = std::thread([this] { WatchTheClock(); });
@@ -171,7 +173,7 @@ absl::Status SessionCore::WhyNoReply(const std::stop_token& stop, absl::Duration
   if (state_ == State::kOver) return WhyOver();
   if (stop.stop_requested()) return Fail(Reason::kCancelled, "", "stop was requested");
   if (book_->session_over()) {
-    return absl::UnavailableError("the session ended while the command waited");
+    return absl::UnavailableError("the session ended while the command was waiting");
   }
   return NoAnswer("a command", absl::Floor(waited, absl::Milliseconds(100)));
 }
@@ -194,7 +196,7 @@ void SessionCore::PostLostAck(const std::string& hold_id) {
 }
 
 absl::Status SessionCore::WhyOver() const {
-  return end_.ok() ? absl::UnavailableError("the session is over") : end_;
+  return end_.ok() ? absl::UnavailableError("the session has ended") : end_;
 }
 
 void SessionCore::WaitPatiently(Lock& lock, absl::Duration span,

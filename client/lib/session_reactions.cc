@@ -41,7 +41,7 @@ void AllowForLostAnswer(v1::SessionReply& reply) {
   reply.mutable_error()->set_code(static_cast<int>(CodeOf(Reason::kCommandForgotten)));
   reply.mutable_error()->set_reason(v1::ERROR_REASON_COMMAND_FORGOTTEN);
   reply.mutable_error()->set_message(
-      "the hold is over, by this release or before it: the first answer was lost");
+      "the hold ended with this release or earlier; the first response was lost");
 }
 
 }  // namespace

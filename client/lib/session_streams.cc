@@ -122,7 +122,7 @@ void SessionCore::WatchTheClock() {
     book_->Advance(now);
     const bool is_free = state_ == State::kAway && link_ended_;
     if (is_free && book_->session_over()) {
-      End(absl::UnavailableError("it did not come back in time"));
+      End(absl::UnavailableError("no daemon resumed the session in time"));
     } else if (is_free && next_try_ <= now) {
       lock.unlock();
       ComeBack();

@@ -33,7 +33,7 @@ absl::Status SyntaxError(const YAML::Exception& error, absl::string_view text) {
     hint = "; the file has a no-break space (U+00A0)";
   }
   return PolicyField{{}, error.mark.line + 1}.Error(
-      absl::StrCat("not YAML: ", absl::CHexEscape(error.msg), hint));
+      absl::StrCat("invalid YAML: ", absl::CHexEscape(error.msg), hint));
 }
 
 std::string QuotedInput(absl::string_view text) {

@@ -51,7 +51,8 @@ EngineResult AwaitEngine(const Front& front, uint64_t channel, engine::Command c
   std::future<EngineResult> result = sink->result();
   if (!front.loop->Post({channel, sink, {std::move(command)}, kConsoleLane})) return QueueFull();
   if (result.wait_for(kEngineTimeout) == std::future_status::ready) return result.get();
-  return absl::UnavailableError("the store did not respond in time; it may still do so");
+  return absl::UnavailableError(
+      "the store did not respond in time; the request may still take effect");
 }
 
 }  // namespace holdfast::server

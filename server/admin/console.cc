@@ -46,7 +46,7 @@ HttpResponse WebFile(absl::string_view path) {
       return found(file.text, "text/javascript; charset=utf-8");
     }
   }
-  return {404, "not found; there are /, /metrics, /livez, /startupz and /readyz\n"};
+  return {404, "not found; the paths are /, /metrics, /livez, /startupz and /readyz\n"};
 }
 
 }  // namespace

@@ -197,7 +197,8 @@ ConsoleApi::Result ConsoleApi::Findings() const {
     promise->set_value(std::move(diagnosis));
   });
   if (future.wait_for(kDiagnosisTimeout) != std::future_status::ready) {
-    return absl::UnavailableError("the store responds slowly; `holdfast doctor` waits for longer");
+    return absl::UnavailableError(
+        "the store is slow to respond; run `holdfast doctor`, which waits longer");
   }
   const Diagnosis diagnosis = future.get();
   if (!diagnosis.ok()) return diagnosis.status();

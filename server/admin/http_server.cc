@@ -210,7 +210,7 @@ void HttpServer::Accept(int file) {
     secure_.reset();
     identity_ = tls_->current();
     secure_ = StartInstance(identity_.get());
-    if (secure_ == nullptr) LogError("--admin cannot serve HTTPS: GnuTLS refuses the certificate");
+    if (secure_ == nullptr) LogError("--admin cannot serve HTTPS: GnuTLS rejects the certificate");
   }
   MHD_Daemon* const instance = wants_tls ? secure_.get() : plain_.get();
   sockaddr_storage storage = {};

@@ -16,8 +16,9 @@ constexpr int64_t kMaxSeconds = 315'576'000'000;
 constexpr int32_t kMaxNanos = 999'999'999;
 
 absl::Status UnknownEnum(absl::string_view field, int value) {
-  return Fail(Reason::kInvalidField, field,
-              absl::StrCat(field, " has the unknown value ", value, "; use one of the contract's"));
+  return Fail(
+      Reason::kInvalidField, field,
+      absl::StrCat(field, " has the unknown value ", value, "; use a value from the .proto file"));
 }
 
 template <typename Message>

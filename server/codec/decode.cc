@@ -78,7 +78,7 @@ absl::Status WhyNotParsed(const UnknownFieldSet* fields, const Descriptor& type)
 absl::Status TooManyFields(const Descriptor& type, size_t most) {
   return Fail(Reason::kInvalidField, "",
               absl::StrCat(type.name(), " must have at most ", most,
-                           " fields, those of the messages in it included"));
+                           " fields, including those of nested messages"));
 }
 
 BadCommand ExplainCommand(const std::string& bytes) {
@@ -114,7 +114,7 @@ absl::Status DecodeSession(const grpc::ByteBuffer& bytes, v1::SessionRequest& me
   constexpr size_t kMost = limits::kMaxCommandsPerMessage;
   if (CountEntries(bytes, v1::SessionRequest::kCommandsFieldNumber, kMost) > kMost) {
     return Fail(Reason::kInvalidField, "commands",
-                absl::StrCat("commands must be at most ", kMost, " in a message"));
+                absl::StrCat("commands must have at most ", kMost, " entries in one message"));
   }
   const Descriptor& type = *v1::SessionRequest::descriptor();
   if (CountFields(bytes, type, kMaxFieldsOfSessionRequest) > kMaxFieldsOfSessionRequest) {

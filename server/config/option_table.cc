@@ -65,7 +65,7 @@ absl::Status SetListen(absl::string_view text, Options& options) {
   const std::string address = CanonicalAddress(text);
   const absl::string_view value = address;
   constexpr absl::string_view kRule =
-      "HOST:PORT such as 127.0.0.1:7420 or [::1]:7420 (port 0: any free one), or "
+      "HOST:PORT such as 127.0.0.1:7420 or [::1]:7420 (port 0 picks a free port), or "
       "unix:///absolute/path";
   const absl::string_view unix_scheme = "unix://";
   if (value.substr(0, unix_scheme.size()) == unix_scheme) {
@@ -92,7 +92,7 @@ absl::Status SetAdmin(absl::string_view text, Options& options) {
   if (text.empty()) return absl::OkStatus();
   Options parsed;
   if (absl::StartsWith(text, "unix:") || !SetListen(text, parsed).ok()) {
-    return NotAllowed("HOST:PORT such as 127.0.0.1:7421 or :7421 (port 0: any free one)");
+    return NotAllowed("HOST:PORT such as 127.0.0.1:7421 or :7421 (port 0 picks a free port)");
   }
   options.admin = parsed.listen.back();
   return absl::OkStatus();
@@ -171,7 +171,8 @@ absl::Status SetReleaseDelay(absl::string_view value, Options& options) {
   const absl::Status wrong = NotAllowed(absl::StrCat(
       "NAMESPACE:PREFIX=DURATION, such as default:printer/=5s, or jobs:=1m for a whole namespace; "
       "from 1ms to ",
-      DurationText(limits::kMaxReleaseDelay), ", ", limits::kMaxReleaseDelays, " of them at most"));
+      DurationText(limits::kMaxReleaseDelay), ", in at most ", limits::kMaxReleaseDelays,
+      " rules"));
   const size_t colon = value.find(':');
   const size_t equals = value.rfind('=');
   if (colon == absl::string_view::npos || equals == absl::string_view::npos || equals < colon) {

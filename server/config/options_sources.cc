@@ -54,8 +54,7 @@ absl::StatusOr<Given> ReadMapping(const YAML::Node& root, const std::string& pat
   }
   for (const auto& entry : root) {
     const std::string at = absl::StrCat(path, ":", entry.first.Mark().line + 1, ": ");
-    if (!entry.first.IsScalar())
-      return UsageError(absl::StrCat(at, "an option's name is expected"));
+    if (!entry.first.IsScalar()) return UsageError(absl::StrCat(at, "expected an option name"));
     const std::string& key = entry.first.Scalar();
     const OptionSpec* option = FindFileKey(key);
     if (option == nullptr) {
@@ -102,7 +101,7 @@ absl::StatusOr<Given> ReadFlags(const std::vector<std::string>& arguments) {
     const size_t word = std::min(name.find_first_not_of('-'), name.size());
     return UsageError(absl::StrCat("unknown option '", Redacted(name), "'",
                                    DidYouMean(name.substr(word), "--", OptionScope::kFlagOnly),
-                                   "; --help lists all"));
+                                   "; see --help"));
   }
   Given given;
   for (const auto& [option, flag] : known) {
@@ -150,7 +149,7 @@ absl::StatusOr<Given> ReadFile(const std::string& path) {
                            : "";
     if (absl::StrContains(*text, "\u00a0")) hint = "; the file has a no-break space (U+00A0)";
     return UsageError(
-        absl::StrCat(path, ":", error.mark.line + 1, ": not YAML: ", error.msg, hint));
+        absl::StrCat(path, ":", error.mark.line + 1, ": invalid YAML: ", error.msg, hint));
   }
 }
 

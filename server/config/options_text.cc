@@ -49,7 +49,8 @@ std::vector<std::string> MisspeltVariables(absl::Span<const std::string> names) 
     const std::string typed = absl::StrReplaceAll(absl::AsciiStrToLower(word), {{"_", "-"}});
     const OptionSpec* meant = NearestOption(typed, OptionScope::kFlagOrEnv);
     if (meant == nullptr || meant->name == typed) continue;
-    wrong.push_back(absl::StrCat(name, " is no option (did you mean ", meant->variable(), "?)"));
+    wrong.push_back(
+        absl::StrCat(name, " is not an option (did you mean ", meant->variable(), "?)"));
   }
   return wrong;
 }

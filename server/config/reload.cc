@@ -13,15 +13,15 @@ namespace {
 
 void ReloadOptions(const Options& in_force, const absl::StatusOr<Options>& now) {
   if (!now.ok()) {
-    LogError("the new configuration is refused, the old one stays in force",
+    LogError("the new configuration is invalid; the previous one stays in effect",
              {{"reason", std::string(now.status().message())}});
     return;
   }
   ChangeLogLevel(now->log_level);
-  LogInfo("the configuration was read anew");
+  LogInfo("the configuration was reloaded");
   const std::vector<std::string> later = ChangedOptions(in_force, *now);
   if (later.empty()) return;
-  LogWarn("options have changed that count after a restart only",
+  LogWarn("some changed options take effect only after a restart",
           {{"options", absl::StrJoin(later, ",")}});
 }
 

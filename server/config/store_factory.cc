@@ -75,8 +75,8 @@ absl::StatusOr<std::string> DefaultStateFolder() {
   const std::string home = FromEnvironment("HOME");
   if (!home.empty()) return absl::StrCat(home, "/.local/state/holdfast");
   return absl::InvalidArgumentError(
-      "memory: has no folder for its state: neither STATE_DIRECTORY nor XDG_STATE_HOME nor HOME is "
-      "set; name one as memory:/absolute/folder");
+      "memory: has no state directory, because none of STATE_DIRECTORY, XDG_STATE_HOME and HOME is "
+      "set; use memory:/absolute/folder");
 }
 
 absl::StatusOr<std::string> StateFolderOf(const std::string& url) {
@@ -120,7 +120,7 @@ absl::StatusOr<std::unique_ptr<Store>> MakeMemory(const StoreOptions& options, u
   memory.clock = parts.clock;
   memory.wall_clock = parts.wall_clock;
   memory.on_cannot_write = [folder = memory.folder](const std::string& why) {
-    LogError("requests are refused because they cannot be written down: see that the disk has room",
+    LogError("requests are refused because the state cannot be written; check the free disk space",
              {{"folder", folder}, {"detail", why}});
   };
   return MakeMemoryStore(std::move(memory), loop);
@@ -150,7 +150,7 @@ absl::StatusOr<std::vector<redis::RedisUrl>> ParseRedlock(absl::string_view url)
     const absl::string_view scheme = one.substr(0, one.find(':'));
     if (scheme != "redis" && scheme != "rediss" && scheme != "redis+unix") {
       return absl::InvalidArgumentError(
-          "the servers of a redlock: are given as redis://, rediss:// or redis+unix://");
+          "each server of redlock: must be a URL with redis://, rediss:// or redis+unix://");
     }
     absl::StatusOr<redis::RedisUrl> server = ParseRedis(one);
     if (!server.ok()) return server.status();
@@ -159,15 +159,15 @@ absl::StatusOr<std::vector<redis::RedisUrl>> ParseRedlock(absl::string_view url)
     if (!seen.insert(where).second) {
       std::string name;
       if constexpr (kWithRedis) name = server->Describe();
-      return absl::InvalidArgumentError(absl::StrCat("redlock: names the server of ", name,
-                                                     " twice, and each has one vote only"));
+      return absl::InvalidArgumentError(absl::StrCat("redlock: lists the server ", name,
+                                                     " twice; each server has only one vote"));
     }
     servers.push_back(*std::move(server));
   }
   if (servers.size() < kMinRedlockServers || servers.size() > kMaxRedlockServers) {
     return absl::InvalidArgumentError(
         absl::StrCat("redlock: takes ", kMinRedlockServers, " to ", kMaxRedlockServers,
-                     " servers, with commas between them; here are ", servers.size()));
+                     " servers, separated by commas, not ", servers.size()));
   }
   return servers;
 }
@@ -176,9 +176,8 @@ absl::StatusOr<std::unique_ptr<Store>> MakeRedlock(const StoreOptions& options, 
                                                    const StoreParts& parts) {
   if (options.acked_replicas > 0) {
     return absl::InvalidArgumentError(
-        "--replication=acked:N does not go with redlock: its servers have no replicas, and a "
-        "quorum "
-        "of them has each grant already");
+        "--replication=acked:N cannot be used with redlock: its servers have no replicas, and a "
+        "quorum already stores each grant");
   }
   std::vector<std::unique_ptr<Store>> servers;
   for (const absl::string_view url : ServersOfRedlock(options.url)) {
@@ -199,9 +198,8 @@ absl::StatusOr<std::unique_ptr<Store>> MakeZooKeeper(const StoreOptions& options
                                                      const StoreParts& parts) {
   if (options.acked_replicas > 0) {
     return absl::InvalidArgumentError(
-        "--replication=acked:N does not go with zookeeper: a majority of its servers has each "
-        "grant "
-        "already");
+        "--replication=acked:N cannot be used with zookeeper: a majority of its servers already "
+        "stores each grant");
   }
   const auto random = [ids = parts.ids] { return RandomNumber(*ids); };
   absl::StatusOr<std::unique_ptr<versioned::RecordService>> service;
@@ -224,8 +222,8 @@ absl::StatusOr<std::unique_ptr<Store>> MakeEtcd(const StoreOptions& options, uv_
                                                 const StoreParts& parts) {
   if (options.acked_replicas > 0) {
     return absl::InvalidArgumentError(
-        "--replication=acked:N needs a Redis with replicas; most members of etcd have each grant "
-        "already");
+        "--replication=acked:N needs a Redis with replicas; a majority of etcd's members already "
+        "stores each grant");
   }
   const auto random = [ids = parts.ids] { return RandomNumber(*ids); };
   absl::StatusOr<std::unique_ptr<versioned::RecordService>> service = MakeEtcdService(

@@ -18,7 +18,7 @@ absl::Status ReadInto(const char* option, const std::string& path, PemFile& to) 
   absl::StatusOr<std::string> text = ReadSmallFile(path);
   if (!text.ok()) {
     return Fail(Reason::kInvalidField, "",
-                absl::StrCat(to.where, ": the file cannot be read: ", text.status().message()));
+                absl::StrCat(to.where, ": cannot read the file: ", text.status().message()));
   }
   to.text = *std::move(text);
   return absl::OkStatus();
@@ -76,12 +76,12 @@ void TlsFiles::Take(const absl::StatusOr<TlsIdentity>& read) {
   taken_ = read;
   status_ = read.ok() ? Check(*read) : read.status();
   if (!status_.ok()) {
-    LogError("the new TLS files are refused, the old ones stay in force",
+    LogError("the new TLS files are invalid; the previous ones stay in effect",
              {{"reason", std::string(status_.message())}});
     return;
   }
   if (*read != *current_) current_ = std::make_shared<const TlsIdentity>(*read);
-  LogInfo("the TLS files were read: new connections go by them",
+  LogInfo("the TLS files were loaded; new connections use them",
           {{"valid_until", ExpiryText(read->certificate.text)}});
 }
 

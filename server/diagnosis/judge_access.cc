@@ -14,11 +14,11 @@ constexpr absl::Duration kCertificateWarningTime = absl::Hours(7 * 24);
 
 const char* EffectOfInvalidFile(absl::string_view file) {
   if (file == "policy") {
-    return "The old policy stays in force, with any token that the new one revokes, and the next "
-           "daemon will not start.";
+    return "The previous policy stays in effect, with any token that the new one revokes, and the "
+           "next daemon will not start.";
   }
   if (file == "store") return "The next connection to the store, or the next start, may fail.";
-  return "The old version stays in force, and the next daemon will not start.";
+  return "The previous version stays in effect, and the next daemon will not start.";
 }
 
 void JudgeExpiry(const CertificateExpiry& expiry, absl::Time now, const Check& check) {

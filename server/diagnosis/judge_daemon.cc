@@ -53,7 +53,7 @@ void JudgeStoreState(const LoopSnapshot& snapshot, const Check& check) {
   if (snapshot.in_grace()) {
     return check.Warn(StrCat("in a grace period for another ",
                              RoundedText(snapshot.status.grace_until - snapshot.at)),
-                      "The store may have forgotten locks, so nothing new is granted until then.",
+                      "The store may have lost locks, so nothing new is granted until then.",
                       "Wait, or run `holdfast end-grace` if no lock is in use. The daemon's log "
                       "names the cause.");
   }
@@ -137,7 +137,7 @@ void JudgeLosses(absl::Span<const HistoryEvent> events, BootTime now, const KeyL
         "; the last was ", label(last.name), ", ", RoundedText(now - last.at), " ago");
     if (last.client != nullptr) absl::StrAppend(&message, ", on ", last.client->host);
     if (const char* const fix = FixForLoss(reason)) {
-      check.Warn(message, "The holder's work was interrupted, or went on without the lock.", fix);
+      check.Warn(message, "The holder's work was interrupted, or continued without the lock.", fix);
     } else {
       check.Ok(message);
     }

@@ -26,7 +26,7 @@ grpc::Status ToGrpcStatus(const absl::Status& status, grpc::ServerContext& conte
 
 absl::Status QueueFull() {
   return Fail(Reason::kLimitReached, "queue",
-              "the daemon has more commands in its queue than it can work off; try again later");
+              "the daemon's command queue is full; try again later");
 }
 
 }  // namespace holdfast::server

@@ -27,7 +27,7 @@ absl::Status CheckOpen(const v1::SessionOpen& open) {
     return Invalid("protocol", absl::StrCat("must be ", kProtocol, ", not ", open.protocol()));
   }
   if (open.features_size() > kMaxFeatures) {
-    return Invalid("features", absl::StrCat("must be at most ", kMaxFeatures));
+    return Invalid("features", absl::StrCat("must have a length of at most ", kMaxFeatures));
   }
   for (const std::string& feature : open.features()) {
     const absl::Status status = CheckText(feature, "features", kMaxFeatureBytes);
@@ -132,13 +132,13 @@ absl::Status SessionStream::OnMessage(grpc::ByteBuffer& received, bool& posted) 
   received.Clear();
   if (!status.ok()) return status;
   if (static_cast<size_t>(message.commands_size()) + bad.size() > limits::kMaxCommandsPerMessage) {
-    return Invalid("commands", absl::StrCat("must be at most ", limits::kMaxCommandsPerMessage,
-                                            " in a message"));
+    return Invalid("commands", absl::StrCat("must have at most ", limits::kMaxCommandsPerMessage,
+                                            " entries in one message"));
   }
   const bool opening = !open_seen_;
   if (opening != message.has_open()) {
     return Invalid("open", opening ? "must be set in the first message of a stream"
-                                   : "must be set in the first message of a stream only");
+                                   : "must be set only in the first message of a stream");
   }
   Batch batch = TakeCommands(message, bad, bytes);
   if (!opening) {
@@ -165,7 +165,7 @@ absl::Status SessionStream::OnOpen(v1::SessionRequest& message) {
         ReadResumeSecret(resume.resume_secret(), resume.session_id());
     if (!given.has_value()) {
       return Fail(Reason::kSessionNotFound, "resume",
-                  "there is no session with this id and this secret; open a new one");
+                  "no session matches this id and secret; open a new one");
     }
     if (front_.access->has_policy() && !given->MayBeUsedBy(principal_)) {
       return Fail(
@@ -235,7 +235,7 @@ absl::Status SessionStream::CheckRequestId(uint64_t request_id) {
       break;
   }
   return Fail(Reason::kLimitReached, "request_id",
-              "this stream's request ids leave too many gaps; count up by one");
+              "this stream's request ids leave too many gaps; use consecutive ids");
 }
 
 absl::StatusOr<engine::Command> SessionStream::ToCommand(v1::SessionCommand& command) {
@@ -252,9 +252,9 @@ absl::StatusOr<engine::Command> SessionStream::ToCommand(v1::SessionCommand& com
   absl::StatusOr<engine::Command> converted =
       Convert(command, std::move(head), front_.default_namespace);
   if (converted.ok() && is_answered && count() == 0) {
-    converted = Fail(
-        Reason::kLimitReached, "in_flight",
-        absl::StrCat("a stream may have ", limits::kMaxInFlightPerSession, " commands in flight"));
+    converted = Fail(Reason::kLimitReached, "in_flight",
+                     absl::StrCat("a stream may have at most ", limits::kMaxInFlightPerSession,
+                                  " commands in flight"));
   }
   return converted;
 }

@@ -132,7 +132,8 @@ void SessionStream::Cut(std::unique_lock<std::mutex>& lock) {
 void SessionStream::GiveUpOnSlowReader() {
   if (unsent_ <= limits::kMaxPendingEventsPerSession || slow_) return;
   slow_ = true;
-  LogWarn("a client does not read its events: its session is ended", {{"session", session_id_}});
+  LogWarn("a session was ended because its client does not read its events",
+          {{"session", session_id_}});
   front_.loop->PostUnrefusable(
       {channel_, nullptr, {engine::SlowReader{channel_}}, connection_->lane});
 }
@@ -286,9 +287,8 @@ void OpenedToMessage(const Front& front, const engine::SessionOpened& opened,
   for (const engine::Lost& lost : opened.lost) ToMessage(lost, *to.add_lost());
   if (opened.ttl == absl::ZeroDuration()) {
     to.add_warnings(
-        "ttl is 0: only the stream stands for this session; a client that hangs or is cut off "
-        "holds "
-        "its locks until its connection breaks");
+        "ttl is 0, so this session lives as long as its stream; a frozen or partitioned client "
+        "keeps its locks until its connection breaks");
   }
 }
 

@@ -54,16 +54,16 @@ void EngineLoop::Impl::OnStoreEvent(StoreEvent event) {
   if (tells && !std::exchange(heard_of_store_, true)) store_heard_of_.set_value();
   switch (event.kind) {
     case StoreEvent::Kind::kUp:
-      LogInfo("the store can be reached", {{"store", store_description}, {"detail", event.detail}});
+      LogInfo("the store is reachable", {{"store", store_description}, {"detail", event.detail}});
       probe_->OnStoreUp();
       break;
     case StoreEvent::Kind::kDown:
       store_error_ = event.detail;
-      LogError("the store cannot be reached: nothing is granted or renewed until it can",
+      LogError("the store is unreachable; nothing is granted or renewed until it returns",
                {{"store", store_description}, {"detail", event.detail}});
       break;
     case StoreEvent::Kind::kForgot:
-      LogWarn("the store may have lost data: what is held here is put back",
+      LogWarn("the store may have lost data; reclaiming this daemon's locks",
               {{"store", store_description}});
       break;
     case StoreEvent::Kind::kGrace:
@@ -75,7 +75,7 @@ void EngineLoop::Impl::OnStoreEvent(StoreEvent event) {
                     "is in use, run `holdfast end-grace` or start with --no-grace"),
                 {{"store", store_description}});
       } else {
-        LogInfo("the store's grace period is over", {{"store", store_description}});
+        LogInfo("the store's grace period has ended", {{"store", store_description}});
       }
       break;
     case StoreEvent::Kind::kWake:
@@ -224,7 +224,8 @@ void EngineLoop::Impl::DeliverTo(uint64_t channel, absl::Span<engine::Event> eve
 
 // Only after that is the daemon told, so that it does not cut off what is still on its way.
 void EngineLoop::Impl::EndAllStreams() {
-  const absl::Status status = Fail(Reason::kDraining, "", "the daemon has shut down; use another");
+  const absl::Status status =
+      Fail(Reason::kDraining, "", "the daemon has shut down; connect to another daemon");
   for (const auto& [channel, sink] : std::exchange(sinks_, {})) {
     engine::Event end{channel, engine::EndStream{status}};
     sink->Deliver(absl::MakeSpan(&end, 1));

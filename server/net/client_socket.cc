@@ -156,17 +156,17 @@ std::string ClientSockets::WhatIsWrongWith(ClientSocket& socket) const {
       std::chrono::duration<double>(kPause).count() * static_cast<double>(pauses);
   const ClientSocket::Seen seen = socket.Look(cancels_, seconds);
   if (seen.unfinished_bytes > kMaxUnfinishedBytes) {
-    return absl::StrCat("it sent ", seen.unfinished_bytes, " bytes that are no whole request");
+    return absl::StrCat("it sent ", seen.unfinished_bytes, " bytes of incomplete requests");
   }
   if (seen.unanswered_bytes > kMaxUnansweredBytes) {
-    return absl::StrCat("it sent ", seen.unanswered_bytes, " bytes without any request in them");
+    return absl::StrCat("it sent ", seen.unanswered_bytes, " bytes that contain no request");
   }
   if (seen.unread_seconds > kMaxUnreadSeconds) {
-    return "it does not read what it is told of its streams";
+    return "it does not read the responses on its streams";
   }
   if (!seen.cancels_too_many) return "";
   return absl::StrCat("it cancels more than ", cancels_.per_second,
-                      " calls a second, as many as --max-cancels-per-second allows");
+                      " calls a second, the limit of --max-cancels-per-second");
 }
 
 void ClientSockets::LookAtSome() {

@@ -62,7 +62,7 @@ bool ConnectionAcceptor::AcceptAll(int listener) {
     } else if (errno == EAGAIN) {
       break;
     } else if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
-      LogWarn("no connection can be accepted", {{"error", std::strerror(errno)}});
+      LogWarn("cannot accept connections", {{"error", std::strerror(errno)}});
       return false;
     }
     // Else that connection is gone before it was accepted, and the next may be fine.
@@ -74,7 +74,7 @@ void ConnectionAcceptor::Refuse(int connection) {
   close(connection);
   if (refused_++ % kRefusedPerLine == 0) {
     LogWarn(
-        "connections are refused: there are as many as the limit of open files allows (ulimit -n, "
+        "new connections are refused because the limit on open files is reached (ulimit -n, "
         "LimitNOFILE=)",
         {{"refused", absl::StrCat(refused_)}});
   }

@@ -134,7 +134,8 @@ absl::StatusOr<ListenSocket> ListenSocket::HandedOver(int file) {
   const bool is_one = getsockname(file, reinterpret_cast<sockaddr*>(&bound), &length) == 0 &&
                       getsockopt(file, SOL_SOCKET, SO_ACCEPTCONN, &listens, &size) == 0;
   if (!is_one || listens == 0) {
-    return absl::UnavailableError("it listens to no stream (ListenStream=, with Accept=no)");
+    return absl::UnavailableError(
+        "it is not a listening stream socket; use ListenStream= with Accept=no");
   }
   ListenSocket made;
   made.files_.push_back(file);
@@ -155,7 +156,7 @@ absl::Status ListenSocket::OpenPath(const std::string& path) {
   const int file = Listen(AF_UNIX, reinterpret_cast<const sockaddr*>(&address), sizeof(address));
   umask(before);
   if (file < 0)
-    return absl::UnavailableError(absl::StrCat("the socket cannot be created: ", Errno(-file)));
+    return absl::UnavailableError(absl::StrCat("cannot create the socket: ", Errno(-file)));
   files_.push_back(file);
   path_ = path;
   return absl::OkStatus();
@@ -177,7 +178,7 @@ absl::Status ListenSocket::OpenHost(const std::string& host, const std::string& 
     if (file >= 0) {
       files_.push_back(file);
     } else if (file == -EADDRINUSE) {
-      return absl::UnavailableError("another process listens there");
+      return absl::UnavailableError("another process is listening on this address");
     } else {
       failed = -file;  // perhaps the machine has no IPv6, say
     }
@@ -188,15 +189,15 @@ absl::Status ListenSocket::OpenHost(const std::string& host, const std::string& 
 absl::Status PrepareUnixSocket(const std::string& path) {
   sockaddr_un address{};
   if (path.size() >= sizeof(address.sun_path)) {
-    return absl::UnavailableError(absl::StrCat("a socket's path has at most ",
-                                               sizeof(address.sun_path) - 1, " bytes, '", path,
+    return absl::UnavailableError(absl::StrCat("a socket path can have at most ",
+                                               sizeof(address.sun_path) - 1, " bytes, but '", path,
                                                "' has ", path.size()));
   }
   const std::string folder = path.substr(0, std::max<size_t>(path.rfind('/'), 1));
   struct stat found {};
   if (stat(folder.c_str(), &found) != 0 || !S_ISDIR(found.st_mode)) {
     return absl::UnavailableError(
-        absl::StrCat("the folder ", folder, " of the socket does not exist; create it first"));
+        absl::StrCat("the socket's directory ", folder, " does not exist; create it first"));
   }
   if (lstat(path.c_str(), &found) != 0) {
     if (errno == ENOENT) return absl::OkStatus();
@@ -204,17 +205,17 @@ absl::Status PrepareUnixSocket(const std::string& path) {
   }
   if (!S_ISSOCK(found.st_mode)) {
     return absl::UnavailableError(
-        absl::StrCat(path, " exists and is no socket; it was not touched"));
+        absl::StrCat(path, " exists and is not a socket; it was not modified"));
   }
   address.sun_family = AF_UNIX;
   path.copy(address.sun_path, path.size());
   const int error = TryToConnect(address);
   if (error == 0) {
-    return absl::UnavailableError(absl::StrCat("another process listens at ", path));
+    return absl::UnavailableError(absl::StrCat("another process is listening on ", path));
   }
   if (error != ECONNREFUSED || unlink(path.c_str()) != 0) {
     return absl::UnavailableError(
-        absl::StrCat("the old socket ", path, " cannot be taken over: ", Errno(error)));
+        absl::StrCat("cannot replace the stale socket ", path, ": ", Errno(error)));
   }
   return absl::OkStatus();
 }

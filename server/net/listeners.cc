@@ -27,10 +27,10 @@ absl::StatusOr<std::vector<ListenSocket>> OpenListeners(const std::vector<std::s
   std::vector<ListenSocket> sockets;
   absl::Status status;
   for (const int file : SocketsHandedOver()) {
-    const std::string what = absl::StrCat("the socket of systemd with the number ", file);
+    const std::string what = absl::StrCat("systemd's socket with file descriptor ", file);
     status = Take(ListenSocket::HandedOver(file), what, sockets);
     if (!status.ok()) return status;
-    LogInfo("serves on a socket that systemd handed over; --listen does not count",
+    LogInfo("serving on a socket from systemd; --listen is ignored",
             {{"address", sockets.back().address()}});
   }
   if (!sockets.empty()) return sockets;

@@ -110,7 +110,7 @@ class Sink final : public spdlog::sinks::stderr_sink_mt {
     const size_t dropped = queue_.overrun_counter();
     if (dropped > told_) {
       const std::string line = RenderLine(
-          format_, LogLevel::kWarn, "the log is read too slowly: its oldest lines were dropped",
+          format_, LogLevel::kWarn, "log lines were dropped because the log is read too slowly",
           {{"lines", absl::StrCat(dropped - told_)}});
       spdlog::details::log_msg gap = message;
       gap.payload = line;

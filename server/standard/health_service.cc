@@ -32,8 +32,9 @@ class HealthWatch final : public CallOver<WriterTransport> {
     if (writing_ || finished_) return;
     if (cancelled_ || health_->ended_) {
       finished_ = true;
-      Finish(cancelled_ ? grpc::Status::CANCELLED
-                        : grpc::Status(grpc::StatusCode::UNAVAILABLE, "the daemon shuts down"));
+      Finish(cancelled_
+                 ? grpc::Status::CANCELLED
+                 : grpc::Status(grpc::StatusCode::UNAVAILABLE, "the daemon is shutting down"));
       return;
     }
     const HealthService::Status now = health_->StatusOf(service_);
@@ -95,7 +96,7 @@ void HealthService::Check(std::unique_ptr<UnaryTransport> call) {
     ShortCall::Fail(std::move(call),
                     {grpc::StatusCode::INVALID_ARGUMENT, std::string(read.message())});
   } else if (status == HealthCheckResponse::SERVICE_UNKNOWN) {
-    ShortCall::Fail(std::move(call), {grpc::StatusCode::NOT_FOUND, "there is no such service"});
+    ShortCall::Fail(std::move(call), {grpc::StatusCode::NOT_FOUND, "unknown service"});
   } else {
     ShortCall::Answer(std::move(call), EncodeStatus(status));
   }

@@ -134,7 +134,7 @@ absl::Status CheckId(absl::string_view id, absl::string_view field, size_t max_b
   absl::Status status = CheckLength(id, field, 0, max_bytes);
   if (!status.ok()) return status;
   if (CountPrintable(id, '!') == id.size()) return absl::OkStatus();
-  return Invalid(field, "must be printable ASCII without blanks");
+  return Invalid(field, "must be printable ASCII without spaces");
 }
 
 bool IsUtf8(absl::string_view bytes) {

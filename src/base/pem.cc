@@ -55,30 +55,30 @@ absl::Status Wrong(const PemFile& file, absl::string_view what) {
 
 absl::Status CheckIdentity(const PemFile& certificate, const PemFile& key) {
   const Certificate first = FirstCertificate(certificate.text);
-  if (first == nullptr) return Wrong(certificate, "there is no certificate (PEM) in the file");
+  if (first == nullptr) return Wrong(certificate, "the file has no PEM certificate");
   if (X509_cmp_current_time(X509_get0_notAfter(first.get())) < 0) {
     return Wrong(certificate,
                  absl::StrCat("the certificate expired at ", ExpiryText(certificate.text)));
   }
   const Key secret(PEM_read_bio_PrivateKey(Reader(key.text).get(), nullptr, NoPassword, nullptr));
   if (secret == nullptr) {
-    return Wrong(key, "there is no private key (PEM, without a password) in the file");
+    return Wrong(key, "the file has no unencrypted PEM private key");
   }
   if (X509_check_private_key(first.get(), secret.get()) != 1) {
     return Wrong(key,
-                 absl::StrCat("the key does not belong to the certificate of ", certificate.where));
+                 absl::StrCat("the key does not match the certificate of ", certificate.where));
   }
   // What is too weak for this machine's settings is refused here, too.
   const Context context(SSL_CTX_new(TLS_method()));
   if (SSL_CTX_use_certificate(context.get(), first.get()) != 1) {
-    return Wrong(certificate, absl::StrCat("OpenSSL refuses it: ", Complaint()));
+    return Wrong(certificate, absl::StrCat("OpenSSL rejects it: ", Complaint()));
   }
   return absl::OkStatus();
 }
 
 absl::Status CheckAuthorities(const PemFile& authorities) {
   if (FirstCertificate(authorities.text) != nullptr) return absl::OkStatus();
-  return Wrong(authorities, "there is no certificate (PEM) in the file");
+  return Wrong(authorities, "the file has no PEM certificate");
 }
 
 std::string ExpiryText(absl::string_view certificate) {

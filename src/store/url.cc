@@ -43,7 +43,7 @@ absl::Status ParseHost(absl::string_view text, Url::Host* host) {
   if (!IsAlphanumericOr(host->name, "._-:%")) return UrlError("host", "has an invalid character");
   if (!text.empty() &&
       (!absl::SimpleAtoi(text.substr(1), &host->port) || host->port < 1 || host->port > 65535)) {
-    return UrlError("port", "has to be a number from 1 to 65535");
+    return UrlError("port", "must be a number from 1 to 65535");
   }
   return absl::OkStatus();
 }
@@ -97,8 +97,8 @@ absl::Status Url::ReadOptions(std::initializer_list<Option> options) const {
     }
     if (target == nullptr) {
       const bool hide = may_be_secret || !IsAlphanumericOr(name, "_-");
-      return UrlError(
-          "option", absl::StrCat("'", hide ? "***" : name, "' is not known here; known: ", known));
+      return UrlError("option", absl::StrCat("'", hide ? "***" : name,
+                                             "' is not supported; supported: ", known));
     }
     if (absl::Status status = PercentDecode(name, value, target); !status.ok()) return status;
     may_be_secret = may_be_secret || absl::EndsWith(name, "password");
@@ -120,7 +120,7 @@ absl::Status PercentDecode(absl::string_view part, absl::string_view text, std::
     const absl::string_view digits = text.substr(i + 1, 2);
     const std::optional<std::string> byte = DecodeHex(digits);
     if (digits.size() != 2 || digits == "00" || !byte.has_value()) {
-      return UrlError(part, "has a wrong %-encoding");
+      return UrlError(part, "has an invalid %-encoding");
     }
     out->append(*byte);
     i += 2;

@@ -137,7 +137,7 @@ def test_a_resumable_session_keeps_its_lock_through_a_token_rotation(daemon, pol
         token.write_text(token_of("new"))
         policy.identities["ann"] = by_token("new")
         policy.reload(daemon)
-        job.err.wait_for("the daemon is back", 15)
+        job.err.wait_for("reconnected to a daemon", 15)
         assert bob.inspect("k").holders[0].hold_id == before and "lost" not in job.err.text()
 
 
@@ -145,7 +145,7 @@ def test_a_broken_file_changes_nothing_and_a_fixed_one_needs_no_signal(daemon, p
     session = ann.session()
     hold = session.acquire("k")
     for text in ("", "rules: [", "identities: {}", ","):
-        policy.reload(daemon, text, says="the old one stays in force")
+        policy.reload(daemon, text, says="the previous one stays in effect")
     assert refusal(ann.acquire, "k", namespace="new") == DENIED
     policy.rules.append(rule("ann", "acquire", namespace="new"))
     policy.write()

@@ -27,7 +27,7 @@ def test_check_token_says_whether_a_token_is_still_the_current_one(daemon, sessi
     assert stale.returncode == 125 and str(hold.token) in stale.stdout
     session.release(hold)
     over = holdfast(daemon.address, "check-token", "token", str(hold.token))
-    assert over.returncode == 125 and "nobody holds it" in over.stdout
+    assert over.returncode == 125 and "the key is not held" in over.stdout
     for wrong in ("0", "9007199254740992", "x"):
         assert holdfast(daemon.address, "check-token", "token", wrong).returncode == 64
 
@@ -47,9 +47,9 @@ def test_a_forced_run_is_stopped_and_exits_with_125(daemon, client):
     with start_holdfast(daemon.address, "run", "forced", "--", "sh", "-c", "echo ready; exec sleep 60") as ran:
         ran.out.wait_for("ready", 10)
         forced = holdfast(daemon.address, "force-release", "forced", "--note=it hangs")
-        assert forced.returncode == 0 and "sleep" not in forced.stderr and "free as soon as" in forced.stdout
+        assert forced.returncode == 0 and "sleep" not in forced.stderr and "free once the holder stops" in forced.stdout
         assert ran.wait(10) == 125
-        assert "lost the lock forced (an operator took it away)" in ran.err.wait_end()
+        assert "lost the lock forced (an operator force-released it)" in ran.err.wait_end()
     client.wait_free("forced", 2)
 
 
@@ -62,7 +62,7 @@ def test_force_release_at_once_says_that_two_may_work(daemon, client):
     text = holdfast(daemon.address, "force-release", "at-once", "--immediate").stdout
     assert "job 8" in text and "may still be working" in text
     nobody = holdfast(daemon.address, "force-release", "at-once")
-    assert nobody.returncode == 0 and "no such holder" in nobody.stdout
+    assert nobody.returncode == 0 and "no matching holder" in nobody.stdout
 
 
 def test_force_release_says_how_to_free_what_is_kept_back(daemon, client):

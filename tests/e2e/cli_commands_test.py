@@ -31,7 +31,7 @@ def test_acquire_renew_and_release_with_json(daemon, client):
     released = as_json(holdfast(daemon.address, "--json", "release", "json", *who))
     assert released == {"released": True, "key": "json", "remaining_count": 0}
     again = holdfast(daemon.address, "release", "json", *who)
-    assert again.returncode == 125 and "not held any more" in again.stderr
+    assert again.returncode == 125 and "no longer held" in again.stderr
 
 
 @pytest.mark.parametrize("key", ["printed", "--printed"])

@@ -43,9 +43,9 @@ def test_the_command_runs_on_and_keeps_its_lock_while_the_daemon_is_restarted(st
                 said = len(ran.err.all())
                 daemon.program.signal(number)
                 daemon.program.wait(5)
-                assert "the lock stays valid for another" in ran.err.wait_for("the daemon is away", 5, said)
+                assert "the lock stays valid for another" in ran.err.wait_for("disconnected from the daemon", 5, said)
                 daemon.start()
-                ran.err.wait_for("the daemon is back", 5, said)
+                ran.err.wait_for("reconnected to a daemon", 5, said)
             with UnaryClient(daemon.address) as client:
                 assert client.inspect("k").fencing_token == token and is_there(pid)
                 assert outcome(client.try_acquire("k")) == "BUSY"
@@ -59,7 +59,7 @@ def test_a_run_without_a_grace_that_has_moved_is_freed_at_once_when_it_is_killed
         daemon.program.signal(signal.SIGTERM)
         daemon.program.wait(5)
         daemon.start()
-        ran.err.wait_for("the daemon is back", 5)
+        ran.err.wait_for("reconnected to a daemon", 5)
         with UnaryClient(daemon.address) as client:
             stays(lambda: not client.inspect("k").free, 0.5, "the resume is confirmed, and the lock is held")
             ran.kill()
@@ -104,7 +104,7 @@ def test_each_mode_and_several_keys_are_kept_and_waited_for(redis_server, mode):
                 client.wait_queue("c", 1)
                 daemon.restart()
                 for each in (ran, waiter):
-                    each.err.wait_for("the daemon is back", 5)
+                    each.err.wait_for("reconnected to a daemon", 5)
                 with UnaryClient(daemon.address) as again:
                     assert [outcome(again.try_acquire(key)) for key in ("a", "b")] == ["BUSY"] * 2
                     again.wait_queue("c", 1)
@@ -125,7 +125,7 @@ def test_the_command_goes_on_at_another_daemon_while_its_own_still_drains(redis_
             hold = other.acquire("other")
             service.lead_to(sockets[1])
             first.program.signal(signal.SIGTERM)
-            ran.err.wait_for("the daemon is back", 5)
+            ran.err.wait_for("reconnected to a daemon", 5)
             assert first.program.process.poll() is None and hold.is_valid()
             ends_well(ran)
             with UnaryClient(second.address) as client:
@@ -155,7 +155,7 @@ def test_a_lock_ends_with_its_session_where_the_lease_is_longer(memory, folder):
             pid = pid_of(ran)
             killed = boot_now()
             daemon.kill()
-            ran.err.wait_for("goes on without it", 11)
+            ran.err.wait_for("continues without it", 11)
             assert boot_now() - killed < 10, "the longer of ttl and grace"
             assert is_there(pid)
             ran.signal(signal.SIGUSR1)
@@ -174,10 +174,10 @@ def test_who_waits_in_line_waits_on_while_the_daemon_is_restarted(store, number)
                 daemon.program.wait(5)
                 daemon.start()
                 for ran in (holder, waiter):
-                    ran.err.wait_for("the daemon is back", 5)
+                    ran.err.wait_for("reconnected to a daemon", 5)
                 with UnaryClient(daemon.address) as client:
                     client.wait_queue("k", 1)
-                assert "keeps our place in line" in waiter.err.text() and not waiter.out.all()
+                assert "position in the wait queue is kept" in waiter.err.text() and not waiter.out.all()
                 ends_well(holder)
                 assert waiter.wait(5) == 0 and waiter.out.wait_end() == "my turn"
 
@@ -209,7 +209,7 @@ def test_who_waits_asks_the_next_daemon_behind_a_port_that_is_always_open(memory
                 client.wait_queue("k", 1)
                 daemon.kill()
                 port.cut()
-                waiter.err.wait_for("no daemon answers", 5)
+                waiter.err.wait_for("no daemon responds", 5)
                 daemon.start()
                 with UnaryClient(daemon.address) as other:
                     other.wait_queue("k", 1)
@@ -238,7 +238,7 @@ def test_a_connection_that_leads_nowhere_is_given_up_for_a_new_one(memory, folde
         with start_holdfast(f"unix://{link.path}", "run", "k", GRACE, "--", "bash", "-c", WORK) as ran:
             pid_of(ran)
             link.lose_answers()
-            ran.err.wait_for("the daemon is back", 13)
+            ran.err.wait_for("reconnected to a daemon", 13)
             ends_well(ran)
             with UnaryClient(daemon.address) as client:
                 assert client.inspect("k").free
@@ -252,7 +252,7 @@ def test_a_release_whose_answer_was_lost_is_no_loss(memory, folder, meanwhile):
         with start_holdfast(f"unix://{link.path}", "run", "k", GRACE, "--", "bash", "-c", WORK) as ran:
             pid_of(ran)
             link.cut()
-            ran.err.wait_for("the daemon is back", 5)
+            ran.err.wait_for("reconnected to a daemon", 5)
             link.lose_answers()
             ran.signal(signal.SIGUSR1)
             with UnaryClient(daemon.address) as client:

@@ -71,7 +71,7 @@ def test_no_daemon_is_69_and_says_what_to_do(folder):
 def test_a_daemon_that_is_starting_is_waited_for_like_the_lock(folder):
     listen = f"unix://{folder}/late.sock"
     run = start_holdfast(listen, "run", "k", "--wait=30s", "--", "echo", "ran")
-    run.err.wait_for("no daemon answers", 10)
+    run.err.wait_for("no daemon responds", 10)
     with Daemon(f"memory:{folder}/late", listen=listen):
         assert run.wait(20) == 0
         assert run.out.wait_end() == "ran"
@@ -85,7 +85,7 @@ def test_a_daemon_that_goes_as_it_is_asked_is_waited_for_too(folder):
         run = start_holdfast(f"unix://{path}", "run", "k", "--wait=30s", "--", "echo", "ran")
         going.accept()[0].close()
     os.unlink(path)
-    run.err.wait_for("no daemon answers", 10)
+    run.err.wait_for("no daemon responds", 10)
     with Daemon(f"memory:{folder}/going", listen=f"unix://{path}"):
         assert run.wait(20) == 0
 
@@ -251,7 +251,7 @@ def test_a_stop_while_it_waits_is_not_taken_for_a_daemon_that_does_not_answer(da
         boot_to(boot_now() + 6)  # its wait and its patience, 5 s, are over
         ran.go_on()
         assert ran.wait(5) == 124, ran.err.text()
-        assert "waited in vain" in ran.err.wait_end()
+        assert "timed out waiting" in ran.err.wait_end()
     client.release(held)
 
 

@@ -187,4 +187,4 @@ def test_a_slot_that_each_server_says_another_has_is_said_and_comes_back(cluster
 
 def test_a_cluster_that_nobody_reaches_is_said(folder):
     with Daemon("redis+cluster://127.0.0.1:1,127.0.0.1:2/", ready=False) as daemon:
-        assert "refused" in daemon.log.wait_for("no server of the cluster answers", 10)
+        assert "refused" in daemon.log.wait_for("no server of the cluster responds", 10)

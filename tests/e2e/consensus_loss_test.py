@@ -70,7 +70,7 @@ def test_the_grace_period_ends_by_itself_and_leaves_no_record(kind, folder):
         for _ in range(50):
             client.release(client.acquire("raises the revision"))
         group.recreate()
-        daemon.log.wait_for("grace period is over", 60)
+        daemon.log.wait_for("grace period has ended", 60)
         client.release(client.acquire("k"))
         with Daemon(group.url) as new:
             assert "grace period" not in new.log.text()

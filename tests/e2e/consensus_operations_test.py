@@ -94,7 +94,7 @@ def test_locks_and_events_outlive_the_sequence_counter(zookeeper, folder):
 def test_a_large_record_takes_no_more_readers_and_keeps_serving_its_own(zookeeper):
     with Daemon(zookeeper.url) as daemon, UnaryClient(daemon.address) as client:
         grants = []
-        with pytest.raises(Refused, match="too much room"):
+        with pytest.raises(Refused, match="maximum record size"):
             while len(grants) < 260:
                 grants.append(client.acquire("k", mode=types_pb2.MODE_SHARED, note="n" * 1024, lease=60))
         client.renew(grants[-1])

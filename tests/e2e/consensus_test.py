@@ -125,7 +125,7 @@ def test_a_session_that_the_servers_end_costs_nobody_his_keys(group, daemon, cli
     with RawSession(daemon.address, lease=LEASE) as session:
         hold = session.acquire("k", max_hold=0)
         assert group.expire_sessions() >= 1
-        daemon.log.wait_for("cannot be reached", 10)
+        daemon.log.wait_for("is unreachable", 10)
         stays(hold.is_valid, 2 * LEASE, "the daemon takes another session and goes on")
         assert outcome(until(lambda: _try(client, "k"), 10, "it answers")) == "BUSY"
 

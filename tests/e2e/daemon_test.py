@@ -235,7 +235,7 @@ def test_a_first_start_grants_at_once_whether_its_folder_is_there_or_not(folder,
     if there:
         os.makedirs(f"{state}/lost+found")
     with Daemon(f"memory:{state}", ready=False) as daemon, UnaryClient(daemon.address) as client:
-        daemon.log.wait_for("the state folder was empty" if there else "there was no state folder", 5)
+        daemon.log.wait_for("the state directory was empty" if there else "there was no state directory", 5)
         assert outcome(client.try_acquire("k")) == "ACQUIRED"
 
 

@@ -43,7 +43,7 @@ def test_the_command_line_says_who_waits_for_whom(daemon, client, open_session):
     client.wait_queue("b", 1)
     command = ("acquire", "a", "--wait=20s", f"--owner={b.owner}")
     text = holdfast(daemon.address, *command)
-    assert text.returncode == 124 and "would never be free" in text.stderr and "job 1" in text.stderr
+    assert text.returncode == 124 and "because of a deadlock" in text.stderr and "job 1" in text.stderr
     assert b.owner not in text.stderr
     answer = json.loads(holdfast(daemon.address, *command, "--json").stdout)
     assert answer["reason"] == "DEADLOCK" and [step["key"] for step in answer["cycle"]] == ["a", "b"]

@@ -169,7 +169,7 @@ def test_an_unreachable_redis_is_said_and_comes_back(redis_server, daemon, clien
     assert refused.value == ("UNAVAILABLE", "STORE_UNREACHABLE")
     assert boot_now() - asked < 2.5
     until(lambda: daemon.health() == "NOT_SERVING", 2, "health says so")
-    daemon.log.wait_for("cannot be reached", 2)
+    daemon.log.wait_for("is unreachable", 2)
     redis_server.start()
     daemon.wait_serving(10)
     client.acquire("k")

@@ -79,7 +79,7 @@ def test_a_mismatch_of_tls_and_port_is_named(folder):
     plain, secure = free_ports(2)
     with RedisServer(folder, "--port", plain, *tls_options(secure, Authority(folder))):
         with Daemon(f"rediss://127.0.0.1:{plain}", ready=False) as daemon:
-            daemon.log.wait_for("the port is one for TLS", 15)
+            daemon.log.wait_for("the port uses TLS", 15)
         with Daemon(f"redis://127.0.0.1:{secure}", ready=False) as daemon:
             daemon.log.wait_for("may need TLS", 15)
 

@@ -141,7 +141,7 @@ def test_waiters_of_two_daemons_are_woken(servers, daemon, client):
 def test_permits_and_replication_are_refused_with_the_reason(servers, client):
     with pytest.raises(Refused) as refused:
         client.try_acquire("k", mode=types_pb2.MODE_PERMIT, limit=2)
-    assert "PERMIT" in refused.value.message and "one server" in refused.value.message
+    assert "PERMIT" in refused.value.message and "semaphores" in refused.value.message
     url = "redlock:" + ",".join(server.url for server in servers)
     with pytest.raises(Exception, match="replicas"):
         Daemon(url, "--replication=acked:1", ready=False)

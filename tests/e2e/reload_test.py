@@ -19,11 +19,11 @@ def test_the_logs_level_follows_the_file_and_a_wrong_file_changes_nothing(memory
     with Daemon(memory, f"--config={config}") as daemon:
         write(config, "log-level: info\nmax-lease: 20s\n")
         daemon.program.signal(signal.SIGHUP)
-        daemon.log.wait_for("the configuration was read anew", 10)
-        assert "options=max-lease" in daemon.log.wait_for("after a restart only", 10)
+        daemon.log.wait_for("the configuration was reloaded", 10)
+        assert "options=max-lease" in daemon.log.wait_for("only after a restart", 10)
         write(config, "log-level: error\nmax-lease: long\n")
         daemon.program.signal(signal.SIGHUP)
-        assert f"{config}:2: max-lease" in daemon.log.wait_for("the new configuration is refused", 10)
+        assert f"{config}:2: max-lease" in daemon.log.wait_for("the new configuration is invalid", 10)
         daemon.program.signal(signal.SIGTERM)
         daemon.log.wait_for(" info  draining", 10)
 

@@ -30,7 +30,7 @@ def test_a_comment_never_swallows_the_store(tmp_path, line_end, encoding):
     if "\n" in line_end:
         assert code == 0 and "redis://h/1" in text
     else:
-        assert code == 64 and "c.yaml:1: not YAML: end lines with LF or CRLF" in text
+        assert code == 64 and "c.yaml:1: invalid YAML: end lines with LF or CRLF" in text
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,7 @@ SECRET = "s3cret-word"
 def told(url):
     """What `Acquire` and `holdfast acquire` say while the daemon has such a store."""
     with Daemon(url, ready=False) as daemon, UnaryClient(daemon.address) as client:
-        daemon.log.wait_for("cannot be reached", 10)
+        daemon.log.wait_for("is unreachable", 10)
         with pytest.raises(Refused) as refused:
             client.try_acquire("k")
         assert refused.value == ("UNAVAILABLE", "STORE_UNREACHABLE")
@@ -36,7 +36,7 @@ def guarded(tmp_path_factory):
 
 
 @pytest.mark.parametrize("user, query, said", [
-    (f"alice:{SECRET}-wrong@", "", "refuses the password"),
+    (f"alice:{SECRET}-wrong@", "", "rejected the password"),
     (f"alice:{SECRET}@", "", "may not run SCRIPT LOAD"),
     ("", "?db=4711", "no database 4711")])
 def test_what_the_store_refuses_is_told_to_the_client_by_its_class(guarded, user, query, said):
@@ -54,6 +54,6 @@ def test_a_way_there_that_does_not_exist_is_told_by_its_class():
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))  # bound, but nobody listens
         client, command_line = told(f"redis://:{SECRET}@127.0.0.1:{free.getsockname()[1]}")
-    assert "is refused" in client and "is refused" in command_line
+    assert "connection refused" in client and "connection refused" in command_line
     client, command_line = told(f"redis://:{SECRET}@does-not-exist.invalid")
-    assert "name is not found" in client and "name is not found" in command_line
+    assert "cannot resolve" in client and "cannot resolve" in command_line

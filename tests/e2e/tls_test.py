@@ -88,7 +88,7 @@ def test_a_unix_socket_stays_plain_whatever_the_environment_says(serve, authorit
 def test_a_daemon_of_another_authority_or_name_is_not_trusted(serve, authority, stranger):
     address = serve().addresses[1]
     other = holdfast(address, f"--tls-ca={stranger.file}", "ping")
-    assert other.returncode == 69 and other.stderr.startswith("holdfast: ") and "vouches" in other.stderr
+    assert other.returncode == 69 and other.stderr.startswith("holdfast: ") and "not signed by a CA" in other.stderr
     name = holdfast(address, f"--tls-ca={authority.file}", "--tls-server-name=elsewhere", "ping")
     assert name.returncode == 69 and "elsewhere" in name.stderr
     named = holdfast(address, f"--tls-ca={authority.file}", "--tls-server-name=localhost", "ping")
@@ -134,7 +134,7 @@ def test_new_files_count_for_new_connections_and_no_session_notices(serve, files
         files.replace(*authority.issue("second", LOCAL))
         if by_signal:
             daemon.program.signal(signal.SIGHUP)
-        daemon.log.wait_for("the TLS files were read", 10)
+        daemon.log.wait_for("the TLS files were loaded", 10)
         assert name_seen(address, authority) == "second"
         assert [s["session_id"] for s in sessions(daemon)] == [s["session_id"] for s in before]
         assert holdfast(daemon.address, "acquire", "k").returncode == 124
@@ -146,14 +146,14 @@ def test_broken_files_are_refused_with_the_reason_and_the_old_ones_stay(serve, f
         broken.write("-----BEGIN CERTIFICATE-----\nnonsense\n-----END CERTIFICATE-----\n")
     _, others_key = authority.issue("other", LOCAL)
     certificate, key = authority.issue("first", LOCAL)
-    for wrong, named, reason in [((f"{folder}/broken", key), files.certificate, "there is no certificate"),
-                                 ((certificate, others_key), files.key, "does not belong to the certificate")]:
+    for wrong, named, reason in [((f"{folder}/broken", key), files.certificate, "no PEM certificate"),
+                                 ((certificate, others_key), files.key, "does not match the certificate")]:
         files.replace(*wrong)
         refused = daemon.log.wait_for(lambda line, reason=reason: reason in line, 10)
-        assert "the old ones stay in force" in refused and named in refused
+        assert "the previous ones stay in effect" in refused and named in refused
         assert name_seen(daemon.addresses[1], authority) == "first"
     files.replace(*authority.issue("second", LOCAL))
-    daemon.log.wait_for("the TLS files were read", 10)
+    daemon.log.wait_for("the TLS files were loaded", 10)
     assert name_seen(daemon.addresses[1], authority) == "second"
 
 

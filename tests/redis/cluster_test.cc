@@ -84,7 +84,7 @@ TEST_F(ClusterTest, APasswordIsThatOfAllServers) {
   auto wrong = Begin(At(Url(":no@")));
   const auto down = wrong->WaitEvent(Kind::kDown);
   ASSERT_TRUE(down.has_value());
-  EXPECT_THAT(down->detail, HasSubstr("refuses the password"));
+  EXPECT_THAT(down->detail, HasSubstr("rejected the password"));
   auto right = Up(At(Url(":s3cret@")));
   As<Granted>(right->Ask(Acquire(Hold("k", "a"))));
 }
@@ -103,7 +103,7 @@ TEST_F(ClusterTest, TlsChecksEachServersCertificate) {
   auto unknown_issuer = Begin(At(url));
   const auto down = unknown_issuer->WaitEvent(Kind::kDown);
   ASSERT_TRUE(down.has_value());
-  EXPECT_THAT(down->detail, HasSubstr("TLS fails"));
+  EXPECT_THAT(down->detail, HasSubstr("TLS failed"));
 }
 
 TEST_F(ClusterTest, AServerOfAClusterIsNoServerOfItsOwn) {

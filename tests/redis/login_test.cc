@@ -51,7 +51,7 @@ TEST_F(LoginTest, AWrongPasswordIsSaidAndNotShown) {
   auto wrong = With(absl::StrCat("redis+unix://:s3cret@", path));
   const auto down = wrong->WaitEvent(Kind::kDown);
   ASSERT_TRUE(down.has_value());
-  EXPECT_THAT(down->detail, HasSubstr("refuses the password"));
+  EXPECT_THAT(down->detail, HasSubstr("rejected the password"));
   EXPECT_THAT(down->detail, ::testing::Not(HasSubstr("s3cret")));
   auto none = With(absl::StrCat("redis+unix://", path));
   EXPECT_TRUE(none->WaitEvent(Kind::kDown).has_value());
@@ -70,16 +70,16 @@ TEST_F(LoginTest, WhatIsWrongIsSaidByItsClassToWhoeverAsks) {
     return absl::StrCat("redis+unix://", name, ":s3cret@", path);
   };
   const std::pair<std::string, std::string> kCases[] = {
-      {absl::StrCat("redis+unix://bob:s3cret@", path), "refuses the password: check the user and"},
+      {absl::StrCat("redis+unix://bob:s3cret@", path), "rejected the password; check the user and"},
       {absl::StrCat("redis+unix://:s3cret@", path), "has no password"},
       {absl::StrCat("redis+unix://", path, "?db=4711"), "no database 4711"},
       {user("selectless", "-select"), "may not run SELECT"},
       {user("infoless", "-info"), "may not run INFO"},
       {user("scriptless", "-script"), "may not run SCRIPT LOAD"},
       {user("evalless", "-eval"), "may not run EVAL"},
-      {user("keyless", "resetkeys ~other:*"), "may not touch the daemon's keys"},
+      {user("keyless", "resetkeys ~other:*"), "may not access the daemon's keys"},
       {"redis+unix:///no/such/socket", "no socket"},
-      {absl::StrCat("redis://127.0.0.1:", FreePort()), "connection is refused"},
+      {absl::StrCat("redis://127.0.0.1:", FreePort()), "connection refused"},
   };
   for (const auto& [url, said] : kCases) {
     SCOPED_TRACE(said);
@@ -152,7 +152,7 @@ TEST_F(LoginTest, ANameThatCannotBeResolvedIsDown) {
   auto client = With("redis://does-not-exist.invalid");
   const auto down = client->WaitEvent(Kind::kDown);
   ASSERT_TRUE(down.has_value());
-  EXPECT_THAT(down->detail, HasSubstr("name is not found"));
+  EXPECT_THAT(down->detail, HasSubstr("cannot resolve"));
 }
 
 TEST_F(LoginTest, TlsChecksTheCertificateAndItsName) {
@@ -174,7 +174,7 @@ TEST_F(LoginTest, TlsChecksTheCertificateAndItsName) {
   auto unknown_issuer = With(absl::StrCat("rediss://localhost:", port));
   const auto untrusted = unknown_issuer->WaitEvent(Kind::kDown);
   ASSERT_TRUE(untrusted.has_value());
-  EXPECT_THAT(untrusted->detail, HasSubstr("TLS fails"));
+  EXPECT_THAT(untrusted->detail, HasSubstr("TLS failed"));
   EXPECT_FALSE(unknown_issuer->HasEvent(Kind::kUp));
   auto wrong_name = With(absl::StrCat("rediss://127.0.0.1:", port, "?cacert=", cert));
   EXPECT_TRUE(wrong_name->WaitEvent(Kind::kDown).has_value());

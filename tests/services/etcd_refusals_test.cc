@@ -98,8 +98,8 @@ TEST_F(EtcdRefusals, WithoutRoomNewLocksAreRefusedAndOldOnesCanBeGivenBack) {
 TEST_F(EtcdRefusals, SayWhatIsWrongWithALogin) {
   ASSERT_TRUE(StartServer()) << "etcd did not start";
   AskForPasswords();
-  EXPECT_THAT(Refusal(server_->url("locks")), HasSubstr("put user and password into"));
-  EXPECT_THAT(Refusal(UrlAs("daemon:wrong@", "locks")), HasSubstr("refuses the password"));
+  EXPECT_THAT(Refusal(server_->url("locks")), HasSubstr("add a user and password to"));
+  EXPECT_THAT(Refusal(UrlAs("daemon:wrong@", "locks")), HasSubstr("rejected the password"));
   EXPECT_THAT(Refusal(UrlAs("daemon:pw@", "elsewhere")), HasSubstr("readwrite on the prefix"));
   const auto client = Make(UrlAs("daemon:pw@", "locks"));
   ASSERT_TRUE(client->StartAndWait());

@@ -99,7 +99,7 @@ TEST_F(ZooKeeperRefusals, WhatOneUserMadeIsForHimAlone) {
     ASSERT_TRUE(stranger->service().Start(stranger.get()).ok());
     EXPECT_TRUE(loop_.RunUntil([&] { return !stranger->why_down.empty() || stranger->up; }));
     EXPECT_FALSE(stranger->up);
-    EXPECT_THAT(stranger->why_down, HasSubstr("check user and password")) << login;
+    EXPECT_THAT(stranger->why_down, HasSubstr("check the user and password")) << login;
   }
   const auto same = Make("daemon:pw@", "/one/locks");
   ASSERT_TRUE(same->StartAndWait());

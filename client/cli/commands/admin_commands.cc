@@ -47,15 +47,15 @@ json SessionJson(const v1::SessionInfo& session) {
 }
 
 std::string TextOf(const v1::SessionInfo& session) {
-  std::string text =
-      absl::StrCat(session.session_id(), "  ", Plain(session.client_name()), " of ",
-                   session.principal(), " from ", session.peer(), ", for ", Text(session.age()),
-                   ", ", Times(session.holds(), "hold"), ", ", session.waiting(), " waiting");
+  std::string text = absl::StrCat(
+      session.session_id(), "  ", Plain(session.client_name()), ", identity ", session.principal(),
+      ", from ", session.peer(), ", open for ", Text(session.age()), ", ",
+      Times(session.holds(), "hold"), ", ", session.waiting(), " waiting");
   if (!session.connected()) {
-    absl::StrAppend(&text, ", silent for ", Text(session.since_last_ping()), " of ",
-                    Text(session.ttl()));
+    absl::StrAppend(&text, ", disconnected, last ping ", Text(session.since_last_ping()),
+                    " ago, TTL ", Text(session.ttl()));
   }
-  if (session.closing()) absl::StrAppend(&text, ", being closed");
+  if (session.closing()) absl::StrAppend(&text, ", closing");
   return absl::StrCat(text, "\n");
 }
 
@@ -72,27 +72,28 @@ std::string TextOf(const std::string& key, const v1::ForceReleaseResponse& answe
     absl::StrAppend(&text, "  ", Describe(holder), "\n");
   }
   if (answer.overlap_possible()) {
-    return absl::StrCat(key, " was taken away from:\n", text,
-                        "Its holder may still be working: resources that check fencing tokens "
-                        "refuse it once the next holder has written.\n");
+    return absl::StrCat(key, " was force-released:\n", text,
+                        "The former holder may still be working. Resources that check fencing "
+                        "tokens reject it once the next holder has written.\n");
   }
   if (answer.ended() == 0 && !text.empty()) {
-    return absl::StrCat(key, " is not Holdfast's to take away gently:\n", text,
-                        "Stop that program, or free the key at once with --immediate; it may "
-                        "still be working then.\n");
+    return absl::StrCat(
+        key, " is held by another program, which Holdfast cannot notify:\n", text,
+        "Stop that program, or use --immediate to free the key while it may still be working.\n");
   }
   if (IsKeptBack(answer)) {
-    return absl::StrCat(key, " is held by nobody, but kept back for another ",
-                        Text(answer.free_within()), ": free it at once with --immediate\n");
+    return absl::StrCat(
+        key, " has no holder, but a minimum hold or release delay keeps it locked for another ",
+        Text(answer.free_within()), "; use --immediate to free it now\n");
   }
   if (answer.ended() == 0) {
-    return absl::StrCat(key, " has no such holder, and nothing keeps it back now\n");
+    return absl::StrCat(key, " has no matching holder; nothing was released\n");
   }
-  absl::StrAppend(&text, "It is free as soon as its holder has stopped");
+  absl::StrAppend(&text, "The key will be free once the holder stops");
   if (answer.has_free_within()) {
-    absl::StrAppend(&text, ", and after ", Text(answer.free_within()), " at the latest");
+    absl::StrAppend(&text, ", or in ", Text(answer.free_within()), " at the latest");
   }
-  return absl::StrCat(key, " is being taken away from:\n", text, ".\n");
+  return absl::StrCat(key, " is being force-released:\n", text, ".\n");
 }
 
 }  // namespace
@@ -107,12 +108,13 @@ int Execute(const GlobalOptions& global, const CheckTokenOptions& options) {
   request.set_fencing_token(options.token);
   const auto answer = client::Client(*channel).CheckToken(request);
   if (!answer.ok()) return report.Failure(answer.status());
-  std::string text = absl::StrCat(options.key, "  token ", options.token, " is the current one\n");
+  std::string text = absl::StrCat(options.key, "  token ", options.token, " is current\n");
   if (!answer->current()) {
-    text = answer->current_token() == 0
-               ? absl::StrCat(options.key, "  nobody holds it, token ", options.token, " is over\n")
-               : absl::StrCat(options.key, "  token ", options.token,
-                              " is not the current one, which is ", answer->current_token(), "\n");
+    text = answer->current_token() == 0 ? absl::StrCat(options.key, "  token ", options.token,
+                                                       " is not current; the key is not held\n")
+                                        : absl::StrCat(options.key, "  token ", options.token,
+                                                       " is not current; the current token is ",
+                                                       answer->current_token(), "\n");
   }
   report.Answer({{"key", options.key},
                  {"current", answer->current()},
@@ -144,8 +146,7 @@ int Execute(const GlobalOptions& global, const CloseSessionOptions& options) {
   std::string text = absl::StrCat("closed ", options.session_id);
   if (answer->ended() > 0) {
     absl::StrAppend(&text, "; its ", Times(answer->ended(), "hold"),
-                    answer->ended() == 1 ? " is" : " are",
-                    " free as soon as it has stopped, and after ", Text(answer->free_within()),
+                    " will end once the client stops, or in ", Text(answer->free_within()),
                     " at the latest");
   }
   report.Answer({{"closed", true},
@@ -166,7 +167,8 @@ int Execute(const GlobalOptions& global, const DrainOptions& options) {
   const absl::Status status = client::Client(*channel).Drain(request);
   if (!status.ok()) return report.Failure(status);
   report.Answer({{"draining", true}},
-                "The daemon serves nobody new, and ends when its holders have finished.\n");
+                "The daemon is draining. It accepts no new work, and exits when its sessions hold "
+                "no locks.\n");
   return kExitOk;
 }
 

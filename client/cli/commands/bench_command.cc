@@ -27,8 +27,8 @@ int Execute(const GlobalOptions& global, const BenchOptions& options) {
                  {"pair_p99_us", most},
                  {"in_flight", kPairsAtOnce},
                  {"pairs_per_second", static_cast<int64_t>(figures->per_second)}},
-                absl::StrFormat("a lock taken and given back, alone: %d us (p50), %d us (p99)\n"
-                                "with %d of them at once: %.0f a second\n",
+                absl::StrFormat("acquire and release, one at a time: %d us (p50), %d us (p99)\n"
+                                "with %d in flight: %.0f pairs a second\n",
                                 half, most, kPairsAtOnce, figures->per_second));
   return kExitOk;
 }

@@ -73,9 +73,9 @@ Described DescribeGrant(const GlobalOptions& global, const v1::Grant& grant,
                        "  token    ", grant.fencing_token(), "\n",             //
                        "  owner    ", grant.owner(), "\n",                     //
                        "  hold-id  ", grant.hold_id(), "\n",                   //
-                       "make it last longer:\n  ",                             //
+                       "to extend the lease:\n  ",                             //
                        CommandLineOf("renew", global, grant, more), "\n",      //
-                       "give it back:\n  ",                                    //
+                       "to unlock:\n  ",                                       //
                        CommandLineOf("release", global, grant), "\n")};
 }
 
@@ -165,7 +165,7 @@ int Execute(const GlobalOptions& global, const ReleaseOptions& options) {
   const uint32_t left = answer->remaining_count();
   report.Answer({{"released", true}, {"key", options.key}, {"remaining_count", left}},
                 absl::StrCat("released ", options.key,
-                             left == 0 ? "" : absl::StrCat(", still held ", left, " times"), "\n"));
+                             left == 0 ? "" : absl::StrCat(", hold count is now ", left), "\n"));
   return kExitOk;
 }
 

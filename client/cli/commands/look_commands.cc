@@ -29,7 +29,7 @@ std::string TextOf(const v1::KeyState& state) {
   std::string text = state.key();
   if (state.free()) return absl::StrCat(text, "  free\n");
   if (state.holders().empty()) {
-    return absl::StrCat(text, "  released, kept back for another ",
+    return absl::StrCat(text, "  no holder, in a minimum hold or release delay for another ",
                         DurationText(FromMessage(state.kept_for())), "\n");
   }
   if (IsLimited(state.mode())) {
@@ -40,7 +40,7 @@ std::string TextOf(const v1::KeyState& state) {
     if (!mode.empty()) absl::StrAppend(&text, ", ", mode);
   }
   if (state.holder_count() > 1) absl::StrAppend(&text, ", ", state.holder_count(), " holders");
-  if (state.queue_length() > 0) absl::StrAppend(&text, ", ", state.queue_length(), " in line");
+  if (state.queue_length() > 0) absl::StrAppend(&text, ", ", state.queue_length(), " waiting");
   absl::StrAppend(&text, "\n");
   for (const v1::Holder& holder : state.holders()) {
     absl::StrAppend(&text, "  ", Describe(holder), "\n");
@@ -144,9 +144,9 @@ int Execute(const GlobalOptions& global, const PingOptions& /*options*/) {
   if (!*serving) {
     why = WhyNotServing(client);
     // It may have begun to serve in between.
-    if (why.ok()) why = absl::UnknownError("the daemon said that it cannot serve: try again");
+    if (why.ok()) why = absl::UnknownError("the daemon reported that it is not serving; try again");
     if (ExitCodeOf(why) == kExitDenied) {
-      why = absl::UnknownError("the policy does not let you ask why; see the daemon's log");
+      why = absl::UnknownError("the policy does not let you see the cause; see the daemon's log");
     }
   }
   const std::string trouble = why.ok() ? "" : Explain(why, global);

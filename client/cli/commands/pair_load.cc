@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/lib/convert.h"
+#include "client/lib/transport_failure.h"
 
 namespace holdfast::cli {
 namespace {
@@ -38,7 +39,7 @@ absl::StatusOr<PairFigures> PairLoad::Run(absl::Duration span) {
     return changed_.wait_for(lock, nanos, [&] { return until || link_ended_; });
   };
   if (!wait(span + kPairTimeout, over_)) {
-    failure_ = absl::UnavailableError("the daemon has stopped answering");
+    failure_ = client::NoResponseError("the daemon stopped responding");
   }
   lock.unlock();
   link_.HalfClose();
@@ -81,7 +82,8 @@ void PairLoad::OnReply(const v1::SessionReply& reply) {
   const size_t number = asked.mapped();
   if (reply.has_error()) return End(client::StatusOf(reply.error()));
   if (reply.has_release()) return OnPair(number);
-  if (!reply.acquire().has_grant()) return End(absl::InternalError("somebody has our key"));
+  if (!reply.acquire().has_grant())
+    return End(absl::InternalError("another client holds the benchmark's key"));
   const v1::Grant& grant = reply.acquire().grant();
   v1::SessionCommand command = Command(number);
   command.mutable_release()->set_namespace_(grant.namespace_());

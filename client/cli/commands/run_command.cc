@@ -53,8 +53,8 @@ bool GiveBack(Session& session, const std::string& hold_id, bool lost, const Rep
   if (reason == Reason::kCommandForgotten) return true;  // the daemon was away, and had done it
   if (reason == Reason::kNotOwner || reason == Reason::kLeaseExpired) return false;
   report.Note("not_released",
-              absl::StrCat("could not give the lock back (", released.status().message(),
-                           "): it ends with its lease"));
+              absl::StrCat("could not release the lock (", released.status().message(),
+                           "); it expires with its lease"));
   return true;
 }
 
@@ -113,7 +113,7 @@ int Execute(const GlobalOptions& global, const RunOptions& options) {
     all_there = false;
     if (outcome.lost || options.on_lost == OnLost::kContinue) continue;
     report.Note("lost",
-                absl::StrCat("the lock ", grant.key(), " was lost before the command had ended"));
+                absl::StrCat("the lock ", grant.key(), " was lost before the command ended"));
   }
   const bool lost = options.on_lost != OnLost::kContinue && (outcome.lost || !all_there);
   if (lost) return kExitLost;

@@ -49,7 +49,7 @@ json EventJson(const v1::WatchEvent& event) {
 
 std::string TextOf(const v1::WatchEvent& event) {
   if (event.kind() == v1::WATCH_EVENT_KIND_GAP) {
-    return "gap       events may have been missed: look again with `holdfast ls`\n";
+    return "gap       events may have been missed; run `holdfast ls` for the current state\n";
   }
   const char* connection = event.kind() == v1::WATCH_EVENT_KIND_GRANTED ? " to " : " by ";
   if (event.kind() == v1::WATCH_EVENT_KIND_WAITING) connection = ": ";
@@ -61,7 +61,7 @@ std::string TextOf(const v1::WatchEvent& event) {
     absl::StrAppend(&text, ", ", IsLimited(event.mode()) ? "a " : "", mode);
   }
   if (event.kind() == v1::WATCH_EVENT_KIND_WAITING) {
-    absl::StrAppend(&text, ", ", event.queue_length(), " in line");
+    absl::StrAppend(&text, ", ", event.queue_length(), " waiting");
   } else if (!IsLimited(event.mode())) {
     absl::StrAppend(&text, ", token ", event.fencing_token());
   }
@@ -92,7 +92,7 @@ int Execute(const GlobalOptions& global, const WatchOptions& options) {
       request,
       [&] {
         began = true;
-        report.Note("watching", "watching; end it with ctrl-c");
+        report.Note("watching", "watching; press Ctrl-C to stop");
       },
       print);
   // The daemon ends a watch whose token was rotated. A new call presents the current token.

@@ -3,7 +3,6 @@
 
 #include <algorithm>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/cli/common/quote.h"
 #include "src/base/edit_distance.h"
@@ -42,7 +41,7 @@ std::string FirstWord(absl::Span<const std::string> arguments,
 
 std::string UnknownCommand(absl::string_view typed, absl::Span<const std::string> commands) {
   const std::string nearest = NearestWord(typed, commands);
-  return absl::StrCat(Quote(typed), " is no command.",
+  return absl::StrCat(Quote(typed), " is not a command.",
                       nearest.empty() ? "" : absl::StrCat(" Did you mean ", nearest, "?"));
 }
 
@@ -50,81 +49,73 @@ std::string WhatToType(const std::string& command, absl::Span<const std::string>
                        bool marked) {
   const auto dashed = std::find_if(unexpected.begin(), unexpected.end(), LooksLikeOption);
   if (command == "run" && marked) {
-    return dashed == unexpected.end() ? "" : absl::StrCat(Quote(*dashed), " is no option of run.");
+    return dashed == unexpected.end() ? ""
+                                      : absl::StrCat(Quote(*dashed), " is not an option of run.");
   }
   if (command == "run") {
     std::string line = "holdfast run KEY --";
     for (const std::string& word : unexpected) absl::StrAppend(&line, " ", Quote(word));
     if (unexpected.empty()) absl::StrAppend(&line, " COMMAND...");
-    return absl::StrCat("What is to be run stands behind --: ", line);
+    return absl::StrCat("Put -- before the command: ", line);
   }
   if (marked || dashed == unexpected.end()) return "";
   return absl::StrCat("If ", Quote(*dashed),
-                      " is no option but a name, put -- before it: holdfast ", command, " -- ",
+                      " is a name and not an option, put -- before it: holdfast ", command, " -- ",
                       Quote(*dashed));
 }
 
-std::string WhereToFind(const std::string& command, absl::string_view missing) {
-  if (!absl::StrContains(missing, "--owner") && !absl::StrContains(missing, "--hold-id")) return "";
-  return absl::StrCat("`holdfast acquire` printed the whole command line.",
+std::string WhereToFindTheHold(const std::string& command) {
+  return absl::StrCat("`holdfast acquire` printed the complete command.",
                       command == "release"
-                          ? " Whose lock it is does not matter to `holdfast force-release KEY`."
+                          ? " To release another client's lock, use `holdfast force-release KEY`."
                           : "");
 }
 
-std::string HowToReach(absl::string_view trouble, bool tls, bool named) {
-  const auto says = [trouble](absl::string_view words) {
-    return absl::StrContains(trouble, words);
-  };
-  if (says("wrong version number")) {
-    return "It does not speak TLS: try again without --tls-ca (or HOLDFAST_TLS_CA).";
+std::string HowToReach(client::TransportFailure failure, bool tls, bool has_certificate) {
+  using enum client::TransportFailure;
+  switch (failure) {
+    case kServerWithoutTls:
+      return "The daemon does not use TLS. Retry without --tls-ca (or HOLDFAST_TLS_CA).";
+    case kUntrustedCertificate:
+      return "The daemon's certificate has expired, or is not signed by a CA in --tls-ca.";
+    case kWrongServerName:
+      return "If this is the right daemon, set --tls-server-name to the name in its certificate.";
+    case kNoResponse:
+      return "holdfastd or its store may be stopped or overloaded, or the network may be dropping "
+             "packets. See the daemon's log, and check --address (or HOLDFAST_ADDRESS).";
+    case kClosedAtConnect:
+      if (!tls) return "If the daemon uses TLS, set --tls-ca=FILE to the CA of its certificate.";
+      if (has_certificate) return "The daemon may not trust the CA of --tls-cert.";
+      return "If the daemon requires a client certificate, set --tls-cert=FILE and --tls-key=FILE.";
+    case kNoListener:
+    case kOther:
+      break;
   }
-  if (says("certificate verify failed")) {
-    return "None of the authorities of --tls-ca vouches for its certificate, or that has expired.";
-  }
-  if (says("is not in peer certificate")) {
-    return "If it is the right one, say with --tls-server-name which name its certificate has.";
-  }
-  if (says("stopped answering") || says("did not answer") || says("Deadline Exceeded")) {
-    return "holdfastd or its store may be stopped or overloaded, or the network drops what is sent "
-           "there: see its log, and check --address (or HOLDFAST_ADDRESS).";
-  }
-  // It hangs up without a word of what it expects.
-  const bool hung_up = says("failed to connect") && says("Socket closed");
-  if (hung_up && !tls) {
-    return "If it speaks TLS, name the authority of its certificate with --tls-ca=FILE.";
-  }
-  if (hung_up) {
-    return named
-               ? "It may not know the authority of our --tls-cert."
-               : "If it asks for a certificate, name ours with --tls-cert=FILE and --tls-key=FILE.";
-  }
-  return "Is holdfastd running? Start it with `holdfastd`, or name another address with --address "
-         "or "
-         "HOLDFAST_ADDRESS.";
+  return "Is holdfastd running? Start it with `holdfastd`, or set another address with --address "
+         "or HOLDFAST_ADDRESS.";
 }
 
 std::string LossWords(v1::LossReason reason) {
   switch (reason) {
     case v1::LOSS_REASON_LEASE_EXPIRED:
-      return "its lease ran out before it could be renewed";
+      return "its lease expired before it could be renewed";
     case v1::LOSS_REASON_MAX_HOLD:
-      return "it was held for as long as it may be";
+      return "it reached its max hold";
     case v1::LOSS_REASON_FORCED:
-      return "an operator took it away";
+      return "an operator force-released it";
     case v1::LOSS_REASON_STORE_LOST_IT:
-      return "the store no longer has it: it was flushed, evicted, restarted or changed from "
-             "outside";
+      return "the store no longer has it: the store was flushed or restarted, or the key was "
+             "evicted or deleted";
     case v1::LOSS_REASON_TAKEN_OVER:
-      return "another life of the session took it over";
+      return "its session was resumed on another stream";
     case v1::LOSS_REASON_FEED_MISSED:
-      return "it was not fed in time";
+      return "it missed a progress heartbeat";
     case v1::LOSS_REASON_SESSION_CLOSED:
-      return "its session was closed or had fallen silent";
+      return "its session was closed or timed out";
     case v1::LOSS_REASON_DRAINED:
       return "the daemon shut down";
     default:
-      return "for a reason that this version does not know";
+      return "unknown reason";
   }
 }
 

@@ -9,6 +9,7 @@
 
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
+#include "client/lib/transport_failure.h"
 #include "holdfast/v1/types.pb.h"
 
 namespace holdfast::cli {
@@ -21,7 +22,7 @@ std::string NearestWord(absl::string_view typed, absl::Span<const std::string> w
 std::string FirstWord(absl::Span<const std::string> arguments,
                       absl::Span<const std::string> with_value);
 
-// "frob is no command. Did you mean ...?"
+// "frob is not a command. Did you mean ...?"
 std::string UnknownCommand(absl::string_view typed, absl::Span<const std::string> commands);
 
 // What to add to the complaint about `command`, where `unexpected` is what it does not know;
@@ -29,12 +30,11 @@ std::string UnknownCommand(absl::string_view typed, absl::Span<const std::string
 std::string WhatToType(const std::string& command, absl::Span<const std::string> unexpected,
                        bool marked);
 
-// The same where `missing` says which option it cannot do without.
-std::string WhereToFind(const std::string& command, absl::string_view missing);
+// Advice for a `renew` or `release` without --owner or --hold-id.
+std::string WhereToFindTheHold(const std::string& command);
 
-// What to do about a daemon that cannot be reached, where `trouble` is what gRPC says of it. `tls`:
-// whether we spoke TLS, `named`: and had a certificate.
-std::string HowToReach(absl::string_view trouble, bool tls, bool named);
+// Advice for a daemon that cannot be reached. `tls` and `has_certificate` describe the client.
+std::string HowToReach(client::TransportFailure failure, bool tls, bool has_certificate);
 
 // "the store no longer has it, ...": why a hold was lost.
 std::string LossWords(v1::LossReason reason);

@@ -4,10 +4,8 @@
 #include <array>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
-#include "absl/strings/strip.h"
 #include "src/base/limits.h"
 #include "src/base/status.h"
 
@@ -16,7 +14,8 @@ namespace {
 
 using FieldAndFlag = std::pair<absl::string_view, absl::string_view>;
 
-// These are also ordinary words, so they count only as the subject of "must" or "may".
+// These are also ordinary words, so they count only at the start of an INVALID_FIELD message,
+// which begins with the name of the field.
 constexpr std::array<FieldAndFlag, 9> kSubjects = {{{"key", "KEY"},
                                                     {"keys", "KEY and --key"},
                                                     {"lease", "--lease"},
@@ -47,11 +46,10 @@ std::string MessageWithFlags(const absl::Status& status) {
         {{field + ".key", flag}, {field + ".mode", flag}, {field + ".limit", flag}, {field, flag}},
         &text);
   }
-  for (const auto& [field, flag] : kSubjects) {
-    absl::string_view rest = text;
-    if (absl::ConsumePrefix(&rest, field) &&
-        (absl::StartsWith(rest, " must") || absl::StartsWith(rest, " may"))) {
-      text = absl::StrCat(flag, rest);
+  if (ReasonOf(status) == Reason::kInvalidField) {
+    const std::string subject = text.substr(0, text.find(' '));
+    for (const auto& [field, flag] : kSubjects) {
+      if (subject == field) text.replace(0, field.size(), std::string(flag));
     }
   }
   return absl::StrCat(text, status.message().substr(quote));

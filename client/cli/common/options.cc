@@ -373,6 +373,11 @@ std::optional<std::vector<std::string>> TakeCommand(std::vector<std::string>& ar
   return command;
 }
 
+bool LacksHold(const CLI::App& command) {
+  return command.count("KEY") > 0 &&
+         (command.count("--owner") == 0 || command.count("--hold-id") == 0);
+}
+
 int Complain(std::ostream& err, const std::string& what, const std::string& about) {
   err << "holdfast: " << what << "\nSee `holdfast " << about << (about.empty() ? "" : " ")
       << "--help`.\n";
@@ -474,7 +479,9 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
     const bool is_missing =
         error.get_exit_code() == static_cast<int>(CLI::ExitCodes::RequiredError);
     std::string advice = WhatToType(chosen, app.remaining(true), marked);
-    if (advice.empty() && is_missing) advice = WhereToFind(chosen, error.what());
+    const bool lacks_hold = (renew_app->parsed() && LacksHold(*renew_app)) ||
+                            (release_app->parsed() && LacksHold(*release_app));
+    if (advice.empty() && is_missing && lacks_hold) advice = WhereToFindTheHold(chosen);
     return Complain(err, absl::StrCat(error.what(), advice.empty() ? "" : "\n", advice), chosen);
   }
   if (run_app->parsed()) {

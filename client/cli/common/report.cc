@@ -12,6 +12,7 @@
 #include "client/cli/common/mode.h"
 #include "client/cli/common/quote.h"
 #include "client/lib/convert.h"
+#include "client/lib/transport_failure.h"
 #include "src/base/durations.h"
 #include "src/base/status.h"
 
@@ -42,10 +43,10 @@ json CycleOf(const v1::AcquireResponse& answer) {
   return cycle;
 }
 
-// "a would never be free: 1a2b (job 7) waits for a, held by 3c4d, which waits for b, held by 1a2b".
+// "... a deadlock: 1a2b (job 7) waits for a, held by 3c4d, which waits for b, held by 1a2b".
 std::string DescribeCycle(const std::string& key, const v1::AcquireResponse& answer) {
   const int steps = answer.cycle_size();
-  std::string text = absl::StrCat(key, " would never be free, because these wait for each other: ");
+  std::string text = absl::StrCat(key, " cannot be acquired because of a deadlock: ");
   for (int i = 0; i < steps; ++i) {
     const v1::CycleStep& step = answer.cycle(i);
     const std::string& holder = answer.cycle((i + 1) % steps).owner_fingerprint();
@@ -55,9 +56,8 @@ std::string DescribeCycle(const std::string& key, const v1::AcquireResponse& ans
                     step.key().empty() ? "a key that you may not inspect" : step.key(),
                     ", held by ", holder.empty() ? "another owner" : holder);
   }
-  return absl::StrCat(text,
-                      ". Give back what you hold and try again, and take keys in the same "
-                      "order everywhere");
+  return absl::StrCat(
+      text, ". Release your locks and retry, and acquire keys in the same order everywhere");
 }
 
 // Bytes of a note that are no UTF-8 must not end the program.
@@ -109,7 +109,7 @@ void Report::Busy(const std::string& key, const v1::AcquireResponse& answer) con
                  {"holders", json::array()}};
   std::string text = absl::StrCat(key, " is busy");
   if (answer.reason() == v1::NOT_ACQUIRED_REASON_WAIT_EXPIRED) {
-    text = absl::StrCat("waited in vain for ", key);
+    text = absl::StrCat("timed out waiting for ", key);
   }
   for (const v1::Holder& holder : answer.holders()) {
     absl::StrAppend(&text, object["holders"].empty() ? ": " : "; ", Describe(holder));
@@ -122,10 +122,12 @@ void Report::Busy(const std::string& key, const v1::AcquireResponse& answer) con
     object["holders_hidden"] = true;
     absl::StrAppend(&text, "; the policy does not let you see who holds it");
   } else if (answer.holders().empty()) {
-    absl::StrAppend(&text, ": nobody holds it, but it is kept back for a while (--at-least)");
+    absl::StrAppend(
+        &text,
+        ": it has no holder, but a minimum hold (--at-least) or release delay keeps it locked");
   }
   if (answer.queue_length() > 0) {
-    absl::StrAppend(&text, "; ", answer.queue_length(), " in line");
+    absl::StrAppend(&text, "; ", answer.queue_length(), " waiting");
   }
   if (global_.json) {
     std::cout << Line(object) << std::flush;
@@ -147,17 +149,17 @@ std::string Explain(const absl::Status& status, const GlobalOptions& global) {
       if (const size_t cause = words.rfind(": "); cause != std::string::npos) {
         words.erase(0, cause + 2);
       }
-      return absl::StrCat(
-          "cannot reach a daemon at ", address, " (", words, "). ",
-          HowToReach(status.message(), !global.tls.ca.empty(), !global.tls.cert.empty()));
+      return absl::StrCat("cannot reach a daemon at ", address, " (", words, "). ",
+                          HowToReach(client::TransportFailureOf(status), !global.tls.ca.empty(),
+                                     !global.tls.cert.empty()));
     case Reason::kStoreUnreachable:
     case Reason::kStoreRefused:
-      return absl::StrCat("the daemon at ", address, " says: ", words, ". Its log says more.",
-                          later);
+      return absl::StrCat("the daemon at ", address, " reports: ", words,
+                          ". See its log for details.", later);
     case Reason::kGracePeriod:
       return absl::StrCat("the daemon at ", address, " grants no locks yet: ", words, ".", later);
     case Reason::kDraining:
-      return absl::StrCat("the daemon at ", address, " says: ", words, ".", later);
+      return absl::StrCat("the daemon at ", address, " reports: ", words, ".", later);
     case Reason::kUnauthenticated:
       return absl::StrCat(words,
                           ". Set a valid token with --auth-token-file or HOLDFAST_AUTH_TOKEN, or a "
@@ -167,10 +169,10 @@ std::string Explain(const absl::Status& status, const GlobalOptions& global) {
     case Reason::kNotOwner:
       return absl::StrCat(words, ". `holdfast inspect KEY` shows who holds it.");
     case Reason::kLeaseExpired:
-      return absl::StrCat("the lock is not held any more: ", words);
+      return absl::StrCat("the lock is no longer held: ", words);
     case Reason::kSessionNotFound:
-      return absl::StrCat(words, ". `holdfast sessions` lists those of the daemon at ", address,
-                          ".");
+      return absl::StrCat(words, ". `holdfast sessions` lists the sessions of the daemon at ",
+                          address, ".");
     default:
       return absl::StrCat(words, later.empty() ? "" : ".", later);
   }
@@ -267,8 +269,8 @@ std::string Describe(const v1::WaiterInLine& waiter) {
   std::string text = absl::StrCat(waiter.owner_fingerprint(), " waits");
   if (!waiter.note().empty()) absl::StrAppend(&text, " (", Plain(waiter.note()), ")");
   const std::string mode = ModeWord(waiter.mode());
-  absl::StrAppend(&text, " for ", DurationText(FromMessage(waiter.waiting_for())), ", gives up in ",
-                  DurationText(FromMessage(waiter.gives_up_in())),
+  absl::StrAppend(&text, " for ", DurationText(FromMessage(waiter.waiting_for())),
+                  ", times out in ", DurationText(FromMessage(waiter.gives_up_in())),
                   mode.empty() ? "" : absl::StrCat(", ", mode), fifo);
   if (waiter.has_client()) absl::StrAppend(&text, ", ", Describe(waiter.client()));
   return text;

@@ -44,7 +44,7 @@ nlohmann::json ToJson(const v1::Grant& grant);
 
 // "held by 1a2b (backup, pid 7) for 3s, expires in 27s".
 std::string Describe(const v1::Holder& holder);
-// "5e6f waits (report, pid 8) for 2s, gives up in 3s".
+// "5e6f waits (report, pid 8) for 2s, times out in 3s".
 std::string Describe(const v1::WaiterInLine& waiter);
 
 }  // namespace holdfast::cli

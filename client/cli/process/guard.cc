@@ -20,15 +20,16 @@ absl::StatusOr<Guard> Guard::Start(ChildOptions command, bool kills) {
   const Child child(std::move(command));  // the guard's copy of this memory keeps it
   void* const page = mmap(nullptr, sizeof(GuardDeadline), PROT_READ | PROT_WRITE,
                           MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-  if (page == MAP_FAILED) return absl::ErrnoToStatus(errno, "cannot share memory with the guard");
+  if (page == MAP_FAILED)
+    return absl::ErrnoToStatus(errno, "cannot share memory with the guard process");
   auto* const deadline = new (page) GuardDeadline;
   int orders[2];
   int news[2];
   if (pipe2(orders, O_CLOEXEC) != 0 || pipe2(news, O_CLOEXEC) != 0) {
-    return absl::ErrnoToStatus(errno, "cannot make a pipe");
+    return absl::ErrnoToStatus(errno, "cannot create a pipe");
   }
   const pid_t pid = fork();
-  if (pid < 0) return absl::ErrnoToStatus(errno, "cannot start the guard");
+  if (pid < 0) return absl::ErrnoToStatus(errno, "cannot start the guard process");
   if (pid == 0) {
     close(orders[1]);
     close(news[0]);

@@ -112,7 +112,7 @@ void Supervisor::BeginToStop(BootTime now, const StopTimes& plan, const std::str
   if (p_.options->on_lost == OnLost::kContinue) {
     if (!said_lost_) {
       p_.report->Note("lost", absl::StrCat("lost the lock ", Weakest().key(), " (", why,
-                                           "): the command goes on without it"));
+                                           "): the command continues without it"));
     }
     said_lost_ = true;
     return;
@@ -149,9 +149,9 @@ void Supervisor::GoOnStopping(BootTime now) {
 }
 
 std::string Supervisor::WhyLost(const std::optional<client::Loss>& loss) const {
-  if (!loss.has_value()) return "its time is nearly over and was not extended";
+  if (!loss.has_value()) return "it is about to expire and was not renewed";
   if (!loss->message.empty()) return loss->message;
-  return loss->told ? LossWords(loss->reason) : "its time is over and was not extended";
+  return loss->told ? LossWords(loss->reason) : "it expired and was not renewed";
 }
 
 bool Supervisor::IsOver(BootTime now) const {

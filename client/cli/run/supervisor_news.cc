@@ -82,7 +82,7 @@ void Supervisor::OnStopped() {
   if (!outcome_.had_terminal) return;
   if (has_terminal_) TakeTerminalBack();
   p_.report->Note("stopped",
-                  absl::StrCat("stopped; the lock is lost unless the command goes on within ",
+                  absl::StrCat("stopped; the lock is lost unless the command is continued within ",
                                DurationText(valid_until_ - clock_.Now())));
   raise(SIGSTOP);
 }

@@ -11,7 +11,6 @@
 #include <thread>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/cli/common/report.h"
 #include "client/cli/common/trace_context.h"
@@ -20,6 +19,7 @@
 #include "client/lib/client.h"
 #include "client/lib/convert.h"
 #include "client/lib/endpoint.h"
+#include "client/lib/transport_failure.h"
 #include "src/base/durations.h"
 #include "src/base/limits.h"
 #include "src/base/names.h"
@@ -79,9 +79,10 @@ absl::StatusOr<Around> FindAround(Client& client, const GlobalOptions& global,
       if (!lives.ok()) return lives.status();
       if (!*lives) continue;
       if (!around.holds.empty() && around.owner != hold.owner) {
-        return absl::FailedPreconditionError(absl::StrCat(
-            "different runs around this one hold ", key,
-            " and another of its keys: it would wait for itself; take them together there, too"));
+        return absl::FailedPreconditionError(
+            absl::StrCat("different outer runs hold ", key,
+                         " and another of these keys, so this run would deadlock; acquire them "
+                         "together in one outer run"));
       }
       around.owner = hold.owner;
       around.holds.emplace_back(key, std::move(hold));
@@ -146,17 +147,18 @@ std::string Another(absl::Duration time) {
 void Tell(const Report& report, const client::SessionEvent& event) {
   using Kind = client::SessionEvent::Kind;
   if (event.kind == Kind::kDraining) {
-    report.Note("draining", event.hold_id.empty()
-                                ? "the daemon shuts down"
-                                : absl::StrCat("the daemon shuts down: what is held is lost in ",
-                                               DurationText(event.limit)));
+    report.Note("draining",
+                event.hold_id.empty()
+                    ? "the daemon is shutting down"
+                    : absl::StrCat("the daemon is shutting down; the lock will be lost in ",
+                                   DurationText(event.limit)));
   } else if (event.kind == Kind::kAway) {
     const char* const what =
-        event.hold_id.empty() ? "it keeps our place in line " : "the lock stays valid ";
-    report.Note("away", absl::StrCat("the daemon is away: ", what, Another(event.limit),
-                                     "; trying to reach it"));
+        event.hold_id.empty() ? "the position in the wait queue is kept " : "the lock stays valid ";
+    report.Note("away", absl::StrCat("disconnected from the daemon: ", what, Another(event.limit),
+                                     "; reconnecting"));
   } else if (event.kind == Kind::kBack) {
-    report.Note("back", "the daemon is back");
+    report.Note("back", "reconnected to a daemon");
   }
 }
 
@@ -172,9 +174,7 @@ absl::Duration TtlFor(const RunOptions& options) {
 // Nobody listens there, or not for long: the next one may be about to.
 bool MayBeStarting(const absl::Status& status) {
   return ReasonOf(status) == Reason::kDraining ||
-         (absl::IsUnavailable(status) &&
-          (absl::StrContains(status.message(), "Connection refused") ||
-           absl::StrContains(status.message(), "No such file or directory")));
+         client::TransportFailureOf(status) == client::TransportFailure::kNoListener;
 }
 
 // The connection did; no daemon said so.
@@ -215,9 +215,9 @@ absl::StatusOr<Contact> Reach(const GlobalOptions& global, const client::Session
     const bool may_come = away || (has_broken && ++broken <= kMostBroken);
     if (left <= absl::ZeroDuration() || !may_come) return session.status();
     if (away && !std::exchange(told, true)) {
-      Report(global).Note(
-          "away", absl::StrCat("no daemon answers at ", global.address, ": trying to reach it for ",
-                               DurationText(absl::Ceil(left, absl::Seconds(1)))));
+      Report(global).Note("away",
+                          absl::StrCat("no daemon responds at ", global.address, "; retrying for ",
+                                       DurationText(absl::Ceil(left, absl::Seconds(1)))));
     }
   }
 }

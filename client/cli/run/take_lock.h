@@ -24,7 +24,7 @@ struct Attempt {
   std::unique_ptr<client::Session> session;  // null: `answer` is why
   // Of daemons that went while we waited. The other thread may be closing one.
   std::vector<std::unique_ptr<client::Session>> ended;
-  absl::StatusOr<Taken> answer = absl::UnavailableError("no answer");
+  absl::StatusOr<Taken> answer = absl::UnavailableError("no response");
 };
 
 // Main thread. `wake` is woken by what happens to the session, also later on. A signal that would

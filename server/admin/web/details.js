@@ -82,7 +82,7 @@ function renderWaiter(waiter) {
   if (!waiter.ownerFingerprint) return element('li', {class: 'muted'}, `At another daemon (${waiter.daemon})`);
   const {client} = waiter;
   const origin = [clientText(client), client?.pid && `process ${client.pid}`, clientFacts(client).Identity, `daemon ${client?.daemonId}`];
-  const times = `for ${duration(seconds(waiter.waitingFor))}, gives up in ${duration(seconds(waiter.givesUpIn))}`;
+  const times = `for ${duration(seconds(waiter.waitingFor))}, times out in ${duration(seconds(waiter.givesUpIn))}`;
   return element('li', {}, `${waiter.note || waiter.ownerFingerprint} `, element('span', {class: 'muted'}, times),
     client && remark(origin.filter(Boolean).join(' · ')));
 }

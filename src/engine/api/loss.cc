@@ -12,21 +12,21 @@ absl::string_view WordsFor(LossReason reason) {
     case LossReason::kLeaseExpired:
       return "LEASE_EXPIRED: it was not renewed in time";
     case LossReason::kMaxHold:
-      return "MAX_HOLD: it lasted as long as it may";
+      return "MAX_HOLD: it reached its max hold";
     case LossReason::kForced:
-      return "FORCED: an operator took it away";
+      return "FORCED: an operator force-released it";
     case LossReason::kStoreLostIt:
-      return "STORE_LOST_IT: the store does not have it any more";
+      return "STORE_LOST_IT: the store no longer has it";
     case LossReason::kTakenOver:
-      return "TAKEN_OVER: another session took it over";
+      return "TAKEN_OVER: its session was resumed on another stream";
     case LossReason::kFeedMissed:
-      return "FEED_MISSED: its worker did not feed it in time";
+      return "FEED_MISSED: it missed a progress heartbeat";
     case LossReason::kSessionClosed:
       return "SESSION_CLOSED: its session was closed";
     case LossReason::kDrained:
       return "DRAINED: the daemon is shutting down";
   }
-  return "for a reason that is not known";
+  return "unknown reason";
 }
 
 }  // namespace

@@ -9,7 +9,7 @@
 namespace holdfast::engine {
 namespace {
 
-constexpr absl::string_view kUndone = "what it may have granted is undone";
+constexpr absl::string_view kUndone = "any grant will be undone";
 
 }  // namespace
 
@@ -20,26 +20,25 @@ absl::Status StatusOf(const StoreFailure& failure, absl::string_view outcome) {
     case StoreFailureKind::kUnreachable: {
       const std::string why = failure.message.empty() ? "" : absl::StrCat(": ", failure.message);
       return Fail(Reason::kStoreUnreachable, "",
-                  absl::StrCat("the store cannot be reached", why, "; ", outcome));
+                  absl::StrCat("the store is unreachable", why, "; ", outcome));
     }
     case StoreFailureKind::kRefused:
       return Fail(Reason::kStoreRefused, "",
-                  absl::StrCat("the store refuses (", failure.message, "); ", outcome));
+                  absl::StrCat("the store refused the request (", failure.message, "); ", outcome));
     case StoreFailureKind::kOutOfMemory:
       return Fail(
           Reason::kStoreOutOfMemory, "",
-          absl::StrCat(
-              "the store has no room left, in its memory or on its disk: make some and retry; ",
-              outcome));
+          absl::StrCat("the store is out of memory or disk space; free some and retry; ", outcome));
     case StoreFailureKind::kWrongType:
       return Fail(Reason::kWrongType, "key",
-                  "the store holds something that is no lock under this key; it was not touched");
+                  "the store has data under this key that is not a lock; it was not modified");
     case StoreFailureKind::kLimit:
       return Fail(Reason::kLimitReached, "key", failure.message);
     case StoreFailureKind::kOther:
       break;
   }
-  return Fail(Reason::kStoreError, "", absl::StrCat("the store answered: ", failure.message));
+  return Fail(Reason::kStoreError, "",
+              absl::StrCat("the store returned an error: ", failure.message));
 }
 
 }  // namespace holdfast::engine

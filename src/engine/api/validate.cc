@@ -65,8 +65,8 @@ absl::Status CheckCommandId(const Acquire& command, bool on_stream) {
       command.command_id.size() < limits::kMinBareCommandIdBytes) {
     return Fail(Reason::kInvalidField, "command_id",
                 absl::StrCat("command_id must have at least ", limits::kMinBareCommandIdBytes,
-                             " bytes in a call without an owner: whoever guesses it gets "
-                             "the same hold; a UUID does"));
+                             " bytes in a call without an owner, because any client that guesses "
+                             "it gets the same hold; use a UUID"));
   }
   return ValidateCommandId(command.command_id);
 }
@@ -87,14 +87,14 @@ absl::Status CheckMode(const Acquire& command) {
   }
   if (command.limit >= 1 && command.limit <= limits::kMaxPermitLimit) return absl::OkStatus();
   return Fail(Reason::kInvalidField, "limit",
-              absl::StrCat("limit must be from 1 to ", limits::kMaxPermitLimit, " where mode is ",
+              absl::StrCat("limit must be from 1 to ", limits::kMaxPermitLimit, " if mode is ",
                            RulesOf(command.mode).name));
 }
 
 absl::Status CheckFeed(const Acquire& command) {
   if (command.feed != absl::ZeroDuration() && command.session_id.empty()) {
     return Fail(Reason::kInvalidField, "feed",
-                "feed must be 0 for a bare lease: it needs a session");
+                "feed must be 0 for a sessionless lock; progress heartbeats require a session");
   }
   return CheckZeroOrRange(command.feed, "feed", limits::kMinFeed, limits::kMaxFeed);
 }
@@ -130,15 +130,16 @@ absl::Status CheckTimes(const Acquire& command, const EngineOptions& options) {
 absl::Status Validate(const OpenSession& command, const EngineOptions& options) {
   if (command.resume && !command.resumable()) {
     return Fail(Reason::kInvalidField, "reconnect_grace",
-                "reconnect_grace must be set with resume, as it was before");
+                "reconnect_grace must be set in a resume, as in the original session");
   }
   if (command.detachable && command.reconnect_grace != absl::ZeroDuration()) {
     return Fail(Reason::kInvalidField, "features",
                 "features must not include \"detach\" in a new session with a reconnect_grace");
   }
   if (command.known.size() > limits::kMaxHoldsToResume) {
-    return Fail(Reason::kInvalidField, "resume.holds",
-                absl::StrCat("resume.holds must be at most ", limits::kMaxHoldsToResume));
+    return Fail(
+        Reason::kInvalidField, "resume.holds",
+        absl::StrCat("resume.holds must have a length of at most ", limits::kMaxHoldsToResume));
   }
   for (const KnownHold& hold : command.known) {
     absl::Status valid = CheckClaim(hold.name, hold.owner, hold.hold_id, "");
@@ -176,7 +177,7 @@ absl::Status Validate(const Acquire& command, bool on_stream, const EngineOption
 absl::Status Validate(const AcquireAll& command, bool on_stream, const EngineOptions& options) {
   if (command.keys.empty() || command.keys.size() > limits::kMaxKeysPerAcquireAll) {
     return Fail(Reason::kInvalidField, "keys",
-                absl::StrCat("keys must be 1 to ", limits::kMaxKeysPerAcquireAll));
+                absl::StrCat("keys must have a length of 1 to ", limits::kMaxKeysPerAcquireAll));
   }
   absl::flat_hash_map<absl::string_view, size_t> seen;
   for (size_t i = 0; i < command.keys.size(); ++i) {
@@ -185,7 +186,7 @@ absl::Status Validate(const AcquireAll& command, bool on_stream, const EngineOpt
     const auto [first, is_new] = seen.try_emplace(command.keys[i].key, i);
     if (!is_new) {
       return Fail(Reason::kInvalidField, absl::StrCat("keys[", i, "].key"),
-                  absl::StrCat("keys must be different, and keys[", first->second, "] and keys[", i,
+                  absl::StrCat("keys must be different, but keys[", first->second, "] and keys[", i,
                                "] are both '", command.keys[i].key, "'"));
     }
   }

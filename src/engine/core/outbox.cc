@@ -38,9 +38,10 @@ bool Outbox::Join(Callers* callers, const Caller& caller) {
     callers->push_back(caller);
     return true;
   }
-  Reply(caller.to, Fail(Reason::kLimitReached, "command_id",
-                        absl::StrCat(limits::kMaxCopies,
-                                     " copies of this command wait for its answer already")));
+  Reply(caller.to,
+        Fail(Reason::kLimitReached, "command_id",
+             absl::StrCat(limits::kMaxCopies,
+                          " copies of this command are already waiting for its response")));
   return false;
 }
 

@@ -93,11 +93,13 @@ absl::Status Sessions::ForCommand(const SharedText& session_id, const Session** 
   if (*session == nullptr && session_id.empty()) return absl::OkStatus();
   if (*session == nullptr) *session = Named(session_id);
   if (*session == nullptr || (*session)->ending) {
-    return Fail(Reason::kSessionNotFound, "session_id",
-                "no such session on this daemon: open one, or ask the daemon that opened it");
+    return Fail(
+        Reason::kSessionNotFound, "session_id",
+        "no such session on this daemon; open one, or send the request to the session's daemon");
   }
   if (!(*session)->closing) return absl::OkStatus();
-  return Fail(Reason::kSessionClosed, "session_id", "an operator closed the session; open another");
+  return Fail(Reason::kSessionClosed, "session_id",
+              "an operator closed the session; open a new one");
 }
 
 bool Sessions::IsOver(LocalId id, LocalId begun) const {
@@ -110,7 +112,7 @@ absl::Status Sessions::WhyOver(LocalId id) const {
   const Session* session = Find(id);
   if (session != nullptr && session->ending) {
     return session->end_status.ok() ? Fail(Reason::kSessionNotFound, "session_id",
-                                           "the session ended while this command waited")
+                                           "the session ended while this command was waiting")
                                     : session->end_status;
   }
   if (session != nullptr && session->closing) return ClosedByOperator();

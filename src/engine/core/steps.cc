@@ -246,8 +246,8 @@ void Steps::FailRelease(const Key& key, StepAt at, const StoreFailure& failure) 
   }
   const bool owed = step.hold != 0 || release.owed;
   outbox_.ReplyAll(release.callers,
-                   StatusOf(failure, owed ? "the release will be done as soon as it can be"
-                                          : "the release was not done, retry it"));
+                   StatusOf(failure, owed ? "the daemon will keep retrying the release"
+                                          : "the lock was not released; retry the release"));
   release.callers.clear();
   if (!owed) Drop(key, at);
 }

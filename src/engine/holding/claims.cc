@@ -11,7 +11,7 @@ absl::Status NotOwner() {
 
 absl::Status HoldIsOver() {
   return Fail(Reason::kLeaseExpired, "hold_id",
-              "the hold is over: it was released before, lost, or its lease ran out");
+              "the hold has ended: it was already released, was lost or expired");
 }
 
 absl::Status StatusOf(const HoldGone& gone) {

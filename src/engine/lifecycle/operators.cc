@@ -51,9 +51,10 @@ void Operators::Handle(const CloseSession& command) {
   if (absl::Status valid = Validate(command); !valid.ok()) return outbox_.Reply(reply_to, valid);
   const Session* session = sessions_.Named(command.session_id);
   if (session == nullptr) {
-    return outbox_.Reply(reply_to, Fail(Reason::kSessionNotFound, "session_id",
-                                        "no such session on this daemon: it has ended, or is "
-                                        "another daemon's"));
+    return outbox_.Reply(
+        reply_to,
+        Fail(Reason::kSessionNotFound, "session_id",
+             "no such session on this daemon; it has ended or belongs to another daemon"));
   }
   if (session->closing) {
     // It is under way: nothing of it is renewed any more.
@@ -187,7 +188,8 @@ void Operators::OnForced(const ForForce& asked, StoreReply* reply) {
   outbox_.Reply(
       asked.to,
       failure->kind == StoreFailureKind::kUnreachable
-          ? StatusOf(*failure, "it may or may not have been done: look at the key, and ask again")
+          ? StatusOf(*failure,
+                     "the force-release may or may not have happened; inspect the key and retry")
           : StatusOf(*failure));
 }
 

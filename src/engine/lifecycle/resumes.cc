@@ -14,7 +14,7 @@ namespace holdfast::engine {
 namespace {
 
 absl::Status TakenOver() {
-  return Fail(Reason::kTakenOver, "", "the session was taken up again by another stream");
+  return Fail(Reason::kTakenOver, "", "the session was resumed on another stream");
 }
 
 // Its lease counts from `received`.
@@ -74,7 +74,7 @@ void Resumes::Handle(OpenSession command) {
   const bool returns = session != nullptr && ReturnsTo(*session, command);
   if (returns && session->ending && !session->holds->empty() && session->confirmed()) {
     return outbox_.Send(channel, EndStream{Fail(Reason::kSessionExpired, "resume.session_id",
-                                                "the session has just ended: its holds are over")});
+                                                "the session has just ended, with all its holds")});
   }
   if (returns && !session->ending) {
     // Of two attempts with one secret, the first may be the live one. Then its client tries again.

@@ -14,10 +14,11 @@ namespace holdfast::engine {
 void SessionLife::Handle(OpenSession command) {
   absl::Status valid = Validate(command, turn_.options);
   if (valid.ok() && turn_.draining) {
-    valid = Fail(Reason::kDraining, "", "the daemon is shutting down; use another");
+    valid = Fail(Reason::kDraining, "", "the daemon is shutting down; connect to another daemon");
   }
   if (valid.ok() && sessions_.all().size() >= limits::kMaxSessions) {
-    valid = Fail(Reason::kLimitReached, "sessions", "this daemon has as many sessions as it may");
+    valid =
+        Fail(Reason::kLimitReached, "sessions", "this daemon has reached its limit on sessions");
   }
   if (!valid.ok()) return outbox_.Send(command.head.reply_to.channel, EndStream{valid});
   if (command.resume) return resumes_.Handle(std::move(command));
@@ -75,14 +76,15 @@ void SessionLife::LeaveToNext(const Session& session) {
     outbox_.Send(session.channel, Detached{});
   }
   End(session,
-      Fail(Reason::kDraining, "", "the daemon has shut down; take the session up at another"),
+      Fail(Reason::kDraining, "", "the daemon has shut down; resume the session at another daemon"),
       /*leaves_holds=*/true);
 }
 
 void SessionLife::Handle(const SlowReader& command) {
   if (sessions_.OfChannel(command.channel) == nullptr) return;
-  outbox_.Send(command.channel, EndStream{Fail(Reason::kSlowReader, "",
-                                               "the stream was ended: its client does not read")});
+  outbox_.Send(command.channel,
+               EndStream{Fail(Reason::kSlowReader, "",
+                              "the stream was ended because the client does not read its events")});
   // That is no proof of its death: what it holds it may rely on until its ttl is over.
   Handle(ChannelClosed{command.channel, StreamEnd::kFellSilent});
 }
@@ -94,7 +96,7 @@ void SessionLife::OnTimer(LocalId id) {
   // Without a ttl, only the leases limit how long the client relies on its holds.
   End(*session,
       Fail(Reason::kSessionExpired, "",
-           "the session's ttl passed without a ping: its holds are over"),
+           "the session's TTL passed without a ping; its locks are lost"),
       /*leaves_holds=*/session->ttl == absl::ZeroDuration());
 }
 

@@ -10,7 +10,7 @@ namespace holdfast::engine {
 
 absl::Status AcquireSet::TooSlow() {
   return Fail(Reason::kStoreUnreachable, "",
-              "the store took so long that the keys could not be held together; all is undone");
+              "the store was too slow to grant all keys together; any grant will be undone");
 }
 
 void AcquireSet::Begin(AcquireAll asked) {

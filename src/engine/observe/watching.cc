@@ -20,14 +20,15 @@ void Watching::Handle(engine::Watch command) {
   if (valid.ok()) valid = CheckQuota(command.head.principal);
   if (valid.ok() && watches_.size() >= limits::kMaxWatchers) {
     valid = Fail(Reason::kLimitReached, "watchers",
-                 absl::StrCat("this daemon has ", limits::kMaxWatchers,
-                              " watches, as many as it may: let one watch serve a program"));
+                 absl::StrCat("this daemon has reached its limit of ", limits::kMaxWatchers,
+                              " watches; use one watch for each program"));
   }
   if (valid.ok() && watches_.Shared().HasItsShare(connection, limits::kMaxWatchers)) {
-    valid = Fail(Reason::kLimitReached, "watchers",
-                 absl::StrCat("little is left of the ", limits::kMaxWatchers,
-                              " watches that this daemon may have, and this connection has its "
-                              "share of them: let one watch serve a program"));
+    valid = Fail(
+        Reason::kLimitReached, "watchers",
+        absl::StrCat(
+            "this daemon is near its limit of ", limits::kMaxWatchers,
+            " watches, and this connection has used its share; use one watch for each program"));
   }
   if (!valid.ok()) return outbox_.Reply(reply_to, valid);
   Watcher watcher{.to = reply_to,

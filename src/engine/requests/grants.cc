@@ -24,36 +24,37 @@ absl::Status StatusOf(const ModeRefused& refused, const Acquire& asked) {
   if (held.limited && asked.mode == refused.held) {
     return Fail(
         Reason::kLimitMismatch, "limit",
-        absl::StrCat("the key is held with a limit of ", refused.limit, ", and this request says ",
-                     asked.limit, "; all must name the same limit"));
+        absl::StrCat("the key is held with a limit of ", refused.limit, ", but this request has ",
+                     asked.limit, "; all requests must give the same limit"));
   }
   if (!held.alone && !held.limited && RulesOf(asked.mode).alone) {
     return Fail(Reason::kUpgradeRefused, "mode",
                 absl::StrCat("the owner holds the key ", held.name,
-                             " and cannot make that EXCLUSIVE: it would wait for itself; release "
-                             "first, or acquire EXCLUSIVE from the start"));
+                             " and cannot upgrade to EXCLUSIVE, because it would wait for itself; "
+                             "release first, or acquire EXCLUSIVE from the start"));
   }
   return Fail(Reason::kModeMismatch, "mode",
               absl::StrCat("the owner holds the key ", held.limited ? "as a " : "", held.name,
-                           ", which does not go with this mode; release first"));
+                           ", which cannot be combined with this mode; release first"));
 }
 
 absl::Status StatusOf(const StoreReply& reply, const Waiter& waiter) {
   if (std::holds_alternative<ReentryRefused>(reply.result)) {
     return Fail(Reason::kReentryRefused, "owner",
-                "the owner holds the key already, and reentry is REFUSE");
+                "the owner already holds the key, and reentry is REFUSE");
   }
   if (const auto* refused = std::get_if<ModeRefused>(&reply.result)) {
     return StatusOf(*refused, waiter.command);
   }
   if (!std::holds_alternative<HoldGone>(reply.result)) {
-    return Fail(Reason::kStoreError, "", "the store gave an answer of another kind");
+    return Fail(Reason::kStoreError, "", "the store returned an unexpected kind of response");
   }
   return waiter.known_forgotten
              ? Fail(Reason::kCommandForgotten, "command_id",
-                    "this command was run before and its answer is forgotten; it was not run again")
+                    "this command has already run, and its response is no longer stored; it was "
+                    "not run again")
              : Fail(Reason::kLeaseExpired, "command_id",
-                    "this command was run before, and the hold it got is over");
+                    "this command has already run, and the hold that it acquired has ended");
 }
 
 bool IsGivenBack(const Key& key, absl::string_view hold_id) {
@@ -174,14 +175,14 @@ bool Grants::IsSpoilt(const Waiter& waiter, const Step& step, const Granted& gra
   if (lost) {
     if (hold != nullptr) watchdog_.CutLease(*hold, {});
     queue_.Answer(waiter, Fail(Reason::kLeaseExpired, "owner",
-                               "the owner's hold of this key was lost meanwhile"));
+                               "the owner's hold of this key was lost during the request"));
   } else if (orphan) {
     queue_.Answer(waiter, absl::UnavailableError("the session has no stream; resume it first"));
   } else if (joined_ended || (waiter.waits() && waiter.deadline > turn_.now)) {
     steps_.AddTake(waiter, step.take()->kind);
   } else {
     queue_.Answer(waiter, engine::StatusOf(StoreFailure{StoreFailureKind::kUnreachable, false,
-                                                        "its answer came too late"}));
+                                                        "its response came too late"}));
   }
   return true;
 }

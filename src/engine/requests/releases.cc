@@ -78,7 +78,7 @@ void Releases::Handle(Release&& command) {
   ReleaseStep release{.id = turn_.NewRecordId(), .callers = {caller}, .log_key = log_key};
   if (hold != nullptr && !turn_.store_up) {
     outbox_.ReplyAll(release.callers,
-                     StatusOf(turn_.store_down, "the release will be done as soon as it can be"));
+                     StatusOf(turn_.store_down, "the daemon will keep retrying the release"));
     release.callers.clear();
   }
   if (!log_key.empty()) log_.Begin(log_key, /*digest=*/0, UnderWay{.release = release.id});
@@ -111,10 +111,10 @@ void Releases::Refuse(const ReleaseStep& release, const absl::Status& why) {
 
 void Releases::FinishUnknown(const ReleaseStep& release) {
   log_.GiveUp(release.log_key);
-  outbox_.ReplyAll(release.callers,
-                   Fail(Reason::kCommandForgotten, "hold_id",
-                        "the hold is over, by this release or before it: the store's first answer "
-                        "was lost"));
+  outbox_.ReplyAll(
+      release.callers,
+      Fail(Reason::kCommandForgotten, "hold_id",
+           "the hold ended with this release or earlier; the store's first response was lost"));
 }
 
 void Releases::OnReleased(const Key& key, const Step& step, const StoreReply& reply) {

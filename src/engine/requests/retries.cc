@@ -13,8 +13,9 @@ namespace holdfast::engine {
 namespace {
 
 absl::Status Forgotten() {
-  return Fail(Reason::kCommandForgotten, "command_id",
-              "this command was run before and its answer is forgotten; it was not run again");
+  return Fail(
+      Reason::kCommandForgotten, "command_id",
+      "this command has already run, and its response is no longer stored; it was not run again");
 }
 
 absl::Status Mismatch() {
@@ -24,7 +25,7 @@ absl::Status Mismatch() {
 
 absl::Status ItsHoldIsOver(absl::string_view which) {
   return Fail(Reason::kLeaseExpired, "command_id",
-              absl::StrCat("this command was run before, and the hold ", which, " is over"));
+              absl::StrCat("this command has already run, and the hold ", which, " has ended"));
 }
 
 // Nothing is to be told of it any more, though its end may not be known yet.
@@ -109,7 +110,7 @@ Answer Retries::CopyOf(const LoggedAnswer& logged, const Caller& caller) const {
     return AnswerFor(caller, *renewal, logged.sent);
   }
   if (std::holds_alternative<AllGranted>(logged.answer)) return CopyOfAll(logged, caller);
-  if (IsAsGoodAsOver(hold)) return ItsHoldIsOver("it got");
+  if (IsAsGoodAsOver(hold)) return ItsHoldIsOver("that it acquired");
   Grant grant = std::get<Grant>(logged.answer);
   grant.lease = hold->lease_end - logged.sent;
   return AnswerFor(caller, std::move(grant), logged.sent);
@@ -121,7 +122,7 @@ Answer Retries::CopyOfAll(const LoggedAnswer& logged, const Caller& caller) cons
     Grant& grant = copy.grants[i];
     const Hold* hold = holds_.Find(logged.holds[i]);
     if (IsAsGoodAsOver(hold)) {
-      return ItsHoldIsOver(absl::StrCat("it got of \"", grant.name.key, "\""));
+      return ItsHoldIsOver(absl::StrCat("that it acquired on \"", grant.name.key, "\""));
     }
     const BootTime sent = logged.sent + grant.waited;
     grant.lease = hold->lease_end - sent;

@@ -43,7 +43,7 @@ absl::Status CheckWaitedBefore(const Acquire& command, const Session* session) {
   if (command.waited_before == absl::ZeroDuration()) return absl::OkStatus();
   if (session != nullptr && session->resumable()) return absl::OkStatus();
   return Fail(Reason::kInvalidField, "waited_before",
-              "waited_before must be unset but in a session that can be resumed");
+              "waited_before may be set only in a resumable session");
 }
 
 }  // namespace
@@ -156,8 +156,8 @@ absl::Status Takes::RoomFor(const Waiter& waiter, const Key& key) const {
   if (!turn_.store_up && !waiter.waits()) return turn_.StoreUnreachable();
   if (hold != nullptr && hold->lost) {
     return Fail(Reason::kLeaseExpired, "owner",
-                "the owner's hold of this key was lost; acknowledge that (lost_ack) and stop "
-                "working under it before taking the key again");
+                "the owner's hold of this key was lost; stop working under it and send lost_ack "
+                "before acquiring the key again");
   }
   return bounds_.RoomToWait(waiter, key, queue_.shares(), /*reenters=*/hold != nullptr);
 }

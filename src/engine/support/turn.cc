@@ -49,13 +49,13 @@ absl::Status Turn::InGrace() const {
       Reason::kGracePeriod,
       absl::StrCat("the store is in its grace period for another ",
                    DurationText(absl::Ceil(remaining, absl::Seconds(1))),
-                   ": it is new, was restarted or lost data, and grants nothing until every lock "
-                   "of its earlier life is over"),
+                   ": it is new, has restarted or has lost data, and grants nothing until all "
+                   "earlier locks are reclaimed or have expired"),
       remaining);
 }
 
 absl::Status Turn::Draining() {
-  return Fail(Reason::kDraining, "", "the daemon is shutting down and grants nothing any more");
+  return Fail(Reason::kDraining, "", "the daemon is shutting down and grants no new locks");
 }
 
 void Turn::NoteGrace(absl::Duration remaining) {

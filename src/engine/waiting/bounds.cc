@@ -12,17 +12,17 @@
 namespace holdfast::engine {
 namespace {
 
-absl::Status LimitReached(absl::string_view field, absl::string_view before, size_t bound,
-                          absl::string_view after, absl::string_view option) {
-  return Fail(
-      Reason::kLimitReached, field,
-      absl::StrCat(before, " ", CountText(bound), " ", after, ", as many as ", option, " allows"));
+absl::Status LimitReached(absl::string_view field, absl::string_view subject, size_t bound,
+                          absl::string_view unit, absl::string_view option) {
+  return Fail(Reason::kLimitReached, field,
+              absl::StrCat(subject, " has reached its limit of ", CountText(bound), " ", unit, " (",
+                           option, ")"));
 }
 
 absl::Status ShareReached(absl::string_view field, absl::string_view option) {
   return Fail(Reason::kLimitReached, field,
-              absl::StrCat("little is left of what ", option,
-                           " allows, and this connection has its share of it"));
+              absl::StrCat("this daemon is near the limit of ", option,
+                           ", and this connection has used its share"));
 }
 
 }  // namespace
@@ -56,14 +56,14 @@ absl::Status Bounds::RoomToWait(const Waiter& waiter, const Key& key, const Shar
   const EngineOptions& options = turn_.options;
   const Session* session = sessions_.Find(waiter.session);
   if (session != nullptr && session->waiters->size() >= times * options.max_waiters_per_session) {
-    return LimitReached("waiters", "this session waits for", options.max_waiters_per_session,
-                        "keys", "--max-waiters-per-session");
+    return LimitReached("waiters", "this session", options.max_waiters_per_session,
+                        "waiting requests", "--max-waiters-per-session");
   }
   // Who does not wait needs a place for as long as the store takes: there is one for who finds a
   // key free, however many wait.
   const size_t for_all = (waiter.waits() ? times : 2) * options.max_waiters;
   if (waiting.all() >= for_all) {
-    return LimitReached("waiters", "at this daemon", options.max_waiters, "requests wait",
+    return LimitReached("waiters", "this daemon", options.max_waiters, "waiting requests",
                         "--max-waiters");
   }
   if (waiting.HasItsShare(waiter.command.head.connection, for_all)) {
@@ -71,8 +71,8 @@ absl::Status Bounds::RoomToWait(const Waiter& waiter, const Key& key, const Shar
   }
   if (key.queue()->waiters.size() >= times * limits::kMaxWaitersPerKey) {
     return Fail(Reason::kLimitReached, "waiters",
-                absl::StrCat(CountText(limits::kMaxWaitersPerKey),
-                             " requests wait for this key, as many as may"));
+                absl::StrCat("this key has reached its limit of ",
+                             CountText(limits::kMaxWaitersPerKey), " waiting requests"));
   }
   // A bare lease is the store's alone.
   return reenters || session == nullptr ? absl::OkStatus()
@@ -82,20 +82,20 @@ absl::Status Bounds::RoomToWait(const Waiter& waiter, const Key& key, const Shar
 absl::Status Bounds::RoomToHold(const Session& session, bool count_tries) const {
   const EngineOptions& options = turn_.options;
   if (session.holds->size() + (count_tries ? *session.tries : 0) >= options.max_holds_per_session) {
-    return LimitReached("holds", "this session holds, or is just taking,",
-                        options.max_holds_per_session, "keys", "--max-holds-per-session");
+    return LimitReached("holds", "this session", options.max_holds_per_session,
+                        "locks held or being acquired", "--max-holds-per-session");
   }
   // A detachable session may hold more, and then stays until the drain limit.
   if (session.reconnect_grace > absl::ZeroDuration() &&
       session.holds->size() >= limits::kMaxHoldsToResume) {
     return Fail(Reason::kLimitReached, "holds",
-                absl::StrCat("a session with reconnect_grace may hold ",
+                absl::StrCat("a session with reconnect_grace may hold at most ",
                              CountText(limits::kMaxHoldsToResume), " keys"));
   }
   const size_t of_all = holds_.all().size() + (count_tries ? tries_ : 0);
   if (of_all >= options.max_holds) {
-    return LimitReached("holds", "the sessions of this daemon hold, or are just taking,",
-                        options.max_holds, "keys", "--max-holds");
+    return LimitReached("holds", "this daemon", options.max_holds,
+                        "session locks held or being acquired", "--max-holds");
   }
   if (sessions_.held->HasItsShare(session.connection, options.max_holds)) {
     return ShareReached("holds", "--max-holds");
@@ -132,7 +132,7 @@ absl::Status Bounds::QuotaToHold(const Waiter& waiter, bool count_tries) const {
   if (!over_bound && ReentersAnotherSession(waiter)) return absl::OkStatus();
   sessionless_.Recheck(tenant);
   if (over_quota) return tenant->Exceeded(kHoldsQuota);
-  return LimitReached("holds", "this daemon has granted", bound, "sessionless locks",
+  return LimitReached("holds", "this daemon", bound, "sessionless locks",
                       "--max-sessionless-holds");
 }
 

@@ -18,8 +18,8 @@ constexpr uint64_t kOrdersInUnit = 1 << 12;
 
 absl::Status NoResponse() {
   return Fail(Reason::kStoreUnreachable, "",
-              "the store did not respond in time, so it is unknown whether the key is held; "
-              "what it may have granted is undone");
+              "the store did not respond in time, so it is unknown whether the key is held; any "
+              "grant will be undone");
 }
 
 // Behind those who came before it. Not in front of the first one, which may be at the store:

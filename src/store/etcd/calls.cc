@@ -68,7 +68,7 @@ void Calls::OnComplete(Call* call) {
   const Verdict verdict = VerdictOn(call->status);
   if (verdict == Verdict::kUnknown) return on_broken_(call->status);
   if (cluster_id_ != 0 && call->cluster_id() != 0 && call->cluster_id() != cluster_id_) {
-    return on_broken_({grpc::StatusCode::UNAVAILABLE, "another cluster has answered"});
+    return on_broken_({grpc::StatusCode::UNAVAILABLE, "the response came from another cluster"});
   }
   in_flight_.erase(call);
   if (verdict == Verdict::kTokenRefused && has_login() && call->refused_tokens++ < kMostLogins) {

@@ -140,7 +140,7 @@ void Changes::AddTo(rpc::TxnRequest* request, const Work& work, size_t number) c
 void Changes::OnAnswer(Batch batch, const grpc::Status& status, const rpc::TxnResponse& response) {
   if (!status.ok()) return OnRefused(std::move(batch), status);
   if (response.succeeded() && response.responses_size() != static_cast<int>(batch.size())) {
-    const grpc::Status odd(grpc::StatusCode::UNAVAILABLE, "etcd does not answer all it was asked");
+    const grpc::Status odd(grpc::StatusCode::UNAVAILABLE, "etcd returned an incomplete response");
     OnRefused(std::move(batch), odd);
     return on_broken_(odd);
   }

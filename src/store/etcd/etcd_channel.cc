@@ -27,7 +27,7 @@ absl::StatusOr<PemFile> Read(absl::string_view option, const std::string& path) 
   read.text.resize(static_cast<size_t>(file.gcount()));
   if (file.bad() || read.text.empty() || read.text.size() > kMaxFileBytes) {
     return absl::InvalidArgumentError(
-        absl::StrCat(read.where, ": it cannot be read, is empty or too long"));
+        absl::StrCat(read.where, ": it is unreadable, empty or too large"));
   }
   return read;
 }

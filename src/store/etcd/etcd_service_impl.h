@@ -129,7 +129,7 @@ class EtcdService final : public versioned::RecordService {
   bool up_ = false;
   size_t attempts_ = 0;  // since it was up
   size_t next_server_ = 0;
-  std::string why_down_ = "it was not reached yet";
+  std::string why_down_ = "not connected yet";
 
   absl::flat_hash_map<KeyName, Watched> watched_;
   int64_t news_watch_ = 0;                       // 0: does not listen

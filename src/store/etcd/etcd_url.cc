@@ -20,17 +20,16 @@ constexpr int kPort = 2379;
 
 absl::Status CheckLogin(const EtcdUrl& url) {
   if (url.cert_file.empty() != url.key_file.empty()) {
-    return UrlError("option", "'cert' and 'key' belong together");
+    return UrlError("option", "'cert' and 'key' must be set together");
   }
   const bool has_user = !url.user.empty() || !url.user_file.empty();
   const bool has_password = !url.password.empty() || !url.password_file.empty();
   if (has_user && !has_password) {
     return UrlError("password", "is missing before the @, and there is no 'password_file'");
   }
-  if (has_password && !has_user)
-    return UrlError("user", "is missing: etcd has no password without");
+  if (has_password && !has_user) return UrlError("user", "is missing; a password requires a user");
   if (!url.password.empty() && !url.password_file.empty()) {
-    return UrlError("password", "is there twice: before the @, and as 'password_file'");
+    return UrlError("password", "is given twice: before the @, and as 'password_file'");
   }
   return absl::OkStatus();
 }

@@ -56,24 +56,24 @@ StoreFailure FailureOf(const grpc::Status& status) {
                    "grant the store's user readwrite on the prefix in the store's URL");
   }
   if (Says(status, "user name is empty")) {
-    return refused(StoreFailureKind::kRefused, "put user and password into the store's URL");
+    return refused(StoreFailureKind::kRefused, "add a user and password to the store's URL");
   }
   return refused(StoreFailureKind::kRefused, "");
 }
 
 std::string WhyNoConnection(const grpc::Status& status, const std::string& server) {
   if (status.error_code() == grpc::StatusCode::DEADLINE_EXCEEDED) {
-    return absl::StrCat("it timed out: no answer from etcd at ", server);
+    return absl::StrCat("timed out: no response from etcd at ", server);
   }
   if (Says(status, "authentication failed")) {
-    return "etcd refuses the password: check the user and password in the store's URL";
+    return "etcd rejected the password; check the user and password in the store's URL";
   }
   if (VerdictOn(status) != Verdict::kUnknown) return FailureOf(status).message;
   if (Says(status, "Connection refused")) {
-    return absl::StrCat("the connection is refused: nothing listens at ", server);
+    return absl::StrCat("connection refused: nothing is listening on ", server);
   }
   if (Says(status, "DNS resolution failed")) {
-    return absl::StrCat("the store's name is not found: cannot resolve ", server);
+    return absl::StrCat("cannot resolve the store's host name ", server);
   }
   // gRPC says what it does before what went wrong.
   const std::string what_went_wrong = "last error: ";
@@ -81,12 +81,12 @@ std::string WhyNoConnection(const grpc::Status& status, const std::string& serve
   const size_t at = words.rfind(what_went_wrong);
   if (at != std::string::npos) words.erase(0, at + what_went_wrong.size());
   if (Says(status, "handshake failed")) {
-    return absl::StrCat("TLS fails: ", words,
-                        "; check the certificate, its name and that the port is one for TLS");
+    return absl::StrCat("TLS failed: ", words,
+                        "; check the certificate, its name, and that the port uses TLS");
   }
   if (Says(status, "failed to connect")) {
-    return absl::StrCat("the connection fails: ", words,
-                        "; does the port ask for TLS or for a certificate?");
+    return absl::StrCat("the connection failed: ", words,
+                        "; the port may require TLS or a client certificate");
   }
   return absl::StrCat("the connection broke: ", words, " (", server, ")");
 }

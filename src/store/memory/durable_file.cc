@@ -90,7 +90,7 @@ absl::StatusOr<bool> MakeFolderDurably(const std::string& folder) {
   if (!IsFolder(parent) && parent != folder) {
     if (auto made = MakeFolderDurably(parent); !made.ok()) return made;
   }
-  if (mkdir(folder.c_str(), 0700) != 0) return Failed("cannot make", folder, errno);
+  if (mkdir(folder.c_str(), 0700) != 0) return Failed("cannot create", folder, errno);
   if (absl::Status status = SyncFolder(parent); !status.ok()) return status;
   return true;
 }

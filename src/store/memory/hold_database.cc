@@ -175,7 +175,8 @@ absl::Status HoldDatabase::ReadAll(absl::string_view boot_id, std::vector<NamedR
     records->push_back(*std::move(named));
   }
   if (code != MDB_NOTFOUND) return Failed("LMDB", code);
-  if (!marked) return Fail(Reason::kStoreError, "", "the holds are those of another boot");
+  if (!marked)
+    return Fail(Reason::kStoreError, "", "the holds were written before the last reboot");
   return absl::OkStatus();
 }
 

@@ -142,7 +142,7 @@ absl::Status MemoryStore::Start(StoreListener* listener) {
   const BootTime now = options_.clock->Now();
   FolderContents contents;
   if (options_.folder.empty()) {
-    contents.story = "without a state folder";
+    contents.story = "without a state directory";
     if (!options_.no_grace) contents.grace_until = now + options_.max_lease;
   } else if (absl::Status status = OpenFolder(&contents); !status.ok()) {
     return status;
@@ -349,7 +349,7 @@ void MemoryStore::MindGrace(BootTime now) {
   in_grace_ = false;
   // Where that cannot be written, the next start waits once more for nothing.
   if (folder_ != nullptr) folder_->EndGrace().IgnoreError();
-  listener_->OnStoreEvent(Event(StoreEvent::Kind::kGrace, "the grace period is over"));
+  listener_->OnStoreEvent(Event(StoreEvent::Kind::kGrace, "the grace period has ended"));
 }
 
 void MemoryStore::Announce(BootTime now) {

@@ -55,8 +55,8 @@ void SetAside(BootTime now, FolderContents* contents) {
 
 std::string StoryOf(const std::vector<KeyName>& no_locks) {
   if (no_locks.empty()) return "";
-  std::string story = absl::StrCat("; what is stored under ", no_locks.size(),
-                                   " keys is no lock, and is left as it is: ");
+  std::string story = absl::StrCat("; the data under ", no_locks.size(),
+                                   " keys is not a lock, and was not modified: ");
   for (size_t i = 0; i < no_locks.size() && i < kKeysInStory; ++i) {
     absl::StrAppend(&story, i > 0 ? ", " : "", no_locks[i].ToString());
   }
@@ -75,8 +75,8 @@ absl::StatusOr<int> LockFolder(const std::string& folder) {
   close(fd);
   if (error == EWOULDBLOCK) {
     return Fail(Reason::kStoreError, "store",
-                absl::StrCat("another holdfastd uses the state folder ", folder,
-                             ": stop it, or give this one a folder of its own"));
+                absl::StrCat("another holdfastd uses the state directory ", folder,
+                             "; stop it, or give this one its own directory"));
   }
   return Fail(Reason::kStoreError, "store",
               absl::ErrnoToStatus(error, absl::StrCat("cannot lock ", path)).message());
@@ -119,11 +119,13 @@ absl::StatusOr<std::unique_ptr<StateFolder>> StateFolder::Open(FolderOptions opt
 }
 
 absl::Status StateFolder::BeginAnew(bool made, FolderContents* contents) {
-  const absl::string_view found = made ? "there was no state folder" : "the state folder was empty";
+  const absl::string_view found =
+      made ? "there was no state directory" : "the state directory was empty";
   const bool lost = options_.empty_means_lost && !options_.no_grace;
   if (lost) contents->grace_until = opened_at_ + options_.max_lease;
-  contents->story = absl::StrCat(
-      found, lost ? ": what was held may be forgotten (--empty-state=grace)" : ": a new life");
+  contents->story =
+      absl::StrCat(found, lost ? ": earlier locks may have been lost (--empty-state=grace)"
+                               : ": starting as a new store");
   auto holds = HoldDatabase::Create(PathOf(kHolds), options_.boot_id, options_.max_bytes);
   if (!holds.ok()) return holds.status();
   holds_ = *std::move(holds);
@@ -153,8 +155,7 @@ absl::Status StateFolder::GoOn(FolderContents* contents) {
   if (!options_.no_grace) {
     contents->grace_until = loss.empty() ? found.grace_until : opened_at_ + longest;
   }
-  contents->story =
-      loss.empty() ? absl::StrCat(contents->records.size(), " keys as they were left") : loss;
+  contents->story = loss.empty() ? absl::StrCat(contents->records.size(), " keys restored") : loss;
   contents->aside = StoryOf(contents->no_locks);
   // A longer lease than ours may live on in what was kept, or behind a grace period.
   const bool longer = !contents->records.empty() || contents->grace_until > opened_at_;
@@ -171,16 +172,16 @@ absl::Status StateFolder::GoOn(FolderContents* contents) {
 
 std::string StateFolder::LoadHolds(const Header& found, std::vector<NamedRecord>* records) {
   if (options_.boot_id.empty() || found.boot_id != options_.boot_id) {
-    return "another boot of the machine left the folder: what was held then is forgotten";
+    return "the state was written before the last reboot, so its locks are discarded";
   }
   if (found.opened_at > opened_at_) {
-    return "the boot clock is behind the folder's: what was held is forgotten";
+    return "the boot clock is behind the time in the state directory, so its locks are discarded";
   }
   auto holds = HoldDatabase::Load(PathOf(kHolds), options_.boot_id, options_.max_bytes, records);
   if (!holds.ok()) {
     records->clear();
     const bool kept = rename(PathOf(kHolds).c_str(), PathOf(kDamagedHolds).c_str()) == 0;
-    return absl::StrCat("what was held cannot be read: ", holds.status().message(),
+    return absl::StrCat("cannot read the stored locks: ", holds.status().message(),
                         kept ? absl::StrCat("; moved to ", kDamagedHolds) : "");
   }
   holds_ = *std::move(holds);
@@ -197,22 +198,22 @@ std::string StateFolder::ReadTokens(int64_t* last_token) const {
   }
   // Nothing was granted yet where no range was ever reserved.
   if (access(PathOf(kTokens).c_str(), F_OK) != 0 && errno == ENOENT) return "";
-  return "the reserved fencing tokens cannot be read";
+  return "cannot read the reserved fencing tokens";
 }
 
 absl::Status StateFolder::ReadHeader(Header* found) const {
   const std::optional<std::string> text = ReadSmallFile(PathOf(kHeader));
   if (!text.has_value())
-    return absl::NotFoundError("the state folder has files, but no state.json");
+    return absl::NotFoundError("the state directory has files, but no state.json");
   const json object = json::parse(*text, nullptr, /*allow_exceptions=*/false);
   absl::Status unreadable = absl::NotFoundError("state.json cannot be read");
   if (!object.is_object()) return unreadable;
   const auto format = Number(object, "format");
   if (format.has_value() && *format > kFolderFormat) {
-    return Fail(
-        Reason::kUnsupported, "store",
-        absl::StrCat("the state folder ", options_.path, " has format ", *format,
-                     ", this holdfastd knows up to ", kFolderFormat, ": use the newer one"));
+    return Fail(Reason::kUnsupported, "store",
+                absl::StrCat("the state directory ", options_.path, " has format ", *format,
+                             ", but this holdfastd supports formats up to ", kFolderFormat,
+                             "; upgrade it"));
   }
   const auto boot = object.find("boot_id");
   const auto opened = Number(object, "opened_at_ns");

@@ -14,13 +14,12 @@ constexpr absl::Duration kUntilOthersGaveUp = absl::Milliseconds(100);
 constexpr size_t kMostToMend = 10'000;
 
 std::optional<StoreFailure> WhyNever(const AcquireOp& op) {
-  if (!IsKnown(op.mode))
-    return StoreFailure{StoreFailureKind::kOther, false, "there is no such mode"};
+  if (!IsKnown(op.mode)) return StoreFailure{StoreFailureKind::kOther, false, "unknown lock mode"};
   if (!RulesOf(op.mode).limited) return std::nullopt;
   return StoreFailure{
       StoreFailureKind::kOther, false,
-      "a Redlock has no PERMIT: each server would count other holders, and together "
-      "they could let in more than the limit; keep permits on one server (redis://)"};
+      "Redlock does not support semaphores (PERMIT), because its servers count separately and "
+      "could together exceed the limit; use another store, such as redis://"};
 }
 
 // As the servers see it. They know no line in which all daemons stand.

@@ -15,7 +15,7 @@ const HoldRef* HoldOf(const Op& op) {
 
 Result OwesFirst() {
   return StoreFailure{StoreFailureKind::kUnreachable, false,
-                      "the server has not done what it was asked before"};
+                      "the server has not completed an earlier request"};
 }
 
 }  // namespace

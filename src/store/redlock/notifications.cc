@@ -61,7 +61,8 @@ void Notifications::WatchElsewhere() {
   if (up == members_.end()) return;
   watched_member_ = static_cast<size_t>(up - members_.begin());
   for (const WatchOp& op : watches_) (*up)->Ask(op, [](const Result&) {});
-  coordinator_.Emit({StoreEvent::Kind::kNewsMissed, {}, {}, "the news come from another server"});
+  coordinator_.Emit(
+      {StoreEvent::Kind::kNewsMissed, {}, {}, "watch events now come from another server"});
 }
 
 void Notifications::MindAudience() {

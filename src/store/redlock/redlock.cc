@@ -221,7 +221,7 @@ void Redlock::MindHealth(const std::string& detail) {
     started_ = up_ = true;
     return Emit({StoreEvent::Kind::kUp, {}, {}, Describe()});
   }
-  why_down_ = absl::StrCat(ups, " of ", members_.size(), " servers can be reached, ", quorum,
+  why_down_ = absl::StrCat(ups, " of ", members_.size(), " servers are reachable, and ", quorum,
                            " are needed; ", detail);
   if (!duplicate.empty()) {
     why_down_ = duplicate;

@@ -201,9 +201,9 @@ StoreFailure TooFew(const Votes& votes) {
       merged.message = failure->message;
     }
   }
-  merged.message =
-      absl::StrCat(failed, " of ", votes.servers, " servers do not do it, and ", votes.quorum(),
-                   " are needed", merged.message.empty() ? "" : ": ", merged.message);
+  merged.message = absl::StrCat(failed, " of ", votes.servers, " servers failed the request, and ",
+                                votes.quorum(), " are needed", merged.message.empty() ? "" : ": ",
+                                merged.message);
   return merged;
 }
 

@@ -20,10 +20,10 @@ namespace {
 
 constexpr size_t kLatestNames = 2048;
 
-Result NoAnswer() { return Failure(StoreFailureKind::kOther, "this has no answer"); }
+Result NoAnswer() { return Failure(StoreFailureKind::kOther, "this operation has no response"); }
 
 Result NoLock() {
-  return Failure(StoreFailureKind::kWrongType, "what is stored under the key is no lock");
+  return Failure(StoreFailureKind::kWrongType, "the data under the key is not a lock");
 }
 
 // The lock that is asked for; null: none, or its line only.
@@ -91,7 +91,7 @@ StoreReply LockTable::Apply(const StoreRequest& request, BootTime now, bool foll
 }
 
 Result LockTable::Do(const AcquireOp& op, BootTime now) {
-  if (!IsKnown(op.mode)) return Failure(StoreFailureKind::kOther, "there is no such mode");
+  if (!IsKnown(op.mode)) return Failure(StoreFailureKind::kOther, "unknown lock mode");
   if (const auto* reclaim = op.as<operation::Reclaim>()) return Reclaim(op, *reclaim, now);
   if (op.replays()) return Replay(op, now);
   const operation::Attempt& attempt = *op.attempt();
@@ -175,7 +175,8 @@ Result LockTable::TakeAgain(const AcquireOp& op, KeyRecord& record, const HoldRe
   if (op.attempt()->refuse_reentry) return ReentryRefused{};
   if (!Agrees(record, op.mode, op.limit)) return ModeRefused{record.mode, record.limit};
   if (CountOf(&record, op.hold.owner) >= limits::kMaxHoldCount) {
-    return Failure(StoreFailureKind::kLimit, "the owner holds the key too often");
+    return Failure(StoreFailureKind::kLimit,
+                   "the owner has reached the maximum hold count for the key");
   }
   if (mine == nullptr) {
     if (auto hindrance = Hindrance(&record, op)) return *hindrance;
@@ -454,8 +455,8 @@ std::optional<StoreFailure> LockTable::Hindrance(const KeyRecord* record,
                                                  const AcquireOp& op) const {
   if (op.min_hold > absl::ZeroDuration() && kept_keys_ >= kMaxKeptKeys) {
     return Failure(StoreFailureKind::kLimit,
-                   absl::StrCat("as many keys are kept by a min_hold as may be (", kMaxKeptKeys,
-                                "); without one it can be had"));
+                   absl::StrCat("the store has reached its limit of ", kMaxKeptKeys,
+                                " keys in a minimum hold; retry later or without min_hold"));
   }
   return record != nullptr ? table::Hindrance(*record, op.hold) : std::nullopt;
 }

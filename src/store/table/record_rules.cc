@@ -59,7 +59,7 @@ std::optional<StoreFailure> Hindrance(const KeyRecord& record, const HoldRef& ho
     used = used || other.hold_id == hold.hold_id;
   }
   if (record.holds.size() >= limits::kMaxHoldsPerKey || owners >= limits::kMaxHoldsPerOwner) {
-    return Failure(StoreFailureKind::kLimit, "the key has as many holds as it may");
+    return Failure(StoreFailureKind::kLimit, "the key has reached its maximum number of holds");
   }
   if (used) return Failure(StoreFailureKind::kOther, "the hold id is in use");
   return std::nullopt;

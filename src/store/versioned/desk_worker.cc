@@ -124,9 +124,10 @@ void DeskWorker::Write(Desk& desk) {
   const bool adds_holds = HoldCount(desk.step.state) > HoldCount(desk.state);
   if (change.value.size() > (adds_holds ? kMaxBytesForNewHold : kMaxStateBytes)) {
     if (desk.at_work.size() == 1) {
-      return Refuse(desk, {.kind = StoreFailureKind::kLimit,
-                           .maybe_applied = false,
-                           .message = "the key's holds, notes and waiters take too much room"});
+      return Refuse(
+          desk, {.kind = StoreFailureKind::kLimit,
+                 .maybe_applied = false,
+                 .message = "the key's holds, notes and waiters exceed the maximum record size"});
     }
     desk.one_by_one = true;
     while (!desk.at_work.empty()) {
@@ -167,7 +168,7 @@ void DeskWorker::OnOutdated(Desk& desk, const Snapshot& now) {
   if (++desk.tries == kMaxTries) {
     return Refuse(desk, {.kind = StoreFailureKind::kRefused,
                          .maybe_applied = false,
-                         .message = "others write to the key all the time"});
+                         .message = "too many conflicting writes to the key"});
   }
   Try(desk, /*fresh=*/true);
 }

@@ -168,7 +168,7 @@ void VersionedStore::OnRevision(int64_t revision, bool replaced) {
   if (!has_grace_periods_ || (revision > before && !replaced)) return;
   if (log_error_ != nullptr) {
     log_error_(absl::StrCat(service_->Describe(), " has lost data: ",
-                            replaced ? "it was created anew" : "its revision has fallen",
+                            replaced ? "it was recreated" : "its revision has decreased",
                             ". Grants pause for --max-lease, and fencing tokens can repeat"));
   }
   has_lost_data_ = true;

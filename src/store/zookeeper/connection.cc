@@ -55,7 +55,7 @@ void Connection::ForgetResolution() {
 
 void Connection::OnTimer() {
   if (!attempting_) return Connect();
-  const std::string why = absl::StrCat("ZooKeeper at ", server_, " does not answer in time");
+  const std::string why = absl::StrCat("ZooKeeper at ", server_, " did not respond in time");
   if (session_ != nullptr) return session_->Break(why);
   ForgetResolution();
   Ended(why);
@@ -77,16 +77,16 @@ void Connection::Connect() {
                                    server.host.c_str(), nullptr, &hints);
   if (error == 0) return;
   delete std::exchange(resolution_, nullptr);
-  Ended(absl::StrCat("the address of ", server_, " is not known: ", uv_strerror(error)));
+  Ended(absl::StrCat("cannot resolve ", server_, ": ", uv_strerror(error)));
 }
 
 void Connection::OnResolved(const std::vector<std::string>& addresses, const std::string& error) {
   if (addresses.empty()) {
-    return Ended(absl::StrCat("the address of ", server_, " is not known: ", error));
+    return Ended(absl::StrCat("cannot resolve ", server_, ": ", error));
   }
   absl::StatusOr<std::string> login = options_.url.Login();
   if (!login.ok()) {
-    return Ended(absl::StrCat("the store's password is not known: ", login.status().message()));
+    return Ended(absl::StrCat("cannot load the store's password: ", login.status().message()));
   }
   // Each round tries the next address of the host.
   const size_t round = attempts_ / options_.url.servers.size();

@@ -36,7 +36,7 @@ void ZooKeeperService::Send(Session* session, const WritePtr& write) {
   if (change.value.size() + change.news.size() > kMostBytes) {
     return write->on_reply(
         {.kind = Reply::Kind::kFailed,
-         .failure = {StoreFailureKind::kLimit, false, "ZooKeeper keeps no records of that size"}});
+         .failure = {StoreFailureKind::kLimit, false, "the record is too large for ZooKeeper"}});
   }
   const std::string path = paths_.Record(change.name);
   RecordTag tag = RecordTag::Of(change.expected);

@@ -37,7 +37,7 @@ Session::Session(Options options, uv_loop_t* loop, Owner* owner)
                            static_cast<int>(absl::ToInt64Milliseconds(options_.timeout)), nullptr,
                            this, ZOO_NO_LOG_CLIENTENV);
   if (handle_ == nullptr) {
-    why_ = absl::StrCat("the ZooKeeper client does not take the address ", options_.server);
+    why_ = absl::StrCat("the ZooKeeper client rejected the address ", options_.server);
   } else {
     zoo_set_servers_resolution_delay(handle_, -1);
   }
@@ -160,17 +160,18 @@ void Session::Break(std::string why) {
 void Session::End() {
   owner_ = nullptr;
   if (!inside_) return Close();
-  Break("it was ended");
+  Break("the daemon closed the session");
 }
 
 std::string Session::WhyEnded(int code) const {
   const std::string server = absl::StrCat("ZooKeeper at ", options_.server);
   if (code == ZAUTHFAILED || zoo_state(handle_) == ZOO_AUTH_FAILED_STATE) {
-    return absl::StrCat(server, " refuses the login: check user and password in the store's URL");
+    return absl::StrCat(server,
+                        " rejected the login; check the user and password in the store's URL");
   }
-  if (code == ZOPERATIONTIMEOUT) return absl::StrCat(server, " does not answer");
+  if (code == ZOPERATIONTIMEOUT) return absl::StrCat(server, " does not respond");
   if (begun_) return absl::StrCat("the connection to ", server, " broke");
-  return absl::StrCat(server, " takes no connections, or has no quorum");
+  return absl::StrCat(server, " accepts no connections, or has no quorum");
 }
 
 }  // namespace holdfast::zookeeper

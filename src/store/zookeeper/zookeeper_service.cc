@@ -91,9 +91,10 @@ void ZooKeeperService::OnOpened(const Opening& opening, bool made_folders) {
   Session* const session = connection_.session();
   if (fence.code == ZNONODE && !made_folders) return MakeFolders();
   if (fence.code != ZOK) return session->Break(Failed(fence.code).failure.message);
-  if (!opening.old_fence_is_gone) return session->Break("what was in flight could not be ended");
+  if (!opening.old_fence_is_gone)
+    return session->Break("cannot invalidate the previous connection's writes");
   if (fence.stat.czxid >= kRevisionEnd) {
-    return session->Break("ZooKeeper has had too many leaders for the store's fencing tokens");
+    return session->Break("ZooKeeper's leader epoch is too high to fit in a fencing token");
   }
   const ClusterPin::Verdict verdict =
       pin_.Judge(connection_.server(), opening.data_id, opening.members);
@@ -124,7 +125,7 @@ void ZooKeeperService::MakeFolders() {
 
 void ZooKeeperService::LoseSession() {
   if (connection_.session() == nullptr) return;
-  connection_.session()->Break("ZooKeeper has ended the session, or somebody removed its nodes");
+  connection_.session()->Break("ZooKeeper has ended the session, or its nodes were deleted");
 }
 
 void ZooKeeperService::OnDisconnected(const std::string& why) {
@@ -200,14 +201,14 @@ versioned::Reply Failed(int code) {
     reply.failure = {StoreFailureKind::kUnreachable, true, "the connection to ZooKeeper broke"};
   } else if (code == ZNOAUTH) {
     reply.failure = {StoreFailureKind::kRefused, false,
-                     "ZooKeeper refuses: what lies below the store's path is another user's; check "
-                     "user and password in its URL"};
+                     "ZooKeeper denied access: the nodes below the store's path belong to another "
+                     "user; check the user and password in the store's URL"};
   } else if (code == kQuotaExceeded) {
     reply.failure = {StoreFailureKind::kOutOfMemory, false,
-                     "ZooKeeper's quota for the store's path is used up"};
+                     "ZooKeeper's quota for the store's path is exceeded"};
   } else {
     reply.failure = {StoreFailureKind::kRefused, false,
-                     absl::StrCat("ZooKeeper refuses: ", zerror(code))};
+                     absl::StrCat("ZooKeeper returned an error: ", zerror(code))};
   }
   return reply;
 }

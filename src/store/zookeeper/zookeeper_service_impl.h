@@ -124,7 +124,7 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
   bool stopped_ = false;
   std::string fence_;      // of this session
   std::string old_fence_;  // that is not known to be gone
-  std::string why_down_ = "ZooKeeper was not reached yet";
+  std::string why_down_ = "not connected to ZooKeeper yet";
   std::set<std::string> told_;  // reasons, since it was up
   std::vector<Request> changes_;
   std::vector<Request> reads_;

@@ -36,14 +36,14 @@ absl::Status ParseRoot(absl::string_view text, std::string* root) {
     }
     for (const char c : part) {
       if (!absl::ascii_isprint(static_cast<unsigned char>(c))) {
-        return UrlError("path", "may have printable ASCII characters only");
+        return UrlError("path", "may contain only printable ASCII characters");
       }
     }
     absl::StrAppend(root, "/", part);
   }
   if (root->size() > kMostRootBytes) return UrlError("path", "is too long");
   if (*root == "/zookeeper" || absl::StartsWith(*root, "/zookeeper/")) {
-    return UrlError("path", "/zookeeper is ZooKeeper's own");
+    return UrlError("path", "/zookeeper is reserved by ZooKeeper");
   }
   return absl::OkStatus();
 }
@@ -56,7 +56,7 @@ absl::Status ParseQuery(const Url& parts, ZooKeeperUrl* url) {
     return UrlError("option", "'user_file' needs a 'password_file'");
   }
   if (!url->password_file.empty() && !url->password.empty()) {
-    return UrlError("password", "is there twice: before the @, and as 'password_file'");
+    return UrlError("password", "is given twice: before the @, and as 'password_file'");
   }
   return absl::OkStatus();
 }
@@ -67,9 +67,9 @@ absl::Status CheckLogin(const ZooKeeperUrl& url, bool has_login) {
     return UrlError("password", "is missing before the @, and there is no 'password_file'");
   }
   if (has_password && url.user.empty() && url.user_file.empty()) {
-    return UrlError("user", "is missing: ZooKeeper has no password without one");
+    return UrlError("user", "is missing; a password requires a user");
   }
-  if (absl::StrContains(url.user, ':')) return UrlError("user", "may have no : in it");
+  if (absl::StrContains(url.user, ':')) return UrlError("user", "must not contain ':'");
   return absl::OkStatus();
 }
 
@@ -115,13 +115,13 @@ absl::StatusOr<ZooKeeperUrl> ParseZooKeeperUrl(absl::string_view text) {
   const absl::StatusOr<Url> parts = Url::Parse(text, kForm);
   if (!parts.ok()) return parts.status();
   if (parts->scheme != "zookeeper")
-    return UrlError("scheme", absl::StrCat("is not that of ", kForm));
+    return UrlError("scheme", absl::StrCat("does not match ", kForm));
   ZooKeeperUrl url;
   url.user = parts->user;
   url.password = parts->password;
   const auto hosts = parts->Hosts(ServerAddress().port);
   if (!hosts.ok()) return hosts.status();
-  if (hosts->size() > kMostServers) return UrlError("host", "is one too many");
+  if (hosts->size() > kMostServers) return UrlError("host", "list is too long");
   for (const auto& [name, port] : *hosts) url.servers.push_back({name, port});
   absl::Status status = ParseRoot(parts->path, &url.root);
   status.Update(ParseQuery(*parts, &url));

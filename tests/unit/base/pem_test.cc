@@ -59,15 +59,15 @@ TEST(Pem, WhatIsWrongIsSaidWithItsFile) {
   EXPECT_THAT(Identity(-50'000).Complaint(),
               HasSubstr("--tls-cert=c: the certificate expired at 2"));
   EXPECT_THAT(Identity(100'000, "secret").Complaint(),
-              HasSubstr("--tls-key=k: there is no private"));
+              HasSubstr("--tls-key=k: the file has no unencrypted"));
 
   Identity mixed(100'000);
   mixed.key = Identity(100'000).key;
   EXPECT_EQ(mixed.Complaint(),
-            "--tls-key=k: the key does not belong to the certificate of --tls-cert=c");
+            "--tls-key=k: the key does not match the certificate of --tls-cert=c");
 
   std::swap(mixed.certificate.text, mixed.key.text);
-  EXPECT_THAT(mixed.Complaint(), HasSubstr("--tls-cert=c: there is no certificate"));
+  EXPECT_THAT(mixed.Complaint(), HasSubstr("--tls-cert=c: the file has no PEM"));
   EXPECT_THAT(std::string(CheckAuthorities({"--tls-ca=a", ""}).message()), HasSubstr("--tls-ca=a"));
 }
 

@@ -190,10 +190,10 @@ TEST_F(OptionsTest, WhatIsNoNumberIsNotCalledOutOfRange) {
 
 TEST_F(OptionsTest, AnUnknownCommandIsNamedAndSoIsTheNearest) {
   EXPECT_EQ(Refused({"--address", "db:7420", "relase", "k"}), kExitUsage);
-  EXPECT_THAT(err_.str(), HasSubstr("relase is no command. Did you mean release?"));
+  EXPECT_THAT(err_.str(), HasSubstr("relase is not a command. Did you mean release?"));
   err_.str("");
   EXPECT_EQ(Refused({"frob"}), kExitUsage);
-  EXPECT_THAT(err_.str(), HasSubstr("frob is no command."));
+  EXPECT_THAT(err_.str(), HasSubstr("frob is not a command."));
 }
 
 TEST_F(OptionsTest, WhoeverHasNoOwnerIsToldWhereItStandsAndWhatElseThereIs) {
@@ -225,7 +225,7 @@ TEST(Advice, LossesAreSaidInPlainWords) {
   for (int reason = 1; reason <= v1::LossReason_MAX; ++reason) {
     const std::string words = LossWords(static_cast<v1::LossReason>(reason));
     EXPECT_THAT(words, Not(HasSubstr("_"))) << reason;
-    EXPECT_THAT(words, Not(HasSubstr("does not know"))) << reason;
+    EXPECT_THAT(words, Not(HasSubstr("unknown reason"))) << reason;
   }
 }
 

@@ -45,12 +45,14 @@ class Bounded : public EngineRig {
 };
 
 constexpr char kSessionWaits[] =
-    "this session waits for 2 keys, as many as --max-waiters-per-session allows";
-constexpr char kDaemonWaits[] = "at this daemon 2 requests wait, as many as --max-waiters allows";
+    "this session has reached its limit of 2 waiting requests (--max-waiters-per-session)";
+constexpr char kDaemonWaits[] =
+    "this daemon has reached its limit of 2 waiting requests (--max-waiters)";
 constexpr char kSessionHolds[] =
-    "this session holds, or is just taking, 2 keys, as many as --max-holds-per-session allows";
+    "this session has reached its limit of 2 locks held or being acquired "
+    "(--max-holds-per-session)";
 constexpr char kDaemonHolds[] =
-    "the sessions of this daemon hold, or are just taking, 2 keys, as many as --max-holds allows";
+    "this daemon has reached its limit of 2 session locks held or being acquired (--max-holds)";
 
 TEST(WaiterBounds, AreASessionsOwn) {
   Bounded rig(Bounds(100, 2, 100, 100));
@@ -131,9 +133,9 @@ TEST(WaiterBounds, OneConnectionLeavesRoomForOthersHoweverManySessionsItHas) {
     if (rig.Why(channel, rig.AskWaiting(channel, "k")).empty()) ++waiting;
   }
   EXPECT_EQ(waiting, 889u);  // eight times what it leaves
-  EXPECT_THAT(rig.Why(2, rig.AskWaiting(2, "k")), testing::HasSubstr("this connection has its"));
+  EXPECT_THAT(rig.Why(2, rig.AskWaiting(2, "k")), testing::HasSubstr("this connection has used"));
   EXPECT_THAT(rig.Why(2000, rig.AskWaiting(2000, "k")),
-              testing::HasSubstr("has its share"));  // bare
+              testing::HasSubstr("used its share"));  // bare
   rig.SendFrom(8);
   for (int i = 0; i < 50; ++i) EXPECT_EQ(rig.Why(1, rig.AskWaiting(1, "k")), "");
 }
@@ -176,7 +178,8 @@ TEST(HoldBounds, AreASessionsOwnAndTheDaemons) {
   rig.Take(1, rig.MakeAcquire("b", kAlice));
   EXPECT_EQ(rig.Why(1, rig.Ask(1, rig.MakeAcquire("c", kAlice))), kSessionHolds);
   rig.Take(2, rig.MakeAcquire("c", kBob));
-  EXPECT_THAT(rig.Why(2, rig.Ask(2, rig.MakeAcquire("d", kBob))), testing::HasSubstr("3 keys"));
+  EXPECT_THAT(rig.Why(2, rig.Ask(2, rig.MakeAcquire("d", kBob))),
+              testing::HasSubstr("limit of 3 session locks"));
   EXPECT_EQ(rig.OwnerOf("d"), "");
   rig.Take(9, rig.MakeAcquire("d", kCarol));  // bare
 }

@@ -65,7 +65,7 @@ TEST(Decode, RefusesMoreCommandsThanAMessageMayHaveUnparsed) {
   const int commands = v1::SessionRequest::kCommandsFieldNumber;
   const absl::Status status = DecodeSession(Bytes(Empty(commands, 4'000'000)), request, bad);
   EXPECT_EQ(FieldOf(status), "commands");
-  EXPECT_EQ(status.message(), "commands must be at most 4096 in a message");
+  EXPECT_EQ(status.message(), "commands must have at most 4096 entries in one message");
   EXPECT_EQ(request.commands_size(), 0);
   EXPECT_TRUE(DecodeSession(Bytes(Empty(commands, 4096)), request, bad).ok());
   EXPECT_EQ(request.commands_size(), 4096);

@@ -43,7 +43,7 @@ TEST_F(UnixSocketTest, AFreePathIsFine) { EXPECT_TRUE(PrepareUnixSocket(path()).
 TEST_F(UnixSocketTest, AStaleSocketIsRemovedAndALiveOneIsNot) {
   const int fd = Listen();
   EXPECT_THAT(std::string(PrepareUnixSocket(path()).message()),
-              HasSubstr("another process listens"));
+              HasSubstr("another process is listening"));
   EXPECT_EQ(access(path().c_str(), F_OK), 0);
   close(fd);
   EXPECT_TRUE(PrepareUnixSocket(path()).ok());
@@ -52,7 +52,7 @@ TEST_F(UnixSocketTest, AStaleSocketIsRemovedAndALiveOneIsNot) {
 
 TEST_F(UnixSocketTest, WhatIsNoSocketIsNotTouched) {
   std::ofstream(path()) << "data";
-  EXPECT_THAT(std::string(PrepareUnixSocket(path()).message()), HasSubstr("no socket"));
+  EXPECT_THAT(std::string(PrepareUnixSocket(path()).message()), HasSubstr("not a socket"));
   EXPECT_EQ(access(path().c_str(), F_OK), 0);
 }
 
@@ -72,7 +72,7 @@ TEST_F(UnixSocketTest, ListensForOwnerAndGroupAndTakesItsFileAlong) {
     ASSERT_TRUE(socket.ok()) << socket.status();
     EXPECT_EQ(socket->address(), "unix://" + path());
     EXPECT_THAT(std::string(ListenSocket::Open("unix://" + path()).status().message()),
-                HasSubstr("another process listens"));
+                HasSubstr("another process is listening"));
   }
   EXPECT_NE(access(path().c_str(), F_OK), 0);
 }
@@ -83,7 +83,7 @@ TEST(ListenSocketTest, SaysWhichPortItChoseAndThatItIsTaken) {
   EXPECT_THAT(socket->address(), StartsWith("127.0.0.1:"));
   EXPECT_EQ(socket->files().size(), 1u);
   EXPECT_EQ(ListenSocket::Open(socket->address()).status().message(),
-            "another process listens there");
+            "another process is listening on this address");
 }
 
 TEST(ListenSocketTest, ANameThatIsUnknownIsAnError) {

@@ -175,7 +175,7 @@ TEST(Options, MisspeltOnesAreRecognised) {
   EXPECT_THAT(Failure({"--liste=x"}),
               HasSubstr("unknown option '--liste' (did you mean --listen?)"));
   EXPECT_THAT(Failure({"--default-maxhold=1s"}), HasSubstr("(did you mean --default-max-hold?)"));
-  EXPECT_EQ(Failure({"--something-else=1"}), "unknown option '--something-else'; --help lists all");
+  EXPECT_EQ(Failure({"--something-else=1"}), "unknown option '--something-else'; see --help");
 }
 
 TEST(Options, TlsNeedsACertificateAndItsKey) {
@@ -211,7 +211,7 @@ TEST(ConfigFileErrors, NameFileAndLine) {
   EXPECT_THAT(failure("store:\n"), HasSubstr(":1: store must have a value"));
   EXPECT_THAT(failure("config: other.yaml\n"), HasSubstr("unknown option 'config'"));
   EXPECT_THAT(failure("- a\n- b\n"), HasSubstr("must be a mapping"));
-  EXPECT_THAT(failure("a: [1\nb: 2\n"), HasSubstr("not YAML"));
+  EXPECT_THAT(failure("a: [1\nb: 2\n"), HasSubstr("invalid YAML"));
 }
 
 TEST(ConfigFileErrors, AMissingFileIsNamed) {
@@ -330,7 +330,7 @@ TEST(Options, NameVariablesThatWereMeantToBeOurs) {
                          "HOLDFAST_SERVICE_HOST", "HOLDFAST_PORT_7420_TCP_ADDR", "HOLDFAST_OWNER",
                          "HOLDFAST_TOKEN", "HOLDFAST_KEY", "HOLDFAST_ADDRESS", "HOLDFAST_NAMESPACE",
                          "HOLDFAST_CHAIN", "HOLDFAST_HOLD_ID", "HOLDFAST_TOKENS"}),
-      ElementsAre("HOLDFAST_STROE is no option (did you mean HOLDFAST_STORE?)"));
+      ElementsAre("HOLDFAST_STROE is not an option (did you mean HOLDFAST_STORE?)"));
 }
 
 }  // namespace

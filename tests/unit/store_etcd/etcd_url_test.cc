@@ -45,11 +45,11 @@ TEST(EtcdUrl, SaysWhichPartIsWrong) {
   EXPECT_THAT(Refusal("etcd://a,,b"), HasSubstr("host is missing"));
   EXPECT_THAT(Refusal("etcd://[::1"), HasSubstr("]"));
   for (const char* text : {"etcd://a:", "etcd://a:0", "etcd://a:65536", "etcd://a:b"}) {
-    EXPECT_THAT(Refusal(text), HasSubstr("port has to be")) << text;
+    EXPECT_THAT(Refusal(text), HasSubstr("port must be")) << text;
   }
   EXPECT_THAT(Refusal("etcd://a/%zz"), HasSubstr("prefix"));
-  EXPECT_THAT(Refusal("etcd://a?cacert=/x"), HasSubstr("'cacert' is not known here"));
-  EXPECT_THAT(Refusal("etcds://a?cert=/x"), HasSubstr("belong together"));
+  EXPECT_THAT(Refusal("etcd://a?cacert=/x"), HasSubstr("'cacert' is not supported"));
+  EXPECT_THAT(Refusal("etcds://a?cert=/x"), HasSubstr("must be set together"));
   EXPECT_THAT(Refusal("etcd://me@a"), HasSubstr("password is missing"));
   EXPECT_THAT(Refusal("etcd://:pw@a"), HasSubstr("user is missing"));
   EXPECT_THAT(Refusal("etcd://me:hunter2@a:x"), Not(HasSubstr("hunter2")));

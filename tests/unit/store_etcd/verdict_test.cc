@@ -33,10 +33,10 @@ TEST(Verdict, SaysWhyThereIsNoConnection) {
   const std::string all =
       "failed to connect to all addresses; last error: UNKNOWN: ipv4:1.2.3.4:5: ";
   EXPECT_EQ(why(all + "Failed to connect to remote host: Connection refused"),
-            "the connection is refused: nothing listens at h:2379");
-  EXPECT_THAT(why(all + "Ssl handshake failed: SSL_ERROR_SSL"), HasSubstr("TLS fails: UNKNOWN"));
-  EXPECT_THAT(why(all + "Socket closed"), HasSubstr("ask for TLS"));
-  EXPECT_THAT(why("DNS resolution failed for h:2379: C-ares"), HasSubstr("cannot resolve h:2379"));
+            "connection refused: nothing is listening on h:2379");
+  EXPECT_THAT(why(all + "Ssl handshake failed: SSL_ERROR_SSL"), HasSubstr("TLS failed: UNKNOWN"));
+  EXPECT_THAT(why(all + "Socket closed"), HasSubstr("may require TLS"));
+  EXPECT_THAT(why("DNS resolution failed for h:2379: C-ares"), HasSubstr("host name h:2379"));
   EXPECT_EQ(why("Socket closed"), "the connection broke: Socket closed (h:2379)");
 }
 

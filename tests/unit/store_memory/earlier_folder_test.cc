@@ -63,7 +63,7 @@ class EarlierFolderTest : public MemoryStoreTest {
 TEST_F(EarlierFolderTest, IsTakenOverAsItIs) {
   Plant();
   Start();
-  EXPECT_THAT(events_[0].detail, HasSubstr("3 keys as they were left"));
+  EXPECT_THAT(events_[0].detail, HasSubstr("3 keys restored"));
   EXPECT_EQ(Grace(), absl::ZeroDuration());
   const StoreReply reply = Do(Take(Ref("bob", "other", "held")));
   const auto* busy = std::get_if<Busy>(&reply.result);
@@ -122,7 +122,7 @@ class KilledDaemonsFolderTest : public MemoryStoreTest {
 };
 
 TEST_F(KilledDaemonsFolderTest, IsReadAsItWas) {
-  EXPECT_THAT(events_[0].detail, HasSubstr("6 keys as they were left"));
+  EXPECT_THAT(events_[0].detail, HasSubstr("6 keys restored"));
   EXPECT_EQ(Look("held").holders.at(0).note, "from before");
   EXPECT_EQ(Look("twice").holders.at(0).count, 2u);
   EXPECT_EQ(Look("readers").mode, Mode::kShared);

@@ -27,7 +27,7 @@ TEST_F(MemoryStoreTest, AFolderThatTheStartMadeNeedsNoGrace) {
 
 TEST_F(MemoryStoreTest, AnEmptyFolderIsANewLifeAsNoneIsAndTheStorySaysWhich) {
   Start();
-  EXPECT_THAT(events_[0].detail, HasSubstr("there was no state folder"));
+  EXPECT_THAT(events_[0].detail, HasSubstr("there was no state directory"));
   Stop();
   for (const char* entry : {"", "/lost+found", "/lock"}) {
     SCOPED_TRACE(entry);
@@ -40,7 +40,7 @@ TEST_F(MemoryStoreTest, AnEmptyFolderIsANewLifeAsNoneIsAndTheStorySaysWhich) {
     Start();
     EXPECT_EQ(Grace(), absl::ZeroDuration());
     EXPECT_GT(Token(Ref("alice")), 0);
-    EXPECT_THAT(events_[0].detail, HasSubstr("the state folder was empty"));
+    EXPECT_THAT(events_[0].detail, HasSubstr("the state directory was empty"));
     Stop();
   }
 }
@@ -53,7 +53,7 @@ TEST_F(MemoryStoreTest, WhereRestartsForgetNoStateNeedsGraceOnce) {
     if (made) std::filesystem::create_directory(options_.folder);
     Start();
     EXPECT_EQ(Grace(), kMaxLease);
-    EXPECT_THAT(events_.back().detail, HasSubstr(made ? "was empty" : "was no state folder"));
+    EXPECT_THAT(events_.back().detail, HasSubstr(made ? "was empty" : "was no state directory"));
     Kill();
     Pass(absl::Seconds(20));
     Start();
@@ -205,7 +205,7 @@ TEST_F(MemoryStoreTest, AnotherBootForgetsHoldsAndWaitsForTheLongestLeaseEverAll
   wall_clock_.millis -= 3'600'000;
   Start();
   EXPECT_EQ(Grace(), absl::Minutes(10));
-  EXPECT_THAT(events_.back().detail, HasSubstr("another boot"));
+  EXPECT_THAT(events_.back().detail, HasSubstr("before the last reboot"));
   Pass(absl::Minutes(10));
   EXPECT_GT(Token(Ref("bob")), token);
 }

@@ -59,10 +59,9 @@ class NumbersTest : public MemoryStoreTest {
     Plant(bytes);
     for (int life = 0; life < 2; ++life) {
       Start();
-      EXPECT_THAT(
-          events_[0].detail,
-          HasSubstr("0 keys as they were left; what is stored under 1 keys is no lock, and is "
-                    "left as it is: default:key"));
+      EXPECT_THAT(events_[0].detail,
+                  HasSubstr("0 keys restored; the data under 1 keys is not a lock, and was "
+                            "not modified: default:key"));
       ExpectNoLock(Take(Ref("alice")));
       ExpectNoLock(Take(Ref("bob", "other")));
       ExpectNoLock(Give(Ref("alice")));
@@ -194,8 +193,8 @@ TEST_F(NumbersTest, OfManyRecordsSomeAreNamed) {
   }
   Start();
   const std::string story = events_[0].detail;
-  EXPECT_THAT(story, HasSubstr("1 keys as they were left"));
-  EXPECT_THAT(story, HasSubstr("under 20 keys is no lock"));
+  EXPECT_THAT(story, HasSubstr("1 keys restored"));
+  EXPECT_THAT(story, HasSubstr("under 20 keys is not a lock"));
   EXPECT_THAT(story, HasSubstr("key10;, ..."));
   EXPECT_THAT(story, Not(HasSubstr("key11;")));
   EXPECT_EQ(Grace(), absl::ZeroDuration());

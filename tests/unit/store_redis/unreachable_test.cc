@@ -26,7 +26,7 @@ TEST(Unreachable, AServerThatRepeatsTheLoginIsNotQuoted) {
   for (const char* answer :
        {"ERR unknown command `AUTH`, with args beginning with: `alice`, `s3cret`, ",
         "ERR wrong number of arguments: s3cret"}) {
-    EXPECT_THAT(WhyNoLogin(Url(), answer), HasSubstr("refuses the login"));
+    EXPECT_THAT(WhyNoLogin(Url(), answer), HasSubstr("rejected the login"));
     EXPECT_THAT(WhyNoLogin(Url(), answer), Not(HasSubstr("s3cret")));
   }
 }
@@ -34,17 +34,17 @@ TEST(Unreachable, AServerThatRepeatsTheLoginIsNotQuoted) {
 TEST(Unreachable, APasswordOfAnyVersionThatIsWrongIsOneClass) {
   for (const char* answer :
        {"WRONGPASS invalid username-password pair or user is disabled.", "ERR invalid password"}) {
-    EXPECT_THAT(WhyNoLogin(Url(), answer), HasSubstr("refuses the password"));
+    EXPECT_THAT(WhyNoLogin(Url(), answer), HasSubstr("rejected the password"));
   }
   EXPECT_THAT(WhyNoDatabase(Url(), "NOAUTH Authentication required."),
-              HasSubstr("asks for a password"));
+              HasSubstr("requires a password"));
 }
 
 TEST(Unreachable, WhatMayNotBeRunIsNamedWithWhatToAllow) {
   const char* kAnswer = "NOPERM User alice has no permissions to run the 'info' command";
-  EXPECT_THAT(WhyUnfit("INFO", kAnswer), HasSubstr("may not run INFO: allow it (ACL, +info)"));
+  EXPECT_THAT(WhyUnfit("INFO", kAnswer), HasSubstr("may not run INFO; allow it (ACL, +info)"));
   EXPECT_THAT(WhyUnfit("EVAL", "NOPERM no permissions to access one of the keys used"),
-              HasSubstr("may not touch the daemon's keys"));
+              HasSubstr("may not access the daemon's keys"));
 }
 
 TEST(Unreachable, AServerThatCannotBeAskedNowSaysWhy) {
@@ -61,11 +61,12 @@ TEST(Unreachable, AServerThatCannotBeAskedNowSaysWhy) {
 
 TEST(Unreachable, TheWayThereIsSaidByItsClassWithoutSecrets) {
   RedisUrl url = Url();
-  EXPECT_THAT(WhyNoConnection(url, std::strerror(ECONNREFUSED), false), HasSubstr("is refused"));
-  EXPECT_THAT(WhyNoAddress(url, "unknown node"), HasSubstr("name is not found"));
+  EXPECT_THAT(WhyNoConnection(url, std::strerror(ECONNREFUSED), false),
+              HasSubstr("connection refused"));
+  EXPECT_THAT(WhyNoAddress(url, "unknown node"), HasSubstr("cannot resolve"));
   EXPECT_THAT(WhyTooSlow(url, "connecting", absl::Seconds(2)), HasSubstr("timed out"));
   url.transport = RedisUrl::Transport::kTls;
-  EXPECT_THAT(WhyNoConnection(url, "SSL_connect failed", false), HasSubstr("TLS fails"));
+  EXPECT_THAT(WhyNoConnection(url, "SSL_connect failed", false), HasSubstr("TLS failed"));
   EXPECT_THAT(WhyNoConnection(url, "Server closed the connection", true), HasSubstr("broke"));
   for (const std::string& said :
        {WhyNoConnection(url, "closed", false), WhyTooSlow(url, "a reply", absl::Seconds(2))}) {

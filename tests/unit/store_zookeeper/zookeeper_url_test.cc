@@ -51,12 +51,12 @@ TEST(ZooKeeperUrl, SaysWhatIsWrongAndNoPassword) {
   EXPECT_THAT(Why("zookeeper:/h"), HasSubstr("zookeeper://[user:password@]host"));
   EXPECT_THAT(Why("zookeeper://"), HasSubstr("host is missing"));
   EXPECT_THAT(Why("zookeeper://a,,b"), HasSubstr("host is missing"));
-  EXPECT_THAT(Why("zookeeper://a:0"), HasSubstr("port has to be a number"));
+  EXPECT_THAT(Why("zookeeper://a:0"), HasSubstr("port must be a number"));
   EXPECT_THAT(Why("zookeeper://::1"), HasSubstr("without []"));
   EXPECT_THAT(Why("zookeeper://a/x//y"), HasSubstr("path has an empty part"));
   EXPECT_THAT(Why("zookeeper://a/../x"), HasSubstr("path has an empty part"));
-  EXPECT_THAT(Why("zookeeper://a/zookeeper"), HasSubstr("ZooKeeper's own"));
-  EXPECT_THAT(Why("zookeeper://a/x?db=1"), HasSubstr("'db' is not known"));
+  EXPECT_THAT(Why("zookeeper://a/zookeeper"), HasSubstr("reserved by ZooKeeper"));
+  EXPECT_THAT(Why("zookeeper://a/x?db=1"), HasSubstr("'db' is not supported"));
   EXPECT_THAT(Why("zookeeper://me@a"), HasSubstr("password is missing"));
   EXPECT_THAT(Why("zookeeper://:hunter2@a"), HasSubstr("user is missing"));
   EXPECT_THAT(Why("zookeeper://me:hunter2@a:no"), Not(HasSubstr("hunter2")));

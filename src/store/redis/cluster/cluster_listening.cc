@@ -100,7 +100,7 @@ bool ClusterListening::OnReply(const StoreReply& reply) {
       AnswerWatch(purpose.id);
       break;
     case Purpose::Kind::kWatchAgain:
-      if (done) host_.Emit({StoreEvent::Kind::kNewsMissed, {}, {}, "a server has come back"});
+      if (done) host_.Emit({StoreEvent::Kind::kNewsMissed, {}, {}, "a server is reachable again"});
       break;
     case Purpose::Kind::kLook:
       for (ClusterNode* node : host_.AllUp()) {
@@ -123,10 +123,11 @@ void ClusterListening::Clear() {
   watches_.clear();
   for (auto& [own, purpose] : std::exchange(asked_, {})) {
     if (purpose.kind != Purpose::Kind::kSubscribe) continue;
-    host_.Answer(purpose.id, StoreFailure{StoreFailureKind::kUnreachable, false, "it is down"});
+    host_.Answer(purpose.id,
+                 StoreFailure{StoreFailureKind::kUnreachable, false, "the server is down"});
   }
   for (const auto& [id, owed] : std::exchange(starting_, {})) {
-    host_.Answer(id, StoreFailure{StoreFailureKind::kUnreachable, false, "it is down"});
+    host_.Answer(id, StoreFailure{StoreFailureKind::kUnreachable, false, "the server is down"});
   }
 }
 

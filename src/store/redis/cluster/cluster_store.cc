@@ -29,7 +29,7 @@ ClusterStore::ClusterStore(RedisStoreOptions options, const RedisUrl& url, uv_lo
           [this](const SlotMap& map) { OnMap(map); },
           [this](const std::string& why) {
             if (!AllUp().empty()) return;
-            NoteDown(absl::StrCat("no server of the cluster answers; the last one: ", why));
+            NoteDown(absl::StrCat("no server of the cluster responds; last error: ", why));
           }),
       nodes_(clock_, this),
       shards_(options_, url_, nodes_, loop, this),
@@ -223,7 +223,7 @@ void ClusterStore::RenewAt(const RedisAddress& address, StoreRequest renewal) {
     return node->store().RenewAlone(std::move(renewal), /*asked=*/true);
   }
   map_keeper_.AskSoon();
-  Answer(renewal.id, ForNow("the server is not known yet that gets the key's hash slot"));
+  Answer(renewal.id, ForNow("the new server of the key's hash slot is not known yet"));
 }
 
 // Lists one server after the other. The cursor names the server and holds its own cursor.

@@ -80,15 +80,14 @@ void MapKeeper::OnSlots(const redisReply& reply) {
   SlotMap map;
   if (IsError(&reply)) return connection_.Break(WhyUnfit("CLUSTER SLOTS", TextOf(&reply)));
   if (!ParseSlotMap(reply, {server.host, server.port}, &map)) {
-    return connection_.Break(
-        absl::StrCat("the cluster's map is not understood that ", server.Describe(), " has"));
+    return connection_.Break(absl::StrCat("cannot parse the slot map of ", server.Describe()));
   }
   // What a server says that the others have left behind was true once. If all say so, the cluster
   // is another.
   const bool is_old = epoch_ < known_epoch_ && failures_ < servers_.size();
   if (is_old || map.ranges.empty()) {
     return connection_.Break(
-        absl::StrCat("the cluster's server at ", server.Describe(), " knows no slots"));
+        absl::StrCat("the cluster's server at ", server.Describe(), " reports no slots"));
   }
   known_epoch_ = epoch_;
   LearnServers(map);

@@ -92,7 +92,7 @@ void JudgeHiddenFailover(const ServerFacts& server, const Check& check) {
     return check.Ok("no replication id, so every replica acknowledges each grant");
   check.Fail(
       StrCat("the server has replicas, no replication id and no WAIT: ", server.wait.message()),
-      "A failover can lose a lock without a sign. The key then has two holders.",
+      "A failover can lose a lock undetected. The key then has two holders.",
       "Use a plan that has WAIT, or another store.");
 }
 

@@ -51,7 +51,7 @@ absl::StatusOr<ProbeConnection> ProbeConnection::Open(RedisUrl url, const ProbeT
 
 absl::Status ProbeConnection::Connect() {
   const absl::Duration limit = timer_->Timeout();
-  if (limit == absl::ZeroDuration()) return absl::DeadlineExceededError("the time limit is over");
+  if (limit == absl::ZeroDuration()) return absl::DeadlineExceededError("timed out");
   const timeval timeout = absl::ToTimeval(limit);
   redisOptions options = {};
   options.connect_timeout = options.command_timeout = &timeout;
@@ -88,7 +88,7 @@ absl::Status ProbeConnection::LogIn() {
 
 absl::StatusOr<ProbeReply> ProbeConnection::Call(const std::vector<std::string>& command) {
   const absl::Duration limit = timer_->Timeout();
-  if (limit == absl::ZeroDuration()) return absl::UnavailableError("the time limit is over");
+  if (limit == absl::ZeroDuration()) return absl::UnavailableError("timed out");
   std::vector<const char*> words;
   std::vector<size_t> lengths;
   for (const std::string& word : command) {

@@ -78,9 +78,10 @@ void Acknowledgements::OnWaited(const redisReply& reply, size_t required) {
   }
   acknowledged_ = static_cast<size_t>(reply.integer);
   if (acknowledged_ < required) {
-    return Fail({StoreFailureKind::kRefused, true,
-                 absl::StrCat("only ", acknowledged_, " of ", required, " replicas have it",
-                              required == configured_ ? " (--replication)" : "")});
+    return Fail(
+        {StoreFailureKind::kRefused, true,
+         absl::StrCat("only ", acknowledged_, " of ", required, " replicas acknowledged the write",
+                      required == configured_ ? " (--replication)" : "")});
   }
   if (repl_id_.empty() && !hides_failover_) TellAll();
 }
@@ -101,7 +102,7 @@ void Acknowledgements::OnSaidWho(const redisReply& reply) {
   ServerInfo server;
   ParseInfo(TextOf(&reply), &server);
   if (server.repl_id == repl_id_ && server.role == kPrimaryRole) return TellAll();
-  connection_.Break("the server was not the primary all the time");
+  connection_.Break("the server's role changed during the request");
 }
 
 void Acknowledgements::TellAll() {

@@ -104,7 +104,7 @@ void Handshake::Finish(const Done& done) {
   if (server_.role == "slave") return connection_.Break(WhyNotPrimary());
   if (server_.role != kPrimaryRole) {
     return connection_.Break(
-        absl::StrCat("the server does not say that it is a primary: ", server_.role));
+        absl::StrCat("the server does not report the primary role: ", server_.role));
   }
   done();
 }

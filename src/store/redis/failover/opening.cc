@@ -80,9 +80,10 @@ absl::StatusOr<Opening::Outcome> Opening::Judge(const redisReply& reply, BootTim
   if (code == answer::kNewerFormat) {
     return Unfit(absl::StrCat("the data under ", layout_.state_key(), " has format ",
                               TextOf(reply.element[opened_row::kWhy]),
-                              ", which is newer than this daemon knows; upgrade it"));
+                              ", which is too new for this daemon; upgrade holdfastd"));
   }
-  if (code != answer::kDone) return Unfit(absl::StrCat("open.lua answered ", code));
+  if (code != answer::kDone)
+    return Unfit(absl::StrCat("unexpected response to the opening script: ", code));
   no_grace_ = false;
   const bool same_server = handshake_.MarkInUse();
   const std::string last =

@@ -13,7 +13,7 @@ namespace holdfast::redis {
 namespace {
 
 constexpr char kRaisedMaxLease[] =
-    "this daemon has a greater --max-lease than the others, which have to read it first";
+    "this daemon has a greater --max-lease than the others, and waits until they have read it";
 constexpr char kMissingReplica[] =
     "a replica that could be promoted does not know this daemon yet; the wait ends sooner only if "
     "that replica or a daemon that ran before responds";
@@ -151,7 +151,7 @@ std::optional<Result> Recovery::Refusal(const StoreRequest& request) const {
   }
   if (standing.IsKnown(now)) return std::nullopt;
   return StoreFailure{StoreFailureKind::kRefused, false,
-                      "the daemon has paused, and its replicas may not know it"};
+                      "this daemon was paused, so the replicas may lack its registration"};
 }
 
 void Recovery::NoteChange(const StoreRequest& request, BootTime sent, const Result& result) {
@@ -218,7 +218,7 @@ Pipeline::Verdict Recovery::OnEntryWritten(const redisReply& reply, BootTime sen
   entry.resets = reply.element[kResets]->integer;
   entry.reset_wanted = reply.element[kResetWanted]->integer;
   NoteEntry(entry, early && grace > absl::ZeroDuration(), sent);
-  NoteGrace(grace, "every daemon has reclaimed what it held");
+  NoteGrace(grace, "every daemon has reclaimed its locks");
   return {};
 }
 
@@ -252,7 +252,7 @@ void Recovery::ReportGrace(const std::string& why) {
 void Recovery::OnGraceTimer() {
   const absl::Duration left = reported_grace_until_ - clock_.Now();
   if (left > absl::ZeroDuration()) return grace_timer_.Start(left);
-  NoteGrace(absl::ZeroDuration(), "it is over");
+  NoteGrace(absl::ZeroDuration(), "the grace period has ended");
 }
 
 void Recovery::EndGrace() {

@@ -23,7 +23,7 @@
 namespace holdfast::redis {
 
 // The reason for a grace period that a script has opened.
-inline constexpr char kDataIsAnother[] = "its data was lost, or is another server's";
+inline constexpr char kDataIsAnother[] = "it has lost data, or its data comes from another server";
 
 // Logs a warning when the greatest --max-lease among the daemons changes and exceeds this one's.
 void WarnOfGreaterMaxLease(absl::Duration own, absl::Duration greatest, absl::Duration before,

@@ -100,7 +100,7 @@ Connection::Connection(Options options, uv_loop_t* loop, const Clock& clock, Own
                        if (resolution_ == nullptr) return Ended(WhyNoSentinel());
                        resolution_->connection = nullptr;
                        resolution_ = nullptr;
-                       Ended(TooSlow("finding the host's address"));
+                       Ended(TooSlow("resolving the host name"));
                      }),
       silence_timer_(loop, [this] { OnSilenceCheck(); }),
       server_(options_.url),
@@ -198,7 +198,7 @@ void Connection::OnSocketConnected() {
 
 void Connection::LogIn() {
   if (absl::Status read = ReadLogin(&server_); !read.ok()) {
-    return Break(absl::StrCat("the store's password is not known: ", read.message()));
+    return Break(absl::StrCat("cannot load the store's password: ", read.message()));
   }
   const RedisUrl& url = server_;
   if (!url.password.empty()) {
@@ -329,7 +329,7 @@ void Connection::OnSilenceCheck() {
   }
   // Replies may lie unread because this loop was held up: look once more after it has read.
   if (suspect_ && tls_ != nullptr && !connected_)
-    return Break(WhyNoTls("the handshake timed out, as it does on a port without TLS"));
+    return Break(WhyNoTls("the handshake timed out; the port may not use TLS"));
   if (suspect_) return Break(WhyTooSlow(server_, "a reply", options_.reply_timeout));
   suspect_ = true;
   silence_timer_.Start(absl::Milliseconds(1));

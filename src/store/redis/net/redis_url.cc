@@ -25,7 +25,7 @@ constexpr int kSentinelPort = 26379;
 absl::Status ParseDb(absl::string_view text, RedisUrl* url) {
   if (text.empty()) return absl::OkStatus();
   if (!absl::SimpleAtoi(text, &url->db) || url->db < 0) {
-    return UrlError("database", "has to be a number from 0");
+    return UrlError("database", "must be a non-negative number");
   }
   return absl::OkStatus();
 }
@@ -49,7 +49,7 @@ absl::Status ParseServer(const Url& parts, RedisUrl* url) {
 
 absl::Status ParseSocket(const Url& parts, RedisUrl* url) {
   url->transport = RedisUrl::Transport::kUnix;
-  if (!parts.hosts.empty() || parts.path.empty()) return UrlError("path", "has to begin with a /");
+  if (!parts.hosts.empty() || parts.path.empty()) return UrlError("path", "must begin with a /");
   return PercentDecode("path", "/" + parts.path, &url->path);
 }
 
@@ -57,7 +57,7 @@ absl::Status ParseSocket(const Url& parts, RedisUrl* url) {
 absl::Status ParseSeeds(const Url& parts, RedisUrl* url) {
   absl::Status status = ParseHosts(parts, url->port, &url->seeds);
   status.Update(ParseDb(parts.path, url));
-  if (url->db != 0) status.Update(UrlError("database", "has to be 0 in a cluster"));
+  if (url->db != 0) status.Update(UrlError("database", "must be 0 in a cluster"));
   return status;
 }
 
@@ -99,13 +99,13 @@ absl::Status ParseQuery(const Url& parts, RedisUrl* url) {
   status.Update(ParseDb(db, url));
   if (!status.ok()) return status;
   if (url->cert_file.empty() != url->key_file.empty()) {
-    return UrlError("option", "'cert' and 'key' belong together");
+    return UrlError("option", "'cert' and 'key' must be set together");
   }
   if (!url->user_file.empty() && url->password_file.empty()) {
     return UrlError("option", "'user_file' needs a 'password_file'");
   }
   if (!url->password_file.empty() && !url->password.empty()) {
-    return UrlError("password", "is there twice: before the @, and as 'password_file'");
+    return UrlError("password", "is given twice: before the @, and as 'password_file'");
   }
   return absl::OkStatus();
 }

@@ -53,7 +53,7 @@ Sentinels::Sentinels(const RedisUrl& url, const Connection::Options& options, uv
       ask_timer_(loop, [this] { Ask(); }),
       rotate_timer_(loop, [this] {
         if (asking_.connection().connected())
-          asking_.connection().Break("the primary that it names cannot be used");
+          asking_.connection().Break("the primary that it reports cannot be used");
       }) {}
 
 void Sentinels::OnPrimaryDown() {
@@ -114,9 +114,9 @@ void Sentinels::OnAnswer(const redisReply* reply, std::optional<int64_t> epoch) 
   const std::string at = asking_.connection().server().Describe();
   // Another one may know it.
   asking_.connection().Break(
-      IsError(reply) ? absl::StrCat("the sentinel at ", at, " answers: ", TextOf(reply))
-                     : absl::StrCat("the sentinel at ", at, " knows no primary that is called '",
-                                    url_.primary_name, "': check the name in the store's URL"));
+      IsError(reply) ? absl::StrCat("the sentinel at ", at, " returned: ", TextOf(reply))
+                     : absl::StrCat("the sentinel at ", at, " monitors no primary named '",
+                                    url_.primary_name, "'; check the name in the store's URL"));
 }
 
 void Sentinels::OnAskingFailed(const std::string& why) {
@@ -124,7 +124,7 @@ void Sentinels::OnAskingFailed(const std::string& why) {
   if (++failures_ < url_.sentinels.size()) return;
   failures_ = 0;
   Settle(Fail(Reason::kStoreUnreachable, "",
-              absl::StrCat("no sentinel says where the primary is; the last one: ", why)));
+              absl::StrCat("no sentinel reported the primary's address; last error: ", why)));
 }
 
 void Sentinels::OnReply(const redisReply* reply) {

@@ -177,7 +177,7 @@ void Subscriber::OnDisconnected(const std::string& why) {
   if (IsDenial(why)) {
     StartPolling();
   } else if (why != last_failure_) {
-    log_(LogLevel::kWarn, absl::StrCat("redis: the connection for wake-ups is down: ", why));
+    log_(LogLevel::kWarn, absl::StrCat("redis: the connection for notifications is down: ", why));
     last_failure_ = why;
   }
   for (auto it = channels_.begin(); it != channels_.end();) {

@@ -50,8 +50,7 @@ bool WatchFeed::OnSubscribed(uint64_t request_id) {
 
 void WatchFeed::OnAnnounced(const Command& command, bool uninterrupted) {
   if (watching_ && std::exchange(announced_, true) && !uninterrupted) {
-    responder_.Emit(
-        {StoreEvent::Kind::kNewsMissed, {}, {}, "the sign of watching was gone for a while"});
+    responder_.Emit({StoreEvent::Kind::kNewsMissed, {}, {}, "the store's watch flag had expired"});
   }
   for (const StoreRequest& request : command.requests) {
     responder_.Answer(request.id, Subscribed{});
@@ -103,7 +102,7 @@ void WatchFeed::OnMessage(absl::string_view message) {
 
 void WatchFeed::OnGap() {
   if (!watching_) return;
-  responder_.Emit({StoreEvent::Kind::kNewsMissed, {}, {}, "news may have been missed"});
+  responder_.Emit({StoreEvent::Kind::kNewsMissed, {}, {}, "watch events may have been missed"});
 }
 
 void WatchFeed::OnHeardElsewhere(const HeardNews& heard) {

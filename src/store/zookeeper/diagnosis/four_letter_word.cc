@@ -27,7 +27,7 @@ absl::Status SocketFailure() {
 absl::StatusOr<std::string> Exchange(int fd, const addrinfo& address, const std::string& word,
                                      const ProbeTimer& timer) {
   const absl::Duration limit = timer.Timeout();
-  if (limit == absl::ZeroDuration()) return absl::UnavailableError("the time limit is over");
+  if (limit == absl::ZeroDuration()) return absl::UnavailableError("timed out");
   const timeval timeout = absl::ToTimeval(limit);
   if (setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout) != 0 ||
       setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) != 0 ||

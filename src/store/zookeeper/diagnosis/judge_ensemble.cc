@@ -159,7 +159,8 @@ void JudgeClockNode(const absl::StatusOr<absl::Duration>& offset, Findings* find
   clock.Warn(StrCat("by the last write of any daemon, the leader's clock is ",
                     DurationText(absl::Trunc(absl::AbsDuration(*offset), absl::Seconds(1))),
                     *offset > kClockAhead ? " ahead of" : " behind", " the daemon's"),
-             "A daemon that starts dates existing locks by wall clocks, so they can end late.",
+             "A starting daemon computes the age of existing locks from wall clocks, so they can "
+             "end late.",
              "Run NTP on the servers and the daemons' hosts.");
 }
 
