@@ -14,7 +14,7 @@ from support.daemon import Daemon
 from support.measured_daemon import ALLOCATOR
 from support.unary_client import UnaryClient
 from support.waiting import boot_now, boot_to
-from workload import Workload
+from workload import Workload, warm_up
 
 ROUND_SECONDS = 0.5
 SAMPLES = 60
@@ -44,6 +44,7 @@ def soak(name, folder, minutes, rate):
     daemons = [Daemon(store.url, "--no-grace", env=ALLOCATOR, ready=False) for _ in range(1 if name == "embedded" else 2)]
     for daemon in daemons:
         daemon.wait_serving(60)
+    warm_up(daemons[0].address, store.redis_primaries)
     workload = Workload(daemons[0].address, daemons[-1].address)
     samples = []
     start = boot_now()

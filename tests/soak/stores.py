@@ -31,6 +31,8 @@ def redis_gauges(clients):
 
 
 class Embedded:
+    redis_primaries = 0
+
     def __init__(self, folder):
         self._state = pathlib.Path(folder, "state")
         self.url = f"memory:{self._state}"
@@ -44,6 +46,7 @@ class Embedded:
 
 class Redis:
     count = 1
+    redis_primaries = 1  # that share the keys
 
     def __init__(self, folder):
         folders = [f"{folder}/{number}" for number in range(self.count)]
@@ -66,6 +69,8 @@ class Redlock(Redis):
 
 
 class Sentinel:
+    redis_primaries = 1
+
     def __init__(self, folder):
         self._group = SentinelGroup(folder, down_after_ms=30_000)
         self.url = self._group.url
@@ -80,6 +85,8 @@ class Sentinel:
 
 
 class Cluster:
+    redis_primaries = 3
+
     def __init__(self, folder):
         self._cluster = RedisCluster(folder, "--cluster-node-timeout", "30000")
         self.url = self._cluster.url
@@ -94,6 +101,8 @@ class Cluster:
 
 
 class ZooKeeper:
+    redis_primaries = 0
+
     def __init__(self, folder):
         self._group = ZooKeeperGroup(folder)
         self.url = self._group.url
@@ -112,6 +121,8 @@ class ZooKeeper:
 
 
 class Etcd:
+    redis_primaries = 0
+
     def __init__(self, folder):
         self._group = EtcdGroup(folder)
         self.url = self._group.url

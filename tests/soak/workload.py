@@ -17,6 +17,17 @@ LOST_KEYS = 3  # so few that their histories fill during the warm-up
 ROUNDS_PER_LOSS = 4  # a daemon keeps its last 8,192 losses in memory, which at this rate stays within the noise
 NOTE = "x" * 200
 
+# A daemon notes each Redis primary's sessionless leases for a failover, and first prunes them at 1,024 (RecentChanges).
+WARM_UP_LEASES = 1500
+
+
+def warm_up(address, redis_primaries):
+    """Abandons as many leases as the rounds would in a quarter of an hour on Redis Cluster."""
+    with UnaryClient(address) as client:
+        for first in range(0, WARM_UP_LEASES * redis_primaries, 100):
+            calls = [client.begin_acquire(f"{{{n % 64}}}warm-up-{n}", lease=2, wait=20) for n in range(first, first + 100)]
+            assert all(outcome(call.result()) == "ACQUIRED" for call in calls)
+
 
 class Workload:
     def __init__(self, address, other_address):
