@@ -117,7 +117,7 @@ Fault CheckWaiters(const Parts& parts) {
     ++tries;
     ++of_session[waiter->session];
   }
-  for (const LocalId session : parts.resumes.SessionsOfTakeOvers()) {
+  for (const auto& [question, session] : parts.takeovers.in_flight()) {
     ++tries;
     ++of_session[session];
   }

@@ -24,6 +24,7 @@
 #include "src/engine/lifecycle/revocations.h"
 #include "src/engine/lifecycle/session_life.h"
 #include "src/engine/lifecycle/store_health.h"
+#include "src/engine/lifecycle/takeovers.h"
 #include "src/engine/multikey/sets.h"
 #include "src/engine/observe/inspection.h"
 #include "src/engine/observe/watching.h"
@@ -71,8 +72,8 @@ struct Parts {
                       &steps, &holds,  &bounds, &places, &queue,    &wakeups};
   Retries retries{&turn, &outbox, &log, &sessions, &holds};
   Deadlocks deadlocks{&turn, &outbox, &timers, &sessions, &keys, &holds, &queue};
-  Grants grants{&turn,    &agenda, &outbox, &announcer, &steps,   &holds,    &watchdog,
-                &wakeups, &places, &queue,  &scheduler, &retries, &deadlocks};
+  Grants grants{&turn,     &agenda,  &outbox, &sessions, &announcer, &steps,   &holds,
+                &watchdog, &wakeups, &places, &queue,    &scheduler, &retries, &deadlocks};
   Takes takes{&turn,      &agenda, &outbox, &log,    &sessions, &keys,
               &announcer, &steps,  &holds,  &bounds, &queue,    &retries};
   Releases releases{&turn,  &agenda, &outbox, &log,   &sessions, &keys,
@@ -81,8 +82,8 @@ struct Parts {
   Sets sets{&turn,      &agenda, &outbox,   &timers, &log,     &sessions, &keys,
             &announcer, &holds,  &watchdog, &queue,  &retries, &takes,    &releases};
   Watching watching{&turn, &outbox, &announcer, &tenants};
-  Resumes resumes{&turn,     &outbox, &sessions, &keys,   &chores, &holds,
-                  &watchdog, &bounds, &queue,    &grants, &sets};
+  Takeovers takeovers{&turn, &outbox, &keys, &bounds, &grants};
+  Resumes resumes{&turn, &outbox, &sessions, &chores, &holds, &watchdog, &queue, &takeovers, &sets};
   SessionLife session_life{&turn,  &agenda, &outbox, &sessions, &chores,
                            &holds, &queue,  &sets,   &watching, &resumes};
   Operators operators{&turn,   &agenda, &outbox,   &timers, &sessions,    &keys,

@@ -193,6 +193,10 @@ void CountRefusals(Server& server, Rows& rows) {
   const AcquireOp holder = Attempt("taken", 0);
   server.Ask(holder);
   rows.Count("refusal of a key that another has", [&](int) { server.Ask(Attempt("taken", 1)); });
+  const std::vector<AcquireOp> strangers(kTogether, Attempt("taken", 1));
+  rows.Count(
+      "one of 64 refusals in a call", [&](int) { server.AskAll(strangers); }, [](int) {},
+      kTogether);
   AcquireOp waits = Attempt("taken", 1);
   waits.attempt()->queue = QueueAction::kWait;
   rows.Count("refusal of one who waits", [&](int) { server.Ask(waits); });

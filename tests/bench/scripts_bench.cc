@@ -228,6 +228,25 @@ void MeasureNesting(Scripts& scripts, Rows& rows) {
   rows.Measure("one call that renews keys with one hold", [&] { scripts.Renew(all); });
 }
 
+// The daemon cannot know that these keys are busy, so it sends as many as if they were free.
+void MeasureGeneralPath(Scripts& scripts, Rows& rows) {
+  std::vector<AcquireOp> strangers;
+  int round = 0;
+  const auto take = [&] {
+    std::vector<AcquireOp> holders;
+    strangers.clear();
+    for (++round; holders.size() < 64;) {
+      const std::string key = absl::StrCat("busy-", round, "-", holders.size());
+      holders.push_back(Attempt(key, 0, Mode::kExclusive));
+      strangers.push_back(Attempt(key, 1, Mode::kExclusive));
+      strangers.back().attempt()->queue = QueueAction::kEnqueue;
+    }
+    scripts.AskAll(holders);
+  };
+  rows.Measure(
+      "64 waiters for other daemons' keys in one turn", [&] { scripts.AskAll(strangers); }, take);
+}
+
 void MeasureForce(Scripts& scripts, Rows& rows) {
   scripts.Fill("forced", kCrowd, Mode::kShared);
   const KeyName name{"default", "forced"};
@@ -247,6 +266,7 @@ int main() {
     return 1;
   }
   Rows rows(&scripts);
+  MeasureGeneralPath(scripts, rows);  // before anybody watches
   MeasureReaders(scripts, rows);
   MeasurePermits(scripts, rows);
   MeasureExpiry(scripts, rows);

@@ -109,7 +109,7 @@ TEST_F(Differential, BothStoresAnswerTheSame) {
     EXPECT_GT(sides_[kShortSide]->known_renewals(), 0);
     EXPECT_GT(sides_[kShortSide]->ordinary<AcquireOp>(), 0);
     EXPECT_GT(sides_[kShortSide]->ordinary<ReleaseOp>(), 0);
-    EXPECT_GT(sides_[kShortSide]->passed_on(), 0);
+    EXPECT_GT(sides_[kShortSide]->handoffs(), 0);
     EXPECT_GT(sides_[kClusterSide]->ordinary<AcquireOp>(), 0);
     EXPECT_GT(sides_[kClusterSide]->ordinary<ReleaseOp>(), 0);
   }

@@ -15,7 +15,7 @@ namespace {
 
 constexpr int kSteps = 25;
 // Years after the server's real time, by which no key of a list ends: in 2030, and for some lists
-// in 2033, when tokens have 16 digits, which the scripts' short paths leave to the others.
+// in 2033, when tokens have 16 digits, which the fast release checks in another way.
 constexpr int64_t kStartUnixMs = int64_t{1'893'456'000'000};
 constexpr int64_t kLateStartUnixMs = int64_t{2'000'000'000'000};
 

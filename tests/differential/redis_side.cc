@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "src/base/limits.h"
@@ -32,6 +33,34 @@ for i = 3, #ARGV do redis.call('HSET', KEYS[#KEYS], ARGV[i], string.format('%d',
 return 1
 )lua";
 
+// Precedes each script, and gives it the list's time instead of the server's.
+constexpr char kWithListTime[] = R"lua(
+local redis = (function()
+  local function wrap(run)
+    return function(command, key, ...)
+      if command == 'TIME' then return run('MGET', '#now:s', '#now:us') end
+      if command == 'HGET' and ... == 'calm' and never_calm then return false end
+      if command ~= 'PTTL' then return run(command, key, ...) end
+      local ends = run('PEXPIRETIME', key)
+      return ends < 0 and ends or ends - run('GET', '#now:s') * 1000 - run('GET', '#now:us') / 1000
+    end
+  end
+  return {call = wrap(redis.call), pcall = wrap(redis.pcall)}
+end)()
+)lua";
+
+redis::ScriptSizes SizesOf(Paths paths) {
+  // A list has one call for each request; that a long one is split has a test of its own.
+  redis::ScriptSizes sizes{.force_page = 1000};
+  if (paths == Paths::kLong) {
+    sizes.small_lock_fields = 1'000'000;
+  } else {
+    sizes.small_lock_holds = paths == Paths::kMixed ? 2 : 0;
+    sizes.small_lock_fields = paths == Paths::kMixed ? 12 : 0;
+  }
+  return sizes;
+}
+
 bool IsRenewal(const Step& step) { return std::holds_alternative<RenewOp>(step.requests[0].op); }
 bool IsForce(const Step& step) { return std::holds_alternative<ForceOp>(step.requests[0].op); }
 
@@ -43,10 +72,8 @@ RedisSide::RedisSide(const std::string& socket_path, Paths paths)
       node_(paths == Paths::kCluster ? "node" : "") {
   redis::ServerInfo server;
   server.major_version = 7;
-  scripts_.Build(server);
-  for (const Script script : {Script::kApply, Script::kRenew, Script::kInspect, Script::kForce}) {
-    Load(script);
-  }
+  scripts_.Build(server, redis::ScriptSet::Scope::kAll, SizesOf(paths));
+  for (const Script script : redis::kAllScripts) Load(script);
   Command({"SCRIPT", "LOAD", kAdvance});
   if (const auto reply = Next()) advance_sha_ = reply->str;
 }
@@ -63,38 +90,11 @@ void RedisSide::Load(Script script) {
   shas_[script] = reply->str;
 }
 
-std::string RedisSide::ForTest(absl::string_view text) {
-  std::string changed(text);
-  Replace(&changed, "call('TIME')", "call('MGET','#now:s','#now:us')", true);
-  // Where a script does without the time, `now` is not known.
-  absl::StrReplaceAll({{"try('PTTL', key)",
-                        "(redis.call('PEXPIRETIME', key) - redis.call('GET', '#now:s') * 1000"
-                        " - redis.call('GET', '#now:us') / 1000)"},
-                       {"redis.call('PTTL', key)", "(call('PEXPIRETIME', key) - now)"}},
-                      &changed);
-  Replace(&changed, "call('PTTL', key)", "(call('PEXPIRETIME', key) - now)", false);
-  // A list has one call for each request; that a long one is split has a test of its own.
-  Replace(&changed, "local at_a_time = 32", "local at_a_time = 1000", false);
-  if (paths_ == Paths::kLong) Replace(&changed, "local short = true", "local short = false", false);
-  if (paths_ == Paths::kLong) return changed;
-  const bool always = paths_ != Paths::kMixed;
-  const std::string few = absl::StrCat("local few = ", always ? 0 : 12);
-  const std::string crowded = absl::StrCat("local crowded = ", always ? 0 : 2);
-  Replace(&changed, "local few = 24", few, false);
-  Replace(&changed, "local crowded = 4", crowded, false);
-  // In production an error there means the longer way.
-  Replace(&changed, "pcall(many().view,", "true, (many().view)(", false);
-  Replace(&changed, "pcall(many().narrow,", "true, (many().narrow)(", false);
-  Replace(&changed, "pcall(look_crowd,", "true, look_crowd(", false);
-  return changed;
-}
-
-void RedisSide::Replace(std::string* text, const std::string& what, const std::string& by,
-                        bool needed) {
-  const int found = absl::StrReplaceAll({{what, by}}, text);
-  if (found != 1 && (needed || found != 0)) {
-    trouble_ = absl::StrCat("'", what, "' stands in a script ", found, " times");
-  }
+std::string RedisSide::ForTest(absl::string_view text) const {
+  const size_t body = absl::StartsWith(text, "#!") ? text.find('\n') + 1 : 0;
+  return absl::StrCat(text.substr(0, body),
+                      "local never_calm = ", paths_ == Paths::kLong ? "true" : "false",
+                      kWithListTime, text.substr(body));
 }
 
 void RedisSide::Begin(Script script, size_t args) {
@@ -182,14 +182,6 @@ void RedisSide::SendStep(const Step& step, const redis::KeyLayout& layout) {
   }
 }
 
-// One side expects another time than it is. The cluster's does in some steps, too early or too
-// late.
-redis::Expected RedisSide::ExpectedIn(const Step& step) const {
-  int64_t now = paths_ == Paths::kMixed ? step.unix_ms - 1000 : step.unix_ms;
-  if (paths_ == Paths::kCluster && now % 3 == 0) now += now % 20 == 0 ? 1000 : -1000;
-  return {now, (now - limits::kTokenEpochUnixMillis) * limits::kTokensPerMilli};
-}
-
 void RedisSide::SendRequests(const Step& step, const redis::KeyLayout& layout) {
   if (IsForce(step)) {
     Begin(Script::kForce, redis::kForceArgs);
@@ -197,9 +189,8 @@ void RedisSide::SendRequests(const Step& step, const redis::KeyLayout& layout) {
   } else if (IsRenewal(step)) {
     SendRenewals(step, layout);
   } else {
-    Begin(Script::kApply, redis::ApplyArgs(step.requests.size()));
-    redis::EncodeApply(step.requests, ExpectedIn(step), kMarker, step.daemon, layout, &packer_,
-                       &writer_);
+    Begin(redis::ScriptFor(step.requests), redis::ApplyArgs(step.requests.size()));
+    redis::EncodeApply(step.requests, kMarker, step.daemon, layout, &packer_, &writer_);
   }
   redisAppendFormattedCommand(context_, writer_.wire().data(), writer_.wire().size());
 }
@@ -209,7 +200,7 @@ void RedisSide::SendRenewals(const Step& step, const redis::KeyLayout& layout) {
   for (const StoreRequest& request : step.requests) {
     const auto& op = std::get<RenewOp>(request.op);
     const auto known = known_.find(op.hold.hold_id);
-    const bool usable = known != known_.end() &&
+    const bool usable = paths_ != Paths::kLong && known != known_.end() &&
                         known->second.Allows(redis::DeadlineOf(op, step.unix_ms)) &&
                         !op.agreed.has_value();
     renewals.push_back({&op, usable ? used_[&op] = known->second : redis::KnownRecord()});
@@ -281,14 +272,13 @@ std::vector<Result> RedisSide::ReceiveStep(const Step& step) {
     answers = ReadRenewals(step, *reply);
   } else {
     const redis::Outcome outcome = redis::DecodeOutcome(*reply, n);
-    if (outcome.alone != nullptr) ++(n == 1 ? ordinary_[step.requests[0].op.index()] : passed_on_);
+    if (outcome.alone != nullptr) ++(n == 1 ? ordinary_[step.requests[0].op.index()] : handoffs_);
     if (outcome.kind != redis::Outcome::Kind::kDone && trouble_.empty()) {
       trouble_ = "the call was not carried out";
     }
-    const int64_t token = outcome.alone != nullptr ? ExpectedIn(step).token : 0;
     for (size_t i = 0; i < n && trouble_.empty(); ++i) {
       const auto* acquire = std::get_if<AcquireOp>(&step.requests[i].op);
-      answers.push_back(acquire != nullptr ? redis::DecodeAcquire(outcome.Row(i), *acquire, token)
+      answers.push_back(acquire != nullptr ? redis::DecodeAcquire(outcome.Row(i), *acquire)
                                            : redis::DecodeRelease(outcome.Row(i)));
     }
   }

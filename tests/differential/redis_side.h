@@ -43,8 +43,8 @@ class RedisSide {
     return found == ordinary_.end() ? 0 : found->second;
   }
 
-  // And how many times a release and the next one's acquire had.
-  size_t passed_on() const { return passed_on_; }
+  // The same for a release together with the next waiter's acquire.
+  size_t handoffs() const { return handoffs_; }
 
   // Sends the whole list. `prefix` has to be new to the server.
   void Send(const std::vector<Step>& list, const std::string& prefix);
@@ -53,14 +53,12 @@ class RedisSide {
 
  private:
   void Load(redis::Script script);
-  std::string ForTest(absl::string_view text);
-  void Replace(std::string* text, const std::string& what, const std::string& by, bool needed);
+  std::string ForTest(absl::string_view text) const;
   void Begin(redis::Script script, size_t args);
   void Command(const std::vector<std::string>& args);
   redis::KeyLayout LayoutOf(const std::string& prefix) const;
   void SendLoss(const Step& step, const redis::KeyLayout& layout);
   void SendStep(const Step& step, const redis::KeyLayout& layout);
-  redis::Expected ExpectedIn(const Step& step) const;
   void SendRequests(const Step& step, const redis::KeyLayout& layout);
   void SendRenewals(const Step& step, const redis::KeyLayout& layout);
   // What the daemon would know of records, by the table's answers.
@@ -81,7 +79,7 @@ class RedisSide {
   std::map<std::string, redis::KnownRecord> known_;
   std::map<const RenewOp*, redis::KnownRecord> used_;  // as the renewals were sent
   size_t known_renewals_ = 0;
-  size_t passed_on_ = 0;
+  size_t handoffs_ = 0;
   std::map<size_t, size_t> ordinary_;  // by the place of the kind in StoreRequest::op
   std::string trouble_;
 };

@@ -110,6 +110,13 @@ def test_a_readme_names_every_subfolder(folder):
     assert {name for name in subfolders if f"`{name}/`" not in text_of(f"{folder}/README.md")} == set()
 
 
+def test_the_path_of_one_acquire_names_real_functions():
+    rows = re.findall(r"^\| `([\w/.]+)` \| (`[^|]+`) \|", text_of("docs/architecture.md"), re.MULTILINE)
+    assert len(rows) > 10
+    named = [(file, function) for file, functions in rows for function in re.findall(r"\w+", functions)]
+    assert [(file, name) for file, name in named if not re.search(rf"^\w.*\b{name}\(", text_of(file), re.MULTILINE)] == []
+
+
 def test_every_page_is_one_click_from_the_readme():
     assert set(ROOT.glob("docs/**/*.md")) - {path for path, _ in links(ROOT / "README.md")} == set()
 

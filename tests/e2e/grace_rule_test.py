@@ -6,7 +6,7 @@ import pathlib
 from support.redis_server import RedisServer
 
 RULE = pathlib.Path(__file__).resolve().parents[2] / "src/store/redis/scripts/failover/grace_rule.lua"
-CALL = "local grace, early = grace_rule(cjson.decode(ARGV[1])) return {grace, early and 1 or 0}"
+CALL = "local rule = (function() %s end)() local grace, early = rule(cjson.decode(ARGV[1])) return {grace, early and 1 or 0}"
 NOW, FULL = 1000, 1060
 EARLY = (FULL, 1)
 NONE = (0, 0)
@@ -47,6 +47,6 @@ CASES = {
 
 def test_each_case_gets_its_grace_period(folder):
     with RedisServer(folder) as server:
-        decided = {name: tuple(server.client.eval(RULE.read_text() + CALL, 0, json.dumps(SETTLED | facts)))
+        decided = {name: tuple(server.client.eval(CALL % RULE.read_text(), 0, json.dumps(SETTLED | facts)))
                    for name, (facts, _) in CASES.items()}
     assert decided == {name: expected for name, (_, expected) in CASES.items()}

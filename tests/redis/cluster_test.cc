@@ -160,17 +160,7 @@ TEST_F(ClusterTest, AFlushOpensAGraceThatCountsFromThen) {
   EXPECT_GE(loop_.clock().Now() - flushed, absl::Milliseconds(1490));
 }
 
-// The machine's clock, which a test may shift.
-class ShiftedClock final : public Clock {
- public:
-  BootTime Now() const override { return machine_.Now() + shift; }
-  absl::Duration shift = absl::Hours(1);
-
- private:
-  MachineClock machine_;
-};
-
-// apply_alone_in_cluster.lua. The lease is long, so that a slow machine does not leave that path.
+// The fast paths, which a cluster checks for differently (calm() in fast.lua).
 class ClusterShortPathTest : public ClusterTest {
  protected:
   static constexpr absl::Duration kLease = absl::Minutes(10);
@@ -179,7 +169,6 @@ class ClusterShortPathTest : public ClusterTest {
     ASSERT_NO_FATAL_FAILURE(StartCluster());
     RedisStoreOptions options = At(Url());
     options.max_lease = kLease;
-    options.clock = &clock_;
     client_ = Up(options);
     first_token_ = As<Granted>(Take()).token;  // opens the slot
     As<Released>(GiveBack());
@@ -190,7 +179,6 @@ class ClusterShortPathTest : public ClusterTest {
   std::string StateKey() { return server_->Get({"KEYS", "t:#state{*"}); }
   int64_t ServerSeconds() { return std::stoll(server_->Get({"TIME"})); }
 
-  ShiftedClock clock_;
   std::unique_ptr<StoreClient> client_;
   int64_t first_token_ = 0;
 };
@@ -210,21 +198,6 @@ TEST_F(ClusterShortPathTest, ATokenExceedsOneThatAnotherDaemonGranted) {
   const int64_t ahead = first_token_ + 1'000'000'000'000;
   server_->Run({"HSET", StateKey(), "token", absl::StrCat(ahead)});
   EXPECT_GT(As<Granted>(Take()).token, ahead);
-}
-
-TEST_F(ClusterShortPathTest, AWrongPredictionOfTheServersTimeDoesNotChangeTheLease) {
-  // The second shift is back to the start, after the daemon has corrected its estimate.
-  for (const absl::Duration shift : {absl::Minutes(-1), absl::Minutes(1)}) {
-    server_->Run({"HSET", StateKey(), "token", "100000000000000"});  // below any prediction
-    clock_.shift += shift;
-    const BootTime sent = loop_.clock().Now();
-    As<Granted>(Take());
-    const absl::Duration left =
-        absl::Milliseconds(std::stoll(server_->Get({"PTTL", "t:default:k"})));
-    EXPECT_LE(left, kLease) << shift;
-    EXPECT_GE(left, kLease - (loop_.clock().Now() - sent) - absl::Seconds(1)) << shift;
-    As<Released>(GiveBack());
-  }
 }
 
 TEST_F(ClusterShortPathTest, NothingIsGrantedInAGracePeriodThatTheDaemonDoesNotKnow) {

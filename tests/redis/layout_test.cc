@@ -65,19 +65,12 @@ TEST_F(LayoutTest, AKeyThatGoesFromOneToTheNextInACallLooksLikeAnyOther) {
   AcquireOp holder = Acquire(Hold("k", "a"), kLease, "op-a");
   holder.attempt()->others_wait = true;
   int64_t token = As<Granted>(client_->Ask(holder)).token;
-  int in_time = 0;
   for (const char* owner : {"b", "c", "d"}) {
-    const bool late = owner[0] == 'c';
-    const AcquireOp next = Acquire(Hold("k", owner), late ? absl::Seconds(3) : kLease, "op");
+    const AcquireOp next = Acquire(Hold("k", owner), kLease, "op");
     server_->Run({"CONFIG", "RESETSTAT"});
-    if (late) server_->Stop();
     const uint64_t release = client_->Submit(Release(holder.hold));
     const uint64_t acquire = client_->Submit(next);
     client_->store().Flush();
-    if (late) {
-      loop_.RunFor(absl::Milliseconds(100));
-      server_->Continue();
-    }
     EXPECT_TRUE(As<Released>(client_->Wait(release)).freed);
     const Granted granted = As<Granted>(client_->Wait(acquire));
     EXPECT_GT(granted.token, std::exchange(token, granted.token));
@@ -86,13 +79,11 @@ TEST_F(LayoutTest, AKeyThatGoesFromOneToTheNextInACallLooksLikeAnyOther) {
         Fields(kKey),
         UnorderedElementsAre(absl::StrCat(owner, "-of-sixteen-bytes=1"), absl::StrCat("#t=", token),
                              StartsWith("#h" + id), "#o" + id + "=op\x1f", "#w=1"));
-    const bool asked_for_the_time =
-        absl::StrContains(server_->Get({"INFO", "commandstats"}), "cmdstat_time:");
-    EXPECT_TRUE(asked_for_the_time || !late);
-    in_time += asked_for_the_time ? 0 : 1;
+    EXPECT_THAT(server_->Get({"INFO", "commandstats"}),
+                ::testing::HasSubstr("cmdstat_hgetall:calls=1,"))
+        << "only Fields() reads the whole lock";
     holder = next;
   }
-  EXPECT_GT(in_time, 0);
 }
 
 TEST_F(LayoutTest, AnOrdinaryGrantOfACallForItselfLooksLikeAnyOther) {

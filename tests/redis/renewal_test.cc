@@ -50,7 +50,7 @@ TEST_F(RenewalTest, TheRecordIsComparedAndNotTakenApart) {
     EXPECT_GT(left, absl::Seconds(19));
   }
   const std::string commands = server_->Get({"INFO", "commandstats"});
-  EXPECT_THAT(commands, HasSubstr("cmdstat_hget:calls=3"));
+  EXPECT_THAT(commands, Not(HasSubstr("cmdstat_hmget")));
   EXPECT_THAT(commands, Not(HasSubstr("cmdstat_hset")));
   EXPECT_GT(Left(), 19'000);
   As<Released>(client_->Ask(Release(hold_)));
@@ -63,6 +63,7 @@ TEST_F(RenewalTest, TheFirstOneGoesByWhatTheGrantHasWritten) {
     return As<Granted>(client_->Ask(Acquire(first.hold, absl::Seconds(20)))).note;
   };
   first.note = take();
+  loop_.RunFor(absl::Milliseconds(5));  // so that the renewal moves the deadline
   server_->Run({"CONFIG", "RESETSTAT"});
   EXPECT_GT(As<Renewed>(client_->Ask(first)).lease_remaining, absl::Seconds(19));
   EXPECT_THAT(server_->Get({"INFO", "commandstats"}), Not(HasSubstr("cmdstat_hset")));

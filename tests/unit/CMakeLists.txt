@@ -30,9 +30,6 @@ holdfast_test_properties(words LABEL unit TIMEOUT 60)
 add_test(NAME engine_parts COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/engine_parts_test.py)
 holdfast_test_properties(engine_parts LABEL unit TIMEOUT 60)
 
-add_test(NAME scripts COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/scripts_test.py)
-holdfast_test_properties(scripts LABEL unit TIMEOUT 60)
-
 add_test(NAME hardening COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q -p no:cacheprovider ${CMAKE_CURRENT_SOURCE_DIR}/hardening_test.py)
 holdfast_test_properties(hardening LABEL unit TIMEOUT 120)
 

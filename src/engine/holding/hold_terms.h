@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Fills in the optional parts of a hold's record, for Holds.
+// What a hold was requested with, and how that fills in the optional parts of a hold's record, for
+// Holds.
 #pragma once
 
 #include "src/engine/api/commands.h"
@@ -8,31 +9,37 @@
 
 namespace holdfast::engine {
 
-// From the acquire that created the hold, whose successful attempt was `sent` then.
-inline void SetTerms(const Acquire& command, const SharedText& op_id, BootTime sent,
-                     absl::Duration max_hold, Hold* hold) {
+// What a hold was requested with: by an acquire, or by a resume that took it over.
+struct HoldRequest {
+  const Session& session;
+  const Key& key;
+  const SharedText& owner;
+  absl::Duration lease;
+  absl::Duration feed;
+  uint32_t limit = 0;
+  SharedText op_id = {};
+  SharedText note = {};
+  absl::Duration min_hold = {};
+  bool of_set = false;
+  bool taken_over = false;
+};
+
+// From the request that created the hold, whose successful attempt was `sent` then.
+inline void SetTerms(const HoldRequest& request, BootTime sent, absl::Duration max_hold,
+                     Hold* hold) {
   const BootTime max_hold_end = sent + max_hold;
-  const bool has_min_hold = command.min_hold > absl::ZeroDuration();
+  const bool has_min_hold = request.min_hold > absl::ZeroDuration();
   const bool has_some =
-      command.limit > 0 || !command.note.empty() || has_min_hold || !max_hold_end.is_infinite();
+      request.limit > 0 || !request.note.empty() || has_min_hold || !max_hold_end.is_infinite();
   if (!has_some) return;
   HoldTerms& terms = hold->terms.Make();
-  terms.limit = command.limit;
-  terms.note = command.note;
+  terms.limit = request.limit;
+  terms.note = request.note;
   if (has_min_hold) {
-    terms.min_hold_end = sent + command.min_hold;
-    terms.min_hold_op = op_id;
+    terms.min_hold_end = sent + request.min_hold;
+    terms.min_hold_op = request.op_id;
   }
   // A re-entry does not move it: where it has come nearer, the next renewal finds that.
-  terms.max_hold_end = max_hold_end;
-}
-
-// From a resume's description of the hold, whose takeover was `sent` then.
-inline void SetTerms(const KnownHold& known, BootTime sent, absl::Duration max_hold, Hold* hold) {
-  const BootTime max_hold_end = sent + max_hold;
-  if (known.limit == 0 && max_hold_end.is_infinite()) return;
-  HoldTerms& terms = hold->terms.Make();
-  terms.limit = known.limit;
   terms.max_hold_end = max_hold_end;
 }
 

@@ -6,7 +6,6 @@
 
 #include "src/base/limits.h"
 #include "src/base/lock_modes.h"
-#include "src/engine/holding/hold_terms.h"
 #include "src/engine/holding/recent_ops.h"
 #include "src/engine/records/hold_telemetry.h"
 
@@ -81,82 +80,49 @@ const Hold* Holds::Of(LocalId session, const Key& key, absl::string_view owner) 
   return nullptr;
 }
 
-std::unique_ptr<Hold> Holds::Make(const Session& session, const Key& key, const SharedText& owner,
-                                  absl::Duration lease, const Granted& granted) {
-  auto hold = std::make_unique<Hold>();
-  hold->id = ++last_id_;
-  hold->session = &session;
-  hold->key = &key;
-  SharedText& latest_owner = session.latest_owner.mine();
-  if (latest_owner != owner) latest_owner = owner;
-  hold->owner = latest_owner;
-  hold->hold_id = granted.hold_id;
-  hold->mode = granted.mode;
-  hold->granted = turn_.now;  // not `sent`: in a handoff that is before the release is confirmed
-  hold->lease_class = LeaseClassOf(absl::ToInt64Nanoseconds(lease));
-  hold->lost = granted.revoked.has_value();
-  if (hold->lost) hold->loss = *granted.revoked;
-  return hold;
-}
-
-Hold& Holds::Add(std::unique_ptr<Hold> owned) {
+Hold& Holds::Add(const HoldRequest& request, const Granted& granted, BootTime sent) {
+  auto owned = std::make_unique<Hold>();
   Hold& hold = *owned;
-  const Session& session = *hold.session;
+  const Session& session = request.session;
+  hold.id = ++last_id_;
+  hold.session = &session;
+  hold.key = &request.key;
+  SharedText& latest_owner = session.latest_owner.mine();
+  if (latest_owner != request.owner) latest_owner = request.owner;
+  hold.owner = latest_owner;
+  hold.hold_id = granted.hold_id;
+  hold.mode = granted.mode;
+  hold.granted = turn_.now;  // not `sent`: in a handoff that is before the release is confirmed
+  hold.partial = request.of_set;
+  hold.taken_over = request.taken_over;
+  hold.lease_class = LeaseClassOf(absl::ToInt64Nanoseconds(request.lease));
+  hold.lost = granted.revoked.has_value();
+  if (hold.lost) hold.loss = *granted.revoked;
+  SetTerms(request, sent, granted.max_hold_remaining, &hold);
   RecordAdded(hold, turn_);
   by_name_.insert(&hold);
   session.holds.mine().Append(hold.id);
   sessions_.held.mine().Add(session.connection);
   if (session.tenant != nullptr) ++session.tenant->session_holds.mine();
-  hold.key->holds.mine().push_back(&hold);
+  request.key.holds.mine().push_back(&hold);
   holds_.Add(hold.id, std::move(owned));
   return hold;
 }
 
-void Holds::TakeCountAndLease(Hold& hold, absl::Duration lease, const Granted& granted,
-                              BootTime sent) {
+const Hold& Holds::Record(const HoldRequest& request, const Granted& granted, BootTime sent) {
+  const auto known = by_name_.find(granted.hold_id);
+  Hold& hold = known == by_name_.end() ? Add(request, granted, sent) : **known;
+  const Reindex reindex(hold, hold.session->lease_ends.mine());
+  if (!request.of_set) hold.partial = false;
   if (granted.hold_count > 1) hold.reentered = true;
+  NoteAcquireOp(request.op_id, granted, &hold);
   hold.token = granted.token;
   hold.count = granted.hold_count;
-  hold.lease_ns = std::max(hold.lease_ns, absl::ToInt64Nanoseconds(lease));
+  hold.lease_ns = std::max(hold.lease_ns, absl::ToInt64Nanoseconds(request.lease));
   MoveLeaseEnd(hold, sent + granted.lease_remaining, turn_);
-}
-
-const Hold& Holds::Record(const Waiter& waiter, const HoldRef& asked, const Granted& granted,
-                          BootTime sent) {
-  const Hold* recorded = Named(granted.hold_id);
-  if (recorded == nullptr) {
-    auto made =
-        Make(*sessions_.Find(waiter.session), *waiter.key, asked.owner, waiter.lease, granted);
-    made->partial = waiter.of_set;
-    SetTerms(waiter.command, waiter.op_id, sent, granted.max_hold_remaining, made.get());
-    recorded = &Add(std::move(made));
-  }
-  Hold& hold = Mine(*recorded);
-  const Reindex reindex(hold, hold.session->lease_ends.mine());
-  if (!waiter.of_set) hold.partial = false;
-  NoteAcquireOp(waiter.op_id, granted, &hold);
-  TakeCountAndLease(hold, waiter.lease, granted, sent);
-  if (waiter.command.feed > absl::ZeroDuration()) Feed(hold, waiter.command.feed);
-  return hold;
-}
-
-const Hold& Holds::Adopt(const Session& session, const Key& key, const KnownHold& known,
-                         absl::Duration lease, const Granted& granted, BootTime sent) {
-  const Hold* recorded = Named(granted.hold_id);
-  if (recorded == nullptr) {
-    auto made = Make(session, key, known.owner, lease, granted);
-    made->taken_over = true;
-    SetTerms(known, sent, granted.max_hold_remaining, made.get());
-    recorded = &Add(std::move(made));
-  }
-  Hold& hold = Mine(*recorded);
-  const Reindex reindex(hold, hold.session->lease_ends.mine());
-  hold.partial = false;
-  NoteAcquireOp(/*op_id=*/{}, granted, &hold);
-  TakeCountAndLease(hold, lease, granted, sent);
-  if (known.feed > absl::ZeroDuration()) {
-    Feed(hold, known.feed);
-    hold.terms.Make().feeding.from = 1;
+  if (request.feed > absl::ZeroDuration()) {
+    Feed(hold, request.feed);
+    if (request.taken_over) hold.terms.Make().feeding.from = 1;
   }
   return hold;
 }

@@ -20,6 +20,7 @@
 #include "src/engine/core/outbox.h"
 #include "src/engine/core/sessions.h"
 #include "src/engine/core/steps.h"
+#include "src/engine/holding/hold_terms.h"
 #include "src/engine/records/hold.h"
 #include "src/engine/records/key.h"
 #include "src/engine/records/waiter.h"
@@ -56,13 +57,9 @@ class Holds {
   const All& all() const { return holds_; }
 
   // ---- What becomes of it
-  // The waiter was granted its key by an attempt that was sent then: a new hold, or one count more
+  // The request was granted by an attempt that was sent then: a new hold, or one count more
   // of the one that its session has.
-  const Hold& Record(const Waiter& waiter, const HoldRef& asked, const Granted& granted,
-                     BootTime sent);
-  // The same for a hold that a resumed session brings, and that was taken over with this lease.
-  const Hold& Adopt(const Session& session, const Key& key, const KnownHold& known,
-                    absl::Duration lease, const Granted& granted, BootTime sent);
+  const Hold& Record(const HoldRequest& request, const Granted& granted, BootTime sent);
   // Takes the note and the age of a hold that a resume brought from the store's report.
   void Restore(const Hold& hold, const HolderState& stored);
   // The store has it until then at least.
@@ -105,11 +102,7 @@ class Holds {
   void TellContended(const Key& key);
 
  private:
-  // A record that is complete but for its terms, count and lease.
-  std::unique_ptr<Hold> Make(const Session& session, const Key& key, const SharedText& owner,
-                             absl::Duration lease, const Granted& granted);
-  Hold& Add(std::unique_ptr<Hold> owned);
-  void TakeCountAndLease(Hold& hold, absl::Duration lease, const Granted& granted, BootTime sent);
+  Hold& Add(const HoldRequest& request, const Granted& granted, BootTime sent);
   void NotifyLoss(const Hold& hold, LossReason reason);
 
   Turn& turn_;

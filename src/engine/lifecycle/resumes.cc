@@ -36,19 +36,6 @@ Grant GrantOf(const Hold& hold, BootTime received) {
   return grant;
 }
 
-absl::Duration LeaseOf(const KnownHold& known, const Session& session, const Turn& turn) {
-  return std::min(std::max(known.lease.value_or(session.lease), limits::kMinLease),
-                  turn.options.max_lease);
-}
-
-// Whether a release or an undo is pending that may end the hold. A takeover must not overtake it.
-bool IsBeingGivenBack(const Key* key, const Session& session, const KnownHold& known) {
-  return key != nullptr && std::ranges::any_of(key->steps()->list, [&](const Step& step) {
-           return GivesBack(step) && step.ref.owner == known.owner &&
-                  step.ref.session == session.session_id;
-         });
-}
-
 // Whether the last `opened` that the client received came from this record of the session.
 bool ReturnsTo(const Session& session, const OpenSession& command) {
   const auto& offered = session.told_epochs;
@@ -136,37 +123,13 @@ void Resumes::Ask(const Session& session, KnownHold known) {
   } else if (!allowed) {
     return NoteLost(session, known, LossReason::kForced);  // it is not taken over, so it runs out
   }
-  if (hold == nullptr) return TakeOver(session, std::move(known));
-  outbox_.Ask(Renewing(*hold, turn_), ForResume{++last_question_});
-  questions_.try_emplace(last_question_, Question{session.id, session.channel, std::move(known)});
-}
-
-void Resumes::TakeOver(const Session& session, KnownHold known) {
-  if (!turn_.store_up) return NoteFailure(session, turn_.StoreUnreachable());
-  if (IsBeingGivenBack(keys_.Find(known.name), session, known)) {
-    return NoteFailure(
-        session, absl::UnavailableError("a release of this session is in progress; resume again"));
+  const uint64_t question = ++last_question_;
+  if (hold != nullptr) {
+    outbox_.Ask(Renewing(*hold, turn_), ForResume{question});
+  } else if (const absl::Status sent = takeovers_.Begin(session, known, {question}); !sent.ok()) {
+    return NoteFailure(session, sent);
   }
-  if (const absl::Status room = bounds_.BeginTakeOver(session); !room.ok()) {
-    return NoteFailure(session, room);
-  }
-  AcquireOp op;
-  op.hold = {known.name, known.owner, known.hold_id, session.session_id, session.epoch};
-  op.operation = operation::TakeOver{};
-  op.mode = known.mode;
-  op.limit = known.limit;
-  op.lease = LeaseOf(known, session, turn_);
-  outbox_.Ask(std::move(op), ForTakeOver{++last_question_});
-  questions_.try_emplace(last_question_, Question{session.id, session.channel, std::move(known),
-                                                  /*takes_over=*/true});
-}
-
-std::vector<LocalId> Resumes::SessionsOfTakeOvers() const {
-  std::vector<LocalId> sessions;
-  for (const auto& [id, question] : questions_) {
-    if (question.takes_over) sessions.push_back(question.session);
-  }
-  return sessions;
+  questions_.try_emplace(question, Question{session.id, session.channel, std::move(known)});
 }
 
 void Resumes::AskIfRevoked(const Hold& hold, Question&& question) {
@@ -229,25 +192,14 @@ void Resumes::OnRenewed(const ForResume& question, BootTime sent, const StoreRep
 void Resumes::OnTakenOver(const ForTakeOver& question, BootTime sent, const StoreReply& reply) {
   Question asked;
   const Session* const session = TakeAnswered(question.question, &asked);
-  bounds_.EndTakeOver(asked.session);
-  // Without a record the hold is not renewed. The next resume takes it over again, or it expires.
+  const auto hold = takeovers_.Finish(question, session, asked.known, sent, reply);
   if (session == nullptr) return;
-  KnownHold& known = asked.known;
-  if (const auto* granted = std::get_if<Granted>(&reply.result)) {
-    const Hold& hold = grants_.OnTakenOver(*session, keys_.Of(known.name), known,
-                                           LeaseOf(known, *session, turn_), *granted, sent);
-    // A report on a crowded key is large, and busy responses then come from the store anyway.
-    if (hold.key->holds->size() <= limits::kMaxHoldersInAnswer) {
-      outbox_.Ask(InspectOp{hold.key->name}, ForDetails{hold.id});
-    }
-    Ask(*session, std::move(known));  // it is this daemon's now
-  } else if (const auto* grace = std::get_if<InGrace>(&reply.result)) {
-    turn_.NoteGrace(grace->remaining);
-    NoteFailure(*session, turn_.InGrace());
-  } else if (const auto* failure = std::get_if<StoreFailure>(&reply.result)) {
-    NoteFailure(*session, StatusOf(*failure));
+  if (!hold.ok()) {
+    NoteFailure(*session, hold.status());
+  } else if (*hold == nullptr) {
+    NoteLost(*session, asked.known, RememberedLoss(*session, asked.known.hold_id));
   } else {
-    NoteLost(*session, known, RememberedLoss(*session, known.hold_id));
+    Ask(*session, std::move(asked.known));  // it is this daemon's now
   }
   TellWhenKnown(*session);
 }

@@ -15,34 +15,30 @@
 
 #include "src/base/large_map.h"
 #include "src/engine/api/commands.h"
-#include "src/engine/core/keys.h"
 #include "src/engine/core/outbox.h"
 #include "src/engine/core/sessions.h"
 #include "src/engine/holding/holds.h"
 #include "src/engine/holding/watchdog.h"
+#include "src/engine/lifecycle/takeovers.h"
 #include "src/engine/multikey/sets.h"
-#include "src/engine/requests/grants.h"
 #include "src/engine/support/chores.h"
 #include "src/engine/support/turn.h"
-#include "src/engine/waiting/bounds.h"
 #include "src/engine/waiting/queue.h"
 
 namespace holdfast::engine {
 
 class Resumes {
  public:
-  Resumes(Turn* turn, Outbox* outbox, Sessions* sessions, Keys* keys, Chores* chores, Holds* holds,
-          Watchdog* watchdog, Bounds* bounds, Queue* queue, Grants* grants, Sets* sets)
+  Resumes(Turn* turn, Outbox* outbox, Sessions* sessions, Chores* chores, Holds* holds,
+          Watchdog* watchdog, Queue* queue, Takeovers* takeovers, Sets* sets)
       : turn_(*turn),
         outbox_(*outbox),
         sessions_(*sessions),
-        keys_(*keys),
         chores_(*chores),
         holds_(*holds),
         watchdog_(*watchdog),
-        bounds_(*bounds),
         queue_(*queue),
-        grants_(*grants),
+        takeovers_(*takeovers),
         sets_(*sets) {}
 
   // Of a valid command with `resume`, for which there is room.
@@ -53,8 +49,6 @@ class Resumes {
   void OnDetails(const ForDetails& asked, const StoreReply& reply);
   void OnRenewed(const ForResume& asked, BootTime sent, const StoreReply& reply);
   void OnTakenOver(const ForTakeOver& asked, BootTime sent, const StoreReply& reply);
-  // The session of each takeover that is at the store.
-  std::vector<LocalId> SessionsOfTakeOvers() const;
   // A step of kResumed. False: it is done.
   bool ForgetMore(Chore& chore);
 
@@ -63,14 +57,11 @@ class Resumes {
     LocalId session = 0;
     uint64_t channel = 0;  // the stream that waits for the answer
     KnownHold known;
-    bool takes_over = false;
   };
 
   void AskForAll(const Session& session, std::vector<KnownHold> known, BootTime received);
   // Finds out whether the session still has the hold.
   void Ask(const Session& session, KnownHold known);
-  // For a hold of which this daemon has no record.
-  void TakeOver(const Session& session, KnownHold known);
   // A renewal shows a forced release only by an earlier max hold, so not during the last lease.
   void AskIfRevoked(const Hold& hold, Question&& question);
   // Null: its stream has broken meanwhile, or it was taken up once more.
@@ -87,13 +78,11 @@ class Resumes {
   Turn& turn_;
   Outbox& outbox_;
   Sessions& sessions_;
-  Keys& keys_;
   Chores& chores_;
   Holds& holds_;
   Watchdog& watchdog_;
-  Bounds& bounds_;
   Queue& queue_;
-  Grants& grants_;
+  Takeovers& takeovers_;
   Sets& sets_;
   LargeMap<uint64_t, Question> questions_;
   uint64_t last_question_ = 0;

@@ -126,8 +126,7 @@ void Sets::OnChannelClosed(uint64_t channel) {
 void Sets::ForgetEarlierStreams(LocalId id, uint64_t channel) {
   AcquireSet& set = *sets_.at(id);
   callers_.ForgetEarlier(&set.callers, channel, id);
-  if (set.callers.empty())
-    End(id, Fail(Reason::kCancelled, "", "the command was not repeated in the resume"));
+  if (set.callers.empty()) End(id, Fail(Reason::kCancelled, "", "the resume did not repeat it"));
 }
 
 void Sets::End(LocalId id, const Answer& answer) {

@@ -69,6 +69,19 @@ bool MayBeOurs(const Step& step, const Granted& granted) {
   return !granted.replayed || step.maybe_applied;
 }
 
+HoldRequest RequestOf(const Waiter& waiter, const Session& session) {
+  return {.session = session,
+          .key = *waiter.key,
+          .owner = waiter.command.owner,
+          .lease = waiter.lease,
+          .feed = waiter.command.feed,
+          .limit = waiter.command.limit,
+          .op_id = waiter.op_id,
+          .note = waiter.command.note,
+          .min_hold = waiter.command.min_hold,
+          .of_set = waiter.of_set};
+}
+
 void Describe(const Granted& granted, const Step& step, const Waiter& waiter, const Hold* hold,
               Grant* grant) {
   if (hold != nullptr) grant->lease_class = hold->lease_class;
@@ -130,7 +143,14 @@ void Grants::OnGranted(const Key& key, const Step& step, const Granted& granted)
 const Hold& Grants::OnTakenOver(const Session& session, const Key& key, const KnownHold& known,
                                 absl::Duration lease, const Granted& granted, BootTime sent) {
   // No other hold counts as replaced: this one can be stale data, which a reclaim will replace.
-  const Hold& hold = holds_.Adopt(session, key, known, lease, granted, sent);
+  const Hold& hold = holds_.Record({.session = session,
+                                    .key = key,
+                                    .owner = known.owner,
+                                    .lease = lease,
+                                    .feed = known.feed,
+                                    .limit = known.limit,
+                                    .taken_over = true},
+                                   granted, sent);
   watchdog_.Watch(hold, sent, granted.note);
   KeyHolders::NoteTaken(key, true);
   agenda_.NoteChange(key);
@@ -190,7 +210,7 @@ bool Grants::IsSpoilt(const Waiter& waiter, const Step& step, const Granted& gra
 void Grants::Tell(const Waiter& waiter, const Step& step, const Granted& granted) {
   const Hold* hold = nullptr;
   if (waiter.session != 0) {
-    hold = &holds_.Record(waiter, step.ref, granted, step.sent);
+    hold = &holds_.Record(RequestOf(waiter, *sessions_.Find(waiter.session)), granted, step.sent);
     watchdog_.Watch(*hold, step.sent, granted.note);
     // Little may be left of a lease that another daemon began.
     const bool began_elsewhere = granted.replayed && waiter.takes_up;

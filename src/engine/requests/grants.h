@@ -9,6 +9,7 @@
 #include "src/engine/core/agenda.h"
 #include "src/engine/core/announcer.h"
 #include "src/engine/core/outbox.h"
+#include "src/engine/core/sessions.h"
 #include "src/engine/core/steps.h"
 #include "src/engine/holding/holds.h"
 #include "src/engine/holding/watchdog.h"
@@ -24,12 +25,13 @@ namespace holdfast::engine {
 
 class Grants {
  public:
-  Grants(Turn* turn, Agenda* agenda, Outbox* outbox, Announcer* announcer, Steps* steps,
-         Holds* holds, Watchdog* watchdog, Wakeups* wakeups, Places* places, Queue* queue,
-         Scheduler* scheduler, Retries* retries, Deadlocks* deadlocks)
+  Grants(Turn* turn, Agenda* agenda, Outbox* outbox, const Sessions* sessions, Announcer* announcer,
+         Steps* steps, Holds* holds, Watchdog* watchdog, Wakeups* wakeups, Places* places,
+         Queue* queue, Scheduler* scheduler, Retries* retries, Deadlocks* deadlocks)
       : turn_(*turn),
         agenda_(*agenda),
         outbox_(*outbox),
+        sessions_(*sessions),
         announcer_(*announcer),
         steps_(*steps),
         holds_(*holds),
@@ -63,6 +65,7 @@ class Grants {
   Turn& turn_;
   Agenda& agenda_;
   Outbox& outbox_;
+  const Sessions& sessions_;
   Announcer& announcer_;
   Steps& steps_;
   Holds& holds_;

@@ -41,7 +41,6 @@ bool DecodeAsRow(const redisReply& row) {
   AcquireOp op;
   op.lease = absl::Seconds(30);
   std::string more;
-  CheckResult(redis::DecodeAcquire(row, op, /*expected_token=*/5));
   const bool results[] = {
       CheckResult(redis::DecodeAcquire(row, op)), CheckResult(redis::DecodeRelease(row)),
       CheckResult(redis::DecodeForce(row, &more)),

@@ -267,6 +267,32 @@ TEST_F(ResumeElsewhere, ComingBackItFindsWhatItTookThere) {
   EXPECT_EQ(rig_.OwnerOf("k"), kAlice);
 }
 
+TEST_F(ResumeElsewhere, ATakeoverDoesNotOvertakeAReleaseOfItsHold) {
+  Open(1, 6);
+  const Grant grant = rig_.Take(1, rig_.MakeAcquire("k", kAlice));
+  rig_.HoldUp();
+  Break(1);
+  rig_.Pass(kGrace + absl::Seconds(1));  // the session expires, and its release is pending
+  TakeUp(2, 6, {As(grant)});
+  EXPECT_TRUE(absl::IsUnavailable(rig_.Find<EndStream>(2).value_or(EndStream()).status));
+  rig_.LetGo();
+  const SessionOpened opened = TakeUp(3, 6, {As(grant)});
+  EXPECT_TRUE(opened.kept.empty());
+  EXPECT_EQ(opened.lost.size(), 1);
+}
+
+TEST_F(ResumeElsewhere, ATakeoverThatOutlivesItsStreamIsRepeatedByTheNextResume) {
+  TakeElsewhere("k", 6);
+  rig_.HoldUp();
+  TakeUp(1, 6, {Known("k")});
+  Break(1);
+  rig_.LetGo();
+  EXPECT_EQ(rig_.OwnerOf("k"), kAlice);
+  EXPECT_EQ(TakeUp(2, 6, {Known("k")}).kept.size(), 1);
+  rig_.Do(ConfirmResume{2});
+  EXPECT_FALSE(ReleasesElsewhere("k", 6));
+}
+
 // The client has confirmed a resume at another daemon, and an attempt that it abandoned arrives
 // here.
 TEST_F(ResumeElsewhere, WhatAnotherDaemonHasTakenUpIsLostHere) {

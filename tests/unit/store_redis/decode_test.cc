@@ -131,13 +131,16 @@ TEST(Decode, NumbersOutOfTheirRangeAreRefused) {
   }
 }
 
-TEST(Decode, AGrantIsAsExpectedOrNotAtAll) {
-  const Reply done(Int(1));
-  const Outcome outcome = DecodeOutcome(*done, 1);
+TEST(Decode, ATokenAloneGivesTheTimeOfItsGrant) {
+  const int64_t token = 1234 * limits::kTokensPerMilli + 7;
+  const Reply granted(Int(token));
+  const Outcome outcome = DecodeOutcome(*granted, 1);
   ASSERT_EQ(outcome.kind, Outcome::Kind::kDone);
-  EXPECT_EQ(std::get<Granted>(DecodeAcquire(outcome.Row(0), AcquireOp(), 77)).token, 77);
-  EXPECT_TRUE(IsUnexpected(DecodeAcquire(*Reply(Int(78)), AcquireOp(), 77)));
-  EXPECT_EQ(DecodeOutcome(*done, 2).kind, Outcome::Kind::kMalformed);
+  EXPECT_EQ(outcome.now_ms, limits::kTokenEpochUnixMillis + 1234);
+  EXPECT_EQ(std::get<Granted>(DecodeAcquire(outcome.Row(0), AcquireOp())).token, token);
+  EXPECT_TRUE(std::get<Released>(DecodeRelease(DecodeOutcome(*granted, 2).Row(0))).freed);
+  EXPECT_EQ(DecodeOutcome(*granted, 3).kind, Outcome::Kind::kMalformed);
+  EXPECT_EQ(DecodeOutcome(*Reply(Int(answer::kReleased)), 1).now_ms, 0);
 }
 
 TEST(Decode, AKindThatIsNotKnownIsRefused) {

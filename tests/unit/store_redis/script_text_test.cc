@@ -35,8 +35,29 @@ TEST(ScriptTextTest, CommentsAndIndentationGo) {
 }
 
 TEST(ScriptTextDeathTest, AWordThatNobodyKnowsEndsTheProgram) {
-  EXPECT_DEATH(FilledIn("x = MAX_COUNTS"), "MAX_COUNTS, which is no word");
+  EXPECT_DEATH(FilledIn("x = MAX_COUNTS"), "undefined constant MAX_COUNTS");
   EXPECT_EQ(FilledIn("KEYS[1] == ARGV[1]"), "KEYS[1] == ARGV[1]\n");
+}
+
+TEST(ScriptTextTest, ANamedFunctionIsCopiedWithoutItsModule) {
+  const ModuleSources modules = {
+      {"m", "\nlocal function f(a)\n  return a\nend\n\nlocal function g()\nend\n\nreturn {}"}};
+  EXPECT_EQ(Link("local h = require('m').f", modules), "local function h(a)\n  return a\nend\n");
+}
+
+TEST(ScriptTextTest, OnlyReachableModulesAreLinkedAndOnlyInFrontOfTheirFirstUse) {
+  const ModuleSources modules = {{"outer", "local inner = require('inner')\nreturn inner"},
+                                 {"inner", "\nreturn 'from inner'"},
+                                 {"unused", "\nreturn 'from unused'"}};
+  const std::string text = Link("if fast then return 1 end\nreturn require('outer')", modules);
+  EXPECT_EQ(text.find("if fast then"), 0U);
+  EXPECT_NE(text.find("from inner"), std::string::npos);
+  EXPECT_EQ(text.find("from unused"), std::string::npos);
+}
+
+TEST(ScriptTextDeathTest, AnUnknownModuleOrFunctionEndsTheProgram) {
+  EXPECT_DEATH(Link("return require('m')", {}), "unknown module: m");
+  EXPECT_DEATH(Link("local f = require('m').f", {{"m", "\nreturn {}"}}), "unknown function: f");
 }
 
 TEST(ScriptTextTest, EveryScriptIsAssembledForOldServersToo) {

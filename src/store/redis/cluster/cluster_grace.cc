@@ -19,7 +19,7 @@ ClusterGrace::ClusterGrace(const RedisStoreOptions& options, NodeSet* nodes, Sha
       emit_(std::move(emit)),
       history_(clock_),
       moves_(options, nodes, &history_),
-      timer_(loop, [this] { Report("it is over"); }) {}
+      timer_(loop, [this] { Report("the grace period has ended"); }) {}
 
 void ClusterGrace::OnStoreUp() {
   store_up_ = true;
@@ -91,7 +91,6 @@ void ClusterGrace::Learn(ClusterNode& node, absl::Duration remaining, const std:
   const BootTime until = clock_.Now() + remaining;
   if (until >= node.grace_until + kGraceTolerance) {
     node.grace_until = until;
-    node.store().set_grace_until(until);
     if (ShardRegistry* const shard = node.store().registry()) shard->CheckSoon();
   }
   if (is_longest) Report(why);
@@ -112,11 +111,10 @@ void ClusterGrace::OnShardAdmits(ShardRegistry& shard) {
 
 void ClusterGrace::Reopen(ClusterNode& node) {
   node.grace_until = BootTime();
-  node.store().set_grace_until(BootTime());
   node.store().CloseSlots();
   if (!store_up_) return;
   // Only the end of a grace period wakes the waiters.
-  emit_({StoreEvent::Kind::kGrace, {}, {}, "every daemon has reclaimed what it held"});
+  emit_({StoreEvent::Kind::kGrace, {}, {}, "every daemon has reclaimed its locks"});
   timer_.Stop();
   if (Remaining() > absl::ZeroDuration()) Report(kServerLostData);
 }
@@ -127,7 +125,6 @@ void ClusterGrace::EndGrace() {
   shards_.ForEach([](ShardRegistry& shard) { shard.EndGrace(); });
   for (const auto& [key, node] : nodes_.all()) {
     node->grace_until = BootTime();
-    node->store().set_grace_until(BootTime());
     node->store().CloseSlots();
   }
   timer_.Start(absl::ZeroDuration());

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Grace periods in a cluster. Each slot has its own, decided by scripts/open_slot.lua from what
+// Grace periods in a cluster. Each slot has its own, decided by open_slot.lua from what
 // this class knows of the servers' past. The engine hears of the longest one.
 #pragma once
 

@@ -2,7 +2,7 @@
 //
 // What a server of a cluster has been: who it is, and since when it has lost no data, be it by a
 // restart, a promotion or a flush. A server does not tell that, so daemons remember it for each
-// other in a record of its own (scripts/meet.lua).
+// other in a record of its own (meet.lua).
 #pragma once
 
 #include <cstdint>

@@ -102,7 +102,7 @@ void NodeStore::OnTick() {
     if (reply == nullptr || IsError(reply)) return;
     ServerInfo server;
     ParseInfo(TextOf(reply), &server);
-    if (!past_.IsSame(server)) connection_.Break("the server has been made a replica");
+    if (!past_.IsSame(server)) connection_.Break("the server has become a replica");
   });
   const int slot = cluster_.AnySlotOf(*this);
   if (asked && ++ticks_ % kTicksPerMeeting == 0) RefreshPast();
@@ -131,7 +131,7 @@ std::optional<Result> NodeStore::Refusal(const StoreRequest& request) {
 }
 
 void NodeStore::Send(std::unique_ptr<Command> command) {
-  // Who watches is known by who listens (common_audience_in_cluster.lua).
+  // Who watches is known by who listens (scripts/lib/state.lua).
   if (command->script == Script::kWatch)
     return node_.feed().OnAnnounced(*command, /*uninterrupted=*/true);
   if (command->script == Script::kInspect) {
@@ -342,11 +342,12 @@ void NodeStore::OnNotOpened(int slot, const redisReply& reply) {
     cluster_.OnDoubt();
     return gate_.NotOpened(slot, SlotGate::Why::kDown);
   }
-  const std::string why = HasCells(reply, opened_slot_row::kShape)
-                              ? absl::StrCat("the data of a hash slot has format ",
-                                             TextOf(reply.element[opened_slot_row::kWhy]),
-                                             ", which is newer than this daemon knows; upgrade it")
-                              : WhyUnfit("EVAL", TextOf(&reply));
+  const std::string why =
+      HasCells(reply, opened_slot_row::kShape)
+          ? absl::StrCat("the data of a hash slot has format ",
+                         TextOf(reply.element[opened_slot_row::kWhy]),
+                         ", which is too new for this daemon; upgrade holdfastd")
+          : WhyUnfit("EVAL", TextOf(&reply));
   for (const std::unique_ptr<Command>& command : gate_.TakeWaiting(slot)) Refuse(*command, why);
 }
 
@@ -362,13 +363,14 @@ void NodeStore::RenewAlone(StoreRequest renewal, bool asked) {
       absl::StrCat(absl::ToInt64Milliseconds(absl::Ceil(op.lease, absl::Milliseconds(1))));
   const std::string owner = op.hold.owner;
   const std::string hold_id = op.hold.hold_id;
-  static_assert(renew_alone_arg::kOwner == 1 && renew_alone_arg::kHoldId == 2 &&
-                renew_alone_arg::kWho == 3 && renew_alone_arg::kLease == 4);
+  static_assert(renew_migrating_arg::kOwner == 1 && renew_migrating_arg::kHoldId == 2 &&
+                renew_migrating_arg::kWho == 3 && renew_migrating_arg::kLease == 4);
   const uint64_t id = renewal.id;
   const auto answer = [this, asked, sent = clock_.Now(), renewal = std::move(renewal)](
                           const redisReply* reply) { OnRenewedAlone(renewal, asked, sent, reply); };
-  if (!connection_.Call({"EVAL", scripts_.renew_alone_text(), "1", key, owner, hold_id, who, lease},
-                        answer)) {
+  if (!connection_.Call(
+          {"EVAL", scripts_.renew_migrating_text(), "1", key, owner, hold_id, who, lease},
+          answer)) {
     responder_.AnswerUnreachable(id, false);
   }
 }

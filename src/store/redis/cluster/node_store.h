@@ -21,7 +21,7 @@ namespace holdfast::redis {
 
 class NodeStore final : private Node::Host, private SlotGate::Host {
  public:
-  // What a slot's grace depends on beside the server itself (scripts/open_slot.lua).
+  // What a slot's grace depends on beside the server itself (open_slot.lua).
   struct SlotPast {
     absl::Duration node_whole_for;          // the server has lost no data that the slot had
     absl::Duration whole_for;               // nor has any other of the cluster
@@ -84,7 +84,6 @@ class NodeStore final : private Node::Host, private SlotGate::Host {
   // The registry of the shard that the server leads or last led; null if there is none.
   void set_registry(ShardRegistry* registry) { registry_ = registry; }
   ShardRegistry* registry() const { return registry_; }
-  void set_grace_until(BootTime until) { node_.encoder().set_grace_until(until); }
   // See Node.
   void RefuseUnconfirmed(const std::string& why) { node_.RefuseUnconfirmed(why); }
   // Reads the server's record now instead of with the next periodic call.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Compares the data's marker with the server behind a connection, and opens a grace period if they
-// differ (scripts/open.lua).
+// differ (open.lua).
 #pragma once
 
 #include <cstdint>

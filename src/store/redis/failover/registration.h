@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The entry of this life of the daemon in the registry that lies with the data
-// (scripts/registry.lua): written again and again while it is connected, until it has found its way
+// (registry.lua): written again and again while it is connected, until it has found its way
 // to the replicas, and faster while a grace period may end early.
 //
 // Everything happens on the loop's thread.

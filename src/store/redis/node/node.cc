@@ -50,7 +50,7 @@ Node::Node(const RedisStoreOptions& options, const Connection::Options& server, 
       batcher_(&connection_, pipeline_, layout_,
                [this](std::unique_ptr<Command> command) { host_.Send(std::move(command)); }),
       heartbeat_(&connection_, &batcher_, loop, *options.clock),
-      encoder_(scripts_, server_clock_, *options.clock, heartbeat_.daemon()),
+      encoder_(scripts_, server_clock_, heartbeat_.daemon()),
       reader_(&connection_, &batcher_, &encoder_, &responder_, &server_clock_, this),
       inspector_(&connection_, layout_, &batcher_, &responder_),
       feed_(&connection_, layout_, &batcher_, &inspector_, &responder_, loop, *options.clock,
@@ -92,10 +92,10 @@ void Node::TryWait() {
     if (reply == nullptr) return;
     const std::string error(IsError(reply) ? TextOf(reply) : "");
     if (needs_wait_ && IsError(reply)) {
-      return connection_.Break(absl::StrCat(
-          "the server does not say what its replicas have, which --replication=acked:N needs "
-          "(async does without it, and without its promise): WAIT: ",
-          error));
+      return connection_.Break(
+          absl::StrCat("the server refuses WAIT, which --replication=acked:N needs (async does "
+                       "not, but allows split-brain): ",
+                       error));
     }
     responder_.acknowledgements().OnServer(handshake_.server(), error);
     host_.Open([] {});
@@ -231,10 +231,9 @@ void Node::Dispatch(StoreRequest&& request) {
 
 void Node::DispatchAcquire(StoreRequest&& request) {
   const auto& op = std::get<AcquireOp>(request.op);
-  if (!IsKnown(op.mode)) return responder_.Answer(request.id, Invalid("there is no such mode"));
+  if (!IsKnown(op.mode)) return responder_.Answer(request.id, Invalid("unknown lock mode"));
   if (op.lease > max_lease_) {
-    return responder_.Answer(
-        request.id, Invalid("the lease is longer than the longest that this store allows"));
+    return responder_.Answer(request.id, Invalid("the lease exceeds this store's maximum"));
   }
   if (const operation::Attempt* const attempt = op.attempt()) {
     heartbeat_.NoteDaemon(attempt->place.daemon);
@@ -264,6 +263,9 @@ Pipeline::Verdict Node::Read(std::unique_ptr<Command> command, const redisReply&
   switch (command->script) {
     case Script::kApply:
     case Script::kGive:
+    case Script::kAcquireOne:
+    case Script::kReleaseOne:
+    case Script::kHandoff:
       return reader_.OnApplied(std::move(command), reply);
     case Script::kRenew:
       return reader_.OnRenewed(std::move(command), reply);

@@ -30,8 +30,8 @@ std::unique_ptr<Sentinels> RedisStore::MakeSentinels(const RedisStoreOptions& op
   const auto on_switch = [this](const RedisUrl& primary) {
     const std::string address = primary.Describe();
     node_.log()(LogLevel::kWarn,
-                absl::StrCat("the sentinels have made another server the primary: ", address));
-    node_.connection().Break(absl::StrCat("the primary is another server now: ", address));
+                absl::StrCat("the sentinels have promoted another server: ", address));
+    node_.connection().Break(absl::StrCat("the primary has changed: ", address));
   };
   return std::make_unique<Sentinels>(url, ConnectionOptions(options, url), loop, clock_, on_switch);
 }
@@ -111,7 +111,6 @@ void RedisStore::OnDataLost(const std::string& why) {
 }
 
 void RedisStore::OnGraceChanged(absl::Duration remaining, const std::string& why) {
-  node_.encoder().set_grace_until(clock_.Now() + remaining);
   if (remaining <= absl::ZeroDuration()) node_.feed().OnGraceOver();
   node_.responder().Emit({StoreEvent::Kind::kGrace, {}, remaining, why});
 }

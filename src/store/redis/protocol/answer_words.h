@@ -37,8 +37,6 @@ enum Code : int64_t {
   kFreshlyGrantedBesideOthers = 18,  // fresh_row: somebody else is first in line
   kDoneAndWatched = 19,              // kDone, and somebody watches
   kRefused = 20,                     // refused_row
-  // To a release and the next one's acquire: both were done, the grant as it was expected.
-  kPassedOn = 21,
 };
 }  // namespace answer
 
@@ -133,8 +131,8 @@ enum Cell : size_t { kLeaseLeft = 1, kMaxHoldLeft, kCells };  // ms; -1: none
 inline constexpr absl::string_view kShape = "ntt";
 }  // namespace renewed_row
 
-// What renew.lua says of each lock, one after the other, but of those that were renewed as the
-// daemon knew them: nothing.
+// What renew_batch.lua says of each lock, one after the other, but of those that were renewed as
+// the daemon knew them: nothing.
 namespace renewal_cell {
 enum Cell : size_t {
   kWhich,  // counted from 0
@@ -255,7 +253,8 @@ inline constexpr absl::string_view kShape = "ntb";
 }  // namespace shard_row
 
 // The reason that open_slot.lua gives for a slot that has lost its keys while no server lost any.
-inline constexpr absl::string_view kWhyMarkerGone = "its marker is gone";
+inline constexpr absl::string_view kWhyMarkerGone =
+    "the data of a slot was flushed or lost (no marker)";
 
 static_assert(shard_row::kShape.size() == shard_row::kCells);
 static_assert(met_row::kShape.size() == met_row::kCells);

@@ -40,39 +40,29 @@ inline size_t LookArgs(size_t names, bool one) {
   return CallArgs(names, one ? look_arg::kEnd : look_arg::kEndOfList);
 }
 
+// Rounded up.
+int64_t Millis(absl::Duration d);
+
 // What a hold's record says of its session.
 std::string WhoOf(const HoldRef& hold);
 
-// What the state says in calm times (state_field::kCalm): the marker, but of its incarnation only
-// the beginning, because that is read so often. The opening, a time in us, would nearly do alone.
-std::string CalmOf(absl::string_view marker);
-
-// The letters (flag) of an acquire, in their order.
-std::string FlagsOf(const AcquireOp& op);
+// What calm() in fast.lua expects. In a cluster that is the marker. Otherwise it is the value of
+// state_field::kCalm: the marker with its incarnation shortened, because it is read so often. The
+// opening, a time in us, is nearly unique by itself.
+std::string CalmOf(absl::string_view marker, const KeyLayout& layout);
 
 // What goes through apply.lua: acquires, releases, and what looks after lines.
 bool IsApplied(const StoreRequest& request);
 
-// What is expected of a grant, so that the script need only see whether that is right.
-struct Expected {
-  int64_t now = 0;    // by the server's clock, ms; 0: that is not known, or needs a closer look
-  int64_t token = 0;  // greater than the last one
-};
-// It counts from when the request was sent, as it does for its holder, if it was on its way for no
-// more than one of so many parts of its lease: by as much may the server's clock have jumped
-// unseen, and that is half of the safety margin.
-inline constexpr int64_t kPartsOfLease = 100;
-// Of shorter leases that would be less than a request often takes.
-inline constexpr absl::Duration kLeastExpectedLease = absl::Milliseconds(500);
+// Whether the fast path serves such a request, provided that its key is uncontended.
+bool FitsFastPath(const StoreRequest& request);
 
 // The record that the grant of a free key writes for a hold that can end with its key; nothing
 // where another one is written. `granted`: when that is, ms by the server's clock.
 KnownRecord RecordOfGrant(const AcquireOp& op, int64_t granted);
 
 // `requests` are carried out in their order in one step. `life` is the daemon's.
-void EncodeApply(absl::Span<const StoreRequest> requests, const Expected& expected,
-                 const std::string& marker, const std::string& life, const KeyLayout& layout,
-                 StringPacker* packer, RespWriter* out);
+void EncodeApply(absl::Span<const StoreRequest> requests, const std::string& marker, const std::string& life, const KeyLayout& layout, StringPacker* packer, RespWriter* out);
 void EncodeBeat(const std::string& marker, const std::string& life, const KeyLayout& layout,
                 RespWriter* out);
 // See registry_arg.
@@ -121,9 +111,11 @@ struct Outcome {
   absl::Duration grace;
   bool watched = false;  // somebody watches
   // kDone: what is answered to each request.
-  const redisReply& Row(size_t i) const { return *(alone != nullptr ? alone : rows[i]); }
+  const redisReply& Row(size_t i) const;
   absl::Span<redisReply* const> rows;
-  const redisReply* alone = nullptr;  // in their place, for all: without the time
+  // In their place, from a fast path: the last request's row. A token then gives the time, too.
+  const redisReply* alone = nullptr;
+  bool handoff = false;  // with `alone`: the release in front of that request has freed the key
 };
 Outcome DecodeOutcome(const redisReply& reply, size_t requests);
 
@@ -132,8 +124,7 @@ bool SaysYes(const redisReply& row);
 
 // `row` answers `op`: a number alone leaves out what follows from it. All cells of a row are there,
 // and in range, or the result is Unexpected().
-// `expected_token`: of an answer that is a number alone, as the call expected it; else 0.
-Result DecodeAcquire(const redisReply& row, const AcquireOp& op, int64_t expected_token = 0);
+Result DecodeAcquire(const redisReply& row, const AcquireOp& op);
 Result DecodeRelease(const redisReply& row);
 // `more`: after which hold to go on; null: that is not asked.
 Result DecodeForce(const redisReply& reply, std::string* more = nullptr);

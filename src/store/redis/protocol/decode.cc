@@ -98,9 +98,10 @@ StoreFailure DecodeFailure(const redisReply& row) {
     case answer::kHoldIdInUse:
       return {StoreFailureKind::kOther, false, "the hold id is in use"};
     case answer::kTooManyCounts:
-      return {StoreFailureKind::kLimit, false, "the owner holds the key too often"};
+      return {StoreFailureKind::kLimit, false,
+              "the owner has reached the maximum hold count for the key"};
     case answer::kTooManyHolds:
-      return {StoreFailureKind::kLimit, false, "the key has as many holds as it may"};
+      return {StoreFailureKind::kLimit, false, "the key has reached its maximum number of holds"};
     default:
       return Unexpected(row);
   }
@@ -140,12 +141,27 @@ Result DecodeBusy(const redisReply& row) {
 
 }  // namespace
 
+const redisReply& Outcome::Row(size_t i) const {
+  static const redisReply kReleased = [] {
+    redisReply row = {};
+    row.type = REDIS_REPLY_INTEGER;
+    row.integer = answer::kReleased;
+    return row;
+  }();
+  if (alone == nullptr) return *rows[i];
+  return handoff && i == 0 ? kReleased : *alone;
+}
+
 Outcome DecodeOutcome(const redisReply& reply, size_t requests) {
   Outcome outcome;
-  const bool passed_on = requests == 2 && reply.integer == answer::kPassedOn;
-  if (reply.type == REDIS_REPLY_INTEGER && (requests == 1 || passed_on)) {
+  const bool is_token = IsToken(reply) && reply.integer != answer::kReleased;
+  if (reply.type == REDIS_REPLY_INTEGER && (requests == 1 || (requests == 2 && is_token))) {
     outcome.kind = Outcome::Kind::kDone;
     outcome.alone = &reply;
+    outcome.handoff = requests == 2;
+    if (is_token) {
+      outcome.now_ms = reply.integer / limits::kTokensPerMilli + limits::kTokenEpochUnixMillis;
+    }
     return outcome;
   }
   const int64_t code = ReplyCode(reply);
@@ -166,12 +182,7 @@ Outcome DecodeOutcome(const redisReply& reply, size_t requests) {
 
 bool SaysYes(const redisReply& row) { return row.type == REDIS_REPLY_INTEGER && row.integer != 0; }
 
-Result DecodeAcquire(const redisReply& row, const AcquireOp& op, int64_t expected_token) {
-  if (expected_token != 0) {
-    const bool as_expected = row.type == REDIS_REPLY_INTEGER &&
-                             (row.integer == answer::kDone || row.integer == answer::kPassedOn);
-    return as_expected ? Result(FreshGrant(op, expected_token)) : Unexpected(row);
-  }
+Result DecodeAcquire(const redisReply& row, const AcquireOp& op) {
   if (IsToken(row)) return FreshGrant(op, row.integer);
   if (row.type != REDIS_REPLY_ARRAY) return Unexpected(row);
   switch (ReplyCode(row)) {
@@ -205,7 +216,7 @@ Result DecodeRelease(const redisReply& row) {
   const int64_t code = ReplyCode(row);
   if (row.type == REDIS_REPLY_INTEGER) {
     // Nothing more to say of it.
-    if (code == answer::kReleased || code == answer::kPassedOn) {
+    if (code == answer::kReleased) {
       return Released{0, 0, true, absl::ZeroDuration()};
     }
     return code == answer::kHoldGone ? Result(HoldGone{}) : Unexpected(row);
@@ -361,13 +372,13 @@ StoreFailure Refusal(absl::string_view message, bool maybe_applied) {
 }
 
 StoreFailure NoLock() {
-  return {StoreFailureKind::kWrongType, false, "what is stored under the key is no lock"};
+  return {StoreFailureKind::kWrongType, false, "the data under the key is not a lock"};
 }
 
 StoreFailure Unexpected(const redisReply& reply) {
-  std::string text = absl::StrCat("unexpected answer from Redis (type ", reply.type);
+  std::string text = absl::StrCat("unexpected response from Redis (type ", reply.type);
   if (reply.type == REDIS_REPLY_ARRAY) {
-    absl::StrAppend(&text, ", code ", ReplyCode(reply), ", ", reply.elements, " cells");
+    absl::StrAppend(&text, ", code ", ReplyCode(reply), ", ", reply.elements, " elements");
   }
   absl::StrAppend(&text, ")", reply.str == nullptr ? "" : ": ");
   if (reply.str != nullptr) absl::StrAppend(&text, absl::string_view(reply.str, reply.len));

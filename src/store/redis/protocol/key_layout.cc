@@ -23,18 +23,6 @@ std::string EscapeGlob(absl::string_view text) {
 
 }  // namespace
 
-absl::string_view MarkOf(Mode mode) {
-  switch (mode) {
-    case Mode::kExclusive:
-      return "";
-    case Mode::kShared:
-      return mode_mark::kShared;
-    case Mode::kPermit:
-      return mode_mark::kPermit;
-  }
-  std::abort();  // the store refuses what is no mode
-}
-
 std::string ChannelMark(absl::string_view beside, int database, absl::string_view node) {
   if (!node.empty()) return absl::StrCat(beside, "@", node);
   return database == 0 ? std::string(beside) : absl::StrCat("#", database, beside);
@@ -89,7 +77,7 @@ size_t KeyLayout::InOneSlot(absl::Span<const KeyName> names) const {
 std::string KeyLayout::Refusal(const KeyName& name) const {
   if (!prefix_.empty()) return "";
   if (name.ns != kDefaultNamespace) {
-    return absl::StrCat("an empty key prefix serves the namespace 'default' only, not '", name.ns,
+    return absl::StrCat("an empty key prefix supports only the namespace 'default', not '", name.ns,
                         "'");
   }
   return absl::StartsWith(name.key, "#") ? "with an empty key prefix a key may not begin with '#'"

@@ -18,7 +18,7 @@
 //   <prefix>#replicas                a hash: address and port of each replica that was lately
 //                                    listed, and when last (replicas_field has the others)
 //   <prefix>#fleet:<table>           a hash, and with ":expiries" appended a sorted set: one table
-//                                    of the directory (scripts/directory.lua)
+//                                    of the directory (directory.lua)
 //   <prefix>#free:<namespace>:<key>  the channel that tells of its release, while somebody waits:
 //                                    the daemon that the key is kept for, or nothing. With byte 31
 //                                    and a daemon's life appended, the same for that daemon alone
@@ -26,7 +26,7 @@
 //                                    holds, or fixed their end: which (nothing: all), byte 31, and
 //                                    the lock's key
 //   <prefix>#watch                   the channel of all news, while somebody watches: a message a
-//                                    call (scripts/common_watch.lua)
+//                                    call (scripts/lib/events.lua)
 // Redis' channels know no databases: in another than 0 they begin with '#' and its number after the
 // prefix (#1#free:..., #1#watch).
 // An empty prefix serves the namespace "default" only: the lock is just <key> (which then may not
@@ -115,12 +115,10 @@ inline constexpr absl::string_view kWriter = "#x";    // until when nobody joins
 inline constexpr absl::string_view kCrowd = "#c";     // there is an index, and so many holds in it
 inline constexpr absl::string_view kIds = "#i";       // and an owner: the ids of his holds, between
                                                       // bytes 31; where there is an index
-inline constexpr absl::string_view kNotInIndex = "^#[noiw]";  // a pattern of Lua's
 
 // The record of a hold has, between bytes 31: count, granted at, lease, max hold (0: none), min
 // hold, epoch, session; lease, max hold and min hold are counted from the grant. So it stays below
-// the 64 bytes up to which Redis keeps a hash compact (less memory, less time) and in the order in
-// which it was written, which the scripts' short paths use but do not rely on. A record where
+// the 64 bytes up to which Redis keeps a hash compact (less memory, less time). A record where
 // several may hold the key begins with this letter, has the release delay and a permit's number (or
 // 0) before the epoch, and the owner at the end: a daemon that knows exclusive locks only finds no
 // lock there, instead of a writer.
@@ -139,13 +137,12 @@ namespace lease_mark {
 inline constexpr absl::string_view kEndsWithKey = "0";
 }
 
-// Modes, in a hash and in a request's flags; a limited one (src/base/lock_modes.h) has its limit
+// Modes, in a hash; a limited one (src/base/lock_modes.h) has its limit
 // after the letter. EXCLUSIVE has none.
 namespace mode_mark {
 inline constexpr absl::string_view kShared = "s";
 inline constexpr absl::string_view kPermit = "p";
 }  // namespace mode_mark
-absl::string_view MarkOf(Mode mode);
 
 namespace state_field {
 inline constexpr absl::string_view kFormat = "format";  // the version of all this
@@ -202,9 +199,6 @@ inline constexpr absl::string_view kLosses = "losses";       // as in node_field
 inline constexpr absl::string_view kLossesOf = "losses_of";  // the incarnation that had them
 }  // namespace shard_field
 
-// While a script changes a lock that ends sooner, it ends that much later.
-inline constexpr absl::Duration kLeastExpiry = absl::Seconds(1);
-
 class KeyLayout {
  public:
   // `node`: the id of a cluster's node; empty: the server is none.
@@ -221,6 +215,7 @@ class KeyLayout {
   size_t InOneSlot(absl::Span<const KeyName> names) const;
 
   const std::string& state_key() const { return state_key_; }
+  bool in_cluster() const { return !node_.empty(); }
 
   // Why a name cannot be stored under this prefix; empty: it can.
   std::string Refusal(const KeyName& name) const;
@@ -231,6 +226,14 @@ class KeyLayout {
   void PutLockKey(const KeyName& name, Writer* out) const {
     if (prefix_.empty()) return out->Arg(name.key);
     out->Arg(prefix_, name.ns, ":", name.key);
+  }
+  // Two arguments: a wait queue's key is the first, followed by its lock's key from the position
+  // that the second gives, counted from 1.
+  template <typename Writer>
+  void PutQueuePrefix(Writer* out) const {
+    out->Arg(prefix_, beside::kLine, tag_, prefix_.empty() ? kDefaultNamespace : "",
+             prefix_.empty() ? ":" : "");
+    out->Arg(static_cast<int64_t>(prefix_.size() + 1));
   }
   std::string Channel(const KeyName& name) const;
   std::string ForcedChannel() const;

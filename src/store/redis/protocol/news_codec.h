@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What is published to those who watch, as scripts/common_watch.lua says it.
+// What is published to those who watch, as scripts/lib/events.lua writes it.
 #pragma once
 
 #include <optional>

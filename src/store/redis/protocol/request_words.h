@@ -24,14 +24,17 @@ enum Place : size_t { kDaemons = call_key::kState + 1, kReplicas, kEnd };
 namespace call_arg {
 enum Place : size_t { kMarker = 1, kNext };
 }
+// Of apply.lua, acquire_one.lua, release_one.lua and handoff.lua.
 namespace apply_arg {
 enum Place : size_t {
-  // All in one, in MessagePack: an argument each would cost Redis about as much as the work.
-  // CalmOf() the marker; the op_values of the first operation; the marker; the daemon's life; the
-  // op_values of the others.
-  kOps = 1,
-  kEnd,
-  kLife = call_arg::kNext  // where the script puts that; the marker is where others have it
+  // One MessagePack string, because each argument costs Redis about as much as a command:
+  //  * the offset of the trailer, and the value that calm() in fast.lua expects;
+  //  * the request_values of each request;
+  //  * the trailer, which only some paths read: the daemon's name, what turns a lock's key into
+  //    that of its wait queue (a prefix, and where to cut the key), the key of the daemons'
+  //    heartbeats, and the marker.
+  kRequests = 1,
+  kEnd
 };
 }
 namespace beat_arg {
@@ -117,126 +120,79 @@ enum Place : size_t {
 }
 namespace renew_arg {
 enum Place : size_t {
-  kOps = call_arg::kNext,  // renew_value after renew_value, in MessagePack
-  kRest,                   // and so renew_rest after renew_rest
-  kFrom,  // what the server's clock should say, ms: kTill is counted from then; 0: not known
+  // Both in MessagePack. The value that calm() expects, the time that the server's clock should
+  // show (ms; 0: unknown), and the renew_values of each hold.
+  kKnown = call_arg::kNext,
+  kRest,  // the renew_rest of each hold, which the fast path does not read
   kEnd
 };
 }  // namespace renew_arg
-// Of renew_alone.lua.
-namespace renew_alone_arg {
+namespace renew_migrating_arg {
 enum Place : size_t { kOwner = 1, kHoldId, kWho, kLease };
 }
 
-// Of each lock that renew.lua is about.
 namespace renew_value {
 enum Place : size_t {
   kHold,  // the name of its field (key_layout.h)
-  // Where its record is known as a renewal has left it:
-  kKnown,   // the record,
-  kTill,    // the new deadline; none: that of the one before,
-  kFields,  // and how many the lock had; the same
+  // Nil unless its record is known:
+  kKnown,   // the record
+  kTill,    // the new deadline; nil: that of the previous hold
+  kFields,  // how many fields the lock has; nil: as many as the previous one
   kCount
 };
 }  // namespace renew_value
-// And what else the script wants to know where those do not do.
 namespace renew_rest {
 enum Place : size_t {
-  kOwner = 1,
-  kLease,  // ms, in digits; none where the record is known, and so is the next
-  kWho,    // epoch, byte 31, session
-  kEnd
+  kOwner,
+  kLease,        // ms. Nil if the record is known, as is the next
+  kWho,          // epoch, byte 31, session
+  kAgreedCount,  // RenewOp::agreed; nil without it, as is the next
+  kAgreedToken,
+  kCount
 };
-inline constexpr absl::string_view kOneOfSeveral = "m";  // before the lease: the hold probably is
-// Before all that, and after an "m" that says nothing else: what several stores agree on. Its token
-// and its count follow, each ended by a comma.
-inline constexpr absl::string_view kAgreed = "a";
 }  // namespace renew_rest
 
 inline constexpr absl::string_view kYes = "1";
 
-// ---- The operations of apply.lua: so many values of each, one operation after the other ----
+// ---- The requests of apply.lua ----
 
 namespace op_kind {
-inline constexpr absl::string_view kAcquire = "a";
-inline constexpr absl::string_view kReleaseOne = "o";    // one count
-inline constexpr absl::string_view kReleaseAgain = "O";  // the same, if it was not done before
-inline constexpr absl::string_view kReleaseHold = "l";   // all counts of the hold
-inline constexpr absl::string_view kUndo = "u";          // an acquire, as if it had never been
-inline constexpr absl::string_view kPassOn = "n";        // look after the line
-// To common_watch.lua only:
-inline constexpr absl::string_view kForce = "f";  // an operator ends holds at once
-inline constexpr absl::string_view kOther = "r";  // nothing that ends a hold before its time
+enum Kind : int64_t {
+  // The operations of an AcquireOp, in the order of AcquireOp::Operation.
+  kAcquire,
+  kProbe,
+  kReplay,
+  kTakeOver,
+  kReclaim,
+  kRelease,       // one count
+  kReleaseAgain,  // the same, unless it may have been done before
+  kReleaseHold,   // all counts
+  kUndo,
+  kPassOn,
+};
 }  // namespace op_kind
 
-// As the common cases need them: whatever Lua puts together or converts costs more than to send it.
-namespace op_value {
+// The fast paths get their values as they use them, because joining or converting one in Lua costs
+// more than sending it. A value that does not apply, or is false, is nil.
+namespace request_value {
 enum Place : size_t {
   kOwner,
-  kHold,   // the name of its field (key_layout.h)
-  kOps,    // and of that of its ops
-  kWho,    // of a release: epoch, byte 31, session. Of an acquire: the hold's record from the byte
-           // 31 after the time of the grant on; its lease and max hold are what was asked for, or,
-           // with a lease_mark, the lease is kShort's
-  kOpId,   // so that a repetition is known; empty: it need not be. Of an acquire with a byte 31
-  kShort,  // a number. Of an acquire: the lease in ms, where a key that nobody has is taken by
-           // writing just that down; minus the lease for the other short paths (IsPlain); else
-           // 0. Of a release: 1 where FollowsRelease() what comes next
-  // Of an ordinary acquire that has a call for itself: its grant as the daemon expects it. Then
-  // kWho is the whole record. Else they are nil.
-  kEnds,   // the lease
-  kFresh,  // the token
-  kKind,   // op_kind. What such a call needs ends in front of it
-  kFlags,  // of an acquire, and so is the note: flag
+  kHoldField,  // the names of the hold's fields (key_layout.h)
+  kOpsField,
+  kOp,     // the op id and byte 31; empty if there is none
+  kTerms,  // an acquire's record, from the byte 31 after the time of the grant; a release's
+           // epoch, byte 31 and session
+  kLease,  // ms
   kNote,
+  kKind,        // op_kind
+  kQueue,       // QueueAction
+  kOthersWait,  // true
+  kHandoff,     // true: FollowsRelease() holds for the next request
+  // A map, which adds to the request's table in general.lua. An acquire that has one takes the
+  // general path. OptionsOf() in apply_codec.cc has its keys.
+  kOptions,
   kCount
 };
-}
-// Of what looks after a line.
-namespace pass_on_value {
-enum Place : size_t {
-  kNumber = op_value::kOwner,  // of the place
-  kHow,                        // pass_on
-  kDaemon,
-  kEnd
-};
-}
-
-// What an acquire asks for beyond its numbers. FlagsOf() writes them in this order, with the
-// mode_mark (key_layout.h) in front of kDelay.
-namespace flag {
-inline constexpr char kRefuseReentry = 'r';
-inline constexpr char kOnlyReentry = 'o';
-inline constexpr char kVouched = 'V';
-inline constexpr char kReplayOnly = 'R';
-inline constexpr char kWillWait = 'w';
-inline constexpr char kEnters = 'e';  // stands in line
-inline constexpr char kOthersWait = 't';
-inline constexpr char kGoesToEnd = 'Z';   // of the line
-inline constexpr char kLeaves = 'L';      // the line
-inline constexpr char kPlace = 'F';       // and the number of its FIFO place
-inline constexpr char kWaited = 'B';      // and since how many ms, where not from now on
-inline constexpr char kUntold = 'q';      // who watches is not told
-inline constexpr char kWillAgree = 'A';   // on the token, before others join
-inline constexpr char kDelay = 'D';       // and the release delay, ms
-inline constexpr char kReclaim = 'C';     // and how often it is held,
-inline constexpr char kUnderToken = 'T';  // and the token
-}  // namespace flag
-
-// The flags, as FlagsOf() writes them, that a short acquire (op_value::kShort) may have, beside
-// none at all. Any other order would be right, and slow.
-namespace short_flags {
-inline constexpr absl::string_view kWait = "w";
-inline constexpr absl::string_view kEnter = "we";
-inline constexpr absl::string_view kWaitOthers = "wt";
-inline constexpr absl::string_view kEnterOthers = "wet";
-}  // namespace short_flags
-
-namespace pass_on {
-inline constexpr absl::string_view kLeave = "e";       // the place is given up
-inline constexpr absl::string_view kLeaveAll = "a";    // all of the daemon's are
-inline constexpr absl::string_view kWriterGone = "x";  // it waits no more for all to have left
-inline constexpr absl::string_view kUnclaimed = "u";   // it did not claim the key
-}  // namespace pass_on
+}  // namespace request_value
 
 }  // namespace holdfast::redis

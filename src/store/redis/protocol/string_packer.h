@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Packs values one after the other, which scripts unpack with cmsgpack.
-// A subset of https://github.com/msgpack/msgpack/blob/master/spec.md: nil, str 8, str 32, uint 64.
+// A subset of https://github.com/msgpack/msgpack/blob/master/spec.md: nil, true, positive
+// fixint, uint 64, str 8, str 32, fixmap.
 #pragma once
 
 #include <cstddef>
@@ -20,7 +21,15 @@ class StringPacker {
   void Begin() { out_.Clear(); }
 
   void Arg(absl::string_view text) { PackText(text); }
-  void Arg(int64_t number) { AppendBigEndian('\xcf', static_cast<uint64_t>(number), 8); }
+  void Arg(int64_t number) {
+    if (number >= 0 && number < 128) return AppendBigEndian(static_cast<char>(number), 0, 0);
+    AppendBigEndian('\xcf', static_cast<uint64_t>(number), 8);
+  }
+  // True, or nil.
+  struct Boolean {
+    bool is_set;
+  };
+  void Arg(Boolean boolean) { AppendBigEndian(boolean.is_set ? '\xc3' : '\xc0', 0, 0); }
   // One text, as absl::StrCat puts it together.
   template <typename... Parts>
   requires(sizeof...(Parts) > 1) void Arg(const Parts&... parts) {
@@ -29,6 +38,19 @@ class StringPacker {
 
   // So many values that are not there.
   void Nothing(size_t values) { memset(out_.Extend(values), '\xc0', values); }
+
+  // At most 15 keys and values follow, by turns.
+  void BeginMap(size_t entries) { AppendBigEndian(static_cast<char>(0x80 | entries), 0, 0); }
+
+  // ReserveOffset() packs a number that Mark() sets to the offset of what is packed after that
+  // call. It must be the first value.
+  static constexpr size_t kOffsetBytes = 9;
+  void ReserveOffset() { AppendBigEndian('\xcf', 0, 8); }
+  void Mark() {
+    const size_t offset = out_.bytes().size();
+    char* const first = out_.Extend(0) - offset;
+    for (int i = 1; i <= 8; ++i) first[i] = static_cast<char>(uint64_t{offset} >> (8 * (8 - i)));
+  }
 
   // Valid until the next Begin().
   absl::string_view Packed() const { return out_.bytes(); }

@@ -53,7 +53,7 @@ bool Batcher::HasRoom() const {
 
 void Batcher::Add(Script script, StoreRequest&& request) {
   const bool renewal = script == Script::kRenew;
-  const size_t work = renewal ? 0 : crowds_.WorkOf(request, NameOf(request));
+  const size_t work = renewal ? 0 : crowds_.WorkOf(request, NameOf(request), watched_);
   const int slot = layout_.SlotOf(NameOf(request));
   if (batch_ != nullptr) {
     const bool full = renewal ? batch_->requests.size() >= limits::kRenewalsPerCall

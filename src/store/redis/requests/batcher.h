@@ -43,6 +43,8 @@ class Batcher {
 
   // The result of an acquire shows what later requests for the key will cost.
   void Learn(const KeyName& name, const Result& result) { crowds_.Learn(name, result); }
+  // While anybody watches, no request takes a fast path.
+  void set_watched(bool watched) { watched_ = watched; }
   // Drops everything that was not sent.
   void Clear();
 
@@ -54,6 +56,7 @@ class Batcher {
   CrowdMemory crowds_;
   Backlog backlog_;
   std::unique_ptr<Command> batch_;
+  bool watched_ = false;
   size_t expected_ = 0;
   size_t unwritten_work_ = 0;  // sent, and not yet written to the socket
 };

@@ -24,13 +24,12 @@ void CallEncoder::Encode(const Command& command, const std::string& marker, cons
   };
   switch (command.script) {
     case Script::kApply:
-    case Script::kGive: {
-      const Expected expected = Predict();
-      command.token = expected.token;
-      command.granted = expected.now;
+    case Script::kGive:
+    case Script::kAcquireOne:
+    case Script::kReleaseOne:
+    case Script::kHandoff:
       begin(ApplyArgs(command.requests.size()));
-      return EncodeApply(command.requests, expected, marker, daemon_, layout, &packer_, out);
-    }
+      return EncodeApply(command.requests, marker, daemon_, layout, &packer_, out);
     case Script::kBeat:
       begin(kBeatArgs);
       return EncodeBeat(marker, daemon_, layout, out);
@@ -55,16 +54,6 @@ void CallEncoder::Encode(const Command& command, const std::string& marker, cons
     case Script::kRegistry:
       std::abort();  // Recovery encodes it
   }
-}
-
-Expected CallEncoder::Predict() {
-  const std::optional<int64_t> now = server_clock_.Now();
-  if (!now.has_value() || grace_until_ > clock_.Now()) return {};
-  const int64_t by_time = (*now - limits::kTokenEpochUnixMillis) * limits::kTokensPerMilli;
-  const int64_t token = std::max({by_time, predicted_token_ + 1, greatest_token_ + 1});
-  if (token > limits::kMaxToken) return {};  // the script handles that
-  predicted_token_ = token;
-  return {*now, token};
 }
 
 KnownRecord CallEncoder::RecordOf(const RenewOp& op) const {

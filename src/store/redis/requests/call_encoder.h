@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Writes script calls for the wire. It predicts the server's time, the next fencing token and the
-// records of renewed holds, so that the scripts only have to verify them.
+// Writes script calls for the wire. For a renewal it predicts the server's time and the hold's
+// record, so that the script only has to verify them.
 #pragma once
 
 #include <algorithm>
@@ -17,16 +17,14 @@ namespace holdfast::redis {
 class CallEncoder {
  public:
   // Everything outlives it. `daemon` names this daemon in wait queues.
-  CallEncoder(const ScriptSet& scripts, const ServerClock& server_clock, const Clock& clock,
+  CallEncoder(const ScriptSet& scripts, const ServerClock& server_clock,
               const std::string& daemon)
-      : scripts_(scripts), server_clock_(server_clock), clock_(clock), daemon_(daemon) {}
+      : scripts_(scripts), server_clock_(server_clock), daemon_(daemon) {}
 
   // Any call but Script::kRegistry. `head` is EVALSHA or EVAL, and `script` what it names.
   void Encode(const Command& command, const std::string& marker, const KeyLayout& layout,
               absl::string_view head, absl::string_view script, RespWriter* out);
 
-  // No grant is predicted until then: a jump of the server's clock must not end a grace period.
-  void set_grace_until(BootTime until) { grace_until_ = until; }
   void NoteToken(int64_t token) { greatest_token_ = std::max(greatest_token_, token); }
   int64_t greatest_token() const { return greatest_token_; }
 
@@ -36,20 +34,16 @@ class CallEncoder {
   KnownRecords& sessionless_records() { return records_; }
 
  private:
-  Expected Predict();
   void EncodeRenewals(const Command& command, const std::string& marker, const KeyLayout& layout,
                       RespWriter* out);
 
   const ScriptSet& scripts_;
   const ServerClock& server_clock_;
-  const Clock& clock_;
   const std::string& daemon_;
   StringPacker packer_;
   RenewalPackers renewal_packers_;
   KnownRecords records_;
-  BootTime grace_until_;
   int64_t greatest_token_ = 0;  // that was granted
-  int64_t predicted_token_ = 0;
 };
 
 }  // namespace holdfast::redis

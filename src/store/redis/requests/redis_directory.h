@@ -13,7 +13,7 @@
 
 namespace holdfast::redis {
 
-// The directory on one Redis primary (scripts/directory.lua). In a cluster all tables share a slot.
+// The directory on one Redis primary (directory.lua). In a cluster all tables share a slot.
 class RedisDirectory final : public Directory {
  public:
   // Part of the stored format.

@@ -67,22 +67,20 @@ Pipeline::Verdict ReplyReader::OnApplied(std::unique_ptr<Command> command,
     return RetryAfterNewIncarnation(std::move(command), outcome.grace);
   }
   host_.NoteAudience(outcome.watched);
-  const bool as_predicted = outcome.alone != nullptr;
+  batcher_.set_watched(outcome.watched);
   std::unique_ptr<Command> when_full;
   std::string wrong_server;
   for (size_t i = 0; i < requests.size(); ++i) {
     const auto* acquire = std::get_if<AcquireOp>(&requests[i].op);
     const redisReply& row = outcome.Row(i);
-    Result result = acquire != nullptr
-                        ? DecodeAcquire(row, *acquire, as_predicted ? command->token : 0)
-                        : DecodeRelease(row);
+    Result result = acquire != nullptr ? DecodeAcquire(row, *acquire) : DecodeRelease(row);
     if (acquire == nullptr && command->script != Script::kGive && IsOutOfMemory(result)) {
       if (when_full == nullptr) when_full = std::make_unique<Command>(Script::kGive);
       when_full->requests.push_back(std::move(requests[i]));
       continue;
     }
     if (const auto* grace = std::get_if<InGrace>(&result)) {
-      host_.NoteGrace(grace->remaining, "the store says so");
+      host_.NoteGrace(grace->remaining, "another daemon or an earlier request started it");
     }
     if (const StoreFailure* failure = WrongServer(result)) wrong_server = failure->message;
     if (acquire != nullptr) batcher_.Learn(acquire->hold.name, result);
@@ -93,10 +91,9 @@ Pipeline::Verdict ReplyReader::OnApplied(std::unique_ptr<Command> command,
     host_.NoteChange(requests[i], command->sent, result);
     if (auto* granted = std::get_if<Granted>(&result); granted != nullptr && acquire != nullptr) {
       encoder_.NoteToken(granted->token);
-      // A bare number means that the key was free, so its record is known.
+      // A bare number means that the key was free, so its record is probably this one.
       if (row.type == REDIS_REPLY_INTEGER) {
-        granted->note =
-            RecordOfGrant(*acquire, as_predicted ? command->granted : outcome.now_ms).Note();
+        granted->note = RecordOfGrant(*acquire, outcome.now_ms).Note();
       }
     }
     responder_.Answer(requests[i].id, std::move(result));

@@ -52,7 +52,7 @@ void Responder::LogRefusal(const StoreFailure& failure) {
       failure.kind == StoreFailureKind::kRefused || failure.kind == StoreFailureKind::kOutOfMemory;
   if (!refuses || clock_.Now() - refusal_logged_ < kRefusalLogInterval) return;
   refusal_logged_ = clock_.Now();
-  log_(LogLevel::kWarn, absl::StrCat("the server refuses what it is asked: ", failure.message));
+  log_(LogLevel::kWarn, absl::StrCat("the server refuses requests: ", failure.message));
 }
 
 }  // namespace holdfast::redis

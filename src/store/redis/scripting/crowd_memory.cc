@@ -1,22 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/redis/scripting/crowd_memory.h"
 
+#include "src/store/redis/protocol/codec.h"
+
 namespace holdfast::redis {
 namespace {
 
 constexpr size_t kKeys = 4096;
 // So many holders in a refusal make it a long answer, whose length is most of its cost.
 constexpr size_t kMany = 4;
+constexpr size_t kWorkOfGeneralPath = 4;
 constexpr size_t kWorkAmongSome = 10;
 constexpr size_t kWorkOfRefusal = 64;
 
 }  // namespace
 
-size_t CrowdMemory::WorkOf(const StoreRequest& request, const KeyName& name) const {
+size_t CrowdMemory::WorkOf(const StoreRequest& request, const KeyName& name, bool watched) const {
   const auto* acquire = std::get_if<AcquireOp>(&request.op);
   const bool is_more =
       acquire != nullptr && (acquire->is<operation::Reclaim>() || !RulesOf(acquire->mode).alone);
-  const size_t least = is_more ? kWorkAmongSome : size_t{1};
+  const size_t least = is_more ? kWorkAmongSome : !watched && FitsFastPath(request) ? 1 : kWorkOfGeneralPath;
   if (keys_.empty()) return least;
   const auto it = keys_.find(name);
   if (it == keys_.end()) return least;

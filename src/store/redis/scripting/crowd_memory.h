@@ -15,8 +15,8 @@ namespace holdfast::redis {
 
 class CrowdMemory {
  public:
-  // Of an acquire, release or what looks after a line, in the work of one on a key that one has.
-  size_t WorkOf(const StoreRequest& request, const KeyName& name) const;
+  // The cost of a request of apply.lua, as a multiple of one that takes the fast path.
+  size_t WorkOf(const StoreRequest& request, const KeyName& name, bool watched = false) const;
 
   // `answer` is that of an acquire of the key.
   void Learn(const KeyName& name, const decltype(StoreReply::result)& answer);

@@ -46,7 +46,8 @@ void Pipeline::Send(std::unique_ptr<Command> command) {
 }
 
 void Pipeline::Transmit(std::unique_ptr<Command> command) {
-  const Script script = command->script;
+  const Script script =
+      command->script == Script::kApply ? ScriptFor(command->requests) : command->script;
   command->unknown_script_ = false;
   if (command->attempts_++ < kAttemptsByDigest) {
     host_->Encode(*command, "EVALSHA", scripts_->sha(script), &writer_);
@@ -88,7 +89,7 @@ void Pipeline::OnReply(std::unique_ptr<Command> command, const redisReply* reply
   }
   if (!draining_ || in_flight_ > 0 || asking_) return;
   if (OrderBroken()) {
-    return host_->GiveUp("the server's scripts were flushed and loaded again under our calls");
+    return host_->GiveUp("the server's scripts were flushed and reloaded during a call");
   }
   if (!ask_who_) return Resume();
   ask_who_ = false;

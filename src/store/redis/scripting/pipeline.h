@@ -44,9 +44,6 @@ class Command final : public ReplyHandler {
   Forced forced;               // and this of a force
   std::string after;           // the holder to go on after
   BootTime sent;
-  // What a grant was expected to get when this was last written: its token, and when that is.
-  mutable int64_t token = 0;
-  mutable int64_t granted = 0;
 
  private:
   friend class Pipeline;

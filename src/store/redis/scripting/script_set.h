@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The Lua scripts of the store: their text with its constants and shared parts
+// The Lua scripts of the store: their text with its constants and modules
 // filled in, and the digests under which a server keeps them.
 #pragma once
 
@@ -11,22 +11,39 @@
 
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "absl/types/span.h"
+#include "src/base/store_types.h"
 #include "src/store/redis/net/server_info.h"
+#include "src/store/redis/scripting/words.h"
 
 namespace holdfast::redis {
 
-// kGive is kApply for releases that need memory when Redis has none left. (Not for others: a server
-// that forgets its scripts must forget them for all requests of a key.)
-enum class Script { kApply, kGive, kRenew, kInspect, kForce, kBeat, kWatch, kRegistry };
-inline constexpr std::array kAllScripts = {Script::kApply,   Script::kGive,    Script::kRenew,
-                                           Script::kInspect, Script::kForce,   Script::kBeat,
-                                           Script::kWatch,   Script::kRegistry};
+// kGive is kApply for releases that need memory when Redis has none left. kAcquireOne,
+// kReleaseOne and kHandoff are kApply for the most frequent calls, with less to set up.
+enum class Script {
+  kApply,
+  kAcquireOne,
+  kReleaseOne,
+  kHandoff,
+  kGive,
+  kRenew,
+  kInspect,
+  kForce,
+  kBeat,
+  kWatch,
+  kRegistry
+};
+inline constexpr std::array kAllScripts = {
+    Script::kApply,   Script::kAcquireOne, Script::kReleaseOne, Script::kHandoff, Script::kGive,  Script::kRenew,
+    Script::kInspect, Script::kForce,      Script::kBeat,       Script::kWatch, Script::kRegistry};
+
+// The cheapest script that carries out these requests of kApply.
+Script ScriptFor(absl::Span<const StoreRequest> requests);
 
 class ScriptSet {
  public:
   // All are part of the scripts: `max_lease` is the grace that they open, and channels are named
-  // after the database or the cluster's node. Where there is a node, parts are used that are for a
-  // cluster (scripts/*_in_cluster.lua).
+  // after the database or the cluster's node. With a node, CLUSTER is true in them.
   explicit ScriptSet(absl::Duration max_lease, int database = 0, std::string node = "",
                      bool unprefixed = false)
       : max_lease_(max_lease),
@@ -38,7 +55,7 @@ class ScriptSet {
   // releasing and looking work when Redis is full). The digests are forgotten.
   // A shard's registry needs only the scripts of the failover protocol.
   enum class Scope { kAll, kRegistry };
-  void Build(const ServerInfo& server, Scope scope = Scope::kAll);
+  void Build(const ServerInfo& server, Scope scope = Scope::kAll, const ScriptSizes& sizes = {});
 
   absl::string_view text(Script script) const { return At(script).text; }
   // The server's answer to SCRIPT LOAD.
@@ -58,7 +75,7 @@ class ScriptSet {
   const std::string& meet_text() const { return meet_; }
   const std::string& check_shard_text() const { return check_shard_; }
   // For one lock whose slot is being moved.
-  const std::string& renew_alone_text() const { return renew_alone_; }
+  const std::string& renew_migrating_text() const { return renew_migrating_; }
 
  private:
   struct Entry {
@@ -70,7 +87,7 @@ class ScriptSet {
   const absl::Duration max_lease_;
   const int database_;
   const std::string node_;
-  const bool unprefixed_;  // see scripts/redisson.lua
+  const bool unprefixed_;  // see scripts/lib/redisson.lua
   bool sharded_ = false;
   bool knows_greater_ = false;
   std::array<Entry, kAllScripts.size()> entries_;
@@ -79,7 +96,7 @@ class ScriptSet {
   std::string open_slot_;
   std::string meet_;
   std::string check_shard_;
-  std::string renew_alone_;
+  std::string renew_migrating_;
 };
 
 }  // namespace holdfast::redis

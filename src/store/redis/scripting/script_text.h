@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Makes the text that a server loads out of a script's source: without comments and indentation,
-// and with its words in capitals replaced, so that a name costs nothing there.
+// Makes the text that a server loads out of a script's source. Redis has no `require`, so the
+// modules are linked in. Words in capitals are replaced, so that a name costs nothing there.
 #pragma once
 
 #include <string>
@@ -10,6 +10,16 @@
 #include "absl/strings/string_view.h"
 
 namespace holdfast::redis {
+
+// The source of each module, by its file's name without folder and extension.
+using ModuleSources = absl::flat_hash_map<absl::string_view, absl::string_view>;
+
+// Returns `script` with the modules that it needs. A module ends with its only `return` at the
+// start of a line. An unknown module or function ends the program.
+//  * require('name') works as in Lua: the module runs on first use, once in each call.
+//  * The line `local f = require('name').g` of `script` becomes a copy of the module's
+//    `local function g`, which saves running the module. That function may use nothing else of it.
+std::string Link(absl::string_view script, const ModuleSources& modules);
 
 // A word in capitals, and the Lua text that stands for it.
 using WordTexts = absl::flat_hash_map<std::string, std::string>;

@@ -25,14 +25,6 @@ constexpr int kFormat = 1;
 std::string Code(int64_t code) { return absl::StrCat(code); }
 std::string Cell(size_t cell) { return absl::StrCat(cell + 1); }  // Lua counts from 1
 std::string LuaIndex(size_t place) { return absl::StrCat(place); }
-std::string Letter(char letter) { return absl::StrCat("'", std::string(1, letter), "'"); }
-std::string NumberAfter(char letter) { return absl::StrCat("'", std::string(1, letter), "(%d+)'"); }
-std::string AnyOf(const std::string& letters) { return absl::StrCat("'[", letters, "]'"); }
-std::string MarksOfModes() {
-  std::string marks;
-  for (const LockMode& rules : kLockModes) absl::StrAppend(&marks, MarkOf(rules.mode));
-  return marks;
-}
 std::string Byte(absl::string_view letter) { return absl::StrCat(static_cast<int>(letter[0])); }
 std::string LuaString(absl::string_view text) { return absl::StrCat("'", text, "'"); }
 template <typename Enum>
@@ -47,11 +39,11 @@ std::string Format(absl::string_view text, bool wide) {
   return absl::StrCat("'", absl::StrReplaceAll(text, {{"INT", wide ? "%d" : "%.0f"}}), "'");
 }
 
-// Matches a hold's op ids if it keeps as many as it may, and captures where the second begins.
-std::string FullOpsPattern() {
+// Matches a hold's ops if it has more entries than it may keep. Captures where the second begins.
+std::string OverfullOpsPattern() {
   constexpr absl::string_view kOp = R"([^\31]*\31)";
   std::string pattern = absl::StrCat("^", kOp, "()");
-  for (size_t i = 1; i < limits::kOpsPerHold; ++i) absl::StrAppend(&pattern, kOp);
+  for (size_t i = 0; i < limits::kOpsPerHold; ++i) absl::StrAppend(&pattern, kOp);
   return LuaString(pattern);
 }
 
@@ -80,26 +72,17 @@ absl::Span<const Word> SharedWords() {
        Side::kBoth},
       {"ANSWER_DONE_AND_WATCHED", Code(answer::kDoneAndWatched), Side::kBoth},
       {"ANSWER_REFUSED", Code(answer::kRefused), Side::kBoth},
-      {"ANSWER_PASSED_ON", Code(answer::kPassedOn), Side::kBoth},
       {"LOOK_FREE", Code(look::kFree), Side::kScripts},
       {"LOOK_HELD", Code(look::kHeld), Side::kScripts},
       {"LOOK_KEPT_BACK", Code(look::kKeptBack), Side::kScripts},
-      {"GRANTED_OWNER_COUNT", Cell(granted_row::kOwnerCount), Side::kBoth},
-      {"GRANTED_REPLAYED", Cell(granted_row::kReplayed), Side::kBoth},
       {"GRANTED_MORE_FIT", Cell(granted_row::kMoreFit), Side::kBoth},
-      {"GRANTED_OTHERS_FIRST", Cell(granted_row::kOthersFirst), Side::kBoth},
-      {"BUSY_FREE_IN", Cell(busy_row::kFreeIn), Side::kBoth},
-      {"BUSY_MODE", Cell(busy_row::kMode), Side::kBoth},
-      {"BUSY_HANDED_TO", Cell(busy_row::kHandedTo), Side::kBoth},
-      {"RENEWAL_CELLS", LuaIndex(renewal_cell::kCells), Side::kBoth},
       {"REPORT_HOLDERS", Cell(report_row::kHolders), Side::kBoth},
       {"REPORT_LINE", Cell(report_row::kLine), Side::kBoth},
       {"ROW_CODE", Cell(kCodeCell), Side::kBoth},
       {"STATE", LuaIndex(call_key::kState), Side::kScripts},
       {"FIRST_LOCK", LuaIndex(call_key::kFirstLock), Side::kScripts},
       {"MARKER", LuaIndex(call_arg::kMarker), Side::kBoth},
-      {"APPLY_OPS", LuaIndex(apply_arg::kOps), Side::kBoth},
-      {"APPLY_LIFE", LuaIndex(apply_arg::kLife), Side::kScripts},
+      {"APPLY_REQUESTS", LuaIndex(apply_arg::kRequests), Side::kBoth},
       {"BEAT_LIFE", LuaIndex(beat_arg::kLife), Side::kBoth},
       {"WATCH_SPAN", LuaIndex(watch_arg::kSpan), Side::kBoth},
       {"FORCE_HOLD_ID", LuaIndex(force_arg::kHoldId), Side::kBoth},
@@ -155,34 +138,25 @@ absl::Span<const Word> SharedWords() {
       {"LOOK_ARG_AFTER", LuaIndex(look_arg::kAfter), Side::kBoth},
       {"LOOK_ARG_LINE", LuaIndex(look_arg::kLine), Side::kBoth},
       {"LOOK_ARG_ALIVE", LuaIndex(look_arg::kAlive), Side::kBoth},
-      {"RENEW_OPS", LuaIndex(renew_arg::kOps), Side::kBoth},
+      {"RENEW_KNOWN", LuaIndex(renew_arg::kKnown), Side::kBoth},
       {"RENEW_REST", LuaIndex(renew_arg::kRest), Side::kBoth},
-      {"RENEW_FROM", LuaIndex(renew_arg::kFrom), Side::kBoth},
       {"RENEW_VALUES", LuaIndex(renew_value::kCount), Side::kBoth},
-      {"REST_OWNER", LuaIndex(renew_rest::kOwner), Side::kBoth},
-      {"REST_LEASE", LuaIndex(renew_rest::kLease), Side::kBoth},
-      {"REST_WHO", LuaIndex(renew_rest::kWho), Side::kBoth},
-      {"RENEW_ONE_OF_SEVERAL", Byte(renew_rest::kOneOfSeveral), Side::kBoth},
-      {"RENEW_AGREED", Byte(renew_rest::kAgreed), Side::kBoth},
-      {"ALONE_OWNER", LuaIndex(renew_alone_arg::kOwner), Side::kBoth},
-      {"ALONE_HOLD_ID", LuaIndex(renew_alone_arg::kHoldId), Side::kBoth},
-      {"ALONE_WHO", LuaIndex(renew_alone_arg::kWho), Side::kBoth},
-      {"ALONE_LEASE", LuaIndex(renew_alone_arg::kLease), Side::kBoth},
+      {"MIGRATING_OWNER", LuaIndex(renew_migrating_arg::kOwner), Side::kBoth},
+      {"MIGRATING_HOLD_ID", LuaIndex(renew_migrating_arg::kHoldId), Side::kBoth},
+      {"MIGRATING_WHO", LuaIndex(renew_migrating_arg::kWho), Side::kBoth},
+      {"MIGRATING_LEASE", LuaIndex(renew_migrating_arg::kLease), Side::kBoth},
       {"YES", LuaString(kYes), Side::kBoth},
-      {"KIND_ACQUIRE", LuaString(op_kind::kAcquire), Side::kBoth},
-      {"KIND_RELEASE_ONE", LuaString(op_kind::kReleaseOne), Side::kBoth},
-      {"KIND_RELEASE_AGAIN", LuaString(op_kind::kReleaseAgain), Side::kBoth},
-      {"KIND_RELEASE_HOLD", LuaString(op_kind::kReleaseHold), Side::kBoth},
-      {"KIND_UNDO", LuaString(op_kind::kUndo), Side::kBoth},
-      {"KIND_PASS_ON", LuaString(op_kind::kPassOn), Side::kBoth},
-      {"KIND_FORCE", LuaString(op_kind::kForce), Side::kScripts},
-      {"KIND_OTHER", LuaString(op_kind::kOther), Side::kScripts},
-      {"OP_VALUES", LuaIndex(op_value::kCount), Side::kBoth},
-      {"OP_VALUES_ALONE", LuaIndex(op_value::kKind), Side::kBoth},
-      {"PASS_ON_LEAVE", LuaString(pass_on::kLeave), Side::kBoth},
-      {"PASS_ON_LEAVE_ALL", LuaString(pass_on::kLeaveAll), Side::kBoth},
-      {"PASS_ON_UNCLAIMED", LuaString(pass_on::kUnclaimed), Side::kBoth},
-      {"PASS_ON_WRITER_GONE", LuaString(pass_on::kWriterGone), Side::kDaemon},
+      {"OP_ACQUIRE", Code(op_kind::kAcquire), Side::kScripts},
+      {"OP_PROBE", Code(op_kind::kProbe), Side::kScripts},
+      {"OP_REPLAY", Code(op_kind::kReplay), Side::kScripts},
+      {"OP_TAKE_OVER", Code(op_kind::kTakeOver), Side::kScripts},
+      {"OP_RECLAIM", Code(op_kind::kReclaim), Side::kBoth},
+      {"OP_RELEASE", Code(op_kind::kRelease), Side::kBoth},
+      {"OP_RELEASE_AGAIN", Code(op_kind::kReleaseAgain), Side::kBoth},
+      {"OP_RELEASE_HOLD", Code(op_kind::kReleaseHold), Side::kBoth},
+      {"OP_UNDO", Code(op_kind::kUndo), Side::kBoth},
+      {"OP_PASS_ON", Code(op_kind::kPassOn), Side::kBoth},
+      {"REQUEST_VALUES", LuaIndex(request_value::kCount), Side::kBoth},
       {"FIELD_HOLD", LuaString(field::kHold), Side::kBoth},
       {"FIELD_NOTE", LuaString(field::kNote), Side::kScripts},
       {"FIELD_OPS", LuaString(field::kOps), Side::kBoth},
@@ -193,11 +167,10 @@ absl::Span<const Word> SharedWords() {
       {"FIELD_DELAY", LuaString(field::kDelay), Side::kScripts},
       {"FIELD_RESERVED", LuaString(field::kReserved), Side::kScripts},
       {"FIELD_MODE", LuaString(field::kMode), Side::kScripts},
-      {"FIELD_CROWD", LuaString(field::kCrowd), Side::kScripts},
+      {"FIELD_INDEXED", LuaString(field::kCrowd), Side::kScripts},
       {"FIELD_IDS", LuaString(field::kIds), Side::kScripts},
       {"FIELD_WRITER", LuaString(field::kWriter), Side::kScripts},
       {"FIELD_MARK", Byte(field::kMark), Side::kScripts},
-      {"FIELDS_NOT_IN_INDEX", LuaString(field::kNotInIndex), Side::kScripts},
       {"STATE_INCARNATION", LuaString(state_field::kIncarnation), Side::kScripts},
       {"STATE_OPENING", LuaString(state_field::kOpening), Side::kScripts},
       {"STATE_GRACE", LuaString(state_field::kGrace), Side::kScripts},
@@ -218,44 +191,27 @@ absl::Span<const Word> SharedWords() {
       {"STATE_EARLY", LuaString(state_field::kEarly), Side::kScripts},
       {"NODE_SINCE", LuaString(node_field::kSince), Side::kScripts},
       {"NODE_LOSSES", LuaString(node_field::kLosses), Side::kScripts},
-      {"MARK_SHARED", LuaString(mode_mark::kShared), Side::kBoth},
-      {"MARK_PERMIT", LuaString(mode_mark::kPermit), Side::kBoth},
-      {"RECORD_OF_SEVERAL", Byte(field::kRecordOfSeveral), Side::kScripts},
+      {"MARK_SHARED", LuaString(mode_mark::kShared), Side::kScripts},
+      {"MARK_PERMIT", LuaString(mode_mark::kPermit), Side::kScripts},
       {"ENDS_WITH_KEY", Byte(lease_mark::kEndsWithKey), Side::kBoth},
-      {"FLAG_REFUSE_REENTRY", Letter(flag::kRefuseReentry), Side::kBoth},
-      {"FLAG_ONLY_REENTRY", Letter(flag::kOnlyReentry), Side::kBoth},
-      {"FLAG_VOUCHED", Letter(flag::kVouched), Side::kBoth},
-      {"FLAG_REPLAY_ONLY", Letter(flag::kReplayOnly), Side::kBoth},
-      {"FLAG_WILL_WAIT", Letter(flag::kWillWait), Side::kBoth},
-      {"FLAG_ENTERS", Letter(flag::kEnters), Side::kBoth},
-      {"FLAG_OTHERS_WAIT", Letter(flag::kOthersWait), Side::kBoth},
-      {"FLAG_UNTOLD", Letter(flag::kUntold), Side::kBoth},
-      {"FLAG_WILL_AGREE", Letter(flag::kWillAgree), Side::kBoth},
-      {"FLAG_GOES_TO_END", Letter(flag::kGoesToEnd), Side::kBoth},
-      {"FLAG_LEAVES", Letter(flag::kLeaves), Side::kBoth},
-      {"FLAG_PLACE", Letter(flag::kPlace), Side::kBoth},
-      {"SHORT_ENTER", LuaString(short_flags::kEnter), Side::kBoth},
-      {"SHORT_WAIT_OTHERS", LuaString(short_flags::kWaitOthers), Side::kBoth},
-      {"SHORT_ENTER_OTHERS", LuaString(short_flags::kEnterOthers), Side::kBoth},
-      {"BESIDE_STATE_BARE", LuaString(beside::kStateBare), Side::kBoth},
-      {"BESIDE_ALIVE", LuaString(beside::kAlive), Side::kBoth},
-      {"BESIDE_ALIVE_BARE", LuaString(beside::kAliveBare), Side::kBoth},
-      {"BESIDE_ENDS", LuaString(beside::kEnds), Side::kScripts},
-      {"BESIDE_LINE", LuaString(beside::kLine), Side::kBoth},
-      {"BESIDE_FREE", LuaString(beside::kFree), Side::kBoth},
-      {"BESIDE_FORCED", LuaString(beside::kForced), Side::kBoth},
-      {"BESIDE_WATCH", LuaString(beside::kWatch), Side::kBoth},
-      {"NEWS_GRANTED", LuaString(news_kind::kGranted), Side::kBoth},
-      {"NEWS_RELEASED", LuaString(news_kind::kReleased), Side::kBoth},
-      {"NEWS_LOST", LuaString(news_kind::kLost), Side::kBoth},
-      {"NEWS_UNDONE", LuaString(news_kind::kUndone), Side::kBoth},
-      {"NEWS_WAITING", LuaString(news_kind::kWaiting), Side::kDaemon},
+      {"KEY_STATE_BARE", LuaString(beside::kStateBare), Side::kBoth},
+      {"KEY_ALIVE", LuaString(beside::kAlive), Side::kBoth},
+      {"KEY_ALIVE_BARE", LuaString(beside::kAliveBare), Side::kBoth},
+      {"PREFIX_INDEX", LuaString(beside::kEnds), Side::kScripts},
+      {"PREFIX_QUEUE", LuaString(beside::kLine), Side::kBoth},
+      {"CHANNEL_FREE", LuaString(beside::kFree), Side::kBoth},
+      {"CHANNEL_FORCED", LuaString(beside::kForced), Side::kBoth},
+      {"CHANNEL_WATCH", LuaString(beside::kWatch), Side::kBoth},
+      {"EVENT_GRANTED", LuaString(news_kind::kGranted), Side::kBoth},
+      {"EVENT_RELEASED", LuaString(news_kind::kReleased), Side::kBoth},
+      {"EVENT_LOST", LuaString(news_kind::kLost), Side::kBoth},
+      {"EVENT_UNDONE", LuaString(news_kind::kUndone), Side::kBoth},
   };
   return *kWords;
 }
 
 WordTexts WordsOf(absl::Duration max_lease, int database, absl::string_view node, bool wide,
-                  bool sharded) {
+                  bool sharded, const ScriptSizes& sizes) {
   WordTexts words = {
       {"MAX_LEASE", LuaMillis(max_lease)},
       {"PAUSE", LuaMillis(PauseAfter(max_lease))},
@@ -263,18 +219,16 @@ WordTexts WordsOf(absl::Duration max_lease, int database, absl::string_view node
       {"UNREGISTERED_FOR", LuaMillis(kUnregisteredFor)},
       {"CLOCK_TOLERANCE", LuaMillis(kClockTolerance)},
       {"LEASES_AHEAD", absl::StrCat(kLeasesAhead)},
-      {"REST_VALUES", LuaIndex(renew_rest::kEnd - 1)},
-      {"PARTS_OF_LEASE", absl::StrCat(kPartsOfLease)},
+      {"REST_VALUES", LuaIndex(renew_rest::kCount)},
       {"MAX_HOLDERS", absl::StrCat(limits::kMaxHoldersInAnswer)},
       {"MAX_HOLDS", absl::StrCat(limits::kMaxHoldsPerKey)},
-      {"HOLDS_OF_OWNER", absl::StrCat(limits::kMaxHoldsPerOwner)},
+      {"MAX_HOLDS_OF_OWNER", absl::StrCat(limits::kMaxHoldsPerOwner)},
       {"MAX_TOKEN", absl::StrCat(limits::kMaxToken)},
       {"MAX_NUMBER", "4294967295"},  // what an answer's counts hold
       {"MAX_COUNT", absl::StrCat(limits::kMaxHoldCount)},
       {"CLAIM_TIME", LuaMillis(limits::kClaimTime)},
-      {"LEAST_EXPIRY", LuaMillis(kLeastExpiry)},
       {"DAEMON_SILENCE", LuaMillis(limits::kDaemonSilence)},
-      {"LINE_EXPIRY", LuaMillis(limits::kLineExpiry)},
+      {"QUEUE_EXPIRY", LuaMillis(limits::kLineExpiry)},
       {"MAX_WAITERS", absl::StrCat(limits::kMaxWaitersInReport)},
       {"WRITER_PATIENCE", LuaMillis(limits::kWriterPatience)},
       {"LOST_BY_EXPIRY", LuaNumber(LossReason::kLeaseExpired)},
@@ -294,58 +248,44 @@ WordTexts WordsOf(absl::Duration max_lease, int database, absl::string_view node
       {"DEFAULT_SPACE", LuaString(absl::StrCat(kDefaultNamespace, ":"))},
       {"FORMAT", absl::StrCat(kFormat)},
       {"INT", Format("INT", wide)},
-      // Patterns: a flag's number, and any of some flags.
-      {"PLACE_OF_FLAGS", NumberAfter(flag::kPlace)},
-      {"WAITED_OF_FLAGS", NumberAfter(flag::kWaited)},
-      {"DELAY_OF_FLAGS", NumberAfter(flag::kDelay)},
-      {"RECLAIM_OF_FLAGS", absl::StrCat("'", std::string(1, flag::kReclaim), "(%d+)",
-                                        std::string(1, flag::kUnderToken), "(%d+)'")},
-      {"FLAGS_THAT_LEAVE", AnyOf({flag::kLeaves, flag::kGoesToEnd})},
-      {"FLAGS_WITH_OTHERS",
-       AnyOf({flag::kOthersWait, flag::kLeaves, flag::kGoesToEnd, flag::kPlace})},
-      {"FLAGS_OF_SEVERAL", AnyOf(MarksOfModes())},
-      {"MODE_OF_FLAGS", absl::StrCat("'[", MarksOfModes(), "]%d*'")},
-      {"FLAGS_WITH_TURN", AnyOf({flag::kEnters, flag::kPlace})},
-      {"FLAGS_IN_GRACE", AnyOf({flag::kReclaim, flag::kVouched})},
-      {"FLAGS_IN_LINE", AnyOf({flag::kEnters, flag::kPlace, flag::kLeaves, flag::kGoesToEnd})},
-      {"DAEMON_OF_PLACE", R"('^[^\31]*')"},
-      // The records of holds (key_layout.h), as they are written, and what is read of them.
+      {"AFTER_OFFSET", absl::StrCat(StringPacker::kOffsetBytes)},
+      {"CLUSTER", node.empty() ? "false" : "true"},
+      {"QUEUE_EXPIRY_TEXT", LuaString(LuaMillis(limits::kLineExpiry))},
+      {"LEAST_KNOWN_LEASE", LuaMillis(kLeastKnownLease)},
+      {"QUEUE_WAIT", LuaNumber(QueueAction::kWait)},
+      {"QUEUE_ENQUEUE", LuaNumber(QueueAction::kEnqueue)},
+      {"QUEUE_DEQUEUE", LuaNumber(QueueAction::kDequeue)},
+      {"QUEUE_REQUEUE", LuaNumber(QueueAction::kRequeue)},
+      {"PASS_ON_LEAVE", LuaNumber(PassOnOp::Kind::kLeave)},
+      {"PASS_ON_LEAVE_ALL", LuaNumber(PassOnOp::Kind::kLeaveAll)},
+      {"PASS_ON_UNCLAIMED", LuaNumber(PassOnOp::Kind::kUnclaimed)},
+      // A lock with more holds has an index. One with more fields is read through that.
+      {"SMALL_LOCK_HOLDS", absl::StrCat(sizes.small_lock_holds)},
+      {"SMALL_LOCK_FIELDS", absl::StrCat(sizes.small_lock_fields)},
+      {"FORCE_PAGE", absl::StrCat(sizes.force_page)},
+      {"OVERFULL_OPS_PATTERN", OverfullOpsPattern()},
+      {"PREFIX_PATTERN", LuaString(absl::StrCat("^(.*)", beside::kState))},
+      // The records of holds (key_layout.h).
       {"RECORD_FORMAT", Format("INT\\31INT\\31INT\\31INT\\31INT\\31%s", wide)},
+      {"KEY_BOUND_RECORD_FORMAT", Format("INT\\31INT\\0310INT\\31INT\\31INT\\31%s", wide)},
       {"SHARED_RECORD_FORMAT",
        Format("mINT\\31INT\\31INT\\31INT\\31INT\\31INT\\31INT\\31%s\\31%s", wide)},
-      {"RECORD_PATTERN", R"('^(%d+)\31(%d+)\31(%d+)\31(%d+)\31(%d+)\31(%d+\31.*)$')"},
-      {"SHARED_RECORD_PATTERN",
-       R"('^m(%d+)\31(%d+)\31(%d+)\31(%d+)\31(%d+)\31(%d+)\31(%d+)\31([^\31]*\31[^\31]*)\31(.+)$')"},
-      {"WHO_OF_RECORD_PATTERN", R"('(%d+\31[^\31]*)$')"},
-      // Its session without the epoch.
-      {"HELD_PATTERN", R"('^(%d+)\31(%d+)\31(%d+)\31(%d+)\31(%d+)\31%d+\31(.*)$')"},
-      // What an acquire says of its record (op_value::kWho).
-      {"REST_OF_RECORD_PATTERN", R"('^\31(%d+)\31(%d+)\31(%d+)\31(.*)$')"},
-      // Of either: when it was granted, its lease, and what stands after the min hold.
-      {"ANY_RECORD_PATTERN", R"('^m?%d+\31(%d+)\31(%d+)\31%d+\31%d+\31(.*)$')"},
-      {"REST_OF_SHARED_PATTERN", R"('^%d+\31(%d+)\31([^\31]*\31[^\31]*)\31(.+)$')"},
-      // Without a min hold; of count 1, where its numbers end, and in the pieces that a renewal
-      // puts together again.
-      {"ONE_COUNT_PATTERN", R"('^1\31%d+()\31%d+()\31%d+()\0310\31')"},
-      {"NESTED_PATTERN", R"('^([1-9]%d*)\31(%d+)\31(%d+)\31(%d+)\0310\31(%d+\31.*)$')"},
-      {"FULL_OPS_PATTERN", FullOpsPattern()},
-      // Of a reader or permit with count 1 and nothing kept back: granted, lease, and where its
-      // epoch begins. PLAIN_SHARED_REST bounds the length of the other numbers together.
-      {"PLAIN_SHARED_PATTERN",
-       R"('^m1\31(%d+)\31(%d+)\31%d+\0310\0310\31%d+\31()%d+\31[^\31]*\31.')"},
-      {"PLAIN_SHARED_REST", "36"},
-      // The most holds and fields that the short paths of such a key handle. More have an index.
-      {"PLAIN_HOLDS", "4"},
-      {"PLAIN_FIELDS", "18"},
-      {"PERMIT_MARK_PATTERN", absl::StrCat("'^", mode_mark::kPermit, "[1-9]%d?%d?%d?%d?$'")},
-      // Of op_value::kWho: its three times, the max hold, and epoch and session.
-      {"TIMES_OF_RECORD_PATTERN", R"('^(\31%d+\31(%d+)\31%d+)(\31.*)$')"},
-      {"RENEWABLE_PATTERN", R"('^((%d+)\31(%d+)\31)(%d+)\31(%d+)(\0310\031.*)$')"},
+      // Captures the mark of a shared record, the five numbers that all records begin with, and the
+      // rest.
+      {"RECORD_PATTERN", R"('^(m?)(%d+)\31(%d+)\31(%d+)\31(%d+)\31(%d+)\31(%d+\31.*)$')"},
+      // Of that rest: the release delay, the permit's number, epoch and session, and the owner.
+      {"SHARED_RECORD_PATTERN", R"('^(%d+)\31(%d+)\31(%d+\31[^\31]*)\31(.+)$')"},
+      // With one count and no minimum hold. Captures where the lease, max hold and epoch begin,
+      // and then epoch and session.
+      {"LONE_RECORD_PATTERN", R"('^1\31%d+\31()%d+\31()%d+\0310\31()(.*)')"},
+      // Of request_value::kTerms: lease, max hold and minimum hold; epoch and session.
+      {"TERMS_PATTERN", R"('^\31(%d+)\31(%d+)\31(%d+)')"},
+      {"WHO_PATTERN", R"('\31(%d+\31[^\31]*)$')"},
   };
   for (const Word& word : SharedWords()) words[word.name] = word.text;
-  words["BESIDE_FREE"] = LuaString(ChannelMark(beside::kFree, database));
-  words["BESIDE_FORCED"] = LuaString(ChannelMark(beside::kForced, database, node));
-  words["BESIDE_WATCH"] = LuaString(ChannelMark(beside::kWatch, database, node));
+  words["CHANNEL_FREE"] = LuaString(ChannelMark(beside::kFree, database));
+  words["CHANNEL_FORCED"] = LuaString(ChannelMark(beside::kForced, database, node));
+  words["CHANNEL_WATCH"] = LuaString(ChannelMark(beside::kWatch, database, node));
   return words;
 }
 

@@ -25,10 +25,17 @@ struct Word {
 
 absl::Span<const Word> SharedWords();
 
+// Tests change these to reach the code for large locks.
+struct ScriptSizes {
+  int small_lock_holds = 4;
+  int small_lock_fields = 24;
+  int force_page = 32;  // holds whose end one call fixes
+};
+
 // All that a script may say: those, and bounds of src/base/limits.h. `node`: of a cluster, or
 // empty. `wide`: the server's numbers have 64 bits. `sharded`: what wakes waiters goes to the
 // servers of the key's hash slot, not to all.
 WordTexts WordsOf(absl::Duration max_lease, int database, absl::string_view node, bool wide,
-                  bool sharded);
+                  bool sharded, const ScriptSizes& sizes);
 
 }  // namespace holdfast::redis

@@ -20,7 +20,7 @@
 --   missed_reset   whether the promoted data lacks a reset of the replica list that this daemon made
 --   no_grace       the operator's word that no lock is in use
 -- Returns the end of the grace period, whether it may end early, and the reason.
-local function grace_rule(facts)
+return function(facts)
   local now, full = facts.now, facts.now + facts.span
   local grace, early = facts.grace, facts.early and facts.grace > now
   local why = grace > now and 'data may have been lost before this daemon connected' or 'same incarnation'
@@ -32,15 +32,15 @@ local function grace_rule(facts)
   if facts.marker == 'other' then
     local doubt = facts.doubt or facts.grace > now and 'the previous primary was still in a grace period'
     grace, early = full, not doubt
-    why = doubt and 'another server, and ' .. doubt or 'a replica was promoted; this may end early'
+    why = doubt and 'the primary has changed, and ' .. doubt or 'a replica was promoted; this may end early'
   elseif facts.marker == 'none' and facts.origin ~= 'new' then
     grace, early = full, false
-    why = facts.origin == 'here' and 'the marker is gone' or 'this daemon comes from another server'
+    why = facts.origin == 'here' and 'the data was flushed or lost (no marker)' or 'this daemon last used another server'
   elseif facts.marker == 'none' and facts.doubt then
     grace, early, why = full, false, 'no marker, and ' .. facts.doubt
   elseif facts.marker == 'none' then
     grace, early = facts.uptime > facts.span and 0 or full - facts.uptime, false
-    why = grace == 0 and 'new to this server' or 'new to this server, which is young'
+    why = grace == 0 and 'new to this server' or 'the server started less than --max-lease ago'
   elseif facts.doubt then
     pause_until(full, facts.doubt)
   elseif facts.raised_by > 0 and grace > 0 then
@@ -51,16 +51,16 @@ local function grace_rule(facts)
     -- The other primary may have granted locks until this one took over. If this one is the older, that is until now.
     local replaced_at = facts.marker == 'same' and facts.opened_at > facts.left_at and facts.opened_at or now
     if facts.origin == 'elsewhere' then
-      pause_until(replaced_at + facts.span, 'this daemon comes from another server, whose data this one lacks')
+      pause_until(replaced_at + facts.span, 'this daemon last used another server, whose writes this one lacks')
     elseif facts.missed_reset then
       pause_until(replaced_at + facts.span, 'the promoted replica does not know every daemon')
     elseif early and not facts.same_clock then
       -- Only a daemon that used the parent can end the grace period, so a new one need not know.
-      pause_until(replaced_at + facts.span, 'another server, and its clock is not that of the last one')
+      pause_until(replaced_at + facts.span, 'the primary has changed, and its clock differs from the previous one')
     end
-    if not (early and facts.registered) then pause_until(facts.holds_until, 'this daemon comes from another server') end
+    if not (early and facts.registered) then pause_until(facts.holds_until, 'this daemon last used another server') end
   end
 
-  if facts.no_grace and grace > now then return 0, false, 'the operator vouches that nobody holds' end
+  if facts.no_grace and grace > now then return 0, false, 'skipped by --no-grace' end
   return grace, early, why
 end

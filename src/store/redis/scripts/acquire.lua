@@ -1,0 +1,50 @@
+-- SPDX-License-Identifier: Apache-2.0
+-- Acquire, probe, replay and take over. src/base/store_types.h states what each does.
+local locks = require('lock')
+local replies = require('replies')
+
+local function refuse(call, lock, request)
+  if lock.changed then require('save')(call, lock) end
+  -- Another program's lock is polled instead, because that program may count its fields.
+  if request.queue >= QUEUE_WAIT and request.kind == OP_ACQUIRE and (lock.holds[1] or not lock.foreign) then
+    if not lock.waits then redis.pcall('HSET', lock.key, FIELD_WAITS, '1') end
+    if request.mode == MODE_EXCLUSIVE and lock.mode ~= MODE_EXCLUSIVE then
+      redis.pcall('HSET', lock.key, FIELD_WRITER, string.format(INT, call.now + WRITER_PATIENCE))
+    end
+  end
+  local needs_one = request.mode == MODE_PERMIT and lock.mode == MODE_PERMIT
+  local free_at = needs_one and require('modes').first_free(call, lock) or locks.ends(lock)
+  local holds = lock.unread and require('index').page(call, lock, MAX_HOLDERS, '') or lock.holds
+  return {ANSWER_BUSY, free_at < math.huge and free_at - call.now or -1,
+    replies.holders(call, lock, holds, lock.foreign, MAX_HOLDERS), lock.mode, lock.reserved or ''}
+end
+
+-- For an owner that does not hold the key.
+local function take(call, lock, request)
+  local claims = lock.reserved == call.daemon and lock.kept_until > call.now and (request.queue >= QUEUE_ENQUEUE or request.place)
+  if request.kind == OP_PROBE and not locks.is_held(lock) then return {ANSWER_BUSY, -1, {}, MODE_EXCLUSIVE, ''} end
+  if claims or not lock.foreign and locks.ends(lock) <= call.now then
+    local first = request.place and not claims and require('queue').first(call, lock.key)
+    if not first or first == call.daemon then return require('grant').start(call, lock, request) end
+    if lock.stored then require('save')(call, lock) end
+    call.wake = true
+    return {ANSWER_BUSY, -1, {}, MODE_EXCLUSIVE, ''}
+  end
+  if request.mode == MODE_EXCLUSIVE or request.mode ~= lock.mode then return refuse(call, lock, request) end
+  if (request.limit or 0) ~= lock.limit then return {ANSWER_MODE_REFUSED, lock.mode, lock.limit} end
+  local joins = request.kind == OP_ACQUIRE and (lock.writer_until or 0) <= call.now and require('modes').has_room(lock)
+  return joins and require('grant').add(call, lock, request) or refuse(call, lock, request)
+end
+
+return function(call, request)
+  if call.grace > call.now and request.kind ~= OP_TAKE_OVER and not request.vouched then
+    return {ANSWER_IN_GRACE, call.grace - call.now} -- also for a stored holder: restored data may be older than its release
+  end
+  local lock = locks.read(call, request.key, request.owner, request.id)
+  if not lock then return {ANSWER_NO_LOCK} end
+  local hold, _, superseded = locks.find(lock, request.owner, request.who)
+  local replays = request.kind == OP_REPLAY or request.kind == OP_TAKE_OVER
+  if superseded or replays and not hold then return replies.gone(lock, request.owner) end
+  if hold or locks.count(lock, request.owner) > 0 then return require('reenter')(call, lock, request, hold) end
+  return take(call, lock, request)
+end

@@ -1,0 +1,53 @@
+-- SPDX-License-Identifier: Apache-2.0
+-- Carries out acquires, releases and changes to wait queues, in order.
+-- KEYS: STATE, then the lock of each request. ARGV: APPLY_REQUESTS (protocol/request_words.h).
+-- Replies ANSWER_DONE or ANSWER_DONE_AND_WATCHED, the time, and a row for each request. If the marker has changed, it does
+-- nothing, and replies ANSWER_NEW_INCARNATION, the time, and the ms of grace period left.
+local calm = require('fast').calm
+local clock = require('fast').clock
+local others_first = require('fast').others_first
+local acquire = require('fast').acquire
+local release = require('fast').release
+
+local keys, packed, next_values = KEYS, ARGV[APPLY_REQUESTS], cmsgpack.unpack_limit
+local at, trailer, expected = next_values(packed, 2, 0)
+local now, now_text = clock()
+local is_calm = calm(expected)
+local last_token = is_calm and tonumber(redis.call('HGET', keys[STATE], STATE_TOKEN))
+local is_fast, reply = last_token, {ANSWER_DONE, now}
+local call -- of the general path, once a request needs it
+local token_text -- of the fast path's last grant
+local wake -- the previous request released this key for a handoff, and has not notified its waiters
+
+for i = FIRST_LOCK, #keys do
+  local key, row = keys[i], nil
+  local next_at, owner, hold_field, ops_field, op, terms, lease, note, kind, queue, others_wait, handoff, options =
+    next_values(packed, REQUEST_VALUES, at)
+  at = next_at
+  if is_fast and kind == OP_ACQUIRE and queue < QUEUE_DEQUEUE and not options and redis.pcall('EXISTS', key) == 0 then
+    local waits = others_wait or wake or false
+    local beside_others = waits and others_first(key, now, trailer)
+    if beside_others ~= nil then
+      local token, text = acquire(key, now, now_text, last_token, owner, hold_field, ops_field, op, terms, lease, note, waits)
+      if token then last_token, token_text, wake = token, text, nil end
+      row = token and beside_others and {ANSWER_FRESHLY_GRANTED_BESIDE_OTHERS, token} or token
+    end
+  elseif is_fast and (kind == OP_RELEASE or kind == OP_RELEASE_HOLD) then
+    local released, waits = release(key, owner, hold_field, ops_field, op, terms, handoff)
+    if released then row, wake = ANSWER_RELEASED, waits end
+  end
+  if not row then
+    local general, refusal = require('general'), nil
+    if not call then call, refusal = general.open(is_calm, now, now_text) end
+    if not call then return refusal end
+    call.token = last_token or call.token
+    row, wake = general.run(call, key, wake, owner, hold_field, ops_field, op, terms, lease, note, kind, queue, others_wait,
+      handoff, options)
+    last_token = call.token
+  end
+  reply[i + 1] = row
+end
+if token_text then redis.call('HSET', keys[STATE], STATE_TOKEN, token_text) end
+if not call then return reply end
+call.token = last_token
+return require('general').close(call, reply)

@@ -1,2 +1,0 @@
--- SPDX-License-Identifier: Apache-2.0
--- Until when somebody watches is what the state says, in `st[2]`: there is nothing to do (but in a cluster).

@@ -1,2 +1,0 @@
--- SPDX-License-Identifier: Apache-2.0
--- All that the script touches is at this server: there is nothing to do (but in a cluster).

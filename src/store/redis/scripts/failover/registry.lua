@@ -1,0 +1,78 @@
+-- SPDX-License-Identifier: Apache-2.0
+-- The daemon lives, and holds nothing past the end that is written here for it. In a grace period that may end early it
+-- also says that what it held before stands here again; with the last word of that kind the grace is over.
+-- KEYS: STATE, DAEMONS, REPLICAS
+-- ARGV: MARKER, REGISTRY_LIFE, REGISTRY_RECLAIMED, REGISTRY_LEAVES (ms until it holds nothing any more, then it is
+-- forgotten; or nothing), REGISTRY_RESET, REGISTRY_WANTS_RESET
+-- Answers a registry_row (answer_words.h); or ANSWER_NEW_INCARNATION, now, grace ms.
+local registration = require('registration')
+
+local state_key, life, reclaimed = KEYS[STATE], ARGV[REGISTRY_LIFE], ARGV[REGISTRY_RECLAIMED] == YES
+local time = redis.call('TIME')
+local now = time[1] * 1000 + math.floor(time[2] / 1000)
+local refusal = require('state').check_marker(ARGV[MARKER], now)
+if refusal then return refusal end
+local st = redis.call('HMGET', state_key, STATE_INCARNATION, STATE_OPENING, STATE_GRACE, STATE_MAX_LEASE, STATE_EARLY,
+  STATE_RESETS, STATE_RESET_WANTED)
+local opening, grace, early = st[2], tonumber(st[3] or 0) or 0, tonumber(st[5] or '')
+local span = math.max(tonumber(st[4] or 0) or 0, MAX_LEASE)
+local resets, wanted = tonumber(st[6] or 0) or 0, tonumber(st[7] or 0) or 0
+redis.call('HDEL', state_key, '') -- as in registration.lua
+if ARGV[REGISTRY_LEAVES] ~= '' then
+  redis.call('HSET', KEYS[DAEMONS], life, string.format(INT, now + ARGV[REGISTRY_LEAVES]) .. ' ')
+  -- Data that lacks this call waits for this daemon in vain, so its successor need not wait for a missing replica.
+  if ARGV[REGISTRY_RESET] ~= '0' and redis.call('EXISTS', KEYS[REPLICAS]) == 1 then
+    registration.reset_replicas(resets + 1)
+    registration.list_replicas(now, true)
+  end
+  return {ANSWER_DONE, now, 0, 0, 0, {}, span, 0, 0, 0}
+end
+if tonumber(ARGV[REGISTRY_RESET]) > resets then
+  resets = tonumber(ARGV[REGISTRY_RESET])
+  registration.reset_replicas(resets)
+end
+if tonumber(ARGV[REGISTRY_WANTS_RESET]) > wanted then
+  wanted = tonumber(ARGV[REGISTRY_WANTS_RESET])
+  redis.call('HSET', state_key, STATE_RESET_WANTED, string.format(INT, wanted))
+end
+
+-- The greatest max lease of the daemons that may still hold something. It ends the name of each; older releases omit it.
+local function greatest_in_use()
+  local greatest, entries = MAX_LEASE, redis.call('HGETALL', KEYS[DAEMONS])
+  for i = 1, #entries, 2 do
+    if tonumber(string.match(entries[i + 1], '^%d+') or 0) > now then
+      greatest = math.max(greatest, tonumber(string.match(entries[i], ':(%d+)$') or span))
+      if greatest >= span then break end
+    end
+  end
+  return greatest
+end
+if span > MAX_LEASE and grace <= now then span = greatest_in_use() end
+if span ~= tonumber(st[4] or 0) then redis.pcall('HSET', state_key, STATE_MAX_LEASE, string.format(INT, span)) end
+-- Said once, it stays; and only with a new word there is something to look for.
+local has_said = string.sub(redis.call('HGET', KEYS[DAEMONS], life) or '', -#opening) == opening
+local newly = reclaimed and not has_said
+reclaimed = reclaimed or has_said
+local blind, listed, connected = registration.register({now = now, span = span, grace = grace, early = early,
+  opening = opening, life = life, reclaimed = reclaimed, dated = now})
+if early and newly and grace > now then
+  local ends, daemons = early, redis.call('HGETALL', KEYS[DAEMONS])
+  for i = 1, #daemons, 2 do
+    local holds_until, has_reclaimed = string.match(daemons[i + 1], '^(%d+) (.*)$')
+    holds_until = tonumber(holds_until or 0)
+    if holds_until <= now then
+      redis.call('HDEL', KEYS[DAEMONS], daemons[i])
+    elseif has_reclaimed ~= opening then
+      ends = math.max(ends, holds_until)
+    end
+  end
+  if ends < grace then
+    grace = ends
+    redis.call('HSET', state_key, STATE_GRACE, string.format(INT, grace))
+  end
+end
+if early and grace <= now then -- earlier releases read the field without looking at the time
+  early = nil
+  redis.call('HSET', state_key, STATE_EARLY, '')
+end
+return {ANSWER_DONE, now, math.max(0, grace - now), early and 1 or 0, blind, listed, span, connected, resets, wanted}

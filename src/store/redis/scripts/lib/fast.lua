@@ -1,0 +1,81 @@
+-- SPDX-License-Identifier: Apache-2.0
+-- The fast paths: an uncontended exclusive acquire, its release, and its renewal. Each either completes, or changes nothing
+-- and returns nil. The general code then carries out the request.
+--
+-- A script gets a copy of only the functions that it names (scripting/script_text.h), so none may use another.
+
+-- Returns the server's time in ms, as a number and as text.
+local function clock()
+  local time = redis.call('TIME')
+  local micros = #time[2] == 6 and time[2] or '00000' .. time[2]
+  local text = time[1] .. micros:sub(-6, -4)
+  return text + 0, text
+end
+
+-- Whether the marker is the expected one, no grace period runs, and nobody watches. A single server has one field for that.
+-- In a cluster, `expected` is the whole marker.
+local function calm(expected)
+  if not CLUSTER then return redis.pcall('HGET', KEYS[STATE], STATE_CALM) == expected end
+  redis.call('EXISTS', KEYS[STATE] .. '?') -- as in state.lua
+  local state = redis.pcall('HMGET', KEYS[STATE], STATE_INCARNATION, STATE_OPENING, STATE_GRACE)
+  local channel = (KEYS[STATE]:match(PREFIX_PATTERN) or '') .. CHANNEL_WATCH
+  return (state[1] or '') .. '/' .. (state[2] or '') == expected and redis.call('PUBSUB', 'NUMSUB', channel)[2] == 0
+    and (state[3] == '0' or (tonumber(state[3]) or math.huge) <= redis.call('TIME')[1] * 1000)
+end
+
+-- Whether another daemon is first in the key's wait queue. Nil if the first one is dead or is being passed over.
+local function others_first(key, now, trailer)
+  local at, daemon, queue_prefix, key_from = cmsgpack.unpack_limit(ARGV[APPLY_REQUESTS], 3, trailer)
+  local entry = redis.pcall('ZRANGE', queue_prefix .. key:sub(key_from), '0', '0')[1]
+  local first = entry and entry:match('^[^\31]*')
+  if not first or first == daemon then return false end
+  local _, alive = cmsgpack.unpack_limit(ARGV[APPLY_REQUESTS], 1, at)
+  return (tonumber(redis.pcall('HGET', alive, first)) or 0) + DAEMON_SILENCE > now or nil
+end
+
+-- Takes a key that does not exist. Returns the token as a number and as text. The caller stores it as the last one.
+local function acquire(key, now, now_text, last_token, owner, hold_field, ops_field, op, terms, lease, note, waits)
+  local token = (now - TOKEN_EPOCH) * TOKENS_PER_MILLI
+  if token <= last_token then token = last_token + 1 end
+  if token > MAX_TOKEN then return nil end
+  local text, record = string.format(INT, token), '1\31' .. now_text .. terms
+  local added
+  if waits then
+    added = redis.pcall('HSET', key, owner, '1', FIELD_TOKEN, text, hold_field, record, ops_field, op, FIELD_WAITS, '1') == 5
+  else
+    added = redis.pcall('HSET', key, owner, '1', FIELD_TOKEN, text, hold_field, record, ops_field, op) == 4
+  end
+  if not added then return nil end
+  local noted = not note or redis.pcall('HSET', key, FIELD_NOTE .. hold_field:sub(3), note) == 1
+  if noted and redis.pcall('PEXPIREAT', key, string.format(INT, now + lease)) == 1 then return token, text end
+  redis.pcall('DEL', key) -- the server refused a command, and the lock would never expire
+end
+
+-- Deletes a lock that has only this hold, with one count and no minimum hold. Waiters need a notification, so a lock that
+-- has some is released only for a `handoff`. Returns true, and whether it had waiters.
+local function release(key, owner, hold_field, ops_field, op, who, handoff)
+  local size = redis.pcall('HLEN', key)
+  if size ~= 4 and size ~= 5 and size ~= 6 then return nil end
+  local waits = size > 4 and redis.pcall('HEXISTS', key, FIELD_WAITS) == 1
+  if waits and not handoff then return nil end
+  local others = size - (waits and 5 or 4)
+  if others > 0 and others ~= redis.pcall('HEXISTS', key, FIELD_NOTE .. hold_field:sub(3)) then return nil end
+  local values = redis.pcall('HMGET', key, owner, FIELD_TOKEN, hold_field, ops_field)
+  local token, record, ops = values[2], values[3], values[4]
+  if values[1] ~= '1' or not (token and record and ops) or op ~= '' and ops:find(op, 1, true) then return nil end
+  local lease_at, max_hold_at, who_at, stored_who = record:match(LONE_RECORD_PATTERN)
+  if stored_who ~= who then return nil end
+  -- Numbers that are out of range make it something else than a lock. Up to 15 digits they are in range.
+  if lease_at > 19 or max_hold_at - lease_at > 16 or who_at - max_hold_at > 18 then return nil end
+  if not token:find('^[1-9]%d*$') or #token > 15 and token + 0 > MAX_TOKEN then return nil end
+  return redis.pcall('DEL', key) == 1 or nil, waits
+end
+
+-- Moves the expiry of a lock whose record and number of fields are as the daemon knows them. That record says whose hold
+-- it is, and that it ends with its key.
+local function renew(key, hold_field, record, size, deadline)
+  return redis.pcall('HGET', key, hold_field) == record and redis.pcall('HLEN', key) == size
+    and redis.pcall('PEXPIREAT', key, deadline, 'GT') == 1 or nil
+end
+
+return {clock = clock, calm = calm, others_first = others_first, acquire = acquire, release = release, renew = renew}

@@ -1,0 +1,90 @@
+-- SPDX-License-Identifier: Apache-2.0
+-- Writes a changed lock (lock.lua) to its hash.
+local locks = require('lock')
+local record = require('record')
+
+-- Returns each owner's count.
+local function counts_of(lock)
+  local counts = lock.foreign and {[lock.foreign.owner] = lock.foreign.count} or {}
+  for i = 1, #lock.holds do
+    local hold = lock.holds[i]
+    counts[hold.owner] = (counts[hold.owner] or 0) + hold.count
+  end
+  return counts
+end
+
+local function deleted_fields(lock, counts, clears_waits)
+  local fields = lock.ended_permits or {}
+  for _, hold in ipairs(lock.removed or {}) do
+    local n = #fields
+    fields[n + 1], fields[n + 2], fields[n + 3] = FIELD_HOLD .. hold.id, FIELD_OPS .. hold.id, FIELD_NOTE .. hold.id
+    if not counts[hold.owner] then fields[n + 4], fields[n + 5] = hold.owner, lock.indexed and FIELD_IDS .. hold.owner or nil end
+  end
+  if clears_waits then fields[#fields + 1] = FIELD_WAITS end
+  return fields
+end
+
+-- Returns names and values by turns.
+local function changed_fields(call, lock, counts)
+  local fields, n = {nil, nil, nil, nil, nil, nil, nil, nil, nil, nil}, 0 -- growing a table costs more than filling it
+  local function put(field, value) fields[n + 1], fields[n + 2], n = field, value, n + 2 end
+  for owner, count in pairs(counts) do
+    if lock.fields[owner] ~= count then put(owner, count == 1 and '1' or string.format(INT, count)) end
+  end
+  if lock.new_token then put(FIELD_TOKEN, lock.token) end
+  for i = 1, #lock.holds do
+    local hold = lock.holds[i]
+    if hold.changed then
+      put(FIELD_HOLD .. hold.id, record.format(hold))
+      if hold.ops then put(FIELD_OPS .. hold.id, hold.ops) end
+      if hold.note then put(FIELD_NOTE .. hold.id, hold.note) end
+      if hold.delay > 0 and lock.mode == MODE_EXCLUSIVE then put(FIELD_DELAY, string.format(INT, hold.delay)) end
+    end
+  end
+  if lock.announce then put(FIELD_WAITS, '1') end
+  if lock.kept_until > call.now then put(FIELD_KEPT, string.format(INT, lock.kept_until)) end
+  if lock.kept_permits then
+    for field, kept_until in pairs(lock.kept_permits) do put(field, string.format(INT, kept_until)) end
+  end
+  if not lock.stored and lock.mode ~= MODE_EXCLUSIVE then
+    put(FIELD_MODE, lock.mode == MODE_SHARED and MARK_SHARED or MARK_PERMIT .. string.format(INT, lock.limit))
+  end
+  return fields
+end
+
+local function write(call, lock, ends, clears_waits)
+  local key, counts = lock.key, counts_of(lock)
+  local deleted = lock.stored and (lock.removed or lock.ended_permits) and deleted_fields(lock, counts, clears_waits)
+  local changed = changed_fields(call, lock, counts)
+  -- A full Redis lets a script go on once it has written. So unless the lock grows, a deletion comes first, if only for that.
+  if deleted then call.each('HDEL', key, deleted) elseif lock.stored and not lock.grows then redis.call('HDEL', key, '') end
+  if lock.mode ~= MODE_EXCLUSIVE and (lock.indexed or #lock.holds > SMALL_LOCK_HOLDS) then
+    require('index').write(call, lock, deleted, changed, ends)
+  end
+  call.each('HSET', key, changed)
+  if ends == math.huge then return end
+  -- This comes last, because an expiry that has just passed deletes the key at once.
+  local result = redis.pcall('PEXPIREAT', key, string.format(INT, ends))
+  if result == 1 or result == 0 then return end
+  if not lock.stored then redis.pcall('DEL', key) end -- it would never expire
+  error(result)
+end
+
+-- Sets call.wake if waiters have to be notified. If lock.announce is set, the next release notifies them.
+-- Call it once for a lock.
+return function(call, lock)
+  local ends, permits = locks.ends(lock), lock.mode == MODE_PERMIT
+  local free = ends <= call.now and not lock.foreign
+  local has_room = free or permits and (lock.removed or lock.ended_permits) or lock.removed and not locks.is_held(lock)
+  -- The release of an earlier permit may have cleared `waits`.
+  local wakes = has_room and lock.waits or free and permits
+  call.wake, lock.waits, lock.changed = call.wake or wakes, lock.announce or lock.waits and not wakes, false
+  if free and lock.indexed then
+    redis.call('UNLINK', lock.key, call.beside(PREFIX_INDEX, lock.key))
+  elseif free or has_room and lock.mode == MODE_EXCLUSIVE then
+    redis.call('DEL', lock.key)
+    lock.stored = false
+  end
+  if not free then write(call, lock, ends, wakes) end
+  if lock.events then require('events').commit(call, lock) end
+end
