@@ -152,9 +152,9 @@ void CountPairs(Server& server, Rows& rows) {
     server.AskAll(ops);
   };
   rows.Count(
-      "one of 64 acquires in a call", take_all, [](int) {}, kTogether);
+      "one of 64 acquires in a turn", take_all, [](int) {}, kTogether);
   rows.Count(
-      "one of 64 releases in a call", give_all, [](int) {}, kTogether);
+      "one of 64 releases in a turn", give_all, [](int) {}, kTogether);
 }
 
 void CountReentries(Server& server, Rows& rows) {
@@ -195,7 +195,7 @@ void CountRefusals(Server& server, Rows& rows) {
   rows.Count("refusal of a key that another has", [&](int) { server.Ask(Attempt("taken", 1)); });
   const std::vector<AcquireOp> strangers(kTogether, Attempt("taken", 1));
   rows.Count(
-      "one of 64 refusals in a call", [&](int) { server.AskAll(strangers); }, [](int) {},
+      "one of 64 refusals in a turn", [&](int) { server.AskAll(strangers); }, [](int) {},
       kTogether);
   AcquireOp waits = Attempt("taken", 1);
   waits.attempt()->queue = QueueAction::kWait;

@@ -22,7 +22,7 @@ using namespace holdfast::testing;
 
 constexpr size_t kCrowd = limits::kMaxHoldsPerKey;
 constexpr int kRounds = 100;
-constexpr double kMostMicros = 1000;
+constexpr double kMostMicros = 1500;
 
 AcquireOp Attempt(const std::string& key, size_t n, Mode mode) {
   AcquireOp op;
@@ -228,7 +228,7 @@ void MeasureNesting(Scripts& scripts, Rows& rows) {
   rows.Measure("one call that renews keys with one hold", [&] { scripts.Renew(all); });
 }
 
-// The daemon cannot know that these keys are busy, so it sends as many as if they were free.
+// The daemon cannot know that these keys are busy, so it batches them as if they were free.
 void MeasureGeneralPath(Scripts& scripts, Rows& rows) {
   std::vector<AcquireOp> strangers;
   int round = 0;

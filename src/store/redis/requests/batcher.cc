@@ -12,6 +12,8 @@ namespace {
 
 // One call blocks the server for about a millisecond at most.
 constexpr size_t kWorkPerCall = 64;
+// A request that fits the fast path still takes the general one if its key is contended.
+constexpr size_t kRequestsPerCall = 24;
 constexpr size_t kFewRequests = 8;  // for which a call has room from the start
 // The last request waits about 10 ms at the server. This keeps a server busy that is a millisecond
 // away.
@@ -56,8 +58,9 @@ void Batcher::Add(Script script, StoreRequest&& request) {
   const size_t work = renewal ? 0 : crowds_.WorkOf(request, NameOf(request), watched_);
   const int slot = layout_.SlotOf(NameOf(request));
   if (batch_ != nullptr) {
-    const bool full = renewal ? batch_->requests.size() >= limits::kRenewalsPerCall
-                              : batch_->work + work > kWorkPerCall;
+    const bool full =
+        renewal ? batch_->requests.size() >= limits::kRenewalsPerCall
+                : batch_->work + work > kWorkPerCall || batch_->requests.size() >= kRequestsPerCall;
     // A waiter's attempt goes with the release in front of it, so that nobody comes between them.
     const bool follows = full && !renewal && FollowsRelease(batch_->requests.back(), request);
     const bool other_kind = (batch_->script == Script::kRenew) != renewal;
@@ -72,7 +75,7 @@ void Batcher::Add(Script script, StoreRequest&& request) {
     batch_->slot = slot;
     // In a cluster, consecutive requests seldom share a slot.
     if (slot == kNoSlot)
-      batch_->requests.reserve(std::clamp(expected_, kFewRequests, kWorkPerCall));
+      batch_->requests.reserve(std::clamp(expected_, kFewRequests, kRequestsPerCall));
   }
   batch_->requests.push_back(std::move(request));
   batch_->work = renewal ? WorkOfRenewals(batch_->requests.size()) : batch_->work + work;

@@ -37,7 +37,8 @@ void ScriptSet::Build(const ServerInfo& server, Scope scope, const ScriptSizes& 
   sharded_ = !node_.empty() && server.major_version >= 7;
   const absl::string_view full = flags ? "#!lua flags=allow-oom\n" : "";
   const absl::string_view reading = flags ? "#!lua flags=no-writes\n" : "";
-  const WordTexts words = WordsOf(max_lease_, database_, node_, wide, sharded_, sizes);
+  WordTexts words = WordsOf(max_lease_, database_, node_, wide, sharded_, sizes);
+  words["BEFORE_REDIS_7"] = flags ? "false" : "true";
   const ModuleSources modules = AllModules();
   const auto assemble = [&](std::string_view source, absl::string_view shebang) {
     std::string text(shebang);

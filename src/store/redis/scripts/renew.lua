@@ -27,8 +27,8 @@ local function in_place(call, request)
   local key_bound = alone and math.max(hold.deadline, math.min(now + request.lease * LEASES_AHEAD, hold.max_hold_end))
   local ends = record.ends(hold)
   hold.key_bound = key_bound
-  -- A full Redis lets a script go on once it has written. A migrating index is out of reach, so it is marked as stale.
-  redis.call('HDEL', key, call.migrating and FIELD_INDEXED or '')
+  if call.migrating then redis.call('HDEL', key, FIELD_INDEXED) end -- the index is out of reach, so it is marked as stale
+  if BEFORE_REDIS_7 then redis.call('HDEL', key, '') end -- if it is full, it lets a script go on once that has written
   redis.call('HSET', key, field, record.format(hold))
   if indexed and not call.migrating then require('index').extend(call, key, hold, now + ttl < ends) end
   if key_bound or now + ttl < ends then redis.call('PEXPIREAT', key, string.format(INT, ends)) end
