@@ -5,9 +5,11 @@
 FLEET = ("sim_fleet", "*Promises*")
 SIM = ("sim", "*Promise*")
 ENGINE = ("unit_engine", "Resume.*")
+ELSEWHERE = ("unit_engine", "ResumeElsewhere.*")
 TABLE = ("conformance", "*/Memory")
 REDIS = ("conformance", "*/Redis")
 GRACE = ("redis", "*Grace*")
+LAYOUT = ("redis", "Layout*")
 
 MUTANTS = [
     ("upper-bound-promised", FLEET, "step.cc", "if (!view.moments.empty()) BackPromise", "if (false) BackPromise"),
@@ -22,6 +24,7 @@ MUTANTS = [
     ("close-succeeds-unrecorded", FLEET, "operators.cc", "if (IsStored(close)) {", "if (true) {"),
     ("inner-release-repeated", FLEET, "recent_changes.cc", "!restoring_ || ", "true || "),
     ("nested-release-frees", ENGINE, "releases.cc", "command.nested && hold->count ==", "false && hold->count =="),
+    ("takeover-overtakes-release", ELSEWHERE, "takeovers.cc", "if (IsBeingGivenBack(", "if (false && IsBeingGivenBack("),
     ("late-reentry-granted", ENGINE, "takes.cc", "early.channel == session->channel", "true"),
     ("short-lease-limits-long", FLEET, "validity.cc", "lease_class_ == 0 && ", ""),
     ("pong-overpromises", FLEET, "lease_ends.cc", "first->end - received", "first->end - received + absl::Seconds(1)"),
@@ -39,6 +42,7 @@ MUTANTS = [
     ("lua-last-release-repeated", REDIS, "fast.lua", " or op ~= '' and ops:find(op, 1, true)", ""),
     ("lua-one-permit-too-many", REDIS, "modes.lua", "taken < lock.limit", "taken <= lock.limit"),
     ("lua-revocation-forgotten", REDIS, "force.lua", "if epoch_of(hold) > 1 and", "if false and"),
+    ("lua-claim-displaces-foreign", LAYOUT, "lock.lua", "if owner then lock.reserved = nil end", ""),
     ("lua-grant-in-grace", GRACE, "acquire.lua", "if call.grace > call.now and", "if false and"),
     ("lua-fast-grant-in-grace", GRACE, "general.lua", "CLUSTER or call.watched or call.grace > now", "CLUSTER or call.watched"),
 ]

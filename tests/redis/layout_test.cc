@@ -230,6 +230,14 @@ TEST_F(LayoutTest, AForeignProgramMayJoinOurHold) {
   EXPECT_EQ(Field(kKey, a.owner), "1");
 }
 
+TEST_F(LayoutTest, AReservationDoesNotDisplaceAForeignHolder) {
+  server_->Run({"HSET", kKey, "#k", "99999999999999", "#r", "daemon", "#w", "1", "foreign", "1"});
+  AcquireOp claim = Acquire(Hold("k", "a"));
+  claim.operation = operation::Acquire{{.queue = QueueAction::kDequeue, .place = {"daemon", 0}}};
+  EXPECT_EQ(As<Busy>(client_->Ask(claim)).holders.size(), 1u);
+  EXPECT_EQ(Field(kKey, "foreign"), "1");
+}
+
 TEST_F(LayoutTest, AHoldWhoseKeyWasDeletedOutsideIsGone) {
   const HoldRef a = Hold("k", "a");
   As<Granted>(client_->Ask(Acquire(a)));

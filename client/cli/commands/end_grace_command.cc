@@ -35,7 +35,7 @@ int Execute(const GlobalOptions& global, const EndGraceOptions& options) {
   const absl::StatusOr<bool> was_serving = daemon.IsServing();
   if (!was_serving.ok()) return report.Failure(was_serving.status());
   if (*was_serving) {
-    report.Answer({{"ended", false}}, "The daemon knows of no grace period.\n");
+    report.Answer({{"ended", false}}, "No grace period is running at this daemon.\n");
     return kExitOk;
   }
   v1::EndGraceRequest request;

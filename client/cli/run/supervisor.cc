@@ -149,7 +149,7 @@ void Supervisor::GoOnStopping(BootTime now) {
 }
 
 std::string Supervisor::WhyLost(const std::optional<client::Loss>& loss) const {
-  if (!loss.has_value()) return "it is about to expire and was not renewed";
+  if (!loss.has_value()) return "its lease or its --max-hold is about to end";
   if (!loss->message.empty()) return loss->message;
   return loss->told ? LossWords(loss->reason) : "it expired and was not renewed";
 }

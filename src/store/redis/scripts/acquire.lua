@@ -4,14 +4,15 @@ local locks = require('lock')
 local replies = require('replies')
 
 local function refuse(call, lock, request)
-  if lock.changed then require('save')(call, lock) end
   -- Another program's lock is polled instead, because that program may count its fields.
   if request.queue >= QUEUE_WAIT and request.kind == OP_ACQUIRE and (lock.holds[1] or not lock.foreign) then
     if not lock.waits then redis.pcall('HSET', lock.key, FIELD_WAITS, '1') end
+    lock.announce = true
     if request.mode == MODE_EXCLUSIVE and lock.mode ~= MODE_EXCLUSIVE then
       redis.pcall('HSET', lock.key, FIELD_WRITER, string.format(INT, call.now + WRITER_PATIENCE))
     end
   end
+  if lock.changed then require('save')(call, lock) end -- after the marks, because it may let the key expire
   local needs_one = request.mode == MODE_PERMIT and lock.mode == MODE_PERMIT
   local free_at = needs_one and require('modes').first_free(call, lock) or locks.ends(lock)
   local holds = lock.unread and require('index').page(call, lock, MAX_HOLDERS, '') or lock.holds

@@ -11,12 +11,12 @@ local function token_of(lock, hold) return lock.mode == MODE_PERMIT and hold.num
 
 -- The hold is there, but its data may be older than some of the ops that the request's count includes.
 local function catch_up(lock, hold, request)
+  local missing = {}
   for op in string.gmatch(request.ops or '', '[^\31]+\31') do
-    if not ops.contains(hold, op) then
-      ops.add(hold, op, hold.id)
-      hold.count, hold.changed, lock.changed = math.max(hold.count, request.count), true, true
-    end
+    if not ops.contains(hold, op) then missing[#missing + 1] = op end
   end
+  for _, op in ipairs(missing) do ops.add(hold, op, hold.id) end
+  if #missing > 0 then hold.count, hold.changed, lock.changed = math.max(hold.count, request.count), true, true end
 end
 
 -- Nobody knows which of the stored permits have ended, so a reclaim may overfill a semaphore.

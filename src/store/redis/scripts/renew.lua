@@ -8,32 +8,45 @@ local function renewed(call, hold, ...)
   return ANSWER_RENEWED, hold.deadline - call.now, hold.max_hold_end < math.huge and hold.max_hold_end - call.now or -1, ...
 end
 
--- Reads and writes only the hold's own record, however many holds the lock has. Returns nil if that is not enough.
-local function in_place(call, request)
-  local key, field, now = request.key, FIELD_HOLD .. request.id, call.now
-  local text, total, token, delay, kept, indexed =
-    unpack(redis.call('HMGET', key, field, request.owner, FIELD_TOKEN, FIELD_DELAY, FIELD_KEPT, FIELD_INDEXED))
-  local hold, ttl = text and record.parse(request.id, text), redis.call('PTTL', key)
+-- Reads only the hold's own record, however many holds the lock has. Returns nil unless the hold is live, the request may
+-- change it, and the fields around it are in order. Else returns the hold and some facts about its lock.
+local function read_hold(call, request)
+  local text, total, token, delay, kept, indexed = unpack(redis.call('HMGET', request.key, FIELD_HOLD .. request.id,
+    request.owner, FIELD_TOKEN, FIELD_DELAY, FIELD_KEPT, FIELD_INDEXED))
+  local hold = text and record.parse(request.id, text)
   if not hold or (hold.owner or request.owner) ~= request.owner then return nil end
   if (record.epoch_lead(request.who, hold) or -1) < 0 then return nil end
-  if not hold.number then hold.delay = (record.whole(token, MAX_TOKEN) or 0) > 0 and record.whole(delay or '0', MAX_NUMBER) end
-  if hold.ends_with_key and ttl >= 0 then hold.deadline = math.min(hold.deadline, now + ttl) end
-  if hold.deadline <= now or not hold.delay or (record.whole(total, MAX_NUMBER) or 0) < hold.count then return nil end
+  if (record.whole(total, MAX_NUMBER) or 0) < hold.count then return nil end
+  local exclusive = not hold.number
+  if exclusive then hold.delay = record.whole(delay or '0', MAX_NUMBER) end
+  if not hold.delay or exclusive and (record.whole(token, MAX_TOKEN) or 0) < 1 then return nil end
+  local ttl = redis.call('PTTL', request.key)
   if ttl < 0 and not call.migrating then return nil end -- another program may rely on a lock without an expiry
+  if hold.ends_with_key and ttl >= 0 then hold.deadline = math.min(hold.deadline, call.now + ttl) end
+  if hold.deadline <= call.now then return nil end
+  local alone = exclusive and total == '1' and not delay and not kept and hold.min_hold_end == hold.granted
+  return hold, call.now + ttl, alone, indexed
+end
+
+-- Returns nil if read_hold() does.
+local function in_place(call, request)
+  local key, hold, expiry, alone, indexed = request.key, read_hold(call, request)
+  if not hold then return nil end
   hold.who = request.who
-  record.extend(hold, now + request.lease)
-  -- A lone hold can end with its key, so that the next renewals need not write the record.
-  local alone = request.key_bound and total == '1' and not (hold.number or delay or kept) and hold.min_hold_end == hold.granted
-  local key_bound = alone and math.max(hold.deadline, math.min(now + request.lease * LEASES_AHEAD, hold.max_hold_end))
+  record.extend(hold, call.now + request.lease)
+  -- A lone hold can end with its key, so that the next renewals need not write the record. A revoked one keeps its exact
+  -- deadline, because it is recognized by that being its max hold.
+  if alone and request.key_bound and hold.deadline < hold.max_hold_end then
+    hold.key_bound = math.max(hold.deadline, math.min(call.now + request.lease * LEASES_AHEAD, hold.max_hold_end))
+  end
   local ends = record.ends(hold)
-  hold.key_bound = key_bound
   if call.migrating then redis.call('HDEL', key, FIELD_INDEXED) end -- the index is out of reach, so it is marked as stale
   if BEFORE_REDIS_7 then redis.call('HDEL', key, '') end -- if it is full, it lets a script go on once that has written
-  redis.call('HSET', key, field, record.format(hold))
-  if indexed and not call.migrating then require('index').extend(call, key, hold, now + ttl < ends) end
-  if key_bound or now + ttl < ends then redis.call('PEXPIREAT', key, string.format(INT, ends)) end
-  if not key_bound then return renewed(call, hold) end
-  return renewed(call, hold, hold.granted, key_bound - hold.granted, redis.call('HLEN', key))
+  redis.call('HSET', key, FIELD_HOLD .. hold.id, record.format(hold))
+  if indexed and not call.migrating then require('index').extend(call, key, hold, expiry < ends) end
+  if hold.key_bound or expiry < ends then redis.call('PEXPIREAT', key, string.format(INT, ends)) end
+  if not hold.key_bound then return renewed(call, hold) end
+  return renewed(call, hold, hold.granted, hold.key_bound - hold.granted, redis.call('HLEN', key))
 end
 
 local function with_lock(call, request)

@@ -89,7 +89,9 @@ local function add(call, lock, request, hold)
 
   local queued = request.queue >= QUEUE_DEQUEUE or redis.call('EXISTS', call.beside(PREFIX_QUEUE, lock.key)) == 1
   local others_first = queued and require('queue').after_grant(call, lock.key, request)
-  if others_first and not lock.waits then redis.pcall('HSET', lock.key, FIELD_WAITS, '1') end
+  if others_first and not lock.waits and redis.call('EXISTS', lock.key) == 1 then -- a tiny max hold may be over
+    redis.pcall('HSET', lock.key, FIELD_WAITS, '1')
+  end
   if first and lock.mode == MODE_EXCLUSIVE then -- the daemon knows the rest of this row
     return others_first and {ANSWER_FRESHLY_GRANTED_BESIDE_OTHERS, call.token} or call.token
   end

@@ -68,6 +68,7 @@ local function complete_exclusive(call, lock, owner, delay)
   local foreign = owner and (lock.fields[owner] > ours or ours == 0)
   local ttl = (foreign or key_bound) and redis.call('PTTL', lock.key) or -1
   local expiry = ttl < 0 and math.huge or call.now + ttl
+  if owner then lock.reserved = nil end -- another program has ignored the reservation
   if foreign then lock.foreign = {owner = owner, count = math.max(lock.fields[owner] - ours, 1), ends = expiry} end
   for i = 1, #holds do
     local hold = holds[i]
