@@ -32,7 +32,7 @@ def test_what_no_replica_has_is_no_grant_and_leaves_nothing(pair):
         with pytest.raises(Refused) as refused:
             client.try_acquire("k")
         assert refused.value.code == "UNAVAILABLE" and "0 of 1 replicas" in refused.value.message
-        daemon.log.wait_for("refuses what it is asked", 1)
+        daemon.log.wait_for("refuses requests", 1)
         pair.mend_replication(primary)
         client.wait_free("k", 5)
         client.acquire("k", wait=5)

@@ -40,7 +40,8 @@ class Tree:
             shutil.copy(ROOT / script, root / script)
         for stub in ("install-deps", "build-hiredis", "build", "tidy", "python"):
             self.stub(f"scripts/{stub}")
-        for stub in ("bin/shellcheck", "bin/protoc", "bin/cmake", "bin/git", ".deps/buf/node_modules/.bin/buf", "tests/console/task"):
+        for stub in ("bin/shellcheck", "bin/luacheck", "bin/protoc", "bin/cmake", "bin/git",
+                     ".deps/buf/node_modules/.bin/buf", "tests/console/task"):
             self.stub(stub)
         for language in ("python", "go", "java", "node"):
             self.stub(f"tests/clients/{language}/task")
@@ -149,7 +150,7 @@ def test_a_language_that_is_an_argument_is_mandatory(tree):
     assert "suite go" in tree.ran
 
 
-@pytest.mark.parametrize("broken", ["tests/clients/go/task", "tests/clients/suite_test.py", "bin/go", "bin/shellcheck"])
+@pytest.mark.parametrize("broken", ["tests/clients/go/task", "tests/clients/suite_test.py", "bin/go", "bin/shellcheck", "bin/luacheck"])
 def test_any_other_failure_stays_a_failure(tree, broken):
     tree.go_is("")
     assert tree.run(".ci/run")[0] == 0
