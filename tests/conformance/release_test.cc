@@ -108,6 +108,14 @@ TEST_P(ReleaseTest, ARepeatedReleaseGivesBackOnce) {
   EXPECT_EQ(Expect<Released>(Release(Hold("k", "a"), ReleaseKind::kOne, "op-2")).hold_count, 1u);
 }
 
+TEST_P(ReleaseTest, ARepeatedInnerReleaseDoesNotEndTheHold) {
+  for (int i = 0; i < 2; ++i) Expect<Granted>(Acquire(Hold("k", "a")));
+  const ReleaseOp op = Release(Hold("k", "a"), ReleaseKind::kOne, "op-1");
+  EXPECT_EQ(Expect<Released>(op).hold_count, 1u);
+  EXPECT_FALSE(Expect<Released>(op).freed);
+  EXPECT_EQ(CountOf("k"), 1u);
+}
+
 TEST_P(ReleaseTest, ARepeatedReleaseOfTheLastCountFreesNothingOfOthers) {
   Expect<Granted>(Acquire(Hold("k", "a")));
   const ReleaseOp op = Release(Hold("k", "a"), ReleaseKind::kOne, "op-1");

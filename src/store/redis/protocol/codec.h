@@ -62,7 +62,9 @@ bool FitsFastPath(const StoreRequest& request);
 KnownRecord RecordOfGrant(const AcquireOp& op, int64_t granted);
 
 // `requests` are carried out in their order in one step. `life` is the daemon's.
-void EncodeApply(absl::Span<const StoreRequest> requests, const std::string& marker, const std::string& life, const KeyLayout& layout, StringPacker* packer, RespWriter* out);
+void EncodeApply(absl::Span<const StoreRequest> requests, const std::string& marker,
+                 const std::string& life, const KeyLayout& layout, StringPacker* packer,
+                 RespWriter* out);
 void EncodeBeat(const std::string& marker, const std::string& life, const KeyLayout& layout,
                 RespWriter* out);
 // See registry_arg.

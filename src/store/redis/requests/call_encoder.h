@@ -17,8 +17,7 @@ namespace holdfast::redis {
 class CallEncoder {
  public:
   // Everything outlives it. `daemon` names this daemon in wait queues.
-  CallEncoder(const ScriptSet& scripts, const ServerClock& server_clock,
-              const std::string& daemon)
+  CallEncoder(const ScriptSet& scripts, const ServerClock& server_clock, const std::string& daemon)
       : scripts_(scripts), server_clock_(server_clock), daemon_(daemon) {}
 
   // Any call but Script::kRegistry. `head` is EVALSHA or EVAL, and `script` what it names.

@@ -19,7 +19,9 @@ size_t CrowdMemory::WorkOf(const StoreRequest& request, const KeyName& name, boo
   const auto* acquire = std::get_if<AcquireOp>(&request.op);
   const bool is_more =
       acquire != nullptr && (acquire->is<operation::Reclaim>() || !RulesOf(acquire->mode).alone);
-  const size_t least = is_more ? kWorkAmongSome : !watched && FitsFastPath(request) ? 1 : kWorkOfGeneralPath;
+  const size_t least = is_more                             ? kWorkAmongSome
+                       : !watched && FitsFastPath(request) ? 1
+                                                           : kWorkOfGeneralPath;
   if (keys_.empty()) return least;
   const auto it = keys_.find(name);
   if (it == keys_.end()) return least;

@@ -34,8 +34,9 @@ enum class Script {
   kRegistry
 };
 inline constexpr std::array kAllScripts = {
-    Script::kApply,   Script::kAcquireOne, Script::kReleaseOne, Script::kHandoff, Script::kGive,  Script::kRenew,
-    Script::kInspect, Script::kForce,      Script::kBeat,       Script::kWatch, Script::kRegistry};
+    Script::kApply, Script::kAcquireOne, Script::kReleaseOne, Script::kHandoff,
+    Script::kGive,  Script::kRenew,      Script::kInspect,    Script::kForce,
+    Script::kBeat,  Script::kWatch,      Script::kRegistry};
 
 // The cheapest script that carries out these requests of kApply.
 Script ScriptFor(absl::Span<const StoreRequest> requests);
