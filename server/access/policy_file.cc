@@ -77,7 +77,7 @@ void PolicyFile::TakeLatest(const Apply& apply) {
     status_ = policy.status();
   }
   if (!policy.ok()) {
-    LogError("the new policy is invalid; the previous one stays in effect",
+    LogError("the new policy is refused; the previous one stays in effect",
              {{"reason", std::string(policy.status().message())}});
     return;
   }

@@ -13,7 +13,7 @@ namespace {
 
 void ReloadOptions(const Options& in_force, const absl::StatusOr<Options>& now) {
   if (!now.ok()) {
-    LogError("the new configuration is invalid; the previous one stays in effect",
+    LogError("the new configuration is refused; the previous one stays in effect",
              {{"reason", std::string(now.status().message())}});
     return;
   }

@@ -23,7 +23,7 @@ def test_the_logs_level_follows_the_file_and_a_wrong_file_changes_nothing(memory
         assert "options=max-lease" in daemon.log.wait_for("only after a restart", 10)
         write(config, "log-level: error\nmax-lease: long\n")
         daemon.program.signal(signal.SIGHUP)
-        assert f"{config}:2: max-lease" in daemon.log.wait_for("the new configuration is invalid", 10)
+        assert f"{config}:2: max-lease" in daemon.log.wait_for("the new configuration is refused", 10)
         daemon.program.signal(signal.SIGTERM)
         daemon.log.wait_for(" info  draining", 10)
 
