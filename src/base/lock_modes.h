@@ -2,7 +2,7 @@
 //
 // The modes in which a key can be locked, and all that is true of one and not of another: who may
 // join whom, who blocks whom, and how many there may be. Nobody else decides that by the name of a
-// mode. The scripts of the Redis store have the same table in scripts/common_modes.lua, and the
+// mode. The scripts of the Redis store have the same rules in scripts/lib/modes.lua, and the
 // conformance tests hold each store to this one (tests/conformance/lock_modes_test.cc).
 #pragma once
 
