@@ -117,7 +117,8 @@ void HoldLedger::Clear() {
 
 void HoldLedger::NoteEnded(const std::string& hold_id, BootTime now) {
   if (ended_.insert(hold_id)) ended_at_.push_back({now, hold_id});
-  while (ended_at_.front().first + kLookAgain < now || ended_at_.size() > limits::kTrackedHolds) {
+  while (!ended_at_.empty() &&
+         (ended_at_.front().first + kLookAgain < now || ended_at_.size() > limits::kTrackedHolds)) {
     ended_.erase(ended_at_.front().second);
     ended_at_.pop_front();
   }
