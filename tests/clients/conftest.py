@@ -6,7 +6,8 @@ import tempfile
 
 import pytest
 
-from drivers import LANGUAGES, Client, Driver
+from drivers import LANGUAGES, PENDING, Client, Driver
+from holding_relay import HoldingRelay
 from support.daemon import Daemon
 from support.lossy_proxy import LossyProxy
 from support.redis_server import RedisServer
@@ -17,6 +18,12 @@ def driver(request):
     running = Driver(request.param)
     yield running
     running.close()
+
+
+@pytest.fixture
+def not_pending(driver):
+    if driver.language in PENDING:
+        pytest.skip("not in this library yet")
 
 
 @pytest.fixture
@@ -44,6 +51,11 @@ def two_daemons(stack, folder):
 @pytest.fixture
 def proxy(stack, folder, daemon):
     return stack.enter_context(contextlib.closing(LossyProxy(f"{folder}/proxy", daemon.address.removeprefix("unix://"))))
+
+
+@pytest.fixture
+def relay(stack, daemon):
+    return stack.enter_context(contextlib.closing(HoldingRelay(daemon.address)))
 
 
 @pytest.fixture

@@ -14,6 +14,15 @@ LANGUAGES = os.environ["LANGS"].split()
 # The runner's own stubs would shadow the Python library.
 TASK_ENV = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
 TIMEOUT = 60
+# The libraries that do not follow rules 12 to 15 yet.
+PENDING = {
+    "python",
+    "node",
+    # The compiled ones:
+    "go",
+    "java",
+    "cpp",
+}
 
 
 class Driver:
@@ -55,9 +64,13 @@ class Client:
     def start(self, op, *keys, lock=None, **fields):
         if op == "acquire":
             fields = {"keys": keys, "wait_ms": 0, **fields}
-        if op in ("nest", "siblings", "campaign", "observe", "crowd", "enter", "inside", "dispatch"):
+        if op == "acquire_sessionless":
+            fields = {"wait_ms": 0, **fields}
+        if op in ("nest", "siblings", "campaign", "observe", "crowd", "enter", "inside", "dispatch", "lead", "inspect",
+                  "acquire_sessionless"):
             fields["key"] = keys[0]
-        if op in ("acquire", "campaign", "release", "check", "await_loss", "heartbeat", "enter", "inside", "fork"):
+        if op in ("acquire", "campaign", "release", "check", "await_loss", "heartbeat", "enter", "inside", "fork", "exit", "lead", "term",
+                  "finish", "cancel", "acquire_sessionless", "restore", "renew"):
             fields["lock"] = f"{self._name}/{lock or keys[0]}"
         return self._driver.start(op=op, client=self._name, **fields)
 

@@ -1,0 +1,62 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Rule 14 of README.md."""
+
+import pytest
+
+from daemon_calls import await_waiter
+from support.access import PolicyFile, by_token, rule, token_of
+from support.daemon import Daemon
+from support.waiting import until
+
+pytestmark = pytest.mark.usefixtures("not_pending")
+
+
+def summary(client, key):
+    found = client.call("inspect", key)
+    holders, waiters = ([entry["note"] for entry in found[side]] for side in ("holders", "waiters"))
+    assert (found["holder_count"], found["waiter_count"]) == (len(holders), len(waiters))
+    return found["locked"], holders, waiters
+
+
+def test_it_shows_holders_and_a_minimum_hold(connect, daemon):
+    client = connect(daemon.address, namespace="shop")
+    assert summary(client, "k") == (False, [], [])
+    tokens = client.call("acquire", "k", note="import", min_hold_ms=60_000)["tokens"]
+    assert [(holder["note"], [holder["token"]]) for holder in client.call("inspect", "k")["holders"]] == [("import", tokens)]
+    assert summary(connect(daemon.address), "k") == (False, [], [])
+    client.call("release", "k")
+    assert summary(client, "k") == (True, [], [])
+    for name in "ab":
+        client.call("acquire", "r", lock=name, mode="shared", note="reader")
+    assert summary(client, "r") == (True, ["reader", "reader"], [])
+    assert client.error("inspect", "") == "invalid_argument"
+
+
+def test_it_lists_the_candidates_of_all_daemons_in_order(connect, driver, two_daemons):
+    first, second = (connect(daemon.address) for daemon in two_daemons)
+    first.call("campaign", "e", value="leader")
+    for count, client in enumerate((second, first), 1):
+        client.start("campaign", "e", lock="candidate", value=f"candidate {count}")
+        await_waiter(two_daemons[0], "e", count)
+
+    def complete():
+        found = second.call("inspect", "e")
+        return [waiter["note"] for waiter in found["waiters"]] == ["candidate 1", "candidate 2"] and found["holders"][0]["pid"]
+
+    assert until(complete, 20, "the other daemon has published its clients") == driver.process.pid
+
+
+def test_it_tries_every_address_and_an_outage_is_an_error(connect, daemon, folder):
+    nothing = f"unix://{folder}/nothing"
+    assert summary(connect(nothing, daemon.address), "k") == (False, [], [])
+    assert connect(nothing, connect_timeout_ms=300).error("inspect", "k") == "unavailable"
+
+
+def test_it_needs_only_the_right_to_inspect(connect, stack, folder):
+    policy = PolicyFile(folder, {"viewer": by_token("viewer", sessions=0)}, [rule("viewer", "inspect", prefix="k")])
+    daemon = stack.enter_context(Daemon(f"memory:{folder}/state", policy.option))
+    client = connect(daemon.address, token=token_of("viewer"))
+    assert summary(client, "k") == (False, [], [])
+    assert client.error("inspect", "other") == "permission_denied"
+    client.call("close")
+    assert client.error("inspect", "k") is not None
