@@ -81,6 +81,18 @@ def test_the_next_acquire_does_not_wait_for_the_response(connect, daemon, proxy)
     assert second.result(TIMEOUT)["tokens"] > first
 
 
+def test_the_same_owner_gets_a_new_hold(connect, daemon, relay):
+    client = connect(relay.address, **BACKGROUND)
+    first = client.call("acquire", "k", mode="shared")
+    with relay.holding_releases():
+        client.call("release", "k")
+        second = client.start("acquire", "k", lock="b", owner=first["owner"])
+        waits(second)
+    assert second.result(TIMEOUT).get("tokens", []) > first["tokens"] and client.call("check", "b")["held"]
+    client.call("release", "b")
+    await_free(daemon, "k")
+
+
 def test_the_order_survives_a_move(connect, daemon):
     client = connect(daemon.address, **BACKGROUND)
     for key in "abc":

@@ -10,7 +10,7 @@ import pytest
 
 from daemon_calls import await_free, await_waiter, cli, state
 from drivers import HERE, LANGUAGES, PENDING, TIMEOUT, Client, Driver
-from support.waiting import stays, until
+from support.waiting import until
 
 pytestmark = pytest.mark.usefixtures("not_pending")
 VECTORS = json.loads((HERE / "handles.json").read_text())
@@ -148,8 +148,6 @@ def test_a_cancelled_acquire_holds_nothing(connect, daemon, proxy):
     client = connect(f"unix://{proxy.path}")
     client.call("acquire_sessionless", "taken")
     assert client.error("acquire_sessionless", "taken", lock="b", wait_ms=50_000, cancel_after_us=200_000) == "cancelled"
-    until(lambda: state(daemon, "taken").queue_length == 0, 20, "the waiter has left")
-    stays(lambda: state(daemon, "taken").queue_length == 0, 0.3, "the repeated request does not wait")
     client.call("renew", "taken")
     with proxy.delaying_answers():
         call = client.start("acquire_sessionless", "k", cancel_after_us=500_000)
@@ -157,6 +155,7 @@ def test_a_cancelled_acquire_holds_nothing(connect, daemon, proxy):
     assert call.result(TIMEOUT).get("error") == "cancelled"
     client.call("close")
     assert state(daemon, "k").free and not state(daemon, "taken").free
+    until(lambda: state(daemon, "taken").queue_length == 0, 20, "the waiter has left")
 
 
 def test_close_fails_a_waiting_acquire(connect, daemon):

@@ -19,7 +19,8 @@ ERRORS = {
     holdfast.PermissionDeniedError: "permission_denied", holdfast.ResourceExhaustedError: "resource_exhausted",
     asyncio.CancelledError: "cancelled", TypeError: "invalid_argument",
 }
-clients, blocking_clients, locks, blocks = {}, {}, {}, {}
+clients, blocking_clients, locks, blocks, loops = {}, {}, {}, {}, {}
+exiting = asyncio.Event()
 
 
 class Block:
@@ -48,6 +49,27 @@ class Block:
             result.set_exception(error)
 
 
+class Work:
+    """A leader loop whose work notes its cancellation, and ends only when it is told to."""
+
+    def __init__(self):
+        self.state = {"started": 0, "running": 0}
+        self.endings = asyncio.Queue()
+        self.task = asyncio.current_task()
+
+    async def __call__(self, term):
+        self.state.update(started=self.state["started"] + 1, running=self.state["running"] + 1, tokens=[term.token], stopping=False)
+        while True:
+            try:
+                fail = await self.endings.get()
+                break
+            except asyncio.CancelledError:
+                self.state["stopping"] = True
+        self.state["running"] -= 1
+        if fail:
+            raise RuntimeError("the work failed")
+
+
 def dispatch(client, key, count, limit=None):
     take = client.semaphore(key, limit).try_acquire if limit else lambda: contextvars.copy_context().run(client.try_acquire, key)
     held = [lock for lock in (take() for _ in range(count)) if lock]
@@ -72,8 +94,13 @@ def fork(client, lock):
         return {"held_in_child": pipe.read(1) == b"1", "status": os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])}
 
 
-async def acquire(client, keys, mode=None, limit=None, cancel_after_us=None, **options):
-    task = asyncio.create_task(client.acquire(keys, shared=mode == "shared", permits=limit, **options))
+def keep_sessionless(name, lock):
+    locks[name] = lock
+    return {"tokens": [lock.token], "key": lock.key, "handle": lock.serialize(), "shown": f"{lock} {lock!r} {vars(lock)}"}
+
+
+async def acquire(method, keys, mode=None, limit=None, cancel_after_us=None, **options):
+    task = asyncio.create_task(method(keys, shared=mode == "shared", permits=limit, **options))
     if cancel_after_us is not None:
         asyncio.get_running_loop().call_later(cancel_after_us / 1e6, task.cancel)
     return await task
@@ -110,7 +137,7 @@ async def perform(op, client=None, lock=None, key=None, **fields):
 
             return {"acquired": len(await asyncio.gather(*(visit() for _ in range(fields["count"]))))}
         case "acquire" | "campaign":
-            held = locks[lock] = await (acquire(client, **fields) if op == "acquire" else client.campaign(key, **fields))
+            held = locks[lock] = await (acquire(client.acquire, **fields) if op == "acquire" else client.campaign(key, **fields))
             return {"tokens": list(held.tokens.values()), "owner": held.owner}
         case "release":
             await locks[lock].release()
@@ -147,6 +174,29 @@ async def perform(op, client=None, lock=None, key=None, **fields):
                 values += [leader.value] if leader else []
                 if fields["until"] in values:
                     return {"values": values}
+        case "exit":
+            await locks[lock].release()
+            exiting.set()
+            await asyncio.Future()
+        case "lead":
+            loops[lock] = Work()
+            await client.lead(key, fields["value"], loops[lock])
+        case "term":
+            return loops[lock].state if lock in loops else {"started": 0}
+        case "finish":
+            loops[lock].endings.put_nowait(fields.get("fail"))
+        case "cancel":
+            loops[lock].task.cancel()
+        case "inspect":
+            state = await client.inspect(key)
+            return {**vars(state), "waiters": [{"note": waiter.note} for waiter in state.waiters],
+                    "holders": [{"note": one.note, "token": one.token, "pid": one.client and one.client.pid} for one in state.holders]}
+        case "acquire_sessionless":
+            return keep_sessionless(lock, await acquire(client.acquire_sessionless, key, **fields))
+        case "restore":
+            return keep_sessionless(lock, client.restore(fields["handle"]))
+        case "renew":
+            await locks[lock].renew(**fields)
         case _:
             raise ValueError(f"unknown op {op}")
     return {}
@@ -157,20 +207,31 @@ async def respond(request):
     fields = {name.removesuffix("_ms"): value / 1000 if name.endswith("_ms") else value for name, value in request.items()}
     try:
         response = await perform(**fields, **extra)
-    except (holdfast.HoldfastError, TypeError, asyncio.CancelledError) as error:
+    except (holdfast.HoldfastError, TypeError, RuntimeError, asyncio.CancelledError) as error:
+        if exiting.is_set():
+            return
         response = {"error": ERRORS.get(type(error), "other"), "message": str(error)}
         if isinstance(error, holdfast.LockLostError):
             response["reason"] = error.reason.name
     print(json.dumps({"id": number, **response}), flush=True)
 
 
-async def main():
-    tasks = set()
-    while line := await asyncio.to_thread(sys.stdin.readline):
+async def serve():
+    tasks, requests = set(), asyncio.StreamReader(limit=1 << 24)
+    await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(requests), sys.stdin)
+    async for line in requests:
         tasks.add(task := asyncio.create_task(respond(json.loads(line))))
         task.add_done_callback(tasks.discard)
+
+
+async def main():
+    serving = asyncio.create_task(serve())
+    serving.add_done_callback(lambda _: exiting.set())
+    await exiting.wait()
     for block in blocks.values():
         block.jobs.put_nowait(None)
+    for work in loops.values():
+        work.endings.put_nowait(False)
 
 
 asyncio.run(main())

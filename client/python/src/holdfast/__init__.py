@@ -9,10 +9,12 @@ PYTEST_DONT_REWRITE: pytest would warn if this package were imported before its 
 import pkgutil
 
 from . import aio
-from ._blocking import Client, Leadership, Lock, LockScope, Semaphore
+from ._blocking import Client, Leadership, Lock, LockScope, Semaphore, SessionlessLock
 from ._config import ClientOptions
 from ._election import Leader
 from ._request import LockOptions
+from ._sessionless import SessionlessOptions
+from ._state import ClientInfo, Holder, KeyState, Waiter
 from .errors import (
     ClientClosedError,
     DeadlockError,
@@ -32,10 +34,13 @@ from .errors import (
 __all__ = [
     "Client",
     "ClientClosedError",
+    "ClientInfo",
     "ClientOptions",
     "DeadlockError",
+    "Holder",
     "HoldfastError",
     "InvalidArgumentError",
+    "KeyState",
     "Leader",
     "Leadership",
     "Lock",
@@ -49,8 +54,11 @@ __all__ = [
     "ResourceExhaustedError",
     "SelfWaitError",
     "Semaphore",
+    "SessionlessLock",
+    "SessionlessOptions",
     "UnauthenticatedError",
     "UnavailableError",
+    "Waiter",
     "aio",
 ]
 

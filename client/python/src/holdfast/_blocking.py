@@ -5,7 +5,8 @@ import contextlib
 import copy
 import functools
 import inspect
-from collections.abc import Callable, Generator
+import threading
+from collections.abc import Callable, Generator, Sequence
 from typing import ParamSpec, Self, TypeVar, Unpack
 
 from . import _host
@@ -13,14 +14,55 @@ from ._arguments import Seconds
 from ._calls import Call
 from ._core import BaseClient
 from ._election import Leader, Observer
-from ._handle import Handle, await_release, run_blocking, wait_blocking
+from ._handle import Handle, Steps, await_release, run_blocking, wait_blocking
+from ._leader import POLL, LeaderLoop
 from ._request import Keys, LockOptions, check_call, check_keys, election_options, semaphore_options
 from ._scope import Scope, Statement, guarded
+from ._serialized import parse
+from ._sessionless import SessionlessHandle, SessionlessOptions
+from ._state import KeyState
+from ._template import KeyTemplate, warn_of_fields
 from .errors import HoldfastError, LockBusyError, LockLostError
 
 P = ParamSpec("P")
 T = TypeVar("T")
 L = TypeVar("L", bound="Lock")
+
+
+def _check_plain(function: object) -> None:
+    if (
+        inspect.iscoroutinefunction(function)
+        or inspect.isgeneratorfunction(function)
+        or inspect.isasyncgenfunction(function)
+    ):
+        raise TypeError("a coroutine or generator would run after the release; use holdfast.aio or a with block")
+
+
+def _run_until(steps: Steps[None], stop: threading.Event) -> bool:
+    """Returns False, with steps left, once the event is set."""
+    while not stop.is_set():
+        match next(steps, None):
+            case None:
+                return True
+            case Call() as call:
+                wait_blocking(call, POLL, stop.is_set)
+            case pause:
+                stop.wait(pause)
+    return False
+
+
+def _stopping(term: "Leadership", stop: threading.Event) -> threading.Event:
+    """An event for the end of the term or of the loop. Setting it ends the thread that watches for those."""
+    stopping = threading.Event()
+
+    def watch() -> None:
+        while not stopping.wait(POLL):
+            if stop.is_set() or not term.held:
+                stopping.set()
+
+    term.on_lost(lambda _: stopping.set())
+    _host.threads().spawn(watch)
+    return stopping
 
 
 class Lock(Handle):
@@ -86,12 +128,24 @@ class Leadership(Lock):
     resign = Lock.release
 
 
+class SessionlessLock(SessionlessHandle):
+    """A lock that lasts until its lease ends, whatever becomes of this process. Only `renew` extends it."""
+
+    def renew(self, lease: Seconds | None = None) -> None:
+        """Makes the lock last for `lease` from now, by default the acquire's. Raises `LockLostError` if it has ended."""
+        run_blocking(self._renew(lease))
+
+    def release(self) -> None:
+        """Releases the lock, and raises `LockLostError` if it had ended. After `UnavailableError`, call it again."""
+        run_blocking(self._release())
+
+
 class LockScope(Scope[Lock]):
     """Holds a lock during a `with` block, or during each call of a decorated function."""
 
-    def __init__(self, acquire: Callable[[], Lock]) -> None:
+    def __init__(self, acquire: Callable[[], Lock], keys: Sequence[str] = ()) -> None:
         super().__init__()
-        self._acquire = acquire
+        self._acquire, self._keys = acquire, keys
 
     def __enter__(self) -> Lock:
         statement, lock = Statement.entering(self), None
@@ -112,12 +166,8 @@ class LockScope(Scope[Lock]):
         self._exiting(statement)._end_block(self, error, statement)
 
     def __call__(self, function: Callable[P, T]) -> Callable[P, T]:
-        if (
-            inspect.iscoroutinefunction(function)
-            or inspect.isgeneratorfunction(function)
-            or inspect.isasyncgenfunction(function)
-        ):
-            raise TypeError("a coroutine or generator would run after the release; use holdfast.aio or a with block")
+        _check_plain(function)
+        warn_of_fields(self._keys, function)
 
         @functools.wraps(function)
         def locked(*args: P.args, **kwargs: P.kwargs) -> T:
@@ -153,8 +203,27 @@ class Client(BaseClient):
 
     def lock(self, key: Keys, *, wait: Seconds | None = None, **options: Unpack[LockOptions]) -> LockScope:
         """`acquire` as a context manager or decorator. Leaving it raises `LockLostError` if the lock was lost."""
-        check_call(key, options)
-        return LockScope(lambda: self._call_acquire(key, wait, options))
+        return LockScope(lambda: self._call_acquire(key, wait, options), check_call(key, options))
+
+    def synchronized(
+        self, key: Keys, *, wait: Seconds | None = None, **options: Unpack[LockOptions]
+    ) -> Callable[[Callable[P, T]], Callable[P, T]]:
+        """`lock` as a decorator whose keys are `str.format` templates of the arguments, such as "order:{order.id}"."""
+        templates = check_call(key, options)
+
+        def decorate(function: Callable[P, T]) -> Callable[P, T]:
+            _check_plain(function)
+            template = KeyTemplate(templates, function)
+
+            @functools.wraps(function)
+            def locked(*args: P.args, **kwargs: P.kwargs) -> T:
+                keys = template.keys(args, kwargs)
+                with self.lock(keys[0] if isinstance(key, str) else keys, wait=wait, **options):
+                    return function(*args, **kwargs)
+
+            return locked
+
+        return decorate
 
     def semaphore(
         self, key: str, n: int, /, *, wait: Seconds | None = None, **options: Unpack[LockOptions]
@@ -182,9 +251,77 @@ class Client(BaseClient):
         """Waits until the caller leads, in order of arrival, and publishes `value`. Leadership has no max hold."""
         return self._hold(Leadership, election, wait, election_options(value, options))
 
+    def lead(
+        self,
+        election: str,
+        value: str,
+        work: Callable[[Leadership, threading.Event], T],
+        *,
+        stop: threading.Event | None = None,
+        **options: Unpack[LockOptions],
+    ) -> T | None:
+        """Calls `work(leadership, stopping)` in this thread whenever this process leads, through any outage.
+
+        The work must end soon after `stopping` is set, and keeps the key until it has. If it ends while it still
+        leads, the loop resigns and returns its result or raises its exception. After a loss the loop campaigns again.
+        Setting `stop` resigns and returns None. A wrong argument, a denial or `close` ends the loop with an error.
+        """
+        _check_plain(work)
+        if stop is not None and not hasattr(stop, "is_set"):
+            raise TypeError("stop must be a threading.Event")
+        loop, stop = LeaderLoop(self, election, value, work, options), stop or threading.Event()
+        while True:
+            term, stopping = Leadership(), None
+            try:
+                if not _run_until(loop.begin(term), stop):
+                    return None
+                stopping = _stopping(term, stop)
+                try:
+                    result = work(term, stopping)
+                except Exception as error:
+                    if not loop.goes_on(term, error, cancelled=stop.is_set()):
+                        raise
+                else:
+                    if not loop.goes_on(term, None, cancelled=stop.is_set()):
+                        return result
+            finally:
+                resigning = loop.end(term)
+                if stopping:
+                    stopping.set()
+                run_blocking(resigning)
+
     def observe(self, election: str) -> Generator[Leader | None, None, None]:
         """Yields the current leader, or None, and then each change. It can miss terms during an outage."""
         return self._observe(check_keys([election])[0])
+
+    def inspect(self, key: str) -> KeyState:
+        """Whether the key is locked, by whom, and who waits. For an election, those are its leader and candidates."""
+        return run_blocking(self._inspect(key))
+
+    def acquire_sessionless(
+        self, key: str, *, wait: Seconds | None = None, **options: Unpack[SessionlessOptions]
+    ) -> SessionlessLock:
+        """Acquires a lock that another process can renew or release. Raises `LockBusyError` after `wait`."""
+        lock = SessionlessLock(self)
+        try:
+            run_blocking(lock._acquire(key, wait, options))
+            return lock
+        except BaseException:
+            lock._abandon()
+            raise
+
+    def try_acquire_sessionless(self, key: str, **options: Unpack[SessionlessOptions]) -> SessionlessLock | None:
+        """Returns None instead of waiting for another holder."""
+        try:
+            return self.acquire_sessionless(key, wait=0, **options)
+        except LockBusyError:
+            return None
+
+    def restore(self, text: str) -> SessionlessLock:
+        """The lock whose `serialize()` gave the text. It does no I/O, so the lock is `held` only after `renew()`."""
+        lock = SessionlessLock(self)
+        lock._name = parse(text)
+        return lock
 
     def close(self) -> None:
         """Fails waiting calls and releases all locks, which their handles report as lost.

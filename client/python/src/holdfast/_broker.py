@@ -1,7 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """One client's sessions in one process: picks the owner and the session for each acquire, on the I/O thread."""
 
+import contextlib
+import copy
+import math
 import weakref
+from collections.abc import Callable, Generator, Sequence
+from typing import Any, ClassVar, Generic, TypeVar
 
 from ._calls import RESPONSE_TIMEOUT, AcquireCall, Call
 from ._chain import Chain
@@ -10,13 +15,47 @@ from ._holds import Claim
 from ._loop import MAX_SLEEP, Loop, Task
 from ._session import Session
 from ._transport import CLOSE_TIMEOUT, Transport
-from .errors import ClientClosedError
+from ._unary import Channel
+from ._validity import clock
+from .errors import ClientClosedError, HoldfastError
 
-#: The brokers that have a session. This also keeps a forked child from finalizing its parent's.
+T = TypeVar("T")
+
+_MAX_BACKGROUND_RELEASES = 1024
+
+#: The brokers that have a session or a job. This also keeps a forked child from finalizing its parent's.
 active: set["Broker"] = set()
 
 
+class Job(Call, Generic[T]):
+    """Unary calls that follow the background releases of `keys`. `undo` runs if the caller does not get the result."""
+
+    result: T
+
+    def __init__(
+        self,
+        task: Task[T],
+        keys: Sequence[str] = (),
+        undo: Callable[[], Task[None]] | None = None,
+        *,
+        outlives_close: bool = False,
+    ) -> None:
+        super().__init__(math.inf)  # the task has its own timeouts
+        self.task, self.keys, self.undo, self.outlives_close = task, keys, undo, outlives_close
+
+    def perform(self, broker: "Broker") -> Generator[Call, None, T]:
+        """The caller's steps."""
+        broker.loop.post(lambda: broker.start(self))
+        yield self
+        if self.error:
+            raise copy.copy(self.error)
+        return self.result
+
+
 class Broker:
+    #: From then on nothing would flush a background release or stop a leader's work.
+    exit_hook_ran: ClassVar[bool] = False
+
     def __init__(self, dialer: Dialer, client: object) -> None:
         self.dialer, self.loop = dialer, Loop()
         self.closed = False  # any thread may set it
@@ -24,8 +63,18 @@ class Broker:
         self.close_timeout = max(dialer.config.connect_timeout, RESPONSE_TIMEOUT) + 2 * CLOSE_TIMEOUT
         self._client = weakref.ref(client)
         self._sessions: list[Session] = []  # the newest last; older ones are retired
+        self.channel = Channel(dialer, self.loop, lambda: self.closed or self._client() is None)
+        self._jobs = 0
+        #: The unanswered background releases. Any thread may add one.
+        self._releasing: dict[Call, Claim] = {}
 
     def acquire(self, call: AcquireCall) -> None:
+        if self._releasing and (earlier := self._overtaken(call)):
+            self.loop.spawn(self._acquire_after(earlier, call))
+        else:
+            self._acquire(call)
+
+    def _acquire(self, call: AcquireCall) -> None:
         claim = call.claim
         if self.closed or call.finished:
             call.finish(ClientClosedError("the client was closed"))
@@ -48,6 +97,36 @@ class Broker:
         claim.notify()
         done.follow(claim.session.release(claim, undo=False) if claim.session else [])
 
+    def leave_to_background(self, claim: Claim, done: Call) -> bool:
+        """Whether the caller need not wait for the release that it is about to post. Any thread may call it."""
+        if not self.dialer.config.background_release or self.exit_hook_ran:
+            return False
+        if len(self._releasing) >= _MAX_BACKGROUND_RELEASES:
+            return False
+
+        def answered() -> None:
+            self._releasing.pop(done, None)
+            if done.error:
+                self.loop.log.warning(f"the background release of {claim.request.keys[0]!r} failed: {done.error}")
+
+        done.wake = answered
+        self._releasing[done] = claim
+        return True
+
+    def await_releases(self, keys: Sequence[str]) -> Task[None]:
+        """Waits for the background releases of the keys that have begun by now."""
+        return _await_all(list(self._releases_of(keys)))
+
+    def start(self, job: Job[Any]) -> None:
+        self._spawn_job(self._run(job))
+
+    def abandon_job(self, job: Job[Any]) -> None:
+        """Takes back a job at whatever stage it is."""
+        if not job.finished:
+            job.time_out()  # its task notices
+        elif not job.error:
+            self._spawn_job(self._undo(job))
+
     def heartbeat(self, claim: Claim, done: Call) -> None:
         session = claim.session
         done.follow([session.send("feed", hold) for hold in claim.holds] if session else [])
@@ -59,12 +138,79 @@ class Broker:
 
     def _await_closed(self, done: Call) -> Task[None]:
         """Waits for what can be released now, but not for running blocks."""
-        while not done.finished and any(
-            not session.working() or any(not call.finished for call in session.calls.all())
-            for session in self._sessions
+        while not done.finished and (
+            self._jobs
+            or any(
+                not session.working() or any(not call.finished for call in session.calls.all())
+                for session in self._sessions
+            )
         ):
             yield MAX_SLEEP
         done.finish()
+
+    def _releases_of(self, keys: Sequence[str]) -> dict[Call, Claim]:
+        wanted = set(keys)
+        return {
+            done: claim for done, claim in self._releasing.copy().items() if not wanted.isdisjoint(claim.request.keys)
+        }
+
+    def _overtaken(self, call: AcquireCall) -> list[Call]:
+        """The releases whose responses the acquire needs. A new owner on their session just follows them."""
+        request, chain = call.request, call.claim.chain
+        new_owner = not request.owner and not (chain and chain.claims.get(self))
+        current = self._sessions[-1] if self._sessions and not self._sessions[-1].retired else None
+        if new_owner and current and len(self._sessions) == 1:
+            return []
+        releases = self._releases_of(request.keys)
+        return [done for done, claim in releases.items() if not new_owner or claim.session is not current]
+
+    def _acquire_after(self, releases: list[Call], call: AcquireCall) -> Task[None]:
+        yield from _await_all(releases)
+        call.deadline = max(call.deadline, clock() + RESPONSE_TIMEOUT)
+        self._acquire(call)
+
+    def _run(self, job: Job[T]) -> Task[None]:
+        def steps() -> Task[T]:
+            yield from self.await_releases(job.keys)
+            return (yield from job.task)
+
+        failure: HoldfastError = ClientClosedError("the client was closed")
+        try:
+            with contextlib.closing(steps()) as task:
+                while not job.finished and (job.outlives_close or not self.closed):
+                    yield next(task)
+        except StopIteration as stop:
+            job.result = stop.value
+            job.finish()
+            return
+        except HoldfastError as error:
+            failure = error.with_traceback(None)
+        except Exception:
+            job.finish(HoldfastError("the call failed; see the log"))
+            raise
+        job.finish(failure)
+        yield from self._undo(job)
+
+    def _undo(self, job: Job[Any]) -> Task[None]:
+        undo, job.undo = job.undo, None
+        if undo:
+            yield from undo()
+
+    def _spawn_job(self, task: Task[None]) -> None:
+        def counted() -> Task[None]:
+            try:
+                yield from task
+            finally:
+                self._jobs -= 1
+                self._retire_if_idle()
+
+        self._jobs += 1
+        active.add(self)
+        self.loop.spawn(counted())
+
+    def _retire_if_idle(self) -> None:
+        if not self._sessions and not self._jobs:
+            active.discard(self)
 
     def _borrow_owner(self, call: AcquireCall, chain: Chain) -> bool:
         """Gives the call its chain's owner, and returns whether it repeats an acquire of that chain."""
@@ -134,5 +280,10 @@ class Broker:
                     session.retired = True  # a dropped client disconnects once its locks are released
         finally:
             self._sessions.remove(session)
-            if not self._sessions:
-                active.discard(self)
+            self._retire_if_idle()
+
+
+def _await_all(calls: list[Call]) -> Task[None]:
+    """The calls finish in a session's task, which was spawned earlier and so runs first in each iteration."""
+    while not all(call.finished for call in calls):
+        yield MAX_SLEEP

@@ -137,6 +137,10 @@ class CallTable:
             if isinstance(call, (AcquireCall, HoldCall))
         )
 
+    def releasing(self) -> bool:
+        """Whether a release is neither answered nor overdue."""
+        return any(isinstance(call, HoldCall) and call.kind == "release" and not call.finished for call in self.all())
+
     def add(self, call: Command, *, waits: bool = False) -> None:
         call.command_id = f"{self._prefix}{next(self._command_ids)}"
         self._count_owned(call, 1)

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TypedDict
 
-from ._arguments import Seconds, check_names, check_path, check_seconds, check_text
+from ._arguments import Seconds, check_flag, check_names, check_path, check_seconds, check_text
 from .errors import InvalidArgumentError
 
 File = str | os.PathLike[str]
@@ -24,6 +24,9 @@ class ClientOptions(TypedDict, total=False):
     #: How long to try to reach a daemon. Once the client has connected, an acquire keeps trying for its
     #: whole wait if that is longer. Default: 5 s.
     connect_timeout: Seconds
+    #: A release checks the lock's validity and returns, without waiting for the daemon. This client's later calls
+    #: follow it, but another process can find the key busy for one more round trip. Default: off.
+    background_release: bool
     tls_ca: File  #: Enables TLS for TCP addresses and verifies the daemon. HOLDFAST_TLS_CA.
     tls_cert: File  #: For mutual TLS, read for each connection. HOLDFAST_TLS_CERT.
     tls_key: File  #: HOLDFAST_TLS_KEY.
@@ -63,6 +66,7 @@ class Config:
         self.connect_timeout = check_seconds("connect_timeout", options.get("connect_timeout", 5))
         if not self.connect_timeout:
             raise InvalidArgumentError("connect_timeout must be positive")
+        self.background_release = check_flag("background_release", options.get("background_release"))
         # Leaves time for the other addresses if one is silent.
         self.attempt_timeout = max(self.connect_timeout / len(self.addresses), min(self.connect_timeout, 1))
         self.tls_ca, self.tls_cert, self.tls_key = (

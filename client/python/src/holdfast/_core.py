@@ -8,14 +8,17 @@ from typing import Unpack
 
 from . import _broker, _host, errors
 from ._arguments import Seconds
-from ._broker import Broker
+from ._broker import Broker, Job
 from ._calls import AcquireCall, Call
 from ._chain import Chain
 from ._config import ClientOptions, Config
 from ._dialer import Dialer, backoff
 from ._handle import Handle, Steps, run_blocking
 from ._holds import Claim
-from ._request import MAX_WAIT, Keys, LockOptions, Request
+from ._pb.lock_pb2 import InspectRequest, InspectResponse
+from ._request import MAX_WAIT, Keys, LockOptions, Request, check_keys
+from ._state import KeyState, key_state
+from ._unary import Unary
 from ._validity import clock
 
 
@@ -34,6 +37,7 @@ def _close(brokers: Sequence[Broker]) -> Steps[None]:
 
 @atexit.register
 def _close_at_exit() -> None:
+    Broker.exit_hook_ran = True
     brokers = [broker for broker in _broker.active.copy() if not broker.loop.inherited]
     for broker in brokers:
         broker.exiting = True
@@ -51,9 +55,10 @@ class BaseClient:
         """
         self._dialer = Dialer(Config(address, options, use_env=self._use_env))
         self._brokers: dict[tuple[int, int], Broker] = {}  # by process: a forked child never touches its parent's
+        self._leading: dict[object, Handle] = {}  # the terms whose work runs, by process and election
         self._closed = self._warned_of_permits = False
 
-    def _broker(self) -> Broker:
+    def _broker(self, *, waits: bool = True) -> Broker:
         process = _host.process_id()
         broker = self._brokers.get(process)
         if not broker or broker.exiting:  # a later exit hook may still need a lock
@@ -63,7 +68,7 @@ class BaseClient:
             broker = self._brokers.setdefault(process, fresh)
         if self._closed:
             raise errors.ClientClosedError("the client was closed")
-        if not _host.can_wait():
+        if waits and not _host.can_wait():
             raise errors.UnavailableError("a finalizer can release a lock, but cannot wait for one")
         return broker
 
@@ -71,6 +76,12 @@ class BaseClient:
         self._closed = True
         if broker := self._brokers.get(_host.process_id()):
             yield from _close([broker])
+
+    def _inspect(self, key: str) -> Steps[KeyState]:
+        keys, broker = check_keys([key]), self._broker()
+        request = InspectRequest(namespace=self._dialer.config.namespace, key=keys[0])
+        response = yield from Job(broker.channel.call(Unary("Inspect", request, InspectResponse)), keys).perform(broker)
+        return key_state(keys[0], response.state)
 
     def _acquire(self, lock: Handle, keys: Keys, wait: Seconds | None, options: LockOptions) -> Steps[None]:
         """Fills in the handle. After any exception the caller must abandon it."""

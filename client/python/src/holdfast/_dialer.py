@@ -117,6 +117,15 @@ class Dialer:
             raise UnavailableError(f"daemon {address}: {error}") from None
         return Connection(link, route, address, metadata)
 
+    def fresh_metadata(self, loop: Loop) -> Task[list[tuple[str, str]] | None]:
+        """For one more call on a connection. None if it cannot have changed."""
+        if not self.config.token_file:
+            return None
+        try:
+            return (yield from _in_thread(loop, self._metadata, clock() + self.config.connect_timeout))
+        except (OSError, ValueError, RuntimeError) as error:
+            raise UnavailableError(f"the token file cannot be used: {error}") from None
+
     def avoid(self, address: str) -> None:
         """Moves on to the next address, unless another connection's failure already has."""
         if self.config.addresses[self._turn] == address:

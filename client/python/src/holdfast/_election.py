@@ -70,6 +70,7 @@ class Observer:
                 self._waiting.finish()
 
     def _reconnect(self) -> Task[None]:
+        yield from self._broker.await_releases([self._key])
         start = clock() - self._loop.stalled
         for attempt in itertools.count(1):
             try:

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """gRPC calls on one HTTP/2 connection. grpcio's C threads would break `fork`, gevent and eventlet."""
 
+import contextlib
 import logging
 from collections.abc import Iterator
 from typing import Any, TypeVar
@@ -9,6 +10,7 @@ from google.protobuf.message import DecodeError, Message
 from h2 import events
 from h2.config import H2Configuration
 from h2.connection import H2Connection
+from h2.errors import ErrorCodes
 from h2.exceptions import H2Error
 from h2.settings import SettingCodes
 
@@ -70,6 +72,7 @@ class Connection:
     def __init__(self, link: Link, route: Route, address: str, metadata: list[tuple[str, str]]) -> None:
         self.address = address
         self._link = link
+        self._metadata = metadata
         self._headers = [
             (":method", "POST"),
             (":scheme", "https" if route.tls else "http"),
@@ -77,12 +80,11 @@ class Connection:
             ("te", "trailers"),
             ("content-type", "application/grpc"),
             ("user-agent", "holdfast-python"),
-            *metadata,
         ]
         self._streams: dict[int, Stream] = {}
         self._unparsed = bytearray()
-        self._greeted = False
-        self._failure: str | None = None
+        self.greeted = self._going_away = False
+        self.failure: str | None = None
         self._h2 = H2Connection(H2Configuration(client_side=True))
         self._h2.initiate_connection()
         self._h2.update_settings({SettingCodes.ENABLE_PUSH: 0, SettingCodes.INITIAL_WINDOW_SIZE: _WINDOW})
@@ -92,18 +94,43 @@ class Connection:
     def congested(self) -> bool:
         return self._link.congested or any(stream.unsent for stream in self._streams.values())
 
-    def call(self, method: str, request: Message, *, half_close: bool, service: str = "LockService") -> Stream:
+    @property
+    def calls(self) -> int:
+        """How many have not ended."""
+        return len(self._streams)
+
+    @property
+    def accepts_calls(self) -> bool:
+        return not (self.failure or self._going_away) and self.calls < self._h2.remote_settings.max_concurrent_streams
+
+    def call(
+        self,
+        method: str,
+        request: Message,
+        *,
+        half_close: bool,
+        service: str = "LockService",
+        metadata: list[tuple[str, str]] | None = None,
+    ) -> Stream:
+        headers = [(":path", f"/holdfast.v1.{service}/{method}"), *self._headers, *(metadata or self._metadata)]
         try:
             stream = Stream(self._h2.get_next_available_stream_id(), self.address)
-            self._h2.send_headers(stream.number, [(":path", f"/holdfast.v1.{service}/{method}"), *self._headers])
+            self._h2.send_headers(stream.number, headers)
         except H2Error as error:
             self._fail(f"HTTP/2: {error}")
-        if self._failure:
-            raise UnavailableError(f"daemon {self.address}: {self._failure}")
+        if self.failure:
+            raise UnavailableError(f"daemon {self.address}: {self.failure}")
         self._streams[stream.number] = stream
         stream.send(request)
         stream.half_closing = half_close
         return stream
+
+    def cancel(self, stream: Stream) -> None:
+        """Does nothing if the call has ended."""
+        if self._streams.pop(stream.number, None):
+            with contextlib.suppress(H2Error):
+                self._h2.reset_stream(stream.number, ErrorCodes.CANCEL)
+            self.flush()
 
     def unary(self, method: str, request: Message, kind: type[M], service: str = "LockService") -> Task[M]:
         """Makes a call, and reads and flushes until its response arrives."""
@@ -142,9 +169,9 @@ class Connection:
     def _frames(self) -> Iterator[bytes]:
         while len(self._unparsed) >= _FRAME_HEADER:
             size = int.from_bytes(self._unparsed[:3])
-            if size > self._h2.max_inbound_frame_size or not (self._greeted or self._unparsed[3] == _SETTINGS):
+            if size > self._h2.max_inbound_frame_size or not (self.greeted or self._unparsed[3] == _SETTINGS):
                 raise ConnectionError("the response is not HTTP/2; check the port and the TLS settings")
-            self._greeted = True
+            self.greeted = True
             if len(self._unparsed) < _FRAME_HEADER + size:
                 return
             frame = bytes(self._unparsed[: _FRAME_HEADER + size])
@@ -153,6 +180,7 @@ class Connection:
 
     def _go_away(self, last_stream: int) -> None:
         """Accepted calls go on, as a draining daemon or proxy expects. h2 would end them."""
+        self._going_away = True
         for number in [number for number in self._streams if number > last_stream]:
             self._streams.pop(number).end = UnavailableError(f"daemon {self.address}: it takes no more calls")
 
@@ -182,6 +210,6 @@ class Connection:
             self._h2.end_stream(stream.number)
 
     def _fail(self, reason: str) -> None:
-        self._failure = self._failure or reason
+        self.failure = self.failure or reason
         while self._streams:
             self._streams.popitem()[1].end = UnavailableError(f"daemon {self.address}: {reason}")

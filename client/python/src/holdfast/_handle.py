@@ -23,21 +23,27 @@ T = TypeVar("T")
 Steps = Generator[Call | float, None, T]
 
 
-def wait_blocking(call: Call) -> None:
+def wait_blocking(call: Call, interval: float = 1, stopped: Callable[[], bool] = bool) -> None:
+    """Returns early if `stopped()`, which it asks once in each interval."""
     wake, wait = _host.threads().gate()
-    call.wake, process, overdue = wake, _host.process_id(), 0
-    while not call.finished:
-        wait(1)  # on Windows, Ctrl-C does not interrupt the wait
+    call.wake, process, overdue = wake, _host.process_id(), 0.0
+    while not call.finished and not stopped():
+        wait(interval)  # on Windows, Ctrl-C does not interrupt the wait
         if process != _host.process_id():
             raise NotHeldError("the call belongs to the parent of this forked process")
         # The I/O thread enforces the deadline, unless a finalizer there waits for something that the caller holds.
-        overdue += clock() > call.deadline
+        overdue += interval if clock() > call.deadline else 0
         if overdue > 2:
             call.time_out()
 
 
-def run_blocking(steps: Steps[None]) -> None:
-    for step in steps:
+def run_blocking(steps: Steps[T]) -> T:
+    while True:
+        try:
+            step = next(steps)
+        except StopIteration as stop:
+            result: T = stop.value
+            return result
         if isinstance(step, Call):
             wait_blocking(step)
         else:
@@ -143,7 +149,7 @@ class Handle:
         self.check()
 
     def _begin_release(self) -> Call | None:
-        """Returns the outcome, or None if there was nothing to do."""
+        """Returns the outcome, or None if there is nothing to wait for."""
         broker, claim = self._broker, self._claim
         if claim.released or broker.loop.inherited:
             return None
@@ -158,12 +164,13 @@ class Handle:
             done.finish(None if at_exit else loss)
         try:
             claim.released = True
+            unawaited = not loss and broker.leave_to_background(claim, done)
             if not self._post(release):
                 done.finish()
         except BaseException:
             self._post(release)
             raise
-        return done
+        return None if unawaited else done
 
 
 def await_release(done: Call | None) -> Steps[None]:

@@ -16,7 +16,7 @@ from .errors import DeadlockError, InvalidArgumentError, LockBusyError
 
 MAX_WAIT = 24 * 3600  # of one request
 _MAX_PERMITS = 1000
-_MIN_PERIOD = 0.1  # of a lease or a progress heartbeat
+MIN_PERIOD = 0.1  # of a lease or a progress heartbeat
 _KEY = re.compile(r"[^\x00-\x1f\x7f]+")
 
 Keys = str | Sequence[str]
@@ -101,9 +101,9 @@ class Request:
         self.message.namespace, self.message.traceparent = namespace, _traceparent()
         for name, value in options.items():
             if name == "lease":
-                set_seconds(self.message.lease, check_seconds(name, value, _MIN_PERIOD))
+                set_seconds(self.message.lease, check_seconds(name, value, MIN_PERIOD))
             elif name == "heartbeat":
-                set_seconds(self.message.feed, check_seconds(name, value, _MIN_PERIOD, or_zero=True))
+                set_seconds(self.message.feed, check_seconds(name, value, MIN_PERIOD, or_zero=True))
             elif name in ("max_hold", "min_hold"):
                 set_seconds(getattr(self.message, name), check_seconds(name, value))
             elif name in ("owner", "note") and value is not None:

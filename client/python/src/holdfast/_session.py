@@ -198,6 +198,8 @@ class Session:
     def _may_close(self, now: float, close_by: float) -> bool:
         if self.working():
             return False
+        if self.config.background_release and self.calls.releasing():
+            return False
         if self.online and not self.leaving:
             return not self.calls.undoing() or now > close_by - self.config.connect_timeout + RESPONSE_TIMEOUT
         return now > close_by or not (self.holds.by_id or self.calls.undoing())
@@ -287,6 +289,8 @@ class Session:
             call.finish(self._refused(call, error) if error else None)
             if call.kind != "feed":
                 self.holds.returned(call.hold)
+            if self._close_by:
+                self._next_tick = 0
 
     def _grant(self, call: AcquireCall, reply: SessionReply, now: float) -> HoldfastError | None:
         grants = call.request.grants(reply)

@@ -9,7 +9,7 @@ import contextlib
 import copy
 import functools
 import inspect
-from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Sequence
 from typing import Any, ParamSpec, Self, TypeVar, Unpack
 
 from ._arguments import Seconds
@@ -17,11 +17,16 @@ from ._calls import Call
 from ._core import BaseClient
 from ._election import Leader, Observer
 from ._handle import Handle, Steps, await_release
+from ._leader import LeaderLoop
 from ._request import Keys, LockOptions, check_call, check_keys, election_options, semaphore_options
 from ._scope import Scope, Statement, guarded
+from ._serialized import parse
+from ._sessionless import SessionlessHandle, SessionlessOptions
+from ._state import KeyState
+from ._template import KeyTemplate, warn_of_fields
 from .errors import HoldfastError, LockBusyError, LockLostError
 
-__all__ = ["Client", "Leadership", "Lock", "LockScope", "Semaphore"]
+__all__ = ["Client", "Leadership", "Lock", "LockScope", "Semaphore", "SessionlessLock"]
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -45,9 +50,33 @@ async def _wait(call: Call) -> None:
         await done.wait()
 
 
-async def _run(steps: Steps[None]) -> None:
-    for step in steps:
+async def _run(steps: Steps[T]) -> T:
+    while True:
+        try:
+            step = next(steps)
+        except StopIteration as stop:
+            result: T = stop.value
+            return result
         await (_wait(step) if isinstance(step, Call) else asyncio.sleep(step))
+
+
+def _check_not_generator(function: object) -> None:
+    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+        raise TypeError("a generator would run after the release; use an async with block inside it")
+
+
+async def _supervise(working: asyncio.Task[Any], term: Handle) -> asyncio.CancelledError | None:
+    """Waits for the work, and cancels it once, on a loss or with the caller. Returns the caller's cancellation."""
+    cancel, cancellation = functools.cache(working.cancel), None
+    on_loop = _on_loop(cancel)
+    term._listen(lambda: on_loop() if term._claim.loss else None)
+    while not working.done():
+        try:
+            await asyncio.wait([working])
+        except asyncio.CancelledError as error:
+            cancellation = error
+            cancel()
+    return cancellation
 
 
 class Lock(Handle):
@@ -134,12 +163,24 @@ class Leadership(Lock):
     resign = Lock.release
 
 
+class SessionlessLock(SessionlessHandle):
+    """A lock that lasts until its lease ends, whatever becomes of this process. Only `renew` extends it."""
+
+    async def renew(self, lease: Seconds | None = None) -> None:
+        """Makes the lock last for `lease` from now, by default the acquire's. Raises `LockLostError` if it has ended."""
+        await _run(self._renew(lease))
+
+    async def release(self) -> None:
+        """Releases the lock, and raises `LockLostError` if it had ended. After `UnavailableError`, call it again."""
+        await _run(self._release())
+
+
 class LockScope(Scope[Lock]):
     """Holds a lock during an `async with` block, or during each call of a decorated coroutine function."""
 
-    def __init__(self, acquire: Callable[[], Awaitable[Lock]]) -> None:
+    def __init__(self, acquire: Callable[[], Awaitable[Lock]], keys: Sequence[str] = ()) -> None:
         super().__init__()
-        self._acquire = acquire
+        self._acquire, self._keys = acquire, keys
 
     async def __aenter__(self) -> Lock:
         statement, lock = Statement.entering(self), None
@@ -160,8 +201,8 @@ class LockScope(Scope[Lock]):
         return self._exiting(statement)._end_block(self, error, statement)
 
     def __call__(self, function: Callable[P, Awaitable[T]]) -> Callable[P, Coroutine[Any, Any, T]]:
-        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-            raise TypeError("a generator would run after the release; use an async with block inside it")
+        _check_not_generator(function)
+        warn_of_fields(self._keys, function)
 
         @functools.wraps(function)
         async def locked(*args: P.args, **kwargs: P.kwargs) -> T:
@@ -197,8 +238,27 @@ class Client(BaseClient):
 
     def lock(self, key: Keys, *, wait: Seconds | None = None, **options: Unpack[LockOptions]) -> LockScope:
         """`acquire` as a context manager or decorator, whose body is cancelled if the lock is lost."""
-        check_call(key, options)
-        return LockScope(lambda: self.acquire(key, wait=wait, **options))
+        return LockScope(lambda: self.acquire(key, wait=wait, **options), check_call(key, options))
+
+    def synchronized(
+        self, key: Keys, *, wait: Seconds | None = None, **options: Unpack[LockOptions]
+    ) -> Callable[[Callable[P, Awaitable[T]]], Callable[P, Coroutine[Any, Any, T]]]:
+        """`lock` as a decorator whose keys are `str.format` templates of the arguments, such as "order:{order.id}"."""
+        templates = check_call(key, options)
+
+        def decorate(function: Callable[P, Awaitable[T]]) -> Callable[P, Coroutine[Any, Any, T]]:
+            _check_not_generator(function)
+            template = KeyTemplate(templates, function)
+
+            @functools.wraps(function)
+            async def locked(*args: P.args, **kwargs: P.kwargs) -> T:
+                keys = template.keys(args, kwargs)
+                async with self.lock(keys[0] if isinstance(key, str) else keys, wait=wait, **options):
+                    return await function(*args, **kwargs)
+
+            return locked
+
+        return decorate
 
     def semaphore(
         self, key: str, n: int, /, *, wait: Seconds | None = None, **options: Unpack[LockOptions]
@@ -223,6 +283,21 @@ class Client(BaseClient):
         """Waits until the caller leads, in order of arrival, and publishes `value`. Leadership has no max hold."""
         return await self._hold(Leadership, election, wait, election_options(value, options))
 
+    async def lead(
+        self, election: str, value: str, work: Callable[[Leadership], Awaitable[T]], **options: Unpack[LockOptions]
+    ) -> T:
+        """Runs `work(leadership)` as a task whenever this process leads, through any outage.
+
+        A loss cancels the work, which keeps the key until it has ended, and the loop campaigns again. If the work ends
+        while it still leads, the loop resigns and returns its result or raises its exception. Cancelling the loop
+        cancels the work and then resigns. A wrong argument, a denial or `close` ends the loop with an error.
+        """
+        _check_not_generator(work)
+        loop = LeaderLoop(self, election, value, work, options)
+        while not (ended := await self._serve_term(loop, work)):
+            pass
+        return ended.result()
+
     async def observe(self, election: str) -> AsyncGenerator[Leader | None, None]:
         """Yields the current leader, or None, and then each change. It can miss terms during an outage."""
         with contextlib.closing(Observer(self._broker(), check_keys([election])[0]).changes()) as changes:
@@ -232,12 +307,70 @@ class Client(BaseClient):
                 else:
                     yield change
 
+    async def inspect(self, key: str) -> KeyState:
+        """Whether the key is locked, by whom, and who waits. For an election, those are its leader and candidates."""
+        return await _run(self._inspect(key))
+
+    async def acquire_sessionless(
+        self, key: str, *, wait: Seconds | None = None, **options: Unpack[SessionlessOptions]
+    ) -> SessionlessLock:
+        """Acquires a lock that another process can renew or release. Raises `LockBusyError` after `wait`."""
+        lock = SessionlessLock(self)
+        try:
+            await _run(lock._acquire(key, wait, options))
+            return lock
+        except BaseException:
+            lock._abandon()
+            raise
+
+    async def try_acquire_sessionless(self, key: str, **options: Unpack[SessionlessOptions]) -> SessionlessLock | None:
+        """Returns None instead of waiting for another holder."""
+        try:
+            return await self.acquire_sessionless(key, wait=0, **options)
+        except LockBusyError:
+            return None
+
+    def restore(self, text: str) -> SessionlessLock:
+        """The lock whose `serialize()` gave the text. It does no I/O, so the lock is `held` only after `renew()`."""
+        lock = SessionlessLock(self)
+        lock._name = parse(text)
+        return lock
+
     async def close(self) -> None:
         """Fails waiting calls and releases all locks, which their handles report as lost.
 
         A running `async with` block is cancelled, but keeps its key until it ends. This does not wait for it.
         """
         await _run(self._close())
+
+    async def _serve_term(self, loop: LeaderLoop, work: Callable[[Leadership], Awaitable[T]]) -> asyncio.Task[T] | None:
+        """Returns the work if its outcome is the loop's."""
+
+        async def run() -> T:
+            term.check()  # other tasks have run since the grant
+            return await work(term)
+
+        term, working = Leadership(), None
+        try:
+            await _run(loop.begin(term))
+            working = asyncio.create_task(run())
+            cancellation = await _supervise(working, term)
+        except BaseException:
+            if working and not working.done():  # a signal handler raised, or the collector closes this coroutine
+                working.add_done_callback(lambda _: loop.end(term))
+                with contextlib.suppress(RuntimeError):  # the loop is closed
+                    working.cancel()
+            else:
+                loop.end(term)
+            raise
+        try:
+            error = None if working.cancelled() else working.exception()
+            dropped = loop.goes_on(term, error, cancelled=bool(cancellation))
+        finally:
+            await _run(loop.end(term))
+            if cancellation:
+                raise cancellation  # also on a closed client, because asyncio's timeouts and groups rely on it
+        return None if dropped else working
 
     async def _hold(self, kind: type[L], key: Keys, wait: Seconds | None, options: LockOptions) -> L:
         lock = kind()

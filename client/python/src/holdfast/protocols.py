@@ -4,6 +4,7 @@
 The members are documented on the classes in `holdfast` and `holdfast.aio`.
 """
 
+import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, Self, TypeVar, Unpack
@@ -11,6 +12,8 @@ from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, Self, TypeVar, Unpac
 from ._arguments import Seconds
 from ._election import Leader
 from ._request import Keys, LockOptions
+from ._sessionless import SessionlessOptions
+from ._state import KeyState
 from .errors import LockLostError
 
 __all__ = [
@@ -19,11 +22,13 @@ __all__ = [
     "AsyncLock",
     "AsyncLockScope",
     "AsyncSemaphore",
+    "AsyncSessionlessLock",
     "Client",
     "Leadership",
     "Lock",
     "LockScope",
     "Semaphore",
+    "SessionlessLock",
 ]
 
 P = ParamSpec("P")
@@ -43,6 +48,17 @@ class _Handle(Protocol):
     def held(self) -> bool: ...
     def check(self) -> None: ...
     def release_nowait(self) -> None: ...
+
+
+class _SessionlessHandle(Protocol):
+    @property
+    def key(self) -> str: ...
+    @property
+    def token(self) -> int: ...
+    @property
+    def held(self) -> bool: ...
+    def check(self) -> None: ...
+    def serialize(self) -> str: ...
 
 
 class _Exit(Protocol):
@@ -72,6 +88,13 @@ class Leadership(Lock, Protocol):
     def resign(self) -> None: ...
 
 
+class SessionlessLock(_SessionlessHandle, Protocol):
+    """See `holdfast.SessionlessLock`."""
+
+    def renew(self, lease: Seconds | None = None) -> None: ...
+    def release(self) -> None: ...
+
+
 class LockScope(_Exit, Protocol):
     """See `holdfast.LockScope`."""
 
@@ -99,6 +122,24 @@ class Client(_Exit, Protocol):
         self, election: str, value: str, *, wait: Seconds | None = None, **options: Unpack[LockOptions]
     ) -> Leadership: ...
     def observe(self, election: str) -> Iterator[Leader | None]: ...
+    def synchronized(
+        self, key: Keys, *, wait: Seconds | None = None, **options: Unpack[LockOptions]
+    ) -> Callable[[Callable[P, T]], Callable[P, T]]: ...
+    def lead(
+        self,
+        election: str,
+        value: str,
+        work: Callable[[Leadership, threading.Event], T],
+        *,
+        stop: threading.Event | None = None,
+        **options: Unpack[LockOptions],
+    ) -> T | None: ...
+    def inspect(self, key: str) -> KeyState: ...
+    def acquire_sessionless(
+        self, key: str, *, wait: Seconds | None = None, **options: Unpack[SessionlessOptions]
+    ) -> SessionlessLock: ...
+    def try_acquire_sessionless(self, key: str, **options: Unpack[SessionlessOptions]) -> SessionlessLock | None: ...
+    def restore(self, text: str) -> SessionlessLock: ...
     def close(self) -> None: ...
     def __enter__(self) -> Self: ...
 
@@ -116,6 +157,13 @@ class AsyncLeadership(AsyncLock, Protocol):
     """See `holdfast.aio.Leadership`."""
 
     async def resign(self) -> None: ...
+
+
+class AsyncSessionlessLock(_SessionlessHandle, Protocol):
+    """See `holdfast.aio.SessionlessLock`."""
+
+    async def renew(self, lease: Seconds | None = None) -> None: ...
+    async def release(self) -> None: ...
 
 
 class AsyncLockScope(_AsyncExit, Protocol):
@@ -145,6 +193,20 @@ class AsyncClient(_AsyncExit, Protocol):
         self, election: str, value: str, *, wait: Seconds | None = None, **options: Unpack[LockOptions]
     ) -> AsyncLeadership: ...
     def observe(self, election: str) -> AsyncIterator[Leader | None]: ...
+    def synchronized(
+        self, key: Keys, *, wait: Seconds | None = None, **options: Unpack[LockOptions]
+    ) -> Callable[[Callable[P, Awaitable[T]]], Callable[P, Coroutine[Any, Any, T]]]: ...
+    async def lead(
+        self, election: str, value: str, work: Callable[[AsyncLeadership], Awaitable[T]], **options: Unpack[LockOptions]
+    ) -> T: ...
+    async def inspect(self, key: str) -> KeyState: ...
+    async def acquire_sessionless(
+        self, key: str, *, wait: Seconds | None = None, **options: Unpack[SessionlessOptions]
+    ) -> AsyncSessionlessLock: ...
+    async def try_acquire_sessionless(
+        self, key: str, **options: Unpack[SessionlessOptions]
+    ) -> AsyncSessionlessLock | None: ...
+    def restore(self, text: str) -> AsyncSessionlessLock: ...
     async def close(self) -> None: ...
     async def __aenter__(self) -> Self: ...
 

@@ -1,0 +1,231 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What the blocking and the asyncio sessionless lock have in common. Only the I/O thread changes a granted one."""
+
+import contextlib
+import copy
+import math
+import os
+import sys
+from typing import TYPE_CHECKING, NoReturn, TypedDict, cast
+
+from . import _host
+from ._arguments import Seconds, check_names, check_seconds
+from ._broker import Broker, Job
+from ._handle import Steps
+from ._loop import Task
+from ._pb import requests_pb2 as pb
+from ._pb.session_pb2 import SessionReply
+from ._pb.types_pb2 import Grant
+from ._request import MAX_WAIT, MIN_PERIOD, LockOptions, Request
+from ._serialized import HoldName
+from ._status import HOLD_ENDED
+from ._unary import Unary
+from ._validity import clock, seconds, set_seconds
+from .errors import (
+    DeadlockError,
+    HoldfastError,
+    InvalidArgumentError,
+    LockBusyError,
+    LockLostError,
+    LossReason,
+    NotHeldError,
+)
+
+if TYPE_CHECKING:
+    from ._core import BaseClient
+
+
+class SessionlessOptions(TypedDict, total=False):
+    """The keyword arguments of `acquire_sessionless`."""
+
+    lease: Seconds  #: How long the lock lasts unless it is renewed. Default: 30 s. At most the daemon's --max-lease.
+    max_hold: Seconds  #: When the lock ends despite renewals. Default: 3 minutes; 0: never.
+    shared: bool  #: Take the read side of a read-write lock.
+    permits: int  #: Take one permit of a semaphore that has this many.
+    fifo: bool  #: Wait in order of arrival across daemons.
+    note: str  #: Describes the holder to operators and other clients.
+
+
+def _command_id() -> str:
+    return os.urandom(16).hex()
+
+
+def _release_call(name: HoldName | Grant) -> Unary[pb.ReleaseResponse]:
+    request = pb.ReleaseRequest(
+        namespace=name.namespace, key=name.key, owner=name.owner, hold_id=name.hold_id, command_id=_command_id()
+    )
+    return Unary("Release", request, pb.ReleaseResponse)
+
+
+class _Acquire:
+    """One acquire, from its first attempt until it is delivered or undone."""
+
+    def __init__(self, broker: Broker, request: Request) -> None:
+        self._broker, self._request, self._wait_end = broker, request, clock() + request.wait
+        self._grant: Grant | None = None
+        self._begin()
+        self.job = Job(self._run(), request.keys, self._undo)
+
+    def _begin(self) -> None:
+        self._request.message.command_id = _command_id()
+        self.unary = Unary("Acquire", self._request.message, pb.AcquireResponse, self._prepare)
+
+    def _prepare(self) -> float:
+        wait = min(max(self._wait_end - clock(), 0), MAX_WAIT)
+        set_seconds(self._request.message.wait, wait)
+        return wait
+
+    def _run(self) -> Task[Grant]:
+        while True:
+            try:
+                response = yield from self._broker.channel.call(self.unary, max(self._wait_end - clock(), 0))
+            except HoldfastError as error:
+                if error.code not in HOLD_ENDED or self.unary.attempts == 1:
+                    raise
+                self._begin()  # an earlier attempt's grant has expired
+                continue
+            self.unary.unanswered = 0  # the response is that of all attempts
+            outcome = self._request.grants(SessionReply(acquire=response))
+            if not isinstance(outcome, LockBusyError):
+                self._grant = outcome[0]
+                return self._grant
+            if seconds(self._request.message.wait) < MAX_WAIT or isinstance(outcome, DeadlockError):
+                raise outcome
+
+    def _undo(self) -> Task[None]:
+        """Repeats an unanswered request, whose grant may have left the daemon, and releases what it gets."""
+        channel, self._wait_end = self._broker.channel, 0
+        with contextlib.suppress(HoldfastError):  # then the lease frees the key
+            if self.unary.unanswered:
+                self._grant = (yield from channel.call(self.unary)).grant
+            if self._grant and self._grant.hold_id:
+                yield from channel.call(_release_call(self._grant))
+
+
+class SessionlessHandle:
+    _name: HoldName
+
+    def __init__(self, client: "BaseClient") -> None:
+        self._client = client
+        self._acquiring: tuple[Broker, Job[Grant]] | None = None
+        self._lease_end, self._max_hold_end = -math.inf, math.inf
+        self._loss: LockLostError | None = None
+        self._releasing: Unary[pb.ReleaseResponse] | None = None
+        self._held_at_release = self._released = False
+
+    def __repr__(self) -> str:
+        return f"<SessionlessLock {self.key!r}, token {self.token}>"
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("a lock cannot be pickled or copied; send serialize(), and pass it to client.restore()")
+
+    @property
+    def key(self) -> str:
+        """The locked key."""
+        return self._name.key
+
+    @property
+    def token(self) -> int:
+        """The fencing token. The protected resource should reject one below the largest it has seen."""
+        return self._name.token
+
+    @property
+    def held(self) -> bool:
+        """Whether this handle's grant or latest renewal is still valid. It reads the clock and does no I/O.
+
+        It cannot know that another handle has released the lock.
+        """
+        return not (self._releasing or self._loss) and clock() < min(self._lease_end, self._max_hold_end)
+
+    def check(self) -> None:
+        """Raises `LockLostError` or `NotHeldError` unless the lock is `held`."""
+        self._check_open()
+        if self._lease_end == -math.inf:
+            raise NotHeldError(f"lock {self.key!r} was restored, and is held only after renew()")
+        if not self.held:
+            reason = LossReason.MAX_HOLD if clock() >= self._max_hold_end else LossReason.LEASE_EXPIRED
+            raise LockLostError(self.key, reason, "this handle was not renewed in time")
+
+    def serialize(self) -> str:
+        """A text for `restore` in any process and any Holdfast library. It is a secret that controls the lock."""
+        return self._name.serialize()
+
+    def _check_open(self) -> None:
+        if self._loss:
+            raise copy.copy(self._loss)
+        if self._releasing:
+            raise NotHeldError(f"lock {self.key!r} was released")
+
+    def _extend(self, sent: float, terms: Grant | pb.RenewResponse) -> None:
+        start = sent + seconds(terms.waited) - seconds(terms.safety_margin)
+        if terms.HasField("max_hold_remaining"):
+            self._max_hold_end = min(self._max_hold_end, start + seconds(terms.max_hold_remaining))
+        self._lease_end = max(self._lease_end, start + seconds(terms.lease))
+
+    def _lose(self, error: HoldfastError) -> LockLostError:
+        self._loss = self._loss or LockLostError(self.key, LossReason.LEASE_EXPIRED, str(error))
+        return self._loss
+
+    def _acquire(self, key: str, wait: Seconds | None, options: SessionlessOptions) -> Steps[None]:
+        """After any exception the caller must abandon the handle."""
+        check_names(options, SessionlessOptions.__annotations__, "wait")
+        if not isinstance(key, str):
+            raise InvalidArgumentError("a sessionless lock has one key, which must be a str")
+        request = Request(self._client._dialer.config.namespace, key, wait, cast(LockOptions, options))
+        broker = self._client._broker()
+        acquire = _Acquire(broker, request)
+        self._acquiring = broker, acquire.job
+        grant = yield from acquire.job.perform(broker)
+        self._name = HoldName(grant.fencing_token, grant.namespace, grant.key, grant.owner, grant.hold_id)
+        self._extend(acquire.unary.sent, grant)
+
+    def _abandon(self) -> None:
+        if self._acquiring:
+            broker, job = self._acquiring
+            if not broker.loop.inherited:
+                broker.loop.post(lambda: broker.abandon_job(job))
+
+    def _renew(self, lease: Seconds | None) -> Steps[None]:
+        name = self._name
+        request = pb.RenewRequest(namespace=name.namespace, key=name.key, owner=name.owner, hold_id=name.hold_id)
+        if lease is not None:
+            set_seconds(request.lease, check_seconds("lease", lease, MIN_PERIOD))
+        self._check_open()
+        broker, unary = self._client._broker(), Unary("Renew", request, pb.RenewResponse)
+
+        def renew() -> Task[None]:
+            try:
+                response = yield from broker.channel.call(unary)
+            except HoldfastError as error:
+                self._check_open()  # a concurrent release is no loss
+                raise self._lose(error) if error.code in HOLD_ENDED else error from None
+            self._extend(unary.sent, response)
+
+        yield from Job(renew()).perform(broker)
+        self.check()
+
+    def _release(self) -> Steps[None]:
+        if self._released:
+            return
+        broker = self._client._broker(waits=False)
+        job = Job(self._send_release(broker), outlives_close=True)
+        if _host.can_wait():
+            yield from job.perform(broker)
+        elif not sys.is_finalizing():
+            broker.loop.post(lambda: broker.start(job))
+
+    def _send_release(self, broker: Broker) -> Task[None]:
+        if not self._releasing:
+            self._held_at_release, self._releasing = self.held, _release_call(self._name)
+        unary = self._releasing
+        try:
+            yield from broker.channel.call(unary)
+        except HoldfastError as error:
+            forgotten = error.code == "COMMAND_FORGOTTEN"
+            if not forgotten and error.code not in HOLD_ENDED:
+                raise
+            was_ours = self._released or (self._held_at_release and (forgotten or unary.attempts > 1))
+            if not was_ours:
+                self._released = True
+                raise self._lose(error) from None
+        self._released = True

@@ -1,0 +1,73 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Keys that a decorator builds from the arguments."""
+
+import asyncio
+import inspect
+import types
+
+import pytest
+
+import holdfast
+
+
+def test_each_call_locks_the_key_of_its_arguments(client, key):
+    @client.synchronized(key + ":{{eu}}:{order.id:03}:{lines[0]}:{kind}:{extra}", wait=0)
+    def pay(order, lines, kind="card", **rest):
+        """Pays."""
+        return client.inspect(key + ":{eu}:007:a:card:x").locked
+
+    order = types.SimpleNamespace(id=7)
+    assert pay(order, ["a"], extra="x") and pay(lines="ab", order=order, extra="x")
+    assert not pay(order, ["a"], "cash", extra="x")
+    assert pay.__doc__ == "Pays." and list(inspect.signature(pay).parameters) == ["order", "lines", "kind", "rest"]
+    with client.acquire(key + ":{eu}:007:a:card:x", reentrant=False), pytest.raises(holdfast.LockBusyError):
+        pay(order, ["a"], extra="x")
+
+
+def test_methods_and_several_keys(client, key):
+    class Bank:
+        name = key
+
+        @client.synchronized(["{self.name}:{source}", "{self.name}:{target}"])
+        def transfer(self, source, target):
+            return [client.inspect(f"{key}:{account}").locked for account in (1, 2)]
+
+    assert (Bank().transfer(1, 2), Bank().transfer(2, 2)) == ([True, True], [False, True])
+
+
+def test_coroutines(key):
+    client = holdfast.aio.Client(connect_timeout=30)
+
+    @client.synchronized(key + ":{number}", wait=0)
+    async def hold(number, others):
+        return await asyncio.gather(*(hold(other, []) for other in others), return_exceptions=True)
+
+    same, different = asyncio.run(hold(1, [1, 2]))
+    assert isinstance(same, holdfast.LockBusyError) and different == []
+
+
+def test_the_braces_of_a_plain_key_stay_literal(client, key, caplog):
+    for literal, warnings in ((key + "{shard}", 0), (key + "{", 0), (key + "{order_id}", 1)):
+        assert client.lock(literal)(lambda order_id, name=literal: client.inspect(name).locked)(7)
+        assert ["synchronized" in record.message for record in caplog.records] == [True] * warnings
+
+
+@pytest.mark.parametrize("template", ["{order}", "{}", "{0}", "{order_id", "}", "{order_id:{width}}"])
+def test_a_wrong_template_fails_at_decoration(client, template):
+    with pytest.raises(holdfast.InvalidArgumentError, match="literal brace"):
+        client.synchronized(template)(lambda order_id: None)
+
+
+@pytest.mark.parametrize(("template", "value"), [("{x}", object()), ("{x.id}", 1), ("{x:d}", "a"), ("{x}", "a\n")])
+def test_arguments_that_make_no_key_fail_before_the_call(client, template, value):
+    with pytest.raises(holdfast.InvalidArgumentError):
+        client.synchronized(template)(lambda x: pytest.fail("it ran"))(value)
+
+
+def test_functions_that_would_run_after_the_release_are_rejected(client):
+    def generator():
+        yield
+
+    for decorate, function in ((client, asyncio.sleep), (client, generator), (holdfast.aio.Client(), generator)):
+        with pytest.raises(TypeError):
+            decorate.synchronized("k")(function)
