@@ -16,7 +16,6 @@ TASK_ENV = {name: value for name, value in os.environ.items() if name != "PYTHON
 TIMEOUT = 60
 # The libraries that do not follow rules 12 to 15 yet.
 PENDING = {
-    "node",
     # The compiled ones:
     "go",
     "java",

@@ -87,7 +87,7 @@ def test_a_stale_handle_never_touches_a_later_hold(connect, daemon):
     client.call("restore", "worker", handle=handle)
     client.call("release", "worker")
     tokens = client.call("acquire_sessionless", "k", lock="later", lease_ms=20_000)["tokens"]
-    assert client.start("renew", "k", lease_ms=60_000).result(TIMEOUT).get("reason") == "LEASE_EXPIRED"
+    assert client.start("renew", "k", lease_ms=60_000).result(15).get("reason") == "LEASE_EXPIRED"  # is not retried
     assert not held(client, "k")
     client.call("restore", "again", handle=handle)
     assert [client.error("release", name) for name in ("k", "again", "again")] == ["lost", "lost", None]

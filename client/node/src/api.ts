@@ -4,9 +4,11 @@
 import {Client as Implementation} from './client';
 import type {LockLostError} from './errors';
 import type {Leader} from './observer';
-import type {ClientOptions, Keys, LockOptions, PermitOptions} from './options';
+import type {ClientOptions, Keys, LeadOptions, LockOptions, PermitOptions, RenewOptions, SessionlessOptions} from './options';
+import type {KeyState} from './state';
 
 export type Work<T> = (lock: Lock) => T | Promise<T>;
+export type LeaderWork<T> = (leadership: Leadership) => T | Promise<T>;
 
 /** An acquired lock. It is renewed until it is released or lost. */
 export interface Lock extends AsyncDisposable {
@@ -39,6 +41,24 @@ export interface Lock extends AsyncDisposable {
 export interface Leadership extends Lock {
   /** Ends the term, like `release`. */
   resign(): Promise<void>;
+}
+
+/** A lock that lasts until its lease ends, whatever becomes of this process. Only `renew` extends it. */
+export interface SessionlessLock {
+  readonly key: string;
+  /** The fencing token. */
+  readonly token: number;
+  /** Whether this handle's grant or latest renewal is still valid. It cannot know that another handle has released the lock. */
+  readonly held: boolean;
+
+  /** Throws unless the lock is held. */
+  check(): void;
+  /** Extends the lease. Rejects with `LockLostError` if the lock has ended. */
+  renew(options?: RenewOptions): Promise<void>;
+  /** Releases the lock. Rejects with `LockLostError` if it had ended. After `UnavailableError`, call it again. */
+  release(): Promise<void>;
+  /** A text for `restore` in any process and any Holdfast library. It is a secret that controls the lock. */
+  serialize(): string;
 }
 
 /** A key that admits a limited number of holders. Each acquire takes one permit, whoever makes it. */
@@ -75,6 +95,26 @@ export interface Client extends AsyncDisposable {
 
   /** Waits to lead the election. Candidates win in order of arrival, and a term has no max hold. */
   campaign(election: string, value: string, options?: Pick<LockOptions, 'waitMs' | 'signal' | 'leaseMs' | 'heartbeatMs'>): Promise<Leadership>;
+
+  /**
+   * Runs `work` whenever this process leads, through any outage. The leadership's `signal` aborts on a loss and with the
+   * loop, and the work keeps the key until it has ended. After a loss the loop campaigns again. If the work ends while it
+   * still leads, the loop resigns and settles as the work did. Aborting `signal` resigns and rejects with its reason.
+   * A wrong argument, a denial or `close` also ends the loop.
+   */
+  lead<T>(election: string, value: string, work: LeaderWork<T>, options?: LeadOptions): Promise<T>;
+
+  /** Whether the key is locked, by whom, and who waits. For an election, those are its leader and candidates. */
+  inspect(key: string, options?: {signal?: AbortSignal}): Promise<KeyState>;
+
+  /** Like `acquire`, for a lock that another process can renew or release. `close` does not release it. */
+  acquireSessionless(key: string, options?: SessionlessOptions): Promise<SessionlessLock>;
+
+  /** Like `acquireSessionless`, but resolves to `undefined` if the lock is busy. `waitMs` defaults to 0. */
+  tryAcquireSessionless(key: string, options?: SessionlessOptions): Promise<SessionlessLock | undefined>;
+
+  /** The lock whose `serialize()` gave the text. It does no I/O, so the lock is `held` only after `renew()`. */
+  restore(text: string): SessionlessLock;
 
   /**
    * Yields the current leader, then each change; `undefined` means no leader. A very short term may be skipped.

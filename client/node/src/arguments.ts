@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Checks of the application's arguments. A message names the argument, and never shows its value.
 import {InvalidArgumentError} from './errors';
-import type {ClientOptions, LockOptions, TlsOptions} from './options';
+import type {ClientOptions, LockOptions, SessionlessOptions, TlsOptions} from './options';
 
 /** Each option of a call, with the names that the other libraries, the CLI and the protocol have for it. */
 type Names<Options> = Record<keyof Options, readonly string[]>;
@@ -13,6 +13,7 @@ export const CLIENT_OPTIONS: Names<ClientOptions> = {
   ttlMs: ['sessionTtl'],
   reconnectGraceMs: ['grace'],
   connectTimeoutMs: ['timeout'],
+  backgroundRelease: ['asyncRelease'],
   tls: ['tlsCa', 'tlsCert', 'tlsKey', 'tlsServerName', 'tlsConfig', 'ca', 'cert', 'key', 'serverName'],
   authToken: ['token', 'bearerToken'],
   authTokenFile: ['tokenFile'],
@@ -40,15 +41,26 @@ export const LOCK_OPTIONS: Names<LockOptions> = {
   independent: ['reentrant', 'nonReentrant'],
 };
 
-export const OBSERVE_OPTIONS = {signal: LOCK_OPTIONS.signal};
+function only<Name extends keyof LockOptions>(...names: Name[]): Names<Pick<LockOptions, Name>> {
+  return Object.fromEntries(names.map((name) => [name, LOCK_OPTIONS[name]])) as Names<Pick<LockOptions, Name>>;
+}
+
+export const SIGNAL_OPTIONS = only('signal');
+export const LEAD_OPTIONS = only('signal', 'leaseMs', 'heartbeatMs');
+export const RENEW_OPTIONS = only('leaseMs', 'signal');
+export const SESSIONLESS_OPTIONS: Names<SessionlessOptions> = only('waitMs', 'signal', 'mode', 'limit', 'leaseMs', 'maxHoldMs', 'ordering', 'note');
 
 const MAX_WARNINGS = 1000;
 const warned = new Set<string>();
 
+export function warn(message: string): void {
+  process.emitWarning(message, 'HoldfastWarning');
+}
+
 export function warnOnce(message: string): void {
   if (warned.has(message) || warned.size >= MAX_WARNINGS) return;
   warned.add(message);
-  process.emitWarning(message, 'HoldfastWarning');
+  warn(message);
 }
 
 export function checkText(name: string, value: unknown, maxBytes: number): string {

@@ -1,19 +1,37 @@
 // SPDX-License-Identifier: Apache-2.0
-import type {Client as ClientInterface, Leadership, Lock, Semaphore as SemaphoreInterface, Work} from './api';
-import {checkNumber, checkOptions, checkText, CLIENT_OPTIONS, expect, LOCK_OPTIONS, OBSERVE_OPTIONS, warnOnce} from './arguments';
+import {setMaxListeners} from 'node:events';
+import type {
+  Client as ClientInterface, Leadership, LeaderWork, Lock, Semaphore as SemaphoreInterface, SessionlessLock as SessionlessLockInterface, Work,
+} from './api';
+import {
+  checkNumber, checkOptions, checkText, CLIENT_OPTIONS, expect, LEAD_OPTIONS, LOCK_OPTIONS, SESSIONLESS_OPTIONS, SIGNAL_OPTIONS, warnOnce,
+} from './arguments';
+import {Channel, Unary} from './channel';
 import {Connector, env} from './connector';
 import {HoldfastError} from './errors';
+import {LeaderLoops} from './leader';
 import {scopedArguments} from './lock';
 import {Locker, unlessBusy} from './locker';
 import {type Leader, Observer} from './observer';
-import type {ClientOptions, Keys, LockOptions} from './options';
+import type {ClientOptions, Keys, LeadOptions, LockOptions, SessionlessOptions} from './options';
+import {BackgroundReleases} from './releases';
+import {acquireCommand} from './request';
 import {Semaphore} from './semaphore';
+import {parse} from './serialized';
+import {acquireSessionless, SessionlessLock} from './sessionless';
+import {settledOrAborted, withAnySignal} from './signals';
+import {type KeyState, keyState} from './state';
+import {INSPECT, keysOf, toNumber} from './wire';
 
 /** See the interface in api.ts. */
 export class Client implements ClientInterface {
   readonly #connector: Connector;
   readonly #namespace: string;
   readonly #locker: Locker;
+  readonly #releases: BackgroundReleases;
+  readonly #channel: Channel;
+  readonly #loops: LeaderLoops;
+  readonly #closing = new AbortController();
   readonly #observers = new Set<AbortController>();
   /** The options that `campaign` passes to `acquire`. */
   readonly #campaigns = new WeakSet<LockOptions>();
@@ -24,11 +42,16 @@ export class Client implements ClientInterface {
     this.#connector = new Connector(options);
     this.#namespace = checkText('namespace', options.namespace ?? env('NAMESPACE') ?? '', 64);
     const grace = options.reconnectGraceMs ?? 0;
+    expect(typeof (options.backgroundRelease ?? false) === 'boolean', 'backgroundRelease must be a boolean');
+    this.#releases = new BackgroundReleases(options.backgroundRelease ?? false);
     this.#locker = new Locker(this.#connector, this.#namespace, {
       name: checkText('name', options.name ?? `holdfast-node pid ${process.pid}`, 128),
       ttlMs: checkNumber('ttlMs', options.ttlMs ?? 10_000, 2000, 600_000),
       reconnectGraceMs: grace === 0 ? 0 : checkNumber('reconnectGraceMs', grace, 2000, 600_000),
-    });
+    }, this.#releases);
+    this.#channel = new Channel(this.#connector);
+    this.#loops = new LeaderLoops(this.#locker);
+    setMaxListeners(Number.MAX_SAFE_INTEGER, this.#closing.signal);
   }
 
   withLock<T>(keys: Keys, work: (lock: Lock) => T | Promise<T>): Promise<T>;
@@ -66,8 +89,43 @@ export class Client implements ClientInterface {
     return Object.assign(lock, {resign: () => lock.release()});
   }
 
+  async lead<T>(election: string, value: string, work: LeaderWork<T>, options: LeadOptions = {}): Promise<T> {
+    expect(typeof work === 'function', 'the third argument of lead must be the function to run, before any options');
+    checkOptions(options, LEAD_OPTIONS);
+    expect(checkText('election', election, 512) !== '', 'election must not be empty');
+    const {leaseMs, heartbeatMs} = options;
+    return withAnySignal([this.#closing.signal, options.signal], (signal) =>
+      this.#loops.run(election, () => this.campaign(election, value, {leaseMs, heartbeatMs, signal}), work, signal));
+  }
+
+  async inspect(key: string, options: {signal?: AbortSignal} = {}): Promise<KeyState> {
+    checkOptions(options, SIGNAL_OPTIONS);
+    const unary = new Unary(INSPECT, {namespace: this.#namespace, key: checkText('key', key, 512)});
+    return keyState(key, await this.#afterReleases(key, options.signal, (signal) => this.#channel.call(unary, signal)));
+  }
+
+  async acquireSessionless(key: string, options: SessionlessOptions = {}): Promise<SessionlessLockInterface> {
+    checkOptions(options, SESSIONLESS_OPTIONS);
+    const waitMs = checkNumber('waitMs', options.waitMs ?? Infinity, 0, Infinity);
+    const [request] = keysOf(acquireCommand(this.#namespace, [key], options, 0));
+    const [grant, sent] = await this.#channel.flush(
+      this.#afterReleases(key, options.signal, (signal) => acquireSessionless(this.#channel, request, waitMs, signal)));
+    const lock = new SessionlessLock(this.#channel, this.#closing.signal, toNumber(grant.fencingToken), grant);
+    lock.extend(grant, sent);
+    return lock;
+  }
+
+  async tryAcquireSessionless(key: string, options: SessionlessOptions = {}): Promise<SessionlessLockInterface | undefined> {
+    checkOptions(options, SESSIONLESS_OPTIONS);
+    return unlessBusy(this.acquireSessionless(key, {...options, waitMs: options.waitMs ?? 0}));
+  }
+
+  restore(text: string): SessionlessLockInterface {
+    return new SessionlessLock(this.#channel, this.#closing.signal, ...parse(text));
+  }
+
   async *observe(election: string, options: {signal?: AbortSignal} = {}): AsyncGenerator<Leader | undefined, void> {
-    checkOptions(options, OBSERVE_OPTIONS);
+    checkOptions(options, SIGNAL_OPTIONS);
     const {signal} = options;
     if (this.#closed) throw this.#closed;
     if (signal?.aborted) return;
@@ -76,6 +134,7 @@ export class Client implements ClientInterface {
     signal?.addEventListener('abort', abort);
     this.#observers.add(controller);
     try {
+      await settledOrAborted(this.#releases.of([election]), controller.signal);
       yield* new Observer(this.#connector, this.#namespace, checkText('election', election, 512), controller.signal).leaders();
     } finally {
       signal?.removeEventListener('abort', abort);
@@ -86,10 +145,21 @@ export class Client implements ClientInterface {
   async close(): Promise<void> {
     const error = (this.#closed ??= new HoldfastError('the client is closed'));
     for (const observer of this.#observers) observer.abort();
-    await this.#locker.close(error);
+    // The sessions close first, so that work which the signal wakes finds its lock lost.
+    const closed = [this.#locker.close(error), this.#channel.close()];
+    this.#closing.abort(error);
+    await Promise.all(closed);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /** Makes a call outside the session, which must not overtake the key's background releases. */
+  #afterReleases<T>(key: string, cancel: AbortSignal | undefined, call: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    return withAnySignal([cancel, this.#closing.signal], async (signal) => {
+      await settledOrAborted(this.#releases.of([key]), signal);
+      return call(signal);
+    });
   }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 import {readFileSync} from 'node:fs';
+import type {Socket} from 'node:net';
 import {hostname} from 'node:os';
 import * as grpc from '@grpc/grpc-js';
 import {checkNumber, checkOptions, expect, TLS_OPTIONS} from './arguments';
@@ -16,6 +17,10 @@ export interface Connection {
   address: string;
   rpc: Rpc;
   sockets: Set<{destroy(): void}>;
+  /** Whether a daemon has completed the handshake. */
+  isReady(): boolean;
+  /** Whether it has ever had a socket, so that a request may have left. */
+  hasConnected(): boolean;
 }
 
 /** How to connect to the addresses of this process's test servers. */
@@ -52,14 +57,22 @@ export class Connector {
   }
 
   connect(): Connection {
-    if (this.#current) return this.#current;
-    const address = this.addresses[this.#next++ % this.addresses.length];
+    return (this.#current ??= this.dial(this.addresses[this.#next++ % this.addresses.length]));
+  }
+
+  /** A new connection, which the caller closes. */
+  dial(address: string): Connection {
     const testTransport = testTransports.get(address);
-    if (testTransport) return (this.#current = testTransport());
+    if (testTransport) return testTransport();
     const isUnix = UNIX.test(address);
     const tls = isUnix ? undefined : this.#tls;
     const sockets = new Set<{destroy(): void}>();
-    const rpc = new grpc.Client(isUnix ? address : `dns:${address}`, trackSockets(credentials(tls), sockets), {
+    let connected = false;
+    const tracked = trackSockets(credentials(tls), (socket) => {
+      connected = true;
+      sockets.add(socket.once('close', () => sockets.delete(socket)));
+    });
+    const rpc = new grpc.Client(isUnix ? address : `dns:${address}`, tracked, {
       'grpc.enable_http_proxy': 0,
       'grpc.enable_retries': 0,
       'grpc.enable_channelz': 0,
@@ -69,7 +82,8 @@ export class Connector {
       'grpc.use_local_subchannel_pool': 1,
       ...(tls?.serverName && {'grpc.ssl_target_name_override': tls.serverName}),
     });
-    return (this.#current = {address, rpc, sockets});
+    const isReady = (): boolean => rpc.getChannel().getConnectivityState(false) === grpc.connectivityState.READY;
+    return {address, rpc, sockets, isReady, hasConnected: () => connected};
   }
 
   isCurrent(connection: Connection): boolean {
@@ -143,13 +157,13 @@ function credentials(tls?: TlsOptions): grpc.ChannelCredentials {
 }
 
 /** The credentials' connector is the only place where grpc-js exposes a channel's sockets. */
-function trackSockets(channel: grpc.ChannelCredentials, sockets: Connection['sockets']): grpc.ChannelCredentials {
+function trackSockets(channel: grpc.ChannelCredentials, onSocket: (socket: Socket) => void): grpc.ChannelCredentials {
   const create = channel._createSecureConnector.bind(channel);
   channel._createSecureConnector = (...parameters) => {
     const connector = create(...parameters);
     const connect = connector.connect.bind(connector);
     connector.connect = (socket) => {
-      sockets.add(socket.once('close', () => sockets.delete(socket)));
+      onSocket(socket);
       return connect(socket);
     };
     return connector;

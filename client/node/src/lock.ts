@@ -4,18 +4,21 @@ import {expect} from './arguments';
 import {Claim} from './claim';
 import {HoldfastError, type LockLostError} from './errors';
 import {feed, release} from './operations';
+import type {BackgroundReleases} from './releases';
 import {toNumber} from './wire';
 
 /** See the interface in api.ts. */
 export class Lock implements LockInterface {
   readonly #claim: Claim;
+  readonly #background: BackgroundReleases;
   readonly #reentrant: boolean;
   #released = false;
   #controller?: AbortController;
   #lossAtRelease?: LockLostError;
 
   /** @internal */
-  constructor(claim: Claim, reentrant: boolean) {
+  constructor(claim: Claim, background: BackgroundReleases, reentrant: boolean) {
+    this.#background = background;
     this.#claim = claim;
     this.#reentrant = reentrant;
   }
@@ -62,7 +65,7 @@ export class Lock implements LockInterface {
     expect(this.#reentrant, "a semaphore's permit cannot be re-entered: acquire another");
     const claim = new Claim(this.#claim.session, this.#claim.holds);
     claim.delivered = true;
-    return new Lock(claim, true);
+    return new Lock(claim, this.#background, true);
   }
 
   async heartbeat(): Promise<void> {
@@ -77,6 +80,7 @@ export class Lock implements LockInterface {
     this.#controller?.abort(loss);
     this.#claim.onRelease?.();
     const releases = release(this.#claim);
+    if (!loss && this.#background.adopt(this.#claim, releases)) return;
     await (loss ? Promise.allSettled(releases) : Promise.all(releases));
     if (loss) throw loss;
   }

@@ -9,8 +9,10 @@ import {type HoldfastError, LockBusyError, LockLostError, SelfWaitError, Unavail
 import {Lock as Handle} from './lock';
 import {acquire, giveUp, ownerHoldsKey, reenter} from './operations';
 import type {Keys, LockOptions} from './options';
+import type {BackgroundReleases} from './releases';
 import {acquireCommand} from './request';
 import {Session, type SessionOptions} from './session';
+import {settledOrAborted} from './signals';
 import {type Command, MAX_WAIT_MS, termsOf} from './wire';
 
 /** How long an acquire without `waitMs` gives an enclosing `withLock` to end, in case it is an unrelated request. */
@@ -39,7 +41,12 @@ export class Locker {
   #current?: Session;
   #closed?: HoldfastError;
 
-  constructor(private readonly connector: Connector, private readonly namespace: string, private readonly options: SessionOptions) {}
+  constructor(
+    private readonly connector: Connector,
+    private readonly namespace: string,
+    private readonly options: SessionOptions,
+    private readonly releases: BackgroundReleases,
+  ) {}
 
   /** Runs `work` under the lock, which then stays held even if the client closes. */
   async run<T>(acquiring: Promise<Lock>, work: Work<T>): Promise<T> {
@@ -71,6 +78,8 @@ export class Locker {
     const scopes = options.independent || kind === 'semaphore' ? [] : enclosing().filter(({client}) => client === this);
     const chained = !kind && !options.owner && !options.independent && options.mode !== 'permit';
     const start = now();
+    const earlier = this.releases.size ? this.#overtaken(keys, !options.owner && !scopes.length) : undefined;
+    if (earlier) await settledOrAborted(earlier, options.signal);
     let stalledMs = 0;
     let refused = false;
     let mayBorrow = chained;
@@ -94,7 +103,7 @@ export class Locker {
         const claim = local ?? (await acquire(session, command, {signal: options.signal, offlineDeadline: deadline(), borrowed: !!loan}));
         this.#deliver(claim, options.signal);
         claim.onRelease = loan?.end;
-        const lock = new Handle(claim, kind !== 'semaphore');
+        const lock = new Handle(claim, this.releases, kind !== 'semaphore');
         this.#acquired.set(lock, {request, claim, chained: chained && !joins, borrowed: loan?.owner});
         return lock;
       } catch (error) {
@@ -144,6 +153,12 @@ export class Locker {
     claim.delivered = true;
   }
 
+  /** The background releases whose responses an acquire needs. A new owner on their session just follows them. */
+  #overtaken(keys: string[], isNewOwner: boolean): Promise<unknown> | undefined {
+    const followed = isNewOwner && !this.#current?.retired ? this.#current : undefined;
+    return followed && this.#sessions.size === 1 && this.#sessions.has(followed) ? undefined : this.releases.of(keys, followed);
+  }
+
   #reenter(command: Command): Claim | undefined {
     for (const session of this.#sessions) {
       const claim = reenter(session, command);
@@ -180,7 +195,7 @@ function checkSelfWait(scopes: Scope[], keys: string[], options: LockOptions): v
     'in nested code, or pass {independent: true} if that withLock does not wait for this call');
 }
 
-export async function unlessBusy(acquiring: Promise<Lock>): Promise<Lock | undefined> {
+export async function unlessBusy<T>(acquiring: Promise<T>): Promise<T | undefined> {
   try {
     return await acquiring;
   } catch (error) {

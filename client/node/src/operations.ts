@@ -14,8 +14,8 @@ const MAX_RELEASE_ATTEMPTS = 600;
 
 function ignore(): void {}
 
-function isGone(error: HoldfastError): boolean {
-  return error.reason === 'NOT_OWNER' || error.reason === 'LEASE_EXPIRED';
+export function isGone(error: unknown): boolean {
+  return error instanceof HoldfastError && (error.reason === 'NOT_OWNER' || error.reason === 'LEASE_EXPIRED');
 }
 
 /** Whether an acquire failed because its owner already holds one of the keys, perhaps by a hold that is lost but not over yet. */
@@ -96,10 +96,12 @@ function refusal({command, repeated}: Call, reply: Reply): HoldfastError {
     const error = fromFailure(reply.error);
     return repeated && isGone(error) ? new UnavailableError('the grant expired during a reconnect') : error;
   }
-  const response = reply.acquire ?? reply.acquireAll;
+  return busyError(reply.acquireAll?.busyKey ?? command.acquire?.key, reply.acquire ?? reply.acquireAll);
+}
+
+export function busyError(key: string | undefined, response: {reason: number; holders: Holder[]} | null): LockBusyError {
   const reason = busyReason(response?.reason);
-  const key = JSON.stringify(reply.acquireAll?.busyKey ?? command.acquire?.key);
-  return new LockBusyError(`lock ${key} is busy (${reason})${heldBy(response?.holders[0])}`, reason);
+  return new LockBusyError(`lock ${JSON.stringify(key)} is busy (${reason})${heldBy(response?.holders[0])}`, reason);
 }
 
 function heldBy(holder: Holder | undefined): string {

@@ -24,6 +24,11 @@ export interface ClientOptions {
   reconnectGraceMs?: number;
   /** Default: 5 s. */
   connectTimeoutMs?: number;
+  /**
+   * A release checks the lock's validity and resolves, without waiting for the daemon. This client's later calls follow it,
+   * but another process can find the key busy for one more round trip. Default: false.
+   */
+  backgroundRelease?: boolean;
   /** Enables TLS on TCP addresses. So do the CA and certificate variables. */
   tls?: TlsOptions;
   /** A bearer token. Default: `HOLDFAST_AUTH_TOKEN`. */
@@ -60,6 +65,15 @@ export interface LockOptions {
 }
 
 export type PermitOptions = Omit<LockOptions, 'mode' | 'limit' | 'owner' | 'independent'>;
+
+/** `leaseMs` is how long the lock lasts unless it is renewed, at most the daemon's `--max-lease`. */
+export type SessionlessOptions = Omit<LockOptions, 'minHoldMs' | 'heartbeatMs' | 'owner' | 'independent'>;
+
+/** `leaseMs` counts from now, and defaults to the acquire's. */
+export type RenewOptions = Pick<LockOptions, 'leaseMs' | 'signal'>;
+
+/** `signal` cancels the loop. */
+export type LeadOptions = Pick<LockOptions, 'signal' | 'leaseMs' | 'heartbeatMs'>;
 
 /** One key, or up to 16 that are acquired all or nothing. */
 export type Keys = string | readonly string[];

@@ -19,7 +19,7 @@ export type Callback<Response> = (error: ServiceError | null, response?: Respons
 export interface Rpc {
   makeBidiStreamRequest<Response>(...args: [...Method<Response>, Metadata]): DuplexCall;
   makeServerStreamRequest<Response>(...args: [...Method<Response>, object, Metadata]): ReadableCall;
-  makeUnaryRequest<Response>(...args: [...Method<Response>, object, Metadata, {deadline: number}, Callback<Response>]): void;
+  makeUnaryRequest<Response>(...args: [...Method<Response>, object, Metadata, {deadline?: number}, Callback<Response>]): {cancel(): void};
   /** Running calls continue. */
   close(): void;
 }

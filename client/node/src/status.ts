@@ -18,16 +18,18 @@ export function fromFailure(failure: Failure, fallback = errors.HoldfastError): 
   return new (CLASSES[failure.code] ?? fallback)(failure.message, errorReason(failure.reason), retryAfterMs);
 }
 
-/** A broken transport shows as one of many codes, so every code without its own class means unavailable. */
-export function fromStatus({code, details, metadata}: StatusObject, address: string): errors.HoldfastError {
+/**
+ * A broken transport shows as one of many codes, so every code without its own class means unavailable. If the daemon
+ * itself gave that code, the class is `refusal`.
+ */
+export function fromStatus({code, details, metadata}: StatusObject, address: string, refusal = errors.UnavailableError): errors.HoldfastError {
   const [bytes] = metadata.get('holdfast-error-bin');
-  let failure: Failure = {code, message: `${address}: ${code === status.OK ? 'the stream ended' : details}`};
   try {
-    if (Buffer.isBuffer(bytes)) failure = decodeFailure(bytes);
+    if (Buffer.isBuffer(bytes)) return fromFailure(decodeFailure(bytes), refusal);
   } catch {
     // The status alone describes the failure.
   }
-  return fromFailure(failure, errors.UnavailableError);
+  return fromFailure({code, message: `${address}: ${code === status.OK ? 'the stream ended' : details}`}, errors.UnavailableError);
 }
 
 export function lostError(key: string, reason: string, detail?: string): errors.LockLostError {

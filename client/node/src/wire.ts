@@ -49,14 +49,17 @@ export interface Command {
   detach?: object;
 }
 
-export interface Grant extends HoldName {
-  mode: number;
-  fencingToken: Int64;
-  holdCount: number;
+export interface LeaseTerms {
   lease: Duration | null;
   waited: Duration | null;
   maxHoldRemaining: Duration | null;
   safetyMargin: Duration | null;
+}
+
+export interface Grant extends HoldName, LeaseTerms {
+  mode: number;
+  fencingToken: Int64;
+  holdCount: number;
   leaseClass: number;
 }
 
@@ -67,13 +70,32 @@ export interface Failure {
   retryAfter?: Duration | null;
 }
 
-export interface Holder {
+interface Party {
+  note: string;
+  mode: number;
   client: {name: string; host: string; pid: number; principal: string; daemonId: string} | null;
+}
+
+export interface Holder extends Party {
+  holdId: string;
+  fencingToken: Int64;
+  heldFor: Duration | null;
+  expiresIn: Duration | null;
+}
+
+export interface Waiter extends Party {
+  waitingFor: Duration | null;
+}
+
+export interface AcquireResponse {
+  grant: Grant | null;
+  reason: number;
+  holders: Holder[];
 }
 
 export interface Reply {
   requestId: Int64;
-  acquire: {grant: Grant | null; reason: number; holders: Holder[]} | null;
+  acquire: AcquireResponse | null;
   acquireAll: {grants: Grant[]; reason: number; busyKey: string; holders: Holder[]} | null;
   error: Failure | null;
 }
@@ -116,7 +138,7 @@ export interface WatchResponse {
 }
 
 export interface InspectResponse {
-  state: {holders: {holdId: string; note: string; fencingToken: Int64}[]} | null;
+  state: {free: boolean; holders: Holder[]; holderCount: number; waiters: Waiter[]; queueLength: number} | null;
 }
 
 const root = Root.fromJSON(schema as unknown as INamespace);
@@ -142,6 +164,9 @@ function names(type: string, prefix: string): (value?: number) => string {
 export const SESSION = method<SessionResponse>('Session');
 export const WATCH = method<WatchResponse>('Watch');
 export const INSPECT = method<InspectResponse>('Inspect');
+export const ACQUIRE = method<AcquireResponse>('Acquire');
+export const RENEW = method<LeaseTerms>('Renew');
+export const RELEASE = method<unknown>('Release');
 export const lossReason = names('LossReason', 'LOSS_REASON_');
 export const errorReason = names('ErrorReason', 'ERROR_REASON_');
 export const busyReason = names('NotAcquiredReason', 'NOT_ACQUIRED_REASON_');

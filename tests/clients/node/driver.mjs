@@ -3,6 +3,7 @@
 import {AsyncResource} from 'node:async_hooks';
 import {once} from 'node:events';
 import {createInterface} from 'node:readline';
+import {inspect} from 'node:util';
 import {Client} from '../../../client/node/dist/index.js';
 
 const ERRORS = {
@@ -21,6 +22,7 @@ const times = (count, work) => Promise.all(Array.from({length: count}, (_, index
 const clients = new Map();
 const locks = new Map();
 const blocks = new Map();
+const loops = new Map();
 
 /** Timers have millisecond resolution, which is too coarse to cross a grant. */
 function abortAfter(microseconds) {
@@ -37,13 +39,19 @@ function keep(name, lock) {
   return {tokens: lock.tokens, owner: lock.owner};
 }
 
+function keepSessionless(name, lock) {
+  locks.set(name, lock);
+  const shown = `${lock} ${JSON.stringify(lock)} ${inspect(lock, {showHidden: true, getters: true, depth: null})}`;
+  return {tokens: [lock.token], key: lock.key, handle: lock.serialize(), shown};
+}
+
 const operations = {
   connect(r) {
     clients.set(r.client, new Client({
       address: r.addresses, namespace: r.namespace, ttlMs: r.ttl_ms, reconnectGraceMs: r.reconnect_grace_ms,
       connectTimeoutMs: r.connect_timeout_ms, authToken: r.token, authTokenFile: r.token_file,
       tls: r.tls_ca && {ca: r.tls_ca, cert: r.tls_cert, key: r.tls_key, serverName: r.tls_server_name},
-      ...r.extra,
+      backgroundRelease: r.background_release, ...r.extra,
     }));
   },
   close: (_, client) => client.close(),
@@ -106,9 +114,42 @@ const operations = {
     }
     return {values};
   },
+  async exit(r) {
+    await locks.get(r.lock).release();
+    requests.removeAllListeners('close');
+    process.stdin.destroy();
+    await new Promise(() => undefined);
+  },
+  lead(r, client) {
+    const loop = {controller: new AbortController(), started: 0, running: 0};
+    loops.set(r.lock, loop);
+    return client.lead(r.key, r.value, async (term) => {
+      Object.assign(loop, {term, started: loop.started + 1, running: loop.running + 1});
+      const fail = await new Promise((resolve) => (loop.finish = resolve));
+      loop.running--;
+      if (fail) throw new Error('the work failed');
+    }, {signal: loop.controller.signal});
+  },
+  term(r) {
+    const {started = 0, running, term} = loops.get(r.lock) ?? {};
+    return {started, running, tokens: term?.tokens, stopping: term?.signal.aborted};
+  },
+  finish: (r) => loops.get(r.lock).finish(r.fail),
+  cancel: (r) => loops.get(r.lock).controller.abort(),
+  async inspect(r, client) {
+    const {holders, holderCount, waiterCount, ...state} = await client.inspect(r.key);
+    return {...state, holders: holders.map((holder) => ({...holder, pid: holder.client?.pid})), holder_count: holderCount, waiter_count: waiterCount};
+  },
+  acquire_sessionless: async (r, client) => keepSessionless(r.lock, await client.acquireSessionless(r.key, {
+    waitMs: r.wait_ms, mode: r.mode, limit: r.limit, leaseMs: r.lease_ms, maxHoldMs: r.max_hold_ms, note: r.note,
+    signal: r.cancel_after_us === undefined ? undefined : abortAfter(r.cancel_after_us),
+  })),
+  restore: (r, client) => keepSessionless(r.lock, client.restore(r.handle)),
+  renew: (r) => locks.get(r.lock).renew({leaseMs: r.lease_ms}),
 };
 
-createInterface({input: process.stdin}).on('close', () => process.exit()).on('line', async (line) => {
+const requests = createInterface({input: process.stdin});
+requests.on('close', () => process.exit()).on('line', async (line) => {
   const request = JSON.parse(line);
   let response;
   try {

@@ -76,13 +76,17 @@ export function relay(address: string): Connection {
   return {
     address,
     sockets,
+    isReady: () => true,
+    hasConnected: () => true,
     rpc: {
       makeBidiStreamRequest: (path, encode, decode, metadata) => start([path, encode, decode], metadata),
       makeServerStreamRequest: (path, encode, decode, request, metadata) => start([path, encode, decode], metadata, request),
       makeUnaryRequest(path, encode, decode, request, metadata, {deadline}, callback) {
-        start([path, encode, decode], metadata, request, deadline - Date.now())
-          .once('data', (response: ReturnType<typeof decode>) => callback(null, response))
-          .once('error', (error: ServiceError) => callback(error));
+        let response: ReturnType<typeof decode>;
+        return start([path, encode, decode], metadata, request, deadline && deadline - Date.now())
+          .once('data', (data: ReturnType<typeof decode>) => (response = data))
+          .once('error', (error: ServiceError) => callback(error))
+          .once('status', ({code}: CallStatus) => code || callback(null, response));
       },
       close: () => undefined, // Each call has its own connection, which ends with it.
     },

@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+import {randomUUID} from 'node:crypto';
+import type {SessionlessLock as SessionlessLockInterface} from './api';
+import {checkNumber, checkOptions, RENEW_OPTIONS} from './arguments';
+import {type Channel, Unary} from './channel';
+import {now} from './clock';
+import {HoldfastError, type LockLostError} from './errors';
+import {busyError, isGone} from './operations';
+import type {RenewOptions} from './options';
+import {serialize} from './serialized';
+import {withAnySignal} from './signals';
+import {lostError} from './status';
+import * as wire from './wire';
+
+function releaseOf({namespace, key, owner, holdId}: wire.HoldName): Unary<unknown> {
+  return new Unary(wire.RELEASE, {namespace, key, owner, holdId, commandId: randomUUID()});
+}
+
+/** Resolves to the grant and the time at which its request left. After a failure, nothing stays held. */
+export async function acquireSessionless(
+  channel: Channel, request: wire.KeyAndMode, waitMs: number, signal: AbortSignal,
+): Promise<[wire.Grant, number]> {
+  const waitEnd = now() + waitMs;
+  for (;;) {
+    const unary = new Unary(wire.ACQUIRE, {...request, commandId: randomUUID()}, waitEnd);
+    let response;
+    try {
+      response = await channel.call(unary, signal);
+    } catch (error) {
+      if (isGone(error) && unary.attempts > 1) continue; // An earlier attempt's grant has expired.
+      if (unary.unanswered) undo(channel, unary);
+      throw error;
+    }
+    if (signal.aborted && response.grant) undo(channel, unary);
+    signal.throwIfAborted();
+    if (response.grant) return [response.grant, unary.sent];
+    const busy = busyError(request.key, response);
+    if (waitEnd - unary.sent <= wire.MAX_WAIT_MS || busy.reason === 'DEADLOCK') throw busy;
+  }
+}
+
+/** Repeats an acquire whose grant may have left the daemon, and releases what it gets. Otherwise the lease frees the key. */
+function undo(channel: Channel, unary: Unary<wire.AcquireResponse>): void {
+  unary.waitEnd = 0;
+  channel.flush(channel.call(unary).then(({grant}) => grant && channel.call(releaseOf(grant)))).catch(() => undefined);
+}
+
+/** See the interface in api.ts. */
+export class SessionlessLock implements SessionlessLockInterface {
+  readonly key: string;
+  readonly token: number;
+  readonly #channel: Channel;
+  readonly #closed: AbortSignal;
+  readonly #name: wire.HoldName;
+  #leaseEnd = -Infinity;
+  #maxHoldEnd = Infinity;
+  #loss?: LockLostError;
+  #releasing?: {unary: Unary<unknown>; wasHeld: boolean};
+  #released = false;
+
+  /** @internal */
+  constructor(channel: Channel, closed: AbortSignal, token: number, {namespace, key, owner, holdId}: wire.HoldName) {
+    this.#channel = channel;
+    this.#closed = closed;
+    this.#name = {namespace, key, owner, holdId};
+    this.key = key;
+    this.token = token;
+  }
+
+  get held(): boolean {
+    return !this.#releasing && !this.#loss && now() < Math.min(this.#leaseEnd, this.#maxHoldEnd);
+  }
+
+  check(): void {
+    this.#checkOpen();
+    if (this.#leaseEnd === -Infinity) throw new HoldfastError(`lock ${JSON.stringify(this.key)} was restored, and is held only after renew()`);
+    if (!this.held) throw lostError(this.key, now() >= this.#maxHoldEnd ? 'MAX_HOLD' : 'LEASE_EXPIRED', 'this handle was not renewed in time');
+  }
+
+  serialize(): string {
+    return serialize(this.token, this.#name);
+  }
+
+  async renew(options: RenewOptions = {}): Promise<void> {
+    checkOptions(options, RENEW_OPTIONS);
+    const lease = options.leaseMs === undefined ? undefined : wire.toDuration(checkNumber('leaseMs', options.leaseMs));
+    this.#checkOpen();
+    const unary = new Unary(wire.RENEW, {...this.#name, lease});
+    try {
+      const terms = await withAnySignal([options.signal, this.#closed], (signal) => this.#channel.call(unary, signal));
+      this.extend(terms, unary.sent);
+    } catch (error) {
+      this.#checkOpen(); // A concurrent release is no loss.
+      throw isGone(error) ? this.#lose(error) : error;
+    }
+    this.check();
+  }
+
+  async release(): Promise<void> {
+    if (this.#released) return;
+    this.#closed.throwIfAborted();
+    const {unary, wasHeld} = (this.#releasing ??= {unary: releaseOf(this.#name), wasHeld: this.held});
+    try {
+      await this.#channel.flush(this.#channel.call(unary));
+    } catch (error) {
+      const forgotten = error instanceof HoldfastError && error.reason === 'COMMAND_FORGOTTEN';
+      if (!forgotten && !isGone(error)) throw error;
+      if (!this.#released && !(wasHeld && (forgotten || unary.attempts > 1))) {
+        this.#released = true;
+        throw this.#lose(error);
+      }
+    }
+    this.#released = true;
+  }
+
+  /** @internal */
+  extend({lease, waited, maxHoldRemaining, safetyMargin}: wire.LeaseTerms, sent: number): void {
+    const start = sent + wire.toMs(waited) - wire.toMs(safetyMargin);
+    this.#leaseEnd = Math.max(this.#leaseEnd, start + wire.toMs(lease));
+    if (maxHoldRemaining) this.#maxHoldEnd = Math.min(this.#maxHoldEnd, start + wire.toMs(maxHoldRemaining));
+  }
+
+  #checkOpen(): void {
+    if (this.#loss) throw this.#loss;
+    if (this.#releasing) throw new HoldfastError(`lock ${JSON.stringify(this.key)} was released`);
+  }
+
+  #lose(error: unknown): LockLostError {
+    return (this.#loss ??= lostError(this.key, 'LEASE_EXPIRED', (error as Error).message));
+  }
+}
