@@ -7,8 +7,14 @@ import urllib.request
 _open = urllib.request.build_opener(urllib.request.ProxyHandler({})).open
 
 
+def read():
+    with _open(os.environ["COUNTER_URL"], timeout=90) as response:
+        return int(response.read())
+
+
+def write(value, token):
+    _open(f"{os.environ['COUNTER_URL']}?value={value}&token={token}", data=b"", timeout=90).close()
+
+
 def increment(token):
-    url = os.environ["COUNTER_URL"]
-    with _open(url, timeout=90) as response:
-        value = int(response.read())
-    _open(f"{url}?value={value + 1}&token={token}", data=b"", timeout=90).close()
+    write(read() + 1, token)

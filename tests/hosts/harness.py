@@ -67,11 +67,11 @@ class Counter:
             return len(self.tokens) - self.value
 
     @contextlib.contextmanager
-    def stalling(self, instance):
+    def stalling(self, instance, *sent):
         """Yields a request that holds the lock and has read the counter. It can write once the block has ended."""
         gate = self._gate = threading.Event()
         try:
-            request = instance.send()
+            request = instance.send(*sent)
             with self._changed:
                 assert self._changed.wait_for(lambda: self._gate is None, TIMEOUT), "the request reads the counter"
                 before = len(self.tokens)
@@ -119,16 +119,16 @@ class Instance:
         env = {**env, "PORT": str(self._port), "COUNTER_URL": f"{counter.url}/{name}", "PYTHONPATH": ""}
         self.program = Program(["setsid", HERE / host / "task", "serve", configuration], env=env)
 
-    def await_ready(self):
+    def await_ready(self, path="/ready"):
         def ready():
             assert self.program.process.poll() is None, "the server has exited"
-            return self.call("GET", "/ready") == 200
+            return self.call("GET", path) == 200
 
         until(ready, 2 * TIMEOUT, f"instance {self.name} is ready")
 
-    def send(self, method="POST", path="/increment"):
+    def send(self, method="POST", path="/increment", headers=None):
         connection = http.client.HTTPConnection("127.0.0.1", self._port, timeout=TIMEOUT)
-        connection.request(method, path)
+        connection.request(method, path, headers=headers or {})
         return connection
 
     def call(self, *request):

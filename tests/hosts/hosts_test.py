@@ -5,35 +5,13 @@ import contextlib
 import json
 import signal
 import subprocess
-import tempfile
 
 import pytest
 
-from harness import Callers, Counter, Instance, status, variants
-from support.daemon import BIN, Daemon
+from harness import Callers, Instance, status, variants
+from support.daemon import BIN
 from support.redis_server import RedisServer
 from support.waiting import until
-
-
-@pytest.fixture
-def stack():
-    with contextlib.ExitStack() as exits:
-        yield exits
-
-
-@pytest.fixture
-def folder(stack):
-    return stack.enter_context(tempfile.TemporaryDirectory(prefix="holdfast-"))
-
-
-@pytest.fixture
-def daemon(stack, folder):
-    return stack.enter_context(Daemon(f"memory:{folder}/state"))
-
-
-@pytest.fixture
-def counter(stack):
-    return stack.enter_context(contextlib.closing(Counter()))
 
 
 @pytest.fixture(params=variants())

@@ -10,6 +10,7 @@ import sys
 import threading
 import time
 
+import accounts
 import tasks
 
 
@@ -18,10 +19,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.run(tasks.ready)
 
     def do_POST(self):
-        self.run(tasks.increment_counter)
+        if self.path == "/increment":
+            self.run(tasks.increment_counter)
+        else:
+            _, name, account = self.path.split("/")
+            self.run(getattr(accounts, name), int(account))
 
-    def run(self, task):
-        result = task.delay()
+    def run(self, task, *arguments):
+        result = task.delay(*arguments)
         while not result.ready():
             time.sleep(0.01)
         with contextlib.suppress(ConnectionError):
@@ -38,6 +43,7 @@ class Server(http.server.ThreadingHTTPServer):
 
 worker = subprocess.Popen(["setpriv", "--pdeathsig=KILL", sys.executable, "-m", "celery", "--app=tasks", "--quiet", "worker",
                            f"--pool={sys.argv[1]}", "--concurrency=3", "--without-mingle", "--without-gossip"])
+tasks.app.set_default()  # for shared tasks, in the threads of requests
 signal.signal(signal.SIGTERM, lambda *_: worker.terminate())
 threading.Thread(target=Server(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_forever, daemon=True).start()
 sys.exit(worker.wait())

@@ -10,7 +10,7 @@ from counter_client import increment
 
 client = holdfast.Client()
 app = Celery(broker=f"redis+socket://{os.environ['REDIS_SOCKET']}")
-app.conf.update(result_backend=app.conf.broker_url, task_default_queue=os.environ["PORT"])
+app.conf.update(result_backend=app.conf.broker_url, task_default_queue=os.environ["PORT"], imports=["accounts"])
 
 
 @signals.worker_init.connect

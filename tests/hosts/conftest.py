@@ -1,0 +1,31 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Fixtures: a fresh daemon and counter for each test."""
+
+import contextlib
+import tempfile
+
+import pytest
+
+from harness import Counter
+from support.daemon import Daemon
+
+
+@pytest.fixture
+def stack():
+    with contextlib.ExitStack() as exits:
+        yield exits
+
+
+@pytest.fixture
+def folder(stack):
+    return stack.enter_context(tempfile.TemporaryDirectory(prefix="holdfast-"))
+
+
+@pytest.fixture
+def daemon(stack, folder):
+    return stack.enter_context(Daemon(f"memory:{folder}/state"))
+
+
+@pytest.fixture
+def counter(stack):
+    return stack.enter_context(contextlib.closing(Counter()))

@@ -1,0 +1,39 @@
+# SPDX-License-Identifier: Apache-2.0
+import contextlib
+from typing import Annotated
+
+import holdfast
+from fastapi.responses import JSONResponse
+
+import shop
+from fastapi import Depends, FastAPI
+
+client = holdfast.aio.Client()
+
+
+@contextlib.asynccontextmanager
+async def lifespan(app):
+    async with client:
+        yield
+
+
+app = FastAPI(lifespan=lifespan)
+
+
+@app.exception_handler(holdfast.HoldfastError)
+async def lock_failed(request, error):
+    status = 409 if isinstance(error, holdfast.LockBusyError) else 503
+    return JSONResponse({"detail": "try again"}, status, headers={"Retry-After": "1"})
+
+
+async def order_lock(order_id: int):
+    async with client.lock(f"order:{order_id}", wait=5) as lock:
+        yield lock
+
+
+OrderLock = Annotated[holdfast.aio.Lock, Depends(order_lock, scope="function")]
+
+
+@app.post("/orders/{order_id}/ship")
+async def ship(order_id: int, lock: OrderLock):
+    await shop.ship(order_id, lock.token)
