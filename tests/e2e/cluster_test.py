@@ -45,7 +45,10 @@ def test_each_servers_replica_acknowledges_its_grants(cluster):
     with Daemon(cluster.url, "--no-grace", "--replication=acked:1", f"--max-lease={MAX_LEASE}s") as daemon, \
             UnaryClient(daemon.address) as client:
         keys = [cluster.key_at(port) for port in cluster.primaries()]
-        client.acquire_all(keys)
+        # A new replica acknowledges nothing for about a second, which is more than a multi-key try-acquire waits.
+        for port in cluster.primaries():
+            until(lambda port=port: client.is_granted(cluster.key_at(port, "first")), 30, f"the replica of {port} acknowledges")
+        client.acquire_all(keys, wait=30, timeout=60)
         for port in cluster.servers[3:]:
             cluster.ask(port, "CONFIG SET", "masterauth", "no such password")
         for port in cluster.primaries():
