@@ -93,11 +93,13 @@ function(holdfast_optional name description)
     set(HOLDFAST_WITH_${name} 0 PARENT_SCOPE)
   endif()
 endfunction()
-set(HOLDFAST_WITHOUT "" CACHE STRING "Parts to leave out: any of REDIS;REDIS_TLS;ZOOKEEPER;ADMIN;JEMALLOC")
+set(HOLDFAST_WITHOUT "" CACHE STRING "Parts to leave out: any of REDIS;REDIS_TLS;ZOOKEEPER;POSTGRES;ADMIN;JEMALLOC")
 
 holdfast_find_library(lmdb lmdb.h lmdb REQUIRED)
 holdfast_find_library(zookeeper zookeeper/zookeeper.h zookeeper_st) # the C client without threads
 holdfast_optional(ZOOKEEPER "the ZooKeeper store (needs libzookeeper_st)" zookeeper_FOUND)
+pkg_check_modules(libpq IMPORTED_TARGET libpq)
+holdfast_optional(POSTGRES "the PostgreSQL store (needs libpq)" libpq_FOUND)
 
 # Debian 12's hiredis is too old: scripts/build-hiredis makes a newer one there.
 if(NOT HOLDFAST_CONDA_PREFIX)
@@ -132,7 +134,8 @@ configure_file(${CMAKE_CURRENT_LIST_DIR}/build_features.h.in ${CMAKE_BINARY_DIR}
 
 if(HOLDFAST_TESTS)
   find_package(GTest CONFIG)
-  if(NOT (GTest_FOUND AND HOLDFAST_WITH_REDIS_TLS AND HOLDFAST_WITH_ZOOKEEPER AND HOLDFAST_WITH_ADMIN))
+  if(NOT (GTest_FOUND AND HOLDFAST_WITH_REDIS_TLS AND HOLDFAST_WITH_ZOOKEEPER AND HOLDFAST_WITH_POSTGRES
+          AND HOLDFAST_WITH_ADMIN))
     message(STATUS "Left out: the tests (need GoogleTest, every store and --admin)")
     set(HOLDFAST_TESTS OFF)
   endif()

@@ -5,7 +5,7 @@ endif()
 # Everything but main, so that tests can run a daemon inside their own process.
 holdfast_library(holdfast_server RECURSE EXCLUDE main.cc ${left_out}
   DEPS holdfast_engine holdfast_store holdfast_store_memory holdfast_store_redis holdfast_store_redlock
-       holdfast_store_versioned holdfast_store_zookeeper holdfast_store_etcd
+       holdfast_store_versioned holdfast_store_zookeeper holdfast_store_etcd holdfast_store_postgres
        holdfast_proto holdfast_base holdfast_version gRPC::grpc++ spdlog::spdlog CLI11::CLI11
        yaml-cpp::yaml-cpp nlohmann_json::nlohmann_json PkgConfig::libuv admin_libraries)
 holdfast_private_messages(holdfast_server fleet/records.proto)

@@ -14,6 +14,7 @@
 #include "absl/synchronization/mutex.h"
 #include "server/access/policy_file.h"
 #include "server/config/options.h"
+#include "server/config/store_factory.h"
 #include "server/config/tls_files.h"
 #include "server/daemon.h"
 #include "server/process/ca_bundle.h"
@@ -61,6 +62,16 @@ int CheckPolicy(const std::string& path) {
   return 0;
 }
 
+int PrintSchema(const std::string& store) {
+  const absl::StatusOr<std::string> schema = holdfast::server::SchemaOfStore(store);
+  if (!schema.ok()) {
+    Print(stderr, absl::StrCat("holdfastd: ", schema.status().message(), "\n"));
+    return EX_USAGE;
+  }
+  Print(stdout, *schema);
+  return 0;
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -84,6 +95,8 @@ int main(int argc, char** argv) {
     Print(stdout, absl::StrCat("holdfastd ", holdfast::VersionAndCommit(), "\n"));
   } else if (options->print_config) {
     Print(stdout, PrintConfig(*options));
+  } else if (options->print_schema) {
+    return PrintSchema(options->store);
   } else if (options->check_config) {
     absl::Status files = TlsFiles::Open(*options).status();
     if (files.ok()) files = PolicyFile(options->policy).Load().status();

@@ -11,10 +11,17 @@ import holdfast
 from ledger import Ledger, StaleToken
 
 
+def open_ledger(url: str | None) -> Ledger:
+    if not url:
+        return Ledger()
+    from postgres_ledger import PostgresLedger  # only this variant needs psycopg2
+    return PostgresLedger(url)
+
+
 class Orders:
     def __init__(self, locks):
         self._locks = locks
-        self.ledger = Ledger()
+        self.ledger = open_ledger(os.environ.get("DATABASE_URL"))
 
     def submit(self, order):
         """(status, what to say)."""

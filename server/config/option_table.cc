@@ -288,7 +288,7 @@ const OptionSpec kTable[] = {
      "lock store: memory:, memory:/state/folder, redis://, rediss://, redis+unix://, "
      "redis+sentinel://, rediss+sentinel://, redis+cluster://, rediss+cluster://, "
      "redlock:URL,URL,URL, zookeeper://, "
-     "etcd:// or etcds://",
+     "etcd://, etcds:// or postgresql://",
      [](absl::string_view v, Options& o) {
        const absl::StatusOr<std::string> url = CanonicalStoreUrl(v);
        if (!url.ok()) return url.status();
@@ -331,8 +331,8 @@ const OptionSpec kTable[] = {
        return std::vector<std::string>{o.empty_state_grace ? "grace" : "new"};
      }},
     {"replication", "HOW", kEverywhere, false,
-     "Redis replication: async, or acked:N to wait for N replicas; prevents split-brain if N is "
-     "all promotable replicas",
+     "Redis and PostgreSQL replication: async, or acked:N to wait for N replicas; prevents "
+     "split-brain if N is all promotable replicas",
      SetReplication,
      [](const Options& o) {
        const std::string acked = absl::StrCat("acked:", o.acked_replicas);
@@ -407,6 +407,10 @@ const OptionSpec kTable[] = {
     {"print-config", "", kFlagOnly, false, "print the effective configuration as YAML and exit",
      [](absl::string_view v, Options& o) { return SetSwitch(v, o.print_config); },
      [](const Options& o) { return Switch(o.print_config); }},
+    {"print-schema", "", kFlagOnly, false,
+     "print the SQL that creates the PostgreSQL store's schema and exit",
+     [](absl::string_view v, Options& o) { return SetSwitch(v, o.print_schema); },
+     [](const Options& o) { return Switch(o.print_schema); }},
     {"version", "", kFlagOnly, false, "print the version and exit",
      [](absl::string_view v, Options& o) { return SetSwitch(v, o.version); },
      [](const Options& o) { return Switch(o.version); }},

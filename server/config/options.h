@@ -66,6 +66,7 @@ struct Options {
   bool check_config = false;
   bool check_policy = false;
   bool print_config = false;
+  bool print_schema = false;
   bool version = false;
   bool help = false;
 };

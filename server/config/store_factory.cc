@@ -19,6 +19,10 @@
 #include "src/store/etcd/etcd_url.h"
 #include "src/store/memory/memory_diagnosis.h"
 #include "src/store/memory/memory_store.h"
+#include "src/store/postgres/postgres_diagnosis.h"
+#include "src/store/postgres/postgres_service.h"
+#include "src/store/postgres/postgres_url.h"
+#include "src/store/postgres/schema.h"
 #include "src/store/redis/diagnosis/redis_diagnosis.h"
 #include "src/store/redis/factory.h"
 #include "src/store/redis/net/redis_url.h"
@@ -37,6 +41,7 @@ constexpr size_t kLongestScheme = 64;  // of what is looked at for advice
 constexpr bool kWithRedis = HOLDFAST_WITH_REDIS;
 constexpr bool kWithRedisTls = HOLDFAST_WITH_REDIS_TLS;
 constexpr bool kWithZooKeeper = HOLDFAST_WITH_ZOOKEEPER;
+constexpr bool kWithPostgres = HOLDFAST_WITH_POSTGRES;
 
 absl::Status LeftOut(absl::string_view part, absl::string_view library) {
   return absl::InvalidArgumentError(
@@ -58,6 +63,11 @@ absl::StatusOr<redis::RedisUrl> ParseRedis(absl::string_view url) {
 absl::StatusOr<zookeeper::ZooKeeperUrl> ParseZooKeeper(absl::string_view url) {
   if constexpr (kWithZooKeeper) return zookeeper::ParseZooKeeperUrl(url);
   return LeftOut("the ZooKeeper store", "libzookeeper_st");
+}
+
+absl::StatusOr<postgres::PostgresUrl> ParsePostgres(absl::string_view url) {
+  if constexpr (kWithPostgres) return postgres::ParsePostgresUrl(url);
+  return LeftOut("the PostgreSQL store", "libpq");
 }
 
 std::string FromEnvironment(const char* name) {
@@ -194,6 +204,20 @@ absl::StatusOr<std::unique_ptr<Store>> MakeRedlock(const StoreOptions& options, 
   return MakeRedlockStore(std::move(redlock), std::move(servers), loop);
 }
 
+absl::StatusOr<std::unique_ptr<Store>> MakeOver(
+    absl::StatusOr<std::unique_ptr<versioned::RecordService>> service, const StoreOptions& options,
+    uv_loop_s* loop, const StoreParts& parts) {
+  if (!service.ok()) return service.status();
+  return MakeVersionedStore({.service = *std::move(service),
+                             .clock = parts.clock,
+                             .random = [ids = parts.ids] { return RandomNumber(*ids); },
+                             .wall_clock = parts.wall_clock,
+                             .max_lease = options.max_lease,
+                             .no_grace = options.no_grace,
+                             .log_error = [](const std::string& message) { LogError(message); }},
+                            loop);
+}
+
 absl::StatusOr<std::unique_ptr<Store>> MakeZooKeeper(const StoreOptions& options, uv_loop_s* loop,
                                                      const StoreParts& parts) {
   if (options.acked_replicas > 0) {
@@ -207,15 +231,7 @@ absl::StatusOr<std::unique_ptr<Store>> MakeZooKeeper(const StoreOptions& options
     service =
         MakeZooKeeperService({.url = options.url, .clock = parts.clock, .random = random}, loop);
   }
-  if (!service.ok()) return service.status();
-  return MakeVersionedStore({.service = *std::move(service),
-                             .clock = parts.clock,
-                             .random = random,
-                             .wall_clock = parts.wall_clock,
-                             .max_lease = options.max_lease,
-                             .no_grace = options.no_grace,
-                             .log_error = [](const std::string& message) { LogError(message); }},
-                            loop);
+  return MakeOver(std::move(service), options, loop, parts);
 }
 
 absl::StatusOr<std::unique_ptr<Store>> MakeEtcd(const StoreOptions& options, uv_loop_s* loop,
@@ -228,15 +244,24 @@ absl::StatusOr<std::unique_ptr<Store>> MakeEtcd(const StoreOptions& options, uv_
   const auto random = [ids = parts.ids] { return RandomNumber(*ids); };
   absl::StatusOr<std::unique_ptr<versioned::RecordService>> service = MakeEtcdService(
       {.url = options.url, .clock = parts.clock, .random = random, .queue = parts.grpc}, loop);
-  if (!service.ok()) return service.status();
-  return MakeVersionedStore({.service = *std::move(service),
+  return MakeOver(std::move(service), options, loop, parts);
+}
+
+absl::StatusOr<std::unique_ptr<Store>> MakePostgres(const StoreOptions& options, uv_loop_s* loop,
+                                                    const StoreParts& parts) {
+  absl::StatusOr<std::unique_ptr<versioned::RecordService>> service;
+  if constexpr (kWithPostgres) {
+    service =
+        MakePostgresService({.url = options.url,
                              .clock = parts.clock,
-                             .random = random,
                              .wall_clock = parts.wall_clock,
+                             .random = [ids = parts.ids] { return RandomNumber(*ids); },
                              .max_lease = options.max_lease,
-                             .no_grace = options.no_grace,
-                             .log_error = [](const std::string& message) { LogError(message); }},
+                             .required_standbys = options.acked_replicas,
+                             .log_info = [](const std::string& message) { LogInfo(message); }},
                             loop);
+  }
+  return MakeOver(std::move(service), options, loop, parts);
 }
 
 Findings DiagnoseRedisServers(const StoreOptions& options, bool info_only,
@@ -257,6 +282,7 @@ Findings DiagnoseRedisServers(const StoreOptions& options, bool info_only,
 
 bool IsFolderOrNothing(absl::string_view rest) { return rest.empty() || rest.front() == '/'; }
 bool IsServer(absl::string_view rest) { return absl::StartsWith(rest, "//") && rest.size() > 2; }
+bool IsServerOrDefault(absl::string_view rest) { return absl::StartsWith(rest, "//"); }
 bool IsList(absl::string_view rest) { return !rest.empty(); }
 bool IsSocket(absl::string_view rest) { return absl::StartsWith(rest, "//") && rest.size() > 3; }
 
@@ -280,6 +306,8 @@ constexpr StoreScheme kSchemes[] = {
     {"zookeeper", "zookeeper://HOST:PORT,HOST:PORT/PATH", IsServer, MakeZooKeeper},
     {"etcd", "etcd://HOST:PORT,HOST:PORT/PREFIX", IsServer, MakeEtcd},
     {"etcds", "etcds://HOST:PORT,HOST:PORT/PREFIX", IsServer, MakeEtcd},
+    {"postgresql", "postgresql://USER@HOST:PORT/DATABASE", IsServerOrDefault, MakePostgres},
+    {"postgres", "postgres://USER@HOST:PORT/DATABASE", IsServerOrDefault, MakePostgres},
 };
 
 absl::string_view SchemeOf(absl::string_view url) { return url.substr(0, url.find(':')); }
@@ -329,6 +357,7 @@ absl::Status CheckStoreUrl(absl::string_view url) {
   if (scheme->make == MakeRedlock) return ParseRedlock(url).status();
   if (scheme->make == MakeZooKeeper) return ParseZooKeeper(url).status();
   if (scheme->make == MakeEtcd) return etcd::ParseEtcdUrl(url).status();
+  if (scheme->make == MakePostgres) return ParsePostgres(url).status();
   return scheme->make == MakeRedis ? ParseRedis(url).status() : absl::OkStatus();
 }
 
@@ -349,7 +378,22 @@ Findings DiagnoseStore(const StoreOptions& options, const ProbeTimer& timer) {
   if constexpr (kWithZooKeeper) {
     if (make == MakeZooKeeper) return zookeeper::DiagnoseZooKeeper(*ParseZooKeeper(url), timer);
   }
+  if constexpr (kWithPostgres) {
+    if (make == MakePostgres) {
+      return postgres::DiagnosePostgres(*ParsePostgres(url), options.acked_replicas, timer);
+    }
+  }
   return DiagnoseRedisServers(options, /*info_only=*/false, timer);
+}
+
+absl::StatusOr<std::string> SchemaOfStore(absl::string_view url) {
+  const bool names_one = FindScheme(SchemeOf(url))->make == MakePostgres;
+  const absl::StatusOr<postgres::PostgresUrl> parsed =
+      ParsePostgres(names_one ? url : "postgresql://");
+  if constexpr (kWithPostgres) {
+    if (parsed.ok()) return postgres::SchemaScript(parsed->schema);
+  }
+  return parsed.status();
 }
 
 std::vector<StoreFiles> FilesOfStore(absl::string_view url) {
@@ -366,6 +410,12 @@ std::vector<StoreFiles> FilesOfStore(absl::string_view url) {
   if (make == MakeZooKeeper) {
     const auto parsed = ParseZooKeeper(url);
     files.push_back({"", "", "", parsed->user_file, parsed->password_file});
+  }
+  if (make == MakePostgres) {
+    postgres::PostgresUrl parsed = *ParsePostgres(url);
+    const std::string ca = parsed.parameters["sslrootcert"];
+    files.push_back({ca == "system" ? "" : ca, parsed.parameters["sslcert"],
+                     parsed.parameters["sslkey"], parsed.user_file, parsed.password_file});
   }
   return files;
 }

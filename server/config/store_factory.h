@@ -58,6 +58,10 @@ std::string MaskStoreUrl(absl::string_view url);
 absl::StatusOr<std::unique_ptr<Store>> MakeStore(const StoreOptions& options, uv_loop_s* loop,
                                                  const StoreParts& parts);
 
+// The SQL that creates the PostgreSQL store's schema: the one that `url` names, or else the
+// default. The URL has passed CheckStoreUrl.
+absl::StatusOr<std::string> SchemaOfStore(absl::string_view url);
+
 // The files that a store reads again for each connection. An empty path is not used.
 struct StoreFiles {
   std::string ca;

@@ -2,6 +2,7 @@
 #include "src/store/url.h"
 
 #include <algorithm>
+#include <fstream>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
@@ -15,6 +16,8 @@
 
 namespace holdfast {
 namespace {
+
+constexpr size_t kMaxFileBytes = size_t{1} << 20;
 
 std::pair<absl::string_view, absl::string_view> Cut(absl::string_view text, char separator) {
   return absl::StrSplit(text, absl::MaxSplits(separator, 1));
@@ -83,7 +86,7 @@ absl::StatusOr<std::vector<Url::Host>> Url::Hosts(int default_port) const {
   return parsed;
 }
 
-absl::Status Url::ReadOptions(std::initializer_list<Option> options) const {
+absl::Status Url::ReadOptions(const std::vector<Option>& options) const {
   // An unescaped ? or & makes the rest of a password look like an option.
   bool may_be_secret = absl::StrContains(query, '@');
   for (const absl::string_view item : absl::StrSplit(query, '&', absl::SkipEmpty())) {
@@ -108,6 +111,30 @@ absl::Status Url::ReadOptions(std::initializer_list<Option> options) const {
 
 absl::Status UrlError(absl::string_view part, absl::string_view what) {
   return Fail(Reason::kInvalidField, "store", absl::StrCat("store URL: ", part, " ", what));
+}
+
+absl::StatusOr<PemFile> ReadUrlFile(absl::string_view option, const std::string& path) {
+  PemFile read{absl::StrCat("store URL: ", option, " file ", path), ""};
+  std::ifstream file(path, std::ios::binary);
+  read.text.resize(kMaxFileBytes + 1);
+  file.read(read.text.data(), static_cast<std::streamsize>(read.text.size()));
+  read.text.resize(static_cast<size_t>(file.gcount()));
+  if (file.bad() || read.text.empty() || read.text.size() > kMaxFileBytes) {
+    return absl::InvalidArgumentError(
+        absl::StrCat(read.where, ": it is unreadable, empty or too large"));
+  }
+  return read;
+}
+
+absl::Status ReadLoginFile(absl::string_view option, const std::string& path, std::string* to) {
+  if (path.empty()) return absl::OkStatus();
+  const absl::StatusOr<PemFile> read = ReadUrlFile(option, path);
+  if (!read.ok()) return read.status();
+  absl::string_view line = read->text;
+  absl::ConsumeSuffix(&line, "\n");
+  absl::ConsumeSuffix(&line, "\r");
+  *to = std::string(line);
+  return absl::OkStatus();
 }
 
 absl::Status PercentDecode(absl::string_view part, absl::string_view text, std::string* out) {

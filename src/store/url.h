@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <initializer_list>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "src/base/pem.h"
 
 namespace holdfast {
 
@@ -30,7 +30,7 @@ struct Url {
 
   absl::StatusOr<std::vector<Host>> Hosts(int default_port) const;
   // Decodes the query. Any option not listed is an error.
-  absl::Status ReadOptions(std::initializer_list<Option> options) const;
+  absl::Status ReadOptions(const std::vector<Option>& options) const;
 
   std::string scheme;
   bool has_login = false;
@@ -44,6 +44,11 @@ struct Url {
 
 // INVALID_ARGUMENT: "store URL: <part> <what>".
 absl::Status UrlError(absl::string_view part, absl::string_view what);
+
+// The file that a URL's option names. The error names the option and the path.
+absl::StatusOr<PemFile> ReadUrlFile(absl::string_view option, const std::string& path);
+// The same for a user or password, without its line end. An empty path leaves `to` as it is.
+absl::Status ReadLoginFile(absl::string_view option, const std::string& path, std::string* to);
 
 absl::Status PercentDecode(absl::string_view part, absl::string_view text, std::string* out);
 std::string PercentEncode(absl::string_view text);

@@ -2,4 +2,4 @@
 file(GLOB sources CONFIGURE_DEPENDS *.cc)
 holdfast_test(conformance LABEL conformance SOURCES ${sources}
   DEPS test_support holdfast_store_memory holdfast_store_redis holdfast_store_redlock holdfast_store_versioned
-       holdfast_store_zookeeper holdfast_store_etcd TIMEOUT 600)
+       holdfast_store_zookeeper holdfast_store_etcd holdfast_store_postgres TIMEOUT 600)

@@ -12,6 +12,7 @@
 #include "src/base/limits.h"
 #include "src/store/etcd/etcd_service.h"
 #include "src/store/memory/memory_store.h"
+#include "src/store/postgres/postgres_service.h"
 #include "src/store/redis/factory.h"
 #include "src/store/redlock/redlock_store.h"
 #include "src/store/versioned/versioned_store.h"
@@ -19,6 +20,7 @@
 #include "tests/conformance/store_test.h"
 #include "tests/support/etcd_cluster.h"
 #include "tests/support/local_service.h"
+#include "tests/support/postgres_server.h"
 #include "tests/support/redis_cluster.h"
 #include "tests/support/redis_sentinels.h"
 #include "tests/support/redis_server.h"
@@ -236,6 +238,35 @@ class EtcdEnvironment final : public StoreEnvironment {
   std::mt19937_64 random_;
 };
 
+// One server for all tests; each test has a schema of its own.
+class PostgresEnvironment final : public StoreEnvironment {
+ public:
+  explicit PostgresEnvironment(std::string url) : url_(std::move(url)) {}
+
+  static std::unique_ptr<StoreEnvironment> Make() {
+    const std::string url = PostgresServer::NewSharedUrl();
+    return url.empty() ? nullptr : std::make_unique<PostgresEnvironment>(url);
+  }
+
+  std::unique_ptr<Store> MakeStore(TestLoop* loop) override {
+    const auto random = [this] { return random_(); };
+    auto service = MakePostgresService(
+        {.url = url_, .clock = &loop->clock(), .wall_clock = &wall_clock_, .random = random},
+        loop->uv());
+    return MakeVersionedStore({.service = *std::move(service),
+                               .clock = &loop->clock(),
+                               .random = random,
+                               .wall_clock = &wall_clock_},
+                              loop->uv());
+  }
+  bool keeps_agreements() const override { return false; }
+
+ private:
+  const std::string url_;
+  const MachineWallClock wall_clock_;
+  std::mt19937_64 random_;
+};
+
 }  // namespace
 
 std::vector<StoreKind> AllStoreKinds() {
@@ -243,6 +274,7 @@ std::vector<StoreKind> AllStoreKinds() {
           {"VersionedRecords", std::make_unique<VersionedEnvironment>},
           {"ZooKeeper", ZooKeeperEnvironment::Make},
           {"Etcd", EtcdEnvironment::Make},
+          {"Postgres", PostgresEnvironment::Make},
           {"Redis", RedisEnvironment::Make},
           {"RedisBehindSentinel", MakeBehindSentinel},
           {"RedisCluster", ClusterEnvironment::Make},

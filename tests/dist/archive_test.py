@@ -13,6 +13,7 @@ import pytest
 
 from support.certificates import Authority
 from support.etcd_group import EtcdGroup
+from support.postgres_server import PostgresServer
 from support.process import Program
 from support.redis_server import RedisServer
 from support.sentinel_group import free_ports
@@ -138,7 +139,7 @@ def test_an_unknown_ca_or_another_name_is_refused(root, tls_redis, url):
         daemon.err.wait_for("certificate", 30)
 
 
-@pytest.mark.parametrize("group", [EtcdGroup, ZooKeeperGroup])
-def test_the_consensus_stores(root, tmp_path, group):
+@pytest.mark.parametrize("group", [EtcdGroup, ZooKeeperGroup, lambda _: PostgresServer()], ids=["etcd", "zookeeper", "postgres"])
+def test_the_versioned_stores(root, tmp_path, group):
     with group(tmp_path) as servers, root.daemon(servers.url):
         assert root.takes_a_lock()

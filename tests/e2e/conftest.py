@@ -7,6 +7,7 @@ import pytest
 
 from support.daemon import Daemon
 from support.etcd_group import EtcdGroup
+from support.postgres_server import PostgresServer
 from support.raw_session import RawSession
 from support.redis_server import RedisServer
 from support.unary_client import UnaryClient
@@ -40,13 +41,13 @@ def store(request):
     return request.getfixturevalue("redis_server").url
 
 
-@pytest.fixture(params=["redis", "zookeeper", "etcd"])
+@pytest.fixture(params=["redis", "zookeeper", "etcd", "postgres"])
 def shared_store(request, folder):
     """The URL of a store that several daemons can use."""
     if request.param == "redis":
         yield request.getfixturevalue("redis_server").url
         return
-    with {"zookeeper": ZooKeeperGroup, "etcd": EtcdGroup}[request.param](folder) as group:
+    with {"zookeeper": ZooKeeperGroup, "etcd": EtcdGroup, "postgres": lambda _: PostgresServer()}[request.param](folder) as group:
         yield group.url
 
 

@@ -16,6 +16,7 @@ from support.cli import holdfast, start_holdfast
 from support.daemon import Daemon
 from support.doctor import Report, assert_names
 from support.etcd_group import EtcdGroup
+from support.postgres_server import PostgresServer
 from support.raw_session import RawSession
 from support.redis_cluster import RedisCluster
 from support.redis_server import RedisServer
@@ -64,7 +65,7 @@ def stack():
         yield opened
 
 
-@pytest.fixture(params=["redis", "cluster", "redlock", "etcd", "zookeeper"])
+@pytest.fixture(params=["redis", "cluster", "redlock", "etcd", "zookeeper", "postgres"])
 def any_store(request, folder):
     with ExitStack() as servers:
         if request.param == "redlock":
@@ -72,7 +73,8 @@ def any_store(request, folder):
                 os.mkdir(f"{folder}/{number}")
             yield "redlock:" + ",".join(servers.enter_context(RedisServer(f"{folder}/{number}")).url for number in range(3))
         else:
-            kind = {"redis": RedisServer, "cluster": RedisCluster, "etcd": EtcdGroup, "zookeeper": ZooKeeperGroup}[request.param]
+            kind = {"redis": RedisServer, "cluster": RedisCluster, "etcd": EtcdGroup, "zookeeper": ZooKeeperGroup,
+                    "postgres": lambda _: PostgresServer()}[request.param]
             yield servers.enter_context(closing(kind(folder))).url
 
 

@@ -10,6 +10,7 @@ import sys
 import pytest
 
 from support.daemon import BIN, Daemon
+from support.postgres_server import PostgresServer
 
 EXAMPLE = pathlib.Path(__file__).resolve().parents[2] / "examples/order-service"
 
@@ -47,6 +48,15 @@ def test_without_a_daemon_nothing_is_submitted(daemon):
     daemon.kill()
     numbers = demo(daemon, "on")
     assert numbers["submissions"] == 0 and numbers["statuses"] == {"503": 20}
+
+
+@pytest.mark.parametrize("lock", ["on", "off"])
+def test_the_postgresql_variant_inserts_one_row_only_with_the_lock(lock, monkeypatch):
+    with PostgresServer() as server, Daemon(server.url) as daemon:
+        monkeypatch.setenv("DATABASE_URL", server.url)
+        demo(daemon, lock)
+        rows = server.value("SELECT count(*) FROM submissions")
+        assert rows == 1 if lock == "on" else rows > 1
 
 
 def test_the_script_of_the_readme_runs(folder):

@@ -14,7 +14,7 @@ set(patterns
   src/base/*.cc
   src/engine/api/{validate,engine_options}.cc
   src/store/url.cc
-  src/store/{etcd,zookeeper,redis/net}/*_url.cc
+  src/store/{etcd,postgres,zookeeper,redis/net}/*_url.cc
   src/store/memory/{record_codec,cbor_record}.cc
   src/store/table/{record_numbers,record_rules,op_memory,key_line}.cc
   src/store/versioned/*_codec.cc
@@ -38,7 +38,7 @@ foreach(messages src/store/memory/record.proto src/store/versioned/state.proto)
   holdfast_private_messages(fuzzer ../../${messages})
 endforeach()
 target_compile_options(fuzzer PRIVATE -fsanitize=fuzzer)
-target_link_libraries(fuzzer PRIVATE holdfast_options holdfast_proto holdfast_version hiredis yaml-cpp::yaml-cpp CLI11::CLI11
+target_link_libraries(fuzzer PRIVATE holdfast_options holdfast_proto holdfast_version hiredis PkgConfig::libpq yaml-cpp::yaml-cpp CLI11::CLI11
   absl::flat_hash_map absl::statusor absl::strings absl::time OpenSSL::Crypto)
 # The table of URL schemes also refers to the stores' constructors, which no target calls.
 target_link_options(fuzzer PRIVATE -fsanitize=fuzzer -no-pie -Wl,--unresolved-symbols=ignore-all)

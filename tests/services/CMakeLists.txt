@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 file(GLOB sources CONFIGURE_DEPENDS *.cc)
 holdfast_test(services LABEL conformance SOURCES ${sources}
-  DEPS test_support holdfast_store_versioned holdfast_store_zookeeper holdfast_store_etcd TIMEOUT 300)
+  DEPS test_support holdfast_store_versioned holdfast_store_zookeeper holdfast_store_etcd holdfast_store_postgres
+  TIMEOUT 300)

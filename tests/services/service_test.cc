@@ -269,8 +269,9 @@ TEST_P(ServiceTest, ManyNewsComeInTheOrderOfTheirSteps) {
   ASSERT_TRUE(loop_.RunUntil([&] {
     return revisions.size() == kChanges && (other_->news.size() == kChanges || other_->missed > 0);
   }));
-  int64_t last = 0;
+  std::map<int, int64_t> last_by_writer;
   for (const std::string& key : other_->news) {
+    int64_t& last = last_by_writer[environment_->commits_one_at_a_time() ? 0 : key.back() % 2];
     EXPECT_GT(revisions[key], last) << key;
     last = revisions[key];
   }

@@ -23,6 +23,8 @@ class ServiceEnvironment {
  public:
   virtual ~ServiceEnvironment() = default;
   virtual std::unique_ptr<versioned::RecordService> MakeService(TestLoop* loop) = 0;
+  // If not, only the writes of one daemon, and those of one record, commit in revision order.
+  virtual bool commits_one_at_a_time() const { return true; }
 };
 
 struct ServiceKind {

@@ -5,10 +5,12 @@
 
 #include "absl/strings/str_cat.h"
 #include "src/store/etcd/etcd_service.h"
+#include "src/store/postgres/postgres_service.h"
 #include "src/store/zookeeper/zookeeper_service.h"
 #include "tests/services/service_test.h"
 #include "tests/support/etcd_cluster.h"
 #include "tests/support/local_service.h"
+#include "tests/support/postgres_server.h"
 #include "tests/support/zookeeper_servers.h"
 
 namespace holdfast::testing {
@@ -72,12 +74,38 @@ class EtcdEnvironment final : public ServiceEnvironment {
   std::mt19937_64 random_;
 };
 
+// One server for all tests; each has a schema of its own.
+class PostgresEnvironment final : public ServiceEnvironment {
+ public:
+  explicit PostgresEnvironment(std::string url) : url_(std::move(url)) {}
+
+  static std::unique_ptr<ServiceEnvironment> Make() {
+    const std::string url = PostgresServer::NewSharedUrl();
+    return url.empty() ? nullptr : std::make_unique<PostgresEnvironment>(url);
+  }
+
+  std::unique_ptr<versioned::RecordService> MakeService(TestLoop* loop) override {
+    return *MakePostgresService({.url = url_,
+                                 .clock = &loop->clock(),
+                                 .wall_clock = &wall_clock_,
+                                 .random = std::ref(random_)},
+                                loop->uv());
+  }
+  bool commits_one_at_a_time() const override { return false; }
+
+ private:
+  const std::string url_;
+  const MachineWallClock wall_clock_;
+  std::mt19937_64 random_;
+};
+
 }  // namespace
 
 std::vector<ServiceKind> AllServiceKinds() {
   return {{"Local", std::make_unique<LocalEnvironment>},
           {"ZooKeeper", ZooKeeperEnvironment::Make},
-          {"Etcd", EtcdEnvironment::Make}};
+          {"Etcd", EtcdEnvironment::Make},
+          {"Postgres", PostgresEnvironment::Make}};
 }
 
 }  // namespace holdfast::testing

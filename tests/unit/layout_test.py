@@ -50,6 +50,11 @@ INCLUDES = [
      "server/main.cc: #include <hiredis/async.h>"),
     (r"", r"src/store/zookeeper/", r"[<\"]zookeeper/", "only the ZooKeeper store speaks ZooKeeper",
      "server/main.cc: #include <zookeeper/zookeeper.h>"),
+    (r"", r"src/store/postgres/", r"<libpq", "only the PostgreSQL store speaks PostgreSQL",
+     "server/main.cc: #include <libpq-fe.h>"),
+    (r"src/store/postgres/", None, r'"src/store/(?!versioned/record_service\.h|postgres/|\w+\.h)',
+     "a service knows no store, and of the one above it the interface only",
+     'src/store/postgres/a.cc: #include "src/store/versioned/versioned_store.h"'),
     (r"src/store/zookeeper/", None, r'"src/store/(?!versioned/record_service\.h|zookeeper/|\w+\.h)',
      "a service knows no store, and of the one above it the interface only",
      'src/store/zookeeper/a.cc: #include "src/store/versioned/versioned_store.h"'),
@@ -89,9 +94,10 @@ EDGES = {
     "holdfast_store_zookeeper": "holdfast_store_versioned holdfast_store holdfast_base zookeeper PkgConfig::libuv",
     "holdfast_store_etcd": "holdfast_store_versioned holdfast_store holdfast_base gRPC::grpc++ protobuf::libprotobuf"
                            " PkgConfig::libuv",
+    "holdfast_store_postgres": "holdfast_store_versioned holdfast_store holdfast_base PkgConfig::libpq PkgConfig::libuv",
     "holdfast_server": "holdfast_engine holdfast_store holdfast_store_memory holdfast_store_redis"
                        " holdfast_store_redlock holdfast_store_versioned holdfast_store_zookeeper holdfast_store_etcd"
-                       " holdfast_proto holdfast_base gRPC::grpc++"
+                       " holdfast_store_postgres holdfast_proto holdfast_base gRPC::grpc++"
                        " spdlog::spdlog CLI11::CLI11 yaml-cpp::yaml-cpp nlohmann_json::nlohmann_json"
                        " PkgConfig::libuv admin_libraries holdfast_version",
     "holdfast_client": "holdfast_proto holdfast_base gRPC::grpc++",
@@ -107,7 +113,7 @@ LAYERS = {
     "server": "process config access rpc codec fleet loop diagnosis net standard front metrics admin .",
     "client/cli": "common process run top commands .",
 }
-GENERATED = {"src/store/redis/embedded_scripts.h", "server/admin/embedded_web.h"}
+GENERATED = {"src/store/redis/embedded_scripts.h", "src/store/postgres/embedded_sql.h", "server/admin/embedded_web.h"}
 
 LICENCE = "SPDX-License-Identifier: Apache-2.0"
 

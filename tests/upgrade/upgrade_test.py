@@ -22,6 +22,7 @@ from support.zookeeper_group import ZooKeeperGroup
 
 PREVIOUS = os.environ["HOLDFAST_PREVIOUS_BIN"]
 SERVERS = {"redis": RedisServer, "zookeeper": ZooKeeperGroup, "etcd": EtcdGroup}
+RELEASED_STORES = ["redis", "zookeeper", "etcd"]
 MODES = {"exclusive": {}, "shared": {"mode": "MODE_SHARED"}, "permit": {"mode": "MODE_PERMIT", "limit": 2}}
 both_ways = pytest.mark.parametrize("releases", [(PREVIOUS, BIN), (BIN, PREVIOUS)], ids=["upgrade", "rollback"])
 
@@ -77,6 +78,7 @@ def test_locks_and_a_running_job_survive_a_change_of_release(url, folder, releas
 
 
 @both_ways
+@pytest.mark.parametrize("shared_store", RELEASED_STORES, indirect=True)
 def test_a_mixed_pair_shares_locks_and_sessions(shared_store, folder, releases):
     with ExitStack() as stack:
         pair = [stack.enter_context(Daemon(shared_store, "--no-grace", programs=programs)) for programs in releases]
@@ -100,6 +102,7 @@ def test_a_mixed_pair_shares_locks_and_sessions(shared_store, folder, releases):
 
 
 @both_ways
+@pytest.mark.parametrize("shared_store", RELEASED_STORES, indirect=True)
 def test_a_mixed_pair_reads_and_renews_the_others_sessionless_lock(shared_store, releases):
     with ExitStack() as stack:
         daemons = [stack.enter_context(Daemon(shared_store, "--no-grace", programs=programs)) for programs in releases]

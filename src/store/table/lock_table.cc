@@ -198,6 +198,9 @@ Result LockTable::TakeNew(const AcquireOp& op, BootTime now) {
   const KeyRecord* const held = Find(name);
   if (auto hindrance = Hindrance(held, op)) return *hindrance;
   const bool shares_token = held != nullptr && !RulesOf(op.mode).limited && IsHeld(held);
+  if (!shares_token && pinned_for_ > absl::ZeroDuration()) {
+    return Busy{.holders = {}, .free_in = pinned_for_};
+  }
   const std::optional<int64_t> token = shares_token ? held->token : tokens_->Next();
   if (!token.has_value()) {
     return Failure(StoreFailureKind::kOutOfMemory, "no fencing token could be reserved");

@@ -62,6 +62,9 @@ class LockTable {
   // taken once more by its owner, renewed and released.
   void SetGrace(BootTime until) { grace_until_ = until; }
 
+  // While `retry_in` is above zero, an acquire that needs a new token is Busy for that long.
+  void SetPinned(absl::Duration retry_in) { pinned_for_ = retry_in; }
+
   // Drops what is over, of at most `max` keys. Answers of how many.
   size_t DropExpired(BootTime now, size_t max);
   // When DropExpired will find something; infinite: not before another change.
@@ -159,6 +162,7 @@ class LockTable {
   TokenSource* const tokens_;
   TableObserver* const observer_;
   BootTime grace_until_;
+  absl::Duration pinned_for_;
   Entries entries_;
   uint64_t last_number_ = 0;
   // Of the entries, for List. The latest are not sorted in yet: most are gone before that is done.

@@ -34,6 +34,9 @@ struct Desk {
   Moments step_moments;
   int tries = 0;
   bool one_by_one = false;  // together they are too large
+  bool pinned = false;      // the service has refused them a new owner
+  // When a waiter tries a pinned key again. It doubles until the key has a new owner.
+  absl::Duration pinned_retry = {};
 
   bool subscribed = false;
   bool watched = false;

@@ -5,6 +5,7 @@
 #include <utility>
 #include <variant>
 
+#include "absl/container/btree_map.h"
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
 #include "src/store/table/record_rules.h"
@@ -20,6 +21,23 @@ constexpr int kMaxTries = 1'000;
 // Every change rewrites the whole record, and ZooKeeper keeps its last 500 transactions on the
 // heap.
 constexpr size_t kMaxBytesForNewHold = size_t{256} << 10;
+
+// The end of a pin is not announced, so waiters poll.
+constexpr absl::Duration kFirstPinnedRetry = absl::Milliseconds(10);
+constexpr absl::Duration kLongestPinnedRetry = absl::Milliseconds(250);
+
+std::vector<Owner> OwnersOf(const KeyState& state, BootTime now) {
+  std::vector<Owner> owners;
+  if (!state.record.has_value()) return owners;
+  const bool permits = RulesOf(state.record->mode).limited;
+  absl::btree_map<int64_t, BootTime> deadlines;
+  for (const table::HoldRecord& hold : state.record->holds) {
+    BootTime& deadline = deadlines[permits ? hold.number : state.record->token];
+    deadline = std::max(deadline, hold.deadline);
+  }
+  for (const auto& [token, deadline] : deadlines) owners.push_back({token, deadline - now});
+  return owners;
+}
 
 size_t HoldCount(const KeyState& state) {
   return state.record.has_value() ? state.record->holds.size() : 0;
@@ -79,6 +97,7 @@ void DeskWorker::Work(Desk& desk) {
   }
   if (desk.one_by_one) desk.at_work.back().followed = false;
   desk.tries = 0;
+  desk.pinned = false;
   Try(desk, /*fresh=*/false);
 }
 
@@ -89,6 +108,7 @@ void DeskWorker::Try(Desk& desk, bool fresh) {
                       .told = audience_ || listening_,
                       .no_lock = desk.no_lock,
                       .grace_until = grace_until_,
+                      .pinned_for = desk.pinned ? desk.pinned_retry : absl::ZeroDuration(),
                       .lives = [&](const SharedText& daemon) { return signs_.Lives(daemon, now); }};
   desk.based_on = desk.version;
   desk.step = CarryOut(desk.name, desk.state, desk.at_work, view);
@@ -137,6 +157,11 @@ void DeskWorker::Write(Desk& desk) {
     return Work(desk);
   }
   if (!desk.step.news.empty()) change.news = EncodeNews(desk.step.news);
+  change.owners = OwnersOf(desk.step.state, now);
+  // A reclaimed hold is a new owner with an old token.
+  change.new_owner =
+      desk.step.new_tokens || !std::ranges::includes(OwnersOf(desk.state, now), change.owners, {},
+                                                     &Owner::token, &Owner::token);
   service_->Commit(std::move(change),
                    [this, &desk](const Reply& reply) { OnWritten(desk, reply); });
 }
@@ -144,6 +169,8 @@ void DeskWorker::Write(Desk& desk) {
 void DeskWorker::OnWritten(Desk& desk, const Reply& reply) {
   if (reply.kind == Reply::Kind::kFailed) return Refuse(desk, reply.failure);
   if (reply.kind == Reply::Kind::kConflict) return OnOutdated(desk, reply.now);
+  if (reply.kind == Reply::Kind::kPinned) return OnPinned(desk);
+  if (desk.step.new_tokens) desk.pinned_retry = {};
   const int64_t revision = reply.now.version.revision;
   revision_ = std::max(revision_, revision);
   SetTokens(desk.step.state, revision);
@@ -155,6 +182,16 @@ void DeskWorker::OnWritten(Desk& desk, const Reply& reply) {
     desk.moments = std::move(desk.step_moments);
   }
   Deliver(desk);
+}
+
+void DeskWorker::OnPinned(Desk& desk) {
+  if (std::exchange(desk.pinned, true)) {
+    return Refuse(desk, {.kind = StoreFailureKind::kRefused,
+                         .maybe_applied = false,
+                         .message = "a transaction of the key's previous owner is still open"});
+  }
+  desk.pinned_retry = std::clamp(2 * desk.pinned_retry, kFirstPinnedRetry, kLongestPinnedRetry);
+  Try(desk, /*fresh=*/true);
 }
 
 void DeskWorker::OnRead(Desk& desk, const Reply& reply) {

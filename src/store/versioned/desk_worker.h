@@ -42,6 +42,8 @@ class DeskWorker {
   // Nothing changes by them: the answers hold where the record is as they were told.
   void Confirm(Desk& desk, bool fresh);
   void OnWritten(Desk& desk, const Reply& reply);
+  // Repeats the step without a new owner, so that its releases and renewals still happen.
+  void OnPinned(Desk& desk);
   void OnRead(Desk& desk, const Reply& reply);
   // The record is not as the requests at work were told: they are carried out anew.
   void OnOutdated(Desk& desk, const Snapshot& now);

@@ -23,7 +23,7 @@ void GraceRecord::NoteLoss() {
 }
 
 void GraceRecord::Watch(std::function<void()> done) {
-  service_.Watch(Name(), [this, done = std::move(done)](const Reply& reply) {
+  service_.Watch(GraceRecordName(), [this, done = std::move(done)](const Reply& reply) {
     if (reply.kind != Reply::Kind::kFailed) {
       Learn(reply.now);
     } else if (reply.failure.kind == StoreFailureKind::kUnreachable) {
@@ -34,7 +34,6 @@ void GraceRecord::Watch(std::function<void()> done) {
   });
 }
 
-// The record's value is the length of the grace period in ms.
 void GraceRecord::Learn(const Snapshot& record) {
   if (std::exchange(version_, record.version) == record.version) return;
   ending_ = false;
@@ -72,7 +71,7 @@ void GraceRecord::Sync() {
   const absl::Duration length =
       announcing_ ? absl::Ceil(max_lease_, absl::Milliseconds(1)) : absl::ZeroDuration();
   const std::string value = announcing_ ? absl::StrCat(absl::ToInt64Milliseconds(length)) : "";
-  service_.Commit({.name = Name(), .expected = version_, .value = value, .keep = length},
+  service_.Commit({.name = GraceRecordName(), .expected = version_, .value = value, .keep = length},
                   [this, length](const Reply& reply) {
                     writing_ = false;
                     if (reply.kind == Reply::Kind::kFailed) return;

@@ -23,9 +23,6 @@ class GraceRecord {
   GraceRecord(RecordService* service, const Clock* clock, absl::Duration max_lease,
               OnChange on_change);
 
-  // No namespace begins with '!'.
-  static KeyName Name() { return {"!grace", "store"}; }
-
   // This daemon has seen the loss. Its grace period begins now; OnChange is not called.
   void NoteLoss();
   // On each new connection. Calls `done` once the record is known, unless the connection breaks.

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the store over versioned records (versioned_store.h) needs of a service such as ZooKeeper or
-// etcd: a record for each key, written only where nobody else wrote since it was read. What the
-// records say is the store's business, and so are all rules of locks.
+// What the store over versioned records (versioned_store.h) needs of a service such as ZooKeeper,
+// etcd or PostgreSQL: a record for each key, written only where nobody else wrote since it was
+// read. What the records say is the store's business, and so are all rules of locks.
 //
 //   service->Commit({.name = name, .expected = seen.version, .value = "..."}, [](Reply reply)
 //   {...});
@@ -15,10 +15,9 @@
 //  over.
 //  * Fenced: once OnServiceUp was called, nothing that was in flight before is carried out any
 //  more.
-//  * News of a Change are published in the same step with it. They come in the order of those
-//  steps;
-//    what is asked for after an answer comes after what that had published. Some may be lost: then
-//    OnNewsMissed comes in their place.
+//  * News of a Change are published in the same step with it. They come in the order of each
+//    record's steps, and what is asked for after an answer comes after what that had published.
+//    Some may be lost: then OnNewsMissed comes in their place.
 //
 // Each request is answered once, never from within the call that asks; after OnServiceDown, which
 // comes when all in flight were answered kFailed, requests are answered kUnreachable at once.
@@ -69,6 +68,16 @@ struct Snapshot {
   absl::Duration written_after = {};
 };
 
+// The record that stops all grants after a loss of data (grace_record.h). Its value is the length
+// of the pause in ms. A service that detects losses by itself may write it. No namespace begins
+// with '!'.
+inline KeyName GraceRecordName() { return {"!grace", "store"}; }
+
+struct Owner {
+  int64_t token = 0;  // from 1 to 15: revision * 16 + token - 1, by the revision of the write
+  absl::Duration lease;
+};
+
 struct Change {
   KeyName name;
   Version expected;
@@ -76,12 +85,17 @@ struct Change {
   // The service may forget the record after that, and not earlier.
   absl::Duration keep;
   std::string news = {};  // empty: none
+  // For a service that lets applications check a token and pin the key's owners meanwhile.
+  std::vector<Owner> owners = {};
+  bool new_owner = false;
 };
 
 struct Reply {
   enum class Kind {
     kDone,      // of a Change: `now` has the new version, and no value
     kConflict,  // the record is as `now` says
+    kPinned,    // of a Change with `new_owner`: the record is as expected, but pinned; nothing
+                // changed
     kFailed,    // `failure`
   };
   Kind kind = Kind::kDone;
@@ -104,13 +118,16 @@ class ServiceListener {
   // `revision`: of a write that the new connection has just made. `replaced`: the service knows
   // that this is other data.
   virtual void OnRevision(int64_t /*revision*/, bool /*replaced*/) {}
-  // Every few seconds, from such a service: the data has reached this revision.
+  // Comes right before OnServiceUp, from a service that detects losses by itself: what this daemon
+  // wrote or saw may be gone. `why` is for the log.
+  virtual void OnDataLost(const std::string& /*why*/) {}
+  // Every few seconds, from a service that calls OnRevision: the data has reached this revision.
   virtual void OnProgress(int64_t /*revision*/) {}
   // `detail` is for the log.
   virtual void OnServiceUp(const std::string& detail) = 0;
   // Watches are gone, and so is Listen().
   virtual void OnServiceDown(const std::string& detail) = 0;
-  // A record that is watched changed, maybe more than once; also by this service's own requests.
+  // A record that is watched changed, maybe more than once; maybe by this service's own requests.
   virtual void OnRecordChanged(const KeyName& name, Snapshot now) = 0;
   // `revision`: of the write that they came with, or any.
   virtual void OnNews(std::string news, int64_t revision) = 0;
@@ -149,6 +166,9 @@ class RecordService {
   // Each daemon's sign, as a number that changes with it. Empty where that cannot be had.
   virtual void ReadBeats(
       std::function<void(std::vector<std::pair<std::string, int64_t>>)> on_beats) = 0;
+
+  // Whether a request waits for a watched record. A service that has to poll does so more often.
+  virtual void SetWaiting(bool /*waiting*/) {}
 
   // Sends what was asked for since the last call, at the end of each turn of the loop.
   virtual void Flush() = 0;

@@ -82,6 +82,7 @@ Step CarryOut(const KeyName& name, const KeyState& before, absl::Span<const Aske
   StepTokens tokens;
   table::LockTable table(&tokens);
   table.SetGrace(view.grace_until);
+  table.SetPinned(view.pinned_for);
   if (view.no_lock) table.LeaveAlone(name);
   table.Restore(name, before.record);
   RestoreLine(name, before, view, table.lines());

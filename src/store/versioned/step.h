@@ -36,6 +36,7 @@ struct StepView {
   bool told = false;       // somebody watches
   bool no_lock = false;    // what is stored is none
   BootTime grace_until = {};
+  absl::Duration pinned_for = {};  // see LockTable::SetPinned
   std::function<bool(const SharedText& daemon)> lives;
 };
 

@@ -106,6 +106,7 @@ void VersionedStore::Flush() {
     Desk* const found = desks_.Find(name);
     if (found != nullptr) worker_.Work(*found);
   }
+  service_->SetWaiting(subscriptions_ > 0);
   service_->Flush();
   ArmTimer();
 }
@@ -165,12 +166,15 @@ void VersionedStore::Ask(uint64_t id, const WatchOp& op) {
 
 void VersionedStore::OnRevision(int64_t revision, bool replaced) {
   const int64_t before = std::max(worker_.ExchangeRevision(revision), std::exchange(progress_, 0));
-  if (!has_grace_periods_ || (revision > before && !replaced)) return;
-  if (log_error_ != nullptr) {
-    log_error_(absl::StrCat(service_->Describe(), " has lost data: ",
-                            replaced ? "it was recreated" : "its revision has decreased",
-                            ". Grants pause for --max-lease, and fencing tokens can repeat"));
-  }
+  if (revision > before && !replaced) return;
+  OnDataLost(
+      absl::StrCat("has lost data: ", replaced ? "it was recreated" : "its revision has decreased",
+                   ". Grants pause for --max-lease, and fencing tokens can repeat"));
+}
+
+void VersionedStore::OnDataLost(const std::string& why) {
+  if (!has_grace_periods_) return;
+  if (log_error_ != nullptr) log_error_(absl::StrCat(service_->Describe(), " ", why));
   has_lost_data_ = true;
   desks_.OnDataLost();
   grace_.NoteLoss();
@@ -216,7 +220,7 @@ void VersionedStore::OnServiceDown(const std::string& detail) {
 }
 
 void VersionedStore::OnRecordChanged(const KeyName& name, Snapshot now) {
-  if (name == GraceRecord::Name()) return grace_.Learn(now);
+  if (name == GraceRecordName()) return grace_.Learn(now);
   Desk* const found = desks_.Find(name);
   if (found == nullptr || !found->watched) return;
   worker_.Learn(*found, now);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A store made of any service that keeps versioned records (record_service.h): ZooKeeper, etcd.
+// A store made of any service that keeps versioned records (record_service.h): ZooKeeper, etcd,
+// PostgreSQL.
 //
 // A key is one record, with its holds, its line and what is kept back. Requests are carried out
 // here, by the rules of the lock table (src/store/table/), on what is known of the record; then it
@@ -11,8 +12,7 @@
 // Clocks: a daemon counts a hold's time from when it first saw it, less the age that the service
 // reports (moments.h), so a hold never ends for others before it ends for its holder.
 //
-// Nothing is forgotten while a majority of the service's servers lives. If the service is restored
-// or replaced all the same, its revision falls, and a grace period follows (grace_record.h).
+// If the service loses data, as in a restore, a grace period follows (grace_record.h).
 #pragma once
 
 #include <uv.h>

@@ -29,6 +29,7 @@ class VersionedStore final : public Store, public ServiceListener {
   void Stop() override;
 
   void OnRevision(int64_t revision, bool replaced) override;
+  void OnDataLost(const std::string& why) override;
   void OnProgress(int64_t revision) override { progress_ = revision; }
   void OnServiceUp(const std::string& detail) override;
   void OnServiceDown(const std::string& detail) override;

@@ -20,7 +20,8 @@ absl::Status CheckAsTheDaemonDoes(absl::string_view text) {
 bool RunStoreUrl(absl::string_view input) {
   const bool accepted = CheckAsTheDaemonDoes(input).ok();
   if (absl::StrContains(input, kPassword)) return accepted;
-  for (const char* scheme : {"redis", "redis+sentinel", "redlock:redis", "zookeeper", "etcd"}) {
+  for (const char* scheme :
+       {"redis", "redis+sentinel", "redlock:redis", "zookeeper", "etcd", "postgresql"}) {
     const std::string url = absl::StrCat(scheme, "://user:", kPassword, "@", input);
     Require(!absl::StrContains(server::MaskStoreUrl(url), kPassword),
             "the masked URL has no password");
@@ -42,6 +43,7 @@ std::vector<std::string> StoreUrlSeeds() {
           "redlock:redis://a,redis://b:6380/1,rediss://u:p@c",
           "zookeeper://u:p@a:2181,b:2181/holdfast",
           "etcds://u:p@a:2379,b:2379/prefix?ca=/ca.pem",
+          "postgresql://u:p@a:5432,[::1],%2Frun/db?sslmode=require&schema=locks",
           "a:1,b:2/path?key=value"};
 }
 

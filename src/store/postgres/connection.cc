@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "src/store/postgres/connection.h"
+
+#include <poll.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <vector>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "src/base/clock.h"
+#include "src/store/url.h"
+
+namespace holdfast::postgres {
+namespace {
+
+std::string OneLine(const char* text) {
+  return absl::StrJoin(
+      absl::StrSplit(absl::NullSafeStringView(text), absl::ByAnyChar(" \t\n"), absl::SkipEmpty()),
+      " ");
+}
+
+absl::string_view Field(const PGresult* result, int code) {
+  return absl::NullSafeStringView(PQresultErrorField(result, code));
+}
+
+absl::Status StatusOfError(const PGresult* error) {
+  const absl::string_view state = Field(error, PG_DIAG_SQLSTATE);
+  if (state.empty()) return absl::UnavailableError(OneLine(PQresultErrorMessage(error)));
+  const std::string message = OneLine(PQresultErrorField(error, PG_DIAG_MESSAGE_PRIMARY));
+  if (state == "53100" || state == "53200") return absl::ResourceExhaustedError(message);
+  // Our own request to register again; a lost connection or a shutdown; a server that has become a
+  // standby behind a pooler; a dropped schema.
+  for (const absl::string_view prefix :
+       {"HF002", "08", "57P", "25006", "0A000", "3F000", "42P01"}) {
+    if (absl::StartsWith(state, prefix)) return absl::UnavailableError(message);
+  }
+  return absl::FailedPreconditionError(message);
+}
+
+}  // namespace
+
+absl::StatusOr<Parameters> ParametersFor(const PostgresUrl& url) {
+  Parameters parameters = url.parameters;
+  absl::Status status = ReadLoginFile("user_file", url.user_file, &parameters["user"]);
+  status.Update(ReadLoginFile("password_file", url.password_file, &parameters["password"]));
+  if (!status.ok()) return status;
+  parameters.try_emplace("fallback_application_name", "holdfastd");
+  parameters["client_encoding"] = "UTF8";
+  // libpq would wait for a silent host for minutes.
+  if (std::getenv("PGCONNECT_TIMEOUT") == nullptr) parameters.try_emplace("connect_timeout", "3");
+  return parameters;
+}
+
+absl::Status NoResponse(absl::Duration timeout) {
+  return absl::DeadlineExceededError(absl::StrCat(
+      "no response within ", absl::FormatDuration(absl::Ceil(timeout, absl::Milliseconds(100)))));
+}
+
+absl::StatusOr<std::unique_ptr<Connection>> Connection::Open(const Parameters& parameters) {
+  std::vector<const char*> keywords;
+  std::vector<const char*> values;
+  for (const auto& [keyword, value] : parameters) {
+    keywords.push_back(keyword.c_str());
+    values.push_back(value.c_str());
+  }
+  keywords.push_back(nullptr);
+  values.push_back(nullptr);
+  PGconn* const opened = PQconnectdbParams(keywords.data(), values.data(), /*expand_dbname=*/0);
+  auto connection = std::make_unique<Connection>(opened);
+  if (PQstatus(opened) != CONNECTION_OK || PQsetnonblocking(opened, 1) != 0) {
+    return connection->WhyBroken();
+  }
+  return connection;
+}
+
+Connection::Connection(PGconn* connection) : connection_(connection) {
+  PQsetNoticeReceiver(connection_, OnNotice, this);
+}
+
+void Connection::OnNotice(void* self, const PGresult* notice) {
+  // A commit whose wait for a standby is cancelled succeeds, with only a warning. It must not
+  // count.
+  const bool unreplicated = Field(notice, PG_DIAG_SOURCE_FUNCTION) == "SyncRepWaitForLSN";
+  if (unreplicated || Field(notice, PG_DIAG_SEVERITY_NONLOCALIZED) == "FATAL") {
+    static_cast<Connection*>(self)->broken_.Update(
+        absl::UnavailableError(Field(notice, PG_DIAG_MESSAGE_PRIMARY)));
+  }
+}
+
+absl::Status Connection::WhyBroken() const {
+  if (!broken_.ok()) return broken_;
+  if (result_.has_value() && !result_->ok()) {
+    return absl::UnavailableError(result_->status().message());
+  }
+  return absl::UnavailableError(OneLine(PQerrorMessage(connection_)));
+}
+
+void Connection::Send(const Statement& statement) {
+  busy_ = true;
+  if (!statement.SendOn(connection_)) broken_ = WhyBroken();
+  has_output_ = !broken_.ok() || PQflush(connection_) != 0;
+}
+
+std::optional<absl::StatusOr<Rows>> Connection::Receive() {
+  if (!broken_.ok() || PQconsumeInput(connection_) == 0) return WhyBroken();
+  const int flushed = PQflush(connection_);
+  if (flushed < 0) return WhyBroken();
+  has_output_ = flushed > 0;
+  bool done = false;
+  while (busy_ && PQisBusy(connection_) == 0) {
+    PGresult* const result = PQgetResult(connection_);
+    done = result == nullptr;
+    busy_ = !done;
+    if (done) break;
+    Rows rows(result);
+    if (PQresultStatus(result) == PGRES_FATAL_ERROR) {
+      result_ = StatusOfError(result);
+    } else {
+      result_ = std::move(rows);
+    }
+  }
+  while (PGnotify* const notification = PQnotifies(connection_)) {
+    PQfreemem(notification);
+    notified_ = true;
+  }
+  if (!broken_.ok() || PQstatus(connection_) != CONNECTION_OK) return WhyBroken();
+  return done ? std::exchange(result_, std::nullopt) : std::nullopt;
+}
+
+absl::StatusOr<Rows> Connection::Wait(absl::Duration timeout) {
+  const MachineClock clock;
+  const BootTime deadline = clock.Now() + timeout;
+  while (true) {
+    if (std::optional<absl::StatusOr<Rows>> result = Receive()) return *std::move(result);
+    const int64_t left_ms = absl::ToInt64Milliseconds(deadline - clock.Now());
+    if (left_ms <= 0) return NoResponse(timeout);
+    pollfd ready{socket(), static_cast<int16_t>(has_output_ ? POLLIN | POLLOUT : POLLIN), 0};
+    poll(&ready, 1, static_cast<int>(left_ms));
+  }
+}
+
+absl::StatusOr<Rows> Connection::Run(const Statement& statement, absl::Duration timeout) {
+  Send(statement);
+  return Wait(timeout);
+}
+
+std::string Connection::server() const {
+  return absl::StrCat(PQhost(connection_), ":", PQport(connection_));
+}
+
+bool Connection::SkipHost(Parameters& parameters) const {
+  // The lists may come from the environment or a service file.
+  std::map<std::string, std::vector<std::string>> lists = {
+      {"host", {}}, {"hostaddr", {}}, {"port", {}}};
+  const std::unique_ptr<PQconninfoOption, decltype(&PQconninfoFree)> options(
+      PQconninfo(connection_), PQconninfoFree);
+  for (const PQconninfoOption* one = options.get(); one != nullptr && one->keyword != nullptr;
+       ++one) {
+    if (!lists.contains(one->keyword) || one->val == nullptr) continue;
+    lists[one->keyword] = absl::StrSplit(one->val, ',');
+  }
+  const auto fits = [&](const char* keyword, size_t i, const char* value) {
+    const std::vector<std::string>& list = lists[keyword];
+    return list.size() < 2 || list[i].empty() || list[i] == value;
+  };
+  const size_t hosts = std::max(lists["host"].size(), lists["hostaddr"].size());
+  size_t next = 1;
+  while (next < hosts && !(fits("host", next - 1, PQhost(connection_)) &&
+                           fits("port", next - 1, PQport(connection_)))) {
+    ++next;
+  }
+  if (next >= hosts) return false;
+  for (const auto& [keyword, list] : lists) {
+    if (list.size() < 2) continue;
+    parameters[keyword] =
+        absl::StrJoin(list.begin() + static_cast<ptrdiff_t>(next), list.end(), ",");
+  }
+  // libpq would take an empty value from the environment again.
+  if (lists["port"].size() >= 2 && parameters["port"].empty()) parameters["port"] = "5432";
+  return true;
+}
+
+}  // namespace holdfast::postgres

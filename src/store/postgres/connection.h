@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// A libpq connection that runs one statement at a time. It may move between threads, but only one
+// uses it at a time.
+//
+// Errors: UNAVAILABLE and DEADLINE_EXCEEDED mean that the connection must not be used again.
+// RESOURCE_EXHAUSTED is a full disk or a lack of memory, and FAILED_PRECONDITION any other refusal.
+#pragma once
+
+#include <libpq-fe.h>
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "src/store/postgres/postgres_url.h"
+#include "src/store/postgres/statement.h"
+
+namespace holdfast::postgres {
+
+// The URL's parameters, with the contents of its files and Holdfast's defaults.
+absl::StatusOr<Parameters> ParametersFor(const PostgresUrl& url);
+
+class Connection {
+ public:
+  // Blocks until one of the hosts accepts, for at most `connect_timeout` each.
+  static absl::StatusOr<std::unique_ptr<Connection>> Open(const Parameters& parameters);
+
+  explicit Connection(PGconn* connection);
+  ~Connection() { PQfinish(connection_); }
+  Connection(const Connection&) = delete;
+  Connection& operator=(const Connection&) = delete;
+
+  // Send and Receive do not block. Call Receive whenever the socket is readable, or writable while
+  // has_output(). It returns the statement's result, or an error at any time.
+  void Send(const Statement& statement);
+  std::optional<absl::StatusOr<Rows>> Receive();
+  int socket() const { return PQsocket(connection_); }
+  bool has_output() const { return has_output_; }
+  bool busy() const { return busy_; }
+  // Whether a NOTIFY has arrived since the last call.
+  bool TakeNotification() { return std::exchange(notified_, false); }
+
+  // These block.
+  absl::StatusOr<Rows> Wait(absl::Duration timeout);
+  absl::StatusOr<Rows> Run(const Statement& statement, absl::Duration timeout);
+
+  // "host:port"
+  std::string server() const;
+  // As in 150004 for 15.4.
+  int version() const { return PQserverVersion(connection_); }
+  bool uses_tls() const { return PQsslInUse(connection_) != 0; }
+  // A pooler invents the process id that it announces. `backend` is from pg_backend_pid().
+  bool IsPooled(int64_t backend) const { return backend != PQbackendPID(connection_); }
+  // Leaves in `parameters` the hosts behind this connection's. False if there are none.
+  bool SkipHost(Parameters& parameters) const;
+
+ private:
+  static void OnNotice(void* self, const PGresult* notice);
+  absl::Status WhyBroken() const;
+
+  PGconn* const connection_;
+  bool busy_ = false;
+  bool has_output_ = false;
+  bool notified_ = false;
+  std::optional<absl::StatusOr<Rows>> result_;
+  absl::Status broken_;
+};
+
+absl::Status NoResponse(absl::Duration timeout);
+
+}  // namespace holdfast::postgres

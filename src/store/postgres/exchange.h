@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Collects a daemon's reads and writes into batches for holdfast.exchange (sql/exchange.sql), and
+// hands out the results. One batch is in flight at a time, so results come in the order in which
+// they were true. Pure: no connection, no clock.
+#pragma once
+
+#include <deque>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/container/flat_hash_set.h"
+#include "src/store/postgres/registration.h"
+#include "src/store/postgres/statement.h"
+#include "src/store/versioned/record_service.h"
+
+namespace holdfast::postgres {
+
+versioned::Snapshot SnapshotOf(int64_t revision, std::string value, int64_t age_ms);
+
+class Exchange {
+ public:
+  // The pointers outlive it.
+  Exchange(const std::string& schema, Registration* registration,
+           versioned::ServiceListener* listener);
+
+  // As in RecordService.
+  void Commit(versioned::Change change, versioned::OnReply on_reply);
+  void Publish(std::string events, versioned::OnReply on_reply);
+  void Read(const KeyName& name, versioned::OnReply on_reply);
+  void Watch(const KeyName& name, versioned::OnReply on_reply);
+  void Unwatch(const KeyName& name);
+  // Asks for a batch even if it is empty, to fetch the inbox.
+  void Poll() { poll_ = true; }
+  // Asks for a durable batch, to stay registered.
+  void Touch() { touch_ = true; }
+
+  bool has_work() const;
+  // Begins a batch. Deliver, Refuse or Reset ends it.
+  Statement TakeBatch(int64_t unix_ms);
+  // `listening`: whether the listener wants watch events.
+  void Deliver(const Rows& row, bool listening);
+  // A watch that is refused leaves the store blind, so such a batch needs a new connection.
+  bool can_refuse() const;
+  void Refuse(const StoreFailure& failure);
+  // The connection is gone: fails all requests and forgets the watches.
+  void Reset(const StoreFailure& failure);
+
+ private:
+  struct Write {
+    std::string name;
+    versioned::Change change;
+    versioned::OnReply on_reply;
+  };
+  struct Publication {
+    std::string events;
+    versioned::OnReply on_reply;
+  };
+  struct Lookup {
+    std::string name;
+    bool watch = false;
+    versioned::OnReply on_reply;
+  };
+  struct Requests {
+    std::deque<Write> writes;
+    std::deque<Publication> publications;
+    std::deque<Lookup> lookups;
+    absl::flat_hash_set<std::string> unwatched;
+  };
+  using Snapshots = absl::flat_hash_map<std::string, versioned::Snapshot>;
+
+  void FillBatch();
+  Snapshots NoteProgress(const Rows& row);
+  static void Fail(const Requests& requests, const StoreFailure& failure);
+
+  const std::string sql_;
+  Registration& registration_;
+  versioned::ServiceListener& listener_;
+  Requests queued_;
+  Requests batch_;
+  absl::flat_hash_map<std::string, KeyName> watched_;  // by row name
+  std::optional<bool> audience_;                       // as the listener knows it
+  bool poll_ = false;
+  bool touch_ = false;
+};
+
+}  // namespace holdfast::postgres

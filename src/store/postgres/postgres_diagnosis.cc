@@ -1,0 +1,185 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "src/store/postgres/postgres_diagnosis.h"
+
+#include <cstdlib>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "src/store/postgres/registration.h"
+#include "src/store/postgres/schema.h"
+
+namespace holdfast::postgres {
+namespace {
+
+using absl::StrCat;
+
+constexpr int64_t kLargeTableBytes = int64_t{256} << 20;
+constexpr int64_t kLongTransactionSeconds = 60;
+constexpr int64_t kClockToleranceMs = 5'000;
+
+// A role sees the start of a transaction only if it is its own, or if it is in pg_read_all_stats.
+// A transaction in assert_held has locked a row, so it has an id, and it never writes the table.
+constexpr char kFactsQuery[] = R"(
+  SELECT current_setting('fsync')::boolean AS fsync,
+    current_setting('autovacuum')::boolean AS autovacuum,
+    current_setting('max_connections')::bigint AS max_connections,
+    (SELECT sum(numbackends)::bigint FROM pg_stat_database) AS connections,
+    holdfast.synchronous_standbys(), (SELECT count(*) FROM pg_stat_replication) AS standbys,
+    (SELECT version FROM holdfast.state), pg_total_relation_size('holdfast.records') AS bytes,
+    holdfast.age_ms(to_timestamp(0)) AS unix_ms,
+    (SELECT date_part('epoch', now() - min(xact_start))::bigint FROM pg_stat_activity
+     WHERE datname = current_database() AND backend_type = 'client backend') AS oldest_seconds,
+    (SELECT string_agg(coalesce(pid::text, 'a prepared transaction'), ', ') FROM (
+       SELECT pid FROM pg_locks
+       WHERE relation = 'holdfast.records'::regclass
+         AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+       GROUP BY pid, virtualtransaction
+       HAVING bool_or(mode = 'RowShareLock') AND NOT bool_or(mode = 'RowExclusiveLock')
+       LIMIT 10) guarded) AS guarded)";
+
+void JudgeReplication(const Rows& facts, int64_t required, const Check& check) {
+  const int64_t synchronous = facts.Int("synchronous_standbys");
+  const int64_t standbys = facts.Int("standbys");
+  const std::string message =
+      StrCat("connected standbys: ", standbys, "; a commit waits for ", synchronous);
+  if (synchronous < required) {
+    check.Fail(message, StrCat("--replication=acked:", required, " refuses all grants."),
+               "Set synchronous_standby_names, or use --replication=async.");
+  } else if (standbys < synchronous) {
+    check.Fail(message, "Grants and renewals wait until enough standbys are connected.",
+               "Start a standby, or change synchronous_standby_names.");
+  } else if (standbys > 0 && synchronous == 0) {
+    check.Ok(StrCat(message, "; grants pause for --max-lease after a promotion"));
+  } else {
+    check.Ok(message);
+  }
+}
+
+void JudgeTable(const Rows& facts, const Check& check) {
+  const std::string message = StrCat("the table of locks has ", BytesText(facts.Int("bytes")));
+  const int64_t oldest = facts.Int("oldest_seconds");
+  if (!facts.Bool("autovacuum")) {
+    check.Warn(StrCat("autovacuum is off; ", message), "Each released lock leaves a dead row.",
+               "Set autovacuum = on.");
+  } else if (oldest > kLongTransactionSeconds) {
+    check.Warn(StrCat("a transaction has been open for ", oldest, " s; ", message),
+               "Until it ends, dead rows stay, and a key that is locked often becomes slow.",
+               "End it, or give Holdfast a database of its own.");
+  } else if (facts.Int("bytes") > kLargeTableBytes) {
+    check.Warn(message, "Dead rows may be piling up.",
+               "Look for long transactions, stale replication slots and busy autovacuum workers.");
+  } else {
+    check.Ok(message);
+  }
+}
+
+void JudgePrimary(const Rows& facts, int64_t required_standbys, int64_t unix_ms,
+                  const std::string& server, Findings* findings) {
+  const auto check = [&](const char* name) { return Check(findings, name, server); };
+  const std::string version = StrCat("the schema has version ", facts.Int("version"));
+  if (facts.Int("version") == kSchemaVersion) {
+    check("postgres-schema").Ok(version);
+  } else {
+    check("postgres-schema")
+        .Fail(version, StrCat("This holdfastd needs version ", kSchemaVersion, "."),
+              "Upgrade holdfastd.");
+  }
+  if (facts.Bool("fsync")) {
+    check("postgres-durability").Ok("fsync is on");
+  } else {
+    check("postgres-durability")
+        .Warn("fsync is off", "A machine crash can lose locks.", "Set fsync = on.");
+  }
+  JudgeReplication(facts, required_standbys, check("postgres-replication"));
+  JudgeTable(facts, check("postgres-vacuum"));
+
+  const std::string connections = StrCat(facts.Int("connections"), " of ",
+                                         facts.Int("max_connections"), " connections are in use");
+  if (facts.Int("connections") * 10 < facts.Int("max_connections") * 9) {
+    check("postgres-connections").Ok(connections);
+  } else {
+    check("postgres-connections")
+        .Warn(connections, "A daemon that cannot reconnect loses its locks.",
+              "Raise max_connections, or connect through a pooler.");
+  }
+  const std::string guarded = facts.Bytes("guarded");
+  check("postgres-transactions")
+      .Ok(guarded.empty() ? "no open transaction has called assert_held"
+                          : StrCat("these backends have called assert_held, and their keys get no "
+                                   "new owner until their transactions end: ",
+                                   guarded));
+  const int64_t skew_ms = std::abs(facts.Int("unix_ms") - unix_ms);
+  if (skew_ms > kClockToleranceMs) {
+    check("postgres-clock")
+        .Warn(StrCat("the server's clock differs from this daemon's by ", skew_ms / 1000, " s"),
+              "Expired rows stay longer.", "Run NTP on both machines.");
+  }
+}
+
+// Returns whether the server is a primary.
+bool Examine(Connection& connection, const PostgresUrl& url, int64_t required_standbys,
+             const ProbeTimer& timer, Findings* findings) {
+  const std::string server = connection.server();
+  const Check check(findings, "postgres-server", server);
+  const absl::StatusOr<ServerFacts> self = ReadServerFacts(connection, url.schema, timer.Timeout());
+  if (!self.ok()) {
+    check.Warn(std::string(self.status().message()), "The daemon cannot use this server.", "");
+    return false;
+  }
+  check.Ok(StrCat("PostgreSQL ", connection.version() / 10000, ".", connection.version() % 10000,
+                  self->standby ? ", a standby" : ", a primary",
+                  connection.uses_tls() ? ", over TLS" : "",
+                  self->pooled ? ", behind a pooler, so waiters poll" : ""));
+  if (self->standby) return false;
+  if (self->read_only) {
+    check.Fail("default_transaction_read_only is on", "No lock can be granted.", "Turn it off.");
+  }
+  const absl::StatusOr<Rows> facts =
+      connection.Run(Statement(InSchema(kFactsQuery, url.schema)), timer.Timeout());
+  if (facts.ok()) {
+    JudgePrimary(*facts, required_standbys, timer.UnixMillis(), server, findings);
+  } else {
+    Check(findings, "postgres-schema", server)
+        .Fail(std::string(facts.status().message()), "The daemon needs its schema.",
+              "Run the output of holdfastd --print-schema, and the grants at its top.");
+  }
+  return true;
+}
+
+}  // namespace
+
+Findings DiagnosePostgres(const PostgresUrl& url, size_t required_standbys,
+                          const ProbeTimer& timer) {
+  Findings findings;
+  absl::StatusOr<Parameters> parameters = ParametersFor(url);
+  absl::Status failure = parameters.status();
+  if (parameters.ok()) (*parameters)["connect_timeout"] = "2";
+  int primaries = 0;
+  for (bool more = parameters.ok(); more;) {
+    if (timer.expired()) {
+      SkipForLackOfTime(&findings, "postgres-server", url.Describe());
+      return findings;
+    }
+    const absl::StatusOr<std::unique_ptr<Connection>> opened = Connection::Open(*parameters);
+    failure = opened.status();
+    if (!opened.ok()) break;
+    const auto required = static_cast<int64_t>(required_standbys);
+    primaries += Examine(**opened, url, required, timer, &findings) ? 1 : 0;
+    more = (*opened)->SkipHost(*parameters);
+  }
+  const Check check(&findings, "postgres-server", url.Describe());
+  if (primaries == 0) {
+    check.Fail(failure.ok() ? "no listed server is a primary" : std::string(failure.message()),
+               "No lock can be granted or renewed.",
+               "Check the URL, the password, pg_hba.conf and max_connections.");
+  } else if (primaries > 1) {
+    check.Fail(StrCat(primaries, " listed servers are primaries"),
+               "Daemons on different primaries grant the same locks.",
+               "Stop the former primary, or make it a standby.");
+  } else if (!failure.ok()) {
+    check.Warn(std::string(failure.message()), "This server cannot take over.", "Start it.");
+  }
+  return findings;
+}
+
+}  // namespace holdfast::postgres

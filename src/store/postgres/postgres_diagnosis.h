@@ -1,0 +1,17 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The checks of a PostgreSQL store. See src/store/diagnosis.h.
+#pragma once
+
+#include <cstddef>
+
+#include "src/store/diagnosis.h"
+#include "src/store/postgres/postgres_url.h"
+
+namespace holdfast::postgres {
+
+// `required_standbys`: as in PostgresServiceOptions. It has one connection open at a time.
+Findings DiagnosePostgres(const PostgresUrl& url, size_t required_standbys,
+                          const ProbeTimer& timer);
+
+}  // namespace holdfast::postgres

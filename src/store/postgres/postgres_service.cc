@@ -1,0 +1,393 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "src/store/postgres/postgres_service.h"
+
+#include <algorithm>
+#include <deque>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "src/base/limits.h"
+#include "src/store/postgres/exchange.h"
+#include "src/store/postgres/loop_connection.h"
+#include "src/store/postgres/schema.h"
+
+namespace holdfast {
+namespace postgres {
+namespace {
+
+using versioned::OnReply;
+using versioned::Reply;
+
+constexpr absl::Duration kIdlePoll = absl::Seconds(1);
+// Without notifications, while a request waits or a client watches.
+constexpr absl::Duration kBusyPoll = absl::Milliseconds(50);
+// Every daemon that can reach the server polls in this time, and so learns of a new one.
+constexpr absl::Duration kJoinDelay = absl::Seconds(2);
+// holdfast.sweep removes a daemon that has not written for 20 s.
+constexpr absl::Duration kTouchInterval = absl::Seconds(7);
+constexpr absl::Duration kSweepInterval = absl::Seconds(5);
+constexpr absl::Duration kFirstReconnectPause = absl::Milliseconds(50);
+constexpr absl::Duration kLongestReconnectPause = absl::Seconds(1);
+constexpr absl::Duration kLeaveTimeout = absl::Milliseconds(250);
+constexpr int64_t kMaxHeartbeatsRead = 10'000;
+
+StoreFailure FailureOf(const absl::Status& status) {
+  const StoreFailureKind kind = absl::IsResourceExhausted(status) ? StoreFailureKind::kOutOfMemory
+                                : absl::IsFailedPrecondition(status)
+                                    ? StoreFailureKind::kRefused
+                                    : StoreFailureKind::kUnreachable;
+  return {.kind = kind, .maybe_applied = true, .message = std::string(status.message())};
+}
+
+// The first name that does not begin with `prefix`, which contains a zero byte.
+std::string EndOfPrefix(std::string prefix) {
+  while (prefix.back() == '\xff') prefix.pop_back();
+  prefix.back() = static_cast<char>(static_cast<unsigned char>(prefix.back()) + 1);
+  return prefix;
+}
+
+versioned::Page PageOf(const std::string& ns, const absl::StatusOr<Rows>& rows) {
+  versioned::Page page;
+  if (!rows.ok()) {
+    page.failed = true;
+    page.failure = FailureOf(rows.status());
+    return page;
+  }
+  for (int i = 0; i < rows->size(); ++i) {
+    page.records.emplace_back(
+        KeyName{ns, rows->Bytes("name", i).substr(ns.size() + 1)},
+        SnapshotOf(rows->Int("revision", i), rows->Bytes("value", i), rows->Int("age_ms", i)));
+  }
+  if (page.records.size() == limits::kKeysPerListStep) {
+    page.next_cursor = page.records.back().first.key;
+  }
+  return page;
+}
+
+class PostgresService final : public versioned::RecordService {
+ public:
+  PostgresService(PostgresUrl url, const PostgresServiceOptions& options, uv_loop_t* loop)
+      : url_(std::move(url)), options_(options), loop_(loop) {
+    registration_.daemon = static_cast<int64_t>(options.random() >> 1 | 1);
+    registration_.max_lease_ms =
+        absl::ToInt64Milliseconds(absl::Ceil(options.max_lease, absl::Milliseconds(1)));
+    registration_.required_standbys = static_cast<int64_t>(options.required_standbys);
+  }
+
+  absl::Status Start(versioned::ServiceListener* listener) override;
+  void Commit(versioned::Change change, OnReply on_reply) override {
+    exchange_->Commit(std::move(change), std::move(on_reply));
+    FailIfDown();
+  }
+  void Read(const KeyName& name, OnReply on_reply) override {
+    exchange_->Read(name, std::move(on_reply));
+    FailIfDown();
+  }
+  void Watch(const KeyName& name, OnReply on_reply) override {
+    exchange_->Watch(name, std::move(on_reply));
+    FailIfDown();
+  }
+  void Unwatch(const KeyName& name) override { exchange_->Unwatch(name); }
+  void Publish(std::string news, OnReply on_reply) override {
+    exchange_->Publish(std::move(news), std::move(on_reply));
+    FailIfDown();
+  }
+  void List(const std::string& ns, const std::string& prefix, const std::string& cursor,
+            std::function<void(versioned::Page)> on_page) override;
+  void Listen(OnReply on_reply) override;
+  void Unlisten() override;
+  void Beat(const std::string& daemon) override;
+  void ReadBeats(
+      std::function<void(std::vector<std::pair<std::string, int64_t>>)> on_beats) override;
+  void SetWaiting(bool waiting) override;
+  void Flush() override;
+  std::string Describe() const override { return url_.Describe(); }
+  void Stop() override;
+
+ private:
+  using OnRows = std::function<void(const absl::StatusOr<Rows>&)>;
+  // A statement that is no part of a batch.
+  struct Query {
+    Statement statement;
+    OnRows on_rows;
+  };
+  enum class Running { kNothing, kBatch, kQuery };
+
+  template <typename... Arguments>
+  void Ask(OnRows on_rows, absl::string_view sql, const Arguments&... arguments) {
+    queries_.push_back({Statement(InSchema(sql, url_.schema), arguments...), std::move(on_rows)});
+    FailIfDown();
+  }
+  BootTime Now() const { return options_.clock->Now(); }
+
+  void Connect();
+  void OnSession(absl::StatusOr<Session> session, bool recent);
+  void GoUp();
+  void GoDown(const std::string& why);
+  void FailIfDown();
+  void FailAll();
+  void OnResult(const absl::StatusOr<Rows>& rows);
+  void OnTimer();
+  void ArmPoll();
+  void Sweep();
+
+  const PostgresUrl url_;
+  const PostgresServiceOptions options_;
+  uv_loop_t* const loop_;
+  versioned::ServiceListener* listener_ = nullptr;
+  Registration registration_;
+  std::unique_ptr<Exchange> exchange_;
+  std::deque<Query> queries_;
+  std::unique_ptr<UvTimer> timer_;       // for what comes next: to connect, to go up, or to poll
+  std::unique_ptr<UvTimer> fail_timer_;  // answers what is asked while the service is down
+  std::unique_ptr<Connector> connector_;
+  std::unique_ptr<LoopConnection> connection_;
+  std::string server_;
+
+  bool up_ = false;
+  std::string why_down_ = "there is no connection";
+  absl::Duration reconnect_pause_ = kFirstReconnectPause;
+  Running running_ = Running::kNothing;
+  bool batch_is_next_ = false;  // batches and queries take turns
+  bool pooled_ = false;
+  bool told_of_pooler_ = false;
+  bool data_lost_ = false;  // and the listener does not know yet
+  bool waiting_ = false;
+  bool listening_ = false;
+  BootTime usable_at_;
+  BootTime last_batch_;  // when the last response to one came
+  BootTime last_write_;
+  BootTime next_sweep_;
+};
+
+absl::Status PostgresService::Start(versioned::ServiceListener* listener) {
+  listener_ = listener;
+  exchange_ = std::make_unique<Exchange>(url_.schema, &registration_, listener);
+  timer_ = std::make_unique<UvTimer>(loop_, [this] { OnTimer(); });
+  fail_timer_ = std::make_unique<UvTimer>(loop_, [this] { FailAll(); });
+  Connect();
+  return absl::OkStatus();
+}
+
+// A daemon that leaves the registry is not waited for after the next promotion.
+void PostgresService::Stop() {
+  if (connection_ != nullptr) {
+    Connection& connection = connection_->connection();
+    if (!connection.busy() || connection.Wait(kLeaveTimeout).ok()) {
+      const Statement leave(InSchema("CALL holdfast.leave($1, $2, $3)", url_.schema),
+                            registration_.daemon, registration_.incarnation, registration_.acked);
+      connection.Run(leave, kLeaveTimeout).IgnoreError();  // a sweep does the same later
+    }
+  }
+  up_ = false;
+  connection_ = nullptr;
+  connector_ = nullptr;
+  timer_ = nullptr;
+  fail_timer_ = nullptr;
+}
+
+void PostgresService::Connect() {
+  ++registration_.serial;
+  const bool recent = Now() - last_batch_ < options_.max_lease + kResponseTimeout;
+  connector_ = std::make_unique<Connector>(
+      loop_,
+      [url = url_, known = registration_, recent] { return OpenSession(url, known, recent); },
+      [this, recent](absl::StatusOr<Session> session) { OnSession(std::move(session), recent); });
+}
+
+void PostgresService::OnSession(absl::StatusOr<Session> session, bool recent) {
+  connector_ = nullptr;
+  if (!session.ok()) return GoDown(std::string(session.status().message()));
+  registration_ = session->registration;
+  data_lost_ = data_lost_ || (!session->intact && recent);
+  pooled_ = session->pooled;
+  last_write_ = Now();
+  if (session->must_wait) usable_at_ = Now() + kJoinDelay;
+  server_ = absl::StrCat("PostgreSQL at ", session->connection->server());
+  connection_ = std::make_unique<LoopConnection>(
+      loop_, std::move(session->connection),
+      [this](const absl::StatusOr<Rows>& rows) { OnResult(rows); },
+      [this] {
+        exchange_->Poll();
+        Flush();
+      });
+  if (Now() < usable_at_) return timer_->Start(usable_at_ - Now());
+  GoUp();
+}
+
+void PostgresService::GoUp() {
+  FailAll();
+  up_ = true;
+  if (pooled_ && !std::exchange(told_of_pooler_, true) && options_.log_info != nullptr) {
+    options_.log_info(
+        absl::StrCat(server_,
+                     " is behind a connection pooler, where LISTEN is unreliable; waiters "
+                     "poll every ",
+                     absl::FormatDuration(kBusyPoll)));
+  }
+  if (std::exchange(data_lost_, false)) {
+    listener_->OnDataLost(
+        "has failed over or was restored, and may have lost locks. Grants pause for --max-lease");
+  }
+  exchange_->Poll();
+  listener_->OnServiceUp(server_);
+  Flush();
+}
+
+void PostgresService::GoDown(const std::string& why) {
+  const bool known = !std::exchange(up_, false) && why == why_down_;
+  why_down_ = why;
+  connection_ = nullptr;
+  running_ = Running::kNothing;
+  listening_ = false;
+  FailAll();
+  timer_->Start(reconnect_pause_ * (0.5 + static_cast<double>(options_.random() % 1000) / 2000));
+  reconnect_pause_ = std::min(2 * reconnect_pause_, kLongestReconnectPause);
+  if (!known) listener_->OnServiceDown(why);
+}
+
+void PostgresService::FailIfDown() {
+  if (!up_ && fail_timer_ != nullptr) fail_timer_->Start(absl::ZeroDuration());
+}
+
+void PostgresService::FailAll() {
+  if (up_) return;
+  const absl::Status down = absl::UnavailableError(why_down_);
+  exchange_->Reset(FailureOf(down));
+  for (const Query& query : std::exchange(queries_, {})) query.on_rows(down);
+}
+
+void PostgresService::Flush() {
+  if (!up_ || running_ != Running::kNothing) return;
+  if (exchange_->has_work() && (batch_is_next_ || queries_.empty())) {
+    running_ = Running::kBatch;
+    connection_->Send(exchange_->TakeBatch(options_.wall_clock->UnixMillis()));
+  } else if (!queries_.empty()) {
+    running_ = Running::kQuery;
+    connection_->Send(queries_.front().statement);
+  }
+}
+
+// `running_` stays set during the callbacks, so all that they ask for goes into one batch.
+void PostgresService::OnResult(const absl::StatusOr<Rows>& rows) {
+  const bool refused =
+      !rows.ok() && FailureOf(rows.status()).kind != StoreFailureKind::kUnreachable;
+  if (!rows.ok() && !(refused && exchange_->can_refuse())) {
+    const bool stalled = absl::IsDeadlineExceeded(rows.status()) && registration_.synchronous;
+    return GoDown(absl::StrCat(server_, ": ", rows.status().message(),
+                               stalled ? "; check that a synchronous standby is connected" : ""));
+  }
+  if (connection_->connection().TakeNotification()) exchange_->Poll();
+  batch_is_next_ = running_ == Running::kQuery;
+  if (running_ == Running::kQuery) {
+    const Query query = std::move(queries_.front());
+    queries_.pop_front();
+    query.on_rows(rows);
+  } else if (refused) {
+    exchange_->Refuse(FailureOf(rows.status()));
+    ArmPoll();
+  } else {
+    if (registration_.serial > registration_.acked) last_write_ = Now();
+    last_batch_ = Now();
+    reconnect_pause_ = kFirstReconnectPause;
+    exchange_->Deliver(*rows, listening_);
+    ArmPoll();
+    if (Now() - last_write_ > kTouchInterval) exchange_->Touch();
+    if (Now() >= next_sweep_) Sweep();
+  }
+  running_ = Running::kNothing;
+  Flush();
+}
+
+void PostgresService::OnTimer() {
+  if (connection_ == nullptr) return Connect();
+  if (!up_) return GoUp();
+  exchange_->Poll();
+  Flush();
+}
+
+void PostgresService::ArmPoll() {
+  if (up_) timer_->Start(pooled_ && (waiting_ || listening_) ? kBusyPoll : kIdlePoll);
+}
+
+void PostgresService::SetWaiting(bool waiting) {
+  if (!std::exchange(waiting_, waiting) && waiting && pooled_) ArmPoll();
+}
+
+void PostgresService::Sweep() {
+  next_sweep_ = Now() + kSweepInterval;
+  const auto on_rows = [this](const absl::StatusOr<Rows>& rows) {
+    if (rows.ok() && rows->Bool("more")) Sweep();
+  };
+  Ask(on_rows, "SELECT holdfast.sweep($1) AS more", options_.wall_clock->UnixMillis());
+}
+
+void PostgresService::List(const std::string& ns, const std::string& prefix,
+                           const std::string& cursor,
+                           std::function<void(versioned::Page)> on_page) {
+  const std::string first = RowName({ns, prefix});
+  Ask([ns, on_page = std::move(on_page)](const auto& rows) { on_page(PageOf(ns, rows)); },
+      "SELECT name, revision, value, holdfast.age_ms(written_at) FROM holdfast.records "
+      "WHERE name >= $1 AND name < $2 AND revision <> 0 ORDER BY name LIMIT $3",
+      cursor.empty() ? first : RowName({ns, cursor}) + '\0', EndOfPrefix(first),
+      int64_t{limits::kKeysPerListStep});
+}
+
+void PostgresService::Listen(OnReply on_reply) {
+  const bool refresh = listening_;
+  listening_ = up_;
+  const auto on_rows = [this, refresh,
+                        on_reply = std::move(on_reply)](const absl::StatusOr<Rows>& rows) {
+    if (!rows.ok())
+      return on_reply({.kind = Reply::Kind::kFailed, .failure = FailureOf(rows.status())});
+    if (refresh && !rows->Bool("listened")) listener_->OnNewsMissed();
+    exchange_->Poll();
+    on_reply({});
+  };
+  Ask(on_rows,
+      "UPDATE holdfast.sessions SET listens_until = now() + $2 * interval '1 ms' WHERE daemon = $1 "
+      "RETURNING (SELECT listens_until > now() FROM holdfast.sessions WHERE daemon = $1) AS "
+      "listened",
+      registration_.daemon, absl::ToInt64Milliseconds(limits::kWatchSpan));
+}
+
+void PostgresService::Unlisten() {
+  if (!std::exchange(listening_, false)) return;
+  Ask([this](const auto& /*rows*/) { exchange_->Poll(); },
+      "UPDATE holdfast.sessions SET listens_until = NULL WHERE daemon = $1", registration_.daemon);
+}
+
+void PostgresService::Beat(const std::string& daemon) {
+  Ask([](const auto& /*rows*/) {},
+      "UPDATE holdfast.sessions SET heartbeat_name = $2, heartbeats = heartbeats + 1 "
+      "WHERE daemon = $1",
+      registration_.daemon, daemon);
+}
+
+void PostgresService::ReadBeats(
+    std::function<void(std::vector<std::pair<std::string, int64_t>>)> on_beats) {
+  const auto on_rows = [on_beats = std::move(on_beats)](const absl::StatusOr<Rows>& rows) {
+    std::vector<std::pair<std::string, int64_t>> beats;
+    for (int i = 0; rows.ok() && i < rows->size(); ++i) {
+      beats.emplace_back(rows->Bytes("heartbeat_name", i), rows->Int("heartbeats", i));
+    }
+    on_beats(std::move(beats));
+  };
+  Ask(on_rows,
+      "SELECT heartbeat_name, heartbeats FROM holdfast.sessions WHERE heartbeat_name IS NOT NULL "
+      "ORDER BY daemon LIMIT $1",
+      kMaxHeartbeatsRead);
+}
+
+}  // namespace
+}  // namespace postgres
+
+absl::StatusOr<std::unique_ptr<versioned::RecordService>> MakePostgresService(
+    const PostgresServiceOptions& options, uv_loop_t* loop) {
+  absl::StatusOr<postgres::PostgresUrl> url = postgres::ParsePostgresUrl(options.url);
+  if (!url.ok()) return url.status();
+  return std::make_unique<postgres::PostgresService>(*std::move(url), options, loop);
+}
+
+}  // namespace holdfast

@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "src/store/postgres/registration.h"
+
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "src/store/postgres/schema.h"
+#include "src/store/versioned/record_service.h"
+
+namespace holdfast::postgres {
+namespace {
+
+constexpr int kOldestServer = 130000;
+// Daemons that start together take turns.
+constexpr absl::Duration kSchemaTimeout = absl::Seconds(10);
+
+absl::Status PrepareSchema(Connection& connection, const std::string& schema, bool exists) {
+  if (!exists) {
+    const auto created = connection.Run(Statement(CreateSchemaStatement(schema)), kSchemaTimeout);
+    if (!created.ok()) {
+      return absl::UnavailableError(
+          absl::StrCat("cannot create the schema ", schema, ": ", created.status().message(),
+                       "; an administrator can run the output of holdfastd --print-schema"));
+    }
+  }
+  const absl::StatusOr<Rows> state = connection.Run(
+      Statement(InSchema("SELECT version FROM holdfast.state", schema)), kResponseTimeout);
+  if (!state.ok() || state->Int("version") == kSchemaVersion) return state.status();
+  return absl::UnavailableError(
+      absl::StrCat("the schema ", schema, " has version ", state->Int("version"),
+                   ", and this holdfastd needs version ", kSchemaVersion));
+}
+
+// Session state. Through a pooler it would stay on a connection that other applications use.
+absl::Status PrepareDirect(Connection& connection, int64_t daemon) {
+  // Without keepalives, the server keeps the connection of a vanished daemon for two hours.
+  const Statement settings(
+      "SELECT set_config('lock_timeout', '2s', false), "
+      "set_config('tcp_keepalives_idle', '10', false), "
+      "set_config('tcp_keepalives_interval', '5', false), "
+      "set_config('tcp_user_timeout', '30000', false)");
+  absl::Status status = connection.Run(settings, kResponseTimeout).status();
+  if (!status.ok()) return status;
+  return connection.Run(Statement(absl::StrCat("LISTEN holdfast_", daemon)), kResponseTimeout)
+      .status();
+}
+
+absl::Status Register(const std::string& schema, bool recent, Session& session) {
+  Connection& connection = *session.connection;
+  if (connection.version() < kOldestServer) {
+    return absl::UnavailableError("Holdfast needs PostgreSQL 13 or later");
+  }
+  const absl::StatusOr<ServerFacts> facts = ReadServerFacts(connection, schema, kResponseTimeout);
+  if (!facts.ok()) return facts.status();
+  if (facts->standby) return absl::UnavailableError("it is a standby, not the primary");
+  if (facts->read_only) return absl::UnavailableError("default_transaction_read_only is on");
+  session.pooled = facts->pooled;
+  Registration& known = session.registration;
+  absl::Status status = session.pooled ? absl::OkStatus() : PrepareDirect(connection, known.daemon);
+  if (status.ok()) status = PrepareSchema(connection, schema, facts->has_schema);
+  if (!status.ok()) return status;
+
+  const absl::StatusOr<Rows> row = connection.Run(
+      Statement(
+          InSchema("CALL holdfast.register($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, "
+                   "$13)",
+                   schema),
+          known.daemon, known.serial, known.max_lease_ms, known.required_standbys,
+          RowName(versioned::GraceRecordName()), known.incarnation, known.timeline, known.acked,
+          known.joined, known.last_join, known.revision, known.synchronous, recent),
+      kResponseTimeout);
+  if (!row.ok()) {
+    const bool timed_out = absl::IsDeadlineExceeded(row.status());
+    return absl::UnavailableError(absl::StrCat(
+        row.status().message(),
+        timed_out && facts->synchronous ? "; check that a synchronous standby is connected" : ""));
+  }
+  known.acked = known.serial;
+  known.incarnation = row->Int("incarnation");
+  known.timeline = row->Int("timeline");
+  known.joined = row->Int("joined");
+  known.last_join = row->Int("last_join");
+  known.synchronous = row->Bool("synchronous");
+  session.intact = row->Bool("intact");
+  session.must_wait = row->Bool("must_wait");
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+std::string RowName(const KeyName& name) {
+  return absl::StrCat(name.ns, absl::string_view("\0", 1), name.key);
+}
+
+absl::StatusOr<ServerFacts> ReadServerFacts(Connection& connection, const std::string& schema,
+                                            absl::Duration timeout) {
+  const absl::StatusOr<Rows> row = connection.Run(Statement(R"(
+      SELECT pg_is_in_recovery() AS standby, pg_backend_pid() AS backend,
+        current_setting('transaction_read_only')::boolean AS read_only,
+        current_setting('synchronous_standby_names') <> '' AS synchronous,
+        EXISTS (SELECT FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+                WHERE n.nspname = convert_from($1, 'UTF8')::name AND c.relname = 'state') AS has_schema)",
+                                                            schema),
+                                                  timeout);
+  if (!row.ok()) return row.status();
+  return ServerFacts{.standby = row->Bool("standby"),
+                     .read_only = row->Bool("read_only"),
+                     .pooled = connection.IsPooled(row->Int("backend")),
+                     .synchronous = row->Bool("synchronous"),
+                     .has_schema = row->Bool("has_schema")};
+}
+
+absl::StatusOr<Session> OpenSession(const PostgresUrl& url, const Registration& known,
+                                    bool recent) {
+  absl::StatusOr<Parameters> parameters = ParametersFor(url);
+  if (!parameters.ok()) return parameters.status();
+  std::vector<std::string> causes;
+  while (true) {
+    absl::StatusOr<std::unique_ptr<Connection>> opened = Connection::Open(*parameters);
+    if (!opened.ok()) {
+      causes.emplace_back(opened.status().message());
+      break;
+    }
+    Session session{.connection = *std::move(opened), .registration = known};
+    const std::string server = session.connection->server();
+    const absl::Status status = Register(url.schema, recent, session);
+    if (status.ok()) return session;
+    causes.push_back(absl::StrCat("PostgreSQL at ", server, ": ", status.message()));
+    if (!session.connection->SkipHost(*parameters)) break;
+  }
+  return absl::UnavailableError(absl::StrJoin(causes, "; "));
+}
+
+}  // namespace holdfast::postgres

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// How a daemon opens a connection: it finds the primary, creates or checks the schema, and
+// registers (sql/registry.sql).
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "src/base/names.h"
+#include "src/store/postgres/connection.h"
+
+namespace holdfast::postgres {
+
+// A connection that takes longer for a statement is given up.
+inline constexpr absl::Duration kResponseTimeout = absl::Seconds(3);
+
+// The primary key of a record.
+std::string RowName(const KeyName& name);
+
+// What a daemon knows of its own part in the data. The next server is checked against it.
+struct Registration {
+  int64_t daemon = 0;
+  int64_t max_lease_ms = 0;
+  int64_t required_standbys = 0;
+
+  int64_t serial = 0;  // of the last durable transaction that was sent
+  int64_t acked = 0;   // and of the last one that was confirmed
+  int64_t incarnation = 0;
+  int64_t timeline = 0;
+  int64_t joined = 0;
+  int64_t last_join = 0;     // of any daemon
+  int64_t revision = 0;      // the greatest that it has seen
+  bool synchronous = false;  // commits have waited for a standby since before `acked`
+};
+
+struct Session {
+  std::unique_ptr<Connection> connection;
+  Registration registration;
+  bool pooled = false;     // it gets no notifications
+  bool intact = false;     // the server has all that the daemon wrote and saw
+  bool must_wait = false;  // other daemons have yet to see that this one has joined
+};
+
+// Blocks for a bounded time. `known.serial` is new. `recent`: a lock that the daemon has granted
+// may still be valid. The error says for each host why it cannot be used.
+absl::StatusOr<Session> OpenSession(const PostgresUrl& url, const Registration& known, bool recent);
+
+// What a server says of itself and of the schema.
+struct ServerFacts {
+  bool standby = false;
+  bool read_only = false;
+  bool pooled = false;
+  bool synchronous = false;
+  bool has_schema = false;
+};
+absl::StatusOr<ServerFacts> ReadServerFacts(Connection& connection, const std::string& schema,
+                                            absl::Duration timeout);
+
+}  // namespace holdfast::postgres

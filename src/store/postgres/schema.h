@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The SQL in sql/, for a schema of any name. `schema` has passed ParsePostgresUrl.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "absl/strings/string_view.h"
+
+namespace holdfast::postgres {
+
+// As in holdfast.state. A daemon refuses any other.
+inline constexpr int64_t kSchemaVersion = 1;
+
+// Puts `schema` in the place of each "holdfast." in `sql`.
+std::string InSchema(absl::string_view sql, const std::string& schema);
+
+// A script that creates the schema, for an administrator or a migration tool.
+std::string SchemaScript(const std::string& schema);
+
+// One statement that creates it unless it exists. Any number of daemons may run it at once.
+std::string CreateSchemaStatement(const std::string& schema);
+
+}  // namespace holdfast::postgres

@@ -1,0 +1,28 @@
+-- SPDX-License-Identifier: Apache-2.0
+
+-- Raises an error with SQLSTATE HF001 unless the token owns the key. The key then gets no new owner
+-- until the calling transaction ends: FOR KEY SHARE admits renewals and releases, and excludes the
+-- FOR UPDATE that every new owner needs (holdfast.write_record).
+CREATE FUNCTION holdfast.assert_held(namespace text, key text, token bigint) RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  held record;
+  lease_ms bigint;
+BEGIN
+  SELECT r.revision, r.tokens, r.leases_ms, r.written_at INTO held
+  FROM holdfast.records r
+  WHERE r.name = convert_to(namespace, 'UTF8') || decode('00', 'hex') || convert_to(key, 'UTF8')
+  FOR KEY SHARE;
+  IF FOUND AND token >= 16 THEN
+    lease_ms := held.leases_ms[array_position(
+      held.tokens, CASE WHEN token / 16 = held.revision THEN token % 16 + 1 ELSE token END)];
+    IF clock_timestamp() < held.written_at + lease_ms * interval '1 ms' THEN
+      RETURN;
+    END IF;
+  END IF;
+  RAISE EXCEPTION 'token % does not hold the lock % in namespace %',
+    token, quote_nullable(key), quote_nullable(namespace) USING ERRCODE = 'HF001';
+END $$;
+
+-- A caller can delay a key, so the right is granted role by role.
+REVOKE ALL ON FUNCTION holdfast.assert_held FROM PUBLIC;

@@ -1,0 +1,261 @@
+-- SPDX-License-Identifier: Apache-2.0
+--
+-- A daemon's reads and writes. SQLSTATE HF002 makes it connect and register again.
+--
+-- A daemon gives up a connection after 3 s without a response. Lock waits end before that, or each
+-- attempt would leave a waiting backend behind. Statistics of such small tables favour sequential
+-- scans, which dead rows make slow, so the planner is told to use the indexes.
+
+-- Changes with a restart, a failover and a restore, which a pooler hides from its clients.
+CREATE FUNCTION holdfast.server_id() RETURNS text LANGUAGE sql STABLE AS $$
+  SELECT extract(epoch FROM pg_postmaster_start_time())::text || '/' || 'holdfast.records'::regclass::oid::text
+$$;
+
+-- How many standbys a commit waits for.
+CREATE FUNCTION holdfast.synchronous_standbys() RETURNS bigint LANGUAGE plpgsql STABLE AS $$
+DECLARE
+  names text := current_setting('synchronous_standby_names');
+BEGIN
+  IF names = '' THEN
+    RETURN 0;
+  END IF;
+  RETURN coalesce(substring(names FROM '(?i)^ *(?:ANY|FIRST)? *([0-9]+) *[(]'), '1');
+END $$;
+
+CREATE FUNCTION holdfast.begin_durable(p_required_standbys bigint) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  IF holdfast.synchronous_standbys() < p_required_standbys THEN
+    RAISE EXCEPTION '--replication=acked:% needs that many standbys in synchronous_standby_names',
+      p_required_standbys;
+  END IF;
+  -- The daemon must see the warning about a cancelled wait for a standby.
+  PERFORM set_config('synchronous_commit', 'on', true), set_config('client_min_messages', 'warning', true);
+END $$;
+
+-- Compare-and-swap of one record; an empty value removes it. Returns the revision of the write, -1 if
+-- the record has another revision, or -2 if a transaction in holdfast.assert_held blocks a new owner.
+-- It waits for other daemons, and never for such a transaction.
+CREATE FUNCTION holdfast.write_record(
+  p_name bytea, p_expected bigint, p_value bytea, p_new_owner boolean, p_tokens bigint[],
+  p_leases_ms bigint[], p_expires_at timestamptz
+) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  written bigint;
+  removes boolean := p_value = '';
+BEGIN
+  IF p_expected = 0 AND removes THEN
+    PERFORM FROM holdfast.records WHERE name = p_name AND revision <> 0;
+    RETURN CASE WHEN FOUND THEN -1 ELSE nextval('holdfast.revisions') END;
+  END IF;
+
+  IF p_expected = 0 THEN
+    written := nextval('holdfast.revisions');
+    INSERT INTO holdfast.records
+    VALUES (p_name, written, p_value, p_tokens, p_leases_ms, clock_timestamp(), p_expires_at)
+    ON CONFLICT DO NOTHING;
+    IF FOUND THEN
+      -- Another daemon may have created and removed the record, with greater tokens, since nextval.
+      IF written <> (SELECT last_value FROM holdfast.revisions) THEN
+        written := nextval('holdfast.revisions');
+        UPDATE holdfast.records SET revision = written WHERE name = p_name;
+      END IF;
+      RETURN written;
+    END IF;
+  END IF;
+
+  PERFORM FROM holdfast.records WHERE name = p_name AND revision = p_expected FOR NO KEY UPDATE;
+  IF NOT FOUND THEN
+    RETURN -1;
+  END IF;
+  written := nextval('holdfast.revisions');
+  IF removes OR p_new_owner THEN
+    PERFORM FROM holdfast.records WHERE name = p_name FOR UPDATE SKIP LOCKED;
+    IF FOUND AND removes THEN
+      DELETE FROM holdfast.records WHERE name = p_name;
+      RETURN written;
+    ELSIF NOT FOUND AND p_new_owner THEN
+      RETURN -2;
+    END IF;
+  END IF;
+  UPDATE holdfast.records
+  SET revision = CASE WHEN removes THEN 0 ELSE written END, value = p_value, tokens = p_tokens,
+    leases_ms = p_leases_ms, written_at = clock_timestamp(), expires_at = p_expires_at
+  WHERE name = p_name;
+  RETURN written;
+END $$;
+
+CREATE FUNCTION holdfast.publish(p_events bytea, p_revision bigint) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  INSERT INTO holdfast.inbox (daemon, events, revision)
+  SELECT daemon, p_events, p_revision FROM holdfast.sessions WHERE listens_until > now();
+END $$;
+
+-- Notifies the other daemons that watch these records or, with p_published, listen for events. NOTIFY
+-- holds a server-wide lock until its commit is done, so this transaction must not wait for the disk.
+CREATE FUNCTION holdfast.announce(p_daemon bigint, p_names bytea[], p_published boolean) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+  other bigint;
+BEGIN
+  FOR other IN
+    WITH watchers AS (
+      INSERT INTO holdfast.inbox (daemon, name)
+      SELECT daemon, name FROM holdfast.watches WHERE name = ANY (p_names) AND daemon <> p_daemon
+      RETURNING daemon
+    )
+    SELECT daemon FROM watchers
+    UNION
+    SELECT daemon FROM holdfast.sessions WHERE p_published AND listens_until > now() AND daemon <> p_daemon
+  LOOP
+    PERFORM set_config('synchronous_commit', 'off', true), pg_notify('holdfast_' || other, '');
+  END LOOP;
+END $$;
+
+-- The first transaction of holdfast.exchange. It is durable if p_serial is above p_acked.
+CREATE FUNCTION holdfast.write_batch(
+  p_daemon bigint, p_incarnation bigint, p_acked bigint, p_serial bigint, p_required_standbys bigint,
+  p_unix_ms bigint, p_knows_audience boolean,
+  p_names bytea[], p_expected bigint[], p_values bytea[], p_keep_ms bigint[], p_events bytea[],
+  p_new_owner bigint[], p_owner_counts bigint[], p_tokens bigint[], p_leases_ms bigint[],
+  p_published bytea[], p_watch bytea[], p_unwatch bytea[],
+  OUT results bigint[], OUT changed bytea[], OUT audience boolean, OUT last_join bigint
+) LANGUAGE plpgsql
+SET lock_timeout = '2s' SET enable_seqscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+  -- A record expires only when both the server's and the daemon's clock say so.
+  later timestamptz := greatest(clock_timestamp(), to_timestamp(p_unix_ms / 1000.0));
+  first integer := 1;
+  last integer;
+BEGIN
+  SELECT s.last_join, EXISTS (SELECT FROM holdfast.sessions WHERE listens_until > now())
+  INTO last_join, audience
+  FROM holdfast.state s, holdfast.sessions c, holdfast.daemons d
+  WHERE s.version = 1 AND s.incarnation = p_incarnation
+    AND c.daemon = p_daemon AND c.server = holdfast.server_id()
+    AND d.id = p_daemon AND d.serial BETWEEN p_acked AND p_serial;
+  IF FOUND AND p_serial > p_acked THEN
+    PERFORM holdfast.begin_durable(p_required_standbys);
+    UPDATE holdfast.daemons
+    SET serial = p_serial, seen_at = now(), synchronous = holdfast.synchronous_standbys() > 0
+    WHERE id = p_daemon AND serial < p_serial;
+  END IF;
+  IF NOT FOUND THEN
+    RAISE EXCEPTION 'the server has restarted or failed over, or has dropped this daemon''s registration'
+      USING ERRCODE = 'HF002';
+  END IF;
+
+  results := '{}';
+  changed := '{}';
+  FOR i IN 1 .. cardinality(p_names) LOOP
+    last := first + p_owner_counts[i] - 1;
+    IF audience AND NOT p_knows_audience AND p_events[i] = '' THEN
+      results[i] := -1;  -- the daemon repeats it, with its events
+    ELSE
+      results[i] := holdfast.write_record(
+        p_names[i], p_expected[i], p_values[i], p_new_owner[i] = 1, p_tokens[first:last],
+        p_leases_ms[first:last], later + p_keep_ms[i] * interval '1 ms');
+    END IF;
+    first := last + 1;
+    CONTINUE WHEN results[i] < 0;
+    changed := changed || p_names[i];
+    IF audience AND p_events[i] <> '' THEN
+      PERFORM holdfast.publish(p_events[i], results[i]);
+    END IF;
+  END LOOP;
+  FOR i IN 1 .. cardinality(p_published) LOOP
+    PERFORM holdfast.publish(p_published[i], 0);
+  END LOOP;
+
+  IF cardinality(p_unwatch) > 0 THEN
+    DELETE FROM holdfast.watches WHERE name = ANY (p_unwatch) AND daemon = p_daemon;
+  END IF;
+  IF cardinality(p_watch) > 0 THEN
+    INSERT INTO holdfast.watches SELECT unnest(p_watch), p_daemon ON CONFLICT DO NOTHING;
+  END IF;
+END $$;
+
+-- The second transaction of holdfast.exchange: announces what has changed, takes up to p_most entries
+-- from the daemon's inbox, and reads the records that they and p_read name.
+CREATE FUNCTION holdfast.read_batch(
+  p_daemon bigint, p_changed bytea[], p_published boolean, p_read bytea[], p_most bigint,
+  OUT notified bytea[], OUT events bytea[], OUT event_revisions bigint[],
+  OUT names bytea[], OUT revisions bigint[], OUT contents bytea[], OUT ages_ms bigint[]
+) LANGUAGE plpgsql
+SET lock_timeout = '2s' SET enable_seqscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+BEGIN
+  IF p_published OR EXISTS (SELECT FROM holdfast.watches WHERE name = ANY (p_changed) AND daemon <> p_daemon) THEN
+    PERFORM holdfast.announce(p_daemon, p_changed, p_published);
+  END IF;
+  IF EXISTS (SELECT FROM holdfast.inbox WHERE daemon = p_daemon) THEN
+    WITH taken AS (
+      DELETE FROM holdfast.inbox
+      WHERE daemon = p_daemon
+        AND id = ANY (ARRAY(SELECT id FROM holdfast.inbox WHERE daemon = p_daemon ORDER BY id LIMIT p_most))
+      RETURNING *
+    )
+    SELECT array_agg(t.name) FILTER (WHERE t.name IS NOT NULL),
+      array_agg(t.events ORDER BY t.id) FILTER (WHERE t.name IS NULL),
+      array_agg(t.revision ORDER BY t.id) FILTER (WHERE t.name IS NULL)
+    INTO notified, events, event_revisions FROM taken t;
+  END IF;
+  IF cardinality(p_read || notified) > 0 THEN
+    SELECT array_agg(name), array_agg(revision), array_agg(value), array_agg(holdfast.age_ms(written_at))
+    INTO names, revisions, contents, ages_ms
+    FROM holdfast.records WHERE name = ANY (p_read || notified) AND revision <> 0;
+  END IF;
+END $$;
+
+CREATE FUNCTION holdfast.age_ms(p_since timestamptz) RETURNS bigint LANGUAGE sql AS $$
+  SELECT (date_part('epoch', clock_timestamp() - p_since) * 1000)::bigint
+$$;
+
+-- One round trip of a daemon. It is a single statement, so it holds no lock while it waits for the
+-- network, and it needs no session state, so it works through a pooler. A watch is committed before
+-- its record is read, and a write before its watchers are looked up, so no change is missed.
+CREATE PROCEDURE holdfast.exchange(
+  p_daemon bigint, p_incarnation bigint, p_acked bigint, p_serial bigint, p_required_standbys bigint,
+  p_unix_ms bigint, p_knows_audience boolean,
+  p_names bytea[], p_expected bigint[], p_values bytea[], p_keep_ms bigint[], p_events bytea[],
+  p_new_owner bigint[], p_owner_counts bigint[], p_tokens bigint[], p_leases_ms bigint[],
+  p_published bytea[], p_watch bytea[], p_unwatch bytea[], p_read bytea[], p_most bigint,
+  INOUT results bigint[] DEFAULT NULL, INOUT audience boolean DEFAULT NULL,
+  INOUT last_join bigint DEFAULT NULL, INOUT synchronous boolean DEFAULT NULL,
+  INOUT notified bytea[] DEFAULT NULL, INOUT events bytea[] DEFAULT NULL,
+  INOUT event_revisions bigint[] DEFAULT NULL, INOUT names bytea[] DEFAULT NULL,
+  INOUT revisions bigint[] DEFAULT NULL, INOUT contents bytea[] DEFAULT NULL,
+  INOUT ages_ms bigint[] DEFAULT NULL
+) LANGUAGE plpgsql AS $$
+DECLARE
+  written record;
+  fetched record;
+BEGIN
+  IF current_setting('transaction_isolation') <> 'read committed' THEN
+    COMMIT;
+    SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+  END IF;
+  written := holdfast.write_batch(
+    p_daemon, p_incarnation, p_acked, p_serial, p_required_standbys, p_unix_ms, p_knows_audience, p_names,
+    p_expected, p_values, p_keep_ms, p_events, p_new_owner, p_owner_counts, p_tokens, p_leases_ms,
+    p_published, p_watch, p_unwatch);
+  COMMIT AND CHAIN;
+
+  results := written.results;
+  audience := written.audience;
+  last_join := written.last_join;
+  synchronous := holdfast.synchronous_standbys() > 0;
+  FOR i IN 1 .. cardinality(results) LOOP
+    IF results[i] = -1 THEN
+      p_read := p_read || p_names[i];
+    END IF;
+  END LOOP;
+  fetched := holdfast.read_batch(
+    p_daemon, written.changed, audience AND cardinality(written.changed || p_published) > 0, p_read, p_most);
+  COMMIT;
+  notified := fetched.notified;
+  events := fetched.events;
+  event_revisions := fetched.event_revisions;
+  names := fetched.names;
+  revisions := fetched.revisions;
+  contents := fetched.contents;
+  ages_ms := fetched.ages_ms;
+END $$;

@@ -1,0 +1,183 @@
+-- SPDX-License-Identifier: Apache-2.0
+--
+-- How daemons join and leave, and when a grace period begins and ends. docs/store-internals.md has
+-- the reasons for these rules.
+
+-- Where the data is. A server that does not say counts as another one after each restart.
+CREATE FUNCTION holdfast.identify(OUT storage text, OUT timeline bigint) LANGUAGE plpgsql AS $$
+BEGIN
+  storage := concat_ws('/', (pg_control_system()).system_identifier,
+    (SELECT oid FROM pg_database WHERE datname = current_database()), 'holdfast.records'::regclass::oid);
+  timeline := ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint;
+EXCEPTION WHEN insufficient_privilege OR undefined_function OR feature_not_supported
+  OR object_not_in_prerequisite_state THEN
+  storage := holdfast.server_id();
+  timeline := 0;
+END $$;
+
+-- Moves the revisions past all that a lost history can have used: to 256 for each millisecond since
+-- 2024, and past p_seen if the clock is behind. The margin keeps it from overtaking a concurrent nextval.
+CREATE FUNCTION holdfast.raise_revisions(p_seen bigint) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  reached bigint := (SELECT last_value FROM holdfast.revisions);
+  target bigint := greatest(holdfast.age_ms('2024-01-01 00:00+00') * 256,
+    CASE WHEN p_seen > reached THEN p_seen + 1000000 END);
+BEGIN
+  IF target > reached + 4096 THEN
+    PERFORM setval('holdfast.revisions', target);
+  END IF;
+END $$;
+
+-- Writes the record that stops all daemons from granting for the longest lease of any of them.
+CREATE FUNCTION holdfast.begin_grace(p_name bytea, p_revision bigint, p_max_lease_ms bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+  length_ms bigint := greatest(p_max_lease_ms, (SELECT max(max_lease_ms) FROM holdfast.daemons),
+    (SELECT convert_from(value, 'UTF8')::bigint FROM holdfast.records WHERE name = p_name AND revision <> 0));
+BEGIN
+  DELETE FROM holdfast.records WHERE name = p_name;
+  -- Daemons remove it by their monotonic clocks.
+  INSERT INTO holdfast.records
+  VALUES (p_name, p_revision, convert_to(length_ms::text, 'UTF8'), '{}', '{}', now(), 'infinity');
+END $$;
+
+-- Registers a daemon's new connection. The arguments from p_incarnation to p_recent are what the daemon
+-- remembers, or 0. `intact` says that the server has all of it. With `must_wait`, the daemon gives the
+-- others time to see it before it grants.
+CREATE PROCEDURE holdfast.register(
+  p_daemon bigint, p_serial bigint, p_max_lease_ms bigint, p_required_standbys bigint, p_grace bytea,
+  p_incarnation bigint, p_timeline bigint, p_acked bigint, p_joined bigint, p_last_join bigint,
+  p_revision bigint, p_synchronous boolean, p_recent boolean,
+  INOUT incarnation bigint DEFAULT NULL, INOUT timeline bigint DEFAULT NULL,
+  INOUT joined bigint DEFAULT NULL, INOUT last_join bigint DEFAULT NULL,
+  INOUT synchronous boolean DEFAULT NULL, INOUT intact boolean DEFAULT NULL,
+  INOUT must_wait boolean DEFAULT NULL
+) LANGUAGE plpgsql AS $$
+DECLARE
+  s holdfast.state;
+  me holdfast.daemons;
+  here record;
+  moved boolean;
+  in_grace boolean;
+BEGIN
+  COMMIT;
+  SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+  SET LOCAL lock_timeout = '2s';
+  PERFORM holdfast.begin_durable(p_required_standbys);
+  SELECT * INTO STRICT s FROM holdfast.state FOR UPDATE;
+  -- Waits for a transaction of the daemon's previous connection.
+  SELECT * INTO me FROM holdfast.daemons WHERE id = p_daemon FOR UPDATE;
+  IF me.serial >= p_serial THEN
+    RAISE EXCEPTION 'the daemon has a newer connection';
+  END IF;
+  here := holdfast.identify();
+  moved := (s.storage, s.timeline) IS DISTINCT FROM (here.storage, here.timeline);
+  IF NOT moved AND s.timeline < p_timeline AND s.incarnation < p_incarnation THEN
+    RAISE EXCEPTION 'this is a former primary: it is on timeline %, and this daemon has used timeline %. '
+      'Make it a standby; if it was restored on purpose, restart the daemons', s.timeline, p_timeline;
+  END IF;
+  IF moved OR s.server <> holdfast.server_id() THEN
+    PERFORM holdfast.raise_revisions(p_revision);
+  END IF;
+  in_grace := EXISTS (SELECT FROM holdfast.records WHERE name = p_grace AND revision <> 0);
+
+  IF moved THEN
+    s.parent := CASE WHEN s.storage = here.storage AND NOT in_grace THEN s.incarnation END;
+    s.parent_last_join := s.last_join;
+    s.awaited := ARRAY(SELECT id FROM holdfast.daemons);
+    s.incarnation := nextval('holdfast.revisions');
+    -- No grace period on first use, or if the operator promotes only synchronous standbys.
+    IF s.storage IS NOT NULL AND (s.parent IS NULL OR p_required_standbys = 0
+        OR EXISTS (SELECT FROM holdfast.daemons WHERE required_standbys = 0)) THEN
+      PERFORM holdfast.begin_grace(p_grace, s.incarnation, p_max_lease_ms);
+      in_grace := true;
+    END IF;
+  END IF;
+
+  intact := p_incarnation = 0 OR (
+    coalesce(me.serial >= p_acked, s.last_forgotten >= p_joined) AND (p_incarnation = s.incarnation
+      OR (p_incarnation IS NOT DISTINCT FROM s.parent AND p_synchronous AND p_last_join <= s.parent_last_join)));
+  IF intact AND s.parent IS NOT NULL AND p_daemon = ANY (s.awaited) THEN
+    s.awaited := array_remove(s.awaited, p_daemon);
+    IF cardinality(s.awaited) = 0 THEN
+      DELETE FROM holdfast.records WHERE name = p_grace AND revision = s.incarnation;
+    END IF;
+  ELSIF NOT intact AND p_recent AND NOT (in_grace AND s.parent IS NULL AND s.incarnation > p_incarnation) THEN
+    -- Locks may be lost, and no full grace period covers them. Every daemon has to register again.
+    PERFORM holdfast.raise_revisions(p_revision);
+    s.parent := NULL;
+    s.incarnation := nextval('holdfast.revisions');
+    PERFORM holdfast.begin_grace(p_grace, s.incarnation, p_max_lease_ms);
+  END IF;
+
+  must_wait := me.id IS NULL AND p_required_standbys = 0
+    AND EXISTS (SELECT FROM holdfast.daemons d WHERE d.synchronous);
+  IF me.id IS NULL THEN
+    me.joined := nextval('holdfast.revisions');
+    s.last_join := me.joined;
+  END IF;
+  synchronous := holdfast.synchronous_standbys() > 0;
+  INSERT INTO holdfast.daemons
+  VALUES (p_daemon, me.joined, p_serial, p_max_lease_ms, p_required_standbys, synchronous, now())
+  ON CONFLICT (id) DO UPDATE SET serial = p_serial, synchronous = excluded.synchronous, seen_at = now();
+  UPDATE holdfast.state
+  SET incarnation = s.incarnation, storage = here.storage, timeline = here.timeline,
+    server = holdfast.server_id(), last_join = s.last_join, parent = s.parent,
+    parent_last_join = s.parent_last_join, awaited = CASE WHEN s.parent IS NOT NULL THEN s.awaited END;
+  DELETE FROM holdfast.watches WHERE daemon = p_daemon;
+  DELETE FROM holdfast.inbox WHERE daemon = p_daemon;
+  INSERT INTO holdfast.sessions (daemon, server) VALUES (p_daemon, holdfast.server_id())
+  ON CONFLICT (daemon) DO UPDATE SET server = excluded.server, listens_until = NULL;
+  COMMIT AND CHAIN;
+
+  IF s.parent IS NOT NULL AND cardinality(s.awaited) = 0 THEN
+    PERFORM holdfast.announce(p_daemon, ARRAY[p_grace], false);
+  END IF;
+  incarnation := s.incarnation;
+  timeline := here.timeline;
+  joined := me.joined;
+  last_join := s.last_join;
+END $$;
+
+-- Removes a daemon that stops, unless a pooler has moved it to a server that must still hear from it.
+CREATE PROCEDURE holdfast.leave(p_daemon bigint, p_incarnation bigint, p_acked bigint) LANGUAGE sql AS $$
+  DELETE FROM holdfast.daemons
+  WHERE id = p_daemon AND serial >= p_acked
+    AND EXISTS (SELECT FROM holdfast.state WHERE incarnation = p_incarnation AND server = holdfast.server_id());
+$$;
+
+-- Removes up to 5,000 expired records and the daemons that have been silent for 20 s, unless another
+-- daemon has just done so. Returns true if there may be more.
+CREATE FUNCTION holdfast.sweep(p_unix_ms bigint) RETURNS boolean
+LANGUAGE plpgsql SET lock_timeout = '2s' SET jit = off AS $$
+DECLARE
+  earlier timestamptz := least(now(), to_timestamp(p_unix_ms / 1000.0));
+  expired bytea[];
+  forgotten bigint;
+BEGIN
+  PERFORM FROM holdfast.state WHERE swept_at NOT BETWEEN now() - interval '4 s' AND now() + interval '4 s'
+  FOR UPDATE SKIP LOCKED;
+  IF NOT FOUND THEN
+    RETURN false;
+  END IF;
+  -- Whatever a crash brings back is removed again.
+  PERFORM set_config('synchronous_commit', 'off', true);
+  expired := ARRAY(SELECT name FROM holdfast.records WHERE expires_at < earlier - interval '1 s'
+    LIMIT 5000 FOR UPDATE SKIP LOCKED);
+  DELETE FROM holdfast.records WHERE name = ANY (expired);
+  PERFORM holdfast.announce(0, expired, false);
+
+  WITH silent AS (
+    DELETE FROM holdfast.daemons
+    WHERE id IN (SELECT id FROM holdfast.daemons WHERE seen_at < now() - interval '20 s' FOR UPDATE SKIP LOCKED)
+    RETURNING joined
+  )
+  SELECT max(joined) INTO forgotten FROM silent;
+  DELETE FROM holdfast.sessions x WHERE NOT EXISTS (SELECT FROM holdfast.daemons WHERE id = x.daemon);
+  DELETE FROM holdfast.watches x WHERE NOT EXISTS (SELECT FROM holdfast.daemons WHERE id = x.daemon);
+  DELETE FROM holdfast.inbox x WHERE NOT EXISTS (SELECT FROM holdfast.daemons WHERE id = x.daemon);
+  UPDATE holdfast.state
+  SET last_forgotten = greatest(last_forgotten, forgotten),
+    swept_at = CASE WHEN cardinality(expired) < 5000 THEN now() ELSE swept_at END;
+  RETURN cardinality(expired) = 5000;
+END $$;

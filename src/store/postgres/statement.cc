@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "src/store/postgres/statement.h"
+
+#include <algorithm>
+
+namespace holdfast::postgres {
+namespace {
+
+// From pg_type. They never change.
+constexpr Oid kBool = 16;
+constexpr Oid kBytea = 17;
+constexpr Oid kBigint = 20;
+constexpr Oid kByteaArray = 1001;
+constexpr Oid kBigintArray = 1016;
+
+constexpr int kBinary = 1;
+// Dimensions, whether any element is NULL, the elements' type, their number, and the first index.
+constexpr size_t kArrayHeaderBytes = 20;
+
+std::string BigEndian(uint64_t value, size_t bytes) {
+  std::string out(bytes, '\0');
+  for (size_t i = bytes; i-- > 0; value >>= 8) out[i] = static_cast<char>(value & 0xff);
+  return out;
+}
+
+int64_t FromBigEndian(absl::string_view bytes) {
+  uint64_t value = 0;
+  for (const char byte : bytes) value = value << 8 | static_cast<unsigned char>(byte);
+  return static_cast<int64_t>(value);
+}
+
+std::string ArrayHeader(Oid element, size_t size) {
+  return BigEndian(1, 4) + BigEndian(0, 4) + BigEndian(element, 4) + BigEndian(size, 4) +
+         BigEndian(1, 4);
+}
+
+// An empty array has a shorter header, and no elements.
+std::vector<absl::string_view> ElementsOf(absl::string_view array) {
+  std::vector<absl::string_view> elements;
+  array.remove_prefix(std::min(kArrayHeaderBytes, array.size()));
+  while (array.size() >= 4) {
+    const auto length = static_cast<int32_t>(FromBigEndian(array.substr(0, 4)));  // -1: NULL
+    elements.push_back(array.substr(4, static_cast<size_t>(std::max(length, 0))));
+    array.remove_prefix(4 + elements.back().size());
+  }
+  return elements;
+}
+
+}  // namespace
+
+bool Statement::SendOn(PGconn* connection) const {
+  std::vector<const char*> values;
+  std::vector<int> lengths;
+  for (const std::string& value : values_) {
+    values.push_back(value.data());
+    lengths.push_back(static_cast<int>(value.size()));
+  }
+  const std::vector<int> formats(values.size(), kBinary);
+  return PQsendQueryParams(connection, sql_.c_str(), static_cast<int>(values.size()), types_.data(),
+                           values.data(), lengths.data(), formats.data(), kBinary) == 1;
+}
+
+void Statement::Add(bool value) {
+  types_.push_back(kBool);
+  values_.push_back(BigEndian(value ? 1 : 0, 1));
+}
+
+void Statement::Add(int64_t value) {
+  types_.push_back(kBigint);
+  values_.push_back(BigEndian(static_cast<uint64_t>(value), 8));
+}
+
+void Statement::Add(const std::string& value) {
+  types_.push_back(kBytea);
+  values_.push_back(value);
+}
+
+void Statement::Add(const std::vector<int64_t>& values) {
+  types_.push_back(kBigintArray);
+  std::string& array = values_.emplace_back(ArrayHeader(kBigint, values.size()));
+  for (const int64_t value : values) {
+    array.append(BigEndian(8, 4)).append(BigEndian(static_cast<uint64_t>(value), 8));
+  }
+}
+
+void Statement::Add(const std::vector<std::string>& values) {
+  types_.push_back(kByteaArray);
+  std::string& array = values_.emplace_back(ArrayHeader(kBytea, values.size()));
+  for (const std::string& value : values) array.append(BigEndian(value.size(), 4)).append(value);
+}
+
+absl::string_view Rows::Value(const char* column, int row) const {
+  const int number = PQfnumber(result_.get(), column);
+  if (number < 0 || row >= size()) return {};
+  return {PQgetvalue(result_.get(), row, number),
+          static_cast<size_t>(PQgetlength(result_.get(), row, number))};
+}
+
+bool Rows::Bool(const char* column, int row) const { return Int(column, row) != 0; }
+
+int64_t Rows::Int(const char* column, int row) const { return FromBigEndian(Value(column, row)); }
+
+std::string Rows::Bytes(const char* column, int row) const {
+  return std::string(Value(column, row));
+}
+
+std::vector<int64_t> Rows::IntArray(const char* column) const {
+  std::vector<int64_t> values;
+  for (const absl::string_view element : ElementsOf(Value(column, 0))) {
+    values.push_back(FromBigEndian(element));
+  }
+  return values;
+}
+
+std::vector<std::string> Rows::BytesArray(const char* column) const {
+  const std::vector<absl::string_view> elements = ElementsOf(Value(column, 0));
+  return {elements.begin(), elements.end()};
+}
+
+}  // namespace holdfast::postgres

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Statements and their results, in PostgreSQL's binary format. Integers are bigint, and strings
+// are bytea.
+#pragma once
+
+#include <libpq-fe.h>
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/string_view.h"
+
+namespace holdfast::postgres {
+
+class Statement {
+ public:
+  // `arguments` become $1, $2 and so on.
+  template <typename... Arguments>
+  explicit Statement(std::string sql, const Arguments&... arguments) : sql_(std::move(sql)) {
+    (Add(arguments), ...);
+  }
+
+  // It is sent unnamed, because a pooler may run the next statement on another connection.
+  bool SendOn(PGconn* connection) const;
+
+ private:
+  void Add(bool value);
+  void Add(int64_t value);
+  void Add(const std::string& value);
+  void Add(const std::vector<int64_t>& values);
+  void Add(const std::vector<std::string>& values);
+  void Add(const char* value) = delete;  // would be a bool
+
+  std::string sql_;
+  std::vector<Oid> types_;
+  std::vector<std::string> values_;
+};
+
+// A NULL or a missing value reads as 0, false or empty.
+class Rows {
+ public:
+  // Takes ownership.
+  explicit Rows(PGresult* result) : result_(result, PQclear) {}
+
+  int size() const { return PQntuples(result_.get()); }
+  bool Bool(const char* column, int row = 0) const;
+  int64_t Int(const char* column, int row = 0) const;
+  // Of bytea or text.
+  std::string Bytes(const char* column, int row = 0) const;
+  std::vector<int64_t> IntArray(const char* column) const;
+  std::vector<std::string> BytesArray(const char* column) const;
+
+ private:
+  absl::string_view Value(const char* column, int row) const;
+
+  std::shared_ptr<PGresult> result_;
+};
+
+}  // namespace holdfast::postgres

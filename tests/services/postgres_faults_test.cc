@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// What the service over PostgreSQL does when its server crashes, its connection stalls, or other
+// daemons race with it. tests/e2e/postgres_failover_test.py has the promotions.
+#include <gmock/gmock.h>
+
+#include <algorithm>
+#include <random>
+
+#include "absl/strings/str_cat.h"
+#include "src/store/postgres/connection.h"
+#include "src/store/postgres/postgres_service.h"
+#include "tests/services/counter.h"
+#include "tests/services/service_test.h"
+#include "tests/support/holding_proxy.h"
+#include "tests/support/postgres_server.h"
+#include "tests/support/redis_server.h"
+
+namespace holdfast::testing {
+namespace {
+
+class PostgresFaults : public ::testing::Test {
+ protected:
+  using Kind = versioned::Reply::Kind;
+  static constexpr absl::Duration kTimeout = absl::Seconds(30);
+
+  void SetUp() override {
+    server_ = PostgresServer::Start();
+    ASSERT_NE(server_, nullptr) << "PostgreSQL did not start";
+  }
+
+  std::unique_ptr<ServiceClient> Connect(const std::string& url) {
+    auto service = MakePostgresService({.url = url,
+                                        .clock = &loop_.clock(),
+                                        .wall_clock = &wall_clock_,
+                                        .random = std::ref(random_)},
+                                       loop_.uv());
+    auto client = std::make_unique<ServiceClient>(&loop_, *std::move(service));
+    EXPECT_TRUE(client->StartAndWait());
+    return client;
+  }
+
+  // On a connection of the test's own. Returns the number of rows.
+  int Sql(const std::string& sql) {
+    if (admin_ == nullptr) {
+      admin_ = *postgres::Connection::Open(postgres::ParsePostgresUrl(server_->url())->parameters);
+    }
+    const absl::StatusOr<postgres::Rows> rows = admin_->Run(postgres::Statement(sql), kTimeout);
+    EXPECT_TRUE(rows.ok()) << rows.status();
+    return rows.ok() ? rows->size() : -1;
+  }
+
+  TestLoop loop_;
+  const MachineWallClock wall_clock_{};
+  std::mt19937_64 random_{1};
+  std::unique_ptr<PostgresServer> server_;
+  std::unique_ptr<postgres::Connection> admin_;
+};
+
+TEST_F(PostgresFaults, NothingIsLostOrDoneTwiceInACrash) {
+  Sql("ALTER ROLE holdfast SET synchronous_commit = off");
+  const auto client = Connect(server_->url());
+  std::vector<std::unique_ptr<Counter>> counters(32);
+  for (size_t i = 0; i < counters.size(); ++i) {
+    counters[i] = std::make_unique<Counter>(client.get(), absl::StrCat("k", i));
+  }
+  for (int round = 0; round < 3; ++round) {
+    const int64_t goal = counters[0]->count() + 10;
+    const auto all_reach_it = [&] {
+      for (const auto& counter : counters) {
+        if (client->up) counter->Go();
+      }
+      return std::ranges::all_of(counters, [&](const auto& one) { return one->count() >= goal; });
+    };
+    ASSERT_TRUE(loop_.RunUntil(all_reach_it, kTimeout)) << "round " << round;
+    server_->Crash();
+    ASSERT_TRUE(server_->Launch());
+  }
+  for (const auto& counter : counters) EXPECT_EQ(counter->fault(), "");
+}
+
+TEST_F(PostgresFaults, AWriteOfAnAbandonedConnectionIsNeverCarriedOut) {
+  const int port = FreePort();
+  HoldingProxy proxy(&loop_, port, server_->port());
+  const auto client = Connect(server_->url(port) + "?sslmode=disable");
+  // The first sweep must be over, or the write would wait behind it and never be sent.
+  for (int i = 0; i < 3; ++i) ASSERT_EQ(client->Read("k").kind, Kind::kDone);
+  proxy.HoldBack();
+  const versioned::Reply reply = client->Commit("k", {}, "late");
+  ASSERT_EQ(reply.kind, Kind::kFailed);
+  ASSERT_TRUE(reply.failure.maybe_applied);
+  ASSERT_TRUE(loop_.RunUntil([&] { return client->up; }, kTimeout));
+  ASSERT_GT(proxy.Deliver(), 0U);
+  const std::string backends = "SELECT FROM pg_stat_activity WHERE application_name = 'holdfastd'";
+  ASSERT_TRUE(loop_.RunUntil([&] { return Sql(backends) == 1; }, kTimeout));
+  EXPECT_FALSE(client->Read("k").now.version.exists());
+}
+
+TEST_F(PostgresFaults, ASlowCreationGetsAGreaterRevisionThanTheRecordThatCameAndWent) {
+  const auto slow = Connect(server_->url());
+  const auto fast = Connect(server_->url());
+  // It stops between drawing its revision and inserting its row.
+  Sql(R"(CREATE FUNCTION gate() RETURNS trigger LANGUAGE plpgsql SET lock_timeout = 0 AS $$
+         BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NEW; END $$)");
+  Sql("CREATE TRIGGER gate BEFORE INSERT ON holdfast.records FOR EACH ROW "
+      "WHEN (NEW.value = 'slow') EXECUTE FUNCTION gate()");
+  Sql("SELECT pg_advisory_lock(1)");
+  std::optional<versioned::Reply> created;
+  slow->service().Commit(
+      {.name = {"default", "k"}, .expected = {}, .value = "slow", .keep = kTimeout},
+      [&](const versioned::Reply& reply) { created = reply; });
+  ASSERT_TRUE(loop_.RunUntil([&] { return Sql("SELECT FROM pg_locks WHERE NOT granted") == 1; }));
+  const versioned::Version between = fast->Commit("k", {}, "fast").now.version;
+  ASSERT_EQ(fast->Commit("k", between, "").kind, Kind::kDone);
+  Sql("SELECT pg_advisory_unlock(1)");
+  ASSERT_TRUE(loop_.RunUntil([&] { return created.has_value(); }));
+  EXPECT_GT(created->now.version.revision, between.revision);
+}
+
+}  // namespace
+}  // namespace holdfast::testing
