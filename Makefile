@@ -56,9 +56,9 @@ test-upgrade: ## the previous release's CLI, data and daemon against today's
 	@previous=$$(scripts/build-previous); HOLDFAST_PREVIOUS_BIN=$$previous PYTHONPATH=tests/e2e:build/python \
 	  /usr/bin/python3 -B -m pytest -q -p no:cacheprovider -p conftest --rootdir=tests/upgrade tests/upgrade
 
-test-versions: ## conformance on newer Redis, Valkey and etcd; exclusion of other lock libraries
+test-versions: ## conformance on newer Redis, Valkey, etcd and PostgreSQL; exclusion of other lock libraries
 	@scripts/install-deps build test
-	@scripts/build dev holdfastd holdfast holdfast_python_stubs conformance
+	@scripts/build dev holdfastd holdfast holdfast_python_stubs conformance services
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B -m pytest -v -p no:cacheprovider tests/versions
 
 test-console: build ## drive the web console in Chromium
@@ -93,7 +93,7 @@ torture: ## break real stores and daemons, and check that no key has two holders
 	@scripts/install-deps build test
 	@scripts/build dev
 	@tests/torture/search/run sentinel cluster --seeds=1-$(SEQUENCES)
-	@tests/torture/search/run address valkey etcd zookeeper --seeds=1-$$(($(SEQUENCES) / 6 + 1))
+	@tests/torture/search/run address valkey etcd zookeeper postgres postgres-sync pgbouncer --seeds=1-$$(($(SEQUENCES) / 6 + 1))
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/torture/mixed.py
 	@/usr/bin/python3 tests/torture/torture.py --failovers='$(FAILOVERS)' --replication=async --replication=acked:1 --replication=acked:2 --partitions=5 --leader-deaths=10
 
@@ -107,6 +107,7 @@ bench: ## the benchmarks
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/bench/tenants/isolation.py
 	@/usr/bin/python3 tests/bench/peers/consensus.py
 	@/usr/bin/python3 tests/bench/peers/compare.py
+	@/usr/bin/python3 -B tests/bench/postgres/compare.py
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/bench/peers/sidecars.py
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/bench/peers/many_daemons.py
 

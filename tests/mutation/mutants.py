@@ -67,5 +67,11 @@ REMOVED_RULES = [
     ("other-cluster", ("etcd", "--seeds=1,3,4"), [
         ("cluster_pin.cc", "if (id != pinned_) {", "if (false) {"),
         ("calls.cc", "cluster_id_ != 0 && ", "false && "),
-        ("versioned_store.cc", "!has_grace_periods_ || (revision > before && !replaced)", "true")]),
+        ("versioned_store.cc", "revision > before && !replaced", "true")]),
+    ("postgres-promotion", ("postgres", "--seeds=1-3", "--steps=promote:8:2"), [
+        ("registry.sql", "IF s.storage IS NOT NULL AND (", "IF false AND ("),
+        ("postgres_service.cc", "known = registration_, recent] {", "known = registration_, recent = false] {"),
+        ("postgres_service.cc", "(!session->intact && recent)", "false")]),
+    ("postgres-wrong-standby", ("postgres-sync", "--seeds=2,4,6", "--steps=promote:9:2"), [
+        ("registry.sql", "coalesce(me.serial >= p_acked, s.last_forgotten >= p_joined) AND ", "")]),
 ]

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Each store of the soak test: its URL, its gauges, and a restart from its own data."""
 
+import atexit
 import collections
 import json
 import os
@@ -9,6 +10,7 @@ import re
 import urllib.request
 
 from support.etcd_group import EtcdGroup
+from support.postgres_server import PostgresServer
 from support.redis_cluster import RedisCluster
 from support.redis_server import RedisServer
 from support.sentinel_group import SentinelGroup
@@ -151,4 +153,24 @@ class Etcd:
             return response.read().decode()
 
 
-STORES = {kind.__name__.lower(): kind for kind in (Embedded, Redis, Sentinel, Cluster, Redlock, ZooKeeper, Etcd)}
+class Postgres:
+    redis_primaries = 0
+
+    def __init__(self, _folder):
+        # The table's size levels off at what one interval of autovacuum leaves. The default of a minute needs a long run to show that.
+        self._server = PostgresServer("autovacuum_naptime = 10s")
+        atexit.register(self._server.close)
+        self.url = self._server.url
+
+    def gauges(self):
+        tables = [name for name, in self._server.sql("SELECT 'holdfast.' || tablename FROM pg_tables WHERE schemaname = 'holdfast'")]
+        return {"store keys": sum(self._server.value(f"SELECT count(*) FROM {table}") for table in tables),
+                "store file bytes": sum(self._server.value("SELECT pg_total_relation_size(%s)", table) for table in tables),
+                "store connections": self._server.value("SELECT count(*) FROM pg_stat_activity WHERE application_name = 'holdfastd'")}
+
+    def restart(self):
+        self._server.crash()
+        self._server.start()
+
+
+STORES = {kind.__name__.lower(): kind for kind in (Embedded, Redis, Sentinel, Cluster, Redlock, ZooKeeper, Etcd, Postgres)}

@@ -22,8 +22,8 @@ class Member:
 
 
 class Fleet:
-    def __init__(self, url, lease, folder, timeline):
-        self._url, self._lease, self._timeline = url, lease, timeline
+    def __init__(self, url, lease, folder, timeline, options):
+        self._url, self._lease, self._timeline, self._options = url, lease, timeline, options
         self.members = [Member(f"daemon{number}", folder) for number in range(SIZE)]
         self.quiet = Member("quiet", folder)  # like a sidecar that is seldom used, it learns little from the store's responses
 
@@ -93,7 +93,7 @@ class Fleet:
         self._end(member, "is back")
 
     def _start(self, member, *options):
-        member.lives.append(Daemon(self._url, f"--max-lease={self._lease}s", "--drain-limit=500ms", *options,
+        member.lives.append(Daemon(self._url, f"--max-lease={self._lease}s", "--drain-limit=500ms", *self._options, *options,
                                    listen=member.address, ready=False))
         member.started_at.append(boot_now())
         return member.lives[-1]

@@ -14,10 +14,11 @@ from schedule import NotApplicable, Timeline
 
 from cluster import Cluster, ValkeyCluster
 from fleet import WEIGHTS, Fleet
+from postgres import PooledPostgres, Postgres, SynchronousPostgres
 from support.waiting import boot_now
 
 TOPOLOGIES = {"sentinel": Sentinel, "address": MovingAddress, "cluster": Cluster, "valkey": ValkeyCluster, "etcd": Etcd,
-              "zookeeper": ZooKeeper}
+              "zookeeper": ZooKeeper, "postgres": Postgres, "postgres-sync": SynchronousPostgres, "pgbouncer": PooledPostgres}
 LEASE = 6  # longer than two failovers, so that a replica that missed both can still look recent
 
 
@@ -86,7 +87,7 @@ def run(topology, seed, sequence, *, sticky):
         folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="holdfast-"))
         store = stack.enter_context(closing(TOPOLOGIES[topology](folder, timeline)))
         store.start(seed, LEASE)
-        fleet = stack.enter_context(closing(Fleet(store.url, LEASE, folder, timeline)))
+        fleet = stack.enter_context(closing(Fleet(store.url, LEASE, folder, timeline, getattr(store, "daemon_options", ()))))
         fleet.start()
         with closing(Load(fleet, LEASE, seed, sticky=sticky)) as load, closing(OutageMonitor(store)) as outages:
             assert _await_grants(load, timeline, 30), "no lock is granted before the first operation"
