@@ -28,7 +28,7 @@ CONTAINER_VALUES = {
     "livenessProbe.enabled": False, "resources.limits.memory": "2Gi",
     "extraVolumes": [{"name": "ca", "secret": {"secretName": "ca"}}], "extraVolumeMounts": [{"name": "ca", "mountPath": "/ca"}],
     "extraEnv": [{"name": "NOTE", "value": 'a "b" \\ <é>\n'}, {"name": "HOLDFAST_ADMIN", "value": "[::]:7421"}],
-    "extraEnvFrom": [{"secretRef": {"name": "more"}}], "config.drain-limit": "2m",
+    "extraEnvFrom": [{"secretRef": {"name": "more"}}], "config.drain-limit": "2m", "store.filesSecret": "database",
     "podLabels": {"example.org/team": "orders"}, "podAnnotations": {"example.org/owner": "on-call"},
 }
 POD_VALUES = {

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 apiVersion: v2
 name: holdfast
-description: A distributed lock service on Redis, etcd or ZooKeeper
+description: A distributed lock service on Redis, PostgreSQL, etcd or ZooKeeper
 type: application
 version: 0.2.0
 appVersion: 0.2.0
 kubeVersion: ">=1.29.0-0"
-keywords: [lock, redis, etcd, zookeeper, grpc]
+keywords: [lock, redis, postgresql, etcd, zookeeper, grpc]

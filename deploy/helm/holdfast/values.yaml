@@ -25,9 +25,12 @@ imagePullSecrets: [] # names, or {name: NAME}
 
 # Set one of url and existingSecret. The embedded store cannot be shared, so it is not accepted.
 store:
-  url: "" # for example redis://redis:6379/0; the chart puts it into a Secret
+  url: "" # for example redis://redis:6379/0 or postgresql://holdfast@db/shop; the chart puts it into a Secret
   existingSecret: ""
   existingSecretKey: HOLDFAST_STORE
+  # A Secret that is mounted at /run/secrets/holdfast-store, for files that the URL names. For example:
+  # postgresql://holdfast@db/shop?password_file=/run/secrets/holdfast-store/password&sslmode=verify-full&sslrootcert=/run/secrets/holdfast-store/ca.crt
+  filesSecret: ""
 
 # Any other option of holdfastd, by its YAML key (docs/configuration.md). A change restarts the daemons.
 config: {}

@@ -98,6 +98,11 @@ volumeMounts:
     mountPath: /run/secrets/holdfast-policy
     readOnly: true
   {{- end }}
+  {{- if .Values.store.filesSecret }}
+  - name: holdfast-store
+    mountPath: /run/secrets/holdfast-store
+    readOnly: true
+  {{- end }}
   {{- with .Values.extraVolumeMounts }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
@@ -125,6 +130,11 @@ volumeMounts:
 - name: holdfast-policy
   secret:
     secretName: {{ .Values.existingPolicySecret | default (printf "%s-policy" (include "holdfast.fullname" .)) | quote }}
+{{- end }}
+{{- with .Values.store.filesSecret }}
+- name: holdfast-store
+  secret:
+    secretName: {{ quote . }}
 {{- end }}
 {{- with .Values.extraVolumes }}
 {{ toYaml . }}

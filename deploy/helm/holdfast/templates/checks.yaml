@@ -4,7 +4,7 @@
 {{- fail "set either store.url (for example redis://redis:6379/0) or store.existingSecret" }}
 {{- end }}
 {{- if .Values.store.url | trim | lower | hasPrefix "memory" }}
-{{- fail "store.url: with the embedded store each daemon would grant the same locks; use Redis, etcd or ZooKeeper" }}
+{{- fail "store.url: with the embedded store each daemon would grant the same locks; use Redis, PostgreSQL, etcd or ZooKeeper" }}
 {{- end }}
 {{- if and (eq .Values.shape "central") (eq (empty .Values.central.tls.secretName) (not .Values.central.plaintext)) }}
 {{- fail "set either central.tls.secretName, or central.plaintext=true to serve without TLS" }}
