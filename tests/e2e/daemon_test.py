@@ -127,7 +127,7 @@ def test_two_daemons_on_one_state_folder_are_refused(memory, folder):
     (["--max-lease=2h"], ["--max-lease", "'2h'", "1h"]),
     (["--max-lease="], ["--max-lease"]),
     (["--listen=nowhere"], ["--listen", "nowhere", "unix://"]),
-    (["--store=postgres://x"], ["--store", "redis://"]),
+    (["--store=mysql://x"], ["--store", "redis://"]),
     (["--store=redis://127.0.0.1:6379/0?nonsense=1"], ["--store", "'nonsense'"]),
     (["--store=etcd:x"], ["etcd://HOST:PORT"]),
     (["--namespace=Big"], ["--namespace", "'Big'"]),

@@ -308,17 +308,17 @@ TEST(StoreUrls, OfARedlockNameThreeToSevenDifferentServers) {
 
 TEST(StoreUrls, AreRefusedWithWhatIsAllowed) {
   EXPECT_THAT(Failure({"--store=redis://u:hunter2@host:no"}), ::testing::Not(HasSubstr("hunter2")));
-  EXPECT_THAT(Failure({"--store=postgres://h"}), HasSubstr("memory:"));
+  EXPECT_THAT(Failure({"--store=mysql://h"}), HasSubstr("memory:"));
   EXPECT_THAT(Failure({"--store=memory:relative"}), HasSubstr("memory:/absolute/folder"));
 }
 
 TEST(StoreUrls, OfAnUnknownSchemeGetTheListAndTheNearest) {
   for (const absl::string_view scheme : StoreSchemes()) {
-    EXPECT_THAT(Failure({"--store=postgres://h"}), HasSubstr(absl::StrCat(scheme, ":")));
+    EXPECT_THAT(Failure({"--store=mysql://h"}), HasSubstr(absl::StrCat(scheme, ":")));
     EXPECT_THAT(HelpText(), HasSubstr(absl::StrCat(scheme, ":"))) << "the help of --store";
     EXPECT_EQ(CheckStoreUrl(scheme).ok(), false) << "a scheme ends with a colon";
   }
-  EXPECT_THAT(Failure({"--store=postgres://h"}), ::testing::Not(HasSubstr("did you mean")));
+  EXPECT_THAT(Failure({"--store=mysql://h"}), ::testing::Not(HasSubstr("did you mean")));
   EXPECT_THAT(Failure({"--store=reddis://h"}), HasSubstr("(did you mean redis:?)"));
   EXPECT_THAT(Failure({"--store=mem:/x"}), ::testing::Not(HasSubstr("mem:/x (")));
   EXPECT_THAT(Failure({"--store=redis-unix:///s"}), HasSubstr("(did you mean redis+unix:?)"));
