@@ -288,7 +288,7 @@ const OptionSpec kTable[] = {
      "lock store: memory:, memory:/state/folder, redis://, rediss://, redis+unix://, "
      "redis+sentinel://, rediss+sentinel://, redis+cluster://, rediss+cluster://, "
      "redlock:URL,URL,URL, zookeeper://, "
-     "etcd://, etcds:// or postgresql://",
+     "etcd://, etcds://, postgresql:// or postgres://",
      [](absl::string_view v, Options& o) {
        const absl::StatusOr<std::string> url = CanonicalStoreUrl(v);
        if (!url.ok()) return url.status();

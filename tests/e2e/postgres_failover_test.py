@@ -170,6 +170,7 @@ def test_a_commit_whose_wait_for_the_standby_is_cancelled_is_no_grant(stack, pri
     cancel = "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
     until(lambda: primary.sql(cancel) is not None and attempt.done(), 30, "the attempt ends")
     assert attempt.exception() is not None
+    node.log.wait_for("canceling wait for synchronous replication", 30)
 
 
 def test_a_former_primary_is_passed_over(stack, primary, standby):

@@ -154,6 +154,34 @@ TEST_P(ServiceTest, ARemovedRecordsVersionsNeverComeBack) {
   EXPECT_EQ(client_->Read("k").now.version, next);
 }
 
+TEST_P(ServiceTest, DaemonsThatWriteTheSameRecordsTogetherEachWinOrSeeAConflict) {
+  constexpr int kKeys = 100;
+  std::map<std::string, Version> versions;
+  for (const char* value : {"created", "changed", ""}) {
+    std::map<std::string, int> wins;
+    int conflicts = 0;
+    const auto expected = versions;
+    for (int i = 0; i < 2 * kKeys; ++i) {
+      // The two go through the keys in opposite directions.
+      const std::string key = absl::StrCat("k", i % 2 == 0 ? i / 2 : kKeys - 1 - i / 2);
+      (i % 2 == 0 ? client_ : other_)
+          ->service()
+          .Commit({.name = {"default", key},
+                   .expected = expected.contains(key) ? expected.at(key) : Version(),
+                   .value = value,
+                   .keep = absl::Minutes(1)},
+                  [&, key](const Reply& reply) {
+                    EXPECT_NE(reply.kind, Kind::kFailed) << reply.failure.message;
+                    if (reply.kind != Kind::kDone) return void(++conflicts);
+                    ++wins[key];
+                    versions[key] = reply.now.version;
+                  });
+    }
+    ASSERT_TRUE(loop_.RunUntil([&] { return conflicts == kKeys && wins.size() == kKeys; }))
+        << value;
+  }
+}
+
 TEST_P(ServiceTest, RevisionsGrowOverAllRecords) {
   int64_t last = 0;
   for (int i = 0; i < 10; ++i) {

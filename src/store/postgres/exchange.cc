@@ -17,8 +17,7 @@ constexpr size_t kMaxBatchBytes = size_t{2} << 20;
 constexpr int64_t kMaxInboxEntries = 1024;
 constexpr absl::Duration kLongestKeep = absl::Hours(24 * 365 * 100);
 
-// Results of holdfast.write_record.
-constexpr int64_t kConflict = -1;
+// Of holdfast.write_records. Any other negative result is a conflict.
 constexpr int64_t kPinned = -2;
 
 template <typename Request, typename Size>
@@ -44,7 +43,8 @@ struct WriteColumns {
     keep_ms.push_back(CeilMillis(change.keep));
     events.push_back(change.news);
     new_owner.push_back(change.new_owner ? 1 : 0);
-    owner_counts.push_back(static_cast<int64_t>(change.owners.size()));
+    first_owner.push_back(std::ssize(tokens) + 1);
+    last_owner.push_back(std::ssize(tokens) + std::ssize(change.owners));
     for (const versioned::Owner& owner : change.owners) {
       tokens.push_back(owner.token);
       leases_ms.push_back(CeilMillis(owner.lease));
@@ -52,7 +52,7 @@ struct WriteColumns {
   }
 
   std::vector<std::string> names, values, events;
-  std::vector<int64_t> expected, keep_ms, new_owner, owner_counts, tokens, leases_ms;
+  std::vector<int64_t> expected, keep_ms, new_owner, first_owner, last_owner, tokens, leases_ms;
 };
 
 }  // namespace
@@ -65,10 +65,10 @@ versioned::Snapshot SnapshotOf(int64_t revision, std::string value, int64_t age_
 
 Exchange::Exchange(const std::string& schema, Registration* registration,
                    versioned::ServiceListener* listener)
-    : sql_(
-          InSchema("CALL holdfast.exchange($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, "
-                   "$14, $15, $16, $17, $18, $19, $20, $21)",
-                   schema)),
+    : sql_(InSchema("CALL holdfast.exchange($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, "
+                    "$13, $14, $15, $16, $17, $18, $19, $20, $21, $22, NULL, NULL, NULL, NULL, "
+                    "NULL, NULL, NULL, NULL, NULL, NULL, NULL)",
+                    schema)),
       registration_(*registration),
       listener_(*listener) {}
 
@@ -133,9 +133,9 @@ Statement Exchange::TakeBatch(int64_t unix_ms) {
   const std::vector<std::string> unwatch(batch_.unwatched.begin(), batch_.unwatched.end());
   return Statement(sql_, own.daemon, own.incarnation, own.acked, own.serial, own.required_standbys,
                    unix_ms, audience_.value_or(false), writes.names, writes.expected, writes.values,
-                   writes.keep_ms, writes.events, writes.new_owner, writes.owner_counts,
-                   writes.tokens, writes.leases_ms, published, watch, unwatch, read,
-                   kMaxInboxEntries);
+                   writes.keep_ms, writes.events, writes.new_owner, writes.first_owner,
+                   writes.last_owner, writes.tokens, writes.leases_ms, published, watch, unwatch,
+                   read, kMaxInboxEntries);
 }
 
 Exchange::Snapshots Exchange::NoteProgress(const Rows& row) {
@@ -167,10 +167,12 @@ void Exchange::Deliver(const Rows& row, bool listening) {
     const Write& write = batch.writes[i];
     const int64_t result = results.at(i);
     registration_.revision = std::max(registration_.revision, result);
-    if (result == kConflict) {
-      write.on_reply({.kind = Reply::Kind::kConflict, .now = found[write.name]});
-    } else if (result == kPinned) {
+    // No row matches the removal of a record that does not exist.
+    const bool was_absent = write.change.value.empty() && !write.change.expected.exists();
+    if (result == kPinned) {
       write.on_reply({.kind = Reply::Kind::kPinned});
+    } else if (result < 0 && !(was_absent && !found[write.name].version.exists())) {
+      write.on_reply({.kind = Reply::Kind::kConflict, .now = found[write.name]});
     } else {
       write.on_reply({.now = {.version = {.revision = write.change.value.empty() ? 0 : result}}});
     }

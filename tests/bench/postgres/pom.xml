@@ -22,10 +22,5 @@
       <artifactId>HikariCP</artifactId>
       <version>7.1.0</version>
     </dependency>
-    <dependency>
-      <groupId>org.slf4j</groupId>
-      <artifactId>slf4j-nop</artifactId>
-      <version>2.0.17</version>
-    </dependency>
   </dependencies>
 </project>

@@ -2,7 +2,7 @@
 
 -- Raises an error with SQLSTATE HF001 unless the token owns the key. The key then gets no new owner
 -- until the calling transaction ends: FOR KEY SHARE admits renewals and releases, and excludes the
--- FOR UPDATE that every new owner needs (holdfast.write_record).
+-- FOR UPDATE that every new owner needs (holdfast.write_records).
 CREATE FUNCTION holdfast.assert_held(namespace text, key text, token bigint) RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

@@ -32,56 +32,80 @@ BEGIN
   PERFORM set_config('synchronous_commit', 'on', true), set_config('client_min_messages', 'warning', true);
 END $$;
 
--- Compare-and-swap of one record; an empty value removes it. Returns the revision of the write, -1 if
--- the record has another revision, or -2 if a transaction in holdfast.assert_held blocks a new owner.
--- It waits for other daemons, and never for such a transaction.
-CREATE FUNCTION holdfast.write_record(
-  p_name bytea, p_expected bigint, p_value bytea, p_new_owner boolean, p_tokens bigint[],
-  p_leases_ms bigint[], p_expires_at timestamptz
-) RETURNS bigint LANGUAGE plpgsql AS $$
+-- Compare-and-swap of each record that `results` has as -1; an empty value removes it. Its result becomes
+-- the revision of the write, stays -1 if the record has another revision, or is -2 if a transaction in
+-- holdfast.assert_held blocks a new owner. It never waits for such a transaction. It waits for other
+-- daemons, and cannot deadlock with them: the names are sorted, and all rows are created before any is locked.
+CREATE FUNCTION holdfast.write_records(
+  p_names bytea[], p_expected bigint[], p_values bytea[], p_now timestamptz, p_keep_ms bigint[],
+  p_new_owner bigint[], p_first_owner bigint[], p_last_owner bigint[], p_tokens bigint[], p_leases_ms bigint[],
+  INOUT results bigint[]
+) LANGUAGE plpgsql AS $$
 DECLARE
-  written bigint;
-  removes boolean := p_value = '';
+  n integer := cardinality(p_names);
+  drawn bigint[] := ARRAY(SELECT nextval('holdfast.revisions') FROM generate_series(1, n));
+  k integer;
+  action text;
+  redrawn bigint;
+  deleted bytea[];
+  updated integer[];
 BEGIN
-  IF p_expected = 0 AND removes THEN
-    PERFORM FROM holdfast.records WHERE name = p_name AND revision <> 0;
-    RETURN CASE WHEN FOUND THEN -1 ELSE nextval('holdfast.revisions') END;
+  IF 0 = ANY (p_expected) THEN
+    FOR k IN
+      INSERT INTO holdfast.records
+      SELECT p_names[i], drawn[i], p_values[i], p_tokens[p_first_owner[i]:p_last_owner[i]],
+        p_leases_ms[p_first_owner[i]:p_last_owner[i]], clock_timestamp(), p_now + p_keep_ms[i] * interval '1 ms'
+      FROM generate_series(1, n) i WHERE results[i] = -1 AND p_expected[i] = 0 AND p_values[i] <> ''
+      ON CONFLICT DO NOTHING RETURNING array_position(drawn, revision)
+    LOOP
+      results[k] := drawn[k];
+    END LOOP;
   END IF;
 
-  IF p_expected = 0 THEN
-    written := nextval('holdfast.revisions');
-    INSERT INTO holdfast.records
-    VALUES (p_name, written, p_value, p_tokens, p_leases_ms, clock_timestamp(), p_expires_at)
-    ON CONFLICT DO NOTHING;
-    IF FOUND THEN
-      -- Another daemon may have created and removed the record, with greater tokens, since nextval.
-      IF written <> (SELECT last_value FROM holdfast.revisions) THEN
-        written := nextval('holdfast.revisions');
-        UPDATE holdfast.records SET revision = written WHERE name = p_name;
+  IF -1 = ANY (results) THEN
+    FOR k, action IN
+      SELECT i, CASE
+        WHEN NOT EXISTS (SELECT FROM holdfast.records WHERE name = p_names[i] AND revision = p_expected[i]
+                         FOR NO KEY UPDATE) THEN 'conflict'
+        WHEN p_values[i] <> '' AND p_new_owner[i] = 0 THEN 'update'
+        WHEN EXISTS (SELECT FROM holdfast.records WHERE name = p_names[i] FOR UPDATE SKIP LOCKED)
+          THEN CASE WHEN p_values[i] = '' THEN 'delete' ELSE 'update' END
+        WHEN p_new_owner[i] = 1 THEN 'pinned'
+        ELSE 'update' END
+      FROM generate_series(1, n) i WHERE results[i] = -1
+    LOOP
+      results[k] := CASE action WHEN 'conflict' THEN -1 WHEN 'pinned' THEN -2 ELSE drawn[k] END;
+      IF action = 'delete' THEN
+        deleted := deleted || p_names[k];
+      ELSIF action = 'update' THEN
+        updated := updated || k;
       END IF;
-      RETURN written;
-    END IF;
+    END LOOP;
+  END IF;
+  IF deleted IS NOT NULL THEN
+    DELETE FROM holdfast.records WHERE name = ANY (deleted);
+  END IF;
+  IF updated IS NOT NULL THEN
+    UPDATE holdfast.records
+    SET revision = CASE WHEN p_values[i] = '' THEN 0 ELSE drawn[i] END, value = p_values[i],
+      tokens = p_tokens[p_first_owner[i]:p_last_owner[i]], leases_ms = p_leases_ms[p_first_owner[i]:p_last_owner[i]],
+      written_at = clock_timestamp(), expires_at = p_now + p_keep_ms[i] * interval '1 ms'
+    FROM unnest(updated) i WHERE name = p_names[i];
   END IF;
 
-  PERFORM FROM holdfast.records WHERE name = p_name AND revision = p_expected FOR NO KEY UPDATE;
-  IF NOT FOUND THEN
-    RETURN -1;
-  END IF;
-  written := nextval('holdfast.revisions');
-  IF removes OR p_new_owner THEN
-    PERFORM FROM holdfast.records WHERE name = p_name FOR UPDATE SKIP LOCKED;
-    IF FOUND AND removes THEN
-      DELETE FROM holdfast.records WHERE name = p_name;
-      RETURN written;
-    ELSIF NOT FOUND AND p_new_owner THEN
-      RETURN -2;
+  -- A daemon that has drawn revisions meanwhile may have created and removed one of the new records,
+  -- with greater tokens than these.
+  IF 0 = ANY (p_expected) THEN
+    IF (SELECT last_value FROM holdfast.revisions) <> drawn[1] + n - 1 THEN
+      FOR k, redrawn IN
+        UPDATE holdfast.records SET revision = nextval('holdfast.revisions') FROM generate_series(1, n) i
+        WHERE results[i] > 0 AND p_expected[i] = 0 AND p_values[i] <> '' AND name = p_names[i]
+        RETURNING i, revision
+      LOOP
+        results[k] := redrawn;
+      END LOOP;
     END IF;
   END IF;
-  UPDATE holdfast.records
-  SET revision = CASE WHEN removes THEN 0 ELSE written END, value = p_value, tokens = p_tokens,
-    leases_ms = p_leases_ms, written_at = clock_timestamp(), expires_at = p_expires_at
-  WHERE name = p_name;
-  RETURN written;
 END $$;
 
 CREATE FUNCTION holdfast.publish(p_events bytea, p_revision bigint) RETURNS void LANGUAGE plpgsql AS $$
@@ -116,16 +140,12 @@ CREATE FUNCTION holdfast.write_batch(
   p_daemon bigint, p_incarnation bigint, p_acked bigint, p_serial bigint, p_required_standbys bigint,
   p_unix_ms bigint, p_knows_audience boolean,
   p_names bytea[], p_expected bigint[], p_values bytea[], p_keep_ms bigint[], p_events bytea[],
-  p_new_owner bigint[], p_owner_counts bigint[], p_tokens bigint[], p_leases_ms bigint[],
+  p_new_owner bigint[], p_first_owner bigint[], p_last_owner bigint[], p_tokens bigint[], p_leases_ms bigint[],
   p_published bytea[], p_watch bytea[], p_unwatch bytea[],
-  OUT results bigint[], OUT changed bytea[], OUT audience boolean, OUT last_join bigint
+  OUT results bigint[], OUT changed bytea[], OUT refused bytea[], OUT audience boolean, OUT last_join bigint
 ) LANGUAGE plpgsql
-SET lock_timeout = '2s' SET enable_seqscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
-DECLARE
-  -- A record expires only when both the server's and the daemon's clock say so.
-  later timestamptz := greatest(clock_timestamp(), to_timestamp(p_unix_ms / 1000.0));
-  first integer := 1;
-  last integer;
+SET lock_timeout = '2s' SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off AS $$
 BEGIN
   SELECT s.last_join, EXISTS (SELECT FROM holdfast.sessions WHERE listens_until > now())
   INTO last_join, audience
@@ -144,24 +164,32 @@ BEGIN
       USING ERRCODE = 'HF002';
   END IF;
 
-  results := '{}';
+  results := array_fill(-1, ARRAY[cardinality(p_names)]);
+  IF audience AND NOT p_knows_audience THEN
+    -- These lack their watch events. The daemon repeats them.
+    FOR i IN 1 .. cardinality(p_names) LOOP
+      results[i] := CASE WHEN p_events[i] = '' THEN -3 ELSE -1 END;
+    END LOOP;
+  END IF;
+  IF cardinality(p_names) > 0 THEN
+    -- A record expires only when both the server's and the daemon's clock say so.
+    results := holdfast.write_records(
+      p_names, p_expected, p_values, greatest(clock_timestamp(), to_timestamp(p_unix_ms / 1000.0)), p_keep_ms,
+      p_new_owner, p_first_owner, p_last_owner, p_tokens, p_leases_ms, results);
+  END IF;
   changed := '{}';
   FOR i IN 1 .. cardinality(p_names) LOOP
-    last := first + p_owner_counts[i] - 1;
-    IF audience AND NOT p_knows_audience AND p_events[i] = '' THEN
-      results[i] := -1;  -- the daemon repeats it, with its events
+    IF results[i] > 0 THEN
+      changed := changed || p_names[i];
     ELSE
-      results[i] := holdfast.write_record(
-        p_names[i], p_expected[i], p_values[i], p_new_owner[i] = 1, p_tokens[first:last],
-        p_leases_ms[first:last], later + p_keep_ms[i] * interval '1 ms');
-    END IF;
-    first := last + 1;
-    CONTINUE WHEN results[i] < 0;
-    changed := changed || p_names[i];
-    IF audience AND p_events[i] <> '' THEN
-      PERFORM holdfast.publish(p_events[i], results[i]);
+      refused := refused || p_names[i];
     END IF;
   END LOOP;
+  IF audience THEN
+    PERFORM holdfast.publish(p_events[i], results[i])
+    FROM (SELECT i FROM generate_series(1, cardinality(p_names)) i
+          WHERE results[i] > 0 AND p_events[i] <> '' ORDER BY results[i]) written;
+  END IF;
   FOR i IN 1 .. cardinality(p_published) LOOP
     PERFORM holdfast.publish(p_published[i], 0);
   END LOOP;
@@ -181,7 +209,8 @@ CREATE FUNCTION holdfast.read_batch(
   OUT notified bytea[], OUT events bytea[], OUT event_revisions bigint[],
   OUT names bytea[], OUT revisions bigint[], OUT contents bytea[], OUT ages_ms bigint[]
 ) LANGUAGE plpgsql
-SET lock_timeout = '2s' SET enable_seqscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+SET lock_timeout = '2s' SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off AS $$
 BEGIN
   IF p_published OR EXISTS (SELECT FROM holdfast.watches WHERE name = ANY (p_changed) AND daemon <> p_daemon) THEN
     PERFORM holdfast.announce(p_daemon, p_changed, p_published);
@@ -216,14 +245,11 @@ CREATE PROCEDURE holdfast.exchange(
   p_daemon bigint, p_incarnation bigint, p_acked bigint, p_serial bigint, p_required_standbys bigint,
   p_unix_ms bigint, p_knows_audience boolean,
   p_names bytea[], p_expected bigint[], p_values bytea[], p_keep_ms bigint[], p_events bytea[],
-  p_new_owner bigint[], p_owner_counts bigint[], p_tokens bigint[], p_leases_ms bigint[],
+  p_new_owner bigint[], p_first_owner bigint[], p_last_owner bigint[], p_tokens bigint[], p_leases_ms bigint[],
   p_published bytea[], p_watch bytea[], p_unwatch bytea[], p_read bytea[], p_most bigint,
-  INOUT results bigint[] DEFAULT NULL, INOUT audience boolean DEFAULT NULL,
-  INOUT last_join bigint DEFAULT NULL, INOUT synchronous boolean DEFAULT NULL,
-  INOUT notified bytea[] DEFAULT NULL, INOUT events bytea[] DEFAULT NULL,
-  INOUT event_revisions bigint[] DEFAULT NULL, INOUT names bytea[] DEFAULT NULL,
-  INOUT revisions bigint[] DEFAULT NULL, INOUT contents bytea[] DEFAULT NULL,
-  INOUT ages_ms bigint[] DEFAULT NULL
+  INOUT results bigint[], INOUT audience boolean, INOUT last_join bigint, INOUT synchronous boolean,
+  INOUT notified bytea[], INOUT events bytea[], INOUT event_revisions bigint[],
+  INOUT names bytea[], INOUT revisions bigint[], INOUT contents bytea[], INOUT ages_ms bigint[]
 ) LANGUAGE plpgsql AS $$
 DECLARE
   written record;
@@ -235,22 +261,17 @@ BEGIN
   END IF;
   written := holdfast.write_batch(
     p_daemon, p_incarnation, p_acked, p_serial, p_required_standbys, p_unix_ms, p_knows_audience, p_names,
-    p_expected, p_values, p_keep_ms, p_events, p_new_owner, p_owner_counts, p_tokens, p_leases_ms,
-    p_published, p_watch, p_unwatch);
+    p_expected, p_values, p_keep_ms, p_events, p_new_owner, p_first_owner, p_last_owner, p_tokens,
+    p_leases_ms, p_published, p_watch, p_unwatch);
   COMMIT AND CHAIN;
 
   results := written.results;
   audience := written.audience;
   last_join := written.last_join;
   synchronous := holdfast.synchronous_standbys() > 0;
-  FOR i IN 1 .. cardinality(results) LOOP
-    IF results[i] = -1 THEN
-      p_read := p_read || p_names[i];
-    END IF;
-  END LOOP;
   fetched := holdfast.read_batch(
-    p_daemon, written.changed, audience AND cardinality(written.changed || p_published) > 0, p_read, p_most);
-  COMMIT;
+    p_daemon, written.changed, audience AND cardinality(written.changed || p_published) > 0,
+    p_read || written.refused, p_most);
   notified := fetched.notified;
   events := fetched.events;
   event_revisions := fetched.event_revisions;
