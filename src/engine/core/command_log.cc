@@ -10,6 +10,9 @@
 namespace holdfast::engine {
 namespace {
 
+// A SharedText's own hash has only 32 bits, and a million of those collide with new commands.
+uint64_t FingerprintOf(const SharedText& key) { return absl::HashOf(key.view()); }
+
 size_t BytesOf(const Grant& grant) {
   return sizeof(Grant) + grant.name.ns.size() + grant.name.key.size() + grant.owner.size() +
          grant.hold_id.size() + grant.session_id.size() + grant.op_id.size() + grant.log_key.size();
@@ -47,7 +50,7 @@ CommandLog::Found CommandLog::Find(const SharedText& key, uint64_t digest, BootT
   Forget(now);
   const auto it = entries_.find(key);
   if (it == entries_.end()) {
-    const uint64_t fingerprint = absl::HashOf(key);
+    const uint64_t fingerprint = FingerprintOf(key);
     if (fingerprints_.contains(fingerprint) || older_fingerprints_.contains(fingerprint)) {
       return Forgotten{};
     }
@@ -135,7 +138,7 @@ void CommandLog::Remember(const SharedText& key) {
     older_fingerprints_ = std::move(fingerprints_);
     fingerprints_.clear();
   }
-  fingerprints_.insert(absl::HashOf(key));
+  fingerprints_.insert(FingerprintOf(key));
 }
 
 }  // namespace holdfast::engine

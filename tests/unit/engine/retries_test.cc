@@ -335,5 +335,21 @@ TEST(Retries, ARenewalRetriedInAGracePeriodReportsNoLoss) {
   EXPECT_EQ(rig.Refused(1, retry), Reason::kGracePeriod);
 }
 
+// With fingerprints of 32 bits, about 20 of the new commands would pass for forgotten ones.
+TEST(Retries, ANewCommandIsNotTakenForOneOfManyForgottenOnes) {
+  constexpr int kCommands = 300'000;
+  const auto key = [](int number) {
+    return CommandLog::Key("session", {"default", "k"}, std::to_string(1'000'000 + number));
+  };
+  CommandLog log;
+  for (int i = 0; i < kCommands; ++i) {
+    log.Begin(key(i), 1, {});
+    log.GiveUp(key(i));
+  }
+  for (int i = kCommands; i < 2 * kCommands; ++i) {
+    ASSERT_TRUE(std::holds_alternative<CommandLog::New>(log.Find(key(i), 1, {}))) << i;
+  }
+}
+
 }  // namespace
 }  // namespace holdfast::engine
