@@ -188,9 +188,9 @@ func TestAHoldersOwnerSkipsTheQueueOfAHotKey(t *testing.T) {
 	defer waiters.Wait()
 	defer client.Close()
 	eventually(t, "the queue is full", func() bool {
-		client.admission.mu.Lock()
-		defer client.admission.mu.Unlock()
-		q := client.admission.keys[t.Name()]
+		client.lane(0).admission.mu.Lock()
+		defer client.lane(0).admission.mu.Unlock()
+		q := client.lane(0).admission.keys[t.Name()]
 		return q != nil && q.tickets == 2*maxWaitersPerKey && len(q.waiters) == maxWaitersPerKey
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)

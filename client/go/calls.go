@@ -72,11 +72,15 @@ type call struct {
 	done     chan struct{}
 	claim    *claim
 	err      error
+	onFinish func() // of a background release
 }
 
 func (c *call) finish(err error) {
 	if !c.finished {
 		c.finished, c.err = true, err
+		if c.onFinish != nil {
+			c.onFinish()
+		}
 		close(c.done)
 	}
 }

@@ -200,7 +200,7 @@ func (s *session) close() (releases []*call, lingers bool) {
 	for _, h := range s.holds.byID {
 		for _, c := range slices.Clone(h.claims) {
 			_ = s.checkLocked(c, now) // an earlier loss keeps its reason
-			c.lose(&LostError{Key: c.request.keys[0], Reason: LossSessionClosed, detail: ErrClosed.Error()})
+			c.lose(&LostError{Key: c.request.keys[0], Reason: LossSessionClosed, detail: ErrClosed.Error(), closed: true})
 			if c.locks = slices.DeleteFunc(c.locks, func(l *Lock) bool { return !l.scoped }); len(c.locks) == 0 {
 				releases = append(releases, s.releaseLocked(c, now)...)
 			}

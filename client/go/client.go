@@ -20,7 +20,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 )
@@ -28,16 +27,41 @@ import (
 // Client acquires locks over one shared session, which it replaces if it ends.
 // It is safe for concurrent use. Create one for the whole process.
 type Client struct {
-	config    Config
-	dialer    *dialer
-	admission *admission
-	log       *warnings
-	ctx       context.Context // ends on Close
-	cancel    context.CancelFunc
+	config Config
+	dialer *dialer
+	log    *warnings
+	ctx    context.Context // ends on Close
+	cancel context.CancelFunc
+
+	unary       *unaryCalls
+	releases    *backgroundReleases
+	leading     sync.Map       // by election, a channel that is closed when the running work of Lead ends
+	sessionless sync.WaitGroup // acquires, and the undoing of abandoned ones
 
 	mu       sync.Mutex
-	session  *session                   // takes new acquires
+	lanes    map[time.Duration]*lane    // by reconnect grace
 	sessions map[*session]chan struct{} // all that run; the channel is closed with the connection
+}
+
+// lane serves the acquires that have the same reconnect grace.
+type lane struct {
+	config    Config
+	admission *admission
+	session   *session // takes new acquires; guarded by the client's mutex
+}
+
+func (c *Client) lane(grace time.Duration) *lane {
+	grace = max(grace, c.config.ReconnectGrace)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l := c.lanes[grace]
+	if l == nil {
+		l = &lane{config: c.config}
+		l.config.ReconnectGrace = grace
+		l.admission = newAdmission(inFlightLimit(l.config) - maxBatch)
+		c.lanes[grace] = l
+	}
+	return l
 }
 
 // New validates the configuration. The client connects on first use.
@@ -53,8 +77,9 @@ func newClient(config Config, getenv func(string) string) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{
-		config: config, dialer: d, admission: newAdmission(inFlightLimit(config) - maxBatch),
-		log: newWarnings(config.Logger), sessions: map[*session]chan struct{}{},
+		config: config, dialer: d, log: newWarnings(config.Logger),
+		unary: &unaryCalls{dialer: d}, releases: &backgroundReleases{byKey: map[string][]pendingRelease{}},
+		lanes: map[time.Duration]*lane{}, sessions: map[*session]chan struct{}{},
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c, nil
@@ -63,7 +88,9 @@ func newClient(config Config, getenv func(string) string) (*Client, error) {
 // Close fails waiting and later calls, and reports every lock as lost. It releases the locks, except
 // those of running [Client.WithLock] calls: each stays locked until its function returns, which Close
 // does not wait for. If the daemon is restarting, Close waits for it for up to the connect timeout.
+// It waits for background releases, and leaves sessionless locks held.
 func (c *Client) Close() error {
+	c.releases.flush()
 	c.mu.Lock()
 	c.cancel()
 	sessions := maps.Clone(c.sessions)
@@ -81,7 +108,29 @@ func (c *Client) Close() error {
 	for _, disconnected := range sessions {
 		<-disconnected
 	}
+	c.releases.flush() // those that began meanwhile
+	c.sessionless.Wait()
+	c.unary.close()
 	return nil
+}
+
+// untilClosed returns a context that also ends with the client, with [ErrClosed] as its cause.
+// If ctx ends, the cause is its error, as in Acquire.
+func (c *Client) untilClosed(ctx context.Context) (context.Context, context.CancelFunc) {
+	joined, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	byCaller, byClose := func() { cancel(ctx.Err()) }, func() { cancel(ErrClosed) }
+	// AfterFunc would notice an earlier end only after the call has begun.
+	if ctx.Err() != nil {
+		byCaller()
+	} else if c.ctx.Err() != nil {
+		byClose()
+	}
+	stopCaller, stopClose := context.AfterFunc(ctx, byCaller), context.AfterFunc(c.ctx, byClose)
+	return joined, func() {
+		stopCaller()
+		stopClose()
+		cancel(nil)
+	}
 }
 
 // Acquire waits for the lock until ctx ends or the time given by [WithWait] passes. After an error
@@ -130,11 +179,12 @@ func (c *Client) acquire(ctx context.Context, keys []string, options []Option) (
 	if err := resolveNesting(ctx, c, r); err != nil {
 		return nil, err
 	}
+	r.lane = c.lane(r.grace)
 	start := time.Now()
 	if r.wait == 0 {
 		return c.retry(ctx, r, 0, start)
 	}
-	ticket := c.admission.join(r.keys)
+	ticket := r.lane.admission.join(r.keys)
 	defer ticket.leave()
 	if !ticket.tryAdmit() {
 		if r.owner != "" || r.reader != nil {
@@ -159,9 +209,13 @@ func (c *Client) retry(ctx context.Context, r *request, total time.Duration, sta
 		wait := max(total-time.Since(start), 0)
 		pending := &call{kind: acquireCall, request: r, wait: min(wait, maxWait)}
 		pending.outageLimit = max(r.wait, c.config.ConnectTimeout) - time.Since(start)
-		s, err := c.startAcquire(pending)
+		s, releases, err := c.startAcquire(pending)
 		if err != nil {
 			return nil, err
+		}
+		if s == nil {
+			settle(ctx, releases)
+			continue
 		}
 		lock, err := s.finishAcquire(ctx, c, pending)
 		switch {
@@ -173,9 +227,9 @@ func (c *Client) retry(ctx context.Context, r *request, total time.Duration, sta
 		case wait > maxWait && errors.Is(err, ErrBusy) && !errors.Is(err, ErrDeadlock):
 			backoff(ctx, 0, forever)
 		case errors.Is(err, ErrUnavailable) || errors.Is(err, ErrLost):
-			outage = c.explain(err)
-			remaining := c.retryPeriod(r.wait) - time.Since(start)
-			if remaining <= 0 {
+			outage = c.dialer.explain(err)
+			remaining := c.dialer.retryPeriod(r.wait) - time.Since(start)
+			if remaining <= 0 || r.callerRetries {
 				return nil, outage
 			}
 			backoff(ctx, attempt, remaining)
@@ -189,42 +243,37 @@ func (c *Client) retry(ctx context.Context, r *request, total time.Duration, sta
 	return nil, ctx.Err()
 }
 
-// explain adds advice to the error of a client that has never reached a daemon.
-func (c *Client) explain(err error) error {
-	if c.dialer.connected.Load() || !errors.Is(err, ErrUnavailable) {
-		return err
-	}
-	return fmt.Errorf("%w; no daemon was reached at %s: start holdfastd, or set HOLDFAST_ADDRESS or Config.Addresses",
-		err, strings.Join(c.config.Addresses, ", "))
-}
-
-// retryPeriod is short for a client that has never connected, whose address is probably wrong.
-func (c *Client) retryPeriod(wait time.Duration) time.Duration {
-	if c.dialer.connected.Load() {
-		return max(wait, c.config.ConnectTimeout)
-	}
-	return c.config.ConnectTimeout
-}
-
-// startAcquire gives the call to a session, and returns that session.
-func (c *Client) startAcquire(pending *call) (*session, error) {
+// startAcquire gives the call to a session and returns that, or else the background releases that
+// the call must wait for because a stream would not order it after them.
+func (c *Client) startAcquire(pending *call) (*session, []*call, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ctx.Err() != nil {
-		return nil, ErrClosed
+		return nil, nil, ErrClosed
 	}
-	if r := pending.request; r.owner != "" || r.reader != nil {
+	r, l := pending.request, pending.request.lane
+	if r.owner != "" || r.reader != nil {
 		for s := range c.sessions { // a retired session still has its locks
 			if entered, err := s.reenter(pending); entered || err != nil {
-				return s, err
+				return s, nil, err
 			}
 		}
 	}
-	if c.session != nil && c.session.startAcquire(pending) {
-		return c.session, nil
+	ordered := l.session
+	if r.owner != "" || r.reader != nil || r.lender != nil {
+		ordered = nil // its owner may be that of a hold which is being released
 	}
-	s, disconnected := newSession(c.config, c.log), make(chan struct{})
-	c.session, c.sessions[s] = s, disconnected
+	if releases := c.releases.on(r.keys, ordered); releases != nil {
+		return nil, releases, nil
+	}
+	if l.session != nil && l.session.startAcquire(pending) {
+		return l.session, nil, nil
+	}
+	if releases := c.releases.on(r.keys, nil); releases != nil {
+		return nil, releases, nil
+	}
+	s, disconnected := newSession(l.config, c.log), make(chan struct{})
+	l.session, c.sessions[s] = s, disconnected
 	s.startAcquire(pending)
 	go func() {
 		defer close(disconnected)
@@ -233,5 +282,5 @@ func (c *Client) startAcquire(pending *call) (*session, error) {
 		defer c.mu.Unlock()
 		delete(c.sessions, s)
 	}()
-	return s, nil
+	return s, nil, nil
 }

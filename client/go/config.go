@@ -32,6 +32,10 @@ type Config struct {
 	// ConnectTimeout is how long to try to reach a daemon. Once the client has connected, an acquire
 	// keeps trying for its whole wait if that is longer. The default is 5 s.
 	ConnectTimeout time.Duration
+	// BackgroundRelease makes a release return without waiting for the daemon. It still reports a known
+	// loss, and this client's later calls find the key free. Another process can find it busy for one
+	// more round trip. Call [Client.Close] before the program ends.
+	BackgroundRelease bool
 
 	// TLSCA is a PEM file that enables TLS for TCP addresses and verifies the daemon. HOLDFAST_TLS_CA.
 	TLSCA string

@@ -56,7 +56,7 @@ func newDialer(config Config) (*dialer, error) {
 // with runs use on a new connection, so that a load balancer can pick another daemon each time.
 func (d *dialer) with(use func(*grpc.ClientConn) error) error {
 	turn := d.failures.Load()
-	address := d.config.Addresses[turn%uint64(len(d.config.Addresses))]
+	address := d.address(turn)
 	conn, err := d.dial(address)
 	if err != nil {
 		// The settings were valid at first: the files may be in the middle of a rotation.
@@ -72,10 +72,31 @@ func (d *dialer) with(use func(*grpc.ClientConn) error) error {
 	return fmt.Errorf("%w (daemon %s)", err, address)
 }
 
+func (d *dialer) address(turn uint64) string {
+	return d.config.Addresses[turn%uint64(len(d.config.Addresses))]
+}
+
 // attemptTimeout leaves time for the other addresses if one is silent.
 func (d *dialer) attemptTimeout() time.Duration {
 	total := d.config.ConnectTimeout
 	return max(total/time.Duration(len(d.config.Addresses)), min(total, time.Second))
+}
+
+// explain adds advice to the error of a client that has never reached a daemon.
+func (d *dialer) explain(err error) error {
+	if d.connected.Load() || !errors.Is(err, ErrUnavailable) {
+		return err
+	}
+	return fmt.Errorf("%w; no daemon was reached at %s: start holdfastd, or set HOLDFAST_ADDRESS or Config.Addresses",
+		err, strings.Join(d.config.Addresses, ", "))
+}
+
+// retryPeriod is short for a client that has never connected, whose address is probably wrong.
+func (d *dialer) retryPeriod(wait time.Duration) time.Duration {
+	if d.connected.Load() {
+		return max(wait, d.config.ConnectTimeout)
+	}
+	return d.config.ConnectTimeout
 }
 
 func (d *dialer) dial(address string) (*grpc.ClientConn, error) {
@@ -187,7 +208,11 @@ func withProcessMetadata(ctx context.Context) context.Context {
 }
 
 func isPrintableWord(text string) bool {
-	return text != "" && !strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' })
+	return isPrintable(text) && !strings.Contains(text, " ")
+}
+
+func isPrintable(text string) bool {
+	return text != "" && !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' })
 }
 
 // backoff pauses for up to a second, with jitter. It returns false if ctx ends first.

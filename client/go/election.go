@@ -30,11 +30,15 @@ type Leader struct {
 // Campaign waits until the caller leads the election, and publishes value to observers.
 // Candidates are elected in order of arrival. Leadership has no max hold.
 func (c *Client) Campaign(ctx context.Context, election, value string, options ...Option) (*Leadership, error) {
-	lock, err := c.Acquire(ctx, election, slices.Concat(options, []Option{WithFIFO(), WithMaxHold(0), WithNote(value), asElection})...)
+	lock, err := c.Acquire(ctx, election, candidacy(value, options)...)
 	if err != nil {
 		return nil, err
 	}
 	return &Leadership{lock}, nil
+}
+
+func candidacy(value string, options []Option) []Option {
+	return slices.Concat(options, []Option{WithFIFO(), WithMaxHold(0), WithNote(value), asElection})
 }
 
 func asElection(r *request) { r.election = true }
@@ -51,15 +55,16 @@ func (c *Client) Observe(ctx context.Context, election string) iter.Seq2[Leader,
 		defer cancel(nil)
 		stop := context.AfterFunc(c.ctx, func() { cancel(ErrClosed) })
 		defer stop()
+		settle(ctx, c.releases.on([]string{election}, nil))
 		o := observer{dialer: c.dialer, key: election, yield: yield}
 		for attempt, start := 0, time.Now(); ; attempt++ {
 			err := c.dialer.with(func(conn *grpc.ClientConn) error { return o.watch(ctx, pb.NewLockServiceClient(conn)) })
 			if o.stopped {
 				return
 			}
-			timedOut := attempt+1 >= len(c.config.Addresses) && time.Since(start) > c.retryPeriod(forever)
+			timedOut := attempt+1 >= len(c.config.Addresses) && time.Since(start) > c.dialer.retryPeriod(forever)
 			if !errors.Is(err, ErrUnavailable) || timedOut || !backoff(ctx, attempt, forever) {
-				yield(Leader{}, causeOr(ctx, c.explain(err)))
+				yield(Leader{}, causeOr(ctx, c.dialer.explain(err)))
 				return
 			}
 		}

@@ -175,6 +175,7 @@ type LostError struct {
 	Key    string
 	Reason LossReason
 	detail string
+	closed bool // the client was closed
 }
 
 func (e *LostError) Error() string {
@@ -189,3 +190,6 @@ func (e *LostError) Error() string {
 }
 
 func (e *LostError) Unwrap() error { return ErrLost }
+
+// Is lets the loss also match [ErrClosed] if closing the client caused it.
+func (e *LostError) Is(target error) bool { return e.closed && target == ErrClosed }

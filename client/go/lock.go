@@ -134,6 +134,7 @@ func (l *Lock) Heartbeat(ctx context.Context) error {
 // Release releases the lock, and returns a [*LostError] if it was lost before. Further calls
 // return nil. It takes no context because it must also run after a cancellation. If the daemon is
 // silent it returns [ErrUnavailable] after 10 s, and the release continues in the background.
+// With [Config.BackgroundRelease] it does not wait for the daemon.
 func (l *Lock) Release() error {
 	calls, loss := l.startRelease()
 	l.finish(ErrReleased)
@@ -155,6 +156,10 @@ func (l *Lock) startRelease() (calls []*call, loss error) {
 	l.claim.locks = slices.DeleteFunc(l.claim.locks, func(other *Lock) bool { return other == l })
 	if len(l.claim.locks) == 0 {
 		calls = l.session.releaseLocked(l.claim, now)
+	}
+	// After Close nothing would flush them, and the process may be about to exit.
+	if l.client.config.BackgroundRelease && l.client.ctx.Err() == nil {
+		calls = l.client.releases.adopt(l.session, calls)
 	}
 	return calls, loss
 }

@@ -56,6 +56,10 @@ func WithMinHold(d time.Duration) Option { return func(r *request) { r.minHold =
 // WithHeartbeat loses the lock unless [Lock.Heartbeat] is called at least every d.
 func WithHeartbeat(d time.Duration) Option { return func(r *request) { r.feed = durationpb.New(d) } }
 
+// WithReconnectGrace gives this lock a longer reconnect grace than that of the client's [Config].
+// Each value uses one more session.
+func WithReconnectGrace(d time.Duration) Option { return func(r *request) { r.grace = d } }
+
 // WithOwner acts as the [Lock.Owner] of another lock, possibly from another process.
 func WithOwner(owner string) Option { return func(r *request) { r.owner = owner } }
 
@@ -68,10 +72,13 @@ type request struct {
 	mode                                pb.Mode
 	limit                               uint32
 	ordering                            pb.Ordering
-	wait                                time.Duration
+	wait, grace                         time.Duration
 	lease, maxHold, minHold, feed       *durationpb.Duration
 
 	scoped, semaphore, election bool // which call made the request
+	callerRetries               bool // an outage is an error at once
+
+	lane *lane
 
 	// Enclosing locks, from the context.
 	reader *Lock // a read lock on the same key, to reenter
@@ -79,8 +86,8 @@ type request struct {
 }
 
 func newRequest(ctx context.Context, namespace string, keys []string, options []Option) (*request, error) {
-	if ctx == nil {
-		return nil, fmt.Errorf("%w: the context is nil", ErrInvalidArgument)
+	if err := checkContext(ctx); err != nil {
+		return nil, err
 	}
 	r := &request{namespace: namespace, keys: slices.Clone(keys), mode: pb.Mode_MODE_EXCLUSIVE, wait: forever}
 	for _, option := range options {
@@ -101,7 +108,8 @@ func newRequest(ctx context.Context, namespace string, keys []string, options []
 	if span := trace.SpanContextFromContext(ctx); span.IsValid() {
 		r.traceparent = fmt.Sprintf("00-%s-%s-%s", span.TraceID(), span.SpanID(), span.TraceFlags())
 	}
-	return r, cmp.Or(checkKeys(keys), r.checkRanges(), checkText("owner", r.owner, 256), checkText("note", r.note, 1024))
+	return r, cmp.Or(checkKeys(keys), r.checkRanges(), checkSessionTime("WithReconnectGrace", r.grace),
+		checkText("owner", r.owner, 256), checkText("note", r.note, 1024))
 }
 
 // checkRanges does not leave these to the daemon, which never sees a local reentry.
@@ -124,6 +132,13 @@ func (r *request) checkRanges() error {
 		return nil
 	}
 	return fmt.Errorf("%w: %s", ErrInvalidArgument, problem)
+}
+
+func checkContext(ctx context.Context) error {
+	if ctx == nil {
+		return fmt.Errorf("%w: the context is nil", ErrInvalidArgument)
+	}
+	return nil
 }
 
 func checkKeys(keys []string) error {

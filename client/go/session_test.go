@@ -73,7 +73,7 @@ func (f fixture) grant(c *call) {
 func (f fixture) acquireWith(ctx context.Context, key string, options ...Option) *Lock {
 	c := f.start(key, options...)
 	f.grant(c)
-	lock, err := f.finishAcquire(ctx, nil, c)
+	lock, err := f.finishAcquire(ctx, &Client{}, c)
 	expect(f.t, err, nil)
 	return lock
 }

@@ -41,7 +41,7 @@ func (o object) texts(name string) (texts []string) {
 	return texts
 }
 
-var clients, locks, blocks sync.Map
+var clients, locks, blocks, loops, sessionless sync.Map
 
 func lookup[T any](from *sync.Map, name string) *T {
 	value, _ := from.Load(name)
@@ -51,6 +51,16 @@ func lookup[T any](from *sync.Map, name string) *T {
 
 func handle(ctx context.Context, r object) (object, error) {
 	client, lock := lookup[holdfast.Client](&clients, r.text("client")), lookup[holdfast.Lock](&locks, r.text("lock"))
+	if lock := lookup[holdfast.SessionlessLock](&sessionless, r.text("lock")); lock != nil {
+		switch r.text("op") {
+		case "release":
+			return object{}, lock.Release(ctx)
+		case "check":
+			return object{"held": lock.Err() == nil}, nil
+		case "renew":
+			return object{}, lock.Renew(ctx, r.millis("lease_ms"))
+		}
+	}
 	switch r.text("op") {
 	case "connect":
 		return object{}, connect(r)
@@ -98,6 +108,25 @@ func handle(ctx context.Context, r object) (object, error) {
 		return keep(r, leadership.Lock), nil
 	case "observe":
 		return observe(ctx, client, r)
+	case "exit":
+		if err := errors.Join(lock.Release(), client.Close()); err != nil {
+			return nil, err
+		}
+		os.Exit(0)
+	case "lead":
+		return object{}, lead(ctx, client, r)
+	case "term", "finish", "cancel":
+		return control(lookup[loop](&loops, r.text("lock")), r), nil
+	case "inspect":
+		return inspect(ctx, client, r)
+	case "acquire_sessionless":
+		ctx, cancel := cancellable(ctx, r)
+		defer cancel()
+		lock, err := client.AcquireSessionless(ctx, r.text("key"), lockOptions(r)...)
+		return keepSessionless(r, lock, err)
+	case "restore":
+		lock, err := client.Restore(r.text("handle"))
+		return keepSessionless(r, lock, err)
 	}
 	return nil, fmt.Errorf("unknown op %q", r.text("op"))
 }
@@ -108,6 +137,7 @@ func connect(r object) error {
 		ReconnectGrace: r.millis("reconnect_grace_ms"), ConnectTimeout: r.millis("connect_timeout_ms"),
 		TLSCA: r.text("tls_ca"), TLSCert: r.text("tls_cert"), TLSKey: r.text("tls_key"),
 		TLSServerName: r.text("tls_server_name"), Token: r.text("token"), TokenFile: r.text("token_file"),
+		BackgroundRelease: r["background_release"] == true,
 	})
 	clients.Store(r.text("client"), client)
 	return err
@@ -115,11 +145,21 @@ func connect(r object) error {
 
 func keep(r object, lock *holdfast.Lock) object {
 	blocks.Delete(r.text("lock"))
+	sessionless.Delete(r.text("lock"))
 	locks.Store(r.text("lock"), lock)
 	return object{"tokens": lock.Tokens(), "owner": lock.Owner()}
 }
 
-func acquire(ctx context.Context, client *holdfast.Client, r object) (object, error) {
+func keepSessionless(r object, lock *holdfast.SessionlessLock, err error) (object, error) {
+	if err != nil {
+		return nil, err
+	}
+	sessionless.Store(r.text("lock"), lock)
+	shown := fmt.Sprintf("%[1]v %+[1]v %#[1]v %[1]s", lock)
+	return object{"tokens": []int64{lock.Token()}, "key": lock.Key(), "handle": lock.Serialize(), "shown": shown}, nil
+}
+
+func lockOptions(r object) []holdfast.Option {
 	options := []holdfast.Option{holdfast.WithOwner(r.text("owner")), holdfast.WithNote(r.text("note"))}
 	for name, option := range map[string]func(time.Duration) holdfast.Option{
 		"wait_ms": holdfast.WithWait, "lease_ms": holdfast.WithLease, "max_hold_ms": holdfast.WithMaxHold,
@@ -135,12 +175,21 @@ func acquire(ctx context.Context, client *holdfast.Client, r object) (object, er
 	case "permit":
 		options = append(options, holdfast.WithPermits(uint32(r.number("limit"))))
 	}
+	return options
+}
+
+func cancellable(ctx context.Context, r object) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	if r["cancel_after_us"] != nil {
 		time.AfterFunc(time.Duration(r.number("cancel_after_us"))*time.Microsecond, cancel)
 	}
-	lock, err := client.AcquireAll(ctx, r.texts("keys"), options...)
+	return ctx, cancel
+}
+
+func acquire(ctx context.Context, client *holdfast.Client, r object) (object, error) {
+	ctx, cancel := cancellable(ctx, r)
+	defer cancel()
+	lock, err := client.AcquireAll(ctx, r.texts("keys"), lockOptions(r)...)
 	if err != nil {
 		return nil, err
 	}
@@ -293,6 +342,64 @@ func observe(ctx context.Context, client *holdfast.Client, r object) (object, er
 		}
 	}
 	return object{"values": values}, nil
+}
+
+// loop is a running Lead call.
+type loop struct {
+	cancel  context.CancelFunc
+	results chan error
+
+	mu               sync.Mutex
+	started, running int
+	ctx              context.Context // of the latest term
+	tokens           []int64
+}
+
+func lead(ctx context.Context, client *holdfast.Client, r object) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	l := &loop{cancel: cancel, results: make(chan error, 1)}
+	loops.Store(r.text("lock"), l)
+	return client.Lead(ctx, r.text("key"), r.text("value"), func(ctx context.Context, term *holdfast.Leadership) error {
+		l.mu.Lock()
+		l.started, l.running, l.ctx, l.tokens = l.started+1, l.running+1, ctx, term.Tokens()
+		l.mu.Unlock()
+		err := <-l.results
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.running--
+		return err
+	})
+}
+
+func control(l *loop, r object) object {
+	switch {
+	case l == nil:
+		return object{"started": 0}
+	case r.text("op") == "cancel":
+		l.cancel()
+	case r["fail"] == true:
+		l.results <- errors.New("the work failed")
+	case r.text("op") == "finish":
+		l.results <- nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return object{"started": l.started, "running": l.running, "tokens": l.tokens, "stopping": l.ctx != nil && l.ctx.Err() != nil}
+}
+
+func inspect(ctx context.Context, client *holdfast.Client, r object) (object, error) {
+	state, err := client.Inspect(ctx, r.text("key"))
+	holders, waiters := []object{}, []object{}
+	for _, h := range state.Holders {
+		holders = append(holders, object{"note": h.Note, "token": h.Token, "pid": h.Client.PID})
+	}
+	for _, w := range state.Waiters {
+		waiters = append(waiters, object{"note": w.Note})
+	}
+	return object{
+		"locked": state.Locked, "holders": holders, "holder_count": state.HolderCount, "waiters": waiters, "waiter_count": state.WaiterCount,
+	}, err
 }
 
 func describe(err error) object {

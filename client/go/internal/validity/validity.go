@@ -8,6 +8,8 @@ import (
 	"math"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	pb "holdfast.example/holdfast/api/v1"
 )
 
@@ -79,6 +81,23 @@ func (h *Hold) FirstLease() time.Duration { return h.firstLease }
 // AtMaxHold reports whether the max hold determines Until. The last lease is cut to the max hold
 // but counted from another request, so the two can differ slightly.
 func (h *Hold) AtMaxHold() bool { return h.maxHoldEnd <= h.leaseEnd+h.margin }
+
+// Lease is a grant or a renewal.
+type Lease interface {
+	GetLease() *durationpb.Duration
+	GetWaited() *durationpb.Duration
+	GetMaxHoldRemaining() *durationpb.Duration
+	GetSafetyMargin() *durationpb.Duration
+}
+
+// Sessionless returns until when the response to a request that left at sent makes a lock valid.
+func Sessionless(sent time.Duration, l Lease) time.Duration {
+	span := l.GetLease().AsDuration()
+	if remaining := l.GetMaxHoldRemaining(); remaining != nil {
+		span = min(span, remaining.AsDuration())
+	}
+	return sent + l.GetWaited().AsDuration() + span - l.GetSafetyMargin().AsDuration()
+}
 
 // Session is the validity of a session.
 type Session struct{ span, until time.Duration }

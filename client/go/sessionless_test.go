@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package holdfast
+
+import (
+	"context"
+	"testing"
+	"time"
+)
+
+func TestASessionlessLockRejectsOptionsThatNeedASession(t *testing.T) {
+	client := connect(t)
+	for _, option := range []Option{
+		WithOwner("0123456789abcdef"), WithMinHold(time.Second), WithHeartbeat(time.Second), WithReconnectGrace(time.Minute),
+	} {
+		_, err := client.AcquireSessionless(t.Context(), t.Name(), option)
+		expect(t, err, ErrInvalidArgument)
+	}
+}
+
+func TestASessionlessReleaseCanBeRepeatedAfterItsContextEnded(t *testing.T) {
+	client := connect(t)
+	lock, err := client.TryAcquireSessionless(t.Context(), t.Name())
+	expect(t, err, nil)
+	expired, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	expect(t, lock.Release(expired), context.DeadlineExceeded)
+	expect(t, lock.Err(), ErrReleased)
+	state, err := client.Inspect(t.Context(), t.Name())
+	expect(t, err, nil)
+	if h := state.Holders[0]; h.Token != lock.Token() || h.Mode != ModeExclusive || h.Client.Name != client.config.Name || h.ExpiresIn <= 0 {
+		t.Errorf("the holder is %+v", h)
+	}
+	expect(t, lock.Release(t.Context()), nil)
+	_, err = client.TryAcquire(t.Context(), t.Name())
+	expect(t, err, nil)
+}

@@ -1,0 +1,166 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package holdfast
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+
+	pb "holdfast.example/holdfast/api/v1"
+)
+
+// unaryCalls makes the calls that need no session, over one connection that it replaces if it fails.
+type unaryCalls struct {
+	dialer *dialer
+
+	mu      sync.Mutex
+	current *sharedConn
+	closed  bool
+}
+
+// sharedConn is closed when it is no longer the current one and its last call has returned.
+type sharedConn struct {
+	*grpc.ClientConn
+	address string
+	turn    uint64
+	users   int
+}
+
+// rpc calls one method. Its options receive the trailer.
+type rpc func(context.Context, pb.LockServiceClient, ...grpc.CallOption) error
+
+// retry repeats attempt during an outage, until each address has been tried and the retry period for
+// this wait has passed.
+func (u *unaryCalls) retry(ctx context.Context, wait time.Duration, attempt func() error) error {
+	start := time.Now()
+	for failures := 1; ; failures++ {
+		err := attempt()
+		switch {
+		case err == nil:
+			return nil
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case !errors.Is(err, ErrUnavailable):
+			return err
+		}
+		if rounds := failures / len(u.dialer.config.Addresses); rounds > 0 {
+			remaining := u.dialer.retryPeriod(wait) - time.Since(start)
+			if remaining <= 0 {
+				return u.dialer.explain(err)
+			}
+			if !backoff(ctx, rounds-1, remaining) {
+				return context.Cause(ctx)
+			}
+		}
+	}
+}
+
+// once makes the call at the current daemon, which may take wait and then the response timeout.
+// If it fails, sent reports whether the request may have left this process.
+func (u *unaryCalls) once(ctx context.Context, wait time.Duration, call rpc) (sent bool, err error) {
+	conn, err := u.borrow()
+	if err != nil {
+		return false, err
+	}
+	failed := false
+	defer func() { u.giveBack(conn, failed) }()
+	// An address that is silent must not use up a long wait.
+	state := conn.connect(ctx, u.dialer.attemptTimeout())
+	if ctx.Err() != nil {
+		return false, context.Cause(ctx)
+	}
+	err = errNoResponse
+	if state == connectivity.Ready || state == connectivity.TransientFailure { // the call reports the failure's cause
+		limited, cancel := context.WithTimeout(ctx, wait+responseTimeout)
+		defer cancel()
+		var trailer metadata.MD
+		var remote peer.Peer
+		if err = call(limited, pb.NewLockServiceClient(conn), grpc.Trailer(&trailer), grpc.Peer(&remote)); err == nil {
+			u.dialer.connected.Store(true)
+			return true, nil
+		}
+		sent, err = remote.Addr != nil || state == connectivity.Ready, rpcError(err, trailer)
+	}
+	if state == connectivity.Ready {
+		u.dialer.connected.Store(true)
+	}
+	failed = ctx.Err() == nil && errors.Is(err, ErrUnavailable)
+	return sent, fmt.Errorf("%w (daemon %s)", err, conn.address)
+}
+
+// call is retry and once, for a request that does not wait and is safe to repeat.
+func (u *unaryCalls) call(ctx context.Context, call rpc) error {
+	return u.retry(ctx, 0, func() error {
+		_, err := u.once(ctx, 0, call)
+		return err
+	})
+}
+
+func (u *unaryCalls) borrow() (*sharedConn, error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.closed {
+		return nil, ErrClosed
+	}
+	if u.current == nil {
+		turn := u.dialer.failures.Load()
+		address := u.dialer.address(turn)
+		conn, err := u.dialer.dial(address)
+		if err != nil {
+			// The settings were valid at first: the files may be in the middle of a rotation.
+			return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
+		}
+		u.current = &sharedConn{ClientConn: conn, address: address, turn: turn}
+	}
+	u.current.users++
+	return u.current, nil
+}
+
+func (u *unaryCalls) giveBack(conn *sharedConn, failed bool) {
+	u.mu.Lock()
+	if failed && u.current == conn {
+		u.current = nil
+		u.dialer.failures.CompareAndSwap(conn.turn, conn.turn+1)
+	}
+	conn.users--
+	unused := conn.users == 0 && u.current != conn
+	u.mu.Unlock()
+	if unused {
+		conn.Close()
+	}
+}
+
+func (u *unaryCalls) close() {
+	u.mu.Lock()
+	conn := u.current
+	u.closed, u.current = true, nil
+	unused := conn != nil && conn.users == 0
+	u.mu.Unlock()
+	if unused {
+		conn.Close()
+	}
+}
+
+// connect returns the connection's state once it is ready or has failed, or after the timeout.
+func (c *sharedConn) connect(ctx context.Context, timeout time.Duration) connectivity.State {
+	state := c.GetState()
+	if state == connectivity.Ready {
+		return state
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for ; state == connectivity.Idle || state == connectivity.Connecting; state = c.GetState() {
+		if c.Connect(); !c.WaitForStateChange(ctx, state) {
+			return c.GetState()
+		}
+	}
+	return state
+}
