@@ -40,6 +40,10 @@ def expect_tokens(command, folder, **env):
     assert re.search(r"fencing token [1-9]\d*", output), f"{command} printed {output!r}"
 
 
+def run_fragment(body, command, folder):
+    (expect_tokens if "fencing token" in body else shell)(command, folder)
+
+
 def run_tests(command, folder, **env):
     return shell(f'PATH="$HOLDFAST_BIN:$PATH" {command}', folder, HOLDFAST_TEST_ADDRESS="", HOLDFAST_TEST_BINARY="", **env)
 
@@ -70,10 +74,13 @@ def go(folder):
     bodies = (f'"{i}": func(ctx context.Context, client *holdfast.Client) error {{\n{body}}},' for i, body in enumerate(fragments))
     write(app / "main.go", GO_FRAGMENTS % "".join(bodies))
     shell("go build", app, **env)
-    for i in range(len(fragments)):
-        expect_tokens(f"./app {i}", app)
+    for i, body in enumerate(fragments):
+        run_fragment(body, f"./app {i}", app)
     write(app / "main_test.go", *blocks("client/go/README.md", "go", testing=True))
     assert run_tests("go test -v -vet=off", app, **env).count("--- PASS") == 2
+    page = "client/go/holdfastgocron/README.md"
+    write(folder / "cron/main.go", *blocks(page, "go"))
+    expect_tokens(f"go mod init app\n{blocks(page, 'sh')[0]}\ngo run .", folder / "cron", **env)
 
 
 JAVA_POM = """<project><modelVersion>4.0.0</modelVersion><groupId>app</groupId><artifactId>app</artifactId><version>1</version>
@@ -147,8 +154,8 @@ def cpp(folder):
     write(folder / "fragments.cc", CPP_FRAGMENTS % ",".join(f"[](holdfast::LockClient& client) {{\n{body}}}" for body in fragments))
     write(folder / "tests.cc", *blocks(page, "cpp", testing=True))
     expect_tokens('cmake -B out -DCMAKE_PREFIX_PATH="$PREFIX"; cmake --build out; out/app', folder, **env)
-    for i in range(len(fragments)):
-        expect_tokens(f"out/fragments {i}", folder)
+    for i, body in enumerate(fragments):
+        run_fragment(body, f"out/fragments {i}", folder)
     assert "[  PASSED  ] 2 tests" in run_tests("out/tests", folder)
 
 
