@@ -7,6 +7,7 @@ import example.holdfast.HeldLock;
 import example.holdfast.HoldfastClient;
 import example.holdfast.HoldfastException;
 import example.holdfast.InvalidArgumentException;
+import example.holdfast.KeyState;
 import example.holdfast.LeaderObserver;
 import example.holdfast.LockBusyException;
 import example.holdfast.LockLostException;
@@ -14,6 +15,7 @@ import example.holdfast.LockOptions;
 import example.holdfast.PermissionDeniedException;
 import example.holdfast.ResourceExhaustedException;
 import example.holdfast.SelfWaitException;
+import example.holdfast.SessionlessLock;
 import example.holdfast.UnauthenticatedException;
 import example.holdfast.UnavailableException;
 import java.io.BufferedReader;
@@ -49,6 +51,8 @@ public final class Driver {
   private static final Map<String, HoldfastClient> CLIENTS = new ConcurrentHashMap<>();
   private static final Map<String, HeldLock> LOCKS = new ConcurrentHashMap<>();
   private static final Map<String, Block> BLOCKS = new ConcurrentHashMap<>();
+  private static final Map<String, SessionlessLock> SESSIONLESS = new ConcurrentHashMap<>();
+  private static final Map<String, Loop> LOOPS = new ConcurrentHashMap<>();
   private static final Map<Class<?>, String> ERRORS = Map.of(
       LockBusyException.class, "busy",
       LockLostException.class, "lost",
@@ -63,6 +67,45 @@ public final class Driver {
   /** A running scoped block, which executes its steps until it gets {@code LEAVE}. */
   private record Block(HoldfastClient client, BlockingQueue<Runnable> steps, CompletableFuture<Object> result) {
     static final Runnable LEAVE = () -> { };
+  }
+
+  /** A running leader loop. */
+  private static final class Loop {
+    final Thread caller = Thread.currentThread();
+    private int started;
+    private int running;
+    private List<Long> tokens = List.of();
+    private boolean stopping;
+    private Boolean fails; // null until the work may end
+
+    synchronized Object work(HeldLock leadership) {
+      started++;
+      running++;
+      tokens = leadership.tokens();
+      stopping = false;
+      fails = null;
+      while (fails == null) {
+        try {
+          wait();
+        } catch (InterruptedException e) {
+          stopping = true;
+        }
+      }
+      running--;
+      if (fails) {
+        throw new IllegalStateException("the work failed");
+      }
+      return null;
+    }
+
+    synchronized void finish(boolean fail) {
+      fails = fail;
+      notifyAll();
+    }
+
+    synchronized Map<String, Object> term() {
+      return Map.of("started", started, "running", running, "tokens", tokens, "stopping", stopping);
+    }
   }
 
   private final JsonNode request;
@@ -105,12 +148,13 @@ public final class Driver {
   private void handle() throws InterruptedException {
     HeldLock lock = LOCKS.get(text("lock"));
     ifMillis("wait_ms", wait -> options = options.withWait(wait));
+    SessionlessLock sessionless = SESSIONLESS.get(text("lock"));
     switch (text("op")) {
       case "connect" -> connect();
       case "close" -> client.close();
-      case "acquire" -> acquire();
-      case "release" -> release(lock);
-      case "check" -> response.put("held", lock.isHeld());
+      case "acquire" -> keep(client.acquireAll(List.of(texts("keys")), acquireOptions()));
+      case "release" -> release(lock, sessionless);
+      case "check" -> response.put("held", sessionless == null ? lock.isHeld() : sessionless.isHeld());
       case "await_loss" -> awaitLoss(lock);
       case "heartbeat" -> lock.heartbeat();
       case "nest" -> nest();
@@ -122,6 +166,22 @@ public final class Driver {
       case "dispatch" -> dispatch();
       case "campaign" -> keep(client.campaign(text("key"), text("value")));
       case "observe" -> observe();
+      case "exit" -> {
+        lock.close();
+        System.exit(0);
+      }
+      case "lead" -> {
+        Loop loop = new Loop();
+        LOOPS.put(text("lock"), loop);
+        client.lead(text("key"), text("value"), loop::work);
+      }
+      case "term" -> response.putAll(LOOPS.getOrDefault(text("lock"), new Loop()).term());
+      case "finish" -> LOOPS.get(text("lock")).finish(request.path("fail").asBoolean());
+      case "cancel" -> LOOPS.get(text("lock")).caller.interrupt();
+      case "inspect" -> inspect();
+      case "acquire_sessionless" -> keep(client.acquireSessionless(text("key"), acquireOptions()));
+      case "restore" -> keep(client.restore(text("handle")));
+      case "renew" -> renew(sessionless);
       default -> throw new IllegalArgumentException("unknown op " + text("op"));
     }
   }
@@ -156,10 +216,11 @@ public final class Driver {
     ifSet("tls_server_name", builder::tlsServerName);
     ifSet("token", builder::token);
     ifSet("token_file", path -> builder.tokenFile(Path.of(path)));
+    builder.backgroundRelease(request.path("background_release").asBoolean());
     CLIENTS.put(text("client"), builder.build());
   }
 
-  private void acquire() throws InterruptedException {
+  private LockOptions acquireOptions() {
     options = switch (text("mode")) {
       case "shared" -> options.withShared();
       case "permit" -> options.withPermits(request.path("limit").asInt());
@@ -172,19 +233,47 @@ public final class Driver {
     ifSet("cancel_after_us", delay -> CompletableFuture
         .delayedExecutor(Long.parseLong(delay), TimeUnit.MICROSECONDS, Runnable::run)
         .execute(Thread.currentThread()::interrupt));
-    keep(client.acquireAll(List.of(texts("keys")), options.withOwner(text("owner")).withNote(text("note"))));
+    return options.withOwner(text("owner")).withNote(text("note"));
+  }
+
+  private void inspect() throws InterruptedException {
+    KeyState state = client.inspect(text("key"));
+    response.put("locked", state.locked());
+    response.put("holders", state.holders().stream()
+        .map(holder -> Map.of("note", holder.note(), "token", holder.token(), "pid", holder.client().pid()))
+        .toList());
+    response.put("waiters", state.waiters().stream().map(waiter -> Map.of("note", waiter.note())).toList());
+    response.put("holder_count", state.holderCount());
+    response.put("waiter_count", state.waiterCount());
+  }
+
+  private void renew(SessionlessLock lock) throws InterruptedException {
+    if (request.hasNonNull("lease_ms")) {
+      lock.renew(Duration.ofMillis(request.get("lease_ms").asLong()));
+    } else {
+      lock.renew();
+    }
+  }
+
+  private void keep(SessionlessLock lock) {
+    SESSIONLESS.put(text("lock"), lock);
+    response.putAll(Map.of(
+        "tokens", List.of(lock.token()), "key", lock.key(), "handle", lock.serialize(), "shown", lock.toString()));
   }
 
   private void keep(HeldLock lock) {
     LOCKS.put(text("lock"), lock);
     BLOCKS.remove(text("lock"));
+    SESSIONLESS.remove(text("lock"));
     response.put("tokens", lock.tokens());
     response.put("owner", lock.owner());
   }
 
-  private void release(HeldLock lock) {
+  private void release(HeldLock lock, SessionlessLock sessionless) {
     Block block = BLOCKS.remove(text("lock"));
-    if (block == null) {
+    if (sessionless != null) {
+      sessionless.release();
+    } else if (block == null) {
       lock.close();
     } else {
       block.steps.add(Block.LEAVE);

@@ -23,6 +23,7 @@ public final class ClientBuilder {
   private Duration ttl = Duration.ofSeconds(10);
   private Duration reconnectGrace = Duration.ZERO;
   private Duration connectTimeout = Duration.ofSeconds(5);
+  private boolean backgroundRelease;
   private Path tlsCa;
   private Path tlsCert;
   private Path tlsKey;
@@ -85,6 +86,16 @@ public final class ClientBuilder {
     return this;
   }
 
+  /**
+   * Makes a release return without waiting for the daemon. It still reports a known loss, and this client's later calls
+   * find the key free. Another process can find it busy for one more round trip. Closing the client waits for such
+   * releases, and so does a shutdown hook. It is off by default.
+   */
+  public ClientBuilder backgroundRelease(boolean backgroundRelease) {
+    this.backgroundRelease = backgroundRelease;
+    return this;
+  }
+
   /** A PEM file that enables TLS for TCP addresses and verifies the daemon. HOLDFAST_TLS_CA. */
   public ClientBuilder tlsCa(Path ca) {
     tlsCa = ca;
@@ -126,7 +137,8 @@ public final class ClientBuilder {
     if (addresses.isEmpty() || ttl.isZero() || connectTimeout.isZero()) {
       throw new InvalidArgumentException("a client needs an address, a positive ttl and a positive connect timeout");
     }
-    return new HoldfastClient(new Settings(
+    BackgroundReleases releases = new BackgroundReleases();
+    HoldfastClient client = new HoldfastClient(new Settings(
         addresses.stream().map(String::strip).toList(),
         Wire.checkText("namespace", namespace, 64),
         Wire.checkText("name", name, 128),
@@ -134,6 +146,11 @@ public final class ClientBuilder {
         Wire.checkGrace(reconnectGrace),
         Wire.checkDuration("connect timeout", connectTimeout),
         new Credentials(tlsCa, tlsCert, tlsKey, tlsServerName, token, tokenFile),
-        CALLBACKS));
+        CALLBACKS,
+        releases));
+    if (backgroundRelease) {
+      releases.enable();
+    }
+    return client;
   }
 }

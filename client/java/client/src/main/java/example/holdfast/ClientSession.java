@@ -131,7 +131,11 @@ final class ClientSession {
       results.add(CompletableFuture.failedFuture(loss));
     }
     if (!ended) {
-      results.addAll(holds.release(lock, unused, now));
+      for (Call call : holds.release(lock, unused, now)) {
+        if (unused || !settings.releases().adopt(this, call)) {
+          results.add(call.result);
+        }
+      }
     }
     return CompletableFuture.allOf(results.toArray(CompletableFuture[]::new));
   }

@@ -4,6 +4,7 @@ package example.holdfast;
 
 import io.grpc.CallOptions;
 import io.grpc.ClientCall;
+import io.grpc.ConnectivityState;
 import io.grpc.ManagedChannel;
 import io.grpc.Metadata;
 import io.grpc.MethodDescriptor;
@@ -58,11 +59,21 @@ final class Dialer {
 
     <Q, R> ClientCall<Q, R> start(MethodDescriptor<Q, R> method, Q first, ClientCall.Listener<R> listener) {
       Metadata headers = settings.credentials().headers();
+      ProcessMetadata.addName(headers, settings.name());
       ClientCall<Q, R> call = channel.newCall(method, CallOptions.DEFAULT.withExecutor(Dialer.this::execute));
       call.start(listener, headers);
       call.sendMessage(first);
       call.request(2);
       return call;
+    }
+
+    /** Starts to connect if the connection is idle. */
+    ConnectivityState state() {
+      return channel.getState(true);
+    }
+
+    void whenStateChanges(ConnectivityState from, Runnable callback) {
+      channel.notifyWhenStateChanged(from, callback);
     }
 
     void responded() {
@@ -75,6 +86,12 @@ final class Dialer {
 
     void fail() {
       close();
+      retire();
+    }
+
+    /** Like {@link #fail}, but lets the calls in progress finish. */
+    void retire() {
+      channel.shutdown();
       current.compareAndSet(index, (index + 1) % settings.addresses().size());
     }
   }

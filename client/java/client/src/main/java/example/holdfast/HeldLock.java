@@ -23,6 +23,8 @@ public class HeldLock implements AutoCloseable {
   boolean revoked;
   /** The keys whose grant the daemon counted as a reentry. Complete before the lock is published. */
   final List<String> reentered = new ArrayList<>(0);
+  /** A {@link LockView} took it. Used by the thread that did. */
+  boolean viewed;
   private final ClientSession session;
   private final Executor executor;
   private final CompletableFuture<LockLostException> lost = new CompletableFuture<>();

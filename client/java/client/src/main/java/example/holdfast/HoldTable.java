@@ -9,7 +9,6 @@ import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.CompletableFuture;
 
 /** A session's holds, and the locks that share them. Guarded by the session's monitor. */
 final class HoldTable {
@@ -82,9 +81,9 @@ final class HoldTable {
     return lock.revoked ? revocation(lock) : null;
   }
 
-  /** Releases the grants that no other lock needs. Returns the replies that are worth waiting for. */
-  List<CompletableFuture<?>> release(HeldLock lock, boolean unused, long now) {
-    List<CompletableFuture<?>> replies = new ArrayList<>();
+  /** Releases the grants that no other lock needs. Returns the calls that are worth waiting for. */
+  List<Call> release(HeldLock lock, boolean unused, long now) {
+    List<Call> releases = new ArrayList<>(1);
     for (Hold hold : lock.holds) {
       if (!hold.locks.remove(lock)) {
         continue;
@@ -97,10 +96,10 @@ final class HoldTable {
       for (; hold.grants > hold.locks.size(); hold.grants--) {
         Call call = giveUp(Call.Kind.RELEASE, hold, now);
         call.undo = !hold.used && hold.locks.isEmpty();
-        replies.add(call.result);
+        releases.add(call);
       }
     }
-    return replies;
+    return releases;
   }
 
   /** Lets the daemon free a lost hold, once its last lock has been released. */

@@ -2,6 +2,7 @@
 
 package example.holdfast;
 
+import holdfast.v1.Requests.RenewResponse;
 import holdfast.v1.Session.LeaseClassValidity;
 import holdfast.v1.Session.Pong;
 import holdfast.v1.Types.Grant;
@@ -48,6 +49,13 @@ final class HoldValidity {
         leaseEnd = Math.max(leaseEnd, sent + Wire.nanos(entry.getValidFor()) - Wire.nanos(entry.getSafetyMargin()));
       }
     }
+  }
+
+  /** Until when a renewal that was requested at {@code sent} makes a sessionless lock valid. */
+  static long until(long sent, RenewResponse renewal) {
+    long maxHold = renewal.hasMaxHoldRemaining() ? Wire.nanos(renewal.getMaxHoldRemaining()) : BootClock.FOREVER;
+    long span = Math.min(Wire.nanos(renewal.getLease()), maxHold);
+    return sent + Wire.nanos(renewal.getWaited()) + span - Wire.nanos(renewal.getSafetyMargin());
   }
 
   long until() {

@@ -2,6 +2,8 @@
 
 package example.holdfast;
 
+import holdfast.v1.Lock.InspectRequest;
+import holdfast.v1.LockServiceGrpc;
 import holdfast.v1.Types.Mode;
 import java.time.Duration;
 import java.util.List;
@@ -34,12 +36,15 @@ public class HoldfastClient implements AutoCloseable {
   final ThreadLocal<ThreadLocks> threadLocks = ThreadLocal.withInitial(ThreadLocks::new);
   final Dialer dialer;
   final SessionPool sessions;
+  private final UnaryCalls unary;
+  private final LeaderLoop.Turns turns = new LeaderLoop.Turns();
   private final Set<LeaderObserver> observers = ConcurrentHashMap.newKeySet();
   private final AtomicBoolean warnedOfPermitReentry = new AtomicBoolean();
 
   HoldfastClient(Settings settings) {
     dialer = new Dialer(settings);
     sessions = new SessionPool(dialer);
+    unary = new UnaryCalls(dialer);
   }
 
   /** Creates a client from the HOLDFAST_* environment variables. */
@@ -123,7 +128,7 @@ public class HoldfastClient implements AutoCloseable {
   /** Returns empty instead of waiting for another holder, whatever the options' wait. */
   public Optional<HeldLock> tryAcquire(String key, LockOptions options) {
     try {
-      return Optional.of(acquireUninterruptibly(key, options.withWait(Duration.ZERO)));
+      return Optional.of(acquireUninterruptibly(key, options.withWait(Duration.ZERO), false));
     } catch (LockBusyException e) {
       return Optional.empty();
     }
@@ -149,7 +154,21 @@ public class HoldfastClient implements AutoCloseable {
 
   /** As {@link #asLock(String)}. The view's methods determine the wait. */
   public Lock asLock(String key, LockOptions options) {
-    return new LockView(this, key, options);
+    return new LockView(this, key, options, false);
+  }
+
+  /**
+   * A reentrant view of the key that also tells whether this thread holds it, and its token. The code between lock and
+   * unlock is treated as the work of {@code withLock}: closing the client does not free its key, and after a loss this
+   * thread cannot lock the key again until it has unlocked it.
+   */
+  public FencedLock asFencedLock(String key) {
+    return asFencedLock(key, LockOptions.defaults());
+  }
+
+  /** As {@link #asFencedLock(String)}. The view's methods determine the wait. */
+  public FencedLock asFencedLock(String key, LockOptions options) {
+    return new LockView(this, key, options, true);
   }
 
   /** A read-write view. A read lock taken inside the write lock keeps the key exclusive until both are released. */
@@ -170,6 +189,24 @@ public class HoldfastClient implements AutoCloseable {
     return acquireAsync(election, candidacy(value));
   }
 
+  /**
+   * Campaigns, and runs the work in a new thread while this process leads the election. That thread is interrupted if
+   * the term is lost, the caller is interrupted or the client is closed. Nothing is released before the work has ended.
+   *
+   * <p>After a loss it logs what the work threw, and campaigns again. It outlasts outages of any length, also if no
+   * daemon has started yet. If the work ends while it leads, it resigns and returns or throws what the work did.
+   *
+   * @throws InterruptedException if the caller was interrupted; it has resigned
+   * @throws IllegalStateException if the client is closed
+   * @throws HoldfastException if an argument is invalid, or the credentials or the policy refuse the campaign
+   */
+  public <T, E extends Exception> T lead(String election, String value, LockedWork<T, E> work)
+      throws E, InterruptedException {
+    Objects.requireNonNull(work, "work");
+    LockRequest request = LockRequest.of(dialer.settings.namespace(), List.of(election), candidacy(value), true);
+    return new LeaderLoop<>(sessions, turns, request, work).run();
+  }
+
   /** Follows the leaders of an election. */
   public LeaderObserver observe(String election) {
     LeaderObserver observer = new LeaderObserver(dialer, election, observers::remove);
@@ -181,21 +218,79 @@ public class HoldfastClient implements AutoCloseable {
   }
 
   /**
+   * Returns who holds the key and who waits for it. It takes no lock and opens no session.
+   *
+   * @throws UnavailableException if no daemon or store responds for the connect timeout
+   */
+  public KeyState inspect(String key) throws InterruptedException {
+    InspectRequest request = InspectRequest.newBuilder()
+        .setNamespace(dialer.settings.namespace())
+        .setKey(LockRequest.checkKey(key))
+        .build();
+    Futures.get(dialer.settings.releases().whenDone(List.of(key)));
+    try (UnaryCalls.Exchange exchange = unary.open()) {
+      return KeyState.of(exchange
+          .retry(0, () -> exchange.once(LockServiceGrpc.getInspectMethod(), request, CallTable.RESPONSE_TIMEOUT))
+          .getState());
+    }
+  }
+
+  /**
+   * Waits like {@link #acquire(String, LockOptions)} for a lock that another process can take over. Each call is a new
+   * owner. The lock lasts for its lease unless it is renewed, and at most for its max hold. An owner, a minimum hold, a
+   * heartbeat and a reconnect grace are errors.
+   */
+  public SessionlessLock acquireSessionless(String key, LockOptions options) throws InterruptedException {
+    return new SessionlessAcquire(unary, key, options).run();
+  }
+
+  /** Returns empty instead of waiting for another holder, whatever the options' wait. */
+  public Optional<SessionlessLock> tryAcquireSessionless(String key, LockOptions options) throws InterruptedException {
+    try {
+      return Optional.of(acquireSessionless(key, options.withWait(Duration.ZERO)));
+    } catch (LockBusyException e) {
+      return Optional.empty();
+    }
+  }
+
+  /**
+   * Returns the lock that {@link SessionlessLock#serialize} wrote, in any Holdfast library. It does no I/O, so the lock
+   * does not count as held until it has been renewed.
+   */
+  public SessionlessLock restore(String serialized) {
+    return new SessionlessLock(unary, HoldName.parse(serialized), Long.MIN_VALUE);
+  }
+
+  /**
+   * Returns the address of a daemon that can grant locks now and accepts the client's credentials. It tries each
+   * address once, and takes no lock.
+   *
+   * @throws HoldfastException if there is none
+   */
+  public String checkHealth() throws InterruptedException {
+    return HealthCheck.run(unary);
+  }
+
+  /**
    * Fails waiting calls, and reports every lock as lost. Locks from {@code acquire} are released. Those of running
    * {@code withLock} and {@code withLockAsync} work stay held until it ends, which this method does not wait for.
+   * It waits for background releases, and leaves sessionless locks held.
    */
   @Override
   public void close() {
-    sessions.close();
+    dialer.settings.releases().close();
+    CompletableFuture<Void> undone = unary.close();
+    sessions.close(undone);
     observers.forEach(LeaderObserver::close);
+    Futures.join(undone);
   }
 
-  HeldLock acquireUninterruptibly(String key, LockOptions options) {
+  HeldLock acquireUninterruptibly(String key, LockOptions options, boolean scoped) {
     List<String> keys = List.of(key);
-    return threadLocks.get().add(Futures.join(start(keys, nest(keys, options), false).result), options.reentrant);
+    return threadLocks.get().add(Futures.join(start(keys, nest(keys, options), scoped).result), options.reentrant);
   }
 
-  private HeldLock acquireInThread(List<String> keys, LockOptions options, boolean scoped) throws InterruptedException {
+  HeldLock acquireInThread(List<String> keys, LockOptions options, boolean scoped) throws InterruptedException {
     return threadLocks.get().add(await(keys, nest(keys, options), scoped), options.reentrant);
   }
 
@@ -227,12 +322,6 @@ public class HoldfastClient implements AutoCloseable {
     if (Thread.interrupted()) {
       throw new InterruptedException();
     }
-    SessionPool.Acquisition acquisition = start(keys, options, scoped);
-    try {
-      return Futures.get(acquisition.result);
-    } catch (InterruptedException e) {
-      acquisition.cancel();
-      throw e;
-    }
+    return start(keys, options, scoped).await();
   }
 }

@@ -2,6 +2,8 @@
 
 package example.holdfast;
 
+import holdfast.v1.Types;
+
 /** The base class of this library's exceptions. */
 public class HoldfastException extends RuntimeException {
   private static final long serialVersionUID = 1L;
@@ -9,6 +11,8 @@ public class HoldfastException extends RuntimeException {
   transient String modeConflictField;
   /** Whether an acquire was refused because its owner's hold of some key is lost but not over yet. */
   transient boolean ownerHasLostHold;
+  /** What the daemon or gRPC reported. It is empty for a failure that the library found. */
+  transient Types.Error error = Types.Error.getDefaultInstance();
 
   HoldfastException(String message) {
     super(message);

@@ -10,6 +10,7 @@ import holdfast.v1.LockServiceGrpc;
 import holdfast.v1.Requests.KeyState;
 import java.util.ArrayDeque;
 import java.util.Deque;
+import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
@@ -93,6 +94,7 @@ public class LeaderObserver implements AutoCloseable {
   }
 
   private Responses<WatchResponse> startWatch() throws InterruptedException {
+    Futures.get(dialer.settings.releases().whenDone(List.of(key)));
     synchronized (this) {
       ensureOpen();
       if (connection != null) {

@@ -33,7 +33,7 @@ record LockRequest(List<String> keys, AcquireRequest terms, boolean scoped) {
     if (keys.isEmpty() || keys.size() > MAX_KEYS) {
       throw new InvalidArgumentException("a lock needs 1 to " + MAX_KEYS + " keys");
     }
-    keys.forEach(key -> Wire.checkText("key", key, MAX_KEY_BYTES));
+    keys.forEach(LockRequest::checkKey);
     if (keys.size() > 1 && Set.copyOf(keys).size() < keys.size()) {
       throw new InvalidArgumentException("the keys " + keys + " are not all different");
     }
@@ -50,8 +50,8 @@ record LockRequest(List<String> keys, AcquireRequest terms, boolean scoped) {
     if (terms.getMode() == Mode.MODE_PERMIT) {
       checkPermits(terms.getLimit());
     }
-    if (terms.hasLease() && Wire.nanos(terms.getLease()) < MIN_INTERVAL) {
-      throw new InvalidArgumentException("lease must be at least 100 ms");
+    if (terms.hasLease()) {
+      checkLease(Wire.nanos(terms.getLease()));
     }
     if (Wire.nanos(terms.getFeed()) > 0 && Wire.nanos(terms.getFeed()) < MIN_INTERVAL) {
       throw new InvalidArgumentException("heartbeat must be zero or at least 100 ms");
@@ -59,6 +59,20 @@ record LockRequest(List<String> keys, AcquireRequest terms, boolean scoped) {
     if (Wire.nanos(terms.getMinHold()) > MAX_MIN_HOLD) {
       throw new InvalidArgumentException("min hold must be at most 24 hours");
     }
+  }
+
+  static String checkKey(String key) {
+    if (key.isEmpty()) {
+      throw new InvalidArgumentException("a key must not be empty");
+    }
+    return Wire.checkText("key", key, MAX_KEY_BYTES);
+  }
+
+  static long checkLease(long lease) {
+    if (lease < MIN_INTERVAL) {
+      throw new InvalidArgumentException("lease must be at least 100 ms");
+    }
+    return lease;
   }
 
   static int checkPermits(int permits) {

@@ -2,37 +2,48 @@
 
 package example.holdfast;
 
+import holdfast.v1.Types.Mode;
 import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReadWriteLock;
 
-/** A key as a {@link Lock}. It has no state, so all views of a key are interchangeable. */
-record LockView(HoldfastClient client, String key, LockOptions options) implements Lock {
+/**
+ * A key as a {@link Lock}. It has no state, so all views of a key are interchangeable. With {@code scoped}, the code
+ * between lock and unlock counts as running work.
+ */
+record LockView(HoldfastClient client, String key, LockOptions options, boolean scoped) implements FencedLock {
   private static final Duration UNLIMITED = Duration.ofNanos(BootClock.FOREVER);
 
   record Pair(Lock readLock, Lock writeLock) implements ReadWriteLock {}
 
   @Override
   public void lock() {
-    client.acquireUninterruptibly(key, options.withWait(UNLIMITED));
+    client.acquireUninterruptibly(key, options.withWait(UNLIMITED), scoped).viewed = true;
   }
 
   @Override
   public void lockInterruptibly() throws InterruptedException {
-    client.acquire(key, options.withWait(UNLIMITED));
+    acquire(UNLIMITED);
   }
 
   @Override
   public boolean tryLock() {
-    return client.tryAcquire(key, options).isPresent();
+    try {
+      client.acquireUninterruptibly(key, options.withWait(Duration.ZERO), scoped).viewed = true;
+      return true;
+    } catch (LockBusyException e) {
+      return false;
+    }
   }
 
   @Override
   public boolean tryLock(long time, TimeUnit unit) throws InterruptedException {
     try {
-      client.acquire(key, options.withWait(Duration.ofNanos(Math.max(unit.toNanos(time), 0))));
+      acquire(Duration.ofNanos(Math.max(unit.toNanos(time), 0)));
       return true;
     } catch (LockBusyException e) {
       return false;
@@ -43,14 +54,47 @@ record LockView(HoldfastClient client, String key, LockOptions options) implemen
   public void unlock() {
     client.threadLocks.get()
         .find(key, lock -> lock.keys().size() == 1
-            && !lock.request.scoped()
+            && (lock.viewed || !lock.request.scoped())
             && lock.request.terms().getMode() == options.template.getMode())
-        .orElseThrow(() -> new IllegalMonitorStateException("this thread does not hold '" + key + "'"))
+        .orElseThrow(this::notHeld)
         .close();
+  }
+
+  @Override
+  public boolean isHeldByCurrentThread() {
+    return current().filter(HeldLock::isHeld).isPresent();
+  }
+
+  @Override
+  public long token() {
+    HeldLock lock = current().orElseThrow(this::notHeld);
+    lock.ensureHeld();
+    return lock.tokens().get(lock.keys().indexOf(key));
   }
 
   @Override
   public Condition newCondition() {
     throw new UnsupportedOperationException("a distributed lock has no conditions");
+  }
+
+  private void acquire(Duration wait) throws InterruptedException {
+    client.acquireInThread(List.of(key), options.withWait(wait), scoped).viewed = true;
+  }
+
+  /** A lock without reentry may belong to an earlier task of this thread, unless a view took it. */
+  private Optional<HeldLock> current() {
+    ThreadLocks own = client.threadLocks.get();
+    List<HeldLock> reenterable = own.reenterable(List.of(key));
+    return own.find(key, lock -> (lock.viewed || reenterable.contains(lock)) && covers(lock));
+  }
+
+  private boolean covers(HeldLock lock) {
+    Mode held = lock.request.terms().getMode();
+    Mode asked = options.template.getMode();
+    return held == asked || (asked == Mode.MODE_SHARED && held != Mode.MODE_PERMIT);
+  }
+
+  private IllegalMonitorStateException notHeld() {
+    return new IllegalMonitorStateException("this thread does not hold '" + key + "'");
   }
 }

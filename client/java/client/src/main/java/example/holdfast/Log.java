@@ -25,4 +25,8 @@ final class Log {
   static void warn(String message) {
     WRITER.execute(() -> LOGGER.warn("{}", message));
   }
+
+  static void warn(String message, Throwable cause) {
+    WRITER.execute(() -> LOGGER.warn("{}", message, cause));
+  }
 }

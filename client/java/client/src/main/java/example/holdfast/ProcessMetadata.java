@@ -13,17 +13,26 @@ final class ProcessMetadata {
       Metadata.Key.of("holdfast-client-host", Metadata.ASCII_STRING_MARSHALLER);
   private static final Metadata.Key<String> PID =
       Metadata.Key.of("holdfast-client-pid", Metadata.ASCII_STRING_MARSHALLER);
+  private static final Metadata.Key<String> NAME =
+      Metadata.Key.of("holdfast-client-name", Metadata.ASCII_STRING_MARSHALLER);
+  private static final String HOST_NAME = hostName();
 
   private ProcessMetadata() {}
 
   static Metadata create() {
     Metadata headers = new Metadata();
     headers.put(PID, Long.toString(ProcessHandle.current().pid()));
-    String host = hostName();
-    if (host.matches("[!-~]+")) {
-      headers.put(HOST, host);
+    if (HOST_NAME.matches("[!-~]+")) {
+      headers.put(HOST, HOST_NAME);
     }
     return headers;
+  }
+
+  /** Names the holder of a sessionless lock. */
+  static void addName(Metadata headers, String name) {
+    if (name.matches("[ -~]+")) {
+      headers.put(NAME, name);
+    }
   }
 
   // InetAddress.getLocalHost() asks DNS, which can take seconds.

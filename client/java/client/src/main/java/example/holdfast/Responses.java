@@ -37,6 +37,17 @@ final class Responses<R> extends ClientCall.Listener<R> {
     return response;
   }
 
+  /** Ends a wait in another thread with this exception. */
+  void fail(Supplier<RuntimeException> failure) {
+    queue.add(() -> {
+      throw failure.get();
+    });
+  }
+
+  void cancel() {
+    call.cancel("abandoned", null);
+  }
+
   @Override
   public void onMessage(R response) {
     queue.add(() -> {
@@ -47,8 +58,6 @@ final class Responses<R> extends ClientCall.Listener<R> {
 
   @Override
   public void onClose(Status status, Metadata trailers) {
-    queue.add(() -> {
-      throw Wire.exception(Wire.error(address, status, trailers));
-    });
+    fail(() -> Wire.exception(Wire.error(address, status, trailers)));
   }
 }

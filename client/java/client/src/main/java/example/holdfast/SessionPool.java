@@ -28,7 +28,15 @@ final class SessionPool {
 
   Acquisition acquire(LockRequest request, LockOptions options) {
     long grace = Math.max(options.reconnectGrace, dialer.settings.reconnectGrace());
-    Acquisition acquisition = new Acquisition(request, options.borrowedKeys, options.waitNanos, grace);
+    Acquisition acquisition = new Acquisition(request, options.borrowedKeys, options.waitNanos, grace, true);
+    acquisition.attempt();
+    return acquisition;
+  }
+
+  /** An unlimited wait that fails at the first outage, which a leader loop logs and retries itself. */
+  Acquisition campaign(LockRequest request) {
+    Acquisition acquisition =
+        new Acquisition(request, List.of(), BootClock.FOREVER, dialer.settings.reconnectGrace(), false);
     acquisition.attempt();
     return acquisition;
   }
@@ -42,14 +50,14 @@ final class SessionPool {
     return transports.stream().flatMap(transport -> transport.session.locksOn(key).stream()).toList();
   }
 
-  /** Returns when the locks without running work are released. The dialer closes after the last session. */
-  void close() {
+  /** Returns when the locks without running work are released. The dialer closes after its last user. */
+  void close(CompletableFuture<?> otherUsers) {
     synchronized (this) {
       closed = true;
     }
     List<Transport> open = List.copyOf(transports);
     CompletableFuture.allOf(open.stream().map(transport -> transport.closed).toArray(CompletableFuture[]::new))
-        .thenRun(dialer::close);
+        .runAfterBoth(otherUsers, dialer::close);
     backingOff.forEach(acquisition -> acquisition.result.completeExceptionally(closedError()));
     open.stream().map(transport -> transport.session.close(closedError())).toList().forEach(Futures::join);
     for (Transport transport : open) {
@@ -73,13 +81,22 @@ final class SessionPool {
     return null;
   }
 
+  /** Returns null if the call must wait for background releases, because a stream would not order it after them. */
   private synchronized ClientSession submit(Call call, long grace) {
     if (closed) {
       throw closedError();
     }
     Transport existing = current.get(grace);
+    // A given owner may be that of a hold which is being released.
+    ClientSession ordered = existing != null && call.request.terms().getOwner().isEmpty() ? existing.session : null;
+    if (dialer.settings.releases().hasAny(call.request.keys(), ordered)) {
+      return null;
+    }
     if (existing != null && existing.session.acquire(call)) {
       return existing.session;
+    }
+    if (dialer.settings.releases().hasAny(call.request.keys(), null)) {
+      return null;
     }
     Transport transport = new Transport(dialer, dialer.settings.withReconnectGrace(grace));
     transports.add(transport);
@@ -96,17 +113,29 @@ final class SessionPool {
     final CompletableFuture<HeldLock> result = new CompletableFuture<>();
     private final long wait;
     private final long grace;
+    private final boolean retriesOutages;
     private final long start = System.nanoTime();
     private LockRequest request; // guarded by this
     private List<String> borrowedKeys; // guarded by this
     private Runnable withdraw = () -> { };
     private int failures;
 
-    private Acquisition(LockRequest request, List<String> borrowedKeys, long wait, long grace) {
+    private Acquisition(
+        LockRequest request, List<String> borrowedKeys, long wait, long grace, boolean retriesOutages) {
+      this.retriesOutages = retriesOutages;
       this.request = request;
       this.borrowedKeys = borrowedKeys;
       this.grace = grace;
       this.wait = wait;
+    }
+
+    HeldLock await() throws InterruptedException {
+      try {
+        return Futures.get(result);
+      } catch (InterruptedException e) {
+        cancel();
+        throw e;
+      }
     }
 
     /** Leaves nothing held, even if the lock has been granted. */
@@ -126,6 +155,10 @@ final class SessionPool {
         return;
       }
       List<String> borrowed = borrowedKeys;
+      if (!borrowed.isEmpty() && dialer.settings.releases().hasAny(request.keys(), null)) {
+        attemptAfterReleases(); // else the owner would seem to have the key
+        return;
+      }
       if (borrowed.stream().anyMatch(this::ownerHas)) {
         onCollision();
         return;
@@ -151,8 +184,12 @@ final class SessionPool {
         HeldLock reentered = borrowed.isEmpty() ? reenter(request) : null;
         if (reentered != null) {
           call.result.complete(reentered);
+          return;
+        }
+        ClientSession session = submit(call, grace);
+        if (session == null) {
+          attemptAfterReleases();
         } else {
-          ClientSession session = submit(call, grace);
           withdraw = () -> session.cancel(call);
         }
       } catch (HoldfastException | IllegalStateException e) {
@@ -180,15 +217,24 @@ final class SessionPool {
     }
 
     private void attemptLater(long remaining) {
+      backOff();
+      dialer.schedule(this::attempt, Math.min(Dialer.backoff(failures++), remaining));
+    }
+
+    private void attemptAfterReleases() {
+      backOff();
+      dialer.settings.releases().whenDone(request.keys()).thenRun(() -> dialer.execute(this::attempt));
+    }
+
+    private void backOff() {
       backingOff.add(this);
       if (closed) {
         result.completeExceptionally(closedError());
       }
-      dialer.schedule(this::attempt, Math.min(Dialer.backoff(failures++), remaining));
     }
 
     private void onFailure(Call call, Throwable failure) {
-      boolean retryable = failure instanceof UnavailableException
+      boolean retryable = (failure instanceof UnavailableException && retriesOutages)
           || (failure instanceof LockLostException && call.request.terms().getOwner().isEmpty())
           || (failure instanceof LockBusyException busy && !busy.isDeadlock() && call.wait == LockRequest.MAX_WAIT);
       long remaining = dialer.retryPeriod(wait) - elapsed();

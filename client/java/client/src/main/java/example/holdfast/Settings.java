@@ -15,10 +15,11 @@ record Settings(
     long reconnectGrace,
     long connectTimeout,
     Credentials credentials,
-    Executor executor) {
+    Executor executor,
+    BackgroundReleases releases) {
 
   Settings withReconnectGrace(long grace) {
-    return new Settings(addresses, namespace, name, ttl, grace, connectTimeout, credentials, executor);
+    return new Settings(addresses, namespace, name, ttl, grace, connectTimeout, credentials, executor, releases);
   }
 
   boolean resumable() {

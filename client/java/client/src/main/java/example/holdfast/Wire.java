@@ -93,6 +93,12 @@ final class Wire {
   }
 
   static HoldfastException exception(Types.Error error) {
+    HoldfastException failure = classify(error);
+    failure.error = error;
+    return failure;
+  }
+
+  private static HoldfastException classify(Types.Error error) {
     String message = error.getMessage();
     if (endsSession(error)) {
       return new UnavailableException(message);

@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package example.holdfast;
+
+import java.util.concurrent.locks.Lock;
+
+/**
+ * A reentrant {@link Lock} on one key that tells the calling thread about its hold. Conditions are not supported.
+ *
+ * <p>{@code unlock} throws {@link LockLostException} if the lock was lost, and {@link IllegalMonitorStateException} if
+ * this thread has not locked it.
+ */
+public interface FencedLock extends Lock {
+  /** Whether this thread has locked the key and has not lost it. It reads the clock and does no I/O. */
+  boolean isHeldByCurrentThread();
+
+  /**
+   * This thread's fencing token; see {@link HeldLock#token}.
+   *
+   * @throws IllegalMonitorStateException if this thread has not locked the key
+   * @throws LockLostException if it has lost it
+   */
+  long token();
+}

@@ -1,0 +1,216 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package example.holdfast;
+
+import io.grpc.ConnectivityState;
+import io.grpc.MethodDescriptor;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
+import java.util.function.LongSupplier;
+
+/** Makes the calls that need no session, over one connection that it replaces if it fails. Thread-safe. */
+final class UnaryCalls {
+  /** One try at the current daemon. */
+  interface Attempt<R> {
+    R run() throws InterruptedException;
+  }
+
+  final Dialer dialer;
+  private final CompletableFuture<Void> drained = new CompletableFuture<>();
+  // Guarded by this.
+  private final Set<Exchange> exchanges = new HashSet<>();
+  private Dialer.Connection shared;
+  private boolean closed;
+
+  UnaryCalls(Dialer dialer) {
+    this.dialer = dialer;
+  }
+
+  /** Begins an exchange that fails when the client is closed. */
+  synchronized Exchange open() {
+    if (closed) {
+      throw SessionPool.closedError();
+    }
+    return add(new Exchange(false));
+  }
+
+  /** Begins an exchange that closing waits for, and that fails after the connect timeout. Another must be open. */
+  synchronized Exchange openCleanUp() {
+    Exchange exchange = add(new Exchange(true));
+    dialer.schedule(exchange::abort, dialer.settings.connectTimeout());
+    return exchange;
+  }
+
+  /** Fails the calls in progress. The result completes when they and their clean-ups have ended. */
+  CompletableFuture<Void> close() {
+    List<Exchange> running;
+    synchronized (this) {
+      closed = true;
+      running = List.copyOf(exchanges);
+    }
+    running.stream().filter(exchange -> !exchange.cleansUp).forEach(Exchange::abort);
+    finishIfDrained();
+    return drained;
+  }
+
+  private Exchange add(Exchange exchange) {
+    exchanges.add(exchange);
+    return exchange;
+  }
+
+  private void finishIfDrained() {
+    Dialer.Connection last;
+    synchronized (this) {
+      if (!closed || !exchanges.isEmpty()) {
+        return;
+      }
+      last = shared;
+    }
+    if (last != null) {
+      last.close();
+    }
+    drained.complete(null);
+  }
+
+  private synchronized Dialer.Connection sharedConnection() {
+    try {
+      shared = shared == null ? dialer.connect() : shared;
+      return shared;
+    } catch (InvalidArgumentException e) {
+      // The settings were valid at first: the files may be in the middle of a rotation.
+      throw new UnavailableException(e.getMessage());
+    }
+  }
+
+  private synchronized void retire(Dialer.Connection connection) {
+    if (connection != null && shared == connection) {
+      shared = null;
+      connection.retire();
+    }
+  }
+
+  /** The requests of one operation, made by one thread. */
+  final class Exchange implements AutoCloseable {
+    /** Whether the last request may have left this process. */
+    boolean sent;
+    /** When it did. */
+    long sentAt;
+    private final boolean cleansUp;
+    private Dialer.Connection connection;
+    private Responses<?> pending; // guarded by this
+    private boolean aborted; // guarded by this
+
+    private Exchange(boolean cleansUp) {
+      this.cleansUp = cleansUp;
+    }
+
+    /** Repeats the attempt during an outage, as an acquire with this wait would. */
+    <R> R retry(long wait, Attempt<R> attempt) throws InterruptedException {
+      return retry(() -> dialer.retryPeriod(wait), attempt);
+    }
+
+    /** Repeats the attempt until each address has been tried and the period has passed. */
+    <R> R retry(LongSupplier period, Attempt<R> attempt) throws InterruptedException {
+      long start = System.nanoTime();
+      for (int failures = 1; ; failures++) {
+        try {
+          return attempt.run();
+        } catch (UnavailableException e) {
+          ensureRunning();
+          retire(connection);
+          int rounds = failures / dialer.settings.addresses().size();
+          long remaining = period.getAsLong() - (System.nanoTime() - start);
+          if (rounds > 0 && remaining <= 0) {
+            throw dialer.explain(e);
+          }
+          pause(rounds == 0 ? 0 : Math.min(Dialer.backoff(rounds - 1), remaining));
+        }
+      }
+    }
+
+    /** Makes one call at the current daemon, and cancels it after the timeout or an interrupt. */
+    <Q, R> R once(MethodDescriptor<Q, R> method, Q request, long timeout) throws InterruptedException {
+      sent = false;
+      connection = sharedConnection();
+      sent = connect();
+      sentAt = BootClock.SYSTEM.now();
+      Responses<R> responses = new Responses<>(connection, method, request);
+      try {
+        synchronized (this) {
+          pending = responses;
+          ensureRunning();
+        }
+        return responses.take(timeout);
+      } catch (InterruptedException | RuntimeException e) {
+        responses.cancel();
+        throw e;
+      }
+    }
+
+    String address() {
+      return connection.address;
+    }
+
+    @Override
+    public void close() {
+      synchronized (UnaryCalls.this) {
+        exchanges.remove(this);
+      }
+      finishIfDrained();
+    }
+
+    /** Keeps a silent address from using up a long wait. After false, a call fails at once with the cause. */
+    private boolean connect() throws InterruptedException {
+      long deadline = System.nanoTime() + dialer.settings.attemptTimeout();
+      while (true) {
+        ensureRunning();
+        if (Thread.interrupted()) {
+          throw new InterruptedException();
+        }
+        ConnectivityState state = connection.state();
+        if (state == ConnectivityState.READY) {
+          connection.responded();
+          return true;
+        }
+        if (state == ConnectivityState.TRANSIENT_FAILURE || state == ConnectivityState.SHUTDOWN) {
+          return false;
+        }
+        if (System.nanoTime() - deadline >= 0) {
+          throw new UnavailableException("daemon " + connection.address + ": no response");
+        }
+        awaitChange(state, deadline - System.nanoTime());
+      }
+    }
+
+    private synchronized void awaitChange(ConnectivityState state, long timeout) throws InterruptedException {
+      connection.whenStateChanges(state, () -> dialer.execute(this::wake));
+      pause(timeout);
+    }
+
+    private synchronized void pause(long span) throws InterruptedException {
+      ensureRunning();
+      TimeUnit.NANOSECONDS.timedWait(this, span);
+    }
+
+    private synchronized void wake() {
+      notifyAll();
+    }
+
+    private synchronized void abort() {
+      aborted = true;
+      if (pending != null) {
+        pending.fail(SessionPool::closedError);
+      }
+      notifyAll();
+    }
+
+    private synchronized void ensureRunning() {
+      if (aborted) {
+        throw SessionPool.closedError();
+      }
+    }
+  }
+}
