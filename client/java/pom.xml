@@ -16,6 +16,7 @@
     <module>junit</module>
     <module>shedlock-default-core</module>
     <module>shedlock</module>
+    <module>spring-boot-starter</module>
   </modules>
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
@@ -92,6 +93,7 @@
             <directory>client/src</directory>
             <directory>junit/src</directory>
             <directory>shedlock/src</directory>
+            <directory>spring-boot-starter/src</directory>
             <directory>test-support/src</directory>
             <directory>../../tests/clients/java</directory>
             <directory>../../tests/hosts/spring/src</directory>

@@ -5,13 +5,18 @@
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
-    <version>3.5.6</version>
+    <version>3.5.16</version>
     <relativePath/>
   </parent>
   <groupId>example.holdfast</groupId>
   <artifactId>spring-host</artifactId>
   <version>0.2.0</version>
   <dependencies>
+    <dependency>
+      <groupId>example.holdfast</groupId>
+      <artifactId>holdfast-spring-boot-starter</artifactId>
+      <version>0.2.0</version>
+    </dependency>
     <dependency>
       <groupId>example.holdfast</groupId>
       <artifactId>holdfast-shedlock</artifactId>
@@ -25,6 +30,14 @@
     <dependency>
       <groupId>org.springframework.boot</groupId>
       <artifactId>spring-boot-starter-web</artifactId>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework.boot</groupId>
+      <artifactId>spring-boot-starter-actuator</artifactId>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework.integration</groupId>
+      <artifactId>spring-integration-core</artifactId>
     </dependency>
   </dependencies>
   <build>

@@ -4,28 +4,31 @@ package host;
 
 import example.holdfast.HoldfastClient;
 import example.holdfast.LockOptions;
-import example.holdfast.shedlock.HoldfastLockProvider;
+import example.holdfast.spring.HoldfastLockRegistry;
 import java.time.Duration;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.TimeUnit;
-import net.javacrumbs.shedlock.core.LockProvider;
+import java.util.concurrent.TimeoutException;
 import net.javacrumbs.shedlock.spring.annotation.EnableSchedulerLock;
 import net.javacrumbs.shedlock.spring.annotation.SchedulerLock;
 import org.springframework.boot.SpringApplication;
+import org.springframework.boot.actuate.health.HealthEndpoint;
+import org.springframework.boot.actuate.health.Status;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.context.ApplicationListener;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Profile;
 import org.springframework.context.event.ContextClosedEvent;
+import org.springframework.http.ResponseEntity;
 import org.springframework.scheduling.annotation.EnableScheduling;
 import org.springframework.scheduling.annotation.Scheduled;
 import org.springframework.web.bind.annotation.GetMapping;
 import org.springframework.web.bind.annotation.PostMapping;
 import org.springframework.web.bind.annotation.RestController;
 
-/** The Spring Boot host of ../../../README.md. Each variant is a profile. */
+/** The Spring Boot host of ../../../README.md. Each variant is a profile. The starter provides the client. */
 @SpringBootApplication
 @EnableScheduling
 @EnableSchedulerLock(defaultLockAtMostFor = "10m")
@@ -38,24 +41,29 @@ public class Application {
     SpringApplication.run(Application.class, args);
   }
 
-  @Bean
-  HoldfastClient holdfast() {
-    return HoldfastClient.create();
-  }
-
   /** The least favourable shutdown order: the client is closed before Spring waits for requests and jobs. */
   @Bean
+  @Profile("!registry")
   ApplicationListener<ContextClosedEvent> closeFirst(HoldfastClient client) {
     return event -> client.close();
   }
 
-  @Bean
-  LockProvider lockProvider(HoldfastClient client) {
-    return new HoldfastLockProvider(client);
+  @RestController
+  record Readiness(HealthEndpoint health) {
+    @GetMapping("/ready")
+    ResponseEntity<Void> ready() {
+      return ResponseEntity.status(health.healthForPath("holdfast").getStatus().equals(Status.UP) ? 200 : 503).build();
+    }
   }
 
-  @GetMapping("/ready")
-  void ready() {}
+  @Profile("registry")
+  @RestController
+  record Registry(HoldfastLockRegistry locks) {
+    @PostMapping("/increment")
+    int increment() throws InterruptedException, TimeoutException {
+      return locks.executeLocked(KEY, Duration.ofMinutes(1), () -> Counter.increment(locks.obtain(KEY).token()));
+    }
+  }
 
   @Profile("blocking")
   @RestController

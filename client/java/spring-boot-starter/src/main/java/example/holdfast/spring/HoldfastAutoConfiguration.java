@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package example.holdfast.spring;
+
+import example.holdfast.ClientBuilder;
+import example.holdfast.HoldfastClient;
+import example.holdfast.LockOptions;
+import example.holdfast.shedlock.HoldfastLockProvider;
+import net.javacrumbs.shedlock.core.LockProvider;
+import org.springframework.boot.actuate.health.Health;
+import org.springframework.boot.actuate.health.HealthIndicator;
+import org.springframework.boot.autoconfigure.AutoConfiguration;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnExpression;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
+import org.springframework.boot.context.properties.EnableConfigurationProperties;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Configuration;
+import org.springframework.core.env.Environment;
+import org.springframework.integration.support.locks.LockRegistry;
+
+/**
+ * Provides a {@link HoldfastClient}, and a health indicator, a {@code LockRegistry} and a ShedLock provider if their
+ * libraries are present. A bean of the application replaces each. The application starts without a daemon.
+ */
+@AutoConfiguration
+@ConditionalOnProperty(name = "holdfast.enabled", matchIfMissing = true)
+@EnableConfigurationProperties(HoldfastProperties.class)
+public class HoldfastAutoConfiguration {
+  private static final String HEALTH_ENABLED =
+      "${management.health.holdfast.enabled:${management.health.defaults.enabled:true}}";
+  private static final int MAX_NAME_LENGTH = 32; // code points, of which any 32 fit the limit of 128 bytes
+
+  @Bean
+  static ShutdownOrder holdfastShutdownOrder() {
+    return new ShutdownOrder();
+  }
+
+  @Bean
+  @ConditionalOnMissingBean
+  HoldfastClient holdfastClient(HoldfastProperties properties, Environment environment) {
+    ClientBuilder builder = HoldfastClient.builder();
+    int[] name = environment.getProperty("spring.application.name", "").codePoints().limit(MAX_NAME_LENGTH).toArray();
+    if (name.length > 0) {
+      builder.name(new String(name, 0, name.length));
+    }
+    properties.applyTo(builder);
+    return builder.build();
+  }
+
+  @Configuration(proxyBeanMethods = false)
+  @ConditionalOnClass(LockRegistry.class)
+  static class SpringIntegration {
+    @Bean
+    @ConditionalOnMissingBean(LockRegistry.class)
+    HoldfastLockRegistry holdfastLockRegistry(HoldfastClient client, HoldfastProperties properties) {
+      HoldfastProperties.Registry registry = properties.lockRegistry();
+      return new HoldfastLockRegistry(client, registry.prefix(),
+          LockOptions.defaults().withMaxHold(registry.maxHold()).withReconnectGrace(registry.reconnectGrace()));
+    }
+  }
+
+  @Configuration(proxyBeanMethods = false)
+  @ConditionalOnClass({LockProvider.class, HoldfastLockProvider.class})
+  static class ShedLock {
+    @Bean
+    @ConditionalOnMissingBean(LockProvider.class)
+    HoldfastLockProvider holdfastLockProvider(HoldfastClient client) {
+      return new HoldfastLockProvider(client);
+    }
+  }
+
+  @Configuration(proxyBeanMethods = false)
+  @ConditionalOnClass(HealthIndicator.class)
+  @ConditionalOnExpression(HEALTH_ENABLED)
+  static class Boot3Health {
+    @Bean
+    @ConditionalOnMissingBean(name = "holdfastHealthIndicator")
+    HealthIndicator holdfastHealthIndicator(HoldfastClient client) {
+      return () -> {
+        HealthReport report = HealthReport.of(client);
+        return Health.status(report.status()).withDetails(report.details()).build();
+      };
+    }
+  }
+
+  @Configuration(proxyBeanMethods = false)
+  @ConditionalOnClass(org.springframework.boot.health.contributor.HealthIndicator.class)
+  @ConditionalOnExpression(HEALTH_ENABLED)
+  static class Boot4Health {
+    @Bean
+    @ConditionalOnMissingBean(name = "holdfastHealthIndicator")
+    org.springframework.boot.health.contributor.HealthIndicator holdfastHealthIndicator(HoldfastClient client) {
+      return () -> {
+        HealthReport report = HealthReport.of(client);
+        return org.springframework.boot.health.contributor.Health.status(report.status())
+            .withDetails(report.details())
+            .build();
+      };
+    }
+  }
+}
