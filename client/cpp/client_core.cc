@@ -2,16 +2,19 @@
 #include "client/cpp/client_core.h"
 
 #include <algorithm>
-#include <iostream>
 #include <limits>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "client/cpp/failures.h"
+#include "client/cpp/inspect.h"
 #include "client/cpp/lock_handle.h"
 #include "client/cpp/observer.h"
 #include "client/cpp/request.h"
+#include "client/cpp/sessionless_acquire.h"
+#include "client/cpp/sessionless_handle.h"
+#include "client/cpp/stop.h"
 #include "client/lib/backoff.h"
 #include "client/lib/command_book.h"
 #include "client/lib/convert.h"
@@ -19,23 +22,14 @@
 namespace holdfast::client {
 namespace {
 
-// Stops when either of two tokens does.
-class EitherStop {
- public:
-  EitherStop(const std::stop_token& a, const std::stop_token& b)
-      : a_(a, [this] { source_.request_stop(); }), b_(b, [this] { source_.request_stop(); }) {}
-  std::stop_token token() const { return source_.get_token(); }
-
- private:
-  std::stop_source source_;
-  std::stop_callback<std::function<void()>> a_;
-  std::stop_callback<std::function<void()>> b_;
-};
-
 // A session with a grace bounds its commands in flight. Hot keys may fill half of that.
 size_t MaxExtraWaiters(const ClientOptions& options) {
   return options.reconnect_grace.count() > 0 ? CommandBook::kMost / 2
                                              : std::numeric_limits<size_t>::max();
+}
+
+absl::Duration WaitOf(const LockOptions& options) {
+  return options.wait ? absl::FromChrono(*options.wait) : absl::InfiniteDuration();
 }
 
 }  // namespace
@@ -44,6 +38,7 @@ size_t MaxExtraWaiters(const ClientOptions& options) {
 struct ClientCore::Call {
   v1::AcquireAllRequest request;
   bool scoped = false;
+  bool retries_outages = true;
   bool reenters = false;              // its owner may hold a key already
   std::vector<std::string> borrowed;  // see HeldLocks::Owner
   BootTime start;
@@ -70,7 +65,7 @@ struct ClientCore::Call {
     if (IsBusy(status)) {
       return !IsDeadlock(status) && FromMessage(request.wait()) == limits::kMaxWait;
     }
-    return absl::IsUnavailable(status) || (IsLost(status) && !reenters);
+    return (absl::IsUnavailable(status) && retries_outages) || (IsLost(status) && !reenters);
   }
 };
 
@@ -83,21 +78,29 @@ absl::StatusOr<std::shared_ptr<ClientCore>> ClientCore::Create(ClientOptions opt
     if (!unused->inherited()) delete unused;
   });
   if (absl::Status status = core->dialer_.Validate(); !status.ok()) return status;
+  if (core->dialer_.options().background_release) core->releases_->Enable();
   return core;
 }
 
 absl::StatusOr<Lock> ClientCore::Acquire(const std::vector<std::string>& keys,
                                          LockOptions options) {
-  return AcquireLock(keys, std::move(options), /*scoped=*/false);
+  return AcquireLock(keys, std::move(options), Use::kHandle);
 }
 
 absl::StatusOr<Lock> ClientCore::AcquireScoped(const std::vector<std::string>& keys,
                                                LockOptions options) {
-  return AcquireLock(keys, std::move(options), /*scoped=*/true);
+  return AcquireLock(keys, std::move(options), Use::kScope);
 }
 
 absl::StatusOr<Lock> ClientCore::AcquireLock(const std::vector<std::string>& keys,
-                                             LockOptions options, bool scoped) {
+                                             LockOptions options, Use use) {
+  StateOr state = AcquireState(keys, std::move(options), use);
+  if (!state.ok()) return state.status();
+  return MakeLock(*std::move(state));
+}
+
+ClientCore::StateOr ClientCore::AcquireState(const std::vector<std::string>& keys,
+                                             LockOptions options, Use use) {
   if (inherited()) return ForkError();
   auto request = MakeRequest(dialer_.options(), keys, options);
   if (!request.ok()) return request.status();
@@ -110,19 +113,20 @@ absl::StatusOr<Lock> ClientCore::AcquireLock(const std::vector<std::string>& key
   if (!owner.ok()) return owner.status();
   request->set_owner(owner->id);
   Call call{.request = *std::move(request),
-            .scoped = scoped,
+            .scoped = use != Use::kHandle,
+            .retries_outages = use != Use::kTerm,
             .reenters = !owner->id.empty() && owner->borrowed.size() < keys.size(),
             .borrowed = std::move(owner->borrowed),
             .start = MachineClock().Now(),
-            .wait = options.wait ? absl::FromChrono(*options.wait) : absl::InfiniteDuration(),
+            .wait = WaitOf(options),
             .stop = stop.token()};
   if (call.reenters && as_thread && options.permits) WarnOfPermitReentry(keys.front());
   const bool holds_all = call.reenters && call.borrowed.empty();
-  StateOr state = holds_all ? held_->Reenter(call.request, scoped) : nullptr;
+  StateOr state = holds_all ? held_->Reenter(call.request, call.scoped) : nullptr;
   if (*state == nullptr) state = AcquireInTurn(call);
   if (!state.ok()) return dialer_.WithAdvice(state.status());
   held_->Add(*state, options.reentrant, owner->lends);
-  return MakeLock(*std::move(state));
+  return state;
 }
 
 ClientCore::StateOr ClientCore::AcquireInTurn(Call& call) {
@@ -164,6 +168,11 @@ ClientCore::StateOr ClientCore::AcquireWithRetries(Call& call) {
 ClientCore::StateOr ClientCore::AcquireOnce(Call& call) {
   auto session = pool_.Get(call.stop);
   if (!session.ok()) return session.status();
+  // The session's stream orders it after its own releases, unless it has the owner of one.
+  const SharedSession* const ordered = call.request.owner().empty() ? session->get() : nullptr;
+  for (const v1::KeyAndMode& key : call.request.keys()) {
+    releases_->Await(key.key(), ordered, call.stop);
+  }
   // The daemon would count this as a re-entry of the abandoned grant, and keep its minimum hold.
   for (const std::string& key : call.borrowed) {
     if ((*session)->HasAbandoned(call.request.owner(), key)) return nullptr;
@@ -189,21 +198,62 @@ ClientCore::StateOr ClientCore::AcquireOnce(Call& call) {
 
 void ClientCore::WarnOfPermitReentry(const std::string& key) {
   if (warned_of_permits_.exchange(true)) return;
-  std::cerr << absl::StrCat(
-      "holdfast: this thread reenters its permit of '", key,
-      "' and takes no second one; LockClient::Semaphore counts each acquire\n");
+  Warn(absl::StrCat("this thread reenters its permit of '", key,
+                    "' and takes no second one; LockClient::Semaphore counts each acquire"));
 }
 
 absl::Status ClientCore::Observe(const std::string& election, const LeaderCallback& on_change,
                                  const std::stop_token& stop) {
   if (inherited()) return ForkError();
   const EitherStop either(stop, closed_.get_token());
+  releases_->Await(election, nullptr, either.token());
   return ObserveElection(dialer_, election, on_change, either.token());
+}
+
+absl::Status ClientCore::Lead(const std::string& election, const std::string& value,
+                              const LockedWork& work, const std::stop_token& stop) {
+  if (inherited()) return ForkError();
+  if (!work) return absl::InvalidArgumentError("the leader's work is empty");
+  const auto campaign = [&] {
+    return AcquireState({election}, Candidacy(value, stop), Use::kTerm);
+  };
+  return loops_.Run(election, campaign, work, stop);
+}
+
+absl::StatusOr<KeyState> ClientCore::Inspect(const std::string& key, const std::stop_token& stop) {
+  if (inherited()) return ForkError();
+  const EitherStop either(stop, closed_.get_token());
+  releases_->Await(key, nullptr, either.token());
+  return InspectKey(unary_, key, either.token());
+}
+
+absl::StatusOr<SessionlessLock> ClientCore::AcquireSessionless(const std::string& key,
+                                                               const LockOptions& options) {
+  if (inherited()) return ForkError();
+  if (!options.owner.empty() || options.min_hold || options.heartbeat) {
+    return absl::InvalidArgumentError("a sessionless lock takes no owner, min_hold or heartbeat");
+  }
+  const auto request = MakeRequest(dialer_.options(), {key}, options);
+  if (!request.ok()) return request.status();
+  const EitherStop stop(options.stop, closed_.get_token());
+  releases_->Await(key, nullptr, stop.token());
+  return AcquireWithoutSession(SharedUnary(), SingleKeyRequest(*request), WaitOf(options),
+                               stop.token());
+}
+
+absl::StatusOr<SessionlessLock> ClientCore::Restore(const std::string& serialized) {
+  auto name = HoldName::Parse(serialized);
+  if (!name.ok()) return name.status();
+  return SessionlessLock(
+      std::make_shared<SessionlessHandle>(SharedUnary(), *std::move(name), BootTime()));
 }
 
 void ClientCore::Close() {
   // Only the first call goes on, so that a stop callback can close the client too.
-  if (!inherited() && closed_.request_stop()) pool_.Close();
+  if (inherited() || !closed_.request_stop()) return;
+  releases_->Close();
+  pool_.Close();
+  unary_.Close();
 }
 
 absl::Status RunLocked(absl::StatusOr<Lock> lock, const LockedWork& work) {

@@ -7,17 +7,21 @@
 #include <string>
 #include <vector>
 
+#include "client/cpp/background_releases.h"
 #include "client/cpp/dialer.h"
 #include "client/cpp/fork_guard.h"
 #include "client/cpp/held_locks.h"
 #include "client/cpp/key_queues.h"
+#include "client/cpp/leader_loops.h"
 #include "client/cpp/session_pool.h"
+#include "client/cpp/unary_calls.h"
 #include "holdfast/lock_client.h"
 
 namespace holdfast::client {
 
 // What is behind a LockClient and its semaphores. Thread-safe.
-class ClientCore final : public LockClientInterface {
+class ClientCore final : public LockClientInterface,
+                         public std::enable_shared_from_this<ClientCore> {
  public:
   // Validates the options, and reads no environment variable.
   static absl::StatusOr<std::shared_ptr<ClientCore>> Create(ClientOptions options);
@@ -28,6 +32,12 @@ class ClientCore final : public LockClientInterface {
                                      LockOptions options) override;
   absl::Status Observe(const std::string& election, const LeaderCallback& on_change,
                        const std::stop_token& stop) override;
+  absl::Status Lead(const std::string& election, const std::string& value, const LockedWork& work,
+                    const std::stop_token& stop) override;
+  absl::StatusOr<KeyState> Inspect(const std::string& key, const std::stop_token& stop) override;
+  absl::StatusOr<SessionlessLock> AcquireSessionless(const std::string& key,
+                                                     const LockOptions& options) override;
+  absl::StatusOr<SessionlessLock> Restore(const std::string& serialized) override;
   void Close() override;
 
   // The unreleased locks on a key.
@@ -35,15 +45,22 @@ class ClientCore final : public LockClientInterface {
 
  private:
   struct Call;
+  enum class Use {
+    kHandle,
+    kScope,  // the caller releases the lock when its work returns, so Close must not
+    kTerm,   // the same for a leader loop, which retries outages itself
+  };
   using StateOr = absl::StatusOr<std::shared_ptr<LockState>>;
 
   explicit ClientCore(ClientOptions options);
 
   // Whether this is a forked child's copy, which must not be destroyed.
   bool inherited() const { return fork_guard_.inherited(); }
-  // `scoped`: the caller releases the lock when its work returns, so Close must not.
+  // Keeps this object alive for a sessionless lock.
+  std::shared_ptr<UnaryCalls> SharedUnary() { return {shared_from_this(), &unary_}; }
   absl::StatusOr<Lock> AcquireLock(const std::vector<std::string>& keys, LockOptions options,
-                                   bool scoped);
+                                   Use use);
+  StateOr AcquireState(const std::vector<std::string>& keys, LockOptions options, Use use);
   StateOr AcquireInTurn(Call& call);
   StateOr AcquireWithRetries(Call& call);
   // Null: other work has a borrowed key under the call's owner.
@@ -52,10 +69,13 @@ class ClientCore final : public LockClientInterface {
 
   const ForkGuard fork_guard_;
   Dialer dialer_;
-  SessionPool pool_{dialer_};
+  const std::shared_ptr<BackgroundReleases> releases_ = std::make_shared<BackgroundReleases>();
+  SessionPool pool_{dialer_, releases_};
   KeyQueues queues_;
   const std::shared_ptr<HeldLocks> held_ = std::make_shared<HeldLocks>();
   std::stop_source closed_;
+  UnaryCalls unary_{dialer_, closed_.get_token()};
+  LeaderLoops loops_{closed_.get_token()};
   std::atomic<bool> warned_of_permits_ = false;
 };
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/cpp/failures.h"
 
+#include <iostream>
+
 #include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
@@ -82,6 +84,12 @@ absl::Status LostError(const std::string& key, const Loss& loss) {
 
 absl::Status StoppedError() {
   return absl::CancelledError("stop was requested, or the client was closed");
+}
+
+void Warn(const std::string& message) { std::cerr << absl::StrCat("holdfast: ", message, "\n"); }
+
+bool HoldIsGone(const absl::Status& status) {
+  return ReasonOf(status) == Reason::kLeaseExpired || ReasonOf(status) == Reason::kNotOwner;
 }
 
 bool IsDeadlock(const absl::Status& status) { return TagValue(status, kBusyTag) == kDeadlock; }

@@ -11,12 +11,19 @@
 
 namespace holdfast::client {
 
+// How long a response may take beyond an acquire's wait.
+inline constexpr absl::Duration kResponseTimeout = absl::Seconds(10);
+
 absl::Status BusyError(const std::string& key, v1::NotAcquiredReason reason,
                        const google::protobuf::RepeatedPtrField<v1::Holder>& holders = {});
 absl::Status SelfWaitError(absl::string_view message);
 absl::Status LostError(const std::string& key, const Loss& loss);
 absl::Status StoppedError();
 
+// Writes a line to standard error.
+void Warn(const std::string& message);
+
+bool HoldIsGone(const absl::Status& status);
 bool IsDeadlock(const absl::Status& status);
 // If an acquire was refused because its owner holds a key in another mode, the request's field that
 // names the key: "mode" or "keys[N].mode". Else empty.

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/cpp/client_core.h"
+#include "client/cpp/request.h"
 
 namespace holdfast {
 
@@ -53,16 +54,37 @@ Semaphore LockClient::Semaphore(std::string key, uint32_t permits) {
 
 absl::StatusOr<Lock> LockClient::Campaign(const std::string& election, std::string value,
                                           std::stop_token stop) {
-  return Acquire(election, {.stop = std::move(stop),
-                            .fifo = true,
-                            .max_hold = std::chrono::milliseconds(0),
-                            .reentrant = false,
-                            .note = std::move(value)});
+  return Acquire(election, client::Candidacy(std::move(value), std::move(stop)));
+}
+
+absl::Status LockClient::Lead(const std::string& election, const std::string& value,
+                              const LockedWork& work, const std::stop_token& stop) {
+  const std::shared_ptr<LockClientInterface> impl = impl_;  // as in WithLock
+  return impl->Lead(election, value, work, stop);
 }
 
 absl::Status LockClient::Observe(const std::string& election, const LeaderCallback& on_change,
                                  const std::stop_token& stop) {
   return impl_->Observe(election, on_change, stop);
+}
+
+absl::StatusOr<KeyState> LockClient::Inspect(const std::string& key, const std::stop_token& stop) {
+  return impl_->Inspect(key, stop);
+}
+
+absl::StatusOr<SessionlessLock> LockClient::AcquireSessionless(const std::string& key,
+                                                               const LockOptions& options) {
+  return impl_->AcquireSessionless(key, options);
+}
+
+absl::StatusOr<SessionlessLock> LockClient::TryAcquireSessionless(const std::string& key,
+                                                                  LockOptions options) {
+  options.wait = std::chrono::milliseconds(0);
+  return AcquireSessionless(key, options);
+}
+
+absl::StatusOr<SessionlessLock> LockClient::Restore(const std::string& serialized) {
+  return impl_->Restore(serialized);
 }
 
 void LockClient::Close() { impl_->Close(); }

@@ -5,6 +5,7 @@
 
 #include "client/cpp/failures.h"
 #include "client/cpp/fork_guard.h"
+#include "client/cpp/stop.h"
 #include "client/lib/backoff.h"
 #include "client/lib/convert.h"
 #include "holdfast/v1/lock.grpc.pb.h"
@@ -15,15 +16,6 @@ namespace {
 
 // A watch is replaced this often, because a dead connection looks like a quiet election.
 constexpr absl::Duration kWatchLifetime = absl::Seconds(30);
-
-struct StoppableCall {
-  StoppableCall(absl::Duration timeout, const std::stop_token& stop)
-      : on_stop(stop, [this] { context.TryCancel(); }) {
-    context.set_deadline(gpr_time_from_nanos(absl::ToInt64Nanoseconds(timeout), GPR_TIMESPAN));
-  }
-  grpc::ClientContext context;
-  std::stop_callback<std::function<void()>> on_stop;
-};
 
 // Turns a key's state and watch events into changes of leader.
 class Observer {

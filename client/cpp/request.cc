@@ -2,6 +2,7 @@
 #include "client/cpp/request.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "client/lib/convert.h"
@@ -73,6 +74,14 @@ absl::StatusOr<v1::AcquireAllRequest> MakeRequest(const ClientOptions& client,
   if (options.min_hold) *request.mutable_min_hold() = message(*options.min_hold);
   if (options.heartbeat) *request.mutable_feed() = message(*options.heartbeat);
   return request;
+}
+
+LockOptions Candidacy(std::string value, std::stop_token stop) {
+  return {.stop = std::move(stop),
+          .fifo = true,
+          .max_hold = std::chrono::milliseconds(0),
+          .reentrant = false,
+          .note = std::move(value)};
 }
 
 v1::AcquireRequest SingleKeyRequest(const v1::AcquireAllRequest& all) {

@@ -16,6 +16,9 @@ absl::StatusOr<v1::AcquireAllRequest> MakeRequest(const ClientOptions& client,
                                                   const std::vector<std::string>& keys,
                                                   const LockOptions& options);
 
+// The options of a candidate in an election.
+LockOptions Candidacy(std::string value, std::stop_token stop);
+
 // A plain acquire is cheaper than a set of one key, and keeps its queue position on a resume.
 v1::AcquireRequest SingleKeyRequest(const v1::AcquireAllRequest& all);
 

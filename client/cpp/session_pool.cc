@@ -9,8 +9,10 @@
 
 namespace holdfast::client {
 
-SessionPool::SessionPool(Dialer& dialer)
-    : dialer_(dialer), thread_([this](const std::stop_token& stop) { Run(stop); }) {}
+SessionPool::SessionPool(Dialer& dialer, std::shared_ptr<BackgroundReleases> releases)
+    : dialer_(dialer),
+      releases_(std::move(releases)),
+      thread_([this](const std::stop_token& stop) { Run(stop); }) {}
 
 absl::StatusOr<std::shared_ptr<SharedSession>> SessionPool::Get(const std::stop_token& stop) {
   std::unique_lock lock(monitor_->mutex);
@@ -57,7 +59,7 @@ absl::StatusOr<std::shared_ptr<SharedSession>> SessionPool::OpenAny(const std::s
   absl::Status status = StoppedError();
   for (size_t left = dialer_.options().addresses.size(); left > 0 && !stop.stop_requested();
        --left) {
-    auto session = std::make_shared<SharedSession>([monitor = monitor_] {
+    auto session = std::make_shared<SharedSession>(releases_, [monitor = monitor_] {
       const std::lock_guard lock(monitor->mutex);
       monitor->changed.notify_all();
     });

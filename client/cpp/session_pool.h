@@ -17,7 +17,7 @@ namespace holdfast::client {
 // waiting, and drops a retired one, so that an idle client does not delay a drain. Thread-safe.
 class SessionPool {
  public:
-  explicit SessionPool(Dialer& dialer);
+  SessionPool(Dialer& dialer, std::shared_ptr<BackgroundReleases> releases);
 
   // If there is no usable session, waits for one attempt at each address.
   absl::StatusOr<std::shared_ptr<SharedSession>> Get(const std::stop_token& stop);
@@ -36,6 +36,7 @@ class SessionPool {
   absl::Status Open(SharedSession& session, size_t turn) const;
 
   Dialer& dialer_;
+  const std::shared_ptr<BackgroundReleases> releases_;
   const std::shared_ptr<Monitor> monitor_ = std::make_shared<Monitor>();
 
   // Guarded by the monitor.

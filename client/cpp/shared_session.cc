@@ -27,10 +27,6 @@ absl::StatusOr<std::vector<v1::Grant>> RequestGrants(Session& session,
   return std::vector<v1::Grant>(all->grants().begin(), all->grants().end());
 }
 
-bool HoldIsGone(const absl::Status& status) {
-  return ReasonOf(status) == Reason::kLeaseExpired || ReasonOf(status) == Reason::kNotOwner;
-}
-
 Loss LossFrom(const absl::Status& refusal) {
   return {.reason = v1::LOSS_REASON_UNSPECIFIED, .message = std::string(refusal.message())};
 }
@@ -46,8 +42,9 @@ std::shared_ptr<Share> ShareOf(v1::Grant grant, const v1::AcquireAllRequest& req
 
 }  // namespace
 
-SharedSession::SharedSession(std::function<void()> on_retired)
-    : on_retired_(std::move(on_retired)) {}
+SharedSession::SharedSession(std::shared_ptr<BackgroundReleases> releases,
+                             std::function<void()> on_retired)
+    : releases_(std::move(releases)), on_retired_(std::move(on_retired)) {}
 
 absl::Status SharedSession::Open(std::shared_ptr<grpc::Channel> channel, SessionOptions options) {
   options.on_event = [this](const SessionEvent& event) { OnEvent(event); };
@@ -211,6 +208,10 @@ absl::Status SharedSession::ReleaseShare(const v1::Grant& grant, bool last_of_ho
     return status;
   }
   if (held) {
+    if (BackgroundReleases::Done done = releases_->Add(grant.key(), this)) {
+      session_->PostRelease(grant.hold_id(), /*undo=*/false, std::move(done));
+      return status;
+    }
     status = PublicError(session_->Release(grant.hold_id()).status());
     // After an outage the session or the daemon completes the release, or the lease ends it.
     if (status.ok() || absl::IsUnavailable(status) ||

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "client/cpp/background_releases.h"
 #include "client/cpp/claim.h"
 #include "client/cpp/fork_guard.h"
 #include "client/cpp/loss_notifier.h"
@@ -23,7 +24,7 @@ namespace holdfast::client {
 class SharedSession {
  public:
   // `on_retired` can run on any thread, and must not destroy this object.
-  explicit SharedSession(std::function<void()> on_retired);
+  SharedSession(std::shared_ptr<BackgroundReleases> releases, std::function<void()> on_retired);
   ~SharedSession() { Close(); }
 
   absl::Status Open(std::shared_ptr<grpc::Channel> channel, SessionOptions options);
@@ -49,7 +50,7 @@ class SharedSession {
 
  private:
   enum class ReleaseMode {
-    kAwaited,
+    kAwaited,  // unless the client releases in the background
     kPosted,
     kUndo,  // posted, of a claim that the application never received
   };
@@ -65,6 +66,7 @@ class SharedSession {
   Loss LossOf(const std::string& hold_id);
 
   const GrpcUse grpc_use_;
+  const std::shared_ptr<BackgroundReleases> releases_;
   const std::function<void()> on_retired_;
   const std::shared_ptr<LossNotifier> notifier_ = std::make_shared<LossNotifier>();
   std::atomic<bool> retired_ = false;

@@ -149,6 +149,12 @@ void CommandBook::ShedAcquires() {
   }
 }
 
+void CommandBook::FinishPosted() {
+  for (auto& [id, entry] : entries_) {
+    if (const Done done = std::exchange(entry.done, nullptr)) done(absl::OkStatus());
+  }
+}
+
 bool CommandBook::OwesUndo() const {
   return std::ranges::any_of(entries_, [](const auto& item) {
     return !item.second.reply.has_value() && HasMinHold(item.second.command);

@@ -12,11 +12,13 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "absl/status/status.h"
 #include "holdfast/v1/session.pb.h"
 #include "src/base/clock.h"
 
@@ -33,6 +35,8 @@ class CommandBook {
   // their ids with all the gaps between.
   static constexpr size_t kMost = 1000;
 
+  using Done = std::function<void(const absl::Status&)>;
+
   struct Entry {
     v1::SessionCommand command;
     BootTime begun;
@@ -40,6 +44,7 @@ class CommandBook {
     bool again = false;            // that was not the first time
     bool awaited = true;           // somebody waits for the answer
     std::optional<v1::SessionReply> reply;
+    Done done;  // of a release that is not awaited; may be null
   };
 
   // `id_prefix`: such as nobody else has; makes the command_ids of commands that have none. Empty:
@@ -67,6 +72,8 @@ class CommandBook {
   // After `detached` no unanswered acquire holds anything. Forgets those that nobody waits for, and
   // refuses the newest others until the rest fits into a resume.
   void ShedAcquires();
+  // No response will come: calls each `done` with OK, because the holds end with the session.
+  void FinishPosted();
 
   bool empty() const { return entries_.empty(); }
   bool full() const { return entries_.size() >= kMost; }

@@ -80,8 +80,9 @@ absl::Status Session::LostAck(const std::string& hold_id) {
   return Checked(core_->Call(std::move(command), core_->options().patience)).status();
 }
 
-void Session::PostRelease(const std::string& hold_id, bool undo) {
-  core_->PostRelease(hold_id, undo);
+void Session::PostRelease(const std::string& hold_id, bool undo,
+                          std::function<void(const absl::Status&)> done) {
+  core_->PostRelease(hold_id, undo, std::move(done));
 }
 
 void Session::PostLostAck(const std::string& hold_id) { core_->PostLostAck(hold_id); }

@@ -123,8 +123,10 @@ class Session {
   // whether by this.
   absl::StatusOr<v1::ReleaseResponse> Release(const std::string& hold_id);
   // Release without waiting for the response. `undo`: the grant was never used, so its minimum
-  // hold does not apply.
-  void PostRelease(const std::string& hold_id, bool undo);
+  // hold does not apply. `done` is called once, with the daemon's refusal or else OK, when the
+  // release is answered or the session ends. It must be quick and must not call this session.
+  void PostRelease(const std::string& hold_id, bool undo,
+                   std::function<void(const absl::Status&)> done = nullptr);
   // The worker lives: for holds that were acquired with `feed`.
   absl::Status Feed(const std::string& hold_id);
   // Work under a lost hold has stopped: lets the daemon grant the key before the hold's time is

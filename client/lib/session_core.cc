@@ -178,10 +178,15 @@ absl::Status SessionCore::WhyNoReply(const std::stop_token& stop, absl::Duration
   return NoAnswer("a command", absl::Floor(waited, absl::Milliseconds(100)));
 }
 
-void SessionCore::PostRelease(const std::string& hold_id, bool undo) {
+void SessionCore::PostRelease(const std::string& hold_id, bool undo, CommandBook::Done done) {
   Lock lock(mutex_);
-  if (state_ == State::kOver || closing_) return;
-  GiveBack(hold_id, undo, clock_.Now());
+  const bool over = state_ == State::kOver || closing_;
+  CommandBook::Entry* const entry = over ? nullptr : GiveBack(hold_id, undo, clock_.Now());
+  if (entry == nullptr) {
+    if (done) done(absl::OkStatus());
+    return;
+  }
+  entry->done = std::move(done);
   Flush(std::move(lock));
 }
 

@@ -44,7 +44,7 @@ class SessionCore final : private Link::Listener {
   // acquire is taken back.
   absl::StatusOr<v1::SessionReply> Call(v1::SessionCommand command, absl::Duration span,
                                         const std::stop_token& stop = {});
-  void PostRelease(const std::string& hold_id, bool undo);
+  void PostRelease(const std::string& hold_id, bool undo, CommandBook::Done done);
   void PostLostAck(const std::string& hold_id);
 
   std::optional<v1::KnownHold> KnownAs(const std::string& hold_id);
@@ -118,7 +118,12 @@ class SessionCore final : private Link::Listener {
   void OnDetached(BootTime now);
   void OnOpened(v1::SessionOpened& opened, BootTime now);
   void OnReply(v1::SessionReply& reply, BootTime now);
-  void GiveBack(const std::string& hold_id, bool undo, BootTime now);
+  // Null: the hold is not known.
+  CommandBook::Entry* GiveBack(const std::string& hold_id, bool undo, BootTime now);
+  void OnPostedRelease(const CommandBook::Entry& entry, const v1::SessionReply& reply,
+                       BootTime now);
+  // Wakes the session's thread if the grant's deadline or lease needs it earlier than planned.
+  void LookInTimeFor(const v1::Grant& grant, BootTime now);
   void OnPong(const v1::Pong& pong, BootTime now);
 
   // ---- Streams, and the session's own thread (session_streams.cc)
@@ -162,7 +167,8 @@ class SessionCore final : private Link::Listener {
   Backoff backoff_;
   BootTime next_try_;
   BootTime last_ping_;
-  std::optional<absl::Duration> valid_for_;  // what the last pong said
+  BootTime next_look_ = BootTime::Infinite();  // what the session's thread waits for
+  std::optional<absl::Duration> valid_for_;    // what the last pong said
   CommandBook commands_;
   std::map<uint64_t, BootTime> pings_;  // without an answer, on this stream
   std::optional<HoldBook> book_;        // from the first `opened` on

@@ -157,13 +157,14 @@ void SessionCore::OnReply(v1::SessionReply& reply, BootTime now) {
   if (asked.has_release()) {
     book_->OnGivenBack(asked.release().hold_id());
     if (entry->again) AllowForLostAnswer(reply);
+    if (entry->done) OnPostedRelease(*entry, reply, now);
   }
   if (asked.has_lost_ack()) book_->OnGivenBack(asked.lost_ack().hold_id());
   const std::vector<Granted> grants = GrantsOf(asked, reply);
   for (const Granted& granted : grants) {
     book_->OnGrant(*entry->sent, *granted.grant, now, granted.terms);
+    LookInTimeFor(*granted.grant, now);
   }
-  if (!grants.empty()) timer_.Wake();  // there is a new deadline, and maybe a shorter lease
   if (entry->awaited && !(settling_ && HasMinHold(asked))) {
     entry->reply.emplace().Swap(&reply);
     return;
@@ -177,13 +178,36 @@ void SessionCore::OnReply(v1::SessionReply& reply, BootTime now) {
   error.set_message("the session is being closed");
 }
 
-void SessionCore::GiveBack(const std::string& hold_id, bool undo, BootTime now) {
+void SessionCore::LookInTimeFor(const v1::Grant& grant, BootTime now) {
+  const absl::Duration interval =
+      PingInterval(FromMessage(opened_.ttl()), FromMessage(grant.lease()), valid_for_);
+  if (std::min(book_->ValidUntil(grant.hold_id(), now), last_ping_ + interval) < next_look_) {
+    timer_.Wake();
+  }
+}
+
+void SessionCore::OnPostedRelease(const CommandBook::Entry& entry, const v1::SessionReply& reply,
+                                  BootTime now) {
+  const absl::Status status = reply.has_error() ? StatusOf(reply.error()) : absl::OkStatus();
+  // After an outage the daemon completes the release.
+  if (status.ok() || absl::IsUnavailable(status) || ReasonOf(status) == Reason::kCommandForgotten) {
+    return entry.done(absl::OkStatus());
+  }
+  if (!entry.command.release().nested()) {
+    v1::SessionCommand ack;  // drops whatever count the daemon still has
+    ack.mutable_lost_ack()->set_hold_id(entry.command.release().hold_id());
+    commands_.Begin(std::move(ack), now, /*awaited=*/false);
+  }
+  entry.done(status);
+}
+
+CommandBook::Entry* SessionCore::GiveBack(const std::string& hold_id, bool undo, BootTime now) {
   const v1::KnownHold* const known = book_->KnownAs(hold_id);
-  if (known == nullptr) return;
+  if (known == nullptr) return nullptr;
   v1::SessionCommand release = ReleaseOf(*known);
   release.mutable_release()->set_undo(undo);
   release.mutable_release()->set_nested(book_->OnRelease(hold_id));
-  commands_.Begin(std::move(release), now, /*awaited=*/false);
+  return commands_.Find(commands_.Begin(std::move(release), now, /*awaited=*/false));
 }
 
 void SessionCore::OnPong(const v1::Pong& pong, BootTime now) {

@@ -108,6 +108,7 @@ void SessionCore::NoteAway(BootTime now) {
 void SessionCore::End(const absl::Status& why) {
   state_ = State::kOver;
   end_ = why;
+  commands_.FinishPosted();
   if (!book_.has_value() || closing_) return;
   // Also where only the connection broke: a daemon that lives takes that for this program's end.
   book_->OnSessionEnd(HowItEnded(end_), IsTold(end_));
@@ -132,6 +133,7 @@ void SessionCore::WatchTheClock() {
     if (stuck) NoteAway(now);
     PingIfDue(now);
     const BootTime next = NextLook();
+    next_look_ = next;
     const std::shared_ptr<Link> link = link_;
     Tell(std::move(lock));
     stuck ? link->BreakOff() : link->Flush();

@@ -21,6 +21,7 @@ namespace {
 
 using holdfast::Lock;
 using holdfast::LockClient;
+using holdfast::SessionlessLock;
 using nlohmann::json;
 using Response = absl::StatusOr<json>;
 using Strings = std::vector<std::string>;
@@ -79,6 +80,46 @@ class Block {
   std::deque<std::function<void(LockClient&)>> jobs_;
 };
 
+// A running leader loop.
+class Loop {
+ public:
+  absl::Status Work(const Lock& leadership) {
+    std::unique_lock lock(mutex_);
+    ++started_;
+    ++running_;
+    tokens_ = leadership.tokens();
+    stop_ = leadership.stop_token();
+    finished_.wait(lock, [&] { return result_.has_value(); });
+    --running_;
+    return *std::exchange(result_, std::nullopt);
+  }
+  void Finish(bool fail) {
+    const std::lock_guard lock(mutex_);
+    result_ = fail ? absl::FailedPreconditionError("the work failed") : absl::OkStatus();
+    finished_.notify_one();
+  }
+  json Term() {
+    const std::lock_guard lock(mutex_);
+    return {{"started", started_},
+            {"running", running_},
+            {"tokens", tokens_},
+            {"stopping", stop_.stop_requested()}};
+  }
+
+  std::stop_source cancel;
+
+ private:
+  std::mutex mutex_;
+  std::condition_variable finished_;
+  std::optional<absl::Status> result_;
+  int started_ = 0;
+  int running_ = 0;
+  std::vector<int64_t> tokens_;
+  std::stop_token stop_;
+};
+
+Registry<Loop> loops;
+Registry<SessionlessLock> sessionless;
 Registry<LockClient> clients;
 Registry<Lock> locks;
 Registry<Block> blocks;
@@ -128,6 +169,7 @@ Response Connect(const json& request) {
       .tls_server_name = request.value("tls_server_name", ""),
       .token = request.value("token", ""),
       .token_file = request.value("token_file", ""),
+      .background_release = request.value("background_release", false),
   });
   if (!client.ok()) return client.status();
   clients.Put(request["client"], *std::move(client));
@@ -138,7 +180,17 @@ Response Keep(const json& request, absl::StatusOr<Lock> lock) {
   if (!lock.ok()) return lock.status();
   const json result = {{"tokens", lock->tokens()}, {"owner", lock->owner()}};
   locks.Put(request["lock"], *std::move(lock));
+  sessionless.Share(request["lock"], nullptr);
   return Ok(result);
+}
+
+Response Keep(const json& request, const absl::StatusOr<SessionlessLock>& lock) {
+  if (!lock.ok()) return lock.status();
+  sessionless.Put(request["lock"], *lock);
+  return Ok({{"tokens", json::array({lock->token()})},
+             {"key", lock->key()},
+             {"handle", lock->Serialize()},
+             {"shown", ""}});
 }
 
 Response Acquire(LockClient& client, const json& request) {
@@ -162,6 +214,8 @@ Response Acquire(LockClient& client, const json& request) {
       cancel.request_stop();
     });
   }
+  if (request.contains("key"))
+    return Keep(request, client.AcquireSessionless(request["key"], options));
   return Keep(request, client.AcquireAll(request.value("keys", Strings()), options));
 }
 
@@ -302,12 +356,56 @@ Response Observe(LockClient& client, const json& request) {
   return Unless(status, {{"values", values}});
 }
 
+Response Lead(LockClient& client, const json& request) {
+  const auto loop = std::make_shared<Loop>();
+  loops.Share(request["lock"], loop);
+  const auto work = [&](Lock& leadership) { return loop->Work(leadership); };
+  return Unless(client.Lead(request["key"], request["value"], work, loop->cancel.get_token()));
+}
+
+Response ControlLoop(const json& request) {
+  const std::shared_ptr<Loop> loop = loops.Get(request["lock"]);
+  if (loop == nullptr) return Ok({{"started", 0}});
+  if (request["op"] == "cancel") loop->cancel.request_stop();
+  if (request["op"] == "finish") loop->Finish(request.value("fail", false));
+  return Ok(loop->Term());
+}
+
+Response Inspect(LockClient& client, const std::string& key) {
+  const auto state = client.Inspect(key);
+  if (!state.ok()) return state.status();
+  json result = {{"locked", state->locked},
+                 {"holders", json::array()},
+                 {"waiters", json::array()},
+                 {"holder_count", state->holder_count},
+                 {"waiter_count", state->waiter_count}};
+  for (const auto& holder : state->holders) {
+    result["holders"].push_back(
+        {{"note", holder.note}, {"token", holder.token}, {"pid", holder.client.pid}});
+  }
+  for (const auto& waiter : state->waiters) result["waiters"].push_back({{"note", waiter.note}});
+  return Ok(result);
+}
+
+Response UseSessionless(SessionlessLock& lock, const json& request) {
+  if (request["op"] == "check") return Ok({{"held", lock.Check().ok()}});
+  return Unless(request["op"] == "renew" ? lock.Renew(Millis(request, "lease_ms"))
+                                         : lock.Release());
+}
+
 Response Handle(const json& request) {
   const std::string op = request["op"];
   const std::shared_ptr<LockClient> client = clients.Get(request.value("client", ""));
   const std::shared_ptr<Lock> lock = locks.Get(request.value("lock", ""));
   if (op == "connect") return Connect(request);
-  if (op == "acquire") return Acquire(*client, request);
+  if (op == "acquire" || op == "acquire_sessionless") return Acquire(*client, request);
+  if (op == "restore") return Keep(request, client->Restore(request["handle"]));
+  if (op == "inspect") return Inspect(*client, request["key"]);
+  if (op == "lead") return Lead(*client, request);
+  if (op == "exit") {
+    lock->Release().IgnoreError();
+    std::exit(0);  // NOLINT(concurrency-mt-unsafe): this frame keeps the client open
+  }
   if (op == "release") return Unless(lock->Release());
   if (op == "check") return Ok({{"held", lock->Check().ok()}});
   if (op == "heartbeat") return Unless(lock->Heartbeat());
@@ -330,6 +428,12 @@ void Serve(const json& request) {
   const std::shared_ptr<Block> block = blocks.Get(name);
   if (op == "enter") return Enter(*clients.Get(request["client"]), request);
   if (op == "await_loss") return AwaitLoss(*locks.Get(name), request);
+  if (op == "term" || op == "finish" || op == "cancel")
+    return Respond(request, ControlLoop(request));
+  if (const auto lock = sessionless.Get(name);
+      lock && (op == "check" || op == "renew" || op == "release")) {
+    return Respond(request, UseSessionless(*lock, request));
+  }
   if (op == "inside") {
     return block->Post(
         [request](LockClient& client) { Respond(request, Inside(client, request)); });

@@ -10,6 +10,7 @@
 #include <future>
 #include <mutex>
 #include <nlohmann/json.hpp>
+#include <stdexcept>
 #include <thread>
 
 #include "client/lib/convert.h"
@@ -366,6 +367,37 @@ TEST_F(LockTest, CloseCancelsObserversAndAcquires) {
     return true;
   })));
   EXPECT_TRUE(absl::IsCancelled(client_.Acquire(key_).status()));
+}
+
+TEST_F(LockTest, ABackgroundReleaseDoesNotSplitACallChain) {
+  client_ = LockClient::Create({.connect_timeout = 1min, .background_release = true}).value();
+  const Lock outer = client_.Acquire(key_).value();
+  for (int i = 0; i < 50; ++i) {
+    const Lock inner = client_.TryAcquire(key_ + "/inner").value();
+    ASSERT_EQ(inner.owner(), outer.owner());
+  }
+}
+
+TEST_F(LockTest, LeadResignsIfTheWorkThrows) {
+  const auto throws = [](Lock&) -> absl::Status { throw std::runtime_error("work"); };
+  EXPECT_THROW(client_.Lead(key_, "a", throws).IgnoreError(), std::runtime_error);
+  EXPECT_TRUE(
+      absl::IsDataLoss(client_.Lead(key_, "b", [](Lock&) { return absl::DataLossError(""); })));
+}
+
+TEST_F(LockTest, ASessionlessLockOutlivesItsObjectAndItsClient) {
+  std::string text;
+  {
+    LockClient web = LockClient::Create({.connect_timeout = 1min}).value();
+    EXPECT_TRUE(absl::IsInvalidArgument(web.AcquireSessionless(key_, {.min_hold = 1s}).status()));
+    SessionlessLock lock = web.TryAcquireSessionless(key_).value();
+    web = LockClient::Create().value();
+    EXPECT_TRUE(absl::IsCancelled(lock.Renew()));
+    text = lock.Serialize();
+  }
+  EXPECT_FALSE(IsFree());
+  EXPECT_TRUE(client_.Restore(text)->Release().ok());
+  EXPECT_TRUE(IsFree());
 }
 
 }  // namespace

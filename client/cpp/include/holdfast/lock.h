@@ -60,7 +60,8 @@ class [[nodiscard]] Lock {
 
   // Unlike the destructor, reports whether the lock was lost. Further calls return OK. If the
   // daemon is silent, the release continues in the background after 10 s; while the session moves
-  // to another daemon, after the connect timeout if that is shorter.
+  // to another daemon, after the connect timeout if that is shorter. With
+  // ClientOptions::background_release it does not wait for the daemon.
   absl::Status Release();
 
  private:

@@ -21,9 +21,11 @@
 
 #include "absl/status/statusor.h"
 #include "holdfast/errors.h"
+#include "holdfast/key_state.h"
 #include "holdfast/lock.h"
 #include "holdfast/options.h"
 #include "holdfast/semaphore.h"
+#include "holdfast/sessionless_lock.h"
 
 namespace holdfast {
 
@@ -52,6 +54,21 @@ class LockClientInterface {
   virtual absl::Status Observe(const std::string& /*election*/, const LeaderCallback& /*on_change*/,
                                const std::stop_token& /*stop*/) {
     return absl::UnimplementedError("this client does not implement Observe");
+  }
+  virtual absl::Status Lead(const std::string& /*election*/, const std::string& /*value*/,
+                            const LockedWork& /*work*/, const std::stop_token& /*stop*/) {
+    return absl::UnimplementedError("this client does not implement Lead");
+  }
+  virtual absl::StatusOr<KeyState> Inspect(const std::string& /*key*/,
+                                           const std::stop_token& /*stop*/) {
+    return absl::UnimplementedError("this client does not implement Inspect");
+  }
+  virtual absl::StatusOr<SessionlessLock> AcquireSessionless(const std::string& /*key*/,
+                                                             const LockOptions& /*options*/) {
+    return absl::UnimplementedError("this client does not implement AcquireSessionless");
+  }
+  virtual absl::StatusOr<SessionlessLock> Restore(const std::string& /*serialized*/) {
+    return absl::UnimplementedError("this client does not implement Restore");
   }
   // The LockClient's destructor calls it too.
   virtual void Close() {}
@@ -90,14 +107,39 @@ class LockClient {
   // elected in order of arrival. Leadership has no max hold: release the lock to resign.
   absl::StatusOr<Lock> Campaign(const std::string& election, std::string value,
                                 std::stop_token stop = {});
+  // Campaigns, and runs `work` on the calling thread while this process leads. The lock's stop
+  // token fires if the term is lost, `stop` fires or the client is closed. Nothing is released
+  // before the work returns. After a loss it logs the work's failure and campaigns again. It
+  // outlasts outages of any length, also if no daemon has started yet. It resigns and returns:
+  //   the work's status, if the work returns while it leads
+  //   kCancelled after `stop` or Close
+  //   kInvalidArgument, kUnauthenticated or kPermissionDenied, which a retry would not fix
+  absl::Status Lead(const std::string& election, const std::string& value, const LockedWork& work,
+                    const std::stop_token& stop = {});
   // Reports the current leader and then each change, on the calling thread. It reconnects by
   // itself, and can miss terms that ended meanwhile. OK once `on_change` returns false.
   absl::Status Observe(const std::string& election, const LeaderCallback& on_change,
                        const std::stop_token& stop = {});
 
+  // Who holds the key and who waits for it. It takes no lock and opens no session. During an outage
+  // it fails with kUnavailable after the connect timeout.
+  absl::StatusOr<KeyState> Inspect(const std::string& key, const std::stop_token& stop = {});
+
+  // Waits like Acquire for a lock that another process can take over. Each call is a new owner. The
+  // lock lasts for its lease unless it is renewed, and at most for its max hold. The options
+  // `owner`, `min_hold` and `heartbeat` are errors.
+  absl::StatusOr<SessionlessLock> AcquireSessionless(const std::string& key,
+                                                     const LockOptions& options = {});
+  // Fails with IsBusy instead of waiting for another holder.
+  absl::StatusOr<SessionlessLock> TryAcquireSessionless(const std::string& key,
+                                                        LockOptions options = {});
+  // The lock that SessionlessLock::Serialize wrote, in any Holdfast library. It does no I/O, so the
+  // lock does not count as held until it has been renewed.
+  absl::StatusOr<SessionlessLock> Restore(const std::string& serialized);
+
   // Cancels waiting calls and releases all locks, which report themselves as lost. It does not wait
-  // for work under WithLock, whose key stays locked. The destructor does the same, but must not run
-  // while other calls than WithLock are in progress.
+  // for work under WithLock or Lead, whose key stays locked, and leaves sessionless locks held. The
+  // destructor does the same, but must not run while calls other than those two are in progress.
   void Close();
 
  private:

@@ -44,6 +44,11 @@ struct ClientOptions {
 
   // Returns the W3C trace context of the calling thread, or "".
   std::function<std::string()> traceparent{};
+
+  // Makes a release return without waiting for the daemon. It still reports a known loss, and this
+  // client's later calls find the key free. Another process can find it busy for one more round
+  // trip. Close waits for such releases, and so does a normal exit.
+  bool background_release = false;
 };
 
 struct LockOptions {

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/cpp/background_releases.h"
+
+#include <algorithm>
+#include <atomic>
+#include <cstdlib>
+#include <thread>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "client/cpp/failures.h"
+#include "client/cpp/fork_guard.h"
+
+namespace holdfast::client {
+namespace {
+
+// The clients to flush at exit. It is never destroyed, so it is safe in any order of exit handlers.
+class ExitFlush {
+ public:
+  static void Add(std::weak_ptr<BackgroundReleases> releases) {
+    [[maybe_unused]] static const int registered = std::atexit(Run);
+    ExitFlush& flush = OfThisProcess();
+    const std::lock_guard lock(flush.mutex_);
+    std::erase_if(flush.clients_, [](const auto& client) { return client.expired(); });
+    flush.clients_.push_back(std::move(releases));
+  }
+
+ private:
+  // A forked child leaves its parent's list alone.
+  static ExitFlush& OfThisProcess() {
+    static std::atomic<ExitFlush*> current = nullptr;
+    for (ExitFlush* known = current;;) {
+      if (known != nullptr && !known->fork_guard_.inherited()) return *known;
+      auto fresh = std::make_unique<ExitFlush>();
+      if (current.compare_exchange_strong(known, fresh.get())) return *fresh.release();
+    }
+  }
+
+  static void Run() {
+    ExitFlush& flush = OfThisProcess();
+    const std::lock_guard lock(flush.mutex_);
+    for (const auto& client : flush.clients_) {
+      if (const auto releases = client.lock()) releases->Close();
+    }
+  }
+
+  const ForkGuard fork_guard_;
+  std::mutex mutex_;
+  std::vector<std::weak_ptr<BackgroundReleases>> clients_;
+};
+
+std::chrono::nanoseconds TimeUntil(BootTime deadline) {
+  return absl::ToChronoNanoseconds(deadline - MachineClock().Now());
+}
+
+}  // namespace
+
+void BackgroundReleases::Enable() {
+  ExitFlush::Add(weak_from_this());
+  const std::lock_guard lock(mutex_);
+  enabled_ = true;
+}
+
+BackgroundReleases::Done BackgroundReleases::Add(const std::string& key,
+                                                 const SharedSession* session) {
+  const std::lock_guard lock(mutex_);
+  if (!enabled_ || pending_.size() >= kMaxPending) return nullptr;
+  const auto entry =
+      pending_.emplace(key, Pending{session, MachineClock().Now() + kResponseTimeout});
+  return [self = shared_from_this(), entry](const absl::Status& status) {
+    if (!status.ok()) {
+      // On its own thread, because this one keeps locks alive, and standard error can block.
+      std::thread(Warn, absl::StrCat("the background release of '", entry->first,
+                                     "' failed: ", status.message()))
+          .detach();
+    }
+    const std::lock_guard removing(self->mutex_);
+    self->pending_.erase(entry);
+    self->removed_.notify_all();
+  };
+}
+
+void BackgroundReleases::Await(const std::string& key, const SharedSession* except,
+                               const std::stop_token& stop) {
+  std::unique_lock lock(mutex_);
+  if (pending_.empty()) return;
+  const BootTime latest = MachineClock().Now() + kResponseTimeout;  // of a release so far
+  const auto last_deadline = [&] {
+    BootTime last;
+    for (auto [it, end] = pending_.equal_range(key); it != end; ++it) {
+      const Pending& release = it->second;
+      if (release.session != except && release.deadline <= latest) {
+        last = std::max(last, release.deadline);
+      }
+    }
+    return last;
+  };
+  removed_.wait_for(lock, stop, TimeUntil(last_deadline()),
+                    [&] { return last_deadline() == BootTime(); });
+}
+
+void BackgroundReleases::Close() {
+  std::unique_lock lock(mutex_);
+  enabled_ = false;
+  BootTime last;
+  for (const auto& [key, release] : pending_) last = std::max(last, release.deadline);
+  removed_.wait_for(lock, TimeUntil(last), [&] { return pending_.empty(); });
+}
+
+}  // namespace holdfast::client

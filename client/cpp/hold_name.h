@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "absl/status/statusor.h"
+
+namespace holdfast::client {
+
+// Identifies a sessionless hold. All libraries write it as the same text.
+struct HoldName {
+  int64_t token = 0;
+  std::string key_namespace{};
+  std::string key{};
+  std::string owner{};
+  std::string hold_id{};
+
+  // No error quotes the text, which may contain an owner.
+  static absl::StatusOr<HoldName> Parse(const std::string& text);
+  std::string Serialize() const;
+};
+
+}  // namespace holdfast::client

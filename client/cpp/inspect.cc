@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/cpp/inspect.h"
+
+#include <algorithm>
+
+#include "client/lib/convert.h"
+#include "src/base/names.h"
+
+namespace holdfast::client {
+namespace {
+
+std::chrono::milliseconds MillisOf(const google::protobuf::Duration& span) {
+  return absl::ToChronoMilliseconds(FromMessage(span));
+}
+
+KeyState::Mode ModeOf(v1::Mode mode) {
+  if (mode == v1::MODE_SHARED) return KeyState::Mode::kShared;
+  return mode == v1::MODE_PERMIT ? KeyState::Mode::kPermit : KeyState::Mode::kExclusive;
+}
+
+KeyState::Client ClientOf(const v1::ClientInfo& client) {
+  return {.name = client.name(), .host = client.host(), .pid = client.pid()};
+}
+
+KeyState StateOf(const v1::KeyState& message) {
+  KeyState state{.locked = !message.free(),
+                 .holder_count = std::max(message.holder_count(),
+                                          static_cast<uint32_t>(message.holders_size())),
+                 .waiter_count = std::max(message.queue_length(),
+                                          static_cast<uint32_t>(message.waiters_size()))};
+  for (const v1::Holder& holder : message.holders()) {
+    state.holders.push_back({.note = holder.note(),
+                             .token = holder.fencing_token(),
+                             .mode = ModeOf(holder.mode()),
+                             .held_for = MillisOf(holder.held_for()),
+                             .expires_in = MillisOf(holder.expires_in()),
+                             .client = ClientOf(holder.client())});
+    if (!holder.has_client()) state.holders.back().client.name = holder.client_name();
+  }
+  for (const v1::WaiterInLine& waiter : message.waiters()) {
+    state.waiters.push_back({.note = waiter.note(),
+                             .mode = ModeOf(waiter.mode()),
+                             .waiting_for = MillisOf(waiter.waiting_for()),
+                             .client = ClientOf(waiter.client())});
+  }
+  return state;
+}
+
+}  // namespace
+
+absl::StatusOr<KeyState> InspectKey(UnaryCalls& unary, const std::string& key,
+                                    const std::stop_token& stop) {
+  if (absl::Status status = CheckKey(key); !status.ok()) return status;
+  v1::InspectRequest request;
+  request.set_namespace_(unary.options().key_namespace);
+  request.set_key(key);
+  v1::InspectResponse response;
+  const auto rpc = [&](auto& stub, auto& context) {
+    return stub.Inspect(&context, request, &response);
+  };
+  const UnaryCalls::Operation operation = unary.Begin();
+  absl::Status status = unary.Retry([&] { return unary.Once(rpc, {}, stop).status; }, {}, stop);
+  if (!status.ok()) return status;
+  return StateOf(response.state());
+}
+
+}  // namespace holdfast::client

@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <stop_token>
+#include <string>
+
+#include "client/cpp/unary_calls.h"
+#include "holdfast/key_state.h"
+
+namespace holdfast::client {
+
+// Implements LockClient::Inspect.
+absl::StatusOr<KeyState> InspectKey(UnaryCalls& unary, const std::string& key,
+                                    const std::stop_token& stop);
+
+}  // namespace holdfast::client

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/cpp/unary_calls.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "client/cpp/failures.h"
+#include "client/cpp/stop.h"
+#include "client/lib/backoff.h"
+#include "client/lib/convert.h"
+#include "src/base/status.h"
+
+namespace holdfast::client {
+namespace {
+
+// Returns the channel's state once it is ready or has failed, or after the timeout or a stop.
+grpc_connectivity_state AwaitConnection(grpc::Channel& channel, absl::Duration timeout,
+                                        const std::stop_token& stop) {
+  constexpr int64_t kStepMillis = 50;  // gRPC cannot cancel this wait
+  const BootTime deadline = MachineClock().Now() + timeout;
+  while (true) {
+    const grpc_connectivity_state state = channel.GetState(/*try_to_connect=*/true);
+    const bool settled = state != GRPC_CHANNEL_IDLE && state != GRPC_CHANNEL_CONNECTING;
+    if (settled || stop.stop_requested() || MachineClock().Now() >= deadline) return state;
+    channel.WaitForStateChange(state, gpr_time_from_millis(kStepMillis, GPR_TIMESPAN));
+  }
+}
+
+}  // namespace
+
+UnaryCalls::Outcome UnaryCalls::Once(const Rpc& rpc, absl::Duration wait,
+                                     const std::stop_token& stop) {
+  if (stop.stop_requested()) return {.status = StoppedError()};
+  const auto connection = Current();
+  // The options were valid at first: the files may be in the middle of a rotation.
+  if (!connection.ok()) return {.status = absl::UnavailableError(connection.status().message())};
+  Outcome outcome = Send(**connection, rpc, wait, stop);
+  if (!absl::IsUnavailable(outcome.status)) return outcome;
+  if (stop.stop_requested()) {
+    outcome.status = StoppedError();
+    return outcome;
+  }
+  outcome.status = absl::UnavailableError(absl::StrCat(
+      "daemon ", dialer_.address((*connection)->turn), ": ", outcome.status.message()));
+  const std::lock_guard lock(mutex_);
+  if (current_ == *connection) current_ = nullptr;
+  return outcome;
+}
+
+UnaryCalls::Outcome UnaryCalls::Send(Connection& connection, const Rpc& rpc, absl::Duration wait,
+                                     const std::stop_token& stop) {
+  // An address that is silent must not use up a long wait.
+  const auto state = AwaitConnection(*connection.channel, dialer_.AttemptTimeout(), stop);
+  const bool ready = state == GRPC_CHANNEL_READY;
+  if (ready) dialer_.NoteConnected();
+  // After a failure the call returns at once, with the cause.
+  if (!ready && state != GRPC_CHANNEL_TRANSIENT_FAILURE) {
+    return {.status = absl::UnavailableError("no response")};
+  }
+  StoppableCall call(wait + kResponseTimeout, stop);
+  const BootTime sent = MachineClock().Now();
+  const absl::Status status = StatusOf(rpc(*connection.stub, call.context), call.context);
+  return {.status = PublicError(status),
+          .reached = ready,
+          .answered = status.ok() || ReasonOf(status) != Reason::kUnspecified,
+          .sent = sent};
+}
+
+absl::Status UnaryCalls::Retry(const std::function<absl::Status()>& attempt, absl::Duration wait,
+                               const std::stop_token& stop) {
+  const BootTime start = MachineClock().Now();
+  std::optional<Backoff> backoff;  // seeding it is too slow for every call
+  for (size_t tries = 1;; ++tries) {
+    absl::Status status = attempt();
+    if (!absl::IsUnavailable(status)) return status;
+    if (tries < options().addresses.size()) continue;
+    const absl::Duration remaining = dialer_.RetryPeriod(wait) - (MachineClock().Now() - start);
+    if (remaining <= absl::ZeroDuration()) return dialer_.WithAdvice(status);
+    if (!backoff.has_value()) backoff.emplace();
+    Pause(std::min(backoff->Next(), remaining), stop);
+  }
+}
+
+UnaryCalls::Operation UnaryCalls::Begin() {
+  const std::lock_guard lock(mutex_);
+  ++operations_;
+  return {this, [](UnaryCalls* self) {
+            const std::lock_guard ending(self->mutex_);
+            if (--self->operations_ == 0) self->operations_ended_.notify_all();
+          }};
+}
+
+void UnaryCalls::Close() {
+  std::unique_lock lock(mutex_);
+  operations_ended_.wait(lock, [&] { return operations_ == 0; });
+  current_ = nullptr;
+}
+
+absl::StatusOr<std::shared_ptr<UnaryCalls::Connection>> UnaryCalls::Current() {
+  const std::lock_guard lock(mutex_);
+  if (current_ != nullptr) return current_;
+  auto connection = std::make_shared<Connection>();
+  connection->turn = turn_++;
+  auto channel = dialer_.Dial(connection->turn);
+  if (!channel.ok()) return channel.status();
+  connection->channel = *std::move(channel);
+  connection->stub = v1::LockService::NewStub(connection->channel);
+  current_ = connection;
+  return connection;
+}
+
+}  // namespace holdfast::client

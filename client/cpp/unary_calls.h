@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <condition_variable>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <stop_token>
+
+#include "client/cpp/dialer.h"
+#include "client/cpp/fork_guard.h"
+#include "holdfast/v1/lock.grpc.pb.h"
+#include "src/base/clock.h"
+
+namespace holdfast::client {
+
+// Makes the calls that need no session, over one connection that it replaces if it fails.
+// Thread-safe.
+class UnaryCalls {
+ public:
+  using Rpc = std::function<grpc::Status(v1::LockService::Stub&, grpc::ClientContext&)>;
+
+  struct Outcome {
+    absl::Status status;    // of a documented kind
+    bool reached = false;   // the request may have left this process
+    bool answered = false;  // the status is a daemon's
+    BootTime sent{};
+  };
+
+  // Delays Close while it exists.
+  using Operation = std::shared_ptr<void>;
+
+  UnaryCalls(Dialer& dialer, std::stop_token closed)
+      : dialer_(dialer), closed_(std::move(closed)) {}
+
+  // Whether this is a forked child's copy. Then nothing else may be called.
+  bool inherited() const { return fork_guard_.inherited(); }
+  const ClientOptions& options() const { return dialer_.options(); }
+  // Stops when the client is closed.
+  const std::stop_token& closed() const { return closed_; }
+
+  // Makes the call at the current daemon, which may take `wait` and then the response timeout.
+  Outcome Once(const Rpc& rpc, absl::Duration wait, const std::stop_token& stop);
+  // Repeats the attempt during an outage, until each address has been tried and the retry period
+  // for this wait has passed.
+  absl::Status Retry(const std::function<absl::Status()>& attempt, absl::Duration wait,
+                     const std::stop_token& stop);
+
+  Operation Begin();
+  // Waits for all operations, and disconnects. Request the stop of `closed` first.
+  void Close();
+
+ private:
+  struct Connection {
+    const GrpcUse grpc_use;
+    std::shared_ptr<grpc::Channel> channel;
+    std::unique_ptr<v1::LockService::Stub> stub;
+    size_t turn = 0;
+  };
+
+  absl::StatusOr<std::shared_ptr<Connection>> Current();
+  Outcome Send(Connection& connection, const Rpc& rpc, absl::Duration wait,
+               const std::stop_token& stop);
+
+  const ForkGuard fork_guard_;
+  Dialer& dialer_;
+  const std::stop_token closed_;
+
+  std::mutex mutex_;
+  std::condition_variable operations_ended_;  // awaited by Close
+  // Guarded by mutex_.
+  std::shared_ptr<Connection> current_;
+  size_t turn_ = 0;
+  int operations_ = 0;
+};
+
+}  // namespace holdfast::client
