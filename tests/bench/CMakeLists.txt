@@ -19,8 +19,9 @@ holdfast_bench(echo_server SOURCES echo/echo_server.cc DEPS bench_echo holdfast_
 holdfast_bench(relay_server SOURCES echo/relay_server.cc DEPS bench_echo bench_loads ${libraries})
 add_custom_target(bench_programs DEPENDS holdfastd echo_server relay_server)
 holdfast_bench(peer_client SOURCES peers/cpp/client.cc DEPS bench_loads ${libraries})
+holdfast_bench(peer_library SOURCES peers/cpp/library.cc DEPS holdfast_lock holdfast_client hiredis)
 holdfast_bench(one_load SOURCES profile/one_load.cc DEPS bench_loads ${libraries})
-add_dependencies(bench_programs peer_client one_load)
+add_dependencies(bench_programs peer_client peer_library one_load)
 if(TARGET holdfast_python_stubs) # for the peers in Python
   add_dependencies(bench_programs holdfast_python_stubs)
 endif()

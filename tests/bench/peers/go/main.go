@@ -30,11 +30,16 @@ type client interface {
 	Close() error
 }
 
+var (
+	load      string // the one that is running
+	aloneKeys int    // used so far
+)
+
 // connect makes client number n. Holdfast's goes to one of the daemons in turn; redsync's to all servers, as a Redlock.
 func connect(n int) client {
 	if os.Args[1] == "holdfast" {
 		daemons := strings.Split(os.Args[2], ",")
-		c, err := holdfast.New(holdfast.Config{Addresses: []string{daemons[n%len(daemons)]}})
+		c, err := holdfast.New(holdfast.Config{Addresses: []string{daemons[n%len(daemons)]}, BackgroundRelease: load == "background"})
 		check(err)
 		return holdfastClient{c}
 	}
@@ -116,7 +121,8 @@ func alone(span time.Duration) (float64, int) {
 	var times []time.Duration
 	many(1, true, func(c client, _ int) {
 		for begin := time.Now(); begin.Before(end); begin = time.Now() {
-			give(c.take("alone"))
+			aloneKeys++
+			give(c.take("alone-" + strconv.Itoa(aloneKeys)))
 			times = append(times, time.Since(begin))
 		}
 	})
@@ -198,9 +204,10 @@ func memory(time.Duration) (float64, int) {
 }
 
 func main() {
-	loads := map[string]func(time.Duration) (float64, int){"alone": alone, "pairs": pairs, "handoff": handoff, "use": use, "memory": memory}
+	loads := map[string]func(time.Duration) (float64, int){
+		"alone": alone, "background": alone, "pairs": pairs, "handoff": handoff, "use": use, "memory": memory,
+	}
 	for {
-		var load string
 		var seconds float64
 		if _, err := fmt.Scanln(&load, &seconds); err != nil {
 			return

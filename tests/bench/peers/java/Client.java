@@ -29,10 +29,12 @@ public class Client {
 
   private static String kind;
   private static String address;
+  private static String load; // the one that is running
+  private static long aloneKeys; // used so far
 
   private static Locks connect(int connections) throws Exception {
     if (kind.equals("holdfast")) {
-      HoldfastClient client = HoldfastClient.builder().addresses(address).build();
+      HoldfastClient client = HoldfastClient.builder().addresses(address).backgroundRelease(load.equals("background")).build();
       client.acquire("connect").close();
       return new Locks(client::acquire, client::close);
     }
@@ -96,7 +98,7 @@ public class Client {
     many(1, true, (client, number) -> {
       while (goesOn(seconds)) {
         long sent = System.nanoTime();
-        take(client, "alone").close();
+        take(client, "alone-" + ++aloneKeys).close();
         times.add(1e6 * since(sent));
       }
     });
@@ -166,13 +168,13 @@ public class Client {
     kind = args[0];
     address = args[1];
     for (Scanner lines = new Scanner(System.in); lines.hasNext(); ) {
-      String load = lines.next();
+      load = lines.next();
       double seconds = lines.nextDouble();
       begun.set(0);
       grants = handoffs = 0;
       held = 0;
       System.out.println(switch (load) {
-        case "alone" -> alone(seconds);
+        case "alone", "background" -> alone(seconds);
         case "pairs" -> pairs(seconds);
         case "handoff" -> handoff(seconds);
         case "memory" -> memory();
