@@ -17,9 +17,6 @@ TIMEOUT = 60
 # The libraries that do not follow rules 12 to 15 yet.
 PENDING = {
     # The compiled ones:
-    "go",
-    "java",
-    "cpp",
 }
 
 
