@@ -1,20 +1,26 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Passes calls on to a daemon. It can hold a session's releases back, or lose the response to a unary call."""
+"""Passes calls on to a daemon. It can hold releases back, lose a unary response, or refuse a command id."""
 
 import concurrent.futures
 import contextlib
+import queue
 import threading
 from collections.abc import Iterator
 from typing import Any
 
 import grpc
-from holdfast.v1 import session_pb2
+from holdfast.v1 import requests_pb2, session_pb2, types_pb2
+
+FORGOTTEN = types_pb2.Error(code=grpc.StatusCode.FAILED_PRECONDITION.value[0], reason=types_pb2.ERROR_REASON_COMMAND_FORGOTTEN,
+                            message="this command has already run")
 
 
 class HoldingRelay(grpc.GenericRpcHandler):
     def __init__(self, daemon_address: str) -> None:
         self.holding = threading.Event()  # set once a release is held back
         self.lose_response_to: list[str] = []  # methods, each entry once
+        self.forget: list[str] = []  # `acquire` or `release`: the next one's command id is COMMAND_FORGOTTEN
+        self._forgotten: set[str] = set()
         self._passes = threading.Event()
         self._passes.set()
         self._channel = grpc.insecure_channel(daemon_address)
@@ -34,8 +40,7 @@ class HoldingRelay(grpc.GenericRpcHandler):
     def service(self, details: Any) -> Any:
         method = details.method
         if method.endswith("/Session"):
-            return grpc.stream_stream_rpc_method_handler(
-                lambda requests, context: self._stream(self._channel.stream_stream(method)(self._held(requests)), context))
+            return grpc.stream_stream_rpc_method_handler(lambda requests, context: self._session(method, requests, context))
         if method.endswith("/Watch"):
             return grpc.unary_stream_rpc_method_handler(
                 lambda request, context: self._stream(self._channel.unary_stream(method)(request), context))
@@ -45,14 +50,43 @@ class HoldingRelay(grpc.GenericRpcHandler):
         self._server.stop(None).wait()
         self._channel.close()
 
-    def _held(self, requests: Iterator[bytes]) -> Iterator[bytes]:
+    def _session(self, method: str, requests: Iterator[bytes], context: Any) -> Iterator[bytes]:
+        responses: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
+        call = self._channel.stream_stream(method)(self._passed(requests, responses))
+        context.add_callback(call.cancel)
+
+        def read() -> None:
+            with contextlib.suppress(grpc.RpcError):
+                for response in call:
+                    responses.put(response)
+            responses.put(None)
+
+        threading.Thread(target=read, daemon=True).start()
+        yield from iter(responses.get, None)
+        if call.code() != grpc.StatusCode.OK:
+            _fail(context, call)
+
+    def _is_forgotten(self, kind: str, request: Any) -> bool:
+        if kind in self.forget:
+            self.forget.remove(kind)
+            self._forgotten.add(request.command_id)
+        return kind in ("acquire", "release") and request.command_id in self._forgotten
+
+    def _passed(self, requests: Iterator[bytes], responses: Any) -> Iterator[bytes]:
         with contextlib.suppress(grpc.RpcError):
             for request in requests:
-                commands = session_pb2.SessionRequest.FromString(request).commands
+                message = session_pb2.SessionRequest.FromString(request)
+                commands = message.commands
+                for command in list(commands):
+                    if self._is_forgotten(kind := command.WhichOneof("command"), getattr(command, kind)):
+                        reply = session_pb2.SessionReply(request_id=command.request_id, error=FORGOTTEN)
+                        responses.put(session_pb2.SessionResponse(events=[{"reply": reply}]).SerializeToString())
+                        commands.remove(command)
                 if not self._passes.is_set() and any(command.HasField("release") for command in commands):
                     self.holding.set()
                     self._passes.wait()
-                yield request
+                if commands or message.HasField("open"):
+                    yield message.SerializeToString()
 
     def _stream(self, call: Any, context: Any) -> Iterator[bytes]:
         context.add_callback(call.cancel)
@@ -62,11 +96,15 @@ class HoldingRelay(grpc.GenericRpcHandler):
             _fail(context, error)
 
     def _unary(self, method: str, request: bytes, context: Any) -> Any:
+        name = method.rpartition("/")[2]
+        if name in ("Acquire", "Release") and self._is_forgotten(name.lower(), getattr(requests_pb2, f"{name}Request").FromString(request)):
+            context.set_trailing_metadata([("holdfast-reason", "COMMAND_FORGOTTEN"), ("holdfast-error-bin", FORGOTTEN.SerializeToString())])
+            context.abort(grpc.StatusCode.FAILED_PRECONDITION, FORGOTTEN.message)
         call = self._channel.unary_unary(method).future(request)
         context.add_callback(call.cancel)
         if error := call.exception():
             _fail(context, error)
-        if (name := method.rpartition("/")[2]) in self.lose_response_to:
+        if name in self.lose_response_to:
             self.lose_response_to.remove(name)
             context.abort(grpc.StatusCode.UNAVAILABLE, "the response was lost")
         return call.result()

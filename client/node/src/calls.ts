@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import {ownership} from './hold';
 import {Counter, WaitQueues} from './waiters';
-import {type Command, keysOf, MAX_RESUMED, MAX_WAIT_MS, type Reply, sizeOf, termsOf, toDuration, toMs} from './wire';
+import {type Command, keysOf, MAX_RESUMED, MAX_WAIT_MS, type Reply, sizeOf, termsOf, toDuration} from './wire';
 
 /** A resume's 8 MiB, less room for 4,096 of the largest holds. */
 const MAX_REPLAY_BYTES = 3 << 20;
@@ -10,6 +10,8 @@ const MAX_REPLAY_BYTES = 3 << 20;
 export interface Call {
   readonly command: Command;
   readonly begun: number;
+  /** An acquire's whole wait. Its command has what remained when it was last sent. */
+  readonly waitMs: number;
   /** When the caller stops waiting. */
   readonly deadline: number;
   /** When it stops waiting for the session to reach a daemon again. */
@@ -126,7 +128,8 @@ export class Calls {
     call.command.requestId = this.nextId();
     call.sent = at;
     this.#inFlight.set(call.command.requestId, call);
-    return withRemainingWait(call, at);
+    updateWait(call, at);
+    return call.command;
   }
 
   #forget(call: Call): void {
@@ -142,11 +145,8 @@ export class Calls {
 }
 
 /** An abandoned acquire is repeated without a wait, to learn of a grant that must be undone. */
-function withRemainingWait({command, begun, abandoned, repeated}: Call, at: number): Command {
-  const {requestId, acquire, acquireAll} = command;
-  const waited = at - begun;
-  const wait = toDuration(abandoned ? 0 : Math.max(toMs(termsOf(command)?.wait) - waited, 0));
-  const waitedBefore = repeated ? toDuration(Math.min(waited, MAX_WAIT_MS)) : undefined;
-  if (acquire) return {requestId, acquire: {...acquire, wait, waitedBefore}};
-  return acquireAll ? {requestId, acquireAll: {...acquireAll, wait}} : command;
+function updateWait({command, begun, waitMs, abandoned, repeated}: Call, at: number): void {
+  const terms = termsOf(command);
+  if (terms) terms.wait = toDuration(abandoned ? 0 : Math.max(waitMs - (at - begun), 0));
+  if (repeated && command.acquire) command.acquire.waitedBefore = toDuration(Math.min(at - begun, MAX_WAIT_MS));
 }

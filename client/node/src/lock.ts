@@ -81,7 +81,7 @@ export class Lock implements LockInterface {
     this.#claim.onRelease?.();
     const releases = release(this.#claim);
     if (!loss && this.#background.adopt(this.#claim, releases)) return;
-    await (loss ? Promise.allSettled(releases) : Promise.all(releases));
+    await (loss ? Promise.allSettled(releases) : releases.length === 1 ? releases[0] : Promise.all(releases));
     if (loss) throw loss;
   }
 

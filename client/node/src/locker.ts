@@ -85,9 +85,9 @@ export class Locker {
     let mayBorrow = chained;
     for (let attempt = 1, remaining = waitMs; ; attempt++, remaining = start + waitMs - now()) {
       options.signal?.throwIfAborted();
-      const suspect = waitMs === Infinity && blockedKey(scopes, keys, options) !== undefined;
+      const suspect = scopes.length > 0 && waitMs === Infinity && blockedKey(scopes, keys, options) !== undefined;
       // A nested reader must not queue behind a writer that waits for its block. If it is refused, it shares that block's hold.
-      const reader = waitMs > 0 ? enclosingReader(scopes, keys, options) : undefined;
+      const reader = scopes.length > 0 && waitMs > 0 ? enclosingReader(scopes, keys, options) : undefined;
       const joins = reader !== undefined && refused;
       const probes = reader !== undefined && !refused;
       const command = acquireCommand(this.namespace, keys, options, probes ? 0 : suspect ? SELF_WAIT_MS : remaining);

@@ -10,12 +10,18 @@ import {fromFailure, lostError} from './status';
 import {busyReason, type Command, type Grant, type Holder, keysOf, type Reply, termsOf, toMs} from './wire';
 
 export const RESPONSE_TIMEOUT_MS = 10_000;
+/** A busy daemon of 0.1.0 can take a new command id for one that it has forgotten. This many other ids are then tried. */
+export const MAX_NEW_IDS = 4;
 const MAX_RELEASE_ATTEMPTS = 600;
 
 function ignore(): void {}
 
 export function isGone(error: unknown): boolean {
   return error instanceof HoldfastError && (error.reason === 'NOT_OWNER' || error.reason === 'LEASE_EXPIRED');
+}
+
+export function isForgotten(error: unknown): boolean {
+  return error instanceof HoldfastError && error.reason === 'COMMAND_FORGOTTEN';
 }
 
 /** Whether an acquire failed because its owner already holds one of the keys, perhaps by a hold that is lost but not over yet. */
@@ -38,7 +44,13 @@ export function acquire(session: Session, command: Command, {signal, offlineDead
     const owned = owner ? keysOf(command).flatMap(({key}) => session.holds.find(owner, key) ?? []) : [];
     for (const hold of owned) dropIfExpired(hold);
     const cancel = (): void => session.abandon(call, signal?.reason);
+    let newIds = 0;
     const onReply = (reply: Reply): void => {
+      if (reply.error && isForgotten(fromFailure(reply.error)) && !call.repeated && !call.abandoned && newIds++ < MAX_NEW_IDS) {
+        terms.commandId = session.newCommandId();
+        call = submit();
+        return;
+      }
       signal?.removeEventListener('abort', cancel);
       const grants = reply.acquire?.grant ? [reply.acquire.grant] : (reply.acquireAll?.grants ?? []);
       if (!grants.length) return reject(refusal(call, reply));
@@ -54,7 +66,8 @@ export function acquire(session: Session, command: Command, {signal, offlineDead
     };
     signal?.addEventListener('abort', cancel);
     const waits = toMs(wait) > 0 && !owned.some((hold) => hold.claims.size > 0);
-    const call = session.submit(command, toMs(wait) + RESPONSE_TIMEOUT_MS, onReply, onFailure, {waits, offlineDeadline});
+    const submit = (): Call => session.submit(command, toMs(wait) + RESPONSE_TIMEOUT_MS, onReply, onFailure, {waits, offlineDeadline});
+    let call = submit();
   });
 }
 
@@ -138,9 +151,11 @@ export function giveUp(claim: Claim, holds = claim.holds): void {
 function sendRelease(session: Session, hold: Hold): Promise<void> {
   const isLast = --hold.grants === 0;
   const {namespace, key, owner, holdId} = hold.grant;
-  const release = {namespace, key, owner, holdId, undo: !hold.used, commandId: session.newCommandId()};
+  const undo = !hold.used;
+  let commandId = session.newCommandId();
   return new Promise((resolve, reject) => {
     let retries = 0;
+    let newIds = 0;
     // The lock was valid until its release, and a session's end frees it.
     const onFailure = (error: unknown): void => (session.error ? resolve() : reject(error));
     const onReply = (reply: Reply, call: Call): void => {
@@ -151,14 +166,21 @@ function sendRelease(session: Session, hold: Hold): Promise<void> {
         setTimeout(send, backoffMs(retries++));
         return;
       }
+      if (isForgotten(error) && !call.repeated && !retries && newIds++ < MAX_NEW_IDS) {
+        commandId = session.newCommandId();
+        send();
+        return;
+      }
       if (isLast) session.holds.delete(hold);
-      if (!error || error.reason === 'COMMAND_FORGOTTEN') resolve();
+      if (!error || isForgotten(error)) resolve();
       else if (!isGone(error)) reject(error);
-      else if (call.repeated || retries) resolve();
+      else if (call.repeated || retries || newIds) resolve();
       else reject(lostError(key, 'UNSPECIFIED', error.message));
     };
-    const send = (): Call =>
-      session.submit({release: {...release, nested: hold.grants > 0}}, RESPONSE_TIMEOUT_MS, onReply, onFailure);
+    const send = (): Call => {
+      const release = {namespace, key, owner, holdId, commandId, undo, nested: hold.grants > 0};
+      return session.submit({requestId: 0, release}, RESPONSE_TIMEOUT_MS, onReply, onFailure);
+    };
     const {deadline} = send();
   });
 }

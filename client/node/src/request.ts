@@ -34,8 +34,9 @@ export function acquireCommand(namespace: string, keys: readonly string[], optio
     minHold: duration('minHoldMs', options.minHoldMs),
     feed: duration('heartbeatMs', options.heartbeatMs),
     traceparent: traceparent(),
+    commandId: undefined, // Set later. V8 is several times faster on objects that keep their shape.
   };
-  if (keys.length === 1) return {acquire};
+  if (keys.length === 1) return {requestId: 0, acquire};
   const {mode, limit} = acquire;
   return {acquireAll: {...acquire, keys: keys.map((key) => ({key: checkText('key', key, 512), mode, limit}))}};
 }

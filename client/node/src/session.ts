@@ -108,7 +108,8 @@ export class Session {
   ): Call {
     const begun = (this.#lastUse = now());
     const deadline = begun + timeoutMs;
-    const call = {command, begun, deadline, offlineDeadline, onReply, onFailure, sent: 0, repeated: false, abandoned: false};
+    const waitMs = wire.toMs(wire.termsOf(command)?.wait);
+    const call = {command, begun, waitMs, deadline, offlineDeadline, onReply, onFailure, sent: 0, repeated: false, abandoned: false};
     if (this.error) onFailure(this.error);
     else this.#wakeBy(this.calls.add(call, waits));
     this.#flushSoon();

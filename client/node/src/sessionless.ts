@@ -5,7 +5,7 @@ import {checkNumber, checkOptions, RENEW_OPTIONS} from './arguments';
 import {type Channel, Unary} from './channel';
 import {now} from './clock';
 import {HoldfastError, type LockLostError} from './errors';
-import {busyError, isGone} from './operations';
+import {busyError, isForgotten, isGone, MAX_NEW_IDS} from './operations';
 import type {RenewOptions} from './options';
 import {serialize} from './serialized';
 import {withAnySignal} from './signals';
@@ -16,18 +16,31 @@ function releaseOf({namespace, key, owner, holdId}: wire.HoldName): Unary<unknow
   return new Unary(wire.RELEASE, {namespace, key, owner, holdId, commandId: randomUUID()});
 }
 
+/** A hold has one grant, so a release under a new id is harmless, and shows whether the hold is gone. */
+async function send(channel: Channel, release: Unary<unknown>): Promise<unknown> {
+  for (let newIds = 0; ; newIds++) {
+    try {
+      return await channel.call(release);
+    } catch (error) {
+      if (!isForgotten(error) || newIds === MAX_NEW_IDS) throw error;
+      Object.assign(release.request, {commandId: randomUUID()});
+    }
+  }
+}
+
 /** Resolves to the grant and the time at which its request left. After a failure, nothing stays held. */
 export async function acquireSessionless(
   channel: Channel, request: wire.KeyAndMode, waitMs: number, signal: AbortSignal,
 ): Promise<[wire.Grant, number]> {
   const waitEnd = now() + waitMs;
-  for (;;) {
+  for (let newIds = 0; ;) {
     const unary = new Unary(wire.ACQUIRE, {...request, commandId: randomUUID()}, waitEnd);
     let response;
     try {
       response = await channel.call(unary, signal);
     } catch (error) {
       if (isGone(error) && unary.attempts > 1) continue; // An earlier attempt's grant has expired.
+      if (isForgotten(error) && unary.attempts === 1 && newIds++ < MAX_NEW_IDS) continue;
       if (unary.unanswered) undo(channel, unary);
       throw error;
     }
@@ -42,7 +55,7 @@ export async function acquireSessionless(
 /** Repeats an acquire whose grant may have left the daemon, and releases what it gets. Otherwise the lease frees the key. */
 function undo(channel: Channel, unary: Unary<wire.AcquireResponse>): void {
   unary.waitEnd = 0;
-  channel.flush(channel.call(unary).then(({grant}) => grant && channel.call(releaseOf(grant)))).catch(() => undefined);
+  channel.flush(channel.call(unary).then(({grant}) => grant && send(channel, releaseOf(grant)))).catch(() => undefined);
 }
 
 /** See the interface in api.ts. */
@@ -101,11 +114,10 @@ export class SessionlessLock implements SessionlessLockInterface {
     this.#closed.throwIfAborted();
     const {unary, wasHeld} = (this.#releasing ??= {unary: releaseOf(this.#name), wasHeld: this.held});
     try {
-      await this.#channel.flush(this.#channel.call(unary));
+      await this.#channel.flush(send(this.#channel, unary));
     } catch (error) {
-      const forgotten = error instanceof HoldfastError && error.reason === 'COMMAND_FORGOTTEN';
-      if (!forgotten && !isGone(error)) throw error;
-      if (!this.#released && !(wasHeld && (forgotten || unary.attempts > 1))) {
+      if (!isGone(error)) throw error;
+      if (!this.#released && !(wasHeld && unary.attempts > 1)) {
         this.#released = true;
         throw this.#lose(error);
       }

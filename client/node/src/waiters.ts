@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 import type {Call} from './calls';
-import {keysOf, termsOf, toMs} from './wire';
+import {keysOf} from './wire';
 
 const MAX_WAITERS_PER_KEY = 128;
 /** The part of the window that waiting acquires leave free, so that releases can always be sent. */
@@ -116,6 +116,6 @@ function keys({command}: Call): string[] {
   return keysOf(command).map(({key}) => key);
 }
 
-function waitEnd({begun, command}: Call): number {
-  return begun + toMs(termsOf(command)?.wait);
+function waitEnd({begun, waitMs}: Call): number {
+  return begun + waitMs;
 }

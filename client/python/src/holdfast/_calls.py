@@ -59,6 +59,7 @@ class Command(Call):
         self.command_id = ""
         self.request_id = 0  # while in flight
         self.repeated = False
+        self.new_ids = 0
 
     def encode(self, command: SessionCommand, now: float) -> None:
         raise NotImplementedError
@@ -121,6 +122,10 @@ class CallTable:
 
     def __bool__(self) -> bool:
         return bool(self._in_flight or self._queued or self._parked)
+
+    @property
+    def has_unsent(self) -> bool:
+        return bool(self._queued or self._control or (self._room_freed and self._parked))
 
     def all(self) -> list[Command]:
         return [*self._in_flight.values(), *self._queued, *itertools.chain(*self._parked.values())]

@@ -16,6 +16,7 @@ from h2.settings import SettingCodes
 
 from . import _host
 from ._calls import RESPONSE_TIMEOUT
+from ._flow import DATA, HEADER, RESERVED_BIT, WINDOW, WINDOW_UPDATE, Flow, frame
 from ._link import Link, Route
 from ._loop import Task
 from ._status import call_error
@@ -24,9 +25,9 @@ from .errors import HoldfastError, UnavailableError
 
 M = TypeVar("M", bound=Message)
 
-_WINDOW = 4 << 20
+_CONNECTION_WINDOW = 65535  # at first; no setting changes it
 _MAX_MESSAGE = 64 << 20
-_MESSAGE_HEADER, _FRAME_HEADER = 5, 9
+_MESSAGE_HEADER, _FRAME_HEADER = 5, HEADER.size
 _SETTINGS, _GOAWAY = 4, 7
 
 # hpack logs every header at the debug level. On the I/O thread that would run handlers and print the bearer token.
@@ -41,6 +42,8 @@ class Stream:
         self.number, self._address = number, address
         self.headers: dict[bytes, bytes] = {}  # and trailers
         self.unsent, self.unread = bytearray(), bytearray()
+        self.flow = Flow(number)
+        self.plain = False  # its data is gRPC messages, and has no length for h2 to verify
         self.half_closing = False
         self.end: HoldfastError | None = None  # what to raise if another message was expected
 
@@ -82,13 +85,14 @@ class Connection:
             ("user-agent", "holdfast-python"),
         ]
         self._streams: dict[int, Stream] = {}
-        self._unparsed = bytearray()
+        self._unparsed, self._unsent = bytearray(), bytearray()
+        self._flow = Flow(0)
         self.greeted = self._going_away = False
         self.failure: str | None = None
         self._h2 = H2Connection(H2Configuration(client_side=True))
         self._h2.initiate_connection()
-        self._h2.update_settings({SettingCodes.ENABLE_PUSH: 0, SettingCodes.INITIAL_WINDOW_SIZE: _WINDOW})
-        self._h2.increment_flow_control_window(_WINDOW)
+        self._h2.update_settings({SettingCodes.ENABLE_PUSH: 0, SettingCodes.INITIAL_WINDOW_SIZE: WINDOW})
+        self._h2.increment_flow_control_window(WINDOW)
 
     @property
     def congested(self) -> bool:
@@ -146,37 +150,47 @@ class Connection:
     def read(self) -> None:
         try:
             self._unparsed += self._link.read()
-            for frame in self._frames():
-                if frame[3] == _GOAWAY:
-                    self._go_away(int.from_bytes(frame[_FRAME_HEADER : _FRAME_HEADER + 4]) & 0x7FFFFFFF)
-                else:
-                    for event in self._h2.receive_data(frame):
-                        self._apply(event)
+            while len(self._unparsed) >= _FRAME_HEADER and self._take_frame():
+                pass
         except (OSError, H2Error) as error:
             self._fail(str(error) or type(error).__name__)
 
     def flush(self) -> None:
         try:
+            self._unsent += self._h2.data_to_send()  # a stream's headers precede its data
             for stream in self._streams.values():
                 self._send(stream)
-            self._link.write(self._h2.data_to_send())
+            data, self._unsent = self._unsent, bytearray()
+            self._link.write(data)
         except (OSError, H2Error) as error:
             self._fail(str(error) or type(error).__name__)
 
     def close(self) -> None:
         self._link.close()
 
-    def _frames(self) -> Iterator[bytes]:
-        while len(self._unparsed) >= _FRAME_HEADER:
-            size = int.from_bytes(self._unparsed[:3])
-            if size > self._h2.max_inbound_frame_size or not (self.greeted or self._unparsed[3] == _SETTINGS):
-                raise ConnectionError("the response is not HTTP/2; check the port and the TLS settings")
-            self.greeted = True
-            if len(self._unparsed) < _FRAME_HEADER + size:
-                return
-            frame = bytes(self._unparsed[: _FRAME_HEADER + size])
-            del self._unparsed[: len(frame)]
-            yield frame
+    def _take_frame(self) -> bool:
+        """Returns False if the next one is incomplete."""
+        high, low, kind, flags, number = HEADER.unpack_from(self._unparsed)
+        size = high << 16 | low
+        if size > self._h2.max_inbound_frame_size or not (self.greeted or kind == _SETTINGS):
+            raise ConnectionError("the response is not HTTP/2; check the port and the TLS settings")
+        self.greeted, end = True, _FRAME_HEADER + size
+        if len(self._unparsed) < end:
+            return False
+        data, stream = self._unparsed[:end], self._streams.get(number := number % RESERVED_BIT)
+        del self._unparsed[:end]
+        if kind == DATA and not flags and stream and stream.plain:
+            stream.unread += data[_FRAME_HEADER:]
+            self._unsent += self._flow.received(size) + stream.flow.received(size)
+        elif kind == WINDOW_UPDATE and size == 4:
+            if stream or not number:
+                (stream.flow if stream else self._flow).credit += int.from_bytes(data[_FRAME_HEADER:]) % RESERVED_BIT
+        elif kind == _GOAWAY:
+            self._go_away(int.from_bytes(data[_FRAME_HEADER : _FRAME_HEADER + 4]) % RESERVED_BIT)
+        else:
+            for event in self._h2.receive_data(bytes(data)):
+                self._apply(event)
+        return True
 
     def _go_away(self, last_stream: int) -> None:
         """Accepted calls go on, as a draining daemon or proxy expects. h2 would end them."""
@@ -194,20 +208,29 @@ class Connection:
                 stream.unread += event.data
             case events.ResponseReceived() | events.TrailersReceived():
                 stream.headers.update(event.headers)
+                stream.plain = stream.headers.get(b":status") == b"200" and b"content-length" not in stream.headers
             case events.StreamEnded() | events.StreamReset():
                 stream.end = call_error(stream.headers, self.address)
                 del self._streams[stream.number]
 
     def _send(self, stream: Stream) -> None:
         while stream.unsent:
-            room = min(self._h2.local_flow_control_window(stream.number), self._h2.max_outbound_frame_size)
-            if room <= 0:
+            size = min(
+                len(stream.unsent),
+                self._h2.max_outbound_frame_size,
+                _CONNECTION_WINDOW + self._flow.credit,
+                self._h2.remote_settings.initial_window_size + stream.flow.credit,
+            )
+            if size <= 0:
                 return
-            self._h2.send_data(stream.number, bytes(stream.unsent[:room]))
-            del stream.unsent[:room]
+            self._unsent += frame(DATA, stream.number, stream.unsent[:size])
+            del stream.unsent[:size]
+            self._flow.credit -= size
+            stream.flow.credit -= size
         if stream.half_closing:
             stream.half_closing = False
             self._h2.end_stream(stream.number)
+            self._unsent += self._h2.data_to_send()
 
     def _fail(self, reason: str) -> None:
         self.failure = self.failure or reason

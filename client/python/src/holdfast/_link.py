@@ -92,7 +92,7 @@ class Link:
             raise ConnectionError("the connection was closed")
         return data
 
-    def write(self, data: bytes) -> None:
+    def write(self, data: bytes | bytearray) -> None:
         """Sends what the socket takes, and keeps the rest for the next call."""
         self._unsent += data
         if self._unsent:
@@ -131,7 +131,7 @@ class TlsLink(Link):
             pass
         return bytes(data)
 
-    def write(self, data: bytes) -> None:
+    def write(self, data: bytes | bytearray) -> None:
         self._plaintext += data
         if self._established and self._plaintext:
             del self._plaintext[: self._tls.write(self._plaintext)]

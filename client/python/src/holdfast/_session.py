@@ -5,12 +5,12 @@ import math
 from collections.abc import Callable, Iterable
 from typing import Literal
 
-from ._calls import MAX_RESUMED, RESPONSE_TIMEOUT, AcquireCall, CallTable, HoldCall
+from ._calls import MAX_RESUMED, RESPONSE_TIMEOUT, AcquireCall, CallTable, Command, HoldCall
 from ._config import Config
 from ._holds import NO_HEARTBEAT, Claim, Hold, HoldTable
 from ._loop import MAX_SLEEP
 from ._pb.session_pb2 import Pong, SessionCommand, SessionOpened, SessionReply, SessionRequest, SessionResponse
-from ._status import HOLD_ENDED, SESSION_ENDED, daemon_error
+from ._status import HOLD_ENDED, MAX_NEW_IDS, SESSION_ENDED, daemon_error
 from ._validity import SessionValidity, clock, ping_interval, seconds, set_seconds
 from .errors import ClientClosedError, HoldfastError, LockLostError, LossReason, UnavailableError
 
@@ -279,6 +279,8 @@ class Session:
         elif error and error.code in SESSION_ENDED:
             self.retired = True
         call = self.calls.take(reply.request_id)
+        if call and error and error.code == "COMMAND_FORGOTTEN" and self._retry_with_new_id(call):
+            return
         if isinstance(call, AcquireCall):
             if error and call.repeated and error.code in HOLD_ENDED:
                 error = UnavailableError("the grant expired during a reconnect")
@@ -291,6 +293,17 @@ class Session:
                 self.holds.returned(call.hold)
             if self._close_by:
                 self._next_tick = 0
+
+    def _retry_with_new_id(self, call: Command) -> bool:
+        """A command that was sent only once has not run."""
+        if call.repeated or call.new_ids == MAX_NEW_IDS or (isinstance(call, AcquireCall) and call.finished):
+            return False
+        call.new_ids += 1
+        if isinstance(call, AcquireCall):
+            self.acquire(call)
+        else:
+            self.calls.add(call)
+        return True
 
     def _grant(self, call: AcquireCall, reply: SessionReply, now: float) -> HoldfastError | None:
         grants = call.request.grants(reply)
@@ -309,7 +322,7 @@ class Session:
                 return None  # the daemon retries it
             if not call.hold.claims:
                 self._acknowledge(call.hold)  # drops whatever count the daemon still has
-            if (call.repeated and error.code in HOLD_ENDED) or error.code == "COMMAND_FORGOTTEN":
+            if ((call.repeated or call.new_ids) and error.code in HOLD_ENDED) or error.code == "COMMAND_FORGOTTEN":
                 return None  # the first attempt released it
         if error.code in HOLD_ENDED:
             self.holds.lose(call.hold, LossReason.STORE_LOST_IT, str(error))

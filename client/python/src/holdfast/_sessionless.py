@@ -18,8 +18,8 @@ from ._pb.session_pb2 import SessionReply
 from ._pb.types_pb2 import Grant
 from ._request import MAX_WAIT, MIN_PERIOD, LockOptions, Request
 from ._serialized import HoldName
-from ._status import HOLD_ENDED
-from ._unary import Unary
+from ._status import HOLD_ENDED, MAX_NEW_IDS
+from ._unary import Channel, Unary
 from ._validity import clock, seconds, set_seconds
 from .errors import (
     DeadlockError,
@@ -57,6 +57,18 @@ def _release_call(name: HoldName | Grant) -> Unary[pb.ReleaseResponse]:
     return Unary("Release", request, pb.ReleaseResponse)
 
 
+def _send(channel: Channel, release: Unary[pb.ReleaseResponse]) -> Task[object]:
+    """A hold has one grant, so a release under a new id is harmless, and shows whether the hold is gone."""
+    for _ in range(MAX_NEW_IDS):
+        try:
+            return (yield from channel.call(release))
+        except HoldfastError as error:
+            if error.code != "COMMAND_FORGOTTEN":
+                raise
+        cast(pb.ReleaseRequest, release.request).command_id = _command_id()
+    return (yield from channel.call(release))
+
+
 class _Acquire:
     """One acquire, from its first attempt until it is delivered or undone."""
 
@@ -76,13 +88,16 @@ class _Acquire:
         return wait
 
     def _run(self) -> Task[Grant]:
+        new_ids = 0
         while True:
             try:
                 response = yield from self._broker.channel.call(self.unary, max(self._wait_end - clock(), 0))
             except HoldfastError as error:
-                if error.code not in HOLD_ENDED or self.unary.attempts == 1:
+                if error.code == "COMMAND_FORGOTTEN" and self.unary.attempts == 1 and new_ids < MAX_NEW_IDS:
+                    new_ids += 1
+                elif error.code not in HOLD_ENDED or self.unary.attempts == 1:
                     raise
-                self._begin()  # an earlier attempt's grant has expired
+                self._begin()  # it has not run, or an earlier attempt's grant has expired
                 continue
             self.unary.unanswered = 0  # the response is that of all attempts
             outcome = self._request.grants(SessionReply(acquire=response))
@@ -99,7 +114,7 @@ class _Acquire:
             if self.unary.unanswered:
                 self._grant = (yield from channel.call(self.unary)).grant
             if self._grant and self._grant.hold_id:
-                yield from channel.call(_release_call(self._grant))
+                yield from _send(channel, _release_call(self._grant))
 
 
 class SessionlessHandle:
@@ -219,12 +234,11 @@ class SessionlessHandle:
             self._held_at_release, self._releasing = self.held, _release_call(self._name)
         unary = self._releasing
         try:
-            yield from broker.channel.call(unary)
+            yield from _send(broker.channel, unary)
         except HoldfastError as error:
-            forgotten = error.code == "COMMAND_FORGOTTEN"
-            if not forgotten and error.code not in HOLD_ENDED:
+            if error.code not in HOLD_ENDED:
                 raise
-            was_ours = self._released or (self._held_at_release and (forgotten or unary.attempts > 1))
+            was_ours = self._released or (self._held_at_release and unary.attempts > 1)
             if not was_ours:
                 self._released = True
                 raise self._lose(error) from None

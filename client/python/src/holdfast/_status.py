@@ -12,6 +12,8 @@ from ._validity import seconds
 
 SESSION_ENDED = ("SESSION_NOT_FOUND", "SESSION_EXPIRED", "SESSION_CLOSED", "TAKEN_OVER")
 HOLD_ENDED = ("LEASE_EXPIRED", "NOT_OWNER")
+#: A busy daemon of 0.1.0 can take a new command id for one that it has forgotten. This many other ids are then tried.
+MAX_NEW_IDS = 4
 
 _REASONS = {value.number: value.name.removeprefix("ERROR_REASON_") for value in ErrorReason.DESCRIPTOR.values}
 _STATUSES = {

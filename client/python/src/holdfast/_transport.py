@@ -101,11 +101,11 @@ class Transport:
             if session.retired and not was_retired:
                 self._dialer.avoid(connection.address)
         pause = session.tick()
-        while True:
-            connection.flush()
-            if connection.congested or stream.end or not (message := session.batch()):
-                return pause
+        connection.flush()
+        while session.calls.has_unsent and not connection.congested and not stream.end and (message := session.batch()):
             stream.send(message)
+            connection.flush()
+        return pause
 
     def _half_close(self, connection: Connection, stream: Stream) -> Task[None]:
         """Releases all locks, provided that the ping which confirms a resume goes first."""
