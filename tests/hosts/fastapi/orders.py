@@ -3,10 +3,9 @@ import contextlib
 from typing import Annotated
 
 import holdfast
-from fastapi.responses import JSONResponse
 
 import shop
-from fastapi import Depends, FastAPI
+from fastapi import Depends, FastAPI, Response
 
 client = holdfast.aio.Client()
 
@@ -23,7 +22,7 @@ app = FastAPI(lifespan=lifespan)
 @app.exception_handler(holdfast.HoldfastError)
 async def lock_failed(request, error):
     status = 409 if isinstance(error, holdfast.LockBusyError) else 503
-    return JSONResponse({"detail": "try again"}, status, headers={"Retry-After": "1"})
+    return Response("try again", status, headers={"Retry-After": "1"})
 
 
 async def order_lock(order_id: int):
