@@ -13,11 +13,13 @@ import threading
 import pytest
 from h2.config import H2Configuration
 from h2.connection import H2Connection
-from h2.events import DataReceived, PingAckReceived, RequestReceived
+from h2.events import DataReceived, PingAckReceived, RemoteSettingsChanged, RequestReceived, StreamEnded
+from h2.settings import SettingCodes
 from helpers import python
 from hyperframe.frame import GoAwayFrame
 
 import holdfast
+from holdfast._pb.lock_pb2 import InspectRequest, InspectResponse
 from holdfast._pb.session_pb2 import SessionRequest, SessionResponse
 
 
@@ -97,6 +99,28 @@ def test_traffic_beyond_the_flow_control_windows(key):
                 assert not any(await asyncio.gather(*calls))
 
     asyncio.run(main())
+
+
+def test_a_small_window_and_padded_data():
+    """h2 ends the connection if the client exceeds a window."""
+    received = bytearray()
+
+    def react(server, event):
+        if isinstance(event, RemoteSettingsChanged) and not server.highest_inbound_stream_id:
+            server.update_settings({SettingCodes.INITIAL_WINDOW_SIZE: 16})
+        if isinstance(event, DataReceived):
+            received.extend(event.data)
+            server.acknowledge_received_data(event.flow_controlled_length, event.stream_id)
+        if isinstance(event, StreamEnded):
+            key = InspectRequest.FromString(bytes(received[5:])).key
+            data = InspectResponse(state={"holders": [{"note": key}]}).SerializeToString()
+            server.send_headers(1, [(":status", "200")])
+            server.send_data(1, b"\0" + len(data).to_bytes(4) + data[:9])
+            server.send_data(1, data[9:], pad_length=7)
+            server.send_headers(1, [("grpc-status", "0")], end_stream=True)
+
+    with http2(react) as address, holdfast.Client(address, connect_timeout=20) as client:
+        assert client.inspect("k" * 512).holders[0].note == "k" * 512
 
 
 def test_a_session_answers_keepalives_and_outlives_a_graceful_goaway():
