@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <csignal>
 #include <cstdio>
-#include <cstdlib>
 
 #include "absl/strings/str_cat.h"
 #include "src/base/clock.h"
@@ -58,25 +57,23 @@ struct Holding {
     const double before = servers.daemon->ResidentKb();
     absl::Status status = keys.Take(servers.daemon->unix_address(), count, plan.sizes().held_lease);
     if (!status.ok()) return status;
-    held = std::strtod(servers.redis->Get({"DBSIZE"}).c_str(), nullptr);
-    if (held < 0.99 * count) {
-      std::fprintf(stderr, "%.0f of them are held: more is too much for it\n", held);
-    }
+    held = keys.admitted();
     bytes_per_key = (servers.daemon->ResidentKb() - before) * 1024 / held;
     return absl::OkStatus();
   }
 
   // Redis' CPU for a renewal that looks at nothing but whether the lock is there. The daemon stands
   // still meanwhile, and is late afterwards.
-  absl::StatusOr<double> PlainRenewalSeconds(int count, absl::Duration lease) const {
+  absl::StatusOr<double> PlainRenewalSeconds(absl::Duration lease) const {
+    const auto name_of = [this](int index) { return keys.NameInRedis(index); };
     kill(servers.daemon->pid(), SIGSTOP);
     const double before = CpuSeconds(*servers.redis);
-    const absl::Status status = RenewPlainly({servers.redis->socket_path(), 0}, count,
-                                             HeldKeys::NameInRedis, kFieldOfEach, lease);
+    const absl::Status status = RenewPlainly({servers.redis->socket_path(), 0}, keys.admitted(),
+                                             name_of, kFieldOfEach, lease);
     const double spent = CpuSeconds(*servers.redis) - before;
     kill(servers.daemon->pid(), SIGCONT);
     if (!status.ok()) return status;
-    return spent / count;
+    return spent / held;
   }
 
   // CPU for a pair, without what the held keys cost meanwhile.
@@ -104,9 +101,9 @@ void AddHeld(Plan& plan) {
                      .wanted = Figure::Wanted::kValueAtMost,
                      .bound = bound});
   };
-  Figure& daemon =
-      add("held_daemon_cpu", absl::StrCat(count, " held keys: the daemon's cores, a million"), "",
-          kDaemonCores);
+  Figure& admitted = plan.Add(
+      {.id = "held_admitted", .name = absl::StrCat("held keys, admitted of ", count), .unit = ""});
+  Figure& daemon = add("held_daemon_cpu", "  the daemon's cores, a million", "", kDaemonCores);
   Figure& redis = add("held_redis_cpu", "  Redis' cores, a million", "", kRedisCores);
   redis.floor_name = "plain renewals of the same keys";
   Figure& late = add("held_lateness", "  renewals later than due, p99", "ms", kLateMs);
@@ -117,7 +114,7 @@ void AddHeld(Plan& plan) {
                            .floor_name = "CPU for a pair beside 1,000 held keys",
                            .wanted = Figure::Wanted::kRatioAtMost,
                            .bound = kCostRatio});
-  plan.Afterwards([&plan, count, &daemon, &redis, &late, &memory,
+  plan.Afterwards([&plan, count, &admitted, &daemon, &redis, &late, &memory,
                    &cost](int rounds) -> absl::Status {
     std::fprintf(stderr, "%d held keys\n", count);
     Holding few;
@@ -129,16 +126,17 @@ void AddHeld(Plan& plan) {
     // In a third of the lease each is renewed once. The first time some are late for the taking.
     const absl::Duration lease = plan.sizes().held_lease;
     const RedisPlace place = {many.servers.redis->socket_path(), 0};
-    auto lateness = RenewalLateness(place, count, lease, lease / 3);
+    auto lateness = RenewalLateness(place, many.keys, lease, lease / 3);
     if (!lateness.ok()) return lateness.status();
     const MachineClock clock;
     const BootTime begin = clock.Now();
     const Cpu before = CpuOf(many.servers);
-    lateness = RenewalLateness(place, count, lease, lease / 3);
+    lateness = RenewalLateness(place, many.keys, lease, lease / 3);
     if (!lateness.ok()) return lateness.status();
     const Cpu after = CpuOf(many.servers);
     const double seconds = absl::ToDoubleSeconds(clock.Now() - begin);
     many.cores = {(after.daemon - before.daemon) / seconds, (after.redis - before.redis) / seconds};
+    admitted.Measured(many.held);
     daemon.Measured(many.cores.daemon * 1e6 / many.held);
     late.Measured(absl::ToDoubleMilliseconds(*lateness));
     memory.Measured(many.bytes_per_key);
@@ -150,7 +148,7 @@ void AddHeld(Plan& plan) {
       if (!value.ok()) return value.status();
       cost.Measured(*value, *floor);
     }
-    const auto floor = many.PlainRenewalSeconds(count, lease);
+    const auto floor = many.PlainRenewalSeconds(lease);
     if (!floor.ok()) return floor.status();
     redis.Measured(many.cores.redis * 1e6 / many.held,
                    *floor * 1e6 / absl::ToDoubleSeconds(lease / 3));

@@ -12,17 +12,14 @@ constexpr int kKeysPerSession = 50'000;
 constexpr int kInFlightPerSession = 256;
 constexpr absl::Duration kLongest = absl::Minutes(2);
 
-std::string HeldKeyName(int key) { return absl::StrCat("bench:held:", key); }
-
 }  // namespace
 
-std::string HeldKeys::NameInRedis(int key) {
-  return absl::StrCat("holdfast:default:", HeldKeyName(key));
+std::string HeldKeys::NameInRedis(int index) const {
+  return absl::StrCat("holdfast:default:", admitted_[static_cast<size_t>(index)]);
 }
 
 absl::Status HeldKeys::Take(const std::string& address, int count, absl::Duration lease) {
   lease_ = lease;
-  missing_ = count;
   limit_ = clock_.Now() + kLongest;
   for (int first = 0; first < count; first += kKeysPerSession) {
     sessions_.push_back(std::make_unique<Session>());
@@ -30,14 +27,8 @@ absl::Status HeldKeys::Take(const std::string& address, int count, absl::Duratio
     session.next = first;
     session.end = std::min(first + kKeysPerSession, count);
     session.stream = std::make_unique<Stream>(
-        &loop_, Connect(address), [this, &session](const v1::SessionEvent& event) {
-          if (event.reply().acquire().has_grant()) {
-            --missing_;
-            Acquire(session);
-          } else {
-            failure_ = absl::InternalError(absl::StrCat("not held: ", event.ShortDebugString()));
-          }
-        });
+        &loop_, Connect(address),
+        [this, &session](const v1::SessionEvent& event) { OnEvent(session, event); });
   }
   absl::Status status = loop_.RunUntil([this] {
     return std::all_of(sessions_.begin(), sessions_.end(),
@@ -48,15 +39,29 @@ absl::Status HeldKeys::Take(const std::string& address, int count, absl::Duratio
     for (int i = 0; i < kInFlightPerSession; ++i) Acquire(*session);
     session->stream->Flush();
   }
-  status =
-      loop_.RunUntil([this] { return missing_ == 0 || clock_.Now() >= limit_ || !failure_.ok(); });
-  return status.ok() ? failure_ : status;
+  status = loop_.RunUntil([this] { return in_flight_ == 0 || !failure_.ok(); });
+  if (!status.ok()) return status;
+  if (failure_.ok() && admitted_.empty()) return absl::InternalError("no key was admitted");
+  return failure_;
+}
+
+void HeldKeys::OnEvent(Session& session, const v1::SessionEvent& event) {
+  const v1::SessionReply& reply = event.reply();
+  if (reply.acquire().has_grant()) {
+    admitted_.push_back(reply.acquire().grant().key());
+  } else if (reply.error().reason() != v1::ERROR_REASON_LIMIT_REACHED) {
+    failure_ = absl::InternalError(absl::StrCat("not held: ", event.ShortDebugString()));
+    return;
+  }
+  --in_flight_;
+  Acquire(session);
 }
 
 void HeldKeys::Acquire(Session& session) {
   if (session.next == session.end || clock_.Now() >= limit_) return;
   v1::AcquireRequest& acquire = *session.stream->Add().mutable_acquire();
-  acquire.set_key(HeldKeyName(session.next++));
+  ++in_flight_;
+  acquire.set_key(absl::StrCat("bench:held:", session.next++));
   acquire.mutable_lease()->set_seconds(absl::ToInt64Seconds(lease_));
   acquire.mutable_lease()->set_nanos(
       static_cast<int32_t>(absl::ToInt64Nanoseconds(lease_ % absl::Seconds(1))));

@@ -15,12 +15,13 @@ namespace holdfast::bench {
 
 class HeldKeys {
  public:
-  // Takes `count` keys with that lease and no other limit, 50,000 a session; fewer where that takes
-  // longer than two minutes, because the daemon has enough to do with those that are held.
+  // Asks once for each of `count` keys, with that lease and no other limit, 50,000 a session. Fewer
+  // are admitted if the daemon refuses some to keep up with its renewals, or after two minutes.
   absl::Status Take(const std::string& address, int count, absl::Duration lease);
 
-  // Under which name a Redis has the key.
-  static std::string NameInRedis(int key);
+  int admitted() const { return static_cast<int>(admitted_.size()); }
+  // The Redis key of an admitted key. 0 <= `index` < admitted().
+  std::string NameInRedis(int index) const;
 
  private:
   struct Session {
@@ -29,11 +30,13 @@ class HeldKeys {
     int end = 0;
   };
   void Acquire(Session& session);
+  void OnEvent(Session& session, const v1::SessionEvent& event);
 
   const MachineClock clock_;
   BootTime limit_;
   absl::Duration lease_;
-  int missing_ = 0;
+  int in_flight_ = 0;
+  std::vector<std::string> admitted_;
   absl::Status failure_;
   Loop loop_;
   std::vector<std::unique_ptr<Session>> sessions_;

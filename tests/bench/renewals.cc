@@ -9,7 +9,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "src/base/clock.h"
-#include "tests/bench/held_keys.h"
 #include "tests/bench/report.h"
 
 namespace holdfast::bench {
@@ -20,13 +19,14 @@ constexpr int kLooksPerLease = 150;
 
 }  // namespace
 
-absl::StatusOr<absl::Duration> RenewalLateness(const RedisPlace& place, int count,
+absl::StatusOr<absl::Duration> RenewalLateness(const RedisPlace& place, const HeldKeys& keys,
                                                absl::Duration lease, absl::Duration span) {
+  const int count = keys.admitted();
   const int looked_at = std::min(count, kMostLookedAt);
   std::string wire;
   for (int i = 0; i < looked_at; ++i) {
     const auto key = static_cast<int>(int64_t{i} * count / looked_at);
-    absl::StrAppend(&wire, Wire({"PTTL", HeldKeys::NameInRedis(key)}));
+    absl::StrAppend(&wire, Wire({"PTTL", keys.NameInRedis(key)}));
   }
   RedisConnection redis(place);
   const MachineClock clock;

@@ -71,8 +71,8 @@ absl::Status MeasureHeld(const Run& run, const Servers& servers) {
   if (!both.ok()) return both.status();
   const auto third = [&]() -> Count {
     const auto late =
-        RenewalLateness({both->redis->socket_path(), 0}, run.size, kHeldLease, kHeldLease / 3);
-    return late.ok() ? Count(run.size) : late.status();
+        RenewalLateness({both->redis->socket_path(), 0}, keys, kHeldLease, kHeldLease / 3);
+    return late.ok() ? Count(keys.admitted()) : late.status();
   };
   absl::Status status = keys.Take(both->daemon->unix_address(), run.size, kHeldLease);
   if (status.ok()) status = third().status();
