@@ -108,6 +108,7 @@ bench: ## the benchmarks
 	@/usr/bin/python3 tests/bench/peers/consensus.py
 	@/usr/bin/python3 tests/bench/peers/compare.py
 	@/usr/bin/python3 -B tests/bench/postgres/compare.py
+	@/usr/bin/python3 tests/bench/peers/libraries.py
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/bench/peers/sidecars.py
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/bench/peers/many_daemons.py
 

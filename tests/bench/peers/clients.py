@@ -16,6 +16,7 @@ import redis
 
 _ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path += [str(_ROOT / "tests/e2e"), str(_ROOT / "build/python"), str(_ROOT / "client/python/src")]
+_NUMBERS = itertools.count()
 
 
 def _connect(address):
@@ -26,9 +27,9 @@ def _connect(address):
 class Library:
     """Holdfast's blocking client."""
 
-    def __init__(self, address):
+    def __init__(self, address, background=False):
         import holdfast
-        client = holdfast.Client(address)
+        client = holdfast.Client(address, background_release=background)
         self.acquire, self.close = client.acquire, client.close
         self.acquire("connect").release()
 
@@ -91,7 +92,8 @@ def alone(make, seconds):
 
     def work(client, _, end):
         while (begin := time.monotonic()) < end:
-            client.release("alone", client.acquire("alone"))
+            key = f"alone-{next(_NUMBERS)}"
+            client.release(key, client.acquire(key))
             times.append(time.monotonic() - begin)
     many(make, 1, seconds, work)
     return 1e6 * statistics.median(times), len(times)
@@ -161,7 +163,10 @@ def main():
     loads = {load.__name__: load for load in (alone, pairs, handoff, use, memory)}
     for line in sys.stdin:
         load, seconds = line.split()
-        print(*loads[load](lambda: lock(address, *options), float(seconds)), flush=True)
+        if load == "background":
+            print(*alone(lambda: Library(address, background=True), float(seconds)), flush=True)
+        else:
+            print(*loads[load](lambda: lock(address, *options), float(seconds)), flush=True)
 
 
 if __name__ == "__main__":

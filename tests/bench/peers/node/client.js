@@ -8,6 +8,8 @@ const Redlock = require('redlock');
 const {Mutex} = require('redis-semaphore');
 
 const [kind, address, pause] = process.argv.slice(2);
+let load; // the one that is running
+let aloneKeys = 0; // used so far
 const now = () => performance.now() / 1000;
 const sleep = (seconds) => new Promise((done) => setTimeout(done, 1000 * seconds));
 
@@ -34,7 +36,7 @@ const kinds = {
 };
 
 function connect() {
-  return kind === 'holdfast' ? new (require('../../../../client/node').Client)({address}) : new Redis(`redis://${address}`);
+  return kind === 'holdfast' ? new (require('../../../../client/node').Client)({address, backgroundRelease: load === 'background'}) : new Redis(`redis://${address}`);
 }
 
 // `count` clients do their `work` until all are done, with a connection each or all with one.
@@ -52,13 +54,15 @@ const loads = {
     await many(1, async (take) => {
       while (now() < end) {
         const begin = now();
-        await (await take('alone'))();
+        await (await take(`alone-${++aloneKeys}`))();
         times.push(now() - begin);
       }
     });
     times.sort((a, b) => a - b);
     return [1e6 * times[times.length >> 1], times.length];
   },
+
+  background: (seconds) => loads.alone(seconds),
 
   async pairs(seconds) {
     const end = now() + seconds;
@@ -122,7 +126,8 @@ const loads = {
 
 async function main() {
   for await (const line of require('readline').createInterface({input: process.stdin})) {
-    const [load, seconds] = line.split(' ');
+    let seconds;
+    [load, seconds] = line.split(' ');
     console.log((await loads[load](Number(seconds))).join(' '));
   }
 }

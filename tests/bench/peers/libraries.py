@@ -1,0 +1,105 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""What each library costs its caller, divided by what the same language's peer does: the median of the rounds' ratios, with the median
+figures in parentheses. Exit code 0 whatever the figures are."""
+
+import argparse
+import contextlib
+import pathlib
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+
+import redis
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "e2e"))
+
+import programs
+from compare import LIBRARIES, PEERS, Peer
+
+from support.daemon import Daemon
+from support.redis_server import RedisServer
+from support.sentinel_group import free_ports
+
+LANGUAGES = {name.split()[-1].lower(): (name, peer) for name, peer in LIBRARIES.items()}
+# Title, where Redis is, Holdfast's load, the peer's load, and the range that the ratio should be in.
+ROWS = [
+    ("one pair, background release, us", "distant", "background", "alone", (0, 0.85)),
+    ("one pair, default release, us", "distant", "alone", "alone", (0, 1.3)),
+    ("pairs/s, 64 in flight, on loopback", "near", "pairs", "pairs", (1.2, float("inf"))),
+]
+
+
+def round_trip(port):
+    times = []
+    with contextlib.closing(redis.Redis("127.0.0.1", port)) as client:
+        for _ in range(300):
+            begin = time.monotonic()
+            client.ping()
+            times.append(time.monotonic() - begin)
+    return statistics.median(times)
+
+
+def start_relay(stack, port, delay):
+    command = [sys.executable, pathlib.Path(__file__).with_name("distant.py"), str(port), str(delay)]
+    return int(stack.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)).stdout.readline())
+
+
+def start_servers(stack, distance):
+    """A Redis and its daemon. The relay's own hops and late wake-ups count toward the distance."""
+    port = direct = free_ports(1)[0]
+    stack.enter_context(RedisServer(stack.enter_context(tempfile.TemporaryDirectory()), "--port", str(port)))
+    if distance:
+        with contextlib.ExitStack() as trial:
+            excess = round_trip(start_relay(trial, direct, distance)) - round_trip(direct) - distance
+        port = start_relay(stack, direct, max(distance - excess, 0))
+        print(f"The relay adds {1000 * (round_trip(port) - round_trip(direct)):.2f} ms to a round trip to Redis.", flush=True)
+    return {"redis": f"127.0.0.1:{port}", "holdfast": stack.enter_context(Daemon(f"redis://127.0.0.1:{port}/0", "--no-grace")).address}
+
+
+def figure(peer, load, seconds):
+    if not (answer := peer.ask(load, seconds)):
+        raise programs.Missing(f"a program did not answer `{load}`")
+    return answer[0]
+
+
+def measure(language, places, options):
+    commands = [(server, make()) for wanted in LANGUAGES[language] for name, server, make in PEERS if name == wanted]
+    warm_up = options.seconds * (10 if language == "java" else 2)
+    with contextlib.ExitStack() as stack:
+        peers = {place: [stack.enter_context(contextlib.closing(Peer(command(addresses[server])))) for server, command in commands]
+                 for place, addresses in places.items()}
+        for pair in peers.values():
+            for peer in pair:
+                figure(peer, "pairs", warm_up)
+        for title, place, our_load, their_load, (least, most) in ROWS:
+            ours, theirs = peers[place]
+            rounds = [(figure(ours, our_load, options.seconds), figure(theirs, their_load, options.seconds))
+                      for _ in range(options.rounds + 1)][1:]
+            ratio = statistics.median(our / their for our, their in rounds)
+            our, their = map(statistics.median, zip(*rounds, strict=True))
+            target = f">= {least}" if least else f"<= {most}"
+            print(f"{language:7}{title:36}{ratio:5.2f}  {target:8}{'pass ' if least <= ratio <= most else 'short'}"
+                  f"  ({our:.0f}; {LANGUAGES[language][1]} {their:.0f})", flush=True)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--only", nargs="+", choices=LANGUAGES, default=[*LANGUAGES])
+    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--seconds", type=float, default=0.7, help="that each figure is measured for in a round")
+    parser.add_argument("--distance-ms", type=float, default=0.5, help="added to each round trip to Redis")
+    options = parser.parse_args()
+    with contextlib.ExitStack() as stack:
+        places = {"distant": start_servers(stack, options.distance_ms / 1000), "near": start_servers(stack, 0)}
+        for language in options.only:
+            try:
+                measure(language, places, options)
+            except programs.Missing as why:
+                print(f"left out: {language}, because {why}", file=sys.stderr)
+
+
+if __name__ == "__main__":
+    main()
