@@ -10,7 +10,6 @@ from daemon_calls import await_free, cli, state
 from drivers import TIMEOUT, Client, Driver
 from support.waiting import stays, until
 
-pytestmark = pytest.mark.usefixtures("not_pending")
 # No session expires while the relay holds its pings back.
 BACKGROUND = {"background_release": True, "ttl_ms": 60_000}
 

@@ -6,7 +6,7 @@ import tempfile
 
 import pytest
 
-from drivers import LANGUAGES, PENDING, Client, Driver
+from drivers import LANGUAGES, Client, Driver
 from holding_relay import HoldingRelay
 from support.daemon import Daemon
 from support.lossy_proxy import LossyProxy
@@ -18,12 +18,6 @@ def driver(request):
     running = Driver(request.param)
     yield running
     running.close()
-
-
-@pytest.fixture
-def not_pending(driver):
-    if driver.language in PENDING:
-        pytest.skip("not in this library yet")
 
 
 @pytest.fixture

@@ -14,10 +14,6 @@ LANGUAGES = os.environ["LANGS"].split()
 # The runner's own stubs would shadow the Python library.
 TASK_ENV = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
 TIMEOUT = 60
-# The libraries that do not follow rules 12 to 15 yet.
-PENDING = {
-    # The compiled ones:
-}
 
 
 class Driver:

@@ -1,14 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Rule 14 of README.md."""
 
-import pytest
-
 from daemon_calls import await_waiter
 from support.access import PolicyFile, by_token, rule, token_of
 from support.daemon import Daemon
 from support.waiting import until
-
-pytestmark = pytest.mark.usefixtures("not_pending")
 
 
 def summary(client, key):

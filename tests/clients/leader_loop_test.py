@@ -12,8 +12,6 @@ from support.daemon import Daemon
 from support.redis_server import RedisServer
 from support.waiting import stays, until
 
-pytestmark = pytest.mark.usefixtures("not_pending")
-
 
 def await_term(client, number, loop="e"):
     term = until(lambda: (now := client.call("term", loop))["started"] >= number and now, TIMEOUT, f"term {number} begins")

@@ -6,13 +6,10 @@ import concurrent.futures
 import contextlib
 import json
 
-import pytest
-
 from daemon_calls import await_free, await_waiter, cli, state
-from drivers import HERE, LANGUAGES, PENDING, TIMEOUT, Client, Driver
+from drivers import HERE, LANGUAGES, TIMEOUT, Client, Driver
 from support.waiting import until
 
-pytestmark = pytest.mark.usefixtures("not_pending")
 VECTORS = json.loads((HERE / "handles.json").read_text())
 
 
@@ -43,8 +40,7 @@ def test_handles_are_read_and_written_alike(connect, folder):
 
 def test_a_lock_passes_from_a_dead_process_to_another_language(connect, driver, stack, two_daemons):
     first, second = two_daemons
-    languages = [language for language in LANGUAGES if language not in PENDING]
-    program = stack.enter_context(contextlib.closing(Driver(languages[languages.index(driver.language) - 1])))
+    program = stack.enter_context(contextlib.closing(Driver(LANGUAGES[LANGUAGES.index(driver.language) - 1])))
     request = Client(program)
     request.call("connect", addresses=[first.address], connect_timeout_ms=30_000)
     granted = request.call("acquire_sessionless", "k", note="job", lease_ms=20_000)
