@@ -23,7 +23,8 @@ from support.daemon import Daemon
 from support.redis_server import RedisServer
 from support.sentinel_group import free_ports
 
-LANGUAGES = {name.split()[-1].lower(): (name, peer) for name, peer in LIBRARIES.items()}
+LANGUAGES = {name.split()[-1].lower(): (name, peer) for name, peer in LIBRARIES.items()} | {"cpp": ("Holdfast for C++", "hiredis")}
+PROGRAMS = [*PEERS, ("Holdfast for C++", "holdfast", lambda: programs.cpp("holdfast")), ("hiredis", "redis", lambda: programs.cpp("redis"))]
 # Title, where Redis is, Holdfast's load, the peer's load, and the range that the ratio should be in.
 ROWS = [
     ("one pair, background release, us", "distant", "background", "alone", (0, 0.85)),
@@ -66,7 +67,7 @@ def figure(peer, load, seconds):
 
 
 def measure(language, places, options):
-    commands = [(server, make()) for wanted in LANGUAGES[language] for name, server, make in PEERS if name == wanted]
+    commands = [(server, make()) for wanted in LANGUAGES[language] for name, server, make in PROGRAMS if name == wanted]
     warm_up = options.seconds * (10 if language == "java" else 2)
     with contextlib.ExitStack() as stack:
         peers = {place: [stack.enter_context(contextlib.closing(Peer(command(addresses[server])))) for server, command in commands]

@@ -78,5 +78,12 @@ def java(kind):
     return lambda address: ["java", "-cp", f"{_DEPS / 'redisson'}/*:{library}", str(_HERE / "java/Client.java"), kind, address]
 
 
+def cpp(kind):
+    program = _ROOT / "build/bin/bench/peer_library"
+    if not program.exists():
+        raise Missing("it is not built: scripts/build dev peer_library")
+    return lambda address: [str(program), kind, address]
+
+
 def holdfast():
     return lambda address: [str(_ROOT / "build/bin/bench/peer_client"), address]
