@@ -54,6 +54,17 @@ TEST_F(Ledger, AHoldIsLookedForWhenItShouldBeOver) {
   EXPECT_TRUE(due.lost.empty());
 }
 
+TEST_F(Ledger, AHoldIdMayEndAgainMuchLater) {
+  ledger_.Hear(End("k", "h"), now_);
+  Pass(absl::Seconds(10));
+  EXPECT_TRUE(ledger_.Hear(End("k", "h"), now_).empty());
+
+  // The next end is remembered as usual, so a report from before it does not bring the hold back.
+  ledger_.Hear(End("k", "next"), now_);
+  ledger_.See(Report("k", {"next"}), now_);
+  EXPECT_EQ(ledger_.NextDue(), BootTime::Infinite());
+}
+
 TEST_F(Ledger, AGrantByAnotherServerTellsThatWhoeverHadTheKeyHereIsGone) {
   ledger_.Hear(Grant("k", "h"), now_);
   const std::vector<KeyNews> lost = ledger_.HearFromElsewhere(Grant("k", "next"), now_);
