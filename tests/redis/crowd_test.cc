@@ -52,17 +52,27 @@ class CrowdTest : public RedisTest {
     before_ = WholeReads();
   }
 
-  // How often the server was asked for all that is in a hash.
-  int64_t WholeReads() { return CallsOf("hgetall"); }
+  // How often the server was asked for all of a lock's hash. The daemon's periodic registration
+  // reads a whole hash too, and is recognized by its call of INFO.
+  int64_t WholeReads() {
+    const std::string stats = Stats();
+    const int64_t registrations = StatOf(stats, "info", ":calls=") - own_info_calls_;
+    return StatOf(stats, "hgetall", ":calls=") - registrations;
+  }
   // How often a script ran.
   int64_t Calls() { return CallsOf("evalsha"); }
 
-  int64_t CallsOf(const std::string& command) { return StatOf(command, ":calls="); }
-  int64_t MicrosOf(const std::string& command) { return StatOf(command, ",usec="); }
+  int64_t CallsOf(const std::string& command) { return StatOf(Stats(), command, ":calls="); }
+  int64_t MicrosOf(const std::string& command) { return StatOf(Stats(), command, ",usec="); }
 
-  int64_t StatOf(const std::string& command, const std::string& stat) {
+  std::string Stats() {
+    ++own_info_calls_;
+    return server_->Get({"INFO", "commandstats"});
+  }
+  static int64_t StatOf(const std::string& stats, const std::string& command,
+                        const std::string& stat) {
     const std::string head = absl::StrCat("cmdstat_", command, ":");
-    for (absl::string_view line : absl::StrSplit(server_->Get({"INFO", "commandstats"}), '\n')) {
+    for (absl::string_view line : absl::StrSplit(stats, '\n')) {
       int64_t value = 0;
       if (!absl::StartsWith(line, head)) continue;
       line.remove_prefix(line.find(stat) + stat.size());
@@ -80,6 +90,7 @@ class CrowdTest : public RedisTest {
   }
 
   std::unique_ptr<StoreClient> client_;
+  int64_t own_info_calls_ = 0;
   int64_t before_ = 0;
 };
 
