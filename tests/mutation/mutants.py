@@ -33,7 +33,7 @@ MUTANTS = [
     ("renewal-passes-max-hold", TABLE, "record_rules.cc", "std::min(now + lease, hold.max_hold_end)", "now + lease"),
     ("lua-stale-epoch-writes", REDIS, "lock.lua", "if lead and lead >= 0 then", "if lead then"),
     ("lua-stale-epoch-renews", REDIS, "renew.lua", "hold) or -1) < 0 then", "hold) or -1) < -math.huge then"),
-    ("lua-takeover-not-stored", REDIS, "reenter.lua", "if lock.changed then require('save')(call, lock) end", ""),
+    ("lua-takeover-not-stored", REDIS, "reenter.lua", "if lock.changed then save(call, lock) end", ""),
     ("lua-anyone-releases", REDIS, "fast.lua", "if stored_who ~= who then", "if not stored_who then"),
     ("lua-no-max-hold", REDIS, "record.lua", "then deadline = hold.max_hold_end end", "then end"),
     ("lua-lease-shrinks", REDIS, "record.lua", "if deadline > hold.deadline then", "if true then"),
@@ -44,7 +44,7 @@ MUTANTS = [
     ("lua-revocation-forgotten", REDIS, "force.lua", "if epoch_of(hold) > 1 and", "if false and"),
     ("lua-claim-displaces-foreign", LAYOUT, "lock.lua", "if owner then lock.reserved = nil end", ""),
     ("lua-grant-in-grace", GRACE, "acquire.lua", "if call.grace > call.now and", "if false and"),
-    ("lua-fast-grant-in-grace", GRACE, "general.lua", "CLUSTER or call.watched or call.grace > now", "CLUSTER or call.watched"),
+    ("lua-fast-grant-in-grace", GRACE, "general.lua", "call.watched or call.grace > call.now", "call.watched"),
 ]
 
 # Rules of the failover protocol, each removed as a whole: (name, the search's arguments, [(file, original text, replacement)]).

@@ -39,25 +39,52 @@ TEST(ScriptTextDeathTest, AWordThatNobodyKnowsEndsTheProgram) {
   EXPECT_EQ(FilledIn("KEYS[1] == ARGV[1]"), "KEYS[1] == ARGV[1]\n");
 }
 
+// As a server gets it.
+std::string Linked(absl::string_view script, const ModuleSources& modules) {
+  return FilledIn(Link(script, modules));
+}
+
 TEST(ScriptTextTest, ANamedFunctionIsCopiedWithoutItsModule) {
   const ModuleSources modules = {
-      {"m", "\nlocal function f(a)\n  return a\nend\n\nlocal function g()\nend\n\nreturn {}"}};
-  EXPECT_EQ(Link("local h = require('m').f", modules), "local function h(a)\n  return a\nend\n");
+      {"m", "local function f(a)\n  return a\nend\n\nlocal function g()\nend\n\nreturn {f = f}"}};
+  EXPECT_EQ(Linked("local h = require('m').f", modules), "local function h(a)\nreturn a\nend\n");
 }
 
-TEST(ScriptTextTest, OnlyReachableModulesAreLinkedAndOnlyInFrontOfTheirFirstUse) {
-  const ModuleSources modules = {{"outer", "local inner = require('inner')\nreturn inner"},
-                                 {"inner", "\nreturn 'from inner'"},
-                                 {"unused", "\nreturn 'from unused'"}};
-  const std::string text = Link("if fast then return 1 end\nreturn require('outer')", modules);
-  EXPECT_EQ(text.find("if fast then"), 0U);
-  EXPECT_NE(text.find("from inner"), std::string::npos);
-  EXPECT_EQ(text.find("from unused"), std::string::npos);
+TEST(ScriptTextTest, ReachableFunctionsBecomeBranchesInFrontOfTheirFirstUse) {
+  const ModuleSources modules = {
+      {"outer",
+       "local inner = require('inner')\nreturn function(a, b)\n  return inner.f() + b\nend"},
+      {"inner",
+       "local function f() return 1 end -- one\nlocal function unused() return 2 end\n"
+       "return {f = f, unused = unused}"}};
+  EXPECT_EQ(Linked("local outer = require('outer')\nif fast then return 0 end\n"
+                   "return pcall(outer, 3, outer(4, 5))",
+                   modules),
+            "if fast then return 0 end\n"
+            "local function linked_(number_, a0_, a1_)\n"
+            "if number_ < 1 then\nlocal a, b = a0_, a1_;\nreturn linked_(1) + b\n"
+            "else\nreturn 1\nend\n"
+            "end\n"
+            "return pcall(linked_, 0, 3, linked_(0, 4, 5))\n");
 }
 
-TEST(ScriptTextDeathTest, AnUnknownModuleOrFunctionEndsTheProgram) {
-  EXPECT_DEATH(Link("return require('m')", {}), "unknown module: m");
-  EXPECT_DEATH(Link("local f = require('m').f", {{"m", "\nreturn {}"}}), "unknown function: f");
+TEST(ScriptTextTest, OnlyTheNamesOfVisibleFunctionsAreLinked) {
+  const ModuleSources modules = {{"m",
+                                  "local function f(g) return {f = g(), x.f(), x:f(), 'f()'} end\n"
+                                  "local function g() return 'a'..f() end\nreturn {g = g}"}};
+  const std::string text = Linked("local m = require('m')\nreturn m.g()", modules);
+  EXPECT_NE(text.find("return {f = g(), x.f(), x:f(), 'f()'}"), std::string::npos) << text;
+  EXPECT_NE(text.find("return 'a'..linked_(1)"), std::string::npos) << text;
+}
+
+TEST(ScriptTextDeathTest, WhatCannotBeLinkedEndsTheProgram) {
+  constexpr absl::string_view kScript = "local m = require('m')\nreturn m.f()";
+  EXPECT_DEATH(Link(kScript, {}), "unknown module: m");
+  EXPECT_DEATH(Link(kScript, {{"m", "return {}"}}), "unknown function: m.f");
+  EXPECT_DEATH(Link(kScript, {{"m", "local shared = 1"}}), "more than functions: local shared");
+  EXPECT_DEATH(Link(kScript, {{"m", "local function f(...) end"}}), "parameters");
+  EXPECT_DEATH(Link(kScript, {{"m", "local function f() return f end"}}), "as a value: f");
+  EXPECT_DEATH(Link("return require('m').f()", {}), "misplaced require");
 }
 
 TEST(ScriptTextTest, EveryScriptIsAssembledForOldServersToo) {

@@ -75,13 +75,13 @@ NodeStore::SlotPast ClusterGrace::PastOf(int slot, const NodeStore& store) const
   return past;
 }
 
-bool ClusterGrace::OnSlotOpened(ClusterNode& node, int slot, const std::string& marker,
-                                absl::Duration grace, const std::string& why) {
+bool ClusterGrace::OnSlotOpened(ClusterNode& node, const NodeStore::OpenedSlot& opened) {
   ShardRegistry* const shard = node.store().registry();
-  if (why == kWhyMarkerGone && shard != nullptr) shard->Distrust();
-  Learn(node, grace, why);
-  const bool forgot = history_.Opened(slot, marker, grace > absl::ZeroDuration());
-  if (forgot) emit_({StoreEvent::Kind::kForgot, {}, {}, why});
+  if (opened.marker_gone && shard != nullptr) shard->Distrust();
+  Learn(node, opened.grace, opened.why);
+  const bool forgot =
+      history_.Opened(opened.slot, opened.marker, opened.grace > absl::ZeroDuration());
+  if (forgot) emit_({StoreEvent::Kind::kForgot, {}, {}, opened.why});
   return forgot;
 }
 

@@ -33,8 +33,7 @@ class ClusterGrace {
 
   // As in NodeStore::Cluster.
   NodeStore::SlotPast PastOf(int slot, const NodeStore& store) const;
-  bool OnSlotOpened(ClusterNode& node, int slot, const std::string& marker, absl::Duration grace,
-                    const std::string& why);
+  bool OnSlotOpened(ClusterNode& node, const NodeStore::OpenedSlot& opened);
   void Learn(ClusterNode& node, absl::Duration remaining, const std::string& why);
 
   // As in ShardRegistry::Owner.

@@ -285,11 +285,11 @@ void ClusterStore::OnAnswerOf(int slot, bool marked) {
   nodes_.route(slot).sought_since = BootTime();
 }
 
-bool ClusterStore::OnSlotOpened(const NodeStore& store, int slot, const std::string& marker,
-                                absl::Duration grace, const std::string& why, BootTime sent) {
-  grace_.moves().OnSlotOpened(slot, sent);
+bool ClusterStore::OnSlotOpened(const NodeStore& store, const NodeStore::OpenedSlot& opened,
+                                BootTime sent) {
+  grace_.moves().OnSlotOpened(opened.slot, sent);
   ClusterNode* const node = nodes_.Find(store);
-  return node != nullptr && grace_.OnSlotOpened(*node, slot, marker, grace, why);
+  return node != nullptr && grace_.OnSlotOpened(*node, opened);
 }
 
 void ClusterStore::OnMigrations(const NodeStore& store, const MigrationWatch::View& before) {

@@ -68,8 +68,8 @@ class ClusterStore final : public Store,
     return grace_.PastOf(slot, store);
   }
   int AnySlotOf(const NodeStore& store) const override { return nodes_.FirstSlotOf(store); }
-  bool OnSlotOpened(const NodeStore& store, int slot, const std::string& marker,
-                    absl::Duration grace, const std::string& why, BootTime sent) override;
+  bool OnSlotOpened(const NodeStore& store, const NodeStore::OpenedSlot& opened,
+                    BootTime sent) override;
   void OnMigrations(const NodeStore& store, const MigrationWatch::View& before) override;
   bool PollSources() override { return grace_.moves().PollSources(); }
   void OnGrace(const NodeStore& store, absl::Duration remaining, const std::string& why) override;

@@ -302,16 +302,18 @@ void NodeStore::SendOpenSlot(int slot) {
 }
 
 void NodeStore::OnMarker(int slot, BootTime sent, const redisReply& reply) {
-  const bool opened = HasCells(reply, opened_slot_row::kShape) &&
-                      reply.element[kCodeCell]->integer == answer::kDone;
-  if (!opened) return OnNotOpened(slot, reply);
+  const bool done = HasCells(reply, opened_slot_row::kShape) &&
+                    reply.element[kCodeCell]->integer == answer::kDone;
+  if (!done) return OnNotOpened(slot, reply);
   // From here on no predicted token is older than the marker, so none is below one that was lost.
   node_.server_clock().Observe(reply.element[opened_slot_row::kNow]->integer, sent);
-  std::string marker(TextOf(reply.element[opened_slot_row::kMarker]));
-  const absl::Duration grace = absl::Milliseconds(reply.element[opened_slot_row::kGrace]->integer);
-  const std::string why(TextOf(reply.element[opened_slot_row::kWhy]));
-  if (cluster_.OnSlotOpened(*this, slot, marker, grace, why, sent)) RefuseUnconfirmed(why);
-  gate_.Opened(slot, std::move(marker));
+  OpenedSlot opened = {.slot = slot,
+                       .marker = std::string(TextOf(reply.element[opened_slot_row::kMarker])),
+                       .grace = absl::Milliseconds(reply.element[opened_slot_row::kGrace]->integer),
+                       .why = std::string(TextOf(reply.element[opened_slot_row::kWhy])),
+                       .marker_gone = reply.element[opened_slot_row::kMarkerGone]->integer != 0};
+  if (cluster_.OnSlotOpened(*this, opened, sent)) RefuseUnconfirmed(opened.why);
+  gate_.Opened(slot, std::move(opened.marker));
 }
 
 void NodeStore::OnNotOpened(int slot, const redisReply& reply) {

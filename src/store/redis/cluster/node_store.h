@@ -33,6 +33,15 @@ class NodeStore final : private Node::Host, private SlotGate::Host {
     absl::Duration max_lease;               // the greatest among the daemons
   };
 
+  // The result of open_slot.lua (opened_slot_row).
+  struct OpenedSlot {
+    int slot = kNoSlot;
+    std::string marker;
+    absl::Duration grace;
+    std::string why;  // for the log
+    bool marker_gone = false;
+  };
+
   class Cluster {
    public:
     virtual ~Cluster() = default;
@@ -40,8 +49,7 @@ class NodeStore final : private Node::Host, private SlotGate::Host {
     // A slot that the server has; kNoSlot: none is known.
     virtual int AnySlotOf(const NodeStore& node) const = 0;
     // Comes before any answer about the slot. Answers whether its data may lack what was there.
-    virtual bool OnSlotOpened(const NodeStore& node, int slot, const std::string& marker,
-                              absl::Duration grace, const std::string& why, BootTime sent) = 0;
+    virtual bool OnSlotOpened(const NodeStore& node, const OpenedSlot& opened, BootTime sent) = 0;
     // The node's MigrationWatch has polled.
     virtual void OnMigrations(const NodeStore& node, const MigrationWatch::View& before) = 0;
     // As SlotMoves::PollSources().

@@ -262,6 +262,7 @@ Pipeline::Verdict Node::Read(std::unique_ptr<Command> command, const redisReply&
   }
   switch (command->script) {
     case Script::kApply:
+    case Script::kGeneral:
     case Script::kGive:
     case Script::kAcquireOne:
     case Script::kReleaseOne:

@@ -196,8 +196,15 @@ inline constexpr absl::string_view kShape = "sssnsttbk";
 }  // namespace holder_row
 
 namespace opened_slot_row {  // of open_slot.lua
-enum Cell : size_t { kGrace = 1, kNow, kWhy, kMarker, kCells };
-inline constexpr absl::string_view kShape = "nttss";
+enum Cell : size_t {
+  kGrace = 1,
+  kNow,
+  kWhy,
+  kMarker,
+  kMarkerGone,  // the grace period is for a slot that has lost its keys while no server lost any
+  kCells
+};
+inline constexpr absl::string_view kShape = "nttssb";
 }  // namespace opened_slot_row
 
 namespace opened_row {  // of open.lua
@@ -251,10 +258,6 @@ namespace shard_row {  // of check_shard.lua
 enum Cell : size_t { kNow = 1, kComplete, kCells };
 inline constexpr absl::string_view kShape = "ntb";
 }  // namespace shard_row
-
-// The reason that open_slot.lua gives for a slot that has lost its keys while no server lost any.
-inline constexpr absl::string_view kWhyMarkerGone =
-    "the data of a slot was flushed or lost (no marker)";
 
 static_assert(shard_row::kShape.size() == shard_row::kCells);
 static_assert(met_row::kShape.size() == met_row::kCells);

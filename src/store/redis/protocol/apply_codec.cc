@@ -99,11 +99,13 @@ void PackAcquire(const AcquireOp& op, StringPacker* out) {
       .End(kNote);
   op.note.empty() ? out->Nothing(1) : out->Arg(op.note);
   const operation::Attempt* const attempt = op.attempt();
+  const size_t who_length = absl::AlphaNum(op.hold.epoch).size() + 1 + op.hold.session.size();
   InPlace(out, kKind)
       .Put(kKind, static_cast<int64_t>(op.operation.index()))
       .Put(kQueue, static_cast<int64_t>(attempt != nullptr ? attempt->queue : QueueAction::kNone))
       .Put(kOthersWait, Boolean{attempt != nullptr && attempt->others_wait})
       .Put(kHandoff, Boolean{false})
+      .Put(kWhoLength, static_cast<int64_t>(who_length))
       .End(kOptions);
   PackOptions(OptionsOf(op), out);
 }
@@ -124,7 +126,7 @@ void PackRelease(const ReleaseOp& op, bool handoff, StringPacker* out) {
   out->Arg(int64_t{KindOf(op)});
   out->Nothing(kHandoff - kQueue);
   out->Arg(Boolean{handoff});
-  out->Nothing(kCount - kOptions);
+  out->Nothing(kCount - kWhoLength);
 }
 
 void PackPassOn(const PassOnOp& op, StringPacker* out) {

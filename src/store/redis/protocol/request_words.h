@@ -24,7 +24,7 @@ enum Place : size_t { kDaemons = call_key::kState + 1, kReplicas, kEnd };
 namespace call_arg {
 enum Place : size_t { kMarker = 1, kNext };
 }
-// Of apply.lua, acquire_one.lua, release_one.lua and handoff.lua.
+// Of apply.lua, apply_general.lua, acquire_one.lua, release_one.lua and handoff.lua.
 namespace apply_arg {
 enum Place : size_t {
   // One MessagePack string, because each argument costs Redis about as much as a command:
@@ -188,6 +188,7 @@ enum Place : size_t {
   kQueue,       // QueueAction
   kOthersWait,  // true
   kHandoff,     // true: FollowsRelease() holds for the next request
+  kWhoLength,   // of the epoch, byte 31 and session at the end of an acquire's kTerms
   // A map, which adds to the request's table in general.lua. An acquire that has one takes the
   // general path. OptionsOf() in apply_codec.cc has its keys.
   kOptions,

@@ -24,6 +24,7 @@ void CallEncoder::Encode(const Command& command, const std::string& marker, cons
   };
   switch (command.script) {
     case Script::kApply:
+    case Script::kGeneral:
     case Script::kGive:
     case Script::kAcquireOne:
     case Script::kReleaseOne:

@@ -18,9 +18,27 @@ ModuleSources AllModules() {
   return modules;
 }
 
+// Linking does not depend on the server, so it is done once and not for each connection.
+const std::string& Linked(std::string_view script) {
+  static const auto* const kLinked = [] {
+    const ModuleSources modules = AllModules();
+    auto* const linked = new absl::flat_hash_map<absl::string_view, std::string>;
+    for (const std::string_view source :
+         {scripts::kApply, scripts::kApplyGeneral, scripts::kAcquireOne, scripts::kReleaseOne,
+          scripts::kHandoff, scripts::kRenewBatch, scripts::kRenewMigrating, scripts::kInspect,
+          scripts::kForce, scripts::kBeat, scripts::kWatch, scripts::kRegistry, scripts::kOpen,
+          scripts::kEndGrace, scripts::kCheckShard, scripts::kOpenSlot, scripts::kMeet}) {
+      (*linked)[View(source)] = Link(View(source), modules);
+    }
+    return linked;
+  }();
+  return kLinked->at(View(script));
+}
+
 }  // namespace
 
 Script ScriptFor(absl::Span<const StoreRequest> requests) {
+  if (std::ranges::none_of(requests, FitsFastPath)) return Script::kGeneral;
   if (requests.size() > 2 || !std::ranges::all_of(requests, FitsFastPath)) return Script::kApply;
   if (requests.size() == 2) {
     return FollowsRelease(requests[0], requests[1]) ? Script::kHandoff : Script::kApply;
@@ -39,7 +57,6 @@ void ScriptSet::Build(const ServerInfo& server, Scope scope, const ScriptSizes& 
   const absl::string_view reading = flags ? "#!lua flags=no-writes\n" : "";
   WordTexts words = WordsOf(max_lease_, database_, node_, wide, sharded_, sizes);
   words["BEFORE_REDIS_7"] = flags ? "false" : "true";
-  const ModuleSources modules = AllModules();
   const auto assemble = [&](std::string_view source, absl::string_view shebang) {
     std::string text(shebang);
     if (unprefixed_) {
@@ -47,7 +64,7 @@ void ScriptSet::Build(const ServerInfo& server, Scope scope, const ScriptSizes& 
       AppendFilledIn(View(scripts::kRedisson), words, &text);
       text += "end)()\n";
     }
-    AppendFilledIn(Link(View(source), modules), words, &text);
+    AppendFilledIn(Linked(source), words, &text);
     return text;
   };
   const auto set = [&](Script script, std::string_view source, absl::string_view shebang) {
@@ -61,6 +78,7 @@ void ScriptSet::Build(const ServerInfo& server, Scope scope, const ScriptSizes& 
     return;
   }
   set(Script::kApply, scripts::kApply, "");
+  set(Script::kGeneral, scripts::kApplyGeneral, "");
   set(Script::kAcquireOne, scripts::kAcquireOne, "");
   set(Script::kReleaseOne, scripts::kReleaseOne, "");
   set(Script::kHandoff, scripts::kHandoff, "");

@@ -18,10 +18,12 @@
 
 namespace holdfast::redis {
 
-// kGive is kApply for releases that need memory when Redis has none left. kAcquireOne,
-// kReleaseOne and kHandoff are kApply for the most frequent calls, with less to set up.
+// kGive is kApply for releases that need memory when Redis has none left. kGeneral is kApply
+// without the fast paths. kAcquireOne, kReleaseOne and kHandoff are kApply for the most frequent
+// calls, with less to set up.
 enum class Script {
   kApply,
+  kGeneral,
   kAcquireOne,
   kReleaseOne,
   kHandoff,
@@ -34,9 +36,9 @@ enum class Script {
   kRegistry
 };
 inline constexpr std::array kAllScripts = {
-    Script::kApply, Script::kAcquireOne, Script::kReleaseOne, Script::kHandoff,
-    Script::kGive,  Script::kRenew,      Script::kInspect,    Script::kForce,
-    Script::kBeat,  Script::kWatch,      Script::kRegistry};
+    Script::kApply,   Script::kGeneral, Script::kAcquireOne, Script::kReleaseOne,
+    Script::kHandoff, Script::kGive,    Script::kRenew,      Script::kInspect,
+    Script::kForce,   Script::kBeat,    Script::kWatch,      Script::kRegistry};
 
 // The cheapest script that carries out these requests of kApply.
 Script ScriptFor(absl::Span<const StoreRequest> requests);

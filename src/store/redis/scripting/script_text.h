@@ -14,11 +14,16 @@ namespace holdfast::redis {
 // The source of each module, by its file's name without folder and extension.
 using ModuleSources = absl::flat_hash_map<absl::string_view, absl::string_view>;
 
-// Returns `script` with the modules that it needs. A module ends with its only `return` at the
-// start of a line. An unknown module or function ends the program.
-//  * require('name') works as in Lua: the module runs on first use, once in each call.
-//  * The line `local f = require('name').g` of `script` becomes a copy of the module's
-//    `local function g`, which saves running the module. That function may use nothing else of it.
+// Returns `script` with the functions of modules that it can reach.
+//
+// Redis keeps nothing between calls, and building a closure for each function would be a large part
+// of a call's cost. So all become numbered branches of a single function, and `f(x)` becomes
+// `linked_(N, x)`. For that, sources keep to these rules. Breaking one ends the program.
+//  * A module's top level has only `local m = require('name')`, `local function f(...)`, and at the
+//    end `return {f = f}` or `return function(...)`. Lines inside a function are indented.
+//  * Its functions take a fixed number of arguments. They are only called, directly or by pcall().
+//  * A script requires modules in the same way. Its line `local f = require('name').g` becomes a
+//    copy of that function, which is cheaper if every call uses it.
 std::string Link(absl::string_view script, const ModuleSources& modules);
 
 // A word in capitals, and the Lua text that stands for it.

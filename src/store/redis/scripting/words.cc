@@ -26,6 +26,7 @@ std::string Code(int64_t code) { return absl::StrCat(code); }
 std::string Cell(size_t cell) { return absl::StrCat(cell + 1); }  // Lua counts from 1
 std::string LuaIndex(size_t place) { return absl::StrCat(place); }
 std::string Byte(absl::string_view letter) { return absl::StrCat(static_cast<int>(letter[0])); }
+std::string SecondByte(absl::string_view text) { return Byte(text.substr(1)); }
 std::string LuaString(absl::string_view text) { return absl::StrCat("'", text, "'"); }
 template <typename Enum>
 std::string LuaNumber(Enum value) {
@@ -41,9 +42,10 @@ std::string Format(absl::string_view text, bool wide) {
 
 // Matches a hold's ops if it has more entries than it may keep. Captures where the second begins.
 std::string OverfullOpsPattern() {
-  constexpr absl::string_view kOp = R"([^\31]*\31)";
-  std::string pattern = absl::StrCat("^", kOp, "()");
-  for (size_t i = 0; i < limits::kOpsPerHold; ++i) absl::StrAppend(&pattern, kOp);
+  // %b skips the second of each two entries much faster than a character class does.
+  static_assert(limits::kOpsPerHold % 2 == 0);
+  std::string pattern = R"(^[^\31]*\31())";
+  for (size_t i = 0; i < limits::kOpsPerHold; i += 2) pattern += R"([^\31]*%b\31\31)";
   return LuaString(pattern);
 }
 
@@ -132,7 +134,6 @@ absl::Span<const Word> SharedWords() {
       {"SHARD_FIELD_LOSSES", LuaString(shard_field::kLosses), Side::kScripts},
       {"SHARD_FIELD_LOSSES_OF", LuaString(shard_field::kLossesOf), Side::kScripts},
       {"NODE_UNREGISTERED_UNTIL", LuaString(node_field::kUnregisteredUntil), Side::kScripts},
-      {"WHY_MARKER_GONE", LuaString(kWhyMarkerGone), Side::kBoth},
       {"LOOK_ARG_MAX_HOLDERS", LuaIndex(look_arg::kMaxHolders), Side::kBoth},
       {"LOOK_ARG_STATE", LuaIndex(look_arg::kState), Side::kBoth},
       {"LOOK_ARG_AFTER", LuaIndex(look_arg::kAfter), Side::kBoth},
@@ -171,6 +172,10 @@ absl::Span<const Word> SharedWords() {
       {"FIELD_IDS", LuaString(field::kIds), Side::kScripts},
       {"FIELD_WRITER", LuaString(field::kWriter), Side::kScripts},
       {"FIELD_MARK", Byte(field::kMark), Side::kScripts},
+      {"KIND_HOLD", SecondByte(field::kHold), Side::kBoth},
+      {"KIND_OPS", SecondByte(field::kOps), Side::kBoth},
+      {"KIND_NOTE", SecondByte(field::kNote), Side::kScripts},
+      {"RECORD_OF_SEVERAL", LuaString(field::kRecordOfSeveral), Side::kScripts},
       {"STATE_INCARNATION", LuaString(state_field::kIncarnation), Side::kScripts},
       {"STATE_OPENING", LuaString(state_field::kOpening), Side::kScripts},
       {"STATE_GRACE", LuaString(state_field::kGrace), Side::kScripts},
@@ -248,6 +253,11 @@ WordTexts WordsOf(absl::Duration max_lease, int database, absl::string_view node
       {"DEFAULT_SPACE", LuaString(absl::StrCat(kDefaultNamespace, ":"))},
       {"FORMAT", absl::StrCat(kFormat)},
       {"INT", Format("INT", wide)},
+      // math.huge, without the cost of looking it up.
+      {"NEVER", "1e999"},
+      // Each makes an empty table with room for several entries. Growing one costs more.
+      {"NEW_LIST", "{nil, nil, nil, nil, nil, nil, nil, nil, nil, nil}"},
+      {"NEW_MAP", "{_ = nil, _ = nil, _ = nil, _ = nil, _ = nil}"},
       {"AFTER_OFFSET", absl::StrCat(StringPacker::kOffsetBytes)},
       {"CLUSTER", node.empty() ? "false" : "true"},
       {"QUEUE_EXPIRY_TEXT", LuaString(LuaMillis(limits::kLineExpiry))},
@@ -266,20 +276,20 @@ WordTexts WordsOf(absl::Duration max_lease, int database, absl::string_view node
       {"OVERFULL_OPS_PATTERN", OverfullOpsPattern()},
       {"PREFIX_PATTERN", LuaString(absl::StrCat("^(.*)", beside::kState))},
       // The records of holds (key_layout.h).
-      {"RECORD_FORMAT", Format("INT\\31INT\\31INT\\31INT\\31INT\\31%s", wide)},
-      {"KEY_BOUND_RECORD_FORMAT", Format("INT\\31INT\\0310INT\\31INT\\31INT\\31%s", wide)},
-      {"SHARED_RECORD_FORMAT",
-       Format("mINT\\31INT\\31INT\\31INT\\31INT\\31INT\\31INT\\31%s\\31%s", wide)},
-      // Captures the mark of a shared record, the five numbers that all records begin with, and the
-      // rest.
-      {"RECORD_PATTERN", R"('^(m?)(%d+)\31(%d+)\31(%d+)\31(%d+)\31(%d+)\31(%d+\31.*)$')"},
-      // Of that rest: the release delay, the permit's number, epoch and session, and the owner.
-      {"SHARED_RECORD_PATTERN", R"('^(%d+)\31(%d+)\31(%d+\31[^\31]*)\31(.+)$')"},
+      {"KEY_BOUND_LEASE", Format(absl::StrCat(lease_mark::kEndsWithKey, "INT"), wide)},
+      // Captures count, time of the grant, lease, max hold and minimum hold, then epoch and
+      // session.
+      {"RECORD_PATTERN", R"('^(%d+)\31(%d+)\31(%d+)\31(%d+)\31(%d+)\31(%d+\31.*)$')"},
+      // The same five, the release delay, the permit's number, epoch and session, and the owner.
+      {"SHARED_RECORD_PATTERN",
+       absl::StrCat("'^", field::kRecordOfSeveral, R"((%d+)\31(%d+)\31(%d+)\31(%d+)\31(%d+)\31)",
+                    R"((%d+)\31(%d+)\31(%d+\31[^\31]*)\31(.+)$')")},
       // With one count and no minimum hold. Captures where the lease, max hold and epoch begin,
       // and then epoch and session.
       {"LONE_RECORD_PATTERN", R"('^1\31%d+\31()%d+\31()%d+\0310\31()(.*)')"},
-      // Of request_value::kTerms: lease, max hold and minimum hold; epoch and session.
+      // Of request_value::kTerms: lease, max hold and minimum hold.
       {"TERMS_PATTERN", R"('^\31(%d+)\31(%d+)\31(%d+)')"},
+      // Of an exclusive hold's record: epoch and session.
       {"WHO_PATTERN", R"('\31(%d+\31[^\31]*)$')"},
   };
   for (const Word& word : SharedWords()) words[word.name] = word.text;

@@ -1,7 +1,13 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Acquire, probe, replay and take over. src/base/store_types.h states what each does.
+local grant = require('grant')
+local index = require('index')
 local locks = require('lock')
+local modes = require('modes')
+local queue = require('queue')
+local reenter = require('reenter')
 local replies = require('replies')
+local save = require('save')
 
 local function refuse(call, lock, request)
   -- Another program's lock is polled instead, because that program may count its fields.
@@ -12,11 +18,11 @@ local function refuse(call, lock, request)
       redis.pcall('HSET', lock.key, FIELD_WRITER, string.format(INT, call.now + WRITER_PATIENCE))
     end
   end
-  if lock.changed then require('save')(call, lock) end -- after the marks, because it may let the key expire
+  if lock.changed then save(call, lock) end -- after the marks, because it may let the key expire
   local needs_one = request.mode == MODE_PERMIT and lock.mode == MODE_PERMIT
-  local free_at = needs_one and require('modes').first_free(call, lock) or locks.ends(lock)
-  local holds = lock.unread and require('index').page(call, lock, MAX_HOLDERS, '') or lock.holds
-  return {ANSWER_BUSY, free_at < math.huge and free_at - call.now or -1,
+  local free_at = needs_one and modes.first_free(call, lock) or locks.ends(lock)
+  local holds = lock.unread and index.page(call, lock, MAX_HOLDERS, '') or lock.holds
+  return {ANSWER_BUSY, free_at < NEVER and free_at - call.now or -1,
     replies.holders(call, lock, holds, lock.foreign, MAX_HOLDERS), lock.mode, lock.reserved or ''}
 end
 
@@ -24,17 +30,17 @@ end
 local function take(call, lock, request)
   local claims = lock.reserved == call.daemon and lock.kept_until > call.now and (request.queue >= QUEUE_ENQUEUE or request.place)
   if request.kind == OP_PROBE and not locks.is_held(lock) then return {ANSWER_BUSY, -1, {}, MODE_EXCLUSIVE, ''} end
-  if claims or not lock.foreign and locks.ends(lock) <= call.now then
-    local first = request.place and not claims and require('queue').first(call, lock.key)
-    if not first or first == call.daemon then return require('grant').start(call, lock, request) end
-    if lock.stored then require('save')(call, lock) end
+  if claims or not (lock.holds[1] or lock.foreign) and locks.ends(lock) <= call.now then
+    local first = request.place and not claims and queue.first(call, lock.key)
+    if not first or first == call.daemon then return grant.start(call, lock, request) end
+    if lock.stored then save(call, lock) end
     call.wake = true
     return {ANSWER_BUSY, -1, {}, MODE_EXCLUSIVE, ''}
   end
   if request.mode == MODE_EXCLUSIVE or request.mode ~= lock.mode then return refuse(call, lock, request) end
   if (request.limit or 0) ~= lock.limit then return {ANSWER_MODE_REFUSED, lock.mode, lock.limit} end
-  local joins = request.kind == OP_ACQUIRE and (lock.writer_until or 0) <= call.now and require('modes').has_room(lock)
-  return joins and require('grant').add(call, lock, request) or refuse(call, lock, request)
+  local joins = request.kind == OP_ACQUIRE and (lock.writer_until or 0) <= call.now and modes.has_room(lock)
+  return joins and grant.add(call, lock, request) or refuse(call, lock, request)
 end
 
 return function(call, request)
@@ -46,6 +52,7 @@ return function(call, request)
   local hold, _, superseded = locks.find(lock, request.owner, request.who)
   local replays = request.kind == OP_REPLAY or request.kind == OP_TAKE_OVER
   if superseded or replays and not hold then return replies.gone(lock, request.owner) end
-  if hold or locks.count(lock, request.owner) > 0 then return require('reenter')(call, lock, request, hold) end
+  local holds_key = hold or lock.fields[request.owner] and locks.count(lock, request.owner) > 0
+  if holds_key then return reenter(call, lock, request, hold) end
   return take(call, lock, request)
 end

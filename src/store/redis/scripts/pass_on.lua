@@ -3,10 +3,12 @@
 -- daemon. PassOnOp in src/base/store_types.h has the cases.
 local locks = require('lock')
 local queue = require('queue')
+local save = require('save')
+local state = require('state')
 
 local function has_entry(call, key, daemon)
   local found = false
-  queue.scan(call, key, 500, function(of)
+  queue.scan(state.beside(call, PREFIX_QUEUE, key), 500, function(of)
     found = of == daemon
     return found and 'stop'
   end)
@@ -18,9 +20,9 @@ return function(call, request)
   local lock = locks.read(call, key, '', '')
   local free = lock and not lock.foreign and locks.ends(lock) <= call.now
   if action == PASS_ON_LEAVE then
-    redis.call('ZREM', call.beside(PREFIX_QUEUE, key), daemon .. '\31' .. request.place)
+    redis.call('ZREM', state.beside(call, PREFIX_QUEUE, key), daemon .. '\31' .. request.place)
   elseif action == PASS_ON_LEAVE_ALL then -- entries further back go when the key is next reserved for the daemon
-    queue.scan(call, key, 500, function(of) return of == daemon and 'drop' end)
+    queue.scan(state.beside(call, PREFIX_QUEUE, key), 500, function(of) return of == daemon and 'drop' end)
   elseif action == PASS_ON_UNCLAIMED and free then
     local heard = tonumber(redis.call('HGET', call.alive, daemon)) or 0
     redis.pcall('HSET', call.alive, daemon, string.format(INT, -math.abs(heard)))
@@ -29,7 +31,7 @@ return function(call, request)
     lock.kept_until, free = 0, true
   end
   if free then
-    if lock.stored then require('save')(call, lock) end
+    if lock.stored then save(call, lock) end
     call.wake = true
   elseif lock and lock.writer_until and action ~= PASS_ON_UNCLAIMED then
     redis.call('HDEL', key, FIELD_WRITER)

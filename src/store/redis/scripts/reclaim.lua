@@ -6,6 +6,7 @@ local modes = require('modes')
 local ops = require('ops')
 local replies = require('replies')
 local save = require('save')
+local state = require('state')
 
 local function token_of(lock, hold) return lock.mode == MODE_PERMIT and hold.number or tonumber(lock.token) or 0 end
 
@@ -58,7 +59,8 @@ local function reclaim(call, lock, request)
   local restored, refusal = grant.add_hold(call, lock, request, request.token)
   if not restored then return refusal, lock end
   grant.add_count(call, lock, request, restored)
-  restored.count, restored.ops, call.token = request.count, request.ops or request.op, math.max(call.token, request.token)
+  restored.count, restored.ops = request.count, request.ops or request.op
+  if request.token > call.token then call.token, call.new_token = request.token, true end
   if token_of(lock, restored) < request.token and lock.mode ~= MODE_PERMIT then
     lock.token, lock.new_token = string.format(INT, request.token), true
   end
@@ -66,6 +68,7 @@ local function reclaim(call, lock, request)
 end
 
 return function(call, request)
+  call.token = state.last_token(call) -- before anything is written, because it may fail
   local stored = locks.read(call, request.key, request.owner, request.id)
   if not stored then return {ANSWER_NO_LOCK} end
   local row, lock = reclaim(call, stored, request)

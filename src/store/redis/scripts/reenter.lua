@@ -1,8 +1,10 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- An acquire, probe, replay or takeover by an owner that holds the key. `hold` is its hold in the request's session, or nil.
+local grant = require('grant')
 local locks = require('lock')
 local ops = require('ops')
 local replies = require('replies')
+local save = require('save')
 
 -- Returns the row for a request that adds no count, or nil.
 local function without_count(call, lock, request, hold)
@@ -28,7 +30,7 @@ return function(call, lock, request, hold)
   -- The greater epoch fences out the session's previous daemon.
   if hold and hold.who ~= request.who then hold.who, hold.changed, lock.changed = request.who, true, true end
   local row = without_count(call, lock, request, hold)
-  if not row then return require('grant').add(call, lock, request, hold) end
-  if lock.changed then require('save')(call, lock) end
+  if not row then return grant.add(call, lock, request, hold) end
+  if lock.changed then save(call, lock) end
   return row
 end

@@ -2,6 +2,7 @@
 -- Releases one count of a hold, or the whole hold, or undoes an acquire. src/base/store_types.h states what each does.
 local locks = require('lock')
 local ops = require('ops')
+local replies = require('replies')
 local save = require('save')
 
 -- Takes the request's counts off the hold. Returns whether there is anything to do, or nil if the op is another attempt's.
@@ -33,7 +34,7 @@ return function(call, request)
   local hold, position = locks.find(lock, owner, request.who, kind ~= OP_UNDO and request.id or nil)
   if not hold then
     if lock.changed then save(call, lock) end
-    return require('replies').gone(lock, owner)
+    return replies.gone(lock, owner)
   end
   local subtracted = subtract(hold, request)
   if not subtracted then
@@ -41,6 +42,7 @@ return function(call, request)
   end
   local kept_until = kind == OP_UNDO and 0 or hold.min_hold_end
   if kind == OP_RELEASE_HOLD and now + hold.delay > kept_until then kept_until = now + hold.delay end
+  lock.keeps_expiry = hold.count > 0 and not lock.changed
   if hold.count == 0 then
     local event = kind == OP_UNDO and EVENT_UNDONE or kind == OP_RELEASE_HOLD and EVENT_LOST or EVENT_RELEASED
     locks.remove(call, lock, position, kept_until, event, event == EVENT_LOST and LOST_BY_SESSION or 0)

@@ -2,10 +2,16 @@
 -- Extends the lease of a hold. The request has: key, owner, id, who, lease, and `key_bound` if the daemon can use the fast
 -- path next time. With `count` and `token`, it also stores what a quorum has agreed on (RenewOp::agreed).
 -- Each function returns the cells of protocol/answer_words.h's renewal_cell, from kRow on.
+local index = require('index')
+local locks = require('lock')
 local record = require('record')
+local replies = require('replies')
+local save = require('save')
+local state = require('state')
 
-local function renewed(call, hold, ...)
-  return ANSWER_RENEWED, hold.deadline - call.now, hold.max_hold_end < math.huge and hold.max_hold_end - call.now or -1, ...
+local function renewed(call, hold, granted, key_bound, size)
+  local max_hold_left = hold.max_hold_end < NEVER and hold.max_hold_end - call.now or -1
+  return ANSWER_RENEWED, hold.deadline - call.now, max_hold_left, granted, key_bound, size
 end
 
 -- Reads only the hold's own record, however many holds the lock has. Returns nil unless the hold is live, the request may
@@ -43,23 +49,23 @@ local function in_place(call, request)
   if call.migrating then redis.call('HDEL', key, FIELD_INDEXED) end -- the index is out of reach, so it is marked as stale
   if BEFORE_REDIS_7 then redis.call('HDEL', key, '') end -- if it is full, it lets a script go on once that has written
   redis.call('HSET', key, FIELD_HOLD .. hold.id, record.format(hold))
-  if indexed and not call.migrating then require('index').extend(call, key, hold, expiry < ends) end
+  if indexed and not call.migrating then index.extend(call, key, hold, expiry < ends) end
   if hold.key_bound or expiry < ends then redis.call('PEXPIREAT', key, string.format(INT, ends)) end
   if not hold.key_bound then return renewed(call, hold) end
   return renewed(call, hold, hold.granted, hold.key_bound - hold.granted, redis.call('HLEN', key))
 end
 
 local function with_lock(call, request)
-  local lock = require('lock').read(call, request.key, request.owner, request.id)
+  local lock = locks.read(call, request.key, request.owner, request.id)
   if not lock or lock.is_string then return ANSWER_NO_LOCK end
-  local hold = require('lock').find(lock, request.owner, request.who, request.id)
+  local hold = locks.find(lock, request.owner, request.who, request.id)
   if hold then
     hold.who, hold.count = request.who, request.count or hold.count
     record.extend(hold, call.now + request.lease)
     if (request.token or 0) > 0 then lock.token, lock.new_token = string.format(INT, request.token), true end
   end
-  if hold or lock.changed then require('save')(call, lock) end
-  if not hold then return unpack(require('replies').gone(lock, request.owner)) end
+  if hold or lock.changed then save(call, lock) end
+  if not hold then return unpack(replies.gone(lock, request.owner)) end
   if request.token and request.token > (tonumber(redis.call('HGET', KEYS[STATE], STATE_TOKEN)) or 0) then
     redis.call('HSET', KEYS[STATE], STATE_TOKEN, lock.token)
   end
@@ -71,7 +77,7 @@ local function run(call, request)
   local ok, code, a, b, granted, key_bound, size = true, nil, nil, nil, nil, nil, nil
   if not request.count then ok, code, a, b, granted, key_bound, size = pcall(in_place, call, request) end
   if ok and not code then ok, code, a, b = pcall(with_lock, call, request) end
-  if call.wake then redis.pcall(WAKE, call.beside(CHANNEL_FREE, request.key), '') end
+  if call.wake then redis.pcall(WAKE, state.beside(call, CHANNEL_FREE, request.key), '') end
   call.wake = nil
   if ok then return code, a, b, granted, key_bound, size end
   local text = type(code) == 'table' and code.err or tostring(code)

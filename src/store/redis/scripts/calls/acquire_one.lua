@@ -4,17 +4,18 @@
 local calm = require('fast').calm
 local clock = require('fast').clock
 local acquire = require('fast').acquire
+local general = require('general')
 
-local key = KEYS[FIRST_LOCK]
+local try, state_key, key = redis.pcall, KEYS[STATE], KEYS[FIRST_LOCK]
 local _, expected, owner, hold_field, ops_field, op, terms, lease, note =
   cmsgpack.unpack_limit(ARGV[APPLY_REQUESTS], 8, AFTER_OFFSET)
 local is_calm, now, now_text = calm(expected), clock()
-local last_token = is_calm and redis.pcall('EXISTS', key) == 0 and tonumber(redis.call('HGET', KEYS[STATE], STATE_TOKEN))
+local last_token = is_calm and try('EXISTS', key) == 0 and tonumber(try('HGET', state_key, STATE_TOKEN))
 if last_token then
   local token, text = acquire(key, now, now_text, last_token, owner, hold_field, ops_field, op, terms, lease, note)
   if token then
-    redis.call('HSET', KEYS[STATE], STATE_TOKEN, text)
+    redis.call('HSET', state_key, STATE_TOKEN, text)
     return token < (now + 1 - TOKEN_EPOCH) * TOKENS_PER_MILLI and token or {ANSWER_DONE, now, token}
   end
 end
-return require('general').run_all(is_calm, now, now_text)
+return general.run_all(is_calm, now, now_text)

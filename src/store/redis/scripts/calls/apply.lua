@@ -8,6 +8,7 @@ local clock = require('fast').clock
 local others_first = require('fast').others_first
 local acquire = require('fast').acquire
 local release = require('fast').release
+local general = require('general')
 
 local keys, packed, next_values = KEYS, ARGV[APPLY_REQUESTS], cmsgpack.unpack_limit
 local at, trailer, expected = next_values(packed, 2, 0)
@@ -21,9 +22,8 @@ local wake -- the previous request released this key for a handoff, and has not 
 
 for i = FIRST_LOCK, #keys do
   local key, row = keys[i], nil
-  local next_at, owner, hold_field, ops_field, op, terms, lease, note, kind, queue, others_wait, handoff, options =
+  local next_at, owner, hold_field, ops_field, op, terms, lease, note, kind, queue, others_wait, handoff, _, options =
     next_values(packed, REQUEST_VALUES, at)
-  at = next_at
   if is_fast and kind == OP_ACQUIRE and queue < QUEUE_DEQUEUE and not options and redis.pcall('EXISTS', key) == 0 then
     local waits = others_wait or wake or false
     local beside_others = waits and others_first(key, now, trailer)
@@ -37,17 +37,16 @@ for i = FIRST_LOCK, #keys do
     if released then row, wake = ANSWER_RELEASED, waits end
   end
   if not row then
-    local general, refusal = require('general'), nil
-    if not call then call, refusal = general.open(is_calm, now, now_text) end
+    local refusal
+    if not call then call, refusal = general.open(is_calm, now, now_text, trailer) end
     if not call then return refusal end
-    call.token = last_token or call.token
-    row, wake = general.run(call, key, wake, owner, hold_field, ops_field, op, terms, lease, note, kind, queue, others_wait,
-      handoff, options)
+    call.token = last_token
+    row, wake = general.run(call, key, wake, at)
     last_token = call.token
   end
-  reply[i + 1] = row
+  reply[i + 1], at = row, next_at
 end
 if token_text then redis.call('HSET', keys[STATE], STATE_TOKEN, token_text) end
 if not call then return reply end
 call.token = last_token
-return require('general').close(call, reply)
+return general.close(call, reply, expected)

@@ -4,13 +4,18 @@
 -- ARGV: MARKER, FORCE_HOLD_ID, FORCE_IMMEDIATE, FORCE_WITHIN, FORCE_AFTER, FORCE_REVOCATION, FORCE_EPOCH
 -- Replies a forced_row, ANSWER_NO_LOCK, or ANSWER_NEW_INCARNATION as apply.lua does.
 local clock = require('fast').clock
+local events = require('events')
+local index = require('index')
 local locks = require('lock')
+local ops = require('ops')
 local record = require('record')
 local replies = require('replies')
+local save = require('save')
+local state = require('state')
 
 local key, id, immediate = KEYS[FIRST_LOCK], ARGV[FORCE_HOLD_ID], ARGV[FORCE_IMMEDIATE] == YES
 local within, epoch = tonumber(ARGV[FORCE_WITHIN]), tonumber(ARGV[FORCE_EPOCH])
-local call, refusal = require('state').open(ARGV[MARKER], clock())
+local call, refusal = state.open(ARGV[MARKER], clock())
 if not call then return refusal end
 
 local function epoch_of(hold) return tonumber(hold.who:match('^%d+')) end
@@ -19,10 +24,10 @@ local function is_meant(hold) return (id == '' or hold.id == id) and not (epoch 
 
 -- A resumable session's hold also records the reason among its ops. The first reason stays.
 local function fix_end(hold)
-  hold.deadline = math.min(hold.deadline, call.now + (within or math.huge))
+  hold.deadline = math.min(hold.deadline, call.now + (within or NEVER))
   hold.max_hold_end, hold.ops, hold.changed = hold.deadline, redis.call('HGET', key, FIELD_OPS .. hold.id) or '', true
   if epoch_of(hold) > 1 and not ('\31' .. hold.ops):match(REVOCATION_PATTERN) then
-    require('ops').add(hold, ARGV[FORCE_REVOCATION] .. '\31', hold.id)
+    ops.add(hold, ARGV[FORCE_REVOCATION] .. '\31', hold.id)
   end
 end
 
@@ -30,7 +35,7 @@ end
 
 -- All holds of a large lock: they are deleted together, or their ends are fixed one page in each call.
 local function force_by_index(lock)
-  local holds, more = require('index').page(call, lock, immediate and MAX_HOLDERS or FORCE_PAGE, ARGV[FORCE_AFTER])
+  local holds, more = index.page(call, lock, immediate and MAX_HOLDERS or FORCE_PAGE, ARGV[FORCE_AFTER])
   local rows = replies.holders(call, lock, holds, nil, MAX_HOLDERS)
   if immediate then
     redis.call('UNLINK', key, lock.unread.index)
@@ -63,7 +68,7 @@ local function force_read(lock)
   if immediate and id == '' then
     lock.foreign, lock.kept_until, lock.kept_permits, lock.changed = nil, 0, nil, lock.stored
   end
-  if lock.changed then require('save')(call, lock) end
+  if lock.changed then save(call, lock) end
   if not foreign then lock.foreign = nil end
   return #meant + (foreign and immediate and 1 or 0), no_others and math.max(over, locks.ends(lock)) or over, rows, ''
 end
@@ -73,8 +78,8 @@ local needs_all = id == '' and (immediate and call.watched or not immediate and 
 local lock = locks.read(call, key, not needs_all and '' or nil, id)
 if not lock or lock.is_string then return {ANSWER_NO_LOCK} end
 local count, over, rows, more = (id == '' and lock.unread and force_by_index or force_read)(lock)
-if call.wake then redis.pcall(WAKE, call.beside(CHANNEL_FREE, key), '') end
-if call.events then require('events').publish(call) end
+if call.wake then redis.pcall(WAKE, state.beside(call, CHANNEL_FREE, key), '') end
+if call.events then events.publish(call) end
 -- A daemon that cuts its own hold needs no notification.
 if count > 0 and not within and not epoch then redis.pcall('PUBLISH', call.prefix .. CHANNEL_FORCED, id .. '\31' .. key) end
-return {ANSWER_FORCED, count, over < math.huge and over - call.now or -1, rows, lock.mode, more}
+return {ANSWER_FORCED, count, over < NEVER and over - call.now or -1, rows, lock.mode, more}

@@ -5,10 +5,12 @@
 -- Replies a report_row for each, which for a single lock has its wait queue; or ANSWER_NO_LOCK or a refused_row.
 -- It stops early after many holders, so there may be fewer rows than keys.
 local clock = require('fast').clock
+local index = require('index')
 local locks = require('lock')
 local replies = require('replies')
+local state = require('state')
 
-local call = require('state').new(ARGV[LOOK_ARG_STATE], clock())
+local call = state.new(ARGV[LOOK_ARG_STATE], clock())
 local most, single = tonumber(ARGV[LOOK_ARG_MAX_HOLDERS]), ARGV[LOOK_ARG_LINE] ~= nil
 call.sweeps = 0
 
@@ -22,7 +24,7 @@ local function report(key)
   end
   local holds, more = lock.holds, ''
   local count = #holds + (lock.foreign and 1 or 0) + (lock.unread and lock.unread.holds or 0)
-  if lock.unread then holds, more = require('index').page(call, lock, most, ARGV[LOOK_ARG_AFTER] or '') end
+  if lock.unread then holds, more = index.page(call, lock, most, ARGV[LOOK_ARG_AFTER] or '') end
   local token = lock.mode ~= MODE_PERMIT and tonumber(lock.token) or 0
   return {LOOK_HELD, token, 0, replies.holders(call, lock, holds, lock.foreign, most), lock.mode, lock.limit, count, more}
 end

@@ -6,6 +6,9 @@
 local calm = require('fast').calm
 local clock = require('fast').clock
 local fast_renew = require('fast').renew
+local events = require('events')
+local renew = require('renew')
+local state = require('state')
 
 local keys, packed, next_values = KEYS, ARGV[RENEW_KNOWN], cmsgpack.unpack_limit
 local at, expected, expected_now = next_values(packed, 2, 0)
@@ -13,7 +16,7 @@ local now, now_text = clock()
 local reply, call, rest = {now, expected_now}, nil, nil
 if not calm(expected) then
   local refusal
-  call, refusal = require('state').open(ARGV[MARKER], now, now_text)
+  call, refusal = state.open(ARGV[MARKER], now, now_text)
   if not call then return refusal end
   if call.watched then reply[1] = -now end
 end
@@ -25,11 +28,11 @@ for i = FIRST_LOCK, #keys do
   local next_at, hold_field, record, its_deadline, its_size = next_values(packed, RENEW_VALUES, at)
   at, deadline, size = next_at, its_deadline or deadline, its_size or size
   if not (record and timely and fast_renew(keys[i], hold_field, record, size, deadline)) then
-    call, rest = call or require('state').new(keys[STATE], now, now_text), rest or {cmsgpack.unpack(ARGV[RENEW_REST])}
+    call, rest = call or state.new(keys[STATE], now, now_text), rest or {cmsgpack.unpack(ARGV[RENEW_REST])}
     local from = (i - FIRST_LOCK) * REST_VALUES
     local owner, lease, who, count, token = unpack(rest, from + 1, from + REST_VALUES)
     lease = lease or deadline - expected_now
-    local code, a, b, granted, bound, fields = require('renew').run(call, {key = keys[i], owner = owner, id = hold_field:sub(3),
+    local code, a, b, granted, bound, fields = renew.run(call, {key = keys[i], owner = owner, id = hold_field:sub(3),
       who = who or record:match(WHO_PATTERN), lease = lease, key_bound = timely and lease >= LEAST_KNOWN_LEASE,
       count = count, token = token})
     local n = #reply
@@ -37,5 +40,5 @@ for i = FIRST_LOCK, #keys do
     reply[n + 5], reply[n + 6], reply[n + 7] = granted or 0, bound or 0, fields or 0
   end
 end
-if call and call.events then require('events').publish(call) end
+if call and call.events then events.publish(call) end
 return reply

@@ -3,9 +3,10 @@
 -- KEYS: STATE. ARGV: MARKER, WATCH_SPAN.
 -- Replies ANSWER_DONE, the time, and 1 if they already did; or ANSWER_NEW_INCARNATION as apply.lua does.
 local clock = require('fast').clock
+local state = require('state')
 
 local now = clock()
-local refusal = require('state').check_marker(ARGV[MARKER], now)
+local refusal = state.check_marker(ARGV[MARKER], now)
 if refusal then return refusal end
 local watched = (tonumber(redis.call('HGET', KEYS[STATE], STATE_WATCHED_UNTIL)) or 0) > now
 redis.call('HSET', KEYS[STATE], STATE_WATCHED_UNTIL, string.format(INT, now + ARGV[WATCH_SPAN]), STATE_CALM, '')

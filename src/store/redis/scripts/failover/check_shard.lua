@@ -5,6 +5,8 @@
 -- ARGV: MARKER, SHARD_SLOTS (a digest of the shard's slots; empty: the daemon has seen data loss), SHARD_TRUSTED (YES: an
 -- operator has said that no lost lock is in use)
 -- Answers ANSWER_DONE, now, whether the data is complete.
+local count_losses = require('losses')
+
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 local st = redis.call('HMGET', KEYS[STATE], STATE_INCARNATION, STATE_OPENING, STATE_GRACE, STATE_MAX_LEASE, SHARD_FIELD_SLOTS,
@@ -12,7 +14,7 @@ local st = redis.call('HMGET', KEYS[STATE], STATE_INCARNATION, STATE_OPENING, ST
 local inc = st[1] or ''
 if inc .. '/' .. (st[2] or '') ~= ARGV[MARKER] then return {ANSWER_DONE, now, 0} end
 
-local lost = require('losses')()
+local lost = count_losses()
 -- Each server has its own statistics. A flush of everything takes the marker with it; only that of a slot leaves no other trace.
 local flushed = lost ~= st[7]
 if st[8] ~= inc then flushed = string.find(lost, ',', 1, true) ~= nil end

@@ -5,7 +5,9 @@
 -- ARGV: MARKER (of the server, without an opening), MEET_KNOWN_FOR, MEET_LOSSES, MEET_PROMOTED
 -- Answers ANSWER_DONE, that in ms, its losses, the greatest max lease among the daemons, whether a daemon of a release
 -- without shard registries may be running.
-local time, lost = redis.call('TIME'), require('losses')()
+local count_losses = require('losses')
+
+local time, lost = redis.call('TIME'), count_losses()
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 local was = redis.call('HMGET', KEYS[STATE], STATE_INCARNATION, NODE_SINCE, NODE_LOSSES, STATE_MAX_LEASE, NODE_MAX_LEASE_UNTIL,
   NODE_UNREGISTERED_UNTIL)

@@ -8,19 +8,21 @@
 -- locks may have been lost while the slot moved; or empty), SLOT_SEEN (ms since it saw the marker; or empty),
 -- SLOT_VOUCHED (ms since the operator vouched that nobody holds; or empty),
 -- SLOT_TOKEN, SLOT_MAX_LEASE (ms: the greatest that any node has reported lately)
--- Answers as open.lua; or ANSWER_NEW_INCARNATION, now, 0: the server has lost data since it was met.
+-- Answers an opened_slot_row; or ANSWER_NEW_INCARNATION, now, 0: the server has lost data since it was met.
+local count_losses = require('losses')
+
 local state, inc = KEYS[STATE], ARGV[MARKER]
 redis.call('EXISTS', state .. '?') -- fails while the slot migrates
 local st = redis.call('HMGET', state, STATE_FORMAT, STATE_INCARNATION, STATE_GRACE, STATE_MAX_LEASE, STATE_TOKEN, STATE_OPENING)
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
-if st[1] and (tonumber(st[1]) or math.huge) > FORMAT then return {ANSWER_NEWER_FORMAT, 0, now, st[1], ''} end
+if st[1] and (tonumber(st[1]) or math.huge) > FORMAT then return {ANSWER_NEWER_FORMAT, 0, now, st[1], '', 0} end
 
 local span = math.max(tonumber(st[4] or 0) or 0, MAX_LEASE, tonumber(ARGV[SLOT_MAX_LEASE]))
 local grace = tonumber(st[3] or 0) or now + span -- what cannot be read may have been anything
-local why, grace_before = 'another daemon has found that data may be lost', grace
+local why, grace_before, marker_gone = 'another daemon has found that data may be lost', grace, false
 if st[2] ~= inc then
-  if require('losses')() ~= ARGV[SLOT_LOSSES] then return {ANSWER_NEW_INCARNATION, now, 0} end
+  if count_losses() ~= ARGV[SLOT_LOSSES] then return {ANSWER_NEW_INCARNATION, now, 0} end
   -- A server forgets that it was promoted, once it has had no replicas for long: a daemon may not have heard of it.
   if st[2] and string.match(st[2], '^[^:]+') == inc then inc = st[2] end
 end
@@ -28,7 +30,8 @@ if st[2] ~= inc then
   grace = math.max(grace, now + span - ARGV[st[2] and SLOT_WHOLE_FOR or SLOT_NODE_WHOLE_FOR])
   why = st[2] and 'it comes from another server' or 'its server may have lost data'
   if not st[2] and ARGV[SLOT_SEEN] ~= '' and tonumber(ARGV[SLOT_SEEN]) < tonumber(ARGV[SLOT_NODE_WHOLE_FOR]) then
-    grace, why = now + span, WHY_MARKER_GONE -- and nobody knows when: it came here without its keys
+    -- Nobody knows when: it came here without its keys.
+    grace, why, marker_gone = now + span, 'the data of a slot was flushed or lost (no marker)', true
   end
 end
 if ARGV[SLOT_LOST_FOR] ~= '' and now + span - ARGV[SLOT_LOST_FOR] > grace then
@@ -45,4 +48,5 @@ redis.call('HSET', state, STATE_FORMAT, FORMAT, STATE_INCARNATION, inc,
 if tonumber(ARGV[SLOT_TOKEN]) > (tonumber(st[5] or 0) or math.huge) then
   redis.call('HSET', state, STATE_TOKEN, ARGV[SLOT_TOKEN])
 end
-return {ANSWER_DONE, math.max(0, grace - now), now, grace > now and why or 'nothing was lost', inc .. '/' .. opening}
+return {ANSWER_DONE, math.max(0, grace - now), now, grace > now and why or 'nothing was lost', inc .. '/' .. opening,
+  marker_gone and grace > now and 1 or 0}

@@ -5,12 +5,13 @@
 -- ARGV: MARKER, REGISTRY_LIFE, REGISTRY_RECLAIMED, REGISTRY_LEAVES (ms until it holds nothing any more, then it is
 -- forgotten; or nothing), REGISTRY_RESET, REGISTRY_WANTS_RESET
 -- Answers a registry_row (answer_words.h); or ANSWER_NEW_INCARNATION, now, grace ms.
+local check_marker = require('state').check_marker
 local registration = require('registration')
 
 local state_key, life, reclaimed = KEYS[STATE], ARGV[REGISTRY_LIFE], ARGV[REGISTRY_RECLAIMED] == YES
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
-local refusal = require('state').check_marker(ARGV[MARKER], now)
+local refusal = check_marker(ARGV[MARKER], now)
 if refusal then return refusal end
 local st = redis.call('HMGET', state_key, STATE_INCARNATION, STATE_OPENING, STATE_GRACE, STATE_MAX_LEASE, STATE_EARLY,
   STATE_RESETS, STATE_RESET_WANTED)

@@ -2,12 +2,13 @@
 -- The fast paths: an uncontended exclusive acquire, its release, and its renewal. Each either completes, or changes nothing
 -- and returns nil. The general code then carries out the request.
 --
--- A script gets a copy of only the functions that it names (scripting/script_text.h), so none may use another.
+-- Scripts name these functions one by one, because a copy is cheaper to call (scripting/script_text.h).
 
 -- Returns the server's time in ms, as a number and as text.
 local function clock()
   local time = redis.call('TIME')
-  local micros = #time[2] == 6 and time[2] or '00000' .. time[2]
+  local micros = time[2]
+  if #micros < 6 then micros = '00000' .. micros end
   local text = time[1] .. micros:sub(-6, -4)
   return text + 0, text
 end
@@ -39,28 +40,30 @@ local function acquire(key, now, now_text, last_token, owner, hold_field, ops_fi
   if token <= last_token then token = last_token + 1 end
   if token > MAX_TOKEN then return nil end
   local text, record = string.format(INT, token), '1\31' .. now_text .. terms
+  local try = redis.pcall
   local added
   if waits then
-    added = redis.pcall('HSET', key, owner, '1', FIELD_TOKEN, text, hold_field, record, ops_field, op, FIELD_WAITS, '1') == 5
+    added = try('HSET', key, owner, '1', FIELD_TOKEN, text, hold_field, record, ops_field, op, FIELD_WAITS, '1') == 5
   else
-    added = redis.pcall('HSET', key, owner, '1', FIELD_TOKEN, text, hold_field, record, ops_field, op) == 4
+    added = try('HSET', key, owner, '1', FIELD_TOKEN, text, hold_field, record, ops_field, op) == 4
   end
   if not added then return nil end
-  local noted = not note or redis.pcall('HSET', key, FIELD_NOTE .. hold_field:sub(3), note) == 1
-  if noted and redis.pcall('PEXPIREAT', key, string.format(INT, now + lease)) == 1 then return token, text end
-  redis.pcall('DEL', key) -- the server refused a command, and the lock would never expire
+  local noted = not note or try('HSET', key, FIELD_NOTE .. hold_field:sub(3), note) == 1
+  if noted and try('PEXPIREAT', key, string.format(INT, now + lease)) == 1 then return token, text end
+  try('DEL', key) -- the server refused a command, and the lock would never expire
 end
 
 -- Deletes a lock that has only this hold, with one count and no minimum hold. Waiters need a notification, so a lock that
 -- has some is released only for a `handoff`. Returns true, and whether it had waiters.
 local function release(key, owner, hold_field, ops_field, op, who, handoff)
-  local size = redis.pcall('HLEN', key)
+  local try = redis.pcall
+  local size = try('HLEN', key)
   if size ~= 4 and size ~= 5 and size ~= 6 then return nil end
-  local waits = size > 4 and redis.pcall('HEXISTS', key, FIELD_WAITS) == 1
-  if waits and not handoff then return nil end
-  local others = size - (waits and 5 or 4)
-  if others > 0 and others ~= redis.pcall('HEXISTS', key, FIELD_NOTE .. hold_field:sub(3)) then return nil end
-  local values = redis.pcall('HMGET', key, owner, FIELD_TOKEN, hold_field, ops_field)
+  local values = handoff and try('HMGET', key, owner, FIELD_TOKEN, hold_field, ops_field, FIELD_WAITS)
+  local waits = values and values[5] and true
+  local others = size - (waits and 5 or 4) -- only the hold's note may be among them
+  if others > 1 or others == 1 and try('HEXISTS', key, FIELD_NOTE .. hold_field:sub(3)) ~= 1 then return nil end
+  values = values or try('HMGET', key, owner, FIELD_TOKEN, hold_field, ops_field)
   local token, record, ops = values[2], values[3], values[4]
   if values[1] ~= '1' or not (token and record and ops) or op ~= '' and ops:find(op, 1, true) then return nil end
   local lease_at, max_hold_at, who_at, stored_who = record:match(LONE_RECORD_PATTERN)
@@ -68,7 +71,7 @@ local function release(key, owner, hold_field, ops_field, op, who, handoff)
   -- Numbers that are out of range make it something else than a lock. Up to 15 digits they are in range.
   if lease_at > 19 or max_hold_at - lease_at > 16 or who_at - max_hold_at > 18 then return nil end
   if not token:find('^[1-9]%d*$') or #token > 15 and token + 0 > MAX_TOKEN then return nil end
-  return redis.pcall('DEL', key) == 1 or nil, waits
+  return try('DEL', key) == 1 or nil, waits
 end
 
 -- Moves the expiry of a lock whose record and number of fields are as the daemon knows them. That record says whose hold

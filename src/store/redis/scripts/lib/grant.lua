@@ -1,14 +1,19 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- What an acquire or a reclaim does to a lock, once it is known to succeed.
+local events = require('events')
 local locks = require('lock')
+local ops = require('ops')
+local queue = require('queue')
 local record = require('record')
+local replies = require('replies')
 local save = require('save')
+local state = require('state')
 
 -- Tokens follow the clock, so they keep increasing after a data loss.
 local function next_token(call)
-  if call.token >= MAX_TOKEN then error({err = 'the fencing tokens are exhausted'}) end
-  local by_clock = (call.now - TOKEN_EPOCH) * TOKENS_PER_MILLI
-  call.token = by_clock > call.token and by_clock <= MAX_TOKEN and by_clock or call.token + 1
+  local last, by_clock = state.last_token(call), (call.now - TOKEN_EPOCH) * TOKENS_PER_MILLI
+  if last >= MAX_TOKEN then error({err = 'the fencing tokens are exhausted'}) end
+  call.token, call.new_token = by_clock > last and by_clock <= MAX_TOKEN and by_clock or last + 1, true
   return call.token
 end
 
@@ -16,15 +21,15 @@ end
 local function restart(call, lock, request)
   for i = #lock.holds, 1, -1 do locks.remove(call, lock, i, 0, EVENT_LOST, LOST_BY_STORE) end
   if lock.indexed then
-    redis.call('UNLINK', lock.key, call.beside(PREFIX_INDEX, lock.key))
+    redis.call('UNLINK', lock.key, state.beside(call, PREFIX_INDEX, lock.key))
   elseif lock.stored then
     redis.call('DEL', lock.key)
   end
-  if lock.events then require('events').commit(call, lock) end
+  if lock.events then events.commit(call, lock) end
   -- Waiters that were due a notification get it now if they may join, and else with the next release.
   local waits = call.wake or lock.waits or lock.mode == MODE_PERMIT
   call.wake = waits and request.mode ~= MODE_EXCLUSIVE
-  local empty = lock.stored and {key = lock.key, fields = {}, holds = {}, kept_until = 0} or lock
+  local empty = lock.stored and locks.new(lock.key) or lock
   empty.mode, empty.limit, empty.announce = request.mode, request.limit or 0, waits
   return empty
 end
@@ -47,12 +52,12 @@ local function add_hold(call, lock, request, token)
     lock.token, lock.new_token = open .. string.format(INT, token or next_token(call)), true
   end
   local lease, max_hold, min_hold = request.terms:match(TERMS_PATTERN)
-  local hold = {id = request.id, owner = request.owner, who = request.who, count = 0, granted = call.now, deadline = 0,
-    max_hold_end = max_hold ~= '0' and call.now + max_hold or math.huge, min_hold_end = call.now + min_hold,
-    delay = request.delay or 0, ops = '', note = request.note, changed = true,
-    number = lock.mode ~= MODE_EXCLUSIVE and (number or 0) or nil}
+  local hold = {id = request.id, owner = request.owner, who = request.who, count = 0, granted = call.now,
+    granted_text = call.now_text, deadline = 0, max_hold_end = max_hold ~= '0' and call.now + max_hold or NEVER,
+    min_hold_end = min_hold == '0' and call.now or call.now + min_hold, delay = request.delay or 0, ops = '',
+    note = request.note, changed = true, number = lock.mode ~= MODE_EXCLUSIVE and (number or 0) or nil}
   -- The daemon expects this form of a lone hold's record, which lets it renew by the fast path.
-  if lease:byte() == ENDS_WITH_KEY and not lock.stored then hold.key_bound = call.now + lease end
+  if not lock.stored and lease:byte() == ENDS_WITH_KEY then hold.key_bound = call.now + lease end
   holds[#holds + 1], lock.grows = hold, own == 0
   return hold
 end
@@ -63,16 +68,16 @@ local function add_count(call, lock, request, hold)
   record.extend(hold, call.now + request.lease)
   if lock.mode ~= MODE_EXCLUSIVE then return end
   -- An exclusive lock has one release delay, the greatest of its holds.
-  local delay = lock.holds[1].delay
-  if (request.delay or 0) > delay then delay = request.delay end
-  for i = 1, #lock.holds do lock.holds[i].delay = delay end
+  local holds = lock.holds
+  local delay = request.delay and math.max(request.delay, holds[1].delay) or holds[1].delay
+  for i = 1, #holds do holds[i].delay = delay end
 end
 
 -- Grants the request one more count of `hold`, or a new hold. Returns the row.
 local function add(call, lock, request, hold)
-  local first = not locks.is_held(lock)
+  local first = not (hold or locks.is_held(lock))
   if hold then
-    require('ops').add(hold, request.op, request.id)
+    ops.add(hold, request.op, request.id)
   else
     local refusal
     hold, refusal = add_hold(call, lock, request)
@@ -82,21 +87,22 @@ local function add(call, lock, request, hold)
   local is_new = hold.count == 0
   add_count(call, lock, request, hold)
   if is_new and call.watched and not request.silent then
-    require('events').note(lock, EVENT_GRANTED, hold, hold.deadline - call.now, first)
+    events.note(lock, EVENT_GRANTED, hold, hold.deadline - call.now, first)
   end
   lock.announce = lock.announce or is_new and request.others_wait
   save(call, lock)
 
-  local queued = request.queue >= QUEUE_DEQUEUE or redis.call('EXISTS', call.beside(PREFIX_QUEUE, lock.key)) == 1
-  local others_first = queued and require('queue').after_grant(call, lock.key, request)
+  -- A re-entry is not a turn, so it only has to make sure that the release is announced.
+  local skips_queue = not is_new and lock.waits and request.queue < QUEUE_DEQUEUE and not request.place
+  local others_first = not skips_queue and queue.after_grant(call, lock.key, request)
   if others_first and not lock.waits and redis.call('EXISTS', lock.key) == 1 then -- a tiny max hold may be over
     redis.pcall('HSET', lock.key, FIELD_WAITS, '1')
   end
   if first and lock.mode == MODE_EXCLUSIVE then -- the daemon knows the rest of this row
     return others_first and {ANSWER_FRESHLY_GRANTED_BESIDE_OTHERS, call.token} or call.token
   end
-  local is_turn = others_first and locks.count(lock, request.owner) == 1 -- a re-entry is not a turn
-  local row = require('replies').granted(call, lock, hold, false, is_turn)
+  local is_turn = others_first and locks.count(lock, request.owner) == 1
+  local row = replies.granted(call, lock, hold, false, is_turn)
   -- Other daemons' waiters may join, even if they are not first.
   if row[GRANTED_MORE_FIT] == 1 and (is_turn or others_first and request.queue >= QUEUE_DEQUEUE) then call.wake = true end
   return row

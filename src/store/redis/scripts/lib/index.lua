@@ -4,6 +4,7 @@
 -- It is a sorted set (protocol/key_layout.h). Holds are scored by deadline. Owners and kept permits are scored by minus the
 -- time until which they keep others out. If hash and index disagree, the whole hash is read and the index is rebuilt.
 local record = require('record')
+local state = require('state')
 
 -- Appends those of these fields that exist to `reply`, as HGETALL would. Returns their values.
 local function fetch(key, names, reply)
@@ -43,8 +44,10 @@ local function fetch_owner(key, owner, reply)
   return #names / 3
 end
 
--- What the index says about the rest of a lock: the live holds, the owners and kept permits, and when the last one ends.
-local function count_unread(call, lock, index, owners)
+-- Sets lock.unread to what the index says about the rest of the lock: the live holds, the owners and kept permits, and when
+-- the last one ends.
+local function count_unread(call, lock, owners)
+  local index = state.beside(call, PREFIX_INDEX, lock.key)
   local unread = {index = index, ends = 0, holds = redis.call('ZCOUNT', index, '(' .. call.now_text, '+inf') - #lock.holds,
     taken = redis.call('ZCOUNT', index, '-inf', '(-' .. call.now_text)}
   for _, owner in ipairs(owners) do
@@ -54,12 +57,16 @@ local function count_unread(call, lock, index, owners)
   for i = #last - 1, 1, -2 do
     if not lock.fields[last[i]] then unread.ends = -last[i + 1] end
   end
-  return unread
+  if lock.mode == MODE_SHARED and unread.holds == 0 then
+    lock.kept_until = math.max(lock.kept_until, unread.ends) -- by readers that have expired
+  end
+  lock.unread = unread
 end
 
--- Returns the lock with only some owners' holds, made by `parse` (lock.lua). Nil if the index cannot be used.
-local function read(call, key, owner, id, parse)
-  local index, reply = call.beside(PREFIX_INDEX, key), {}
+-- Returns the lock's fields as HGETALL would, but with only some owners' holds, and those owners.
+-- Nil if the index cannot be used.
+local function read(call, key, owner, id)
+  local index, reply = state.beside(call, PREFIX_INDEX, key), {}
   local head = fetch(key, {FIELD_MODE, FIELD_INDEXED, FIELD_TOKEN, FIELD_WRITER, FIELD_KEPT, FIELD_WAITS}, reply)
   if not head[1] or record.whole(head[2], MAX_NUMBER) ~= redis.pcall('ZCOUNT', index, '0', '+inf') then return nil end
   local owners = choose_owners(call, key, index, owner, id)
@@ -77,20 +84,14 @@ local function read(call, key, owner, id, parse)
     end
     fetch(key, ended, reply)
   end
-  local lock = parse(call, key, reply)
-  if not lock then return nil end
-  lock.unread = count_unread(call, lock, index, owners)
-  if lock.mode == MODE_SHARED and lock.unread.holds == 0 then
-    lock.kept_until = math.max(lock.kept_until, lock.unread.ends) -- by readers that have expired
-  end
-  return lock
+  return reply, owners
 end
 
 -- Brings the index up to date, or drops it if the lock has become small. `deleted` are the fields that the hash has lost.
 -- The fields that go with the index are appended to `changed`. `ends` is the lock's expiry.
 local function write(call, lock, deleted, changed, ends)
-  local index, entries, taken, ids = call.beside(PREFIX_INDEX, lock.key), {}, {}, {}
-  if not lock.unread then redis.call('UNLINK', index) elseif deleted then call.each('ZREM', index, deleted) end
+  local index, entries, taken, ids = state.beside(call, PREFIX_INDEX, lock.key), {}, {}, {}
+  if not lock.unread then redis.call('UNLINK', index) elseif deleted then state.each('ZREM', index, deleted) end
   if not lock.unread and #lock.holds <= SMALL_LOCK_HOLDS then
     redis.call('HDEL', lock.key, FIELD_INDEXED)
     for _, hold in ipairs(lock.holds) do redis.call('HDEL', lock.key, FIELD_IDS .. hold.owner) end
@@ -103,7 +104,7 @@ local function write(call, lock, deleted, changed, ends)
   end
   for field, kept_until in pairs(lock.kept_permits or {}) do taken[field] = kept_until end
   for member, time in pairs(taken) do entries[#entries + 1], entries[#entries + 2] = string.format(INT, -time), member end
-  call.each('ZADD', index, entries)
+  state.each('ZADD', index, entries)
   redis.call('PEXPIREAT', index, string.format(INT, ends))
   for owner, list in pairs(ids) do changed[#changed + 1], changed[#changed + 2] = FIELD_IDS .. owner, list end
   changed[#changed + 1], changed[#changed + 2] = FIELD_INDEXED, string.format(INT, redis.call('ZCOUNT', index, '0', '+inf'))
@@ -111,7 +112,7 @@ end
 
 -- Records a renewal. With `is_last`, the hold now ends after all others.
 local function extend(call, key, hold, is_last)
-  local index, ends = call.beside(PREFIX_INDEX, key), record.ends(hold)
+  local index, ends = state.beside(call, PREFIX_INDEX, key), record.ends(hold)
   local taken = math.min(redis.call('ZSCORE', index, hold.owner) or 0, -ends)
   redis.call('ZADD', index, string.format(INT, hold.deadline), FIELD_HOLD .. hold.id, string.format(INT, taken), hold.owner)
   if is_last then redis.call('PEXPIREAT', index, string.format(INT, ends)) end
@@ -144,4 +145,4 @@ local function page(call, lock, most, after)
   return holds, more and string.format(INT, last.deadline) .. ' ' .. last.id or ''
 end
 
-return {read = read, write = write, extend = extend, first_free = first_free, page = page}
+return {read = read, count_unread = count_unread, write = write, extend = extend, first_free = first_free, page = page}

@@ -1,5 +1,6 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- The rules and fields of locks that several owners hold: readers and permits. src/base/lock_modes.h has the same rules.
+local index = require('index')
 local record = require('record')
 
 -- Reads a field that only such locks have. Returns whether it is one, with a valid value.
@@ -31,13 +32,15 @@ end
 -- Whether one more owner can join.
 local function has_room(lock)
   if lock.mode == MODE_SHARED then return not lock.token or lock.token:byte() ~= TOKEN_IS_OPEN end
-  local taken, seen = lock.unread and lock.unread.taken or 0, {}
+  local taken = lock.unread and lock.unread.taken or 0
+  if lock.kept_permits then
+    for _ in pairs(lock.kept_permits) do taken = taken + 1 end
+  end
+  if taken + #lock.holds < lock.limit then return true end
+  local seen = NEW_MAP -- an owner's holds share one permit
   for i = 1, #lock.holds do
     local owner = lock.holds[i].owner
     if not seen[owner] then seen[owner], taken = true, taken + 1 end
-  end
-  if lock.kept_permits then
-    for _ in pairs(lock.kept_permits) do taken = taken + 1 end
   end
   return taken < lock.limit
 end
@@ -61,8 +64,8 @@ end
 
 -- When the first permit becomes free, if none is renewed or released.
 local function first_free(call, lock)
-  if lock.unread then return require('index').first_free(call, lock) end
-  local first, ends = math.huge, {}
+  if lock.unread then return index.first_free(call, lock) end
+  local first, ends = NEVER, {}
   for _, hold in ipairs(lock.holds) do ends[hold.owner] = math.max(ends[hold.owner] or 0, record.ends(hold)) end
   for _, time in pairs(ends) do first = math.min(first, time) end
   for _, time in pairs(lock.kept_permits or {}) do first = math.min(first, time) end

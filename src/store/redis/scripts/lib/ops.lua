@@ -5,7 +5,10 @@
 -- command, each under its own hold id. So after such an op, byte 30 may name the attempt that was granted, or no attempt
 -- if several were: then none of them may undo it.
 
-local function contains(hold, op) return op ~= '' and ('\31' .. hold.ops):find('\31' .. op, 1, true) end
+-- Returns where `op` begins, if the hold remembers it. The first search saves most calls the copy that the second needs.
+local function contains(hold, op)
+  return op ~= '' and hold.ops:find(op, 1, true) and ('\31' .. hold.ops):find('\31' .. op, 1, true)
+end
 
 local function count(hold)
   local _, entries = hold.ops:gsub('\31', '')

@@ -2,42 +2,48 @@
 -- A key's wait queue, which all daemons share. An entry is a daemon's name, byte 31, and a number: that of a FIFO waiter,
 -- or 0 for all of the daemon's barging waiters. The hash `call.alive` has each daemon's last heartbeat, negated if it has
 -- failed to claim a key since. If Redis is full, entries are not added, and waiters retry on their own timers.
+local state = require('state')
 
+-- The hash's expiry is extended with each entry, and by calls/beat.lua for as long as a daemon has some.
 local function heartbeat(call)
-  redis.pcall('HSET', call.alive, call.daemon, call.now_text)
-  redis.pcall('PEXPIRE', call.alive, QUEUE_EXPIRY_TEXT)
+  local is_new = redis.pcall('HSET', call.alive, call.daemon, call.now_text) == 1
+  if is_new then redis.pcall('PEXPIRE', call.alive, QUEUE_EXPIRY_TEXT) end
 end
 
 -- Adds the request's entry unless it is there: at the end, or in front of those that have waited less.
 local function enqueue(call, key, request, waited)
-  local queue, since = call.beside(PREFIX_QUEUE, key), call.now - (waited or 0)
+  local queue, since = state.beside(call, PREFIX_QUEUE, key), call.now - (waited or 0)
   local last = redis.call('ZRANGE', queue, '-1', '-1', 'WITHSCORES')[2]
   if last and not waited then since = math.max(since, last + 1) end
   redis.pcall('ZADD', queue, 'NX', string.format(INT, since), call.daemon .. '\31' .. (request.place or '0'))
   redis.call('PEXPIRE', queue, QUEUE_EXPIRY_TEXT)
+  redis.pcall('PEXPIRE', call.alive, QUEUE_EXPIRY_TEXT)
 end
 
 -- Calls visit(daemon, number) for up to `most` entries from the head. It returns 'drop' to remove the entry, and 'stop'
 -- to end the scan. Returns how many of the visited entries are left.
-local function scan(call, key, most, visit)
-  local queue, dropped, seen = call.beside(PREFIX_QUEUE, key), {}, 0
-  local entries = redis.call('ZRANGE', queue, '0', '19')
+local function scan(queue, most, visit)
+  local entries, dropped, seen = redis.call('ZRANGE', queue, '0', '19'), nil, 0
   while seen < most and entries[seen % 20 + 1] do
     local entry = entries[seen % 20 + 1]
     local verdict = visit(entry:match('^([^\31]*)\31?(%d*)'))
     seen = seen + 1
     if verdict == 'stop' then break end
-    if verdict == 'drop' then dropped[#dropped + 1] = entry end
+    if verdict == 'drop' then
+      dropped = dropped or {}
+      dropped[#dropped + 1] = entry
+    end
     if seen % 20 == 0 then entries = redis.call('ZRANGE', queue, string.format(INT, seen), string.format(INT, seen + 19)) end
   end
-  call.each('ZREM', queue, dropped)
+  if not dropped then return seen end
+  state.each('ZREM', queue, dropped)
   return seen - #dropped
 end
 
 -- Returns the daemon whose turn it is, or nil. Entries of dead daemons are removed on the way.
 local function first(call, key)
   local heard, found = {}, nil
-  scan(call, key, 1000, function(daemon)
+  scan(state.beside(call, PREFIX_QUEUE, key), 1000, function(daemon)
     heard[daemon] = heard[daemon] or tonumber(redis.call('HGET', call.alive, daemon)) or 0
     if math.abs(heard[daemon]) + DAEMON_SILENCE <= call.now then return 'drop' end
     found = heard[daemon] > 0 and daemon or nil
@@ -48,12 +54,15 @@ end
 
 -- Updates the queue for a grant. Returns whether another daemon is first in it now.
 local function after_grant(call, key, request)
+  local queue = state.beside(call, PREFIX_QUEUE, key)
   if request.queue >= QUEUE_DEQUEUE then
-    redis.call('ZREM', call.beside(PREFIX_QUEUE, key), call.daemon .. '\31' .. (request.place or '0'))
+    redis.call('ZREM', queue, call.daemon .. '\31' .. (request.place or '0'))
+  elseif redis.call('EXISTS', queue) == 0 then
+    return false
   end
   if request.queue == QUEUE_REQUEUE then enqueue(call, key, request) end
   -- A daemon serves its FIFO waiters in order, so its earlier entries are left over.
-  local left = request.place and scan(call, key, 500, function(daemon, number)
+  local left = request.place and scan(queue, 500, function(daemon, number)
     if daemon ~= call.daemon or number == '0' or number == '' then return nil end
     return number + 0 <= request.place + 0 and 'drop' or 'stop'
   end)
@@ -64,7 +73,7 @@ end
 -- Notifies the waiters of a key. If it is free, it is first reserved for the daemon whose turn it is, and only that one is
 -- notified. `row` answers the request that led here. Returns it, with the reservation.
 local function wake(call, key, row)
-  local code, channel = type(row) == 'table' and row[ROW_CODE] or row, call.beside(CHANNEL_FREE, key)
+  local code, channel = type(row) == 'table' and row[ROW_CODE] or row, state.beside(call, CHANNEL_FREE, key)
   local can_report = code == ANSWER_BUSY or code == ANSWER_RELEASED
   local daemon = can_report and call.grace <= call.now and redis.call('EXISTS', key) == 0 and first(call, key)
   local claim_by = daemon and string.format(INT, call.now + CLAIM_TIME)
@@ -72,7 +81,7 @@ local function wake(call, key, row)
     redis.pcall(WAKE, channel, '')
     return row
   end
-  if type(redis.pcall('PEXPIREAT', key, claim_by)) == 'table' then redis.call('DEL', key) end -- it would never expire
+  if redis.pcall('PEXPIREAT', key, claim_by) ~= 1 then redis.call('DEL', key) end -- it would never expire
   -- The reply notifies the releasing daemon. Older releases listen only on the channel of the key.
   if code == ANSWER_BUSY or daemon ~= call.daemon then
     if redis.pcall(WAKE, channel .. '\31' .. daemon, daemon) ~= 1 then redis.pcall(WAKE, channel, daemon) end

@@ -13,8 +13,8 @@ local function each(command, key, arguments)
   end
 end
 
--- Returns the table that the other modules know as `call`, before the state is read. beside(what, key) names a lock's
--- wait queue, index or channel. `sweeps` bounds the expired holds that one call removes from large locks.
+-- Returns the table that the other modules know as `call`, before the state is read. `sweeps` bounds the expired holds that
+-- one call removes from large locks.
 local function new(state_key, now, now_text)
   local prefix, space, alive = '', DEFAULT_SPACE, KEY_ALIVE_BARE
   local tag = CLUSTER and state_key:sub(-LENGTH_OF_TAG) or ''
@@ -24,8 +24,18 @@ local function new(state_key, now, now_text)
   end
   -- While a slot migrates, keys beyond KEYS may be on the other server. This then fails, before anything is written.
   if CLUSTER then redis.call('EXISTS', state_key .. '?') end
-  return {now = now, now_text = now_text, prefix = prefix, alive = alive .. tag, grace = 0, sweeps = 16, each = each,
-    beside = function(what, key) return prefix .. what .. tag .. space .. key:sub(#prefix + 1) end, token = 0}
+  return {now = now, now_text = now_text, prefix = prefix, infix = tag .. space, alive = alive .. tag, grace = 0, sweeps = 16,
+    wake = false, token = nil}
+end
+
+-- Names a lock's wait queue, index or channel.
+local function beside(call, what, key) return call.prefix .. what .. call.infix .. key:sub(#call.prefix + 1) end
+
+-- Returns the last fencing token, which most calls need not read. To change it, set call.token and call.new_token.
+local function last_token(call)
+  local token = call.token or tonumber(redis.call('HGET', KEYS[STATE], STATE_TOKEN) or 0)
+  if token and token >= 0 and token <= MAX_TOKEN then return token end
+  error({err = 'HOLDFAST ' .. KEYS[STATE] .. ' has an invalid number'})
 end
 
 -- Returns nil if `marker` is the stored one, and else the call's reply. A missing marker, or that of another incarnation,
@@ -44,20 +54,20 @@ local function check_marker(marker, now)
   return {ANSWER_NEW_INCARNATION, now, span}
 end
 
--- Returns `call` with grace (the end of the grace period), token and watched. A number that cannot be read is nil.
+-- Returns `call` with grace (the end of the grace period; nil if it cannot be read) and watched.
 -- If the marker differs, returns nil and the call's reply.
 local function open(marker, now, now_text)
   local call = new(KEYS[STATE], now, now_text)
   local reply = check_marker(marker, now)
   if reply then return nil, reply end
-  local state = redis.call('HMGET', KEYS[STATE], STATE_GRACE, STATE_TOKEN, STATE_WATCHED_UNTIL)
-  call.grace, call.token = tonumber(state[1] or 0), tonumber(state[2] or 0)
+  local state = redis.call('HMGET', KEYS[STATE], STATE_GRACE, STATE_WATCHED_UNTIL)
+  call.grace = tonumber(state[1] or 0)
   if CLUSTER then -- it has too many states to mark each, so watchers subscribe at every server
     call.watched = redis.call('PUBSUB', 'NUMSUB', call.prefix .. CHANNEL_WATCH)[2] > 0
   else
-    call.watched = (tonumber(state[3]) or 0) > now
+    call.watched = (tonumber(state[2]) or 0) > now
   end
   return call
 end
 
-return {new = new, check_marker = check_marker, open = open}
+return {each = each, new = new, beside = beside, last_token = last_token, check_marker = check_marker, open = open}

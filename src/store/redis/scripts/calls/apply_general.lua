@@ -1,0 +1,8 @@
+-- SPDX-License-Identifier: Apache-2.0
+-- apply.lua for requests that no fast path can serve.
+local calm = require('fast').calm
+local clock = require('fast').clock
+local general = require('general')
+
+local _, expected = cmsgpack.unpack_limit(ARGV[APPLY_REQUESTS], 1, AFTER_OFFSET)
+return general.run_all(calm(expected), clock())
