@@ -86,10 +86,12 @@ absl::Status SessionlessHandle::ReleaseUnless(const std::stop_token& stop) {
       released_ = !loss_.ok();
       if (released_) return loss_;
     }
-    request.set_command_id(release_id_);
   }
   v1::ReleaseResponse response;
   const auto rpc = [&](auto& stub, auto& context) {
+    std::unique_lock lock(mutex_);
+    request.set_command_id(release_id_);
+    lock.unlock();
     return stub.Release(&context, request, &response);
   };
   const UnaryCalls::Operation operation = unary_->Begin();
@@ -98,14 +100,16 @@ absl::Status SessionlessHandle::ReleaseUnless(const std::stop_token& stop) {
 
 absl::Status SessionlessHandle::OnReleaseOutcome(const UnaryCalls::Outcome& outcome) {
   const std::lock_guard lock(mutex_);
-  const bool forgotten = ReasonOf(outcome.status) == Reason::kCommandForgotten;
-  if (!outcome.status.ok() && !forgotten && !HoldIsGone(outcome.status)) {
+  if (!outcome.status.ok() && !HoldIsGone(outcome.status)) {
     release_may_have_run_ |= outcome.reached;
-    return outcome.status;
+    if (ReasonOf(outcome.status) != Reason::kCommandForgotten) return outcome.status;
+    // The release may not have run. If it has, the next finds the hold gone.
+    release_id_ = NewCommandId();
+    return absl::UnavailableError(outcome.status.message());
   }
   released_ = true;
   // An earlier attempt may have ended the hold. If it was valid then, nothing else had.
-  const bool ended_by_us = (release_may_have_run_ || forgotten) && held_at_release_;
+  const bool ended_by_us = release_may_have_run_ && held_at_release_;
   return outcome.status.ok() || ended_by_us ? absl::OkStatus() : Lost(outcome.status.message());
 }
 

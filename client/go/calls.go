@@ -21,6 +21,7 @@ const (
 	responseTimeout = 10 * time.Second // beyond an acquire's wait
 	maxBatch        = 256
 	maxInFlight     = 65536
+	maxReissues     = 4
 	// With a grace, a resume must repeat all calls in flight, each perhaps with a cancel.
 	maxInFlightResumable = maxResumed / 2
 	maxResumed           = 4096    // holds, and commands, in a resume
@@ -67,6 +68,7 @@ type call struct {
 	requestID   uint64 // zero until sent
 	begun, sent time.Duration
 	repeated    bool
+	reissues    int
 
 	finished bool // before the reply, if the caller gave up
 	done     chan struct{}
@@ -142,6 +144,22 @@ func (t *callTable) empty() bool { return len(t.queued) == 0 && len(t.inFlight) 
 
 func (t *callTable) add(c *call, now time.Duration) *call {
 	c.begun, c.done = now, make(chan struct{})
+	return t.enqueue(c)
+}
+
+// reissue repeats a first attempt that was refused as forgotten under a new command id, and reports
+// whether it did. A busy daemon of 0.1.0 mistakes some new ids for old ones.
+func (t *callTable) reissue(c *call) bool {
+	if c.repeated || c.reissues == maxReissues || c.kind == acquireCall && c.finished {
+		return false
+	}
+	c.reissues++
+	c.requestID = 0
+	t.enqueue(c)
+	return true
+}
+
+func (t *callTable) enqueue(c *call) *call {
 	t.lastCommand++
 	c.commandID = t.idPrefix + strconv.FormatUint(t.lastCommand, 10)
 	t.want(c, 1)

@@ -251,7 +251,7 @@ func (s *session) openedLocked(opened *pb.SessionOpened, now time.Duration) {
 
 func (s *session) replyLocked(reply *pb.SessionReply, now time.Duration) {
 	c := s.calls.take(reply.GetRequestId())
-	if c == nil {
+	if c == nil || reply.GetError().GetReason() == pb.ErrorReason_ERROR_REASON_COMMAND_FORGOTTEN && s.calls.reissue(c) {
 		return
 	}
 	var err error

@@ -132,14 +132,16 @@ func (l *SessionlessLock) release(ctx context.Context) error {
 		l.releaseID, l.releaseValid, l.released = rand.Text(), clock.Now() < l.until, l.loss != nil
 	}
 	loss, known := l.loss, l.released
-	request := &pb.ReleaseRequest{
-		Namespace: l.name.namespace, Key: l.name.key, Owner: l.name.owner, HoldId: l.name.holdID, CommandId: l.releaseID,
-	}
 	l.mu.Unlock()
 	if known {
 		return loss
 	}
 	return l.client.unary.retry(ctx, 0, func() error {
+		l.mu.Lock()
+		request := &pb.ReleaseRequest{
+			Namespace: l.name.namespace, Key: l.name.key, Owner: l.name.owner, HoldId: l.name.holdID, CommandId: l.releaseID,
+		}
+		l.mu.Unlock()
 		sent, err := l.client.unary.once(ctx, 0, func(ctx context.Context, service pb.LockServiceClient, options ...grpc.CallOption) error {
 			_, err := service.Release(ctx, request, options...)
 			return err
@@ -154,13 +156,16 @@ func (l *SessionlessLock) afterRelease(sent bool, err error) error {
 	repeated := l.releaseSent
 	l.releaseSent = repeated || sent
 	e, _ := errors.AsType[*Error](err)
-	forgotten := e != nil && e.Reason == pb.ErrorReason_ERROR_REASON_COMMAND_FORGOTTEN
-	if err != nil && !forgotten && (e == nil || !e.holdIsGone()) {
+	if e != nil && e.Reason == pb.ErrorReason_ERROR_REASON_COMMAND_FORGOTTEN {
+		l.releaseID = rand.Text() // the release may not have run; if it has, the next finds the hold gone
+		return fmt.Errorf("%w: %s", ErrUnavailable, e.Message)
+	}
+	if err != nil && (e == nil || !e.holdIsGone()) {
 		return err
 	}
 	l.released = true
 	// An earlier attempt may have ended the hold. If it was valid then, nothing else had.
-	if err == nil || (repeated || forgotten) && l.releaseValid {
+	if err == nil || repeated && l.releaseValid {
 		return nil
 	}
 	return l.lost(e)

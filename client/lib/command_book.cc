@@ -82,6 +82,24 @@ CommandBook::Entry* CommandBook::Find(uint64_t request_id) {
   return it == entries_.end() ? nullptr : &it->second;
 }
 
+bool CommandBook::Reissue(uint64_t request_id) {
+  constexpr int kMaxReissues = 4;
+  Entry& entry = *Find(request_id);
+  std::string* const command_id = CommandIdOf(entry.command);
+  const bool is_ours = command_id != nullptr && *command_id == absl::StrCat(id_prefix_, request_id);
+  const bool is_wanted = entry.awaited || !IsAcquire(entry.command);
+  if (!is_ours || !is_wanted || entry.again || entry.reissues == kMaxReissues) return false;
+  auto node = entries_.extract(request_id);
+  const uint64_t id = NewRequestId();
+  node.key() = id;
+  entries_.insert(std::move(node));
+  entry.command.set_request_id(id);
+  *command_id = absl::StrCat(id_prefix_, id);
+  entry.sent.reset();
+  ++entry.reissues;
+  return true;
+}
+
 bool CommandBook::GiveUp(uint64_t request_id) {
   Entry* const entry = Find(request_id);
   if (entry == nullptr) return false;

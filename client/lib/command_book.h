@@ -43,6 +43,7 @@ class CommandBook {
     std::optional<BootTime> sent;  // when it last was; nullopt: not yet
     bool again = false;            // that was not the first time
     bool awaited = true;           // somebody waits for the answer
+    int reissues = 0;
     std::optional<v1::SessionReply> reply;
     Done done;  // of a release that is not awaited; may be null
   };
@@ -57,6 +58,10 @@ class CommandBook {
   uint64_t Begin(v1::SessionCommand command, BootTime now, bool awaited = true);
   // Null: not known.
   Entry* Find(uint64_t request_id);
+  // Repeats a first attempt that was refused as forgotten under new ids, and returns whether it
+  // did. A busy daemon of 0.1.0 mistakes some new command ids for old ones. The entry keeps its
+  // address.
+  bool Reissue(uint64_t request_id);
   // It was answered, and nobody needs it any more.
   void Forget(uint64_t request_id) { entries_.erase(request_id); }
   // Nobody waits for it any more. Whether it is an acquire that was sent, and so has to be

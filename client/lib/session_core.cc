@@ -143,12 +143,12 @@ absl::StatusOr<v1::SessionReply> SessionCore::Call(v1::SessionCommand command, a
     command.mutable_release()->set_nested(book_->OnRelease(command.release().hold_id()));
   }
   if (command.has_lost_ack()) book_->OnLostAck(command.lost_ack().hold_id());
-  const uint64_t id = commands_.Begin(std::move(command), clock_.Now());
+  CommandBook::Entry& entry = *commands_.Find(commands_.Begin(std::move(command), clock_.Now()));
   Flush(std::move(lock));
 
   lock = Lock(mutex_);
-  CommandBook::Entry& entry = *commands_.Find(id);
   WaitPatiently(lock, span, [&] { return entry.reply.has_value() || is_futile(); });
+  const uint64_t id = entry.command.request_id();  // a reissue changes it
   if (entry.reply.has_value()) {
     v1::SessionReply reply = *std::move(entry.reply);
     const bool was_full = IsFull();

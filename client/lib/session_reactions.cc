@@ -153,6 +153,10 @@ void SessionCore::OnReply(v1::SessionReply& reply, BootTime now) {
   if (entry == nullptr) return;
   // It is repeated at the next daemon, where it keeps its place in the queue.
   if (state_ == State::kDetaching && reply.error().reason() == v1::ERROR_REASON_DRAINING) return;
+  if (reply.error().reason() == v1::ERROR_REASON_COMMAND_FORGOTTEN &&
+      commands_.Reissue(reply.request_id())) {
+    return;
+  }
   const v1::SessionCommand& asked = entry->command;
   if (asked.has_release()) {
     book_->OnGivenBack(asked.release().hold_id());

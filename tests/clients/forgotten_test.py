@@ -5,14 +5,9 @@ import pytest
 
 from daemon_calls import state
 
-# The libraries that try another id.
-RETRYING = {"python", "node"}
-
 
 @pytest.mark.parametrize("op", ["acquire", "acquire_sessionless"])
-def test_a_first_attempt_is_repeated_under_a_new_id(connect, daemon, driver, relay, op):
-    if driver.language not in RETRYING:
-        pytest.skip("not in this library")
+def test_a_first_attempt_is_repeated_under_a_new_id(connect, daemon, relay, op):
     client = connect(relay.address)
     relay.forget += ["acquire", "release"] * 2
     client.call(op, "k")

@@ -25,6 +25,7 @@ final class Call {
   long begun;
   long sent;
   boolean repeated;
+  int reissues;
   boolean parked; // waits in the client's queue
   boolean probing; // tries once, and is parked if the key is busy
   boolean admitted; // counts as a waiter at the daemon

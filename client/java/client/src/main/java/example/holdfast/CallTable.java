@@ -26,6 +26,7 @@ final class CallTable {
   /** How long a reply may take beyond an acquire's wait. */
   static final long RESPONSE_TIMEOUT = TimeUnit.SECONDS.toNanos(10);
   private static final int MAX_BATCH = 256;
+  private static final int MAX_REISSUES = 4;
   // A resume repeats all calls in flight, each perhaps with a cancel, in one message of 4,096 commands.
   // What the waiters leave of this is for releases and try-acquires, which are answered at once.
   private static final int MAX_IN_FLIGHT = WaitQueues.MAX_ADMITTED + 512;
@@ -60,6 +61,22 @@ final class CallTable {
     call.requestId = 0;
     call.repeated = false;
     waiters.park(call);
+  }
+
+  /**
+   * Repeats a first attempt that was refused as forgotten under a new command id, and returns whether it did. A busy
+   * daemon of 0.1.0 mistakes some new ids for old ones.
+   */
+  boolean reissue(long requestId) {
+    Call call = inFlight.get(requestId);
+    if (call == null || call.repeated || call.reissues == MAX_REISSUES || (call.isAcquire() && call.result.isDone())) {
+      return false;
+    }
+    inFlight.remove(requestId);
+    call.reissues++;
+    call.requestId = 0;
+    enqueue(call);
+    return true;
   }
 
   long ping() {

@@ -408,6 +408,10 @@ final class ClientSession {
     if (move == Move.DETACHING && reply.getError().getReason() == ErrorReason.ERROR_REASON_DRAINING) {
       return; // the resume repeats the command
     }
+    boolean forgotten = reply.getError().getReason() == ErrorReason.ERROR_REASON_COMMAND_FORGOTTEN;
+    if (forgotten && calls.reissue(reply.getRequestId())) {
+      return;
+    }
     Call call = calls.take(reply.getRequestId());
     if (call == null) {
       return;

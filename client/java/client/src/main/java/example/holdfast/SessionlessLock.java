@@ -111,8 +111,8 @@ public class SessionlessLock {
   }
 
   void release(UnaryCalls.Exchange exchange) throws InterruptedException {
-    ReleaseRequest request = beginRelease();
     exchange.retry(0, () -> {
+      ReleaseRequest request = beginRelease();
       try {
         exchange.once(LockServiceGrpc.getReleaseMethod(), request, CallTable.RESPONSE_TIMEOUT);
         onReleased();
@@ -155,13 +155,16 @@ public class SessionlessLock {
   }
 
   private synchronized void onReleaseFailed(HoldfastException failure) {
-    boolean forgotten = failure.error.getReason() == ErrorReason.ERROR_REASON_COMMAND_FORGOTTEN;
-    if (!forgotten && !Wire.holdIsGone(failure.error)) {
+    if (failure.error.getReason() == ErrorReason.ERROR_REASON_COMMAND_FORGOTTEN) {
+      releaseId = UUID.randomUUID().toString(); // the release may not have run; if it has, the next finds the hold gone
+      throw new UnavailableException(failure.getMessage());
+    }
+    if (!Wire.holdIsGone(failure.error)) {
       throw failure;
     }
     released = true;
     // An earlier attempt may have ended the hold. If it was valid then, nothing else had.
-    if (!heldAtRelease || !(releaseSent || forgotten)) {
+    if (!heldAtRelease || !releaseSent) {
       throw lost(failure.getMessage());
     }
   }
