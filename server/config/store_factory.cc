@@ -414,8 +414,10 @@ std::vector<StoreFiles> FilesOfStore(absl::string_view url) {
   if (make == MakePostgres) {
     postgres::PostgresUrl parsed = *ParsePostgres(url);
     const std::string ca = parsed.parameters["sslrootcert"];
+    const bool encrypted = parsed.parameters.contains("sslpassword");
     files.push_back({ca == "system" ? "" : ca, parsed.parameters["sslcert"],
-                     parsed.parameters["sslkey"], parsed.user_file, parsed.password_file});
+                     encrypted ? "" : parsed.parameters["sslkey"], parsed.user_file,
+                     parsed.password_file});
   }
   return files;
 }

@@ -47,7 +47,7 @@ void JudgeStoreState(const LoopSnapshot& snapshot, const Check& check) {
                       "Repair the store or correct --store. The daemon reconnects by itself.");
   }
   if (snapshot.store_refusing) {
-    return check.Fail("it refuses writes", "Nothing is granted.",
+    return check.Fail(StrCat("it refuses writes: ", snapshot.store_refusal), "Nothing is granted.",
                       "See the store's findings below, and the daemon's log.");
   }
   if (snapshot.in_grace()) {

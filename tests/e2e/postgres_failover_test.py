@@ -2,9 +2,11 @@
 """PostgreSQL restarts, fails over and is restored: when grants pause, and when they need not."""
 
 import shutil
+import signal
 import subprocess
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 
+import psycopg2
 import pytest
 
 from support.daemon import Daemon
@@ -45,11 +47,11 @@ class Node(Daemon):
     def hold(self, key):
         return self._stack.enter_context(RawSession(self.address, lease=LEASE, ttl=120)).acquire(key, max_hold=0)
 
-    def verdict(self, key):
+    def verdict(self, key, **fields):
         """Of a try-acquire, once the daemon has a store."""
         def attempt():
             try:
-                return outcome(self.client.try_acquire(key))
+                return outcome(self.client.try_acquire(key, **fields))
             except Refused as refused:
                 return refused.reason != "STORE_UNREACHABLE" and refused.reason
 
@@ -94,8 +96,45 @@ def test_a_lagging_standby_grants_nothing_and_gets_its_locks_back(stack, primary
     assert idle.verdict("k") == Node(stack, url, ready=False).verdict("k") == "GRACE_PERIOD"
     node.program.go_on()
     until(lambda: idle.verdict("k") == "BUSY", 60, "the lock is reclaimed")
-    standby.sql("SELECT holdfast.assert_held('default', 'k', %s)", hold.token)
     assert hold.is_valid() and idle.pauses()
+
+
+@pytest.mark.parametrize("mode", [{}, {"mode": "MODE_PERMIT", "limit": 1}], ids=["mutex", "semaphore"])
+def test_a_hold_whose_release_was_lost_is_not_revived(stack, primary, standby, mode):
+    url = url_of(primary, standby)
+    first, second = Node(stack, url), Node(stack, url)
+    stale = first.client.acquire("k", lease=LEASE, **mode)
+    standby.catch_up(primary)
+    standby.follow(None)
+    first.client.release(stale)
+    hold = stack.enter_context(RawSession(second.address, lease=LEASE, ttl=120)).acquire("k", max_hold=0, **mode)
+    for node in (first, second):
+        node.program.stop()
+    primary.crash()
+    standby.promote()
+
+    def passes(token):
+        with suppress(psycopg2.Error):
+            return standby.sql("SELECT holdfast.assert_held('default', 'k', %s)", token)
+        return False
+
+    assert not passes(stale.fencing_token)
+    first.program.go_on()
+    assert first.verdict("k", owner=stale.owner, **mode) == "GRACE_PERIOD"
+    assert not passes(stale.fencing_token)
+    second.program.go_on()
+    until(lambda: passes(hold.token), 60, "the successor's token is confirmed")
+    assert not passes(stale.fencing_token)
+
+
+def test_a_host_that_refuses_the_login_does_not_hide_the_primary(stack, primary, standby):
+    (standby.data / "pg_hba.conf").write_text("host all all 127.0.0.1/32 reject\n")
+    standby.program.signal(signal.SIGHUP)
+    until(lambda: not standby.answers(), 30, "it refuses")
+    node = Node(stack, url_of(standby, primary))
+    assert_names(node, "warning", "postgres-server", "pg_hba.conf rejects")
+    primary.crash()
+    node.log.wait_for(lambda line: "pg_hba.conf rejects" in line and "Connection refused" in line, 30)
 
 
 def test_tokens_increase_after_a_promotion_that_no_daemon_has_survived(stack, primary, standby):
@@ -113,7 +152,7 @@ def test_a_synchronous_failover_pauses_only_until_every_daemon_has_confirmed(sta
     primary.require(standby)
     url = url_of(primary, standby)
     node, late, stopped = (Node(stack, url) for _ in range(3))
-    stopped.program.signal(15)
+    stopped.program.signal(signal.SIGTERM)
     stopped.program.wait()
     grant = late.client.acquire("k", lease=LEASE)
     late.program.stop()

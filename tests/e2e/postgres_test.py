@@ -5,6 +5,7 @@ import itertools
 import os
 import pathlib
 import shutil
+import signal
 import subprocess
 from contextlib import ExitStack, closing
 
@@ -199,13 +200,14 @@ def test_a_fault_is_named_and_costs_no_lock(server, schema, stack, faults, remed
     assert hold.is_valid() and outcome(client.try_acquire("held")) == "BUSY"
 
 
-def test_a_locked_table_piles_up_no_backends(server, url, schema, stack):
-    _, client = start(stack, f"{url}&application_name=blocked")
+def test_a_locked_table_is_named_and_piles_up_no_backends(server, url, schema, stack):
+    daemon, client = start(stack, f"{url}&application_name=blocked")
     backends = "SELECT pid FROM pg_stat_activity WHERE application_name = 'blocked'"
     with closing(server.connect()) as holder, holder.cursor() as cursor:
         cursor.execute(f"LOCK TABLE {schema}.records, {schema}.state")
         assert not client.is_granted("k")
         stays(lambda: len(server.sql(backends)) <= 2, 7, "at most two backends")
+        assert_names(daemon, "error", "postgres-table-locks", f"backend {holder.get_backend_pid()} holds AccessExclusiveLock on records")
     until(lambda: client.is_granted("k"), 30, "grants go on")
 
 
@@ -233,7 +235,7 @@ def test_renewals_are_hot_updates(server, url, schema, stack):
     grant = client.acquire("k")
     for _ in range(200):
         client.renew(grant)
-    daemon.program.signal(15)  # the backend reports its counts when it ends
+    daemon.program.signal(signal.SIGTERM)  # the backend reports its counts when it ends
     counts = f"SELECT n_tup_upd, n_tup_hot_upd FROM pg_stat_user_tables WHERE relid = '{schema}.records'::regclass AND n_tup_upd >= 200"
     [(updates, hot)] = until(lambda: server.sql(counts), 30, "the updates are counted")
     assert hot == updates
@@ -248,7 +250,7 @@ def test_what_a_killed_daemon_leaves_is_removed(server, url, schema, stack):
     left = (f"SELECT (SELECT count(*) FROM {schema}.records WHERE name LIKE '%abandoned'), (SELECT count(*) FROM {schema}.daemons), "
             f"(SELECT count(*) FROM {schema}.sessions), (SELECT count(DISTINCT daemon) FROM {schema}.watches)")
     until(lambda: server.sql(left) == [(0, 1, 1, 1)], 30, "only the running daemon has rows")
-    daemon.program.signal(15)
+    daemon.program.signal(signal.SIGTERM)
     assert daemon.program.wait() == 0
 
 

@@ -122,9 +122,9 @@ void Report::Busy(const std::string& key, const v1::AcquireResponse& answer) con
     object["holders_hidden"] = true;
     absl::StrAppend(&text, "; the policy does not let you see who holds it");
   } else if (answer.holders().empty()) {
-    absl::StrAppend(
-        &text,
-        ": it has no holder, but a minimum hold (--at-least) or release delay keeps it locked");
+    absl::StrAppend(&text,
+                    ": it has no holder, but a minimum hold (--at-least) or release delay keeps it "
+                    "locked, or on PostgreSQL a transaction that has called assert_held");
   }
   if (answer.queue_length() > 0) {
     absl::StrAppend(&text, "; ", answer.queue_length(), " waiting");

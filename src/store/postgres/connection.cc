@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <mutex>
 #include <vector>
 
 #include "absl/strings/match.h"
@@ -32,6 +33,11 @@ absl::Status StatusOfError(const PGresult* error) {
   if (state.empty()) return absl::UnavailableError(OneLine(PQresultErrorMessage(error)));
   const std::string message = OneLine(PQresultErrorField(error, PG_DIAG_MESSAGE_PRIMARY));
   if (state == "53100" || state == "53200") return absl::ResourceExhaustedError(message);
+  if (state == "55P03") {
+    return absl::FailedPreconditionError(
+        "another session locks Holdfast's tables, as DDL, VACUUM FULL or a commit that waits for a "
+        "synchronous standby does; holdfast doctor names it");
+  }
   // Our own request to register again; a lost connection or a shutdown; a server that has become a
   // standby behind a pooler; a dropped schema.
   for (const absl::string_view prefix :
@@ -41,9 +47,38 @@ absl::Status StatusOfError(const PGresult* error) {
   return absl::FailedPreconditionError(message);
 }
 
+// The comma-separated values of a parameter, which may come from the environment.
+std::vector<std::string> ListOf(const Parameters& parameters, const std::string& keyword) {
+  if (parameters.contains(keyword)) return absl::StrSplit(parameters.at(keyword), ',');
+  if (parameters.contains("service")) return {};  // it overrides the environment
+  const std::unique_ptr<PQconninfoOption, decltype(&PQconninfoFree)> defaults(PQconndefaults(),
+                                                                              PQconninfoFree);
+  for (const PQconninfoOption* one = defaults.get(); one != nullptr && one->keyword != nullptr;
+       ++one) {
+    if (keyword == one->keyword && one->val != nullptr) return absl::StrSplit(one->val, ',');
+  }
+  return {};
+}
+
+absl::StatusOr<std::vector<Parameters>> SplitByHost(const Parameters& parameters) {
+  const size_t count =
+      std::max(ListOf(parameters, "host").size(), ListOf(parameters, "hostaddr").size());
+  if (count < 2) return std::vector{parameters};
+  std::vector<Parameters> hosts(count, parameters);
+  for (const std::string keyword : {"host", "hostaddr", "port"}) {
+    const std::vector<std::string> list = ListOf(parameters, keyword);
+    if (list.size() < 2) continue;
+    if (list.size() != count) return UrlError(keyword, "must have one value, or one for each host");
+    for (size_t i = 0; i < count; ++i) {
+      hosts[i][keyword] = list[i].empty() && keyword == "port" ? "5432" : list[i];
+    }
+  }
+  return hosts;
+}
+
 }  // namespace
 
-absl::StatusOr<Parameters> ParametersFor(const PostgresUrl& url) {
+absl::StatusOr<std::vector<Parameters>> HostsOf(const PostgresUrl& url) {
   Parameters parameters = url.parameters;
   absl::Status status = ReadLoginFile("user_file", url.user_file, &parameters["user"]);
   status.Update(ReadLoginFile("password_file", url.password_file, &parameters["password"]));
@@ -52,7 +87,9 @@ absl::StatusOr<Parameters> ParametersFor(const PostgresUrl& url) {
   parameters["client_encoding"] = "UTF8";
   // libpq would wait for a silent host for minutes.
   if (std::getenv("PGCONNECT_TIMEOUT") == nullptr) parameters.try_emplace("connect_timeout", "3");
-  return parameters;
+  // Only libpq knows a service's hosts, so it has to pass over the standbys.
+  if (parameters.contains("service")) parameters.try_emplace("target_session_attrs", "read-write");
+  return SplitByHost(parameters);
 }
 
 absl::Status NoResponse(absl::Duration timeout) {
@@ -61,6 +98,9 @@ absl::Status NoResponse(absl::Duration timeout) {
 }
 
 absl::StatusOr<std::unique_ptr<Connection>> Connection::Open(const Parameters& parameters) {
+  // Without a hook, OpenSSL asks for a key's pass phrase on the terminal.
+  static std::once_flag once;
+  std::call_once(once, PQsetSSLKeyPassHook_OpenSSL, PQdefaultSSLKeyPassHook_OpenSSL);
   std::vector<const char*> keywords;
   std::vector<const char*> values;
   for (const auto& [keyword, value] : parameters) {
@@ -150,38 +190,6 @@ absl::StatusOr<Rows> Connection::Run(const Statement& statement, absl::Duration 
 
 std::string Connection::server() const {
   return absl::StrCat(PQhost(connection_), ":", PQport(connection_));
-}
-
-bool Connection::SkipHost(Parameters& parameters) const {
-  // The lists may come from the environment or a service file.
-  std::map<std::string, std::vector<std::string>> lists = {
-      {"host", {}}, {"hostaddr", {}}, {"port", {}}};
-  const std::unique_ptr<PQconninfoOption, decltype(&PQconninfoFree)> options(
-      PQconninfo(connection_), PQconninfoFree);
-  for (const PQconninfoOption* one = options.get(); one != nullptr && one->keyword != nullptr;
-       ++one) {
-    if (!lists.contains(one->keyword) || one->val == nullptr) continue;
-    lists[one->keyword] = absl::StrSplit(one->val, ',');
-  }
-  const auto fits = [&](const char* keyword, size_t i, const char* value) {
-    const std::vector<std::string>& list = lists[keyword];
-    return list.size() < 2 || list[i].empty() || list[i] == value;
-  };
-  const size_t hosts = std::max(lists["host"].size(), lists["hostaddr"].size());
-  size_t next = 1;
-  while (next < hosts && !(fits("host", next - 1, PQhost(connection_)) &&
-                           fits("port", next - 1, PQport(connection_)))) {
-    ++next;
-  }
-  if (next >= hosts) return false;
-  for (const auto& [keyword, list] : lists) {
-    if (list.size() < 2) continue;
-    parameters[keyword] =
-        absl::StrJoin(list.begin() + static_cast<ptrdiff_t>(next), list.end(), ",");
-  }
-  // libpq would take an empty value from the environment again.
-  if (lists["port"].size() >= 2 && parameters["port"].empty()) parameters["port"] = "5432";
-  return true;
 }
 
 }  // namespace holdfast::postgres

@@ -13,6 +13,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
@@ -21,12 +22,13 @@
 
 namespace holdfast::postgres {
 
-// The URL's parameters, with the contents of its files and Holdfast's defaults.
-absl::StatusOr<Parameters> ParametersFor(const PostgresUrl& url);
+// The parameters for each of the URL's hosts, with the contents of its files and Holdfast's
+// defaults. libpq would give up the whole list if one host refuses the login.
+absl::StatusOr<std::vector<Parameters>> HostsOf(const PostgresUrl& url);
 
 class Connection {
  public:
-  // Blocks until one of the hosts accepts, for at most `connect_timeout` each.
+  // Blocks for at most `connect_timeout` for each address.
   static absl::StatusOr<std::unique_ptr<Connection>> Open(const Parameters& parameters);
 
   explicit Connection(PGconn* connection);
@@ -55,8 +57,6 @@ class Connection {
   bool uses_tls() const { return PQsslInUse(connection_) != 0; }
   // A pooler invents the process id that it announces. `backend` is from pg_backend_pid().
   bool IsPooled(int64_t backend) const { return backend != PQbackendPID(connection_); }
-  // Leaves in `parameters` the hosts behind this connection's. False if there are none.
-  bool SkipHost(Parameters& parameters) const;
 
  private:
   static void OnNotice(void* self, const PGresult* notice);

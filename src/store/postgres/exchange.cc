@@ -48,11 +48,15 @@ struct WriteColumns {
     for (const versioned::Owner& owner : change.owners) {
       tokens.push_back(owner.token);
       leases_ms.push_back(CeilMillis(owner.lease));
+      if (!owner.confirmed) continue;
+      confirmed_writes.push_back(std::ssize(names));
+      confirmed_tokens.push_back(owner.token);
     }
   }
 
   std::vector<std::string> names, values, events;
   std::vector<int64_t> expected, keep_ms, new_owner, first_owner, last_owner, tokens, leases_ms;
+  std::vector<int64_t> confirmed_writes, confirmed_tokens;
 };
 
 }  // namespace
@@ -65,10 +69,7 @@ versioned::Snapshot SnapshotOf(int64_t revision, std::string value, int64_t age_
 
 Exchange::Exchange(const std::string& schema, Registration* registration,
                    versioned::ServiceListener* listener)
-    : sql_(InSchema("CALL holdfast.exchange($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, "
-                    "$13, $14, $15, $16, $17, $18, $19, $20, $21, $22, NULL, NULL, NULL, NULL, "
-                    "NULL, NULL, NULL, NULL, NULL, NULL, NULL)",
-                    schema)),
+    : sql_(InSchema(CallText("holdfast.exchange", /*inputs=*/24, /*outputs=*/11), schema)),
       registration_(*registration),
       listener_(*listener) {}
 
@@ -134,8 +135,8 @@ Statement Exchange::TakeBatch(int64_t unix_ms) {
   return Statement(sql_, own.daemon, own.incarnation, own.acked, own.serial, own.required_standbys,
                    unix_ms, audience_.value_or(false), writes.names, writes.expected, writes.values,
                    writes.keep_ms, writes.events, writes.new_owner, writes.first_owner,
-                   writes.last_owner, writes.tokens, writes.leases_ms, published, watch, unwatch,
-                   read, kMaxInboxEntries);
+                   writes.last_owner, writes.tokens, writes.leases_ms, writes.confirmed_writes,
+                   writes.confirmed_tokens, published, watch, unwatch, read, kMaxInboxEntries);
 }
 
 Exchange::Snapshots Exchange::NoteProgress(const Rows& row) {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "src/store/postgres/registration.h"
 #include "src/store/postgres/schema.h"
 
@@ -36,6 +37,17 @@ constexpr char kFactsQuery[] = R"(
        GROUP BY pid, virtualtransaction
        HAVING bool_or(mode = 'RowShareLock') AND NOT bool_or(mode = 'RowExclusiveLock')
        LIMIT 10) guarded) AS guarded)";
+
+// It reads only the catalogs, so these locks do not block it.
+constexpr char kBlockersQuery[] = R"(
+  SELECT string_agg(DISTINCT format('backend %s %s %s on %s', l.pid,
+      CASE WHEN l.granted THEN 'holds' ELSE 'waits behind ' || pg_blocking_pids(l.pid)::text || ' for' END,
+      l.mode, c.relname), '; ') AS blockers
+  FROM pg_locks l JOIN pg_class c ON c.oid = l.relation JOIN pg_namespace n ON n.oid = c.relnamespace
+  WHERE n.nspname = convert_from($1, 'UTF8')::name AND c.relkind = 'r'
+    AND l.database = (SELECT oid FROM pg_database WHERE datname = current_database())
+    AND l.mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
+    AND l.locktype = 'relation')";
 
 void JudgeReplication(const Rows& facts, int64_t required, const Check& check) {
   const int64_t synchronous = facts.Int("synchronous_standbys");
@@ -123,7 +135,8 @@ bool Examine(Connection& connection, const PostgresUrl& url, int64_t required_st
   const Check check(findings, "postgres-server", server);
   const absl::StatusOr<ServerFacts> self = ReadServerFacts(connection, url.schema, timer.Timeout());
   if (!self.ok()) {
-    check.Warn(std::string(self.status().message()), "The daemon cannot use this server.", "");
+    check.Warn(std::string(self.status().message()), "The daemon cannot use this server.",
+               "Check the server's log.");
     return false;
   }
   check.Ok(StrCat("PostgreSQL ", connection.version() / 10000, ".", connection.version() % 10000,
@@ -133,6 +146,15 @@ bool Examine(Connection& connection, const PostgresUrl& url, int64_t required_st
   if (self->standby) return false;
   if (self->read_only) {
     check.Fail("default_transaction_read_only is on", "No lock can be granted.", "Turn it off.");
+  }
+  const absl::StatusOr<Rows> locks =
+      connection.Run(Statement(kBlockersQuery, url.schema), timer.Timeout());
+  if (!locks.ok() || !locks->Bytes("blockers").empty()) {
+    Check(findings, "postgres-table-locks", server)
+        .Fail(locks.ok() ? locks->Bytes("blockers") : std::string(locks.status().message()),
+              "Grants and renewals wait for it, and locks expire meanwhile.",
+              "End it with pg_cancel_backend or pg_terminate_backend.");
+    return true;
   }
   const absl::StatusOr<Rows> facts =
       connection.Run(Statement(InSchema(kFactsQuery, url.schema)), timer.Timeout());
@@ -151,33 +173,35 @@ bool Examine(Connection& connection, const PostgresUrl& url, int64_t required_st
 Findings DiagnosePostgres(const PostgresUrl& url, size_t required_standbys,
                           const ProbeTimer& timer) {
   Findings findings;
-  absl::StatusOr<Parameters> parameters = ParametersFor(url);
-  absl::Status failure = parameters.status();
-  if (parameters.ok()) (*parameters)["connect_timeout"] = "2";
+  const absl::StatusOr<std::vector<Parameters>> hosts = HostsOf(url);
+  std::vector<std::string> failures;
+  if (!hosts.ok()) failures.emplace_back(hosts.status().message());
   int primaries = 0;
-  for (bool more = parameters.ok(); more;) {
+  for (Parameters host : hosts.value_or(std::vector<Parameters>())) {
     if (timer.expired()) {
       SkipForLackOfTime(&findings, "postgres-server", url.Describe());
       return findings;
     }
-    const absl::StatusOr<std::unique_ptr<Connection>> opened = Connection::Open(*parameters);
-    failure = opened.status();
-    if (!opened.ok()) break;
-    const auto required = static_cast<int64_t>(required_standbys);
-    primaries += Examine(**opened, url, required, timer, &findings) ? 1 : 0;
-    more = (*opened)->SkipHost(*parameters);
+    host["connect_timeout"] = "2";
+    const absl::StatusOr<std::unique_ptr<Connection>> opened = Connection::Open(host);
+    if (!opened.ok()) {
+      failures.emplace_back(opened.status().message());
+    } else if (Examine(**opened, url, static_cast<int64_t>(required_standbys), timer, &findings)) {
+      ++primaries;
+    }
   }
   const Check check(&findings, "postgres-server", url.Describe());
+  const std::string causes = absl::StrJoin(failures, "; ");
   if (primaries == 0) {
-    check.Fail(failure.ok() ? "no listed server is a primary" : std::string(failure.message()),
+    check.Fail(causes.empty() ? "no listed server is a primary" : causes,
                "No lock can be granted or renewed.",
                "Check the URL, the password, pg_hba.conf and max_connections.");
   } else if (primaries > 1) {
     check.Fail(StrCat(primaries, " listed servers are primaries"),
                "Daemons on different primaries grant the same locks.",
                "Stop the former primary, or make it a standby.");
-  } else if (!failure.ok()) {
-    check.Warn(std::string(failure.message()), "This server cannot take over.", "Start it.");
+  } else if (!causes.empty()) {
+    check.Warn(causes, "The daemon cannot fail over to this server.", "Start or repair it.");
   }
   return findings;
 }

@@ -7,7 +7,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "src/store/postgres/schema.h"
-#include "src/store/versioned/record_service.h"
 
 namespace holdfast::postgres {
 namespace {
@@ -63,13 +62,10 @@ absl::Status Register(const std::string& schema, bool recent, Session& session) 
   if (!status.ok()) return status;
 
   const absl::StatusOr<Rows> row = connection.Run(
-      Statement(
-          InSchema("CALL holdfast.register($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, "
-                   "$13)",
-                   schema),
-          known.daemon, known.serial, known.max_lease_ms, known.required_standbys,
-          RowName(versioned::GraceRecordName()), known.incarnation, known.timeline, known.acked,
-          known.joined, known.last_join, known.revision, known.synchronous, recent),
+      Statement(InSchema(CallText("holdfast.register", /*inputs=*/12, /*outputs=*/7), schema),
+                known.daemon, known.serial, known.max_lease_ms, known.required_standbys,
+                known.incarnation, known.timeline, known.acked, known.joined, known.last_join,
+                known.revision, known.synchronous, recent),
       kResponseTimeout);
   if (!row.ok()) {
     const bool timed_out = absl::IsDeadlineExceeded(row.status());
@@ -114,21 +110,20 @@ absl::StatusOr<ServerFacts> ReadServerFacts(Connection& connection, const std::s
 
 absl::StatusOr<Session> OpenSession(const PostgresUrl& url, const Registration& known,
                                     bool recent) {
-  absl::StatusOr<Parameters> parameters = ParametersFor(url);
-  if (!parameters.ok()) return parameters.status();
+  const absl::StatusOr<std::vector<Parameters>> hosts = HostsOf(url);
+  if (!hosts.ok()) return hosts.status();
   std::vector<std::string> causes;
-  while (true) {
-    absl::StatusOr<std::unique_ptr<Connection>> opened = Connection::Open(*parameters);
+  for (const Parameters& host : *hosts) {
+    absl::StatusOr<std::unique_ptr<Connection>> opened = Connection::Open(host);
     if (!opened.ok()) {
       causes.emplace_back(opened.status().message());
-      break;
+      continue;
     }
     Session session{.connection = *std::move(opened), .registration = known};
     const std::string server = session.connection->server();
     const absl::Status status = Register(url.schema, recent, session);
     if (status.ok()) return session;
     causes.push_back(absl::StrCat("PostgreSQL at ", server, ": ", status.message()));
-    if (!session.connection->SkipHost(*parameters)) break;
   }
   return absl::UnavailableError(absl::StrJoin(causes, "; "));
 }

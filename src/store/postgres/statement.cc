@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "absl/strings/str_cat.h"
+
 namespace holdfast::postgres {
 namespace {
 
@@ -47,6 +49,13 @@ std::vector<absl::string_view> ElementsOf(absl::string_view array) {
 }
 
 }  // namespace
+
+std::string CallText(absl::string_view procedure, int inputs, int outputs) {
+  std::string text = absl::StrCat("CALL ", procedure, "($1");
+  for (int i = 2; i <= inputs; ++i) absl::StrAppend(&text, ", $", i);
+  for (int i = 0; i < outputs; ++i) text.append(", NULL");
+  return text + ")";
+}
 
 bool Statement::SendOn(PGconn* connection) const {
   std::vector<const char*> values;

@@ -40,6 +40,9 @@ class Statement {
   std::vector<std::string> values_;
 };
 
+// "CALL procedure($1, $2, NULL)" for two inputs and one output.
+std::string CallText(absl::string_view procedure, int inputs, int outputs);
+
 // A NULL or a missing value reads as 0, false or empty.
 class Rows {
  public:

@@ -26,16 +26,31 @@ constexpr size_t kMaxBytesForNewHold = size_t{256} << 10;
 constexpr absl::Duration kFirstPinnedRetry = absl::Milliseconds(10);
 constexpr absl::Duration kLongestPinnedRetry = absl::Milliseconds(250);
 
-std::vector<Owner> OwnersOf(const KeyState& state, BootTime now) {
-  std::vector<Owner> owners;
-  if (!state.record.has_value()) return owners;
+// Whether the request comes from a daemon whose client relies on the hold.
+bool Confirms(const Asked& asked, const SharedText& hold_id) {
+  const auto* renew = std::get_if<RenewOp>(&asked.request.op);
+  const auto* acquire = std::get_if<AcquireOp>(&asked.request.op);
+  return renew != nullptr
+             ? renew->hold.hold_id == hold_id
+             : acquire != nullptr && acquire->passes_grace() && acquire->hold.hold_id == hold_id;
+}
+
+// Sorted by token.
+std::vector<Owner> OwnersOf(const KeyState& state, BootTime now,
+                            absl::Span<const Asked> confirming = {}) {
+  if (!state.record.has_value()) return {};
   const bool permits = RulesOf(state.record->mode).limited;
-  absl::btree_map<int64_t, BootTime> deadlines;
+  absl::btree_map<int64_t, Owner> by_token;
   for (const table::HoldRecord& hold : state.record->holds) {
-    BootTime& deadline = deadlines[permits ? hold.number : state.record->token];
-    deadline = std::max(deadline, hold.deadline);
+    const int64_t token = permits ? hold.number : state.record->token;
+    Owner& owner = by_token[token];
+    owner.token = token;
+    owner.lease = std::max(owner.lease, hold.deadline - now);
+    owner.confirmed |= std::ranges::any_of(
+        confirming, [&](const Asked& asked) { return Confirms(asked, hold.hold_id); });
   }
-  for (const auto& [token, deadline] : deadlines) owners.push_back({token, deadline - now});
+  std::vector<Owner> owners;
+  for (const auto& [token, owner] : by_token) owners.push_back(owner);
   return owners;
 }
 
@@ -157,7 +172,8 @@ void DeskWorker::Write(Desk& desk) {
     return Work(desk);
   }
   if (!desk.step.news.empty()) change.news = EncodeNews(desk.step.news);
-  change.owners = OwnersOf(desk.step.state, now);
+  change.owners = now < grace_until_ ? OwnersOf(desk.step.state, now, desk.at_work)
+                                     : OwnersOf(desk.step.state, now);
   // A reclaimed hold is a new owner with an old token.
   change.new_owner =
       desk.step.new_tokens || !std::ranges::includes(OwnersOf(desk.state, now), change.owners, {},

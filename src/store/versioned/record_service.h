@@ -76,6 +76,8 @@ inline KeyName GraceRecordName() { return {"!grace", "store"}; }
 struct Owner {
   int64_t token = 0;  // from 1 to 15: revision * 16 + token - 1, by the revision of the write
   absl::Duration lease;
+  // Set in a grace period, when a stored token may be stale: this write is its holder's.
+  bool confirmed = false;
 };
 
 struct Change {

@@ -6,6 +6,7 @@
 #include <utility>
 #include <variant>
 
+#include "src/store/table/record_rules.h"
 #include "src/store/versioned/step_tokens.h"
 
 namespace holdfast::versioned {
@@ -75,6 +76,15 @@ void BackPromise(table::LockTable& table, const StoreRequest& request, const Ste
   }
 }
 
+// Data from before a loss may show a hold that has been released since, and whose key has had other
+// owners. So in a grace period a stored hold is granted again only if it is known to be valid.
+bool MayReviveStaleHold(const table::LockTable& table, const StoreRequest& request,
+                        const StepView& view) {
+  const auto* acquire = std::get_if<AcquireOp>(&request.op);
+  return view.now < view.grace_until && acquire != nullptr && !acquire->passes_grace() &&
+         table::CountOf(table.Find(acquire->hold.name), acquire->hold.owner) > 0;
+}
+
 }  // namespace
 
 Step CarryOut(const KeyName& name, const KeyState& before, absl::Span<const Asked> requests,
@@ -94,7 +104,9 @@ Step CarryOut(const KeyName& name, const KeyState& before, absl::Span<const Aske
       table.news().Tell(tell->news);
       continue;
     }
-    StoreReply reply = table.Apply(asked.request, view.now, asked.followed);
+    StoreReply reply = MayReviveStaleHold(table, asked.request, view)
+                           ? StoreReply{asked.request.id, InGrace{view.grace_until - view.now}}
+                           : table.Apply(asked.request, view.now, asked.followed);
     if (!view.moments.empty()) BackPromise(table, asked.request, view, reply);
     if (asked.request.id != 0) step.replies.push_back(std::move(reply));
   }

@@ -15,7 +15,7 @@ namespace holdfast {
 namespace versioned {
 namespace {
 
-constexpr char kLostData[] = "it has lost data";
+constexpr char kLostData[] = "it may have lost data";
 constexpr size_t kAlarmsPerTurn = 256;
 // The loop's timers stand still while the machine sleeps, so none is longer than that.
 constexpr absl::Duration kLongestTimer = absl::Seconds(1);

@@ -141,6 +141,7 @@ CREATE FUNCTION holdfast.write_batch(
   p_unix_ms bigint, p_knows_audience boolean,
   p_names bytea[], p_expected bigint[], p_values bytea[], p_keep_ms bigint[], p_events bytea[],
   p_new_owner bigint[], p_first_owner bigint[], p_last_owner bigint[], p_tokens bigint[], p_leases_ms bigint[],
+  p_confirmed_writes bigint[], p_confirmed_tokens bigint[],
   p_published bytea[], p_watch bytea[], p_unwatch bytea[],
   OUT results bigint[], OUT changed bytea[], OUT refused bytea[], OUT audience boolean, OUT last_join bigint
 ) LANGUAGE plpgsql
@@ -185,6 +186,11 @@ BEGIN
       refused := refused || p_names[i];
     END IF;
   END LOOP;
+  IF cardinality(p_confirmed_tokens) > 0 THEN
+    INSERT INTO holdfast.confirmed
+    SELECT p_names[i], token FROM unnest(p_confirmed_writes, p_confirmed_tokens) c(i, token) WHERE results[i] > 0
+    ON CONFLICT DO NOTHING;
+  END IF;
   IF audience THEN
     PERFORM holdfast.publish(p_events[i], results[i])
     FROM (SELECT i FROM generate_series(1, cardinality(p_names)) i
@@ -246,6 +252,7 @@ CREATE PROCEDURE holdfast.exchange(
   p_unix_ms bigint, p_knows_audience boolean,
   p_names bytea[], p_expected bigint[], p_values bytea[], p_keep_ms bigint[], p_events bytea[],
   p_new_owner bigint[], p_first_owner bigint[], p_last_owner bigint[], p_tokens bigint[], p_leases_ms bigint[],
+  p_confirmed_writes bigint[], p_confirmed_tokens bigint[],
   p_published bytea[], p_watch bytea[], p_unwatch bytea[], p_read bytea[], p_most bigint,
   INOUT results bigint[], INOUT audience boolean, INOUT last_join bigint, INOUT synchronous boolean,
   INOUT notified bytea[], INOUT events bytea[], INOUT event_revisions bigint[],
@@ -262,7 +269,7 @@ BEGIN
   written := holdfast.write_batch(
     p_daemon, p_incarnation, p_acked, p_serial, p_required_standbys, p_unix_ms, p_knows_audience, p_names,
     p_expected, p_values, p_keep_ms, p_events, p_new_owner, p_first_owner, p_last_owner, p_tokens,
-    p_leases_ms, p_published, p_watch, p_unwatch);
+    p_leases_ms, p_confirmed_writes, p_confirmed_tokens, p_published, p_watch, p_unwatch);
   COMMIT AND CHAIN;
 
   results := written.results;

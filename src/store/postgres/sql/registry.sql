@@ -28,37 +28,48 @@ BEGIN
   END IF;
 END $$;
 
+-- As GraceRecordName() in record_service.h.
+CREATE FUNCTION holdfast.grace_name() RETURNS bytea LANGUAGE sql STABLE AS $$
+  SELECT '!grace'::bytea || decode('00', 'hex') || 'store'::bytea
+$$;
+
+CREATE FUNCTION holdfast.in_grace() RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN EXISTS (SELECT FROM holdfast.records WHERE name = holdfast.grace_name() AND revision <> 0);
+END $$;
+
 -- Writes the record that stops all daemons from granting for the longest lease of any of them.
-CREATE FUNCTION holdfast.begin_grace(p_name bytea, p_revision bigint, p_max_lease_ms bigint) RETURNS void
+CREATE FUNCTION holdfast.begin_grace(p_revision bigint, p_max_lease_ms bigint) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
   length_ms bigint := greatest(p_max_lease_ms, (SELECT max(max_lease_ms) FROM holdfast.daemons),
-    (SELECT convert_from(value, 'UTF8')::bigint FROM holdfast.records WHERE name = p_name AND revision <> 0));
+    (SELECT convert_from(value, 'UTF8')::bigint FROM holdfast.records
+     WHERE name = holdfast.grace_name() AND revision <> 0));
 BEGIN
-  DELETE FROM holdfast.records WHERE name = p_name;
+  DELETE FROM holdfast.confirmed;
+  DELETE FROM holdfast.records WHERE name = holdfast.grace_name();
   -- Daemons remove it by their monotonic clocks.
   INSERT INTO holdfast.records
-  VALUES (p_name, p_revision, convert_to(length_ms::text, 'UTF8'), '{}', '{}', now(), 'infinity');
+  VALUES (holdfast.grace_name(), p_revision, convert_to(length_ms::text, 'UTF8'), '{}', '{}', now(), 'infinity');
 END $$;
 
 -- Registers a daemon's new connection. The arguments from p_incarnation to p_recent are what the daemon
 -- remembers, or 0. `intact` says that the server has all of it. With `must_wait`, the daemon gives the
 -- others time to see it before it grants.
 CREATE PROCEDURE holdfast.register(
-  p_daemon bigint, p_serial bigint, p_max_lease_ms bigint, p_required_standbys bigint, p_grace bytea,
+  p_daemon bigint, p_serial bigint, p_max_lease_ms bigint, p_required_standbys bigint,
   p_incarnation bigint, p_timeline bigint, p_acked bigint, p_joined bigint, p_last_join bigint,
   p_revision bigint, p_synchronous boolean, p_recent boolean,
-  INOUT incarnation bigint DEFAULT NULL, INOUT timeline bigint DEFAULT NULL,
-  INOUT joined bigint DEFAULT NULL, INOUT last_join bigint DEFAULT NULL,
-  INOUT synchronous boolean DEFAULT NULL, INOUT intact boolean DEFAULT NULL,
-  INOUT must_wait boolean DEFAULT NULL
+  INOUT incarnation bigint, INOUT timeline bigint,
+  INOUT joined bigint, INOUT last_join bigint,
+  INOUT synchronous boolean, INOUT intact boolean,
+  INOUT must_wait boolean
 ) LANGUAGE plpgsql AS $$
 DECLARE
   s holdfast.state;
   me holdfast.daemons;
   here record;
   moved boolean;
-  in_grace boolean;
 BEGIN
   COMMIT;
   SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
@@ -79,18 +90,16 @@ BEGIN
   IF moved OR s.server <> holdfast.server_id() THEN
     PERFORM holdfast.raise_revisions(p_revision);
   END IF;
-  in_grace := EXISTS (SELECT FROM holdfast.records WHERE name = p_grace AND revision <> 0);
 
   IF moved THEN
-    s.parent := CASE WHEN s.storage = here.storage AND NOT in_grace THEN s.incarnation END;
+    s.parent := CASE WHEN s.storage = here.storage AND NOT holdfast.in_grace() THEN s.incarnation END;
     s.parent_last_join := s.last_join;
     s.awaited := ARRAY(SELECT id FROM holdfast.daemons);
     s.incarnation := nextval('holdfast.revisions');
     -- No grace period on first use, or if the operator promotes only synchronous standbys.
     IF s.storage IS NOT NULL AND (s.parent IS NULL OR p_required_standbys = 0
         OR EXISTS (SELECT FROM holdfast.daemons WHERE required_standbys = 0)) THEN
-      PERFORM holdfast.begin_grace(p_grace, s.incarnation, p_max_lease_ms);
-      in_grace := true;
+      PERFORM holdfast.begin_grace(s.incarnation, p_max_lease_ms);
     END IF;
   END IF;
 
@@ -100,14 +109,15 @@ BEGIN
   IF intact AND s.parent IS NOT NULL AND p_daemon = ANY (s.awaited) THEN
     s.awaited := array_remove(s.awaited, p_daemon);
     IF cardinality(s.awaited) = 0 THEN
-      DELETE FROM holdfast.records WHERE name = p_grace AND revision = s.incarnation;
+      DELETE FROM holdfast.records WHERE name = holdfast.grace_name() AND revision = s.incarnation;
     END IF;
-  ELSIF NOT intact AND p_recent AND NOT (in_grace AND s.parent IS NULL AND s.incarnation > p_incarnation) THEN
+  ELSIF NOT intact AND p_recent
+      AND NOT (holdfast.in_grace() AND s.parent IS NULL AND s.incarnation > p_incarnation) THEN
     -- Locks may be lost, and no full grace period covers them. Every daemon has to register again.
     PERFORM holdfast.raise_revisions(p_revision);
     s.parent := NULL;
     s.incarnation := nextval('holdfast.revisions');
-    PERFORM holdfast.begin_grace(p_grace, s.incarnation, p_max_lease_ms);
+    PERFORM holdfast.begin_grace(s.incarnation, p_max_lease_ms);
   END IF;
 
   must_wait := me.id IS NULL AND p_required_standbys = 0
@@ -131,7 +141,7 @@ BEGIN
   COMMIT AND CHAIN;
 
   IF s.parent IS NOT NULL AND cardinality(s.awaited) = 0 THEN
-    PERFORM holdfast.announce(p_daemon, ARRAY[p_grace], false);
+    PERFORM holdfast.announce(p_daemon, ARRAY[holdfast.grace_name()], false);
   END IF;
   incarnation := s.incarnation;
   timeline := here.timeline;
@@ -176,6 +186,7 @@ BEGIN
   DELETE FROM holdfast.sessions x WHERE NOT EXISTS (SELECT FROM holdfast.daemons WHERE id = x.daemon);
   DELETE FROM holdfast.watches x WHERE NOT EXISTS (SELECT FROM holdfast.daemons WHERE id = x.daemon);
   DELETE FROM holdfast.inbox x WHERE NOT EXISTS (SELECT FROM holdfast.daemons WHERE id = x.daemon);
+  DELETE FROM holdfast.confirmed WHERE NOT holdfast.in_grace();
   UPDATE holdfast.state
   SET last_forgotten = greatest(last_forgotten, forgotten),
     swept_at = CASE WHEN cardinality(expired) < 5000 THEN now() ELSE swept_at END;

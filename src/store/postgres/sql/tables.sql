@@ -60,6 +60,14 @@ CREATE UNLOGGED TABLE holdfast.watches (
   PRIMARY KEY (name, daemon)
 );
 
+-- The tokens that their holders have renewed or reclaimed in this grace period. Any other stored token
+-- may have had a successor in the lost writes.
+CREATE UNLOGGED TABLE holdfast.confirmed (
+  name bytea,
+  token bigint,
+  PRIMARY KEY (name, token)
+);
+
 -- What a daemon has yet to fetch: the name of a changed record, or watch events. The sequence is
 -- logged, because an unlogged one can be unreadable after a promotion of PostgreSQL 15.
 CREATE SEQUENCE holdfast.inbox_ids;
