@@ -136,6 +136,9 @@ Reply LocalService::CarryOut(const versioned::Change& change) {
     reply.kind = Reply::Kind::kConflict;
     return reply;
   }
+  if (change.new_owner && records_->pinned.contains(change.name)) {
+    return {.kind = Reply::Kind::kPinned};
+  }
   ++records_->revision;
   if (change.value.empty()) {
     records_->records.erase(change.name);

@@ -29,6 +29,7 @@ struct LocalRecords {
   int64_t revision = 0;
   std::map<KeyName, Record> records;
   std::map<std::string, int64_t> beats;
+  std::set<KeyName> pinned;  // these get no new owner
   std::set<LocalService*> services;
 };
 

@@ -2,8 +2,9 @@
 //
 // Three daemons, whose clocks have nothing in common and do not run equally fast, on the records of
 // one service, which is late by chance and whose connections break: never two holders of the key by
-// their own clocks, and each grant's token is greater than all before. A run is replayed with
-// HOLDFAST_VERSIONED_SEED=N.
+// their own clocks, and each grant's token is greater than all before. A holder may pin the key, as
+// holdfast.assert_held does; it then gets no new owner, whatever becomes of that hold. A run is
+// replayed with HOLDFAST_VERSIONED_SEED=N.
 #include <gtest/gtest.h>
 
 #include <array>
@@ -107,6 +108,8 @@ class Schedule {
       daemon.service->CarryOutSome(1 + Below(4));
     } else if (what < 700) {
       daemon.service->AnswerSome(1 + Below(4));
+    } else if (what < 710) {
+      TogglePin(daemon, daemon.owners[Below(kOwners)]);
     } else if (what < 930) {
       Act(daemon, daemon.owners[Below(kOwners)]);
     } else if (what < 970) {
@@ -117,6 +120,13 @@ class Schedule {
       daemon.service->Mend();
     }
     daemon.store->Flush();
+  }
+
+  void TogglePin(const Daemon& daemon, const Owner& owner) {
+    if (!std::exchange(records_->pinned, {}).empty()) return;
+    if (owner.state == Owner::State::kHolds && owner.valid_until > daemon.clock.Now()) {
+      records_->pinned.insert(owner.hold.name);
+    }
   }
 
   void Act(Daemon& daemon, Owner& owner) {
@@ -185,6 +195,7 @@ class Schedule {
       fault_ = absl::StrCat("token ", granted.token, " after ", last_token_);
     }
     last_token_ = granted.token;
+    if (!records_->pinned.empty()) fault_ = absl::StrCat(owner.hold.hold_id, " got a pinned key");
     for (const auto& one : daemons_) {
       for (const Owner& other : one->owners) {
         const bool holds =
