@@ -56,18 +56,21 @@ TEST_F(FaultsTest, FlushedScriptsAreInvisible) {
 TEST_F(FaultsTest, FlushedScriptsDoNotChangeTheOrderOfAKeysRequests) {
   const AcquireOp acquire = Acquire(Hold("k", "a"), absl::Seconds(20));  // no test of leases
   const ReleaseOp release = Release(acquire.hold);
-  std::vector<uint64_t> ids;
-  // Releases follow their acquires in a later turn, while those may be waiting for their script.
-  for (int turn = 0; turn < 2000; ++turn) {
-    ids.push_back(turn % 2 == 0 ? client_->Submit(acquire) : client_->Submit(release));
-    client_->store().Flush();
-    if (turn % 97 == 0) server_->Run({"SCRIPT", "FLUSH"});
-    if (turn % 3 == 0) uv_run(loop_.uv(), UV_RUN_NOWAIT);
-  }
-  for (size_t i = 0; i < ids.size(); i += 2) {
-    EXPECT_EQ(As<Granted>(client_->Wait(ids[i])).hold_count, 1u);
-    EXPECT_TRUE(As<Released>(client_->Wait(ids[i + 1])).freed);
-    if (HasFailure()) break;
+  // One flush at a time: a second one in the middle of the reload leaves some scripts loaded, and
+  // the store then has to fail the requests.
+  for (int round = 0; round < 20 && !HasFailure(); ++round) {
+    std::vector<uint64_t> ids;
+    // Releases follow their acquires in a later turn, while those may be waiting for their script.
+    for (int turn = 0; turn < 100; ++turn) {
+      ids.push_back(turn % 2 == 0 ? client_->Submit(acquire) : client_->Submit(release));
+      client_->store().Flush();
+      if (turn == round) server_->Run({"SCRIPT", "FLUSH"});
+      if (turn % 3 == 0) uv_run(loop_.uv(), UV_RUN_NOWAIT);
+    }
+    for (size_t i = 0; i < ids.size() && !HasFailure(); i += 2) {
+      EXPECT_EQ(As<Granted>(client_->Wait(ids[i])).hold_count, 1u);
+      EXPECT_TRUE(As<Released>(client_->Wait(ids[i + 1])).freed);
+    }
   }
 }
 
