@@ -274,5 +274,6 @@ def test_behind_pgbouncer_waiters_poll_and_no_session_state_is_left(server, sche
     assert Report(daemon).names("ok", "postgres-server", "behind a pooler")
     for _ in range(6):
         assert pooler.sql("SELECT pg_listening_channels()") == []
+        # PgBouncer sets the first four itself, and each transaction resets the last.
         assert pooler.sql("SELECT name FROM pg_settings WHERE source = 'session' AND name NOT IN "
-                          "('application_name', 'client_encoding', 'DateStyle', 'TimeZone')") == []
+                          "('application_name', 'client_encoding', 'DateStyle', 'TimeZone', 'transaction_isolation')") == []
