@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -21,6 +22,7 @@ class Statement {
   // `arguments` become $1, $2 and so on.
   template <typename... Arguments>
   explicit Statement(std::string sql, const Arguments&... arguments) : sql_(std::move(sql)) {
+    static_assert(!(std::is_convertible_v<Arguments, const char*> || ...), "it would be a bool");
     (Add(arguments), ...);
   }
 
@@ -33,7 +35,6 @@ class Statement {
   void Add(const std::string& value);
   void Add(const std::vector<int64_t>& values);
   void Add(const std::vector<std::string>& values);
-  void Add(const char* value) = delete;  // would be a bool
 
   std::string sql_;
   std::vector<Oid> types_;

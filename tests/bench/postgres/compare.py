@@ -23,6 +23,7 @@ TABLES = """
     CREATE TABLE leases (name text PRIMARY KEY, owner text NOT NULL, until timestamptz NOT NULL);
     INSERT INTO leases VALUES ('commit', '', now())"""
 LOADS = ("holdfast", "shedlock", "leases", "commit", "local-handoff", "handoff")
+WARM_UP_SECONDS = 20  # on two cores, the JIT compiler is busy for that long
 HELD = 1000
 RENEWAL_INTERVAL = 10  # a third of the default lease
 
@@ -44,12 +45,13 @@ def compare(server, daemon, options):
     url = f"jdbc:postgresql://127.0.0.1:{server.port}/postgres?user=holdfast"
     with Daemon(server.url) as other, subprocess.Popen(["java", "-cp", classpath(), HERE / "Peers.java", url, daemon.address, other.address],
                                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as java:
-        def measure(load):
-            print(load, options.seconds, file=java.stdin, flush=True)
+        def measure(load, seconds=options.seconds):
+            print(load, seconds, file=java.stdin, flush=True)
             return float(java.stdout.readline())
 
-        # The first two rounds warm the JVM up.
-        rounds = [{load: measure(load) for load in LOADS} for _ in range(options.rounds + 2)][2:]
+        for load in LOADS[:3]:
+            measure(load, WARM_UP_SECONDS)
+        rounds = [{load: measure(load) for load in LOADS} for _ in range(options.rounds)]
     figures = {load: statistics.median(one[load] for one in rounds) for load in LOADS}
     for name, load in (("Holdfast", "holdfast"), ("ShedLock", "shedlock"), ("a lease table", "leases")):
         row(f"pairs/s with 64 in flight, {name}", f"{figures[load]:,.0f}")
