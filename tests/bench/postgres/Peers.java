@@ -13,6 +13,7 @@ import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
+import java.util.Optional;
 import java.util.Scanner;
 import java.util.UUID;
 import java.util.concurrent.Callable;
@@ -20,6 +21,7 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import net.javacrumbs.shedlock.core.LockConfiguration;
+import net.javacrumbs.shedlock.core.SimpleLock;
 import net.javacrumbs.shedlock.provider.jdbc.JdbcLockProvider;
 
 public final class Peers {
@@ -62,7 +64,12 @@ public final class Peers {
   }
 
   private void shedLockPair(String key) {
-    shedLock.lock(new LockConfiguration(Instant.now(), key, Duration.ofSeconds(30), Duration.ZERO)).orElseThrow().unlock();
+    Optional<SimpleLock> lock;
+    // It compares wall clock times, and now and then refuses a key that has just been released.
+    do {
+      lock = shedLock.lock(new LockConfiguration(Instant.now(), key, Duration.ofSeconds(30), Duration.ZERO));
+    } while (lock.isEmpty());
+    lock.get().unlock();
   }
 
   private double pairsPerSecond(Pair pair, double seconds) throws Exception {
