@@ -188,10 +188,14 @@ def test_a_fault_is_named_and_costs_no_lock(server, schema, stack, faults, remed
     for fault in faults:
         server.sql(fault.format(schema=schema))
 
+    keys = (f"other-{number}" for number in itertools.count())
+
     def is_named():
-        with pytest.raises(Refused) as refused:
-            client.try_acquire("other")
-        return cause in refused.value.message
+        try:
+            client.try_acquire(next(keys))
+        except Refused as refused:
+            return cause in refused.message
+        return False  # the backend has not ended yet
 
     until(is_named, 20, cause)
     server.sql(remedy.format(schema=schema))
@@ -204,7 +208,7 @@ def test_a_locked_table_is_named_and_piles_up_no_backends(server, url, schema, s
     daemon, client = start(stack, f"{url}&application_name=blocked")
     backends = "SELECT pid FROM pg_stat_activity WHERE application_name = 'blocked'"
     with closing(server.connect()) as holder, holder.cursor() as cursor:
-        cursor.execute(f"LOCK TABLE {schema}.records, {schema}.state")
+        cursor.execute(f"LOCK TABLE {schema}.state, {schema}.records")  # in the daemon's order
         assert not client.is_granted("k")
         stays(lambda: len(server.sql(backends)) <= 2, 7, "at most two backends")
         assert_names(daemon, "error", "postgres-table-locks", f"backend {holder.get_backend_pid()} holds AccessExclusiveLock on records")
