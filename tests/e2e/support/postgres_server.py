@@ -174,8 +174,8 @@ class PgBouncer(_Endpoint):
         self.start()
 
     def start(self):
-        self.program = Program([*_AS_USER, shutil.which("pgbouncer") or "/usr/sbin/pgbouncer", self.folder / "pgbouncer.ini"],
-                               dies_with_us=False)
+        self.program = Program([*_AS_USER, "setpriv", "--pdeathsig=KILL", shutil.which("pgbouncer") or "/usr/sbin/pgbouncer",
+                                self.folder / "pgbouncer.ini"], dies_with_us=False)  # it ignores SIGQUIT
         self.program.err.wait_for("process up", 30)
 
     def crash(self):
