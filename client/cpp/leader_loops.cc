@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/cpp/leader_loops.h"
 
+#include <exception>
+
 #include "absl/strings/str_cat.h"
 #include "client/cpp/dialer.h"
 #include "client/cpp/failures.h"
@@ -52,7 +54,12 @@ std::optional<absl::Status> LeaderLoops::Serve(const std::string& election,
   };
   absl::Status status = StoppedError();
   if (const auto turn = TakeTurn(election, leadership.stop_token()); turn != nullptr && leads()) {
-    status = work(leadership);
+    try {
+      status = work(leadership);
+    } catch (const std::exception& error) {
+      if (term->inherited() || leads()) throw;
+      status = absl::UnknownError(error.what());  // a lost term must not end the loop
+    }
   }
   if (term->inherited()) return ForkError();
   const bool counts = leads();

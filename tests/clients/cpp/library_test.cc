@@ -385,6 +385,17 @@ TEST_F(LockTest, LeadResignsIfTheWorkThrows) {
       absl::IsDataLoss(client_.Lead(key_, "b", [](Lock&) { return absl::DataLossError(""); })));
 }
 
+TEST_F(LockTest, LeadCampaignsAgainIfTheWorkThrowsAfterItsTerm) {
+  int terms = 0;
+  const auto work = [&](Lock& term) {
+    if (++terms > 1) return absl::OkStatus();
+    term.Release().IgnoreError();
+    throw std::runtime_error("stale token");
+  };
+  EXPECT_TRUE(client_.Lead(key_, "a", work).ok());
+  EXPECT_EQ(terms, 2);
+}
+
 TEST_F(LockTest, ASessionlessLockOutlivesItsObjectAndItsClient) {
   std::string text;
   {
