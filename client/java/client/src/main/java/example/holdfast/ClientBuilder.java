@@ -137,6 +137,9 @@ public final class ClientBuilder {
     if (addresses.isEmpty() || ttl.isZero() || connectTimeout.isZero()) {
       throw new InvalidArgumentException("a client needs an address, a positive ttl and a positive connect timeout");
     }
+    if (!namespace.matches("[a-z0-9._-]*")) {
+      throw new InvalidArgumentException("namespace may only contain a-z, 0-9, '.', '_' and '-'");
+    }
     BackgroundReleases releases = new BackgroundReleases();
     HoldfastClient client = new HoldfastClient(new Settings(
         addresses.stream().map(String::strip).toList(),

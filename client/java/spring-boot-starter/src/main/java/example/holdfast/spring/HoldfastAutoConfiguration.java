@@ -11,13 +11,16 @@ import org.springframework.boot.actuate.health.Health;
 import org.springframework.boot.actuate.health.HealthIndicator;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
-import org.springframework.boot.autoconfigure.condition.ConditionalOnExpression;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
 import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Condition;
+import org.springframework.context.annotation.ConditionContext;
+import org.springframework.context.annotation.Conditional;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.core.env.Environment;
+import org.springframework.core.type.AnnotatedTypeMetadata;
 import org.springframework.integration.support.locks.LockRegistry;
 
 /**
@@ -28,8 +31,6 @@ import org.springframework.integration.support.locks.LockRegistry;
 @ConditionalOnProperty(name = "holdfast.enabled", matchIfMissing = true)
 @EnableConfigurationProperties(HoldfastProperties.class)
 public class HoldfastAutoConfiguration {
-  private static final String HEALTH_ENABLED =
-      "${management.health.holdfast.enabled:${management.health.defaults.enabled:true}}";
   private static final int MAX_NAME_LENGTH = 32; // code points, of which any 32 fit the limit of 128 bytes
 
   @Bean
@@ -71,9 +72,19 @@ public class HoldfastAutoConfiguration {
     }
   }
 
+  /** Spring Boot's own condition is in different packages in versions 3 and 4. */
+  static class HealthEnabled implements Condition {
+    @Override
+    public boolean matches(ConditionContext context, AnnotatedTypeMetadata metadata) {
+      Environment environment = context.getEnvironment();
+      boolean byDefault = environment.getProperty("management.health.defaults.enabled", Boolean.class, true);
+      return environment.getProperty("management.health.holdfast.enabled", Boolean.class, byDefault);
+    }
+  }
+
   @Configuration(proxyBeanMethods = false)
   @ConditionalOnClass(HealthIndicator.class)
-  @ConditionalOnExpression(HEALTH_ENABLED)
+  @Conditional(HealthEnabled.class)
   static class Boot3Health {
     @Bean
     @ConditionalOnMissingBean(name = "holdfastHealthIndicator")
@@ -87,7 +98,7 @@ public class HoldfastAutoConfiguration {
 
   @Configuration(proxyBeanMethods = false)
   @ConditionalOnClass(org.springframework.boot.health.contributor.HealthIndicator.class)
-  @ConditionalOnExpression(HEALTH_ENABLED)
+  @Conditional(HealthEnabled.class)
   static class Boot4Health {
     @Bean
     @ConditionalOnMissingBean(name = "holdfastHealthIndicator")

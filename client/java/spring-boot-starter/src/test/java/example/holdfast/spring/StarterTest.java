@@ -83,7 +83,8 @@ class StarterTest extends DaemonTestBase {
 
   @Test
   void aWrongPropertyStopsTheApplicationAndIsNamed() {
-    Map.of("holdfast.namespaec=a", "holdfast.namespaec", "holdfast.ttl=1s", "ttl must be").forEach((wrong, named) -> {
+    Map.of("holdfast.namespaec=a", "holdfast.namespaec", "holdfast.ttl=1s", "ttl must be",
+        "holdfast.namespace=My Shop", "namespace may only").forEach((wrong, named) -> {
       Throwable cause = NestedExceptionUtils.getMostSpecificCause(assertThrows(Exception.class, () -> start(wrong)));
       assertTrue(cause.getMessage().contains(named), cause.toString());
     });
@@ -94,6 +95,9 @@ class StarterTest extends DaemonTestBase {
     try (var context = start(unrefreshed -> unrefreshed.registerBean(HoldfastClient.class, () -> client),
         "management.health.defaults.enabled=false")) {
       assertSame(client, context.getBean(HoldfastClient.class));
+      assertFalse(context.containsBean("holdfastHealthIndicator"));
+    }
+    try (var context = start("management.health.holdfast.enabled=off")) {
       assertFalse(context.containsBean("holdfastHealthIndicator"));
     }
     try (var context = start("holdfast.enabled=false")) {
