@@ -25,6 +25,10 @@ func (c *Client) Lead(ctx context.Context, election, value string, work func(con
 		return err
 	}
 	options = append(candidacy(value, options), func(r *request) { r.scoped, r.callerRetries = true, true })
+	// Candidates with the same owner would reenter each other's term, and all lead.
+	if r, err := newRequest(ctx, c.config.Namespace, []string{election}, options); err == nil && r.owner != "" {
+		return fmt.Errorf("%w: each term has a new owner; remove WithOwner", ErrInvalidArgument)
+	}
 	pauses, cancel := c.untilClosed(ctx)
 	defer cancel()
 	for failures := 0; ; backoff(pauses, failures, forever) {

@@ -40,3 +40,8 @@ func TestLeadWarnsOfAnOutageAndEndsWithItsContext(t *testing.T) {
 	}()
 	expect(t, client.Lead(ctx, "e", "a", func(context.Context, *Leadership) error { return nil }), context.Canceled)
 }
+
+func TestLeadRejectsAnOwner(t *testing.T) {
+	work := func(context.Context, *Leadership) error { return nil }
+	expect(t, connect(t).Lead(t.Context(), t.Name(), "a", work, WithOwner("an-owner-that-candidates-share")), ErrInvalidArgument)
+}
