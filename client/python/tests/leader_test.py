@@ -167,3 +167,15 @@ def test_asyncio_reports_the_failure_of_a_task_group_and_a_timeout(key):
             assert await client.lead(key, "a", lambda _: asyncio.sleep(0, "done")) == "done"
 
     asyncio.run(main())
+
+
+def test_an_interrupt_at_the_start_of_the_resignation_still_resigns(client, key, monkeypatch):
+    def interrupt(*_):
+        monkeypatch.undo()
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr("holdfast._leader.LeaderLoop.end", interrupt)
+    with pytest.raises(KeyboardInterrupt):
+        client.lead(key, "a", lambda *_: None)
+    client.acquire(key, wait=20).release()
+    assert client.lead(key, "b", lambda *_: "led") == "led"

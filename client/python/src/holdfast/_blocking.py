@@ -285,9 +285,14 @@ class Client(BaseClient):
                     if not loop.goes_on(term, None, cancelled=stop.is_set()):
                         return result
             finally:
-                resigning = loop.end(term)
-                if stopping:
-                    stopping.set()
+                try:
+                    resigning = loop.end(term)
+                except BaseException:  # from a signal handler; a term has no max hold that would end it
+                    loop.end(term)
+                    raise
+                finally:
+                    if stopping:
+                        stopping.set()
                 run_blocking(resigning)
 
     def observe(self, election: str) -> Generator[Leader | None, None, None]:
