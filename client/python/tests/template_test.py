@@ -71,3 +71,9 @@ def test_functions_that_would_run_after_the_release_are_rejected(client):
     for decorate, function in ((client, asyncio.sleep), (client, generator), (holdfast.aio.Client(), generator)):
         with pytest.raises(TypeError):
             decorate.synchronized("k")(function)
+
+
+@pytest.mark.parametrize("value", [[object()], {"a": object()}, "text".upper, lambda: None, {"a", "b"}])
+def test_a_value_whose_text_differs_between_processes_is_rejected(client, key, value):
+    with pytest.raises(holdfast.InvalidArgumentError, match="differs in each process"):
+        client.synchronized(key + "{argument}")(lambda argument: None)(value)

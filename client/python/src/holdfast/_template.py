@@ -11,6 +11,7 @@ from . import _host
 from .errors import InvalidArgumentError
 
 _ROOT = re.compile(r"[^.\[]*")
+_ADDRESS = re.compile(r" at 0x[0-9a-fA-F]+>")
 
 
 class _Formatter(string.Formatter):
@@ -22,6 +23,10 @@ class _Formatter(string.Formatter):
                 f"{{{field_name}}} is a {kind.__name__}, whose text is its address and differs in each process; "
                 f"name an attribute, such as {{{field_name}.id}}"
             )
+        if isinstance(value, (set, frozenset)):
+            raise InvalidArgumentError(f"{{{field_name}}} is a set, whose order differs in each process; sort it")
+        if not isinstance(value, (str, bytes)) and _ADDRESS.search(str(value)):
+            raise InvalidArgumentError(f"the text of {{{field_name}}} has an address, which differs in each process")
         return value, used
 
 
