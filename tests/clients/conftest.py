@@ -2,7 +2,6 @@
 """Fixtures: one driver for each language in LANGS, and fresh daemons and clients for each test."""
 
 import contextlib
-import tempfile
 
 import pytest
 
@@ -12,23 +11,14 @@ from support.daemon import Daemon
 from support.lossy_proxy import LossyProxy
 from support.redis_server import RedisServer
 
+pytest_plugins = ["support.fixtures"]
+
 
 @pytest.fixture(scope="session", params=LANGUAGES)
 def driver(request):
     running = Driver(request.param)
     yield running
     running.close()
-
-
-@pytest.fixture
-def stack():
-    with contextlib.ExitStack() as exits:
-        yield exits
-
-
-@pytest.fixture
-def folder(stack):
-    return stack.enter_context(tempfile.TemporaryDirectory(prefix="holdfast-"))
 
 
 @pytest.fixture

@@ -2,23 +2,13 @@
 """Fixtures: a fresh daemon and counter for each test."""
 
 import contextlib
-import tempfile
 
 import pytest
 
 from harness import Counter
 from support.daemon import Daemon
 
-
-@pytest.fixture
-def stack():
-    with contextlib.ExitStack() as exits:
-        yield exits
-
-
-@pytest.fixture
-def folder(stack):
-    return stack.enter_context(tempfile.TemporaryDirectory(prefix="holdfast-"))
+pytest_plugins = ["support.fixtures"]
 
 
 @pytest.fixture
