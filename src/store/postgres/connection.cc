@@ -18,6 +18,8 @@
 namespace holdfast::postgres {
 namespace {
 
+constexpr char kPreparedName[] = "holdfast";
+
 std::string OneLine(const char* text) {
   return absl::StrJoin(
       absl::StrSplit(absl::NullSafeStringView(text), absl::ByAnyChar(" \t\n"), absl::SkipEmpty()),
@@ -39,9 +41,10 @@ absl::Status StatusOfError(const PGresult* error) {
         "synchronous standby does; holdfast doctor names it");
   }
   // Our own request to register again; a lost connection or a shutdown; a server that has become a
-  // standby behind a pooler; a dropped schema.
+  // standby behind a pooler; a dropped schema, which a prepared statement reports as an internal
+  // error.
   for (const absl::string_view prefix :
-       {"HF002", "08", "57P", "25006", "0A000", "3F000", "42P01"}) {
+       {"HF002", "08", "57P", "25006", "0A000", "3F000", "42P01", "XX000"}) {
     if (absl::StartsWith(state, prefix)) return absl::UnavailableError(message);
   }
   return absl::FailedPreconditionError(message);
@@ -141,7 +144,8 @@ absl::Status Connection::WhyBroken() const {
 
 void Connection::Send(const Statement& statement) {
   busy_ = true;
-  if (!statement.SendOn(connection_)) broken_ = WhyBroken();
+  const char* const prepared = statement.sql() == prepared_sql_ ? kPreparedName : nullptr;
+  if (!statement.SendOn(connection_, prepared)) broken_ = WhyBroken();
   has_output_ = !broken_.ok() || PQflush(connection_) != 0;
 }
 
@@ -186,6 +190,13 @@ absl::StatusOr<Rows> Connection::Wait(absl::Duration timeout) {
 absl::StatusOr<Rows> Connection::Run(const Statement& statement, absl::Duration timeout) {
   Send(statement);
   return Wait(timeout);
+}
+
+absl::Status Connection::Prepare(const std::string& sql, absl::Duration timeout) {
+  if (PQsendPrepare(connection_, kPreparedName, sql.c_str(), 0, nullptr) == 0) return WhyBroken();
+  busy_ = true;
+  prepared_sql_ = sql;
+  return Wait(timeout).status();
 }
 
 std::string Connection::server() const {

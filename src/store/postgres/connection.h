@@ -49,6 +49,9 @@ class Connection {
   // These block.
   absl::StatusOr<Rows> Wait(absl::Duration timeout);
   absl::StatusOr<Rows> Run(const Statement& statement, absl::Duration timeout);
+  // Saves the server parsing this one text each time. Not through a pooler, which may run the next
+  // statement on another connection.
+  absl::Status Prepare(const std::string& sql, absl::Duration timeout);
 
   // "host:port"
   std::string server() const;
@@ -63,6 +66,7 @@ class Connection {
   absl::Status WhyBroken() const;
 
   PGconn* const connection_;
+  std::string prepared_sql_;
   bool busy_ = false;
   bool has_output_ = false;
   bool notified_ = false;

@@ -69,9 +69,7 @@ versioned::Snapshot SnapshotOf(int64_t revision, std::string value, int64_t age_
 
 Exchange::Exchange(const std::string& schema, Registration* registration,
                    versioned::ServiceListener* listener)
-    : sql_(InSchema(CallText("holdfast.exchange", /*inputs=*/24, /*outputs=*/11), schema)),
-      registration_(*registration),
-      listener_(*listener) {}
+    : sql_(ExchangeCall(schema)), registration_(*registration), listener_(*listener) {}
 
 void Exchange::Commit(versioned::Change change, versioned::OnReply on_reply) {
   std::string name = RowName(change.name);

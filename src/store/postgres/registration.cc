@@ -59,6 +59,8 @@ absl::Status Register(const std::string& schema, bool recent, Session& session) 
   Registration& known = session.registration;
   absl::Status status = session.pooled ? absl::OkStatus() : PrepareDirect(connection, known.daemon);
   if (status.ok()) status = PrepareSchema(connection, schema, facts->has_schema);
+  if (status.ok() && !session.pooled)
+    status = connection.Prepare(ExchangeCall(schema), kResponseTimeout);
   if (!status.ok()) return status;
 
   const absl::StatusOr<Rows> row = connection.Run(

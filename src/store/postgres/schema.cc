@@ -6,6 +6,7 @@
 #include "absl/strings/substitute.h"
 #include "src/store/postgres/embedded_sql.h"
 #include "src/store/postgres/postgres_url.h"
+#include "src/store/postgres/statement.h"
 
 namespace holdfast::postgres {
 namespace {
@@ -30,6 +31,10 @@ std::string Definitions(const std::string& schema) {
 
 std::string InSchema(absl::string_view sql, const std::string& schema) {
   return absl::StrReplaceAll(sql, {{"holdfast.", absl::StrCat(Identifier(schema), ".")}});
+}
+
+std::string ExchangeCall(const std::string& schema) {
+  return InSchema(CallText("holdfast.exchange", /*inputs=*/24, /*outputs=*/11), schema);
 }
 
 std::string SchemaScript(const std::string& schema) {

@@ -57,7 +57,7 @@ std::string CallText(absl::string_view procedure, int inputs, int outputs) {
   return text + ")";
 }
 
-bool Statement::SendOn(PGconn* connection) const {
+bool Statement::SendOn(PGconn* connection, const char* prepared) const {
   std::vector<const char*> values;
   std::vector<int> lengths;
   for (const std::string& value : values_) {
@@ -65,8 +65,13 @@ bool Statement::SendOn(PGconn* connection) const {
     lengths.push_back(static_cast<int>(value.size()));
   }
   const std::vector<int> formats(values.size(), kBinary);
-  return PQsendQueryParams(connection, sql_.c_str(), static_cast<int>(values.size()), types_.data(),
-                           values.data(), lengths.data(), formats.data(), kBinary) == 1;
+  const int count = static_cast<int>(values.size());
+  if (prepared != nullptr) {
+    return PQsendQueryPrepared(connection, prepared, count, values.data(), lengths.data(),
+                               formats.data(), kBinary) == 1;
+  }
+  return PQsendQueryParams(connection, sql_.c_str(), count, types_.data(), values.data(),
+                           lengths.data(), formats.data(), kBinary) == 1;
 }
 
 void Statement::Add(bool value) {

@@ -26,8 +26,9 @@ class Statement {
     (Add(arguments), ...);
   }
 
-  // It is sent unnamed, because a pooler may run the next statement on another connection.
-  bool SendOn(PGconn* connection) const;
+  const std::string& sql() const { return sql_; }
+  // `prepared` is the name under which the connection has prepared the text, or null.
+  bool SendOn(PGconn* connection, const char* prepared) const;
 
  private:
   void Add(bool value);

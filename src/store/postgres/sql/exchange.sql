@@ -5,6 +5,9 @@
 -- A daemon gives up a connection after 3 s without a response. Lock waits end before that, or each
 -- attempt would leave a waiting backend behind. Statistics of such small tables favour sequential
 -- scans, which dead rows make slow, so the planner is told to use the indexes.
+--
+-- Starting a query costs as much as writing a row, and PERFORM starts one. So the common path uses
+-- expressions where it can.
 
 -- Changes with a restart, a failover and a restore, which a pooler hides from its clients.
 CREATE FUNCTION holdfast.server_id() RETURNS text LANGUAGE sql STABLE AS $$
@@ -22,14 +25,20 @@ BEGIN
   RETURN coalesce(substring(names FROM '(?i)^ *(?:ANY|FIRST)? *([0-9]+) *[(]'), '1');
 END $$;
 
-CREATE FUNCTION holdfast.begin_durable(p_required_standbys bigint) RETURNS void LANGUAGE plpgsql AS $$
+-- Makes the transaction's commit wait for the disk. Returns whether it also waits for a standby.
+CREATE FUNCTION holdfast.begin_durable(p_required_standbys bigint) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  standbys bigint := holdfast.synchronous_standbys();
+  setting text;
 BEGIN
-  IF holdfast.synchronous_standbys() < p_required_standbys THEN
+  IF standbys < p_required_standbys THEN
     RAISE EXCEPTION '--replication=acked:% needs that many standbys in synchronous_standby_names',
       p_required_standbys;
   END IF;
+  setting := set_config('synchronous_commit', 'on', true);
   -- The daemon must see the warning about a cancelled wait for a standby.
-  PERFORM set_config('synchronous_commit', 'on', true), set_config('client_min_messages', 'warning', true);
+  setting := set_config('client_min_messages', 'warning', true);
+  RETURN standbys > 0;
 END $$;
 
 -- Compare-and-swap of each record that `results` has as -1; an empty value removes it. Its result becomes
@@ -43,13 +52,16 @@ CREATE FUNCTION holdfast.write_records(
 ) LANGUAGE plpgsql AS $$
 DECLARE
   n integer := cardinality(p_names);
-  drawn bigint[] := ARRAY(SELECT nextval('holdfast.revisions') FROM generate_series(1, n));
+  drawn bigint[];
   k integer;
   action text;
   redrawn bigint;
   deleted bytea[];
   updated integer[];
 BEGIN
+  FOR i IN 1 .. n LOOP
+    drawn[i] := nextval('holdfast.revisions');
+  END LOOP;
   IF 0 = ANY (p_expected) THEN
     FOR k IN
       INSERT INTO holdfast.records
@@ -95,16 +107,14 @@ BEGIN
 
   -- A daemon that has drawn revisions meanwhile may have created and removed one of the new records,
   -- with greater tokens than these.
-  IF 0 = ANY (p_expected) THEN
-    IF (SELECT last_value FROM holdfast.revisions) <> drawn[1] + n - 1 THEN
-      FOR k, redrawn IN
-        UPDATE holdfast.records SET revision = nextval('holdfast.revisions') FROM generate_series(1, n) i
-        WHERE results[i] > 0 AND p_expected[i] = 0 AND p_values[i] <> '' AND name = p_names[i]
-        RETURNING i, revision
-      LOOP
-        results[k] := redrawn;
-      END LOOP;
-    END IF;
+  IF 0 = ANY (p_expected) AND pg_sequence_last_value('holdfast.revisions') IS DISTINCT FROM drawn[1] + n - 1 THEN
+    FOR k, redrawn IN
+      UPDATE holdfast.records SET revision = nextval('holdfast.revisions') FROM generate_series(1, n) i
+      WHERE results[i] > 0 AND p_expected[i] = 0 AND p_values[i] <> '' AND name = p_names[i]
+      RETURNING i, revision
+    LOOP
+      results[k] := redrawn;
+    END LOOP;
   END IF;
 END $$;
 
@@ -147,18 +157,20 @@ CREATE FUNCTION holdfast.write_batch(
 ) LANGUAGE plpgsql
 SET lock_timeout = '2s' SET jit = off SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off AS $$
+DECLARE
+  waits_for_standby boolean;
 BEGIN
   SELECT s.last_join, EXISTS (SELECT FROM holdfast.sessions WHERE listens_until > now())
   INTO last_join, audience
-  FROM holdfast.state s, holdfast.sessions c, holdfast.daemons d
+  FROM holdfast.state s, holdfast.sessions c
   WHERE s.version = 1 AND s.incarnation = p_incarnation
-    AND c.daemon = p_daemon AND c.server = holdfast.server_id()
-    AND d.id = p_daemon AND d.serial BETWEEN p_acked AND p_serial;
+    AND c.daemon = p_daemon AND c.server = holdfast.server_id();
   IF FOUND AND p_serial > p_acked THEN
-    PERFORM holdfast.begin_durable(p_required_standbys);
-    UPDATE holdfast.daemons
-    SET serial = p_serial, seen_at = now(), synchronous = holdfast.synchronous_standbys() > 0
-    WHERE id = p_daemon AND serial < p_serial;
+    waits_for_standby := holdfast.begin_durable(p_required_standbys);
+    UPDATE holdfast.daemons SET serial = p_serial, seen_at = now(), synchronous = waits_for_standby
+    WHERE id = p_daemon AND serial >= p_acked AND serial < p_serial;
+  ELSIF FOUND THEN
+    PERFORM FROM holdfast.daemons WHERE id = p_daemon AND serial = p_serial;
   END IF;
   IF NOT FOUND THEN
     RAISE EXCEPTION 'the server has restarted or failed over, or has dropped this daemon''s registration'
