@@ -48,7 +48,7 @@ MUTANTS = [
 ]
 
 # Rules of the failover protocol, each removed as a whole: (name, the search's arguments, [(file, original text, replacement)]).
-# The random search on real servers must find two holders. The seeds are among those of `make torture`.
+# The random search on real servers must find two holders. Most cases are among those of `make torture`; rare ones have their own steps.
 ANY_ORIGIN = ("grace_rule.lua", "if facts.origin == 'elsewhere' then", "if false then")
 REMOVED_RULES = [
     ("failback", ("sentinel", "--seeds=99,131,151"), [
@@ -56,7 +56,8 @@ REMOVED_RULES = [
         ("grace_rule.lua", "facts.early and facts.grace > now", "facts.early"),
         ("grace_rule.lua", "  elseif facts.doubt then", "  elseif false then"),
         ANY_ORIGIN]),
-    ("permit-reclaim", ("sentinel", "--seeds=12"), [
+    # Daemons repeat lost releases, so about one sequence in ten meets a stale permit. Even seeds have one replica.
+    ("permit-reclaim", ("address", f"--seeds={','.join(map(str, range(2, 50, 2)))}", "--steps=lag:1:2,crash:0:3", "--only=permit2"), [
         ("reclaim.lua", "(lock.mode == MODE_PERMIT or lock.mode == MODE_SHARED and", "(lock.mode ~= MODE_EXCLUSIVE and")]),
     ("second-failover", ("address", "--seeds=33"), [
         ("grace_rule.lua", " or facts.grace > now and 'the previous primary was still in a grace period'", ""),

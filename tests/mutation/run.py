@@ -59,7 +59,7 @@ def overlap_in(arguments):
         _, output = run_test(["/usr/bin/python3", "-B", COPY / "tests/torture/search/run", *arguments, "--no-shrink"])
         if not re.search(r"^\d+ passed", output, re.MULTILINE):
             sys.exit(output)
-        if found := re.findall(r"^(\w+ \d+): FAILED \([^)]*(?:overlap|permits)", output, re.MULTILINE):
+        if found := re.findall(r"^(\S+ \d+): FAILED \([^)]*(?:overlap|permits)", output, re.MULTILINE):
             return ", ".join(found)
     return None
 

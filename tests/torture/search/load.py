@@ -20,7 +20,7 @@ STOPPING = 1.5  # how long work goes on after the client is notified of a loss
 NOT_RESUMED = "not kept by a resume"
 TAGS = ("b", "c", "a")  # one hash slot on each of three shards
 _RIVAL_DELAY = 12  # in ticks
-_KINDS = ("mutex", "permit1", "mutex", "rw", "permit2")
+KINDS = ("mutex", "permit1", "mutex", "rw", "permit2")
 
 
 @dataclass
@@ -56,9 +56,10 @@ def tag_of(key):
 
 
 class Load:
-    def __init__(self, fleet, lease, seed, *, sticky):
-        """With `sticky`, a lock stays with the daemon that granted it for as long as that daemon runs."""
+    def __init__(self, fleet, lease, seed, *, sticky, only):
+        """With `sticky`, a lock stays with the daemon that granted it for as long as that daemon runs. `only` is one of KINDS, or None."""
         self.fleet, self.lease, self.sticky = fleet, lease, sticky
+        self._kinds = (only,) if only else KINDS
         self.uses, self.lost = [], []
         self.stop = threading.Event()
         self._began = boot_now()
@@ -84,7 +85,7 @@ class Load:
         newest = int((boot_now() - self._began) / KEY_INTERVAL)
         ages = {chance.randrange(6 if n % 2 else int(2 * self.lease / KEY_INTERVAL)) for n in range(count)}
         for number in (newest - age for age in ages if age <= newest):
-            kind, tag = _KINDS[number % len(_KINDS)], (*TAGS, None)[number % (len(TAGS) + 1)]
+            kind, tag = self._kinds[number % len(self._kinds)], (*TAGS, None)[number % (len(TAGS) + 1)]
             key = f"{{{tag}}}{kind}-{number}" if tag else f"{kind}-{number}"
             if kind.startswith("permit"):
                 yield key, {"mode": types_pb2.MODE_PERMIT, "limit": int(kind[-1])}

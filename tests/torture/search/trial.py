@@ -81,7 +81,7 @@ def _await_grants(load, timeline, seconds):
     return timeline.run(seconds, until=lambda: set(TAGS) <= {tag_of(use.key) for use in load.uses if use.sent > since})
 
 
-def run(topology, seed, sequence, *, sticky):
+def run(topology, seed, sequence, *, sticky, only):
     timeline, result, store_steps = Timeline(), Result(), []
     with ExitStack() as stack:
         folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="holdfast-"))
@@ -89,7 +89,7 @@ def run(topology, seed, sequence, *, sticky):
         store.start(seed, LEASE)
         fleet = stack.enter_context(closing(Fleet(store.url, LEASE, folder, timeline, getattr(store, "daemon_options", ()))))
         fleet.start()
-        with closing(Load(fleet, LEASE, seed, sticky=sticky)) as load, closing(OutageMonitor(store)) as outages:
+        with closing(Load(fleet, LEASE, seed, sticky=sticky, only=only)) as load, closing(OutageMonitor(store)) as outages:
             assert _await_grants(load, timeline, 30), "no lock is granted before the first operation"
             store.on_load()
             timeline.run(1.5)
