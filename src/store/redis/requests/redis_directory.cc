@@ -41,8 +41,9 @@ RedisDirectory::RedisDirectory(KeyLayout layout, std::function<Connection*()> co
     : layout_(std::move(layout)),
       connection_(std::move(connection)),
       on_error_(std::move(on_error)) {
+  const absl::string_view source(scripts::kDirectory.data(), scripts::kDirectory.size());
   AppendFilledIn(
-      {scripts::kDirectory.data(), scripts::kDirectory.size()},
+      Link({"directory"}, {{"directory", source}}).front(),
       {{"MAX_ENTRIES", absl::StrCat(kMaxEntries)}, {"MAX_LOG_BYTES", absl::StrCat(kMaxLogBytes)}},
       &script_);
 }

@@ -3,6 +3,8 @@
 
 #include <algorithm>
 #include <string_view>
+#include <utility>
+#include <vector>
 
 #include "src/store/redis/embedded_scripts.h"
 #include "src/store/redis/protocol/codec.h"
@@ -22,14 +24,15 @@ ModuleSources AllModules() {
 const std::string& Linked(std::string_view script) {
   static const auto* const kLinked = [] {
     const ModuleSources modules = AllModules();
+    const std::vector<absl::string_view> names = {
+        "apply",   "apply_general", "acquire_one",     "release_one",
+        "handoff", "renew_batch",   "renew_migrating", "inspect",
+        "force",   "beat",          "watch",           "registry",
+        "open",    "end_grace",     "check_shard",     "open_slot",
+        "meet",    "redisson"};
+    std::vector<std::string> texts = Link(names, modules);
     auto* const linked = new absl::flat_hash_map<absl::string_view, std::string>;
-    for (const std::string_view source :
-         {scripts::kApply, scripts::kApplyGeneral, scripts::kAcquireOne, scripts::kReleaseOne,
-          scripts::kHandoff, scripts::kRenewBatch, scripts::kRenewMigrating, scripts::kInspect,
-          scripts::kForce, scripts::kBeat, scripts::kWatch, scripts::kRegistry, scripts::kOpen,
-          scripts::kEndGrace, scripts::kCheckShard, scripts::kOpenSlot, scripts::kMeet}) {
-      (*linked)[View(source)] = Link(View(source), modules);
-    }
+    for (size_t i = 0; i < names.size(); ++i) (*linked)[modules.at(names[i])] = std::move(texts[i]);
     return linked;
   }();
   return kLinked->at(View(script));
@@ -61,7 +64,7 @@ void ScriptSet::Build(const ServerInfo& server, Scope scope, const ScriptSizes& 
     std::string text(shebang);
     if (unprefixed_) {
       text += "local redis = (function()\n";
-      AppendFilledIn(View(scripts::kRedisson), words, &text);
+      AppendFilledIn(Linked(scripts::kRedisson), words, &text);
       text += "end)()\n";
     }
     AppendFilledIn(Linked(source), words, &text);

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
+#include <deque>
 #include <map>
 #include <optional>
 #include <utility>
@@ -14,8 +15,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "absl/strings/strip.h"
-#include "absl/types/span.h"
+#include "src/store/redis/scripting/lua_chunk.h"
 
 namespace holdfast::redis {
 namespace {
@@ -63,11 +63,6 @@ std::string FilledIn(absl::string_view line, const WordTexts& words) {
   return out;
 }
 
-[[noreturn]] void DieOf(absl::string_view fault, absl::string_view name) {
-  std::fprintf(stderr, "%s\n", absl::StrCat("a script ", fault, ": ", name).c_str());
-  std::abort();
-}
-
 // The lines of `source` that have code, without their comments.
 std::vector<absl::string_view> CodeLines(absl::string_view source) {
   std::vector<absl::string_view> lines;
@@ -82,150 +77,241 @@ std::vector<absl::string_view> CodeLines(absl::string_view source) {
   return lines;
 }
 
-// Removes the name that `rest` begins with, and returns it. It may be empty.
-absl::string_view ConsumeName(absl::string_view& rest) {
-  const auto length = std::ranges::find_if_not(rest, IsPartOfName) - rest.begin();
-  const absl::string_view name = rest.substr(0, static_cast<size_t>(length));
-  rest.remove_prefix(name.size());
-  return name;
-}
+struct Function;
+// What a module returns, by name. A single function has the empty name.
+using Exports = std::map<absl::string_view, const Function*>;
 
-// What a name in a source stands for. A module that returns a function has it under the empty name.
-struct Reference {
-  absl::string_view module;
-  absl::string_view function;
+struct File {
+  LuaChunk chunk;
+  // The variables that linking removes, by the tokens that declare them.
+  std::map<size_t, Exports> bindings;
+  std::optional<Exports> exports;  // unset while it is being loaded
+
+  absl::string_view Text(size_t token) const { return chunk.tokens[token].text; }
+  bool IsGlobal(size_t token, absl::string_view name) const {
+    return Text(token) == name && chunk.tokens[token].declaration == LuaToken::kGlobal;
+  }
+  // Whether the tokens from `at` on begin like `pattern`, in which "" stands for any.
+  bool Matches(size_t at, std::initializer_list<absl::string_view> pattern) const {
+    return at + pattern.size() < chunk.tokens.size() &&
+           std::ranges::all_of(
+               pattern, [&](absl::string_view text) { return Text(at++) == text || text.empty(); });
+  }
 };
-// The modules and functions that a piece of code sees, by their names there.
-using Scope = absl::flat_hash_map<absl::string_view, Reference>;
-
-// Reads `local name = require('module')`, which `.function` may follow.
-std::optional<std::pair<absl::string_view, Reference>> ParseRequire(absl::string_view line) {
-  if (!absl::ConsumePrefix(&line, "local ")) return std::nullopt;
-  const absl::string_view name = ConsumeName(line);
-  if (!absl::ConsumePrefix(&line, " = require('")) return std::nullopt;
-  Reference reference = {ConsumeName(line), ""};
-  if (!absl::ConsumePrefix(&line, "')")) return std::nullopt;
-  if (absl::ConsumePrefix(&line, ".")) reference.function = ConsumeName(line);
-  if (!line.empty()) return std::nullopt;
-  return std::pair(name, reference);
-}
 
 struct Function {
+  const File* file = nullptr;
   std::vector<absl::string_view> parameters;
-  std::string body;
-  Scope scope;
+  LuaRange body;
 };
-using Module = std::map<absl::string_view, Function>;
 
-Module ParseModule(absl::string_view module, absl::string_view source) {
-  Module functions;
-  Scope scope;
-  Function* open = nullptr;  // whose `end` is still to come
-  for (absl::string_view line : CodeLines(source)) {
-    if (open != nullptr && line == "end") {
-      open = nullptr;
-    } else if (open != nullptr) {
-      absl::StrAppend(&open->body, line, "\n");
-    } else if (const auto required = ParseRequire(line)) {
-      scope.insert(*required);
-    } else if (absl::ConsumePrefix(&line, "local function ") ||
-               absl::ConsumePrefix(&line, "return function")) {
-      const absl::string_view name = ConsumeName(line);
-      const size_t close = line.find(')');
-      if (close == line.npos || absl::StrContains(line.substr(0, close), "...")) {
-        DieOf("has parameters that cannot be linked", line);
-      }
-      scope[name] = {module, name};
-      open = &functions[name];
-      open->parameters = absl::StrSplit(line.substr(1, close - 1), ", ", absl::SkipEmpty());
-      open->scope = scope;
-      absl::string_view body = line.substr(close + 1);
-      if (absl::ConsumeSuffix(&body, " end"))
-        std::exchange(open, nullptr)->body = {body.begin(), body.end()};
-    } else if (!absl::StartsWith(line, "return {")) {
-      DieOf("requires a module that has more than functions", line);
+// Refuses the names whose meaning linking or filling in would change.
+void CheckNames(const LuaChunk& chunk) {
+  for (size_t i = 0; i < chunk.tokens.size(); ++i) {
+    const absl::string_view name = chunk.tokens[i].text;
+    const bool is_global = chunk.tokens[i].declaration == LuaToken::kGlobal;
+    if (IsWord(name) && !is_global) {
+      chunk.Refuse(i, absl::StrCat("names in capitals are reserved for constants: ", name));
+    }
+    if (name.size() > 1 && name.back() == '_') {
+      chunk.Refuse(i, absl::StrCat("names that end in _ are reserved for the linker: ", name));
+    }
+    if (is_global && (name == "getfenv" || name == "setfenv")) {
+      chunk.Refuse(i, absl::StrCat("linked functions share one environment: ", name));
     }
   }
-  return functions;
 }
 
-class Linker {
- public:
-  explicit Linker(const ModuleSources& sources) : sources_(sources) {}
+// Reads the variable at token `*at`, which is one of the bindings, and the `.name` that may follow.
+const Function& ConsumeFunction(const File& file, size_t* at) {
+  const size_t variable = (*at)++;
+  absl::string_view field;
+  if (file.Text(*at) == ".") {
+    field = file.Text(*at + 1);
+    *at += 2;
+  }
+  const auto binding = file.bindings.find(file.chunk.tokens[variable].declaration);
+  if (binding == file.bindings.end() || !binding->second.contains(field)) {
+    file.chunk.Refuse(variable, absl::StrCat("not a function that can be linked: ",
+                                             file.Text(variable), field.empty() ? "" : ".", field));
+  }
+  return *binding->second.at(field);
+}
 
-  std::string Link(absl::string_view script) {
-    std::string text;
-    Scope scope;
-    size_t statement = 0;  // where the latest top-level statement begins
-    size_t linked_at = 0;  // in front of the first one that needs it, so a fast path goes without
-    for (const absl::string_view line : CodeLines(script)) {
-      const absl::string_view word = line.substr(0, line.find(' '));
-      if (word == "local" || word == "if" || word == "for" || word == "return") {
-        statement = text.size();
-      }
-      if (linked_.empty()) linked_at = statement;
-      const auto required = ParseRequire(line);
-      if (!required.has_value()) {
-        absl::StrAppend(&text, Resolved(line, scope), "\n");
-      } else if (required->second.function.empty()) {
-        scope.insert(*required);
-      } else {
-        const Function& copy = Find(required->second);
-        absl::StrAppend(&text, "local function ", required->first, "(",
-                        absl::StrJoin(copy.parameters, ", "), ")\n",
-                        Resolved(copy.body, copy.scope), "\nend\n");
-      }
+// Parses each module once.
+class ModuleLoader {
+ public:
+  explicit ModuleLoader(const ModuleSources& sources) : sources_(sources) {}
+
+  File Parse(absl::string_view name) const {
+    File file = {ParseLua(name, sources_.at(name)), {}, std::nullopt};
+    CheckNames(file.chunk);
+    return file;
+  }
+
+  // If the statement is `local name = require('module')`, which `.function` may follow, returns
+  // what the name stands for.
+  std::optional<Exports> Required(const File& file, LuaRange statement) {
+    const size_t at = statement.begin;
+    const size_t size = statement.end - at;
+    const bool has_field = size == 9 && file.Text(at + 7) == ".";
+    if ((size != 7 && !has_field) || !file.Matches(at, {"local", "", "=", "", "(", "", ")"}) ||
+        !file.IsGlobal(at + 3, "require") || !IsQuote(file.Text(at + 5)[0])) {
+      return std::nullopt;
     }
-    return linked_.empty() ? text : text.insert(linked_at, LinkedFunction());
+    const absl::string_view name = file.Text(at + 5).substr(1, file.Text(at + 5).size() - 2);
+    if (!sources_.contains(name)) file.chunk.Refuse(at, absl::StrCat("unknown module: ", name));
+    const std::optional<Exports>& exports = Load(name).exports;
+    if (!exports.has_value()) file.chunk.Refuse(at, absl::StrCat("circular require: ", name));
+    if (!has_field) return exports;
+    const auto function = exports->find(file.Text(at + 8));
+    if (function == exports->end()) {
+      file.chunk.Refuse(at, absl::StrCat(name, " does not export ", file.Text(at + 8)));
+    }
+    return Exports{{"", function->second}};
   }
 
  private:
-  const Function& Find(const Reference& reference) {
-    const auto source = sources_.find(reference.module);
-    if (source == sources_.end()) DieOf("requires an unknown module", reference.module);
-    const auto [module, is_new] = modules_.try_emplace(reference.module);
-    if (is_new) module->second = ParseModule(reference.module, source->second);
-    const auto function = module->second.find(reference.function);
-    if (function == module->second.end()) {
-      DieOf("uses an unknown function", absl::StrCat(reference.module, ".", reference.function));
+  const File& Load(absl::string_view name) {
+    if (const auto known = modules_.find(name); known != modules_.end()) return known->second;
+    File& file = modules_.emplace(name, Parse(name)).first->second;
+    Exports exports;
+    for (const auto [at, end] : file.chunk.statements) {
+      if (auto required = Required(file, {at, end})) {
+        file.bindings[at + 1] = *std::move(required);
+      } else if (file.Matches(at, {"local", "function"}) && file.Text(end - 1) == "end") {
+        file.bindings[at + 2] = {{"", AddFunction(file, {at + 4, end - 1})}};
+      } else if (file.Matches(at, {"return", "function"}) && IsOneFunction(file, {at + 1, end})) {
+        exports[""] = AddFunction(file, {at + 3, end - 1});
+      } else if (file.Matches(at, {"return", "{"})) {
+        exports = ExportTable(file, {at + 2, end - 1});
+      } else {
+        file.chunk.Refuse(at, "a module may only require modules, and define and return functions");
+      }
     }
-    return function->second;
+    file.exports = std::move(exports);
+    return file;
   }
 
-  size_t NumberOf(const Reference& reference) {
-    const Function* const function = &Find(reference);
-    const auto number = static_cast<size_t>(std::ranges::find(linked_, function) - linked_.begin());
-    if (number == linked_.size()) linked_.push_back(function);
+  // Whether the `end` of the function that `range` begins with is its last token.
+  static bool IsOneFunction(const File& file, LuaRange range) {
+    int depth = 0;
+    for (size_t at = range.begin; at < range.end; ++at) {
+      const absl::string_view text = file.Text(at);
+      if (text == "function" || text == "do" || text == "if") ++depth;
+      if (text == "end" && --depth == 0) return at + 1 == range.end;
+    }
+    return false;
+  }
+
+  // `range` has what is between the opening parenthesis and `end`.
+  const Function* AddFunction(const File& file, LuaRange range) {
+    Function& function = functions_.emplace_back();
+    size_t at = range.begin;
+    for (; file.Text(at) != ")"; ++at) {
+      if (file.Text(at) == "...") file.chunk.Refuse(at, "a module's function cannot take ...");
+      if (file.Text(at) != ",") function.parameters.push_back(file.Text(at));
+    }
+    function.file = &file;
+    function.body = {at + 1, range.end};
+    return &function;
+  }
+
+  static Exports ExportTable(const File& file, LuaRange fields) {
+    Exports exports;
+    for (size_t at = fields.begin; at < fields.end;) {
+      if (!file.Matches(at, {"", "="})) file.chunk.Refuse(at, "an export must be name = function");
+      const absl::string_view name = file.Text(at);
+      at += 2;
+      exports[name] = &ConsumeFunction(file, &at);
+      if (file.Text(at) == ",") ++at;
+    }
+    return exports;
+  }
+
+  const ModuleSources& sources_;
+  std::map<absl::string_view, File> modules_;
+  std::deque<Function> functions_;
+};
+
+// Links one script.
+class Linker {
+ public:
+  Linker(absl::string_view script, ModuleLoader* loader)
+      : loader_(*loader), script_(loader->Parse(script)) {}
+
+  std::string Link() {
+    std::string text;
+    size_t linked_at = 0;  // in front of the first statement that needs it, so a fast path has none
+    for (const LuaRange statement : script_.chunk.statements) {
+      if (linked_.empty()) linked_at = text.size();
+      auto required = loader_.Required(script_, statement);
+      if (!required.has_value()) {
+        absl::StrAppend(&text, Resolved(script_, statement), "\n");
+      } else if (script_.Text(statement.end - 1) == ")") {
+        script_.bindings[statement.begin + 1] = *std::move(required);
+      } else {
+        const Function& copy = *required->at("");
+        absl::StrAppend(&text, "local function ", script_.Text(statement.begin + 1), "(",
+                        absl::StrJoin(copy.parameters, ", "), ")\n",
+                        Resolved(*copy.file, copy.body), "\nend\n");
+      }
+    }
+    if (!linked_.empty()) text.insert(linked_at, LinkedFunction());
+    CheckGlobals();
+    return text;
+  }
+
+ private:
+  // The modules' code ends up in the scope of the script's top-level variables.
+  void CheckGlobals() const {
+    for (const size_t local : script_.chunk.locals) {
+      const auto user = globals_.find(script_.Text(local));
+      if (user == globals_.end() || script_.bindings.contains(local)) continue;
+      script_.chunk.Refuse(local, absl::StrCat("the local ", user->first, " hides a global that ",
+                                               user->second, ".lua uses"));
+    }
+  }
+
+  size_t NumberOf(const Function& function) {
+    const auto number =
+        static_cast<size_t>(std::ranges::find(linked_, &function) - linked_.begin());
+    if (number == linked_.size()) linked_.push_back(&function);
     return number;
   }
 
-  // Returns `code` with calls of linked_ in place of those of the functions in `scope`.
-  std::string Resolved(absl::string_view code, const Scope& scope) {
+  // Returns the code in `range`, with calls of linked_ in place of those of the file's bindings.
+  std::string Resolved(const File& file, LuaRange range) {
     std::string text;
-    while (!code.empty()) {
-      const absl::string_view piece = code.substr(0, PieceLength(code));
-      code.remove_prefix(piece.size());
-      const bool is_field = (text.ends_with('.') && !text.ends_with("..")) || text.ends_with(':') ||
-                            absl::StartsWith(code, " = ");
-      if (piece == "require" && !is_field)
-        DieOf("has a misplaced require", code.substr(0, code.find('\n')));
-      const auto known = is_field ? scope.end() : scope.find(piece);
-      if (known == scope.end()) {
-        text.append(piece.data(), piece.size());
-        continue;
+    for (size_t at = range.begin; at < range.end;) {
+      const LuaToken& token = file.chunk.tokens[at];
+      if (file.IsGlobal(at, "require")) {
+        file.chunk.Refuse(at, "require must be a top-level `local name = require('module')`");
       }
-      Reference reference = known->second;
-      if (absl::ConsumePrefix(&code, ".")) reference.function = ConsumeName(code);
-      if (absl::ConsumePrefix(&code, "(")) {
-        absl::StrAppend(&text, "linked_(", NumberOf(reference),
-                        absl::StartsWith(code, ")") ? "" : ", ");
-      } else if (text.ends_with("pcall(")) {
-        absl::StrAppend(&text, "linked_, ", NumberOf(reference));
+      if (token.declaration == LuaToken::kGlobal && &file != &script_) {
+        globals_.try_emplace(token.text, file.chunk.name);
+      }
+      if (at > range.begin) absl::StrAppend(&text, token.space);
+      if (file.bindings.contains(token.declaration)) {
+        text += ConsumeCall(file, &at);
       } else {
-        DieOf("uses a module or its function as a value", piece);
+        absl::StrAppend(&text, file.Text(at++));
       }
     }
     return text;
+  }
+
+  // Reads `f(`, or the `f` of `pcall(f, ...)`, and returns what replaces it.
+  std::string ConsumeCall(const File& file, size_t* at) {
+    const size_t variable = *at;
+    const size_t number = NumberOf(ConsumeFunction(file, at));
+    const absl::string_view next = file.Text(*at);
+    if (next == "(") return absl::StrCat("linked_(", number, file.Text(++*at) == ")" ? "" : ", ");
+    const bool in_pcall = file.IsGlobal(variable - 2, "pcall") && file.Text(variable - 1) == "(";
+    if (in_pcall && (next == "," || next == ")")) return absl::StrCat("linked_, ", number);
+    file.chunk.Refuse(variable, absl::StrCat("a linked function can only be called, as in f(x) or "
+                                             "pcall(f, x): ",
+                                             file.Text(variable)));
   }
 
   static std::string Arguments(size_t count) {
@@ -252,21 +338,27 @@ class Linker {
       most = std::max(most, count);
       const std::string locals = absl::StrCat("local ", absl::StrJoin(function.parameters, ", "),
                                               " = ", Arguments(count), ";\n");
-      branches.push_back((count > 0 ? locals : "") + Resolved(function.body, function.scope));
+      branches.push_back((count > 0 ? locals : "") + Resolved(*function.file, function.body));
     }
     return absl::StrCat("local function linked_(number_, ", Arguments(most), ")\n",
                         Search(branches, 0), "\nend\n");
   }
 
-  const ModuleSources& sources_;
-  std::map<absl::string_view, Module> modules_;
+  ModuleLoader& loader_;
+  File script_;
   std::vector<const Function*> linked_;  // by number
+  // The globals that the linked code uses, each with a module that does.
+  absl::flat_hash_map<absl::string_view, absl::string_view> globals_;
 };
 
 }  // namespace
 
-std::string Link(absl::string_view script, const ModuleSources& modules) {
-  return Linker(modules).Link(script);
+std::vector<std::string> Link(absl::Span<const absl::string_view> scripts,
+                              const ModuleSources& sources) {
+  ModuleLoader loader(sources);
+  std::vector<std::string> texts;
+  for (const absl::string_view script : scripts) texts.push_back(Linker(script, &loader).Link());
+  return texts;
 }
 
 void AppendFilledIn(absl::string_view source, const WordTexts& words, std::string* out) {
