@@ -4,10 +4,12 @@
 import contextlib
 
 import pytest
+from holdfast.v1 import types_pb2
 
 from support.daemon import Daemon
 from support.raw_session import RawSession
 from support.requests import Refused, outcome, seconds
+from support.unary_client import UnaryClient
 from support.waiting import boot_now, boot_to, until
 
 
@@ -78,3 +80,18 @@ def test_a_renewal_that_crosses_a_missed_feed_is_refused_and_won_no_time(redis_s
         assert "FEED_MISSED" in refused.value.message
         left = client.inspect("k").holders
         assert not left or seconds(left[0].expires_in) < 3
+
+
+def test_a_wait_queue_of_the_wrong_type_leaves_one_holder_or_none(redis_server):
+    """The script fails after it has stored the grant. The daemon undoes that, or retries while the client waits."""
+    redis, key = redis_server.client, "holdfast:default:k"
+    redis.set("holdfast:#line:default:k", "no queue")
+    with Daemon(redis_server.url, "--no-grace") as one, Daemon(redis_server.url, "--no-grace") as two, \
+            UnaryClient(one.address) as first, UnaryClient(two.address) as second:
+        with pytest.raises(Refused, match="WRONGTYPE"):
+            first.try_acquire("k", mode=types_pb2.MODE_SHARED, lease=60)
+        until(lambda: not redis.exists(key), 20, "the refused grant is undone")
+        grant = first.acquire("k", mode=types_pb2.MODE_SHARED, lease=60, wait=20)
+        assert outcome(second.try_acquire("k")) == "BUSY"
+        assert [(holder.hold_id, holder.hold_count) for holder in second.inspect("k").holders] == [(grant.hold_id, 1)]
+        assert redis.pttl(key) > 0 and int(redis.hget("holdfast:#state", "token")) == grant.fencing_token
