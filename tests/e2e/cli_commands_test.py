@@ -31,7 +31,7 @@ def test_acquire_renew_and_release_with_json(daemon, client):
     released = as_json(holdfast(daemon.address, "--json", "release", "json", *who))
     assert released == {"released": True, "key": "json", "remaining_count": 0}
     again = holdfast(daemon.address, "release", "json", *who)
-    assert again.returncode == 125 and "no longer held" in again.stderr
+    assert again.returncode == 125 and again.stderr.startswith("holdfast: the hold has ended: ")
 
 
 @pytest.mark.parametrize("key", ["printed", "--printed"])
@@ -41,6 +41,29 @@ def test_what_acquire_prints_renews_for_as_long_as_was_asked_for(daemon, key):
     program, *rest = shlex.split(renew)
     renewed = as_json(subprocess.run([program, "--json", *rest], capture_output=True, text=True, timeout=20, check=False))
     assert renewed["valid_for_ms"] < 20_000
+
+
+def test_acquire_prints_how_to_release(daemon):
+    assert "to release the lock:\n" in holdfast(daemon.address, "acquire", "labelled").stdout
+
+
+def test_a_busy_key_without_a_holder_lists_the_causes(daemon, client):
+    client.release(client.acquire("kept", min_hold=60))
+    ran = holdfast(daemon.address, "acquire", "kept")
+    assert ran.returncode == 124 and "it has no holder, but is kept locked by a minimum hold" in ran.stderr
+
+
+@pytest.mark.parametrize(("arguments", "message"), [
+    (["acquire", ""], "KEY: must have"),
+    (["acquire", "k", "--key", "a\tb"], "--key: must not contain"),
+    (["acquire", "k", "--owner=short"], "--owner: must have"),
+    (["acquire", "k", "--note", "n" * 5000], "--note: must have"),
+    (["acquire", "k", "--namespace=UPPER"], "--namespace: may only contain"),
+    (["close-session", "s" * 5000], "SESSION: must have"),
+], ids=["key", "more-keys", "owner", "note", "namespace", "session"])
+def test_a_bad_argument_is_named_once(daemon, arguments, message):
+    ran = holdfast(daemon.address, *arguments)
+    assert ran.returncode == 64 and message in ran.stderr
 
 
 def test_owner_and_hold_come_from_the_environment_too(daemon, client):

@@ -4,6 +4,7 @@
 import pytest
 from holdfast.v1 import types_pb2
 
+from support.cli import holdfast
 from support.daemon import Daemon
 from support.requests import outcome
 from support.waiting import until
@@ -56,3 +57,15 @@ def test_redisson_sees_a_write_lock_and_its_release(redis_server, client, mode, 
     client.release(grant)
     assert not redis_server.client.exists(key)
     assert channel.get_message(timeout=5)["data"] == b"0"
+
+
+def test_force_release_leaves_a_string_lock_and_says_that_it_is_not_ours(redis_server, daemon):
+    redis_server.client.set("k", "theirs", px=600_000)
+    ran = holdfast(daemon.address, "force-release", "k", "--immediate")
+    assert ran.returncode == 69 and "not a Holdfast lock" in ran.stderr
+    assert redis_server.client.get("k") == b"theirs"
+
+
+def test_a_foreign_lock_without_an_expiry_is_shown_as_such(redis_server, daemon):
+    redis_server.client.hset("k", "a:1", 1)
+    assert ", no expiry" in holdfast(daemon.address, "inspect", "k").stdout

@@ -6,6 +6,7 @@ import pytest
 from support.daemon import Daemon
 from support.raw_session import RawSession
 from support.requests import Refused, outcome
+from support.unary_client import UnaryClient
 from support.waiting import boot_now, stays, until
 from support.workers import Workers
 
@@ -186,3 +187,19 @@ def test_waiters_outwait_a_grace_period(redis_server, client, bystander):
     for one in later:
         assert outcome(one.result(10)) == "ACQUIRED"
     assert MAX_LEASE - 0.2 < boot_now() - broken < MAX_LEASE + 1.5
+
+
+def test_the_log_does_not_date_a_flush_before_the_connection(redis_server):
+    with Daemon(redis_server.url, "--no-grace") as daemon, UnaryClient(daemon.address) as client:
+        daemon.log.wait_for("; grace for ", 30)
+        seen = len(daemon.log.all())
+        redis_server.client.flushall()
+        try_once(client)
+        assert "before this daemon connected" not in daemon.log.wait_for("; grace for ", 30, after=seen)
+
+
+def test_a_log_line_names_the_store_once(redis_server):
+    redis_server.client.execute_command("ACL", "SETUSER", "default", "-client|id")
+    with Daemon(redis_server.url, "--no-grace") as daemon:
+        line = daemon.log.wait_for("CLIENT ID", 30)
+        assert "redis store " in line and ": redis: " not in line

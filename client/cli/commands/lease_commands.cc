@@ -75,7 +75,7 @@ Described DescribeGrant(const GlobalOptions& global, const v1::Grant& grant,
                        "  hold-id  ", grant.hold_id(), "\n",                   //
                        "to extend the lease:\n  ",                             //
                        CommandLineOf("renew", global, grant, more), "\n",      //
-                       "to unlock:\n  ",                                       //
+                       "to release the lock:\n  ",                             //
                        CommandLineOf("release", global, grant), "\n")};
 }
 

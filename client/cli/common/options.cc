@@ -12,6 +12,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "client/cli/common/advice.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/lib/endpoint.h"
@@ -19,6 +20,7 @@
 #include "src/base/empty_values.h"
 #include "src/base/limits.h"
 #include "src/base/names.h"
+#include "src/base/status.h"
 #include "src/base/version.h"
 
 namespace holdfast::cli {
@@ -67,6 +69,11 @@ std::function<std::string(const std::string&)> WholeNumber(int64_t least, int64_
 // A check for CLI11: empty, or what is wrong.
 std::string Complaint(const absl::Status& status) {
   return status.ok() ? std::string() : std::string(status.message());
+}
+
+// CLI11 puts the option's name in front of this, so the field's name would repeat it.
+std::string BrokenRule(const absl::Status& status) {
+  return std::string(absl::StripPrefix(status.message(), FieldOf(status) + " "));
 }
 
 // CLI11 does not see the command behind `--`.
@@ -150,7 +157,7 @@ class Definer {
   }
 
   static CLI::Validator Check(std::function<absl::Status(const std::string&)> check) {
-    return CLI::Validator([check](std::string& text) { return Complaint(check(text)); }, "");
+    return CLI::Validator([check](std::string& text) { return BrokenRule(check(text)); }, "");
   }
 
  private:

@@ -123,8 +123,8 @@ void Report::Busy(const std::string& key, const v1::AcquireResponse& answer) con
     absl::StrAppend(&text, "; the policy does not let you see who holds it");
   } else if (answer.holders().empty()) {
     absl::StrAppend(&text,
-                    ": it has no holder, but a minimum hold (--at-least) or release delay keeps it "
-                    "locked, or on PostgreSQL a transaction that has called assert_held");
+                    ": it has no holder, but is kept locked by a minimum hold (--at-least), a "
+                    "release delay, or a PostgreSQL transaction that called assert_held");
   }
   if (answer.queue_length() > 0) {
     absl::StrAppend(&text, "; ", answer.queue_length(), " waiting");
@@ -168,8 +168,6 @@ std::string Explain(const absl::Status& status, const GlobalOptions& global) {
       return absl::StrCat(words, ". `holdfast whoami` shows your identity and rights.");
     case Reason::kNotOwner:
       return absl::StrCat(words, ". `holdfast inspect KEY` shows who holds it.");
-    case Reason::kLeaseExpired:
-      return absl::StrCat("the lock is no longer held: ", words);
     case Reason::kSessionNotFound:
       return absl::StrCat(words, ". `holdfast sessions` lists the sessions of the daemon at ",
                           address, ".");
@@ -283,10 +281,11 @@ std::string Describe(const v1::Holder& holder) {
   if (holder.has_held_for()) {
     absl::StrAppend(&text, " for ", DurationText(FromMessage(holder.held_for())));
   }
-  absl::StrAppend(&text, ", expires ",
-                  holder.has_expires_in()
-                      ? absl::StrCat("in ", DurationText(FromMessage(holder.expires_in())))
-                      : "never");
+  if (holder.has_expires_in()) {
+    absl::StrAppend(&text, ", expires in ", DurationText(FromMessage(holder.expires_in())));
+  } else {
+    absl::StrAppend(&text, ", no expiry");
+  }
   if (holder.has_session() && !holder.client().daemon_gone()) {
     absl::StrAppend(&text, " unless its session renews it");
   }

@@ -31,7 +31,8 @@ absl::Status StatusOf(const StoreFailure& failure, absl::string_view outcome) {
           absl::StrCat("the store is out of memory or disk space; free some and retry; ", outcome));
     case StoreFailureKind::kWrongType:
       return Fail(Reason::kWrongType, "key",
-                  "the store has data under this key that is not a lock; it was not modified");
+                  "the store has data under this key that is not a Holdfast lock; it was not "
+                  "modified");
     case StoreFailureKind::kLimit:
       return Fail(Reason::kLimitReached, "key", failure.message);
     case StoreFailureKind::kOther:

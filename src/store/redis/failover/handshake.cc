@@ -31,7 +31,7 @@ void Handshake::Begin(const Done& done) {
     connection_.Call({"CLIENT", "ID"}, [this, done](const redisReply* reply) {
       if (reply == nullptr) return;
       if (reply->type == REDIS_REPLY_INTEGER) client_id_ = reply->integer;
-      if (IsError(reply)) log_(LogLevel::kWarn, absl::StrCat("redis: CLIENT ID: ", TextOf(reply)));
+      if (IsError(reply)) log_(LogLevel::kWarn, absl::StrCat("CLIENT ID: ", TextOf(reply)));
       ClosePrevious();
       connection_.Call({"CLIENT", "SETNAME", "holdfast"}, [](const redisReply*) {});
       LoadScripts(done);
@@ -78,7 +78,7 @@ void Handshake::ClosePrevious() {
   connection_.Call({"CLIENT", "KILL", "ID", absl::StrCat(used_client_id_)},
                    [this](const redisReply* reply) {
                      if (!IsDenied(reply)) return;
-                     log_(LogLevel::kWarn, absl::StrCat("redis: CLIENT KILL: ", TextOf(reply)));
+                     log_(LogLevel::kWarn, absl::StrCat("CLIENT KILL: ", TextOf(reply)));
                    });
 }
 
@@ -89,7 +89,7 @@ void Handshake::LoadScripts(const Done& done) {
     const auto on_loaded = [this, script, done](const redisReply* reply) {
       if (reply == nullptr) return;
       if (IsError(reply)) {
-        log_(LogLevel::kError, absl::StrCat("redis: SCRIPT LOAD: ", TextOf(reply)));
+        log_(LogLevel::kError, absl::StrCat("SCRIPT LOAD: ", TextOf(reply)));
       }
       if (IsDenied(reply)) refusal_ = WhyUnfit("SCRIPT LOAD", TextOf(reply));
       scripts_.set_sha(script, TextOf(reply));

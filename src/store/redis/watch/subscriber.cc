@@ -94,7 +94,7 @@ void Subscriber::Connect() {
   Connection::Owner* const self = this;
   connection_ = std::make_unique<Connection>(options_, loop_, clock_, self);
   absl::Status status = connection_->Start();
-  if (!status.ok()) log_(LogLevel::kError, absl::StrCat("redis: ", status.ToString()));
+  if (!status.ok()) log_(LogLevel::kError, status.ToString());
 }
 
 void Subscriber::Want(const std::string& channel_name, Channel* channel) {
@@ -177,7 +177,7 @@ void Subscriber::OnDisconnected(const std::string& why) {
   if (IsDenial(why)) {
     StartPolling();
   } else if (why != last_failure_) {
-    log_(LogLevel::kWarn, absl::StrCat("redis: the connection for notifications is down: ", why));
+    log_(LogLevel::kWarn, absl::StrCat("the connection for notifications is down: ", why));
     last_failure_ = why;
   }
   for (auto it = channels_.begin(); it != channels_.end();) {

@@ -23,7 +23,7 @@
 return function(facts)
   local now, full = facts.now, facts.now + facts.span
   local grace, early = facts.grace, facts.early and facts.grace > now
-  local why = grace > now and 'data may have been lost before this daemon connected' or 'same incarnation'
+  local why = grace > now and 'data may have been lost' or 'same incarnation'
 
   local function pause_until(ends, reason)
     if ends > now and (early or ends > grace) then grace, early, why = math.max(grace, ends), false, reason end
