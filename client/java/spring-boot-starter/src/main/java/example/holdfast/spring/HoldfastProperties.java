@@ -3,6 +3,8 @@
 package example.holdfast.spring;
 
 import example.holdfast.ClientBuilder;
+import example.holdfast.InvalidArgumentException;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
@@ -70,7 +72,22 @@ public record HoldfastProperties(
   public record Registry(
       @DefaultValue("") String prefix,
       @DefaultValue("0s") Duration maxHold,
-      @DefaultValue("30s") Duration reconnectGrace) {}
+      @DefaultValue("30s") Duration reconnectGrace) {
+    private static final int MAX_KEY_BYTES = 512;
+
+    /** Rejects at the start what would fail every lock. */
+    public Registry {
+      if (prefix.getBytes(StandardCharsets.UTF_8).length >= MAX_KEY_BYTES) {
+        throw new InvalidArgumentException("holdfast.lock-registry.prefix must be shorter than a key's 512 bytes");
+      }
+      boolean inRange = maxHold != null
+          && maxHold.compareTo(Duration.ofMillis(100)) >= 0
+          && maxHold.compareTo(Duration.ofDays(365)) <= 0;
+      if (!inRange && !Duration.ZERO.equals(maxHold)) {
+        throw new InvalidArgumentException("holdfast.lock-registry.max-hold must be zero, or from 100 ms to 365 days");
+      }
+    }
+  }
 
   void applyTo(ClientBuilder builder) {
     if (!address.isEmpty()) {

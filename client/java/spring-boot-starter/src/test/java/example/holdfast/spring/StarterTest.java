@@ -84,6 +84,8 @@ class StarterTest extends DaemonTestBase {
   @Test
   void aWrongPropertyStopsTheApplicationAndIsNamed() {
     Map.of("holdfast.namespaec=a", "holdfast.namespaec", "holdfast.ttl=1s", "ttl must be",
+        "holdfast.lock-registry.max-hold=60", "max-hold must be",
+        "holdfast.lock-registry.prefix=" + "p".repeat(512), "prefix must be",
         "holdfast.namespace=My Shop", "namespace may only").forEach((wrong, named) -> {
       Throwable cause = NestedExceptionUtils.getMostSpecificCause(assertThrows(Exception.class, () -> start(wrong)));
       assertTrue(cause.getMessage().contains(named), cause.toString());
