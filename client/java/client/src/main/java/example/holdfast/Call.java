@@ -20,6 +20,7 @@ final class Call {
   final CompletableFuture<HeldLock> result = new CompletableFuture<>();
   long outageLimit = BootClock.FOREVER; // how long an acquire waits for a daemon during a move
   boolean undo; // of a release
+  boolean background; // a release that only closing the client waits for
   String commandId = "";
   long requestId; // zero until sent
   long begun;

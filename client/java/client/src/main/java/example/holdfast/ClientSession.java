@@ -132,7 +132,8 @@ final class ClientSession {
     }
     if (!ended) {
       for (Call call : holds.release(lock, unused, now)) {
-        if (unused || !settings.releases().adopt(this, call)) {
+        call.background = !unused && settings.releases().adopt(this, call);
+        if (!call.background) {
           results.add(call.result);
         }
       }
@@ -146,7 +147,7 @@ final class ClientSession {
    */
   synchronized CompletableFuture<?> close(RuntimeException cause) {
     long now = advance();
-    if (move == Move.NONE && calls.all().stream().noneMatch(Call::risksMinHold)) {
+    if (move == Move.NONE && calls.all().stream().noneMatch(call -> call.background || call.risksMinHold())) {
       endUnlessWorking(cause); // the half-close releases everything
     }
     if (ended) {

@@ -86,12 +86,16 @@ final class Dialer {
 
     void fail() {
       close();
-      retire();
+      skip();
     }
 
-    /** Like {@link #fail}, but lets the calls in progress finish. */
-    void retire() {
+    /** Like {@link #close}, but lets the calls in progress finish. */
+    void closeWhenIdle() {
       channel.shutdown();
+    }
+
+    /** Sends later connections to the next address. */
+    void skip() {
       current.compareAndSet(index, (index + 1) % settings.addresses().size());
     }
   }

@@ -168,7 +168,7 @@ public class HoldfastClient implements AutoCloseable {
 
   /** As {@link #asFencedLock(String)}. The view's methods determine the wait. */
   public FencedLock asFencedLock(String key, LockOptions options) {
-    return new LockView(this, key, options, true);
+    return new LockView(this, Objects.requireNonNull(key, "key"), Objects.requireNonNull(options, "options"), true);
   }
 
   /** A read-write view. A read lock taken inside the write lock keeps the key exclusive until both are released. */
@@ -203,6 +203,7 @@ public class HoldfastClient implements AutoCloseable {
   public <T, E extends Exception> T lead(String election, String value, LockedWork<T, E> work)
       throws E, InterruptedException {
     Objects.requireNonNull(work, "work");
+    Objects.requireNonNull(election, "election");
     LockRequest request = LockRequest.of(dialer.settings.namespace(), List.of(election), candidacy(value), true);
     return new LeaderLoop<>(sessions, turns, request, work).run();
   }
@@ -227,8 +228,8 @@ public class HoldfastClient implements AutoCloseable {
         .setNamespace(dialer.settings.namespace())
         .setKey(LockRequest.checkKey(key))
         .build();
-    Futures.get(dialer.settings.releases().whenDone(List.of(key)));
     try (UnaryCalls.Exchange exchange = unary.open()) {
+      exchange.awaitReleases(List.of(key));
       return KeyState.of(exchange
           .retry(0, () -> exchange.once(LockServiceGrpc.getInspectMethod(), request, CallTable.RESPONSE_TIMEOUT))
           .getState());
@@ -246,6 +247,7 @@ public class HoldfastClient implements AutoCloseable {
 
   /** Returns empty instead of waiting for another holder, whatever the options' wait. */
   public Optional<SessionlessLock> tryAcquireSessionless(String key, LockOptions options) throws InterruptedException {
+    Objects.requireNonNull(options, "options");
     try {
       return Optional.of(acquireSessionless(key, options.withWait(Duration.ZERO)));
     } catch (LockBusyException e) {
@@ -258,6 +260,7 @@ public class HoldfastClient implements AutoCloseable {
    * does not count as held until it has been renewed.
    */
   public SessionlessLock restore(String serialized) {
+    Objects.requireNonNull(serialized, "serialized");
     return new SessionlessLock(unary, HoldName.parse(serialized), Long.MIN_VALUE);
   }
 
@@ -274,14 +277,16 @@ public class HoldfastClient implements AutoCloseable {
   /**
    * Fails waiting calls, and reports every lock as lost. Locks from {@code acquire} are released. Those of running
    * {@code withLock} and {@code withLockAsync} work stay held until it ends, which this method does not wait for.
-   * It waits for background releases, and leaves sessionless locks held.
+   * It then waits for background releases, and leaves sessionless locks held.
    */
   @Override
   public void close() {
-    dialer.settings.releases().close();
     CompletableFuture<Void> undone = unary.close();
-    sessions.close(undone);
+    Runnable endSessions = sessions.close(undone);
     observers.forEach(LeaderObserver::close);
+    // Only the following steps wait for a daemon, which may be silent.
+    dialer.settings.releases().close();
+    endSessions.run();
     Futures.join(undone);
   }
 
@@ -308,6 +313,7 @@ public class HoldfastClient implements AutoCloseable {
   }
 
   private static LockOptions candidacy(String value) {
+    Objects.requireNonNull(value, "value");
     return LockOptions.defaults().withFifo().withMaxHold(Duration.ZERO).withNote(value);
   }
 

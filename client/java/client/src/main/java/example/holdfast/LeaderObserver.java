@@ -12,6 +12,7 @@ import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.List;
 import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 
@@ -24,9 +25,9 @@ public class LeaderObserver implements AutoCloseable {
   private final String key;
   private final Consumer<LeaderObserver> onClose;
   private final Deque<Optional<Leader>> changes = new ArrayDeque<>();
+  private final CompletableFuture<Void> closed = new CompletableFuture<>();
   private Dialer.Connection connection; // set under the monitor
   private Responses<WatchResponse> watch;
-  private volatile boolean closed;
   private boolean stale;
   private long currentTerm = -1; // zero during a vacancy
   private long lastTerm;
@@ -64,7 +65,7 @@ public class LeaderObserver implements AutoCloseable {
 
   @Override
   public synchronized void close() {
-    closed = true;
+    closed.complete(null);
     if (connection != null) {
       connection.close();
     }
@@ -72,7 +73,7 @@ public class LeaderObserver implements AutoCloseable {
   }
 
   private void ensureOpen() {
-    if (closed) {
+    if (closed.isDone()) {
       throw new IllegalStateException("the observer is closed");
     }
   }
@@ -94,7 +95,7 @@ public class LeaderObserver implements AutoCloseable {
   }
 
   private Responses<WatchResponse> startWatch() throws InterruptedException {
-    Futures.get(dialer.settings.releases().whenDone(List.of(key)));
+    Futures.get(CompletableFuture.anyOf(dialer.settings.releases().whenDone(List.of(key)), closed));
     synchronized (this) {
       ensureOpen();
       if (connection != null) {

@@ -14,6 +14,7 @@ import holdfast.v1.Types.Holder;
 import holdfast.v1.Types.Mode;
 import holdfast.v1.Types.NotAcquiredReason;
 import java.util.List;
+import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
 
@@ -62,7 +63,7 @@ record LockRequest(List<String> keys, AcquireRequest terms, boolean scoped) {
   }
 
   static String checkKey(String key) {
-    if (key.isEmpty()) {
+    if (Objects.requireNonNull(key, "key").isEmpty()) {
       throw new InvalidArgumentException("a key must not be empty");
     }
     return Wire.checkText("key", key, MAX_KEY_BYTES);

@@ -50,8 +50,11 @@ final class SessionPool {
     return transports.stream().flatMap(transport -> transport.session.locksOn(key).stream()).toList();
   }
 
-  /** Returns when the locks without running work are released. The dialer closes after its last user. */
-  void close(CompletableFuture<?> otherUsers) {
+  /**
+   * Fails all acquires and signals all locks, without waiting. The result must be run, and returns when the locks
+   * without running work are released. The dialer closes after its last user.
+   */
+  Runnable close(CompletableFuture<?> otherUsers) {
     synchronized (this) {
       closed = true;
     }
@@ -59,12 +62,15 @@ final class SessionPool {
     CompletableFuture.allOf(open.stream().map(transport -> transport.closed).toArray(CompletableFuture[]::new))
         .runAfterBoth(otherUsers, dialer::close);
     backingOff.forEach(acquisition -> acquisition.result.completeExceptionally(closedError()));
-    open.stream().map(transport -> transport.session.close(closedError())).toList().forEach(Futures::join);
-    for (Transport transport : open) {
-      if (transport.session.endUnlessWorking(closedError())) {
-        Futures.join(transport.closed);
+    var settled = open.stream().map(transport -> transport.session.close(closedError())).toList();
+    return () -> {
+      settled.forEach(Futures::join);
+      for (Transport transport : open) {
+        if (transport.session.endUnlessWorking(closedError())) {
+          Futures.join(transport.closed);
+        }
       }
-    }
+    };
   }
 
   /** Returns null if the daemon must be asked. */

@@ -9,6 +9,7 @@ import holdfast.v1.Session.SessionReply;
 import holdfast.v1.Types.ErrorReason;
 import holdfast.v1.Types.Grant;
 import java.util.List;
+import java.util.Objects;
 import java.util.UUID;
 
 /** One sessionless acquire over all its attempts. */
@@ -18,10 +19,11 @@ final class SessionlessAcquire {
   private final long wait;
   private final long start = System.nanoTime();
   private String commandId = UUID.randomUUID().toString();
+  private String owner = UUID.randomUUID().toString(); // without it, another daemon would not recognize a repeat
   private boolean unanswered; // the command may have been granted
 
   SessionlessAcquire(UnaryCalls unary, String key, LockOptions options) {
-    AcquireRequest terms = options.template;
+    AcquireRequest terms = Objects.requireNonNull(options, "options").template;
     if (!terms.getOwner().isEmpty()
         || Wire.nanos(terms.getMinHold()) > 0
         || Wire.nanos(terms.getFeed()) > 0
@@ -30,13 +32,13 @@ final class SessionlessAcquire {
           "withOwner, withMinHold, withHeartbeat and withReconnectGrace do not apply to a sessionless lock");
     }
     this.unary = unary;
-    request = LockRequest.of(unary.dialer.settings.namespace(), List.of(key), options, false);
+    request = LockRequest.of(unary.dialer.settings.namespace(), List.of(LockRequest.checkKey(key)), options, false);
     wait = options.waitNanos;
   }
 
   SessionlessLock run() throws InterruptedException {
-    Futures.get(unary.dialer.settings.releases().whenDone(request.keys()));
     try (UnaryCalls.Exchange exchange = unary.open()) {
+      exchange.awaitReleases(request.keys());
       try {
         return exchange.retry(wait, () -> await(exchange));
       } catch (InterruptedException | RuntimeException e) {
@@ -72,16 +74,17 @@ final class SessionlessAcquire {
         }
       }
       commandId = UUID.randomUUID().toString();
+      owner = UUID.randomUUID().toString();
       unanswered = false;
       throw new UnavailableException("the grant expired before it arrived");
     }
   }
 
   private SessionlessLock send(UnaryCalls.Exchange exchange, long remaining) throws InterruptedException {
-    AcquireRequest command = request.command(commandId, remaining, 0).getAcquire();
+    AcquireRequest command = request.command(commandId, remaining, 0).getAcquireBuilder().setOwner(owner).build();
     AcquireResponse response;
     try {
-      response = exchange.once(LockServiceGrpc.getAcquireMethod(), command, remaining + CallTable.RESPONSE_TIMEOUT);
+      response = exchange.onceWaiting(LockServiceGrpc.getAcquireMethod(), command, remaining);
     } catch (InterruptedException | RuntimeException e) {
       boolean refused = e instanceof HoldfastException failure && failure.error.getReasonValue() != 0;
       unanswered |= exchange.sent && !refused;

@@ -15,6 +15,9 @@ import java.util.UUID;
  * its lease or its max hold. Thread-safe.
  */
 public class SessionlessLock {
+  private static final long MIN_RENEWAL_LIMIT = Duration.ofMillis(250).toNanos();
+  private static final long BLIND_RENEWAL_LIMIT = Duration.ofSeconds(1).toNanos(); // if the lease's end is unknown
+
   private final UnaryCalls unary;
   private final HoldName name;
   // Guarded by this.
@@ -71,8 +74,7 @@ public class SessionlessLock {
     RenewRequest request =
         builder.setNamespace(name.namespace()).setKey(key()).setOwner(name.owner()).setHoldId(name.holdId()).build();
     try (UnaryCalls.Exchange exchange = unary.open()) {
-      RenewResponse renewed =
-          exchange.retry(0, () -> exchange.once(LockServiceGrpc.getRenewMethod(), request, CallTable.RESPONSE_TIMEOUT));
+      RenewResponse renewed = exchange.retryEagerly(LockServiceGrpc.getRenewMethod(), request, firstRenewalLimit());
       synchronized (this) {
         validUntil = Math.max(validUntil, HoldValidity.until(exchange.sentAt, renewed));
       }
@@ -85,6 +87,12 @@ public class SessionlessLock {
       }
     }
     ensureNotEnded();
+  }
+
+  /** The time for a renewal's first attempts, which leaves the rest of the validity to other daemons. */
+  private synchronized long firstRenewalLimit() {
+    long now = BootClock.SYSTEM.now();
+    return now < validUntil ? Math.max((validUntil - now) / 3, MIN_RENEWAL_LIMIT) : BLIND_RENEWAL_LIMIT;
   }
 
   /**

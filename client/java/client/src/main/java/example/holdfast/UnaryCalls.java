@@ -22,7 +22,7 @@ final class UnaryCalls {
   private final CompletableFuture<Void> drained = new CompletableFuture<>();
   // Guarded by this.
   private final Set<Exchange> exchanges = new HashSet<>();
-  private Dialer.Connection shared;
+  private SilenceDetector shared;
   private boolean closed;
 
   UnaryCalls(Dialer dialer) {
@@ -62,7 +62,7 @@ final class UnaryCalls {
   }
 
   private void finishIfDrained() {
-    Dialer.Connection last;
+    SilenceDetector last;
     synchronized (this) {
       if (!closed || !exchanges.isEmpty()) {
         return;
@@ -70,14 +70,14 @@ final class UnaryCalls {
       last = shared;
     }
     if (last != null) {
-      last.close();
+      last.connection.close();
     }
     drained.complete(null);
   }
 
-  private synchronized Dialer.Connection sharedConnection() {
+  private synchronized SilenceDetector sharedConnection() {
     try {
-      shared = shared == null ? dialer.connect() : shared;
+      shared = shared == null ? new SilenceDetector(dialer, dialer.connect()) : shared;
       return shared;
     } catch (InvalidArgumentException e) {
       // The settings were valid at first: the files may be in the middle of a rotation.
@@ -85,10 +85,11 @@ final class UnaryCalls {
     }
   }
 
-  private synchronized void retire(Dialer.Connection connection) {
-    if (connection != null && shared == connection) {
+  private synchronized void retire(SilenceDetector failed) {
+    if (failed != null && shared == failed) {
       shared = null;
-      connection.retire();
+      failed.connection.skip();
+      failed.retire();
     }
   }
 
@@ -99,12 +100,26 @@ final class UnaryCalls {
     /** When it did. */
     long sentAt;
     private final boolean cleansUp;
+    private SilenceDetector detector;
     private Dialer.Connection connection;
     private Responses<?> pending; // guarded by this
     private boolean aborted; // guarded by this
 
     private Exchange(boolean cleansUp) {
       this.cleansUp = cleansUp;
+    }
+
+    /** Waits for the client's background releases of the keys. */
+    void awaitReleases(List<String> keys) throws InterruptedException {
+      CompletableFuture<Void> done = dialer.settings.releases().whenDone(keys);
+      if (!done.isDone()) {
+        done.thenRun(() -> dialer.execute(this::wake));
+        synchronized (this) {
+          while (!done.isDone()) {
+            pause(BootClock.FOREVER);
+          }
+        }
+      }
     }
 
     /** Repeats the attempt during an outage, as an acquire with this wait would. */
@@ -120,7 +135,7 @@ final class UnaryCalls {
           return attempt.run();
         } catch (UnavailableException e) {
           ensureRunning();
-          retire(connection);
+          retire(detector);
           int rounds = failures / dialer.settings.addresses().size();
           long remaining = period.getAsLong() - (System.nanoTime() - start);
           if (rounds > 0 && remaining <= 0) {
@@ -131,11 +146,56 @@ final class UnaryCalls {
       }
     }
 
+    /**
+     * Repeats a call that must not stay long at a silent daemon. The limit of an attempt includes connecting, and
+     * doubles with each round of the addresses. A daemon that is only slow gets as long as for any other call.
+     */
+    <Q, R> R retryEagerly(MethodDescriptor<Q, R> method, Q request, long firstLimit) throws InterruptedException {
+      var attempt = new Attempt<R>() {
+        private long limit = Math.min(firstLimit, CallTable.RESPONSE_TIMEOUT);
+        private long leastPeriod;
+        private int attempts;
+
+        @Override
+        public R run() throws InterruptedException {
+          long deadline = System.nanoTime() + limit;
+          try {
+            select(Math.min(limit, dialer.settings.attemptTimeout()));
+            return send(method, request, deadline - System.nanoTime(), false);
+          } finally {
+            if (System.nanoTime() - deadline >= 0) {
+              leastPeriod = CallTable.RESPONSE_TIMEOUT;
+            }
+            if (++attempts % dialer.settings.addresses().size() == 0) {
+              limit = Math.min(2 * limit, CallTable.RESPONSE_TIMEOUT);
+            }
+          }
+        }
+      };
+      return retry(() -> Math.max(dialer.retryPeriod(0), attempt.leastPeriod), attempt);
+    }
+
     /** Makes one call at the current daemon, and cancels it after the timeout or an interrupt. */
     <Q, R> R once(MethodDescriptor<Q, R> method, Q request, long timeout) throws InterruptedException {
+      select(dialer.settings.attemptTimeout());
+      return send(method, request, timeout, false);
+    }
+
+    /** As {@link #once}, for a call that waits at the daemon. The wait ends early if the daemon falls silent. */
+    <Q, R> R onceWaiting(MethodDescriptor<Q, R> method, Q request, long wait) throws InterruptedException {
+      select(dialer.settings.attemptTimeout());
+      return send(method, request, wait + CallTable.RESPONSE_TIMEOUT, wait > 0);
+    }
+
+    private void select(long connectTimeout) throws InterruptedException {
       sent = false;
-      connection = sharedConnection();
-      sent = connect();
+      detector = sharedConnection();
+      connection = detector.connection;
+      sent = connect(connectTimeout);
+    }
+
+    private <Q, R> R send(MethodDescriptor<Q, R> method, Q request, long timeout, boolean probed)
+        throws InterruptedException {
       sentAt = BootClock.SYSTEM.now();
       Responses<R> responses = new Responses<>(connection, method, request);
       try {
@@ -143,7 +203,7 @@ final class UnaryCalls {
           pending = responses;
           ensureRunning();
         }
-        return responses.take(timeout);
+        return probed ? detector.take(responses, timeout) : responses.take(timeout);
       } catch (InterruptedException | RuntimeException e) {
         responses.cancel();
         throw e;
@@ -163,8 +223,8 @@ final class UnaryCalls {
     }
 
     /** Keeps a silent address from using up a long wait. After false, a call fails at once with the cause. */
-    private boolean connect() throws InterruptedException {
-      long deadline = System.nanoTime() + dialer.settings.attemptTimeout();
+    private boolean connect(long timeout) throws InterruptedException {
+      long deadline = System.nanoTime() + timeout;
       while (true) {
         ensureRunning();
         if (Thread.interrupted()) {

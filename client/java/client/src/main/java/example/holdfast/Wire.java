@@ -31,7 +31,7 @@ final class Wire {
   }
 
   static long checkDuration(String name, Duration duration) {
-    if (duration.isNegative()) {
+    if (Objects.requireNonNull(duration, name).isNegative()) {
       throw new InvalidArgumentException(name + " must not be negative");
     }
     return Math.min(TimeUnit.NANOSECONDS.convert(duration), BootClock.FOREVER);
@@ -51,7 +51,7 @@ final class Wire {
 
   /** Rejects what would break the shared stream or change in encoding. The daemon validates the rest. */
   static String checkText(String name, String text, int maxBytes) {
-    byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
+    byte[] bytes = Objects.requireNonNull(text, name).getBytes(StandardCharsets.UTF_8);
     if (bytes.length > maxBytes || !text.equals(new String(bytes, StandardCharsets.UTF_8))) {
       throw new InvalidArgumentException(name + " must be at most " + maxBytes + " bytes of UTF-8");
     }

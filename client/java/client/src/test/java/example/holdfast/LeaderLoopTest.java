@@ -4,6 +4,7 @@ package example.holdfast;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -21,6 +22,11 @@ class LeaderLoopTest extends DaemonTestBase {
       throw new StackOverflowError();
     }));
     assertTrue(daemon.isFree("e"));
+  }
+
+  @Test
+  void aTermNeverSharesTheOwnerOfItsThread() throws InterruptedException {
+    assertNotEquals(client.acquire("outer").owner(), client.lead("e", "a", HeldLock::owner));
   }
 
   @Test

@@ -9,6 +9,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.time.Duration;
 import java.util.List;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.function.Executable;
 
 class SessionlessTest extends DaemonTestBase {
   @Test
@@ -18,6 +19,24 @@ class SessionlessTest extends DaemonTestBase {
         DEFAULTS.withHeartbeat(span), DEFAULTS.withReconnectGrace(span))) {
       assertThrows(InvalidArgumentException.class, () -> client.acquireSessionless("k", options));
     }
+  }
+
+  @Test
+  void aNullArgumentIsNamed() throws InterruptedException {
+    SessionlessLock lock = client.acquireSessionless("k", DEFAULTS);
+    assertNamed("key", () -> client.acquireSessionless(null, DEFAULTS));
+    assertNamed("options", () -> client.acquireSessionless("k", null));
+    assertNamed("options", () -> client.tryAcquireSessionless("k", null));
+    assertNamed("serialized", () -> client.restore(null));
+    assertNamed("lease", () -> lock.renew(null));
+    assertNamed("key", () -> client.inspect(null));
+    assertNamed("key", () -> client.asFencedLock(null));
+    assertNamed("election", () -> client.lead(null, "a", term -> null));
+    assertNamed("value", () -> client.lead("e", null, term -> null));
+  }
+
+  private static void assertNamed(String name, Executable call) {
+    assertEquals(name, assertThrows(NullPointerException.class, call).getMessage());
   }
 
   @Test
