@@ -251,6 +251,7 @@ absl::StatusOr<SessionlessLock> ClientCore::Restore(const std::string& serialize
 void ClientCore::Close() {
   // Only the first call goes on, so that a stop callback can close the client too.
   if (inherited() || !closed_.request_stop()) return;
+  pool_.Revoke();  // first, because the rest can wait for a silent daemon
   releases_->Close();
   pool_.Close();
   unary_.Close();

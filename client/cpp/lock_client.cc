@@ -43,6 +43,7 @@ absl::StatusOr<Lock> LockClient::AcquireAll(const std::vector<std::string>& keys
 
 absl::Status LockClient::WithLock(const std::string& key, const LockedWork& work,
                                   LockOptions options) {
+  if (!work) return absl::InvalidArgumentError("the work is empty");
   // The copy lets another thread destroy the client meanwhile.
   const std::shared_ptr<LockClientInterface> impl = impl_;
   return client::RunLocked(impl->AcquireScoped({key}, std::move(options)), work);

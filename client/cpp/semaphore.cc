@@ -38,6 +38,7 @@ absl::StatusOr<Lock> Semaphore::TryAcquire(LockOptions options) const {
 }
 
 absl::Status Semaphore::WithPermit(const LockedWork& work, LockOptions options) const {
+  if (!work) return absl::InvalidArgumentError("the work is empty");
   return client::RunLocked(
       TakePermit(client_.lock(), key_, permits_, std::move(options), /*scoped=*/true), work);
 }

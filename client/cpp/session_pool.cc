@@ -25,12 +25,24 @@ absl::StatusOr<std::shared_ptr<SharedSession>> SessionPool::Get(const std::stop_
   return last_failure_.ok() ? absl::UnavailableError("the session ended at once") : last_failure_;
 }
 
+void SessionPool::Revoke() {
+  std::vector<std::shared_ptr<SharedSession>> revoked;  // dropping the last reference would block
+  for (const std::weak_ptr<SharedSession>& weak : Sessions()) {
+    if (auto session = weak.lock()) revoked.emplace_back(std::move(session))->Revoke();
+  }
+}
+
 void SessionPool::Close() {
   thread_.request_stop();
   thread_.join();
-  for (const std::weak_ptr<SharedSession>& weak : sessions_) {
+  for (const std::weak_ptr<SharedSession>& weak : Sessions()) {
     if (const auto session = weak.lock()) session->Close();
   }
+}
+
+std::vector<std::weak_ptr<SharedSession>> SessionPool::Sessions() {
+  const std::lock_guard lock(monitor_->mutex);
+  return sessions_;
 }
 
 void SessionPool::Run(const std::stop_token& stop) {
@@ -48,6 +60,8 @@ void SessionPool::Run(const std::stop_token& stop) {
     lock.lock();
     last_failure_ = opened.status();
     current_ = std::move(opened).value_or(nullptr);
+    std::erase_if(sessions_, [](const auto& weak) { return weak.expired(); });
+    if (current_ != nullptr) sessions_.push_back(current_);
     wanted_ = false;
     ++rounds_;
     monitor_->changed.notify_all();
@@ -55,7 +69,6 @@ void SessionPool::Run(const std::stop_token& stop) {
 }
 
 absl::StatusOr<std::shared_ptr<SharedSession>> SessionPool::OpenAny(const std::stop_token& stop) {
-  std::erase_if(sessions_, [](const auto& weak) { return weak.expired(); });
   absl::Status status = StoppedError();
   for (size_t left = dialer_.options().addresses.size(); left > 0 && !stop.stop_requested();
        --left) {
@@ -67,7 +80,6 @@ absl::StatusOr<std::shared_ptr<SharedSession>> SessionPool::OpenAny(const std::s
     status = Open(*session, turn);
     if (status.ok()) {
       dialer_.NoteConnected();
-      sessions_.push_back(session);
       return session;
     }
     if (!absl::IsUnavailable(status)) return status;

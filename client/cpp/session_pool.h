@@ -21,7 +21,9 @@ class SessionPool {
 
   // If there is no usable session, waits for one attempt at each address.
   absl::StatusOr<std::shared_ptr<SharedSession>> Get(const std::stop_token& stop);
-  // Closes all sessions. Call it once, before the destructor, and stop the calls of Get first.
+  // Ends the claims of all sessions as lost, and waits for no daemon. Stop the calls of Get first.
+  void Revoke();
+  // Closes all sessions. Call it once, after Revoke and before the destructor.
   void Close();
 
  private:
@@ -34,6 +36,7 @@ class SessionPool {
   void Run(const std::stop_token& stop);
   absl::StatusOr<std::shared_ptr<SharedSession>> OpenAny(const std::stop_token& stop);
   absl::Status Open(SharedSession& session, size_t turn) const;
+  std::vector<std::weak_ptr<SharedSession>> Sessions();
 
   Dialer& dialer_;
   const std::shared_ptr<BackgroundReleases> releases_;
@@ -44,10 +47,9 @@ class SessionPool {
   bool wanted_ = false;
   uint64_t rounds_ = 0;
   absl::Status last_failure_;
-
-  // Used by the thread only, until it is joined.
   std::vector<std::weak_ptr<SharedSession>> sessions_;
-  size_t turn_ = 0;
+
+  size_t turn_ = 0;  // used by the thread only
   std::jthread thread_;
 };
 

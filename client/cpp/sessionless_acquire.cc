@@ -19,7 +19,7 @@ class SessionlessAcquire {
  public:
   SessionlessAcquire(std::shared_ptr<UnaryCalls> unary, v1::AcquireRequest request)
       : unary_(std::move(unary)), request_(std::move(request)) {
-    request_.set_command_id(NewCommandId());
+    BeginCommand();
   }
 
   const std::shared_ptr<SessionlessHandle>& handle() const { return handle_; }
@@ -39,8 +39,7 @@ class SessionlessAcquire {
     if (!arrived_expired && !HoldIsGone(status) && ReasonOf(status) != Reason::kCommandForgotten) {
       return status;
     }
-    request_.set_command_id(NewCommandId());
-    unanswered_ = false;
+    BeginCommand();
     return absl::UnavailableError("the grant expired before it arrived");
   }
 
@@ -58,11 +57,18 @@ class SessionlessAcquire {
   }
 
  private:
+  // Another daemon recognizes a repeated command only if it names the same owner.
+  void BeginCommand() {
+    request_.set_command_id(NewCommandId());
+    request_.set_owner(NewCommandId());
+    unanswered_ = false;
+  }
+
   absl::Status Send(absl::Duration wait, const std::stop_token& stop) {
     *request_.mutable_wait() = ToMessage(wait);
     v1::AcquireResponse response;
     const auto rpc = [&](auto& stub, auto& context) {
-      AddProcessMetadata(context);
+      AddProcessMetadata(context, unary_->options().name);
       return stub.Acquire(&context, request_, &response);
     };
     const UnaryCalls::Outcome outcome = unary_->Once(rpc, wait, stop);

@@ -33,6 +33,13 @@ BootTime RenewedUntil(BootTime sent, const v1::RenewResponse& renewal) {
   return HoldValidity(sent, times).until();
 }
 
+// The time for a renewal's first attempts, which leaves the rest of the validity to other daemons.
+absl::Duration FirstRenewalLimit(BootTime valid_until) {
+  const BootTime now = MachineClock().Now();
+  if (valid_until <= now) return absl::Seconds(1);
+  return std::clamp((valid_until - now) / 3, absl::Milliseconds(250), kResponseTimeout);
+}
+
 }  // namespace
 
 absl::Status SessionlessHandle::Check() const {
@@ -52,6 +59,7 @@ absl::Status SessionlessHandle::Renew(std::optional<std::chrono::milliseconds> l
   }
   std::unique_lock lock(mutex_);
   if (absl::Status ended = Ended(); !ended.ok()) return ended;
+  absl::Duration limit = FirstRenewalLimit(valid_until_);
   lock.unlock();
 
   v1::RenewResponse response;
@@ -60,11 +68,19 @@ absl::Status SessionlessHandle::Renew(std::optional<std::chrono::milliseconds> l
   };
   UnaryCalls::Outcome last;
   const UnaryCalls::Operation operation = unary_->Begin();
+  size_t attempts = 0;
+  absl::Duration least_period;
   const auto attempt = [&] {
-    last = unary_->Once(rpc, {}, unary_->closed());
+    const BootTime start = MachineClock().Now();
+    last = unary_->Once(rpc, {}, unary_->closed(), limit);
+    // A daemon that is only slow gets as long as for any other call.
+    if (MachineClock().Now() - start >= limit) least_period = kResponseTimeout;
+    if (++attempts % unary_->options().addresses.size() == 0) {
+      limit = std::min(2 * limit, kResponseTimeout);
+    }
     return last.status;
   };
-  const absl::Status status = unary_->Retry(attempt, {}, unary_->closed());
+  const absl::Status status = unary_->Retry(attempt, {}, unary_->closed(), least_period);
 
   lock.lock();
   if (status.ok()) valid_until_ = std::max(valid_until_, RenewedUntil(last.sent, response));

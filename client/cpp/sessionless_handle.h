@@ -45,7 +45,7 @@ class SessionlessHandle final : public SessionlessLockInterface {
   bool released_ = false;
 };
 
-// An id that nobody can guess. It gives access to the hold of an acquire.
+// An id that nobody can guess. As a command id or an owner, it gives access to a hold.
 std::string NewCommandId();
 
 }  // namespace holdfast::client

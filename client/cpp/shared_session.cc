@@ -54,14 +54,20 @@ absl::Status SharedSession::Open(std::shared_ptr<grpc::Channel> channel, Session
   return absl::OkStatus();
 }
 
-void SharedSession::Close() {
+void SharedSession::Revoke() {
   std::unique_lock lock(mutex_);
-  if (closed_.exchange(true)) return;
+  closed_ = true;
   acquires_ended_.wait(lock, [&] { return acquires_ == 0; });
   const auto claims = claims_;
   lock.unlock();
   for (const auto& [hold_id, claim] : claims) Check(*claim).IgnoreError();
-  lock.lock();
+}
+
+void SharedSession::Close() {
+  Revoke();
+  std::unique_lock lock(mutex_);
+  if (std::exchange(close_began_, true)) return;
+  const auto claims = claims_;
   const bool stays_open = scoped_claims_ > 0;
   lock.unlock();
   for (const auto& [hold_id, claim] : claims) {
@@ -101,7 +107,8 @@ absl::StatusOr<std::shared_ptr<Claim>> SharedSession::RequestClaim(
     if (HoldIsGone(grants.status())) {
       return LostError(request.keys(0).key(), LossFrom(grants.status()));
     }
-    return PublicError(grants.status());
+    const bool stopped = stop.stop_requested() && ReasonOf(grants.status()) == Reason::kCancelled;
+    return stopped ? StoppedError() : PublicError(grants.status());
   }
   auto claim = std::make_shared<Claim>();
   claim->scoped = scoped;

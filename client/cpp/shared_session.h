@@ -28,8 +28,11 @@ class SharedSession {
   ~SharedSession() { Close(); }
 
   absl::Status Open(std::shared_ptr<grpc::Channel> channel, SessionOptions options);
-  // Ends all claims as lost and releases their keys. Those of scoped claims stay locked, and the
-  // session open, until each is released. The caller must stop the calls of Acquire.
+  // Ends all claims as lost and refuses new ones, without waiting for the daemon. The caller must
+  // stop the calls of Acquire.
+  void Revoke();
+  // Revokes the claims and releases their keys. Those of scoped claims stay locked, and the session
+  // open, until each is released.
   void Close();
   // Whether new acquires need another session.
   bool retired() const { return retired_; }
@@ -74,11 +77,12 @@ class SharedSession {
   std::once_flag session_closed_;
 
   std::mutex mutex_;
-  std::condition_variable acquires_ended_;  // awaited by Close
+  std::condition_variable acquires_ended_;  // awaited by Revoke
   // Guarded by mutex_.
   std::multimap<std::string, std::shared_ptr<Claim>> claims_;  // by hold id
   int acquires_ = 0;                                           // in progress
   int scoped_claims_ = 0;
+  bool close_began_ = false;
   bool waits_for_scoped_ = false;  // Close has done everything else
 
   std::unique_ptr<Session> session_;  // last, because its threads use the other members

@@ -31,12 +31,12 @@ grpc_connectivity_state AwaitConnection(grpc::Channel& channel, absl::Duration t
 }  // namespace
 
 UnaryCalls::Outcome UnaryCalls::Once(const Rpc& rpc, absl::Duration wait,
-                                     const std::stop_token& stop) {
+                                     const std::stop_token& stop, absl::Duration limit) {
   if (stop.stop_requested()) return {.status = StoppedError()};
   const auto connection = Current();
   // The options were valid at first: the files may be in the middle of a rotation.
   if (!connection.ok()) return {.status = absl::UnavailableError(connection.status().message())};
-  Outcome outcome = Send(**connection, rpc, wait, stop);
+  Outcome outcome = Send(**connection, rpc, wait, stop, limit);
   if (!absl::IsUnavailable(outcome.status)) return outcome;
   if (stop.stop_requested()) {
     outcome.status = StoppedError();
@@ -50,18 +50,27 @@ UnaryCalls::Outcome UnaryCalls::Once(const Rpc& rpc, absl::Duration wait,
 }
 
 UnaryCalls::Outcome UnaryCalls::Send(Connection& connection, const Rpc& rpc, absl::Duration wait,
-                                     const std::stop_token& stop) {
+                                     const std::stop_token& stop, absl::Duration limit) {
+  const BootTime start = MachineClock().Now();
   // An address that is silent must not use up a long wait.
-  const auto state = AwaitConnection(*connection.channel, dialer_.AttemptTimeout(), stop);
+  const auto state =
+      AwaitConnection(*connection.channel, std::min(dialer_.AttemptTimeout(), limit), stop);
   const bool ready = state == GRPC_CHANNEL_READY;
   if (ready) dialer_.NoteConnected();
   // After a failure the call returns at once, with the cause.
   if (!ready && state != GRPC_CHANNEL_TRANSIENT_FAILURE) {
     return {.status = absl::UnavailableError("no response")};
   }
-  StoppableCall call(wait + kResponseTimeout, stop);
+  const bool waits = wait > absl::ZeroDuration();
+  const std::shared_ptr<void> watch = waits ? connection.detector.Watch() : nullptr;
+  const std::stop_token silent = waits ? connection.detector.silent() : std::stop_token();
+  const EitherStop abandon(stop, silent);
   const BootTime sent = MachineClock().Now();
-  const absl::Status status = StatusOf(rpc(*connection.stub, call.context), call.context);
+  StoppableCall call(std::min(wait + kResponseTimeout, limit - (sent - start)), abandon.token());
+  absl::Status status = StatusOf(rpc(connection.stub, call.context), call.context);
+  if (absl::IsCancelled(status) && silent.stop_requested()) {
+    status = absl::UnavailableError("no response");
+  }
   return {.status = PublicError(status),
           .reached = ready,
           .answered = status.ok() || ReasonOf(status) != Reason::kUnspecified,
@@ -69,14 +78,15 @@ UnaryCalls::Outcome UnaryCalls::Send(Connection& connection, const Rpc& rpc, abs
 }
 
 absl::Status UnaryCalls::Retry(const std::function<absl::Status()>& attempt, absl::Duration wait,
-                               const std::stop_token& stop) {
+                               const std::stop_token& stop, const absl::Duration& least) {
   const BootTime start = MachineClock().Now();
   std::optional<Backoff> backoff;  // seeding it is too slow for every call
   for (size_t tries = 1;; ++tries) {
     absl::Status status = attempt();
     if (!absl::IsUnavailable(status)) return status;
     if (tries < options().addresses.size()) continue;
-    const absl::Duration remaining = dialer_.RetryPeriod(wait) - (MachineClock().Now() - start);
+    const absl::Duration remaining =
+        std::max(dialer_.RetryPeriod(wait), least) - (MachineClock().Now() - start);
     if (remaining <= absl::ZeroDuration()) return dialer_.WithAdvice(status);
     if (!backoff.has_value()) backoff.emplace();
     Pause(std::min(backoff->Next(), remaining), stop);
@@ -100,15 +110,12 @@ void UnaryCalls::Close() {
 
 absl::StatusOr<std::shared_ptr<UnaryCalls::Connection>> UnaryCalls::Current() {
   const std::lock_guard lock(mutex_);
-  if (current_ != nullptr) return current_;
-  auto connection = std::make_shared<Connection>();
-  connection->turn = turn_++;
-  auto channel = dialer_.Dial(connection->turn);
+  if (current_ != nullptr && !current_->detector.silent().stop_requested()) return current_;
+  const size_t turn = turn_++;
+  auto channel = dialer_.Dial(turn);
   if (!channel.ok()) return channel.status();
-  connection->channel = *std::move(channel);
-  connection->stub = v1::LockService::NewStub(connection->channel);
-  current_ = connection;
-  return connection;
+  current_ = std::make_shared<Connection>(*std::move(channel), turn);
+  return current_;
 }
 
 }  // namespace holdfast::client

@@ -6,9 +6,11 @@
 #include <memory>
 #include <mutex>
 #include <stop_token>
+#include <utility>
 
 #include "client/cpp/dialer.h"
 #include "client/cpp/fork_guard.h"
+#include "client/cpp/silence_detector.h"
 #include "holdfast/v1/lock.grpc.pb.h"
 #include "src/base/clock.h"
 
@@ -39,12 +41,14 @@ class UnaryCalls {
   // Stops when the client is closed.
   const std::stop_token& closed() const { return closed_; }
 
-  // Makes the call at the current daemon, which may take `wait` and then the response timeout.
-  Outcome Once(const Rpc& rpc, absl::Duration wait, const std::stop_token& stop);
+  // Makes the call at the current daemon, which may take `wait` and then the response timeout. The
+  // wait ends early if the daemon falls silent. `limit` bounds the whole, including connecting.
+  Outcome Once(const Rpc& rpc, absl::Duration wait, const std::stop_token& stop,
+               absl::Duration limit = absl::InfiniteDuration());
   // Repeats the attempt during an outage, until each address has been tried and the retry period
-  // for this wait has passed.
+  // for this wait has passed. So must `least`, which the attempt may raise.
   absl::Status Retry(const std::function<absl::Status()>& attempt, absl::Duration wait,
-                     const std::stop_token& stop);
+                     const std::stop_token& stop, const absl::Duration& least = {});
 
   Operation Begin();
   // Waits for all operations, and disconnects. Request the stop of `closed` first.
@@ -52,15 +56,19 @@ class UnaryCalls {
 
  private:
   struct Connection {
+    Connection(std::shared_ptr<grpc::Channel> dialed, size_t dialed_turn)
+        : channel(std::move(dialed)), turn(dialed_turn) {}
+
     const GrpcUse grpc_use;
-    std::shared_ptr<grpc::Channel> channel;
-    std::unique_ptr<v1::LockService::Stub> stub;
-    size_t turn = 0;
+    const std::shared_ptr<grpc::Channel> channel;
+    const size_t turn;
+    v1::LockService::Stub stub{channel};
+    SilenceDetector detector{stub};
   };
 
   absl::StatusOr<std::shared_ptr<Connection>> Current();
   Outcome Send(Connection& connection, const Rpc& rpc, absl::Duration wait,
-               const std::stop_token& stop);
+               const std::stop_token& stop, absl::Duration limit);
 
   const ForkGuard fork_guard_;
   Dialer& dialer_;

@@ -396,6 +396,30 @@ TEST_F(LockTest, LeadCampaignsAgainIfTheWorkThrowsAfterItsTerm) {
   EXPECT_EQ(terms, 2);
 }
 
+TEST_F(LockTest, LeadNeverSharesTheOwnerOfItsThread) {
+  const Lock outer = client_.Acquire(key_ + "/outer").value();
+  const auto work = [&](Lock& term) {
+    EXPECT_NE(term.owner(), outer.owner());
+    return absl::OkStatus();
+  };
+  EXPECT_TRUE(client_.Lead(key_, "a", work).ok());
+}
+
+TEST_F(LockTest, EmptyWorkIsAnError) {
+  EXPECT_PRED1(absl::IsInvalidArgument, client_.WithLock(key_, nullptr));
+  EXPECT_PRED1(absl::IsInvalidArgument, client_.Semaphore(key_, 1).WithPermit(nullptr));
+}
+
+TEST_F(LockTest, ASessionlessHolderHasTheClientsName) {
+  client_ = LockClient::Create({.name = "web 1", .connect_timeout = 1min}).value();
+  SessionlessLock lock = client_.AcquireSessionless(key_).value();
+  EXPECT_EQ(client_.Inspect(key_).value().holders.at(0).client.name, "web 1");
+  EXPECT_TRUE(lock.Release().ok());
+  // gRPC would abort on this name.
+  client_ = LockClient::Create({.name = "caf\u00e9", .connect_timeout = 1min}).value();
+  EXPECT_TRUE(client_.AcquireSessionless(key_).value().Release().ok());
+}
+
 TEST_F(LockTest, ASessionlessLockOutlivesItsObjectAndItsClient) {
   std::string text;
   {

@@ -20,7 +20,7 @@ struct ClientOptions {
   std::vector<std::string> addresses{};
   // HOLDFAST_NAMESPACE, or the daemon's default.
   std::string key_namespace{};
-  // Appears in `holdfast sessions`.
+  // Appears in `holdfast sessions` and in Inspect. For a sessionless lock it must be ASCII.
   std::string name = "C++ client";
 
   // How long the daemon keeps the locks of a silent client.
