@@ -76,6 +76,12 @@ def test_the_dependency_locks_one_order(start, counter):
 
 
 @fastapi
+def test_an_id_that_is_too_long_for_a_key_is_the_callers_error(start):
+    assert start("fastapi/orders")[0].call("POST", f"/orders/{'9' * 600}/ship") == 422
+    assert start("fastapi/payments")[0].call(*payment("x", account="9" * 600)) == 422
+
+
+@fastapi
 def test_a_loss_cancels_the_endpoint(start, counter, daemon):
     a, b = start("fastapi/orders")
     with counter.stalling(a, *SHIP) as holder:

@@ -5,7 +5,7 @@ from typing import Annotated
 import holdfast
 
 import shop
-from fastapi import Depends, FastAPI, Response
+from fastapi import Depends, FastAPI, Path, Response
 
 client = holdfast.aio.Client()
 
@@ -25,7 +25,7 @@ async def lock_failed(request, error):
     return Response("try again", status, headers={"Retry-After": "1"})
 
 
-async def order_lock(order_id: int):
+async def order_lock(order_id: Annotated[int, Path(ge=0, lt=2**63)]):  # a key has at most 512 bytes
     async with client.lock(f"order:{order_id}", wait=5) as lock:
         yield lock
 

@@ -5,7 +5,7 @@ from typing import Annotated
 import holdfast
 
 import shop
-from fastapi import FastAPI, Header, HTTPException
+from fastapi import FastAPI, Header, HTTPException, Path
 
 client = holdfast.Client()
 app = FastAPI()
@@ -15,7 +15,11 @@ RECORD = "INSERT INTO payments (request_id, cents, receipt) VALUES (?, ?, ?) ON 
 
 
 @app.post("/accounts/{account}/payments")
-def pay(account: int, cents: int, idempotency_key: Annotated[str, Header(pattern=r"^[\w-]{1,100}$")]):
+def pay(
+    account: Annotated[int, Path(ge=0, lt=2**63)],
+    cents: int,
+    idempotency_key: Annotated[str, Header(pattern=r"^[\w-]{1,100}$")],
+):
     request_id = f"{account}:{idempotency_key}"
     try:
         with client.lock(f"payment:{request_id}", wait=30), contextlib.closing(shop.database()) as db:
