@@ -182,6 +182,11 @@ func (t *callTable) want(c *call, change int) {
 
 func (t *callTable) undoing() bool { return slices.ContainsFunc(t.all(), (*call).risksMinHold) }
 
+// flushing reports whether a background release has been neither answered nor given up.
+func (t *callTable) flushing() bool {
+	return slices.ContainsFunc(t.all(), func(c *call) bool { return c.onFinish != nil && !c.finished })
+}
+
 func (t *callTable) addControl(command *pb.SessionCommand) uint64 {
 	t.lastRequest++
 	command.RequestId = t.lastRequest

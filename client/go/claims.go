@@ -227,6 +227,9 @@ func (s *session) endIfDoneLocked(now time.Duration) {
 
 // mayCloseLocked reports whether half-closing the stream would release everything, or time is up.
 func (s *session) mayCloseLocked(elapsed time.Duration) bool {
+	if s.calls.flushing() {
+		return false // each is given up after the response timeout
+	}
 	// The process may exit as soon as the last block returns, so its release is awaited.
 	pending := s.calls.undoing() || s.lingered && !s.calls.empty()
 	if s.serving() {

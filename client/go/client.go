@@ -88,9 +88,8 @@ func newClient(config Config, getenv func(string) string) (*Client, error) {
 // Close fails waiting and later calls, and reports every lock as lost. It releases the locks, except
 // those of running [Client.WithLock] calls: each stays locked until its function returns, which Close
 // does not wait for. If the daemon is restarting, Close waits for it for up to the connect timeout.
-// It waits for background releases, and leaves sessionless locks held.
+// It then waits for background releases, and leaves sessionless locks held.
 func (c *Client) Close() error {
-	c.releases.flush()
 	c.mu.Lock()
 	c.cancel()
 	sessions := maps.Clone(c.sessions)
@@ -108,7 +107,7 @@ func (c *Client) Close() error {
 	for _, disconnected := range sessions {
 		<-disconnected
 	}
-	c.releases.flush() // those that began meanwhile
+	c.releases.flush() // also of the sessions that linger
 	c.sessionless.Wait()
 	c.unary.close()
 	return nil
@@ -214,7 +213,9 @@ func (c *Client) retry(ctx context.Context, r *request, total time.Duration, sta
 			return nil, err
 		}
 		if s == nil {
-			settle(ctx, releases)
+			open, cancel := c.untilClosed(ctx)
+			settle(open, releases)
+			cancel()
 			continue
 		}
 		lock, err := s.finishAcquire(ctx, c, pending)

@@ -25,9 +25,12 @@ func (c *Client) Lead(ctx context.Context, election, value string, work func(con
 		return err
 	}
 	options = append(candidacy(value, options), func(r *request) { r.scoped, r.callerRetries = true, true })
-	// Candidates with the same owner would reenter each other's term, and all lead.
-	if r, err := newRequest(ctx, c.config.Namespace, []string{election}, options); err == nil && r.owner != "" {
+	switch r, err := newRequest(ctx, c.config.Namespace, []string{election}, options); {
+	case err != nil: // the campaign reports it
+	case r.owner != "": // candidates with the same owner would reenter each other's term, and all lead
 		return fmt.Errorf("%w: each term has a new owner; remove WithOwner", ErrInvalidArgument)
+	case r.wait != forever:
+		return fmt.Errorf("%w: Lead campaigns until its context ends; remove WithWait", ErrInvalidArgument)
 	}
 	pauses, cancel := c.untilClosed(ctx)
 	defer cancel()

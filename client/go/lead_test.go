@@ -45,3 +45,8 @@ func TestLeadRejectsAnOwner(t *testing.T) {
 	work := func(context.Context, *Leadership) error { return nil }
 	expect(t, connect(t).Lead(t.Context(), t.Name(), "a", work, WithOwner("an-owner-that-candidates-share")), ErrInvalidArgument)
 }
+
+func TestLeadRejectsAWait(t *testing.T) {
+	work := func(context.Context, *Leadership) error { return nil }
+	expect(t, connect(t).Lead(t.Context(), t.Name(), "a", work, WithWait(0)), ErrInvalidArgument)
+}

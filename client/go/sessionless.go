@@ -19,6 +19,12 @@ import (
 	"holdfast.example/holdfast/internal/validity"
 )
 
+const (
+	// The first attempts of a renewal get a third of the validity, so that a silent daemon leaves time for the next.
+	minRenewTimeout   = 250 * time.Millisecond
+	blindRenewTimeout = time.Second // for a handle that does not know how long the lock lasts
+)
+
 // SessionlessLock is a lock that outlives its client and its process. Only Renew renews it, and it
 // ends with Release, its lease or its max hold. It is safe for concurrent use.
 type SessionlessLock struct {
@@ -27,9 +33,10 @@ type SessionlessLock struct {
 
 	mu           sync.Mutex
 	until        time.Duration
-	loss         error  // reported by the daemon, and final
-	releaseID    string // set when the first release begins
-	releaseValid bool   // the lock was held at that time
+	maxHoldEnd   time.Duration // zero if there is none, or it is unknown
+	loss         error         // reported by the daemon, and final
+	releaseID    string        // set when the first release begins
+	releaseValid bool          // the lock was held at that time
 	releaseSent  bool
 	released     bool
 }
@@ -88,17 +95,21 @@ func (l *SessionlessLock) Renew(ctx context.Context, lease time.Duration) error 
 	}
 	l.mu.Lock()
 	err := cmp.Or(checkContext(ctx), l.endedLocked())
+	timeout := blindRenewTimeout
+	if left := l.until - clock.Now(); left > 0 {
+		timeout = max(left/3, minRenewTimeout)
+	}
 	l.mu.Unlock()
 	if err != nil {
 		return err
 	}
 	ctx, cancel := l.client.untilClosed(ctx)
 	defer cancel()
-	var until time.Duration
-	err = l.client.unary.call(ctx, func(ctx context.Context, service pb.LockServiceClient, options ...grpc.CallOption) error {
-		sent := clock.Now()
-		renewed, err := service.Renew(ctx, request, options...)
-		until = validity.Sessionless(sent, renewed)
+	var sent time.Duration
+	var renewed *pb.RenewResponse
+	err = l.client.unary.callWithin(ctx, timeout, func(ctx context.Context, service pb.LockServiceClient, options ...grpc.CallOption) (err error) {
+		sent = clock.Now()
+		renewed, err = service.Renew(ctx, request, options...)
 		return err
 	})
 	l.mu.Lock()
@@ -106,7 +117,7 @@ func (l *SessionlessLock) Renew(ctx context.Context, lease time.Duration) error 
 	if e, ok := errors.AsType[*Error](err); ok && e.holdIsGone() {
 		l.loss = l.lost(e)
 	} else if err == nil {
-		l.until = max(l.until, until)
+		l.until, l.maxHoldEnd = max(l.until, validity.Sessionless(sent, renewed)), validity.MaxHoldEnd(sent, renewed)
 	}
 	return cmp.Or(l.endedLocked(), err)
 }
@@ -172,5 +183,9 @@ func (l *SessionlessLock) afterRelease(sent bool, err error) error {
 }
 
 func (l *SessionlessLock) lost(e *Error) error {
-	return &LostError{Key: l.Key(), Reason: LossLeaseExpired, detail: e.Message}
+	detail := e.Message
+	if l.maxHoldEnd != 0 && clock.Now() >= l.maxHoldEnd {
+		detail = "its max hold has passed; see WithMaxHold"
+	}
+	return &LostError{Key: l.Key(), Reason: LossLeaseExpired, detail: detail}
 }

@@ -43,7 +43,7 @@ func (c *Client) AcquireSessionless(ctx context.Context, key string, options ...
 
 	ctx, cancel := c.untilClosed(ctx)
 	defer cancel()
-	a := &sessionlessAcquire{client: c, request: r, commandID: rand.Text(), deadline: time.Now().Add(r.wait)}
+	a := &sessionlessAcquire{client: c, request: r, owner: rand.Text(), commandID: rand.Text(), deadline: time.Now().Add(r.wait)}
 	settle(ctx, c.releases.on(r.keys, nil))
 	var lock *SessionlessLock
 	err = c.unary.retry(ctx, r.wait, func() (err error) {
@@ -66,6 +66,7 @@ type sessionlessAcquire struct {
 	client     *Client
 	request    *request
 	deadline   time.Time
+	owner      string // another daemon recognizes a repeated command only if it names the same owner
 	commandID  string
 	unanswered bool // the command may have been granted
 }
@@ -81,7 +82,7 @@ func (a *sessionlessAcquire) await(ctx context.Context) (*SessionlessLock, error
 			_ = lock.release(ctx) // at worst it ends with its lease, which is all but over
 			fallthrough
 		case e != nil && (e.holdIsGone() || e.Reason == pb.ErrorReason_ERROR_REASON_COMMAND_FORGOTTEN):
-			a.commandID, a.unanswered = rand.Text(), false
+			a.owner, a.commandID, a.unanswered = rand.Text(), rand.Text(), false
 			return nil, errGrantExpired
 		case wait <= maxWait || !errors.Is(err, ErrBusy):
 			return lock, err
@@ -98,7 +99,7 @@ func (a *sessionlessAcquire) send(ctx context.Context, wait time.Duration) (*Ses
 	var sentAt time.Duration
 	sent, err := a.client.unary.once(ctx, wait, func(ctx context.Context, service pb.LockServiceClient, options ...grpc.CallOption) (err error) {
 		sentAt = clock.Now()
-		response, err = service.Acquire(ctx, a.request.command(a.commandID, "", wait, nil).GetAcquire(), options...)
+		response, err = service.Acquire(ctx, a.request.command(a.commandID, a.owner, wait, nil).GetAcquire(), options...)
 		return err
 	})
 	if err != nil {
@@ -111,7 +112,7 @@ func (a *sessionlessAcquire) send(ctx context.Context, wait time.Duration) (*Ses
 		return nil, busyError(a.request.keys[0], response.GetReason(), response.GetHolders())
 	}
 	name := &holdName{g.GetFencingToken(), g.GetNamespace(), g.GetKey(), g.GetOwner(), g.GetHoldId()}
-	return &SessionlessLock{client: a.client, name: name, until: validity.Sessionless(sentAt, g)}, nil
+	return &SessionlessLock{client: a.client, name: name, until: validity.Sessionless(sentAt, g), maxHoldEnd: validity.MaxHoldEnd(sentAt, g)}, nil
 }
 
 // undo fetches a grant whose response was lost, and releases it. If that fails, the lease ends it.

@@ -4,6 +4,7 @@ package holdfast
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 )
@@ -34,4 +35,16 @@ func TestASessionlessReleaseCanBeRepeatedAfterItsContextEnded(t *testing.T) {
 	expect(t, lock.Release(t.Context()), nil)
 	_, err = client.TryAcquire(t.Context(), t.Name())
 	expect(t, err, nil)
+}
+
+func TestARenewalAfterTheMaxHoldNamesIt(t *testing.T) {
+	client := connect(t)
+	lock, err := client.AcquireSessionless(t.Context(), t.Name(), WithMaxHold(2*time.Second))
+	expect(t, err, nil)
+	mustAcquire(t, t.Context(), client, t.Name())
+	err = lock.Renew(t.Context(), 0)
+	expect(t, err, ErrLost)
+	if !strings.Contains(err.Error(), "max hold") {
+		t.Errorf("the error is %q", err)
+	}
 }

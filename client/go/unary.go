@@ -7,14 +7,24 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
 
 	pb "holdfast.example/holdfast/api/v1"
+)
+
+const (
+	probeInterval = 2 * time.Second
+	probeTimeout  = 3 * time.Second
+	// Well below the daemon's default limit, beyond which a probe would queue behind the waiters.
+	maxCallsPerConn = 1000
 )
 
 // unaryCalls makes the calls that need no session, over one connection that it replaces if it fails.
@@ -32,6 +42,9 @@ type sharedConn struct {
 	address string
 	turn    uint64
 	users   int
+	waiters int // of the users, those whose request waits at the daemon
+	probing bool
+	silent  atomic.Bool // it was closed because a probe got no response
 }
 
 // rpc calls one method. Its options receive the trailer.
@@ -40,6 +53,10 @@ type rpc func(context.Context, pb.LockServiceClient, ...grpc.CallOption) error
 // retry repeats attempt during an outage, until each address has been tried and the retry period for
 // this wait has passed.
 func (u *unaryCalls) retry(ctx context.Context, wait time.Duration, attempt func() error) error {
+	return u.retryFor(ctx, func() time.Duration { return u.dialer.retryPeriod(wait) }, attempt)
+}
+
+func (u *unaryCalls) retryFor(ctx context.Context, period func() time.Duration, attempt func() error) error {
 	start := time.Now()
 	for failures := 1; ; failures++ {
 		err := attempt()
@@ -52,7 +69,7 @@ func (u *unaryCalls) retry(ctx context.Context, wait time.Duration, attempt func
 			return err
 		}
 		if rounds := failures / len(u.dialer.config.Addresses); rounds > 0 {
-			remaining := u.dialer.retryPeriod(wait) - time.Since(start)
+			remaining := period() - time.Since(start)
 			if remaining <= 0 {
 				return u.dialer.explain(err)
 			}
@@ -66,6 +83,12 @@ func (u *unaryCalls) retry(ctx context.Context, wait time.Duration, attempt func
 // once makes the call at the current daemon, which may take wait and then the response timeout.
 // If it fails, sent reports whether the request may have left this process.
 func (u *unaryCalls) once(ctx context.Context, wait time.Duration, call rpc) (sent bool, err error) {
+	return u.onceWithin(ctx, wait, forever, call)
+}
+
+// onceWithin is once with a bound on the whole attempt, connecting included.
+func (u *unaryCalls) onceWithin(ctx context.Context, wait, timeout time.Duration, call rpc) (sent bool, err error) {
+	start := time.Now()
 	conn, err := u.borrow()
 	if err != nil {
 		return false, err
@@ -73,14 +96,17 @@ func (u *unaryCalls) once(ctx context.Context, wait time.Duration, call rpc) (se
 	failed := false
 	defer func() { u.giveBack(conn, failed) }()
 	// An address that is silent must not use up a long wait.
-	state := conn.connect(ctx, u.dialer.attemptTimeout())
+	state := conn.connect(ctx, min(u.dialer.attemptTimeout(), timeout))
 	if ctx.Err() != nil {
 		return false, context.Cause(ctx)
 	}
 	err = errNoResponse
 	if state == connectivity.Ready || state == connectivity.TransientFailure { // the call reports the failure's cause
-		limited, cancel := context.WithTimeout(ctx, wait+responseTimeout)
+		limited, cancel := context.WithTimeout(ctx, min(wait+responseTimeout, timeout-time.Since(start)))
 		defer cancel()
+		if wait > 0 {
+			defer u.watch(conn)()
+		}
 		var trailer metadata.MD
 		var remote peer.Peer
 		if err = call(limited, pb.NewLockServiceClient(conn), grpc.Trailer(&trailer), grpc.Peer(&remote)); err == nil {
@@ -88,6 +114,9 @@ func (u *unaryCalls) once(ctx context.Context, wait time.Duration, call rpc) (se
 			return true, nil
 		}
 		sent, err = remote.Addr != nil || state == connectivity.Ready, rpcError(err, trailer)
+		if conn.silent.Load() {
+			err = errNoResponse
+		}
 	}
 	if state == connectivity.Ready {
 		u.dialer.connected.Store(true)
@@ -104,13 +133,65 @@ func (u *unaryCalls) call(ctx context.Context, call rpc) error {
 	})
 }
 
+// callWithin is call with a timeout for each attempt, which doubles after each round of the addresses.
+func (u *unaryCalls) callWithin(ctx context.Context, timeout time.Duration, call rpc) error {
+	var least time.Duration
+	attempts := 0
+	return u.retryFor(ctx, func() time.Duration { return max(u.dialer.retryPeriod(0), least) }, func() error {
+		timeout = min(timeout, responseTimeout)
+		start := time.Now()
+		_, err := u.onceWithin(ctx, 0, timeout, call)
+		if time.Since(start) >= timeout {
+			least = responseTimeout // a daemon that is only slow gets as long as for any other call
+		}
+		if attempts++; attempts%len(u.dialer.config.Addresses) == 0 {
+			timeout *= 2
+		}
+		return err
+	})
+}
+
+// watch has the connection probed until the returned function is called.
+func (u *unaryCalls) watch(conn *sharedConn) (stop func()) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if conn.waiters++; !conn.probing {
+		conn.probing = true
+		time.AfterFunc(probeInterval, func() { u.probe(conn) })
+	}
+	return func() {
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		conn.waiters--
+	}
+}
+
+// probe tells a busy key from a silent daemon while requests wait, and closes the connection to a silent one.
+func (u *unaryCalls) probe(conn *sharedConn) {
+	u.mu.Lock()
+	needed := conn.waiters > 0
+	conn.probing = needed
+	u.mu.Unlock()
+	if !needed {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
+	defer cancel()
+	if _, err := pb.NewLockServiceClient(conn).WhoAmI(ctx, &pb.WhoAmIRequest{}); status.Code(err) == codes.DeadlineExceeded {
+		conn.silent.Store(true)
+		conn.Close()
+		return
+	}
+	time.AfterFunc(probeInterval, func() { u.probe(conn) })
+}
+
 func (u *unaryCalls) borrow() (*sharedConn, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.closed {
 		return nil, ErrClosed
 	}
-	if u.current == nil {
+	if u.current == nil || u.current.users >= maxCallsPerConn {
 		turn := u.dialer.failures.Load()
 		address := u.dialer.address(turn)
 		conn, err := u.dialer.dial(address)
@@ -126,9 +207,14 @@ func (u *unaryCalls) borrow() (*sharedConn, error) {
 
 func (u *unaryCalls) giveBack(conn *sharedConn, failed bool) {
 	u.mu.Lock()
-	if failed && u.current == conn {
-		u.current = nil
+	if failed {
 		u.dialer.failures.CompareAndSwap(conn.turn, conn.turn+1)
+		// The current connection can be a later one to the same daemon.
+		if current := u.current; current != nil && current.turn == conn.turn {
+			if u.current = nil; current.users == 0 {
+				defer current.Close()
+			}
+		}
 	}
 	conn.users--
 	unused := conn.users == 0 && u.current != conn

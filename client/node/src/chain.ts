@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The enclosing `withLock` calls. Parallel children and callbacks of unrelated requests see them too, so they
+// The enclosing `withLock` and `lead` calls. Parallel children and callbacks of unrelated requests see them too, so they
 // never let an acquire past a holder: they only name its owner, and explain a wait that does not end.
 import {AsyncLocalStorage} from 'node:async_hooks';
 import type {Lock} from './api';
@@ -18,6 +18,8 @@ export interface Scope {
   readonly mode: LockOptions['mode'];
   /** Unset if the lock's owner must not be lent. */
   readonly owner?: Owner;
+  /** A term of `lead`, which only explains a wait. */
+  readonly isTerm?: boolean;
   lent?: boolean;
 }
 

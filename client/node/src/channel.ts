@@ -3,12 +3,14 @@ import {backoffMs, clearTimeout, now, pause, setRunningTimeout, setTimeout} from
 import type {Connection, Connector} from './connector';
 import {HoldfastError, UnavailableError} from './errors';
 import {RESPONSE_TIMEOUT_MS} from './operations';
+import {probe} from './probe';
 import {fromStatus} from './status';
 import {MAX_WAIT_MS, type Method, toDuration} from './wire';
 
 const CALLS_PER_CONNECTION = 100;
 /** A connection that was unused for longer may have been dropped silently. */
 const MAX_IDLE_MS = 10_000;
+const PRINTABLE = /^[ -~]+$/;
 
 /** One request and what is known of its attempts. */
 export class Unary<Response> {
@@ -27,8 +29,11 @@ interface Slot {
   readonly connection: Connection;
   /** It carries waiting acquires, which must not use up the calls that their key's release needs. */
   readonly waits: boolean;
+  /** For each running attempt, the function that fails it as unanswered. */
+  readonly attempts: Set<() => void>;
   users: number;
   lastUse: number;
+  stopProbing?: () => void;
 }
 
 /** Makes a client's calls outside a session, on connections of their own, and retries them at every address. */
@@ -38,21 +43,29 @@ export class Channel {
   #turn = 0;
   #closed = false;
 
-  constructor(private readonly connector: Connector) {}
+  constructor(private readonly connector: Connector, private readonly clientName: string) {}
 
-  /** Retries an outage for the request's wait or the connect timeout. */
-  async call<Response>(unary: Unary<Response>, signal?: AbortSignal): Promise<Response> {
+  /**
+   * Retries an outage for the request's wait or the connect timeout. `timeoutMs` bounds each attempt, with its
+   * connecting, and doubles after each round of the addresses.
+   */
+  async call<Response>(unary: Unary<Response>, signal?: AbortSignal, timeoutMs = RESPONSE_TIMEOUT_MS): Promise<Response> {
     const {connector} = this;
     const start = now();
+    let retryMs = connector.timeoutMs;
     for (let attempt = 1; ; attempt++) {
       signal?.throwIfAborted();
+      const begun = now();
       try {
-        return await this.#attempt(unary, signal);
+        return await this.#attempt(unary, Math.min(timeoutMs, RESPONSE_TIMEOUT_MS), signal);
       } catch (error) {
         signal?.throwIfAborted();
         if (!(error instanceof UnavailableError)) throw error;
+        // A daemon that is only slow gets as long as for any other call.
+        if (now() >= begun + timeoutMs) retryMs = Math.max(retryMs, RESPONSE_TIMEOUT_MS);
+        if (attempt % connector.addresses.length === 0) timeoutMs *= 2;
         if (attempt < connector.addresses.length) continue;
-        const left = Math.max(start + connector.timeoutMs, connector.reached ? unary.waitEnd : 0) - now();
+        const left = Math.max(start + retryMs, connector.reached ? unary.waitEnd : 0) - now();
         if (left <= 0) throw connector.explain(error);
         await pause(Math.min(backoffMs(attempt), left), signal);
       }
@@ -73,34 +86,41 @@ export class Channel {
     for (const slot of this.#slots) this.#retire(slot);
   }
 
-  async #attempt<Response>(unary: Unary<Response>, signal?: AbortSignal): Promise<Response> {
+  async #attempt<Response>(unary: Unary<Response>, timeoutMs: number, signal?: AbortSignal): Promise<Response> {
     const waitMs = Math.min(Math.max(unary.waitEnd - now(), 0), MAX_WAIT_MS);
     const slot = this.#slot(waitMs > 0);
-    slot.users++;
+    if (!slot.users++ && slot.waits) slot.stopProbing = probe(this.connector, slot.connection, () => slot.attempts.forEach((giveUp) => giveUp()));
     try {
-      return await this.#exchange(slot.connection, unary, waitMs, signal);
+      return await this.#exchange(slot, unary, waitMs, timeoutMs, signal);
     } catch (error) {
-      if (error instanceof UnavailableError && !signal?.aborted) {
-        const {addresses} = this.connector;
-        if (addresses[this.#turn] === slot.connection.address) this.#turn = (this.#turn + 1) % addresses.length;
-        this.#slots.delete(slot);
-      }
+      if (error instanceof UnavailableError && !signal?.aborted) this.#avoid(slot);
       throw error;
     } finally {
-      slot.users--;
+      if (!--slot.users) slot.stopProbing?.();
       slot.lastUse = now();
       if (this.#closed || !this.#slots.has(slot)) this.#retire(slot);
     }
   }
 
-  #exchange<Response>(connection: Connection, unary: Unary<Response>, waitMs: number, signal?: AbortSignal): Promise<Response> {
+  /** Sends later attempts to the next address, and not to another connection with this one. */
+  #avoid(failed: Slot): void {
+    const {addresses} = this.connector;
+    const {address} = failed.connection;
+    if (addresses[this.#turn] === address) this.#turn = (this.#turn + 1) % addresses.length;
+    if (!this.#slots.has(failed)) return;
+    for (const slot of this.#slots) if (slot.connection.address === address) this.#retire(slot);
+  }
+
+  #exchange<Response>({connection, attempts}: Slot, unary: Unary<Response>, waitMs: number, timeoutMs: number, signal?: AbortSignal): Promise<Response> {
     const {connector} = this;
     const metadata = connector.metadata();
+    if (PRINTABLE.test(this.clientName.trim())) metadata.set('holdfast-client-name', this.clientName.trim());
     const request = waitMs ? {...unary.request, wait: toDuration(waitMs)} : unary.request;
     return new Promise((resolve, reject) => {
       unary.sent = now();
       const call = connection.rpc.makeUnaryRequest(...unary.method, request, metadata, {}, (status, response) => {
         for (const stop of timers) stop();
+        attempts.delete(giveUp);
         signal?.removeEventListener('abort', cancel);
         if (!status || connection.hasConnected()) unary.attempts++;
         if (!status) {
@@ -118,7 +138,8 @@ export class Channel {
         silent = true;
         cancel();
       };
-      const waiting = setTimeout(() => timers.push(setRunningTimeout(giveUp, RESPONSE_TIMEOUT_MS)), waitMs);
+      attempts.add(giveUp);
+      const waiting = setTimeout(() => timers.push(setRunningTimeout(giveUp, timeoutMs)), waitMs);
       const timers = [(): void => clearTimeout(waiting)];
       if (!connection.isReady()) timers.push(setRunningTimeout(() => connection.isReady() || giveUp(), connector.timeoutMs));
       signal?.addEventListener('abort', cancel);
@@ -130,7 +151,7 @@ export class Channel {
       if (!slot.users && now() > slot.lastUse + MAX_IDLE_MS) this.#retire(slot);
       else if (slot.waits === waits && slot.users < CALLS_PER_CONNECTION) return slot;
     }
-    const slot = {connection: this.connector.dial(this.connector.addresses[this.#turn]), waits, users: 0, lastUse: 0};
+    const slot: Slot = {connection: this.connector.dial(this.connector.addresses[this.#turn]), waits, attempts: new Set(), users: 0, lastUse: 0};
     this.#slots.add(slot);
     return slot;
   }

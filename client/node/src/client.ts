@@ -44,12 +44,13 @@ export class Client implements ClientInterface {
     const grace = options.reconnectGraceMs ?? 0;
     expect(typeof (options.backgroundRelease ?? false) === 'boolean', 'backgroundRelease must be a boolean');
     this.#releases = new BackgroundReleases(options.backgroundRelease ?? false);
+    const name = checkText('name', options.name ?? `holdfast-node pid ${process.pid}`, 128);
     this.#locker = new Locker(this.#connector, this.#namespace, {
-      name: checkText('name', options.name ?? `holdfast-node pid ${process.pid}`, 128),
+      name,
       ttlMs: checkNumber('ttlMs', options.ttlMs ?? 10_000, 2000, 600_000),
       reconnectGraceMs: grace === 0 ? 0 : checkNumber('reconnectGraceMs', grace, 2000, 600_000),
-    }, this.#releases);
-    this.#channel = new Channel(this.#connector);
+    }, this.#releases, this.#closing.signal);
+    this.#channel = new Channel(this.#connector, name);
     this.#loops = new LeaderLoops(this.#locker);
     setMaxListeners(Number.MAX_SAFE_INTEGER, this.#closing.signal);
   }
@@ -81,6 +82,7 @@ export class Client implements ClientInterface {
   ): Promise<Leadership> {
     checkOptions(options, LOCK_OPTIONS);
     expect(((options as LockOptions).mode ?? 'exclusive') === 'exclusive', 'an election has one leader, so its mode must be exclusive');
+    if (value !== undefined) checkText('value', value, 1024);
     const fixed = {note: value, ordering: 'fifo', maxHoldMs: 0} as const;
     for (const name of Object.keys(fixed)) if (name in options) warnOnce(`campaign ignores the option "${name}"`);
     const candidacy = {...options, ...fixed};
@@ -91,6 +93,7 @@ export class Client implements ClientInterface {
 
   async lead<T>(election: string, value: string, work: LeaderWork<T>, options: LeadOptions = {}): Promise<T> {
     expect(typeof work === 'function', 'the third argument of lead must be the function to run, before any options');
+    expect(!Object.prototype.toString.call(work).includes('Generator'), 'the work of lead must not be a generator, whose body would run after the term');
     checkOptions(options, LEAD_OPTIONS);
     expect(checkText('election', election, 512) !== '', 'election must not be empty');
     const {leaseMs, heartbeatMs} = options;

@@ -18,7 +18,7 @@ export class HoldfastError extends Error {
 export class LockBusyError extends HoldfastError {}
 /** The lock ended before it was released, so work done under it may have overlapped with another holder's. */
 export class LockLostError extends HoldfastError {}
-/** The call waited in vain for a lock that an enclosing `withLock` holds. */
+/** The call waited in vain for a lock that an enclosing `withLock` or `lead` holds. */
 export class SelfWaitError extends HoldfastError {}
 /** No daemon is reachable, or its store is not. */
 export class UnavailableError extends HoldfastError {}

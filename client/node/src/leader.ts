@@ -3,7 +3,7 @@ import {inspect} from 'node:util';
 import type {Leadership, LeaderWork} from './api';
 import {warn} from './arguments';
 import {pause} from './clock';
-import {HoldfastError, InvalidArgumentError, LockLostError, PermissionDeniedError, UnauthenticatedError} from './errors';
+import {HoldfastError, InvalidArgumentError, LockLostError, PermissionDeniedError, SelfWaitError, UnauthenticatedError} from './errors';
 import type {Locker} from './locker';
 import {settledOrAborted, withAnySignal} from './signals';
 
@@ -11,7 +11,7 @@ const MAX_PAUSE_MS = 5000;
 
 function isPermanent(error: unknown): boolean {
   return !(error instanceof HoldfastError) ||
-    [InvalidArgumentError, UnauthenticatedError, PermissionDeniedError].some((kind) => error instanceof kind);
+    [InvalidArgumentError, UnauthenticatedError, PermissionDeniedError, SelfWaitError].some((kind) => error instanceof kind);
 }
 
 /** A client's leader loops. */

@@ -12,7 +12,7 @@ import type {Keys, LockOptions} from './options';
 import type {BackgroundReleases} from './releases';
 import {acquireCommand} from './request';
 import {Session, type SessionOptions} from './session';
-import {settledOrAborted} from './signals';
+import {settledOrAborted, withAnySignal} from './signals';
 import {type Command, MAX_WAIT_MS, termsOf} from './wire';
 
 /** How long an acquire without `waitMs` gives an enclosing `withLock` to end, in case it is an unrelated request. */
@@ -46,6 +46,7 @@ export class Locker {
     private readonly namespace: string,
     private readonly options: SessionOptions,
     private readonly releases: BackgroundReleases,
+    private readonly closing: AbortSignal,
   ) {}
 
   /** Runs `work` under the lock, which then stays held even if the client closes. */
@@ -78,8 +79,8 @@ export class Locker {
     const scopes = options.independent || kind === 'semaphore' ? [] : enclosing().filter(({client}) => client === this);
     const chained = !kind && !options.owner && !options.independent && options.mode !== 'permit';
     const start = now();
-    const earlier = this.releases.size ? this.#overtaken(keys, !options.owner && !scopes.length) : undefined;
-    if (earlier) await settledOrAborted(earlier, options.signal);
+    const earlier = this.releases.size ? this.#overtaken(keys, !options.owner && scopes.every(({isTerm}) => isTerm)) : undefined;
+    if (earlier) await withAnySignal([options.signal, this.closing], (signal) => settledOrAborted(earlier, signal));
     let stalledMs = 0;
     let refused = false;
     let mayBorrow = chained;
@@ -138,8 +139,10 @@ export class Locker {
     lock.check();
     claim.scoped = true;
     const scopes = options.independent ? [] : enclosing();
-    if (kind) return scopes;
+    if (kind === 'semaphore') return scopes;
     const ownerId = claim.holds[0].grant.owner;
+    // A term goes first, because only the last scope lends its owner.
+    if (kind) return [{client: this, lock, ownerId, mode: options.mode, isTerm: true}, ...scopes];
     const owner = borrowed ?? (chained ? {id: ownerId, keys: new Set(lock.keys)} : undefined);
     return [...scopes, {client: this, lock, ownerId, mode: options.mode, owner}];
   }
@@ -191,8 +194,8 @@ export class Locker {
 function checkSelfWait(scopes: Scope[], keys: string[], options: LockOptions): void {
   const key = blockedKey(scopes, keys, options);
   if (key === undefined) return;
-  throw new SelfWaitError(`this call waited for ${JSON.stringify(key)}, which an enclosing withLock holds: use lock.reenter() ` +
-    'in nested code, or pass {independent: true} if that withLock does not wait for this call');
+  throw new SelfWaitError(`this call waited for ${JSON.stringify(key)}, which an enclosing withLock or lead holds: use lock.reenter() ` +
+    'in nested code, or pass {independent: true} if that block does not wait for this call');
 }
 
 export async function unlessBusy<T>(acquiring: Promise<T>): Promise<T | undefined> {

@@ -12,6 +12,11 @@ import {withAnySignal} from './signals';
 import {lostError} from './status';
 import * as wire from './wire';
 
+/** The first attempts of a renewal get a third of the validity, so that a silent daemon leaves time for the next. */
+const MIN_RENEW_TIMEOUT_MS = 250;
+/** For a handle that does not know how long the lock lasts. */
+const BLIND_RENEW_TIMEOUT_MS = 1000;
+
 function releaseOf({namespace, key, owner, holdId}: wire.HoldName): Unary<unknown> {
   return new Unary(wire.RELEASE, {namespace, key, owner, holdId, commandId: randomUUID()});
 }
@@ -34,7 +39,8 @@ export async function acquireSessionless(
 ): Promise<[wire.Grant, number]> {
   const waitEnd = now() + waitMs;
   for (let newIds = 0; ;) {
-    const unary = new Unary(wire.ACQUIRE, {...request, commandId: randomUUID()}, waitEnd);
+    // Another daemon recognizes a repeated command only if it names the same owner.
+    const unary = new Unary(wire.ACQUIRE, {...request, owner: randomUUID(), commandId: randomUUID()}, waitEnd);
     let response;
     try {
       response = await channel.call(unary, signal);
@@ -99,8 +105,10 @@ export class SessionlessLock implements SessionlessLockInterface {
     const lease = options.leaseMs === undefined ? undefined : wire.toDuration(checkNumber('leaseMs', options.leaseMs));
     this.#checkOpen();
     const unary = new Unary(wire.RENEW, {...this.#name, lease});
+    const leftMs = Math.min(this.#leaseEnd, this.#maxHoldEnd) - now();
+    const timeoutMs = leftMs > 0 ? Math.max(leftMs / 3, MIN_RENEW_TIMEOUT_MS) : BLIND_RENEW_TIMEOUT_MS;
     try {
-      const terms = await withAnySignal([options.signal, this.#closed], (signal) => this.#channel.call(unary, signal));
+      const terms = await withAnySignal([options.signal, this.#closed], (signal) => this.#channel.call(unary, signal, timeoutMs));
       this.extend(terms, unary.sent);
     } catch (error) {
       this.#checkOpen(); // A concurrent release is no loss.
@@ -138,6 +146,7 @@ export class SessionlessLock implements SessionlessLockInterface {
   }
 
   #lose(error: unknown): LockLostError {
-    return (this.#loss ??= lostError(this.key, 'LEASE_EXPIRED', (error as Error).message));
+    const detail = now() >= this.#maxHoldEnd ? 'its max hold has passed; see maxHoldMs' : (error as Error).message;
+    return (this.#loss ??= lostError(this.key, 'LEASE_EXPIRED', detail));
   }
 }

@@ -167,6 +167,7 @@ export const INSPECT = method<InspectResponse>('Inspect');
 export const ACQUIRE = method<AcquireResponse>('Acquire');
 export const RENEW = method<LeaseTerms>('Renew');
 export const RELEASE = method<unknown>('Release');
+export const WHO_AM_I = method<unknown>('WhoAmI');
 export const lossReason = names('LossReason', 'LOSS_REASON_');
 export const errorReason = names('ErrorReason', 'ERROR_REASON_');
 export const busyReason = names('NotAcquiredReason', 'NOT_ACQUIRED_REASON_');

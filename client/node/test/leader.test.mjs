@@ -5,7 +5,7 @@ import {execFileSync} from 'node:child_process';
 import {getEventListeners, once} from 'node:events';
 import {test} from 'node:test';
 import {setTimeout} from 'node:timers/promises';
-import {Client, InvalidArgumentError} from '../dist/index.js';
+import {Client, InvalidArgumentError, SelfWaitError} from '../dist/index.js';
 
 function connect(t, options) {
   const client = new Client({connectTimeoutMs: 30_000, ...options});
@@ -63,4 +63,20 @@ test('mistakes fail before the campaign', async (t) => {
   for (const rest of [['e', work], ['e', 'a', {}, work], ['', 'a', work], [['e'], 'a', work], ['e', 7, work], ['e', 'a', work, {waitMs: 1}], ['e', 'a', work, {lease: 1}]]) {
     await assert.rejects(client.lead(...rest), InvalidArgumentError);
   }
+});
+
+test('a generator and a wrong value are named', {timeout: 30_000}, async (t) => {
+  const client = connect(t);
+  for (const work of [function* () {}, async function* () {}]) await assert.rejects(client.lead('named', 'a', work), /generator/);
+  await assert.rejects(client.lead('named', 7, assert.fail), /: value must be/);
+});
+
+test('work that waits for its own election is an error', {timeout: 30_000}, async (t) => {
+  const client = connect(t);
+  await client.lead('own', 'a', async ({owner}) => {
+    const waits = [client.acquire('own'), client.campaign('own', 'b'), client.lead('own', 'b', assert.fail)];
+    await Promise.all(waits.map((wait) => assert.rejects(wait, SelfWaitError)));
+    assert.equal(await client.withLock('own', {owner}, (lock) => lock.owner), owner);
+    assert.notEqual(await client.withLock('own/other', (lock) => lock.owner), owner);
+  });
 });

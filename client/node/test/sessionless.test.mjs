@@ -76,3 +76,17 @@ test('a background release precedes nested acquires', async (t) => {
   });
   assert.equal((await client.inspect('outer')).locked, false);
 });
+
+test("a holder shows its client's name", async (t) => {
+  const client = connect(t, {name: 'the shop'});
+  await client.acquireSessionless('named');
+  assert.equal((await client.inspect('named')).holders[0].client.name, 'the shop');
+  await connect(t, {name: 'café\n'}).acquireSessionless('not a header');
+});
+
+test('a renewal after the max hold names it', async (t) => {
+  const client = connect(t);
+  const lock = await client.acquireSessionless('max hold', {maxHoldMs: 2000});
+  await client.acquire('max hold');
+  await assert.rejects(lock.renew(), {reason: 'LEASE_EXPIRED', message: /max hold has passed/});
+});

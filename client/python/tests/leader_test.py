@@ -179,3 +179,29 @@ def test_an_interrupt_at_the_start_of_the_resignation_still_resigns(client, key,
         client.lead(key, "a", lambda *_: None)
     client.acquire(key, wait=20).release()
     assert client.lead(key, "b", lambda *_: "led") == "led"
+
+
+def test_work_that_waits_for_its_own_election_is_an_error(client, key):
+    def work(term, _):
+        with pytest.raises(holdfast.SelfWaitError, match="owner="):
+            client.acquire(key, wait=5)
+        with pytest.raises(holdfast.SelfWaitError):
+            client.lead(key, "b", work)
+        with client.lock(key, owner=term.owner), ThreadPoolExecutor() as pool:
+            assert isinstance(pool.submit(client.acquire, key, wait=0.05).exception(), holdfast.LockBusyError)
+
+    client.lead(key, "a", work)
+    assert client.acquire(key, wait=5).held
+
+
+def test_a_task_that_waits_for_its_own_election_is_an_error(key):
+    async def main():
+        async with holdfast.aio.Client(connect_timeout=30) as client:
+
+            async def work(_):
+                await client.acquire(key, wait=5)
+
+            await client.lead(key, "a", work)
+
+    with pytest.raises(holdfast.SelfWaitError):
+        asyncio.run(main())

@@ -121,3 +121,33 @@ def test_a_release_in_a_later_exit_hook_is_not_left_behind(key):
         client = holdfast.Client(background_release=True, reconnect_grace=60, connect_timeout=30)
     """)
     assert is_free(key)
+
+
+def test_a_multiprocessing_child_flushes_its_releases(client, key):
+    python(f"""
+        import holdfast, multiprocessing, time
+        def child():
+            client = holdfast.Client(background_release=True, reconnect_grace=60, connect_timeout=30)
+            locks = [client.acquire(f"{key}/{{number}}") for number in range(50)]
+            client._broker().loop.post(lambda: time.sleep(0.5))  # the I/O thread is behind when the child ends
+            for lock in locks:
+                lock.release()
+        process = multiprocessing.get_context("fork").Process(target=child)
+        process.start()
+        process.join()
+    """)
+    assert not any(client.inspect(f"{key}/{number}").locked for number in range(50))
+
+
+def test_a_holder_shows_its_clients_name(key):
+    with holdfast.Client(name="the shop", connect_timeout=30) as client:
+        client.acquire_sessionless(key)
+        assert client.inspect(key).holders[0].client.name == "the shop"
+    with holdfast.Client(name="café\n", connect_timeout=30) as client:
+        assert client.acquire_sessionless(f"{key}/not a header").held
+
+
+def test_a_renewal_after_the_max_hold_names_it(client, key):
+    lock = client.acquire_sessionless(key, max_hold=2)
+    with client.lock(key), pytest.raises(holdfast.LockLostError, match="max hold has passed"):
+        lock.renew()

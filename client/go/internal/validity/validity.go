@@ -99,6 +99,14 @@ func Sessionless(sent time.Duration, l Lease) time.Duration {
 	return sent + l.GetWaited().AsDuration() + span - l.GetSafetyMargin().AsDuration()
 }
 
+// MaxHoldEnd returns when that lock reaches its max hold, or zero if it has none.
+func MaxHoldEnd(sent time.Duration, l Lease) time.Duration {
+	if l.GetMaxHoldRemaining() == nil {
+		return 0
+	}
+	return sent + l.GetWaited().AsDuration() + l.GetMaxHoldRemaining().AsDuration() - l.GetSafetyMargin().AsDuration()
+}
+
 // Session is the validity of a session.
 type Session struct{ span, until time.Duration }
 

@@ -12,6 +12,7 @@ from typing import ParamSpec, Self, TypeVar, Unpack
 from . import _host
 from ._arguments import Seconds
 from ._calls import Call
+from ._chain import Chain
 from ._core import BaseClient
 from ._election import Leader, Observer
 from ._handle import Handle, Steps, await_release, run_blocking, wait_blocking
@@ -275,7 +276,7 @@ class Client(BaseClient):
             try:
                 if not _run_until(loop.begin(term), stop):
                     return None
-                stopping = _stopping(term, stop)
+                stopping, term._worker = _stopping(term, stop), Chain.current()
                 try:
                     result = work(term, stopping)
                 except Exception as error:

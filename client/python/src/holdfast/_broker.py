@@ -60,6 +60,7 @@ class Broker:
         self.dialer, self.loop = dialer, Loop()
         self.closed = False  # any thread may set it
         self.exiting = False
+        self.flushed = False  # for the last time, so a later release has to be awaited
         self.close_timeout = max(dialer.config.connect_timeout, RESPONSE_TIMEOUT) + 2 * CLOSE_TIMEOUT
         self._client = weakref.ref(client)
         self._sessions: list[Session] = []  # the newest last; older ones are retired
@@ -99,7 +100,7 @@ class Broker:
 
     def leave_to_background(self, claim: Claim, done: Call) -> bool:
         """Whether the caller need not wait for the release that it is about to post. Any thread may call it."""
-        if not self.dialer.config.background_release or self.exit_hook_ran:
+        if not self.dialer.config.background_release or self.exit_hook_ran or self.flushed:
             return False
         if len(self._releasing) >= _MAX_BACKGROUND_RELEASES:
             return False
@@ -116,6 +117,11 @@ class Broker:
     def await_releases(self, keys: Sequence[str]) -> Task[None]:
         """Waits for the background releases of the keys that have begun by now."""
         return _await_all(list(self._releases_of(keys)))
+
+    def flush(self) -> Generator[Call, None, None]:
+        """The caller's steps to wait for the background releases, and to allow no more."""
+        self.flushed = True
+        return Job(_await_all(list(self._releasing.copy())), outlives_close=True).perform(self)
 
     def start(self, job: Job[Any]) -> None:
         self._spawn_job(self._run(job))
@@ -165,7 +171,10 @@ class Broker:
         return [done for done, claim in releases.items() if not new_owner or claim.session is not current]
 
     def _acquire_after(self, releases: list[Call], call: AcquireCall) -> Task[None]:
-        yield from _await_all(releases)
+        for pause in _await_all(releases):
+            if self.closed:
+                break
+            yield pause
         call.deadline = max(call.deadline, clock() + RESPONSE_TIMEOUT)
         self._acquire(call)
 

@@ -3,6 +3,8 @@
 
 import atexit
 import copy
+import functools
+import sys
 from collections.abc import Sequence
 from typing import Unpack
 
@@ -44,6 +46,19 @@ def _close_at_exit() -> None:
     run_blocking(_close(brokers))
 
 
+@functools.cache
+def _flush_at_child_exit(_process: tuple[int, int]) -> None:
+    """A forked `multiprocessing` child ends with `os._exit`, after that module's finalizers but without `atexit`."""
+
+    def flush() -> None:  # other threads may still work under their locks, so it closes nothing
+        for broker in _broker.active.copy():
+            if not broker.loop.inherited:
+                run_blocking(broker.flush())
+
+    if (util := sys.modules.get("multiprocessing.util")) and sys.modules["multiprocessing"].parent_process():
+        util.Finalize(None, flush, exitpriority=0)
+
+
 class BaseClient:
     _use_env = True  # False in the clients of a test server
 
@@ -66,6 +81,8 @@ class BaseClient:
             if broker:
                 self._brokers.pop(process, None)
             broker = self._brokers.setdefault(process, fresh)
+            if self._dialer.config.background_release:
+                _flush_at_child_exit(process)
         if self._closed:
             raise errors.ClientClosedError("the client was closed")
         if waits and not _host.can_wait():
@@ -83,9 +100,21 @@ class BaseClient:
         response = yield from Job(broker.channel.call(Unary("Inspect", request, InspectResponse)), keys).perform(broker)
         return key_state(keys[0], response.state)
 
+    def _check_not_leading(self, keys: Sequence[str]) -> None:
+        """A term is never reentered, and lasts until its work returns."""
+        for key in keys:
+            term = self._leading.get((_host.process_id(), key))
+            if term and term._worker is Chain.current():
+                raise errors.SelfWaitError(
+                    f"the work of lead would wait for its own election {key!r}; "
+                    "use another key, or pass owner=leadership.owner"
+                )
+
     def _acquire(self, lock: Handle, keys: Keys, wait: Seconds | None, options: LockOptions) -> Steps[None]:
         """Fills in the handle. After any exception the caller must abandon it."""
         request, broker = Request(self._dialer.config.namespace, keys, wait, options), self._broker()
+        if self._leading and request.wait and not request.owner:
+            self._check_not_leading(request.keys)
         chain = Chain.current() if request.reentrant else None
         start, stalled, attempt = clock(), broker.loop.stalled, 0
         may_borrow = True

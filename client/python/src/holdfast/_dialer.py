@@ -25,6 +25,7 @@ T = TypeVar("T")
 _HOST_PORT = re.compile(r"([^\s/:]+|\[\S+\]):([0-9]{1,5})")
 _UNIX = re.compile("unix://(/.+)")
 _TOKEN = re.compile("[!-~]+")
+_PRINTABLE = re.compile("[ -~]+")
 _jitter = random.SystemRandom()
 
 
@@ -88,6 +89,11 @@ class Dialer:
         for address in config.addresses:
             self._check(address)
 
+    @property
+    def address(self) -> str:
+        """Where the next connection goes."""
+        return self.config.addresses[self._turn]
+
     def retry_period(self, wait: float) -> float:
         """Short for a client that has never connected, whose address is probably wrong."""
         return max(wait if self.connected else 0, self.config.connect_timeout)
@@ -103,7 +109,7 @@ class Dialer:
 
     def connect(self, loop: Loop, deadline: float) -> Task[Connection]:
         """Makes a new connection, so that a load balancer can pick another daemon each time."""
-        address = self.config.addresses[self._turn]
+        address = self.address
         try:
             route, metadata = yield from _in_thread(loop, lambda: (self._route(address), self._metadata()), deadline)
             sock = yield from connect(loop, route.targets, deadline)
@@ -128,13 +134,15 @@ class Dialer:
 
     def avoid(self, address: str) -> None:
         """Moves on to the next address, unless another connection's failure already has."""
-        if self.config.addresses[self._turn] == address:
+        if self.address == address:
             self._turn = (self._turn + 1) % len(self.config.addresses)
 
     def _metadata(self) -> list[tuple[str, str]]:
         process = [("holdfast-client-pid", str(os.getpid()))]
         if _TOKEN.fullmatch(host := _socket.gethostname()):
             process.append(("holdfast-client-host", host))
+        if _PRINTABLE.fullmatch(name := self.config.name.strip()):
+            process.append(("holdfast-client-name", name))
         token, file = self.config.token, self.config.token_file
         if not token and not file:
             return process

@@ -105,6 +105,11 @@ class Connection:
 
     @property
     def accepts_calls(self) -> bool:
+        """It keeps one stream for a probe."""
+        return self.accepts_probe and self.calls < max(self._h2.remote_settings.max_concurrent_streams - 1, 1)
+
+    @property
+    def accepts_probe(self) -> bool:
         return not (self.failure or self._going_away) and self.calls < self._h2.remote_settings.max_concurrent_streams
 
     def call(
@@ -121,7 +126,7 @@ class Connection:
             stream = Stream(self._h2.get_next_available_stream_id(), self.address)
             self._h2.send_headers(stream.number, headers)
         except H2Error as error:
-            self._fail(f"HTTP/2: {error}")
+            self.fail(f"HTTP/2: {error}")
         if self.failure:
             raise UnavailableError(f"daemon {self.address}: {self.failure}")
         self._streams[stream.number] = stream
@@ -153,7 +158,7 @@ class Connection:
             while len(self._unparsed) >= _FRAME_HEADER and self._take_frame():
                 pass
         except (OSError, H2Error) as error:
-            self._fail(str(error) or type(error).__name__)
+            self.fail(str(error) or type(error).__name__)
 
     def flush(self) -> None:
         try:
@@ -163,7 +168,7 @@ class Connection:
             data, self._unsent = self._unsent, bytearray()
             self._link.write(data)
         except (OSError, H2Error) as error:
-            self._fail(str(error) or type(error).__name__)
+            self.fail(str(error) or type(error).__name__)
 
     def close(self) -> None:
         self._link.close()
@@ -232,7 +237,8 @@ class Connection:
             self._h2.end_stream(stream.number)
             self._unsent += self._h2.data_to_send()
 
-    def _fail(self, reason: str) -> None:
+    def fail(self, reason: str) -> None:
+        """Ends every call as unavailable."""
         self.failure = self.failure or reason
         while self._streams:
             self._streams.popitem()[1].end = UnavailableError(f"daemon {self.address}: {reason}")

@@ -14,6 +14,7 @@ from typing import TypeVar
 from . import _host
 from ._broker import Broker
 from ._calls import AcquireCall, Call
+from ._chain import Chain
 from ._holds import Claim
 from ._validity import clock
 from .errors import LockLostError, LossReason, NotHeldError, UnavailableError
@@ -57,6 +58,7 @@ class Handle:
     def __init__(self) -> None:
         self._acquiring: AcquireCall | None = None
         self._statements: dict[int, object] = {}
+        self._worker: Chain | None = None  # of a term of `lead`: the call chain of its work
 
     def __repr__(self) -> str:
         return f"<Lock {self.key!r}, token {self.token}>"

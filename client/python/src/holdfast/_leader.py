@@ -23,6 +23,7 @@ _PERMANENT = (
     errors.UnauthenticatedError,
     errors.PermissionDeniedError,
     errors.ClientClosedError,
+    errors.SelfWaitError,
 )
 _jitter = random.SystemRandom()
 

@@ -34,6 +34,10 @@ from .errors import (
 if TYPE_CHECKING:
     from ._core import BaseClient
 
+# The first attempts of a renewal get a third of the validity, so that a silent daemon leaves time for the next.
+_MIN_RENEW_TIMEOUT = 0.25
+_BLIND_RENEW_TIMEOUT = 1.0  # for a handle that does not know how long the lock lasts
+
 
 class SessionlessOptions(TypedDict, total=False):
     """The keyword arguments of `acquire_sessionless`."""
@@ -46,13 +50,13 @@ class SessionlessOptions(TypedDict, total=False):
     note: str  #: Describes the holder to operators and other clients.
 
 
-def _command_id() -> str:
+def _random_id() -> str:
     return os.urandom(16).hex()
 
 
 def _release_call(name: HoldName | Grant) -> Unary[pb.ReleaseResponse]:
     request = pb.ReleaseRequest(
-        namespace=name.namespace, key=name.key, owner=name.owner, hold_id=name.hold_id, command_id=_command_id()
+        namespace=name.namespace, key=name.key, owner=name.owner, hold_id=name.hold_id, command_id=_random_id()
     )
     return Unary("Release", request, pb.ReleaseResponse)
 
@@ -65,7 +69,7 @@ def _send(channel: Channel, release: Unary[pb.ReleaseResponse]) -> Task[object]:
         except HoldfastError as error:
             if error.code != "COMMAND_FORGOTTEN":
                 raise
-        cast(pb.ReleaseRequest, release.request).command_id = _command_id()
+        cast(pb.ReleaseRequest, release.request).command_id = _random_id()
     return (yield from channel.call(release))
 
 
@@ -79,7 +83,8 @@ class _Acquire:
         self.job = Job(self._run(), request.keys, self._undo)
 
     def _begin(self) -> None:
-        self._request.message.command_id = _command_id()
+        # Another daemon recognizes a repeated command only if it names the same owner.
+        self._request.message.command_id, self._request.message.owner = _random_id(), _random_id()
         self.unary = Unary("Acquire", self._request.message, pb.AcquireResponse, self._prepare)
 
     def _prepare(self) -> float:
@@ -178,7 +183,8 @@ class SessionlessHandle:
         self._lease_end = max(self._lease_end, start + seconds(terms.lease))
 
     def _lose(self, error: HoldfastError) -> LockLostError:
-        self._loss = self._loss or LockLostError(self.key, LossReason.LEASE_EXPIRED, str(error))
+        detail = "its max hold has passed; see max_hold" if clock() >= self._max_hold_end else str(error)
+        self._loss = self._loss or LockLostError(self.key, LossReason.LEASE_EXPIRED, detail)
         return self._loss
 
     def _acquire(self, key: str, wait: Seconds | None, options: SessionlessOptions) -> Steps[None]:
@@ -209,8 +215,10 @@ class SessionlessHandle:
         broker, unary = self._client._broker(), Unary("Renew", request, pb.RenewResponse)
 
         def renew() -> Task[None]:
+            left = min(self._lease_end, self._max_hold_end) - clock()
+            timeout = max(left / 3, _MIN_RENEW_TIMEOUT) if left > 0 else _BLIND_RENEW_TIMEOUT
             try:
-                response = yield from broker.channel.call(unary)
+                response = yield from broker.channel.call(unary, timeout=timeout)
             except HoldfastError as error:
                 self._check_open()  # a concurrent release is no loss
                 raise self._lose(error) if error.code in HOLD_ENDED else error from None

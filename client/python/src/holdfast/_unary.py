@@ -4,6 +4,7 @@
 import contextlib
 import copy
 import itertools
+import math
 from collections.abc import Callable
 from typing import Generic, TypeVar
 
@@ -13,6 +14,7 @@ from ._calls import RESPONSE_TIMEOUT
 from ._dialer import Dialer, backoff
 from ._grpc import Connection
 from ._loop import MAX_SLEEP, Loop, Task, sleep
+from ._pb.lock_pb2 import WhoAmIRequest
 from ._validity import clock
 from .errors import HoldfastError, UnavailableError
 
@@ -20,6 +22,7 @@ M = TypeVar("M", bound=Message)
 
 _CALLS_PER_CONNECTION = 100
 _IDLE_TIMEOUT = 10
+_PROBE_INTERVAL, _PROBE_TIMEOUT = 2, 3
 
 
 class Unary(Generic[M]):
@@ -35,11 +38,13 @@ class Unary(Generic[M]):
 class _Slot:
     """A connection, from before it is dialed."""
 
-    def __init__(self) -> None:
+    def __init__(self, address: str) -> None:
+        self.address = address
         self.connection: Connection | None = None  # once the daemon has greeted
         self.failure: HoldfastError | None = None
         self.retired = False  # takes no new calls
         self.users = 0
+        self.waiters = 0  # of the users, those whose request waits at the daemon
         self.last_use = clock()
 
     @property
@@ -53,21 +58,33 @@ class Channel:
         self._dialer, self._loop, self._is_closed = dialer, loop, is_closed
         self._slots: list[_Slot] = []
 
-    def call(self, unary: Unary[M], wait: float = 0) -> Task[M]:
-        """Retries an outage for `wait` or the connect timeout. Closing the task cancels the call."""
-        dialer, start = self._dialer, clock() - self._loop.stalled
+    def call(self, unary: Unary[M], wait: float = 0, timeout: float = math.inf) -> Task[M]:
+        """Retries an outage for `wait` or the connect timeout. Closing the task cancels the call.
+
+        `timeout` bounds each attempt, with its connecting, and doubles after each round of the addresses.
+        """
+        dialer, start, least = self._dialer, self._now(), 0.0
         for attempt in itertools.count(1):
+            deadline = self._now() + timeout
             try:
-                return (yield from self._attempt(unary))
+                return (yield from self._attempt(unary, deadline))
             except UnavailableError as error:
+                if self._now() >= deadline:
+                    least = RESPONSE_TIMEOUT  # a daemon that is only slow gets as long as for any other call
+                if attempt % len(dialer.config.addresses) == 0:
+                    timeout *= 2
                 if attempt < len(dialer.config.addresses):
                     continue
-                if (left := start + dialer.retry_period(wait) + self._loop.stalled - clock()) <= 0:
+                if (left := start + max(dialer.retry_period(wait), least) - self._now()) <= 0:
                     raise dialer.explain(error) from None
             yield from sleep(min(backoff(attempt - 1), left))
         raise AssertionError
 
-    def _attempt(self, unary: Unary[M]) -> Task[M]:
+    def _now(self) -> float:
+        """A clock that stops while the I/O thread cannot run."""
+        return clock() - self._loop.stalled
+
+    def _attempt(self, unary: Unary[M], deadline: float) -> Task[M]:
         while True:
             slot = next((slot for slot in self._slots if slot.has_room), None) or self._open()
             slot.users += 1
@@ -77,32 +94,50 @@ class Channel:
                 while not (connection := slot.connection):
                     if slot.failure:
                         raise copy.copy(slot.failure)
+                    if self._now() >= deadline:
+                        self._avoid(slot)
+                        raise UnavailableError(f"daemon {slot.address}: no response")
                     yield pause
-                    pause = MAX_SLEEP
+                    pause = min(deadline - self._now(), MAX_SLEEP)
                 if connection.failure or connection.accepts_calls:
                     try:
-                        return (yield from self._exchange(connection, unary, metadata))
+                        return (yield from self._exchange(slot, connection, unary, metadata, deadline))
                     except UnavailableError:
-                        slot.retired = True
-                        self._dialer.avoid(connection.address)
+                        self._avoid(slot)
                         raise
                 yield from sleep(backoff(0))  # it allows fewer calls than have chosen it
             finally:
                 slot.users, slot.last_use = slot.users - 1, clock()
 
-    def _exchange(self, connection: Connection, unary: Unary[M], metadata: list[tuple[str, str]] | None) -> Task[M]:
-        unary.sent = clock()
-        deadline = unary.sent - self._loop.stalled + unary.prepare() + RESPONSE_TIMEOUT
+    def _avoid(self, failed: _Slot) -> None:
+        """Sends later attempts to the next address, and not to another connection with this one."""
+        self._dialer.avoid(failed.address)
+        if not failed.retired:
+            for slot in self._slots:
+                slot.retired |= slot.address == failed.address
+
+    def _exchange(
+        self,
+        slot: _Slot,
+        connection: Connection,
+        unary: Unary[M],
+        metadata: list[tuple[str, str]] | None,
+        deadline: float,
+    ) -> Task[M]:
+        unary.sent, wait = clock(), unary.prepare()
+        deadline = min(deadline, self._now() + wait + RESPONSE_TIMEOUT)
         stream = connection.call(unary.method, unary.request, half_close=True, metadata=metadata)
         unary.attempts += 1
         unary.unanswered += 1
+        slot.waiters += wait > 0
         try:
             connection.flush()
             while not stream.end:
-                if (left := deadline + self._loop.stalled - clock()) <= 0:
+                if (left := deadline - self._now()) <= 0:
                     raise UnavailableError(f"daemon {connection.address}: no response")
                 yield left
         finally:
+            slot.waiters -= wait > 0
             if not self._loop.inherited:
                 connection.cancel(stream)
         if stream.end.code:
@@ -114,18 +149,20 @@ class Channel:
         return response
 
     def _open(self) -> _Slot:
-        self._slots.append(slot := _Slot())
+        self._slots.append(slot := _Slot(self._dialer.address))
         self._loop.spawn(self._carry(slot))
         return slot
 
     def _carry(self, slot: _Slot) -> Task[None]:
         failure: HoldfastError = UnavailableError("the connection was closed")
         try:
-            deadline = clock() + self._dialer.config.attempt_timeout
+            slot.address, deadline = self._dialer.address, clock() + self._dialer.config.attempt_timeout
             with contextlib.closing((yield from self._dialer.connect(self._loop, deadline))) as connection:
+                probes = self._probe(slot, connection)
                 while slot.users or not self._is_spent(slot):
                     calls = connection.calls
                     connection.read()
+                    next(probes)
                     connection.flush()
                     if not slot.connection and connection.greeted:
                         slot.connection, calls = connection, -1
@@ -139,6 +176,27 @@ class Channel:
         finally:
             slot.failure = failure
             self._slots.remove(slot)
+
+    def _probe(self, slot: _Slot, connection: Connection) -> Task[None]:
+        """Tells a busy key from a silent daemon while requests wait, and fails the connection to a silent one."""
+        while True:
+            yield from sleep(_PROBE_INTERVAL)
+            if not slot.waiters:
+                continue
+            try:
+                metadata = yield from self._dialer.fresh_metadata(self._loop)
+                probe = None  # a connection that cannot be probed is left too
+                if connection.accepts_probe:
+                    probe = connection.call("WhoAmI", WhoAmIRequest(), half_close=True, metadata=metadata)
+            except UnavailableError:
+                continue
+            deadline = self._now() + _PROBE_TIMEOUT
+            while not (probe and probe.end) and self._now() < deadline:
+                yield MAX_SLEEP
+            if probe and probe.end:
+                self._dialer.connected = True
+            else:
+                connection.fail("no response")
 
     def _is_spent(self, slot: _Slot) -> bool:
         return not slot.has_room or self._is_closed() or clock() > slot.last_use + _IDLE_TIMEOUT

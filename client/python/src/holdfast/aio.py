@@ -14,6 +14,7 @@ from typing import Any, ParamSpec, Self, TypeVar, Unpack
 
 from ._arguments import Seconds
 from ._calls import Call
+from ._chain import Chain
 from ._core import BaseClient
 from ._election import Leader, Observer
 from ._handle import Handle, Steps, await_release
@@ -348,6 +349,7 @@ class Client(BaseClient):
 
         async def run() -> T:
             term.check()  # other tasks have run since the grant
+            term._worker = Chain.current()
             return await work(term)
 
         term, working = Leadership(), None
