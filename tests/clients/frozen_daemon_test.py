@@ -11,14 +11,7 @@ from holding_relay import HoldingRelay
 from support.lossy_proxy import LossyProxy
 from support.waiting import stays, until
 
-FIXED = ("python", "node", "go")
 HOUR_MS = 3_600_000
-
-
-@pytest.fixture(autouse=True)
-def only_fixed(driver):
-    if driver.language not in FIXED:
-        pytest.skip("this library's own tests cover it")
 
 
 @contextlib.contextmanager
