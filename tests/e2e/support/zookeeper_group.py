@@ -85,6 +85,11 @@ class ZooKeeperGroup:
     def metric(self, name):
         return int(re.search(rf"^zk_{name}\s+(\d+)", self._say(self.leader(), b"mntr"), re.M)[1])
 
+    def wait_for_change(self, path, within):
+        with self._client() as client:
+            version = client.exists(path).version
+            until(lambda: client.exists(path).version != version, within, f"{path} changes")
+
     def delete(self, path):
         with self._client() as client:
             client.delete(path, recursive=True)
