@@ -96,8 +96,9 @@ def instructions(run):
     local = instructions_per_handoff(server, addresses[:1] * 16, 1000)
     sixteen = instructions_per_handoff(server, addresses, 1000)
     yield row("Redis instructions for a handoff: across 16 daemons / within one", sixteen, local, at_most=2.5)
-    addresses += [daemon.address for daemon in run.daemons(server.url, 144)]
-    yield row("the same: 160 daemons / 16", instructions_per_handoff(server, addresses, 1000), sixteen, at_most=1.3)
+    # A server under valgrind is too slow for the heartbeats of many more.
+    addresses += [daemon.address for daemon in run.daemons(server.url, 48)]
+    yield row("the same: 64 daemons / 16", instructions_per_handoff(server, addresses, 1000), sixteen, at_most=1.3)
 
 
 def modes(_):
