@@ -5,6 +5,7 @@
 
 import com.zaxxer.hikari.HikariDataSource;
 import example.holdfast.HoldfastClient;
+import java.lang.management.ManagementFactory;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
@@ -129,6 +130,7 @@ public final class Peers {
       case "holdfast" -> pairsPerSecond(key -> client.acquire(key).close(), seconds);
       case "shedlock" -> pairsPerSecond(this::shedLockPair, seconds);
       case "leases" -> pairsPerSecond(this::leasePair, seconds);
+      case "compiler" -> ManagementFactory.getCompilationMXBean().getTotalCompilationTime() / 1e3;
       case "commit" -> medianMillis(this::commit, seconds);
       case "local-handoff" -> medianMillis(() -> handoff(client), seconds);
       case "handoff" -> medianMillis(() -> handoff(other), seconds);

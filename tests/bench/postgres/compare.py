@@ -23,7 +23,7 @@ TABLES = """
     CREATE TABLE leases (name text PRIMARY KEY, owner text NOT NULL, until timestamptz NOT NULL);
     INSERT INTO leases VALUES ('commit', '', now())"""
 LOADS = ("holdfast", "shedlock", "leases", "commit", "local-handoff", "handoff")
-WARM_UP_SECONDS = 20  # on two cores, the JIT compiler is busy for that long
+MOST_WARM_UPS = 20
 HELD = 1000
 RENEWAL_INTERVAL = 10  # a third of the default lease
 
@@ -40,6 +40,17 @@ def classpath():
     return f"{jars}/*:{(ROOT / 'build/clients/java/classpath').read_text().strip()}"
 
 
+def warm_up(measure):
+    """Runs all loads until the JIT compiler rests. On two cores it takes up to a third of the machine until then."""
+    for _ in range(MOST_WARM_UPS):
+        before = measure("compiler")
+        for load in LOADS:
+            measure(load, 2 if load in LOADS[:3] else 0.2)
+        if measure("compiler") - before < 0.3:
+            return
+    print("the JIT compiler is still busy, which lowers the figures", flush=True)
+
+
 def compare(server, daemon, options):
     server.sql(TABLES)
     url = f"jdbc:postgresql://127.0.0.1:{server.port}/postgres?user=holdfast"
@@ -49,8 +60,7 @@ def compare(server, daemon, options):
             print(load, seconds, file=java.stdin, flush=True)
             return float(java.stdout.readline())
 
-        for load in LOADS[:3]:
-            measure(load, WARM_UP_SECONDS)
+        warm_up(measure)
         rounds = [{load: measure(load) for load in LOADS} for _ in range(options.rounds)]
     figures = {load: statistics.median(one[load] for one in rounds) for load in LOADS}
     for name, load in (("Holdfast", "holdfast"), ("ShedLock", "shedlock"), ("a lease table", "leases")):
