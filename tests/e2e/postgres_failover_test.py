@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """PostgreSQL restarts, fails over and is restored: when grants pause, and when they need not."""
 
+import os
 import shutil
 import signal
 import subprocess
@@ -81,6 +82,18 @@ def test_a_crash_loses_nothing_and_pauses_nothing(stack, primary):
     other = Node(stack, primary.url)
     assert other.verdict("k") == "BUSY"
     assert other.client.acquire("next").fencing_token > token
+
+
+def test_a_crash_right_after_a_refused_write_pauses_nothing(stack, primary):
+    holder, rival = Node(stack, primary.url), Node(stack, primary.url)
+    holder.client.acquire("k", lease=LEASE)
+    writer = primary.value("SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'")
+    os.kill(writer, signal.SIGSTOP)
+    assert rival.verdict("k") == "BUSY"
+    primary.crash()
+    primary.start()
+    assert not rival.pauses()
+    assert rival.verdict("k") == "BUSY"
 
 
 @pytest.mark.parametrize("pooled", [False, True])

@@ -234,6 +234,22 @@ def test_only_a_waiter_at_another_daemon_is_notified_and_never_in_a_durable_tran
     assert server.sql(f"SELECT DISTINCT durable FROM {schema}.notifications") == [(False,)]
 
 
+def test_finding_a_key_busy_does_not_wait_for_the_disk(server, url, schema, stack):
+    (_, first), (_, second) = start(stack, url), start(stack, url)
+    first.acquire("k", lease=60)
+    server.sql(f"""
+        CREATE UNLOGGED TABLE {schema}.commits (durable boolean);
+        CREATE FUNCTION {schema}.note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+          INSERT INTO {schema}.commits VALUES (current_setting('synchronous_commit') <> 'off');
+          RETURN NULL; END $$;
+        CREATE CONSTRAINT TRIGGER note AFTER UPDATE ON {schema}.daemons INITIALLY DEFERRED
+          FOR EACH ROW EXECUTE FUNCTION {schema}.note()""")
+    second.acquire("free")
+    assert server.sql(f"SELECT DISTINCT durable FROM {schema}.commits") == [(True,)]
+    assert outcome(second.try_acquire("k")) == "BUSY"
+    assert server.value(f"SELECT count(*) FROM {schema}.commits WHERE NOT durable") == 1
+
+
 def test_renewals_are_hot_updates(server, url, schema, stack):
     daemon, client = start(stack, url)
     grant = client.acquire("k")

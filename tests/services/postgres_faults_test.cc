@@ -117,5 +117,21 @@ TEST_F(PostgresFaults, ASlowCreationGetsAGreaterRevisionThanTheRecordThatCameAnd
   EXPECT_GT(created->now.version.revision, between.revision);
 }
 
+TEST_F(PostgresFaults, AQueuedWriteWithoutEventsIsRefusedOnceAnotherDaemonListens) {
+  const auto writer = Connect(server_->url());
+  const auto listener = Connect(server_->url());
+  // The first sweep must be over, so that the read below is sent at once.
+  for (int i = 0; i < 3; ++i) ASSERT_EQ(writer->Read("k").kind, Kind::kDone);
+  ASSERT_EQ(Sql("UPDATE holdfast.sessions SET listens_until = now() + interval '1 hour' "
+                "WHERE daemon = (SELECT id FROM holdfast.daemons ORDER BY joined DESC LIMIT 1) "
+                "RETURNING daemon"),
+            1);
+  // The read's response tells the writer of the listener, while the write waits behind it.
+  writer->service().Read({"default", "k"}, [](const versioned::Reply& /*reply*/) {});
+  writer->service().Flush();
+  EXPECT_EQ(writer->Commit("k", {}, "1").kind, Kind::kConflict);
+  EXPECT_EQ(writer->Commit("k", {}, "1", "created").kind, Kind::kDone);
+}
+
 }  // namespace
 }  // namespace holdfast::testing

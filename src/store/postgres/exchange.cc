@@ -73,7 +73,8 @@ Exchange::Exchange(const std::string& schema, Registration* registration,
 
 void Exchange::Commit(versioned::Change change, versioned::OnReply on_reply) {
   std::string name = RowName(change.name);
-  queued_.writes.push_back({std::move(name), std::move(change), std::move(on_reply)});
+  queued_.writes.push_back(
+      {std::move(name), std::move(change), std::move(on_reply), audience_.value_or(false)});
 }
 
 void Exchange::Publish(std::string events, versioned::OnReply on_reply) {
@@ -114,7 +115,7 @@ void Exchange::FillBatch() {
 Statement Exchange::TakeBatch(int64_t unix_ms) {
   FillBatch();
   Registration& own = registration_;
-  // After a refusal only another durable transaction tells which serial the server has.
+  // After a refusal only another durable transaction tells which serial the server will keep.
   if (touch_ || !batch_.writes.empty() || own.serial > own.acked) ++own.serial;
   poll_ = touch_ = false;
 
@@ -130,8 +131,9 @@ Statement Exchange::TakeBatch(int64_t unix_ms) {
     if (lookup.watch && watched_.contains(lookup.name)) watch.push_back(lookup.name);
   }
   const std::vector<std::string> unwatch(batch_.unwatched.begin(), batch_.unwatched.end());
+  const bool knows_audience = std::ranges::all_of(batch_.writes, &Write::knew_audience);
   return Statement(sql_, own.daemon, own.incarnation, own.acked, own.serial, own.required_standbys,
-                   unix_ms, audience_.value_or(false), writes.names, writes.expected, writes.values,
+                   unix_ms, knows_audience, writes.names, writes.expected, writes.values,
                    writes.keep_ms, writes.events, writes.new_owner, writes.first_owner,
                    writes.last_owner, writes.tokens, writes.leases_ms, writes.confirmed_writes,
                    writes.confirmed_tokens, published, watch, unwatch, read, kMaxInboxEntries);
@@ -139,8 +141,11 @@ Statement Exchange::TakeBatch(int64_t unix_ms) {
 
 Exchange::Snapshots Exchange::NoteProgress(const Rows& row) {
   Registration& own = registration_;
-  own.synchronous = row.Bool("synchronous") && (own.synchronous || own.serial > own.acked);
-  own.acked = own.serial;
+  const std::vector<int64_t> results = row.IntArray("results");
+  const bool all_refused = !results.empty() && std::ranges::max(results) < 0;
+  const bool durable = own.serial > own.acked && !all_refused;
+  own.synchronous = row.Bool("synchronous") && (own.synchronous || durable);
+  if (durable) own.acked = own.serial;
   own.last_join = row.Int("last_join");
   std::vector<std::string> names = row.BytesArray("names");
   std::vector<std::string> values = row.BytesArray("contents");

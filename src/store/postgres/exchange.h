@@ -53,6 +53,7 @@ class Exchange {
     std::string name;
     versioned::Change change;
     versioned::OnReply on_reply;
+    bool knew_audience = false;  // so it has its watch events, if there are any
   };
   struct Publication {
     std::string events;

@@ -145,7 +145,8 @@ BEGIN
   END LOOP;
 END $$;
 
--- The first transaction of holdfast.exchange. It is durable if p_serial is above p_acked.
+-- The first transaction of holdfast.exchange. It is durable if p_serial is above p_acked, unless it has writes
+-- and refuses them all.
 CREATE FUNCTION holdfast.write_batch(
   p_daemon bigint, p_incarnation bigint, p_acked bigint, p_serial bigint, p_required_standbys bigint,
   p_unix_ms bigint, p_knows_audience boolean,
@@ -159,6 +160,7 @@ SET lock_timeout = '2s' SET jit = off SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off AS $$
 DECLARE
   waits_for_standby boolean;
+  setting text;
 BEGIN
   SELECT s.last_join, EXISTS (SELECT FROM holdfast.sessions WHERE listens_until > now())
   INTO last_join, audience
@@ -198,6 +200,9 @@ BEGIN
       refused := refused || p_names[i];
     END IF;
   END LOOP;
+  IF refused = p_names THEN
+    setting := set_config('synchronous_commit', 'off', true);
+  END IF;
   IF cardinality(p_confirmed_tokens) > 0 THEN
     INSERT INTO holdfast.confirmed
     SELECT p_names[i], token FROM unnest(p_confirmed_writes, p_confirmed_tokens) c(i, token) WHERE results[i] > 0
