@@ -87,7 +87,7 @@ def test_an_idle_daemon_notices_the_restore_of_a_backup_that_is_newer_than_its_o
             holder.acquire("job", lease=60)
         if kind is ZooKeeperGroup:  # there a daemon learns the revision from its next write
             group.wait_for_change("/holdfast/clock", 60)
-        stays(lambda: "lost data" not in idle.log.text(), 8, "the idle daemon follows the revision")
+        stays(lambda: "lost data" not in idle.log.text(), 12, "the idle daemon follows the revision")
         group.wipe(member)
         copy(f"{folder}/backup", data)
         group.start(member)
