@@ -96,7 +96,7 @@ inline constexpr size_t kStepsPerTurn = 128;  // of one client's end, say, befor
 inline constexpr size_t kRenewalsAtOnce = 384;
 // StoreEvent::window: enough to keep a store busy, and little for a renewal to wait behind.
 inline constexpr size_t kStoreWindow = 128;
-inline constexpr size_t kRenewalsPerCall = 40;  // Redis serves nobody else during a call
+inline constexpr size_t kRenewalsPerCall = 32;  // Redis serves nobody else during a call
 
 // Watching.
 inline constexpr size_t kMaxWatchers = 100;         // of a daemon; each event is told to each

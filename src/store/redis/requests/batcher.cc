@@ -13,7 +13,7 @@ namespace {
 // One call blocks the server for about a millisecond at most.
 constexpr size_t kWorkPerCall = 64;
 // A request that fits the fast path still takes the general one if its key is contended.
-constexpr size_t kRequestsPerCall = 20;
+constexpr size_t kRequestsPerCall = 16;
 constexpr size_t kFewRequests = 8;  // for which a call has room from the start
 // The last request waits about 10 ms at the server. This keeps a server busy that is a millisecond
 // away.
