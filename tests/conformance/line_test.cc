@@ -298,6 +298,17 @@ TEST_P(LineTest, TheOrderOfADaemonsOwnPlacesIsItsBusiness) {
   EXPECT_TRUE(Do<Released>("c", Release(Waiter("c", 1).hold)).freed);
 }
 
+// A daemon does not subscribe to a key that it holds.
+TEST_P(LineTest, ADaemonWithoutSubscriptionsKeepsItsPlace) {
+  if (!environment_->shared()) GTEST_SKIP() << "there is only one daemon";
+  Daemon("b").Submit(UnsubscribeOp{{"default", "k"}});
+  Take();
+  Wait("b", 1);
+  Wait("c", 1);
+  loop_.RunFor(limits::kDaemonSilence);
+  EXPECT_EQ(Give().handed_to, "b");
+}
+
 TEST_P(LineTest, AHundredPlacesOfADeadDaemonCostNoTime) {
   if (!environment_->shared()) GTEST_SKIP() << "the daemon would be dead itself";
   Take();

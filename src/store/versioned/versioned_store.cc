@@ -91,13 +91,7 @@ void VersionedStore::Flush() {
     } else if (const KeyName* name = KeyOf(requests[i]); ends) {
       EndSubscription(*name);
     } else if (name != nullptr) {
-      if (const auto* acquire = std::get_if<AcquireOp>(&requests[i].op)) {
-        const operation::Attempt* const attempt = acquire->attempt();
-        if (signs_.own().empty() && attempt != nullptr && !attempt->place.daemon.empty()) {
-          signs_.SetOwn(attempt->place.daemon);
-          next_beat_ = BootTime();
-        }
-      }
+      if (const auto* acquire = std::get_if<AcquireOp>(&requests[i].op)) NoteAttempt(*acquire);
       desks_.DeskOf(*name).waiting.push_back({requests[i], followed});
       touched.push_back(*name);
     }
@@ -248,7 +242,7 @@ void VersionedStore::Tell(StoreEvent::Kind kind, const std::string& detail) {
 void VersionedStore::ArmTimer() {
   if (timer_ == nullptr) return;
   const BootTime now = clock_->Now();
-  BootTime next = subscriptions_ > 0 ? next_beat_ : BootTime::Infinite();
+  BootTime next = up_ && needs_beats() ? next_beat_ : BootTime::Infinite();
   next = std::min({next, watch_.next_refresh(), desks_.next_alarm()});
   if (grace_.needs_timer())
     next = std::min(next, grace_.until() > now ? grace_.until() : now + kLongestTimer);
@@ -282,9 +276,24 @@ void VersionedStore::OnTimer() {
   ArmTimer();
 }
 
+void VersionedStore::NoteAttempt(const AcquireOp& op) {
+  const operation::Attempt* const attempt = op.attempt();
+  if (attempt == nullptr || attempt->place.daemon.empty()) return;
+  queued_for_.insert(op.hold.name);
+  if (!signs_.own().empty()) return;
+  signs_.SetOwn(attempt->place.daemon);
+  next_beat_ = BootTime();
+}
+
 void VersionedStore::MindBeats(BootTime now) {
-  if (!up_ || subscriptions_ == 0 || now < next_beat_) return;
+  if (!up_ || now < next_beat_) return;
   next_beat_ = now + kSignInterval;
+  absl::erase_if(queued_for_, [&](const KeyName& name) {
+    const Desk* const desk = desks_.Find(name);
+    const auto is_own = [&](const auto& standing) { return standing.place.daemon == signs_.own(); };
+    return desk == nullptr || (desk->idle() && std::ranges::none_of(desk->state.line, is_own));
+  });
+  if (!needs_beats()) return;
   if (!signs_.own().empty()) service_->Beat(signs_.own());
   service_->ReadBeats([this](const std::vector<std::pair<std::string, int64_t>>& signs) {
     if (!signs.empty()) signs_.Note(signs, clock_->Now());

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/container/flat_hash_set.h"
 #include "src/store/versioned/grace_record.h"
 #include "src/store/versioned/key_watch.h"
 #include "src/store/versioned/record_directory.h"
@@ -48,6 +49,8 @@ class VersionedStore final : public Store, public ServiceListener {
   void ReportGrace();
   void ArmTimer();
   void OnTimer();
+  void NoteAttempt(const AcquireOp& op);
+  bool needs_beats() const { return subscriptions_ > 0 || !queued_for_.empty(); }
   void MindBeats(BootTime now);
 
   const std::unique_ptr<RecordService> service_;
@@ -71,6 +74,9 @@ class VersionedStore final : public Store, public ServiceListener {
   bool in_grace_ = false;       // as the listener was told
   std::vector<StoreRequest> pending_;
   size_t subscriptions_ = 0;
+  // The keys in whose wait queues this daemon may have a place. It has no subscription to one
+  // that it holds itself.
+  absl::flat_hash_set<KeyName> queued_for_;
   BootTime next_beat_;
 };
 
