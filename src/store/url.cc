@@ -19,6 +19,15 @@ namespace {
 
 constexpr size_t kMaxFileBytes = size_t{1} << 20;
 
+bool HasPassword(absl::string_view text) {
+  return absl::StrContains(absl::AsciiStrToLower(text), "password=");
+}
+
+// As part of a name it would be printed.
+absl::Status MisplacedPassword() {
+  return UrlError("password", "is inside another part; options begin with ? and are separated by &");
+}
+
 std::pair<absl::string_view, absl::string_view> Cut(absl::string_view text, char separator) {
   return absl::StrSplit(text, absl::MaxSplits(separator, 1));
 }
@@ -73,6 +82,7 @@ absl::StatusOr<Url> Url::Parse(absl::string_view text, absl::string_view forms) 
   }
   url.hosts = std::string(Cut(rest, '/').first);
   url.path = std::string(Cut(rest, '/').second);
+  if (HasPassword(rest)) return MisplacedPassword();
   return url;
 }
 
@@ -103,6 +113,7 @@ absl::Status Url::ReadOptions(const std::vector<Option>& options) const {
       return UrlError("option", absl::StrCat("'", hide ? "***" : name,
                                              "' is not supported; supported: ", known));
     }
+    if (!absl::EndsWith(name, "password") && HasPassword(value)) return MisplacedPassword();
     if (absl::Status status = PercentDecode(name, value, target); !status.ok()) return status;
     may_be_secret = may_be_secret || absl::EndsWith(name, "password");
   }

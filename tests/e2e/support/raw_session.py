@@ -80,7 +80,11 @@ class RawSession:
         last_ping = boot_now()
         while True:
             try:
-                message = self._outgoing.get(timeout=max(0.0, last_ping + self._ping_every() - boot_now()))
+                # A ping that is due goes first, or a backlog on a busy machine would let the holds expire.
+                remaining = last_ping + self._ping_every() - boot_now()
+                if remaining <= 0:
+                    raise queue.Empty
+                message = self._outgoing.get(timeout=remaining)
             except queue.Empty:
                 last_ping = boot_now()
                 if not self._pings or not self.clock.ttl:
