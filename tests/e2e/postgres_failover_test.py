@@ -134,10 +134,26 @@ def test_a_hold_whose_release_was_lost_is_not_revived(stack, primary, standby, m
     assert not passes(stale.fencing_token)
     first.program.go_on()
     assert first.verdict("k", owner=stale.owner, **mode) == "GRACE_PERIOD"
+    with pytest.raises(Refused, match="cannot confirm the renewal"):
+        first.client.renew(stale)
     assert not passes(stale.fencing_token)
     second.program.go_on()
     until(lambda: passes(hold.token), 60, "the successor's token is confirmed")
     assert not passes(stale.fencing_token)
+    second.program.stop()
+    standby.crash()
+    standby.start()
+    assert passes(hold.token)
+
+
+def test_a_token_that_is_newer_than_the_grace_record_passes(stack, primary):
+    node = Node(stack, primary.url)
+    before, after = (node.client.acquire(key, lease=LEASE).fencing_token for key in ("before", "after"))
+    node.program.stop()
+    primary.sql("SELECT holdfast.begin_grace(%s, 1000)", after // 16)
+    primary.sql("SELECT holdfast.assert_held('default', 'after', %s)", after)
+    with pytest.raises(psycopg2.Error, match="has failed over"):
+        primary.sql("SELECT holdfast.assert_held('default', 'before', %s)", before)
 
 
 def test_a_host_that_refuses_the_login_does_not_hide_the_primary(stack, primary, standby):
@@ -253,6 +269,21 @@ def test_a_restored_dump_pauses_a_new_daemon(stack, primary):
     primary.run("psql", "--set=ON_ERROR_STOP=1", primary.url, stdin=dump)
     assert Node(stack, primary.url, ready=False).verdict("k") == "GRACE_PERIOD"
     assert Node(stack, primary.url, "--no-grace").client.acquire("k").fencing_token > token
+
+
+@pytest.mark.parametrize("daemon", ["the same", "a new one"])
+def test_tokens_increase_when_a_dump_sets_the_sequence_back(stack, primary, daemon):
+    node = Node(stack, primary.url)
+    dump = primary.run("pg_dump", "--data-only", "--table=holdfast.revisions", primary.url)
+    token = max(node.client.acquire(f"before {number}").fencing_token for number in range(20))
+    if daemon == "a new one":
+        node.kill()
+        primary.sql("DELETE FROM holdfast.daemons")
+    primary.run("psql", "--set=ON_ERROR_STOP=1", primary.url, stdin=dump)
+    if daemon == "a new one":
+        node = Node(stack, primary.url)
+    node.grants()
+    assert node.client.acquire("after").fencing_token > token
 
 
 @pytest.mark.parametrize("loss", ["a snapshot of the files", "a dropped schema"])

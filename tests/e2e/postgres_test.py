@@ -81,7 +81,7 @@ def test_a_role_without_ddl_uses_the_printed_schema(server, stack):
     daemon, client = start(stack, url, ready=False)
     assert "permission denied" in daemon.log.wait_for("--print-schema", 30)
     script = holdfastd("--print-schema", f"--store={url}").stdout
-    server.sql(script)
+    server.sql(f'{script}; REVOKE EXECUTE ON ALL ROUTINES IN SCHEMA "user" FROM PUBLIC')
     daemon.log.wait_for("permission denied for table", 30)
     server.sql("".join(line.removeprefix("--") for line in script.splitlines() if line.startswith("--   GRANT")))
     daemon.wait_serving(30)
@@ -112,6 +112,13 @@ def test_a_newer_schema_is_refused(server, url, schema, stack):
     assert not client.is_granted("k")
 
 
+def test_an_empty_state_table_is_named(server, url, schema, stack):
+    daemon, _ = start(stack, url)
+    server.sql(f"DELETE FROM {schema}.state")
+    daemon.log.wait_for("state is empty; finish the restore", 30)
+    assert Report(daemon).names("error", "postgres-schema", "state is empty")
+
+
 def test_names_and_notes_stay_text(url, stack):
     _, client = start(stack, url)
     key = "'); DROP TABLE holdfast.records; -- %s $1 \\ é"
@@ -131,6 +138,9 @@ def test_the_variables_of_libpq_are_used(server, schema, stack):
     ("postgresql://u:s3cret%zz@h/db", "password has an invalid %-encoding"),
     ("postgresql://u:s3cret@h/db?schema=a;b", "'schema' must be"),
     ("postgresql://u@h/db?password=s3cret&password_file=/p", "given twice"),
+    ("postgresql://u@h/db&password=s3cret", "password is inside another part"),
+    ("postgresql://h/db?user=u;password=s3cret", "password is inside another part"),
+    ("etcd://h/locks&Password=s3cret", "password is inside another part"),
     ("postgre://u:s3cret@h/db", "did you mean postgres:"),
 ])
 def test_a_wrong_url_is_named_without_its_password(url, cause):
@@ -284,6 +294,14 @@ def test_a_daemon_that_was_removed_as_silent_returns_without_a_pause(server, url
     until(lambda: client.is_granted("other"), 15, "it grants again")
     client.renew(grant)
     assert "lost" not in frozen.log.text()
+
+
+def test_a_pool_without_a_free_connection_is_named(server, schema, stack):
+    pooler = stack.enter_context(PgBouncer(server))
+    daemon, _ = start(stack, url_of(pooler, query=f"schema={schema}"))
+    for _ in range(PgBouncer.POOL_SIZE):
+        stack.enter_context(closing(pooler.connect())).cursor().execute("SELECT")
+    daemon.log.wait_for("check that the pooler has a free connection", 30)
 
 
 def test_behind_pgbouncer_waiters_poll_and_no_session_state_is_left(server, schema, stack):

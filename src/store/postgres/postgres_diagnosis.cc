@@ -30,7 +30,7 @@ constexpr char kFactsQuery[] = R"(
     holdfast.age_ms(to_timestamp(0)) AS unix_ms,
     (SELECT date_part('epoch', now() - min(xact_start))::bigint FROM pg_stat_activity
      WHERE datname = current_database() AND backend_type = 'client backend') AS oldest_seconds,
-    (SELECT string_agg(coalesce(pid::text, 'a prepared transaction'), ', ') FROM (
+    (SELECT string_agg(coalesce(pid::text, 'one in pg_prepared_xacts'), ', ') FROM (
        SELECT pid FROM pg_locks
        WHERE relation = 'holdfast.records'::regclass
          AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
@@ -91,6 +91,10 @@ void JudgePrimary(const Rows& facts, int64_t required_standbys, int64_t unix_ms,
   const std::string version = StrCat("the schema has version ", facts.Int("version"));
   if (facts.Int("version") == kSchemaVersion) {
     check("postgres-schema").Ok(version);
+  } else if (facts.Int("version") == 0) {
+    check("postgres-schema")
+        .Fail("the table state is empty", "No daemon can use the schema.",
+              "Finish the restore. If none is running, drop the schema; a daemon creates it.");
   } else {
     check("postgres-schema")
         .Fail(version, StrCat("This holdfastd needs version ", kSchemaVersion, "."),
@@ -129,15 +133,13 @@ void JudgePrimary(const Rows& facts, int64_t required_standbys, int64_t unix_ms,
 }
 
 // Returns whether the server is a primary.
-bool Examine(Connection& connection, const PostgresUrl& url, int64_t required_standbys,
+absl::StatusOr<bool> Examine(Connection& connection, const PostgresUrl& url, int64_t required_standbys,
              const ProbeTimer& timer, Findings* findings) {
   const std::string server = connection.server();
   const Check check(findings, "postgres-server", server);
   const absl::StatusOr<ServerFacts> self = ReadServerFacts(connection, url.schema, timer.Timeout());
   if (!self.ok()) {
-    check.Warn(std::string(self.status().message()), "The daemon cannot use this server.",
-               "Check the server's log.");
-    return false;
+    return absl::UnavailableError(StrCat("PostgreSQL at ", server, ": ", self.status().message()));
   }
   check.Ok(StrCat("PostgreSQL ", connection.version() / 10000, ".", connection.version() % 10000,
                   self->standby ? ", a standby" : ", a primary",
@@ -184,18 +186,18 @@ Findings DiagnosePostgres(const PostgresUrl& url, size_t required_standbys,
     }
     host["connect_timeout"] = "2";
     const absl::StatusOr<std::unique_ptr<Connection>> opened = Connection::Open(host);
-    if (!opened.ok()) {
-      failures.emplace_back(opened.status().message());
-    } else if (Examine(**opened, url, static_cast<int64_t>(required_standbys), timer, &findings)) {
-      ++primaries;
-    }
+    const absl::StatusOr<bool> primary =
+        opened.ok() ? Examine(**opened, url, static_cast<int64_t>(required_standbys), timer, &findings)
+                    : opened.status();
+    if (!primary.ok()) failures.emplace_back(primary.status().message());
+    if (primary.value_or(false)) ++primaries;
   }
   const Check check(&findings, "postgres-server", url.Describe());
   const std::string causes = absl::StrJoin(failures, "; ");
   if (primaries == 0) {
     check.Fail(causes.empty() ? "no listed server is a primary" : causes,
-               "No lock can be granted or renewed.",
-               "Check the URL, the password, pg_hba.conf and max_connections.");
+               "A daemon without a working connection cannot grant or renew locks.",
+               "Check the URL, the password, pg_hba.conf, max_connections, and that a pooler has a free connection.");
   } else if (primaries > 1) {
     check.Fail(StrCat(primaries, " listed servers are primaries"),
                "Daemons on different primaries grant the same locks.",

@@ -27,6 +27,10 @@ absl::Status PrepareSchema(Connection& connection, const std::string& schema, bo
   const absl::StatusOr<Rows> state = connection.Run(
       Statement(InSchema("SELECT version FROM holdfast.state", schema)), kResponseTimeout);
   if (!state.ok() || state->Int("version") == kSchemaVersion) return state.status();
+  if (state->size() == 0) {
+    return absl::UnavailableError(absl::StrCat(
+        "the table ", schema, ".state is empty; finish the restore, or drop the schema"));
+  }
   return absl::UnavailableError(
       absl::StrCat("the schema ", schema, " has version ", state->Int("version"),
                    ", and this holdfastd needs version ", kSchemaVersion));
@@ -102,6 +106,11 @@ absl::StatusOr<ServerFacts> ReadServerFacts(Connection& connection, const std::s
                 WHERE n.nspname = convert_from($1, 'UTF8')::name AND c.relname = 'state') AS has_schema)",
                                                             schema),
                                                   timeout);
+  // A server responds to this at once. A pooler accepts the client, and then makes it wait.
+  if (absl::IsDeadlineExceeded(row.status())) {
+    return absl::DeadlineExceededError(absl::StrCat(
+        row.status().message(), "; if this is a pooler, check that it has a free connection"));
+  }
   if (!row.ok()) return row.status();
   return ServerFacts{.standby = row->Bool("standby"),
                      .read_only = row->Bool("read_only"),

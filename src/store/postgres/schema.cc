@@ -42,6 +42,7 @@ std::string SchemaScript(const std::string& schema) {
       R"(-- Holdfast's schema, version $0. Run it in one transaction. Then grant the roles their rights:
 --   GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA $1 TO daemon_role;
 --   GRANT SELECT, UPDATE ON ALL SEQUENCES IN SCHEMA $1 TO daemon_role;
+--   GRANT EXECUTE ON ALL ROUTINES IN SCHEMA $1 TO daemon_role;
 --   GRANT EXECUTE ON FUNCTION $1.assert_held TO application_role;
 CREATE SCHEMA IF NOT EXISTS $1;
 $2)",

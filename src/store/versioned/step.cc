@@ -77,11 +77,17 @@ void BackPromise(table::LockTable& table, const StoreRequest& request, const Ste
 }
 
 // Data from before a loss may show a hold that has been released since, and whose key has had other
-// owners. So in a grace period a stored hold is granted again only if it is known to be valid.
+// owners. So in a grace period a stored hold is granted again or renewed only if it is known to be
+// valid. No daemon knows that of a sessionless hold, which any daemon may have released.
 bool MayReviveStaleHold(const table::LockTable& table, const StoreRequest& request,
                         const StepView& view) {
+  if (view.now >= view.grace_until) return false;
+  if (const auto* renew = std::get_if<RenewOp>(&request.op)) {
+    return renew->hold.session.empty() &&
+           table::CountOf(table.Find(renew->hold.name), renew->hold.owner) > 0;
+  }
   const auto* acquire = std::get_if<AcquireOp>(&request.op);
-  return view.now < view.grace_until && acquire != nullptr && !acquire->passes_grace() &&
+  return acquire != nullptr && !acquire->passes_grace() &&
          table::CountOf(table.Find(acquire->hold.name), acquire->hold.owner) > 0;
 }
 

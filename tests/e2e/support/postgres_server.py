@@ -166,6 +166,7 @@ class PostgresServer(_Endpoint):
 
 class PgBouncer(_Endpoint):
     """In transaction mode."""
+    POOL_SIZE = 3
 
     def __init__(self, server):
         super().__init__(None)
@@ -198,7 +199,7 @@ unix_socket_dir =
 auth_type = trust
 auth_file = {self.folder}/users
 pool_mode = transaction
-default_pool_size = 3
+default_pool_size = {self.POOL_SIZE}
 server_round_robin = 1
 server_login_retry = 0.2
 """)

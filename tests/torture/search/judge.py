@@ -47,6 +47,11 @@ def falling_tokens(uses):
                 break
 
 
+def revivals(revived):
+    for moment, use in revived:
+        yield "revived", moment, f"{_name(use)} renewed {use.key} after its release"
+
+
 def _time_within(spans, start, end):
     return sum(max(0, min(end, last) - max(start, first)) for first, last, *_ in spans)
 

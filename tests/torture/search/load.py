@@ -56,9 +56,11 @@ def tag_of(key):
 
 
 class Load:
-    def __init__(self, fleet, lease, seed, *, sticky, only):
-        """With `sticky`, a lock stays with the daemon that granted it for as long as that daemon runs. `only` is one of KINDS, or None."""
-        self.fleet, self.lease, self.sticky = fleet, lease, sticky
+    def __init__(self, fleet, lease, seed, *, sticky, only, renews_released):
+        """With `sticky`, a lock stays with the daemon that granted it for as long as that daemon runs. `only` is one of KINDS, or None.
+        With `renews_released`, each sessionless lock is renewed once more after its release, as by a job that is delivered twice."""
+        self.fleet, self.lease, self.sticky, self.renews_released = fleet, lease, sticky, renews_released
+        self.revived = []  # when such a renewal succeeded, and the Use
         self._kinds = (only,) if only else KINDS
         self.uses, self.lost = [], []
         self.stop = threading.Event()
@@ -222,6 +224,7 @@ class SessionlessClient:
         self._clients = {member: UnaryClient(member.address) for member in (*load.fleet.members, load.fleet.quiet)}
         self._calls = []  # the future, and what to do with its response
         self._held = []  # [use, grant, valid until, when to renew]
+        self._released = []  # (when to renew, use, grant)
         self._ticks = 0
         self._roams = chance.random() < 0.5 and not load.sticky
 
@@ -236,10 +239,13 @@ class SessionlessClient:
             use.ended = max(use.began, min(now, valid_until))
             if now >= min(valid_until, use.planned_end):
                 self._held.remove(held)
-                self._calls.append((self._client_for(use).begin_release(grant, timeout=2), lambda _: None))
+                self._release(use, grant)
             elif now >= renew_at:
                 held[3] = now + self._load.lease / 3
                 self._renew(held, now)
+        for released in [released for released in self._released if released[0] <= now]:
+            self._released.remove(released)
+            self._renew_released(*released[1:])
         for key, fields in self._load.requests(self._chance, 4):
             self._acquire(self._any(), key, fields, now)
         # These leases are left to expire, and have one rival. Its daemon has never used their hash slot.
@@ -271,6 +277,16 @@ class SessionlessClient:
                 self._held.append([use, grant, valid_until, sent + (lease if untouched else self._chance.choice([lease / 3, lease]))])
 
         self._calls.append((self._clients[daemon].begin_acquire(key, timeout=2, lease=lease, **fields), on_response))
+
+    def _release(self, use, grant):
+        def on_response(_):
+            if self._load.renews_released:
+                self._released.append((boot_now() + self._chance.uniform(0, self._load.lease / 2), use, grant))
+
+        self._calls.append((self._client_for(use).begin_release(grant, timeout=2), on_response))
+
+    def _renew_released(self, use, grant):
+        self._calls.append((self._client_for(use).begin_renew(grant, timeout=2), lambda _: self._load.revived.append((boot_now(), use))))
 
     def _renew(self, held, sent):
         def on_response(response):

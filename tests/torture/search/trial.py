@@ -89,7 +89,8 @@ def run(topology, seed, sequence, *, sticky, only):
         store.start(seed, LEASE)
         fleet = stack.enter_context(closing(Fleet(store.url, LEASE, folder, timeline, getattr(store, "daemon_options", ()))))
         fleet.start()
-        with closing(Load(fleet, LEASE, seed, sticky=sticky, only=only)) as load, closing(OutageMonitor(store)) as outages:
+        load = Load(fleet, LEASE, seed, sticky=sticky, only=only, renews_released=isinstance(store, Postgres))
+        with closing(load), closing(OutageMonitor(store)) as outages:
             assert _await_grants(load, timeline, 30), "no lock is granted before the first operation"
             store.on_load()
             timeline.run(1.5)
@@ -112,7 +113,7 @@ def run(topology, seed, sequence, *, sticky, only):
     fleet_faults = [fault for member in fleet.members for fault in member.faults]
     disturbances = [*(moment for moment, _ in timeline.log), *(last for _, last in outages.spans)]
     result.faults += [*judge.overlaps(load.uses, store.wiped_at), *judge.false_losses(load.uses, LEASE, outages.spans, fleet_faults, store_steps),
-                      *judge.long_pauses(load.uses, end, LEASE, disturbances)]
+                      *judge.long_pauses(load.uses, end, LEASE, disturbances), *judge.revivals(load.revived)]
     if not store.wiped_at:
         result.faults += judge.falling_tokens(load.uses)
     result.faults = [(kind, moment - timeline.began, text) for kind, moment, text in result.faults]

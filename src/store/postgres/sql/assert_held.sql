@@ -1,7 +1,7 @@
 -- SPDX-License-Identifier: Apache-2.0
 
 -- Whether the token may have had a successor in writes that a failover has lost: no daemon has seen this
--- server yet, or a grace period runs and the token's holder has not confirmed it.
+-- server yet, or the token is older than a grace period in which its holder has not confirmed it.
 CREATE FUNCTION holdfast.may_be_stale(p_name bytea, p_token bigint) RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
   IF NOT EXISTS (SELECT FROM holdfast.state WHERE server = holdfast.server_id()) THEN
@@ -10,7 +10,8 @@ BEGIN
       RETURN true;
     END IF;
   END IF;
-  RETURN holdfast.in_grace()
+  -- A daemon may grant before the record of a grace period that has ended is removed.
+  RETURN EXISTS (SELECT FROM holdfast.records WHERE name = holdfast.grace_name() AND revision > p_token / 16)
     AND NOT EXISTS (SELECT FROM holdfast.confirmed WHERE name = p_name AND token = p_token);
 END $$;
 

@@ -169,13 +169,16 @@ BEGIN
     AND c.daemon = p_daemon AND c.server = holdfast.server_id();
   IF FOUND AND p_serial > p_acked THEN
     waits_for_standby := holdfast.begin_durable(p_required_standbys);
-    UPDATE holdfast.daemons SET serial = p_serial, seen_at = now(), synchronous = waits_for_standby
-    WHERE id = p_daemon AND serial >= p_acked AND serial < p_serial;
+    UPDATE holdfast.daemons
+    SET serial = p_serial, seen_at = now(), synchronous = waits_for_standby,
+      revision = pg_sequence_last_value('holdfast.revisions') + cardinality(p_names)
+    WHERE id = p_daemon AND serial >= p_acked AND serial < p_serial
+      AND revision <= pg_sequence_last_value('holdfast.revisions');
   ELSIF FOUND THEN
     PERFORM FROM holdfast.daemons WHERE id = p_daemon AND serial = p_serial;
   END IF;
   IF NOT FOUND THEN
-    RAISE EXCEPTION 'the server has restarted or failed over, or has dropped this daemon''s registration'
+    RAISE EXCEPTION 'the server has restarted, failed over or been restored, or has dropped this daemon''s registration'
       USING ERRCODE = 'HF002';
   END IF;
 

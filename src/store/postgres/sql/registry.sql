@@ -16,16 +16,17 @@ EXCEPTION WHEN insufficient_privilege OR undefined_function OR feature_not_suppo
 END $$;
 
 -- Moves the revisions past all that a lost history can have used: to 256 for each millisecond since
--- 2024, and past p_seen if the clock is behind. The margin keeps it from overtaking a concurrent nextval.
+-- 2024, and past p_seen and what the daemons have stored if the clock is behind.
 CREATE FUNCTION holdfast.raise_revisions(p_seen bigint) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-  reached bigint := (SELECT last_value FROM holdfast.revisions);
-  target bigint := greatest(holdfast.age_ms('2024-01-01 00:00+00') * 256,
-    CASE WHEN p_seen > reached THEN p_seen + 1000000 END);
+  seen bigint;
+  reached bigint;
 BEGIN
-  IF target > reached + 4096 THEN
-    PERFORM setval('holdfast.revisions', target);
-  END IF;
+  -- A daemon draws revisions only while it has locked its row, so setval undoes no nextval.
+  SELECT greatest(p_seen, max(revision)) INTO seen FROM (SELECT revision FROM holdfast.daemons FOR UPDATE) d;
+  SELECT last_value INTO reached FROM holdfast.revisions;
+  PERFORM setval('holdfast.revisions', greatest(reached, holdfast.age_ms('2024-01-01 00:00+00') * 256,
+    CASE WHEN seen > reached THEN seen + 1000000 END));
 END $$;
 
 -- As GraceRecordName() in record_service.h.
@@ -87,8 +88,10 @@ BEGIN
     RAISE EXCEPTION 'this is a former primary: it is on timeline %, and this daemon has used timeline %. '
       'Make it a standby; if it was restored on purpose, restart the daemons', s.timeline, p_timeline;
   END IF;
-  IF moved OR s.server <> holdfast.server_id() THEN
-    PERFORM holdfast.raise_revisions(p_revision);
+  -- A new daemon cannot tell whether the data was restored into the same tables.
+  IF moved OR s.server <> holdfast.server_id()
+      OR NOT coalesce(me.revision <= pg_sequence_last_value('holdfast.revisions'), false) THEN
+    PERFORM holdfast.raise_revisions(greatest(p_revision, p_last_join));
   END IF;
 
   IF moved THEN
@@ -114,7 +117,7 @@ BEGIN
   ELSIF NOT intact AND p_recent
       AND NOT (holdfast.in_grace() AND s.parent IS NULL AND s.incarnation > p_incarnation) THEN
     -- Locks may be lost, and no full grace period covers them. Every daemon has to register again.
-    PERFORM holdfast.raise_revisions(p_revision);
+    PERFORM holdfast.raise_revisions(greatest(p_revision, p_last_join));
     s.parent := NULL;
     s.incarnation := nextval('holdfast.revisions');
     PERFORM holdfast.begin_grace(s.incarnation, p_max_lease_ms);
@@ -128,8 +131,10 @@ BEGIN
   END IF;
   synchronous := holdfast.synchronous_standbys() > 0;
   INSERT INTO holdfast.daemons
-  VALUES (p_daemon, me.joined, p_serial, p_max_lease_ms, p_required_standbys, synchronous, now())
-  ON CONFLICT (id) DO UPDATE SET serial = p_serial, synchronous = excluded.synchronous, seen_at = now();
+  VALUES (p_daemon, me.joined, p_serial, pg_sequence_last_value('holdfast.revisions'), p_max_lease_ms,
+    p_required_standbys, synchronous, now())
+  ON CONFLICT (id) DO UPDATE
+  SET serial = p_serial, revision = excluded.revision, synchronous = excluded.synchronous, seen_at = now();
   UPDATE holdfast.state
   SET incarnation = s.incarnation, storage = here.storage, timeline = here.timeline,
     server = holdfast.server_id(), last_join = s.last_join, parent = s.parent,

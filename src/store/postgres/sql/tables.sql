@@ -38,11 +38,20 @@ CREATE TABLE holdfast.daemons (
   id bigint PRIMARY KEY,
   joined bigint NOT NULL,
   serial bigint NOT NULL,
+  revision bigint NOT NULL,           -- that the sequence had reached; a restore can set it back
   max_lease_ms bigint NOT NULL,
   required_standbys bigint NOT NULL,  -- N of --replication=acked:N
   synchronous boolean NOT NULL,       -- its last commit waited for a standby
   seen_at timestamptz NOT NULL
 ) WITH (fillfactor = 20);
+
+-- The tokens that their holders have renewed or reclaimed in this grace period. Any other stored token
+-- may have had a successor in the lost writes.
+CREATE TABLE holdfast.confirmed (
+  name bytea,
+  token bigint,
+  PRIMARY KEY (name, token)
+);
 
 -- The remaining tables are unlogged: a crash or a promotion empties them, and daemons register again.
 CREATE UNLOGGED TABLE holdfast.sessions (
@@ -58,14 +67,6 @@ CREATE UNLOGGED TABLE holdfast.watches (
   name bytea,
   daemon bigint,
   PRIMARY KEY (name, daemon)
-);
-
--- The tokens that their holders have renewed or reclaimed in this grace period. Any other stored token
--- may have had a successor in the lost writes.
-CREATE UNLOGGED TABLE holdfast.confirmed (
-  name bytea,
-  token bigint,
-  PRIMARY KEY (name, token)
 );
 
 -- What a daemon has yet to fetch: the name of a changed record, or watch events. The sequence is
