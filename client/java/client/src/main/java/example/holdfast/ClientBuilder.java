@@ -3,6 +3,7 @@
 package example.holdfast;
 
 import io.grpc.netty.shaded.io.netty.util.concurrent.DefaultThreadFactory;
+import java.io.FileInputStream;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
@@ -24,24 +25,24 @@ public final class ClientBuilder {
   private Duration reconnectGrace = Duration.ZERO;
   private Duration connectTimeout = Duration.ofSeconds(5);
   private boolean backgroundRelease;
-  private Path tlsCa;
-  private Path tlsCert;
-  private Path tlsKey;
+  private CredentialSource tlsCa;
+  private CredentialSource tlsCert;
+  private CredentialSource tlsKey;
   private String tlsServerName;
   private String token;
-  private Path tokenFile;
+  private CredentialSource tokenFile;
 
   ClientBuilder(Map<String, String> environment) {
     Function<String, Optional<String>> env =
         suffix -> Optional.ofNullable(environment.get("HOLDFAST_" + suffix)).filter(value -> !value.isEmpty());
     addresses = List.of(env.apply("ADDRESS").orElse("127.0.0.1:7420").split(","));
     namespace = env.apply("NAMESPACE").orElse("");
-    tlsCa = env.apply("TLS_CA").map(Path::of).orElse(null);
-    tlsCert = env.apply("TLS_CERT").map(Path::of).orElse(null);
-    tlsKey = env.apply("TLS_KEY").map(Path::of).orElse(null);
+    tlsCa = env.apply("TLS_CA").map(Path::of).map(ClientBuilder::file).orElse(null);
+    tlsCert = env.apply("TLS_CERT").map(Path::of).map(ClientBuilder::file).orElse(null);
+    tlsKey = env.apply("TLS_KEY").map(Path::of).map(ClientBuilder::file).orElse(null);
     tlsServerName = env.apply("TLS_SERVER_NAME").orElse(null);
     token = env.apply("AUTH_TOKEN").orElse(null);
-    tokenFile = env.apply("AUTH_TOKEN_FILE").map(Path::of).orElse(null);
+    tokenFile = env.apply("AUTH_TOKEN_FILE").map(Path::of).map(ClientBuilder::file).orElse(null);
   }
 
   /** Daemons on one store as HOST:PORT or unix:///path. HOLDFAST_ADDRESS (comma-separated), or 127.0.0.1:7420. */
@@ -98,12 +99,22 @@ public final class ClientBuilder {
 
   /** A PEM file that enables TLS for TCP addresses and verifies the daemon. HOLDFAST_TLS_CA. */
   public ClientBuilder tlsCa(Path ca) {
+    return tlsCaFrom(file(ca));
+  }
+
+  /** As {@link #tlsCa}, from another source, such as the class path. */
+  public ClientBuilder tlsCaFrom(CredentialSource ca) {
     tlsCa = ca;
     return this;
   }
 
   /** PEM files for mutual TLS, with the key in PKCS #8. HOLDFAST_TLS_CERT and HOLDFAST_TLS_KEY. */
   public ClientBuilder tlsIdentity(Path cert, Path key) {
+    return tlsIdentityFrom(file(cert), file(key));
+  }
+
+  /** As {@link #tlsIdentity}, from other sources. */
+  public ClientBuilder tlsIdentityFrom(CredentialSource cert, CredentialSource key) {
     tlsCert = cert;
     tlsKey = key;
     return this;
@@ -124,7 +135,12 @@ public final class ClientBuilder {
 
   /** A file with a bearer token, read for each call. HOLDFAST_AUTH_TOKEN_FILE. */
   public ClientBuilder tokenFile(Path tokenFile) {
-    this.tokenFile = tokenFile;
+    return tokenFrom(file(tokenFile));
+  }
+
+  /** As {@link #tokenFile}, from another source. */
+  public ClientBuilder tokenFrom(CredentialSource source) {
+    tokenFile = source;
     return this;
   }
 
@@ -155,5 +171,9 @@ public final class ClientBuilder {
       releases.enable();
     }
     return client;
+  }
+
+  private static CredentialSource file(Path path) {
+    return path == null ? null : () -> new FileInputStream(path.toFile());
   }
 }

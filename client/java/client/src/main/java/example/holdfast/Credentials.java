@@ -7,12 +7,18 @@ import io.grpc.InsecureChannelCredentials;
 import io.grpc.Metadata;
 import io.grpc.TlsChannelCredentials;
 import java.io.IOException;
-import java.nio.file.Files;
-import java.nio.file.Path;
+import java.io.InputStream;
+import java.nio.charset.StandardCharsets;
 import java.util.regex.Pattern;
 
 /** TLS files and a bearer token, each null if unset. Files are read on each use, so they can rotate. */
-record Credentials(Path ca, Path cert, Path key, String serverName, String token, Path tokenFile) {
+record Credentials(
+    CredentialSource ca,
+    CredentialSource cert,
+    CredentialSource key,
+    String serverName,
+    String token,
+    CredentialSource tokenFile) {
   private static final Metadata.Key<String> AUTHORIZATION =
       Metadata.Key.of("authorization", Metadata.ASCII_STRING_MARSHALLER);
   private static final Pattern LOOPBACK = Pattern.compile("localhost|\\[::1]|127(\\.(25[0-5]|(2[0-4]|1?\\d)?\\d)){3}");
@@ -22,8 +28,10 @@ record Credentials(Path ca, Path cert, Path key, String serverName, String token
       throw new InvalidArgumentException("mutual TLS requires a CA, a certificate and a key");
     }
     if (ca != null) {
-      TlsChannelCredentials.Builder tls = TlsChannelCredentials.newBuilder().trustManager(ca.toFile());
-      return (cert == null ? tls : tls.keyManager(cert.toFile(), key.toFile())).build();
+      try (InputStream roots = ca.open(); InputStream chain = open(cert); InputStream secret = open(key)) {
+        TlsChannelCredentials.Builder tls = TlsChannelCredentials.newBuilder().trustManager(roots);
+        return (chain == null ? tls : tls.keyManager(chain, secret)).build();
+      }
     }
     if ((token != null || tokenFile != null) && !LOOPBACK.matcher(host).matches()) {
       throw new InvalidArgumentException("a bearer token for " + host + " requires TLS");
@@ -33,8 +41,8 @@ record Credentials(Path ca, Path cert, Path key, String serverName, String token
 
   Metadata headers() {
     String value;
-    try {
-      value = tokenFile == null ? token : Files.readString(tokenFile);
+    try (InputStream file = open(tokenFile)) {
+      value = file == null ? token : new String(file.readAllBytes(), StandardCharsets.UTF_8);
     } catch (IOException e) {
       throw new InvalidArgumentException("cannot read the token file: " + e);
     }
@@ -51,5 +59,9 @@ record Credentials(Path ca, Path cert, Path key, String serverName, String token
   @Override
   public String toString() {
     return "Credentials[redacted]";
+  }
+
+  private static InputStream open(CredentialSource source) throws IOException {
+    return source == null ? null : source.open();
   }
 }

@@ -12,14 +12,16 @@ import org.springframework.boot.actuate.health.HealthIndicator;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
-import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
+import org.springframework.boot.context.properties.ConfigurationPropertiesBindHandlerAdvisor;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
+import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Condition;
 import org.springframework.context.annotation.ConditionContext;
 import org.springframework.context.annotation.Conditional;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.core.env.Environment;
+import org.springframework.core.io.ResourceLoader;
 import org.springframework.core.type.AnnotatedTypeMetadata;
 import org.springframework.integration.support.locks.LockRegistry;
 
@@ -28,7 +30,7 @@ import org.springframework.integration.support.locks.LockRegistry;
  * libraries are present. A bean of the application replaces each. The application starts without a daemon.
  */
 @AutoConfiguration
-@ConditionalOnProperty(name = "holdfast.enabled", matchIfMissing = true)
+@Conditional(HoldfastAutoConfiguration.Enabled.class)
 @EnableConfigurationProperties(HoldfastProperties.class)
 public class HoldfastAutoConfiguration {
   private static final int MAX_NAME_LENGTH = 32; // code points, of which any 32 fit the limit of 128 bytes
@@ -39,14 +41,19 @@ public class HoldfastAutoConfiguration {
   }
 
   @Bean
+  static ConfigurationPropertiesBindHandlerAdvisor holdfastEmptyValueCheck() {
+    return EmptyValueCheck::new;
+  }
+
+  @Bean
   @ConditionalOnMissingBean
-  HoldfastClient holdfastClient(HoldfastProperties properties, Environment environment) {
+  HoldfastClient holdfastClient(HoldfastProperties properties, Environment environment, ResourceLoader resources) {
     ClientBuilder builder = HoldfastClient.builder();
     int[] name = environment.getProperty("spring.application.name", "").codePoints().limit(MAX_NAME_LENGTH).toArray();
     if (name.length > 0) {
       builder.name(new String(name, 0, name.length));
     }
-    properties.applyTo(builder);
+    properties.applyTo(builder, resources);
     return builder.build();
   }
 
@@ -69,6 +76,14 @@ public class HoldfastAutoConfiguration {
     @ConditionalOnMissingBean(LockProvider.class)
     HoldfastLockProvider holdfastLockProvider(HoldfastClient client) {
       return new HoldfastLockProvider(client);
+    }
+  }
+
+  /** Unlike {@code ConditionalOnProperty}, it takes "off" and "no" for false, as the properties do. */
+  static class Enabled implements Condition {
+    @Override
+    public boolean matches(ConditionContext context, AnnotatedTypeMetadata metadata) {
+      return Binder.get(context.getEnvironment()).bind("holdfast.enabled", Boolean.class).orElse(true);
     }
   }
 

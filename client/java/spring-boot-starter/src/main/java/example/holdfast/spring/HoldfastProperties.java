@@ -3,14 +3,17 @@
 package example.holdfast.spring;
 
 import example.holdfast.ClientBuilder;
+import example.holdfast.CredentialSource;
 import example.holdfast.InvalidArgumentException;
 import java.nio.charset.StandardCharsets;
-import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
 import org.springframework.boot.context.properties.ConfigurationProperties;
 import org.springframework.boot.context.properties.bind.DefaultValue;
+import org.springframework.core.io.FileSystemResource;
+import org.springframework.core.io.Resource;
+import org.springframework.core.io.ResourceLoader;
 import org.springframework.util.StringUtils;
 
 /**
@@ -39,8 +42,19 @@ public record HoldfastProperties(
     @DefaultValue Auth auth,
     @DefaultValue Registry lockRegistry) {
 
+  /** Checks here what the client would reject without naming the property. */
+  public HoldfastProperties {
+    if (!isSessionTime(ttl)) {
+      throw new InvalidArgumentException("holdfast.ttl must be from 2 seconds to 10 minutes");
+    }
+    checkGrace("holdfast.reconnect-grace", reconnectGrace);
+    if (connectTimeout.compareTo(Duration.ZERO) <= 0) {
+      throw new InvalidArgumentException("holdfast.connect-timeout must be positive");
+    }
+  }
+
   /**
-   * PEM files, which are read for each connection.
+   * PEM files, which are read for each connection. Each is a path, or a classpath: or file: location.
    *
    * @param ca CA bundle that enables TLS and verifies the daemon.
    * @param cert Client certificate for mutual TLS.
@@ -53,7 +67,7 @@ public record HoldfastProperties(
    * Not {@code holdfast.token}: Spring would bind that to HOLDFAST_TOKEN, the fencing token of {@code holdfast run}.
    *
    * @param token Bearer token.
-   * @param tokenFile File with a bearer token, read for each call. It overrides the token.
+   * @param tokenFile Path or location of a file with a bearer token, read for each call. It overrides the token.
    */
   public record Auth(String token, String tokenFile) {
     @Override
@@ -86,30 +100,52 @@ public record HoldfastProperties(
       if (!inRange && !Duration.ZERO.equals(maxHold)) {
         throw new InvalidArgumentException("holdfast.lock-registry.max-hold must be zero, or from 100 ms to 365 days");
       }
+      checkGrace("holdfast.lock-registry.reconnect-grace", reconnectGrace);
     }
   }
 
-  void applyTo(ClientBuilder builder) {
+  void applyTo(ClientBuilder builder, ResourceLoader resources) {
     if (!address.isEmpty()) {
       builder.addresses(address.toArray(String[]::new));
     }
     text(namespace).ifPresent(builder::namespace);
     text(name).ifPresent(builder::name);
     builder.ttl(ttl).reconnectGrace(reconnectGrace).connectTimeout(connectTimeout).backgroundRelease(backgroundRelease);
-    path(tls.ca()).ifPresent(builder::tlsCa);
+    file("tls.ca", tls.ca(), resources).ifPresent(builder::tlsCaFrom);
     if (text(tls.cert()).or(() -> text(tls.key())).isPresent()) {
-      builder.tlsIdentity(path(tls.cert()).orElse(null), path(tls.key()).orElse(null));
+      builder.tlsIdentityFrom(
+          file("tls.cert", tls.cert(), resources).orElse(null), file("tls.key", tls.key(), resources).orElse(null));
     }
     text(tls.serverName()).ifPresent(builder::tlsServerName);
     text(auth.token()).ifPresent(builder::token);
-    path(auth.tokenFile()).ifPresent(builder::tokenFile);
+    file("auth.token-file", auth.tokenFile(), resources).ifPresent(builder::tokenFrom);
   }
 
   private static Optional<String> text(String value) {
     return Optional.ofNullable(value).filter(StringUtils::hasText);
   }
 
-  private static Optional<Path> path(String value) {
-    return text(value).map(Path::of);
+  /** The error leaves out the value, which may be a secret that was given in place of its file. */
+  private static Optional<CredentialSource> file(String property, String value, ResourceLoader resources) {
+    return text(value).map(location -> {
+      // The loader would look for a plain path in the class path or the servlet context.
+      boolean prefixed = location.startsWith("classpath:") || location.startsWith("file:");
+      Resource resource = prefixed ? resources.getResource(location) : new FileSystemResource(location);
+      if (!resource.isReadable()) {
+        throw new InvalidArgumentException(
+            "holdfast." + property + " must be the path, or the classpath: or file: location, of a readable file");
+      }
+      return resource::getInputStream;
+    });
+  }
+
+  private static boolean isSessionTime(Duration time) {
+    return time.compareTo(Duration.ofSeconds(2)) >= 0 && time.compareTo(Duration.ofMinutes(10)) <= 0;
+  }
+
+  private static void checkGrace(String property, Duration grace) {
+    if (!grace.isZero() && !isSessionTime(grace)) {
+      throw new InvalidArgumentException(property + " must be zero, or from 2 seconds to 10 minutes");
+    }
   }
 }

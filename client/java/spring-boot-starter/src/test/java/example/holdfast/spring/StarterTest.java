@@ -11,14 +11,23 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import example.holdfast.DaemonTestBase;
 import example.holdfast.HoldfastClient;
 import example.holdfast.LockBusyException;
+import java.io.IOException;
+import java.net.URL;
+import java.net.URLClassLoader;
+import java.nio.file.FileSystems;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.function.Consumer;
+import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import net.javacrumbs.shedlock.core.LockProvider;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 import org.springframework.boot.Banner;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.SpringBootVersion;
@@ -41,8 +50,11 @@ class StarterTest extends DaemonTestBase {
     SpringApplication application = new SpringApplication(Application.class);
     application.setBannerMode(Banner.Mode.OFF);
     application.addInitializers(context -> setUp.accept((GenericApplicationContext) context));
-    Stream<String> connection = Stream.of("holdfast.address=" + daemon.address(), "holdfast.connect-timeout=30s");
-    return application.run(Stream.concat(connection, Stream.of(properties))
+    application.setDefaultProperties(Map.of("holdfast.connect-timeout", "30s"));
+    // As an argument, because HOLDFAST_ADDRESS would override a default.
+    boolean hasAddress = Stream.of(properties).anyMatch(property -> property.startsWith("holdfast.address="));
+    Stream<String> address = hasAddress ? Stream.of() : Stream.of("holdfast.address=" + daemon.address());
+    return application.run(Stream.concat(address, Stream.of(properties))
         .map(property -> "--" + property)
         .toArray(String[]::new));
   }
@@ -83,13 +95,67 @@ class StarterTest extends DaemonTestBase {
 
   @Test
   void aWrongPropertyStopsTheApplicationAndIsNamed() {
-    Map.of("holdfast.namespaec=a", "holdfast.namespaec", "holdfast.ttl=1s", "ttl must be",
+    Map.of("holdfast.namespaec=a", "holdfast.namespaec", "holdfast.ttl=1s", "holdfast.ttl must be",
         "holdfast.lock-registry.max-hold=60", "max-hold must be",
         "holdfast.lock-registry.prefix=" + "p".repeat(512), "prefix must be",
         "holdfast.namespace=My Shop", "namespace may only").forEach((wrong, named) -> {
       Throwable cause = NestedExceptionUtils.getMostSpecificCause(assertThrows(Exception.class, () -> start(wrong)));
       assertTrue(cause.getMessage().contains(named), cause.toString());
     });
+  }
+
+  @Test
+  void anEmptyOrMalformedValueIsNamed() {
+    for (String wrong : List.of("ttl=", "ttl=soon", "reconnect-grace=", "reconnect-grace=1s", "connect-timeout=",
+        "connect-timeout=0", "background-release=", "background-release=maybe", "enabled=", "enabled=maybe",
+        "lock-registry.max-hold=", "lock-registry.reconnect-grace=", "lock-registry.reconnect-grace=1h",
+        "tls.ca=classpath:missing", "tls.cert=file:missing", "tls.key=missing", "auth.token-file=missing")) {
+      StringBuilder messages = new StringBuilder();
+      Throwable cause = assertThrows(Exception.class, () -> start("holdfast." + wrong).close(), wrong);
+      for (; cause != null; cause = cause.getCause()) {
+        messages.append(cause.getMessage());
+      }
+      String expected = "holdfast." + wrong.split("=")[0] + (wrong.endsWith("=") ? " is empty" : "");
+      assertTrue(messages.indexOf(expected) >= 0, wrong + ": " + messages);
+    }
+  }
+
+  @Test
+  void filesAreFoundByPathOrLocationAlsoInAJar(@TempDir Path folder) throws Exception {
+    Path cert = folder.resolve("cert.pem");
+    Path key = folder.resolve("key.pem");
+    assertEquals(0, new ProcessBuilder("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt",
+        "ec_paramgen_curve:prime256v1", "-nodes", "-subj", "/CN=locks", "-addext", "subjectAltName=IP:127.0.0.1",
+        "-keyout", key.toString(), "-out", cert.toString()).start().waitFor());
+    Files.writeString(folder.resolve("token"), "secret\n");
+    URL jar = pack(folder, "cert.pem", "key.pem", "token");
+    Process secured = new ProcessBuilder(System.getenv("HOLDFAST_BIN") + "/holdfastd", "--listen=127.0.0.1:0",
+        "--store=memory:" + folder.resolve("state"), "--tls-cert=" + cert, "--tls-key=" + key,
+        "--tls-client-ca=" + cert).redirectError(ProcessBuilder.Redirect.DISCARD).start();
+    try (var loader = new URLClassLoader(new URL[] {jar}, getClass().getClassLoader())) {
+      String address = secured.inputReader().lines()
+          .flatMap(line -> Pattern.compile("^serving: .*?(127\\.0\\.0\\.1:\\d+)").matcher(line).results())
+          .findFirst().orElseThrow().group(1);
+      for (String prefix : List.of("classpath:", "file:" + folder + "/", folder + "/")) {
+        try (var context = start(unrefreshed -> unrefreshed.setClassLoader(loader), "holdfast.address=" + address,
+            "holdfast.tls.ca=" + prefix + "cert.pem", "holdfast.tls.cert=" + prefix + "cert.pem",
+            "holdfast.tls.key=" + prefix + "key.pem", "holdfast.auth.token-file=" + prefix + "token")) {
+          assertTrue(context.getBean(HoldfastClient.class).withLock("k", lock -> lock.token()) > 0, prefix);
+        }
+      }
+    } finally {
+      secured.destroyForcibly().waitFor();
+    }
+  }
+
+  private static URL pack(Path folder, String... names) throws IOException {
+    Path jar = folder.resolve("files.jar");
+    try (var entries = FileSystems.newFileSystem(jar, Map.of("create", "true"))) {
+      for (String name : names) {
+        Files.copy(folder.resolve(name), entries.getPath(name));
+      }
+    }
+    return jar.toUri().toURL();
   }
 
   @Test
@@ -102,8 +168,10 @@ class StarterTest extends DaemonTestBase {
     try (var context = start("management.health.holdfast.enabled=off")) {
       assertFalse(context.containsBean("holdfastHealthIndicator"));
     }
-    try (var context = start("holdfast.enabled=false")) {
-      assertEquals(0, context.getBeanNamesForType(HoldfastClient.class).length);
+    for (String no : List.of("false", "off")) {
+      try (var context = start("holdfast.enabled=" + no)) {
+        assertEquals(0, context.getBeanNamesForType(HoldfastClient.class).length);
+      }
     }
   }
 
