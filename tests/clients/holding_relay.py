@@ -20,6 +20,10 @@ class HoldingRelay(grpc.GenericRpcHandler):
         self.holding = threading.Event()  # set once a release is held back
         self.lose_response_to: list[str] = []  # methods, each entry once
         self.forget: list[str] = []  # `acquire` or `release`: the next one's command id is COMMAND_FORGOTTEN
+        self.unary_methods: list[str] = []  # of the calls so far
+        self.unavailable: set[str] = set()  # unary methods that fail without reaching the daemon
+        self.passes_unary_acquires = threading.Event()
+        self.passes_unary_acquires.set()
         self._forgotten: set[str] = set()
         self._passes = threading.Event()
         self._passes.set()
@@ -47,6 +51,7 @@ class HoldingRelay(grpc.GenericRpcHandler):
         return grpc.unary_unary_rpc_method_handler(lambda request, context: self._unary(method, request, context))
 
     def close(self) -> None:
+        self.passes_unary_acquires.set()
         self._server.stop(None).wait()
         self._channel.close()
 
@@ -97,6 +102,11 @@ class HoldingRelay(grpc.GenericRpcHandler):
 
     def _unary(self, method: str, request: bytes, context: Any) -> Any:
         name = method.rpartition("/")[2]
+        self.unary_methods.append(name)
+        if name in self.unavailable:
+            context.abort(grpc.StatusCode.UNAVAILABLE, "the request was lost")
+        if name == "Acquire":
+            self.passes_unary_acquires.wait()
         if name in ("Acquire", "Release") and self._is_forgotten(name.lower(), getattr(requests_pb2, f"{name}Request").FromString(request)):
             context.set_trailing_metadata([("holdfast-reason", "COMMAND_FORGOTTEN"), ("holdfast-error-bin", FORGOTTEN.SerializeToString())])
             context.abort(grpc.StatusCode.FAILED_PRECONDITION, FORGOTTEN.message)

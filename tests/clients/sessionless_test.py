@@ -8,7 +8,7 @@ import json
 
 from daemon_calls import await_free, await_waiter, cli, state
 from drivers import HERE, LANGUAGES, TIMEOUT, Client, Driver
-from support.waiting import until
+from support.waiting import stays, until
 
 VECTORS = json.loads((HERE / "handles.json").read_text())
 
@@ -128,6 +128,29 @@ def test_a_lost_response_is_asked_for_again(connect, daemon, relay):
     client.call("renew", "k")
     client.call("release", "k")
     assert state(daemon, "k").free and not relay.lose_response_to
+
+
+def test_a_grant_that_arrives_expired_is_not_returned(connect, daemon, proxy):
+    client = connect(f"unix://{proxy.path}")
+    client.call("acquire_sessionless", "connects")
+    with proxy.delaying_answers():
+        call = client.start("acquire_sessionless", "k", lease_ms=3000)
+        (expired,) = until(lambda: state(daemon, "k").holders, 20, "the daemon has granted it")
+        await_free(daemon, "k")
+    assert call.result(TIMEOUT)["tokens"] > [expired.fencing_token]
+
+
+def test_a_hold_whose_release_may_still_arrive_is_not_returned(connect, daemon, relay):
+    client = connect(relay.address, connect_timeout_ms=1000)
+    until(lambda: client.error("inspect", "k") is None, 20, "the client has connected")
+    relay.unavailable.add("Release")
+    relay.passes_unary_acquires.clear()
+    call = client.start("acquire_sessionless", "k", lease_ms=3000, wait_ms=60_000)
+    until(lambda: "Acquire" in relay.unary_methods, 20, "the request has left")
+    stays(lambda: not call.done(), 3, "its lease passes on the client's clock")
+    relay.passes_unary_acquires.set()
+    (expired,) = until(lambda: state(daemon, "k").holders, 20, "the daemon has granted it")
+    assert call.result(TIMEOUT)["tokens"] > [expired.fencing_token]
 
 
 def test_a_release_can_be_repeated_after_an_outage(connect, daemon):

@@ -43,7 +43,7 @@ export class Channel {
   #turn = 0;
   #closed = false;
 
-  constructor(private readonly connector: Connector, private readonly clientName: string) {}
+  constructor(readonly connector: Connector, private readonly clientName: string) {}
 
   /**
    * Retries an outage for the request's wait or the connect timeout. `timeoutMs` bounds each attempt, with its

@@ -21,7 +21,7 @@ import {parse} from './serialized';
 import {acquireSessionless, SessionlessLock} from './sessionless';
 import {settledOrAborted, withAnySignal} from './signals';
 import {type KeyState, keyState} from './state';
-import {INSPECT, keysOf, toNumber} from './wire';
+import {INSPECT, keysOf} from './wire';
 
 /** See the interface in api.ts. */
 export class Client implements ClientInterface {
@@ -111,11 +111,8 @@ export class Client implements ClientInterface {
     checkOptions(options, SESSIONLESS_OPTIONS);
     const waitMs = checkNumber('waitMs', options.waitMs ?? Infinity, 0, Infinity);
     const [request] = keysOf(acquireCommand(this.#namespace, [key], options, 0));
-    const [grant, sent] = await this.#channel.flush(
-      this.#afterReleases(key, options.signal, (signal) => acquireSessionless(this.#channel, request, waitMs, signal)));
-    const lock = new SessionlessLock(this.#channel, this.#closing.signal, toNumber(grant.fencingToken), grant);
-    lock.extend(grant, sent);
-    return lock;
+    return this.#channel.flush(
+      this.#afterReleases(key, options.signal, (signal) => acquireSessionless(this.#channel, request, waitMs, signal, this.#closing.signal)));
   }
 
   async tryAcquireSessionless(key: string, options: SessionlessOptions = {}): Promise<SessionlessLockInterface | undefined> {

@@ -4,11 +4,11 @@ import type {SessionlessLock as SessionlessLockInterface} from './api';
 import {checkNumber, checkOptions, RENEW_OPTIONS} from './arguments';
 import {type Channel, Unary} from './channel';
 import {now} from './clock';
-import {HoldfastError, type LockLostError} from './errors';
+import {HoldfastError, type LockLostError, UnavailableError} from './errors';
 import {busyError, isForgotten, isGone, MAX_NEW_IDS} from './operations';
 import type {RenewOptions} from './options';
 import {serialize} from './serialized';
-import {withAnySignal} from './signals';
+import {settledOrAborted, withAnySignal} from './signals';
 import {lostError} from './status';
 import * as wire from './wire';
 
@@ -33,11 +33,12 @@ async function send(channel: Channel, release: Unary<unknown>): Promise<unknown>
   }
 }
 
-/** Resolves to the grant and the time at which its request left. After a failure, nothing stays held. */
+/** Resolves to a lock that is held. After a failure, nothing stays held. `closed` aborts when the client closes. */
 export async function acquireSessionless(
-  channel: Channel, request: wire.KeyAndMode, waitMs: number, signal: AbortSignal,
-): Promise<[wire.Grant, number]> {
+  channel: Channel, request: wire.KeyAndMode, waitMs: number, signal: AbortSignal, closed: AbortSignal,
+): Promise<SessionlessLock> {
   const waitEnd = now() + waitMs;
+  const retryEnd = Math.max(waitEnd, now() + channel.connector.timeoutMs);
   for (let newIds = 0; ;) {
     // Another daemon recognizes a repeated command only if it names the same owner.
     const unary = new Unary(wire.ACQUIRE, {...request, owner: randomUUID(), commandId: randomUUID()}, waitEnd);
@@ -52,7 +53,17 @@ export async function acquireSessionless(
     }
     if (signal.aborted && response.grant) undo(channel, unary);
     signal.throwIfAborted();
-    if (response.grant) return [response.grant, unary.sent];
+    const {grant} = response;
+    if (grant) {
+      const lock = new SessionlessLock(channel, closed, wire.toNumber(grant.fencingToken), grant);
+      lock.extend(grant, unary.sent);
+      if (lock.held) return lock;
+      // If the release fails, the lease frees the key.
+      await settledOrAborted(channel.flush(send(channel, releaseOf(grant))).catch(() => undefined), signal);
+      signal.throwIfAborted();
+      if (now() >= retryEnd) throw new UnavailableError('the grant expired before it arrived');
+      continue;
+    }
     const busy = busyError(request.key, response);
     if (waitEnd - unary.sent <= wire.MAX_WAIT_MS || busy.reason === 'DEADLOCK') throw busy;
   }

@@ -29,6 +29,7 @@ from .errors import (
     LockLostError,
     LossReason,
     NotHeldError,
+    UnavailableError,
 )
 
 if TYPE_CHECKING:
@@ -73,6 +74,13 @@ def _send(channel: Channel, release: Unary[pb.ReleaseResponse]) -> Task[object]:
     return (yield from channel.call(release))
 
 
+def _ends(sent: float, terms: Grant | pb.RenewResponse) -> tuple[float, float]:
+    """When the lease and the max hold end on this process's clock."""
+    start = sent + seconds(terms.waited) - seconds(terms.safety_margin)
+    max_hold = seconds(terms.max_hold_remaining) if terms.HasField("max_hold_remaining") else math.inf
+    return start + seconds(terms.lease), start + max_hold
+
+
 class _Acquire:
     """One acquire, from its first attempt until it is delivered or undone."""
 
@@ -93,7 +101,7 @@ class _Acquire:
         return wait
 
     def _run(self) -> Task[Grant]:
-        new_ids = 0
+        new_ids, retry_end = 0, max(self._wait_end, clock() + self._broker.dialer.config.connect_timeout)
         while True:
             try:
                 response = yield from self._broker.channel.call(self.unary, max(self._wait_end - clock(), 0))
@@ -106,11 +114,19 @@ class _Acquire:
                 continue
             self.unary.unanswered = 0  # the response is that of all attempts
             outcome = self._request.grants(SessionReply(acquire=response))
-            if not isinstance(outcome, LockBusyError):
-                self._grant = outcome[0]
+            if isinstance(outcome, LockBusyError):
+                if seconds(self._request.message.wait) < MAX_WAIT or isinstance(outcome, DeadlockError):
+                    raise outcome
+                continue
+            self._grant = outcome[0]
+            if clock() < min(_ends(self.unary.sent, self._grant)):
                 return self._grant
-            if seconds(self._request.message.wait) < MAX_WAIT or isinstance(outcome, DeadlockError):
-                raise outcome
+            with contextlib.suppress(HoldfastError):  # then the lease frees the key
+                yield from _send(self._broker.channel, _release_call(self._grant))
+            self._grant = None
+            if clock() >= retry_end:
+                raise UnavailableError("the grant expired before it arrived")
+            self._begin()
 
     def _undo(self) -> Task[None]:
         """Repeats an unanswered request, whose grant may have left the daemon, and releases what it gets."""
@@ -177,10 +193,9 @@ class SessionlessHandle:
             raise NotHeldError(f"lock {self.key!r} was released")
 
     def _extend(self, sent: float, terms: Grant | pb.RenewResponse) -> None:
-        start = sent + seconds(terms.waited) - seconds(terms.safety_margin)
-        if terms.HasField("max_hold_remaining"):
-            self._max_hold_end = min(self._max_hold_end, start + seconds(terms.max_hold_remaining))
-        self._lease_end = max(self._lease_end, start + seconds(terms.lease))
+        lease_end, max_hold_end = _ends(sent, terms)
+        self._max_hold_end = min(self._max_hold_end, max_hold_end)
+        self._lease_end = max(self._lease_end, lease_end)
 
     def _lose(self, error: HoldfastError) -> LockLostError:
         detail = "its max hold has passed; see max_hold" if clock() >= self._max_hold_end else str(error)

@@ -61,7 +61,7 @@ final class SessionlessAcquire {
           return lock;
         }
         unanswered = true; // until the release below has ended
-        lock.release(exchange);
+        releaseExpired(lock, exchange);
       } catch (LockBusyException e) {
         if (remaining > LockRequest.MAX_WAIT) {
           continue;
@@ -69,7 +69,7 @@ final class SessionlessAcquire {
         throw e;
       } catch (HoldfastException e) {
         boolean forgotten = e.error.getReason() == ErrorReason.ERROR_REASON_COMMAND_FORGOTTEN;
-        if (!(e instanceof LockLostException) && !forgotten && !Wire.holdIsGone(e.error)) {
+        if (!forgotten && !Wire.holdIsGone(e.error)) {
           throw e;
         }
       }
@@ -77,6 +77,15 @@ final class SessionlessAcquire {
       owner = UUID.randomUUID().toString();
       unanswered = false;
       throw new UnavailableException("the grant expired before it arrived");
+    }
+  }
+
+  /** A failure must not repeat the command: it would return a hold that the release can still end. */
+  private static void releaseExpired(SessionlessLock lock, UnaryCalls.Exchange exchange) throws InterruptedException {
+    try {
+      lock.release(exchange);
+    } catch (HoldfastException e) {
+      // The hold has ended, or ends with its lease.
     }
   }
 
