@@ -11,8 +11,8 @@
 
 namespace holdfast::client {
 
-// Probes a connection while acquires wait on it, because a frozen daemon looks like a busy key to
-// them. Thread-safe.
+// Probes a connection while calls run on it, because a frozen daemon looks like a busy key or a
+// slow store to them. Thread-safe.
 class SilenceDetector {
  public:
   explicit SilenceDetector(v1::LockService::Stub& stub) : stub_(stub) {}

@@ -61,9 +61,10 @@ UnaryCalls::Outcome UnaryCalls::Send(Connection& connection, const Rpc& rpc, abs
   if (!ready && state != GRPC_CHANNEL_TRANSIENT_FAILURE) {
     return {.status = absl::UnavailableError("no response")};
   }
-  const bool waits = wait > absl::ZeroDuration();
-  const std::shared_ptr<void> watch = waits ? connection.detector.Watch() : nullptr;
-  const std::stop_token silent = waits ? connection.detector.silent() : std::stop_token();
+  // With nowhere else to go, a call without a wait gives a stalled daemon its whole timeout.
+  const bool watched = wait > absl::ZeroDuration() || options().addresses.size() > 1;
+  const std::shared_ptr<void> watch = watched ? connection.detector.Watch() : nullptr;
+  const std::stop_token silent = watched ? connection.detector.silent() : std::stop_token();
   const EitherStop abandon(stop, silent);
   const BootTime sent = MachineClock().Now();
   StoppableCall call(std::min(wait + kResponseTimeout, limit - (sent - start)), abandon.token());

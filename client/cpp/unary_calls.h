@@ -42,7 +42,7 @@ class UnaryCalls {
   const std::stop_token& closed() const { return closed_; }
 
   // Makes the call at the current daemon, which may take `wait` and then the response timeout. The
-  // wait ends early if the daemon falls silent. `limit` bounds the whole, including connecting.
+  // call ends early if the daemon falls silent. `limit` bounds the whole, including connecting.
   Outcome Once(const Rpc& rpc, absl::Duration wait, const std::stop_token& stop,
                absl::Duration limit = absl::InfiniteDuration());
   // Repeats the attempt during an outage, until each address has been tried and the retry period

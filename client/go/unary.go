@@ -42,7 +42,7 @@ type sharedConn struct {
 	address string
 	turn    uint64
 	users   int
-	waiters int // of the users, those whose request waits at the daemon
+	watched int // of the users, those for which it is probed
 	probing bool
 	silent  atomic.Bool // it was closed because a probe got no response
 }
@@ -104,7 +104,8 @@ func (u *unaryCalls) onceWithin(ctx context.Context, wait, timeout time.Duration
 	if state == connectivity.Ready || state == connectivity.TransientFailure { // the call reports the failure's cause
 		limited, cancel := context.WithTimeout(ctx, min(wait+responseTimeout, timeout-time.Since(start)))
 		defer cancel()
-		if wait > 0 {
+		// With nowhere else to go, a call without a wait gives a stalled daemon its whole timeout.
+		if wait > 0 || len(u.dialer.config.Addresses) > 1 {
 			defer u.watch(conn)()
 		}
 		var trailer metadata.MD
@@ -155,21 +156,21 @@ func (u *unaryCalls) callWithin(ctx context.Context, timeout time.Duration, call
 func (u *unaryCalls) watch(conn *sharedConn) (stop func()) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if conn.waiters++; !conn.probing {
+	if conn.watched++; !conn.probing {
 		conn.probing = true
 		time.AfterFunc(probeInterval, func() { u.probe(conn) })
 	}
 	return func() {
 		u.mu.Lock()
 		defer u.mu.Unlock()
-		conn.waiters--
+		conn.watched--
 	}
 }
 
-// probe tells a busy key from a silent daemon while requests wait, and closes the connection to a silent one.
+// probe tells a busy key or a slow store from a silent daemon, and closes the connection to a silent one.
 func (u *unaryCalls) probe(conn *sharedConn) {
 	u.mu.Lock()
-	needed := conn.waiters > 0
+	needed := conn.watched > 0
 	conn.probing = needed
 	u.mu.Unlock()
 	if !needed {

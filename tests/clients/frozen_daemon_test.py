@@ -8,7 +8,9 @@ import pytest
 from daemon_calls import await_waiter, state
 from drivers import TIMEOUT
 from holding_relay import HoldingRelay
+from support.daemon import Daemon
 from support.lossy_proxy import LossyProxy
+from support.redis_server import RedisServer
 from support.waiting import stays, until
 
 HOUR_MS = 3_600_000
@@ -44,6 +46,40 @@ def test_a_waiting_acquire_leaves_a_frozen_daemon(connect, two_daemons, queued):
     stays(lambda: hold_counts(first, "k") == [1], 0.5, "the late copy neither adds to the hold nor ends it")
     client.call("renew", "k")
     client.call("release", "k")
+
+
+def test_calls_without_a_wait_probe_their_daemon_and_leave_it(connect, stack, two_daemons):
+    first, second = two_daemons
+    relays = [stack.enter_context(contextlib.closing(HoldingRelay(first.address))) for _ in range(3)]
+    acquirer, releaser, inspector = clients = [connect(relay.address, second.address) for relay in relays]
+    for number, client in enumerate(clients):
+        client.call("acquire_sessionless", f"held{number}", lease_ms=60_000)
+    for relay in relays:
+        relay.unary_methods.clear()
+    with frozen(first):
+        calls = [acquirer.start("acquire_sessionless", "k", mode="permit", limit=2, lease_ms=60_000),
+                 releaser.start("release", "held1"), inspector.start("inspect", "held2")]
+        granted, released, inspected = (call.result(25) for call in calls)
+    assert all("WhoAmI" in relay.unary_methods for relay in relays)
+    assert "error" not in released and state(second, "held1").free and inspected["locked"]
+    stays(lambda: [([holder.fencing_token], holder.hold_count) for holder in state(first, "k").holders] == [(granted["tokens"], 1)],
+          0.5, "the late copy neither adds a hold nor ends this one")
+
+
+def test_a_thawed_daemon_does_not_undo_a_grant_that_another_has_returned(connect, stack, folder):
+    redis = stack.enter_context(RedisServer(folder))
+    link = stack.enter_context(contextlib.closing(LossyProxy(f"{folder}/link", redis.socket)))
+    first, second = (stack.enter_context(Daemon(url, "--no-grace")) for url in (f"redis+unix://{link.path}", redis.url))
+    client = connect(first.address, second.address)
+    client.call("acquire_sessionless", "connects")
+    with contextlib.ExitStack() as freeze:
+        with link.delaying_answers():
+            call = client.start("acquire_sessionless", "k", lease_ms=60_000)
+            (holder,) = until(lambda: state(second, "k").holders, 20, "the store has the first daemon's grant")
+            freeze.enter_context(frozen(first))
+        tokens = call.result(25)["tokens"]
+    assert tokens >= [holder.fencing_token]
+    stays(lambda: [holder.fencing_token for holder in state(first, "k").holders] == tokens, 0.5, "the cancelled call leaves the hold alone")
 
 
 def test_a_waiter_keeps_its_queue_entry_at_a_healthy_daemon(connect, daemon):

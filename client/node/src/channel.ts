@@ -89,7 +89,9 @@ export class Channel {
   async #attempt<Response>(unary: Unary<Response>, timeoutMs: number, signal?: AbortSignal): Promise<Response> {
     const waitMs = Math.min(Math.max(unary.waitEnd - now(), 0), MAX_WAIT_MS);
     const slot = this.#slot(waitMs > 0);
-    if (!slot.users++ && slot.waits) slot.stopProbing = probe(this.connector, slot.connection, () => slot.attempts.forEach((giveUp) => giveUp()));
+    // With nowhere else to go, a call without a wait gives a stalled daemon its whole timeout.
+    const watched = slot.waits || this.connector.addresses.length > 1;
+    if (!slot.users++ && watched) slot.stopProbing = probe(this.connector, slot.connection, () => slot.attempts.forEach((giveUp) => giveUp()));
     try {
       return await this.#exchange(slot, unary, waitMs, timeoutMs, signal);
     } catch (error) {

@@ -6,7 +6,7 @@ import {WHO_AM_I} from './wire';
 const INTERVAL_MS = 2000;
 const TIMEOUT_MS = 3000;
 
-/** Tells a busy key from a silent daemon while requests wait on the connection. Returns a function that ends it. */
+/** Tells a busy key or a slow store from a silent daemon. Returns a function that ends it. */
 export function probe(connector: Connector, connection: Connection, onSilence: () => void): () => void {
   let stopped = false;
   let cancel: () => void;

@@ -44,7 +44,7 @@ class _Slot:
         self.failure: HoldfastError | None = None
         self.retired = False  # takes no new calls
         self.users = 0
-        self.waiters = 0  # of the users, those whose request waits at the daemon
+        self.watched = 0  # of the users, those for which it is probed
         self.last_use = clock()
 
     @property
@@ -129,7 +129,9 @@ class Channel:
         stream = connection.call(unary.method, unary.request, half_close=True, metadata=metadata)
         unary.attempts += 1
         unary.unanswered += 1
-        slot.waiters += wait > 0
+        # With nowhere else to go, a call without a wait gives a stalled daemon its whole timeout.
+        watched = wait > 0 or len(self._dialer.config.addresses) > 1
+        slot.watched += watched
         try:
             connection.flush()
             while not stream.end:
@@ -137,7 +139,7 @@ class Channel:
                     raise UnavailableError(f"daemon {connection.address}: no response")
                 yield left
         finally:
-            slot.waiters -= wait > 0
+            slot.watched -= watched
             if not self._loop.inherited:
                 connection.cancel(stream)
         if stream.end.code:
@@ -178,10 +180,10 @@ class Channel:
             self._slots.remove(slot)
 
     def _probe(self, slot: _Slot, connection: Connection) -> Task[None]:
-        """Tells a busy key from a silent daemon while requests wait, and fails the connection to a silent one."""
+        """Tells a busy key or a slow store from a silent daemon, and fails the connection to a silent one."""
         while True:
             yield from sleep(_PROBE_INTERVAL)
-            if not slot.waiters:
+            if not slot.watched:
                 continue
             try:
                 metadata = yield from self._dialer.fresh_metadata(self._loop)

@@ -13,7 +13,7 @@ import java.util.Set;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 
-/** Probes a connection while acquires wait on it, to which a frozen daemon looks like a busy key. Thread-safe. */
+/** Probes a connection for calls to which a frozen daemon looks like a busy key or a slow store. Thread-safe. */
 final class SilenceDetector {
   private static final long PROBE_INTERVAL = TimeUnit.SECONDS.toNanos(2);
   private static final long PROBE_TIMEOUT = TimeUnit.SECONDS.toNanos(3);

@@ -181,7 +181,7 @@ final class UnaryCalls {
       return send(method, request, timeout, false);
     }
 
-    /** As {@link #once}, for a call that waits at the daemon. The wait ends early if the daemon falls silent. */
+    /** As {@link #once}, for a call that waits at the daemon. It leaves even its only daemon if that is silent. */
     <Q, R> R onceWaiting(MethodDescriptor<Q, R> method, Q request, long wait) throws InterruptedException {
       select(dialer.settings.attemptTimeout());
       return send(method, request, wait + CallTable.RESPONSE_TIMEOUT, wait > 0);
@@ -194,8 +194,10 @@ final class UnaryCalls {
       sent = connect(connectTimeout);
     }
 
-    private <Q, R> R send(MethodDescriptor<Q, R> method, Q request, long timeout, boolean probed)
+    private <Q, R> R send(MethodDescriptor<Q, R> method, Q request, long timeout, boolean waits)
         throws InterruptedException {
+      // With nowhere else to go, a call without a wait gives a stalled daemon its whole timeout.
+      boolean probed = waits || dialer.settings.addresses().size() > 1;
       sentAt = BootClock.SYSTEM.now();
       Responses<R> responses = new Responses<>(connection, method, request);
       try {
