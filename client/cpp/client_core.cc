@@ -111,6 +111,9 @@ ClientCore::StateOr ClientCore::AcquireState(const std::vector<std::string>& key
       HeldLocks::Owner{.id = std::move(options.owner), .lends = false};
   if (as_thread) owner = held_->OwnerOfThread(keys);
   if (!owner.ok()) return owner.status();
+  if (WaitOf(options) > absl::ZeroDuration()) {
+    if (absl::Status status = loops_.CheckNotLeading(keys, owner->id); !status.ok()) return status;
+  }
   request->set_owner(owner->id);
   Call call{.request = *std::move(request),
             .scoped = use != Use::kHandle,
@@ -235,6 +238,9 @@ absl::StatusOr<SessionlessLock> ClientCore::AcquireSessionless(const std::string
   }
   const auto request = MakeRequest(dialer_.options(), {key}, options);
   if (!request.ok()) return request.status();
+  if (WaitOf(options) > absl::ZeroDuration()) {
+    if (absl::Status status = loops_.CheckNotLeading({key}, ""); !status.ok()) return status;
+  }
   const EitherStop stop(options.stop, closed_.get_token());
   releases_->Await(key, nullptr, stop.token());
   return AcquireWithoutSession(SharedUnary(), SingleKeyRequest(*request), WaitOf(options),

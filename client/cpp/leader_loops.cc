@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/cpp/leader_loops.h"
 
+#include <algorithm>
 #include <exception>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "client/cpp/dialer.h"
 #include "client/cpp/failures.h"
@@ -15,8 +17,17 @@ namespace {
 
 bool IsPermanent(const absl::Status& status) {
   return absl::IsInvalidArgument(status) || absl::IsUnauthenticated(status) ||
-         absl::IsPermissionDenied(status);
+         absl::IsPermissionDenied(status) || IsSelfWait(status);
 }
+
+// A term whose work runs on this thread's stack.
+struct RunningTerm {
+  const LeaderLoops* loops;
+  const v1::Grant* grant;
+  const RunningTerm* outer;
+};
+
+thread_local const RunningTerm* innermost_term = nullptr;
 
 }  // namespace
 
@@ -42,6 +53,20 @@ absl::Status LeaderLoops::Run(const std::string& election, const Campaign& campa
   return StoppedError();
 }
 
+absl::Status LeaderLoops::CheckNotLeading(const std::vector<std::string>& keys,
+                                          const std::string& owner) const {
+  for (const RunningTerm* term = innermost_term; term != nullptr; term = term->outer) {
+    const v1::Grant& grant = *term->grant;
+    if (term->loops == this && grant.owner() != owner &&
+        std::ranges::count(keys, grant.key()) > 0) {
+      return SelfWaitError(absl::StrCat("the work of Lead would wait for its own election '",
+                                        grant.key(),
+                                        "'; use another key, or reenter it with the term's owner"));
+    }
+  }
+  return absl::OkStatus();
+}
+
 std::optional<absl::Status> LeaderLoops::Serve(const std::string& election,
                                                const std::shared_ptr<LockState>& term,
                                                const LockedWork& work,
@@ -54,6 +79,10 @@ std::optional<absl::Status> LeaderLoops::Serve(const std::string& election,
   };
   absl::Status status = StoppedError();
   if (const auto turn = TakeTurn(election, leadership.stop_token()); turn != nullptr && leads()) {
+    const v1::Grant grant = term->claim().first_grant();
+    const RunningTerm running{.loops = this, .grant = &grant, .outer = innermost_term};
+    innermost_term = &running;
+    const absl::Cleanup leave = [&] { innermost_term = running.outer; };
     try {
       status = work(leadership);
     } catch (const std::exception& error) {

@@ -10,6 +10,7 @@
 #include <stop_token>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "client/cpp/lock_state.h"
@@ -28,6 +29,9 @@ class LeaderLoops {
   // Implements LockClient::Lead.
   absl::Status Run(const std::string& election, const Campaign& campaign, const LockedWork& work,
                    const std::stop_token& stop);
+  // Fails if the calling thread runs the work of a term, for which this acquire would wait.
+  absl::Status CheckNotLeading(const std::vector<std::string>& keys,
+                               const std::string& owner) const;
 
  private:
   // Runs the work and resigns. Returns its status if it ended while this process led.

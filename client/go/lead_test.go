@@ -7,6 +7,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestLeadResignsAfterAPanic(t *testing.T) {
@@ -24,6 +25,19 @@ func TestLeadInsideItsOwnTermIsAnError(t *testing.T) {
 	expect(t, client.Lead(t.Context(), t.Name(), "a", func(ctx context.Context, _ *Leadership) error {
 		return client.Lead(ctx, t.Name(), "b", func(context.Context, *Leadership) error { return nil })
 	}), ErrSelfWait)
+}
+
+func TestWorkThatWaitsForItsOwnElectionIsAnError(t *testing.T) {
+	client := connect(t)
+	expect(t, client.Lead(t.Context(), t.Name(), "a", func(ctx context.Context, _ *Leadership) error {
+		_, err := client.Acquire(ctx, t.Name(), WithWait(5*time.Second))
+		expect(t, err, ErrSelfWait)
+		_, err = client.AcquireSessionless(ctx, t.Name(), WithWait(5*time.Second))
+		expect(t, err, ErrSelfWait)
+		_, err = client.TryAcquireSessionless(ctx, t.Name())
+		expect(t, err, ErrBusy)
+		return nil
+	}), nil)
 }
 
 func TestLeadWarnsOfAnOutageAndEndsWithItsContext(t *testing.T) {

@@ -23,6 +23,7 @@ var errGrantExpired = fmt.Errorf("%w: the grant expired before it arrived", ErrU
 // AcquireSessionless waits like [Client.Acquire] for a lock that another process can take over. Each
 // call is a new owner. The lock lasts for its lease, 30 s by default, unless it is renewed, and at most
 // for its max hold. [WithOwner], [WithMinHold], [WithHeartbeat] and [WithReconnectGrace] are errors.
+// Waiting for a lock that ctx holds is [ErrSelfWait].
 func (c *Client) AcquireSessionless(ctx context.Context, key string, options ...Option) (*SessionlessLock, error) {
 	r, err := newRequest(ctx, c.config.Namespace, []string{key}, options)
 	if err != nil {
@@ -31,6 +32,11 @@ func (c *Client) AcquireSessionless(ctx context.Context, key string, options ...
 	if r.owner != "" || r.minHold.AsDuration() != 0 || r.feed.AsDuration() != 0 || r.grace != 0 {
 		return nil, fmt.Errorf("%w: WithOwner, WithMinHold, WithHeartbeat and WithReconnectGrace do not apply to a sessionless lock",
 			ErrInvalidArgument)
+	}
+	if r.wait > 0 {
+		if err := resolveNesting(ctx, c, r); err != nil {
+			return nil, err
+		}
 	}
 	c.mu.Lock()
 	if c.ctx.Err() != nil {

@@ -48,7 +48,8 @@ function only<Name extends keyof LockOptions>(...names: Name[]): Names<Pick<Lock
 export const SIGNAL_OPTIONS = only('signal');
 export const LEAD_OPTIONS = only('signal', 'leaseMs', 'heartbeatMs');
 export const RENEW_OPTIONS = only('leaseMs', 'signal');
-export const SESSIONLESS_OPTIONS: Names<SessionlessOptions> = only('waitMs', 'signal', 'mode', 'limit', 'leaseMs', 'maxHoldMs', 'ordering', 'note');
+export const SESSIONLESS_OPTIONS: Names<SessionlessOptions> =
+  only('waitMs', 'signal', 'mode', 'limit', 'leaseMs', 'maxHoldMs', 'ordering', 'note', 'independent');
 
 const MAX_WARNINGS = 1000;
 const warned = new Set<string>();

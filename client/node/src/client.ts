@@ -6,12 +6,13 @@ import type {
 import {
   checkNumber, checkOptions, checkText, CLIENT_OPTIONS, expect, LEAD_OPTIONS, LOCK_OPTIONS, SESSIONLESS_OPTIONS, SIGNAL_OPTIONS, warnOnce,
 } from './arguments';
+import {blockedKey, enclosing} from './chain';
 import {Channel, Unary} from './channel';
 import {Connector, env} from './connector';
-import {HoldfastError} from './errors';
+import {HoldfastError, LockBusyError} from './errors';
 import {LeaderLoops} from './leader';
 import {scopedArguments} from './lock';
-import {Locker, unlessBusy} from './locker';
+import {checkSelfWait, Locker, SELF_WAIT_MS, unlessBusy} from './locker';
 import {type Leader, Observer} from './observer';
 import type {ClientOptions, Keys, LeadOptions, LockOptions, SessionlessOptions} from './options';
 import {BackgroundReleases} from './releases';
@@ -109,10 +110,21 @@ export class Client implements ClientInterface {
 
   async acquireSessionless(key: string, options: SessionlessOptions = {}): Promise<SessionlessLockInterface> {
     checkOptions(options, SESSIONLESS_OPTIONS);
+    expect(typeof (options.independent ?? false) === 'boolean', 'independent must be a boolean');
     const waitMs = checkNumber('waitMs', options.waitMs ?? Infinity, 0, Infinity);
     const [request] = keysOf(acquireCommand(this.#namespace, [key], options, 0));
-    return this.#channel.flush(
-      this.#afterReleases(key, options.signal, (signal) => acquireSessionless(this.#channel, request, waitMs, signal, this.#closing.signal)));
+    const scopes = options.independent || !waitMs ? [] : enclosing().filter(({client}) => client === this.#locker);
+    for (;;) {
+      const suspect = waitMs === Infinity && blockedKey(scopes, [key], options) !== undefined;
+      try {
+        return await this.#channel.flush(this.#afterReleases(key, options.signal, (signal) =>
+          acquireSessionless(this.#channel, request, suspect ? SELF_WAIT_MS : waitMs, signal, this.#closing.signal)));
+      } catch (error) {
+        if (!(error instanceof LockBusyError)) throw error;
+        checkSelfWait(scopes, [key], options);
+        if (!suspect) throw error;
+      }
+    }
   }
 
   async tryAcquireSessionless(key: string, options: SessionlessOptions = {}): Promise<SessionlessLockInterface | undefined> {

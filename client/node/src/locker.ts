@@ -16,7 +16,7 @@ import {settledOrAborted, withAnySignal} from './signals';
 import {type Command, MAX_WAIT_MS, termsOf} from './wire';
 
 /** How long an acquire without `waitMs` gives an enclosing `withLock` to end, in case it is an unrelated request. */
-const SELF_WAIT_MS = 2000;
+export const SELF_WAIT_MS = 2000;
 
 export interface Request {
   keys: Keys;
@@ -191,7 +191,7 @@ export class Locker {
   }
 }
 
-function checkSelfWait(scopes: Scope[], keys: string[], options: LockOptions): void {
+export function checkSelfWait(scopes: Scope[], keys: string[], options: LockOptions): void {
   const key = blockedKey(scopes, keys, options);
   if (key === undefined) return;
   throw new SelfWaitError(`this call waited for ${JSON.stringify(key)}, which an enclosing withLock or lead holds: use lock.reenter() ` +

@@ -67,7 +67,7 @@ export interface LockOptions {
 export type PermitOptions = Omit<LockOptions, 'mode' | 'limit' | 'owner' | 'independent'>;
 
 /** `leaseMs` is how long the lock lasts unless it is renewed, at most the daemon's `--max-lease`. */
-export type SessionlessOptions = Omit<LockOptions, 'minHoldMs' | 'heartbeatMs' | 'owner' | 'independent'>;
+export type SessionlessOptions = Omit<LockOptions, 'minHoldMs' | 'heartbeatMs' | 'owner'>;
 
 /** `leaseMs` counts from now, and defaults to the acquire's. */
 export type RenewOptions = Pick<LockOptions, 'leaseMs' | 'signal'>;

@@ -74,8 +74,10 @@ test('a generator and a wrong value are named', {timeout: 30_000}, async (t) => 
 test('work that waits for its own election is an error', {timeout: 30_000}, async (t) => {
   const client = connect(t);
   await client.lead('own', 'a', async ({owner}) => {
-    const waits = [client.acquire('own'), client.campaign('own', 'b'), client.lead('own', 'b', assert.fail)];
+    const waits = [client.acquire('own'), client.campaign('own', 'b'), client.lead('own', 'b', assert.fail), client.acquireSessionless('own')];
     await Promise.all(waits.map((wait) => assert.rejects(wait, SelfWaitError)));
+    assert.equal(await client.tryAcquireSessionless('own'), undefined);
+    await assert.rejects(client.acquireSessionless('own', {waitMs: 50, independent: true}), {name: 'LockBusyError'});
     assert.equal(await client.withLock('own', {owner}, (lock) => lock.owner), owner);
     assert.notEqual(await client.withLock('own/other', (lock) => lock.owner), owner);
   });

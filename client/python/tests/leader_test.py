@@ -187,6 +187,11 @@ def test_work_that_waits_for_its_own_election_is_an_error(client, key):
             client.acquire(key, wait=5)
         with pytest.raises(holdfast.SelfWaitError):
             client.lead(key, "b", work)
+        with pytest.raises(holdfast.SelfWaitError):
+            client.acquire(key, wait=5, owner="0123456789abcdef")
+        with pytest.raises(holdfast.SelfWaitError):
+            client.acquire_sessionless(key, wait=5)
+        assert client.try_acquire_sessionless(key) is None
         with client.lock(key, owner=term.owner), ThreadPoolExecutor() as pool:
             assert isinstance(pool.submit(client.acquire, key, wait=0.05).exception(), holdfast.LockBusyError)
 

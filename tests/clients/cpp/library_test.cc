@@ -405,6 +405,29 @@ TEST_F(LockTest, LeadNeverSharesTheOwnerOfItsThread) {
   EXPECT_TRUE(client_.Lead(key_, "a", work).ok());
 }
 
+TEST_F(LockTest, WorkThatWaitsForItsOwnElectionIsAnError) {
+  const LockOptions waits = {.wait = 5s};
+  const auto acquire = [&](Lock&) { return client_.Acquire(key_, waits).status(); };
+  const auto work = [&](Lock& term) {
+    const absl::Status status = acquire(term);
+    EXPECT_PRED1(IsSelfWait, status);
+    if (!IsSelfWait(status)) return status;  // some of the next calls would never return
+    EXPECT_PRED1(IsSelfWait, client_.AcquireAll({key_ + "/other", key_}, waits).status());
+    EXPECT_PRED1(IsSelfWait, client_.Acquire(key_, {.owner = "0123456789abcdef"}).status());
+    EXPECT_PRED1(IsSelfWait, client_.AcquireSessionless(key_, waits).status());
+    EXPECT_PRED1(IsSelfWait, client_.Campaign(key_, "b").status());
+    EXPECT_PRED1(IsSelfWait, client_.Lead(key_, "b", acquire));
+    EXPECT_PRED1(IsSelfWait, client_.Lead(key_ + "/other", "b", acquire));
+    EXPECT_PRED1(IsBusy, client_.TryAcquire(key_).status());
+    std::thread([&] {
+      EXPECT_PRED1(IsBusy, client_.Acquire(key_, {.wait = 50ms}).status());
+    }).join();
+    return client_.WithLock(key_, acquire, {.owner = term.owner()});
+  };
+  EXPECT_EQ(client_.Lead(key_, "a", work), absl::OkStatus());
+  EXPECT_EQ(client_.Acquire(key_, waits).status(), absl::OkStatus());
+}
+
 TEST_F(LockTest, EmptyWorkIsAnError) {
   EXPECT_PRED1(absl::IsInvalidArgument, client_.WithLock(key_, nullptr));
   EXPECT_PRED1(absl::IsInvalidArgument, client_.Semaphore(key_, 1).WithPermit(nullptr));

@@ -114,6 +114,7 @@ class LockClient {
   //   the work's status, if the work returns while it leads
   //   kCancelled after `stop` or Close
   //   kInvalidArgument, kUnauthenticated or kPermissionDenied, which a retry would not fix
+  // A call on the work's thread that would wait for the election's key fails; see IsSelfWait.
   absl::Status Lead(const std::string& election, const std::string& value, const LockedWork& work,
                     const std::stop_token& stop = {});
   // Reports the current leader and then each change, on the calling thread. It reconnects by

@@ -100,21 +100,21 @@ class BaseClient:
         response = yield from Job(broker.channel.call(Unary("Inspect", request, InspectResponse)), keys).perform(broker)
         return key_state(keys[0], response.state)
 
-    def _check_not_leading(self, keys: Sequence[str]) -> None:
-        """A term is never reentered, and lasts until its work returns."""
-        for key in keys:
+    def _check_not_leading(self, request: Request) -> None:
+        """Only its owner reenters a term, which lasts until its work returns."""
+        for key in request.keys if request.wait else ():
             term = self._leading.get((_host.process_id(), key))
-            if term and term._worker is Chain.current():
+            if term and term._worker is Chain.current() and request.owner != term.owner:
                 raise errors.SelfWaitError(
                     f"the work of lead would wait for its own election {key!r}; "
-                    "use another key, or pass owner=leadership.owner"
+                    "use another key, or reenter it with lock(key, owner=leadership.owner)"
                 )
 
     def _acquire(self, lock: Handle, keys: Keys, wait: Seconds | None, options: LockOptions) -> Steps[None]:
         """Fills in the handle. After any exception the caller must abandon it."""
         request, broker = Request(self._dialer.config.namespace, keys, wait, options), self._broker()
-        if self._leading and request.wait and not request.owner:
-            self._check_not_leading(request.keys)
+        if self._leading:
+            self._check_not_leading(request)
         chain = Chain.current() if request.reentrant else None
         start, stalled, attempt = clock(), broker.loop.stalled, 0
         may_borrow = True

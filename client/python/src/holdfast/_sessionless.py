@@ -209,6 +209,7 @@ class SessionlessHandle:
             raise InvalidArgumentError("a sessionless lock has one key, which must be a str")
         request = Request(self._client._dialer.config.namespace, key, wait, cast(LockOptions, options))
         broker = self._client._broker()
+        self._client._check_not_leading(request)
         acquire = _Acquire(broker, request)
         self._acquiring = broker, acquire.job
         grant = yield from acquire.job.perform(broker)

@@ -181,7 +181,9 @@ public class HoldfastClient implements AutoCloseable {
    * of arrival. Leadership has no max hold: close the lock to resign.
    */
   public HeldLock campaign(String election, String value) throws InterruptedException {
-    return await(List.of(election), candidacy(value), false);
+    LockOptions options = candidacy(value);
+    threadLocks.get().checkNotLeading(List.of(election), options);
+    return await(List.of(election), options, false);
   }
 
   /** The non-blocking form of {@link #campaign}. */
@@ -196,6 +198,8 @@ public class HoldfastClient implements AutoCloseable {
    * <p>After a loss it logs what the work threw, and campaigns again. It outlasts outages of any length, also if no
    * daemon has started yet. If the work ends while it leads, it resigns and returns or throws what the work did.
    *
+   * <p>A blocking call of the work that would wait for the election's key throws {@link SelfWaitException}.
+   *
    * @throws InterruptedException if the caller was interrupted; it has resigned
    * @throws IllegalStateException if the client is closed
    * @throws HoldfastException if an argument is invalid, or the credentials or the policy refuse the campaign
@@ -204,8 +208,11 @@ public class HoldfastClient implements AutoCloseable {
       throws E, InterruptedException {
     Objects.requireNonNull(work, "work");
     Objects.requireNonNull(election, "election");
-    LockRequest request = LockRequest.of(dialer.settings.namespace(), List.of(election), candidacy(value), true);
-    return new LeaderLoop<>(sessions, turns, request, work).run();
+    LockOptions options = candidacy(value);
+    LockRequest request = LockRequest.of(dialer.settings.namespace(), List.of(election), options, true);
+    ThreadLocks own = threadLocks.get();
+    own.checkNotLeading(request.keys(), options);
+    return new LeaderLoop<>(sessions, turns, request, own.asTermWork(threadLocks, work)).run();
   }
 
   /** Follows the leaders of an election. */
@@ -242,7 +249,9 @@ public class HoldfastClient implements AutoCloseable {
    * heartbeat and a reconnect grace are errors.
    */
   public SessionlessLock acquireSessionless(String key, LockOptions options) throws InterruptedException {
-    return new SessionlessAcquire(unary, key, options).run();
+    SessionlessAcquire acquire = new SessionlessAcquire(unary, key, options);
+    threadLocks.get().checkNotLeading(List.of(key), options);
+    return acquire.run();
   }
 
   /** Returns empty instead of waiting for another holder, whatever the options' wait. */
@@ -302,6 +311,7 @@ public class HoldfastClient implements AutoCloseable {
   private LockOptions nest(List<String> keys, LockOptions options) {
     ThreadLocks own = threadLocks.get();
     LockOptions nested = own.nest(keys, options);
+    own.checkNotLeading(keys, nested);
     if (nested != options
         && options.template.getMode() == Mode.MODE_PERMIT
         && own.reenterable(keys).stream().anyMatch(HeldLock::isHeld)

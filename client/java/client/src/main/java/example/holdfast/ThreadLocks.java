@@ -10,6 +10,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.function.Predicate;
+import java.util.stream.Stream;
 
 /**
  * The locks that one thread acquired with blocking calls. They share an owner, which makes them reentrant and lets the
@@ -25,6 +26,27 @@ final class ThreadLocks {
   private final Deque<HeldLock> expired = new ArrayDeque<>(1); // the latest, so that a late unlock reports the loss
   private String owner = ""; // forgotten with the last lock, so that a pooled thread starts afresh
   private int reentrantLocks;
+  private List<HeldLock> terms = List.of(); // that last until this thread ends; only it uses them
+
+  /** Wraps the work of a leader loop that this thread runs, so that the work's thread knows the terms around it. */
+  <T, E extends Exception> LockedWork<T, E> asTermWork(ThreadLocal<ThreadLocks> threads, LockedWork<T, E> work) {
+    List<HeldLock> outer = terms;
+    return term -> {
+      threads.get().terms = Stream.concat(outer.stream(), Stream.of(term)).toList();
+      return work.run(term);
+    };
+  }
+
+  /** Fails if a blocking acquire would wait for a term whose work waits for this thread. */
+  void checkNotLeading(List<String> keys, LockOptions options) {
+    for (HeldLock term : terms) {
+      String election = term.keys().get(0);
+      if (options.waitNanos > 0 && keys.contains(election) && !term.owner().equals(options.template.getOwner())) {
+        throw new SelfWaitException("the work of lead would wait for its own election '" + election
+            + "'; use another key, or reenter it with withOwner(term.owner())");
+      }
+    }
+  }
 
   /**
    * Returns the options with the owner that the thread must use for these keys. A lost lock fails the call until it
