@@ -27,21 +27,18 @@ v1::KnownHold KnownBy(const v1::Grant& grant, const HoldTerms& terms) {
 
 void HoldBook::OnGrant(BootTime sent, const v1::Grant& grant, BootTime now,
                        const HoldTerms& terms) {
-  Advance(now);
-  const auto it = holds_.find(grant.hold_id());
-  if (it != holds_.end() && it->second.count > 0 && !it->second.loss.has_value()) {
-    it->second.count += 1;
-    if (terms.lease > it->second.validity.lease()) {
-      *it->second.known.mutable_lease() = ToMessage(terms.lease);
-    }
-    it->second.validity.OnGrantAgain(sent, TimesOf(grant));
+  Hold* const held = Find(grant.hold_id(), now);
+  if (held != nullptr && !held->loss.has_value()) {
+    held->count += 1;
+    if (terms.lease > held->validity.lease()) *held->known.mutable_lease() = ToMessage(terms.lease);
+    held->validity.OnGrantAgain(sent, TimesOf(grant));
     return;
   }
   holds_.insert_or_assign(grant.hold_id(), Hold{.known = KnownBy(grant, terms),
                                                 .validity = HoldValidity(sent, TimesOf(grant)),
                                                 .heard = now,
                                                 .loss = std::nullopt});
-  Advance(now);  // it may have been on its way for longer than its lease
+  Find(grant.hold_id(), now);  // it may have been on its way for longer than its lease
 }
 
 void HoldBook::OnPong(BootTime sent, const PongTimes& pong, BootTime now) {

@@ -144,9 +144,11 @@ absl::StatusOr<v1::SessionReply> SessionCore::Call(v1::SessionCommand command, a
   }
   if (command.has_lost_ack()) book_->OnLostAck(command.lost_ack().hold_id());
   CommandBook::Entry& entry = *commands_.Find(commands_.Begin(std::move(command), clock_.Now()));
-  Flush(std::move(lock));
+  if (unread_.empty()) {
+    Flush(std::move(lock));
+    lock = Lock(mutex_);
+  }
 
-  lock = Lock(mutex_);
   WaitPatiently(lock, span, [&] { return entry.reply.has_value() || is_futile(); });
   const uint64_t id = entry.command.request_id();  // a reissue changes it
   if (entry.reply.has_value()) {
@@ -154,12 +156,15 @@ absl::StatusOr<v1::SessionReply> SessionCore::Call(v1::SessionCommand command, a
     const bool was_full = IsFull();
     commands_.Forget(id);
     if (was_full) WakeWaiters();
+    unread_.erase(id);
+    if (unread_.empty()) Flush(std::move(lock));
     return reply;
   }
   absl::Status why = settling_ && has_min_hold
                          ? BeingClosed()
                          : WhyNoReply(stop, std::min(span, clock_.Now() - begun));
   if (state_ == State::kOver) return why;
+  QueueNew();  // an unsent command would leave a gap in the request ids
   if (commands_.GiveUp(id) && state_ != State::kAway) Cancel(id);
   Flush(std::move(lock));
   return why;
@@ -230,12 +235,15 @@ void SessionCore::Cancel(uint64_t request_id) {
   link_->Add(std::move(cancel));
 }
 
-void SessionCore::Flush(Lock lock) {
-  if (state_ == State::kOpen) {
-    for (v1::SessionCommand& command : commands_.SendNew(clock_.Now())) {
-      link_->Add(std::move(command));
-    }
+void SessionCore::QueueNew() {
+  if (state_ != State::kOpen) return;
+  for (v1::SessionCommand& command : commands_.SendNew(clock_.Now())) {
+    link_->Add(std::move(command));
   }
+}
+
+void SessionCore::Flush(Lock lock) {
+  QueueNew();
   const std::shared_ptr<Link> link = link_;
   lock.unlock();
   link->Flush();

@@ -13,6 +13,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <thread>
 #include <vector>
@@ -107,6 +108,8 @@ class SessionCore final : private Link::Listener {
   absl::Status WhyOver() const;
   absl::Status WhyNoReply(const std::stop_token& stop, absl::Duration waited) const;
   void Cancel(uint64_t request_id);
+  // Adds the new commands to the link's next message, if the session is open.
+  void QueueNew();
   // These let go of the lock: sends what is queued; tells the listener what happened.
   void Flush(Lock lock);
   void Tell(Lock lock);
@@ -170,6 +173,9 @@ class SessionCore final : private Link::Listener {
   BootTime next_look_ = BootTime::Infinite();  // what the session's thread waits for
   std::optional<absl::Duration> valid_for_;    // what the last pong said
   CommandBook commands_;
+  // The requests whose callers have a reply and have yet to run. The last of these callers sends
+  // what the others have asked for since, so that they share one message.
+  std::set<uint64_t> unread_;
   std::map<uint64_t, BootTime> pings_;  // without an answer, on this stream
   std::optional<HoldBook> book_;        // from the first `opened` on
   std::vector<SessionEvent> events_;    // for the listener

@@ -170,6 +170,7 @@ void SessionCore::OnReply(v1::SessionReply& reply, BootTime now) {
     LookInTimeFor(*granted.grant, now);
   }
   if (entry->awaited && !(settling_ && HasMinHold(asked))) {
+    unread_.insert(reply.request_id());
     entry->reply.emplace().Swap(&reply);
     return;
   }
