@@ -14,8 +14,8 @@ namespace {
 constexpr size_t kFewAnswers = 8;
 // Each to a call of its own: whoever reads from the connections need not be woken to give it.
 constexpr size_t kMostAnswers = 128;
-// After so many the store is asked every so many times only, by its power of two.
-constexpr int kMostWaitsInVain = 10;
+// A store that takes longer to respond is not on this machine.
+constexpr absl::Duration kNearbyStore = absl::Microseconds(300);
 
 }  // namespace
 
@@ -72,16 +72,24 @@ void EngineLoop::Impl::WorkHere(bool alone, size_t together) {
   posted_here_ = false;
   worth_waiting_ = alone ? kFewAnswers : std::min(together, kMostAnswers);
   if (worth_waiting_ < 2 || brings_answers_) return loop_.TurnHere();
-  if (not_worth_waiting_ > 0) {
-    --not_worth_waiting_;
+  if (!wait_policy_.ShouldWait(alone && store_is_distant_, unanswered_ > 0)) {
     return loop_.TurnHere();
   }
   will_wait_ = true;
   const bool came = loop_.TurnAndWaitHere([this] { return WillAnswerSoon(); }, /*at_once=*/alone);
   will_wait_ = false;
   if (std::exchange(has_to_tell_, false)) loop_.TurnHere();
-  waits_in_vain_ = came ? 0 : std::min(waits_in_vain_ + 1, kMostWaitsInVain);
-  not_worth_waiting_ = came ? 0 : 1 << waits_in_vain_;
+  wait_policy_.OnWaited(came);
+}
+
+void EngineLoop::Impl::OnStoreReply(StoreReply reply) {
+  if (probe_.has_value() && probe_->Observe(reply)) return;
+  --unanswered_;
+  const BootTime now = ToldAt();
+  if (!asked_at_.is_infinite()) {
+    store_is_distant_ = now - std::exchange(asked_at_, BootTime::Infinite()) > kNearbyStore;
+  }
+  engine_.OnStoreReply(std::move(reply), now);
 }
 
 bool EngineLoop::Impl::WillAnswerSoon() const {

@@ -24,6 +24,7 @@
 #include "server/loop/loss_log.h"
 #include "server/loop/revocation_audit.h"
 #include "server/loop/shared_loop.h"
+#include "server/loop/wait_policy.h"
 #include "server/loop/write_probe.h"
 #include "src/base/limits.h"
 #include "src/engine/telemetry/telemetry.h"
@@ -67,11 +68,7 @@ class EngineLoop::Impl final : public StoreListener {
   void WakeForMore();
   bool HasWorkHere() { return posted_here_; }
 
-  void OnStoreReply(StoreReply reply) override {
-    if (probe_.has_value() && probe_->Observe(reply)) return;
-    --unanswered_;
-    engine_.OnStoreReply(std::move(reply), ToldAt());
-  }
+  void OnStoreReply(StoreReply reply) override;
   void OnStoreEvent(StoreEvent event) override;
   void OnTogether(bool begins) override { told_at_ = begins ? clock_.Now() : BootTime::Infinite(); }
 
@@ -111,14 +108,14 @@ class EngineLoop::Impl final : public StoreListener {
   std::thread thread_;
   std::promise<void> store_heard_of_;
   SharedLoop loop_;
-  std::atomic<size_t> unanswered_{0};     // requests of the store; changed in turns
-  std::atomic<std::thread::id> helper_;   // the thread that called HelpHere()
-  std::atomic<bool> posted_here_{false};  // by that one, and not worked off yet
+  std::atomic<size_t> unanswered_{0};          // requests of the store; changed in turns
+  std::atomic<std::thread::id> helper_;        // the thread that called HelpHere()
+  std::atomic<bool> posted_here_{false};       // by that one, and not worked off yet
+  std::atomic<bool> store_is_distant_{false};  // by its latest round trip; changed in turns
 
   // That one's alone.
   size_t worth_waiting_ = 0;  // so many answers
-  int waits_in_vain_ = 0;
-  int not_worth_waiting_ = 0;    // so many times from now on
+  WaitPolicy wait_policy_;
   bool brings_answers_ = false;  // of the store, so it would wait for itself
   bool will_wait_ = false;       // it is in a turn, and will make the next one at once
   bool has_to_tell_ = false;     // of taken_, which was put off for that
@@ -139,11 +136,12 @@ class EngineLoop::Impl final : public StoreListener {
   bool answers_at_once_ = false;  // the store, within Flush()
   bool full_turn_ = false;        // more commands wait than this turn took
   BootTime turn_began_ = BootTime::Infinite();
-  BootTime told_at_ = BootTime::Infinite();  // of what the store is telling together
-  engine::Output out_;                       // kept for its memory
-  std::vector<engine::Event> events_;        // of this turn
-  std::vector<uint64_t> closed_;             // in this turn
-  std::vector<uint64_t> taken_;              // the same, of batches that want to be told
+  BootTime asked_at_ = BootTime::Infinite();  // of the round trip that is being timed
+  BootTime told_at_ = BootTime::Infinite();   // of what the store is telling together
+  engine::Output out_;                        // kept for its memory
+  std::vector<engine::Event> events_;         // of this turn
+  std::vector<uint64_t> closed_;              // in this turn
+  std::vector<uint64_t> taken_;               // the same, of batches that want to be told
   std::optional<engine::DrainDone> drained_;
   BootTime armed_for_ = BootTime::Infinite();
   std::optional<bool> serving_;

@@ -147,7 +147,7 @@ void EngineLoop::Impl::EndTurn() {
     std::move(out_.events.begin(), out_.events.end(), std::back_inserter(events_));
     if (out_.requests.empty() && flushed) break;
     for (StoreRequest& request : out_.requests) {
-      if (HasAnswer(request)) ++unanswered_;
+      if (HasAnswer(request) && unanswered_++ == 0) asked_at_ = now;
       store_->Submit(std::move(request));
     }
     const bool asked = unanswered_ > 0;
