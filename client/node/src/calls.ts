@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 import {ownership} from './hold';
+import {Table} from './table';
 import {Counter, WaitQueues} from './waiters';
 import {type Command, keysOf, MAX_RESUMED, MAX_WAIT_MS, type Reply, sizeOf, termsOf, toDuration} from './wire';
 
@@ -23,12 +24,14 @@ export interface Call {
   repeated: boolean;
   /** The caller has stopped waiting. */
   abandoned: boolean;
+  /** It counts toward the limits of `WaitQueues`. */
+  admitted: boolean;
 }
 
 /** A session's unsent and unanswered commands. */
 export class Calls {
   #queued = new Set<Call>();
-  readonly #inFlight = new Map<number, Call>();
+  readonly #inFlight = new Table<number, Call>();
   readonly #waiters: WaitQueues;
   /** The acquires that name an owner, by `ownership`. */
   readonly #owned = new Counter();
@@ -88,7 +91,7 @@ export class Calls {
     call.abandoned = true;
     if (termsOf(call.command)) {
       const {requestId = 0} = call.command;
-      if (this.#inFlight.has(requestId)) this.#cancels.push(requestId);
+      if (this.#inFlight.get(requestId)) this.#cancels.push(requestId);
       else if (!call.repeated) this.#forget(call);
     }
     call.onFailure(error);
@@ -103,6 +106,7 @@ export class Calls {
       this.#queued.delete(call);
       commands.push(this.#send(call, at));
     }
+    if (!this.#queued.size) this.#queued = new Set(); // Its replaced tables would keep the calls; see `Table`.
     return commands;
   }
 

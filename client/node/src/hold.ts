@@ -2,6 +2,7 @@
 import type {Claim} from './claim';
 import type {LockLostError} from './errors';
 import {lostError} from './status';
+import {Table} from './table';
 import {HoldValidity} from './validity';
 import {type Duration, type Grant, type KeyAndMode, MODES, type Terms, toMs} from './wire';
 
@@ -75,8 +76,8 @@ export function ownership(owner: string, key: string): string {
 
 /** A session's holds. */
 export class Holds implements Iterable<Hold> {
-  readonly #byId = new Map<string, Hold>();
-  readonly #byOwner = new Map<string, Hold>();
+  readonly #byId = new Table<string, Hold>();
+  readonly #byOwner = new Table<string, Hold>();
 
   get size(): number {
     return this.#byId.size;

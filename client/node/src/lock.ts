@@ -3,6 +3,7 @@ import type {Lock as LockInterface, Work} from './api';
 import {expect} from './arguments';
 import {Claim} from './claim';
 import {HoldfastError, type LockLostError} from './errors';
+import type {Acquired} from './locker';
 import {feed, release} from './operations';
 import type {BackgroundReleases} from './releases';
 import {toNumber} from './wire';
@@ -12,15 +13,22 @@ export class Lock implements LockInterface {
   readonly #claim: Claim;
   readonly #background: BackgroundReleases;
   readonly #reentrant: boolean;
+  readonly #acquired?: Acquired;
   #released = false;
   #controller?: AbortController;
   #lossAtRelease?: LockLostError;
 
   /** @internal */
-  constructor(claim: Claim, background: BackgroundReleases, reentrant: boolean) {
+  constructor(claim: Claim, background: BackgroundReleases, reentrant: boolean, acquired?: Acquired) {
     this.#background = background;
     this.#claim = claim;
     this.#reentrant = reentrant;
+    this.#acquired = acquired;
+  }
+
+  /** How a `Locker` acquired the lock, if one did. A `WeakMap` would slow down every garbage collection. @internal */
+  static acquired(lock: LockInterface): Acquired | undefined {
+    return #acquired in lock ? lock.#acquired : undefined;
   }
 
   get keys(): string[] {

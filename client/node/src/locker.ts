@@ -26,7 +26,8 @@ export interface Request {
 }
 
 /** How a lock was acquired, for the block that may run under it. */
-interface Acquired {
+export interface Acquired {
+  locker: Locker;
   request: Request;
   claim: Claim;
   /** Whether the lock's owner may be lent to its call chain. */
@@ -37,7 +38,6 @@ interface Acquired {
 /** Carries out a client's acquires: picks the owner and the session, and retries. */
 export class Locker {
   readonly #sessions = new Set<Session>();
-  readonly #acquired = new WeakMap<Lock, Acquired>();
   #current?: Session;
   #closed?: HoldfastError;
 
@@ -104,9 +104,8 @@ export class Locker {
         const claim = local ?? (await acquire(session, command, {signal: options.signal, offlineDeadline: deadline(), borrowed: !!loan}));
         this.#deliver(claim, options.signal);
         claim.onRelease = loan?.end;
-        const lock = new Handle(claim, this.releases, kind !== 'semaphore');
-        this.#acquired.set(lock, {request, claim, chained: chained && !joins, borrowed: loan?.owner});
-        return lock;
+        const acquired = {locker: this, request, claim, chained: chained && !joins, borrowed: loan?.owner};
+        return new Handle(claim, this.releases, kind !== 'semaphore', acquired);
       } catch (error) {
         loan?.end();
         if (loan && ownerHoldsKey(error)) {
@@ -133,8 +132,8 @@ export class Locker {
 
   /** Begins a block, and returns the scopes inside it. An overridden `acquire` can return a lock from elsewhere. */
   #enter(lock: Lock): Scope[] {
-    const acquired = this.#acquired.get(lock);
-    if (!acquired) return enclosing();
+    const acquired = Handle.acquired(lock);
+    if (acquired?.locker !== this) return enclosing();
     const {request: {options, kind}, claim, chained, borrowed} = acquired;
     lock.check();
     claim.scoped = true;

@@ -109,7 +109,7 @@ export class Session {
     const begun = (this.#lastUse = now());
     const deadline = begun + timeoutMs;
     const waitMs = wire.toMs(wire.termsOf(command)?.wait);
-    const call = {command, begun, waitMs, deadline, offlineDeadline, onReply, onFailure, sent: 0, repeated: false, abandoned: false};
+    const call = {command, begun, waitMs, deadline, offlineDeadline, onReply, onFailure, sent: 0, repeated: false, abandoned: false, admitted: false};
     if (this.error) onFailure(this.error);
     else this.#wakeBy(this.calls.add(call, waits));
     this.#flushSoon();

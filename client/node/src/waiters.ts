@@ -25,7 +25,7 @@ export class Counter {
 export class WaitQueues {
   /** Whether `advance` has work. */
   mayAdvance = false;
-  readonly #admitted = new Set<Call>();
+  #admitted = 0;
   readonly #admittedByKey = new Counter();
   readonly #queues = new Map<string, Set<Call>>();
   readonly #parkedAt = new Map<Call, string>();
@@ -48,7 +48,7 @@ export class WaitQueues {
   }
 
   delete(call: Call): void {
-    if (this.#admitted.delete(call)) for (const key of keys(call)) this.#admittedByKey.add(key, -1);
+    if (call.admitted) this.#count(call, -1);
     else if (!this.#unpark(call)) return;
     this.mayAdvance = this.parked > 0;
   }
@@ -83,7 +83,7 @@ export class WaitQueues {
 
   #isFull(key: string): boolean {
     const waiters = this.#admittedByKey.get(key);
-    return waiters >= MAX_WAITERS_PER_KEY || this.#admitted.size >= (waiters ? this.window / 2 : this.window - RELEASE_RESERVE);
+    return waiters >= MAX_WAITERS_PER_KEY || this.#admitted >= (waiters ? this.window / 2 : this.window - RELEASE_RESERVE);
   }
 
   #fullKey(call: Call): string | undefined {
@@ -93,13 +93,18 @@ export class WaitQueues {
   /** Parks the call at `key`, or admits it if there is none. */
   #place(call: Call, key?: string): void {
     if (key === undefined) {
-      this.#admitted.add(call);
-      for (const each of keys(call)) this.#admittedByKey.add(each, 1);
+      this.#count(call, 1);
       this.send(call);
     } else {
       this.#parkedAt.set(call, key);
       this.#queues.set(key, (this.#queues.get(key) ?? new Set<Call>()).add(call));
     }
+  }
+
+  #count(call: Call, change: 1 | -1): void {
+    call.admitted = change > 0;
+    this.#admitted += change;
+    for (const {key} of keysOf(call.command)) this.#admittedByKey.add(key, change);
   }
 
   #unpark(call: Call): boolean {
