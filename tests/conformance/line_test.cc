@@ -301,10 +301,11 @@ TEST_P(LineTest, TheOrderOfADaemonsOwnPlacesIsItsBusiness) {
 // A daemon does not subscribe to a key that it holds.
 TEST_P(LineTest, ADaemonWithoutSubscriptionsKeepsItsPlace) {
   if (!environment_->shared()) GTEST_SKIP() << "there is only one daemon";
-  Daemon("b").Submit(UnsubscribeOp{{"default", "k"}});
   Take();
   Wait("b", 1);
   Wait("c", 1);
+  Daemon("b").Submit(UnsubscribeOp{{"default", "k"}});
+  Wait("b", 2);
   loop_.RunFor(limits::kDaemonSilence);
   EXPECT_EQ(Give().handed_to, "b");
 }

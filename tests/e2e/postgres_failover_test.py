@@ -87,11 +87,12 @@ def test_a_crash_loses_nothing_and_pauses_nothing(stack, primary):
 def test_a_crash_right_after_a_refused_write_pauses_nothing(stack, primary):
     holder, rival = Node(stack, primary.url), Node(stack, primary.url)
     holder.client.acquire("k", lease=LEASE)
+    rival.client.acquire("other", lease=LEASE)
     writer = primary.value("SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'")
     os.kill(writer, signal.SIGSTOP)
     assert rival.verdict("k") == "BUSY"
-    primary.crash()
-    primary.start()
+    os.kill(writer, signal.SIGKILL)  # it must not flush; the server restarts by itself
+    rival.log.wait_for("the store is unreachable", 30)
     assert not rival.pauses()
     assert rival.verdict("k") == "BUSY"
 
