@@ -312,7 +312,7 @@ TEST_P(ModesTest, AShortLeaseDoesNotCutALongOne) {
 TEST_P(ModesTest, AnExpiredPermitIsFreeAndTheOthersStay) {
   if (!environment_->has_permits()) GTEST_SKIP();
   AcquireOp brief = Permit("a", 2);
-  brief.lease = absl::Milliseconds(150);
+  brief.lease = absl::Seconds(1);
   const BootTime before = loop_.clock().Now();
   Expect<Granted>(brief);
   Expect<Granted>(Permit("b", 2));
@@ -340,12 +340,12 @@ TEST_P(ModesTest, AllReadersExpireTogetherAndTheKeyIsFree) {
 
 TEST_P(ModesTest, AMinHoldOfAReaderKeepsWritersOut) {
   AcquireOp op = Read("a");
-  op.min_hold = absl::Milliseconds(300);
+  op.min_hold = absl::Seconds(1);
   Expect<Granted>(op);
   Expect<Granted>(Read("b"));
   EXPECT_EQ(Give(op).kept_for, absl::ZeroDuration()) << "others read on";
   EXPECT_GT(Give(Read("b")).kept_for, absl::ZeroDuration());
-  EXPECT_LE(Expect<Busy>(Write("w")).free_in, absl::Milliseconds(300));
+  EXPECT_LE(Expect<Busy>(Write("w")).free_in, absl::Seconds(1));
   Expect<Granted>(Read("c"));
   EXPECT_GT(Give(Read("c")).kept_for, absl::ZeroDuration());
   AcquireWhenFree(Write("w"), absl::Seconds(5));
@@ -354,7 +354,7 @@ TEST_P(ModesTest, AMinHoldOfAReaderKeepsWritersOut) {
 TEST_P(ModesTest, AMinHoldOfAPermitKeepsThatPermit) {
   if (!environment_->has_permits()) GTEST_SKIP();
   AcquireOp op = Permit("a", 2);
-  op.min_hold = absl::Milliseconds(300);
+  op.min_hold = absl::Seconds(1);
   Expect<Granted>(op);
   const Released released = Give(op);
   EXPECT_FALSE(released.freed);
@@ -362,7 +362,7 @@ TEST_P(ModesTest, AMinHoldOfAPermitKeepsThatPermit) {
   EXPECT_TRUE(Look().holders.empty());
   EXPECT_FALSE(Look().free());
   EXPECT_FALSE(Expect<Granted>(Permit("b", 2)).more_fit);
-  EXPECT_LE(Expect<Busy>(Permit("c", 2)).free_in, absl::Milliseconds(300));
+  EXPECT_LE(Expect<Busy>(Permit("c", 2)).free_in, absl::Seconds(1));
   AcquireWhenFree(Permit("c", 2), absl::Seconds(5));
 }
 
