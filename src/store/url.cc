@@ -25,7 +25,8 @@ bool HasPassword(absl::string_view text) {
 
 // As part of a name it would be printed.
 absl::Status MisplacedPassword() {
-  return UrlError("password", "is inside another part; options begin with ? and are separated by &");
+  return UrlError("password",
+                  "is inside another part; options begin with ? and are separated by &");
 }
 
 std::pair<absl::string_view, absl::string_view> Cut(absl::string_view text, char separator) {

@@ -133,8 +133,9 @@ void JudgePrimary(const Rows& facts, int64_t required_standbys, int64_t unix_ms,
 }
 
 // Returns whether the server is a primary.
-absl::StatusOr<bool> Examine(Connection& connection, const PostgresUrl& url, int64_t required_standbys,
-             const ProbeTimer& timer, Findings* findings) {
+absl::StatusOr<bool> Examine(Connection& connection, const PostgresUrl& url,
+                             int64_t required_standbys, const ProbeTimer& timer,
+                             Findings* findings) {
   const std::string server = connection.server();
   const Check check(findings, "postgres-server", server);
   const absl::StatusOr<ServerFacts> self = ReadServerFacts(connection, url.schema, timer.Timeout());
@@ -187,8 +188,9 @@ Findings DiagnosePostgres(const PostgresUrl& url, size_t required_standbys,
     host["connect_timeout"] = "2";
     const absl::StatusOr<std::unique_ptr<Connection>> opened = Connection::Open(host);
     const absl::StatusOr<bool> primary =
-        opened.ok() ? Examine(**opened, url, static_cast<int64_t>(required_standbys), timer, &findings)
-                    : opened.status();
+        opened.ok()
+            ? Examine(**opened, url, static_cast<int64_t>(required_standbys), timer, &findings)
+            : opened.status();
     if (!primary.ok()) failures.emplace_back(primary.status().message());
     if (primary.value_or(false)) ++primaries;
   }
@@ -197,7 +199,8 @@ Findings DiagnosePostgres(const PostgresUrl& url, size_t required_standbys,
   if (primaries == 0) {
     check.Fail(causes.empty() ? "no listed server is a primary" : causes,
                "A daemon without a working connection cannot grant or renew locks.",
-               "Check the URL, the password, pg_hba.conf, max_connections, and that a pooler has a free connection.");
+               "Check the URL, the password, pg_hba.conf, max_connections, and that a pooler has a "
+               "free connection.");
   } else if (primaries > 1) {
     check.Fail(StrCat(primaries, " listed servers are primaries"),
                "Daemons on different primaries grant the same locks.",

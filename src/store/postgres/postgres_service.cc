@@ -275,8 +275,10 @@ void PostgresService::OnResult(const absl::StatusOr<Rows>& rows) {
       !rows.ok() && FailureOf(rows.status()).kind != StoreFailureKind::kUnreachable;
   if (!rows.ok() && !(refused && exchange_->can_refuse())) {
     const bool stalled = absl::IsDeadlineExceeded(rows.status());
-    return GoDown(absl::StrCat(server_, ": ", rows.status().message(),
-        stalled && registration_.synchronous ? "; check that a synchronous standby is connected" : "",
+    return GoDown(absl::StrCat(
+        server_, ": ", rows.status().message(),
+        stalled && registration_.synchronous ? "; check that a synchronous standby is connected"
+                                             : "",
         stalled && pooled_ ? "; check that the pooler has a free connection" : ""));
   }
   if (connection_->connection().TakeNotification()) exchange_->Poll();
