@@ -409,7 +409,7 @@ TEST_F(LockTest, WorkThatWaitsForItsOwnElectionIsAnError) {
   const LockOptions waits = {.wait = 5s};
   const auto acquire = [&](Lock&) { return client_.Acquire(key_, waits).status(); };
   const auto work = [&](Lock& term) {
-    const absl::Status status = acquire(term);
+    absl::Status status = acquire(term);
     EXPECT_PRED1(IsSelfWait, status);
     if (!IsSelfWait(status)) return status;  // some of the next calls would never return
     EXPECT_PRED1(IsSelfWait, client_.AcquireAll({key_ + "/other", key_}, waits).status());
