@@ -2,10 +2,13 @@
 """Keys that a decorator builds from the arguments."""
 
 import asyncio
+import contextlib
+import functools
 import inspect
 import types
 
 import pytest
+from helpers import until
 
 import holdfast
 
@@ -77,3 +80,52 @@ def test_functions_that_would_run_after_the_release_are_rejected(client):
 def test_a_value_whose_text_differs_between_processes_is_rejected(client, key, value):
     with pytest.raises(holdfast.InvalidArgumentError, match="differs in each process"):
         client.synchronized(key + "{argument}")(lambda argument: None)(value)
+
+
+def wrapped(function, finish=lambda result: result):
+    """As a tracing or retrying decorator would."""
+    return functools.wraps(function)(lambda *args: finish(function(*args)))
+
+
+async def coroutine(*_):
+    return 1
+
+
+def generator(*_):
+    yield 1
+
+
+async def async_generator(*_):
+    yield 1
+
+
+DEFERRING = [
+    lambda *_: coroutine(),
+    wrapped(coroutine),
+    wrapped(generator),
+    wrapped(async_generator),
+    contextlib.contextmanager(generator),
+    contextlib.asynccontextmanager(async_generator),
+]
+
+
+@pytest.mark.parametrize("function", DEFERRING)
+def test_a_wrapper_does_not_hide_a_body_that_would_run_after_the_release(client, key, function):
+    with pytest.raises(TypeError, match="after the release"):
+        client.synchronized(key)(function)()
+    with pytest.raises(TypeError, match="after the release"):
+        client.lead(key, "value", function)
+    assert not client.inspect(key).locked
+
+
+def test_lock_warns_once_of_a_body_that_runs_after_the_release(client, key, caplog):
+    locked = client.lock(key)(wrapped(coroutine))
+    assert [asyncio.run(locked()) for _ in range(2)] == [1, 1]
+    until(lambda: "after the release" in caplog.text)
+    assert caplog.text.count("after the release") == 1
+
+
+def test_a_body_that_has_run_under_the_lock_is_accepted(client, key):
+    assert client.synchronized(key)(wrapped(coroutine, asyncio.run))() == 1
+    assert client.synchronized(key)(wrapped(generator, list))() == [1]
+    assert list(client.synchronized(key)(lambda: (row for row in [1]))()) == [1]

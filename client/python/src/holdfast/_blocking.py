@@ -29,6 +29,8 @@ P = ParamSpec("P")
 T = TypeVar("T")
 L = TypeVar("L", bound="Lock")
 
+_RUNS_LATER = "a coroutine or generator would run after the release; use holdfast.aio or a with block"
+
 
 def _check_plain(function: object) -> None:
     if (
@@ -36,7 +38,32 @@ def _check_plain(function: object) -> None:
         or inspect.isgeneratorfunction(function)
         or inspect.isasyncgenfunction(function)
     ):
-        raise TypeError("a coroutine or generator would run after the release; use holdfast.aio or a with block")
+        raise TypeError(_RUNS_LATER)
+
+
+def _runs_later(function: Callable[..., object], result: object) -> bool:
+    """Whether the call has yet to run the function's body.
+
+    Only the result tells: an inner decorator may pass a coroutine or generator on, or run it to its end.
+    """
+    if inspect.iscoroutine(result):
+        return True
+    if not hasattr(function, "__wrapped__"):
+        return False
+    body = inspect.unwrap(function)
+    if not (inspect.isgeneratorfunction(body) or inspect.isasyncgenfunction(body)):
+        return False
+    generator = getattr(result, "gen", result)  # as contextlib's decorators wrap it
+    return inspect.isgenerator(generator) or inspect.isasyncgen(generator)
+
+
+def _finished(function: Callable[..., T], result: T) -> T:
+    """Returns the result of a call, unless that has yet to run the function's body."""
+    if not _runs_later(function, result):
+        return result
+    if inspect.iscoroutine(result):
+        result.close()
+    raise TypeError(_RUNS_LATER)
 
 
 def _run_until(steps: Steps[None], stop: threading.Event) -> bool:
@@ -169,11 +196,15 @@ class LockScope(Scope[Lock]):
     def __call__(self, function: Callable[P, T]) -> Callable[P, T]:
         _check_plain(function)
         warn_of_fields(self._keys, function)
+        warn_once = functools.cache(lambda: _host.log.warning("%r runs without its lock: %s", function, _RUNS_LATER))
 
         @functools.wraps(function)
         def locked(*args: P.args, **kwargs: P.kwargs) -> T:
             with self:
-                return function(*args, **kwargs)
+                result = function(*args, **kwargs)
+                if _runs_later(function, result):
+                    warn_once()  # an error would break existing programs
+                return result
 
         return locked
 
@@ -220,7 +251,7 @@ class Client(BaseClient):
             def locked(*args: P.args, **kwargs: P.kwargs) -> T:
                 keys = template.keys(args, kwargs)
                 with self.lock(keys[0] if isinstance(key, str) else keys, wait=wait, **options):
-                    return function(*args, **kwargs)
+                    return _finished(function, function(*args, **kwargs))
 
             return locked
 
@@ -278,7 +309,7 @@ class Client(BaseClient):
                     return None
                 stopping, term._worker = _stopping(term, stop), Chain.current()
                 try:
-                    result = work(term, stopping)
+                    result = _finished(work, work(term, stopping))
                 except Exception as error:
                     if not loop.goes_on(term, error, cancelled=stop.is_set()):
                         raise
