@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 import type {Lock, Work} from './api';
-import {checkNumber, checkOptions, expect, LOCK_OPTIONS} from './arguments';
+import {checkNumber, checkOptions, expect, LOCK_OPTIONS, warnOnce} from './arguments';
 import {blockedKey, borrow, enclosing, enclosingReader, type Owner, runIn, type Scope} from './chain';
 import type {Claim} from './claim';
 import {backoffMs, now, pause} from './clock';
@@ -52,6 +52,9 @@ export class Locker {
   /** Runs `work` under the lock, which then stays held even if the client closes. */
   async run<T>(acquiring: Promise<Lock>, work: Work<T>): Promise<T> {
     const lock = await acquiring;
+    if (Object.prototype.toString.call(work).includes('Generator')) {
+      warnOnce('the work of withLock is a generator, whose body runs after the release; acquire the lock inside it');
+    }
     let result: T;
     try {
       result = await runIn(this.#enter(lock), () => work(lock));

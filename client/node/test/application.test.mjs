@@ -40,6 +40,20 @@ async function until(condition) {
   }
 }
 
+check('withLock warns of a generator, whose body runs after the release', async (t) => {
+  const client = connect(t);
+  const warnings = [];
+  const note = ({message}) => warnings.push(message);
+  process.on('warning', note);
+  t.after(() => process.off('warning', note));
+  const rows = await client.withLock('generator', async function* () {
+    yield 1;
+  });
+  assert.equal((await rows.next()).value, 1);
+  await setImmediate();
+  assert.match(warnings.join(), /generator, whose body runs after the release/);
+});
+
 check('a semaphore takes a permit for each acquire, also inside its own block', async (t) => {
   const semaphore = connect(t).semaphore('permits', 2);
   await semaphore.withLock((permit) => semaphore.withLock({waitMs: 5000}, async () => {
