@@ -160,3 +160,14 @@ def test_a_normal_exit_waits_for_the_release(driver, stack, daemon, relay):
         stays(lambda: program.process.poll() is None, 1, "the process waits for the release")
     assert program.process.wait(TIMEOUT) == 0
     assert state(daemon, "k").free
+
+
+def test_a_normal_exit_gives_up_if_no_daemon_returns(driver, stack, daemon):
+    program = stack.enter_context(contextlib.closing(Driver(driver.language)))
+    client = Client(program)
+    client.call("connect", addresses=[daemon.address], reconnect_grace_ms=600_000, **BACKGROUND)
+    client.call("acquire", "k", lease_ms=60_000)
+    daemon.program.signal(signal.SIGTERM)
+    assert daemon.program.wait(TIMEOUT) == 0
+    client.start("exit", "k")
+    assert program.process.wait(TIMEOUT) == 0  # far less than the grace

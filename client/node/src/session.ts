@@ -112,11 +112,13 @@ export class Session {
     const call = {command, begun, waitMs, deadline, offlineDeadline, onReply, onFailure, sent: 0, repeated: false, abandoned: false, admitted: false};
     if (this.error) onFailure(this.error);
     else this.#wakeBy(this.calls.add(call, waits));
+    this.#timer?.ref();
     this.#flushSoon();
     return call;
   }
 
   abandon(call: Call, error: unknown): void {
+    this.#lastUse = now();
     this.calls.abandon(call, error);
     this.#flushSoon();
   }
@@ -139,6 +141,7 @@ export class Session {
     let resolve = (): void => undefined;
     const done = new Promise<void>((settle) => (resolve = settle));
     this.#closing = {error, done, resolve};
+    this.#timer?.ref();
     for (const call of this.calls.all()) if (wire.termsOf(call.command)) this.abandon(call, error);
     const working = this.#working();
     for (const claim of new Set([...this.holds].flatMap((hold) => [...hold.claims]))) {
@@ -360,6 +363,13 @@ export class Session {
       next = Math.min(next, this.#lastPing + interval);
     }
     this.#wakeBy(this.#state === 'disconnected' ? Math.min(next, this.#retryAt) : next);
+    if (this.#onlyCleansUp(at)) this.#timer?.unref();
+  }
+
+  /** Whether it has no daemon, and only commands that nobody waits for any more. They must not delay the process's exit. */
+  #onlyCleansUp(at: number): boolean {
+    if (this.#state !== 'disconnected' || this.#closing || at < this.#lastUse + RESPONSE_TIMEOUT_MS) return false;
+    return this.calls.all().every(({abandoned}) => abandoned) && [...this.holds].every(({claims}) => !claims.size);
   }
 
   /** Returns when the next wait ends in the client. */
