@@ -82,6 +82,13 @@ def test_an_id_that_is_too_long_for_a_key_is_the_callers_error(start):
 
 
 @fastapi
+def test_an_amount_that_cannot_be_recorded_is_not_charged(start, counter):
+    a, _ = start("fastapi/payments")
+    assert [a.call(*payment("x", cents=cents)) for cents in (2**63, -1)] == [422, 422]
+    assert not counter.tokens
+
+
+@fastapi
 def test_a_loss_cancels_the_endpoint(start, counter, daemon):
     a, b = start("fastapi/orders")
     with counter.stalling(a, *SHIP) as holder:

@@ -5,7 +5,7 @@ from typing import Annotated
 import holdfast
 
 import shop
-from fastapi import FastAPI, Header, HTTPException, Path
+from fastapi import FastAPI, Header, HTTPException, Path, Query
 
 client = holdfast.Client()
 app = FastAPI()
@@ -17,7 +17,7 @@ RECORD = "INSERT INTO payments (request_id, cents, receipt) VALUES (?, ?, ?) ON 
 @app.post("/accounts/{account}/payments")
 def pay(
     account: Annotated[int, Path(ge=0, lt=2**63)],
-    cents: int,
+    cents: Annotated[int, Query(gt=0, lt=2**63)],  # charge only what can be recorded
     idempotency_key: Annotated[str, Header(pattern=r"^[\w-]{1,100}$")],
 ):
     request_id = f"{account}:{idempotency_key}"
