@@ -16,6 +16,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "client/cpp/hold_name.h"
 #include "holdfast/test_server.h"
 
@@ -140,6 +141,33 @@ TEST_F(FrozenDaemonTest, CloseSignalsAndFailsCallsBeforeItFlushes) {
     return absl::OkStatus();
   });
   EXPECT_EQ(LostReason(status), "SESSION_CLOSED");
+}
+
+// Callers that wake together leave the sending to the last of them, which may have no command of
+// its own.
+TEST_F(FrozenDaemonTest, NoCommandWaitsForAPingWhenCallersWakeTogether) {
+  client_ = LockClient::Create({.addresses = {relay_.address()}, .ttl = 1min}).value();
+  const LockOptions options = {.lease = 1min, .reentrant = false};
+  ASSERT_TRUE(client_.Acquire("connect", options).ok());
+  for (int round = 0; round < 20; ++round) {
+    relay_.Freeze();
+    std::vector<std::future<absl::StatusOr<Lock>>> callers;
+    for (int i = 0; i < 16; ++i) {
+      const std::string key = absl::StrCat(round, "-", i, "-key");
+      callers.push_back(std::async(std::launch::async, [this, key, i, options] {
+        if (i % 2 == 0) client_.Acquire(key, options).value().Release().IgnoreError();
+        return client_.Acquire(key, options);
+      }));
+      while (!relay_.HasForwarded(key)) std::this_thread::yield();
+    }
+    relay_.Thaw();
+    std::vector<Lock> kept;  // a release would send the commands of the others
+    for (auto& caller : callers) {
+      absl::StatusOr<Lock> lock = Within(8s, std::move(caller));
+      ASSERT_EQ(lock.status(), absl::OkStatus());
+      kept.push_back(*std::move(lock));
+    }
+  }
 }
 
 TEST_F(FrozenDaemonTest, AnUnlimitedWaitRepeatsItsCommandAtTheNextAddress) {
