@@ -5,6 +5,7 @@
 #include <atomic>
 #include <cstdlib>
 #include <thread>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -101,10 +102,16 @@ void BackgroundReleases::Await(const std::string& key, const SharedSession* exce
 
 void BackgroundReleases::Close() {
   std::unique_lock lock(mutex_);
-  enabled_ = false;
+  const bool first = std::exchange(enabled_, false);
   BootTime last;
   for (const auto& [key, release] : pending_) last = std::max(last, release.deadline);
-  removed_.wait_for(lock, TimeUntil(last), [&] { return pending_.empty(); });
+  if (removed_.wait_for(lock, TimeUntil(last), [&] { return pending_.empty(); }) || !first) return;
+  const std::string unanswered =
+      absl::StrCat("the background release of '", pending_.begin()->first, "'",
+                   pending_.size() > 1 ? absl::StrCat(" and ", pending_.size() - 1, " more") : "",
+                   " got no response; a key that was not released is free when its lease ends");
+  lock.unlock();
+  Warn(unanswered);
 }
 
 }  // namespace holdfast::client

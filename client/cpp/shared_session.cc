@@ -28,7 +28,7 @@ absl::StatusOr<std::vector<v1::Grant>> RequestGrants(Session& session,
 }
 
 Loss LossFrom(const absl::Status& refusal) {
-  return {.reason = v1::LOSS_REASON_UNSPECIFIED, .message = std::string(refusal.message())};
+  return {.reason = v1::LOSS_REASON_STORE_LOST_IT, .message = std::string(refusal.message())};
 }
 
 std::shared_ptr<Share> ShareOf(v1::Grant grant, const v1::AcquireAllRequest& request) {

@@ -162,7 +162,7 @@ def test_a_normal_exit_waits_for_the_release(driver, stack, daemon, relay):
     assert state(daemon, "k").free
 
 
-def test_a_normal_exit_gives_up_if_no_daemon_returns(driver, stack, daemon):
+def test_a_normal_exit_gives_up_if_no_daemon_returns(driver, stack, daemon, capfd):
     program = stack.enter_context(contextlib.closing(Driver(driver.language)))
     client = Client(program)
     client.call("connect", addresses=[daemon.address], reconnect_grace_ms=600_000, **BACKGROUND)
@@ -171,3 +171,5 @@ def test_a_normal_exit_gives_up_if_no_daemon_returns(driver, stack, daemon):
     assert daemon.program.wait(TIMEOUT) == 0
     client.start("exit", "k")
     assert program.process.wait(TIMEOUT) == 0  # far less than the grace
+    if driver.language != "java":  # its logging has shut down by then
+        assert "background release" in capfd.readouterr().err

@@ -12,8 +12,10 @@ import pytest
 from holdfast.v1 import lock_pb2_grpc
 
 from daemon_calls import await_waiter, cli, state
+from drivers import TIMEOUT
 from support.certificates import Authority
 from support.daemon import Daemon
+from support.redis_server import RedisServer
 from support.waiting import until
 
 LONG = 20_000
@@ -60,6 +62,14 @@ def test_nesting_reenters_and_siblings_do_not(connect, daemon):
     assert client.call("siblings", "k", count=3, wait_ms=50)["results"] in (["busy"] * 3, ["self_wait"] * 3)
     outer = client.call("acquire", "k")
     assert connect(daemon.address).call("acquire", "k", owner=outer["owner"])["tokens"] == outer["tokens"]
+
+
+def test_a_release_that_finds_no_record_names_the_cause(connect, stack, folder):
+    redis = stack.enter_context(RedisServer(folder))
+    client = connect(stack.enter_context(Daemon(redis.url, "--no-grace")).address)
+    client.call("acquire", "k", lease_ms=60_000)
+    assert redis.client.delete("holdfast:default:k") == 1
+    assert client.start("release", "k").result(TIMEOUT).get("reason") == "STORE_LOST_IT"
 
 
 def test_a_forced_lock_is_free_only_when_all_its_handles_are_released(connect, daemon):

@@ -175,7 +175,7 @@ function sendRelease(session: Session, hold: Hold): Promise<void> {
       if (!error || isForgotten(error)) resolve();
       else if (!isGone(error)) reject(error);
       else if (call.repeated || retries || newIds) resolve();
-      else reject(lostError(key, 'UNSPECIFIED', error.message));
+      else reject(lostError(key, 'STORE_LOST_IT', error.message));
     };
     const send = (): Call => {
       const release = {namespace, key, owner, holdId, commandId, undo, nested: hold.grants > 0};
