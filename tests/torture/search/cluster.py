@@ -21,7 +21,7 @@ class Cluster(RedisTopology):
     program = "redis-server"
 
     def start(self, _seed, lease):
-        self._ids = {}
+        self._ids, self._gone = {}, []
         for number in range(6):
             server = self._add(("CLUSTER", "SET-CONFIG-EPOCH", number + 1))
             if number < 3:
@@ -58,6 +58,7 @@ class Cluster(RedisTopology):
             self.timeline.run(5, until=self.is_available)
             if self.is_available() and not self._has_open():
                 break
+            self._forget([])  # a stalled server misses a FORGET, and redis-cli fixes nothing while a primary is unreachable
             self.timeline.note(f"fix {self.fix(0)}")
 
     def failover(self, choice):
@@ -160,8 +161,10 @@ class Cluster(RedisTopology):
         return server
 
     def _forget(self, gone):
+        """All servers forget these, and those that left earlier."""
+        self._gone += gone
         for server in self.servers:
-            for one in gone:
+            for one in self._gone:
                 server.try_call("CLUSTER", "FORGET", self._ids[one])
 
     @staticmethod
