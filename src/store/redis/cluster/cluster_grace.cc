@@ -19,7 +19,7 @@ ClusterGrace::ClusterGrace(const RedisStoreOptions& options, NodeSet* nodes, Sha
       emit_(std::move(emit)),
       history_(clock_),
       moves_(options, nodes, &history_),
-      timer_(loop, [this] { Report("the grace period has ended"); }) {}
+      timer_(loop, [this] { Report(kServerLostData); }) {}
 
 void ClusterGrace::OnStoreUp() {
   store_up_ = true;
