@@ -59,6 +59,7 @@ class Loop:
         self._inbox: deque[_host.Action] = deque()
         self._tasks: list[Task[None]] = []
         self._waker: _host.Waker | None = None
+        self._woken = False
         self._turn = _host.new_lock()  # an interrupted or concurrent `post` can start a second thread
 
     @property
@@ -74,7 +75,9 @@ class Loop:
         self.wake()
 
     def wake(self) -> None:
-        if waker := self._waker:
+        # Each write gives up the GIL, so one serves all callers until the thread's next iteration.
+        if not self._woken and (waker := self._waker):
+            self._woken = True
             waker.wake()
 
     def spawn(self, task: Task[None]) -> None:
@@ -122,6 +125,7 @@ class Loop:
             self.ready = _ready({waker.fileno: False, **self.watched}, max(pause, 0))
             if waker.fileno in self.ready:
                 waker.reset()
+            self._woken = False  # also without a write, which a signal handler may have prevented
             now = clock()
             self.stalled, last = self.stalled + max(now - last - 2 * MAX_SLEEP, 0), now
             for _ in range(len(self._inbox)):
