@@ -71,6 +71,7 @@ class Peer:
 
     def __init__(self, command):
         self._program = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.pid = self._program.pid
 
     def ask(self, load, seconds, timeout=None):
         """The figure and how many grants there were; None if the program does not answer."""

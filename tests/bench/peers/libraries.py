@@ -1,10 +1,12 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """What each library costs its caller, divided by what the same language's peer does: the median of the rounds' ratios, with the median
-figures in parentheses. Exit code 0 whatever the figures are."""
+figures in parentheses. A second line has each process's CPU time for a pair. Exit code 0 whatever the figures are."""
 
 import argparse
+import collections
 import contextlib
+import os
 import pathlib
 import statistics
 import subprocess
@@ -31,6 +33,7 @@ ROWS = [
     ("one pair, default release, us", "distant", "alone", "alone", (0, 1.3)),
     ("pairs/s, 64 in flight, on loopback", "near", "pairs", "pairs", (1.2, float("inf"))),
 ]
+Sample = collections.namedtuple("Sample", "figure pairs cpu")
 
 
 def round_trip(port):
@@ -49,21 +52,36 @@ def start_relay(stack, port, delay):
 
 
 def start_servers(stack, distance):
-    """A Redis and its daemon. The relay's own hops and late wake-ups count toward the distance."""
+    """Returns the addresses and pids of a Redis and its daemon. The relay's own hops and late wake-ups count toward the distance."""
     port = direct = free_ports(1)[0]
-    stack.enter_context(RedisServer(stack.enter_context(tempfile.TemporaryDirectory()), "--port", str(port)))
+    server = stack.enter_context(RedisServer(stack.enter_context(tempfile.TemporaryDirectory()), "--port", str(port)))
     if distance:
         with contextlib.ExitStack() as trial:
             excess = round_trip(start_relay(trial, direct, distance)) - round_trip(direct) - distance
         port = start_relay(stack, direct, max(distance - excess, 0))
         print(f"The relay adds {1000 * (round_trip(port) - round_trip(direct)):.2f} ms to a round trip to Redis.", flush=True)
-    return {"redis": f"127.0.0.1:{port}", "holdfast": stack.enter_context(Daemon(f"redis://127.0.0.1:{port}/0", "--no-grace")).address}
+    daemon = stack.enter_context(Daemon(f"redis://127.0.0.1:{port}/0", "--no-grace"))
+    pids = {"daemon": daemon.program.pid, "Redis": server.client.info("server")["process_id"]}
+    return {"redis": f"127.0.0.1:{port}", "holdfast": daemon.address}, pids
 
 
-def figure(peer, load, seconds):
+def cpu_seconds(pid):
+    user, system = pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
+    return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
+
+def figure(peer, load, seconds, server_pids):
+    """Returns the load's figure, its number of pairs, and the CPU seconds of each process."""
+    pids = {"client": peer.pid, **server_pids}
+    before = {name: cpu_seconds(pid) for name, pid in pids.items()}
     if not (answer := peer.ask(load, seconds)):
         raise programs.Missing(f"a program did not answer `{load}`")
-    return answer[0]
+    return Sample(*answer, {name: cpu_seconds(pid) - before[name] for name, pid in pids.items()})
+
+
+def cpu_text(samples):
+    pairs = sum(sample.pairs for sample in samples)
+    return ", ".join(f"{name} {1e6 * sum(sample.cpu[name] for sample in samples) / pairs:.0f}" for name in samples[0].cpu)
 
 
 def measure(language, places, options):
@@ -71,19 +89,21 @@ def measure(language, places, options):
     warm_up = options.seconds * (10 if language == "java" else 2)
     with contextlib.ExitStack() as stack:
         peers = {place: [stack.enter_context(contextlib.closing(Peer(command(addresses[server])))) for server, command in commands]
-                 for place, addresses in places.items()}
+                 for place, (addresses, _) in places.items()}
         for pair in peers.values():
             for peer in pair:
-                figure(peer, "pairs", warm_up)
+                figure(peer, "pairs", warm_up, {})
         for title, place, our_load, their_load, (least, most) in ROWS:
-            ours, theirs = peers[place]
-            rounds = [(figure(ours, our_load, options.seconds), figure(theirs, their_load, options.seconds))
+            (ours, theirs), (_, pids) = peers[place], places[place]
+            rounds = [(figure(ours, our_load, options.seconds, pids), figure(theirs, their_load, options.seconds, pids))
                       for _ in range(options.rounds + 1)][1:]
-            ratio = statistics.median(our / their for our, their in rounds)
-            our, their = map(statistics.median, zip(*rounds, strict=True))
+            ratio = statistics.median(our.figure / their.figure for our, their in rounds)
+            sides = list(zip(*rounds, strict=True))
+            our, their = (statistics.median(sample.figure for sample in side) for side in sides)
             target = f">= {least}" if least else f"<= {most}"
             print(f"{language:7}{title:36}{ratio:5.2f}  {target:8}{'pass ' if least <= ratio <= most else 'short'}"
-                  f"  ({our:.0f}; {LANGUAGES[language][1]} {their:.0f})", flush=True)
+                  f"  ({our:.0f}; {LANGUAGES[language][1]} {their:.0f})")
+            print(f"{'':9}CPU, us: {cpu_text(sides[0])}; {LANGUAGES[language][1]}: {cpu_text(sides[1])}", flush=True)
 
 
 def main():

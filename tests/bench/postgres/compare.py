@@ -24,6 +24,7 @@ TABLES = """
     INSERT INTO leases VALUES ('commit', '', now())"""
 LOADS = ("holdfast", "shedlock", "leases", "commit", "local-handoff", "handoff")
 MOST_WARM_UPS = 20
+SLOWER_COMMIT_US = 4000  # as with a network disk, or a synchronous standby in another zone
 HELD = 1000
 RENEWAL_INTERVAL = 10  # a third of the default lease
 
@@ -51,6 +52,14 @@ def warm_up(measure):
     print("the JIT compiler is still busy, which lowers the figures", flush=True)
 
 
+def report_handoffs(commit, rounds):
+    row(f"{commit}, p50", f"{statistics.median(one['commit'] for one in rounds):.2f} ms")
+    for name, load in (("within a daemon", "local-handoff"), ("between two daemons", "handoff")):
+        millis = statistics.median(one[load] for one in rounds)
+        ratio = statistics.median(one[load] / one["commit"] for one in rounds)
+        row(f"a handoff {name} ({millis:.2f} ms), in commits", f"{ratio:.2f}", "<= 3", ratio <= 3)
+
+
 def compare(server, daemon, options):
     server.sql(TABLES)
     url = f"jdbc:postgresql://127.0.0.1:{server.port}/postgres?user=holdfast"
@@ -62,15 +71,16 @@ def compare(server, daemon, options):
 
         warm_up(measure)
         rounds = [{load: measure(load) for load in LOADS} for _ in range(options.rounds)]
+        server.set("commit_siblings", "0")
+        server.set("commit_delay", str(SLOWER_COMMIT_US))
+        delayed = [{load: measure(load) for load in LOADS[3:]} for _ in range(options.rounds)]
     figures = {load: statistics.median(one[load] for one in rounds) for load in LOADS}
     for name, load in (("Holdfast", "holdfast"), ("ShedLock", "shedlock"), ("a lease table", "leases")):
         row(f"pairs/s with 64 in flight, {name}", f"{figures[load]:,.0f}")
     ratio = statistics.median(one["holdfast"] / max(one["shedlock"], one["leases"]) for one in rounds)
     row("Holdfast over the better of the two", f"{ratio:.2f}", ">= 1.5", ratio >= 1.5)
-    row("a commit, p50", f"{figures['commit']:.2f} ms")
-    for name, load in (("within a daemon", "local-handoff"), ("between two daemons", "handoff")):
-        ratio = statistics.median(one[load] / one["commit"] for one in rounds)
-        row(f"a handoff {name} ({figures[load]:.2f} ms), in commits", f"{ratio:.2f}", "<= 3", ratio <= 3)
+    report_handoffs("a commit", rounds)
+    report_handoffs("a delayed commit", delayed)
 
 
 def cpu_seconds(server):
