@@ -232,7 +232,7 @@ def test_only_a_waiter_at_another_daemon_is_notified_and_never_in_a_durable_tran
         CREATE FUNCTION {schema}.pg_notify(channel text, payload text) RETURNS void LANGUAGE sql AS $$
           INSERT INTO {schema}.notifications VALUES (current_setting('synchronous_commit') <> 'off');
           SELECT pg_catalog.pg_notify(channel, payload) $$;
-        ALTER FUNCTION {schema}.announce SET search_path = {schema}, pg_catalog""")
+        ALTER FUNCTION {schema}.notify SET search_path = {schema}, pg_catalog""")
     session = stack.enter_context(RawSession(daemon.address))
     hold = session.acquire("long")
     until(lambda: server.value(f"SELECT count(*) FROM {schema}.watches WHERE name LIKE '%long'"), 30, "its daemon watches the key")

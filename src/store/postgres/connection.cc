@@ -18,8 +18,6 @@
 namespace holdfast::postgres {
 namespace {
 
-constexpr char kPreparedName[] = "holdfast";
-
 std::string OneLine(const char* text) {
   return absl::StrJoin(
       absl::StrSplit(absl::NullSafeStringView(text), absl::ByAnyChar(" \t\n"), absl::SkipEmpty()),
@@ -144,8 +142,9 @@ absl::Status Connection::WhyBroken() const {
 
 void Connection::Send(const Statement& statement) {
   busy_ = true;
-  const char* const prepared = statement.sql() == prepared_sql_ ? kPreparedName : nullptr;
-  if (!statement.SendOn(connection_, prepared)) broken_ = WhyBroken();
+  const auto prepared = prepared_.find(statement.sql());
+  const char* const name = prepared == prepared_.end() ? nullptr : prepared->second.c_str();
+  if (!statement.SendOn(connection_, name)) broken_ = WhyBroken();
   has_output_ = !broken_.ok() || PQflush(connection_) != 0;
 }
 
@@ -193,9 +192,10 @@ absl::StatusOr<Rows> Connection::Run(const Statement& statement, absl::Duration 
 }
 
 absl::Status Connection::Prepare(const std::string& sql, absl::Duration timeout) {
-  if (PQsendPrepare(connection_, kPreparedName, sql.c_str(), 0, nullptr) == 0) return WhyBroken();
+  const std::string name = absl::StrCat("holdfast_", prepared_.size());
+  if (PQsendPrepare(connection_, name.c_str(), sql.c_str(), 0, nullptr) == 0) return WhyBroken();
   busy_ = true;
-  prepared_sql_ = sql;
+  prepared_.emplace(sql, name);
   return Wait(timeout).status();
 }
 

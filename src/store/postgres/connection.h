@@ -15,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "src/store/postgres/postgres_url.h"
@@ -49,7 +50,7 @@ class Connection {
   // These block.
   absl::StatusOr<Rows> Wait(absl::Duration timeout);
   absl::StatusOr<Rows> Run(const Statement& statement, absl::Duration timeout);
-  // Saves the server parsing this one text each time. Not through a pooler, which may run the next
+  // Saves the server parsing this text each time. Not through a pooler, which may run the next
   // statement on another connection.
   absl::Status Prepare(const std::string& sql, absl::Duration timeout);
 
@@ -66,7 +67,7 @@ class Connection {
   absl::Status WhyBroken() const;
 
   PGconn* const connection_;
-  std::string prepared_sql_;
+  absl::flat_hash_map<std::string, std::string> prepared_;  // names by text
   bool busy_ = false;
   bool has_output_ = false;
   bool notified_ = false;

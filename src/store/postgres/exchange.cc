@@ -21,11 +21,11 @@ constexpr absl::Duration kLongestKeep = absl::Hours(24 * 365 * 100);
 constexpr int64_t kPinned = -2;
 
 template <typename Request, typename Size>
-void MoveSome(std::deque<Request>& from, std::deque<Request>& to, Size size_of) {
-  for (size_t bytes = 0; !from.empty() && to.size() < kMaxBatchRequests && bytes < kMaxBatchBytes;
-       from.pop_front()) {
+void MoveSome(std::list<Request>& from, std::list<Request>& to, Size size_of) {
+  for (size_t bytes = 0;
+       !from.empty() && to.size() < kMaxBatchRequests && bytes < kMaxBatchBytes;) {
     bytes += size_of(from.front());
-    to.push_back(std::move(from.front()));
+    to.splice(to.end(), from, from.begin());
   }
 }
 
@@ -34,29 +34,34 @@ int64_t CeilMillis(absl::Duration duration) {
       absl::Ceil(std::clamp(duration, absl::ZeroDuration(), kLongestKeep), absl::Milliseconds(1)));
 }
 
-// The writes of a batch, as one array for each field. The owners of all are in one list.
+// The writes of a batch, as the arguments of holdfast.write_batch. It refers to their text.
 struct WriteColumns {
   void Add(const std::string& name, const versioned::Change& change) {
-    names.push_back(name);
+    names.emplace_back(name);
     expected.push_back(change.expected.revision);
-    values.push_back(change.value);
+    values.emplace_back(change.value);
     keep_ms.push_back(CeilMillis(change.keep));
-    events.push_back(change.news);
     new_owner.push_back(change.new_owner ? 1 : 0);
-    first_owner.push_back(std::ssize(tokens) + 1);
-    last_owner.push_back(std::ssize(tokens) + std::ssize(change.owners));
+    if (!change.news.empty()) {
+      events.resize(names.size());
+      events.back() = change.news;
+    }
     for (const versioned::Owner& owner : change.owners) {
       tokens.push_back(owner.token);
       leases_ms.push_back(CeilMillis(owner.lease));
       if (!owner.confirmed) continue;
-      confirmed_writes.push_back(std::ssize(names));
-      confirmed_tokens.push_back(owner.token);
+      confirmed.resize(tokens.size());
+      confirmed.back() = std::ssize(names);
     }
+    first_owner.push_back(std::ssize(tokens) + 1);
   }
 
-  std::vector<std::string> names, values, events;
-  std::vector<int64_t> expected, keep_ms, new_owner, first_owner, last_owner, tokens, leases_ms;
-  std::vector<int64_t> confirmed_writes, confirmed_tokens;
+  std::vector<absl::string_view> names, values;
+  std::vector<int64_t> expected, keep_ms, new_owner, tokens, leases_ms;
+  std::vector<int64_t> first_owner = {1};
+  // These end with their last element that is set.
+  std::vector<absl::string_view> events;
+  std::vector<int64_t> confirmed;
 };
 
 }  // namespace
@@ -69,7 +74,10 @@ versioned::Snapshot SnapshotOf(int64_t revision, std::string value, int64_t age_
 
 Exchange::Exchange(const std::string& schema, Registration* registration,
                    versioned::ServiceListener* listener)
-    : sql_(ExchangeCall(schema)), registration_(*registration), listener_(*listener) {}
+    : write_sql_(WriteBatchCall(schema)),
+      read_sql_(ReadBatchCall(schema)),
+      registration_(*registration),
+      listener_(*listener) {}
 
 void Exchange::Commit(versioned::Change change, versioned::OnReply on_reply) {
   std::string name = RowName(change.name);
@@ -86,91 +94,113 @@ void Exchange::Read(const KeyName& name, versioned::OnReply on_reply) {
 }
 
 void Exchange::Watch(const KeyName& name, versioned::OnReply on_reply) {
-  watched_.emplace(RowName(name), name);
+  watched_.insert(RowName(name));
   queued_.lookups.push_back({RowName(name), true, std::move(on_reply)});
 }
 
-// It goes with the next batch, and is worth none of its own.
+// It is sent at once, because the next writer would spend more on notifying this daemon.
 void Exchange::Unwatch(const KeyName& name) {
-  if (watched_.erase(RowName(name)) > 0) queued_.unwatched.insert(RowName(name));
+  if (watched_.erase(RowName(name)) == 0) return;
+  queued_.unwatched.insert(RowName(name));
+  Poll();
 }
 
-bool Exchange::has_work() const {
-  return poll_ || touch_ || !queued_.writes.empty() || !queued_.publications.empty() ||
-         !queued_.lookups.empty();
+bool Exchange::has_reads() const {
+  return poll_ || !queued_.publications.empty() || !queued_.lookups.empty();
 }
 
-void Exchange::FillBatch() {
+Statement Exchange::TakeBatch(int64_t unix_ms) {
+  writing_ = has_writes() && !(writing_ && has_reads());
+  return writing_ ? TakeWrites(unix_ms) : TakeReads();
+}
+
+Statement Exchange::TakeWrites(int64_t unix_ms) {
+  touch_ = false;
   MoveSome(queued_.writes, batch_.writes,
            [](const Write& write) { return write.change.value.size() + write.change.news.size(); });
+  // All daemons lock rows in the same order, so they cannot deadlock.
+  batch_.writes.sort([](const Write& one, const Write& other) { return one.name < other.name; });
+  WriteColumns writes;
+  for (const Write& write : batch_.writes) writes.Add(write.name, write.change);
+  const bool knows_audience = std::ranges::all_of(batch_.writes, &Write::knew_audience);
+  Registration& own = registration_;
+  ++own.serial;
+  return Statement(write_sql_, own.daemon, own.incarnation, own.acked, own.serial, own.pooled,
+                   own.required_standbys, unix_ms, knows_audience, writes.names, writes.expected,
+                   writes.values, writes.keep_ms, writes.new_owner, writes.first_owner,
+                   writes.tokens, writes.leases_ms, writes.events, writes.confirmed);
+}
+
+Statement Exchange::TakeReads() {
+  poll_ = false;
   MoveSome(queued_.publications, batch_.publications,
            [](const Publication& publication) { return publication.events.size(); });
   MoveSome(queued_.lookups, batch_.lookups,
            [](const Lookup& lookup) { return lookup.name.size(); });
   batch_.unwatched = std::exchange(queued_.unwatched, {});
-  // All daemons lock rows in the same order, so they cannot deadlock.
-  std::ranges::sort(batch_.writes, {}, &Write::name);
-}
 
-Statement Exchange::TakeBatch(int64_t unix_ms) {
-  FillBatch();
-  Registration& own = registration_;
-  // After a refusal only another durable transaction tells which serial the server will keep.
-  if (touch_ || !batch_.writes.empty() || own.serial > own.acked) ++own.serial;
-  poll_ = touch_ = false;
-
-  WriteColumns writes;
-  for (const Write& write : batch_.writes) writes.Add(write.name, write.change);
-  std::vector<std::string> published;
-  for (const Publication& publication : batch_.publications)
-    published.push_back(publication.events);
-  std::vector<std::string> read;
-  std::vector<std::string> watch;
-  for (const Lookup& lookup : batch_.lookups) {
-    read.push_back(lookup.name);
-    if (lookup.watch && watched_.contains(lookup.name)) watch.push_back(lookup.name);
+  std::vector<absl::string_view> published;
+  for (const Publication& publication : batch_.publications) {
+    published.emplace_back(publication.events);
   }
-  const std::vector<std::string> unwatch(batch_.unwatched.begin(), batch_.unwatched.end());
-  const bool knows_audience = std::ranges::all_of(batch_.writes, &Write::knew_audience);
-  return Statement(sql_, own.daemon, own.incarnation, own.acked, own.serial, own.required_standbys,
-                   unix_ms, knows_audience, writes.names, writes.expected, writes.values,
-                   writes.keep_ms, writes.events, writes.new_owner, writes.first_owner,
-                   writes.last_owner, writes.tokens, writes.leases_ms, writes.confirmed_writes,
-                   writes.confirmed_tokens, published, watch, unwatch, read, kMaxInboxEntries);
+  std::vector<absl::string_view> read;
+  std::vector<absl::string_view> watch;
+  for (const Lookup& lookup : batch_.lookups) {
+    read.emplace_back(lookup.name);
+    if (lookup.watch && watched_.contains(lookup.name)) watch.emplace_back(lookup.name);
+  }
+  const std::vector<absl::string_view> unwatch(batch_.unwatched.begin(), batch_.unwatched.end());
+  const Registration& own = registration_;
+  return Statement(read_sql_, own.daemon, own.incarnation, own.acked, own.serial, own.pooled,
+                   published, unwatch, watch, read, kMaxInboxEntries);
 }
 
-Exchange::Snapshots Exchange::NoteProgress(const Rows& row) {
+void Exchange::NoteSerial(const Rows& row) {
   Registration& own = registration_;
   const std::vector<int64_t> results = row.IntArray("results");
-  const bool all_refused = !results.empty() && std::ranges::max(results) < 0;
-  const bool durable = own.serial > own.acked && !all_refused;
+  const int64_t greatest = results.empty() ? 0 : std::ranges::max(results);
+  const bool durable = greatest >= 0;
   own.synchronous = row.Bool("synchronous") && (own.synchronous || durable);
   if (durable) own.acked = own.serial;
-  own.last_join = row.Int("last_join");
-  std::vector<std::string> names = row.BytesArray("names");
-  std::vector<std::string> values = row.BytesArray("contents");
-  const std::vector<int64_t> revisions = row.IntArray("revisions");
-  const std::vector<int64_t> ages_ms = row.IntArray("ages_ms");
+  own.revision = std::max(own.revision, greatest);
+}
+
+Exchange::Snapshots Exchange::NoteRecords(const Rows& row) {
+  // As holdfast.read_records lists them.
+  enum Field : size_t { kName, kRevision, kAgeMs, kValue, kFields };
+  std::vector<std::string> fields = row.BytesArray("records");
   Snapshots found;
-  for (size_t i = 0; i < names.size(); ++i) {
-    found[std::move(names[i])] =
-        SnapshotOf(revisions.at(i), std::move(values.at(i)), ages_ms.at(i));
-    own.revision = std::max(own.revision, revisions[i]);
+  for (size_t i = 0; i + kFields <= fields.size(); i += kFields) {
+    const int64_t revision = FromBigEndian(fields[i + kRevision]);
+    found[std::move(fields[i + kName])] =
+        SnapshotOf(revision, std::move(fields[i + kValue]), FromBigEndian(fields[i + kAgeMs]));
+    registration_.revision = std::max(registration_.revision, revision);
   }
   return found;
 }
 
 void Exchange::Deliver(const Rows& row, bool listening) {
   const Requests batch = std::exchange(batch_, {});
-  Snapshots found = NoteProgress(row);
+  if (writing_) NoteSerial(row);
+  registration_.last_join = row.Int("last_join");
+  Snapshots found = NoteRecords(row);
   const bool audience = row.Bool("audience");
   if (std::exchange(audience_, audience) != audience) listener_.OnAudience(audience);
+  if (writing_) {
+    DeliverWrites(batch, row, found, listening);
+  } else {
+    DeliverReads(batch, row, found, listening);
+  }
+}
 
+void Exchange::DeliverWrites(const Requests& batch, const Rows& row, Snapshots& found,
+                             bool listening) {
   const std::vector<int64_t> results = row.IntArray("results");
-  for (size_t i = 0; i < batch.writes.size(); ++i) {
-    const Write& write = batch.writes[i];
-    const int64_t result = results.at(i);
-    registration_.revision = std::max(registration_.revision, result);
+  size_t i = 0;
+  for (const Write& write : batch.writes) {
+    const int64_t result = results.at(i++);
+    // A daemon does not notify itself of its own events.
+    if (listening && !write.change.news.empty()) Poll();
     // No row matches the removal of a record that does not exist.
     const bool was_absent = write.change.value.empty() && !write.change.expected.exists();
     if (result == kPinned) {
@@ -181,13 +211,20 @@ void Exchange::Deliver(const Rows& row, bool listening) {
       write.on_reply({.now = {.version = {.revision = write.change.value.empty() ? 0 : result}}});
     }
   }
+}
+
+void Exchange::DeliverReads(const Requests& batch, const Rows& row, Snapshots& found,
+                            bool listening) {
   for (const Publication& publication : batch.publications) publication.on_reply({});
   for (const Lookup& lookup : batch.lookups) lookup.on_reply({.now = found[lookup.name]});
 
   const std::vector<std::string> notified = row.BytesArray("notified");
   for (const std::string& name : notified) {
-    const auto watch = watched_.find(name);
-    if (watch != watched_.end()) listener_.OnRecordChanged(KeyName(watch->second), found[name]);
+    if (watched_.contains(name)) {
+      listener_.OnRecordChanged(KeyOfRow(name), found[name]);
+    } else {
+      listener_.OnRecordWanted(KeyOfRow(name));
+    }
   }
   std::vector<std::string> events = row.BytesArray("events");
   const std::vector<int64_t> revisions = row.IntArray("event_revisions");

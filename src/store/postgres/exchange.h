@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Collects a daemon's reads and writes into batches for holdfast.exchange (sql/exchange.sql), and
-// hands out the results. One batch is in flight at a time, so results come in the order in which
-// they were true. Pure: no connection, no clock.
+// Collects a daemon's requests into batches (sql/exchange.sql), and hands out the results. Batches
+// of writes and of reads take turns. One is in flight at a time, so results come in the order in
+// which they were true. Pure: no connection, no clock.
 #pragma once
 
-#include <deque>
+#include <list>
 #include <optional>
 #include <string>
 #include <vector>
@@ -32,14 +32,16 @@ class Exchange {
   void Read(const KeyName& name, versioned::OnReply on_reply);
   void Watch(const KeyName& name, versioned::OnReply on_reply);
   void Unwatch(const KeyName& name);
-  // Asks for a batch even if it is empty, to fetch the inbox.
+  // Asks for a batch of reads even if it is empty, to fetch the inbox.
   void Poll() { poll_ = true; }
-  // Asks for a durable batch, to stay registered.
+  // Asks for a batch of writes even if it is empty, to stay registered.
   void Touch() { touch_ = true; }
 
-  bool has_work() const;
+  bool has_work() const { return has_writes() || has_reads(); }
   // Begins a batch. Deliver, Refuse or Reset ends it.
   Statement TakeBatch(int64_t unix_ms);
+  // Whether the batch that began last is one of writes.
+  bool is_writing() const { return writing_; }
   // `listening`: whether the listener wants watch events.
   void Deliver(const Rows& row, bool listening);
   // A watch that is refused leaves the store blind, so such a batch needs a new connection.
@@ -65,26 +67,34 @@ class Exchange {
     versioned::OnReply on_reply;
   };
   struct Requests {
-    std::deque<Write> writes;
-    std::deque<Publication> publications;
-    std::deque<Lookup> lookups;
+    std::list<Write> writes;
+    std::list<Publication> publications;
+    std::list<Lookup> lookups;
     absl::flat_hash_set<std::string> unwatched;
   };
   using Snapshots = absl::flat_hash_map<std::string, versioned::Snapshot>;
 
-  void FillBatch();
-  Snapshots NoteProgress(const Rows& row);
+  bool has_writes() const { return touch_ || !queued_.writes.empty(); }
+  bool has_reads() const;
+  Statement TakeWrites(int64_t unix_ms);
+  Statement TakeReads();
+  void NoteSerial(const Rows& row);
+  Snapshots NoteRecords(const Rows& row);
+  void DeliverWrites(const Requests& batch, const Rows& row, Snapshots& found, bool listening);
+  void DeliverReads(const Requests& batch, const Rows& row, Snapshots& found, bool listening);
   static void Fail(const Requests& requests, const StoreFailure& failure);
 
-  const std::string sql_;
+  const std::string write_sql_;
+  const std::string read_sql_;
   Registration& registration_;
   versioned::ServiceListener& listener_;
   Requests queued_;
   Requests batch_;
-  absl::flat_hash_map<std::string, KeyName> watched_;  // by row name
-  std::optional<bool> audience_;                       // as the listener knows it
+  absl::flat_hash_set<std::string> watched_;
+  std::optional<bool> audience_;  // as the listener knows it
   bool poll_ = false;
   bool touch_ = false;
+  bool writing_ = false;
 };
 
 }  // namespace holdfast::postgres

@@ -47,7 +47,7 @@ std::string EndOfPrefix(std::string prefix) {
   return prefix;
 }
 
-versioned::Page PageOf(const std::string& ns, const absl::StatusOr<Rows>& rows) {
+versioned::Page PageOf(const absl::StatusOr<Rows>& rows) {
   versioned::Page page;
   if (!rows.ok()) {
     page.failed = true;
@@ -56,7 +56,7 @@ versioned::Page PageOf(const std::string& ns, const absl::StatusOr<Rows>& rows) 
   }
   for (int i = 0; i < rows->size(); ++i) {
     page.records.emplace_back(
-        KeyName{ns, rows->Bytes("name", i).substr(ns.size() + 1)},
+        KeyOfRow(rows->Bytes("name", i)),
         SnapshotOf(rows->Int("revision", i), rows->Bytes("value", i), rows->Int("age_ms", i)));
   }
   if (page.records.size() == limits::kKeysPerListStep) {
@@ -150,7 +150,6 @@ class PostgresService final : public versioned::RecordService {
   absl::Duration reconnect_pause_ = kFirstReconnectPause;
   Running running_ = Running::kNothing;
   bool batch_is_next_ = false;  // batches and queries take turns
-  bool pooled_ = false;
   bool told_of_pooler_ = false;
   bool data_lost_ = false;  // and the listener does not know yet
   bool waiting_ = false;
@@ -201,7 +200,6 @@ void PostgresService::OnSession(absl::StatusOr<Session> session, bool recent) {
   if (!session.ok()) return GoDown(std::string(session.status().message()));
   registration_ = session->registration;
   data_lost_ = data_lost_ || (!session->intact && recent);
-  pooled_ = session->pooled;
   last_write_ = Now();
   if (session->must_wait) usable_at_ = Now() + kJoinDelay;
   server_ = absl::StrCat("PostgreSQL at ", session->connection->server());
@@ -219,7 +217,8 @@ void PostgresService::OnSession(absl::StatusOr<Session> session, bool recent) {
 void PostgresService::GoUp() {
   FailAll();
   up_ = true;
-  if (pooled_ && !std::exchange(told_of_pooler_, true) && options_.log_info != nullptr) {
+  if (registration_.pooled && !std::exchange(told_of_pooler_, true) &&
+      options_.log_info != nullptr) {
     options_.log_info(
         absl::StrCat(server_,
                      " is behind a connection pooler, where LISTEN is unreliable; waiters "
@@ -279,23 +278,22 @@ void PostgresService::OnResult(const absl::StatusOr<Rows>& rows) {
         server_, ": ", rows.status().message(),
         stalled && registration_.synchronous ? "; check that a synchronous standby is connected"
                                              : "",
-        stalled && pooled_ ? "; check that the pooler has a free connection" : ""));
+        stalled && registration_.pooled ? "; check that the pooler has a free connection" : ""));
   }
   if (connection_->connection().TakeNotification()) exchange_->Poll();
   batch_is_next_ = running_ == Running::kQuery;
+  if (running_ == Running::kBatch && !exchange_->is_writing()) ArmPoll();
   if (running_ == Running::kQuery) {
     const Query query = std::move(queries_.front());
     queries_.pop_front();
     query.on_rows(rows);
   } else if (refused) {
     exchange_->Refuse(FailureOf(rows.status()));
-    ArmPoll();
   } else {
-    if (registration_.serial > registration_.acked) last_write_ = Now();
+    if (exchange_->is_writing()) last_write_ = Now();
     last_batch_ = Now();
     reconnect_pause_ = kFirstReconnectPause;
     exchange_->Deliver(*rows, listening_);
-    ArmPoll();
     if (Now() - last_write_ > kTouchInterval) exchange_->Touch();
     if (Now() >= next_sweep_) Sweep();
   }
@@ -311,11 +309,11 @@ void PostgresService::OnTimer() {
 }
 
 void PostgresService::ArmPoll() {
-  if (up_) timer_->Start(pooled_ && (waiting_ || listening_) ? kBusyPoll : kIdlePoll);
+  if (up_) timer_->Start(registration_.pooled && (waiting_ || listening_) ? kBusyPoll : kIdlePoll);
 }
 
 void PostgresService::SetWaiting(bool waiting) {
-  if (!std::exchange(waiting_, waiting) && waiting && pooled_) ArmPoll();
+  if (!std::exchange(waiting_, waiting) && waiting && registration_.pooled) ArmPoll();
 }
 
 void PostgresService::Sweep() {
@@ -330,7 +328,7 @@ void PostgresService::List(const std::string& ns, const std::string& prefix,
                            const std::string& cursor,
                            std::function<void(versioned::Page)> on_page) {
   const std::string first = RowName({ns, prefix});
-  Ask([ns, on_page = std::move(on_page)](const auto& rows) { on_page(PageOf(ns, rows)); },
+  Ask([on_page = std::move(on_page)](const auto& rows) { on_page(PageOf(rows)); },
       "SELECT name, revision, value, holdfast.age_ms(written_at) FROM holdfast.records "
       "WHERE name >= $1 AND name < $2 AND revision <> 0 ORDER BY name LIMIT $3",
       cursor.empty() ? first : RowName({ns, cursor}) + '\0', EndOfPrefix(first),

@@ -41,6 +41,7 @@ absl::Status PrepareDirect(Connection& connection, int64_t daemon) {
   // Without keepalives, the server keeps the connection of a vanished daemon for two hours.
   const Statement settings(
       "SELECT set_config('lock_timeout', '2s', false), "
+      "set_config('default_transaction_isolation', 'read committed', false), "
       "set_config('tcp_keepalives_idle', '10', false), "
       "set_config('tcp_keepalives_interval', '5', false), "
       "set_config('tcp_user_timeout', '30000', false)");
@@ -48,6 +49,15 @@ absl::Status PrepareDirect(Connection& connection, int64_t daemon) {
   if (!status.ok()) return status;
   return connection.Run(Statement(absl::StrCat("LISTEN holdfast_", daemon)), kResponseTimeout)
       .status();
+}
+
+// More session state, for which the schema must exist.
+absl::Status PrepareBatches(Connection& connection, const std::string& schema) {
+  const Statement configure(InSchema("SELECT holdfast.configure(false)", schema));
+  absl::Status status = connection.Run(configure, kResponseTimeout).status();
+  if (status.ok()) status = connection.Prepare(WriteBatchCall(schema), kResponseTimeout);
+  if (status.ok()) status = connection.Prepare(ReadBatchCall(schema), kResponseTimeout);
+  return status;
 }
 
 absl::Status Register(const std::string& schema, bool recent, Session& session) {
@@ -59,12 +69,11 @@ absl::Status Register(const std::string& schema, bool recent, Session& session) 
   if (!facts.ok()) return facts.status();
   if (facts->standby) return absl::UnavailableError("it is a standby, not the primary");
   if (facts->read_only) return absl::UnavailableError("default_transaction_read_only is on");
-  session.pooled = facts->pooled;
   Registration& known = session.registration;
-  absl::Status status = session.pooled ? absl::OkStatus() : PrepareDirect(connection, known.daemon);
+  known.pooled = facts->pooled;
+  absl::Status status = known.pooled ? absl::OkStatus() : PrepareDirect(connection, known.daemon);
   if (status.ok()) status = PrepareSchema(connection, schema, facts->has_schema);
-  if (status.ok() && !session.pooled)
-    status = connection.Prepare(ExchangeCall(schema), kResponseTimeout);
+  if (status.ok() && !known.pooled) status = PrepareBatches(connection, schema);
   if (!status.ok()) return status;
 
   const absl::StatusOr<Rows> row = connection.Run(
@@ -94,6 +103,11 @@ absl::Status Register(const std::string& schema, bool recent, Session& session) 
 
 std::string RowName(const KeyName& name) {
   return absl::StrCat(name.ns, absl::string_view("\0", 1), name.key);
+}
+
+KeyName KeyOfRow(absl::string_view name) {
+  const size_t end = name.find('\0');
+  return {std::string(name.substr(0, end)), std::string(name.substr(end + 1))};
 }
 
 absl::StatusOr<ServerFacts> ReadServerFacts(Connection& connection, const std::string& schema,

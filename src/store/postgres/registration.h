@@ -18,8 +18,9 @@ namespace holdfast::postgres {
 // A connection that takes longer for a statement is given up.
 inline constexpr absl::Duration kResponseTimeout = absl::Seconds(3);
 
-// The primary key of a record.
+// The primary key of a record, and back.
 std::string RowName(const KeyName& name);
+KeyName KeyOfRow(absl::string_view name);
 
 // What a daemon knows of its own part in the data. The next server is checked against it.
 struct Registration {
@@ -35,12 +36,12 @@ struct Registration {
   int64_t last_join = 0;     // of any daemon
   int64_t revision = 0;      // the greatest that it has seen
   bool synchronous = false;  // commits have waited for a standby since before `acked`
+  bool pooled = false;       // its connection keeps no session state, and gets no notifications
 };
 
 struct Session {
   std::unique_ptr<Connection> connection;
   Registration registration;
-  bool pooled = false;     // it gets no notifications
   bool intact = false;     // the server has all that the daemon wrote and saw
   bool must_wait = false;  // other daemons have yet to see that this one has joined
 };

@@ -18,8 +18,8 @@ std::string Identifier(const std::string& schema) {
 
 std::string Definitions(const std::string& schema) {
   std::string text;
-  for (const std::string_view file :
-       {sql::kTables, sql::kAssertHeld, sql::kExchange, sql::kRegistry}) {
+  for (const std::string_view file : {sql::kTables, sql::kAssertHeld, sql::kExchange, sql::kRecords,
+                                      sql::kInbox, sql::kRegistry}) {
     text.append(file.substr(file.find('\n')));  // without the licence line
   }
   // So that an application's role needs nothing but EXECUTE on assert_held.
@@ -33,8 +33,12 @@ std::string InSchema(absl::string_view sql, const std::string& schema) {
   return absl::StrReplaceAll(sql, {{"holdfast.", absl::StrCat(Identifier(schema), ".")}});
 }
 
-std::string ExchangeCall(const std::string& schema) {
-  return InSchema(CallText("holdfast.exchange", /*inputs=*/24, /*outputs=*/11), schema);
+std::string WriteBatchCall(const std::string& schema) {
+  return InSchema(CallText("holdfast.write_batch", /*inputs=*/18, /*outputs=*/5), schema);
+}
+
+std::string ReadBatchCall(const std::string& schema) {
+  return InSchema(CallText("holdfast.read_batch", /*inputs=*/10, /*outputs=*/6), schema);
 }
 
 std::string SchemaScript(const std::string& schema) {

@@ -22,7 +22,8 @@ std::string SchemaScript(const std::string& schema);
 // One statement that creates it unless it exists. Any number of daemons may run it at once.
 std::string CreateSchemaStatement(const std::string& schema);
 
-// The statement that carries a daemon's batches (sql/exchange.sql).
-std::string ExchangeCall(const std::string& schema);
+// The statements that carry a daemon's batches (sql/exchange.sql).
+std::string WriteBatchCall(const std::string& schema);
+std::string ReadBatchCall(const std::string& schema);
 
 }  // namespace holdfast::postgres

@@ -2,6 +2,7 @@
 #include "src/store/postgres/statement.h"
 
 #include <algorithm>
+#include <array>
 
 #include "absl/strings/str_cat.h"
 
@@ -16,30 +17,32 @@ constexpr Oid kByteaArray = 1001;
 constexpr Oid kBigintArray = 1016;
 
 constexpr int kBinary = 1;
-// Dimensions, whether any element is NULL, the elements' type, their number, and the first index.
-constexpr size_t kArrayHeaderBytes = 20;
+// The number of dimensions, whether any element is NULL, and the elements' type.
+constexpr size_t kArrayHeaderBytes = 12;
+// Its length and its first index.
+constexpr size_t kDimensionBytes = 8;
 
-std::string BigEndian(uint64_t value, size_t bytes) {
-  std::string out(bytes, '\0');
-  for (size_t i = bytes; i-- > 0; value >>= 8) out[i] = static_cast<char>(value & 0xff);
-  return out;
-}
-
-int64_t FromBigEndian(absl::string_view bytes) {
-  uint64_t value = 0;
-  for (const char byte : bytes) value = value << 8 | static_cast<unsigned char>(byte);
-  return static_cast<int64_t>(value);
+template <size_t kBytes>
+void AppendBigEndian(uint64_t value, std::string& out) {
+  std::array<char, kBytes> bytes;
+  for (size_t i = kBytes; i-- > 0; value >>= 8) bytes[i] = static_cast<char>(value & 0xff);
+  out.append(bytes.data(), kBytes);
 }
 
 std::string ArrayHeader(Oid element, size_t size) {
-  return BigEndian(1, 4) + BigEndian(0, 4) + BigEndian(element, 4) + BigEndian(size, 4) +
-         BigEndian(1, 4);
+  std::string header;
+  header.reserve(kArrayHeaderBytes + kDimensionBytes + 12 * size);
+  for (const uint64_t field : std::array<uint64_t, 5>{1, 0, element, size, 1}) {
+    AppendBigEndian<4>(field, header);
+  }
+  return header;
 }
 
-// An empty array has a shorter header, and no elements.
+// Row by row, if it has two dimensions.
 std::vector<absl::string_view> ElementsOf(absl::string_view array) {
   std::vector<absl::string_view> elements;
-  array.remove_prefix(std::min(kArrayHeaderBytes, array.size()));
+  const auto dimensions = static_cast<size_t>(FromBigEndian(array.substr(0, 4)));
+  array.remove_prefix(std::min(kArrayHeaderBytes + dimensions * kDimensionBytes, array.size()));
   while (array.size() >= 4) {
     const auto length = static_cast<int32_t>(FromBigEndian(array.substr(0, 4)));  // -1: NULL
     elements.push_back(array.substr(4, static_cast<size_t>(std::max(length, 0))));
@@ -49,6 +52,12 @@ std::vector<absl::string_view> ElementsOf(absl::string_view array) {
 }
 
 }  // namespace
+
+int64_t FromBigEndian(absl::string_view bytes) {
+  uint64_t value = 0;
+  for (const char byte : bytes) value = value << 8 | static_cast<unsigned char>(byte);
+  return static_cast<int64_t>(value);
+}
 
 std::string CallText(absl::string_view procedure, int inputs, int outputs) {
   std::string text = absl::StrCat("CALL ", procedure, "($1");
@@ -76,12 +85,12 @@ bool Statement::SendOn(PGconn* connection, const char* prepared) const {
 
 void Statement::Add(bool value) {
   types_.push_back(kBool);
-  values_.push_back(BigEndian(value ? 1 : 0, 1));
+  AppendBigEndian<1>(value ? 1 : 0, values_.emplace_back());
 }
 
 void Statement::Add(int64_t value) {
   types_.push_back(kBigint);
-  values_.push_back(BigEndian(static_cast<uint64_t>(value), 8));
+  AppendBigEndian<8>(static_cast<uint64_t>(value), values_.emplace_back());
 }
 
 void Statement::Add(const std::string& value) {
@@ -93,14 +102,18 @@ void Statement::Add(const std::vector<int64_t>& values) {
   types_.push_back(kBigintArray);
   std::string& array = values_.emplace_back(ArrayHeader(kBigint, values.size()));
   for (const int64_t value : values) {
-    array.append(BigEndian(8, 4)).append(BigEndian(static_cast<uint64_t>(value), 8));
+    AppendBigEndian<4>(8, array);
+    AppendBigEndian<8>(static_cast<uint64_t>(value), array);
   }
 }
 
-void Statement::Add(const std::vector<std::string>& values) {
+void Statement::Add(const std::vector<absl::string_view>& values) {
   types_.push_back(kByteaArray);
   std::string& array = values_.emplace_back(ArrayHeader(kBytea, values.size()));
-  for (const std::string& value : values) array.append(BigEndian(value.size(), 4)).append(value);
+  for (const absl::string_view value : values) {
+    AppendBigEndian<4>(value.size(), array);
+    array.append(value.data(), value.size());
+  }
 }
 
 absl::string_view Rows::Value(const char* column, int row) const {

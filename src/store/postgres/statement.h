@@ -35,7 +35,7 @@ class Statement {
   void Add(int64_t value);
   void Add(const std::string& value);
   void Add(const std::vector<int64_t>& values);
-  void Add(const std::vector<std::string>& values);
+  void Add(const std::vector<absl::string_view>& values);
 
   std::string sql_;
   std::vector<Oid> types_;
@@ -44,6 +44,9 @@ class Statement {
 
 // "CALL procedure($1, $2, NULL)" for two inputs and one output.
 std::string CallText(absl::string_view procedure, int inputs, int outputs);
+
+// Decodes an integer of up to eight bytes, such as the result of int8send.
+int64_t FromBigEndian(absl::string_view bytes);
 
 // A NULL or a missing value reads as 0, false or empty.
 class Rows {
@@ -57,6 +60,7 @@ class Rows {
   // Of bytea or text.
   std::string Bytes(const char* column, int row = 0) const;
   std::vector<int64_t> IntArray(const char* column) const;
+  // Row by row, if it has two dimensions.
   std::vector<std::string> BytesArray(const char* column) const;
 
  private:

@@ -131,6 +131,9 @@ class ServiceListener {
   virtual void OnServiceDown(const std::string& detail) = 0;
   // A record that is watched changed, maybe more than once; maybe by this service's own requests.
   virtual void OnRecordChanged(const KeyName& name, Snapshot now) = 0;
+  // A hint from some services: another daemon has begun to watch a record to which this one added
+  // the newest owner, and which it does not watch. It may come late, twice or never.
+  virtual void OnRecordWanted(const KeyName& /*name*/) {}
   // `revision`: of the write that they came with, or any.
   virtual void OnNews(std::string news, int64_t revision) = 0;
   virtual void OnNewsMissed() = 0;

@@ -221,6 +221,12 @@ void VersionedStore::OnRecordChanged(const KeyName& name, Snapshot now) {
   desks_.PutAside(*found);
 }
 
+// With a watch, the release finds the waiter in the known state, and does not conflict first.
+void VersionedStore::OnRecordWanted(const KeyName& name) {
+  Desk* const found = desks_.Find(name);
+  if (found != nullptr && found->idle() && !found->granted.empty()) worker_.WatchRecord(*found);
+}
+
 void VersionedStore::OnNewsMissed() { Tell(StoreEvent::Kind::kNewsMissed, ""); }
 
 void VersionedStore::OnAudience(bool listening) {

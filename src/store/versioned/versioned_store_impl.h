@@ -35,6 +35,7 @@ class VersionedStore final : public Store, public ServiceListener {
   void OnServiceUp(const std::string& detail) override;
   void OnServiceDown(const std::string& detail) override;
   void OnRecordChanged(const KeyName& name, Snapshot now) override;
+  void OnRecordWanted(const KeyName& name) override;
   void OnNews(std::string news, int64_t revision) override { watch_.OnNews(news, revision); }
   void OnNewsMissed() override;
   void OnAudience(bool listening) override;

@@ -146,7 +146,7 @@ BEGIN
   COMMIT AND CHAIN;
 
   IF s.parent IS NOT NULL AND cardinality(s.awaited) = 0 THEN
-    PERFORM holdfast.announce(p_daemon, ARRAY[holdfast.grace_name()], false);
+    PERFORM holdfast.notify_watchers(p_daemon, ARRAY[holdfast.grace_name()]);
   END IF;
   incarnation := s.incarnation;
   timeline := here.timeline;
@@ -180,7 +180,7 @@ BEGIN
   expired := ARRAY(SELECT name FROM holdfast.records WHERE expires_at < earlier - interval '1 s'
     LIMIT 5000 FOR UPDATE SKIP LOCKED);
   DELETE FROM holdfast.records WHERE name = ANY (expired);
-  PERFORM holdfast.announce(0, expired, false);
+  PERFORM holdfast.notify_watchers(0, expired);
 
   WITH silent AS (
     DELETE FROM holdfast.daemons

@@ -12,7 +12,8 @@ CREATE TABLE holdfast.records (
   tokens bigint[] NOT NULL,      -- of the owners; 1 to 15 stand for tokens that this revision made
   leases_ms bigint[] NOT NULL,   -- of each token, from written_at
   written_at timestamptz NOT NULL,
-  expires_at timestamptz NOT NULL
+  expires_at timestamptz NOT NULL,
+  grantor bigint                 -- the daemon that added the newest owner
 ) WITH (fillfactor = 50, autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000);
 
 -- One row. An incarnation is one lifetime of the data; a promotion or a restore begins a new one.
