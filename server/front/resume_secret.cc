@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/front/resume_secret.h"
 
+#include <openssl/evp.h>
 #include <openssl/sha.h>
 
 #include <algorithm>
 #include <array>
+#include <cstdlib>
 #include <utility>
 
 #include "absl/hash/hash.h"
@@ -24,8 +26,12 @@ constexpr size_t kDigestBytes = 18;  // 24 characters
 constexpr uint32_t kEpochSpread = uint32_t{1} << 24;
 
 std::string Sha256Of(absl::string_view text) {
+  // Each acquire needs a digest, and SHA256() would look the algorithm up each time.
+  static const EVP_MD* const algorithm = EVP_MD_fetch(nullptr, "SHA256", nullptr);
   std::array<unsigned char, SHA256_DIGEST_LENGTH> digest;
-  SHA256(reinterpret_cast<const unsigned char*>(text.data()), text.size(), digest.data());
+  if (EVP_Digest(text.data(), text.size(), digest.data(), nullptr, algorithm, nullptr) != 1) {
+    std::abort();  // without SHA-256, owners would not be unique
+  }
   return {digest.begin(), digest.end()};
 }
 

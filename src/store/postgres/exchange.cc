@@ -30,8 +30,8 @@ void MoveSome(std::list<Request>& from, std::list<Request>& to, Size size_of) {
 }
 
 int64_t CeilMillis(absl::Duration duration) {
-  return absl::ToInt64Milliseconds(
-      absl::Ceil(std::clamp(duration, absl::ZeroDuration(), kLongestKeep), absl::Milliseconds(1)));
+  return absl::ToInt64Milliseconds(std::clamp(duration, absl::ZeroDuration(), kLongestKeep) +
+                                   absl::Nanoseconds(999'999));
 }
 
 // The writes of a batch, as the arguments of holdfast.write_batch. It refers to their text.

@@ -8,7 +8,6 @@
 // Threading: none.
 #pragma once
 
-#include <deque>
 #include <functional>
 #include <string>
 #include <vector>
@@ -25,7 +24,7 @@ class KeyLines {
  public:
   // As whoever keeps them elsewhere has it.
   using Standing = table::Standing;
-  using Line = std::deque<Standing>;
+  using Line = std::vector<Standing>;
 
   // The daemon lives.
   void Beat(const SharedText& daemon, BootTime now) { heard_[daemon] = {now, false}; }
