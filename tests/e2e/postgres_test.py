@@ -7,6 +7,8 @@ import pathlib
 import shutil
 import signal
 import subprocess
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 
 import pytest
@@ -95,10 +97,13 @@ def test_a_role_that_owns_only_its_schema_creates_the_rest(server, schema, stack
     assert client.is_granted("k")
 
 
-def test_a_roles_defaults_do_not_matter(server, schema, stack):
-    server.sql("CREATE ROLE odd LOGIN SUPERUSER; ALTER ROLE odd SET default_transaction_isolation = serializable; "
-               "ALTER ROLE odd SET search_path = ''; ALTER ROLE odd SET bytea_output = escape; ALTER ROLE odd SET client_encoding = latin1")
-    first, second = (start(stack, url_of(server, user="odd", query=f"schema={schema}"))[1] for _ in range(2))
+@pytest.mark.parametrize("pooled", [False, True])
+def test_a_roles_defaults_do_not_matter(stack, pooled):
+    server = stack.enter_context(PostgresServer())
+    for setting in ("default_transaction_isolation = serializable", "search_path = ''", "bytea_output = escape", "client_encoding = latin1"):
+        server.sql(f"ALTER ROLE holdfast SET {setting}")
+    url = url_of(stack.enter_context(PgBouncer(server)) if pooled else server)
+    first, second = (start(stack, url)[1] for _ in range(2))
     assert hands_over(first, second)
     attempts = [client.begin_acquire(f"k{number}") for number in range(100) for client in (first, second)]
     assert [outcome(attempt.result()) for attempt in attempts].count("ACQUIRED") == 100
@@ -302,6 +307,24 @@ def test_a_pool_without_a_free_connection_is_named(server, schema, stack):
     for _ in range(PgBouncer.POOL_SIZE):
         stack.enter_context(closing(pooler.connect())).cursor().execute("SELECT")
     daemon.log.wait_for("check that the pooler has a free connection", 30)
+
+
+def test_behind_pgbouncer_a_daemon_that_keeps_writing_still_polls(server, schema, stack):
+    pooler = stack.enter_context(PgBouncer(server))
+    (_, first), (_, second) = (start(stack, url_of(pooler, query=f"schema={schema}")) for _ in range(2))
+    renewed, done = second.acquire("renewed"), threading.Event()
+
+    def keep_renewing():
+        while not done.is_set():
+            second.renew(renewed)
+
+    with ThreadPoolExecutor() as threads:
+        writer = threads.submit(keep_renewing)
+        try:
+            assert hands_over(first, second)
+        finally:
+            done.set()
+        writer.result()
 
 
 def test_behind_pgbouncer_waiters_poll_and_no_session_state_is_left(server, schema, stack):

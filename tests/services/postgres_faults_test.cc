@@ -60,7 +60,7 @@ class PostgresFaults : public ::testing::Test {
 TEST_F(PostgresFaults, NothingIsLostOrDoneTwiceInACrash) {
   Sql("ALTER ROLE holdfast SET synchronous_commit = off");
   const auto client = Connect(server_->url());
-  std::vector<std::unique_ptr<Counter>> counters(32);
+  std::vector<std::unique_ptr<Counter>> counters(300);  // more than one batch takes
   for (size_t i = 0; i < counters.size(); ++i) {
     counters[i] = std::make_unique<Counter>(client.get(), absl::StrCat("k", i));
   }
@@ -131,6 +131,55 @@ TEST_F(PostgresFaults, AQueuedWriteWithoutEventsIsRefusedOnceAnotherDaemonListen
   writer->service().Flush();
   EXPECT_EQ(writer->Commit("k", {}, "1").kind, Kind::kConflict);
   EXPECT_EQ(writer->Commit("k", {}, "1", "created").kind, Kind::kDone);
+}
+
+TEST_F(PostgresFaults, AReadIsAnsweredBetweenFullBatchesOfWrites) {
+  const auto client = Connect(server_->url());
+  ASSERT_EQ(client->Commit("read", {}, "found").kind, Kind::kDone);
+  std::vector<std::unique_ptr<Counter>> counters(600);
+  for (size_t i = 0; i < counters.size(); ++i) {
+    counters[i] = std::make_unique<Counter>(client.get(), absl::StrCat("k", i));
+    counters[i]->Go();
+  }
+  for (int i = 0; i < 10; ++i) ASSERT_EQ(client->Read("read").now.value, "found");
+  for (const auto& counter : counters) counter->Stop();
+  ASSERT_TRUE(loop_.RunUntil([&] { return std::ranges::all_of(counters, &Counter::idle); }));
+  for (size_t i = 0; i < counters.size(); ++i) {
+    EXPECT_EQ(counters[i]->fault(), "");
+    EXPECT_EQ(client->Read(absl::StrCat("k", i)).now.value, absl::StrCat(counters[i]->count()));
+  }
+}
+
+TEST_F(PostgresFaults, AWriteIsAnsweredWhileReadsKeepComing) {
+  std::function<void()> read;
+  const auto client = Connect(server_->url());
+  read = [&] {
+    client->service().Read({"default", "read"}, [&](const versioned::Reply& reply) {
+      if (reply.kind == Kind::kDone) read();
+    });
+  };
+  read();
+  EXPECT_EQ(client->Commit("k", {}, "1").kind, Kind::kDone);
+}
+
+TEST_F(PostgresFaults, OnlyTheDaemonThatGrantedAKeyIsToldOfANewWatcher) {
+  const auto holder = Connect(server_->url());
+  const auto other = Connect(server_->url());
+  const auto waiter = Connect(server_->url());
+  const auto write = [](ServiceClient& client, const versioned::Version& expected) {
+    versioned::Change change{
+        .name = {"default", "k"}, .expected = expected, .value = "held", .keep = kTimeout};
+    change.owners = {{.token = 1, .lease = kTimeout}};
+    change.new_owner = !expected.exists();
+    return client.Ask([&](auto on_reply) { client.service().Commit(change, std::move(on_reply)); });
+  };
+  ASSERT_EQ(write(*other, write(*holder, {}).now.version).kind, Kind::kDone);
+  ASSERT_EQ(waiter->Watch("k").kind, Kind::kDone);
+  // A read also fetches the inbox.
+  for (ServiceClient* client : {holder.get(), other.get(), waiter.get()}) client->Read("unrelated");
+  EXPECT_THAT(holder->wanted, ::testing::ElementsAre("k"));
+  EXPECT_THAT(other->wanted, ::testing::IsEmpty());
+  EXPECT_THAT(waiter->wanted, ::testing::IsEmpty());
 }
 
 }  // namespace

@@ -61,6 +61,7 @@ class ServiceClient final : public versioned::ServiceListener {
   void OnRecordChanged(const KeyName& name, versioned::Snapshot now) override {
     changes.emplace_back(name.key, std::move(now));
   }
+  void OnRecordWanted(const KeyName& name) override { wanted.push_back(name.key); }
   void OnNews(std::string one, int64_t revision) override {
     news.push_back(std::move(one));
     news_revision = revision;
@@ -71,6 +72,7 @@ class ServiceClient final : public versioned::ServiceListener {
   bool up = false;
   std::string why_down;  // the last time
   std::vector<std::pair<std::string, versioned::Snapshot>> changes;
+  std::vector<std::string> wanted;
   std::vector<std::string> news;
   int64_t news_revision = 0;  // of the last
   int missed = 0;

@@ -115,6 +115,10 @@ void LocalService::Mend() {
   TellAudience();
 }
 
+void LocalService::Hint(const KeyName& name) {
+  if (up_) Say({.tell = [this, name] { listener_->OnRecordWanted(name); }, .fail = nullptr});
+}
+
 versioned::Snapshot LocalService::Look(const KeyName& name) const {
   const auto it = records_->records.find(name);
   if (it == records_->records.end()) return {.as_of = records_->revision};

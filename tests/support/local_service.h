@@ -65,6 +65,8 @@ class LocalService final : public versioned::RecordService {
   // The connection breaks: what is in flight fails, after it was carried out where `applied`.
   void Break(bool applied);
   void Mend();
+  // Sends ServiceListener::OnRecordWanted, whether or not there is a reason.
+  void Hint(const KeyName& name);
   bool up() const { return up_; }
   // The next changes are answered so, and not carried out.
   void Refuse(std::vector<StoreFailure> failures) { refusals_ = std::move(failures); }

@@ -110,6 +110,8 @@ class Schedule {
       daemon.service->AnswerSome(1 + Below(4));
     } else if (what < 710) {
       TogglePin(daemon, daemon.owners[Below(kOwners)]);
+    } else if (what < 730) {
+      daemon.service->Hint({"default", "k"});
     } else if (what < 930) {
       Act(daemon, daemon.owners[Below(kOwners)]);
     } else if (what < 970) {

@@ -171,6 +171,27 @@ TEST_F(VersionedStoreTest, WhoHoldsForAWhileHearsAtOnceThatAnotherDaemonEndsIt) 
   EXPECT_EQ(forced->hold_id, "hold");
 }
 
+TEST_F(VersionedStoreTest, AHintMakesOnlyAHolderWatchAndSavesItsReleaseAConflict) {
+  testing::FakeClock stopped;  // so that no hold is watched for its age
+  Daemon holder = NewDaemon(&stopped);
+  Ask<Granted>(holder, Take(Ref("owner")));
+  holder.service->Hint(kKey);
+  ASSERT_TRUE(loop_.RunUntil([&] { return holder.service->watches(kKey); }));
+  AcquireOp wait = Take(Ref("other", "hold-2"));
+  wait.attempt()->place = {"daemon-2", 1};
+  wait.attempt()->queue = QueueAction::kEnqueue;
+  const int64_t before = records_->revision;
+  Ask<Busy>(two_, wait);
+  ASSERT_GT(records_->revision, before) << "the waiter is in the record";
+  Ask<KeyReport>(holder, InspectOp{{"default", "unrelated"}});  // comes after the change
+  Ask<Released>(holder, Give(Ref("owner")));
+  EXPECT_EQ(holder.service->commits(), 2U);
+
+  holder.service->Hint(kKey);
+  for (int i = 0; i < 2; ++i) Ask<KeyReport>(holder, InspectOp{{"default", "unrelated"}});
+  EXPECT_FALSE(holder.service->watches(kKey));
+}
+
 TEST_F(VersionedStoreTest, ItsOwnReleaseIsNotTakenForAnothers) {
   Ask<Granted>(one_, Take(Ref("owner")));
   ASSERT_TRUE(loop_.RunUntil([&] { return one_.service->watches(kKey); }));
