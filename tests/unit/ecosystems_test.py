@@ -150,7 +150,8 @@ def test_a_language_that_is_an_argument_is_mandatory(tree):
     assert "suite go" in tree.ran
 
 
-@pytest.mark.parametrize("broken", ["tests/clients/go/task", "tests/clients/suite_test.py", "bin/go", "bin/shellcheck", "bin/luacheck"])
+@pytest.mark.parametrize("broken", ["tests/clients/go/task", "tests/clients/suite_test.py", "bin/go", "bin/shellcheck", "bin/luacheck",
+                                    "scripts/tidy"])
 def test_any_other_failure_stays_a_failure(tree, broken):
     tree.go_is("")
     assert tree.run(".ci/run")[0] == 0
