@@ -22,6 +22,7 @@ TABLES = """
                            locked_by varchar(255) NOT NULL);
     CREATE TABLE leases (name text PRIMARY KEY, owner text NOT NULL, until timestamptz NOT NULL);
     INSERT INTO leases VALUES ('commit', '', now())"""
+DEFAULT_SETTINGS = ("fsync = on", "shared_buffers = 128MB", "wal_keep_size = 0")  # PostgreSQL's own, which the tests change
 LOADS = ("holdfast", "shedlock", "leases", "commit", "local-handoff", "handoff")
 MOST_WARM_UPS = 20
 SLOWER_COMMIT_US = 4000  # as with a network disk, or a synchronous standby in another zone
@@ -60,11 +61,17 @@ def report_handoffs(commit, rounds):
         row(f"a handoff {name} ({millis:.2f} ms), in commits", f"{ratio:.2f}", "<= 3", ratio <= 3)
 
 
+def sidecar(server, name):
+    """A daemon that its client reaches on a Unix socket, as in a pod. It reaches the server over TCP, as the peers do."""
+    return Daemon(server.url, listen=f"unix://{server.folder}/{name}.sock")
+
+
 def compare(server, daemon, options):
     server.sql(TABLES)
     url = f"jdbc:postgresql://127.0.0.1:{server.port}/postgres?user=holdfast"
-    with Daemon(server.url) as other, subprocess.Popen(["java", "-cp", classpath(), HERE / "Peers.java", url, daemon.address, other.address],
-                                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as java:
+    client = ["java", "-cp", classpath(), HERE / "Peers.java", url, daemon.address]
+    with sidecar(server, "other") as other, subprocess.Popen([*client, other.address], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                                             text=True) as java:
         def measure(load, seconds=options.seconds):
             print(load, seconds, file=java.stdin, flush=True)
             return float(java.stdout.readline())
@@ -105,10 +112,10 @@ def renewals(server, daemon):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--rounds", type=int, default=9)
     parser.add_argument("--seconds", type=float, default=2, help="for each figure in each round")
     options = parser.parse_args()
-    with PostgresServer("fsync = on", "shared_buffers = 128MB") as server, Daemon(server.url) as daemon:
+    with PostgresServer(*DEFAULT_SETTINGS, wal_segment_mb=16) as server, sidecar(server, "first") as daemon:
         renewals(server, daemon)
         compare(server, daemon, options)
 

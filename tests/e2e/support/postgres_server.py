@@ -77,9 +77,10 @@ class _Endpoint:
 
 
 class PostgresServer(_Endpoint):
-    """A new primary, or a standby of `standby_of` that has caught up. `settings` are lines of postgresql.conf."""
+    """A new primary, or a standby of `standby_of` that has caught up. `settings` are lines of postgresql.conf. Small WAL
+    segments make it start faster, and checkpoint more often."""
 
-    def __init__(self, *settings, standby_of=None, port=None, name="standby"):
+    def __init__(self, *settings, standby_of=None, port=None, name="standby", wal_segment_mb=1):
         super().__init__(port)
         self.data, self.name = self.folder / "data", name
         if standby_of:
@@ -87,7 +88,8 @@ class PostgresServer(_Endpoint):
             (self.data / "postgresql.auto.conf").write_text(f"primary_conninfo = '{self._conninfo(standby_of)}'\n")
             (self.data / "standby.signal").touch()
         else:
-            self.run("initdb", "--no-sync", "--auth=trust", "--username=holdfast", "--locale=C", "--encoding=UTF8", "--wal-segsize=1", self.data)
+            self.run("initdb", "--no-sync", "--auth=trust", "--username=holdfast", "--locale=C", "--encoding=UTF8",
+                     f"--wal-segsize={wal_segment_mb}", self.data)
             # A killed process leaves its writes with the kernel, so nothing needs to reach the disk.
             settings = ("listen_addresses = '127.0.0.1'", "unix_socket_directories = ''", "fsync = off", "shared_buffers = 32MB",
                         "wal_keep_size = 256MB", "wal_retrieve_retry_interval = 100ms", *settings)
