@@ -104,6 +104,7 @@ def test_a_roles_defaults_do_not_matter(stack, pooled):
         server.sql(f"ALTER ROLE holdfast SET {setting}")
     url = url_of(stack.enter_context(PgBouncer(server)) if pooled else server)
     first, second = (start(stack, url)[1] for _ in range(2))
+    server.sql("ALTER TABLE holdfast.records ADD CHECK (current_setting('transaction_isolation') = 'read committed') NOT VALID")
     assert hands_over(first, second)
     attempts = [client.begin_acquire(f"k{number}") for number in range(100) for client in (first, second)]
     assert [outcome(attempt.result()) for attempt in attempts].count("ACQUIRED") == 100
