@@ -24,9 +24,12 @@ from support.sentinel_group import SentinelGroup
 from support.zookeeper_group import ZooKeeperGroup
 from support.waiting import boot_now, boot_to, until
 
-LEASE = 5  # longer than a failover, as in life
-LEASE_ACKED = 30  # and than a server that died takes to be a replica again: the sentinels wait 10 s
-LEASE_CONSENSUS = 15  # and than servers take to notice that one stands still
+LEASE = 5
+# A lock survives an outage of a little over half its lease. The sentinels need 2.5 to 3.5 s for a failover, and 2 to 3 s
+# more after each split vote.
+LEASE_STEADY = 15
+LEASE_ACKED = 30  # a dead server must also become a replica again: the sentinels wait 10 s
+LEASE_CONSENSUS = 15  # the other members must notice a stopped leader
 CONSENSUS = {"zookeeper": ZooKeeperGroup, "etcd": EtcdGroup}
 ENOUGH = 20  # faults under which what is bound to fail surely does
 
@@ -83,7 +86,7 @@ def kill_primaries(times, replications, unreplicated):
     for how in replications:
         lease = LEASE if how == "async" else LEASE_ACKED
         yield from suffer(f"Holdfast, {how}", lambda group, folder, r=how, l=lease: HoldfastSide(
-            [group.url] * 2, folder, l, f"--replication={r}"), fault, times).wrong(kept=0.99)
+            [group.url] * 2, folder, l, f"--replication={r}", steady_lease=LEASE_STEADY), fault, times).wrong(kept=0.99)
 
 
 def kill_leaders(times, store):
