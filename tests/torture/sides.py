@@ -21,14 +21,14 @@ class HoldfastSide:
     has_tokens = True
 
     def __init__(self, urls, folder, lease, *options, steady_lease=0):
-        self._longest = max(lease, steady_lease)
+        self._lease = lease
+        longest = max(lease, steady_lease)
         self._clock = WallClock(folder)
-        self._daemons = [Daemon(url, "--no-grace", f"--max-lease={self._longest}s", *options, env=self._clock.env)
-                         for url in urls]
+        self._daemons = [Daemon(url, "--no-grace", f"--max-lease={longest}s", *options, env=self._clock.env) for url in urls]
         self.witness = Witness()
         self._workers = [Workers(daemon.address, [key], 1, lease, 0.8 * lease, REST, self.witness)
                          for daemon in self._daemons for key in KEYS]
-        self._steady = [RawSession(daemon.address, lease=self._longest) for daemon in self._daemons for _ in range(STEADY)]
+        self._steady = [RawSession(daemon.address, lease=longest) for daemon in self._daemons for _ in range(STEADY)]
         self._held = [session.acquire(f"steady-{n}", max_hold=0) for n, session in enumerate(self._steady)]
 
     def jump_clock(self, by):
@@ -46,7 +46,7 @@ class HoldfastSide:
         for workers in self._workers:
             workers.stop()
         with UnaryClient(self._daemons[1].address) as client:
-            waiting = [client.begin_acquire(key, wait=3 * self._longest, timeout=4 * self._longest) for key in KEYS]
+            waiting = [client.begin_acquire(key, wait=3 * self._lease, timeout=4 * self._lease) for key in KEYS]
             return sum(not call.result().HasField("grant") for call in waiting)
 
     def stop(self):
