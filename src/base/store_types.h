@@ -80,10 +80,10 @@ struct Attempt {
 //  * Free: a new ownership with a new token, and a hold with `hold_id`.
 //  * Held by others: SHARED joins SHARED and gets its token. PERMIT joins while fewer owners than
 //    the limit hold, and gets a token of its own. Otherwise Busy; only the wait queue changes.
-//  * Nobody joins for kWriterPatience after a waiting EXCLUSIVE request was answered Busy.
-//  * A FIFO request does not get a free key while another daemon's entry is first in the queue.
-//    The key is reserved for that daemon (Released::handed_to), and the answer is Busy. Each
-//    daemon orders its own waiters, so entries are compared by daemon alone.
+//  * For kWriterPatience after a waiting EXCLUSIVE request was answered Busy, only a FIFO request
+//    whose entry is first in the queue joins.
+//  * A FIFO request neither takes nor joins a key while another daemon's entry is first. Busy names
+//    that daemon, and a free key is reserved for it. Each daemon orders its own waiters.
 struct Acquire : Attempt {
   // SHARED, on one server of a Redlock: nobody joins a new ownership until a quorum has agreed on
   // its token (RenewOp::agreed). Granted::more_fit says whether that has happened.
@@ -198,8 +198,8 @@ struct PassOnOp {
     kWriterGone,  // the EXCLUSIVE request that said that it waits does not any more
     kLeave,       // the place is given up, and so is that
     kLeaveAll,    // and every other of its daemon
-    kUnclaimed,   // its daemon was handed the key some time ago: where nobody has the key, it did
-                  // not claim it, and is passed over until its next sign of life
+    kUnclaimed,   // its daemon was handed the key some time ago. If it could still take or
+                  // join the key, it is passed over until its next sign of life
   };
   KeyName name;
   Place place;

@@ -41,6 +41,26 @@ class LineTest : public StoreTest {
     op.attempt()->queue = QueueAction::kDequeue;
     return op;
   }
+  AcquireOp Reader(const std::string& daemon, uint64_t number) {
+    AcquireOp op = Waiter(daemon, number);
+    op.mode = Mode::kShared;
+    return op;
+  }
+  // For one of two permits.
+  AcquireOp Permit(const std::string& daemon, uint64_t number) {
+    AcquireOp op = Waiter(daemon, number);
+    op.mode = Mode::kPermit;
+    op.limit = 2;
+    return op;
+  }
+  // Daemon a holds both permits, b and then c wait for one, and a releases one.
+  void FreeAPermitForTwoWaiters() {
+    Do<Granted>("a", Permit("a", 1));
+    Do<Granted>("a", Permit("a", 2));
+    Do<Busy>("b", Permit("b", 1));
+    Do<Busy>("c", Permit("c", 1));
+    Do<Released>("a", Release(Permit("a", 1).hold));
+  }
   template <typename T>
   T Do(const std::string& daemon, decltype(StoreRequest::op) op) {
     return As<T>(Daemon(daemon).Ask(std::move(op)));
@@ -284,6 +304,62 @@ TEST_P(LineTest, ReadersOfAllDaemonsAreToldWhenAReadingPhaseBegins) {
   Do<Granted>("b", read);
   EXPECT_TRUE(Woken("c", ""));
   Do<Granted>("c", other);
+}
+
+TEST_P(LineTest, AFreePermitGoesToTheFirstFifoWaiter) {
+  if (environment_->moves_keys()) GTEST_SKIP() << "a wake-up may come too late for a turn";
+  FreeAPermitForTwoWaiters();
+  const Busy busy = Do<Busy>("c", Permit("c", 1));
+  EXPECT_EQ(busy.handed_to, "b");
+  EXPECT_EQ(busy.free_in, kClaimTime);
+  EXPECT_EQ(Do<Busy>("a", Permit("a", 3)).handed_to, "b");
+  Do<Granted>("b", Permit("b", 1));
+  Do<Released>("b", Release(Permit("b", 1).hold));
+  EXPECT_EQ(Do<Busy>("a", Permit("a", 3)).handed_to, "c");
+  Do<Granted>("c", Permit("c", 1));
+}
+
+TEST_P(LineTest, AFreePermitGoesToABargingNewcomer) {
+  FreeAPermitForTwoWaiters();
+  Do<Granted>("a", Permit("a", 0));
+}
+
+TEST_P(LineTest, AFreePermitGoesToTheNextWaiterIfTheFirstLeaves) {
+  if (environment_->moves_keys()) GTEST_SKIP() << "a wake-up may come too late for a turn";
+  FreeAPermitForTwoWaiters();
+  Do<Busy>("c", Permit("c", 1));
+  Daemon("c").ForgetEvents();
+  PassOn("b", PassOnOp::Kind::kLeave, {"b", 1});
+  EXPECT_TRUE(Woken("c", ""));
+  Do<Granted>("c", Permit("c", 1));
+}
+
+TEST_P(LineTest, AFreePermitGoesToTheNextWaiterIfTheFirstDoesNotClaimIt) {
+  if (environment_->moves_keys()) GTEST_SKIP() << "a wake-up may come too late for a turn";
+  FreeAPermitForTwoWaiters();
+  Do<Busy>("c", Permit("c", 1));
+  Daemon("c").ForgetEvents();
+  PassOn("c", PassOnOp::Kind::kUnclaimed, {"b", 0});
+  EXPECT_TRUE(Woken("c", ""));
+  Do<Granted>("c", Permit("c", 1));
+}
+
+TEST_P(LineTest, FifoReadersJoinUpToTheFirstWriter) {
+  if (environment_->moves_keys()) GTEST_SKIP() << "a wake-up may come too late for a turn";
+  Take();
+  Do<Busy>("b", Reader("b", 1));
+  Do<Busy>("c", Reader("c", 1));
+  Wait("d", 1);
+  Do<Busy>("b", Reader("b", 2));
+  Give();
+  Do<Granted>("b", Reader("b", 1));
+  Do<Busy>("b", Reader("b", 2));  // although the writer has not yet seen the readers
+  Wait("d", 1);
+  Do<Granted>("c", Reader("c", 1));  // although it has now
+  PassOn("b", PassOnOp::Kind::kUnclaimed, {"d", 0});
+  Do<Busy>("b", Reader("b", 2));
+  Do<Released>("b", Release(Reader("b", 1).hold));
+  EXPECT_EQ(Do<Released>("c", Release(Reader("c", 1).hold)).handed_to, "d");
 }
 
 TEST_P(LineTest, TheOrderOfADaemonsOwnPlacesIsItsBusiness) {

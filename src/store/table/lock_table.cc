@@ -162,8 +162,8 @@ Result LockTable::Acquire(const AcquireOp& op, KeyRecord* record, BootTime now) 
   }
   if (record != nullptr) {
     if (HasOtherLimit(*record, op)) return ModeRefused{op.mode, record->limit};
-    const bool room = HasRoom(*record, op.mode) && record->writer_until <= now;
-    if (!room) return BusyOf(*record, op.mode, now);
+    if (!HasRoom(*record, op.mode)) return BusyOf(*record, op.mode, now);
+    if (auto busy = YieldToEarlier(op, *record, now)) return *std::move(busy);
   }
   if (now < grace_until_) return InGrace{.remaining = grace_until_ - now};
   return TakeNew(op, now);

@@ -136,6 +136,8 @@ class LockTable {
   void StandInLine(const AcquireOp& op, BootTime now);
   // What is to be done before a request for a key that nobody holds: nullopt where it may be taken.
   std::optional<Result> MindLine(const AcquireOp& op, KeyRecord*& record, BootTime now);
+  // For a request that has room beside the holders: Busy if another waiter must go first.
+  std::optional<Busy> YieldToEarlier(const AcquireOp& op, const KeyRecord& record, BootTime now);
   // The key is wholly free: keeps it for the first in line. Answers of that daemon; empty:
   // nobody's.
   SharedText HandOn(const KeyName& name, BootTime now);

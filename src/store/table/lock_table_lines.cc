@@ -55,20 +55,36 @@ std::optional<Result> LockTable::MindLine(const AcquireOp& op, KeyRecord*& recor
   return std::nullopt;
 }
 
+std::optional<Busy> LockTable::YieldToEarlier(const AcquireOp& op, const KeyRecord& record,
+                                              BootTime now) {
+  const Place& place = op.attempt()->place;
+  const bool ordered = place.number > 0 && now >= grace_until_;
+  const Place* const first = ordered ? lines_.First(op.hold.name, now) : nullptr;
+  if (first != nullptr && *first == place) return std::nullopt;  // a waiting writer came later
+  if (record.writer_until > now) return BusyOf(record, op.mode, now);
+  if (first == nullptr || first->daemon == place.daemon) return std::nullopt;
+  Busy busy = BusyOf(record, op.mode, now);
+  busy.handed_to = first->daemon;
+  busy.free_in = limits::kClaimTime;
+  return busy;
+}
+
 Result LockTable::Do(const PassOnOp& op, BootTime now) {
   const SharedText& daemon = op.place.daemon;
   if (no_locks_.contains(op.name)) return Released();
   KeyRecord* const record = Settle(op.name, now);
+  const bool has_room = record != nullptr && HasRoom(*record, record->mode);
+  const bool writer_waits = record != nullptr && record->writer_until > now;
   if (op.kind == PassOnOp::Kind::kUnclaimed) {
-    if (record == nullptr) lines_.PassOver(daemon);
-  } else if (op.kind == PassOnOp::Kind::kLeaveAll) {
-    lines_.LeaveAll(op.name, daemon);
-  } else if (op.kind == PassOnOp::Kind::kLeave) {
-    lines_.Leave(op.name, op.place);
-  }
-  if (record != nullptr && op.kind != PassOnOp::Kind::kUnclaimed && record->writer_until > now) {
-    record->writer_until = BootTime();
-    freed_.push_back({op.name, ""});
+    const Place* const first = has_room && !writer_waits ? lines_.First(op.name, now) : nullptr;
+    const bool blocks_joiners = first != nullptr && first->daemon == daemon;
+    if (record == nullptr || blocks_joiners) lines_.PassOver(daemon);
+    if (blocks_joiners) freed_.push_back({op.name, ""});
+  } else {
+    if (op.kind == PassOnOp::Kind::kLeaveAll) lines_.LeaveAll(op.name, daemon);
+    if (op.kind == PassOnOp::Kind::kLeave) lines_.Leave(op.name, op.place);
+    if (writer_waits) record->writer_until = BootTime();
+    if (writer_waits || has_room) freed_.push_back({op.name, ""});
   }
   const bool kept = record != nullptr && !daemon.empty() && record->reserved == daemon;
   if (kept && !lines_.HasAny(op.name, daemon)) EndReservation(op.name, now);

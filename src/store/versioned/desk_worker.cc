@@ -64,9 +64,17 @@ bool CanBeJoined(const KeyState& state, BootTime now) {
          table::HasRoom(*state.record, state.record->mode) && state.record->writer_until <= now;
 }
 
+// Whether an entry has left the wait queue, so that it may be another waiter's turn.
+bool HasAdvanced(const table::KeyLines::Line& before, const table::KeyLines::Line& after) {
+  const auto place = &table::Standing::place;
+  return std::ranges::mismatch(before, after, {}, place, place).in1 != before.end();
+}
+
 // Whether somebody who waits may get the key now, and could not before.
 bool IsWorthATry(const KeyState& before, const KeyState& after, BootTime now) {
   if (!after.record.has_value()) return true;
+  const bool has_room = table::HasRoom(*after.record, after.record->mode);
+  if (has_room && HasAdvanced(before.line, after.line)) return true;
   if (after.record->holds.empty()) return !after.record->reserved.empty();
   return CanBeJoined(after, now) &&
          (!CanBeJoined(before, now) || before.record->holds.size() != after.record->holds.size());

@@ -9,7 +9,8 @@ local reenter = require('reenter')
 local replies = require('replies')
 local save = require('save')
 
-local function refuse(call, lock, request)
+-- `first` is the daemon whose waiter may join instead.
+local function refuse(call, lock, request, first)
   -- Another program's lock is polled instead, because that program may count its fields.
   if request.queue >= QUEUE_WAIT and request.kind == OP_ACQUIRE and (lock.holds[1] or not lock.foreign) then
     if not lock.waits then redis.pcall('HSET', lock.key, FIELD_WAITS, '1') end
@@ -20,10 +21,20 @@ local function refuse(call, lock, request)
   end
   if lock.changed then save(call, lock) end -- after the marks, because it may let the key expire
   local needs_one = request.mode == MODE_PERMIT and lock.mode == MODE_PERMIT
-  local free_at = needs_one and modes.first_free(call, lock) or locks.ends(lock)
+  local free_at = first and call.now + CLAIM_TIME or needs_one and modes.first_free(call, lock) or locks.ends(lock)
   local holds = lock.unread and index.page(call, lock, MAX_HOLDERS, '') or lock.holds
   return {ANSWER_BUSY, free_at < NEVER and free_at - call.now or -1,
-    replies.holders(call, lock, holds, lock.foreign, MAX_HOLDERS), lock.mode, lock.reserved or ''}
+    replies.holders(call, lock, holds, lock.foreign, MAX_HOLDERS), lock.mode, first or lock.reserved or ''}
+end
+
+-- For a request that has room beside the holders.
+local function join(call, lock, request)
+  local first, place
+  if request.place then first, place = queue.first(call, lock.key) end
+  local is_next = first == call.daemon and place == request.place -- then a waiting writer came later
+  if not is_next and (lock.writer_until or 0) > call.now then return refuse(call, lock, request) end
+  if first and first ~= call.daemon then return refuse(call, lock, request, first) end
+  return grant.add(call, lock, request)
 end
 
 -- For an owner that does not hold the key.
@@ -39,8 +50,8 @@ local function take(call, lock, request)
   end
   if request.mode == MODE_EXCLUSIVE or request.mode ~= lock.mode then return refuse(call, lock, request) end
   if (request.limit or 0) ~= lock.limit then return {ANSWER_MODE_REFUSED, lock.mode, lock.limit} end
-  local joins = request.kind == OP_ACQUIRE and (lock.writer_until or 0) <= call.now and modes.has_room(lock)
-  return joins and grant.add(call, lock, request) or refuse(call, lock, request)
+  if request.kind == OP_ACQUIRE and modes.has_room(lock) then return join(call, lock, request) end
+  return refuse(call, lock, request)
 end
 
 return function(call, request)

@@ -40,16 +40,16 @@ local function scan(queue, most, visit)
   return seen - #dropped
 end
 
--- Returns the daemon whose turn it is, or nil. Entries of dead daemons are removed on the way.
+-- Returns the daemon whose turn it is and its entry's number, or nil. Entries of dead daemons are removed on the way.
 local function first(call, key)
-  local heard, found = {}, nil
-  scan(state.beside(call, PREFIX_QUEUE, key), 1000, function(daemon)
+  local heard, found, place = {}, nil, nil
+  scan(state.beside(call, PREFIX_QUEUE, key), 1000, function(daemon, number)
     heard[daemon] = heard[daemon] or tonumber(redis.call('HGET', call.alive, daemon)) or 0
     if math.abs(heard[daemon]) + DAEMON_SILENCE <= call.now then return 'drop' end
-    found = heard[daemon] > 0 and daemon or nil
+    if heard[daemon] > 0 then found, place = daemon, number end
     return found and 'stop'
   end)
-  return found
+  return found, place
 end
 
 -- Updates the queue for a grant. Returns whether another daemon is first in it now.
