@@ -112,3 +112,21 @@ def test_removing_an_emptied_shard_pauses_nothing(cluster, start):
     cluster.remove([small])
     daemon.log.wait_for(f":{small}", 10)
     assert [first_decision(client, key) for key in (used, unused)] == ["ACQUIRED", "ACQUIRED"]
+
+
+def test_a_request_right_after_an_emptied_shard_stops_is_not_paused(cluster, start):
+    """The daemon's slot map still shows the shard with its last slot."""
+    home = cluster.servers[0]
+    first, last = cluster.key_at(home, "first"), cluster.key_at(home, "last")
+    small = cluster.add_primary()
+    for key in (first, last):
+        cluster.move(cluster.slot_of(key), small)
+    until(lambda: cluster.agrees() and cluster.clients[small].info("server")["uptime_in_seconds"] > MAX_LEASE + 1, 30, "it has aged")
+    daemon, client = start()
+    cluster.move(cluster.slot_of(first), home)
+    until(cluster.agrees, 10, "all nodes know of the move")
+    stays(cluster.agrees, 2, "the daemon has time to read the slot map")
+    cluster.move(cluster.slot_of(last), home)
+    cluster.remove([small])
+    daemon.log.wait_for(f":{small}", 10)
+    assert first_decision(client, first) == "ACQUIRED"

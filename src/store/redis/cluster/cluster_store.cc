@@ -99,6 +99,7 @@ void ClusterStore::OnNodeUp(ClusterNode& node) {
 
 void ClusterStore::OnNodeDown(ClusterNode& node, const std::string& why) {
   map_keeper_.AskSoon();
+  grace_.moves().OnNodeDown(node);
   nodes_.SettleAllOf(node);
   shards_.Connect();
   if (AllUp().empty()) return NoteDown(why);

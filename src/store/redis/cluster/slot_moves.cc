@@ -12,6 +12,8 @@ namespace {
 // After a longer gap between two slot maps, this daemon cannot tell whether a node that is down
 // gave its slots away first.
 constexpr absl::Duration kMaxMapGap = absl::Seconds(3);
+// Renewals of a moved slot wait too, so the wait for a slot map is short.
+constexpr absl::Duration kMaxWaitForMap = absl::Seconds(1);
 
 bool IsOutOfService(const ClusterNode& node) { return node.was_tried() && !node.up(); }
 
@@ -45,6 +47,7 @@ void SlotMoves::BeforeMap() {
 // for later only once a map still shows the node with slots.
 void SlotMoves::AfterMap() {
   mapped_at_ = clock_.Now();
+  awaits_map_until_.reset();
   if (!has_read_record_) return;
   lost_at_ = LostAt();
   record_.Write(CurrentLayout(), std::max(options_.max_lease, history_.max_lease()));
@@ -59,8 +62,14 @@ void SlotMoves::OnSlotMoved(int slot, ClusterNode* from, ClusterNode& to) {
   if (move.bound_for == absl::HashOf(to.place.id)) move.bound_for.reset();
 }
 
+void SlotMoves::OnNodeDown(const ClusterNode& node) {
+  if (node.slots > 0 && !awaits_map_until_.has_value()) {
+    awaits_map_until_ = clock_.Now() + kMaxWaitForMap;
+  }
+}
+
 bool SlotMoves::PollSources() {
-  bool known = true;
+  bool known = awaits_map_until_ <= clock_.Now();
   for (ClusterNode* const node : nodes_.AllUp()) {
     if (node->store().migrations().view().asked_at >= node->gave_slot_at) continue;
     node->store().migrations().Poll();

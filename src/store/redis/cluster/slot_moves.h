@@ -29,13 +29,15 @@ class SlotMoves {
   void AfterMap();
   void OnSlotMoved(int slot, ClusterNode* from, ClusterNode& to);
   void OnNodeUp(ClusterNode& node);
+  void OnNodeDown(const ClusterNode& node);
   // After each poll of the node's MigrationWatch.
   void OnMigrations(ClusterNode& node, const MigrationWatch::View& before);
   // The slot was opened by a call that was sent at `sent`, and has any grace period that it needs.
   void OnSlotOpened(int slot, BootTime sent);
 
   // Polls each node that has given a slot away since its last poll, because it may have been
-  // flushed before that. Returns whether there is none.
+  // flushed before that. Returns whether there is none, and no slot map is awaited that may show
+  // that a node gave its last slot away before it went down.
   bool PollSources();
 
   // When any node may last have lost data.
@@ -57,6 +59,7 @@ class SlotMoves {
   LayoutRecord record_;
   bool has_read_record_ = false;
   std::optional<BootTime> mapped_at_;
+  std::optional<BootTime> awaits_map_until_;
   BootTime lost_at_;
 };
 
