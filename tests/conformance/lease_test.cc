@@ -60,15 +60,17 @@ TEST_P(LeaseTest, RenewingWhatIsGoneSaysSo) {
 
 TEST_P(LeaseTest, ManyRenewalsAreAnsweredEach) {
   constexpr int kKeys = 300;
+  std::vector<RenewOp> renewals;
   std::vector<uint64_t> ids;
   for (int i = 0; i < kKeys; ++i) {
     if (i % 3 != 0) client_->Submit(Acquire(Hold("k" + std::to_string(i), "a")));
   }
   for (int i = 0; i < kKeys; ++i) {
-    ids.push_back(client_->Submit(RenewOp{Hold("k" + std::to_string(i), "a"), absl::Seconds(30)}));
+    renewals.push_back({Hold("k" + std::to_string(i), "a"), absl::Seconds(30)});
+    ids.push_back(client_->Submit(renewals.back()));
   }
   for (size_t i = 0; i < ids.size(); ++i) {
-    const Result result = client_->Wait(ids[i]);
+    const Result result = Decision(renewals[i], client_->Wait(ids[i]));
     if (i % 3 == 0) {
       As<HoldGone>(result);
     } else {
@@ -78,6 +80,7 @@ TEST_P(LeaseTest, ManyRenewalsAreAnsweredEach) {
 }
 
 TEST_P(LeaseTest, ARenewalAmongOtherRequestsKeepsItsPlace) {
+  if (environment_->moves_keys()) GTEST_SKIP() << "only renewals go on while a slot moves";
   const HoldRef hold = Hold("k", "a");
   const uint64_t acquired = client_->Submit(Acquire(hold));
   const uint64_t renewed = client_->Submit(RenewOp{hold, absl::Seconds(30)});
@@ -148,7 +151,8 @@ TEST_P(LeaseTest, MaxHoldEndsARenewedHold) {
   Expect<Granted>(op);
   const BootTime end = loop_.clock().Now() + absl::Seconds(5);
   while (loop_.clock().Now() < end) {
-    const Result result = client_->Ask(RenewOp{op.hold, absl::Seconds(20)});
+    const RenewOp renewal{op.hold, absl::Seconds(20)};
+    const Result result = Decision(renewal, client_->Ask(renewal));
     if (std::holds_alternative<HoldGone>(result)) break;
     EXPECT_LE(As<Renewed>(result).lease_remaining, kShort);
   }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/conformance/store_test.h"
 
+#include "absl/strings/match.h"
+
 namespace holdfast::testing {
 
 void StoreTest::SetUp() {
@@ -39,6 +41,16 @@ ReleaseOp StoreTest::Release(const HoldRef& hold, ReleaseKind kind, const std::s
   op.kind = kind;
   op.op_id = op_id;
   return op;
+}
+
+Result StoreTest::Decision(const decltype(StoreRequest::op)& op, Result result) {
+  const BootTime end = loop_.clock().Now() + absl::Seconds(10);
+  while (environment_->moves_keys() && loop_.clock().Now() < end) {
+    const auto* failure = std::get_if<StoreFailure>(&result);
+    if (failure == nullptr || !absl::StrContains(failure->message, "is being moved")) break;
+    result = client_->Ask(op);
+  }
+  return result;
 }
 
 Granted StoreTest::AcquireWhenFree(const AcquireOp& op, absl::Duration limit) {

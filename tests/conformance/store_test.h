@@ -69,8 +69,11 @@ class StoreTest : public ::testing::TestWithParam<StoreKind> {
   // Asks, and fails the test where the answer is of another kind.
   template <typename T>
   T Expect(decltype(StoreRequest::op) op) {
-    return As<T>(client_->Ask(std::move(op)));
+    return As<T>(Decision(op, client_->Ask(op)));
   }
+  // Returns `result`, unless `op` was refused because its slot is moving. It is then repeated, as
+  // the engine does, for up to 10 s.
+  Result Decision(const decltype(StoreRequest::op)& op, Result result);
   template <typename T>
   T As(const Result& result) {
     EXPECT_TRUE(std::holds_alternative<T>(result)) << "the answer is of kind " << result.index();
