@@ -367,7 +367,7 @@ struct Busy {
   std::vector<HolderState> holders;  // at most kMaxHoldersInAnswer
   // The request cannot be granted by expiry before that; infinite: only by a release.
   absl::Duration free_in = absl::InfiniteDuration();
-  SharedText handed_to = {};  // as in Released: whose the key is for free_in
+  SharedText handed_to = {};  // the daemon that may take or join the key for free_in
 };
 
 struct ReentryRefused {};

@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Several daemons on one Redis: they share one line for each key."""
+"""Several daemons on one store: they share one line for each key."""
 
 import threading
+from contextlib import ExitStack
 
 import pytest
 
 from holdfast.v1 import types_pb2
 from support.daemon import Daemon
+from support.postgres_server import PostgresServer, url_of
 from support.raw_session import RawSession
 from support.redis_server import BESIDE_LOCKS
 from support.requests import Refused, outcome
@@ -58,6 +60,55 @@ def test_fifo_is_the_order_of_arrival_at_whichever_daemon(redis_server, sessions
         assert not any(later.done() for later in waiting[n + 1:])
         tokens.append(response.grant.fencing_token)
         sessions[n % 3].release(sessions[n % 3].holds[response.grant.hold_id])
+    assert tokens == sorted(set(tokens))
+
+
+@pytest.fixture(params=["redis", "postgres"])
+def pair(request):
+    """A session on each of two daemons, and a client that sees their wait queue."""
+    with ExitStack() as stack:
+        url = request.getfixturevalue("redis_server").url if request.param == "redis" else url_of(stack.enter_context(PostgresServer()))
+        running = [stack.enter_context(Daemon(url, "--no-grace")) for _ in range(2)]
+        yield [stack.enter_context(RawSession(daemon.address)) for daemon in running], stack.enter_context(UnaryClient(running[0].address))
+
+
+def queue_up(pair, requests):
+    """FIFO waiters, in this order, from pairs of a daemon's number and the request's fields."""
+    sessions, observer = pair
+    waiting = []
+    for daemon, fields in requests:
+        waiting.append(sessions[daemon].begin_acquire("k", wait=60, ordering=FIFO, **fields))
+        observer.wait_queue("k", len(waiting), 10)
+    return waiting
+
+
+def test_a_fifo_reader_does_not_overtake_a_writer_at_another_daemon(pair):
+    sessions, _ = pair
+    reader = {"mode": types_pb2.MODE_SHARED}
+    hold = sessions[0].acquire("k")
+    first, second, writer, late = queue_up(pair, [(1, reader), (0, reader), (0, {}), (1, reader)])
+    sessions[0].release(hold)
+    readers = [(sessions[1], first.result(10).grant), (sessions[0], second.result(10).grant)]
+    for session, grant in readers:
+        session.release(session.holds[grant.hold_id])
+    grant = writer.result(10).grant
+    assert not late.done()
+    sessions[0].release(sessions[0].holds[grant.hold_id])
+    assert late.result(10).grant.fencing_token > grant.fencing_token
+
+
+def test_fifo_permits_go_in_the_order_of_arrival_at_whichever_daemon(pair):
+    sessions, _ = pair
+    permit = {"mode": types_pb2.MODE_PERMIT, "limit": 3}
+    hold = sessions[0].acquire("k")
+    order = [1, 0, 0, 1, 1, 0]
+    waiting = queue_up(pair, [(daemon, permit) for daemon in order])
+    sessions[0].release(hold)
+    tokens = []
+    for daemon, future in zip(order, waiting):
+        grant = future.result(10).grant
+        tokens.append(grant.fencing_token)
+        sessions[daemon].release(sessions[daemon].holds[grant.hold_id])
     assert tokens == sorted(set(tokens))
 
 
