@@ -2,7 +2,9 @@
 """holdfast.assert_held: a transaction that has called it never commits after the key has a new owner."""
 
 import itertools
+import re
 from contextlib import ExitStack, closing
+from pathlib import Path
 
 import psycopg2
 import pytest
@@ -18,6 +20,7 @@ from support.unary_client import UnaryClient
 from support.waiting import boot_now, boot_to, stays, until
 
 NOT_HELD, SERIALIZATION_FAILURE = "HF001", "40001"
+MANUAL = Path(__file__).parents[2] / "docs/stores/postgresql.md"
 _keys = (f"ordér:{number}" for number in itertools.count())
 
 
@@ -118,6 +121,19 @@ def test_a_holder_frozen_before_its_commit_delays_only_its_own_key(daemon, clien
     stays(lambda: not waiting.done(), 1, "the successor waits")
     transaction.connection.commit()
     assert waiting.result(30).grant.fencing_token > grant.fencing_token
+
+
+def test_the_manuals_query_finds_the_key_of_an_open_transaction(server, client, begin, key):
+    query = re.search(r"SELECT array_remove.*?;", MANUAL.read_text(), re.DOTALL)[0]
+    grant = client.acquire(key)
+    client.acquire(f"{key}-other")
+    transaction = begin()
+    assert transaction.assert_held(key, grant.fencing_token) is None
+    client.renew(grant)
+    client.release(grant)
+    server.sql("CREATE EXTENSION pgrowlocks")
+    keys = [row for row in server.sql(query) if row[1] == "default"]
+    assert keys == [([transaction.connection.get_backend_pid()], "default", key)]
 
 
 def test_a_release_inside_the_transaction_succeeds_and_hands_over_after_it(daemon, client, begin, key):

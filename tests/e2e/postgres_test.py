@@ -231,6 +231,25 @@ def test_a_locked_table_is_named_and_piles_up_no_backends(server, url, schema, s
     until(lambda: client.is_granted("k"), 30, "grants go on")
 
 
+@pytest.mark.parametrize("statement", ["SELECT FROM {records} FOR UPDATE", "DELETE FROM {records}"])
+def test_a_session_that_has_locked_a_row_is_named(server, url, schema, stack, statement):
+    daemon, client = start(stack, url)
+    session = stack.enter_context(RawSession(daemon.address))
+    session.acquire("k", lease=6)
+    with closing(server.connect()) as holder, holder.cursor() as cursor:
+        cursor.execute(statement.format(records=f"{schema}.records"))
+        assert_names(daemon, "error", "postgres-table-locks", f"backend {holder.get_backend_pid()} has locked a row")
+    until(lambda: client.is_granted("other"), 30, "grants go on")
+    assert Report(daemon).names("ok", "postgres-schema", "version")
+
+
+def test_a_role_without_rights_is_pointed_to_the_grants(server, url, schema, stack):
+    start(stack, url)
+    server.sql(f"CREATE ROLE {schema} LOGIN")
+    daemon = stack.enter_context(Daemon(url_of(server, user=schema, query=f"schema={schema}"), ready=False))
+    assert "permission denied" in daemon.log.wait_for("GRANT statements", 10)
+
+
 def test_only_a_waiter_at_another_daemon_is_notified_and_never_in_a_durable_transaction(server, url, schema, stack):
     (daemon, first), (_, second) = start(stack, url), start(stack, url)
     server.sql(f"""

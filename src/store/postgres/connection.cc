@@ -35,8 +35,12 @@ absl::Status StatusOfError(const PGresult* error) {
   if (state == "53100" || state == "53200") return absl::ResourceExhaustedError(message);
   if (state == "55P03") {
     return absl::FailedPreconditionError(
-        "another session locks Holdfast's tables, as DDL, VACUUM FULL or a commit that waits for a "
-        "synchronous standby does; holdfast doctor names it");
+        "another session locks Holdfast's tables or rows, as DDL, VACUUM FULL, a manual edit or a "
+        "commit that waits for a standby does; see the doctor check postgres-table-locks");
+  }
+  if (state == "42501") {
+    return absl::FailedPreconditionError(absl::StrCat(
+        message, "; holdfastd --print-schema lists the GRANT statements that the role needs"));
   }
   // Our own request to register again; a lost connection or a shutdown; a server that has become a
   // standby behind a pooler; a dropped schema, which a prepared statement reports as an internal

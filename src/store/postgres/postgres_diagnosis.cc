@@ -49,6 +49,34 @@ constexpr char kBlockersQuery[] = R"(
     AND l.mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
     AND l.locktype = 'relation')";
 
+// The transactions whose rows of our tables are waited for. Daemons wait for each other's commits
+// all the time, so it pauses, and kRowBlockersQuery reports only those that are still open.
+constexpr char kAwaitedQuery[] = R"(
+  SELECT array_agg(DISTINCT w.transactionid::text::bigint) AS awaited, pg_sleep(least(count(*), 0.5))
+  FROM pg_locks w JOIN pg_locks l USING (pid)
+    JOIN pg_class c ON c.oid = l.relation JOIN pg_namespace n ON n.oid = c.relnamespace
+  WHERE w.locktype = 'transactionid' AND NOT w.granted AND l.mode = 'RowExclusiveLock'
+    AND n.nspname = convert_from($1, 'UTF8')::name
+    AND l.database = (SELECT oid FROM pg_database WHERE datname = current_database()))";
+
+constexpr char kRowBlockersQuery[] = R"(
+  SELECT string_agg(DISTINCT format('%s has locked a row that a daemon waits for',
+      coalesce('backend ' || pid, 'a prepared transaction')), '; ') AS blockers
+  FROM pg_locks WHERE granted AND mode = 'ExclusiveLock' AND transactionid::text::bigint = ANY ($1))";
+
+// Describes the sessions that block the daemons; empty if there is none.
+absl::StatusOr<std::string> FindBlockers(Connection& connection, const std::string& schema,
+                                         const ProbeTimer& timer) {
+  absl::StatusOr<Rows> rows = connection.Run(Statement(kBlockersQuery, schema), timer.Timeout());
+  if (rows.ok() && rows->Bytes("blockers").empty()) {
+    rows = connection.Run(Statement(kAwaitedQuery, schema), timer.Timeout());
+    if (!rows.ok()) return rows.status();
+    rows = connection.Run(Statement(kRowBlockersQuery, rows->IntArray("awaited")), timer.Timeout());
+  }
+  if (!rows.ok()) return rows.status();
+  return rows->Bytes("blockers");
+}
+
 void JudgeReplication(const Rows& facts, int64_t required, const Check& check) {
   const int64_t synchronous = facts.Int("synchronous_standbys");
   const int64_t standbys = facts.Int("standbys");
@@ -120,10 +148,11 @@ void JudgePrimary(const Rows& facts, int64_t required_standbys, int64_t unix_ms,
   }
   const std::string guarded = facts.Bytes("guarded");
   check("postgres-transactions")
-      .Ok(guarded.empty() ? "no open transaction has called assert_held"
-                          : StrCat("these backends have called assert_held, and their keys get no "
-                                   "new owner until their transactions end: ",
-                                   guarded));
+      .Ok(guarded.empty()
+              ? "no open transaction has called assert_held"
+              : StrCat("these backends have locked rows, as assert_held does; their keys "
+                       "get no new owner until their transactions end: ",
+                       guarded));
   const int64_t skew_ms = std::abs(facts.Int("unix_ms") - unix_ms);
   if (skew_ms > kClockToleranceMs) {
     check("postgres-clock")
@@ -150,13 +179,12 @@ absl::StatusOr<bool> Examine(Connection& connection, const PostgresUrl& url,
   if (self->read_only) {
     check.Fail("default_transaction_read_only is on", "No lock can be granted.", "Turn it off.");
   }
-  const absl::StatusOr<Rows> locks =
-      connection.Run(Statement(kBlockersQuery, url.schema), timer.Timeout());
-  if (!locks.ok() || !locks->Bytes("blockers").empty()) {
+  const absl::StatusOr<std::string> blockers = FindBlockers(connection, url.schema, timer);
+  if (!blockers.ok() || !blockers->empty()) {
     Check(findings, "postgres-table-locks", server)
-        .Fail(locks.ok() ? locks->Bytes("blockers") : std::string(locks.status().message()),
+        .Fail(blockers.value_or(std::string(blockers.status().message())),
               "Grants and renewals wait for it, and locks expire meanwhile.",
-              "End it with pg_cancel_backend or pg_terminate_backend.");
+              "End it with pg_terminate_backend. If it waits for a standby, start the standby.");
     return true;
   }
   const absl::StatusOr<Rows> facts =

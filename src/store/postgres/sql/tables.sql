@@ -3,8 +3,9 @@
 -- Numbers the writes. Fencing tokens derive from it.
 CREATE SEQUENCE holdfast.revisions;
 
--- One row for each key that is held or waited for. Only the primary key is indexed and half of each
--- page stays free, so updates are HOT. The table is small and changes fast, so it is vacuumed early.
+-- One row for each key that is held or waited for. Namespaces that begin with "!" hold Holdfast's own
+-- records: the fleet view, the history and the grace period. Only the primary key is indexed and half of
+-- each page stays free, so updates are HOT. The table is small and changes fast, so it is vacuumed early.
 CREATE TABLE holdfast.records (
   name bytea PRIMARY KEY,        -- the namespace, a zero byte and the key
   revision bigint NOT NULL,      -- 0: the record is removed, but a transaction still locks the row
