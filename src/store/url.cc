@@ -126,7 +126,7 @@ absl::Status UrlError(absl::string_view part, absl::string_view what) {
 }
 
 absl::StatusOr<PemFile> ReadUrlFile(absl::string_view option, const std::string& path) {
-  PemFile read{absl::StrCat("store URL: ", option, " file ", path), ""};
+  PemFile read{absl::StrCat("store URL: ", option, " ", path), ""};
   std::ifstream file(path, std::ios::binary);
   read.text.resize(kMaxFileBytes + 1);
   file.read(read.text.data(), static_cast<std::streamsize>(read.text.size()));

@@ -325,7 +325,8 @@ const (
 	// An operator force-released the lock, or removed the holder's right to the key from the policy.
 	LossReason_LOSS_REASON_FORCED LossReason = 3
 	// The store no longer has the hold. The store was flushed or restarted empty, its clock jumped,
-	// or the key was evicted or deleted by another program.
+	// or the key was evicted, deleted by another program, or removed by an immediate force-release
+	// through another daemon.
 	LossReason_LOSS_REASON_STORE_LOST_IT LossReason = 4
 	// The session was resumed on another stream, which took over the hold.
 	LossReason_LOSS_REASON_TAKEN_OVER LossReason = 5
@@ -411,7 +412,8 @@ const (
 	ErrorReason_ERROR_REASON_WRONG_TYPE ErrorReason = 5
 	// NOT_FOUND: no such session on this daemon.
 	ErrorReason_ERROR_REASON_SESSION_NOT_FOUND ErrorReason = 6
-	// UNAVAILABLE: the store is unreachable. If it granted the request, the grant is undone.
+	// UNAVAILABLE: the daemon has no usable connection to the store, or the wait ended before the
+	// store responded. The message names the cause. If it granted the request, the grant is undone.
 	ErrorReason_ERROR_REASON_STORE_UNREACHABLE ErrorReason = 7
 	// UNAVAILABLE: the store is in a grace period. It grants nothing until every lock that it may
 	// have lost has been reclaimed or has expired. `retry_after` is the remaining time.

@@ -60,7 +60,7 @@ int VerifyAddressOrHostname(int verified, X509_STORE_CTX* store) {
 absl::Status LoadFiles(SSL_CTX* ctx, const RedisUrl& url) {
   const auto unusable = [](absl::string_view option, const std::string& file) {
     return Fail(Reason::kInvalidField, "store",
-                absl::StrCat("store URL: ", option, " file ", file, ": ", OpenSslError()));
+                absl::StrCat("store URL: ", option, " ", file, ": ", OpenSslError()));
   };
   if (url.ca_file.empty()) {
     SSL_CTX_set_default_verify_paths(ctx);
