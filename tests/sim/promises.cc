@@ -161,6 +161,7 @@ void Promises::BeforeRequest(const StoreRequest& request) {
   bystanders_.clear();
   named_before_ = 0;
   remembered_ = false;
+  line_before_ = server_->table().lines().LineOf(*name);
   const table::KeyRecord* record = server_->table().Find(*name);
   if (record == nullptr) return;
   const auto* force = std::get_if<ForceOp>(&request.op);
@@ -192,6 +193,7 @@ void Promises::AfterRequest(const StoreRequest& request, const StoreReply& reply
     }
     if (const auto* granted = std::get_if<Granted>(&reply.result); granted && !granted->replayed) {
       CheckNewToken(*op, *granted);
+      CheckOrder(*op, *granted);
       CountCommand(*op, *granted);
     }
   } else if (const auto* op = std::get_if<ReleaseOp>(&request.op)) {
@@ -199,6 +201,17 @@ void Promises::AfterRequest(const StoreRequest& request, const StoreReply& reply
     grown_ = true;  // nobody believes more now, but the store has less
   } else if (const auto* op = std::get_if<RenewOp>(&request.op)) {
     CheckRenewal(op->hold);
+  }
+}
+
+void Promises::CheckOrder(const AcquireOp& op, const Granted& granted) {
+  const bool is_fifo = op.attempt() != nullptr && op.attempt()->place.number > 0;
+  const bool joins = !bystanders_.empty() && granted.owner_count == 1;
+  if (!is_fifo || !joins || line_before_.empty()) return;
+  const Place& earliest = line_before_.front().place;
+  const Place* const first = server_->table().lines().First(op.hold.name, server_->Now());
+  if (first != nullptr && *first == earliest && earliest.daemon != op.attempt()->place.daemon) {
+    Break("a FIFO request joined ", op.hold.name.key, " ahead of a waiter at another daemon");
   }
 }
 

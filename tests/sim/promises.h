@@ -6,6 +6,7 @@
 //   * what a client believes to hold stands in the store, as often as it believes, with its token;
 //   * tokens grow in grant order, in the store and as the daemons tell them; readers of one phase
 //     share one, each permit has its own;
+//   * no FIFO request joins a key ahead of the first waiter, if that is at another daemon;
 //   * no request to the store changes a hold that it does not name;
 //   * a command with an id is counted once; nothing is renewed for a client that is silent for
 //     longer than its ttl;
@@ -88,6 +89,7 @@ class Promises final : public StoreWatcher, public DaemonWatcher, public ClientW
   void CheckRecord(const KeyName& name, const table::KeyRecord& record);
   void CheckBystanders(const table::KeyRecord* record);
   void CheckNewToken(const AcquireOp& op, const Granted& granted);
+  void CheckOrder(const AcquireOp& op, const Granted& granted);
   void CountCommand(const AcquireOp& op, const Granted& granted);
   void UncountCommand(const ReleaseOp& op);
   void CheckRenewal(const HoldRef& hold);
@@ -102,6 +104,7 @@ class Promises final : public StoreWatcher, public DaemonWatcher, public ClientW
   std::vector<const Belief*> believed_;  // one for each owner and key; kept for its memory
   std::vector<KeyPast> past_;
   std::vector<Bystander> bystanders_;
+  table::KeyLines::Line line_before_;       // of the key that the request at hand names
   uint32_t named_before_ = 0;               // the count of the hold that the request at hand names
   bool remembered_ = false;                 // that hold knows the op id of the acquire at hand
   std::map<int64_t, std::string> permits_;  // who was given which number
