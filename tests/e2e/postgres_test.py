@@ -243,6 +243,14 @@ def test_a_session_that_has_locked_a_row_is_named(server, url, schema, stack, st
     assert Report(daemon).names("ok", "postgres-schema", "version")
 
 
+@pytest.mark.parametrize("right", ["INSERT ON {schema}.records", "DELETE ON {schema}.inbox", "ALL ON SEQUENCE {schema}.inbox_ids"])
+def test_doctor_names_a_missing_right(server, schema, stack, right):
+    server.sql(f"CREATE ROLE {schema} LOGIN; CREATE SCHEMA {schema} AUTHORIZATION {schema}")
+    daemon, _ = start(stack, url_of(server, user=schema, query=f"schema={schema}"))
+    server.sql(f"REVOKE {right.format(schema=schema)} FROM {schema}")
+    assert_names(daemon, "error", "postgres-schema", f"on {right.split('.')[1]}")
+
+
 def test_a_role_without_rights_is_pointed_to_the_grants(server, url, schema, stack):
     start(stack, url)
     server.sql(f"CREATE ROLE {schema} LOGIN")

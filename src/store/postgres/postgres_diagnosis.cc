@@ -19,7 +19,8 @@ constexpr int64_t kLongTransactionSeconds = 60;
 constexpr int64_t kClockToleranceMs = 5'000;
 
 // A role sees the start of a transaction only if it is its own, or if it is in pg_read_all_stats.
-// A transaction in assert_held has locked a row, so it has an id, and it never writes the table.
+// A transaction in assert_held has locked a row, so it has an id, and it never writes our tables
+// or locks the state, as daemons do.
 constexpr char kFactsQuery[] = R"(
   SELECT current_setting('fsync')::boolean AS fsync,
     current_setting('autovacuum')::boolean AS autovacuum,
@@ -32,11 +33,24 @@ constexpr char kFactsQuery[] = R"(
      WHERE datname = current_database() AND backend_type = 'client backend') AS oldest_seconds,
     (SELECT string_agg(coalesce(pid::text, 'one in pg_prepared_xacts'), ', ') FROM (
        SELECT pid FROM pg_locks
-       WHERE relation = 'holdfast.records'::regclass
+       WHERE relation IN ('holdfast.records'::regclass, 'holdfast.daemons'::regclass,
+                          'holdfast.state'::regclass)
          AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
        GROUP BY pid, virtualtransaction
-       HAVING bool_or(mode = 'RowShareLock') AND NOT bool_or(mode = 'RowExclusiveLock')
+       HAVING bool_and(mode = 'RowShareLock' AND relation = 'holdfast.records'::regclass)
+         FILTER (WHERE mode <> 'AccessShareLock')
        LIMIT 10) guarded) AS guarded)";
+
+// The rights that the role lacks, of those at the top of the printed schema. The tables are named,
+// because the schema may have others.
+constexpr char kMissingRightsQuery[] = R"(
+  SELECT string_agg(format('%s on %s', wanted, c.relname), ', ' ORDER BY c.relname, wanted) AS missing
+  FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace,
+    unnest(CASE c.relkind WHEN 'r' THEN '{SELECT, INSERT, UPDATE, DELETE}'::text[]
+                          WHEN 'S' THEN '{SELECT, UPDATE}' END) wanted
+  WHERE n.nspname = convert_from($1, 'UTF8')::name AND NOT has_table_privilege(c.oid, wanted)
+    AND c.relname IN ('confirmed', 'daemons', 'inbox', 'inbox_ids', 'records', 'revisions', 'sessions',
+                      'state', 'watches'))";
 
 // It reads only the catalogs, so these locks do not block it.
 constexpr char kBlockersQuery[] = R"(
@@ -185,6 +199,14 @@ absl::StatusOr<bool> Examine(Connection& connection, const PostgresUrl& url,
         .Fail(blockers.value_or(std::string(blockers.status().message())),
               "Grants and renewals wait for it, and locks expire meanwhile.",
               "End it with pg_terminate_backend. If it waits for a standby, start the standby.");
+    return true;
+  }
+  const absl::StatusOr<Rows> rights =
+      connection.Run(Statement(kMissingRightsQuery, url.schema), timer.Timeout());
+  if (rights.ok() && !rights->Bytes("missing").empty()) {
+    Check(findings, "postgres-schema", server)
+        .Fail(StrCat("the role lacks ", rights->Bytes("missing")), "Requests that need these fail.",
+              "Run the grants at the top of holdfastd --print-schema.");
     return true;
   }
   const absl::StatusOr<Rows> facts =
