@@ -80,8 +80,8 @@ struct Attempt {
 //  * Free: a new ownership with a new token, and a hold with `hold_id`.
 //  * Held by others: SHARED joins SHARED and gets its token. PERMIT joins while fewer owners than
 //    the limit hold, and gets a token of its own. Otherwise Busy; only the wait queue changes.
-//  * For kWriterPatience after a waiting EXCLUSIVE request was answered Busy, only a FIFO request
-//    whose entry is first in the queue joins.
+//  * For kWriterPatience after a waiting request for another mode was answered Busy, only a FIFO
+//    request whose entry is first in the queue joins.
 //  * A FIFO request neither takes nor joins a key while another daemon's entry is first. Busy names
 //    that daemon, and a free key is reserved for it. Each daemon orders its own waiters.
 struct Acquire : Attempt {
@@ -195,7 +195,7 @@ struct ReleaseOp {
 // Looks after a line. A key that nobody has then goes to the next. Answered by Released.
 struct PassOnOp {
   enum class Kind {
-    kWriterGone,  // the EXCLUSIVE request that said that it waits does not any more
+    kWriterGone,  // the request that waited for another mode does not any more
     kLeave,       // the place is given up, and so is that
     kLeaveAll,    // and every other of its daemon
     kUnclaimed,   // its daemon was handed the key some time ago. If it could still take or

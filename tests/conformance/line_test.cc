@@ -362,6 +362,56 @@ TEST_P(LineTest, FifoReadersJoinUpToTheFirstWriter) {
   EXPECT_EQ(Do<Released>("c", Release(Reader("c", 1).hold)).handed_to, "d");
 }
 
+TEST_P(LineTest, AFifoReentryLeavesItsDaemonsWaitersTheirPlaces) {
+  Take();
+  Wait("a", 1);
+  Wait("b", 1);
+  AcquireOp again = Waiter("a", 2);
+  again.hold = Hold("k", "a");
+  Do<Granted>("a", again);
+  Give();
+  EXPECT_EQ(Give().handed_to, "a");
+}
+
+TEST_P(LineTest, AWaiterForAnotherModeKeepsLaterOnesFromJoining) {
+  if (environment_->moves_keys()) GTEST_SKIP() << "a wake-up may come too late for a turn";
+  Do<Granted>("a", Permit("a", 1));
+  Do<Busy>("b", Reader("b", 1));
+  EXPECT_EQ(Do<Busy>("c", Permit("c", 1)).handed_to, "");
+  PassOn("c", PassOnOp::Kind::kUnclaimed, {"b", 0});
+  Do<Busy>("c", Permit("c", 1));
+  Do<Busy>("a", Permit("a", 0));
+  EXPECT_EQ(Do<Released>("a", Release(Permit("a", 1).hold)).handed_to, "b");
+}
+
+// On Redis, a daemon that has not claimed one key is passed over for all.
+TEST_P(LineTest, AWaiterIsWokenAlsoIfTheFirstHasBeenPassedOverAlready) {
+  if (environment_->moves_keys()) GTEST_SKIP() << "a wake-up may come too late for a turn";
+  FreeAPermitForTwoWaiters();
+  PassOn("c", PassOnOp::Kind::kUnclaimed, {"b", 0});
+  ASSERT_TRUE(Woken("c", ""));
+  loop_.RunFor(absl::Milliseconds(50));
+  Daemon("c").ForgetEvents();
+  PassOn("c", PassOnOp::Kind::kUnclaimed, {"b", 0});
+  EXPECT_TRUE(Woken("c", ""));
+}
+
+TEST_P(LineTest, ADaemonThatWasIdleKeepsItsNewPlace) {
+  if (environment_->moves_keys()) GTEST_SKIP() << "a wake-up may come too late for a turn";
+  AcquireOp elsewhere = Waiter("c", 1);
+  elsewhere.hold = Hold("other", "c");
+  Expect<Granted>(Acquire(Hold("other", "a")));
+  Do<Busy>("c", elsewhere);  // so c follows the others' heartbeats
+  Do<Granted>("a", Reader("a", 1));
+  Wait("b", 1);
+  PassOn("b", PassOnOp::Kind::kLeave, {"b", 1});
+  Daemon("b").Submit(UnsubscribeOp{{"default", "k"}});
+  loop_.RunFor(limits::kDaemonSilence + absl::Seconds(1));
+  Wait("b", 2);
+  Do<Busy>("c", Reader("c", 2));
+  Do<Busy>("c", Reader("c", 2));  // it would be first now, had the writer's place been dropped
+}
+
 TEST_P(LineTest, TheOrderOfADaemonsOwnPlacesIsItsBusiness) {
   Take();
   Wait("b", 1);

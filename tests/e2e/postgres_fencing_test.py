@@ -123,6 +123,27 @@ def test_a_holder_frozen_before_its_commit_delays_only_its_own_key(daemon, clien
     assert waiting.result(30).grant.fencing_token > grant.fencing_token
 
 
+def test_fifo_waiters_behind_an_open_transaction_keep_their_order_and_do_not_spin(server, client, rival, begin, key):
+    def writes():
+        return server.value("SELECT last_value FROM holdfast.revisions")
+
+    grant = client.acquire(key)
+    transaction = begin()
+    assert transaction.assert_held(key, grant.fencing_token) is None
+    waiting = []
+    for waiter in (rival, client):
+        waiting.append(waiter.begin_acquire(key, wait=60, timeout=90, ordering=types_pb2.ORDERING_FIFO))
+        client.wait_queue(key, len(waiting), 30)
+    client.release(grant)
+    before, began = writes(), boot_now()
+    stays(lambda: not any(one.done() for one in waiting), 3, "both wait")
+    assert (writes() - before) / (boot_now() - began) < 40
+    transaction.connection.commit()
+    first = waiting[0].result(30).grant
+    rival.release(first)
+    assert waiting[1].result(30).grant.fencing_token > first.fencing_token
+
+
 def test_the_manuals_query_finds_the_key_of_an_open_transaction(server, client, begin, key):
     query = re.search(r"SELECT array_remove.*?;", MANUAL.read_text(), re.DOTALL)[0]
     grant = client.acquire(key)

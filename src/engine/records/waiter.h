@@ -27,7 +27,7 @@ struct Key;
 // Of a waiter, in the store's line.
 struct WaiterPlace {
   bool in_store_line = false;   // FIFO: it may stand there
-  bool blocks_joiners = false;  // EXCLUSIVE: the store lets nobody join while this one waits
+  bool blocks_joiners = false;  // nobody joins while this one waits for another mode
 };
 
 struct Waiter {

@@ -69,9 +69,10 @@ void Places::NoteEntered(const Key& key, const TakeStep& attempt) {
 }
 
 void Places::NoteRefused(const Waiter& waiter, const TakeStep& attempt) {
-  if (attempt.kind != TakeKind::kTry || !RulesOf(waiter.command.mode).alone) return;
+  if (attempt.kind != TakeKind::kTry) return;
   const std::vector<HolderState>& holders = waiter.key->in_store()->holders;
-  waiter.place.mine().blocks_joiners = !holders.empty() && !RulesOf(holders.front().mode).alone;
+  waiter.place.mine().blocks_joiners = !holders.empty() && !RulesOf(holders.front().mode).alone &&
+                                       holders.front().mode != waiter.command.mode;
 }
 
 void Places::NoteGranted(const Waiter& waiter, const TakeStep& attempt, const Granted& granted) {

@@ -18,10 +18,10 @@ void LockTable::LeaveLine(const KeyName& name, const operation::Attempt& attempt
   const bool leaves = Dequeues(attempt.queue);
   if (leaves) lines_.Leave(name, place);
   if (attempt.queue == QueueAction::kRequeue) lines_.Enter(name, place, now);
-  if (place.number > 0) lines_.Served(name, place);
+  const bool is_new = granted.owner_count == 1;
+  if (is_new && place.number > 0) lines_.Served(name, place);
   const Place* const first = lines_.First(name, now);
   const bool others_first = first != nullptr && first->daemon != place.daemon;
-  const bool is_new = granted.owner_count == 1;
   granted.others_first = is_new && others_first;
   // Those who can join are not first in line, perhaps, and of another daemon.
   if (granted.more_fit && others_first && (is_new || leaves)) freed_.push_back({name, ""});
@@ -32,10 +32,11 @@ void LockTable::StandInLine(const AcquireOp& op, BootTime now) {
   const operation::Attempt& attempt = *op.attempt();
   if (Enqueues(attempt.queue)) lines_.Enter(op.hold.name, attempt.place, now - attempt.waited);
   const auto it = entries_.find(op.hold.name);
-  const bool writer = RulesOf(op.mode).alone && Waits(attempt.queue) && op.is<operation::Acquire>();
+  if (it == entries_.end() || !Waits(attempt.queue) || !op.is<operation::Acquire>()) return;
+  KeyRecord& record = it->second->record;
   // Nobody joins who has a key alone, so there the mark says nothing.
-  if (writer && it != entries_.end() && !RulesOf(it->second->record.mode).alone)
-    it->second->record.writer_until = now + limits::kWriterPatience;
+  if (op.mode != record.mode && !RulesOf(record.mode).alone)
+    record.writer_until = now + limits::kWriterPatience;
 }
 
 std::optional<Result> LockTable::MindLine(const AcquireOp& op, KeyRecord*& record, BootTime now) {
@@ -44,6 +45,12 @@ std::optional<Result> LockTable::MindLine(const AcquireOp& op, KeyRecord*& recor
   const Place& place = op.attempt()->place;
   const bool kept_for_it =
       record != nullptr && !place.daemon.empty() && record->reserved == place.daemon;
+  if (kept_for_it && pinned_for_ > absl::ZeroDuration()) {
+    // A free key would wake the other daemons, and they would hand it back at once.
+    BeginChange(name).kept_until = now + limits::kClaimTime;
+    EndChange(name, now);
+    return Busy{.holders = {}, .free_in = pinned_for_};
+  }
   if (kept_for_it) {
     EndReservation(name, now);
     record = nullptr;
@@ -76,10 +83,10 @@ Result LockTable::Do(const PassOnOp& op, BootTime now) {
   const bool has_room = record != nullptr && HasRoom(*record, record->mode);
   const bool writer_waits = record != nullptr && record->writer_until > now;
   if (op.kind == PassOnOp::Kind::kUnclaimed) {
-    const Place* const first = has_room && !writer_waits ? lines_.First(op.name, now) : nullptr;
-    const bool blocks_joiners = first != nullptr && first->daemon == daemon;
-    if (record == nullptr || blocks_joiners) lines_.PassOver(daemon);
-    if (blocks_joiners) freed_.push_back({op.name, ""});
+    const bool may_join = has_room && !writer_waits;
+    const Place* const first = may_join ? lines_.First(op.name, now) : nullptr;
+    if (record == nullptr || (first != nullptr && first->daemon == daemon)) lines_.PassOver(daemon);
+    if (may_join) freed_.push_back({op.name, ""});
   } else {
     if (op.kind == PassOnOp::Kind::kLeaveAll) lines_.LeaveAll(op.name, daemon);
     if (op.kind == PassOnOp::Kind::kLeave) lines_.Leave(op.name, op.place);

@@ -126,13 +126,17 @@ void DeskWorker::Work(Desk& desk) {
 
 void DeskWorker::Try(Desk& desk, bool fresh) {
   const BootTime now = clock_->Now();
+  // A daemon gives signs only while it has waiters, so its new entry can arrive before them.
+  const auto lives = [&](const table::Standing& entry) {
+    return signs_.Lives(entry.place.daemon, now) || now - entry.since < kSignSilence;
+  };
   const StepView view{.now = now,
                       .moments = desk.moments,
                       .told = audience_ || listening_,
                       .no_lock = desk.no_lock,
                       .grace_until = grace_until_,
                       .pinned_for = desk.pinned ? desk.pinned_retry : absl::ZeroDuration(),
-                      .lives = [&](const SharedText& daemon) { return signs_.Lives(daemon, now); }};
+                      .lives = lives};
   desk.based_on = desk.version;
   desk.step = CarryOut(desk.name, desk.state, desk.at_work, view);
   const bool leftover = desk.step.state.empty() && desk.version.exists();

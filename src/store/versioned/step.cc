@@ -16,7 +16,7 @@ namespace {
 void RestoreLine(const KeyName& name, const KeyState& state, const StepView& view,
                  table::KeyLines& lines) {
   for (const auto& standing : state.line) {
-    if (view.lives(standing.place.daemon)) lines.Beat(standing.place.daemon, view.now);
+    if (view.lives(standing)) lines.Beat(standing.place.daemon, view.now);
   }
   for (const SharedText& daemon : state.passed_over) lines.PassOver(daemon);
   lines.Restore(name, state.line);

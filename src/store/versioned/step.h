@@ -37,7 +37,7 @@ struct StepView {
   bool no_lock = false;    // what is stored is none
   BootTime grace_until = {};
   absl::Duration pinned_for = {};  // see LockTable::SetPinned
-  std::function<bool(const SharedText& daemon)> lives;
+  std::function<bool(const table::Standing& entry)> lives;
 };
 
 Step CarryOut(const KeyName& name, const KeyState& before, absl::Span<const Asked> requests,

@@ -15,7 +15,7 @@ local function refuse(call, lock, request, first)
   if request.queue >= QUEUE_WAIT and request.kind == OP_ACQUIRE and (lock.holds[1] or not lock.foreign) then
     if not lock.waits then redis.pcall('HSET', lock.key, FIELD_WAITS, '1') end
     lock.announce = true
-    if request.mode == MODE_EXCLUSIVE and lock.mode ~= MODE_EXCLUSIVE then
+    if request.mode ~= lock.mode and lock.mode ~= MODE_EXCLUSIVE then
       redis.pcall('HSET', lock.key, FIELD_WRITER, string.format(INT, call.now + WRITER_PATIENCE))
     end
   end

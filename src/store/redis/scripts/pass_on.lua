@@ -21,13 +21,12 @@ return function(call, request)
   local lock = locks.read(call, key, '', '')
   local free = lock and not lock.foreign and locks.ends(lock) <= call.now
   local has_room = lock and not free and lock.mode ~= MODE_EXCLUSIVE and modes.has_room(lock)
-  local blocks_joiners = action == PASS_ON_UNCLAIMED and has_room and (lock.writer_until or 0) <= call.now
-    and queue.first(call, key) == daemon
+  local may_join = has_room and (lock.writer_until or 0) <= call.now
   if action == PASS_ON_LEAVE then
     redis.call('ZREM', state.beside(call, PREFIX_QUEUE, key), daemon .. '\31' .. request.place)
   elseif action == PASS_ON_LEAVE_ALL then -- entries further back go when the key is next reserved for the daemon
     queue.scan(state.beside(call, PREFIX_QUEUE, key), 500, function(of) return of == daemon and 'drop' end)
-  elseif action == PASS_ON_UNCLAIMED and (free or blocks_joiners) then
+  elseif action == PASS_ON_UNCLAIMED and (free or may_join and queue.first(call, key) == daemon) then
     local heard = tonumber(redis.call('HGET', call.alive, daemon)) or 0
     redis.pcall('HSET', call.alive, daemon, string.format(INT, -math.abs(heard)))
   end
@@ -40,7 +39,7 @@ return function(call, request)
   elseif lock and lock.writer_until and action ~= PASS_ON_UNCLAIMED then
     redis.call('HDEL', key, FIELD_WRITER)
     call.wake = true
-  elseif blocks_joiners or has_room and action ~= PASS_ON_UNCLAIMED then
+  elseif may_join then
     call.wake = true
   end
   return free and ANSWER_RELEASED or {ANSWER_RELEASED, 0, 0, 0, 0, '', 0}

@@ -94,7 +94,8 @@ local function add(call, lock, request, hold)
 
   -- A re-entry is not a turn, so it only has to make sure that the release is announced.
   local skips_queue = not is_new and lock.waits and request.queue < QUEUE_DEQUEUE and not request.place
-  local others_first = not skips_queue and queue.after_grant(call, lock.key, request)
+  local is_fifo_turn = request.place and (first or locks.count(lock, request.owner) == 1)
+  local others_first = not skips_queue and queue.after_grant(call, lock.key, request, is_fifo_turn)
   if others_first and not lock.waits and redis.call('EXISTS', lock.key) == 1 then -- a tiny max hold may be over
     redis.pcall('HSET', lock.key, FIELD_WAITS, '1')
   end

@@ -52,8 +52,9 @@ local function first(call, key)
   return found, place
 end
 
--- Updates the queue for a grant. Returns whether another daemon is first in it now.
-local function after_grant(call, key, request)
+-- Updates the queue for a grant. Returns whether another daemon is first in it now. `is_fifo_turn`: a FIFO request has
+-- added an owner.
+local function after_grant(call, key, request, is_fifo_turn)
   local queue = state.beside(call, PREFIX_QUEUE, key)
   if request.queue >= QUEUE_DEQUEUE then
     redis.call('ZREM', queue, call.daemon .. '\31' .. (request.place or '0'))
@@ -62,7 +63,7 @@ local function after_grant(call, key, request)
   end
   if request.queue == QUEUE_REQUEUE then enqueue(call, key, request) end
   -- A daemon serves its FIFO waiters in order, so its earlier entries are left over.
-  local left = request.place and scan(queue, 500, function(daemon, number)
+  local left = is_fifo_turn and scan(queue, 500, function(daemon, number)
     if daemon ~= call.daemon or number == '0' or number == '' then return nil end
     return number + 0 <= request.place + 0 and 'drop' or 'stop'
   end)
