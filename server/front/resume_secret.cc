@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <array>
 #include <cstdlib>
-#include <utility>
 
 #include "absl/hash/hash.h"
 #include "absl/strings/escaping.h"
@@ -76,9 +75,15 @@ ResumeSecret ResumeSecret::Next() const {
 }
 
 ResumeSecret NewResumeSecret(absl::string_view principal) {
-  std::string random = RandomIds().NewId();
-  if (!principal.empty()) random = BoundTo(Sha256Of(random).substr(0, kNonceBytes), principal);
-  return {std::move(random), OfferedEpoch(0, 0)};
+  ResumeSecret secret{"", OfferedEpoch(0, 0)};
+  // `holdfast close-session` would read an id with a leading hyphen as an option. The encoding has
+  // to stay, because daemons of other releases check the id too.
+  do {
+    const std::string id = RandomIds().NewId();
+    secret.random =
+        principal.empty() ? id : BoundTo(Sha256Of(id).substr(0, kNonceBytes), principal);
+  } while (secret.SessionId().starts_with('-'));
+  return secret;
 }
 
 std::optional<ResumeSecret> ReadResumeSecret(absl::string_view encoded,

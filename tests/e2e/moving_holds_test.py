@@ -54,7 +54,7 @@ def test_a_resume_elsewhere_reports_why_a_hold_was_ended(shared_store, keep):
         if reason == "FORCED":
             holdfast(first.address, "force-release", reason)
         if reason == "SESSION_CLOSED":
-            holdfast(first.address, "close-session", "--", session.session_id)
+            holdfast(first.address, "close-session", session.session_id)
         assert session.wait_lost(hold, 10) == reason
         keep(UnaryClient(first.address)).inspect(reason)  # follows the revocation to the store
         session.break_off()

@@ -26,6 +26,14 @@ TEST(ResumeSecret, IsNobodyElses) {
   EXPECT_FALSE(ReadResumeSecret(secret.Encode() + "x", secret.SessionId()).has_value());
 }
 
+TEST(ResumeSecret, NoSessionIdLooksLikeACommandLineOption) {
+  // One digest in 64 starts with a hyphen.
+  for (int i = 0; i < 2000; ++i) {
+    ASSERT_NE(NewResumeSecret().SessionId().front(), '-');
+    ASSERT_NE(NewResumeSecret("ann").SessionId().front(), '-');
+  }
+}
+
 TEST(ResumeSecret, OffersAnEpochAboveEveryAttemptWithThePreviousSecret) {
   // Older releases issued odd epochs too.
   for (const uint64_t epoch : {NewResumeSecret().epoch, uint64_t{98'765'432'109'877}}) {
