@@ -44,6 +44,7 @@ ReleaseOp StoreTest::Release(const HoldRef& hold, ReleaseKind kind, const std::s
 }
 
 Result StoreTest::Decision(const decltype(StoreRequest::op)& op, Result result) {
+  if (!std::holds_alternative<RenewOp>(op)) return result;
   const BootTime end = loop_.clock().Now() + absl::Seconds(10);
   while (environment_->moves_keys() && loop_.clock().Now() < end) {
     const auto* failure = std::get_if<StoreFailure>(&result);

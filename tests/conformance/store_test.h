@@ -71,8 +71,8 @@ class StoreTest : public ::testing::TestWithParam<StoreKind> {
   T Expect(decltype(StoreRequest::op) op) {
     return As<T>(Decision(op, client_->Ask(op)));
   }
-  // Returns `result`, unless `op` was refused because its slot is moving. It is then repeated, as
-  // the engine does, for up to 10 s.
+  // Returns `result`, unless `op` is a renewal that was refused because its slot is moving. It is
+  // then repeated, as the engine does, for up to 10 s. Other requests wait for their slot.
   Result Decision(const decltype(StoreRequest::op)& op, Result result);
   template <typename T>
   T As(const Result& result) {

@@ -5,6 +5,7 @@
 #include <uv.h>
 
 #include "absl/strings/str_cat.h"
+#include "tests/support/fake_clocks.h"
 
 namespace holdfast::redis {
 namespace {
@@ -47,12 +48,14 @@ class SlotGateTest : public ::testing::Test, public SlotGate::Host {
     return ids;
   }
   std::vector<uint64_t> Carried() const { return Ids(carried_); }
-  void RunUntilCarried() {
-    while (carried_.empty() && given_up_.empty()) uv_run(&loop_, UV_RUN_ONCE);
+  // Lets `span` pass, and runs the gate's timer once.
+  void Pass(absl::Duration span) {
+    clock_.now = clock_.now + span;
+    uv_run(&loop_, UV_RUN_ONCE);
   }
 
   uv_loop_t loop_;
-  MachineClock clock_;
+  testing::FakeClock clock_;
   const KeyLayout layout_{"p:", 0, "node"};
   SlotGate::Commands carried_;
   std::vector<int> opened_;
@@ -127,7 +130,7 @@ TEST_F(SlotGateTest, ASlotOnTheMoveIsAskedAgainInOrder) {
   EXPECT_TRUE(gate_->IsMoving(kSlot));
   Refuse(Why::kMoving);
   Send(3);
-  RunUntilCarried();
+  Pass(absl::Milliseconds(50));
   EXPECT_THAT(Carried(), ElementsAre(1, 2, 3));
   EXPECT_FALSE(gate_->IsMoving(kSlot));
 }
@@ -135,11 +138,26 @@ TEST_F(SlotGateTest, ASlotOnTheMoveIsAskedAgainInOrder) {
 TEST_F(SlotGateTest, ASlotThatMovesForTooLongLetsItsCallersGo) {
   gate_->Opened(kSlot, "marker");
   Send(1);
-  while (given_up_.empty()) {
-    if (!carried_.empty()) Refuse(Why::kMoving);
-    uv_run(&loop_, UV_RUN_ONCE);
-  }
+  Refuse(Why::kMoving);
+  Pass(absl::Seconds(2));
+  ASSERT_THAT(Carried(), ElementsAre(1));
+  Refuse(Why::kMoving);
+  Pass(absl::Milliseconds(50));
   EXPECT_THAT(given_up_, ElementsAre(1));
+}
+
+TEST_F(SlotGateTest, AnEarlierMoveThatNobodyWaitedForDoesNotShortenTheWait) {
+  gate_->Open(kSlot);
+  gate_->NotOpened(kSlot, Why::kMoving);
+  Pass(absl::Milliseconds(50));
+  clock_.now = clock_.now + absl::Hours(1);
+
+  Send(1);
+  gate_->NotOpened(kSlot, Why::kMoving);
+  Pass(absl::Milliseconds(50));
+  EXPECT_THAT(given_up_, IsEmpty());
+  gate_->Opened(kSlot, "marker");
+  EXPECT_THAT(Carried(), ElementsAre(1));
 }
 
 TEST_F(SlotGateTest, AConnectionsEndLeavesWhatWasNeverSent) {

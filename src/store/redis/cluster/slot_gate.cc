@@ -125,7 +125,11 @@ void SlotGate::GoOn(int number) {
     slots_.erase(number);
     return host_.HandOver(number, std::move(all));
   }
-  if (slot.pauses || (slot.refused.empty() && slot.waiting.empty())) return;
+  if (slot.pauses) return;
+  if (slot.refused.empty() && slot.waiting.empty()) {
+    slot.pause = absl::ZeroDuration();  // so that the next caller gets the whole timeout
+    return;
+  }
   if (slot.marker.empty()) {
     slot.opening = true;
     return host_.OpenSlot(number);
@@ -170,7 +174,6 @@ void SlotGate::OnTimer() {
     pausing_.erase(number);
     const Why why = std::exchange(slot.pauses, std::nullopt).value_or(Why::kMoving);
     if (slot.in_flight == 0 && now - slot.pauses_since > kGateTimeout) {
-      slot.pause = absl::ZeroDuration();
       host_.GiveUp(TakeAll(slot), why);
     }
     GoOn(number);
