@@ -49,6 +49,7 @@ class Tree:
         for empty in (".lint-exempt", "tests/unit/layout_test.py", "tests/upgrade/previous-release"):
             write(root / empty, "")
         write(root / "tests/clients/suite_test.py", "import os\ndef test(): open('../../ran', 'a').write(f'suite {os.environ[\"LANGS\"]}\\n')")
+        write(root / "tests/clients/tasks_test.py", "def test(): pass")
         self.use(registry)
 
     def stub(self, path, body=""):
