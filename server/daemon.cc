@@ -24,6 +24,7 @@
 #include "server/fleet/fleet.h"
 #include "server/fleet/own_info.h"
 #include "server/front/front.h"
+#include "server/front/store_identity.h"
 #include "server/grpc_server.h"
 #include "server/loop/engine_loop.h"
 #include "server/loop/grpc_thread.h"
@@ -145,6 +146,7 @@ class Daemon {
   RandomIds ids_;
   const std::string id_ = engine::NewDaemonId(ids_);
   NewsBytes news_;
+  StoreIdentity store_identity_;
   // Made by Start(), as are grpc_ and bulk_: they have threads, which come after that of the
   // signals.
   std::optional<Connections> connections_;
@@ -181,7 +183,8 @@ Daemon::Daemon(const Options& options, std::function<absl::StatusOr<Options>()> 
           &ids_, clock_,
           EngineLoop::Hooks{[this](bool serving) { OnServing(serving); },
                             [this](const engine::DrainDone& done) { drained_.set_value(done); },
-                            std::bind_front(&Daemon::MakeFleet, this)}),
+                            std::bind_front(&Daemon::MakeFleet, this),
+                            std::bind_front(&StoreIdentity::NoteServer, &store_identity_)}),
       front_{&loop_,
              &clock_,
              /*connections=*/nullptr,
@@ -208,6 +211,9 @@ absl::Status Daemon::Start() {
       &connections_.emplace(options_.max_unsent_bytes, cancels, front_.bulk, access_.has_policy());
   front_.access = &access_;
   front_.host = HostName();
+  store_identity_.Configure(loop_.store_description(), options_.redis_prefix, front_.host);
+  front_.store = &store_identity_;
+  front_.wall_clock = &wall_clock_;
   files_.emplace(&options_, load_, &policy_file_, tls_.get(), &clock_);
   front_.doctor = &doctor_.emplace(&loop_, StoreOptionsOf(options_, id_), &*files_, &access_,
                                    &clock_, &wall_clock_);

@@ -12,7 +12,6 @@
 #include <optional>
 
 #include "absl/container/flat_hash_map.h"
-#include "absl/container/flat_hash_set.h"
 #include "server/front/services.h"
 #include "server/net/connection_acceptor.h"
 #include "server/net/known_socket.h"
@@ -80,7 +79,7 @@ class Serving final : public GrpcServer {
 
  private:
   void StartAccepting();
-  void ServeWithPeerCredentials(int file);
+  void ServeWithPeerCredentials(int file, const FileId& listener);
   // gRPC closes a connection at a shutdown, but not before the client has read what was written
   // last, and one that stands still never does. What it reads or writes fails after this.
   void CutClients() const;
@@ -115,16 +114,17 @@ absl::Status Serving::Start(const TlsFiles* tls, const Front& front, GrpcThread*
 
 void Serving::StartAccepting() {
   std::vector<int> listeners;
-  absl::flat_hash_set<int> tcp;
+  absl::flat_hash_map<int, FileId> unix_listeners;
   for (const ListenSocket& socket : sockets_) {
     listeners.insert(listeners.end(), socket.files().begin(), socket.files().end());
-    if (socket.is_tcp()) tcp.insert(socket.files().begin(), socket.files().end());
+    if (socket.is_tcp()) continue;
+    for (const int file : socket.files()) unix_listeners[file] = SocketFileOf(file);
   }
-  const auto on_connection = [this, tcp = std::move(tcp)](int listener, int file) {
-    const bool is_tcp = tcp.contains(listener);
+  const auto on_connection = [this, unix_listeners](int listener, int file) {
+    const bool is_tcp = !unix_listeners.contains(listener);
     clients_.Add(file, is_tcp && has_tls_);
     accepted_.insert_or_assign(file, KnownSocket(file));
-    if (!is_tcp) return ServeWithPeerCredentials(file);
+    if (!is_tcp) return ServeWithPeerCredentials(file, unix_listeners.at(listener));
     grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters connection;
     connection.listener_fd = listener;
     connection.fd = file;
@@ -133,9 +133,9 @@ void Serving::StartAccepting() {
   acceptor_.emplace(std::move(listeners), FilesForConnections(), on_connection);
 }
 
-void Serving::ServeWithPeerCredentials(int file) {
+void Serving::ServeWithPeerCredentials(int file, const FileId& listener) {
   const auto hand_over = [&] { grpc::AddInsecureChannelFromFd(server_.get(), file); };
-  if (!clients_.AddUnixPeer(file, hand_over)) close(file);
+  if (!clients_.AddUnixPeer(file, listener, hand_over)) close(file);
 }
 
 void Serving::CutClients() const {

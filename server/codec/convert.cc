@@ -129,7 +129,9 @@ absl::StatusOr<engine::OpenSession> ToOpenSession(v1::SessionOpen&& open, engine
       .resume = open.has_resume(),
       .known = {},
       .detachable = absl::c_linear_search(open.features(), kDetachFeature),
+      .survives_breaks = absl::c_linear_search(open.features(), kResumeFeature),
   };
+  if (command.survives_breaks) command.detachable = true;
   // Such a resume has a grace only for daemons that do not know the feature.
   if (command.detachable && command.resume) command.reconnect_grace = absl::ZeroDuration();
   for (const v1::KnownHold& hold : open.resume().holds()) {
@@ -142,7 +144,18 @@ absl::StatusOr<engine::OpenSession> ToOpenSession(v1::SessionOpen&& open, engine
          .mode = *mode,
          .limit = hold.limit(),
          .feed = durations.OrZero(hold.has_feed(), hold.feed(), "resume.holds.feed"),
-         .lease = durations.Optional(hold.has_lease(), hold.lease(), "resume.holds.lease")});
+         .lease = durations.Optional(hold.has_lease(), hold.lease(), "resume.holds.lease"),
+         .count = hold.count()});
+    if (!hold.has_valid()) continue;
+    const v1::ValidGrant& valid = hold.valid();
+    const std::optional<absl::Duration> max_hold =
+        durations.Optional(valid.has_max_hold_remaining(), valid.max_hold_remaining(),
+                           "resume.holds.valid.max_hold_remaining");
+    command.known.back().valid = engine::ValidGrant{
+        valid.fencing_token(), max_hold.value_or(absl::InfiniteDuration()),
+        durations.OrZero(valid.has_min_hold_remaining(), valid.min_hold_remaining(),
+                         "resume.holds.valid.min_hold_remaining"),
+        valid.note()};
   }
   if (!durations.status().ok()) return durations.status();
   return command;

@@ -52,8 +52,9 @@ SAME_LOSS(kTakenOver, TAKEN_OVER);
 SAME_LOSS(kFeedMissed, FEED_MISSED);
 SAME_LOSS(kSessionClosed, SESSION_CLOSED);
 SAME_LOSS(kDrained, DRAINED);
+SAME_LOSS(kOtherStore, OTHER_STORE);
 #undef SAME_LOSS
-static_assert(v1::LossReason_MAX == v1::LOSS_REASON_DRAINED);
+static_assert(v1::LossReason_MAX == v1::LOSS_REASON_OTHER_STORE);
 
 static_assert(int{v1::NOT_ACQUIRED_REASON_BUSY} ==
               static_cast<int>(engine::NotAcquiredReason::kBusy));

@@ -126,6 +126,10 @@ absl::Status DecodeSession(const grpc::ByteBuffer& bytes, v1::SessionRequest& me
   if (!ReadFields(bytes, fields)) return WhyNotParsed(nullptr, *message.GetDescriptor());
   for (int i = 0; i < fields.field_count(); ++i) {
     const UnknownField& value = fields.field(i);
+    if (value.number() == v1::SessionRequest::kCloseFieldNumber &&
+        value.type() == UnknownField::TYPE_VARINT) {
+      message.set_close(value.varint() != 0);
+    }
     if (value.type() != UnknownField::TYPE_LENGTH_DELIMITED) continue;
     const std::string part(value.length_delimited());
     if (value.number() == v1::SessionRequest::kCommandsFieldNumber) {

@@ -32,9 +32,10 @@ const char* FixForLoss(LossReason reason) {
     case LossReason::kSessionClosed:
       return "Unless an operator closed the session, look for pauses in the client or network.";
     case LossReason::kDrained:
-      return "Raise --drain-limit, or give the sessions a reconnect grace.";
+      return "Raise --drain-limit, or upgrade the clients so that their sessions can move.";
     case LossReason::kForced:
     case LossReason::kTakenOver:
+    case LossReason::kOtherStore:
       break;
   }
   return nullptr;

@@ -40,7 +40,7 @@ void JudgeDeadDaemons(const v1::ListDaemonsResponse& list, const Check& check) {
   const size_t count = dead.size();
   dead.resize(std::min(count, kDeadDaemonsShown));
   check.Warn(StrCat(message, "; ", count, " died with locks: ", absl::StrJoin(dead, ", ")),
-             "A dead daemon's locks stay taken until their leases end.",
+             "Locks whose clients did not resume stay taken until their leases end.",
              "Run `holdfast daemons`, and look for a crash, an OOM kill or a network fault there.");
 }
 

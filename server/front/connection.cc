@@ -31,7 +31,15 @@ Connection::Connection(uint64_t its_lane, std::string its_principal, PeerCredent
       pages(std::make_shared<ByteBudget>(max_unsent_bytes, later)),
       events(std::make_shared<ByteBudget>(
           limits::kMaxUnreadSessionsPerConnection * max_unsent_bytes, later)),
-      socket(std::move(its_socket)) {}
+      socket(std::move(its_socket)) {
+  if (socket != nullptr) accepted = AcceptedSocket{socket->socket(), /*is_tcp=*/true};
+}
+
+std::shared_ptr<const LocalProcess> Connection::DirectProcess(const ProcessClaim& claim) {
+  const std::lock_guard<std::mutex> lock(process_mutex_);
+  if (process_ == nullptr && accepted.has_value()) process_ = LocalProcess::Find(*accepted, claim);
+  return process_ != nullptr && process_->claim() == claim ? process_ : nullptr;
+}
 
 namespace {
 
@@ -96,6 +104,7 @@ std::shared_ptr<Connection> Connections::Of(grpc::ServerContextBase& context) {
       }
       entry = known =
           std::make_shared<Known>(this, id, ++last_lane_, std::move(peer), std::move(socket));
+      if (local.has_value()) known->shared.accepted = local->socket;
     } else {
       grpc_auth_context_release(name);
     }

@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -55,6 +56,9 @@ struct Connection {
     if (socket != nullptr) socket->NoteCancelled();
   }
 
+  // The client's process if the connection is direct, or null. A connection has at most one.
+  std::shared_ptr<const LocalProcess> DirectProcess(const ProcessClaim& claim);
+
   const uint64_t lane;  // of EngineLoop's batches; what the engine calls a connection
   // Who is at its other end, as its certificate says: the first subject alternative name, else the
   // common name. engine::kAnonymous without a certificate. Under a policy each call has its own.
@@ -69,6 +73,11 @@ struct Connection {
   // Events of sessions: as much as some of them may have, so that one does not hold up the others.
   const std::shared_ptr<ByteBudget> events;
   const std::shared_ptr<ClientSocket> socket;  // null: not over TCP
+  std::optional<AcceptedSocket> accepted;      // set before the first call gets the connection
+
+ private:
+  std::mutex process_mutex_;
+  std::shared_ptr<const LocalProcess> process_;  // guarded by process_mutex_
 };
 
 // Thread-safe. Outlives the calls.
@@ -85,8 +94,8 @@ class Connections {
   // A connection was accepted, and gRPC gets it after this.
   void Add(int file, bool encrypted) { sockets_.Add(file, encrypted); }
   // See UnixPeers::Add.
-  bool AddUnixPeer(int file, absl::FunctionRef<void()> hand_over) {
-    return unix_peers_.Add(file, hand_over);
+  bool AddUnixPeer(int file, const FileId& listener, absl::FunctionRef<void()> hand_over) {
+    return unix_peers_.Add(file, listener, hand_over);
   }
 
   // That of a call. Calls that are under way at the same time have the same one if they came over

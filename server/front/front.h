@@ -24,6 +24,7 @@
 namespace holdfast::server {
 
 class Doctor;
+class StoreIdentity;
 
 // Outlives the calls; unchanged while they run.
 struct Front {
@@ -45,6 +46,8 @@ struct Front {
   AccessControl* access = nullptr;
   Doctor* doctor = nullptr;  // server/diagnosis/doctor.h
   std::string host = {};     // this machine's or pod's name
+  const StoreIdentity* store = nullptr;
+  const WallClock* wall_clock = nullptr;
 };
 
 // Answers stay well below the 4 MiB that gRPC's clients accept by default.

@@ -7,6 +7,7 @@
 #include "server/codec/convert.h"
 #include "server/front/caller_info.h"
 #include "server/front/session_stream.h"
+#include "server/front/store_identity.h"
 #include "src/base/limits.h"
 #include "src/base/names.h"
 #include "src/base/status.h"
@@ -34,6 +35,29 @@ absl::Status CheckOpen(const v1::SessionOpen& open) {
     if (!status.ok()) return status;
   }
   return absl::OkStatus();
+}
+
+ProcessClaim ClaimOf(const v1::ClientProcess& process) {
+  return {process.boot_id(),
+          process.pid_namespace(),
+          process.pid(),
+          process.port(),
+          {process.socket_device(), process.socket_inode()}};
+}
+
+// A hold is reclaimed only into the store that granted it. A reclaim also raises the store's token
+// counter, so a client must not be able to name a token from the future.
+void RestrictReclaims(const Front& front, absl::string_view store_id, engine::OpenSession& open) {
+  constexpr int64_t kMaxClockSkewMs = 60'000;
+  const bool same_store = front.store->Matches(store_id);
+  const int64_t max_token =
+      (front.wall_clock->UnixMillis() + kMaxClockSkewMs - limits::kTokenEpochUnixMillis) *
+      limits::kTokensPerMilli;
+  open.from_other_store = !same_store && !store_id.empty();
+  for (engine::KnownHold& hold : open.known) {
+    if (hold.valid.has_value() && (!same_store || hold.valid->token > max_token))
+      hold.valid->token = 0;
+  }
 }
 
 // Each command is made where it is returned: it is much to move.
@@ -140,6 +164,7 @@ absl::Status SessionStream::OnMessage(grpc::ByteBuffer& received, bool& posted) 
     return Invalid("open", opening ? "must be set in the first message of a stream"
                                    : "must be set only in the first message of a stream");
   }
+  if (opening && message.close()) return Invalid("close", "must not be set together with open");
   Batch batch = TakeCommands(message, bad, bytes);
   if (!opening) {
     if (std::exchange(unconfirmed_, false)) {
@@ -148,6 +173,10 @@ absl::Status SessionStream::OnMessage(grpc::ByteBuffer& received, bool& posted) 
     }
     batch.tell_taken = true;
     posted = PostCommands(std::move(batch));
+    if (message.close()) {
+      PostClosed(engine::StreamEnd::kFinished);
+      EndWith(absl::OkStatus());
+    }
     return absl::OkStatus();
   }
   open_seen_ = true;
@@ -174,6 +203,8 @@ absl::Status SessionStream::OnOpen(v1::SessionRequest& message) {
     }
     secret = *given;
   }
+  const ProcessClaim claim = ClaimOf(message.open().process());
+  const std::string store_id = message.open().resume().store_id();
   absl::StatusOr<engine::OpenSession> open = ToOpenSession(
       std::move(*message.mutable_open()),
       engine::CommandHead{
@@ -189,9 +220,16 @@ absl::Status SessionStream::OnOpen(v1::SessionRequest& message) {
     open->epoch = secret_->epoch;
   }
   open->peer = connection_->peer.address;
+  if (open->resume) RestrictReclaims(front_, store_id, *open);
+  std::shared_ptr<const LocalProcess> process;
+  if (open->survives_breaks && !front_.behind_proxy) process = connection_->DirectProcess(claim);
   const std::lock_guard<std::mutex> lock(mutex_);
   // Of a stream that is over nobody would end the session.
   if (closed_ || finished_) return absl::CancelledError();
+  survives_breaks_ = open->survives_breaks;
+  if (process != nullptr)
+    direct_ = std::make_shared<DirectStream>(std::move(process), front_.clock);
+  open->direct = direct_;
   open->client = SessionClientOf(front_, *connection_, context(), principal_, open->client_name);
   return front_.loop->Post({channel_, self_, {*std::move(open)}, connection_->lane})
              ? absl::OkStatus()

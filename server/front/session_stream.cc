@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/codec/convert.h"
 #include "server/codec/event_size.h"
+#include "server/front/store_identity.h"
 #include "server/process/log.h"
 #include "src/base/features.h"
 #include "src/base/limits.h"
@@ -123,6 +124,7 @@ void SessionStream::Cut(std::unique_lock<std::mutex>& lock) {
   if (finished_ || cut_) return;
   cutting_ = true;
   cut_ = true;
+  if (direct_ != nullptr) direct_->MarkEnded();
   lock.unlock();  // gRPC may call back from within
   context().TryCancel();
   lock.lock();
@@ -164,6 +166,7 @@ void SessionStream::Proceed(std::unique_lock<std::mutex> lock) {
     front_.bulk->Post(connection_->lane, [self = shared_from_this()] { self->Write(); });
   } else if (end_.has_value()) {
     finished_ = true;
+    if (direct_ != nullptr) direct_->MarkEnded();
     lock.unlock();
     front_.access->Audit(principal(), connection_->peer.address, *end_);
     Finish(ToGrpcStatus(*end_, context()));
@@ -183,9 +186,11 @@ grpc::ByteBuffer SessionStream::NextMessage() {
     writing_bytes_ += EstimatedBytes(event);
     v1::SessionEvent& to = *message.add_events();
     if (const auto* opened = std::get_if<engine::SessionOpened>(&event.body)) {
+      to.mutable_opened()->set_direct(direct_ != nullptr);
       OpenedToMessage(front_, *opened, *to.mutable_opened());
       if (secret_.has_value()) to.mutable_opened()->set_resume_secret(secret_->Encode());
       if (detachable_) to.mutable_opened()->add_features(kDetachFeature);
+      if (survives_breaks_) to.mutable_opened()->add_features(kResumeFeature);
     } else {
       ToMessage(event, to);
     }
@@ -237,7 +242,7 @@ void SessionStream::OnDone() {
     connection_->NoteCancelled();
     PostClosed(HowItBroke());
   } else if (end_->ok()) {
-    PostClosed(engine::StreamEnd::kFinished);
+    PostClosed(survives_breaks_ ? HowItBroke() : engine::StreamEnd::kFinished);
   } else if (ReasonOf(*end_) != Reason::kDraining) {
     // Our side ended it: that the status was sent does not mean that the client has read it. (Of a
     // drained daemon nothing more is given back: what its holders did not acknowledge has its
@@ -254,9 +259,9 @@ void SessionStream::OnDone() {
 
 engine::StreamEnd SessionStream::HowItBroke() const {
   const absl::Duration silence = front_.clock->Now() - BootTime::FromNanos(last_heard_ns_);
-  const bool by_peer = silence < kKeepaliveTimeout - kNoticeDelay && !cut_;
-  return by_peer && !front_.behind_proxy ? engine::StreamEnd::kByClient
-                                         : engine::StreamEnd::kFellSilent;
+  if (cut_ || front_.behind_proxy) return engine::StreamEnd::kFellSilent;
+  return silence < kKeepaliveTimeout - kNoticeDelay ? engine::StreamEnd::kByClient
+                                                    : engine::StreamEnd::kTimedOut;
 }
 
 void SessionStream::PostClosed(engine::StreamEnd how) {
@@ -264,6 +269,7 @@ void SessionStream::PostClosed(engine::StreamEnd how) {
     const std::lock_guard<std::mutex> lock(mutex_);
     if (closed_) return;
     closed_ = true;
+    if (direct_ != nullptr) direct_->MarkEnded();
   }
   front_.loop->PostUnrefusable(
       {channel_, nullptr, {engine::ChannelClosed{channel_, how}}, connection_->lane});
@@ -273,6 +279,7 @@ void OpenedToMessage(const Front& front, const engine::SessionOpened& opened,
                      v1::SessionOpened& to) {
   to.set_session_id(std::string(opened.session_id));
   to.set_daemon_id(front.daemon_id);
+  to.set_store_id(front.store->Encode());
   ToMessage(opened.ttl, *to.mutable_ttl());
   ToMessage(opened.lease, *to.mutable_lease());
   ToMessage(opened.safety_margin, *to.mutable_safety_margin());
@@ -285,7 +292,7 @@ void OpenedToMessage(const Front& front, const engine::SessionOpened& opened,
   to.set_max_commands_per_message(limits::kMaxCommandsPerMessage);
   for (const engine::Grant& grant : opened.kept) ToMessage(grant, *to.add_kept());
   for (const engine::Lost& lost : opened.lost) ToMessage(lost, *to.add_lost());
-  if (opened.ttl == absl::ZeroDuration()) {
+  if (opened.ttl == absl::ZeroDuration() && !to.direct()) {
     to.add_warnings(
         "ttl is 0, so this session lives as long as its stream; a frozen or partitioned client "
         "keeps its locks until its connection breaks");

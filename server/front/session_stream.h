@@ -12,14 +12,11 @@
 // that takes nothing for its ttl is silent, and its session ends as that of any silent client does,
 // no earlier than its last ping and ttl. Very many streams of one connection share a bound, too.
 //
-// How a stream ended: the client's half-close ends the session at once (kFinished), and so does a
-// cancel (kByClient) unless the session has a reconnect_grace. gRPC
-// reports a connection that its peer closed in the same way as one that our own keepalive gave up
-// on. They are told apart by the last message: our side cannot have given up within the keepalive
-// timeout of one, so then it was the peer; else the client counts as silent and has its ttl. Behind
-// a proxy only a half-close counts as the client's word. A client that lives on after its
-// connection was closed is no exception: it counts its session as over from that moment
-// (docs/protocol.md).
+// The stream reports how it ended, and the engine decides what that means (session_life.h). `close`
+// is kFinished, and so is a half-close without the "resume" feature. gRPC reports a connection that
+// its peer closed in the same way as one that our own keepalive gave up on. The last message tells
+// them apart: within the keepalive timeout of it, it was the peer (kByClient). Behind a proxy the
+// peer is not the client.
 #pragma once
 
 #include <grpcpp/support/byte_buffer.h>
@@ -33,6 +30,7 @@
 
 #include "holdfast/v1/session.pb.h"
 #include "server/codec/decode.h"
+#include "server/front/direct_stream.h"
 #include "server/front/front.h"
 #include "server/front/id_ranges.h"
 #include "server/front/resume_secret.h"
@@ -118,9 +116,11 @@ class SessionStream final : public CallOver<SessionTransport>,
   IdRanges request_ids_;
   bool open_seen_ = false;
   bool detachable_ = false;
-  bool unconfirmed_ = false;  // a resume, and no message has followed `opened`
-  Batch early_;               // commands that came with `open`: posted when the session has its id
-  std::string session_id_;    // empty until it is opened
+  bool survives_breaks_ = false;
+  std::shared_ptr<DirectStream> direct_;  // set under mutex_; null: not a direct connection
+  bool unconfirmed_ = false;              // a resume, and no message has followed `opened`
+  Batch early_;             // commands that came with `open`: posted when the session has its id
+  std::string session_id_;  // empty until it is opened
   std::optional<ResumeSecret> secret_;  // of a session that can be taken up again
 
   // The writing side's, while writing_ says that a write is under way.

@@ -80,6 +80,8 @@ class EngineLoop {
     // name no holder's client and no other daemon's waiters.
     std::function<std::unique_ptr<Fleet>(uv_loop_s*, Directory&, const engine::Engine&)>
         make_fleet = nullptr;
+    // With StoreEvent::server_id, each time that the store becomes reachable.
+    std::function<void(absl::string_view)> on_store_up = nullptr;
   };
 
   // `ids` and `clock` outlive the loop.

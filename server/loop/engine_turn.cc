@@ -56,6 +56,7 @@ void EngineLoop::Impl::OnStoreEvent(StoreEvent event) {
     case StoreEvent::Kind::kUp:
       LogInfo("the store is reachable", {{"store", store_description}, {"detail", event.detail}});
       probe_->OnStoreUp();
+      if (hooks_.on_store_up) hooks_.on_store_up(event.server_id);
       break;
     case StoreEvent::Kind::kDown:
       store_error_ = event.detail;

@@ -45,6 +45,7 @@ class ClientSocket {
 
   // As gRPC calls it, without what it escapes.
   const std::string& peer() const { return peer_; }
+  const KnownSocket& socket() const { return socket_; }
 
   // A whole request of so many bytes was taken. Any thread.
   void NoteRequest(size_t bytes);

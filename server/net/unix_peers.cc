@@ -44,14 +44,16 @@ std::vector<uint32_t> SupplementaryGroupsOf(int file) {
 
 }  // namespace
 
-bool UnixPeers::Add(int file, absl::FunctionRef<void()> hand_over) {
+bool UnixPeers::Add(int file, const FileId& listener, absl::FunctionRef<void()> hand_over) {
   ucred process = {};
   socklen_t bytes = sizeof(process);
   if (getsockopt(file, SOL_SOCKET, SO_PEERCRED, &process, &bytes) != 0) return false;
   UnixPeer peer{process.uid, process.pid, SupplementaryGroupsOf(file)};
   peer.groups.insert(peer.groups.begin(), process.gid);
   std::unique_lock<std::mutex> lock(mutex_);
-  by_file_[file] = {++last_serial_, std::move(peer)};
+  by_file_.insert_or_assign(
+      file, Accepted{++last_serial_, std::move(peer),
+                     AcceptedSocket{KnownSocket(file), /*is_tcp=*/false, listener}});
   g_hand_over = {file, last_serial_};
   lock.unlock();
   hand_over();

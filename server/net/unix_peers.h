@@ -19,6 +19,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/strings/string_view.h"
 #include "server/access/credentials.h"
+#include "server/net/local_process.h"
 
 namespace holdfast::server {
 
@@ -28,11 +29,12 @@ class UnixPeers {
   struct Accepted {
     uint64_t serial = 0;  // differs for each connection, and is never 0
     UnixPeer peer;
+    std::optional<AcceptedSocket> socket;
   };
 
   // Calls `hand_over`, which gives the descriptor to gRPC, unless the kernel does not name the
   // peer. Returns whether it did.
-  bool Add(int file, absl::FunctionRef<void()> hand_over);
+  bool Add(int file, const FileId& listener, absl::FunctionRef<void()> hand_over);
   // `peer` as gRPC reports it for a call; nullopt: not such a connection.
   std::optional<Accepted> Find(absl::string_view peer) const;
 

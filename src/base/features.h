@@ -6,5 +6,6 @@
 namespace holdfast {
 
 inline constexpr const char* kDetachFeature = "detach";
+inline constexpr const char* kResumeFeature = "resume";
 
 }  // namespace holdfast

@@ -23,6 +23,7 @@ enum class LossReason : uint8_t {
   kFeedMissed = 6,
   kSessionClosed = 7,
   kDrained = 8,
+  kOtherStore = 9,  // only in the response to a resume: never stored or counted
 };
 
 // One thing that happened to a key. A hold is told once when it begins and once when it ends: not

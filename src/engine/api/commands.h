@@ -22,6 +22,7 @@
 #include "src/base/store_types.h"
 #include "src/engine/api/access.h"
 #include "src/engine/api/client_info.h"
+#include "src/engine/api/direct_peer.h"
 #include "src/engine/api/history_event.h"
 
 namespace holdfast::engine {
@@ -65,6 +66,14 @@ struct Grant {
 
 // ---- Commands -------------------------------------------------------------
 
+// As v1::ValidGrant.
+struct ValidGrant {
+  int64_t token = 0;  // 0: the hold cannot be reclaimed
+  absl::Duration max_hold_remaining = absl::InfiniteDuration();
+  absl::Duration min_hold_remaining = {};
+  SharedText note = {};
+};
+
 // What a client knows to hold as it takes its session up again, as its grant and its request said.
 struct KnownHold {
   KeyName name;
@@ -74,6 +83,8 @@ struct KnownHold {
   uint32_t limit = 0;
   absl::Duration feed;
   std::optional<absl::Duration> lease = std::nullopt;
+  uint32_t count = 0;  // 0: unknown
+  std::optional<ValidGrant> valid = std::nullopt;
 };
 
 // An unset optional means the default; fields not named here mean what they
@@ -94,6 +105,9 @@ struct OpenSession {
   std::vector<KnownHold> known;  // resume: all that its client holds
   bool detachable = false;       // it can leave a draining daemon with its holds (Detach)
   ClientPtr client = nullptr;
+  bool survives_breaks = false;                        // the "resume" feature; needs `detachable`
+  std::shared_ptr<const DirectPeer> direct = nullptr;  // only with `survives_breaks`
+  bool from_other_store = false;  // resume: its last daemon is configured with another store
 
   bool resumable() const { return detachable || reconnect_grace > absl::ZeroDuration(); }
 };
@@ -265,10 +279,11 @@ enum class StreamEnd {
   kFinished,    // the client ended it in good order, and its session with it
   kByClient,    // the client cancelled it, or its connection was closed by its side
   kFellSilent,  // the connection broke without a word: the client may still live
+  kTimedOut,    // the same, after a silence so long that our keepalive may have closed it
 };
 
-// The channel is gone: nothing more is sent to it. A session frees what it holds at once, or after
-// its ttl (kFellSilent) or reconnect_grace (unless kFinished); pending acquires are undone then.
+// The channel is gone: nothing more is sent to it. session_life.h says what happens to its
+// session.
 struct ChannelClosed {
   uint64_t channel = 0;
   StreamEnd how = StreamEnd::kByClient;

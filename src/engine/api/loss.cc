@@ -25,6 +25,8 @@ absl::string_view WordsFor(LossReason reason) {
       return "SESSION_CLOSED: its session was closed";
     case LossReason::kDrained:
       return "DRAINED: the daemon is shutting down";
+    case LossReason::kOtherStore:
+      return "OTHER_STORE: its session was resumed at a daemon on another store";
   }
   return "unknown reason";
 }

@@ -79,16 +79,16 @@ std::string LimitedModes() {
   return names;
 }
 
-absl::Status CheckMode(const Acquire& command) {
-  if (!RulesOf(command.mode).limited) {
-    if (command.limit == 0) return absl::OkStatus();
+absl::Status CheckMode(Mode mode, uint32_t limit) {
+  if (!RulesOf(mode).limited) {
+    if (limit == 0) return absl::OkStatus();
     return Fail(Reason::kInvalidField, "limit",
                 absl::StrCat("limit must be 0 unless mode is ", LimitedModes()));
   }
-  if (command.limit >= 1 && command.limit <= limits::kMaxPermitLimit) return absl::OkStatus();
+  if (limit >= 1 && limit <= limits::kMaxPermitLimit) return absl::OkStatus();
   return Fail(Reason::kInvalidField, "limit",
               absl::StrCat("limit must be from 1 to ", limits::kMaxPermitLimit, " if mode is ",
-                           RulesOf(command.mode).name));
+                           RulesOf(mode).name));
 }
 
 absl::Status CheckFeed(const Acquire& command) {
@@ -125,6 +125,17 @@ absl::Status CheckTimes(const Acquire& command, const EngineOptions& options) {
   return valid;
 }
 
+// A reclaim writes these values into the store.
+absl::Status CheckRestorable(const KnownHold& hold) {
+  if (hold.count > limits::kMaxHoldCount) {
+    return Fail(Reason::kInvalidField, "resume.holds.count",
+                absl::StrCat("resume.holds.count must be at most ", limits::kMaxHoldCount));
+  }
+  if (!hold.valid.has_value()) return absl::OkStatus();
+  return FirstOf({CheckMode(hold.mode, hold.limit),
+                  CheckText(hold.valid->note, "resume.holds.valid.note", limits::kMaxNoteBytes)});
+}
+
 }  // namespace
 
 absl::Status Validate(const OpenSession& command, const EngineOptions& options) {
@@ -143,6 +154,7 @@ absl::Status Validate(const OpenSession& command, const EngineOptions& options) 
   }
   for (const KnownHold& hold : command.known) {
     absl::Status valid = CheckClaim(hold.name, hold.owner, hold.hold_id, "");
+    if (valid.ok()) valid = CheckRestorable(hold);
     if (!valid.ok()) return valid;
   }
   // The session may have been opened under a greater --max-lease.
@@ -171,7 +183,7 @@ absl::Status Validate(const Acquire& command, bool on_stream, const EngineOption
     valid = CheckText(command.traceparent, "traceparent", limits::kMaxTraceparentBytes);
   }
   if (valid.ok()) valid = CheckCommandId(command, on_stream);
-  return valid.ok() ? CheckMode(command) : valid;
+  return valid.ok() ? CheckMode(command.mode, command.limit) : valid;
 }
 
 absl::Status Validate(const AcquireAll& command, bool on_stream, const EngineOptions& options) {

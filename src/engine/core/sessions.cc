@@ -31,6 +31,8 @@ const Session& Sessions::Open(OpenSession command) {
   session.resumed = command.resume;
   session.reconnect_grace = command.reconnect_grace;
   session.detachable = command.detachable;
+  session.survives_breaks = command.survives_breaks;
+  session.direct = std::move(command.direct);
   session.connection = command.head.connection;
   session.channel = command.head.reply_to.channel;
   session.principal = std::move(command.head.principal);
@@ -125,8 +127,13 @@ bool Sessions::IsEnding(LocalId id) const {
 }
 
 void Sessions::NotePing(const Session& session, BootTime received) {
-  BootTime& last = sessions_.at(session.id)->last_ping;
-  last = std::max(last, received);
+  Session& mine = *sessions_.at(session.id);
+  mine.last_ping = std::max(mine.last_ping, received);
+  if (session.confirmed()) mine.relied_until.reset();
+}
+
+void Sessions::NoteReliedOn(const Session& session, BootTime until) {
+  sessions_.at(session.id)->relied_until = std::max(session.relied_until.value_or(until), until);
 }
 
 void Sessions::NoteChannelGone(const Session& session) {
@@ -142,6 +149,8 @@ void Sessions::Attach(const Session& session, const OpenSession& command) {
   if (mine.channel != 0) by_channel_.erase(mine.channel);
   mine.channel = command.head.reply_to.channel;
   mine.peer = command.peer;
+  mine.survives_breaks = command.survives_breaks;
+  mine.direct = command.direct;
   mine.client = command.client;
   mine.credential = command.head.credential;
   mine.last_ping = std::max(mine.last_ping, command.head.received);
@@ -154,7 +163,9 @@ void Sessions::Attach(const Session& session, const OpenSession& command) {
 }
 
 void Sessions::Confirm(const Session& session) {
-  sessions_.at(session.id)->epoch = session.told_epochs.back();
+  Session& mine = *sessions_.at(session.id);
+  mine.epoch = session.told_epochs.back();
+  mine.relied_until.reset();
 }
 
 void Sessions::BeginClosing(const Session& session) { sessions_.at(session.id)->closing = true; }
@@ -181,10 +192,10 @@ void Sessions::Forget(const Session& session) {
   sessions_.erase(session.id);
 }
 
-void Sessions::Arm(const Session& session) {
+void Sessions::Arm(const Session& session, BootTime at) {
   Session& mine = *sessions_.at(session.id);
   if (session.timer_at <= turn_.now) mine.timer_at = BootTime::Infinite();  // it has gone off
-  timers_.Arm({TimerKind::kSession, session.id, session.id}, session.ends(), &mine.timer_at);
+  timers_.Arm({TimerKind::kSession, session.id, session.id}, at, &mine.timer_at);
 }
 
 }  // namespace holdfast::engine

@@ -53,6 +53,8 @@ class Sessions {
   void NotePing(const Session& session, BootTime received);
   // Its stream is gone; it may live on for its ttl or reconnect_grace.
   void NoteChannelGone(const Session& session);
+  // Raises Session::relied_until.
+  void NoteReliedOn(const Session& session, BootTime until);
   // Another stream stands for it from now on; nothing more is sent to the earlier one.
   void Attach(const Session& session, const OpenSession& command);
   // The client uses the current stream: the epoch offered on it replaces the tentative one.
@@ -63,7 +65,9 @@ class Sessions {
   void BeginEnding(const Session& session, const absl::Status& why, bool leaves_holds);
   void Forget(const Session& session);
   // Looks at it when its ttl is over.
-  void Arm(const Session& session);
+  void Arm(const Session& session) { Arm(session, session.ends()); }
+  // Or at this time. An earlier timer stays.
+  void Arm(const Session& session, BootTime at);
 
   // Oldest first, without those that are ending.
   const IdSet& in_order() const { return order_; }

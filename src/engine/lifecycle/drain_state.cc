@@ -8,9 +8,10 @@ namespace {
 constexpr absl::Duration kDrainAcks = absl::Seconds(1);
 
 bool CanMove(const Session& session) {
-  if (session.outlives_stream()) return true;
-  return session.detachable && session.channel != 0 &&
-         session.holds->size() <= limits::kMaxHoldsToResume;
+  if (session.channel == 0 || !session.detachable || !session.confirmed()) {
+    return session.outlives_stream();
+  }
+  return session.holds->size() <= limits::kMaxHoldsToResume;
 }
 
 }  // namespace
@@ -69,7 +70,7 @@ bool DrainState::DrainMore(Chore& chore) {
         session_life_.LeaveToNext(session);
       }
     } else if (session.outlives_stream()) {
-      session_life_.LeaveToNext(session);
+      session_life_.OnTimer(session.id);
     }
   } else if (chore.phase == 1) {
     if (!chore.TakeNext(sets_.all(), &id)) return ++chore.phase, true;

@@ -53,6 +53,7 @@ LossReason RememberedLoss(const Session& session, const SharedText& hold_id) {
 void Resumes::Handle(OpenSession command) {
   std::vector<KnownHold> known = std::move(command.known);
   const BootTime received = command.head.received;
+  const bool from_other_store = command.from_other_store;
   const Session* session = sessions_.LatestNamed(command.session_id);
   const uint64_t channel = command.head.reply_to.channel;
   const uint64_t epoch = TentativeEpoch(command.earlier_epoch);
@@ -76,22 +77,32 @@ void Resumes::Handle(OpenSession command) {
     if (session != nullptr) Leave(*session);
     session = &sessions_.Open(std::move(command));
   }
-  AskForAll(*session, std::move(known), received);
+  AskForAll(*session, std::move(known), received, from_other_store);
 }
 
 void Resumes::Handle(const ConfirmResume& command) {
   const Session* const session = sessions_.OfChannel(command.channel);
   if (session == nullptr || session->ending || session->confirmed()) return;
   sessions_.Confirm(*session);
-  for (const LocalId id : *session->holds) watchdog_.RenewNow(*holds_.Find(id));
+  std::vector<LocalId> held;
+  for (const LocalId id : *session->holds) held.push_back(id);
+  for (const LocalId id : held) holds_.ReleaseSurplus(*holds_.Find(id));
+  RenewAll(*session);
 }
 
-void Resumes::AskForAll(const Session& session, std::vector<KnownHold> known, BootTime received) {
+void Resumes::RenewAll(const Session& session) {
+  for (const LocalId id : *session.holds) watchdog_.RenewNow(*holds_.Find(id));
+}
+
+void Resumes::AskForAll(const Session& session, std::vector<KnownHold> known, BootTime received,
+                        bool from_other_store) {
   auto resuming = std::make_unique<Resuming>();
   resuming->answer = session.Describe();
   resuming->received = received;
   resuming->unanswered = known.size();
+  resuming->from_other_store = from_other_store;
   session.resuming.mine() = std::move(resuming);
+  for (const LocalId id : *session.holds) holds_.Find(id)->client_count = 0;
   for (KnownHold& one : known) Ask(session, std::move(one));
   for (const LocalId id : *session.holds) {
     const Hold& hold = *holds_.Find(id);
@@ -111,25 +122,48 @@ void Resumes::Ask(const Session& session, KnownHold known) {
     const bool is_its = hold->session == &session && hold->owner == known.owner &&
                         hold->key->name == known.name && !hold->partial;
     if (!is_its) return NoteLost(session, known, remembered);
+    const bool was_here = *hold->told_to != 0;
     outbox_.NoteTold(*hold, session.channel);
+    hold->client_count = known.count > 0 ? known.count : limits::kMaxHoldCount;
     if (!allowed && !hold->lost && !hold->being_released()) {
       holds_.Lose(*hold, LossReason::kForced, /*gone=*/false);
       watchdog_.Revoke(*hold);
     }
     if (hold->lost) return NoteLost(session, known, hold->loss);
     if (hold->being_released()) return NoteLost(session, known, remembered);
+    // This daemon has served the hold all along, so a slow or absent store need not cost the
+    // session.
+    const bool uninterrupted = session.first_epoch != session.epoch && was_here;
+    if (uninterrupted && known.valid.has_value() && turn_.now < ValidUntil(*hold)) {
+      return NoteKept(session, *hold);
+    }
   } else if (IsRevocation(remembered) || session.closing) {
     return NoteLost(session, known, session.closing ? LossReason::kSessionClosed : remembered);
   } else if (!allowed) {
     return NoteLost(session, known, LossReason::kForced);  // it is not taken over, so it runs out
   }
-  const uint64_t question = ++last_question_;
-  if (hold != nullptr) {
-    outbox_.Ask(Renewing(*hold, turn_), ForResume{question});
-  } else if (const absl::Status sent = takeovers_.Begin(session, known, {question}); !sent.ok()) {
-    return NoteFailure(session, sent);
+  Question question{session.id, session.channel, std::move(known)};
+  if (hold == nullptr) return SendTakeOver(session, std::move(question));
+  outbox_.Ask(Renewing(*hold, turn_), ForResume{++last_question_});
+  questions_.try_emplace(last_question_, std::move(question));
+}
+
+void Resumes::SendTakeOver(const Session& session, Question&& question) {
+  const absl::Status sent =
+      takeovers_.Begin(session, question.known, question.reclaims, {++last_question_});
+  if (!sent.ok()) return NoteFailure(session, sent);
+  questions_.try_emplace(last_question_, std::move(question));
+}
+
+void Resumes::OnMissing(const Session& session, Question&& asked) {
+  const std::optional<ValidGrant>& valid = asked.known.valid;
+  if (valid.has_value() && (*session.resuming)->from_other_store) {
+    return NoteLost(session, asked.known, LossReason::kOtherStore);
   }
-  questions_.try_emplace(question, Question{session.id, session.channel, std::move(known)});
+  if (valid.has_value() && valid->token > 0 && !std::exchange(asked.reclaims, true)) {
+    return SendTakeOver(session, std::move(asked));
+  }
+  NoteLost(session, asked.known, RememberedLoss(session, asked.known.hold_id));
 }
 
 void Resumes::AskIfRevoked(const Hold& hold, Question&& question) {
@@ -197,7 +231,7 @@ void Resumes::OnTakenOver(const ForTakeOver& question, BootTime sent, const Stor
   if (!hold.ok()) {
     NoteFailure(*session, hold.status());
   } else if (*hold == nullptr) {
-    NoteLost(*session, asked.known, RememberedLoss(*session, asked.known.hold_id));
+    OnMissing(*session, std::move(asked));
   } else {
     Ask(*session, std::move(asked.known));  // it is this daemon's now
   }
@@ -214,10 +248,14 @@ void Resumes::OnDetails(const ForDetails& asked, const StoreReply& reply) {
 }
 
 void Resumes::Keep(const Session& session, const Hold& hold) {
+  NoteKept(session, hold);
+  TellWhenKnown(session);
+}
+
+void Resumes::NoteKept(const Session& session, const Hold& hold) {
   Resuming& resuming = *session.resuming.mine();
   resuming.answer.kept.push_back(GrantOf(hold, resuming.received));
   --resuming.unanswered;
-  TellWhenKnown(session);
 }
 
 void Resumes::NoteLost(const Session& session, const KnownHold& known, LossReason reason) {
@@ -241,7 +279,7 @@ void Resumes::TellWhenKnown(const Session& session) {
   // It may come again, here or elsewhere, and has its reconnect_grace for that.
   outbox_.Send(session.channel, EndStream{resuming->failure});
   sessions_.NoteChannelGone(session);
-  sessions_.Arm(session);
+  sessions_.Arm(session, session.direct != nullptr ? turn_.now : session.ends());
 }
 
 void Resumes::Leave(const Session& session) {

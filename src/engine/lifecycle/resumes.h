@@ -5,7 +5,7 @@
 // The client names its holds. Each is taken over and renewed in the store under the attempt's
 // tentative epoch, which fences out the previous daemon, and `opened` reports the results. When the
 // client confirms, the holds move to a greater epoch, which fences out its abandoned attempts
-// (src/base/epoch.h).
+// (src/base/epoch.h). A hold that the store has lost is reclaimed from the client's grant.
 //
 // A session that returns to the same daemon keeps its queue entries and recorded responses. What
 // the client neither names nor sends again is released (Resumed).
@@ -45,6 +45,7 @@ class Resumes {
   void Handle(OpenSession command);
   void Handle(const Resumed& command);
   void Handle(const ConfirmResume& command);
+  void RenewAll(const Session& session);
   // A hold of this daemon's was renewed.
   void OnDetails(const ForDetails& asked, const StoreReply& reply);
   void OnRenewed(const ForResume& asked, BootTime sent, const StoreReply& reply);
@@ -57,21 +58,28 @@ class Resumes {
     LocalId session = 0;
     uint64_t channel = 0;  // the stream that waits for the answer
     KnownHold known;
+    bool reclaims = false;  // the takeover has found nothing
   };
 
-  void AskForAll(const Session& session, std::vector<KnownHold> known, BootTime received);
+  void AskForAll(const Session& session, std::vector<KnownHold> known, BootTime received,
+                 bool from_other_store);
   // Finds out whether the session still has the hold.
   void Ask(const Session& session, KnownHold known);
+  // The store does not have the hold: reclaims it if possible, or notes its loss.
+  void OnMissing(const Session& session, Question&& asked);
+  void SendTakeOver(const Session& session, Question&& question);
   // A renewal shows a forced release only by an earlier max hold, so not during the last lease.
   void AskIfRevoked(const Hold& hold, Question&& question);
   // Null: its stream has broken meanwhile, or it was taken up once more.
   const Session* TakeAnswered(uint64_t question, Question* asked);
   // Each is the answer to one question.
-  void Keep(const Session& session, const Hold& hold);
+  void NoteKept(const Session& session, const Hold& hold);
   void NoteLost(const Session& session, const KnownHold& known, LossReason reason);
   void NoteFailure(const Session& session, const absl::Status& why);
   // Tells the client when there is an answer to everything.
   void TellWhenKnown(const Session& session);
+  // NoteKept, then TellWhenKnown.
+  void Keep(const Session& session, const Hold& hold);
   // It was at another daemon since: what this one knows of it is out of date.
   void Leave(const Session& session);
 

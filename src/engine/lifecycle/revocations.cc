@@ -55,7 +55,9 @@ void Revocations::ReviewSession(LocalId id) {
   if (session == nullptr || session->ending || session->closing) return;
   if (!turn_.Restricts(session->principal)) return;
   if (turn_.policy->Accepts(session->principal, session->credential)) return;
-  const bool may_return = session->outlives_stream() &&
+  // A stalled process must not keep its holds for longer than a lease without a credential.
+  const bool stalled = session->IsReliedOnAt(turn_.now + turn_.options.max_lease);
+  const bool may_return = session->outlives_stream() && !stalled &&
                           turn_.policy->AllowsSome(session->principal, Action::kAcquire, {});
   if (!may_return) {
     RecordRevocation(*session, nullptr, turn_);

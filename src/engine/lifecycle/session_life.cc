@@ -10,6 +10,18 @@
 #include "src/engine/records/hold_telemetry.h"
 
 namespace holdfast::engine {
+namespace {
+
+// Between two questions to a DirectPeer.
+constexpr absl::Duration kMinPeerPoll = absl::Milliseconds(1);
+constexpr absl::Duration kMaxPeerPoll = absl::Milliseconds(25);
+// A dying process closes its sockets a moment before it has ended. A drain waits that long.
+constexpr absl::Duration kExitDelay = absl::Milliseconds(250);
+// This long before a disconnected session expires, a renewal finds the holds that have moved to
+// another daemon, so that they are not counted as lost.
+constexpr absl::Duration kMoveCheckLead = absl::Milliseconds(500);
+
+}  // namespace
 
 void SessionLife::Handle(OpenSession command) {
   absl::Status valid = Validate(command, turn_.options);
@@ -56,21 +68,24 @@ void SessionLife::Handle(const ChannelClosed& command) {
     sets_.OnChannelClosed(command.channel);
     return queue_.OnChannelClosed(command.channel);
   }
-  const bool may_live = command.how == StreamEnd::kFellSilent;
+  const bool may_live =
+      command.how == StreamEnd::kFellSilent || command.how == StreamEnd::kTimedOut;
   const bool has_ttl = session->ttl > absl::ZeroDuration();
   // A client may also half-close an attempt that it has abandoned.
   const bool may_return =
       session->outlives_stream() && (command.how != StreamEnd::kFinished || !session->confirmed());
   sessions_.NoteChannelGone(*session);
   if (session->ending) return;
-  // Another daemon takes it up, before its leases end.
-  if (may_return && turn_.draining) return LeaveToNext(*session);
-  if (may_return || (may_live && has_ttl)) return sessions_.Arm(*session);
+  if (may_return || (may_live && has_ttl)) {
+    NoteReliance(*session, command.how);
+    return ReviewDisconnected(*session);
+  }
   // Without a ttl nothing but the leases says how long it relies on what it holds.
   End(*session, absl::OkStatus(), /*leaves_holds=*/may_live);
 }
 
 void SessionLife::LeaveToNext(const Session& session) {
+  if (EndIfExited(session)) return;
   // A client that still waits for `opened` has nothing to learn: its attempt just fails.
   if (session.detachable && session.channel != 0 && *session.resuming == nullptr) {
     outbox_.Send(session.channel, Detached{});
@@ -92,12 +107,76 @@ void SessionLife::Handle(const SlowReader& command) {
 void SessionLife::OnTimer(LocalId id) {
   const Session* session = sessions_.Find(id);
   if (session == nullptr || session->ending) return;
-  if (session->ends() > turn_.now) return sessions_.Arm(*session);  // it pinged since
-  // Without a ttl, only the leases limit how long the client relies on its holds.
-  End(*session,
+  session->channel != 0 ? ReviewConnected(*session) : ReviewDisconnected(*session);
+}
+
+void SessionLife::ReviewConnected(const Session& session) {
+  if (session.ends() > turn_.now) return sessions_.Arm(session);  // it pinged since
+  if (session.direct == nullptr) return Expire(session);
+  if (EndIfExited(session)) return;
+  // By then the client's own validity had ended; the other half of the margin covers the drift.
+  const BootTime expired = session.ends() - SafetyMargin(session.ttl) / 2;
+  if (session.direct->WasConnectedAt(expired)) return Expire(session);
+  if (!session.relied_until.has_value()) NoteReliance(session, StreamEnd::kFellSilent);
+  if (!session.IsReliedOnAt(turn_.now)) return Expire(session);
+  sessions_.Arm(session, turn_.now + kMaxPeerPoll);
+}
+
+void SessionLife::ReviewDisconnected(const Session& session) {
+  if (EndIfExited(session)) return;
+  const bool direct = session.direct != nullptr;
+  const absl::Duration away = turn_.now - session.broke_at;
+  if (turn_.draining && session.outlives_stream() && (!direct || away >= kExitDelay)) {
+    return LeaveToNext(session);
+  }
+  BootTime next = session.ends();
+  if (session.IsReliedOnAt(turn_.now)) next = std::max(next, *session.relied_until);
+  if (next <= turn_.now) return Expire(session);
+  if (direct) {
+    next = std::min(next, turn_.now + std::clamp(away, kMinPeerPoll, kMaxPeerPoll));
+  } else if (session.survives_breaks && next - turn_.now > kMoveCheckLead) {
+    next = next - kMoveCheckLead;
+  } else if (session.survives_breaks && session.holds->size() <= limits::kMaxHoldsToResume) {
+    resumes_.RenewAll(session);
+  }
+  sessions_.Arm(session, next);
+}
+
+void SessionLife::NoteReliance(const Session& session, StreamEnd how) {
+  const bool direct = session.direct != nullptr;
+  const bool has_ttl = session.ttl > absl::ZeroDuration();
+  if (!session.survives_breaks || (has_ttl && !direct)) return;
+  // Without a ttl a stalled process keeps its holds. One without a max hold needs evidence of the
+  // stall, or a live process that has dropped its session would keep the key for good.
+  const bool may_stall = direct && !has_ttl && how != StreamEnd::kFellSilent;
+  BootTime until = turn_.now;
+  for (const LocalId id : *session.holds) {
+    const Hold& hold = *holds_.Find(id);
+    const BootTime max_hold_end = hold.terms->max_hold_end;
+    until = std::max(until, hold.lease_end);
+    if (may_stall && (how == StreamEnd::kTimedOut || !max_hold_end.is_infinite())) {
+      until = std::max(until, max_hold_end);
+    }
+  }
+  sessions_.NoteReliedOn(session, until);
+}
+
+bool SessionLife::EndIfExited(const Session& session) {
+  if (session.direct == nullptr || !session.direct->HasExited()) return false;
+  // None of its attempts to resume is the live one now, so this one may release.
+  if (!session.confirmed()) sessions_.Confirm(session);
+  End(session, Fail(Reason::kSessionNotFound, "session_id", "the session's process has ended"));
+  return true;
+}
+
+void SessionLife::Expire(const Session& session) {
+  // In these cases only the leases limit how long the client relies on its holds.
+  const bool leaves_holds =
+      session.survives_breaks ? !session.confirmed() : session.ttl == absl::ZeroDuration();
+  End(session,
       Fail(Reason::kSessionExpired, "",
            "the session's TTL passed without a ping; its locks are lost"),
-      /*leaves_holds=*/session->ttl == absl::ZeroDuration());
+      leaves_holds);
 }
 
 void SessionLife::End(const Session& session, const absl::Status& why, bool leaves_holds) {

@@ -2,6 +2,15 @@
 //
 // The life of clients' streams, from open to the last hold that is given back, and the end of unary
 // calls. Owns nothing: the sessions are in sessions.h.
+//
+// One rule ends every session. Its holds are released at once if the client closed it or is known
+// to be gone, and otherwise when the client can no longer rely on them. The settings decide what
+// "gone" means:
+//  * by default, a stream that the client's side has ended;
+//  * with a reconnect grace or `survives_breaks`, only the end of a direct client's process.
+//
+// A direct client that sees its stream break relies on its leases instead of the ttl, in order to
+// outlast a restart of the daemon. So the ttl ends its session only if the stream is proved intact.
 #pragma once
 
 #include "src/engine/api/commands.h"
@@ -41,7 +50,7 @@ class SessionLife {
   void Handle(const SlowReader& command);
   // The daemon is shutting down: another takes it up, before its leases end.
   void LeaveToNext(const Session& session);
-  // Its ttl may be over.
+  // Ends the session if the rule above says so, and otherwise sets its timer again.
   void OnTimer(LocalId session);
 
   // A step of kEndSession. False: it is done.
@@ -52,6 +61,13 @@ class SessionLife {
   void EndClosed();
 
  private:
+  void ReviewConnected(const Session& session);
+  void ReviewDisconnected(const Session& session);
+  // Notes until when the client may rely on its holds if its stream has ended in this way.
+  void NoteReliance(const Session& session, StreamEnd how);
+  // Returns whether the client's process has ended, and with it the session.
+  bool EndIfExited(const Session& session);
+  void Expire(const Session& session);
   // From now on it counts as ended; its chore gives back everything and forgets it. With a status
   // the stream (where there is one) is told of each loss and then ended.
   void End(const Session& session, const absl::Status& why, bool leaves_holds = false);

@@ -25,7 +25,8 @@ bool IsBeingGivenBack(const Key* key, const Session& session, const KnownHold& k
 
 }  // namespace
 
-absl::Status Takeovers::Begin(const Session& session, const KnownHold& known, ForTakeOver asked) {
+absl::Status Takeovers::Begin(const Session& session, const KnownHold& known, bool reclaim,
+                              ForTakeOver asked) {
   if (!turn_.store_up) return turn_.StoreUnreachable();
   if (IsBeingGivenBack(keys_.Find(known.name), session, known)) {
     return absl::UnavailableError("a release of this session is in progress; resume again");
@@ -37,6 +38,17 @@ absl::Status Takeovers::Begin(const Session& session, const KnownHold& known, Fo
   op.mode = known.mode;
   op.limit = known.limit;
   op.lease = LeaseOf(known, session, turn_);
+  if (reclaim) {
+    const ValidGrant& grant = *known.valid;
+    op.operation = operation::Reclaim{grant.token, std::max(known.count, 1U)};
+    if (grant.max_hold_remaining != absl::InfiniteDuration()) {
+      op.max_hold =
+          std::clamp(grant.max_hold_remaining, absl::Milliseconds(1), limits::kMaxMaxHold);
+    }
+    op.min_hold = std::clamp(grant.min_hold_remaining, absl::ZeroDuration(), limits::kMaxMinHold);
+    op.release_delay = turn_.options.ReleaseDelayOf(known.name);
+    op.note = grant.note;
+  }
   outbox_.Ask(std::move(op), asked);
   in_flight_.try_emplace(asked.question, session.id);
   return absl::OkStatus();

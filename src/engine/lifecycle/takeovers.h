@@ -21,8 +21,10 @@ class Takeovers {
   Takeovers(Turn* turn, Outbox* outbox, Keys* keys, Bounds* bounds, Grants* grants)
       : turn_(*turn), outbox_(*outbox), keys_(*keys), bounds_(*bounds), grants_(*grants) {}
 
-  // Sends the takeover. After an error nothing was sent, and the client may resume again.
-  absl::Status Begin(const Session& session, const KnownHold& known, ForTakeOver asked);
+  // Sends the takeover, or with `reclaim` restores the hold from `known.valid`, which a store does
+  // only in a grace period. After an error nothing was sent, and the client may resume again.
+  absl::Status Begin(const Session& session, const KnownHold& known, bool reclaim,
+                     ForTakeOver asked);
 
   // Records the hold and returns it; null if the store does not have it. `session` is null if it no
   // longer waits for this response. The hold then gets no record: the next resume takes it over

@@ -69,6 +69,9 @@ struct Hold {
   BootTime granted;
   BootTime lease_end;  // by the store's word, at the earliest
   Rare<HoldTerms> terms;
+  // The grants that its client has got and not released. A lost response can leave `count` above
+  // it.
+  mutable uint32_t client_count = 0;
   uint32_t seen_in = 0;  // the store's life (Turn) that last showed it
   Mode mode = Mode::kExclusive;
   uint8_t lease_class = 0;                       // of its first lease
@@ -80,6 +83,7 @@ struct Hold {
   bool partial : 1 = false;
   bool taken_over : 1 = false;            // by a resume: its note and its age come from the store
   bool reentered : 1 = false;             // so older data may show another count
+  bool outermost_released : 1 = false;    // the latest release was not `nested`
   mutable bool end_recorded : 1 = false;  // hold_telemetry.h
 
   Owned<Renewal, Watchdog> renewal;

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "absl/container/btree_set.h"
@@ -38,6 +39,7 @@ struct Resuming {
   BootTime received;
   size_t unanswered = 0;
   SessionOpened answer;
+  bool from_other_store = false;
   absl::Status failure;  // of one of the questions
 };
 
@@ -58,11 +60,13 @@ struct Session {
   const Tenant* tenant = nullptr;  // null: no quotas
   SharedText client_name;
   std::string peer;
-  ClientPtr client;                    // of its latest stream
-  absl::Duration ttl;                  // zero: the stream alone stands for it
-  absl::Duration reconnect_grace;      // zero: it does not outlive a broken stream
-  bool detachable = false;             // it can leave a draining daemon with its holds
-  uint64_t epoch = kFixedEpoch;        // of its requests to the store
+  ClientPtr client;                // of its latest stream
+  absl::Duration ttl;              // zero: the stream alone stands for it
+  absl::Duration reconnect_grace;  // how long it outlives a stream without `survives_breaks`
+  bool detachable = false;         // it can leave a draining daemon with its holds
+  bool survives_breaks = false;    // a broken stream is silence, and ends nothing
+  std::shared_ptr<const DirectPeer> direct;  // of its latest stream; null: not a direct connection
+  uint64_t epoch = kFixedEpoch;              // of its requests to the store
   uint64_t first_epoch = kFixedEpoch;  // smaller ones belong to an earlier record of the session
   // That its client may come back with, the latest last. Another one: it was at another daemon.
   absl::InlinedVector<uint64_t, 2> told_epochs;
@@ -72,6 +76,8 @@ struct Session {
   BootTime last_ping;
   BootTime broke_at;      // where `channel` is 0
   uint32_t broke_in = 0;  // Turn::store_life at that time
+  // Until when a silent client may rely on its holds regardless of the ttl. Reset by a ping.
+  std::optional<BootTime> relied_until;
   BootTime timer_at = BootTime::Infinite();
   bool closing = false;       // an operator's wish: it ends with its last hold
   bool ending = false;        // it counts as ended, and is worked through
@@ -93,8 +99,11 @@ struct Session {
   // Another daemon may serve it later, so the store must record what happens to its holds.
   bool resumable() const { return detachable || reconnect_grace > absl::ZeroDuration(); }
   // Its client may rely on its holds without this stream, and may be at another daemon already. A
-  // detachable session does so only until it confirms its resume.
-  bool outlives_stream() const { return reconnect_grace > absl::ZeroDuration() || !confirmed(); }
+  // session that is only detachable does so until it confirms its resume.
+  bool outlives_stream() const {
+    return survives_breaks || reconnect_grace > absl::ZeroDuration() || !confirmed();
+  }
+  bool IsReliedOnAt(BootTime now) const { return !holds->empty() && relied_until > now; }
   SessionOpened Describe() const {
     // The part of a reconnect grace beyond the ttl adds only the drift of two clocks.
     const absl::Duration drift = std::max(reconnect_grace - ttl, absl::ZeroDuration()) / 500;

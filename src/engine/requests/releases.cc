@@ -47,6 +47,10 @@ void Releases::Handle(Release&& command) {
     log_key =
         CommandLog::ClaimKey(command.hold_id, command.owner, command.name, command.command_id);
     const Retries::Earlier earlier = retries_.Of(log_key, /*digest=*/0, caller, false);
+    // The count in a resume includes the releases that it repeats.
+    if (earlier.kind != Retries::Earlier::Kind::kNone && is_known && !hold->session->confirmed()) {
+      holds_.NoteClientRelease(*hold, command.nested);
+    }
     if (earlier.kind == Retries::Earlier::Kind::kUnderWay) {
       if (!turn_.store_up) return outbox_.Reply(caller.to, turn_.StoreUnreachable());
       outbox_.Join(steps_.CallersOfRelease(earlier.under_way.release), caller);
@@ -55,6 +59,7 @@ void Releases::Handle(Release&& command) {
   }
   if (!claim.ok()) return outbox_.Reply(caller.to, claim);
   if (hold != nullptr && holds_.IsOver(*hold)) return outbox_.Reply(caller.to, HoldIsOver());
+  if (hold != nullptr) holds_.NoteClientRelease(*hold, command.nested);
   if (hold != nullptr && DropsMinHold(command, *hold)) {
     steps_.Undo(*hold->key, hold->ref(), hold->terms->min_hold_op, hold, /*granted=*/true);
     holds_.BeginRelease(*hold);
@@ -153,6 +158,7 @@ void Releases::OnReleased(const Key& key, const Step& step, const StoreReply& re
   }
   if (hold != nullptr) holds_.SetCount(*hold, released->hold_count);
   if (hold != nullptr && released->hold_count == 0) holds_.Drop(*hold);
+  if (hold != nullptr && released->hold_count > 0) holds_.ReleaseSurplus(*hold);
   if (released->hold_count == 0) KeyHolders::ForgetInStore(key, step.ref.hold_id);
   if (released->freed) agenda_.NoteMayBeFree(key);
   NoteNextTurn(key, *released);
@@ -185,6 +191,7 @@ void Releases::OnGone(const Step& step, const HoldGone& gone, const Hold* hold) 
 void Releases::GiveForgotten(const Hold& hold) {
   if (hold.count == 1) return holds_.Drop(hold);
   holds_.SetCount(hold, hold.count - 1);
+  holds_.ReleaseSurplus(hold);
 }
 
 void Releases::NoteNextTurn(const Key& key, const Released& released) {

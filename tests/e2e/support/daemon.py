@@ -13,7 +13,8 @@ BIN = os.environ.get("HOLDFAST_BIN", "build/bin")
 class Daemon:
     """`store` is a URL. With `ready`, it is started when its health says that it grants."""
 
-    def __init__(self, store, *options, listen="127.0.0.1:0", env=None, ready=True, programs=BIN):
+    def __init__(self, store, *options, listen="127.0.0.1:0", env=None, ready=True, programs=BIN, wrapper=()):
+        self._wrapper = wrapper
         self.store = store
         self._programs = programs
         self._options = options
@@ -24,7 +25,7 @@ class Daemon:
 
     def start(self, ready=True):
         listen = [f"--listen={address}" for address in self._listen]
-        self.program = Program([f"{self._programs}/holdfastd", *listen, f"--store={self.store}", *self._options], env=self._env)
+        self.program = Program([*self._wrapper, f"{self._programs}/holdfastd", *listen, f"--store={self.store}", *self._options], env=self._env)
         self.addresses = []
         for _ in self._listen:
             line = self.program.out.wait_for(

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A holder in a process of its own, which a test can kill or stop.
 
-Usage: python3 -m support.holder ADDRESS KEY [name=seconds...]
+Usage: python3 -m support.holder ADDRESS KEY [name=seconds...] [resume=1]
 
 Says on standard output, a JSON object a line, what it is told and when its belief that it holds changes; stamped with
 the boot clock, which is the same in all processes. Reads `release` and `acquire` from standard input.
@@ -14,6 +14,7 @@ import threading
 
 from support.raw_session import RawSession
 from support.requests import Refused
+from support.resuming import DEFAULT_FEATURES
 from support.waiting import boot_now
 
 _LOOK = 0.01
@@ -60,11 +61,13 @@ def main():
     address, key = sys.argv[1:3]
     options = {name: float(value) for name, value in (a.split("=") for a in sys.argv[3:])}
     fields = {name: options.pop(name) for name in ("wait", "lease", "max_hold") if name in options}
+    if options.pop("resume", 0):
+        options["features"] = DEFAULT_FEATURES
     session = RawSession(address, **options)
     commands = queue.SimpleQueue()
     threading.Thread(target=lambda: [commands.put(line.strip()) for line in sys.stdin], daemon=True).start()
     future = session.begin_acquire(key, **fields)
-    say("asked", session_id=session.session_id)
+    say("asked", session_id=session.session_id, direct=session.opened.direct)
     watch(session, commands)
     assert future.done()
 

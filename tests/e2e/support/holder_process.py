@@ -7,8 +7,8 @@ from support.module_process import ModuleProcess
 
 
 class HolderProcess(ModuleProcess):
-    def __init__(self, address, key, **options):
-        super().__init__("holder", address, key, *(f"{name}={value}" for name, value in options.items()))
+    def __init__(self, address, key, wrapper=(), **options):
+        super().__init__("holder", address, key, *(f"{name}={value}" for name, value in options.items()), wrapper=wrapper)
 
     def said(self):
         return [json.loads(line) for line in self.out.all()]

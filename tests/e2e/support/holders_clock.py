@@ -17,6 +17,7 @@ class SessionClock:
         self._open_sent = open_sent
         self._reconnect_grace = reconnect_grace
         self._detached = False
+        self.survives_breaks = False
 
     def on_opened(self, ttl, margin):
         self.ttl, self._margin = ttl, margin
@@ -38,7 +39,7 @@ class SessionClock:
 
     def on_end(self):
         """Whoever ended the stream: the daemon may have taken it for the client's death, and have freed all."""
-        if self._reconnect_grace or self._detached:
+        if self._reconnect_grace or self._detached or self.survives_breaks:
             return
         self.ttl, self.until = None, -math.inf
 
@@ -75,6 +76,10 @@ class Hold:
     @property
     def lease_until(self):
         return self._until
+
+    @property
+    def hard_until(self):
+        return self._never_past
 
     @property
     def valid_until(self):

@@ -12,7 +12,7 @@ _FOLDER = str(pathlib.Path(__file__).resolve().parents[1])
 
 
 class ModuleProcess(Program):
-    def __init__(self, module, *words):
+    def __init__(self, module, *words, wrapper=()):
         path = os.pathsep.join([_FOLDER, os.environ.get("PYTHONPATH", "")])
-        super().__init__([sys.executable, "-m", f"support.{module}", *words], env={"PYTHONPATH": path},
+        super().__init__([*wrapper, sys.executable, "-m", f"support.{module}", *words], env={"PYTHONPATH": path},
                          stdin=subprocess.PIPE)

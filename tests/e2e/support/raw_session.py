@@ -19,7 +19,7 @@ from support.channels import channel_to
 from support.holders_clock import Hold, SessionClock
 from support.requests import (Refused, acquire_all_request, acquire_request, loss_name, outcome, refusal_of, seconds,
                               with_durations)
-from support.resuming import again, resume_of
+from support.resuming import again, process_dialing, resume_of
 from support.waiting import boot_now, until
 
 _END = object()
@@ -51,6 +51,9 @@ class RawSession:
         self.ended = Future()  # the Refused that the stream ended with, or None
 
         self.open_fields = {**(resumes.open_fields if resumes else {}), **open_fields}
+        if "resume" in self.open_fields.get("features", ()) and "process" not in open_fields:
+            self.open_fields["process"] = process_dialing(address)
+        self._direct = False
         self.clock = SessionClock(boot_now(), self.open_fields.get("reconnect_grace", 0))
         self._opened = Future()
         self.again = {}  # each command that had no answer -> its future here
@@ -219,6 +222,8 @@ class RawSession:
                     self._on_event(event)
         except grpc.RpcError as error:
             ended = refusal_of(error)
+            if self._direct and error.code() == grpc.StatusCode.UNAVAILABLE:
+                self.clock.on_detached(list(self.holds.values()))
         except Exception as error:  # a bug of the test's own: tell whoever waits
             ended = error
         self.clock.on_end()
@@ -237,6 +242,7 @@ class RawSession:
         kind = event.WhichOneof("event")
         if kind == "opened":
             self.clock.on_opened(seconds(event.opened.ttl), seconds(event.opened.safety_margin))
+            self.clock.survives_breaks, self._direct = "resume" in event.opened.features, event.opened.direct
             for grant in event.opened.kept:
                 self._on_grant(self._open_sent, grant, self._resumes.holds[grant.hold_id].limit)
             self._opened.set_result(event.opened)

@@ -50,7 +50,8 @@ TEST(UnixPeersTest, ACallKeepsItsDescriptorAfterItsClientHasGone) {
   const std::unique_ptr<grpc::Server> server = builder.BuildAndStart();
   UnixPeers peers;
   const auto connect = [&](const std::array<int, 2>& ends) {
-    EXPECT_TRUE(peers.Add(ends[0], [&] { grpc::AddInsecureChannelFromFd(server.get(), ends[0]); }));
+    EXPECT_TRUE(
+        peers.Add(ends[0], {}, [&] { grpc::AddInsecureChannelFromFd(server.get(), ends[0]); }));
     return v1::LockService::NewStub(grpc::CreateInsecureChannelFromFd("test", ends[1]));
   };
   const std::array<int, 2> ends = NewSocketPair();
