@@ -5,15 +5,13 @@ from typing import Annotated
 import holdfast
 
 import shop
-from fastapi import Depends, FastAPI, Path, Response
-
-client = holdfast.aio.Client()
+from fastapi import Depends, FastAPI, Path, Request, Response
 
 
 @contextlib.asynccontextmanager
 async def lifespan(app):
-    async with client:
-        yield
+    async with holdfast.aio.Client() as client:
+        yield {"locks": client}
 
 
 app = FastAPI(lifespan=lifespan)
@@ -25,8 +23,8 @@ async def lock_failed(request, error):
     return Response("try again", status, headers={"Retry-After": "1"})
 
 
-async def order_lock(order_id: Annotated[int, Path(ge=0, lt=2**63)]):  # a key has at most 512 bytes
-    async with client.lock(f"order:{order_id}", wait=5) as lock:
+async def order_lock(request: Request, order_id: Annotated[int, Path(ge=0, lt=2**63)]):  # a key has at most 512 bytes
+    async with request.state.locks.lock(f"order:{order_id}", wait=5) as lock:
         yield lock
 
 
