@@ -218,7 +218,7 @@ def test_a_lock_does_not_keep_the_result_of_its_job_or_task_alive(client, key, h
 @pytest.mark.parametrize("parked_on", [0, 1])
 def test_a_parked_acquire_can_be_abandoned_while_a_retired_session_lives(client, parked_on):
     broker = Broker(client._dialer, client)
-    broker._sessions = [Session(client._dialer.config, broker, print) for _ in range(2)]
+    broker._sessions = [Session(client._dialer.config, {}, broker.warnings) for _ in range(2)]
     session = broker._sessions[parked_on]
     calls = [AcquireCall(Claim(Request("", "hot", 60, {}), None), 60, 60) for _ in range(129)]
     for call in calls:

@@ -16,6 +16,13 @@ def test_stopping_a_tooz_coordinator_keeps_the_key_of_a_block(key):
     assert is_free(key, wait=20)
 
 
+def test_flags_in_the_url():
+    url = "holdfast://?reconnect_grace=5&background_release=true&release_on_disconnect="
+    with pytest.raises(ToozError, match="cannot be combined"):
+        coordination.get_coordinator(url + "true", b"member").start()
+    coordination.get_coordinator(url + "false", b"member").start()
+
+
 def test_tooz_rejects_near_misses_and_warns_of_other_options(caplog):
     for query, message in (("maxHold=5", "max_hold"), ("ttl=soon", "ttl")):
         with pytest.raises(ToozError, match=message):

@@ -35,7 +35,8 @@ def test_hold(case):
 
 @pytest.mark.parametrize("case", VECTORS["sessions"], ids=lambda case: case["name"])
 def test_session(case):
-    session = SessionValidity(case["sent"], case["ttl"], case["reconnect_grace"], case["margin"])
+    session = SessionValidity()
+    session.open(case["sent"], case["ttl"], case["reconnect_grace"], case["margin"])
     assert session.until == case["until"]
     for pong in case["pongs"]:
         session.pong(pong["sent"], pong["at"])

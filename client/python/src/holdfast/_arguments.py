@@ -80,7 +80,7 @@ def check_seconds(name: str, value: object, least: float = 0, most: float = 0, *
 
 
 def check_flag(name: str, value: object) -> bool:
-    if value not in (None, False, True):
+    if value and value != 1:
         raise InvalidArgumentError(f"{name} must be True or False, not {value!r}")
     return bool(value)
 

@@ -8,15 +8,16 @@ import weakref
 from collections.abc import Callable, Generator, Sequence
 from typing import Any, ClassVar, Generic, TypeVar
 
-from ._calls import RESPONSE_TIMEOUT, AcquireCall, Call
+from ._calls import RESPONSE_TIMEOUT, AcquireCall, Call, HoldCall
 from ._chain import Chain
 from ._dialer import Dialer
-from ._holds import Claim
+from ._holds import Chains, Claim
 from ._loop import MAX_SLEEP, Loop, Task
-from ._session import Session
-from ._transport import CLOSE_TIMEOUT, Transport
+from ._session import CLOSE_TIMEOUT, Session
+from ._transport import Transport
 from ._unary import Channel
 from ._validity import clock
+from ._warnings import Warnings
 from .errors import ClientClosedError, HoldfastError
 
 T = TypeVar("T")
@@ -65,6 +66,8 @@ class Broker:
         self._client = weakref.ref(client)
         self._sessions: list[Session] = []  # the newest last; older ones are retired
         self.channel = Channel(dialer, self.loop, lambda: self.closed or self._client() is None)
+        self.warnings = Warnings(self.loop.log.warning)
+        self._chains: Chains = {}
         self._jobs = 0
         #: The unanswered background releases. Any thread may add one.
         self._releasing: dict[Call, Claim] = {}
@@ -88,15 +91,24 @@ class Broker:
 
     def abandon(self, call: AcquireCall) -> None:
         """Takes back an acquire at whatever stage it is."""
-        if call.claim.session:
-            call.claim.session.release(call.claim, undo=True)
+        self._release(call.claim, undo=True)
         call.time_out()
         for session in self._sessions:
             session.calls.withdraw(call)
 
     def release(self, claim: Claim, done: Call) -> None:
         claim.notify()
-        done.follow(claim.session.release(claim, undo=False) if claim.session else [])
+        done.follow(self._release(claim, undo=False))
+
+    def _release(self, claim: Claim, *, undo: bool) -> list[HoldCall]:
+        if session := self._session_of(claim):
+            return session.release(claim, undo=undo)
+        claim.leave_chain()
+        return []
+
+    def _session_of(self, claim: Claim) -> Session | None:
+        """None before the grant, and after the session's end."""
+        return next((session for session in self._sessions if session.owns(claim)), None)
 
     def leave_to_background(self, claim: Claim, done: Call) -> bool:
         """Whether the caller need not wait for the release that it is about to post. Any thread may call it."""
@@ -134,13 +146,18 @@ class Broker:
             self._spawn_job(self._undo(job))
 
     def heartbeat(self, claim: Claim, done: Call) -> None:
-        session = claim.session
+        session = self._session_of(claim)
         done.follow([session.send("feed", hold) for hold in claim.holds] if session else [])
 
     def close(self, done: Call) -> None:
         for session in self._sessions:
             session.close()
         self.loop.spawn(self._await_closed(done))
+
+    def end_sessions(self, cause: HoldfastError) -> None:
+        """Loses all locks, without trying to resume."""
+        for session in self._sessions:
+            session.end(cause)
 
     def _await_closed(self, done: Call) -> Task[None]:
         """Waits for what can be released now, but not for running blocks."""
@@ -163,12 +180,12 @@ class Broker:
     def _overtaken(self, call: AcquireCall) -> list[Call]:
         """The releases whose responses the acquire needs. A new owner on their session just follows them."""
         request, chain = call.request, call.claim.chain
-        new_owner = not request.owner and not (chain and chain.claims.get(self))
+        new_owner = not request.owner and chain not in self._chains
         current = self._sessions[-1] if self._sessions and not self._sessions[-1].retired else None
         if new_owner and current and len(self._sessions) == 1:
             return []
         releases = self._releases_of(request.keys)
-        return [done for done, claim in releases.items() if not new_owner or claim.session is not current]
+        return [done for done, claim in releases.items() if not (new_owner and current and current.owns(claim))]
 
     def _acquire_after(self, releases: list[Call], call: AcquireCall) -> Task[None]:
         for pause in _await_all(releases):
@@ -223,7 +240,7 @@ class Broker:
 
     def _borrow_owner(self, call: AcquireCall, chain: Chain) -> bool:
         """Gives the call its chain's owner, and returns whether it repeats an acquire of that chain."""
-        request, held = call.request, chain.claims.get(self, {})
+        request, held = call.request, self._chains.get(chain, {})
         overlapping = [claim for key in request.keys for claim in held.get(key, ()) if not claim.released]
         for outer in overlapping:
             if not (loss := outer.check()):
@@ -275,7 +292,7 @@ class Broker:
         if self._sessions:
             self._sessions[-1].advance()
         if not self._sessions or self._sessions[-1].retired:
-            session = Session(self.dialer.config, self, self.loop.log.warning)
+            session = Session(self.dialer.config, self._chains, self.warnings)
             self._sessions.append(session)
             active.add(self)
             self.loop.spawn(self._carry(session))

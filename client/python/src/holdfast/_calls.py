@@ -73,7 +73,7 @@ class AcquireCall(Command):
         self.may_borrow = True
         self.borrowed: list[str] = []  # the keys that the chain does not hold, so its owner must not reenter them
         self.collided = False  # other work has one of them under that owner
-        self.offline_deadline = self.begun + offline_timeout
+        self.offline_deadline = self.begun + max(offline_timeout, wait)
         self.waiter = False  # counts toward the limits on waiters
         self.parked_at: str | None = None
 
@@ -142,9 +142,9 @@ class CallTable:
             if isinstance(call, (AcquireCall, HoldCall))
         )
 
-    def releasing(self) -> bool:
-        """Whether a release is neither answered nor overdue."""
-        return any(isinstance(call, HoldCall) and call.kind == "release" and not call.finished for call in self.all())
+    def releases(self) -> list[HoldCall]:
+        """The unanswered ones, even if they are overdue."""
+        return [call for call in self.all() if isinstance(call, HoldCall) and call.kind == "release"]
 
     def add(self, call: Command, *, waits: bool = False) -> None:
         call.command_id = f"{self._prefix}{next(self._command_ids)}"

@@ -6,12 +6,8 @@ import contextvars
 import sys
 import weakref
 from types import FrameType
-from typing import TYPE_CHECKING
 
 from . import _host
-
-if TYPE_CHECKING:
-    from ._holds import Claim
 
 # A context also lists the chains that it inherited, because asgiref copies a child's values back into its parent.
 _chains = contextvars.ContextVar["tuple[weakref.ref[Chain], ...]"]("holdfast.chains", default=())
@@ -38,11 +34,9 @@ def current_holder() -> object:
 
 
 class Chain:
-    """The locks of one holder in one `contextvars` context. They keep it alive; the context does not."""
+    """One holder in one `contextvars` context. Its locks keep it alive; the context does not."""
 
     def __init__(self, holder: object) -> None:
-        #: For each client, the unreleased claims by key. That client's I/O thread alone uses them.
-        self.claims: dict[object, dict[str, list[Claim]]] = {}
         self._holder = holder
         self._token = _probe.set(None)
 

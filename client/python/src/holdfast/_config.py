@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import TypedDict
 
 from ._arguments import Seconds, check_flag, check_names, check_path, check_seconds, check_text
+from ._validity import DEFAULT_TTL
 from .errors import InvalidArgumentError
 
 File = str | os.PathLike[str]
@@ -17,9 +18,14 @@ class ClientOptions(TypedDict, total=False):
 
     namespace: str  #: HOLDFAST_NAMESPACE, or the daemon's default.
     name: str  #: Appears in `holdfast sessions`. Default: the program's name.
-    ttl: Seconds  #: How long the daemon keeps the locks of a silent client. Default: 10 s.
-    #: Lets locks survive a broken connection or a daemon crash; a planned restart needs no option. In exchange,
-    #: they stay held for this long if the process is killed. Default: off.
+    #: How long the daemon keeps the locks of a silent client. Default: 10 s. With 0, on a direct connection, a stalled
+    #: process keeps its keys until their max hold; that excludes the next two options.
+    ttl: Seconds
+    #: A broken connection loses the locks and frees their keys at once, so a killed remote client's keys do not wait
+    #: for its TTL. In exchange, another owner can start before this one has stopped. Default: off.
+    release_on_disconnect: bool
+    #: Locks survive a broken connection for this long if it exceeds the TTL. They stay held as long if the process is
+    #: killed, even on a direct connection. 0 means `release_on_disconnect`. Default: unset.
     reconnect_grace: Seconds
     #: How long to try to reach a daemon. Once the client has connected, an acquire keeps trying for its
     #: whole wait if that is longer. Default: 5 s.
@@ -36,13 +42,11 @@ class ClientOptions(TypedDict, total=False):
 
 
 def _setting(options: ClientOptions, name: str, default: str) -> object:
-    value = options.get(name)
-    return default if value in (None, "") else value
+    return options.get(name) or default
 
 
 def _addresses(address: object, default: str) -> list[str]:
-    if address in (None, "", [], ()):
-        address = default or "127.0.0.1:7420"
+    address = address or default or "127.0.0.1:7420"
     listed = address.split(",") if isinstance(address, str) else address
     if isinstance(listed, Iterable) and not isinstance(listed, (bytes, Mapping)):
         addresses = [one.strip() if isinstance(one, str) else "" for one in listed]
@@ -61,14 +65,18 @@ class Config:
         self.namespace = check_text("namespace", _setting(options, "namespace", env("NAMESPACE")), 64)
         program = os.path.basename("".join(sys.argv[:1])).encode(errors="replace").decode()
         self.name = check_text("name", _setting(options, "name", f"{program:.29} (Python)"), 128)
-        self.ttl = check_seconds("ttl", options.get("ttl", 10), 2, 600)
+        self.ttl = check_seconds("ttl", options.get("ttl", DEFAULT_TTL), 2, 600, or_zero=True)
         self.reconnect_grace = check_seconds("reconnect_grace", options.get("reconnect_grace", 0), 2, 600, or_zero=True)
+        self.release_on_disconnect = check_flag("release_on_disconnect", options.get("release_on_disconnect"))
+        if self.release_on_disconnect and self.reconnect_grace:
+            raise InvalidArgumentError("release_on_disconnect cannot be combined with reconnect_grace")
+        self.release_on_disconnect |= "reconnect_grace" in options and not self.reconnect_grace
+        if not self.ttl and (self.release_on_disconnect or self.reconnect_grace):
+            raise InvalidArgumentError("ttl=0 cannot be combined with release_on_disconnect or reconnect_grace")
         self.connect_timeout = check_seconds("connect_timeout", options.get("connect_timeout", 5))
         if not self.connect_timeout:
             raise InvalidArgumentError("connect_timeout must be positive")
         self.background_release = check_flag("background_release", options.get("background_release"))
-        # Leaves time for the other addresses if one is silent.
-        self.attempt_timeout = max(self.connect_timeout / len(self.addresses), min(self.connect_timeout, 1))
         self.tls_ca, self.tls_cert, self.tls_key = (
             check_path(name, _setting(options, name, env(name.upper()))) for name in ("tls_ca", "tls_cert", "tls_key")
         )

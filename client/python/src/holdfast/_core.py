@@ -5,6 +5,7 @@ import atexit
 import copy
 import functools
 import sys
+import threading
 from collections.abc import Sequence
 from typing import Unpack
 
@@ -47,16 +48,22 @@ def _close_at_exit() -> None:
 
 
 @functools.cache
-def _flush_at_child_exit(_process: tuple[int, int]) -> None:
+def _hook_child_exit(_process: tuple[int, int]) -> None:
     """A forked `multiprocessing` child ends with `os._exit`, after that module's finalizers but without `atexit`."""
 
     def flush() -> None:  # other threads may still work under their locks, so it closes nothing
         for broker in _broker.active.copy():
-            if not broker.loop.inherited:
+            if broker.dialer.config.background_release and not broker.loop.inherited:
                 run_blocking(broker.flush())
+
+    def close() -> None:  # a remote daemon would keep the locks for the TTL
+        if all(thread.daemon or thread is threading.current_thread() for thread in threading.enumerate()):
+            _close_at_exit()
 
     if (util := sys.modules.get("multiprocessing.util")) and sys.modules["multiprocessing"].parent_process():
         util.Finalize(None, flush, exitpriority=0)
+        if sys.modules["multiprocessing"].get_start_method(allow_none=True) != "spawn":
+            util.Finalize(None, close, exitpriority=-sys.maxsize)  # last, after its own children have ended
 
 
 class BaseClient:
@@ -81,8 +88,7 @@ class BaseClient:
             if broker:
                 self._brokers.pop(process, None)
             broker = self._brokers.setdefault(process, fresh)
-            if self._dialer.config.background_release:
-                _flush_at_child_exit(process)
+            _hook_child_exit(process)
         if self._closed:
             raise errors.ClientClosedError("the client was closed")
         if waits and not _host.can_wait():

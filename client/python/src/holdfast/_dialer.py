@@ -15,7 +15,7 @@ from urllib.parse import unquote, unquote_to_bytes
 from . import _host
 from ._config import Config
 from ._grpc import Connection
-from ._link import Link, Route, TlsLink, connect
+from ._link import Link, Peer, Route, TlsLink, connect
 from ._loop import Loop, Task
 from ._validity import clock
 from .errors import HoldfastError, InvalidArgumentError, UnavailableError
@@ -30,7 +30,7 @@ _jitter = random.SystemRandom()
 
 
 def backoff(attempt: int) -> float:
-    return min(0.025 * (1 << min(attempt, 5)), 0.5) * _jitter.uniform(1, 2)
+    return min(0.025 * (1 << min(attempt, 5)), 0.25) * _jitter.uniform(1, 2)
 
 
 def _read(name: str, path: str) -> bytes:
@@ -85,6 +85,7 @@ class Dialer:
         self.config = config
         self.connected = False  # whether any daemon has ever responded
         self._turn = 0  # selects the address
+        self._peers: dict[str, dict[Peer, float]] = {}  # what each address resolved to, and when that last failed
         self._metadata()
         for address in config.addresses:
             self._check(address)
@@ -93,6 +94,16 @@ class Dialer:
     def address(self) -> str:
         """Where the next connection goes."""
         return self.config.addresses[self._turn]
+
+    @property
+    def round(self) -> int:
+        """How many attempts it takes to try every IP address of every name."""
+        return len(self.config.addresses) * max([1, *map(len, self._peers.values())])
+
+    @property
+    def attempt_timeout(self) -> float:
+        """Leaves time for the other addresses if one is silent. It can shrink when a name is resolved."""
+        return max(self.config.connect_timeout / self.round, min(self.config.connect_timeout, 1))
 
     def retry_period(self, wait: float) -> float:
         """Short for a client that has never connected, whose address is probably wrong."""
@@ -107,12 +118,15 @@ class Dialer:
             f"start one with `holdfastd`, or set HOLDFAST_ADDRESS ({error})"
         )
 
-    def connect(self, loop: Loop, deadline: float) -> Task[Connection]:
-        """Makes a new connection, so that a load balancer can pick another daemon each time."""
-        address = self.address
+    def connect(self, loop: Loop, deadline: float, like: Connection | None = None) -> Task[Connection]:
+        """Makes a new connection, so that a load balancer can pick another daemon. It goes where `like` went."""
+        address = like.address if like else self.address
         try:
             route, metadata = yield from _in_thread(loop, lambda: (self._route(address), self._metadata()), deadline)
-            sock = yield from connect(loop, route.targets, deadline)
+            known, first = self._peers.get(address, {}), like and like.peer
+            failed = self._peers[address] = {peer: known.get(peer, 0) for _, peer in route.targets}
+            targets = sorted(route.targets, key=lambda target: (target[1] != first, failed[target[1]]))
+            sock, peer = yield from connect(loop, targets, deadline)
             try:
                 link = TlsLink(loop, sock, route.tls, route.server_name) if route.tls else Link(loop, sock)
             except BaseException:
@@ -121,7 +135,7 @@ class Dialer:
         except (OSError, ValueError, RuntimeError) as error:  # the files were valid at first, and may be in rotation
             self.avoid(address)
             raise UnavailableError(f"daemon {address}: {error}") from None
-        return Connection(link, route, address, metadata)
+        return Connection(link, route, address, peer, metadata)
 
     def fresh_metadata(self, loop: Loop) -> Task[list[tuple[str, str]] | None]:
         """For one more call on a connection. None if it cannot have changed."""
@@ -132,8 +146,10 @@ class Dialer:
         except (OSError, ValueError, RuntimeError) as error:
             raise UnavailableError(f"the token file cannot be used: {error}") from None
 
-    def avoid(self, address: str) -> None:
-        """Moves on to the next address, unless another connection's failure already has."""
+    def avoid(self, address: str, peer: Peer | None = None) -> None:
+        """Moves on to the next address, unless another connection's failure already has. `peer` is then tried last."""
+        if peer and peer in self._peers[address]:
+            self._peers[address][peer] = clock()
         if self.address == address:
             self._turn = (self._turn + 1) % len(self.config.addresses)
 
@@ -156,7 +172,7 @@ class Dialer:
             return Route([(_socket.AF_UNIX, unquote_to_bytes(os.fsencode(unix[1])))], "localhost")
         config, port = self.config, int(address.rpartition(":")[2])
         found = _socket.getaddrinfo(_host_name(address), port, 0, _socket.SOCK_STREAM)
-        targets = [(family, target) for family, _, _, _, target in found]
+        targets: list[tuple[int, Peer]] = [(family, target) for family, _, _, _, target in found]
         if not config.tls_ca:
             return Route(targets, address)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -166,7 +182,7 @@ class Dialer:
         if config.tls_cert:
             context.load_cert_chain(config.tls_cert, config.tls_key, password="")  # never prompts
         name = config.tls_server_name or address
-        return Route(targets, name, context, _host_name(name).partition(b"%")[0])
+        return Route(targets, name, context, _host_name(name).partition(b"%")[0].removesuffix(b"."))
 
     def _check(self, address: str) -> None:
         config = self.config

@@ -15,7 +15,7 @@ from ._dialer import backoff
 from ._grpc import Connection
 from ._loop import Task, sleep
 from ._pb import lock_pb2 as pb
-from ._validity import clock
+from ._validity import DEFAULT_TTL, clock
 from .errors import ClientClosedError, HoldfastError, UnavailableError
 
 
@@ -74,35 +74,37 @@ class Observer:
         start = clock() - self._loop.stalled
         for attempt in itertools.count(1):
             try:
-                deadline = clock() + self._dialer.config.attempt_timeout
-                with contextlib.closing((yield from self._dialer.connect(self._loop, deadline))) as connection:
+                begun = clock()
+                connection = yield from self._dialer.connect(self._loop, begun + self._dialer.attempt_timeout)
+                with contextlib.closing(connection):
                     try:
-                        yield from self._watch(connection, deadline)
+                        yield from self._watch(connection, begun + self._dialer.attempt_timeout)
                     except HoldfastError:
-                        self._dialer.avoid(connection.address)
+                        self._dialer.avoid(connection.address, connection.peer)
                         raise
             except UnavailableError:
                 late = clock() - self._loop.stalled - start > self._dialer.retry_period(math.inf)
-                if late and attempt >= len(self._dialer.config.addresses):
+                if late and attempt >= self._dialer.round:
                     raise
             yield from sleep(backoff(attempt - 1))
 
     def _watch(self, connection: Connection, deadline: float) -> Task[None]:
         config, begun = self._dialer.config, False
+        interval = config.ttl or DEFAULT_TTL
         watch = connection.call("Watch", pb.WatchRequest(namespace=config.namespace, prefix=self._key), half_close=True)
         while True:
             connection.read()
             stale = False
             for response in watch.receive(pb.WatchResponse):
                 stale |= not begun or any(event.kind == pb.WATCH_EVENT_KIND_GAP for event in response.events)
-                begun, self._dialer.connected, deadline = True, True, clock() + config.ttl
+                begun, self._dialer.connected, deadline = True, True, clock() + interval
                 for event in response.events:
                     self._apply(event)
             if not begun and clock() > deadline:
                 raise UnavailableError(f"daemon {connection.address}: no response")
             if stale or clock() > deadline:  # also tells a quiet election from a dead connection
                 yield from self._inspect(connection)
-                deadline = clock() + config.ttl
+                deadline = clock() + interval
                 yield 0
             else:
                 connection.flush()

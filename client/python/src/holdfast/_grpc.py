@@ -17,7 +17,7 @@ from h2.settings import SettingCodes
 from . import _host
 from ._calls import RESPONSE_TIMEOUT
 from ._flow import DATA, HEADER, RESERVED_BIT, WINDOW, WINDOW_UPDATE, Flow, frame
-from ._link import Link, Route
+from ._link import Link, Peer, Route
 from ._loop import Task
 from ._status import call_error
 from ._validity import clock
@@ -46,6 +46,7 @@ class Stream:
         self.plain = False  # its data is gRPC messages, and has no length for h2 to verify
         self.half_closing = False
         self.end: HoldfastError | None = None  # what to raise if another message was expected
+        self.cut = False  # it ended because the other side closed or reset the connection
 
     def send(self, message: Message) -> None:
         data = message.SerializeToString()
@@ -72,8 +73,8 @@ class Stream:
 class Connection:
     """Call `read` and `flush` in each loop iteration. A failure of the connection ends its streams."""
 
-    def __init__(self, link: Link, route: Route, address: str, metadata: list[tuple[str, str]]) -> None:
-        self.address = address
+    def __init__(self, link: Link, route: Route, address: str, peer: Peer, metadata: list[tuple[str, str]]) -> None:
+        self.address, self.peer = address, peer
         self._link = link
         self._metadata = metadata
         self._headers = [
@@ -87,7 +88,7 @@ class Connection:
         self._streams: dict[int, Stream] = {}
         self._unparsed, self._unsent = bytearray(), bytearray()
         self._flow = Flow(0)
-        self.greeted = self._going_away = False
+        self.greeted = self.going_away = False
         self.failure: str | None = None
         self._h2 = H2Connection(H2Configuration(client_side=True))
         self._h2.initiate_connection()
@@ -110,7 +111,7 @@ class Connection:
 
     @property
     def accepts_probe(self) -> bool:
-        return not (self.failure or self._going_away) and self.calls < self._h2.remote_settings.max_concurrent_streams
+        return not (self.failure or self.going_away) and self.calls < self._h2.remote_settings.max_concurrent_streams
 
     def call(
         self,
@@ -121,6 +122,8 @@ class Connection:
         service: str = "LockService",
         metadata: list[tuple[str, str]] | None = None,
     ) -> Stream:
+        if self.going_away:
+            raise UnavailableError(f"daemon {self.address}: it takes no more calls")
         headers = [(":path", f"/holdfast.v1.{service}/{method}"), *self._headers, *(metadata or self._metadata)]
         try:
             stream = Stream(self._h2.get_next_available_stream_id(), self.address)
@@ -158,6 +161,8 @@ class Connection:
             while len(self._unparsed) >= _FRAME_HEADER and self._take_frame():
                 pass
         except (OSError, H2Error) as error:
+            for stream in self._streams.values():
+                stream.cut = isinstance(error, ConnectionError)
             self.fail(str(error) or type(error).__name__)
 
     def flush(self) -> None:
@@ -178,7 +183,7 @@ class Connection:
         high, low, kind, flags, number = HEADER.unpack_from(self._unparsed)
         size = high << 16 | low
         if size > self._h2.max_inbound_frame_size or not (self.greeted or kind == _SETTINGS):
-            raise ConnectionError("the response is not HTTP/2; check the port and the TLS settings")
+            raise OSError("the response is not HTTP/2; check the port and the TLS settings")
         self.greeted, end = True, _FRAME_HEADER + size
         if len(self._unparsed) < end:
             return False
@@ -199,7 +204,7 @@ class Connection:
 
     def _go_away(self, last_stream: int) -> None:
         """Accepted calls go on, as a draining daemon or proxy expects. h2 would end them."""
-        self._going_away = True
+        self.going_away = True
         for number in [number for number in self._streams if number > last_stream]:
             self._streams.pop(number).end = UnavailableError(f"daemon {self.address}: it takes no more calls")
 

@@ -2,30 +2,32 @@
 """What a session holds. Only the I/O thread changes it, except where `Claim` says otherwise."""
 
 import math
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterator, Sequence
-from typing import TYPE_CHECKING
 
 from ._chain import Chain
-from ._pb.session_pb2 import SessionResume
+from ._pb.session_pb2 import KnownHold, SessionOpened, SessionResume
 from ._pb.types_pb2 import MODE_EXCLUSIVE, MODE_SHARED, Grant
 from ._request import Request
-from ._validity import HoldValidity, clock, seconds, set_seconds
+from ._validity import HoldValidity, SessionValidity, clock, seconds, set_seconds
+from ._warnings import Warnings
 from .errors import LockLostError, LossReason
 
-if TYPE_CHECKING:
-    from ._session import Session
-
 NO_HEARTBEAT = "no heartbeat was confirmed within the session's TTL"
+
+#: A client's unreleased claims, by call chain and key.
+Chains = dict[Chain, dict[str, list["Claim"]]]
 
 
 class Hold:
     """One owner's share of one key. It copies the grant's fields, because a grant keeps its whole batch alive."""
 
-    def __init__(self, grant: Grant, limit: int, validity: HoldValidity) -> None:
+    def __init__(self, grant: Grant, request: Request, validity: HoldValidity) -> None:
         self.id, self.namespace, self.key = grant.hold_id, grant.namespace, grant.key
         self.owner, self.mode, self.token = grant.owner, grant.mode, grant.fencing_token
-        self.limit, self.validity = limit, validity
+        self.limit, self.note, self.validity = request.limit, request.message.note, validity
+        self.min_hold_until = 0.0
+        self.warn_at = math.inf  # that the default max hold is near
         self.lease = self.feed = 0.0  # the longest lease requested, and the first progress heartbeat
         self.claims: dict[Claim, None] = {}
         self.grants = 0  # not yet released; local re-entry makes more claims than that
@@ -44,6 +46,19 @@ class Hold:
         reason = LossReason.MAX_HOLD if self.validity.at_max_hold else LossReason.LEASE_EXPIRED
         return LockLostError(self.key, reason, "no renewal was confirmed in time")
 
+    def encode(self, known: KnownHold, releases: int, now: float) -> None:
+        """`releases` is how many are unanswered."""
+        known.namespace, known.key, known.owner, known.hold_id = self.namespace, self.key, self.owner, self.id
+        known.mode, known.limit, known.count = self.mode, self.limit, self.grants + releases
+        set_seconds(known.lease, self.lease)
+        set_seconds(known.feed, self.feed)
+        if self.grants and not self.loss and now < self.validity.until:
+            known.valid.fencing_token, known.valid.note = self.token, self.note
+            if self.validity.hard_until < math.inf:
+                set_seconds(known.valid.max_hold_remaining, self.validity.hard_until - now)
+            if self.min_hold_until > now:
+                set_seconds(known.valid.min_hold_remaining, self.min_hold_until - now)
+
 
 class Claim:
     """One acquire and its share of each hold. The application's threads use `check`, `listen` and the flags.
@@ -58,16 +73,16 @@ class Claim:
         self.scoped = False  # a block runs under it
         self.released = False
         self.reentered = False
-        self.session: Session | None = None
+        self.session_validity: SessionValidity | None = None  # once it has holds
         self.holds: list[Hold] = []
         self.loss: LockLostError | None = None
-        self._listed: dict[str, list[Claim]] = {}
+        self._listed_in: Chains | None = None
         self._listeners: deque[Callable[[], object]] = deque()
 
     def check(self) -> LockLostError | None:
         """Reads the clock. A loss is final, even if a late pong extends the hold."""
-        if self.session and not self.loss:
-            now, session_until = clock(), self.session.validity.until
+        if self.session_validity and not self.loss:
+            now, session_until = clock(), self.session_validity.until
             first = min(self.holds, key=lambda hold: hold.validity.until)
             if now >= min(first.validity.until, session_until):
                 ended = LockLostError(first.key, LossReason.SESSION_CLOSED, NO_HEARTBEAT)
@@ -89,23 +104,28 @@ class Claim:
                 return
             listener()
 
-    def join_chain(self, client: object) -> None:
+    def join_chain(self, chains: Chains) -> None:
         if self.chain:
-            self._listed = self.chain.claims.setdefault(client, {})
+            self._listed_in, listed = chains, chains.setdefault(self.chain, {})
             for key in self.request.keys:
-                self._listed.setdefault(key, []).append(self)
+                listed.setdefault(key, []).append(self)
 
     def leave_chain(self) -> None:
-        listed, self._listed, self.chain = self._listed, {}, None
-        for key in self.request.keys if listed else ():
-            listed[key].remove(self)
-            if not listed[key]:
-                del listed[key]
+        chain, self.chain = self.chain, None
+        if chain and self._listed_in:
+            listed = self._listed_in[chain]
+            for key in self.request.keys:
+                listed[key].remove(self)
+                if not listed[key]:
+                    del listed[key]
+            if not listed:
+                del self._listed_in[chain]
 
 
 class HoldTable:
-    def __init__(self, warn: Callable[[str], None]) -> None:
-        self._warn = warn
+    def __init__(self, warnings: Warnings) -> None:
+        self._warnings = warnings
+        self._default_lease = self._default_max_hold = 0.0
         self.by_id: dict[str, Hold] = {}
         self.by_owner: dict[tuple[str, str], Hold] = {}  # and key
         #: Holds that expired on this clock while the daemon may still renew them. They await a `lost_ack`.
@@ -119,16 +139,28 @@ class HoldTable:
         holds = (*(self.by_owner.get((owner, key)) for key in keys), *self.overdue.values())
         return any(hold and hold.loss and hold.owner == owner and hold.key in keys for hold in holds)
 
-    def grant(
-        self, request: Request, grants: Sequence[Grant], default_lease: float, sent: float, now: float
-    ) -> Iterator[Hold]:
+    def opened(self, opened: SessionOpened, sent: float, now: float) -> None:
+        self._default_lease, self._default_max_hold = seconds(opened.lease), seconds(opened.default_max_hold)
+        for kept in opened.kept:
+            if (hold := self.by_id.get(kept.hold_id)) and not hold.loss:
+                hold.validity.regrant(sent, now, kept)
+        for lost in opened.lost:
+            self.lose(self.by_id.get(lost.hold_id), LossReason(lost.reason))
+
+    def grant(self, request: Request, grants: Sequence[Grant], sent: float, now: float) -> Iterator[Hold]:
+        lease = seconds(request.message.lease)
         for grant in grants:
             if hold := self.by_id.get(grant.hold_id) or self.overdue.get(grant.hold_id):
                 hold.validity.regrant(sent, now, grant)
             else:
-                hold = Hold(grant, request.limit, HoldValidity(sent, now, grant))
+                hold = Hold(grant, request, HoldValidity(sent, now, grant))
                 self.by_id[hold.id] = self.by_owner[hold.owner, hold.key] = hold
-            hold.lease = max(hold.lease, seconds(request.message.lease) or default_lease)
+                if self._default_max_hold and grant.hold_count == 1 and not request.message.HasField("max_hold"):
+                    hold.warn_at = hold.validity.hard_until - self._default_max_hold / 5
+                    if lease > self._default_max_hold:
+                        self._warnings.long_lease(hold.key, lease, self._default_max_hold)
+            hold.lease = max(hold.lease, lease or self._default_lease)
+            hold.min_hold_until = max(hold.min_hold_until, now + seconds(request.message.min_hold))
             hold.feed = hold.feed or seconds(request.message.feed)
             hold.grants += 1
             yield hold
@@ -153,21 +185,25 @@ class HoldTable:
                 claim.loss = claim.loss or hold.loss
                 claim.notify()
         if not quiet and not all(claim.released for claim in hold.claims):
-            self._warn(str(hold.loss))
+            self._warnings.log(str(hold.loss))
 
-    def encode(self, resume: SessionResume) -> None:
+    def encode(self, resume: SessionResume, releases: Counter[Hold], now: float) -> None:
         """Includes lost holds that have not expired, under which work may still run."""
         for hold in self.by_id.values():
-            known = resume.holds.add(namespace=hold.namespace, key=hold.key, owner=hold.owner, hold_id=hold.id)
-            known.mode, known.limit = hold.mode, hold.limit
-            set_seconds(known.lease, hold.lease)
-            set_seconds(known.feed, hold.feed)
+            hold.encode(resume.holds.add(), releases[hold], now)
 
-    def limits(self) -> tuple[float, float]:
-        """The next expiry, and the shortest lease of the live holds."""
+    def last_lease_end(self) -> float:
+        return max((hold.validity.lease_until for hold in self.by_id.values() if not hold.loss), default=0)
+
+    def tick(self, now: float) -> tuple[float, float]:
+        """Warns of the max hold. Returns the next expiry, and the shortest lease of the live holds."""
         expiry = lease = math.inf
         for hold in self.by_id.values():
-            if hold.claims:
-                expiry = min(expiry, hold.validity.until)
-                lease = lease if hold.loss else min(lease, hold.validity.first_lease)
+            if hold.claims and now < (until := hold.validity.until):
+                expiry = min(expiry, until)
+                if not hold.loss:
+                    lease = min(lease, hold.validity.first_lease)
+                    if now >= hold.warn_at:
+                        hold.warn_at = math.inf
+                        self._warnings.near_max_hold(hold.key)
         return expiry, lease

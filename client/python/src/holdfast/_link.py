@@ -16,26 +16,30 @@ _CHUNK = 65536
 _HEAD_START = 0.25  # of one IP address over the next, as in Happy Eyeballs
 _NO_SIGPIPE = getattr(_socket, "MSG_NOSIGNAL", 0)
 
+#: A socket address: the path of a Unix socket, or an IP address and a port.
+Peer = bytes | tuple[Any, ...]
+
 
 @dataclass(frozen=True)
 class Route:
     """A resolved address."""
 
-    targets: list[tuple[int, Any]]  # family and socket address
+    targets: list[tuple[int, Peer]]  # with their address families
     authority: str
     tls: ssl.SSLContext | None = None
     server_name: bytes = b""
 
 
-def connect(loop: Loop, targets: list[tuple[int, Any]], deadline: float) -> Task[_socket.socket]:
+def connect(loop: Loop, targets: list[tuple[int, Peer]], deadline: float) -> Task[tuple[_socket.socket, Peer]]:
     """Returns a socket to whichever target accepts first."""
-    untried, pending = targets[::-1], list[_socket.socket]()
+    untried, pending = targets[::-1], dict[_socket.socket, Peer]()
     failure, next_start = OSError("no address"), 0.0
     try:
         while untried or pending:
             if untried and (not pending or clock() >= next_start):
+                family, peer = untried.pop()
                 try:
-                    pending.append(_begin(loop, *untried.pop()))
+                    pending[_begin(loop, family, peer)] = peer
                 except OSError as error:
                     failure = error
                     continue
@@ -44,9 +48,9 @@ def connect(loop: Loop, targets: list[tuple[int, Any]], deadline: float) -> Task
                 raise TimeoutError("no response")
             yield min(deadline, next_start if untried else deadline) - clock()
             for sock in [sock for sock in pending if sock.fileno() in loop.ready]:
-                pending.remove(sock)
+                peer = pending.pop(sock)
                 if not (code := sock.getsockopt(_socket.SOL_SOCKET, _socket.SO_ERROR)):
-                    return sock
+                    return sock, peer
                 failure = OSError(code, os.strerror(code))
                 loop.close_socket(sock)
         raise failure
@@ -55,7 +59,7 @@ def connect(loop: Loop, targets: list[tuple[int, Any]], deadline: float) -> Task
             loop.close_socket(sock)
 
 
-def _begin(loop: Loop, family: int, address: Any) -> _socket.socket:
+def _begin(loop: Loop, family: int, address: Peer) -> _socket.socket:
     sock = loop.open_socket(family)
     try:
         if family in (_socket.AF_INET, _socket.AF_INET6):

@@ -2,43 +2,67 @@
 """The protocol state of one session. It does no I/O, and runs on the I/O thread."""
 
 import math
-from collections.abc import Callable, Iterable
+from collections import Counter
+from collections.abc import Iterable
 from typing import Literal
 
 from ._calls import MAX_RESUMED, RESPONSE_TIMEOUT, AcquireCall, CallTable, Command, HoldCall
 from ._config import Config
-from ._holds import NO_HEARTBEAT, Claim, Hold, HoldTable
+from ._holds import NO_HEARTBEAT, Chains, Claim, Hold, HoldTable
 from ._loop import MAX_SLEEP
-from ._pb.session_pb2 import Pong, SessionCommand, SessionOpened, SessionReply, SessionRequest, SessionResponse
+from ._pb.session_pb2 import (
+    Pong,
+    SessionCommand,
+    SessionOpen,
+    SessionOpened,
+    SessionReply,
+    SessionRequest,
+    SessionResponse,
+)
 from ._status import HOLD_ENDED, MAX_NEW_IDS, SESSION_ENDED, daemon_error
-from ._validity import SessionValidity, clock, ping_interval, seconds, set_seconds
+from ._terms import Terms
+from ._validity import SessionValidity, clock, ping_interval, seconds, silence_limit
+from ._warnings import Warnings
 from .errors import ClientClosedError, HoldfastError, LockLostError, LossReason, UnavailableError
 
 _DRAINING = "the daemon is shutting down"
 _CLOSED = "the client was closed"
-_DETACH = "detach"
 # The owner holds the key in another mode, or by a hold that is lost and not over yet.
 _OWNER_HAS_KEY = ("UPGRADE_REFUSED", "MODE_MISMATCH", "LEASE_EXPIRED")
-_FALLBACK_GRACE = 2  # for a move to a daemon without that feature
+CLOSE_TIMEOUT = 1  # for the daemon to confirm `close`
 _MIN_TICK = 0.01  # a tick visits every hold and call
 
 
 class Session:
-    def __init__(self, config: Config, client: object, warn: Callable[[str], None]) -> None:
-        self.config, self._client = config, client
+    def __init__(self, config: Config, chains: Chains, warnings: Warnings) -> None:
+        self.config, self._chains, self._warnings = config, chains, warnings
         # With a grace, the daemon takes back what a resume does not repeat, so all of it must fit.
-        self.calls, self.holds = CallTable(2048 if config.reconnect_grace else 65536), HoldTable(warn)
-        self.validity = SessionValidity(0, math.inf, 0, 0)
+        self.calls, self.holds = CallTable(2048 if config.reconnect_grace else 65536), HoldTable(warnings)
+        self.validity, self.terms = SessionValidity(), Terms()
         self.opened: SessionOpened | None = None  # the latest
         self.online = False  # the current stream has been opened
         self.leaving = False  # `detach` was sent on it
-        self.resumable = config.reconnect_grace > 0  # the holds would survive its end
+        self.closing = False  # only `close` remains to be sent on it
+        self._detached = False  # since the latest `opened`
         self.retired = False  # takes no new acquires, and ends when idle
         self.ended = False
         self._close_by: float | None = None
         self._pings: dict[int, float] = {}  # send times of the unanswered ones
-        self._open_sent = self._last_ping = self._next_tick = self._default_lease = 0.0
-        self._valid_for = math.inf
+        self._open_sent = self._last_ping = self._next_tick = 0.0
+        self._valid_for = self._silence_limit = math.inf
+        self._silence = self._silence_counted = 0.0  # how long a ping has gone unanswered, and as of when
+
+    @property
+    def resumable(self) -> bool:
+        """Whether the holds would survive the end of the stream."""
+        return (self.terms.survives_break or self._detached) and len(self.holds.by_id) <= MAX_RESUMED
+
+    @property
+    def idle(self) -> bool:
+        return not self.holds.by_id and not self.calls and not self.working()
+
+    def owns(self, claim: Claim) -> bool:
+        return claim.session_validity is self.validity
 
     def advance(self) -> float:
         """Ends the session if it has expired, and returns the time."""
@@ -76,7 +100,7 @@ class Session:
             if not claim.released:
                 claim.loss = claim.loss or LockLostError(claim.request.keys[0], LossReason.SESSION_CLOSED, _CLOSED)
                 claim.notify()
-        working = self.working()  # otherwise the half-close releases everything at once
+        working = self.working()  # otherwise `close` releases everything at once
         for claim in claims:
             if not claim.scoped and (working or not claim.delivered):
                 self.release(claim, undo=not claim.delivered)
@@ -97,8 +121,8 @@ class Session:
             hold.claims[claim] = None
             claim.loss = claim.loss or hold.loss
             self._next_tick = min(self._next_tick, hold.validity.until, self._last_ping + hold.validity.first_lease / 3)
-        claim.session = self
-        claim.join_chain(self._client)
+        claim.session_validity = self.validity
+        claim.join_chain(self._chains)
 
     def release(self, claim: Claim, *, undo: bool) -> list[HoldCall]:
         """Returns the calls to wait for. `undo` says that the application never used the claim."""
@@ -124,35 +148,34 @@ class Session:
             self.calls.add(call)
         return call
 
-    def open_request(self) -> SessionRequest:
+    def open_request(self, terms: SessionOpen) -> SessionRequest:
         self._open_sent = self.advance()
-        message = SessionRequest(open={"protocol": 1, "client_name": self.config.name})
-        set_seconds(message.open.ttl, self.config.ttl)
-        set_seconds(
-            message.open.reconnect_grace, self.config.reconnect_grace or (_FALLBACK_GRACE if self.opened else 0)
-        )
-        if not self.config.reconnect_grace:
-            message.open.features.append(_DETACH)
+        message = SessionRequest(open=terms)
         if self.opened:
             resume = message.open.resume
             resume.session_id, resume.resume_secret = self.opened.session_id, self.opened.resume_secret
+            resume.store_id = self.opened.store_id
             self._expire(self._open_sent)
-            self.holds.encode(resume)
+            self.holds.encode(resume, Counter(call.hold for call in self.calls.releases()), self._open_sent)
             self.calls.repeat(message, self._open_sent)
         return message
 
     def batch(self) -> SessionRequest | None:
         """The next message to send, if any."""
         now = self.advance()
-        return self.calls.batch(now, only_control=self.leaving or self.ended) if self.online else None
+        return self.calls.batch(now, only_control=self.leaving or self.closing or self.ended) if self.online else None
 
-    def disconnected(self) -> None:
-        self.online = self.leaving = False
+    def disconnected(self, *, cut: bool) -> None:
+        """`cut` says that the other side ended the connection. A direct daemon then knows of the break, or is gone."""
+        if cut and self.online and self.terms.direct:
+            self.validity.extend(clock(), self.holds.last_lease_end())
+        self.online = self.leaving = self.closing = False
         self._pings.clear()
 
     def receive(self, response: SessionResponse) -> None:
         """Applies a message. If it raises, the stream must be dropped."""
         now = self.advance()
+        self._silence, self._silence_counted = 0, now
         for event in () if self.ended else response.events:
             match event.WhichOneof("event"):
                 case "reply":
@@ -166,22 +189,23 @@ class Session:
                 case "draining":
                     self._draining(now)
                 case "detached":
-                    leases = [hold.validity.lease_until for hold in self.holds.by_id.values() if not hold.loss]
-                    self.validity.until, self.resumable = max([self.validity.until, *leases]), True
+                    self.validity.extend(now, self.holds.last_lease_end())
+                    self._detached = True
                     raise UnavailableError(_DRAINING)
 
     def tick(self) -> float:
         """Does what is due, and returns the time until the next tick."""
         now = self.advance()
-        if self.retired and not self.holds.by_id and not self.calls and not self.working():
+        if (self.retired or (self.opened and not self.online)) and self.idle:
             self.end(ClientClosedError(_CLOSED) if self._close_by else UnavailableError(_DRAINING))
         if now < self._next_tick or self.ended:
             return self._next_tick - now
         self._expire(now)
         if self._close_by and self._may_close(now, self._close_by):
-            self.end(ClientClosedError(_CLOSED))
+            self._finish_closing()
         parked = self.calls.expire(now, online=not self.opened or (self.online and not self.leaving))
-        expiry, shortest_lease = self.holds.limits()
+        expiry, shortest_lease = self.holds.tick(now)
+        self._silence_limit = silence_limit(self.config.ttl, shortest_lease)
         due = min(expiry, parked, self.validity.until, now + MAX_SLEEP)
         if self.online:
             interval = ping_interval(self.config.ttl, shortest_lease, self._valid_for)
@@ -191,18 +215,35 @@ class Session:
         self._next_tick = max(due, now + _MIN_TICK)
         return self._next_tick - now
 
-    def silent(self) -> bool:
-        """Whether the stream has been silent for so long that another should be tried."""
-        return self.resumable and clock() - min(self._pings.values(), default=math.inf) > self.config.ttl * 2 / 3
+    def silence_left(self) -> float:
+        """How much longer to wait for the daemon before trying another. Call it in each loop iteration."""
+        if not self._pings or not self.resumable:
+            return math.inf
+        now = clock()
+        self._silence += min(now - self._silence_counted, MAX_SLEEP)  # any more was a stall of this process
+        self._silence_counted = now
+        return self._silence_limit - self._silence
+
+    def _finish_closing(self) -> None:
+        """Keeps the list of holds until the daemon confirms, so that `close` can follow a resume."""
+        if not self.online:
+            self.end(ClientClosedError(_CLOSED))
+            return
+        self.closing = True
+        for hold in self.holds.by_id.values():
+            self.holds.lose(hold, LossReason.SESSION_CLOSED, _CLOSED, quiet=True)
 
     def _may_close(self, now: float, close_by: float) -> bool:
         if self.working():
             return False
-        if self.config.background_release and self.calls.releasing():
+        if self.config.background_release and not all(call.finished for call in self.calls.releases()):
             return False
+        waited = now - close_by + self.config.connect_timeout
         if self.online and not self.leaving:
-            return not self.calls.undoing() or now > close_by - self.config.connect_timeout + RESPONSE_TIMEOUT
-        return now > close_by or not (self.holds.by_id or self.calls.undoing())
+            return not self.calls.undoing() or waited > RESPONSE_TIMEOUT
+        if self.holds.by_id or self.calls.undoing():
+            return now > close_by
+        return not self.calls or waited > CLOSE_TIMEOUT  # an unanswered acquire may have been granted
 
     def _return(self, hold: Hold) -> list[HoldCall]:
         """Releases the grants that the remaining claims do not need."""
@@ -223,12 +264,15 @@ class Session:
         """Forgets the holds that are past their validity, and the plain handles on them."""
         expired = [hold for hold in self.holds.by_id.values() if now >= hold.validity.until]
         for hold in expired:
-            self.holds.forget(hold)
             if hold.claims and not hold.loss:
                 loss = hold.expiry()
                 self.holds.lose(hold, loss.reason, loss.args[2])
-                if loss.reason is LossReason.LEASE_EXPIRED:
-                    self.holds.overdue[hold.id] = hold
+        if self.terms.outlasts_stalls:  # the daemon keeps these keys for work that may still run
+            expired = [hold for hold in expired if now >= hold.validity.hard_until]
+        for hold in expired:
+            self.holds.forget(hold)
+            if hold.claims and hold.loss and hold.loss.reason is LossReason.LEASE_EXPIRED:
+                self.holds.overdue[hold.id] = hold
         for claim in {claim for hold in expired for claim in hold.claims if claim.delivered and not claim.scoped}:
             claim.leave_chain()
             for hold in claim.holds:
@@ -241,12 +285,12 @@ class Session:
                 self._acknowledge(hold)
 
     def _draining(self, now: float) -> None:
-        if self.resumable:
+        if self.resumable and not self.terms.can_detach:
             raise UnavailableError(_DRAINING)  # what follows refuses the waiters, which move instead
         if self.leaving:
             return
         self._expire(now)
-        movable = self.opened and _DETACH in self.opened.features and len(self.holds.by_id) <= MAX_RESUMED
+        movable = self.terms.can_detach and len(self.holds.by_id) <= MAX_RESUMED
         if movable and (self.holds.by_id or self.calls):
             self.leaving = True
             self._ping(now)  # the latest renewals, to last through the move
@@ -256,19 +300,17 @@ class Session:
 
     def _opened(self, opened: SessionOpened, now: float) -> None:
         sent = self._last_ping = self._open_sent
-        grace = self.config.reconnect_grace
-        if self.opened and not grace and _DETACH not in opened.features:
-            grace = _FALLBACK_GRACE
-        self.validity = SessionValidity(sent, seconds(opened.ttl), grace, seconds(opened.safety_margin))
+        self.terms = Terms.granted(self.config, opened, resumed=bool(self.opened))
+        self.validity.open(sent, self.terms.ttl, self.terms.grace, seconds(opened.safety_margin))
+        self.holds.opened(opened, sent, now)
         if self.opened:
-            for kept in opened.kept:
-                if (hold := self.holds.by_id.get(kept.hold_id)) and not hold.loss:
-                    hold.validity.regrant(sent, now, kept)
-            for lost in opened.lost:
-                self.holds.lose(self.holds.by_id.get(lost.hold_id), LossReason(lost.reason))
+            for release in self.calls.releases():
+                if release.hold.loss:
+                    release.finish()  # it began while the hold was valid
             self._ping(now)  # confirms the resume
-        self.opened, self.online, self.resumable = opened, True, grace > 0
-        self._default_lease, self._next_tick = seconds(opened.lease), 0
+        if not self.terms.ttl and not self.terms.direct:
+            self._warnings.indirect()
+        self.opened, self.online, self._detached, self._next_tick = opened, True, False, 0
 
     def _reply(self, reply: SessionReply, now: float) -> None:
         error = daemon_error(reply.error) if reply.HasField("error") else None
@@ -309,7 +351,7 @@ class Session:
         grants = call.request.grants(reply)
         if isinstance(grants, HoldfastError):
             return grants
-        self.attach(call.claim, self.holds.grant(call.request, grants, self._default_lease, call.sent, now))
+        self.attach(call.claim, self.holds.grant(call.request, grants, call.sent, now))
         reentered = [grant.key for grant in grants if grant.hold_count > 1 and grant.key in call.borrowed]
         if call.finished or reentered:  # the grant crossed the cancel, or would admit a second holder
             self.release(call.claim, undo=True)
@@ -330,6 +372,8 @@ class Session:
         return error
 
     def _ping(self, now: float) -> None:
+        if not self._pings:
+            self._silence, self._silence_counted = 0, now
         self._pings[self.calls.add_control(SessionCommand(ping={}))] = self._last_ping = now
 
     def _pong(self, pong: Pong, now: float) -> None:

@@ -145,6 +145,7 @@ class SessionlessHandle:
         self._client = client
         self._acquiring: tuple[Broker, Job[Grant]] | None = None
         self._lease_end, self._max_hold_end = -math.inf, math.inf
+        self._warn_at = math.inf  # that the default max hold is near
         self._loss: LockLostError | None = None
         self._releasing: Unary[pb.ReleaseResponse] | None = None
         self._held_at_release = self._released = False
@@ -215,6 +216,10 @@ class SessionlessHandle:
         grant = yield from acquire.job.perform(broker)
         self._name = HoldName(grant.fencing_token, grant.namespace, grant.key, grant.owner, grant.hold_id)
         self._extend(acquire.unary.sent, grant)
+        if "max_hold" not in options and (max_hold := seconds(grant.max_hold_remaining)):
+            self._warn_at = self._max_hold_end - max_hold / 5
+            if (lease := seconds(request.message.lease)) > max_hold + seconds(grant.safety_margin):
+                broker.warnings.long_lease(key, lease, max_hold)
 
     def _abandon(self) -> None:
         if self._acquiring:
@@ -239,6 +244,8 @@ class SessionlessHandle:
                 self._check_open()  # a concurrent release is no loss
                 raise self._lose(error) if error.code in HOLD_ENDED else error from None
             self._extend(unary.sent, response)
+            if clock() >= self._warn_at:
+                broker.warnings.near_max_hold(name.key)
 
         yield from Job(renew()).perform(broker)
         self.check()

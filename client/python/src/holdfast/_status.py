@@ -48,6 +48,16 @@ def daemon_error(detail: Error) -> errors.HoldfastError:
     return error
 
 
+def allows_resume(error: errors.HoldfastError, *, opened: bool) -> bool:
+    """Whether a session may outlive a stream that ended so, after or before that stream's `opened`."""
+    if not error.code:
+        return True  # proxies end streams with many statuses
+    if error.code in SESSION_ENDED or isinstance(error, errors.InvalidArgumentError):
+        return False
+    passing = isinstance(error, (errors.UnavailableError, errors.UnauthenticatedError))
+    return passing or not opened or error.code in ("SLOW_READER", "LIMIT_REACHED")
+
+
 def call_error(headers: dict[bytes, bytes], address: str) -> errors.HoldfastError:
     """What the end of a call means, given its headers and trailers."""
     fields = {name.decode("latin-1"): value.decode("latin-1") for name, value in headers.items()}

@@ -2,25 +2,32 @@
 """Carries one session over successive gRPC streams, as a task of the I/O thread."""
 
 import contextlib
+import itertools
+import math
 from typing import TypeVar
 
 from ._dialer import Dialer, backoff
 from ._grpc import Connection, Stream
 from ._loop import Loop, Task, sleep
-from ._pb.session_pb2 import SessionResponse
-from ._session import Session
-from ._status import SESSION_ENDED
+from ._pb.session_pb2 import SessionRequest, SessionResponse
+from ._session import CLOSE_TIMEOUT, Session
+from ._status import allows_resume
+from ._terms import request_terms
 from ._validity import clock
-from .errors import HoldfastError, InvalidArgumentError, UnavailableError
+from .errors import ClientClosedError, HoldfastError, UnavailableError
 
 T = TypeVar("T")
 
-CLOSE_TIMEOUT = 1  # for the daemon to confirm the half-close
+_STABLE = 1  # a stream that ends sooner counts as a failed attempt
+_MIN_ATTEMPT = 1
 
 
 class Transport:
     def __init__(self, session: Session, dialer: Dialer, loop: Loop) -> None:
         self._session, self._dialer, self._loop = session, dialer, loop
+        self._attempts = 0  # since the last stable stream
+        self._cut: Connection | None = None  # the latest, if the other side ended it
+        self._successor: Connection | None = None  # ready to replace one that got a GOAWAY
 
     def run(self) -> Task[None]:
         """Returns once the session has ended."""
@@ -30,31 +37,43 @@ class Transport:
         finally:
             if not self._loop.inherited:
                 self._session.end(cause)
+            if self._successor:
+                self._successor.close()
 
     def _reconnect(self) -> Task[HoldfastError]:
-        session, failures = self._session, 0
+        session, like = self._session, None
         while True:
+            begun, error = clock(), None
             try:
-                yield from self._stream()
+                yield from self._stream(like)
             except HoldfastError as failure:
                 error = failure.with_traceback(None)
-            failures = 0 if session.online else failures + 1
-            session.disconnected()
             if session.ended:
                 return UnavailableError("the session has ended")
+            was_online, cut, self._cut = session.online, self._cut, None
+            session.disconnected(cut=bool(cut))
+            self._attempts = 1 if was_online and clock() - begun > _STABLE else self._attempts + 1
+            # Only that daemon watches this process, and has kept its holds through a stall.
+            like = cut if was_online and session.terms.direct else None
+            if not error:
+                continue
             if not session.opened:
                 if not isinstance(error, UnavailableError):
                     return error
-                if failures < len(session.config.addresses):
-                    continue
-            elif not session.resumable or error.code in SESSION_ENDED or isinstance(error, InvalidArgumentError):
+                if self._attempts >= self._dialer.round:
+                    yield from self._pause(0)  # limits the dial rate however many callers retry
+                    return error
+            elif not allows_resume(error, opened=was_online) or not session.resumable or session.idle:
                 return error
-            elif not failures:
-                self._loop.log.warning(f"connection ended, resuming the session: {error}")
-            with contextlib.suppress(UnavailableError):
-                yield from self._ticking(sleep(backoff(failures if session.opened else 0)))
-            if not session.opened:
-                return error  # after a pause, which limits the dial rate however many callers retry
+            else:
+                if was_online:
+                    self._loop.log.warning(f"connection ended, resuming the session: {error}")
+                if self._attempts > 1:
+                    yield from self._pause(self._attempts - 2)
+
+    def _pause(self, failures: int) -> Task[None]:
+        with contextlib.suppress(UnavailableError):
+            yield from self._ticking(sleep(backoff(failures)))
 
     def _ticking(self, task: Task[T]) -> Task[T]:
         """Runs a task while there is no stream, and gives it up if the session ends."""
@@ -70,26 +89,65 @@ class Transport:
                     return result
                 yield pause
 
-    def _stream(self) -> Task[None]:
-        """Raises unless the session has ended."""
-        session = self._session
-        deadline = clock() + session.config.attempt_timeout
-        connection = yield from self._ticking(self._dialer.connect(self._loop, deadline))
+    def _deadline(self, begun: float) -> float:
+        """Of an attempt. One that meets a silent daemon leaves time for another."""
+        return begun + min(self._dialer.attempt_timeout, max((self._session.validity.until - begun) / 2, _MIN_ATTEMPT))
+
+    def _stream(self, like: Connection | None) -> Task[None]:
+        """Raises unless the session has ended or a successor is ready."""
+        session, begun, stream = self._session, clock(), None
+        connection, self._successor = self._successor, None
+        if not connection:
+            connection = yield from self._ticking(self._dialer.connect(self._loop, self._deadline(begun), like))
         with contextlib.closing(connection):
             try:
-                stream = connection.call("Session", session.open_request(), half_close=False)
-                while not session.ended:
-                    pause = self._exchange(connection, stream)
-                    if session.silent() if session.online else clock() > deadline:
-                        raise UnavailableError(f"daemon {connection.address}: no response")
-                    yield 0 if stream.end or session.ended else pause
-            except HoldfastError:
-                self._dialer.avoid(connection.address)
+                terms = request_terms(session.config, connection.peer, resumed=bool(session.opened))
+                stream = connection.call("Session", session.open_request(terms), half_close=False)
+                yield from self._serve(connection, stream, self._deadline(begun))
+                if clock() >= session.validity.until:
+                    self._dialer.avoid(connection.address, connection.peer)
+                if session.online and (session.ended or session.closing):
+                    yield from self._close(connection, stream)
+            except HoldfastError as error:
+                self._dialer.avoid(connection.address, connection.peer)
+                if stream and stream.cut and error is stream.end:
+                    self._cut = connection
                 raise
-            if clock() >= session.validity.until:
-                self._dialer.avoid(connection.address)
-            if session.online:
-                yield from self._half_close(connection, stream)
+
+    def _serve(self, connection: Connection, stream: Stream, open_by: float) -> Task[None]:
+        session = self._session
+        with contextlib.closing(self._dial_successor()) as dialing:
+            while not (session.ended or session.closing):
+                pause = self._exchange(connection, stream)
+                if (left := session.silence_left() if session.online else open_by - clock()) <= 0:
+                    raise UnavailableError(f"daemon {connection.address}: no response")
+                if connection.going_away and session.online:
+                    if session.leaving or session.idle or not session.resumable:
+                        session.retired |= not session.leaving
+                        dialing.close()
+                    pause = min(pause, next(dialing, math.inf))
+                    if self._successor:
+                        return
+                yield 0 if stream.end or session.ended or session.closing else min(pause, left)
+
+    def _dial_successor(self) -> Task[None]:
+        """The old stream serves meanwhile, because a proxy that is shutting down may have no replacement yet."""
+        for attempt in itertools.count(self._attempts):
+            if attempt:
+                yield from sleep(backoff(attempt - 1))
+            deadline = self._deadline(clock())
+            with contextlib.suppress(UnavailableError), contextlib.ExitStack() as unused:
+                connection = yield from self._dialer.connect(self._loop, deadline)
+                unused.callback(connection.close)
+                while not (connection.greeted or connection.failure) and clock() < deadline:
+                    connection.flush()
+                    yield deadline - clock()
+                    connection.read()
+                if connection.greeted and connection.accepts_calls:
+                    self._successor = connection
+                    unused.pop_all()
+                    return
+                self._dialer.avoid(connection.address, connection.peer)
 
     def _exchange(self, connection: Connection, stream: Stream) -> float:
         session = self._session
@@ -99,7 +157,7 @@ class Transport:
             was_retired = session.retired
             session.receive(response)
             if session.retired and not was_retired:
-                self._dialer.avoid(connection.address)
+                self._dialer.avoid(connection.address, connection.peer)
         pause = session.tick()
         connection.flush()
         while session.calls.has_unsent and not connection.congested and not stream.end and (message := session.batch()):
@@ -107,14 +165,18 @@ class Transport:
             connection.flush()
         return pause
 
-    def _half_close(self, connection: Connection, stream: Stream) -> Task[None]:
-        """Releases all locks, provided that the ping which confirms a resume goes first."""
+    def _close(self, connection: Connection, stream: Stream) -> Task[None]:
+        """Releases all locks, provided that the ping which confirms a resume goes first. Raises after a break."""
         while message := self._session.batch():
             stream.send(message)
+        stream.send(SessionRequest(close=True))
         stream.half_closing, deadline = True, clock() + CLOSE_TIMEOUT
         while True:
             connection.read()
             connection.flush()
+            if stream.end and stream.headers.get(b"grpc-status") != b"0":
+                raise stream.end
             if stream.end or clock() >= deadline:
+                self._session.end(ClientClosedError("the client was closed"))
                 return
             yield deadline - clock()

@@ -13,8 +13,9 @@ from google.protobuf.message import Message
 from ._calls import RESPONSE_TIMEOUT
 from ._dialer import Dialer, backoff
 from ._grpc import Connection
+from ._link import Peer
 from ._loop import MAX_SLEEP, Loop, Task, sleep
-from ._pb.lock_pb2 import WhoAmIRequest
+from ._pb.lock_pb2 import WhoAmIRequest, WhoAmIResponse
 from ._validity import clock
 from .errors import HoldfastError, UnavailableError
 
@@ -40,6 +41,7 @@ class _Slot:
 
     def __init__(self, address: str) -> None:
         self.address = address
+        self.peer: Peer | None = None  # once it has accepted
         self.connection: Connection | None = None  # once the daemon has greeted
         self.failure: HoldfastError | None = None
         self.retired = False  # takes no new calls
@@ -71,9 +73,9 @@ class Channel:
             except UnavailableError as error:
                 if self._now() >= deadline:
                     least = RESPONSE_TIMEOUT  # a daemon that is only slow gets as long as for any other call
-                if attempt % len(dialer.config.addresses) == 0:
+                if attempt % dialer.round == 0:
                     timeout *= 2
-                if attempt < len(dialer.config.addresses):
+                if attempt < dialer.round:
                     continue
                 if (left := start + max(dialer.retry_period(wait), least) - self._now()) <= 0:
                     raise dialer.explain(error) from None
@@ -111,7 +113,7 @@ class Channel:
 
     def _avoid(self, failed: _Slot) -> None:
         """Sends later attempts to the next address, and not to another connection with this one."""
-        self._dialer.avoid(failed.address)
+        self._dialer.avoid(failed.address, failed.peer)
         if not failed.retired:
             for slot in self._slots:
                 slot.retired |= slot.address == failed.address
@@ -130,7 +132,7 @@ class Channel:
         unary.attempts += 1
         unary.unanswered += 1
         # With nowhere else to go, a call without a wait gives a stalled daemon its whole timeout.
-        watched = wait > 0 or len(self._dialer.config.addresses) > 1
+        watched = wait > 0 or self._dialer.round > 1
         slot.watched += watched
         try:
             connection.flush()
@@ -158,8 +160,10 @@ class Channel:
     def _carry(self, slot: _Slot) -> Task[None]:
         failure: HoldfastError = UnavailableError("the connection was closed")
         try:
-            slot.address, deadline = self._dialer.address, clock() + self._dialer.config.attempt_timeout
-            with contextlib.closing((yield from self._dialer.connect(self._loop, deadline))) as connection:
+            slot.address, start = self._dialer.address, clock()
+            connection = yield from self._dialer.connect(self._loop, start + self._dialer.attempt_timeout)
+            slot.peer, deadline = connection.peer, start + self._dialer.attempt_timeout
+            with contextlib.closing(connection):
                 probes = self._probe(slot, connection)
                 while slot.users or not self._is_spent(slot):
                     calls = connection.calls
@@ -170,7 +174,7 @@ class Channel:
                         slot.connection, calls = connection, -1
                     elif connection.failure or (not slot.connection and clock() > deadline):
                         if not slot.connection:
-                            self._dialer.avoid(connection.address)
+                            self._dialer.avoid(connection.address, connection.peer)
                         raise UnavailableError(f"daemon {connection.address}: {connection.failure or 'no response'}")
                     yield MAX_SLEEP if calls == connection.calls else 0
         except HoldfastError as error:
@@ -185,6 +189,8 @@ class Channel:
             yield from sleep(_PROBE_INTERVAL)
             if not slot.watched:
                 continue
+            if connection.going_away and slot.address == self._dialer.address and (yield from self._responds()):
+                continue  # a proxy has reloaded, and a retry would lose its queue position
             try:
                 metadata = yield from self._dialer.fresh_metadata(self._loop)
                 probe = None  # a connection that cannot be probed is left too
@@ -199,6 +205,14 @@ class Channel:
                 self._dialer.connected = True
             else:
                 connection.fail("no response")
+
+    def _responds(self) -> Task[bool]:
+        """Probes the current address on whichever connection takes calls."""
+        try:
+            yield from self._attempt(Unary("WhoAmI", WhoAmIRequest(), WhoAmIResponse), self._now() + _PROBE_TIMEOUT)
+        except HoldfastError as error:
+            return not isinstance(error, UnavailableError)
+        return True
 
     def _is_spent(self, slot: _Slot) -> bool:
         return not slot.has_room or self._is_closed() or clock() > slot.last_use + _IDLE_TIMEOUT

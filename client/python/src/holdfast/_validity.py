@@ -12,6 +12,9 @@ from google.protobuf.duration_pb2 import Duration
 from ._pb.session_pb2 import Pong
 from ._pb.types_pb2 import Grant
 
+DEFAULT_TTL = 10  # also paces the heartbeats of a session without a TTL
+_MIN_SILENCE = 0.5
+
 # time.monotonic stops during a suspend on Linux and macOS.
 clock: Callable[[], float] = time.monotonic
 if sys.platform == "linux":
@@ -51,6 +54,10 @@ class HoldValidity:
         return self._lease_end
 
     @property
+    def hard_until(self) -> float:
+        return self._max_hold_end
+
+    @property
     def at_max_hold(self) -> bool:
         # The last lease is cut to the max hold but counted from another request, so the two differ slightly.
         return self._max_hold_end <= self._lease_end + self._margin
@@ -74,15 +81,27 @@ class HoldValidity:
 
 
 class SessionValidity:
-    def __init__(self, sent: float, ttl: float, grace: float, margin: float) -> None:
-        self._span = max(ttl, grace) - margin
+    def __init__(self) -> None:
+        self._span = self.until = math.inf
+
+    def open(self, sent: float, ttl: float, grace: float, margin: float) -> None:
+        """Can make it end earlier."""
+        self._span = max(ttl, grace) - margin if ttl else math.inf
         self.until = sent + self._span
 
-    def pong(self, sent: float, now: float) -> None:
+    def extend(self, now: float, until: float) -> None:
         if now < self.until:
-            self.until = max(self.until, sent + self._span)
+            self.until = max(self.until, until)
+
+    def pong(self, sent: float, now: float) -> None:
+        self.extend(now, sent + self._span)
 
 
 def ping_interval(ttl: float, shortest_lease: float, valid_for: float) -> float:
     """Lets two pings fail, and shrinks while the last pong shows a late renewal."""
-    return max(min(ttl / 3, shortest_lease / (10 if valid_for < shortest_lease / 2 else 3)), 0.02)
+    return max(min((ttl or DEFAULT_TTL) / 3, shortest_lease / (10 if valid_for < shortest_lease / 2 else 3)), 0.02)
+
+
+def silence_limit(ttl: float, shortest_lease: float) -> float:
+    """How long a ping may go unanswered: half of the least validity that is left when it is sent."""
+    return max(min((ttl or DEFAULT_TTL) / 3, shortest_lease / 6), _MIN_SILENCE)

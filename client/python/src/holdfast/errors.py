@@ -16,6 +16,7 @@ class LossReason(enum.Enum):
     FEED_MISSED = 6
     SESSION_CLOSED = 7
     DRAINED = 8
+    OTHER_STORE = 9
 
     @classmethod
     def _missing_(cls, value: object) -> "LossReason":
@@ -53,6 +54,8 @@ class LockLostError(HoldfastError):
         detail = self.args[2]
         if self.reason is LossReason.MAX_HOLD:
             detail = "it reached its max hold, 3 minutes by default; pass max_hold to change that"
+        elif self.reason is LossReason.OTHER_STORE:
+            detail = "the session resumed at a daemon on another store; all of a client's daemons must share one store"
         return f"lock {self.key!r} was lost: {self.reason.name}" + (f" ({detail})" if detail else "")
 
 

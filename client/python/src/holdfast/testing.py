@@ -2,6 +2,7 @@
 """Runs the real daemon for a test. With pytest, use the fixture `holdfast_server`."""
 
 import contextlib
+import functools
 import os
 from collections.abc import Sequence
 from typing import Self, TypeVar, Unpack
@@ -17,7 +18,7 @@ from ._loop import Task
 from ._pb.admin_pb2 import ForceReleaseRequest, ForceReleaseResponse
 from ._request import Keys, LockOptions, check_keys
 from ._validity import clock
-from .errors import ClientClosedError, HoldfastError, InvalidArgumentError, NotHeldError
+from .errors import ClientClosedError, HoldfastError, InvalidArgumentError, NotHeldError, UnavailableError
 
 __all__ = ["Server"]
 
@@ -114,6 +115,10 @@ class Server:
         finally:
             if self._daemon:
                 self._daemon.stop()
+                gone = UnavailableError("the test server was stopped")
+                for broker in _broker.active.copy():  # it will not return, so nobody need wait for it
+                    if broker.dialer.config.addresses == [self.address] and not broker.loop.inherited:
+                        broker.loop.post(functools.partial(broker.end_sessions, gone))
 
     def __enter__(self) -> Self:
         return self

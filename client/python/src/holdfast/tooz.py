@@ -2,7 +2,7 @@
 """A tooz driver for locks: holdfast://HOST:PORT?namespace=NAME, or holdfast:///SOCKET.
 
 The query takes the options of `holdfast.Client`, `fallback=HOST:PORT` for more daemons, and `max_hold`.
-As with other tooz drivers, locks are not reentrant and have no max hold by default.
+Flags are `true` or `false`. As with other tooz drivers, locks are not reentrant and have no max hold by default.
 """
 
 import contextlib
@@ -19,6 +19,8 @@ from ._host import log
 
 _OPTIONS = (*ClientOptions.__annotations__, "fallback", "max_hold")
 _DURATIONS = ("ttl", "reconnect_grace", "connect_timeout", "max_hold")
+_FLAGS = ("background_release", "release_on_disconnect")
+_BOOLEANS = {"true": True, "1": True, "false": False, "0": False}
 
 
 def _translate(error: HoldfastError) -> tooz.ToozError:
@@ -28,7 +30,9 @@ def _translate(error: HoldfastError) -> tooz.ToozError:
 def _settings(options: dict[str, Any]) -> dict[str, Any]:
     settings = {}
     for name, value in options.items():
-        if name in _OPTIONS:
+        if name in _FLAGS:
+            settings[name] = _BOOLEANS.get(str(value).lower(), value)
+        elif name in _OPTIONS:
             try:
                 settings[name] = check_seconds(name, float(value)) if name in _DURATIONS else value
             except (TypeError, ValueError):

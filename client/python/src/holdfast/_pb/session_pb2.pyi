@@ -15,6 +15,22 @@ class Cancel(_message.Message):
     cancelled_request_id: int
     def __init__(self, cancelled_request_id: _Optional[int] = ...) -> None: ...
 
+class ClientProcess(_message.Message):
+    __slots__ = ["boot_id", "pid", "pid_namespace", "port", "socket_device", "socket_inode"]
+    BOOT_ID_FIELD_NUMBER: _ClassVar[int]
+    PID_FIELD_NUMBER: _ClassVar[int]
+    PID_NAMESPACE_FIELD_NUMBER: _ClassVar[int]
+    PORT_FIELD_NUMBER: _ClassVar[int]
+    SOCKET_DEVICE_FIELD_NUMBER: _ClassVar[int]
+    SOCKET_INODE_FIELD_NUMBER: _ClassVar[int]
+    boot_id: str
+    pid: int
+    pid_namespace: int
+    port: int
+    socket_device: int
+    socket_inode: int
+    def __init__(self, boot_id: _Optional[str] = ..., pid_namespace: _Optional[int] = ..., pid: _Optional[int] = ..., port: _Optional[int] = ..., socket_device: _Optional[int] = ..., socket_inode: _Optional[int] = ...) -> None: ...
+
 class Contended(_message.Message):
     __slots__ = ["hold_id", "key", "namespace"]
     HOLD_ID_FIELD_NUMBER: _ClassVar[int]
@@ -50,7 +66,8 @@ class FeedReply(_message.Message):
     def __init__(self) -> None: ...
 
 class KnownHold(_message.Message):
-    __slots__ = ["feed", "hold_id", "key", "lease", "limit", "mode", "namespace", "owner"]
+    __slots__ = ["count", "feed", "hold_id", "key", "lease", "limit", "mode", "namespace", "owner", "valid"]
+    COUNT_FIELD_NUMBER: _ClassVar[int]
     FEED_FIELD_NUMBER: _ClassVar[int]
     HOLD_ID_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
@@ -59,6 +76,8 @@ class KnownHold(_message.Message):
     MODE_FIELD_NUMBER: _ClassVar[int]
     NAMESPACE_FIELD_NUMBER: _ClassVar[int]
     OWNER_FIELD_NUMBER: _ClassVar[int]
+    VALID_FIELD_NUMBER: _ClassVar[int]
+    count: int
     feed: _duration_pb2.Duration
     hold_id: str
     key: str
@@ -67,7 +86,8 @@ class KnownHold(_message.Message):
     mode: _types_pb2.Mode
     namespace: str
     owner: str
-    def __init__(self, namespace: _Optional[str] = ..., key: _Optional[str] = ..., owner: _Optional[str] = ..., hold_id: _Optional[str] = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., limit: _Optional[int] = ..., feed: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+    valid: ValidGrant
+    def __init__(self, namespace: _Optional[str] = ..., key: _Optional[str] = ..., owner: _Optional[str] = ..., hold_id: _Optional[str] = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., limit: _Optional[int] = ..., feed: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., count: _Optional[int] = ..., valid: _Optional[_Union[ValidGrant, _Mapping]] = ...) -> None: ...
 
 class LeaseClassValidity(_message.Message):
     __slots__ = ["lease_class", "safety_margin", "valid_for"]
@@ -162,10 +182,11 @@ class SessionEvent(_message.Message):
     def __init__(self, opened: _Optional[_Union[SessionOpened, _Mapping]] = ..., reply: _Optional[_Union[SessionReply, _Mapping]] = ..., pong: _Optional[_Union[Pong, _Mapping]] = ..., lost: _Optional[_Union[Lost, _Mapping]] = ..., contended: _Optional[_Union[Contended, _Mapping]] = ..., draining: _Optional[_Union[Draining, _Mapping]] = ..., detached: _Optional[_Union[Detached, _Mapping]] = ...) -> None: ...
 
 class SessionOpen(_message.Message):
-    __slots__ = ["client_name", "features", "lease", "protocol", "reconnect_grace", "resume", "ttl"]
+    __slots__ = ["client_name", "features", "lease", "process", "protocol", "reconnect_grace", "resume", "ttl"]
     CLIENT_NAME_FIELD_NUMBER: _ClassVar[int]
     FEATURES_FIELD_NUMBER: _ClassVar[int]
     LEASE_FIELD_NUMBER: _ClassVar[int]
+    PROCESS_FIELD_NUMBER: _ClassVar[int]
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     RECONNECT_GRACE_FIELD_NUMBER: _ClassVar[int]
     RESUME_FIELD_NUMBER: _ClassVar[int]
@@ -173,16 +194,18 @@ class SessionOpen(_message.Message):
     client_name: str
     features: _containers.RepeatedScalarFieldContainer[str]
     lease: _duration_pb2.Duration
+    process: ClientProcess
     protocol: int
     reconnect_grace: _duration_pb2.Duration
     resume: SessionResume
     ttl: _duration_pb2.Duration
-    def __init__(self, protocol: _Optional[int] = ..., features: _Optional[_Iterable[str]] = ..., client_name: _Optional[str] = ..., ttl: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., reconnect_grace: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., resume: _Optional[_Union[SessionResume, _Mapping]] = ...) -> None: ...
+    def __init__(self, protocol: _Optional[int] = ..., features: _Optional[_Iterable[str]] = ..., client_name: _Optional[str] = ..., ttl: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., reconnect_grace: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., resume: _Optional[_Union[SessionResume, _Mapping]] = ..., process: _Optional[_Union[ClientProcess, _Mapping]] = ...) -> None: ...
 
 class SessionOpened(_message.Message):
-    __slots__ = ["daemon_id", "default_max_hold", "features", "kept", "lease", "lost", "max_commands_per_message", "max_lease", "max_wait", "min_lease", "resume_secret", "safety_margin", "session_id", "ttl", "warnings"]
+    __slots__ = ["daemon_id", "default_max_hold", "direct", "features", "kept", "lease", "lost", "max_commands_per_message", "max_lease", "max_wait", "min_lease", "resume_secret", "safety_margin", "session_id", "store_id", "ttl", "warnings"]
     DAEMON_ID_FIELD_NUMBER: _ClassVar[int]
     DEFAULT_MAX_HOLD_FIELD_NUMBER: _ClassVar[int]
+    DIRECT_FIELD_NUMBER: _ClassVar[int]
     FEATURES_FIELD_NUMBER: _ClassVar[int]
     KEPT_FIELD_NUMBER: _ClassVar[int]
     LEASE_FIELD_NUMBER: _ClassVar[int]
@@ -194,10 +217,12 @@ class SessionOpened(_message.Message):
     RESUME_SECRET_FIELD_NUMBER: _ClassVar[int]
     SAFETY_MARGIN_FIELD_NUMBER: _ClassVar[int]
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
+    STORE_ID_FIELD_NUMBER: _ClassVar[int]
     TTL_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     daemon_id: str
     default_max_hold: _duration_pb2.Duration
+    direct: bool
     features: _containers.RepeatedScalarFieldContainer[str]
     kept: _containers.RepeatedCompositeFieldContainer[_types_pb2.Grant]
     lease: _duration_pb2.Duration
@@ -209,9 +234,10 @@ class SessionOpened(_message.Message):
     resume_secret: bytes
     safety_margin: _duration_pb2.Duration
     session_id: str
+    store_id: bytes
     ttl: _duration_pb2.Duration
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, session_id: _Optional[str] = ..., resume_secret: _Optional[bytes] = ..., daemon_id: _Optional[str] = ..., ttl: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., safety_margin: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., min_lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_wait: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., default_max_hold: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_commands_per_message: _Optional[int] = ..., kept: _Optional[_Iterable[_Union[_types_pb2.Grant, _Mapping]]] = ..., lost: _Optional[_Iterable[_Union[Lost, _Mapping]]] = ..., features: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, session_id: _Optional[str] = ..., resume_secret: _Optional[bytes] = ..., daemon_id: _Optional[str] = ..., ttl: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., safety_margin: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., min_lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_wait: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., default_max_hold: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_commands_per_message: _Optional[int] = ..., kept: _Optional[_Iterable[_Union[_types_pb2.Grant, _Mapping]]] = ..., lost: _Optional[_Iterable[_Union[Lost, _Mapping]]] = ..., features: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., direct: bool = ..., store_id: _Optional[bytes] = ...) -> None: ...
 
 class SessionReply(_message.Message):
     __slots__ = ["acquire", "acquire_all", "error", "feed", "lost_ack", "release", "renew", "request_id"]
@@ -234,12 +260,14 @@ class SessionReply(_message.Message):
     def __init__(self, request_id: _Optional[int] = ..., acquire: _Optional[_Union[_requests_pb2.AcquireResponse, _Mapping]] = ..., acquire_all: _Optional[_Union[_requests_pb2.AcquireAllResponse, _Mapping]] = ..., renew: _Optional[_Union[_requests_pb2.RenewResponse, _Mapping]] = ..., release: _Optional[_Union[_requests_pb2.ReleaseResponse, _Mapping]] = ..., feed: _Optional[_Union[FeedReply, _Mapping]] = ..., lost_ack: _Optional[_Union[LostAckReply, _Mapping]] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ...) -> None: ...
 
 class SessionRequest(_message.Message):
-    __slots__ = ["commands", "open"]
+    __slots__ = ["close", "commands", "open"]
+    CLOSE_FIELD_NUMBER: _ClassVar[int]
     COMMANDS_FIELD_NUMBER: _ClassVar[int]
     OPEN_FIELD_NUMBER: _ClassVar[int]
+    close: bool
     commands: _containers.RepeatedCompositeFieldContainer[SessionCommand]
     open: SessionOpen
-    def __init__(self, open: _Optional[_Union[SessionOpen, _Mapping]] = ..., commands: _Optional[_Iterable[_Union[SessionCommand, _Mapping]]] = ...) -> None: ...
+    def __init__(self, open: _Optional[_Union[SessionOpen, _Mapping]] = ..., commands: _Optional[_Iterable[_Union[SessionCommand, _Mapping]]] = ..., close: bool = ...) -> None: ...
 
 class SessionResponse(_message.Message):
     __slots__ = ["events"]
@@ -248,11 +276,25 @@ class SessionResponse(_message.Message):
     def __init__(self, events: _Optional[_Iterable[_Union[SessionEvent, _Mapping]]] = ...) -> None: ...
 
 class SessionResume(_message.Message):
-    __slots__ = ["holds", "resume_secret", "session_id"]
+    __slots__ = ["holds", "resume_secret", "session_id", "store_id"]
     HOLDS_FIELD_NUMBER: _ClassVar[int]
     RESUME_SECRET_FIELD_NUMBER: _ClassVar[int]
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
+    STORE_ID_FIELD_NUMBER: _ClassVar[int]
     holds: _containers.RepeatedCompositeFieldContainer[KnownHold]
     resume_secret: bytes
     session_id: str
-    def __init__(self, session_id: _Optional[str] = ..., resume_secret: _Optional[bytes] = ..., holds: _Optional[_Iterable[_Union[KnownHold, _Mapping]]] = ...) -> None: ...
+    store_id: bytes
+    def __init__(self, session_id: _Optional[str] = ..., resume_secret: _Optional[bytes] = ..., holds: _Optional[_Iterable[_Union[KnownHold, _Mapping]]] = ..., store_id: _Optional[bytes] = ...) -> None: ...
+
+class ValidGrant(_message.Message):
+    __slots__ = ["fencing_token", "max_hold_remaining", "min_hold_remaining", "note"]
+    FENCING_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    MAX_HOLD_REMAINING_FIELD_NUMBER: _ClassVar[int]
+    MIN_HOLD_REMAINING_FIELD_NUMBER: _ClassVar[int]
+    NOTE_FIELD_NUMBER: _ClassVar[int]
+    fencing_token: int
+    max_hold_remaining: _duration_pb2.Duration
+    min_hold_remaining: _duration_pb2.Duration
+    note: str
+    def __init__(self, fencing_token: _Optional[int] = ..., max_hold_remaining: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., min_hold_remaining: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., note: _Optional[str] = ...) -> None: ...

@@ -1,0 +1,29 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What a client logs about its locks, so that a default limit is no surprise."""
+
+from collections.abc import Callable
+
+_ADVICE = "pass max_hold for longer work, or max_hold=0 for no limit"
+
+
+class Warnings:
+    """Each piece of advice is logged once."""
+
+    def __init__(self, log: Callable[[str], None]) -> None:
+        self.log = log
+        self._given: set[str] = set()
+
+    def long_lease(self, key: str, lease: float, max_hold: float) -> None:
+        limit = f"the default max hold of {round(max_hold, 1):g} s"
+        self._once("lease", f"lock {key!r} has a lease of {lease:g} s, but is lost at {limit}; {_ADVICE}")
+
+    def near_max_hold(self, key: str) -> None:
+        self._once("near", f"lock {key!r} has used four fifths of the default max hold, which ends it; {_ADVICE}")
+
+    def indirect(self) -> None:
+        self._once("indirect", "ttl=0 keeps locks through a long stall only on a direct connection, and this is none")
+
+    def _once(self, kind: str, message: str) -> None:
+        if kind not in self._given:
+            self._given.add(kind)
+            self.log(message)

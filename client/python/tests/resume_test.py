@@ -1,0 +1,120 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What the shared suite cannot see of sessions that outlive a connection."""
+
+import _socket
+import contextlib
+import os
+import socket
+
+import pytest
+from helpers import is_free, python, until
+
+import holdfast
+from holdfast._calls import AcquireCall
+from holdfast._config import Config
+from holdfast._holds import Claim
+from holdfast._pb.session_pb2 import SessionOpen, SessionResponse
+from holdfast._request import Request
+from holdfast._session import Session
+from holdfast._validity import clock
+from holdfast._warnings import Warnings
+from holdfast.testing import Server
+
+BINARY = f"{os.environ['HOLDFAST_BIN']}/holdfastd"
+
+
+def open_stream(session, *, direct=True, features=("resume", "detach")):
+    session.open_request(SessionOpen())
+    opened = {"ttl": {"seconds": 10}, "features": features, "direct": direct, "store_id": b"store"}
+    session.receive(SessionResponse(events=[{"opened": opened}]))
+
+
+def acquire(session, **options):
+    call = AcquireCall(Claim(Request("", "k", 0, options), None), 0, 5)
+    session.acquire(call)
+    session.batch()
+    grant = {"hold_id": "h", "fencing_token": 7, "lease": {"seconds": 100}, "max_hold_remaining": {"seconds": 180}}
+    reply = {"request_id": call.request_id, "acquire": {"outcome": "OUTCOME_ACQUIRED", "grant": grant}}
+    session.receive(SessionResponse(events=[{"reply": reply}]))
+    return call.claim
+
+
+@pytest.fixture
+def session():
+    session = Session(Config(None, {}), {}, Warnings(print))
+    open_stream(session)
+    return session
+
+
+def test_a_resume_counts_unanswered_releases_and_reclaims_only_what_is_in_use(session):
+    def resume():
+        session.disconnected(cut=True)
+        return session.open_request(SessionOpen()).open.resume
+
+    outer, inner = acquire(session, note="n", min_hold=60), acquire(session)
+    session.release(inner, undo=False)
+    (hold,) = resume().holds
+    assert (hold.count, hold.valid.fencing_token, hold.valid.note, resume().store_id) == (2, 7, "n", b"store")
+    assert 50 < hold.valid.min_hold_remaining.seconds < 60 and 170 < hold.valid.max_hold_remaining.seconds < 180
+    session.release(outer, undo=False)
+    (hold,) = resume().holds
+    assert hold.count == 2 and not hold.HasField("valid")
+
+
+def test_a_failed_attempt_extends_nothing_and_each_opened_sets_the_terms(session):
+    acquire(session)
+    session.disconnected(cut=False)
+    session.disconnected(cut=True)
+    assert session.validity.until <= clock() + 10
+    open_stream(session)
+    session.disconnected(cut=True)
+    assert session.validity.until > clock() + 80 and session.resumable
+    open_stream(session, direct=False, features=["detach"])
+    assert session.validity.until <= clock() + 10 and not session.resumable
+
+
+def test_a_clients_first_waiter_stays_queued_in_a_late_break(session):
+    call = AcquireCall(Claim(Request("", "k", 600, {}), None), 600, 5)
+    session.acquire(call)
+    session.calls.expire(clock() + 60, online=False)
+    assert not call.finished
+
+
+@pytest.mark.parametrize("call", ["acquire", "inspect", "observe"])
+def test_a_name_moves_on_from_a_silent_ip_address(monkeypatch, key, call):
+    host, port = os.environ["HOLDFAST_ADDRESS"].split(":")
+    with socket.create_server(("127.0.0.1", 0)) as silent, holdfast.Client("locks.test:1", connect_timeout=2) as client:
+        records = [(socket.AF_INET, 0, 0, "", peer) for peer in (silent.getsockname(), (host, int(port)))]
+        monkeypatch.setattr(_socket, "getaddrinfo", lambda *_: records)
+        if call == "observe":
+            with contextlib.closing(client.observe(key)) as leaders:
+                assert next(leaders) is None
+        else:
+            assert getattr(client, call)(key).key == key
+
+
+@pytest.mark.parametrize("run", ["work()", "multiprocessing.get_context('fork').Process(target=work).start()"])
+def test_a_normal_exit_releases_although_the_daemon_cannot_see_it(key, run):
+    work = f"def work(): print(holdfast.Client(reconnect_grace=600).acquire({key!r}).held)"
+    assert python("import holdfast, multiprocessing", work, run).stdout == "True\n"
+    assert is_free(key, wait=10)
+
+
+def test_stopping_a_test_server_loses_the_locks_of_other_clients():
+    with Server(binary=BINARY) as server, holdfast.Client(server.address, ttl=60) as client:
+        lock = client.acquire("k", lease=60)
+        server.stop()
+        until(lambda: not lock.held)
+
+
+def test_false_means_unset(key):
+    names = ("namespace", "name", "tls_ca", "tls_cert", "tls_key", "tls_server_name", "token", "token_file")
+    with holdfast.Client(False, **dict.fromkeys(names, False)) as client:
+        assert client.acquire(key, shared="").held
+
+
+def test_a_sessionless_lock_warns_of_the_default_max_hold(caplog):
+    with Server(binary=BINARY, args=["--default-max-hold=4s"]) as server:
+        lock = server.client().acquire_sessionless("k", lease=30)
+        until(lambda: "a lease of 30 s" in caplog.text)
+        until(lambda: lock.renew() or "four fifths" in caplog.text)
