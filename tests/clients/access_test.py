@@ -48,19 +48,21 @@ def test_observing_needs_its_own_rights(connect, daemon):
     assert candidate.start("observe", "ann/e", until="a").result(20)["error"] == "permission_denied"
 
 
-@pytest.mark.parametrize("grace_ms", [0, 30_000])
-def test_a_token_file_rotates(connect, daemon, policy, folder, grace_ms):
+@pytest.mark.parametrize("options", [{}, {"release_on_disconnect": True}, {"reconnect_grace_ms": 30_000}],
+                         ids=["default", "release on disconnect", "grace"])
+def test_a_token_file_rotates(connect, daemon, policy, folder, options):
+    survives = "release_on_disconnect" not in options
     token = pathlib.Path(folder, "token")
     token.write_text(token_of("ann") + "\n")
-    client = connect(daemon.address, token_file=str(token), reconnect_grace_ms=grace_ms)
+    client = connect(daemon.address, token_file=str(token), **options)
     client.call("acquire", "ann/a")
     token.write_text(token_of("new") + "\n")
     policy.identities["ann"] = by_token("new")
     policy.reload(daemon)
-    if not grace_ms:
+    if not survives:
         assert client.call("await_loss", "ann/a")["reason"] == "SESSION_CLOSED"
     client.call("acquire", "ann/b", wait_ms=20_000)
-    assert client.call("check", "ann/a")["held"] == bool(grace_ms)
+    assert client.call("check", "ann/a")["held"] == survives
 
 
 def test_a_revoked_right_is_a_loss(connect, daemon, policy):

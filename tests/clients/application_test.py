@@ -134,7 +134,7 @@ def test_a_killed_client_is_freed_at_once_around_a_drain(driver, stack, two_daem
 
 
 def test_a_moved_session_has_no_grace(connect, daemon):
-    client = connect(daemon.address)
+    client = connect(daemon.address, release_on_disconnect=True)
     client.call("acquire", "k")
     stop(daemon)
     daemon.start()

@@ -2,10 +2,11 @@
 """Fixtures: one driver for each language in LANGS, and fresh daemons and clients for each test."""
 
 import contextlib
+import pathlib
 
 import pytest
 
-from drivers import LANGUAGES, Client, Driver
+from drivers import LANGUAGES, Driver
 from holding_relay import HoldingRelay
 from support.daemon import Daemon
 from support.lossy_proxy import LossyProxy
@@ -19,6 +20,14 @@ def driver(request):
     running = Driver(request.param)
     yield running
     running.close()
+
+
+@pytest.fixture
+def own_driver(driver, folder):
+    """One that the test may kill, and whose log it can read."""
+    with contextlib.closing(Driver(driver.language, pathlib.Path(folder, "driver.log"))) as running:
+        yield running
+    print(running.log.read_text())
 
 
 @pytest.fixture
@@ -45,8 +54,7 @@ def relay(stack, daemon):
 @pytest.fixture
 def connect(driver, stack):
     def make(*addresses, **options):
-        client = Client(driver)
-        client.call("connect", addresses=addresses, **{"connect_timeout_ms": 30_000, **options})
+        client = driver.connect(*addresses, **options)
         stack.callback(client.call, "close")
         return client
 

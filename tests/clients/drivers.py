@@ -2,6 +2,7 @@
 """The runner's side of the driver protocol in README.md."""
 
 import concurrent.futures
+import contextlib
 import itertools
 import json
 import os
@@ -17,10 +18,12 @@ TIMEOUT = 60
 
 
 class Driver:
-    def __init__(self, language):
-        self.language = language
-        self.process = subprocess.Popen([HERE / language / "task", "driver"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                        text=True, env={**TASK_ENV, "GORACE": "halt_on_error=1"})
+    def __init__(self, language, log=None):
+        """`log` is a path for its stderr."""
+        self.language, self.log = language, log
+        with log.open("w") if log else contextlib.nullcontext() as stderr:
+            self.process = subprocess.Popen([HERE / language / "task", "driver"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                            stderr=stderr, text=True, env={**TASK_ENV, "GORACE": "halt_on_error=1"})
         self.ids = itertools.count(1)
         self._pending = {}
         self._writing = threading.Lock()
@@ -39,6 +42,11 @@ class Driver:
         with self._writing:
             print(json.dumps(request), file=self.process.stdin, flush=True)
         return future
+
+    def connect(self, *addresses, **options):
+        client = Client(self)
+        client.call("connect", addresses=addresses, **{"connect_timeout_ms": 30_000, **options})
+        return client
 
     def close(self):
         self.process.kill()

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Passes calls on to a daemon. It can hold releases back, lose a unary response, or refuse a command id."""
+"""Passes calls on to a daemon. It can hold releases back, lose a unary response, refuse a command id, or reload."""
 
 import concurrent.futures
 import contextlib
@@ -22,15 +22,31 @@ class HoldingRelay(grpc.GenericRpcHandler):
         self.forget: list[str] = []  # `acquire` or `release`: the next one's command id is COMMAND_FORGOTTEN
         self.unary_methods: list[str] = []  # of the calls so far
         self.unavailable: set[str] = set()  # unary methods that fail without reaching the daemon
+        self.breaks_at_close = False  # the next `close` ends its stream instead of arriving
+        self.sessions = 0  # streams so far
         self.passes_unary_acquires = threading.Event()
         self.passes_unary_acquires.set()
         self._forgotten: set[str] = set()
         self._passes = threading.Event()
         self._passes.set()
         self._channel = grpc.insecure_channel(daemon_address)
+        self._listen("127.0.0.1:0")
+
+    def _listen(self, address: str) -> None:
         self._server = grpc.server(concurrent.futures.ThreadPoolExecutor(16), handlers=[self])
-        self.address = f"127.0.0.1:{self._server.add_insecure_port('127.0.0.1:0')}"
+        self.address = f"127.0.0.1:{self._server.add_insecure_port(address)}"
         self._server.start()
+
+    @contextlib.contextmanager
+    def reloading(self) -> Iterator[None]:
+        """As in a proxy's reload, the current connections get a GOAWAY. They work until the block ends."""
+        old = self._server
+        self._listen(self.address)
+        old.stop(600)
+        try:
+            yield
+        finally:
+            old.stop(None)
 
     @contextlib.contextmanager
     def holding_releases(self) -> Iterator[None]:
@@ -57,7 +73,8 @@ class HoldingRelay(grpc.GenericRpcHandler):
 
     def _session(self, method: str, requests: Iterator[bytes], context: Any) -> Iterator[bytes]:
         responses: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
-        call = self._channel.stream_stream(method)(self._passed(requests, responses))
+        self.sessions += 1
+        call = self._channel.stream_stream(method)(self._passed(requests, responses, context))
         context.add_callback(call.cancel)
 
         def read() -> None:
@@ -77,10 +94,14 @@ class HoldingRelay(grpc.GenericRpcHandler):
             self._forgotten.add(request.command_id)
         return kind in ("acquire", "release") and request.command_id in self._forgotten
 
-    def _passed(self, requests: Iterator[bytes], responses: Any) -> Iterator[bytes]:
+    def _passed(self, requests: Iterator[bytes], responses: Any, context: Any) -> Iterator[bytes]:
         with contextlib.suppress(grpc.RpcError):
             for request in requests:
                 message = session_pb2.SessionRequest.FromString(request)
+                if message.close and self.breaks_at_close:
+                    self.breaks_at_close = False
+                    context.cancel()
+                    return
                 commands = message.commands
                 for command in list(commands):
                     if self._is_forgotten(kind := command.WhichOneof("command"), getattr(command, kind)):
@@ -90,7 +111,7 @@ class HoldingRelay(grpc.GenericRpcHandler):
                 if not self._passes.is_set() and any(command.HasField("release") for command in commands):
                     self.holding.set()
                     self._passes.wait()
-                if commands or message.HasField("open"):
+                if commands or message.close or message.HasField("open"):
                     yield message.SerializeToString()
 
     def _stream(self, call: Any, context: Any) -> Iterator[bytes]:

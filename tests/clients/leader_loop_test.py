@@ -151,7 +151,7 @@ def test_a_term_survives_a_planned_restart(connect, daemon):
 def test_it_leads_again_after_a_daemon_crash_and_a_store_outage(connect, stack, folder):
     redis = stack.enter_context(RedisServer(folder))
     daemon = stack.enter_context(Daemon(redis.url, "--no-grace"))
-    client = connect(daemon.address, connect_timeout_ms=1000)
+    client = connect(daemon.address, connect_timeout_ms=1000, release_on_disconnect=True)
     loop = client.start("lead", "e", value="a")
     await_term(client, 1)
     daemon.kill()

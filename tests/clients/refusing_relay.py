@@ -42,7 +42,7 @@ class RefusingRelay(lock_pb2_grpc.LockServiceServicer):
                     reply = session_pb2.SessionReply(request_id=command.request_id, error=self.errors[command.acquire.owner])
                     responses.put(session_pb2.SessionResponse(events=[session_pb2.SessionEvent(reply=reply)]))
                     request.commands.remove(command)
-                if request.commands or request.HasField("open"):
+                if request.commands or request.close or request.HasField("open"):
                     yield request
 
     def close(self):

@@ -103,9 +103,9 @@ def test_mixed_leases_are_all_renewed(connect, daemon):
     assert [client.error("release", key) for key in leases] == [None] * 3
 
 
-@pytest.mark.parametrize("grace", [0, LONG])
-def test_a_thousand_concurrent_acquires(connect, daemon, grace):
-    assert connect(daemon.address, reconnect_grace_ms=grace).call("burst", prefix="k", count=1000)["acquired"] == 1000
+@pytest.mark.parametrize("options", [{}, {"reconnect_grace_ms": 0}, {"reconnect_grace_ms": LONG}], ids=["default", "no grace", "grace"])
+def test_a_thousand_concurrent_acquires(connect, daemon, options):
+    assert connect(daemon.address, **options).call("burst", prefix="k", count=1000)["acquired"] == 1000
     assert state(daemon, "k999").free
 
 
@@ -121,7 +121,7 @@ def test_a_cancel_that_crosses_a_grant_leaves_nothing(connect, daemon):
 
 
 def test_a_killed_daemon_loses_locks_and_waiters_get_a_new_session(connect, daemon):
-    client = connect(daemon.address)
+    client = connect(daemon.address, release_on_disconnect=True)
     client.call("acquire", "k", lease_ms=2000)
     waiter = client.start("acquire", "k", lock="b", wait_ms=LONG)
     await_waiter(daemon, "k")
@@ -178,7 +178,7 @@ def test_a_frozen_client_sees_the_loss_at_its_first_check(connect, daemon, drive
 
 
 def test_a_black_hole_is_noticed_by_the_clock(connect, proxy):
-    client = connect(f"unix://{proxy.path}", ttl_ms=2000)
+    client = connect(f"unix://{proxy.path}", ttl_ms=2000, release_on_disconnect=True)
     client.call("acquire", "k")
     proxy.lose_answers()
     assert client.call("await_loss", "k")["reason"] == "SESSION_CLOSED"

@@ -1,0 +1,75 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Settings that a library must accept, refuse or warn about."""
+
+import pathlib
+
+from daemon_calls import state
+from drivers import TIMEOUT, Client
+from support.access import PolicyFile, by_token, rule, token_of
+from support.certificates import Authority
+from support.daemon import Daemon
+from support.waiting import stays, until
+
+
+def test_release_on_disconnect_excludes_a_reconnect_grace(driver, daemon):
+    options = {"release_on_disconnect": True, "reconnect_grace_ms": 5000}
+    assert Client(driver).error("connect", addresses=[daemon.address], **options) == "invalid_argument"
+
+
+def test_a_tls_name_may_end_with_a_dot(connect, stack, folder):
+    authority = Authority(folder)
+    cert, key = authority.issue("daemon", "DNS:locks.test")
+    daemon = stack.enter_context(Daemon(f"memory:{folder}/state", f"--tls-cert={cert}", f"--tls-key={key}", ready=False))
+    assert connect(daemon.address, tls_ca=authority.file, tls_server_name="locks.test.").error("acquire", "k") is None
+
+
+def test_a_leader_loop_and_its_term_outlast_an_empty_token_file(connect, stack, folder):
+    policy = PolicyFile(folder, {"ann": by_token("ann")}, [rule("ann", "acquire", prefix="e")])
+    daemon = stack.enter_context(Daemon(f"memory:{folder}/state", policy.option))
+    token = pathlib.Path(folder, "token")
+    token.write_text(token_of("ann"))
+    client = connect(daemon.address, token_file=str(token), connect_timeout_ms=1000)
+    token.write_text("")
+    daemon.restart()  # the client may have connected already
+    loop = client.start("lead", "e", value="a")
+    stays(lambda: not loop.done() and not client.call("term", "e")["started"], 2, "the loop waits for a token")
+    token.write_text(token_of("ann"))
+    until(lambda: client.call("term", "e")["running"], 20, "the term begins")
+    token.write_text("")
+    daemon.restart()
+    stays(lambda: not client.call("term", "e")["stopping"], 1, "the resume waits for a token")
+    token.write_text(token_of("ann"))
+    client.call("acquire", "e/resumed", wait_ms=20_000)
+    client.call("finish", "e")
+    assert "error" not in loop.result(TIMEOUT) and client.call("term", "e")["started"] == 1
+
+
+def max_hold_warnings(driver):
+    return [line for line in driver.log.read_text().splitlines() if "max hold" in line]
+
+
+def test_a_lease_above_the_default_max_hold_gets_one_warning(own_driver, stack, folder):
+    daemon = stack.enter_context(Daemon(f"memory:{folder}/state", "--default-max-hold=20s"))
+    client = own_driver.connect(daemon.address)
+    client.call("acquire", "default-lease")
+    client.call("acquire", "unlimited", lease_ms=60_000, max_hold_ms=0)
+    for key in ("first-key", "second-key"):
+        client.call("acquire", key, lease_ms=60_000)
+    assert "first-key" in until(lambda: max_hold_warnings(own_driver), 10, "the warning")[0]
+    stays(lambda: len(max_hold_warnings(own_driver)) == 1, 0.5, "there is one warning")
+
+
+def test_four_fifths_of_the_default_max_hold_get_one_warning(own_driver, stack, folder):
+    daemon = stack.enter_context(Daemon(f"memory:{folder}/state", "--default-max-hold=8s"))
+    client = own_driver.connect(daemon.address)
+    client.call("acquire", "chosen", max_hold_ms=8000)
+    client.call("acquire", "released")
+    client.call("release", "released")
+    for key in ("surprised-1", "surprised-2"):
+        client.call("acquire", key)
+    until(lambda: max_hold_warnings(own_driver), 20, "the warning")
+    assert state(daemon, "surprised-1").holders[0].held_for.seconds >= 5
+    for key in ("chosen", "surprised-1", "surprised-2"):
+        client.call("release", key)  # there was still time
+    (warning,) = max_hold_warnings(own_driver)
+    assert "surprised-" in warning
