@@ -195,7 +195,7 @@ def test_the_log_does_not_date_a_flush_before_the_connection(redis_server):
         seen = len(daemon.log.all())
         redis_server.client.flushall()
         try_once(client)
-        assert "before this daemon connected" not in daemon.log.wait_for("; grace for ", 30, after=seen)
+        assert ": data may have been lost; grace for " in daemon.log.wait_for("; grace for ", 30, after=seen)
 
 
 def test_a_log_line_names_the_store_once(redis_server):

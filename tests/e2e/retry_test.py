@@ -136,10 +136,12 @@ def test_a_late_copy_of_an_acquire_does_not_take_the_key_again(client):
 def test_a_repeated_renew_extends_once(client):
     held = client.acquire("k", lease=1)
     asked = boot_now()
-    client.renew(held, command_id="on", lease=1)
-    boot_to(asked + 0.5)
-    client.renew(held, command_id="on", lease=1)
-    client.wait_free("k", asked + 1.3 - boot_now())
+    client.renew(held, command_id="on", lease=3)
+    renewed = boot_now()
+    boot_to(renewed + 1)
+    client.renew(held, command_id="on", lease=3)
+    client.wait_free("k", renewed + 3.3 - boot_now())
+    assert boot_now() > asked + 2.99  # stores count in whole milliseconds
 
 
 def test_a_command_id_of_another_command_is_refused(client):

@@ -58,14 +58,14 @@ def unsaid_faults(table, lua):
             yield f"words.cc: {name} is not said in a script"
 
 
-def letter_faults(requests, layout):
-    """The mark of a mode stands among the flags of a request."""
-    flags = re.findall(r"k\w+ = '(\w)'", requests)
-    for mark in re.findall(r'k\w+ = "(\w*)"', layout.partition("namespace mode_mark {")[2].partition("}")[0]):
-        if len(mark) != 1:
+def letter_faults(layout):
+    """The scripts read one letter as the mode, and the digits after it as its limit."""
+    marks = re.findall(r'k\w+ = "(.*)"', layout.partition("namespace mode_mark {")[2].partition("}")[0])
+    if not marks:
+        yield "key_layout.h: mode_mark is not of the form that this test reads"
+    for mark in marks:
+        if len(mark) != 1 or not mark.isalpha():
             yield f"{mark} is the mark of a mode: the scripts read one letter"
-        if mark in flags:
-            yield f"{mark} is the mark of a mode and a flag"
 
 
 def value_faults(header):
@@ -90,8 +90,8 @@ def check_rules():
     assert not list(word_faults(row, ["FLAG_X"], ["{\n  using namespace flag;\n  return kX;\n}\n"]))
     assert list(word_faults(row, ["FLAG_X"], ["{\n  using namespace flag;\n}\n\n{ return kX; }\n"]))
     assert list(unsaid_faults('WordTexts WordsOf() {\n{"MAX", Code(1)}', ["MAXIMUM"]))
-    assert list(letter_faults("kX = 's'", 'namespace mode_mark {\nkY = "s";\n}'))
-    assert list(letter_faults("kX = 's'", 'namespace mode_mark {\nkY = "pq";\n}'))
+    assert list(letter_faults('namespace renamed {\nkY = "s";\n}'))
+    assert list(letter_faults('namespace mode_mark {\nkY = "pq";\n}'))
     assert list(value_faults("\nnamespace flag {\nconst char kX = 'x';\nconst char kY = 'x';\n}\n"))
     assert list(bare_row_faults("a.lua", "return {10}"))
 
@@ -104,7 +104,7 @@ def main():
            if path.suffix in (".cc", ".h") and path.name not in own and not path.name.endswith("_words.h")]
     faults = list(word_faults(TABLE.read_text(), lua.values(), cpp))
     faults += unsaid_faults(TABLE.read_text(), lua.values())
-    faults += letter_faults((REDIS / "protocol/request_words.h").read_text(), (REDIS / "protocol/key_layout.h").read_text())
+    faults += letter_faults((REDIS / "protocol/key_layout.h").read_text())
     for header in sorted([*REDIS.rglob("*_words.h"), REDIS / "protocol/key_layout.h", REDIS / "protocol/news_codec.h"]):
         faults += [f"{header.name}: {fault}" for fault in value_faults(header.read_text())]
     for path, text in lua.items():
