@@ -6,15 +6,15 @@
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-# Two ctest slots per core, because most tests wait (see holdfast_test_properties).
-JOBS := $(shell echo $$((2 * $$(nproc))))
+# ctest's slots: see tests/schedule.txt.
+JOBS := $(shell echo $$((10 * $$(nproc))))
 SEEDS ?= 10000
 FAILOVERS ?= 50
 SEQUENCES ?= 300
 SECONDS ?= 60
 MINUTES ?= 10
 
-.PHONY: help run build test test-clients test-hosts test-sanitizers test-upgrade test-versions test-console test-monitoring soak mutation fuzz sim model torture bench bench-instructions bench-profile docs lint lint-workflows format check-build dist check-dist image check-image deb check-deb check-deploy clean
+.PHONY: help run build check test test-clients test-hosts test-sanitizers test-upgrade test-versions test-console test-monitoring soak mutation fuzz sim model torture bench bench-instructions bench-profile docs lint lint-workflows format check-build dist check-dist image check-image deb check-deb check-deploy clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
@@ -26,11 +26,17 @@ run: build ## build and start a daemon
 build: ## leave the daemon and the command line in build/bin
 	@scripts/build dev holdfastd holdfast
 
-test: ## build everything and run the main test suites
+check: ## the quick loop: unit tests, the simulator, and end-to-end tests on the embedded store and Redis
 	@scripts/install-deps build test
 	@scripts/build dev
+	@ctest --preset check -j $(JOBS)
+
+# The pipe runs both builds at once. Unlike `&`, it lets Ctrl-C stop both.
+test: ## build everything and run the main test suites
+	@scripts/install-deps build test
+	@tests/clients/run --prepare >&2 | scripts/build dev
 	@ctest --preset dev -j $(JOBS)
-	@tests/clients/run
+	@cat build/libraries.log
 
 test-clients: build ## test the client libraries, or only LANGS="go java"
 	@scripts/install-deps test
@@ -43,7 +49,7 @@ test-hosts: build ## the client libraries inside real frameworks, or only HOSTS=
 test-sanitizers: ## the same tests with AddressSanitizer and UndefinedBehaviorSanitizer
 	@scripts/install-deps build test
 	@scripts/build asan
-	@ctest --preset asan -j $(JOBS)
+	@ctest --preset asan -j $$(($(JOBS) / 2))
 
 sim: ## the simulator, over SEEDS random schedules
 	@scripts/build dev sim sim_fleet

@@ -2,6 +2,8 @@
 #
 # The functions that define our targets.
 
+include(HoldfastSchedule)
+
 # holdfast_library(NAME [RECURSE] [EXCLUDE file...] [DEPS target...])
 #
 # A static library of the calling folder's *.cc files (tests excepted; of its subfolders too with
@@ -45,13 +47,16 @@ function(holdfast_program name)
   set_property(GLOBAL APPEND PROPERTY HOLDFAST_PROGRAMS ${name})
 endfunction()
 
-# holdfast_test(NAME LABEL label SOURCES file... [DEPS target...] [TIMEOUT seconds] [SERIAL])
+# holdfast_test(NAME LABEL label SOURCES file... [DEPS target...] [TIMEOUT seconds] [SERIAL] [PARTS part=filter...])
 #
 # A googletest program build/bin/tests/NAME, and a ctest of that name. Nothing happens without sources, so
 # that a glob may be empty. SERIAL tests measure time and run alone. The programs under test are found
 # in the folder that the environment variable HOLDFAST_BIN names.
+#
+# Each of PARTS moves the cases that match a googletest filter into the ctest NAME_part. NAME keeps all other cases.
+# Cases that a filter excludes with `-` need a part of their own.
 function(holdfast_test name)
-  cmake_parse_arguments(ARG "SERIAL" "LABEL;TIMEOUT" "SOURCES;DEPS" ${ARGN})
+  cmake_parse_arguments(ARG "SERIAL" "LABEL;TIMEOUT" "SOURCES;DEPS;PARTS" ${ARGN})
   if(NOT ARG_SOURCES)
     return()
   endif()
@@ -64,21 +69,29 @@ function(holdfast_test name)
   target_link_libraries(${name} PRIVATE ${ARG_DEPS} holdfast_options GTest::gmock GTest::gtest_main)
   # Only the simulator runs long enough to repay optimisation.
   if(ARG_LABEL STREQUAL sim)
+    set(launcher ${HOLDFAST_LOW_PRIORITY})
     holdfast_precompile(${name} ${ARG_DEPS})
   else()
     holdfast_precompile(${name} TEST ${ARG_DEPS})
   endif()
-  add_test(NAME ${name} COMMAND ${name} --gtest_brief=1)
-  holdfast_test_properties(${name} LABEL ${ARG_LABEL} TIMEOUT ${ARG_TIMEOUT})
-  if(ARG_SERIAL)
-    set_tests_properties(${name} PROPERTIES RUN_SERIAL ON)
-  endif()
+
+  list(TRANSFORM ARG_PARTS REPLACE "^(.+)=.+" "${name}_\\1" OUTPUT_VARIABLE tests)
+  list(TRANSFORM ARG_PARTS REPLACE ".+=" "" OUTPUT_VARIABLE filters)
+  list(TRANSFORM filters REPLACE "-.*" "" OUTPUT_VARIABLE moved)
+  list(JOIN moved ":" moved)
+  list(APPEND tests ${name})
+  list(APPEND filters "*-${moved}")
+  foreach(test filter IN ZIP_LISTS tests filters)
+    add_test(NAME ${test} COMMAND ${launcher} $<TARGET_FILE:${name}> --gtest_brief=1 --gtest_filter=${filter})
+    holdfast_test_properties(${test} LABEL ${ARG_LABEL} TIMEOUT ${ARG_TIMEOUT})
+    # googletest passes if a filter matches nothing.
+    set_tests_properties(${test} PROPERTIES RUN_SERIAL ${ARG_SERIAL} FAIL_REGULAR_EXPRESSION " 0 tests from 0 test suites")
+  endforeach()
 endfunction()
 
 # holdfast_test_properties(NAME LABEL label TIMEOUT seconds [ENVIRONMENT name=value...])
 #
-# What every ctest has, however it is run. `make test` gives ctest two slots per core: a test that
-# mostly waits takes one, a CPU-bound test two.
+# What every ctest has, however it is run.
 function(holdfast_test_properties name)
   cmake_parse_arguments(ARG "" "LABEL;TIMEOUT" "ENVIRONMENT" ${ARGN})
   if(HOLDFAST_SANITIZE) # instrumented programs are several times slower
@@ -88,9 +101,7 @@ function(holdfast_test_properties name)
     LABELS "${ARG_LABEL}"
     TIMEOUT ${ARG_TIMEOUT}
     ENVIRONMENT "HOLDFAST_ROOT=${CMAKE_SOURCE_DIR};HOLDFAST_BIN=${CMAKE_BINARY_DIR}/bin;${ARG_ENVIRONMENT}")
-  if(ARG_LABEL MATCHES "^(unit|differential|model|bench|torture)$")
-    set_tests_properties(${name} PROPERTIES PROCESSORS 2)
-  endif()
+  holdfast_schedule(${name})
 endfunction()
 
 # holdfast_bench(NAME SOURCES file... [DEPS target...])

@@ -22,17 +22,30 @@ if(protos)
   add_custom_target(holdfast_python_stubs ALL DEPENDS ${generated})
 endif()
 
+function(e2e_test name)
+  add_test(NAME e2e_${name} COMMAND ${HOLDFAST_PYTHON} -m pytest -q -p no:cacheprovider ${ARGN})
+  holdfast_test_properties(e2e_${name} LABEL e2e TIMEOUT 600
+    ENVIRONMENT PYTHONPATH=${python_stubs} PYTHONDONTWRITEBYTECODE=1)
+endfunction()
+
+# serial_NAME selects the cases of NAME_test.py that depend on milliseconds. They run alone, as e2e_NAME_serial.
+set(serial_cancel runs_out_around_its_grant)
+
 file(GLOB files CONFIGURE_DEPENDS *_test.py)
 foreach(file IN LISTS files)
   get_filename_component(name ${file} NAME_WE)
   string(REGEX REPLACE "_test$" "" name ${name})
-  add_test(NAME e2e_${name} COMMAND ${HOLDFAST_PYTHON} -m pytest -q -p no:cacheprovider ${file})
-  holdfast_test_properties(e2e_${name} LABEL e2e TIMEOUT 360
-    ENVIRONMENT PYTHONPATH=${python_stubs} PYTHONDONTWRITEBYTECODE=1)
+  if(serial_${name})
+    e2e_test(${name} ${file} -k "not (${serial_${name}})")
+    e2e_test(${name}_serial ${file} -k ${serial_${name}})
+    set_tests_properties(e2e_${name}_serial PROPERTIES RUN_SERIAL ON)
+  else()
+    e2e_test(${name} ${file})
+  endif()
 endforeach()
 
-# What it says of milliseconds it cannot say beside other tests.
-set_tests_properties(e2e_waiting PROPERTIES RUN_SERIAL ON)
+# These measure milliseconds throughout.
+set_tests_properties(e2e_waiting e2e_large_answers PROPERTIES RUN_SERIAL ON)
 
 # Node's own test runner; it finds the packages in node_modules here, and the contract in proto/.
 # ctest looks node up on PATH, so that a missing one fails these tests instead of dropping them.

@@ -33,6 +33,7 @@ def test_max_hold_ends_a_hold_however_often_it_is_renewed(client, open_session):
 
 
 def test_no_renewal_takes_a_hold_past_its_max_hold(client):
+    assert client.inspect("k").free  # connects, which must not count towards the times below
     asked = boot_now()
     held = client.acquire("k", lease=0.5, max_hold=1)
     assert seconds(held.max_hold_remaining) == pytest.approx(1, abs=0.05)

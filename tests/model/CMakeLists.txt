@@ -3,5 +3,5 @@
 if(HOLDFAST_SANITIZE)
   return()
 endif()
-add_test(NAME model COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/check --quick)
-holdfast_test_properties(model LABEL model TIMEOUT 300)
+add_test(NAME model COMMAND ${HOLDFAST_LOW_PRIORITY} ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/check --quick)
+holdfast_test_properties(model LABEL model TIMEOUT 2400)

@@ -2,7 +2,7 @@
 # One program a floor: links are slow, and a floor's tests may reach no further than the floor does.
 function(unit_tests floor)
   file(GLOB sources CONFIGURE_DEPENDS ${floor}/*_test.cc)
-  holdfast_test(unit_${floor} LABEL unit SOURCES ${sources} DEPS ${ARGN} TIMEOUT 180)
+  holdfast_test(unit_${floor} LABEL unit SOURCES ${sources} DEPS ${ARGN} TIMEOUT 300)
 endfunction()
 
 unit_tests(base holdfast_base)
@@ -34,4 +34,4 @@ add_test(NAME hardening COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q -p no:cachepr
 holdfast_test_properties(hardening LABEL unit TIMEOUT 120)
 
 add_test(NAME ecosystems COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q -p no:cacheprovider ${CMAKE_CURRENT_SOURCE_DIR}/ecosystems_test.py)
-holdfast_test_properties(ecosystems LABEL unit TIMEOUT 300)
+holdfast_test_properties(ecosystems LABEL unit TIMEOUT 600)

@@ -176,3 +176,18 @@ def test_a_silent_registry_is_unreachable(tree):
     program = "import ecosystems; ecosystems.TIMEOUT_SECONDS = 0.1; ecosystems.main(['go'])"
     assert tree.run("/usr/bin/python3", "-c", program, PYTHONPATH="scripts") == (
         0, ["go: the Go module proxy cannot be reached (no response in 0.1 s)"])
+
+
+@pytest.mark.parametrize("language", ["node", "java"])  # one runs beside the suite, the other after it
+def test_a_failing_task_fails_the_run(tree, language):
+    write(tree.root / "tests/clients/tasks_test.py", f"import os\ndef test(): assert os.environ['LANGS'] != '{language}'")
+    status, lines = tree.run("tests/clients/run", "node", "java")
+    assert status == 1
+    assert sorted(line.split(" in ")[0] for line in lines if line.startswith("1 ")) == ["1 failed", "1 passed", "1 passed"]
+
+
+def test_a_failing_build_fails_ci(tree):
+    tree.go_is("")
+    tree.stub("scripts/build", "exit 3")
+    status, lines = tree.run(".ci/run")
+    assert (status, lines[-1]) == (3, "ci: failed in: build, other linters")
