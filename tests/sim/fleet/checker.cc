@@ -19,9 +19,16 @@ void Checker::OnGranted(Holder* holder, int key) {
   }
 }
 
-void Checker::OnKept(const engine::Grant& grant) {
+void Checker::OnLateGrant(const engine::KnownHold& known, Nanos delay) {
+  Nanos& until = reclaimable_until_[known.hold_id];
+  until = std::max(until, world_->now() + delay + ToNanos(*known.lease) + 100 * kMillisecond);
+}
+
+void Checker::OnKept(const engine::Grant& grant, bool unchecked) {
   Count("holds kept by a resume");
-  if (strict_ && revoked_.contains(grant.hold_id))
+  const auto revoked = revoked_.find(grant.hold_id);
+  if (strict_ && revoked != revoked_.end() &&
+      !(unchecked && revoked->second == LossReason::kForced))
     Fail(absl::StrCat("a resume revived ", grant.hold_id));
 }
 
@@ -42,7 +49,8 @@ void Checker::OnReleased(const engine::Grant& grant, absl::Duration lease) {
 void Checker::OnRenewed(const SharedText& hold_id, absl::Duration remaining) {
   const auto released = over_by_.find(hold_id);
   if (strict_ && released != over_by_.end() &&
-      world_->now() + ToNanos(remaining) > released->second) {
+      world_->now() + ToNanos(remaining) >
+          std::max(released->second, reclaimable_until_[hold_id])) {
     Fail(absl::StrCat(hold_id, " is renewed after its release"));
   }
 }

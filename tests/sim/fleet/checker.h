@@ -35,7 +35,11 @@ class Checker {
   void Add(Holder* holder) { holders_.push_back(holder); }
   // Validity never comes back once it has ended, so an overlap can only begin with a grant.
   void OnGranted(Holder* holder, int key);
-  void OnKept(const engine::Grant& grant);
+  // `unchecked`: the daemon that served the hold before may have answered without the store. As on
+  // an unbroken stream, only its next renewal shows a force-release at another daemon.
+  void OnKept(const engine::Grant& grant, bool unchecked);
+  // A resume with this grant reaches a daemon after `delay`, and may reclaim it for one lease.
+  void OnLateGrant(const engine::KnownHold& known, Nanos delay);
   // Not for a hold that reached its max hold.
   void OnLost(const engine::Grant& grant, LossReason reason);
   void OnReleased(const engine::Grant& grant, absl::Duration lease);
@@ -43,6 +47,7 @@ class Checker {
   // The hold is ended for this reason before its client resumes.
   void ExpectLoss(const engine::Grant& grant, LossReason reason);
 
+  bool strict() const { return strict_; }
   void Count(const char* event) { ++coverage_[event]; }
   void Fail(const std::string& violation);
   // The first one; empty: none.
@@ -56,6 +61,7 @@ class Checker {
   std::array<int64_t, kKeys> tokens_{};
   std::map<SharedText, LossReason> revoked_;
   std::map<SharedText, Nanos> over_by_;  // of released holds
+  std::map<SharedText, Nanos> reclaimable_until_;
   std::string violation_;
 };
 

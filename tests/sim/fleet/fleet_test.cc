@@ -41,18 +41,24 @@ void Search(Clients clients) {
     EXPECT_GT(coverage[event], 0) << event;
     std::cout << event << ": " << coverage[event] << "\n";
   }
-  EXPECT_EQ(coverage["holds detached"] > 0, clients == Clients::kDetachable);
+  for (const char* event : {"holds of broken direct streams", "direct clients killed",
+                            "breaks during a failover", "re-entries that are not repeated"}) {
+    EXPECT_EQ(coverage[event] > 0, clients == Clients::kDefault) << event;
+  }
+  EXPECT_EQ(coverage["holds detached"] > 0, clients != Clients::kWithGrace);
   std::cout << "holds detached: " << coverage["holds detached"] << "\n";
 }
 
 TEST(Fleet, KeepsItsPromisesWhileHoldsMove) { Search(Clients::kWithGrace); }
 
-TEST(Fleet, KeepsItsPromisesWhileDefaultSessionsMoveOnDrain) { Search(Clients::kDetachable); }
+TEST(Fleet, KeepsItsPromisesWhileSessionsMoveOnDrain) { Search(Clients::kDetachable); }
+
+TEST(Fleet, KeepsItsPromisesWhileDefaultSessionsBreak) { Search(Clients::kDefault); }
 
 TEST(Fleet, ASeedReplaysTheSameRun) {
   Coverage coverage;
   for (uint64_t seed = 1; seed <= 44; ++seed) {
-    const Clients clients = seed % 5 < 2 ? Clients::kDetachable : Clients::kWithGrace;
+    const auto clients = static_cast<Clients>(seed % 5 % 3);
     EXPECT_EQ(RunScenario(seed, clients, &coverage).digest,
               RunScenario(seed, clients, &coverage, true).digest)
         << seed;

@@ -111,6 +111,12 @@ void Node::CheckIdle() {
   }
 }
 
+void Node::CheckEnded(const SharedText& session_id) {
+  if (checker_.strict() && process_.alive() && engine_.FindSession(session_id).has_value()) {
+    checker_.Fail(absl::StrCat(session_id, " has outlived its process"));
+  }
+}
+
 void Node::OnStoreReply(StoreReply reply) {
   if (const auto request = holds_of_requests_.extract(reply.id)) {
     absl::Duration lease;

@@ -70,6 +70,8 @@ class Node final : private StoreListener {
   bool serving() const { return process_.alive() && !draining_; }
   // Reports what the engine still has after all clients have gone.
   void CheckIdle();
+  // Reports the session if it still exists, in a strict scenario.
+  void CheckEnded(const SharedText& session_id);
   const std::string& name() const { return name_; }
 
  private:

@@ -29,13 +29,14 @@ class Scenario {
   void InjectFault();
   void InjectShortFault(SessionClient& client, Node& node);
   void InjectLongFault(SessionClient& client, Node& node);
+  void BreakDuringFailover(SessionClient& client);
   void RestrictForAWhile(Node& node);
   void CheckAllKeysFree();
 
   World world_;
   const Profile profile_;
   const bool is_redlock_;
-  const bool drains_often_;
+  const Clients kind_;
   Checker checker_;
   engine::EngineOptions options_;
   std::unique_ptr<Backend> backend_;
@@ -50,7 +51,7 @@ Scenario::Scenario(uint64_t seed, Clients clients, Coverage* coverage, bool with
     : world_(seed, with_trace),
       profile_(ProfileOf(seed)),
       is_redlock_(seed % 4 == 0),
-      drains_often_(clients == Clients::kDetachable),
+      kind_(clients),
       checker_(&world_, profile_ != Profile::kChaos, coverage) {
   workload_.longest_work = 3 * kSecond;
   if (profile_ == Profile::kHealthy) {
@@ -74,8 +75,9 @@ Scenario::Scenario(uint64_t seed, Clients clients, Coverage* coverage, bool with
   }
   for (int64_t left = world_.Between(1, 3); left > 0; --left) StartNode();
   for (size_t i = 0; i < 2; ++i) {
-    const bool detachable = clients == Clients::kDetachable && (i == 0 || world_.Chance(0.5));
-    clients_.push_back(std::make_unique<SessionClient>(&workload_, i, detachable));
+    const bool as_asked = clients != Clients::kDetachable || i == 0 || world_.Chance(0.5);
+    clients_.push_back(
+        std::make_unique<SessionClient>(&workload_, i, as_asked ? clients : Clients::kWithGrace));
   }
   if (world_.Chance(0.5)) lease_client_.emplace(&workload_);
 }
@@ -98,6 +100,7 @@ Outcome Scenario::Run() {
     if (profile_ != Profile::kHealthy && checker_.violation().empty()) InjectFault();
   }
   workload_.running = false;
+  for (const auto& client : clients_) client->Exit();
   RunUntil(world_.now() + kCleanupTime);
   for (const auto& node : nodes_) node->CheckIdle();
   CheckAllKeysFree();
@@ -114,8 +117,11 @@ void Scenario::InjectFault() {
 }
 
 void Scenario::InjectShortFault(SessionClient& client, Node& node) {
+  if (kind_ == Clients::kDefault && world_.Chance(0.3)) {
+    return world_.Chance(0.3) ? client.Crash() : BreakDuringFailover(client);
+  }
   // Detachable sessions move only on drain.
-  switch (drains_often_ && world_.Chance(0.5) ? 3 : world_.Between(0, 5)) {
+  switch (kind_ == Clients::kDetachable && world_.Chance(0.5) ? 3 : world_.Between(0, 5)) {
     case 0:
       return client.Move(world_.Millis(0, 100));
     case 1:
@@ -161,6 +167,18 @@ void Scenario::InjectLongFault(SessionClient& client, Node& node) {
     default:
       return backend_->DisturbNetwork();
   }
+}
+
+void Scenario::BreakDuringFailover(SessionClient& client) {
+  if (client.node() == nullptr || (is_redlock_ && profile_ != Profile::kChaos)) return;
+  checker_.Count("breaks during a failover");
+  if (world_.Chance(0.5)) {
+    StartNode();
+    client.node()->Kill();
+  } else {
+    client.Move(world_.Millis(0, 20));
+  }
+  world_.After(world_.Millis(0, 30), [this] { backend_->LoseData(); });
 }
 
 void Scenario::RestrictForAWhile(Node& node) {

@@ -11,13 +11,9 @@
 #include <cstdint>
 #include <string>
 #include "tests/sim/fleet/checker.h"
+#include "tests/sim/fleet/workload.h"
 
 namespace holdfast::sim::fleet {
-
-enum class Clients {
-  kWithGrace,
-  kDetachable,  // at least one has the libraries' default session
-};
 
 struct Outcome {
   std::string violation;  // empty: none
@@ -25,6 +21,7 @@ struct Outcome {
   std::string trace;      // the last events, if requested
 };
 
+// At least one client has a session of this kind, and any other has a reconnect grace.
 Outcome RunScenario(uint64_t seed, Clients clients, Coverage* coverage, bool with_trace = false);
 
 }  // namespace holdfast::sim::fleet

@@ -14,13 +14,15 @@ constexpr absl::Duration kFeed = absl::Milliseconds(1000);
 
 }  // namespace
 
-SessionClient::SessionClient(const Workload* workload, size_t number, bool detachable)
+SessionClient::SessionClient(const Workload* workload, size_t number, Clients kind)
     : workload_(*workload),
       world_(*workload->world),
       clock_(RandomClock(&world_)),
       name_(absl::StrCat("session-client-", number)),
-      confirms_at_once_(world_.Chance(0.6)),
-      detachable_(detachable) {
+      confirms_at_once_(kind == Clients::kDefault || world_.Chance(0.6)),
+      kind_(kind),
+      local_(kind == Clients::kDefault && world_.Chance(0.6)),
+      ttl_(local_ && world_.Chance(0.2) ? absl::ZeroDuration() : kSessionTtl) {
   workload_.checker->Add(this);
   Move(10 * kMillisecond);
   Work();
@@ -50,7 +52,12 @@ void SessionClient::EndSession() {
 }
 
 void SessionClient::Disconnect(Nanos unnoticed) {
-  if (detachable_ && open_ && !detached_) {
+  // Otherwise the client drops the stream itself, and its connection still looks intact.
+  if (open_ && peer_ != nullptr && (peer_->broken || world_.Chance(0.7))) {
+    peer_->broken = true;
+    RelyOnLeases("holds of broken direct streams");
+  }
+  if (kind_ == Clients::kDetachable && open_ && !detached_) {
     // A broken stream is a cause for the loss, but a drain is not.
     if (!detaching_) locks_ = {};
     EndSession();
@@ -59,7 +66,8 @@ void SessionClient::Disconnect(Nanos unnoticed) {
   ++attempt_;
   pings_.clear();
   // An attempt that never opened may be half-closed too.
-  const bool half_closes = !std::exchange(open_, false) && world_.Chance(0.3);
+  const bool half_closes =
+      !std::exchange(open_, false) && kind_ != Clients::kDefault && world_.Chance(0.3);
   if (stream_ == nullptr) return;
   world_.Note(name_, " leaves ", stream_->node().name());
   stream_->StallRequests(unnoticed);
@@ -112,6 +120,48 @@ void SessionClient::StallStream(Nanos time) {
   world_.Chance(0.5) ? stream_->StallRequests(time) : stream_->StallResponses(time);
 }
 
+void SessionClient::Crash() {
+  world_.Note(name_, " is killed");
+  if (open_ && peer_ != nullptr) {
+    workload_.checker->Count("direct clients killed");
+    world_.After(100 * kMillisecond, [node = node(), id = session_id_] { node->CheckEnded(id); });
+  }
+  // The kernel closes its sockets first.
+  world_.After(
+      world_.Millis(0, 20),
+      [exited = std::exchange(exited_, std::make_shared<bool>(false))] { *exited = true; });
+  locks_ = {};
+  EndSession();
+  Move(world_.Millis(0, 100));
+}
+
+void SessionClient::Exit() {
+  *exited_ = true;
+  if (peer_ != nullptr && stream_ != nullptr) stream_->Close(engine::StreamEnd::kByClient);
+}
+
+void SessionClient::RelyOnLeases(const char* event) {
+  for (int key = 0; key < kKeys; ++key) ValidGrant(key);
+  for (const Lock& lock : locks_) {
+    if (!lock.validity.has_value()) continue;
+    workload_.checker->Count(event);
+    session_->OnDetached(lock.validity->until());
+  }
+}
+
+engine::KnownHold SessionClient::Describe(const Lock& lock) const {
+  const engine::Grant& grant = lock.grant;
+  engine::KnownHold known{grant.name, grant.owner,       grant.hold_id,     grant.mode,
+                          0,          lock.request.feed, lock.request.lease};
+  if (kind_ != Clients::kDefault) return known;
+  const bool releasing = lock.pending && std::holds_alternative<engine::Release>(*lock.pending);
+  known.count = lock.count + (releasing ? 1 : 0);
+  if (lock.validity && clock_.Now() < lock.validity->until()) {
+    known.valid = engine::ValidGrant{grant.token, lock.max_hold_end - clock_.Now()};
+  }
+  return known;
+}
+
 void SessionClient::Connect(Nanos delay) {
   if (session_.has_value() && session_->until() <= clock_.Now()) EndSession();
   if (!session_.has_value()) {
@@ -119,9 +169,16 @@ void SessionClient::Connect(Nanos delay) {
     secret_epoch_ = 0;
   }
   engine::OpenSession open;
-  open.ttl = kSessionTtl;
-  open.detachable = detachable_;
-  if (!detachable_) open.reconnect_grace = kReconnectGrace;
+  peer_ = nullptr;
+  if (local_ && (ttl_ == absl::ZeroDuration() || world_.Chance(0.8))) {
+    peer_ = std::make_shared<Peer>();
+    peer_->exited = exited_;
+  }
+  open.direct = peer_;
+  open.ttl = ttl_;
+  open.detachable = kind_ != Clients::kWithGrace;
+  open.survives_breaks = kind_ == Clients::kDefault;
+  if (kind_ == Clients::kWithGrace) open.reconnect_grace = kReconnectGrace;
   open.session_id = session_id_;
   open.resume = session_.has_value();
   open.earlier_epoch = secret_epoch_;
@@ -131,10 +188,12 @@ void SessionClient::Connect(Nanos delay) {
   last_ping_ = open_sent_ = clock_.Now();
   std::vector<engine::Command> unanswered;
   for (Lock& lock : locks_) {
-    const engine::Grant& grant = lock.grant;
-    if (lock.known) {
-      open.known.push_back({grant.name, grant.owner, grant.hold_id, grant.mode, 0,
-                            lock.request.feed, lock.request.lease});
+    if (lock.known) open.known.push_back(Describe(lock));
+    const bool reenters =
+        lock.known && lock.pending && std::holds_alternative<engine::Acquire>(*lock.pending);
+    if (kind_ == Clients::kDefault && reenters && world_.Chance(0.5)) {
+      workload_.checker->Count("re-entries that are not repeated");
+      lock.pending.reset();
     }
     if (lock.pending.has_value()) unanswered.push_back(*lock.pending);
     lock.sent = open_sent_;
@@ -145,6 +204,9 @@ void SessionClient::Connect(Nanos delay) {
                 });
   world_.Note(session_id_, " connects to ", stream_->node().name(), ", ms late ",
               delay / kMillisecond);
+  for (const engine::KnownHold& known : open.known) {
+    if (delay > 0 && known.valid.has_value()) workload_.checker->OnLateGrant(known, delay);
+  }
   stream_->StallRequests(delay);
   stream_->Open(std::move(open), std::move(unanswered));
   world_.After(kOpenTimeout, [this, attempt = attempt_] {
@@ -169,6 +231,7 @@ void SessionClient::OnEvent(const engine::Event& event) {
     }
   } else if (const auto* end = std::get_if<engine::EndStream>(&event.body)) {
     world_.Note(name_, " is disconnected: ", end->status.message());
+    if (peer_ != nullptr) peer_->broken = true;
     if (!absl::IsUnavailable(end->status)) EndSession();
     Move(world_.Millis(5, 50));
   } else if (std::holds_alternative<engine::Draining>(event.body)) {
@@ -179,7 +242,7 @@ void SessionClient::OnEvent(const engine::Event& event) {
 }
 
 void SessionClient::OnDraining() {
-  if (!detachable_) return Move(world_.Millis(5, 50));
+  if (kind_ == Clients::kWithGrace) return Move(world_.Millis(5, 50));
   detaching_ = true;
   stream_->Send(engine::Detach{});
 }
@@ -187,11 +250,7 @@ void SessionClient::OnDraining() {
 void SessionClient::OnDetached() {
   world_.Note(name_, " is detached");
   detached_ = true;
-  for (const Lock& lock : locks_) {
-    if (!lock.validity.has_value()) continue;
-    workload_.checker->Count("holds detached");
-    session_->OnDetached(lock.validity->until());
-  }
+  RelyOnLeases("holds detached");
   if (world_.Chance(0.3)) return MoveAfterAbandonedAttempt(world_.Millis(0, 400));
   Move(world_.Between(0, workload_.longest_restart));
 }
@@ -201,11 +260,12 @@ void SessionClient::OnOpened(const engine::SessionOpened& opened) {
   open_ = true;
   secret_epoch_ = offered_epoch_;
   detached_ = false;
-  const absl::Duration span = detachable_ ? kSessionTtl : kReconnectGrace;
+  const absl::Duration span = kind_ == Clients::kWithGrace ? kReconnectGrace : ttl_;
   if (!session_.has_value()) session_.emplace(open_sent_, span, opened.safety_margin);
   session_->OnResumed(open_sent_);
+  const bool same_daemon = std::exchange(last_node_, node()) == node();
   for (const engine::Grant& kept : opened.kept) {
-    workload_.checker->OnKept(kept);
+    workload_.checker->OnKept(kept, same_daemon && kind_ == Clients::kDefault);
     for (Lock& lock : locks_) {
       if (lock.validity && lock.grant.hold_id == kept.hold_id)
         lock.validity->OnGrantAgain(open_sent_, TimesOf(kept));
@@ -249,9 +309,8 @@ void SessionClient::OnReply(int key, const engine::Reply& reply) {
   lock.grant = *grant;
   lock.validity.emplace(lock.sent, TimesOf(*grant));
   lock.granted = clock_.Now();
-  lock.max_hold_near =
-      lock.granted +
-      (grant->max_hold_remaining.value_or(absl::InfiniteDuration()) - absl::Milliseconds(200));
+  lock.max_hold_end = lock.granted + grant->max_hold_remaining.value_or(absl::InfiniteDuration());
+  lock.max_hold_near = lock.max_hold_end - absl::Milliseconds(200);
   lock.work_until = world_.now() + world_.Between(0, workload_.longest_work);
   lock.count = 1;
   lock.known = true;
@@ -327,7 +386,9 @@ void SessionClient::Act(int key) {
     world_.Note(name_, " releases ", held->hold_id, ", keeping ", lock.count);
     Send(lock, engine::Release{{}, held->name, held->owner, held->hold_id, "", lock.count > 0});
   } else if (held != nullptr) {
-    if (lock.count == 1 && world_.Chance(0.05)) Send(lock, lock.request);
+    if (lock.count > 1 || !world_.Chance(0.05)) return;
+    Send(lock, lock.request);
+    if (kind_ == Clients::kDefault && world_.Chance(0.3)) Move(world_.Millis(0, 20));
   } else if (world_.Chance(0.3)) {
     lock.request = {};
     lock.request.name = KeyAt(key);

@@ -6,6 +6,7 @@
 
 #include <array>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include "tests/sim/fleet/workload.h"
@@ -14,9 +15,7 @@ namespace holdfast::sim::fleet {
 
 class SessionClient final : public Holder {
  public:
-  // `detachable`: it has no reconnect grace, so it moves only on drain, and any other move below
-  // ends its session.
-  SessionClient(const Workload* workload, size_t number, bool detachable);
+  SessionClient(const Workload* workload, size_t number, Clients kind);
 
   const engine::Grant* ValidGrant(int key) override;
 
@@ -28,14 +27,27 @@ class SessionClient final : public Holder {
   // Leaves its stream, has its holds ended for this reason, and resumes.
   void MoveWhileRevoked(LossReason reason);
   void StallStream(Nanos time);
+  // Its process is killed, and a new one starts.
+  void Crash();
+  // Its process ends for good.
+  void Exit();
+  Node* node() const { return open_ ? &stream_->node() : nullptr; }
 
  private:
+  struct Peer final : engine::DirectPeer {
+    bool HasExited() const override { return *exited; }
+    bool WasConnectedAt(BootTime /*time*/) const override { return !broken; }
+    std::shared_ptr<bool> exited;
+    bool broken = false;
+  };
+
   struct Lock {
     engine::Acquire request;
     engine::Grant grant;
     std::optional<client::HoldValidity> validity;  // nullopt: the client does not rely on it
     BootTime granted;
     BootTime max_hold_near = BootTime::Infinite();
+    BootTime max_hold_end = BootTime::Infinite();
     Nanos work_until = 0;
     uint32_t count = 0;  // acquires that are not released yet
     bool known = false;  // a resume names it
@@ -48,6 +60,8 @@ class SessionClient final : public Holder {
   void Connect(Nanos delay);
   void Disconnect(Nanos unnoticed);
   void EndSession();
+  void RelyOnLeases(const char* event);
+  engine::KnownHold Describe(const Lock& lock) const;
   void OnEvent(const engine::Event& event);
   void OnDraining();
   void OnDetached();
@@ -69,7 +83,10 @@ class SessionClient final : public Holder {
   const DriftingClock clock_;
   const std::string name_;
   const bool confirms_at_once_;  // released clients wait until their next ping is due
-  const bool detachable_;
+  const Clients kind_;
+  const bool local_;  // most of its connections are direct
+  const absl::Duration ttl_;
+  std::shared_ptr<bool> exited_ = std::make_shared<bool>(false);
   uint64_t last_id_ = 0;
   std::array<Lock, kKeys> locks_;
 
@@ -78,8 +95,10 @@ class SessionClient final : public Holder {
   uint64_t secret_epoch_ = 0;
   uint64_t offered_epoch_ = 0;
 
+  Node* last_node_ = nullptr;  // that sent the latest `opened`
   Stream* stream_ = nullptr;
-  uint64_t attempt_ = 0;  // events and timers of other attempts are ignored
+  std::shared_ptr<Peer> peer_;  // null: the stream is not direct
+  uint64_t attempt_ = 0;        // events and timers of other attempts are ignored
   bool open_ = false;
   bool detaching_ = false;  // it has sent Detach on this stream
   bool detached_ = false;   // until a resume is accepted

@@ -10,6 +10,12 @@
 
 namespace holdfast::sim::fleet {
 
+enum class Clients {
+  kWithGrace,
+  kDetachable,  // it moves only on drain, and any break ends it
+  kDefault,     // it survives breaks, on a direct or a remote connection
+};
+
 struct Workload {
   World* world = nullptr;
   Checker* checker = nullptr;
