@@ -42,9 +42,10 @@ test-clients: build ## test the client libraries, or only LANGS="go java"
 	@scripts/install-deps test
 	@tests/clients/run $(LANGS)
 
-test-hosts: build ## the client libraries inside real frameworks, or only HOSTS="fastapi celery"
-	@scripts/install-deps test
+test-hosts: build ## the client libraries inside real frameworks and behind proxies, or only HOSTS="fastapi celery"
+	@scripts/install-deps test proxies
 	@tests/hosts/run $(HOSTS)
+	@$(if $(HOSTS),,tests/clients/run $(LANGS) -- proxies.py -k proxies.py)
 
 test-sanitizers: ## the same tests with AddressSanitizer and UndefinedBehaviorSanitizer
 	@scripts/install-deps build test
