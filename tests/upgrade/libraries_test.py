@@ -13,6 +13,9 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 RELEASE = (ROOT / "tests/upgrade/previous-release").read_text().strip()
 PREVIOUS_BIN = os.path.abspath(os.environ["HOLDFAST_PREVIOUS_BIN"])
 TODAYS_BIN = os.path.abspath(BIN)
+# These expect a broken connection to lose locks, which now takes `release_on_disconnect`. Today's suite has them with that option.
+OUTDATED = ("test_a_moved_session_has_no_grace", "test_a_black_hole_is_noticed_by_the_clock",
+            "test_a_killed_daemon_loses_locks_and_waiters_get_a_new_session")
 
 
 def git(*arguments):
@@ -57,6 +60,8 @@ def upgraded_tree(tmp_path_factory):
             shutil.copy(ROOT / path, tree / path)
     suite = [path for path in RELEASED_FILES if path.startswith("tests/clients/") and not path.endswith("/task")]
     extract_release(tree, "README.md", *(f"client/{language}/README.md" for language in RELEASED_LANGUAGES), *suite)
+    # An application that upgrades changes the version in its pom.xml. Otherwise Maven would find the old jars, or none.
+    subprocess.run([tree / "scripts/set-version"], check=True)
     (tree / ".deps").symlink_to(ROOT / ".deps")
     yield tree
     shutil.rmtree(tree)
@@ -69,10 +74,9 @@ def test_released_libraries_work_with_todays_daemon(released_tree, language):
 
 @each_language
 def test_released_drivers_and_examples_run_on_todays_libraries(upgraded_tree, language):
-    run_suite(upgraded_tree, language, TODAYS_BIN, "not test_task or package")
+    run_suite(upgraded_tree, language, TODAYS_BIN, f"(not test_task or package) and not ({' or '.join(OUTDATED)})")
 
 
 @each_language
 def test_todays_libraries_work_with_the_released_daemon(language):
-    # A daemon of 0.1.0 does not publish its clients to other daemons.
-    run_suite(ROOT, language, PREVIOUS_BIN, "(scenarios_test or rollback_test) and not holders_process_at_another_daemon")
+    run_suite(ROOT, language, PREVIOUS_BIN, "scenarios_test or rollback_test")
