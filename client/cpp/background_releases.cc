@@ -2,53 +2,17 @@
 #include "client/cpp/background_releases.h"
 
 #include <algorithm>
-#include <atomic>
 #include <cstdlib>
-#include <thread>
 #include <utility>
-#include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "client/cpp/exit_list.h"
 #include "client/cpp/failures.h"
-#include "client/cpp/fork_guard.h"
 
 namespace holdfast::client {
 namespace {
 
-// The clients to flush at exit. It is never destroyed, so it is safe in any order of exit handlers.
-class ExitFlush {
- public:
-  static void Add(std::weak_ptr<BackgroundReleases> releases) {
-    [[maybe_unused]] static const int registered = std::atexit(Run);
-    ExitFlush& flush = OfThisProcess();
-    const std::lock_guard lock(flush.mutex_);
-    std::erase_if(flush.clients_, [](const auto& client) { return client.expired(); });
-    flush.clients_.push_back(std::move(releases));
-  }
-
- private:
-  // A forked child leaves its parent's list alone.
-  static ExitFlush& OfThisProcess() {
-    static std::atomic<ExitFlush*> current = nullptr;
-    for (ExitFlush* known = current;;) {
-      if (known != nullptr && !known->fork_guard_.inherited()) return *known;
-      auto fresh = std::make_unique<ExitFlush>();
-      if (current.compare_exchange_strong(known, fresh.get())) return *fresh.release();
-    }
-  }
-
-  static void Run() {
-    ExitFlush& flush = OfThisProcess();
-    const std::lock_guard lock(flush.mutex_);
-    for (const auto& client : flush.clients_) {
-      if (const auto releases = client.lock()) releases->Close();
-    }
-  }
-
-  const ForkGuard fork_guard_;
-  std::mutex mutex_;
-  std::vector<std::weak_ptr<BackgroundReleases>> clients_;
-};
+void FlushAtExit() { ExitList<BackgroundReleases>::CallEach(&BackgroundReleases::Close); }
 
 std::chrono::nanoseconds TimeUntil(BootTime deadline) {
   return absl::ToChronoNanoseconds(deadline - MachineClock().Now());
@@ -57,7 +21,8 @@ std::chrono::nanoseconds TimeUntil(BootTime deadline) {
 }  // namespace
 
 void BackgroundReleases::Enable() {
-  ExitFlush::Add(weak_from_this());
+  [[maybe_unused]] static const int registered = std::atexit(FlushAtExit);
+  ExitList<BackgroundReleases>::Add(weak_from_this());
   const std::lock_guard lock(mutex_);
   enabled_ = true;
 }
@@ -70,10 +35,8 @@ BackgroundReleases::Done BackgroundReleases::Add(const std::string& key,
       pending_.emplace(key, Pending{session, MachineClock().Now() + kResponseTimeout});
   return [self = shared_from_this(), entry](const absl::Status& status) {
     if (!status.ok()) {
-      // On its own thread, because this one keeps locks alive, and standard error can block.
-      std::thread(Warn, absl::StrCat("the background release of '", entry->first,
-                                     "' failed: ", status.message()))
-          .detach();
+      WarnInBackground(absl::StrCat("the background release of '", entry->first,
+                                    "' failed: ", status.message()));
     }
     const std::lock_guard removing(self->mutex_);
     self->pending_.erase(entry);

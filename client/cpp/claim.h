@@ -5,6 +5,7 @@
 #include <memory>
 #include <mutex>
 #include <stop_token>
+#include <thread>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -27,6 +28,7 @@ struct Claim {
   std::vector<std::shared_ptr<Share>> shares;
   bool scoped = false;    // the library knows that work runs under it until its release
   bool released = false;  // guarded by the session's mutex
+  std::atomic<std::thread::id> thread;  // that works under it, if the lock is bound to one
   std::stop_source stop;
 
   const v1::Grant& first_grant() const { return shares.front()->grant; }

@@ -128,6 +128,7 @@ ClientCore::StateOr ClientCore::AcquireState(const std::vector<std::string>& key
   StateOr state = holds_all ? held_->Reenter(call.request, call.scoped) : nullptr;
   if (*state == nullptr) state = AcquireInTurn(call);
   if (!state.ok()) return dialer_.WithAdvice(state.status());
+  if (options.reentrant) (*state)->claim().thread = std::this_thread::get_id();
   held_->Add(*state, options.reentrant, owner->lends);
   return state;
 }

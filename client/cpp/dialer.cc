@@ -47,15 +47,20 @@ ClientOptions WithEnvironment(ClientOptions options) {
 Dialer::Dialer(ClientOptions options) : options_(std::move(options)) {}
 
 absl::Status Dialer::Validate() const {
-  if (options_.ttl.count() <= 0 || options_.connect_timeout.count() <= 0 ||
+  if (options_.ttl.count() < 0 || options_.connect_timeout.count() <= 0 ||
       options_.reconnect_grace.count() < 0) {
     return absl::InvalidArgumentError(
-        "ttl and connect_timeout must be positive, and reconnect_grace not negative");
+        "connect_timeout must be positive, and ttl and reconnect_grace not negative");
+  }
+  if (options_.reconnect_grace.count() > 0 &&
+      (options_.release_on_disconnect || options_.ttl.count() == 0)) {
+    return absl::InvalidArgumentError(
+        "reconnect_grace excludes release_on_disconnect and a ttl of 0");
   }
   absl::Status status;
   if (!options_.key_namespace.empty()) status = CheckNamespace(options_.key_namespace);
   for (size_t turn = 0; turn < options_.addresses.size(); ++turn) {
-    status.Update(Dial(turn).status());
+    status.Update(Channel(turn, 0).status());
   }
   return status;
 }
@@ -64,10 +69,14 @@ const std::string& Dialer::address(size_t turn) const {
   return options_.addresses[turn % options_.addresses.size()];
 }
 
-absl::StatusOr<std::shared_ptr<grpc::Channel>> Dialer::Dial(size_t turn) const {
+absl::StatusOr<std::shared_ptr<grpc::Channel>> Dialer::Dial(size_t turn) {
+  return Channel(turn, dials_++ / options_.addresses.size());
+}
+
+absl::StatusOr<std::shared_ptr<grpc::Channel>> Dialer::Channel(size_t turn, size_t failures) const {
   return Connect(address(turn),
                  {options_.tls_ca, options_.tls_cert, options_.tls_key, options_.tls_server_name},
-                 {options_.token, options_.token_file});
+                 {options_.token, options_.token_file}, HandshakeTimeout(failures));
 }
 
 absl::Duration Dialer::AttemptTimeout() const {

@@ -24,7 +24,7 @@ class Dialer {
   const ClientOptions& options() const { return options_; }
   // Successive turns cycle through the addresses.
   const std::string& address(size_t turn) const;
-  absl::StatusOr<std::shared_ptr<grpc::Channel>> Dial(size_t turn) const;
+  absl::StatusOr<std::shared_ptr<grpc::Channel>> Dial(size_t turn);
 
   // Leaves time for the other addresses if one is silent.
   absl::Duration AttemptTimeout() const;
@@ -32,10 +32,16 @@ class Dialer {
   absl::Duration RetryPeriod(absl::Duration wait) const;
   // Adds advice to an UNAVAILABLE status if no daemon was ever reached.
   absl::Status WithAdvice(const absl::Status& status) const;
-  void NoteConnected() { ever_connected_ = true; }
+  void NoteConnected() {
+    ever_connected_ = true;
+    dials_ = 0;
+  }
 
  private:
+  absl::StatusOr<std::shared_ptr<grpc::Channel>> Channel(size_t turn, size_t failures) const;
+
   ClientOptions options_;
+  std::atomic<size_t> dials_ = 0;  // since the last connection
   std::atomic<bool> ever_connected_ = false;
 };
 

@@ -2,6 +2,8 @@
 #include "client/cpp/failures.h"
 
 #include <iostream>
+#include <thread>
+#include <utility>
 
 #include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
@@ -76,6 +78,10 @@ absl::Status LostError(const std::string& key, const Loss& loss) {
   std::string message = absl::StrCat("lock '", key, "' was lost: ", name);
   if (reason == v1::LOSS_REASON_MAX_HOLD) {
     message += " (it reached its max hold, 3 minutes by default; see LockOptions::max_hold)";
+  } else if (reason == v1::LOSS_REASON_OTHER_STORE) {
+    message +=
+        " (its session was resumed at a daemon on another store; all of a client's daemons must "
+        "share one)";
   } else if (!loss.message.empty()) {
     absl::StrAppend(&message, " (", loss.message, ")");
   }
@@ -87,6 +93,8 @@ absl::Status StoppedError() {
 }
 
 void Warn(const std::string& message) { std::cerr << absl::StrCat("holdfast: ", message, "\n"); }
+
+void WarnInBackground(std::string message) { std::thread(Warn, std::move(message)).detach(); }
 
 bool HoldIsGone(const absl::Status& status) {
   return ReasonOf(status) == Reason::kLeaseExpired || ReasonOf(status) == Reason::kNotOwner;

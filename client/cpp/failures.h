@@ -22,6 +22,8 @@ absl::Status StoppedError();
 
 // Writes a line to standard error.
 void Warn(const std::string& message);
+// For a thread that keeps locks alive, because standard error can block.
+void WarnInBackground(std::string message);
 
 bool HoldIsGone(const absl::Status& status);
 bool IsDeadlock(const absl::Status& status);

@@ -14,7 +14,7 @@ class LockState {
  public:
   LockState(std::shared_ptr<SharedSession> session, std::shared_ptr<Claim> claim);
 
-  const Claim& claim() const { return *claim_; }
+  Claim& claim() const { return *claim_; }
   // Whether this is a forked child's copy. Then nothing else may be called but claim().
   bool inherited() const { return fork_guard_.inherited(); }
   // Null once released.

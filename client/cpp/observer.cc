@@ -5,6 +5,7 @@
 
 #include "client/cpp/failures.h"
 #include "client/cpp/fork_guard.h"
+#include "client/cpp/silence_detector.h"
 #include "client/cpp/stop.h"
 #include "client/lib/backoff.h"
 #include "client/lib/convert.h"
@@ -14,7 +15,7 @@
 namespace holdfast::client {
 namespace {
 
-// A watch is replaced this often, because a dead connection looks like a quiet election.
+// A watch is replaced this often, because behind a proxy its probes can reach another daemon.
 constexpr absl::Duration kWatchLifetime = absl::Seconds(30);
 
 // Turns a key's state and watch events into changes of leader.
@@ -49,7 +50,10 @@ class Observer {
     v1::WatchRequest request;
     request.set_namespace_(dialer_.options().key_namespace);
     request.set_prefix(key_);
-    StoppableCall call(kWatchLifetime, stop_);
+    SilenceDetector detector(stub);
+    const std::shared_ptr<void> probing = detector.Watch();
+    const EitherStop abandon(stop_, detector.silent());
+    StoppableCall call(kWatchLifetime, abandon.token());
     const auto reader = stub.Watch(&call.context, request);
     stale_ = true;
     for (v1::WatchResponse response; status.ok() && !done_ && reader->Read(&response);) {

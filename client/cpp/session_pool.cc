@@ -4,10 +4,19 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/cpp/exit_list.h"
 #include "client/cpp/failures.h"
 #include "client/lib/backoff.h"
 
 namespace holdfast::client {
+namespace {
+
+// Unlike an atexit handler, this runs after the program's static destructors, which may use locks.
+[[gnu::destructor]] void CloseSessionsAtExit() {
+  ExitList<SharedSession>::CallEach(&SharedSession::CloseAtExit);
+}
+
+}  // namespace
 
 SessionPool::SessionPool(Dialer& dialer, std::shared_ptr<BackgroundReleases> releases)
     : dialer_(dialer),
@@ -72,7 +81,7 @@ absl::StatusOr<std::shared_ptr<SharedSession>> SessionPool::OpenAny(const std::s
   absl::Status status = StoppedError();
   for (size_t left = dialer_.options().addresses.size(); left > 0 && !stop.stop_requested();
        --left) {
-    auto session = std::make_shared<SharedSession>(releases_, [monitor = monitor_] {
+    auto session = std::make_shared<SharedSession>(releases_, warnings_, [monitor = monitor_] {
       const std::lock_guard lock(monitor->mutex);
       monitor->changed.notify_all();
     });
@@ -80,6 +89,7 @@ absl::StatusOr<std::shared_ptr<SharedSession>> SessionPool::OpenAny(const std::s
     status = Open(*session, turn);
     if (status.ok()) {
       dialer_.NoteConnected();
+      ExitList<SharedSession>::Add(session);
       return session;
     }
     if (!absl::IsUnavailable(status)) return status;
@@ -97,12 +107,21 @@ absl::Status SessionPool::Open(SharedSession& session, size_t turn) const {
   SessionOptions options;
   options.client_name = dialer_.options().name;
   options.ttl = absl::FromChrono(dialer_.options().ttl);
+  // Without a TTL, pings still detect a silent daemon.
+  if (options.ttl == absl::ZeroDuration()) options.max_ping_interval = limits::kDefaultTtl / 3;
+  options.address = dialer_.address(turn);
+  options.release_on_disconnect = dialer_.options().release_on_disconnect;
   options.open_timeout = dialer_.AttemptTimeout();
   options.reconnect_grace = absl::FromChrono(dialer_.options().reconnect_grace);
   options.away_timeout = absl::FromChrono(dialer_.options().connect_timeout);
   // A copy, because the session can outlive the client.
-  options.reconnect = [dialer = std::make_shared<Dialer>(dialer_.options()), turn]() mutable {
-    return dialer->Dial(++turn);
+  options.reconnect = [dialer = std::make_shared<Dialer>(dialer_.options()), turn](
+                          const ResumeAttempt& attempt) mutable -> absl::StatusOr<DialedChannel> {
+    if (attempt.failures == 0) dialer->NoteConnected();
+    if (!attempt.same_address) ++turn;
+    auto next = dialer->Dial(turn);
+    if (!next.ok()) return next.status();
+    return DialedChannel{*std::move(next), dialer->address(turn)};
   };
   return session.Open(*std::move(channel), std::move(options));
 }

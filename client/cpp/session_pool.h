@@ -40,6 +40,7 @@ class SessionPool {
 
   Dialer& dialer_;
   const std::shared_ptr<BackgroundReleases> releases_;
+  const std::shared_ptr<MaxHoldWarnings> warnings_ = std::make_shared<MaxHoldWarnings>();
   const std::shared_ptr<Monitor> monitor_ = std::make_shared<Monitor>();
 
   // Guarded by the monitor.

@@ -43,8 +43,11 @@ std::shared_ptr<Share> ShareOf(v1::Grant grant, const v1::AcquireAllRequest& req
 }  // namespace
 
 SharedSession::SharedSession(std::shared_ptr<BackgroundReleases> releases,
+                             std::shared_ptr<MaxHoldWarnings> warnings,
                              std::function<void()> on_retired)
-    : releases_(std::move(releases)), on_retired_(std::move(on_retired)) {}
+    : releases_(std::move(releases)),
+      warnings_(std::move(warnings)),
+      on_retired_(std::move(on_retired)) {}
 
 absl::Status SharedSession::Open(std::shared_ptr<grpc::Channel> channel, SessionOptions options) {
   options.on_event = [this](const SessionEvent& event) { OnEvent(event); };
@@ -79,6 +82,17 @@ void SharedSession::Close() {
   CloseIfUnused();
 }
 
+void SharedSession::CloseAtExit() {
+  std::unique_lock lock(mutex_);
+  const bool in_use = std::ranges::any_of(claims_, [](const auto& entry) {
+    return entry.second->thread.load() != std::this_thread::get_id();
+  });
+  if (in_use || acquires_ > 0 || claims_.empty() || !session_->NeedsCloseAtExit()) return;
+  closed_ = true;
+  lock.unlock();
+  std::call_once(session_closed_, [this] { session_->Close(); });
+}
+
 void SharedSession::CloseIfUnused() {
   std::unique_lock lock(mutex_);
   if (!waits_for_scoped_ || scoped_claims_ > 0 || session_ == nullptr) return;
@@ -101,6 +115,7 @@ absl::StatusOr<std::shared_ptr<Claim>> SharedSession::Acquire(const v1::AcquireA
 
 absl::StatusOr<std::shared_ptr<Claim>> SharedSession::RequestClaim(
     const v1::AcquireAllRequest& request, bool scoped, const std::stop_token& stop) {
+  warnings_->CheckLease(request, FromMessage(session_->opened().default_max_hold()));
   auto grants = RequestGrants(*session_, request, stop);
   if (!grants.ok()) {
     if (RetiresSession(grants.status()) && !session_->IsMoving()) Retire();
@@ -234,6 +249,7 @@ absl::Status SharedSession::ReleaseShare(const v1::Grant& grant, bool last_of_ho
 void SharedSession::OnEvent(const SessionEvent& event) {
   using Kind = SessionEvent::Kind;
   if (event.kind == Kind::kDraining || event.kind == Kind::kEnded) return Retire();
+  if (event.kind == Kind::kNearMaxHold) return WarnOfMaxHold(event);
   if (event.kind != Kind::kLost) return;
   std::unique_lock lock(mutex_);
   const auto [begin, end] = claims_.equal_range(event.hold_id);
@@ -246,6 +262,12 @@ void SharedSession::OnEvent(const SessionEvent& event) {
       notifier_->Post(claim->stop);
     }
   }
+}
+
+void SharedSession::WarnOfMaxHold(const SessionEvent& event) {
+  const std::lock_guard lock(mutex_);
+  const auto it = claims_.find(event.hold_id);
+  if (it != claims_.end()) warnings_->OnNearMaxHold(it->second->first_grant().key(), event.limit);
 }
 
 void SharedSession::Retire() {

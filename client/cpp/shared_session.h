@@ -15,6 +15,7 @@
 #include "client/cpp/claim.h"
 #include "client/cpp/fork_guard.h"
 #include "client/cpp/loss_notifier.h"
+#include "client/cpp/max_hold_warnings.h"
 #include "client/lib/session.h"
 
 namespace holdfast::client {
@@ -24,7 +25,8 @@ namespace holdfast::client {
 class SharedSession {
  public:
   // `on_retired` can run on any thread, and must not destroy this object.
-  SharedSession(std::shared_ptr<BackgroundReleases> releases, std::function<void()> on_retired);
+  SharedSession(std::shared_ptr<BackgroundReleases> releases,
+                std::shared_ptr<MaxHoldWarnings> warnings, std::function<void()> on_retired);
   ~SharedSession() { Close(); }
 
   absl::Status Open(std::shared_ptr<grpc::Channel> channel, SessionOptions options);
@@ -34,6 +36,8 @@ class SharedSession {
   // Revokes the claims and releases their keys. Those of scoped claims stay locked, and the session
   // open, until each is released.
   void Close();
+  // Spares a remote daemon the wait for the TTL, unless another thread may still work under a lock.
+  void CloseAtExit();
   // Whether new acquires need another session.
   bool retired() const { return retired_; }
 
@@ -65,11 +69,13 @@ class SharedSession {
   absl::Status ReleaseShare(const v1::Grant& grant, bool last_of_hold, ReleaseMode mode);
   void CloseIfUnused();
   void OnEvent(const SessionEvent& event);
+  void WarnOfMaxHold(const SessionEvent& event);
   void Retire();
   Loss LossOf(const std::string& hold_id);
 
   const GrpcUse grpc_use_;
   const std::shared_ptr<BackgroundReleases> releases_;
+  const std::shared_ptr<MaxHoldWarnings> warnings_;
   const std::function<void()> on_retired_;
   const std::shared_ptr<LossNotifier> notifier_ = std::make_shared<LossNotifier>();
   std::atomic<bool> retired_ = false;

@@ -13,22 +13,6 @@
 #include "src/base/status.h"
 
 namespace holdfast::client {
-namespace {
-
-// Returns the channel's state once it is ready or has failed, or after the timeout or a stop.
-grpc_connectivity_state AwaitConnection(grpc::Channel& channel, absl::Duration timeout,
-                                        const std::stop_token& stop) {
-  constexpr int64_t kStepMillis = 50;  // gRPC cannot cancel this wait
-  const BootTime deadline = MachineClock().Now() + timeout;
-  while (true) {
-    const grpc_connectivity_state state = channel.GetState(/*try_to_connect=*/true);
-    const bool settled = state != GRPC_CHANNEL_IDLE && state != GRPC_CHANNEL_CONNECTING;
-    if (settled || stop.stop_requested() || MachineClock().Now() >= deadline) return state;
-    channel.WaitForStateChange(state, gpr_time_from_millis(kStepMillis, GPR_TIMESPAN));
-  }
-}
-
-}  // namespace
 
 UnaryCalls::Outcome UnaryCalls::Once(const Rpc& rpc, absl::Duration wait,
                                      const std::stop_token& stop, absl::Duration limit) {

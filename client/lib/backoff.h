@@ -19,8 +19,8 @@ class Backoff {
   using Random = std::function<double()>;
 
   static constexpr absl::Duration kFirst = absl::Milliseconds(50);
-  // Short beside any reconnect_grace: whoever sleeps while the daemon comes back loses that time.
-  static constexpr absl::Duration kLongest = absl::Seconds(1);
+  // Short enough that little of a hold's validity is spent after a daemon has returned.
+  static constexpr absl::Duration kLongest = absl::Milliseconds(500);
 
   Backoff();
   explicit Backoff(Random random) : random_(std::move(random)) {}

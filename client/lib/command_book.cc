@@ -89,12 +89,8 @@ bool CommandBook::Reissue(uint64_t request_id) {
   const bool is_ours = command_id != nullptr && *command_id == absl::StrCat(id_prefix_, request_id);
   const bool is_wanted = entry.awaited || !IsAcquire(entry.command);
   if (!is_ours || !is_wanted || entry.again || entry.reissues == kMaxReissues) return false;
-  auto node = entries_.extract(request_id);
-  const uint64_t id = NewRequestId();
-  node.key() = id;
-  entries_.insert(std::move(node));
-  entry.command.set_request_id(id);
-  *command_id = absl::StrCat(id_prefix_, id);
+  Renumber(entry);
+  *command_id = absl::StrCat(id_prefix_, entry.command.request_id());
   entry.sent.reset();
   ++entry.reissues;
   return true;
@@ -110,7 +106,43 @@ bool CommandBook::GiveUp(uint64_t request_id) {
   return false;
 }
 
+void CommandBook::Renumber(Entry& entry) {
+  auto node = entries_.extract(entry.command.request_id());
+  node.key() = NewRequestId();
+  entry.command.set_request_id(node.key());
+  entries_.insert(std::move(node));
+}
+
+void CommandBook::FitIntoResume() {
+  constexpr size_t kMaxBytes = 2 << 20;  // the rest of the message is for the holds
+  std::vector<Entry*> unanswered;
+  for (auto& [id, entry] : entries_) {
+    if (!entry.reply.has_value()) unanswered.push_back(&entry);
+  }
+  std::ranges::stable_sort(unanswered, {}, [](const Entry* entry) {
+    return entry->sent.has_value() ? int{IsAcquire(entry->command)} : 2;
+  });
+  size_t count = 0;
+  size_t bytes = 0;
+  for (Entry* const entry : unanswered) {
+    Renumber(*entry);
+    if (!entry->sent.has_value()) continue;
+    const bool abandoned = !entry->awaited && IsAcquire(entry->command);
+    count += abandoned ? 2 : 1;  // with its cancel
+    bytes += entry->command.ByteSizeLong();
+    if (count <= limits::kMaxCommandsPerMessage && bytes <= kMaxBytes) {
+      first_new_ = last_request_id_ + 1;
+    } else if (abandoned) {
+      Forget(entry->command.request_id());
+    } else {
+      entry->sent.reset();
+      entry->again = true;
+    }
+  }
+}
+
 std::vector<v1::SessionCommand> CommandBook::SendAgain(BootTime now) {
+  if (full()) FitIntoResume();
   std::vector<v1::SessionCommand> commands;
   std::vector<v1::SessionCommand> cancels;
   for (auto& [id, entry] : entries_) {
@@ -134,6 +166,7 @@ std::vector<v1::SessionCommand> CommandBook::SendNew(BootTime now, bool late) {
   for (auto it = entries_.lower_bound(first_new_); it != entries_.end(); ++it) {
     Entry& entry = it->second;
     entry.sent = now;
+    entry.delayed = late;
     commands.push_back(late ? After(now - entry.begun, entry.command) : entry.command);
   }
   first_new_ = last_request_id_ + 1;
@@ -151,20 +184,10 @@ bool CommandBook::HasAbandoned(const std::string& owner, const std::string& key)
   });
 }
 
-void CommandBook::ShedAcquires() {
+void CommandBook::ForgetAbandonedAcquires() {
   std::erase_if(entries_, [](const auto& item) {
     return !item.second.awaited && IsAcquire(item.second.command);
   });
-  size_t left = entries_.size();
-  for (auto it = entries_.rbegin(); it != entries_.rend() && left > kMost; ++it) {
-    Entry& entry = it->second;
-    if (!IsAcquire(entry.command) || !entry.sent.has_value() || entry.reply.has_value()) continue;
-    v1::Error& error = *entry.reply.emplace().mutable_error();
-    error.set_code(static_cast<int>(absl::StatusCode::kUnavailable));
-    error.set_reason(v1::ERROR_REASON_DRAINING);
-    error.set_message("the daemon is shutting down");
-    --left;
-  }
 }
 
 void CommandBook::FinishPosted() {

@@ -31,8 +31,7 @@ bool HasMinHold(const v1::SessionCommand& command);
 
 class CommandBook {
  public:
-  // A message of that many must suffice for them, cancels included, and a daemon has to remember
-  // their ids with all the gaps between.
+  // Up to this many keep their request ids in a resume: a stream allows as many gaps.
   static constexpr size_t kMost = 1000;
 
   using Done = std::function<void(const absl::Status&)>;
@@ -42,6 +41,7 @@ class CommandBook {
     BootTime begun;
     std::optional<BootTime> sent;  // when it last was; nullopt: not yet
     bool again = false;            // that was not the first time
+    bool delayed = false;          // it waited for a resume
     bool awaited = true;           // somebody waits for the answer
     int reissues = 0;
     std::optional<v1::SessionReply> reply;
@@ -69,14 +69,14 @@ class CommandBook {
   bool GiveUp(uint64_t request_id);
 
   // What the message with the next `open` takes along, if it is sent now. Waits are shorter by the
-  // time that is over, and acquires that nobody waits for are cancelled at once.
+  // time that is over, and acquires that nobody waits for are cancelled at once. What does not
+  // fit is left for SendNew. Request ids can change, but entries keep their addresses.
   std::vector<v1::SessionCommand> SendAgain(BootTime now);
   // What has not been sent at all.
   // `late`: it waited for a resume, so waits are shortened as in SendAgain.
   std::vector<v1::SessionCommand> SendNew(BootTime now, bool late = false);
-  // After `detached` no unanswered acquire holds anything. Forgets those that nobody waits for, and
-  // refuses the newest others until the rest fits into a resume.
-  void ShedAcquires();
+  // After `detached` no unanswered acquire holds anything. Forgets those that nobody waits for.
+  void ForgetAbandonedAcquires();
   // No response will come: calls each `done` with OK, because the holds end with the session.
   void FinishPosted();
 
@@ -88,6 +88,10 @@ class CommandBook {
   bool OwesUndo() const;
 
  private:
+  // Gives the unanswered commands consecutive ids, and marks those as unsent that exceed a message.
+  void FitIntoResume();
+  void Renumber(Entry& entry);
+
   const std::string id_prefix_;
   uint64_t last_request_id_ = 0;
   uint64_t first_new_ = 1;             // none before it is new

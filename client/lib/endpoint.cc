@@ -14,6 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "client/lib/bearer_token.h"
+#include "src/base/clock.h"
 #include "src/base/pem.h"
 #include "src/base/status.h"
 
@@ -36,6 +37,11 @@ bool IsHostAndPort(absl::string_view address) {
 bool IsUnixPath(absl::string_view address) {
   return absl::StartsWith(address, kUnixScheme) && address.size() > kUnixScheme.size() + 1 &&
          address[kUnixScheme.size()] == '/';
+}
+
+bool HasHostName(absl::string_view address) {
+  return !IsUnixPath(address) && address.front() != '[' &&
+         address.find_first_not_of("0123456789.:") != absl::string_view::npos;
 }
 
 bool IsLoopback(absl::string_view address) {
@@ -90,7 +96,8 @@ absl::StatusOr<std::shared_ptr<grpc::ChannelCredentials>> Credentials(const TlsO
 
 absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(absl::string_view address,
                                                        const TlsOptions& tls,
-                                                       const AuthOptions& auth) {
+                                                       const AuthOptions& auth,
+                                                       absl::Duration handshake_timeout) {
   if (!IsUnixPath(address) && !IsHostAndPort(address)) {
     return Fail(Reason::kInvalidField, "address",
                 absl::StrCat("'", address, "' is not a valid address; use HOST:PORT, such as ",
@@ -102,6 +109,11 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(absl::string_view address
   // gRPC would share the connection, and the pause after a failed one, with earlier channels to the
   // same address: who comes back to it may be meant for another daemon.
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
+  if (HasHostName(address)) {
+    // Despite its name, this is gRPC's timeout for one address, up to the HTTP/2 settings.
+    arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS,
+                     static_cast<int>(absl::ToInt64Milliseconds(handshake_timeout)));
+  }
   if (!tls.server_name.empty()) arguments.SetSslTargetNameOverride(tls.server_name);
   const absl::StatusOr<std::shared_ptr<grpc::ChannelCredentials>> credentials =
       Credentials(IsUnixPath(address) ? TlsOptions() : tls);
@@ -118,6 +130,20 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(absl::string_view address
   }
   return grpc::experimental::CreateCustomChannelWithInterceptors(
       std::string(address), *credentials, arguments, std::move(interceptors));
+}
+
+absl::Duration HandshakeTimeout(size_t failures) { return absl::Seconds(1 << (failures % 4)); }
+
+grpc_connectivity_state AwaitConnection(grpc::Channel& channel, absl::Duration timeout,
+                                        const std::stop_token& stop) {
+  constexpr int64_t kStepMillis = 50;  // gRPC cannot cancel this wait
+  const BootTime deadline = MachineClock().Now() + timeout;
+  while (true) {
+    const grpc_connectivity_state state = channel.GetState(/*try_to_connect=*/true);
+    const bool settled = state != GRPC_CHANNEL_IDLE && state != GRPC_CHANNEL_CONNECTING;
+    if (settled || stop.stop_requested() || MachineClock().Now() >= deadline) return state;
+    channel.WaitForStateChange(state, gpr_time_from_millis(kStepMillis, GPR_TIMESPAN));
+  }
 }
 
 }  // namespace holdfast::client

@@ -6,10 +6,12 @@
 #include <grpcpp/channel.h>
 
 #include <memory>
+#include <stop_token>
 #include <string>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "absl/time/time.h"
 
 namespace holdfast::client {
 
@@ -32,8 +34,17 @@ struct AuthOptions {
 // A channel to the daemon, with a connection of its own; it connects when it is first used. A Unix
 // socket is never encrypted, whatever `tls` says. INVALID_ARGUMENT where `address` has none of the
 // forms, and with what is wrong with a file, which it calls by its option ("--tls-ca").
-absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(absl::string_view address,
-                                                       const TlsOptions& tls = {},
-                                                       const AuthOptions& auth = {});
+// Each address of a host name has `handshake_timeout` to respond before the next one is tried.
+absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(
+    absl::string_view address, const TlsOptions& tls = {}, const AuthOptions& auth = {},
+    absl::Duration handshake_timeout = absl::Seconds(4));
+
+// For a caller that retries. It is short at first, to get past a frozen daemon while holds are
+// valid, and then cycles through longer values for slow networks.
+absl::Duration HandshakeTimeout(size_t failures);
+
+// Connects, and returns the state once it is ready or has failed, or after the timeout or a stop.
+grpc_connectivity_state AwaitConnection(grpc::Channel& channel, absl::Duration timeout,
+                                        const std::stop_token& stop = {});
 
 }  // namespace holdfast::client

@@ -34,10 +34,23 @@ void HoldBook::OnGrant(BootTime sent, const v1::Grant& grant, BootTime now,
     held->validity.OnGrantAgain(sent, TimesOf(grant));
     return;
   }
-  holds_.insert_or_assign(grant.hold_id(), Hold{.known = KnownBy(grant, terms),
-                                                .validity = HoldValidity(sent, TimesOf(grant)),
-                                                .heard = now,
-                                                .loss = std::nullopt});
+  const HoldValidity validity(sent, TimesOf(grant));
+  const bool warns = terms.default_max_hold > absl::ZeroDuration() &&
+                     grant.has_max_hold_remaining() && grant.hold_count() <= 1;
+  // A re-entry can overtake the release of what was the last grant.
+  const auto earlier = holds_.find(grant.hold_id());
+  holds_.insert_or_assign(
+      grant.hold_id(),
+      Hold{.known = KnownBy(grant, terms),
+           .validity = validity,
+           .heard = now,
+           .loss = std::nullopt,
+           .unanswered_releases = earlier == holds_.end() ? 0 : earlier->second.unanswered_releases,
+           .fencing_token = grant.fencing_token(),
+           .note = terms.note,
+           .min_hold_end = now + terms.min_hold,
+           .warn_at = warns ? validity.max_hold_end() - terms.default_max_hold / 5
+                            : BootTime::Infinite()});
   Find(grant.hold_id(), now);  // it may have been on its way for longer than its lease
 }
 
@@ -70,11 +83,11 @@ void HoldBook::OnResumed(BootTime sent, const v1::SessionOpened& opened, BootTim
   for (const v1::Lost& lost : opened.lost()) OnLost(lost.hold_id(), lost.reason());
 }
 
-void HoldBook::OnDetached(BootTime now) {
+void HoldBook::ExtendToLeases(BootTime now) {
   Advance(now);
   if (session_over_) return;
   for (const auto& [id, hold] : holds_) {
-    if (!hold.expired) session_.OnDetached(hold.validity.until());
+    if (!hold.expired) session_.ExtendToLeases(hold.validity.until());
   }
 }
 
@@ -87,7 +100,9 @@ void HoldBook::OnSessionEnd(const std::string& message, bool told) {
 
 bool HoldBook::OnRelease(const std::string& hold_id) {
   const auto it = holds_.find(hold_id);
-  return it != holds_.end() && it->second.count > 0 && --it->second.count > 0;
+  if (it == holds_.end() || it->second.count == 0) return false;
+  ++it->second.unanswered_releases;
+  return --it->second.count > 0;
 }
 
 void HoldBook::OnLostAck(const std::string& hold_id) {
@@ -97,7 +112,10 @@ void HoldBook::OnLostAck(const std::string& hold_id) {
 
 void HoldBook::OnGivenBack(const std::string& hold_id) {
   const auto it = holds_.find(hold_id);
-  if (it != holds_.end() && it->second.count == 0) holds_.erase(it);
+  if (it == holds_.end()) return;
+  Hold& hold = it->second;
+  if (hold.unanswered_releases > 0) --hold.unanswered_releases;
+  if (hold.count == 0 && hold.unanswered_releases == 0) holds_.erase(it);
 }
 
 void HoldBook::Advance(BootTime now) {
@@ -106,7 +124,7 @@ void HoldBook::Advance(BootTime now) {
 }
 
 void HoldBook::Check(const std::string& hold_id, Hold& hold, BootTime now) {
-  // After a detach the two end together, and the hold's own limit is the cause.
+  // After ExtendToLeases the two end together, and the hold's own limit is the cause.
   if (session_over_ && session_.until() != hold.validity.until()) {
     Lose(hold_id, hold, {.reason = v1::LOSS_REASON_SESSION_CLOSED, .message = {}});
   }
@@ -133,6 +151,22 @@ BootTime HoldBook::NextDeadline() const {
   for (const auto& [id, hold] : holds_) {
     if (IsLive(hold)) next = std::min(next, hold.validity.until());
   }
+  return next;
+}
+
+std::vector<std::string> HoldBook::TakeNearMaxHold(BootTime now) {
+  std::vector<std::string> ids;
+  for (auto& [id, hold] : holds_) {
+    if (hold.warn_at > now) continue;
+    hold.warn_at = BootTime::Infinite();
+    if (IsLive(hold)) ids.push_back(id);
+  }
+  return ids;
+}
+
+BootTime HoldBook::NextMaxHoldWarning() const {
+  BootTime next = BootTime::Infinite();
+  for (const auto& [id, hold] : holds_) next = std::min(next, hold.warn_at);
   return next;
 }
 
@@ -170,11 +204,32 @@ const v1::KnownHold* HoldBook::KnownAs(const std::string& hold_id) const {
   return it == holds_.end() || it->second.count == 0 ? nullptr : &it->second.known;
 }
 
-std::vector<v1::KnownHold> HoldBook::Known() const {
+bool HoldBook::IsListed(const Hold& hold, BootTime now) const {
+  return now < (keeps_expired_ ? hold.validity.hard_until() : hold.validity.until());
+}
+
+size_t HoldBook::KnownCount(BootTime now) const {
+  return static_cast<size_t>(
+      std::ranges::count_if(holds_, [&](const auto& item) { return IsListed(item.second, now); }));
+}
+
+std::vector<v1::KnownHold> HoldBook::Known(BootTime now) const {
   std::vector<v1::KnownHold> known;
   known.reserve(holds_.size());
   for (const auto& [id, hold] : holds_) {
-    if (!hold.expired) known.push_back(hold.known);
+    if (!IsListed(hold, now)) continue;
+    known.push_back(hold.known);
+    known.back().set_count(hold.count + hold.unanswered_releases);
+    if (!IsLive(hold) || now >= std::min(session_.until(), hold.validity.until())) continue;
+    v1::ValidGrant& valid = *known.back().mutable_valid();
+    valid.set_fencing_token(hold.fencing_token);
+    valid.set_note(hold.note);
+    if (const BootTime end = hold.validity.max_hold_end(); !end.is_infinite()) {
+      *valid.mutable_max_hold_remaining() = ToMessage(end - now);
+    }
+    if (hold.min_hold_end > now) {
+      *valid.mutable_min_hold_remaining() = ToMessage(hold.min_hold_end - now);
+    }
   }
   return known;
 }

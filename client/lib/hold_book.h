@@ -24,11 +24,19 @@ struct HoldTerms {
   uint32_t limit = 0;
   absl::Duration feed;
   absl::Duration lease = {};  // 0: the session's
+  absl::Duration min_hold = {};
+  std::string note = {};
+  absl::Duration default_max_hold = {};  // the daemon's; 0: none, or the request set its own
 };
 
 class HoldBook {
  public:
   explicit HoldBook(SessionValidity session) : session_(session) {}
+
+  void SetSpan(absl::Duration span, absl::Duration margin) { session_.SetSpan(span, margin); }
+  // For TTL 0 on a direct connection: resumes list an expired hold until its max hold, because the
+  // daemon keeps it for work that has stalled.
+  void KeepExpiredHolds() { keeps_expired_ = true; }
 
   // A grant of a request that was sent at `sent`.
   void OnGrant(BootTime sent, const v1::Grant& grant, BootTime now, const HoldTerms& terms = {});
@@ -43,8 +51,8 @@ class HoldBook {
   // The session was taken up again by an `open` that was sent at `sent`: with `kept` it is as if
   // they had been granted anew.
   void OnResumed(BootTime sent, const v1::SessionOpened& opened, BootTime now);
-  // The daemon has let the session go, so only their leases limit the holds.
-  void OnDetached(BootTime now);
+  // After `detached` or the break of a direct connection, only their leases limit the holds.
+  void ExtendToLeases(BootTime now);
   // The session is over: all is lost. `told`: the daemon ended it.
   void OnSessionEnd(const std::string& message, bool told);
   // One acquire is being given back. The hold of a single one is not held from here on, and only
@@ -60,6 +68,9 @@ class HoldBook {
   std::vector<std::string> TakeLost();
   // When Advance will find something.
   BootTime NextDeadline() const;
+  // The holds that have passed four fifths of the default max hold since the last call.
+  std::vector<std::string> TakeNearMaxHold(BootTime now);
+  BootTime NextMaxHoldWarning() const;
 
   // These look at the clock for the one hold.
   bool IsHeld(const std::string& hold_id, BootTime now);
@@ -71,7 +82,8 @@ class HoldBook {
   // Null: not known.
   const v1::KnownHold* KnownAs(const std::string& hold_id) const;
   // All under which somebody may still work, for a resume: also what is lost, until it expires.
-  std::vector<v1::KnownHold> Known() const;
+  std::vector<v1::KnownHold> Known(BootTime now) const;
+  size_t KnownCount(BootTime now) const;
   // The hold whose validity ends first; empty: nothing is held.
   std::string FirstToEnd() const;
   std::optional<absl::Duration> ShortestLease() const;
@@ -85,9 +97,15 @@ class HoldBook {
     uint32_t count = 1;  // 0: it is being given back
     std::optional<Loss> loss;
     bool expired = false;
+    uint32_t unanswered_releases = 0;
+    int64_t fencing_token = 0;
+    std::string note;
+    BootTime min_hold_end;
+    BootTime warn_at;  // of the max hold
   };
 
   static bool IsLive(const Hold& hold) { return hold.count > 0 && !hold.loss.has_value(); }
+  bool IsListed(const Hold& hold, BootTime now) const;
   // Null: not known.
   Hold* Find(const std::string& hold_id, BootTime now);
   void Check(const std::string& hold_id, Hold& hold, BootTime now);
@@ -95,6 +113,7 @@ class HoldBook {
 
   SessionValidity session_;
   bool session_over_ = false;
+  bool keeps_expired_ = false;
   std::map<std::string, Hold> holds_;
   std::vector<std::string> lost_;
 };

@@ -10,7 +10,7 @@
 namespace holdfast::client {
 
 Link::Link(const std::shared_ptr<grpc::Channel>& channel, Listener* listener)
-    : listener_(listener), stub_(v1::LockService::NewStub(channel)) {}
+    : listener_(listener), channel_(channel), stub_(v1::LockService::NewStub(channel)) {}
 
 void Link::Start(v1::SessionRequest first) {
   outgoing_ = std::move(first);
@@ -33,21 +33,21 @@ void Link::Add(v1::SessionCommand command) {
   *next_.add_commands() = std::move(command);
 }
 
-void Link::HalfClose() {
+void Link::CloseSession() {
   const std::lock_guard<std::mutex> lock(mutex_);
-  closing_ = true;
+  if (!std::exchange(closing_, true)) next_.set_close(true);
 }
 
 void Link::Flush() {
   std::unique_lock<std::mutex> lock(mutex_);
   if (writing_ || !reading_ || half_closed_ || room_ == 0) return;
-  if (next_.commands().empty()) {
-    if (!closing_) return;
+  if (closing_ && !next_.close()) {  // it has been sent
     writing_ = half_closed_ = true;
     lock.unlock();
     StartWritesDone();
     return;
   }
+  if (next_.commands().empty() && !closing_) return;
   outgoing_.Clear();
   if (next_.commands_size() <= room_) {
     outgoing_.Swap(&next_);

@@ -42,10 +42,12 @@ class Link final : public grpc::ClientBidiReactor<v1::SessionRequest, v1::Sessio
   // Puts a command into the next message, which goes out with Flush.
   void Add(v1::SessionCommand command);
   void Flush();
-  // Flush then also says that no more comes.
-  void HalfClose();
+  // Flush then also sends `close`, and half-closes the stream.
+  void CloseSession();
   // Ends the stream without a word.
   void BreakOff() { context_.TryCancel(); }
+  // After Admit: whether the connection got a GOAWAY or has just broken.
+  bool IsGoingAway() const { return channel_->GetState(false) != GRPC_CHANNEL_READY; }
 
  private:
   void OnReadDone(bool ok) override;
@@ -57,6 +59,7 @@ class Link final : public grpc::ClientBidiReactor<v1::SessionRequest, v1::Sessio
   void LetGoIfIdle();
 
   Listener* const listener_;
+  const std::shared_ptr<grpc::Channel> channel_;
   const std::unique_ptr<v1::LockService::Stub> stub_;
   grpc::ClientContext context_;
   v1::SessionResponse incoming_;  // of the read under way

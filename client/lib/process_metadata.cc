@@ -1,15 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/lib/process_metadata.h"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <cerrno>
 #include <climits>
+#include <fstream>
 #include <string>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/strip.h"
 
 namespace holdfast::client {
 namespace {
@@ -33,6 +37,25 @@ void AddProcessMetadata(grpc::ClientContext& context, absl::string_view name) {
                  IsPrintable(name) ? name : program_invocation_short_name);
   AddIfPrintable(context, "holdfast-client-host", host.data());
   context.AddMetadata("holdfast-client-pid", std::to_string(getpid()));
+}
+
+std::optional<v1::ClientProcess> DescribeProcess(absl::string_view address) {
+  v1::ClientProcess process;
+  std::ifstream("/proc/sys/kernel/random/boot_id") >> *process.mutable_boot_id();
+  struct stat file = {};
+  if (address.empty() || process.boot_id().empty() || stat("/proc/self/ns/pid", &file) != 0) {
+    return std::nullopt;
+  }
+  process.set_pid_namespace(file.st_ino);
+  process.set_pid(static_cast<uint32_t>(getpid()));
+  if (!absl::ConsumePrefix(&address, "unix://")) {
+    uint32_t port = 0;
+    if (absl::SimpleAtoi(address.substr(address.rfind(':') + 1), &port)) process.set_port(port);
+  } else if (stat(std::string(address).c_str(), &file) == 0) {
+    process.set_socket_device(file.st_dev);
+    process.set_socket_inode(file.st_ino);
+  }
+  return process;
 }
 
 }  // namespace holdfast::client

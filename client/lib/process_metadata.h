@@ -3,7 +3,10 @@
 
 #include <grpcpp/client_context.h>
 
+#include <optional>
+
 #include "absl/strings/string_view.h"
+#include "holdfast/v1/session.pb.h"
 
 namespace holdfast::client {
 
@@ -11,5 +14,8 @@ namespace holdfast::client {
 // it. See ClientInfo in proto/holdfast/v1/types.proto.
 // `name` replaces the program's name, unless it is empty or not printable ASCII.
 void AddProcessMetadata(grpc::ClientContext& context, absl::string_view name = {});
+
+// What the daemon at `address` needs to recognize a direct connection. Empty without /proc.
+std::optional<v1::ClientProcess> DescribeProcess(absl::string_view address);
 
 }  // namespace holdfast::client

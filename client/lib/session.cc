@@ -28,6 +28,10 @@ absl::StatusOr<std::unique_ptr<Session>> Session::Open(std::shared_ptr<grpc::Cha
     return Fail(Reason::kInvalidField, "reconnect_grace",
                 "reconnect_grace needs ttl and reconnect");
   }
+  if (options.reconnect_grace > absl::ZeroDuration() && options.release_on_disconnect) {
+    return Fail(Reason::kInvalidField, "reconnect_grace",
+                "reconnect_grace and release_on_disconnect exclude each other");
+  }
   auto core = std::make_unique<SessionCore>(std::move(options));
   if (absl::Status status = core->Open(channel); !status.ok()) return status;
   if (core->has_grace() && core->opened().resume_secret().empty()) {
@@ -94,6 +98,7 @@ BootTime Session::ValidUntil(const std::string& hold_id) { return core_->ValidUn
 std::optional<Loss> Session::LossOf(const std::string& hold_id) { return core_->LossOf(hold_id); }
 bool Session::IsExpired(const std::string& hold_id) { return core_->IsExpired(hold_id); }
 bool Session::IsMoving() { return core_->IsMoving(); }
+bool Session::NeedsCloseAtExit() { return core_->NeedsCloseAtExit(); }
 
 bool Session::HasAbandoned(const std::string& owner, const std::string& key) {
   return core_->HasAbandoned(owner, key);

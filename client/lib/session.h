@@ -19,16 +19,12 @@
 //
 // A hold that is lost once stays lost, whatever arrives later: stop working
 // under it, then LostAck. Destroying the session releases what it still holds.
-// When the stream ends, for whatever reason, all of the session's holds are
-// lost at once: the daemon may have taken it for the end of this program, and
-// have freed them.
 //
-// Unless it has a `reconnect_grace`. Then it comes back by itself, to the same
-// daemon or another one on the same store, and its holds stay valid meanwhile
-// for as long as was known before. Commands wait for the return as they wait for
-// an answer. Nothing of that needs the user, who is told kAway and kBack, and
-// kLost of whatever could not be kept. A session that has `reconnect` but no grace
-// does the same, but only when its daemon drains.
+// With `reconnect`, a session resumes after a broken stream or a drain, at any
+// daemon on the store (docs/protocol.md, "When a stream ends"). Meanwhile its holds
+// stay valid up to their limits, and commands wait. The user gets kAway and kBack,
+// and kLost for each hold that was not kept. If the session cannot resume, the end
+// of its stream loses all holds at once, because the daemon may have freed them.
 //
 // Threading: all methods may be called from any thread. Acquire and the other
 // commands block for their answer. on_event is called on a thread of the
@@ -65,39 +61,56 @@ struct Loss {
 
 struct SessionEvent {
   enum class Kind {
-    kLost,       // `hold_id`
-    kContended,  // `hold_id`: somebody waits for its key
-    kDraining,   // the daemon shuts down within `limit`, and the holds are lost then, of which
-                 // `hold_id` is one; empty: there is none. Not told if the session moves
-    kAway,       // the stream is over, and the session tries to come back. `limit`: for so long
-                 // `hold_id` stays valid, the first to end; the session where it is empty
-    kBack,       // it has been taken up again
-    kEnded,      // the session is over; see end_status(). What it held is lost
+    kLost,         // `hold_id`
+    kContended,    // `hold_id`: somebody waits for its key
+    kNearMaxHold,  // `hold_id` has used four fifths of the default max hold, which is `limit`
+    kDraining,     // the daemon shuts down within `limit`, and the holds are lost then, of which
+                   // `hold_id` is one; empty: there is none. Not told if the session moves
+    kAway,         // the stream is over, and the session tries to come back. `limit`: for so long
+                   // `hold_id` stays valid, the first to end; the session where it is empty
+    kBack,         // it has been taken up again
+    kEnded,        // the session is over; see end_status(). What it held is lost
   };
   Kind kind = Kind::kLost;
   std::string hold_id;
   absl::Duration limit;
 };
 
+struct DialedChannel {
+  std::shared_ptr<grpc::Channel> channel;
+  std::string address;
+};
+
+struct ResumeAttempt {
+  size_t failures = 0;        // since the last `opened`
+  bool same_address = false;  // a direct connection broke, and its daemon may still be there
+};
+
 struct SessionOptions {
   std::string client_name;
+  // What the first channel dialed. Empty: its connection never counts as direct.
+  std::string address;
   // How long the daemon waits for a sign of life. 0: the stream alone counts.
   absl::Duration ttl = limits::kDefaultTtl;
+  // Pings report renewals, so more frequent ones leave more known validity when an outage begins.
+  absl::Duration max_ping_interval = absl::InfiniteDuration();
   // How long Open waits for the daemon.
   absl::Duration open_timeout = absl::Seconds(5);
   // How much longer than the daemon was asked to take a command waits for its answer. Time in which
   // this process stood still counts for neither.
   absl::Duration patience = absl::Seconds(10);
-  // How long the session outlives its stream, from 2 s to 10 min; 0: not at all. The price: where
-  // this program is killed, others wait so long for what it held. Needs a ttl, and `reconnect`.
+  // A fixed time for which the session outlives its stream, even if this process is killed. From
+  // 2 s to 10 min; 0: none. Needs a ttl, and `reconnect`.
   absl::Duration reconnect_grace;
+  // A broken stream releases the holds at once. The session still moves on drain.
+  bool release_on_disconnect = false;
   // Makes a connection of its own each time (endpoint.h: Connect does), so that it leads to whoever
   // serves now. Called on a thread of the session's own, one call at a time.
-  std::function<absl::StatusOr<std::shared_ptr<grpc::Channel>>()> reconnect;
+  std::function<absl::StatusOr<DialedChannel>(const ResumeAttempt&)> reconnect;
   std::function<void(const SessionEvent&)> on_event;
   // While the session has no daemon: how long a command waits for one, if its own wait is shorter,
-  // and how long Close does in order to release. Unset: `patience` limits commands, and Close does
-  // not wait.
+  // and how long Close does in order to release. Unset: 1 s for Close, and for an acquire without
+  // a reconnect grace; `patience` limits the rest.
   std::optional<absl::Duration> away_timeout;
 };
 
@@ -145,6 +158,8 @@ class Session {
   bool IsExpired(const std::string& hold_id);
   // Whether the session is between two daemons.
   bool IsMoving();
+  // Whether the daemon is connected, and would take this process's exit for a break.
+  bool NeedsCloseAtExit();
   // Whether an acquire of the key by this owner was given up, and is still unanswered.
   bool HasAbandoned(const std::string& owner, const std::string& key);
 

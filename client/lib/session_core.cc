@@ -23,7 +23,9 @@ namespace {
 // none counts for more than twice what it should have taken.
 constexpr absl::Duration kPatienceStep = absl::Milliseconds(250);
 // How long the end of a session waits for the daemon's consent before it just hangs up.
-constexpr std::chrono::seconds kCloseLimit(1);
+constexpr absl::Duration kCloseLimit = absl::Seconds(1);
+// Enough to resume at a daemon that is running.
+constexpr absl::Duration kQuickResume = absl::Seconds(1);
 
 std::chrono::nanoseconds Chrono(absl::Duration duration) {
   return std::chrono::nanoseconds(absl::ToInt64Nanoseconds(duration));
@@ -57,11 +59,10 @@ v1::SessionCommand ReleaseOf(const v1::KnownHold& hold) {
 }
 
 SessionCore::SessionCore(SessionOptions options)
-    : options_(std::move(options)),
-      commands_(has_grace() || wants_detach() ? RandomPrefix() : "") {}
+    : options_(std::move(options)), commands_(options_.reconnect ? RandomPrefix() : "") {}
 
 absl::Status SessionCore::Open(const std::shared_ptr<grpc::Channel>& channel) {
-  BeginStream(Lock(mutex_), channel);
+  BeginStream(Lock(mutex_), {channel, options_.address});
   Lock lock(mutex_);
   WaitPatiently(lock, options_.open_timeout,
                 [&] { return book_.has_value() || state_ == State::kOver; });
@@ -74,33 +75,47 @@ absl::Status SessionCore::Open(const std::shared_ptr<grpc::Channel>& channel) {
   return absl::OkStatus();
 }
 
-void SessionCore::SettleBeforeClose(Lock& lock) {
+void SessionCore::CloseAtDaemon(Lock& lock) {
   settling_ = true;
   WakeWaiters();
-  const absl::Duration away_timeout = options_.away_timeout.value_or(absl::ZeroDuration());
-  const BootTime away_limit = clock_.Now() + away_timeout;
+  const absl::Duration away_timeout = options_.away_timeout.value_or(kQuickResume);
+  const BootTime begun = clock_.Now();
+  const auto is_futile = [&] {
+    const BootTime now = clock_.Now();
+    if (!moving() || IsIdle(now)) return true;
+    // A mere waiter has a grant only if its response was lost.
+    const bool holds = book_->KnownCount(now) > 0 || commands_.OwesUndo();
+    return now >= begun + (holds ? away_timeout : std::min(away_timeout, kQuickResume));
+  };
   WaitPatiently(lock, std::max(options_.patience, away_timeout), [&] {
-    if (!moving()) return state_ != State::kOpen || book_->session_over() || !commands_.OwesUndo();
-    return clock_.Now() >= away_limit || (book_->Known().empty() && !commands_.OwesUndo());
+    return state_ == State::kOpen ? book_->session_over() || !commands_.OwesUndo() : is_futile();
   });
+  closing_ = true;
+  if (connected()) {
+    SendClose(clock_.Now());
+    Flush(std::move(lock));
+    lock = Lock(mutex_);
+  }
+  WaitPatiently(lock, away_timeout + kCloseLimit, [&] {
+    return connected() ? clock_.Now() >= close_sent_ + kCloseLimit : is_futile();
+  });
+}
+
+void SessionCore::SendClose(BootTime now) {
+  QueueNew();
+  link_->CloseSession();
+  close_sent_ = now;
 }
 
 void SessionCore::Close() {
   Lock lock(mutex_);
-  if (book_.has_value() && !closing_) SettleBeforeClose(lock);
-  closing_ = true;
+  if (book_.has_value() && !closing_) CloseAtDaemon(lock);
+  closing_ = closed_ = true;
   timer_.Wake();
   lock.unlock();
   if (watcher_.joinable()) watcher_.join();
   if (link_ == nullptr) return;
   lock.lock();
-  if (book_.has_value() && !link_ended_) {
-    // One that is about to be taken up again also gives back what it has.
-    link_->HalfClose();
-    Flush(std::move(lock));
-    lock = Lock(mutex_);
-    changed_.wait_for(lock, kCloseLimit, [&] { return link_ended_; });
-  }
   if (!link_ended_) {
     lock.unlock();
     link_->BreakOff();
@@ -126,8 +141,13 @@ absl::StatusOr<v1::SessionReply> SessionCore::Call(v1::SessionCommand command, a
   const absl::Duration wait =
       FromMessage(command.has_acquire() ? command.acquire().wait() : command.acquire_all().wait());
   const BootTime begun = clock_.Now();
-  const BootTime away_limit =
-      begun + std::max(wait, options_.away_timeout.value_or(absl::InfiniteDuration()));
+  if (is_acquire && state_ == State::kOpen && link_->IsGoingAway()) {
+    if (!CanResume(begun)) return Fail(Reason::kDraining, "", "the connection is being closed");
+    timer_.Wake();
+  }
+  const absl::Duration away_timeout = options_.away_timeout.value_or(
+      is_acquire && !has_grace() ? kQuickResume : absl::InfiniteDuration());
+  const BootTime away_limit = begun + std::max(wait, away_timeout);
   const auto is_futile = [&] {
     return stop.stop_requested() || state_ == State::kOver || (settling_ && has_min_hold) ||
            (is_acquire && book_->session_over()) || (moving() && clock_.Now() >= away_limit);
@@ -171,7 +191,7 @@ absl::StatusOr<v1::SessionReply> SessionCore::Call(v1::SessionCommand command, a
 }
 
 bool SessionCore::IsFull() const {
-  return commands_.full() && (survival_ == Survival::kGrace || state_ != State::kOpen);
+  return commands_.full() && (has_grace() || state_ != State::kOpen);
 }
 
 absl::Status SessionCore::WhyNoReply(const std::stop_token& stop, absl::Duration waited) const {
@@ -285,6 +305,11 @@ bool SessionCore::IsExpired(const std::string& hold_id) {
 bool SessionCore::IsMoving() {
   const Lock lock(mutex_);
   return moving();
+}
+
+bool SessionCore::NeedsCloseAtExit() {
+  const Lock lock(mutex_);
+  return state_ == State::kOpen && settings_.survives_break && !settings_.direct && !has_grace();
 }
 
 bool SessionCore::HasAbandoned(const std::string& owner, const std::string& key) {

@@ -54,6 +54,7 @@ class SessionCore final : private Link::Listener {
   std::optional<Loss> LossOf(const std::string& hold_id);
   bool IsExpired(const std::string& hold_id);
   bool IsMoving();
+  bool NeedsCloseAtExit();
   bool HasAbandoned(const std::string& owner, const std::string& key);
 
   // From a successful Open on.
@@ -71,12 +72,15 @@ class SessionCore final : private Link::Listener {
     kDetaching,  // `detach` was sent: new commands wait for the next daemon
     kOver,       // for good
   };
-  // What the end of the current stream means for the holds.
-  enum class Survival {
-    kNone,        // they are lost
-    kDetachable,  // the same, but the session can detach from a draining daemon
-    kDetached,    // they stay valid; until a resume is accepted
-    kGrace,       // they stay valid
+  // From the latest `opened`.
+  struct Settings {
+    bool survives_break = false;  // `detached` sets it too
+    bool can_detach = false;
+    bool direct = false;
+    absl::Duration ttl;
+    absl::Duration default_max_hold;
+    std::string resume_secret;
+    std::string store_id;
   };
 
   // Each has its own condition variable, so that a reply wakes one of a thousand callers.
@@ -85,22 +89,22 @@ class SessionCore final : private Link::Listener {
     std::condition_variable wake;
   };
 
-  bool wants_detach() const {
-    return !has_grace() && options_.reconnect && options_.ttl > absl::ZeroDuration();
+  // These need the lock.
+  bool CanResume(BootTime now) const {
+    return settings_.survives_break && book_->KnownCount(now) <= limits::kMaxHoldsToResume;
   }
-  // These three need the lock.
-  bool outlives_stream() const {
-    return survival_ == Survival::kDetached || survival_ == Survival::kGrace;
-  }
+  bool IsIdle(BootTime now) const { return commands_.empty() && book_->KnownCount(now) == 0; }
   bool connected() const { return state_ == State::kOpen || state_ == State::kDetaching; }
   bool moving() const {
     return state_ != State::kOpen && state_ != State::kOver && !book_->session_over();
   }
 
   // ---- Callers (session_core.cc)
-  // Waits for what a half-close would leave behind in the store.
-  void SettleBeforeClose(Lock& lock);
-  // Whether a resume could not carry one more acquire.
+  // Undoes grants with a minimum hold that nobody will receive, and then delivers `close`, resuming
+  // for that if necessary.
+  void CloseAtDaemon(Lock& lock);
+  void SendClose(BootTime now);
+  // Whether an acquire must wait for room.
   bool IsFull() const;
   // Until `is_over`, or until this process has been waiting for `span`.
   void WaitPatiently(Lock& lock, absl::Duration span, const std::function<bool()>& is_over);
@@ -131,7 +135,7 @@ class SessionCore final : private Link::Listener {
 
   // ---- Streams, and the session's own thread (session_streams.cc)
   // Lets go of the lock.
-  void BeginStream(Lock lock, const std::shared_ptr<grpc::Channel>& channel);
+  void BeginStream(Lock lock, const DialedChannel& dialed);
   v1::SessionRequest FirstMessage(BootTime now);
   void OnLinkEnd(const absl::Status& end) override;
   // The stream is over or about to be, and the next one has to wait a little.
@@ -139,14 +143,16 @@ class SessionCore final : private Link::Listener {
   // Of the session.
   void End(const absl::Status& why);
   void WatchTheClock();
-  void ComeBack();
-  // Whether the stream seems to lead nowhere, and when it will.
-  bool IsStuck(BootTime now) const;
+  void ComeBack(ResumeAttempt attempt);
+  // Whether to drop the stream for a new one.
+  bool ShouldLeave(BootTime now) const;
+  // When the daemon counts as silent.
   BootTime StuckAt() const;
+  bool WatchesForGoaway() const;
   void PingIfDue(BootTime now);
   void Ping(BootTime now);
   BootTime NextPing() const;
-  BootTime NextLook() const;
+  BootTime NextLook(BootTime now) const;
 
   const SessionOptions options_;
   const MachineClock clock_;
@@ -159,14 +165,18 @@ class SessionCore final : private Link::Listener {
   // Guarded by mutex_.
   std::list<Waiter> waiters_;
   State state_ = State::kAway;
-  Survival survival_ = Survival::kNone;
+  Settings settings_;
   std::shared_ptr<Link> link_;  // also after its end, until the next one
   bool link_ended_ = true;      // it will call no more
   bool settling_ = false;       // Close has begun: nobody gets a grant with a minimum hold
-  bool closing_ = false;
+  bool closing_ = false;        // no new commands; each stream gets `close`
+  bool closed_ = false;         // no new streams
+  BootTime close_sent_;
   absl::Status end_;
-  std::string resume_secret_;
   BootTime open_sent_;
+  uint64_t messages_ = 0;  // received on this stream
+  ResumeAttempt attempt_;  // the next one
+  BootTime stall_end_;     // of this process's last stall
   Backoff backoff_;
   BootTime next_try_;
   BootTime last_ping_;

@@ -18,23 +18,33 @@ struct Granted {
   HoldTerms terms;
 };
 
-std::vector<Granted> GrantsOf(const v1::SessionCommand& asked, const v1::SessionReply& reply) {
+template <typename Request>
+HoldTerms TermsOf(const Request& request, uint32_t limit, absl::Duration default_max_hold) {
+  return {.limit = limit,
+          .feed = FromMessage(request.feed()),
+          .lease = FromMessage(request.lease()),
+          .min_hold = FromMessage(request.min_hold()),
+          .note = request.note(),
+          .default_max_hold = request.has_max_hold() ? absl::ZeroDuration() : default_max_hold};
+}
+
+std::vector<Granted> GrantsOf(const v1::SessionCommand& asked, const v1::SessionReply& reply,
+                              absl::Duration default_max_hold) {
   std::vector<Granted> grants;
   if (reply.has_acquire() && reply.acquire().has_grant()) {
     const v1::AcquireRequest& one = asked.acquire();
-    grants.push_back({&reply.acquire().grant(),
-                      {one.limit(), FromMessage(one.feed()), FromMessage(one.lease())}});
+    grants.push_back({&reply.acquire().grant(), TermsOf(one, one.limit(), default_max_hold)});
   }
   const v1::AcquireAllRequest& all = asked.acquire_all();
   const int count = std::min(reply.acquire_all().grants_size(), all.keys_size());
   for (int i = 0; i < count; ++i) {
-    grants.push_back({&reply.acquire_all().grants(i),
-                      {all.keys(i).limit(), FromMessage(all.feed()), FromMessage(all.lease())}});
+    grants.push_back(
+        {&reply.acquire_all().grants(i), TermsOf(all, all.keys(i).limit(), default_max_hold)});
   }
   return grants;
 }
 
-// Sent again, a release may find that it was done the first time.
+// After a resume, a release may find that it has run already, or that the hold has ended since.
 void AllowForLostAnswer(v1::SessionReply& reply) {
   const Reason reason = static_cast<Reason>(reply.error().reason());
   if (reason != Reason::kNotOwner && reason != Reason::kLeaseExpired) return;
@@ -50,6 +60,7 @@ void SessionCore::OnMessage(v1::SessionResponse& message) {
   Lock lock(mutex_);
   if (state_ == State::kAway) return;  // given up: what it says is asked again on the next stream
   const BootTime now = clock_.Now();
+  ++messages_;
   for (v1::SessionEvent& event : *message.mutable_events()) {
     OnEvent(event, now);
     // Behind that event all who wait are refused: the next daemon is asked instead.
@@ -93,12 +104,11 @@ void SessionCore::OnEvent(v1::SessionEvent& event, BootTime now) {
 }
 
 void SessionCore::OnDraining(const v1::Draining& draining, BootTime now) {
-  if (!book_.has_value()) return;
-  if (outlives_stream()) return NoteAway(now);  // the daemon waits only for its clients to go
+  if (!book_.has_value() || closing_) return;
+  // With a reconnect grace, the daemon waits only for its clients to go.
+  if (settings_.survives_break && !settings_.can_detach) return NoteAway(now);
   book_->Advance(now);
-  const size_t holds = book_->Known().size();
-  const bool idle = holds == 0 && commands_.empty();
-  if (survival_ == Survival::kDetachable && !idle && holds <= limits::kMaxHoldsToResume) {
+  if (settings_.can_detach && !IsIdle(now) && book_->KnownCount(now) <= limits::kMaxHoldsToResume) {
     state_ = State::kDetaching;
     Ping(now);  // the pong reports the latest renewals, which leaves more time for the move
     v1::SessionCommand detach;
@@ -112,10 +122,10 @@ void SessionCore::OnDraining(const v1::Draining& draining, BootTime now) {
 }
 
 void SessionCore::OnDetached(BootTime now) {
-  if (survival_ != Survival::kDetachable) return;
-  survival_ = Survival::kDetached;
-  book_->OnDetached(now);
-  commands_.ShedAcquires();
+  if (!settings_.can_detach) return;
+  settings_.survives_break = true;
+  book_->ExtendToLeases(now);
+  commands_.ForgetAbandonedAcquires();
   NoteAway(now);
 }
 
@@ -123,29 +133,35 @@ void SessionCore::OnOpened(v1::SessionOpened& opened, BootTime now) {
   if (state_ != State::kOpening) return;
   state_ = State::kOpen;
   last_ping_ = open_sent_;
-  backoff_.Reset();
+  attempt_ = {};
   link_->Admit(opened.max_commands_per_message());
-  resume_secret_ = opened.resume_secret();
-  if (absl::c_linear_search(opened.features(), kDetachFeature)) {
-    survival_ = Survival::kDetachable;
-  } else {
-    // An older daemon accepts the resume of a detached session with its fallback grace.
-    survival_ = has_grace() || book_.has_value() ? Survival::kGrace : Survival::kNone;
+  const bool resumed = book_.has_value();
+  const bool can_detach = absl::c_linear_search(opened.features(), kDetachFeature);
+  // A daemon without that feature accepts a resume with the fallback grace.
+  const bool got_grace = !can_detach && (has_grace() || resumed);
+  settings_ = {
+      .survives_break = got_grace || absl::c_linear_search(opened.features(), kResumeFeature),
+      .can_detach = can_detach,
+      .direct = opened.direct(),
+      .ttl = FromMessage(opened.ttl()),
+      .default_max_hold = FromMessage(opened.default_max_hold()),
+      .resume_secret = opened.resume_secret(),
+      .store_id = opened.store_id()};
+  const absl::Duration span = std::max(settings_.ttl, options_.reconnect_grace);
+  const absl::Duration margin = FromMessage(opened.safety_margin());
+  if (!resumed) book_.emplace(SessionValidity(open_sent_, span, margin));
+  if (settings_.direct && span == absl::ZeroDuration()) book_->KeepExpiredHolds();
+  if (!resumed) return opened_.Swap(&opened);
+
+  book_->SetSpan(span, margin);
+  book_->OnResumed(open_sent_, opened, now);
+  events_.push_back({.kind = SessionEvent::Kind::kBack, .hold_id = {}, .limit = {}});
+  Ping(now);  // confirms the resume
+  for (v1::SessionCommand& command : commands_.SendNew(now, /*late=*/true)) {
+    link_->Add(std::move(command));
   }
-  if (book_.has_value()) {
-    events_.push_back({.kind = SessionEvent::Kind::kBack, .hold_id = {}, .limit = {}});
-    book_->OnResumed(open_sent_, opened, now);
-    Ping(now);  // confirms the resume
-    for (v1::SessionCommand& command : commands_.SendNew(now, /*late=*/true)) {
-      link_->Add(std::move(command));
-    }
-    return timer_.Wake();
-  }
-  opened_.Swap(&opened);
-  const absl::Duration ttl = FromMessage(opened_.ttl());
-  const bool has_ttl = ttl > absl::ZeroDuration();
-  book_.emplace(SessionValidity(open_sent_, has_ttl ? std::max(ttl, options_.reconnect_grace) : ttl,
-                                FromMessage(opened_.safety_margin())));
+  if (closing_) SendClose(now);
+  timer_.Wake();
 }
 
 void SessionCore::OnReply(v1::SessionReply& reply, BootTime now) {
@@ -160,11 +176,11 @@ void SessionCore::OnReply(v1::SessionReply& reply, BootTime now) {
   const v1::SessionCommand& asked = entry->command;
   if (asked.has_release()) {
     book_->OnGivenBack(asked.release().hold_id());
-    if (entry->again) AllowForLostAnswer(reply);
+    if (entry->again || entry->delayed) AllowForLostAnswer(reply);
     if (entry->done) OnPostedRelease(*entry, reply, now);
   }
   if (asked.has_lost_ack()) book_->OnGivenBack(asked.lost_ack().hold_id());
-  const std::vector<Granted> grants = GrantsOf(asked, reply);
+  const std::vector<Granted> grants = GrantsOf(asked, reply, settings_.default_max_hold);
   for (const Granted& granted : grants) {
     book_->OnGrant(*entry->sent, *granted.grant, now, granted.terms);
     LookInTimeFor(*granted.grant, now);
@@ -185,8 +201,12 @@ void SessionCore::OnReply(v1::SessionReply& reply, BootTime now) {
 
 void SessionCore::LookInTimeFor(const v1::Grant& grant, BootTime now) {
   const absl::Duration interval =
-      PingInterval(FromMessage(opened_.ttl()), FromMessage(grant.lease()), valid_for_);
-  if (std::min(book_->ValidUntil(grant.hold_id(), now), last_ping_ + interval) < next_look_) {
+      PingInterval(settings_.ttl, FromMessage(grant.lease()), valid_for_);
+  // Half of the max hold is early enough to plan its warning.
+  const bool warns_soon = grant.has_max_hold_remaining() &&
+                          now + FromMessage(grant.max_hold_remaining()) / 2 < next_look_;
+  if (warns_soon ||
+      std::min(book_->ValidUntil(grant.hold_id(), now), last_ping_ + interval) < next_look_) {
     timer_.Wake();
   }
 }

@@ -17,6 +17,9 @@ TransportFailure ParseGrpcError(absl::string_view text) {
   if (has("Connection refused") || has("No such file or directory")) {
     return TransportFailure::kNoListener;
   }
+  if (has("before receiving SETTINGS") || has("Handshake timed out")) {
+    return TransportFailure::kNoResponse;
+  }
   if (has("wrong version number")) return TransportFailure::kServerWithoutTls;
   if (has("certificate verify failed")) return TransportFailure::kUntrustedCertificate;
   if (has("is not in peer certificate")) return TransportFailure::kWrongServerName;

@@ -54,7 +54,7 @@ void SessionValidity::OnPong(BootTime sent) {
   if (ttl_ > absl::ZeroDuration()) until_ = std::max(until_, sent + (ttl_ - margin_));
 }
 
-void SessionValidity::OnDetached(BootTime last_hold) { until_ = std::max(until_, last_hold); }
+void SessionValidity::ExtendToLeases(BootTime last_hold) { until_ = std::max(until_, last_hold); }
 
 void SessionValidity::OnResumed(BootTime sent) {
   if (ttl_ > absl::ZeroDuration()) until_ = sent + (ttl_ - margin_);

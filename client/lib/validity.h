@@ -56,6 +56,11 @@ class HoldValidity {
   // Whether the max hold determines until(). The last lease is cut to the max hold but counted from
   // another request, so the two can differ slightly.
   bool at_max_hold() const { return max_until_ <= lease_until_ + margin_; }
+  // The end of the max hold, without and with the safety margin. Infinite: no limit.
+  BootTime max_hold_end() const {
+    return max_until_.is_infinite() ? max_until_ : max_until_ + margin_;
+  }
+  BootTime hard_until() const { return max_until_; }
   // How long the lease is: what a holder plans its last moments by.
   absl::Duration lease() const { return lease_; }
   // The lease of its first grant, which limits what pongs report.
@@ -78,9 +83,14 @@ class SessionValidity {
 
   void OnPong(BootTime sent);
   // The daemon has left the holds to their leases, the last of which is valid until `last_hold`.
-  void OnDetached(BootTime last_hold);
+  void ExtendToLeases(BootTime last_hold);
   // A resume was accepted. Its daemon enforces the ttl again, so this can move until() back.
   void OnResumed(BootTime sent);
+  // Applies to later pongs and resumes.
+  void SetSpan(absl::Duration ttl, absl::Duration safety_margin) {
+    ttl_ = ttl;
+    margin_ = safety_margin;
+  }
   BootTime until() const { return until_; }
 
  private:

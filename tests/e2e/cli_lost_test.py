@@ -131,11 +131,12 @@ def test_a_killed_daemon_ends_the_command_before_its_validity_ends(memory, folde
             assert "lost" in ran.err.wait_end()
 
 
-def test_a_connection_that_is_cut_ends_the_command_at_once(memory, folder):
+@pytest.mark.parametrize("flag", ["--release-on-disconnect", "--reconnect-grace=0"])
+def test_a_connection_that_is_cut_ends_the_command_at_once(memory, folder, flag):
     """The daemon lives, takes that for the end of its client, and frees the key."""
     with Daemon(memory, listen=f"unix://{folder}/holdfast.sock") as daemon, UnaryClient(daemon.address) as client:
         link = LossyProxy(f"{folder}/link.sock", f"{folder}/holdfast.sock")
-        with closing(link), start_holdfast(f"unix://{link.path}", "run", "k", "--", "bash", "-c", OBEDIENT) as ran:
+        with closing(link), start_holdfast(f"unix://{link.path}", "run", "k", flag, "--", "bash", "-c", OBEDIENT) as ran:
             pid = pid_of(ran)
             link.cut()
             cut = boot_now()

@@ -1,15 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
-"""holdfast run, with --reconnect-grace or in a planned restart: the command outlives its daemon, and never its lock."""
+"""holdfast run in a restart or with a broken connection: the command outlives its daemon, and never its lock."""
 
 import os
 import signal
-from contextlib import closing
+import stat
+from contextlib import ExitStack, closing, contextmanager
 
 import pytest
 
 from support.cli import holdfast, start_holdfast
 from support.daemon import Daemon
 from support.lossy_proxy import LossyProxy
+from support.preload import preload
 from support.process import is_there
 from support.raw_session import RawSession
 from support.requests import outcome
@@ -25,6 +27,16 @@ def pid_of(ran):
     return int(ran.out.wait_for("pid ", 10).split()[1])
 
 
+@contextmanager
+def delaying(guard):
+    """Keeps its pipes open, so that it does not notice the end of its run. The kernel would continue a stopped orphan."""
+    with ExitStack() as stack:
+        for entry in os.scandir(f"/proc/{guard}/fd"):
+            if int(entry.name) > 2 and stat.S_ISFIFO(entry.stat().st_mode):
+                stack.callback(os.close, os.open(entry.path, os.O_WRONLY))
+        yield
+
+
 def ends_well(ran):
     """The command is there, ends by itself, and so does the run."""
     assert "TERM" not in ran.out.text()
@@ -32,7 +44,8 @@ def ends_well(ran):
     assert ran.wait(10) == 7, ran.err.text()
 
 
-@pytest.mark.parametrize(("number", "flags"), [(signal.SIGKILL, [GRACE]), (signal.SIGTERM, [GRACE]), (signal.SIGTERM, [])])
+@pytest.mark.parametrize(("number", "flags"), [(signal.SIGKILL, [GRACE]), (signal.SIGKILL, []), (signal.SIGTERM, [GRACE]),
+                                               (signal.SIGTERM, []), (signal.SIGTERM, ["--release-on-disconnect"])])
 def test_the_command_runs_on_and_keeps_its_lock_while_the_daemon_is_restarted(store, number, flags):
     with Daemon(store, "--no-grace") as daemon:
         with start_holdfast(daemon.address, "run", "k", *flags, "--", "bash", "-c", WORK) as ran:
@@ -66,23 +79,93 @@ def test_a_run_without_a_grace_that_has_moved_is_freed_at_once_when_it_is_killed
             client.wait_free("k", 5)
 
 
-def test_a_run_without_a_grace_stops_its_command_in_time_if_no_daemon_returns(memory):
+@pytest.mark.parametrize("listen", ["unix://{}/direct", "127.0.0.1:0"])
+@pytest.mark.parametrize("restarts", [0, 2])
+def test_a_killed_run_keeps_its_key_until_its_guard_has_ended_the_command(memory, folder, listen, restarts):
+    with Daemon(memory, listen=listen.format(folder)) as daemon, \
+            start_holdfast(daemon.address, "run", "k", "--", "bash", "-c", f"echo guard $PPID; {WORK}") as ran:
+        pid, guard = pid_of(ran), int(ran.out.wait_for("guard ", 10).split()[1])
+        for _ in range(restarts):
+            said = len(ran.err.all())
+            daemon.restart()
+            ran.err.wait_for("reconnected to a daemon", 5, said)
+        with UnaryClient(daemon.address) as client:
+            with delaying(guard):
+                ran.signal(signal.SIGKILL)
+                stays(lambda: is_there(pid) and not client.inspect("k").free, 1, "the command runs under its lock")
+            client.wait_free("k", 2)
+            assert not is_there(pid)
+
+
+def test_the_command_outlasts_twelve_seconds_without_a_daemon(memory):
+    """The worst phase for rare pings: the first is just before a renewal, and the crash just before the second."""
+    with Daemon(memory) as daemon, UnaryClient(daemon.address) as client:
+        gate = client.acquire("k")
+        with start_holdfast(daemon.address, "run", "k", "--wait=30s", "--", "bash", "-c", WORK) as ran:
+            client.wait_queue("k", 1)
+            stays(lambda: not ran.out.all(), 1.5, "it waits")
+            client.release(gate)
+            pid_of(ran)
+            stays(lambda: "TERM" not in ran.out.text(), 17, "the command runs")
+            daemon.kill()
+            stays(lambda: "TERM" not in ran.out.text(), 12, "the command runs without a daemon")
+            daemon.start()
+            ran.err.wait_for("reconnected to a daemon", 5)
+            ends_well(ran)
+
+
+def test_a_cut_connection_keeps_the_command_and_its_lock(memory, folder):
+    with Daemon(memory, listen=f"unix://{folder}/holdfast.sock") as daemon, UnaryClient(daemon.address) as client, \
+            closing(LossyProxy(f"{folder}/link.sock", f"{folder}/holdfast.sock")) as link, \
+            start_holdfast(f"unix://{link.path}", "run", "k", "--", "bash", "-c", WORK) as ran:
+        pid_of(ran)
+        link.cut()
+        ran.err.wait_for("reconnected to a daemon", 5)
+        assert outcome(client.try_acquire("k")) == "BUSY"
+        ends_well(ran)
+        assert client.inspect("k").free
+
+
+def test_a_resume_on_another_store_says_so(memory, folder):
+    with Daemon(memory) as daemon, start_holdfast(daemon.address, "run", "k", "--on-lost=kill", "--", "bash", "-c", WORK) as ran:
+        pid_of(ran)
+        daemon.kill()
+        with Daemon(f"memory:{folder}/other", listen=daemon.address):
+            assert ran.wait(10) == 125 and "another store" in ran.err.wait_end()
+
+
+def test_a_host_name_leads_past_its_frozen_daemon(redis_server, folder):
+    env = {**preload(folder, "two_addresses_shim"), "GRPC_DNS_RESOLVER": "native"}
+    with Daemon(redis_server.url, "--no-grace") as first:
+        port = first.address.rpartition(":")[2]
+        with Daemon(redis_server.url, "--no-grace", listen=f"127.0.0.2:{port}"), \
+                start_holdfast(f"localhost:{port}", "run", "k", "--", "bash", "-c", WORK, env=env) as ran:
+            pid_of(ran)
+            first.program.stop()
+            ran.err.wait_for("reconnected to a daemon", 15)
+            ends_well(ran)
+            assert holdfast(f"localhost:{port}", "inspect", "k", env=env).returncode == 0
+
+
+@pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM])
+def test_a_run_without_a_grace_stops_its_command_in_time_if_no_daemon_returns(memory, number):
     with Daemon(memory) as daemon, start_holdfast(daemon.address, "run", "k", "--lease=4s", "--", "bash", "-c", WORK) as ran:
         pid = pid_of(ran)
-        daemon.program.signal(signal.SIGTERM)
+        daemon.program.signal(number)
         daemon.program.wait(5)
         assert process_ends(pid, 4), "it outlives the lock"
         assert ran.wait(8) == 125
 
 
-def test_two_never_run_at_once_however_often_the_daemon_is_killed(store, folder):
+@pytest.mark.parametrize("flags", [[], [GRACE]])
+def test_two_never_run_at_once_however_often_the_daemon_is_killed(store, folder, flags):
     log, never = f"{folder}/serial", f"{folder}/never"
     os.mkfifo(never)
     work = f'echo "in $HOLDFAST_TOKEN" >>{log}; read -t 0.3 _ <>{never}; echo "out $HOLDFAST_TOKEN" >>{log}'
     with Daemon(store, "--no-grace") as daemon:
         with UnaryClient(daemon.address) as client:
             gate = client.acquire("k")
-            runs = [start_holdfast(daemon.address, "run", "k", GRACE, "--wait=60s", "--", "bash", "-c", work) for _ in range(8)]
+            runs = [start_holdfast(daemon.address, "run", "k", *flags, "--wait=60s", "--", "bash", "-c", work) for _ in range(8)]
             client.wait_queue("k", 8)
             client.release(gate)
         for count in (1, 4, 6, 9, 13):
@@ -199,17 +282,18 @@ def test_who_waits_without_a_grace_asks_the_next_daemon(store, number):
                 assert waiter.wait(5) == 0 and waiter.out.wait_end() == "my turn"
 
 
-def test_who_waits_asks_the_next_daemon_behind_a_port_that_is_always_open(memory, folder):
+@pytest.mark.parametrize(("flags", "says"), [([], "reconnecting"), (["--release-on-disconnect"], "no daemon responds")])
+def test_who_waits_asks_the_next_daemon_behind_a_port_that_is_always_open(memory, folder, flags, says):
     """As Docker's: it takes every connection, and ends it while nobody is behind it."""
     with Daemon(memory, "--no-grace", listen=f"unix://{folder}/behind.sock") as daemon, \
             closing(LossyProxy(f"{folder}/port.sock", f"{folder}/behind.sock")) as port:
         with UnaryClient(daemon.address) as client:
             held = client.acquire("k")
-            with start_holdfast(f"unix://{port.path}", "run", "k", "--wait=30s", "--", "echo", "my turn") as waiter:
+            with start_holdfast(f"unix://{port.path}", "run", "k", *flags, "--wait=30s", "--", "echo", "my turn") as waiter:
                 client.wait_queue("k", 1)
                 daemon.kill()
                 port.cut()
-                waiter.err.wait_for("no daemon responds", 5)
+                waiter.err.wait_for(says, 5)
                 daemon.start()
                 with UnaryClient(daemon.address) as other:
                     other.wait_queue("k", 1)
@@ -288,6 +372,11 @@ def test_a_killed_run_leaves_its_lock_for_the_grace_and_no_process(memory):
             assert process_ends(pid, 1)
             assert outcome(waiting.result(15)) == "ACQUIRED"
             assert 10.9 < boot_now() - killed < 12
+
+
+def test_a_grace_excludes_release_on_disconnect(daemon):
+    ran = holdfast(daemon.address, "run", "k", GRACE, "--release-on-disconnect", "--", "true")
+    assert ran.returncode == 64 and "--reconnect-grace and --release-on-disconnect" in ran.stderr
 
 
 def test_a_grace_has_bounds(daemon):

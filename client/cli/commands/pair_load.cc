@@ -42,7 +42,7 @@ absl::StatusOr<PairFigures> PairLoad::Run(absl::Duration span) {
     failure_ = client::NoResponseError("the daemon stopped responding");
   }
   lock.unlock();
-  link_.HalfClose();
+  link_.CloseSession();
   link_.Flush();
   lock.lock();
   if (!wait(absl::Seconds(1), link_ended_)) {

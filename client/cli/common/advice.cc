@@ -114,6 +114,9 @@ std::string LossWords(v1::LossReason reason) {
       return "its session was closed or timed out";
     case v1::LOSS_REASON_DRAINED:
       return "the daemon shut down";
+    case v1::LOSS_REASON_OTHER_STORE:
+      return "its session was resumed at a daemon on another store; all daemons at this address "
+             "must share one";
     default:
       return "unknown reason";
   }

@@ -36,6 +36,7 @@ std::string MessageWithFlags(const absl::Status& status) {
                                          {{"min_hold", "--at-least"},
                                           {"max_hold", "--max-hold"},
                                           {"reconnect_grace", "--reconnect-grace"},
+                                          {"release_on_disconnect", "--release-on-disconnect"},
                                           {"hold_id", "--hold-id"},
                                           {"session_id", "SESSION"},
                                           {"fencing_token", "TOKEN"}});

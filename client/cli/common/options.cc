@@ -50,12 +50,14 @@ constexpr char kRunFooter[] =
     "\n"
     "If any key is lost, or holdfast is killed or stopped, the command and its descendants\n"
     "are terminated (see --on-lost). They can still overlap with the next holder after a\n"
-    "connection reset or a deletion in the store. Work started through at, systemd-run,\n"
-    "containers, ssh or sudo is not terminated.\n"
+    "deletion in the store. Work started through at, systemd-run, containers, ssh or sudo is\n"
+    "not terminated.\n"
     "\n"
-    "The command survives a planned daemon restart. To survive a daemon's crash too, set\n"
-    "--reconnect-grace. If holdfast is then killed with KILL, the lock stays held for that\n"
-    "long, and for at least 10s.";
+    "The command survives a broken connection and a daemon's restart or crash, if a daemon\n"
+    "responds in time: within 12s with the default lease. If holdfast is killed with KILL, the\n"
+    "lock is free at once on a direct local connection. On other connections that takes up to\n"
+    "the lease or 10s, whichever is longer. With --release-on-disconnect it is always free at\n"
+    "once, but after a connection reset the command can overlap with the next holder.";
 
 // CLI::Range says of "5s" that it is not between 1 and 3600.
 std::function<std::string(const std::string&)> WholeNumber(int64_t least, int64_t most) {
@@ -215,8 +217,11 @@ void DefineRun(CLI::App* app, RunOptions* to) {
   define.Duration("--max-hold", &to->max_hold, "maximum hold time (default: no limit)");
   define.Duration("--at-least", &to->at_least,
                   "minimum hold time, which prevents a second run due to clock skew");
-  define.Duration("--reconnect-grace", &to->reconnect_grace,
-                  "keep the lock through a daemon crash, for example 20s (default: off)");
+  define.Duration(
+      "--reconnect-grace", &to->reconnect_grace,
+      "keep the lock this long (at least 10s) after a disconnect, even if killed; 0: release");
+  app->add_flag("--release-on-disconnect", to->release_on_disconnect,
+                "lose the lock as soon as the connection breaks");
   const auto on_lost = [to](const std::string& text) {
     static const std::map<std::string, OnLost> kChoices = {
         {"term", OnLost::kTerm}, {"kill", OnLost::kKill}, {"continue", OnLost::kContinue}};

@@ -42,7 +42,8 @@ struct RunOptions {
   std::optional<absl::Duration> lease;  // nullopt: the daemon's, 30s unless its --max-lease is less
   absl::Duration max_hold;              // 0: no limit; a backup may take its time
   absl::Duration at_least;
-  absl::Duration reconnect_grace;  // 0: the end of the connection is that of the lock
+  std::optional<absl::Duration> reconnect_grace;  // 0: like release_on_disconnect
+  bool release_on_disconnect = false;
   OnLost on_lost = OnLost::kTerm;
   int retry = 0;
   int conflict_exit_code = 124;

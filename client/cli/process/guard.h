@@ -10,7 +10,7 @@
 //
 // It inherits the connection to the daemon. When the command line is killed,
 // the connection therefore closes, and the daemon frees the lock, only after
-// all were killed and are gone.
+// all were killed and are gone. connection_keeper.h extends that to later connections.
 //
 // Threading: the main thread only.
 #pragma once

@@ -14,6 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/cli/common/report.h"
 #include "client/cli/common/trace_context.h"
+#include "client/cli/process/connection_keeper.h"
 #include "client/cli/run/nesting.h"
 #include "client/lib/backoff.h"
 #include "client/lib/client.h"
@@ -162,13 +163,45 @@ void Tell(const Report& report, const client::SessionEvent& event) {
   }
 }
 
-// For how long the daemon may be silent, or take us for alive. Where we are killed, the
-// connection's end tells it, unless the session is to outlive that: then others wait for all of the
-// ttl.
+// How long either side may be silent. It is also how long a killed run keeps its lock, if the
+// daemon has no proof of its end.
 absl::Duration TtlFor(const RunOptions& options) {
   if (options.reconnect_grace > absl::ZeroDuration()) return limits::kDefaultTtl;
   return std::clamp(options.lease.value_or(limits::kDefaultLease), limits::kDefaultTtl,
                     limits::kMaxTtl);
+}
+
+client::SessionOptions SessionOptionsFor(const GlobalOptions& global, const RunOptions& options,
+                                         client::BootTimer* wake) {
+  client::SessionOptions session;
+  session.client_name = "holdfast run";
+  session.address = global.address;
+  session.ttl = TtlFor(options);
+  // Of a 30 s lease, 20 s remain before a renewal. Stopping the command takes 5 s, so a 12 s outage
+  // fits only if the last pong is recent.
+  session.max_ping_interval = std::max(session.ttl / 30, absl::Seconds(1));
+  session.patience = kPatience;
+  session.reconnect_grace = options.reconnect_grace.value_or(absl::ZeroDuration());
+  session.release_on_disconnect =
+      options.release_on_disconnect || options.reconnect_grace == absl::ZeroDuration();
+  const auto keeper = std::make_shared<ConnectionKeeper>();
+  session.reconnect =
+      [&global,
+       keeper](const client::ResumeAttempt& attempt) -> absl::StatusOr<client::DialedChannel> {
+    auto channel = client::Connect(global.address, global.tls, global.auth,
+                                   client::HandshakeTimeout(attempt.failures));
+    if (!channel.ok()) return channel.status();
+    // A local connection is kept before the session moves to it, and a slower one at kBack.
+    client::AwaitConnection(**channel, absl::Milliseconds(250));
+    keeper->KeepCurrent();
+    return client::DialedChannel{*std::move(channel), global.address};
+  };
+  session.on_event = [wake, keeper, report = Report(global)](const client::SessionEvent& event) {
+    if (event.kind == client::SessionEvent::Kind::kBack) keeper->KeepCurrent();
+    Tell(report, event);
+    wake->Wake();
+  };
+  return session;
 }
 
 // Nobody listens there, or not for long: the next one may be about to.
@@ -225,18 +258,7 @@ absl::StatusOr<Contact> Reach(const GlobalOptions& global, const client::Session
 // `opened` is set as soon as there is a session, for the other thread.
 void TakeLock(const GlobalOptions& global, const RunOptions& options, client::BootTimer* wake,
               Attempt* attempt, std::atomic<Session*>* opened) {
-  client::SessionOptions session_options;
-  session_options.client_name = "holdfast run";
-  session_options.ttl = TtlFor(options);
-  session_options.patience = kPatience;
-  session_options.reconnect_grace = options.reconnect_grace;
-  session_options.reconnect = [&global] {
-    return client::Connect(global.address, global.tls, global.auth);
-  };
-  session_options.on_event = [wake, report = Report(global)](const client::SessionEvent& event) {
-    Tell(report, event);
-    wake->Wake();
-  };
+  const client::SessionOptions session_options = SessionOptionsFor(global, options, wake);
   // A daemon that is starting, as after a reboot, is waited for like the lock.
   const MachineClock clock;
   const BootTime limit = clock.Now() + options.wait;

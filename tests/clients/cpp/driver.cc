@@ -170,6 +170,7 @@ Response Connect(const json& request) {
       .token = request.value("token", ""),
       .token_file = request.value("token_file", ""),
       .background_release = request.value("background_release", false),
+      .release_on_disconnect = request.value("release_on_disconnect", false),
   });
   if (!client.ok()) return client.status();
   clients.Put(request["client"], *std::move(client));

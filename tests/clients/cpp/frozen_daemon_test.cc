@@ -119,6 +119,40 @@ class FrozenDaemonTest : public testing::Test {
                            .value();
 };
 
+[[noreturn]] void ExitWhileHolding(const char* address) {
+  if (address == nullptr) std::abort();
+  const ClientOptions options = {.addresses = {address}, .ttl = 1min, .connect_timeout = 1min};
+  LockClient first = LockClient::Create(options).value();
+  LockClient second = LockClient::Create(options).value();
+  const Lock own = first.Acquire("own").value();
+  const Lock other =
+      std::async(std::launch::async, [&] { return second.Acquire("other").value(); }).get();
+  std::exit(own.Check().ok() && other.Check().ok() ? 0 : 1);
+}
+
+TEST_F(FrozenDaemonTest, ExitFreesRemoteKeysUnlessAnotherThreadMayUseThem) {
+  // The child runs this test from its start, so the variable leads it to the parent's daemon.
+  GTEST_FLAG_SET(death_test_style, "threadsafe");
+  setenv("EXIT_TEST_ADDRESS", relay_.address().c_str(), /*replace=*/0);
+  EXPECT_EXIT((server_.Stop(), ExitWhileHolding(std::getenv("EXIT_TEST_ADDRESS"))),
+              testing::ExitedWithCode(0), "");
+  unsetenv("EXIT_TEST_ADDRESS");
+  EXPECT_TRUE(direct_.Acquire("own", {.wait = 10s}).ok());
+  EXPECT_TRUE(IsBusy(direct_.Acquire("other", {.wait = 500ms}).status()));
+}
+
+TEST_F(FrozenDaemonTest, AnObserverMovesOn) {
+  Lock term;
+  const auto on_change = [&](const std::optional<Leader>& leader) {
+    if (leader.has_value()) return false;
+    relay_.Freeze();
+    term = direct_.Campaign("e", "a").value();
+    return true;
+  };
+  auto observed = std::async(std::launch::async, [&] { return client_.Observe("e", on_change); });
+  EXPECT_EQ(Within(20s, std::move(observed)), absl::OkStatus());
+}
+
 TEST_F(FrozenDaemonTest, CloseSignalsAndFailsCallsBeforeItFlushes) {
   const Lock busy = direct_.Acquire("busy").value();
   auto waiter = std::async(std::launch::async, [&] { return client_.Acquire("busy").status(); });

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "client/lib/convert.h"
+#include "src/base/limits.h"
 
 namespace holdfast::client {
 namespace {
@@ -73,16 +74,21 @@ TEST(CommandBook, AnAcquireThatNobodyWaitsForIsSentAgainToBeCancelled) {
   EXPECT_GT(again[1].request_id(), id);
 }
 
-TEST(CommandBook, ADetachRefusesTheNewestAcquiresThatAResumeCannotCarry) {
+TEST(CommandBook, ALargeResumeHasReleasesFirstAndNoGapsAndTheRestFollows) {
   CommandBook book("random-");
-  for (size_t i = 0; i < CommandBook::kMost; ++i) book.Begin(Acquire(absl::Seconds(30)), At(100));
-  const uint64_t release = book.Begin(Release(), At(100));
-  book.SendNew(At(100));
-  book.ShedAcquires();
-  EXPECT_EQ(book.Find(release - 1)->reply->error().reason(), v1::ERROR_REASON_DRAINING);
+  for (size_t i = 0; i < limits::kMaxCommandsPerMessage; ++i) {
+    book.Begin(Acquire(absl::Seconds(30)), At(100));
+    book.NewRequestId();
+  }
+  book.Begin(Release(), At(100));
+  const auto first = book.SendNew(At(100));
   const auto again = book.SendAgain(At(101));
-  EXPECT_EQ(again.size(), CommandBook::kMost);
-  EXPECT_TRUE(again.back().has_release());
+  ASSERT_EQ(again.size(), limits::kMaxCommandsPerMessage);
+  EXPECT_EQ(again.front().release().command_id(), first.back().release().command_id());
+  const auto rest = book.SendNew(At(102), /*late=*/true);
+  ASSERT_EQ(rest.size(), 1);
+  EXPECT_EQ(rest[0].acquire().command_id(), first[again.size() - 1].acquire().command_id());
+  EXPECT_EQ(rest[0].request_id(), again.front().request_id() + again.size());
 }
 
 TEST(CommandBook, AnAcquireThatNeverWentOutNeedsNoCancel) {

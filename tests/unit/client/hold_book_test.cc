@@ -167,16 +167,16 @@ TEST_F(HoldBookTest, TheNextDaemonIsToldOfAllUnderWhichSomebodyMayWork) {
   book_.OnLost("lost", v1::LOSS_REASON_FORCED);
   book_.OnRelease("released");
   std::vector<std::string> known;
-  for (const v1::KnownHold& hold : book_.Known()) known.push_back(hold.hold_id());
+  for (const v1::KnownHold& hold : book_.Known(now)) known.push_back(hold.hold_id());
   EXPECT_THAT(known, ElementsAre("held", "lost", "released"));
-  EXPECT_EQ(book_.Known()[0].limit(), 3);
-  EXPECT_EQ(FromMessage(book_.Known()[0].feed()), absl::Seconds(4));
+  EXPECT_EQ(book_.Known(now)[0].limit(), 3);
+  EXPECT_EQ(FromMessage(book_.Known(now)[0].feed()), absl::Seconds(4));
   EXPECT_EQ(book_.KnownAs("released"), nullptr) << "its user has nothing to do with it any more";
   book_.OnLostAck("lost");
   book_.OnGivenBack("lost");
   book_.OnGivenBack("released");
   book_.OnGivenBack("held");  // as an inner release would
-  EXPECT_EQ(book_.Known().size(), 1);
+  EXPECT_EQ(book_.Known(now).size(), 1);
 }
 
 TEST_F(HoldBookTest, AnExpiredHoldIsInNoResume) {
@@ -185,8 +185,36 @@ TEST_F(HoldBookTest, AnExpiredHoldIsInNoResume) {
   *grant.mutable_max_hold_remaining() = ToMessage(absl::Seconds(1));
   book_.OnGrant(now, grant, now);
   book_.Advance(now + absl::Seconds(1));
-  EXPECT_TRUE(book_.Known().empty());
+  EXPECT_TRUE(book_.Known(now + absl::Seconds(1)).empty());
   EXPECT_TRUE(book_.LossOf("h", now + absl::Seconds(1))->at_max_hold);
+}
+
+TEST_F(HoldBookTest, AResumeCountsGrantsUntilTheirReleasesAreAnswered) {
+  const BootTime now = AfterBoot(absl::Seconds(101));
+  book_.OnGrant(now, GrantOf("h"), now);
+  book_.OnGrant(now, GrantOf("h"), now);
+  book_.OnRelease("h");
+  EXPECT_EQ(book_.Known(now).at(0).count(), 2);
+  EXPECT_TRUE(book_.Known(now).at(0).has_valid());
+  book_.OnRelease("h");
+  book_.OnGivenBack("h");
+  EXPECT_EQ(book_.Known(now).at(0).count(), 1);
+  EXPECT_FALSE(book_.Known(now).at(0).has_valid());
+}
+
+TEST_F(HoldBookTest, AStalledHoldIsListedUntilItsMaxHoldButReclaimedOnlyWhileValid) {
+  const BootTime now = AfterBoot(absl::Seconds(101));
+  v1::Grant grant = GrantOf("h", absl::Seconds(2));
+  grant.set_fencing_token(7);
+  *grant.mutable_max_hold_remaining() = ToMessage(absl::Seconds(5));
+  book_.KeepExpiredHolds();
+  book_.OnGrant(now, grant, now, {.feed = {}, .min_hold = absl::Seconds(3)});
+  const v1::ValidGrant valid = book_.Known(now + absl::Seconds(1)).at(0).valid();
+  EXPECT_EQ(valid.fencing_token(), 7);
+  EXPECT_EQ(FromMessage(valid.max_hold_remaining()), absl::Seconds(4));
+  EXPECT_EQ(FromMessage(valid.min_hold_remaining()), absl::Seconds(2));
+  EXPECT_FALSE(book_.Known(now + absl::Seconds(2)).at(0).has_valid());
+  EXPECT_EQ(book_.KnownCount(now + absl::Seconds(5)), 0);
 }
 
 TEST(DetachedHoldBook, OnlyTheLeaseCountsUntilAResumeBringsTheTtlBack) {
@@ -198,9 +226,9 @@ TEST(DetachedHoldBook, OnlyTheLeaseCountsUntilAResumeBringsTheTtlBack) {
   *grant.mutable_lease() = ToMessage(absl::Seconds(30));
   book.OnGrant(at(100), grant, at(100));
   HoldBook late = book;
-  late.OnDetached(at(102));
+  late.ExtendToLeases(at(102));
   EXPECT_FALSE(late.IsHeld("h", at(102)));
-  book.OnDetached(at(101));
+  book.ExtendToLeases(at(101));
   EXPECT_EQ(book.ValidUntil("h", at(110)), at(130));
   book.OnResumed(at(110), opened, at(111));
   EXPECT_EQ(book.ValidUntil("h", at(111)), at(112));

@@ -58,7 +58,8 @@ TEST_F(OptionsTest, RunHasTheDocumentedDefaults) {
   EXPECT_FALSE(run.lease.has_value());  // the daemon decides: its --max-lease may be shorter
   EXPECT_EQ(run.max_hold, absl::ZeroDuration());
   EXPECT_EQ(run.at_least, absl::ZeroDuration());
-  EXPECT_EQ(run.reconnect_grace, absl::ZeroDuration());
+  EXPECT_EQ(run.reconnect_grace, std::nullopt);
+  EXPECT_FALSE(run.release_on_disconnect);
   EXPECT_EQ(run.on_lost, OnLost::kTerm);
   EXPECT_EQ(run.retry, 0);
   EXPECT_EQ(run.conflict_exit_code, kExitConflict);

@@ -23,10 +23,11 @@ struct ClientOptions {
   // Appears in `holdfast sessions` and in Inspect. For a sessionless lock it must be ASCII.
   std::string name = "C++ client";
 
-  // How long the daemon keeps the locks of a silent client.
+  // How long the daemon keeps the locks of a silent client, or of a killed one whose connection is
+  // not direct. Zero: a stalled process on a direct connection keeps its keys until their max hold.
   std::chrono::milliseconds ttl = std::chrono::seconds(10);
-  // Lets locks survive a broken connection or a daemon's crash; a planned restart needs none. In
-  // exchange, they stay held for this long if the process is killed.
+  // Keeps locks for this long or the ttl after a broken connection, even if the process was killed.
+  // Zero: for the ttl, or on a direct connection for their leases while the process lives.
   std::chrono::milliseconds reconnect_grace{0};
   // How long to try to reach a daemon. Once the client has connected, an acquire keeps trying for
   // its whole wait if that is longer.
@@ -49,6 +50,10 @@ struct ClientOptions {
   // client's later calls find the key free. Another process can find it busy for one more round
   // trip. Close waits for such releases, and so does a normal exit.
   bool background_release = false;
+  // Loses the locks as soon as the connection breaks, so a killed remote client's keys are free at
+  // once. After a connection reset, the next holder can start before this one has stopped. It
+  // excludes a reconnect grace.
+  bool release_on_disconnect = false;
 };
 
 struct LockOptions {
