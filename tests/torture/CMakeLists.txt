@@ -17,6 +17,7 @@ endfunction()
 
 holdfast_sequence(failback sentinel 1 crash:0:3,failback:1:2)
 holdfast_sequence(two_failovers address 3 crash:0:0.5,crash:0:2)
+holdfast_sequence(breaks_in_failover sentinel 1 connections-break:1:0,crash:0:0.2,daemon-crashes:0:0.2,daemon-crashes:1:2)
 holdfast_sequence(slots_reassigned cluster 2 reshard:1:0.5,reassign-slots:3:1)
 holdfast_sequence(other_cluster etcd 1 return-alone:0:2,daemon-joins:0:1)
 holdfast_sequence(lagging_standby pgbouncer 1 promote:8:1,daemon-joins:0:1)

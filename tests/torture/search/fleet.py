@@ -6,15 +6,18 @@ import signal
 from schedule import NotApplicable, pick
 
 from support.daemon import Daemon
+from support.lossy_proxy import LossyProxy
 from support.waiting import boot_now
 
 WEIGHTS = {"daemon-joins": 3, "daemon-crashes": 3, "daemon-drains": 3, "daemon-pauses": 3}
+OPERATIONS = {*WEIGHTS, "connections-break"}
 SIZE = 4  # two of them join later
 
 
 class Member:
     def __init__(self, name, folder):
         self.name, self.address = name, f"unix://{folder}/{name}.sock"
+        self.link = LossyProxy(f"{folder}/{name}.link", f"{folder}/{name}.sock")
         self.lives = []
         self.started_at = []
         self.busy = False
@@ -41,6 +44,8 @@ class Fleet:
     def close(self):
         for member in self.started():
             member.lives[-1].kill()
+        for member in (*self.members, self.quiet):
+            member.link.close()
 
     def crashed(self):
         """The daemons that have exited by themselves."""
@@ -74,6 +79,15 @@ class Fleet:
         member.lives[-1].program.stop()
         self._timeline.after(seconds, resume)
         return f"{member.name} for {seconds} s"
+
+    def connections_break(self, choice):
+        """Cuts the remote client's connections several times, so also during the next operation."""
+        for member in self.members:
+            if choice % 2:
+                member.link.lose_answers()
+            for delay in (0.2, 1 + choice / 12, 3):
+                self._timeline.after(delay, member.link.cut)
+        return "after losing responses" if choice % 2 else "at once"
 
     def _begin(self, choice, kind):
         member = pick(self.running(), choice)

@@ -3,7 +3,7 @@
 import itertools
 from collections import defaultdict
 
-from load import NOT_RESUMED, TAGS, tag_of
+from load import DEFAULT_CLIENTS, NOT_RESUMED, TAGS, tag_of
 
 # Beyond a grace period: two servers' clock skew, the reconnection to the store, and a busy test machine.
 PAUSE_SLACK = 6
@@ -58,13 +58,14 @@ def _time_within(spans, start, end):
 
 def false_losses(uses, lease, outages, fleet_faults, store_steps):
     """A lock may expire when its store or a daemon was away for part of its last lease. It must not be taken early, unless
-    its session moved between a loss of data and the reclaim."""
+    a session with a reconnect grace moved between a loss of data and the reclaim."""
     for use in (use for use in uses if use.loss not in ("", "DRAINED")):
         since = use.lost_at - lease - 1
         if use.loss == NOT_RESUMED and any(since - lease < last and first < use.lost_at for first, last in store_steps):
             continue
         away = _time_within(outages, since, use.lost_at) + _time_within(fleet_faults, since, use.lost_at)
-        crashed = any(kind == "crash" and since < last for _, last, kind in fleet_faults)
+        # A default session outlives its daemon, so a crash counts only by its length.
+        crashed = use.client not in DEFAULT_CLIENTS and any(kind == "crash" and since < last for _, last, kind in fleet_faults)
         if use.valid_for > lease / 6 or not (crashed or away > lease / 6):
             text = f"{_name(use)} lost {use.key} ({use.loss}) with {use.valid_for:.1f} s left, after outages of {away:.1f} s"
             yield "loss", use.lost_at, text

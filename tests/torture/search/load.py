@@ -11,6 +11,7 @@ from holdfast.v1 import types_pb2
 
 from support.raw_session import RawSession
 from support.requests import Refused, outcome, seconds
+from support.resuming import DEFAULT_FEATURES
 from support.unary_client import UnaryClient
 from support.waiting import boot_now
 
@@ -18,6 +19,8 @@ TICK = 0.2
 KEY_INTERVAL = 0.15
 STOPPING = 1.5  # how long work goes on after the client is notified of a loss
 NOT_RESUMED = "not kept by a resume"
+NOT_RECLAIMED = "not reclaimed from its grant"
+DEFAULT_CLIENTS = ("direct", "remote")
 TAGS = ("b", "c", "a")  # one hash slot on each of three shards
 _RIVAL_DELAY = 12  # in ticks
 KINDS = ("mutex", "permit1", "mutex", "rw", "permit2")
@@ -65,7 +68,7 @@ class Load:
         self.uses, self.lost = [], []
         self.stop = threading.Event()
         self._began = boot_now()
-        clients = [SessionClient(self, f"resumable{n}", random.Random(f"{seed}r{n}"), None) for n in range(2)]
+        clients = [SessionClient(self, name, random.Random(f"{seed}r{n}"), None) for n, name in enumerate(("graced", *DEFAULT_CLIENTS))]
         for member in fleet.members:
             clients.append(SessionClient(self, f"session@{member.name}", random.Random(f"{seed}s{member.name}"), member))
         clients.append(SessionlessClient(self, random.Random(f"{seed}u")))
@@ -111,10 +114,12 @@ class Load:
 
 
 class SessionClient:
-    """With a `home` daemon it opens plain sessions there. Without one it resumes its session at any daemon."""
+    """With a `home` daemon it opens plain sessions there. Without one it resumes its session at any daemon: "graced" with a
+    reconnect grace, "direct" as the libraries do by default, and "remote" likewise through a link that can be cut."""
 
     def __init__(self, load, name, chance, home):
         self._load, self._name, self._chance, self._home = load, name, chance, home
+        self._is_default = name in DEFAULT_CLIENTS
         self._session = self._daemon = None
         self._asked = {}  # by key: the future and the request's fields
         self._held = {}  # by hold id: its Use
@@ -151,8 +156,11 @@ class SessionClient:
         if old:
             old.unanswered().clear()
             self._collect()
-        self._session = RawSession(daemon.address, resumes=resumes, acks=False, ttl=lease, lease=lease,
-                                   reconnect_grace=0 if self._home else lease)
+        settings = {"features": DEFAULT_FEATURES} if self._is_default else {"reconnect_grace": 0 if self._home else lease}
+        address = daemon.address
+        if self._name == "remote":
+            address, settings["process"] = f"unix://{daemon.link.path}", None
+        self._session = RawSession(address, resumes=resumes, acks=False, ttl=lease, lease=lease, **settings)
         self._session.ping()
         self._daemon = daemon
         for hold_id, use in list(self._held.items()):
@@ -161,7 +169,7 @@ class SessionClient:
                 continue
             if resumes and not use.loss and old.holds[hold_id].is_valid():
                 use.daemon = daemon
-                self._note_loss(use, NOT_RESUMED)
+                self._note_loss(use, NOT_RECLAIMED if self._is_default else NOT_RESUMED)
             del self._held[hold_id]
         if old:
             old.close()

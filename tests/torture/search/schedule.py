@@ -32,7 +32,11 @@ def sequence_of(seed, weights):
     steps = [Step(operation, chance.randrange(12), chance.choice(_GAPS)) for operation in operations]
     # Most real primaries were promoted at some time, which leaves traces in their data.
     was_promoted = "failback" in weights and seed % 4 == 3
-    return [Step("crash", 0, 3), *steps[:4]] if was_promoted else steps
+    if was_promoted:
+        steps = [Step("crash", 0, 3), *steps[:4]]
+    if chance.random() < 0.6:
+        steps.insert(chance.randrange(len(steps)), Step("connections-break", chance.randrange(12), 0))
+    return steps
 
 
 def pick(candidates, choice):

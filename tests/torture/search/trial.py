@@ -13,7 +13,7 @@ from replicated import MovingAddress, Sentinel
 from schedule import NotApplicable, Timeline
 
 from cluster import Cluster, ValkeyCluster
-from fleet import WEIGHTS, Fleet
+from fleet import OPERATIONS, WEIGHTS, Fleet
 from postgres import PooledPostgres, Postgres, SynchronousPostgres
 from support.waiting import boot_now
 
@@ -41,6 +41,10 @@ def weights_of(topology):
     return {**TOPOLOGIES[topology].WEIGHTS, **WEIGHTS}
 
 
+def operations_of(topology):
+    return [*TOPOLOGIES[topology].WEIGHTS, *sorted(OPERATIONS)]
+
+
 class OutageMonitor:
     """The spans in which the store, or a shard of it, could not serve any client."""
 
@@ -64,7 +68,7 @@ class OutageMonitor:
 
 
 def _perform(step, store, fleet, timeline):
-    operation = getattr(fleet if step.operation in WEIGHTS else store, step.operation.replace("-", "_"))
+    operation = getattr(fleet if step.operation in OPERATIONS else store, step.operation.replace("-", "_"))
     timeline.note(f"{step} begins")
     try:
         timeline.note(f"{step.operation} {operation(step.choice)}")
@@ -98,7 +102,7 @@ def run(topology, seed, sequence, *, sticky, only):
             for step in sequence:
                 began = boot_now()
                 _perform(step, store, fleet, timeline)
-                if step.operation not in WEIGHTS:
+                if step.operation not in OPERATIONS:
                     store_steps.append((began, boot_now()))
             timeline.drain(5)
             store.heal()
