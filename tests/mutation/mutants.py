@@ -3,6 +3,7 @@
 
 # A test program and its filter.
 FLEET = ("sim_fleet", "*Promises*")
+BREAKS = ("sim_fleet", "*Break")
 SIM = ("sim", "*Promise*")
 ENGINE = ("unit_engine", "Resume.*")
 ELSEWHERE = ("unit_engine", "ResumeElsewhere.*")
@@ -23,6 +24,12 @@ MUTANTS = [
     ("resume-revives", FLEET, "op_memory.cc", "op.size() == 2 && op[0] == kRevocationOp[0]", "false"),
     ("close-succeeds-unrecorded", FLEET, "operators.cc", "if (IsStored(close)) {", "if (true) {"),
     ("inner-release-repeated", FLEET, "recent_changes.cc", "!restoring_ || ", "true || "),
+    ("break-frees", BREAKS, "session_life.cc", "if (may_return || (may_live", "if ((may_live"),
+    ("direct-client-has-only-ttl", BREAKS, "session_life.cc", "until = std::max(until, hold.lease_end);", ""),
+    ("unseen-break-frees", BREAKS, "session_life.cc", "session.direct->WasConnectedAt(expired)", "true"),
+    ("exit-not-noticed", BREAKS, "session_life.cc", "!session.direct->HasExited()", "true"),
+    ("grant-not-reclaimed", BREAKS, "resumes.cc", "valid->token > 0", "false"),
+    ("lost-reentry-stays", BREAKS, "holds.cc", "if (!counted || ", "if (true || "),
     ("nested-release-frees", ENGINE, "releases.cc", "command.nested && hold->count ==", "false && hold->count =="),
     ("takeover-overtakes-release", ELSEWHERE, "takeovers.cc", "if (IsBeingGivenBack(", "if (false && IsBeingGivenBack("),
     ("late-reentry-granted", ENGINE, "takes.cc", "early.channel == session->channel", "true"),
