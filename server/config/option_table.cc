@@ -408,7 +408,7 @@ const OptionSpec kTable[] = {
      [](absl::string_view v, Options& o) { return SetSwitch(v, o.print_config); },
      [](const Options& o) { return Switch(o.print_config); }},
     {"print-schema", "", kFlagOnly, false,
-     "print the SQL that creates the PostgreSQL store's schema and exit",
+     "print the SQL that creates or upgrades the PostgreSQL store's schema and exit",
      [](absl::string_view v, Options& o) { return SetSwitch(v, o.print_schema); },
      [](const Options& o) { return Switch(o.print_schema); }},
     {"version", "", kFlagOnly, false, "print the version and exit",

@@ -258,7 +258,8 @@ absl::StatusOr<std::unique_ptr<Store>> MakePostgres(const StoreOptions& options,
                              .random = [ids = parts.ids] { return RandomNumber(*ids); },
                              .max_lease = options.max_lease,
                              .required_standbys = options.acked_replicas,
-                             .log_info = [](const std::string& message) { LogInfo(message); }},
+                             .log_info = [](const std::string& message) { LogInfo(message); },
+                             .log_warning = [](const std::string& message) { LogWarn(message); }},
                             loop);
   }
   return MakeOver(std::move(service), options, loop, parts);

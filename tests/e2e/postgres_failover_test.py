@@ -231,6 +231,25 @@ def test_synchronous_replication_to_another_standby_proves_nothing(stack, primar
     assert witness.pauses()
 
 
+@pytest.mark.parametrize(("lost", "removal"), [(False, "sweep"), (True, "sweep"), (True, "delete")])
+def test_after_a_long_failover_only_its_serial_shows_that_a_daemon_lost_nothing(stack, primary, standby, lost, removal):
+    primary.require(standby)
+    witness, node = (Node(stack, url_of(primary, standby)) for _ in range(2))
+    node.client.acquire("k", lease=LEASE)
+    node.program.stop()
+    primary.crash()
+    standby.promote()
+    assert witness.pauses()
+    its_row = "WHERE id = ANY (SELECT unnest(awaited) FROM holdfast.state)"
+    standby.sql(f"UPDATE holdfast.daemons SET seen_at = now() - interval '1 day', serial = serial * {int(not lost)} {its_row}")
+    until(lambda: standby.value("SELECT last_forgotten > 0 FROM holdfast.state"), 30, "a sweep finds it silent")
+    if removal == "delete":
+        standby.sql(f"DELETE FROM holdfast.daemons {its_row}")
+    node.program.go_on()
+    until(lambda: standby.value("SELECT count(*) FROM holdfast.sessions") == 2, 30, "it registers again")
+    assert standby.value("SELECT holdfast.in_grace()") == lost
+
+
 def test_a_commit_whose_wait_for_the_standby_is_cancelled_is_no_grant(stack, primary, standby):
     primary.require(standby)
     node = Node(stack, primary.url)

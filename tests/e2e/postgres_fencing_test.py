@@ -188,6 +188,35 @@ def test_a_holder_frozen_before_the_call_fails_whatever_its_snapshot_shows(daemo
         assert transaction.assert_held(key, hold.token) == (NOT_HELD if isolation == "READ COMMITTED" else SERIALIZATION_FAILURE)
 
 
+@pytest.mark.parametrize("rewrite", ["VACUUM FULL holdfast.records", "CLUSTER holdfast.records USING records_pkey"])
+def test_an_old_snapshot_fails_after_the_table_was_rewritten(server, client, begin, key, rewrite):
+    grant = client.acquire(key)
+    stale, current = begin("REPEATABLE READ"), begin()
+    client.release(grant)
+    successor = client.acquire(key)
+    server.sql(rewrite)
+    assert stale.assert_held(key, grant.fencing_token) == SERIALIZATION_FAILURE
+    assert current.assert_held(key, successor.fencing_token) is None
+    assert begin("REPEATABLE READ").assert_held(key, successor.fencing_token) is None
+
+
+def test_an_old_snapshot_fails_if_a_pin_ends_in_the_middle_of_the_next_grant(server, client, begin, key):
+    grant = client.acquire(key)
+    stale, pinning = begin("REPEATABLE READ"), begin()
+    assert pinning.assert_held(key, grant.fencing_token) is None
+    client.release(grant)
+    # The grant waits between its two row locks, until the pinning transaction ends.
+    pinning.connection.cursor().execute("SELECT pg_advisory_xact_lock(1)")
+    original = server.value("SELECT pg_get_functiondef('holdfast.is_pinned'::regproc)")
+    server.sql(original.replace("BEGIN", "BEGIN PERFORM pg_advisory_xact_lock(1);"))
+    waiting = client.begin_acquire(key, wait=30)
+    until(lambda: server.value("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"), 30, "the grant waits")
+    pinning.connection.commit()
+    server.sql(original)
+    assert outcome(waiting.result(30)) == "ACQUIRED"
+    assert stale.assert_held(key, grant.fencing_token) == SERIALIZATION_FAILURE
+
+
 def test_a_renewal_does_not_fail_a_repeatable_read(client, begin, key):
     grant = client.acquire(key)
     transaction = begin("REPEATABLE READ")

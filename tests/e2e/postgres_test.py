@@ -308,7 +308,7 @@ def test_what_a_killed_daemon_leaves_is_removed(server, url, schema, stack):
     killed, client = start(stack, url)
     client.acquire("abandoned", lease=1)
     killed.kill()
-    server.sql(f"UPDATE {schema}.daemons SET seen_at = now() - interval '1 minute'")
+    server.sql(f"UPDATE {schema}.daemons SET seen_at = now() - interval '2 minutes'")
     daemon, _ = start(stack, url)
     left = (f"SELECT (SELECT count(*) FROM {schema}.records WHERE name LIKE '%abandoned'), (SELECT count(*) FROM {schema}.daemons), "
             f"(SELECT count(*) FROM {schema}.sessions), (SELECT count(DISTINCT daemon) FROM {schema}.watches)")

@@ -81,5 +81,5 @@ REMOVED_RULES = [
         ("postgres_service.cc", "known = registration_, recent] {", "known = registration_, recent = false] {"),
         ("postgres_service.cc", "(!session->intact && recent)", "false")]),
     ("postgres-wrong-standby", ("postgres-sync", "--seeds=2,4,6", "--steps=promote:9:2"), [
-        ("registry.sql", "coalesce(me.serial >= p_acked, s.last_forgotten >= p_joined) AND ", "")]),
+        ("registry.sql", "coalesce(me.serial >= p_acked, false) AND ", "")]),
 ]

@@ -12,6 +12,7 @@ import pytest
 
 from support.daemon import BIN, Daemon
 from support.etcd_group import EtcdGroup
+from support.postgres_server import PostgresServer
 from support.process import Program
 from support.raw_session import RawSession
 from support.redis_server import RedisServer
@@ -21,8 +22,8 @@ from support.waiting import stays
 from support.zookeeper_group import ZooKeeperGroup
 
 PREVIOUS = os.environ["HOLDFAST_PREVIOUS_BIN"]
-SERVERS = {"redis": RedisServer, "zookeeper": ZooKeeperGroup, "etcd": EtcdGroup}
-RELEASED_STORES = ["redis", "zookeeper", "etcd"]
+SERVERS = {"redis": RedisServer, "zookeeper": ZooKeeperGroup, "etcd": EtcdGroup, "postgres": lambda _: PostgresServer()}
+RELEASED_STORES = ["redis", "zookeeper", "etcd", "postgres"]
 MODES = {"exclusive": {}, "shared": {"mode": "MODE_SHARED"}, "permit": {"mode": "MODE_PERMIT", "limit": 2}}
 both_ways = pytest.mark.parametrize("releases", [(PREVIOUS, BIN), (BIN, PREVIOUS)], ids=["upgrade", "rollback"])
 

@@ -28,7 +28,7 @@ constexpr char kFactsQuery[] = R"(
     (SELECT sum(numbackends)::bigint FROM pg_stat_database) AS connections,
     holdfast.synchronous_standbys(), (SELECT count(*) FROM pg_stat_replication) AS standbys,
     (SELECT version FROM holdfast.state), pg_total_relation_size('holdfast.records') AS bytes,
-    holdfast.age_ms(to_timestamp(0)) AS unix_ms,
+    holdfast.age_ms(to_timestamp(0)) AS unix_ms, (holdfast.identify()).timeline,
     (SELECT date_part('epoch', now() - min(xact_start))::bigint FROM pg_stat_activity
      WHERE datname = current_database() AND backend_type = 'client backend') AS oldest_seconds,
     (SELECT string_agg(coalesce(pid::text, 'one in pg_prepared_xacts'), ', ') FROM (
@@ -136,7 +136,8 @@ void JudgePrimary(const Rows& facts, int64_t required_standbys, int64_t unix_ms,
   } else if (facts.Int("version") == 0) {
     check("postgres-schema")
         .Fail("the table state is empty", "No daemon can use the schema.",
-              "Finish the restore. If none is running, drop the schema; a daemon creates it.");
+              "Finish the restore. If none is running, drop Holdfast's tables and routines; a "
+              "daemon creates them.");
   } else {
     check("postgres-schema")
         .Fail(version, StrCat("This holdfastd needs version ", kSchemaVersion, "."),
@@ -147,6 +148,13 @@ void JudgePrimary(const Rows& facts, int64_t required_standbys, int64_t unix_ms,
   } else {
     check("postgres-durability")
         .Warn("fsync is off", "A machine crash can lose locks.", "Set fsync = on.");
+  }
+  if (facts.Int("timeline") == 0) {
+    check("postgres-timeline")
+        .Warn("the role cannot read the server's timeline",
+              "Each restart looks like a failover, and pauses grants for --max-lease.",
+              "If the service allows it, grant EXECUTE on pg_control_system, pg_current_wal_lsn "
+              "and pg_walfile_name.");
   }
   JudgeReplication(facts, required_standbys, check("postgres-replication"));
   JudgeTable(facts, check("postgres-vacuum"));
@@ -192,6 +200,19 @@ absl::StatusOr<bool> Examine(Connection& connection, const PostgresUrl& url,
   if (self->standby) return false;
   if (self->read_only) {
     check.Fail("default_transaction_read_only is on", "No lock can be granted.", "Turn it off.");
+  }
+  if (self->routines_version > 0 && self->routines_version < kRoutinesVersion) {
+    Check(findings, "postgres-routines", server)
+        .Warn(StrCat("the schema's routines have version ", self->routines_version, ", not ",
+                     kRoutinesVersion),
+              "They lack fixes for slow failovers and for assert_held.",
+              "As their owner, run the output of holdfastd --print-schema.");
+  }
+  // A transaction, so that the setting does not stay on a pooler's connection.
+  for (const char* statement :
+       {"BEGIN ISOLATION LEVEL READ COMMITTED", "SET LOCAL search_path = pg_catalog, pg_temp"}) {
+    const absl::Status begun = connection.Run(Statement(statement), timer.Timeout()).status();
+    if (!begun.ok()) return begun;
   }
   const absl::StatusOr<std::string> blockers = FindBlockers(connection, url.schema, timer);
   if (!blockers.ok() || !blockers->empty()) {
@@ -241,6 +262,9 @@ Findings DiagnosePostgres(const PostgresUrl& url, size_t required_standbys,
         opened.ok()
             ? Examine(**opened, url, static_cast<int64_t>(required_standbys), timer, &findings)
             : opened.status();
+    if (primary.value_or(false) && !(*opened)->busy()) {
+      (*opened)->Run(Statement("ROLLBACK"), timer.Timeout()).IgnoreError();  // closing ends it too
+    }
     if (!primary.ok()) failures.emplace_back(primary.status().message());
     if (primary.value_or(false)) ++primaries;
   }

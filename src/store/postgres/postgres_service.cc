@@ -24,7 +24,7 @@ constexpr absl::Duration kIdlePoll = absl::Seconds(1);
 constexpr absl::Duration kBusyPoll = absl::Milliseconds(50);
 // Every daemon that can reach the server polls in this time, and so learns of a new one.
 constexpr absl::Duration kJoinDelay = absl::Seconds(2);
-// holdfast.sweep removes a daemon that has not written for 20 s.
+// holdfast.sweep ends the session of a daemon that has not written for 20 s.
 constexpr absl::Duration kTouchInterval = absl::Seconds(7);
 constexpr absl::Duration kSweepInterval = absl::Seconds(5);
 constexpr absl::Duration kFirstReconnectPause = absl::Milliseconds(50);
@@ -150,7 +150,8 @@ class PostgresService final : public versioned::RecordService {
   absl::Duration reconnect_pause_ = kFirstReconnectPause;
   Running running_ = Running::kNothing;
   bool batch_is_next_ = false;  // batches and queries take turns
-  bool told_of_pooler_ = false;
+  bool told_of_polling_ = false;
+  bool told_of_upgrade_ = false;
   bool data_lost_ = false;  // and the listener does not know yet
   bool waiting_ = false;
   bool listening_ = false;
@@ -201,6 +202,14 @@ void PostgresService::OnSession(absl::StatusOr<Session> session, bool recent) {
   registration_ = session->registration;
   data_lost_ = data_lost_ || (!session->intact && recent);
   last_write_ = Now();
+  if (!session->upgrade.ok() && !std::exchange(told_of_upgrade_, true) &&
+      options_.log_warning != nullptr) {
+    const absl::string_view cause = session->upgrade.message();
+    options_.log_warning(absl::StrCat("cannot upgrade the routines in the schema ", url_.schema,
+                                      " (", cause.substr(0, cause.find(';')),
+                                      "), so they lack safety fixes; their owner must run the "
+                                      "output of holdfastd --print-schema"));
+  }
   if (session->must_wait) usable_at_ = Now() + kJoinDelay;
   server_ = absl::StrCat("PostgreSQL at ", session->connection->server());
   connection_ = std::make_unique<LoopConnection>(
@@ -217,13 +226,13 @@ void PostgresService::OnSession(absl::StatusOr<Session> session, bool recent) {
 void PostgresService::GoUp() {
   FailAll();
   up_ = true;
-  if (registration_.pooled && !std::exchange(told_of_pooler_, true) &&
+  if (!registration_.notified && !std::exchange(told_of_polling_, true) &&
       options_.log_info != nullptr) {
-    options_.log_info(
-        absl::StrCat(server_,
-                     " is behind a connection pooler, where LISTEN is unreliable; waiters "
-                     "poll every ",
-                     absl::FormatDuration(kBusyPoll)));
+    options_.log_info(absl::StrCat(
+        server_,
+        registration_.pooled ? " is behind a connection pooler, where LISTEN is unreliable"
+                             : " refuses LISTEN",
+        "; waiters poll every ", absl::FormatDuration(kBusyPoll)));
   }
   if (std::exchange(data_lost_, false)) {
     listener_->OnDataLost(
@@ -309,11 +318,12 @@ void PostgresService::OnTimer() {
 }
 
 void PostgresService::ArmPoll() {
-  if (up_) timer_->Start(registration_.pooled && (waiting_ || listening_) ? kBusyPoll : kIdlePoll);
+  if (up_)
+    timer_->Start(!registration_.notified && (waiting_ || listening_) ? kBusyPoll : kIdlePoll);
 }
 
 void PostgresService::SetWaiting(bool waiting) {
-  if (!std::exchange(waiting_, waiting) && waiting && registration_.pooled) ArmPoll();
+  if (!std::exchange(waiting_, waiting) && waiting && !registration_.notified) ArmPoll();
 }
 
 void PostgresService::Sweep() {
@@ -347,7 +357,8 @@ void PostgresService::Listen(OnReply on_reply) {
     on_reply({});
   };
   Ask(on_rows,
-      "UPDATE holdfast.sessions SET listens_until = now() + $2 * interval '1 ms' WHERE daemon = $1 "
+      "UPDATE holdfast.sessions SET listens_until = now() + $2::float8 * interval '1 ms' WHERE "
+      "daemon = $1 "
       "RETURNING (SELECT listens_until > now() FROM holdfast.sessions WHERE daemon = $1) AS "
       "listened",
       registration_.daemon, absl::ToInt64Milliseconds(limits::kWatchSpan));

@@ -28,6 +28,7 @@ struct PostgresServiceOptions {
   // promises to promote only a standby that has every commit.
   size_t required_standbys = 0;
   std::function<void(const std::string&)> log_info = nullptr;
+  std::function<void(const std::string&)> log_warning = nullptr;
 };
 
 // A failure is the URL's. `loop` must outlive the service by a turn.

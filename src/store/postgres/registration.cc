@@ -15,9 +15,13 @@ constexpr int kOldestServer = 130000;
 // Daemons that start together take turns.
 constexpr absl::Duration kSchemaTimeout = absl::Seconds(10);
 
-absl::Status PrepareSchema(Connection& connection, const std::string& schema, bool exists) {
-  if (!exists) {
-    const auto created = connection.Run(Statement(CreateSchemaStatement(schema)), kSchemaTimeout);
+absl::Status PrepareSchema(Session& session, const std::string& schema, int64_t installed) {
+  Connection& connection = *session.connection;
+  const auto install = [&] {
+    return connection.Run(Statement(InstallSchemaStatement(schema)), kSchemaTimeout);
+  };
+  if (installed == 0) {
+    const auto created = install();
     if (!created.ok()) {
       return absl::UnavailableError(
           absl::StrCat("cannot create the schema ", schema, ": ", created.status().message(),
@@ -26,10 +30,16 @@ absl::Status PrepareSchema(Connection& connection, const std::string& schema, bo
   }
   const absl::StatusOr<Rows> state = connection.Run(
       Statement(InSchema("SELECT version FROM holdfast.state", schema)), kResponseTimeout);
-  if (!state.ok() || state->Int("version") == kSchemaVersion) return state.status();
+  if (!state.ok()) return state.status();
+  if (state->Int("version") == kSchemaVersion) {
+    if (installed > 0 && installed < kRoutinesVersion) session.upgrade = install().status();
+    // A role that may not upgrade goes on with the older routines.
+    return absl::IsFailedPrecondition(session.upgrade) ? absl::OkStatus() : session.upgrade;
+  }
   if (state->size() == 0) {
     return absl::UnavailableError(absl::StrCat(
-        "the table ", schema, ".state is empty; finish the restore, or drop the schema"));
+        "the table ", schema,
+        ".state is empty; finish the restore, or drop Holdfast's tables and routines"));
   }
   return absl::UnavailableError(
       absl::StrCat("the schema ", schema, " has version ", state->Int("version"),
@@ -37,18 +47,23 @@ absl::Status PrepareSchema(Connection& connection, const std::string& schema, bo
 }
 
 // Session state. Through a pooler it would stay on a connection that other applications use.
-absl::Status PrepareDirect(Connection& connection, int64_t daemon) {
+absl::Status PrepareDirect(Connection& connection, Registration& known) {
   // Without keepalives, the server keeps the connection of a vanished daemon for two hours.
   const Statement settings(
-      "SELECT set_config('lock_timeout', '2s', false), "
+      "SELECT set_config('search_path', 'pg_catalog, pg_temp', false), "
+      "set_config('lock_timeout', '2s', false), "
       "set_config('default_transaction_isolation', 'read committed', false), "
       "set_config('tcp_keepalives_idle', '10', false), "
       "set_config('tcp_keepalives_interval', '5', false), "
       "set_config('tcp_user_timeout', '30000', false)");
   absl::Status status = connection.Run(settings, kResponseTimeout).status();
   if (!status.ok()) return status;
-  return connection.Run(Statement(absl::StrCat("LISTEN holdfast_", daemon)), kResponseTimeout)
-      .status();
+  status =
+      connection.Run(Statement(absl::StrCat("LISTEN holdfast_", known.daemon)), kResponseTimeout)
+          .status();
+  known.notified = status.ok();
+  // Polling replaces a refused LISTEN. If the connection has broken, the next statement says so.
+  return absl::IsDeadlineExceeded(status) ? status : absl::OkStatus();
 }
 
 // More session state, for which the schema must exist.
@@ -71,8 +86,9 @@ absl::Status Register(const std::string& schema, bool recent, Session& session) 
   if (facts->read_only) return absl::UnavailableError("default_transaction_read_only is on");
   Registration& known = session.registration;
   known.pooled = facts->pooled;
-  absl::Status status = known.pooled ? absl::OkStatus() : PrepareDirect(connection, known.daemon);
-  if (status.ok()) status = PrepareSchema(connection, schema, facts->has_schema);
+  known.notified = false;
+  absl::Status status = known.pooled ? absl::OkStatus() : PrepareDirect(connection, known);
+  if (status.ok()) status = PrepareSchema(session, schema, facts->routines_version);
   if (status.ok() && !known.pooled) status = PrepareBatches(connection, schema);
   if (!status.ok()) return status;
 
@@ -112,14 +128,14 @@ KeyName KeyOfRow(absl::string_view name) {
 
 absl::StatusOr<ServerFacts> ReadServerFacts(Connection& connection, const std::string& schema,
                                             absl::Duration timeout) {
-  const absl::StatusOr<Rows> row = connection.Run(Statement(R"(
+  const absl::StatusOr<Rows> row =
+      connection.Run(Statement(absl::StrCat(R"(
       SELECT pg_is_in_recovery() AS standby, pg_backend_pid() AS backend,
         current_setting('transaction_read_only')::boolean AS read_only,
         current_setting('synchronous_standby_names') <> '' AS synchronous,
-        EXISTS (SELECT FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-                WHERE n.nspname = convert_from($1, 'UTF8')::name AND c.relname = 'state') AS has_schema)",
-                                                            schema),
-                                                  timeout);
+        )",
+                                            InstalledVersion(schema), " AS routines")),
+                     timeout);
   // A server responds to this at once. A pooler accepts the client, and then makes it wait.
   if (absl::IsDeadlineExceeded(row.status())) {
     return absl::DeadlineExceededError(absl::StrCat(
@@ -130,7 +146,7 @@ absl::StatusOr<ServerFacts> ReadServerFacts(Connection& connection, const std::s
                      .read_only = row->Bool("read_only"),
                      .pooled = connection.IsPooled(row->Int("backend")),
                      .synchronous = row->Bool("synchronous"),
-                     .has_schema = row->Bool("has_schema")};
+                     .routines_version = row->Int("routines")};
 }
 
 absl::StatusOr<Session> OpenSession(const PostgresUrl& url, const Registration& known,

@@ -36,14 +36,16 @@ struct Registration {
   int64_t last_join = 0;     // of any daemon
   int64_t revision = 0;      // the greatest that it has seen
   bool synchronous = false;  // commits have waited for a standby since before `acked`
-  bool pooled = false;       // its connection keeps no session state, and gets no notifications
+  bool pooled = false;       // its connection keeps no session state
+  bool notified = false;     // LISTEN works on it
 };
 
 struct Session {
   std::unique_ptr<Connection> connection;
   Registration registration;
-  bool intact = false;     // the server has all that the daemon wrote and saw
-  bool must_wait = false;  // other daemons have yet to see that this one has joined
+  bool intact = false;        // the server has all that the daemon wrote and saw
+  bool must_wait = false;     // other daemons have yet to see that this one has joined
+  absl::Status upgrade = {};  // why the routines are older than this release's
 };
 
 // Blocks for a bounded time. `known.serial` is new. `recent`: a lock that the daemon has granted
@@ -56,7 +58,7 @@ struct ServerFacts {
   bool read_only = false;
   bool pooled = false;
   bool synchronous = false;
-  bool has_schema = false;
+  int64_t routines_version = 0;  // 0: the schema is not installed
 };
 absl::StatusOr<ServerFacts> ReadServerFacts(Connection& connection, const std::string& schema,
                                             absl::Duration timeout);

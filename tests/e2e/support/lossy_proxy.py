@@ -12,7 +12,9 @@ _CHUNK = 65536
 class LossyProxy:
     """What clients send always arrives. Answers do, until `lose_answers`; `cut` then ends all connections."""
 
-    def __init__(self, path, target):
+    def __init__(self, path, target, rewrite=bytes):
+        """`rewrite` changes each chunk that a client sends."""
+        self._rewrite = rewrite
         self.path, self._target = path, target
         self._lock = threading.Lock()
         self._connections = []
@@ -66,7 +68,7 @@ class LossyProxy:
                 client.close()
                 continue
             with self._lock:
-                self._connections.append(_Connection(client, server))
+                self._connections.append(_Connection(client, server, self._rewrite))
 
     def close(self):
         self._closed = True
@@ -77,7 +79,8 @@ class LossyProxy:
 
 
 class _Connection:
-    def __init__(self, client, server):
+    def __init__(self, client, server, rewrite):
+        self._rewrite = rewrite
         self.loses_answers = False
         self.passes_answers = threading.Event()
         self.passes_answers.set()
@@ -95,7 +98,7 @@ class _Connection:
                 if is_answer:
                     self.passes_answers.wait()
                 if not (is_answer and self.loses_answers):
-                    to.sendall(data)
+                    to.sendall(data if is_answer else self._rewrite(data))
         except OSError:
             pass
         self.end()

@@ -12,7 +12,7 @@ from support.postgres_server import PgBouncer, PostgresServer, url_of
 class Postgres:
     """Replication is asynchronous, and the daemons' URL lists all three servers."""
     WEIGHTS: ClassVar = {"crash": 4, "restart": 2, "stall": 3, "drop-connections": 2, "promote": 10, "promote-stale": 4,
-                         "switchover": 3}
+                         "switchover": 3, "registrations-age": 3}
     daemon_options: tuple[str, ...] = ()
 
     def __init__(self, _folder, timeline):
@@ -75,6 +75,14 @@ class Postgres:
         self._resume()
         return len(self._primary.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity "
                                      "WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()"))
+
+    def registrations_age(self, choice):
+        """A sweep finds the daemons silent, as it does after an outage of 25 s or of an hour."""
+        self._resume()
+        age = ("25 s", "1 hour")[choice % 2]
+        self._primary.sql("SET LOCAL synchronous_commit = local; UPDATE holdfast.state SET swept_at = '-infinity';"
+                          "UPDATE holdfast.daemons SET seen_at = now() - %s::interval; SELECT holdfast.sweep(0)", age)
+        return f"by {age}"
 
     def promote(self, choice):
         """The primary crashes, and a standby takes over that lacks its last writes."""

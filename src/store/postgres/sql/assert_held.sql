@@ -2,7 +2,7 @@
 
 -- Whether the token may have had a successor in writes that a failover has lost: no daemon has seen this
 -- server yet, or the token is older than a grace period in which its holder has not confirmed it.
-CREATE FUNCTION holdfast.may_be_stale(p_name bytea, p_token bigint) RETURNS boolean LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION holdfast.may_be_stale(p_name bytea, p_token bigint) RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
   IF NOT EXISTS (SELECT FROM holdfast.state WHERE server = holdfast.server_id()) THEN
     IF EXISTS (SELECT FROM holdfast.state s, holdfast.identify() here
@@ -18,7 +18,7 @@ END $$;
 -- Raises an error with SQLSTATE HF001 unless the token owns the key. The key then gets no new owner
 -- until the calling transaction ends: FOR KEY SHARE admits renewals and releases, and excludes the
 -- FOR UPDATE that every new owner needs (holdfast.write_records).
-CREATE FUNCTION holdfast.assert_held(namespace text, key text, token bigint) RETURNS void
+CREATE OR REPLACE FUNCTION holdfast.assert_held(namespace text, key text, token bigint) RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   row_name bytea := convert_to(namespace, 'UTF8') || decode('00', 'hex') || convert_to(key, 'UTF8');
@@ -31,6 +31,12 @@ BEGIN
   END IF;
   SELECT r.revision, r.tokens, r.leases_ms, r.written_at INTO held
   FROM holdfast.records r WHERE r.name = row_name FOR KEY SHARE;
+  -- A rewrite of the table drops the marks by which that lock finds a later owner. pg_class is read with the
+  -- transaction's snapshot, and pg_relation_filenode is not.
+  IF NOT EXISTS (SELECT FROM pg_class WHERE oid = 'holdfast.records'::regclass AND relfilenode = pg_relation_filenode(oid)) THEN
+    RAISE EXCEPTION 'the table of locks was rewritten after this transaction took its snapshot'
+      USING ERRCODE = 'serialization_failure';
+  END IF;
   IF FOUND AND token >= 16 THEN
     lease_ms := held.leases_ms[array_position(
       held.tokens, CASE WHEN token / 16 = held.revision THEN token % 16 + 1 ELSE token END)];
@@ -42,5 +48,9 @@ BEGIN
     token, quote_nullable(key), quote_nullable(namespace) USING ERRCODE = 'HF001';
 END $$;
 
--- A caller can delay a key, so the right is granted role by role.
-REVOKE ALL ON FUNCTION holdfast.assert_held FROM PUBLIC;
+-- The same for WHERE clauses, and for drivers that cannot read void. It runs with the caller's right to assert_held.
+CREATE OR REPLACE FUNCTION holdfast.require_held(namespace text, key text, token bigint) RETURNS boolean LANGUAGE sql AS $$
+  SELECT holdfast.assert_held(namespace, key, token);
+  SELECT true;
+$$;
+GRANT EXECUTE ON FUNCTION holdfast.require_held TO PUBLIC;

@@ -8,20 +8,23 @@
 -- as writing two rows. So the common path has few of them, and avoids PERFORM, which starts a query.
 
 -- Changes with a restart, a failover and a restore, which a pooler hides from its clients.
-CREATE FUNCTION holdfast.server_id() RETURNS text LANGUAGE sql STABLE AS $$
+CREATE OR REPLACE FUNCTION holdfast.server_id() RETURNS text LANGUAGE sql STABLE AS $$
   SELECT extract(epoch FROM pg_postmaster_start_time())::text || '/' || 'holdfast.records'::regclass::oid::text
 $$;
 
-CREATE FUNCTION holdfast.age_ms(p_since timestamptz) RETURNS bigint LANGUAGE sql AS $$
-  SELECT (date_part('epoch', clock_timestamp() - p_since) * 1000)::bigint
+-- It is also called without a fixed search_path, so all types match a built-in function or operator exactly.
+CREATE OR REPLACE FUNCTION holdfast.age_ms(p_since timestamptz) RETURNS bigint LANGUAGE sql AS $$
+  SELECT (date_part('epoch'::text, clock_timestamp() - p_since) * 1000::float8)::bigint
 $$;
 
 -- Applies the settings for batches: once for a direct connection, and for each transaction behind a pooler.
 -- A daemon gives up a connection after 3 s without a response. Lock waits end before that, or each
 -- attempt would leave a waiting backend behind. Statistics of such small tables favour sequential
 -- scans, which dead rows make slow, so the planner is told to use the indexes.
-CREATE FUNCTION holdfast.configure(p_local boolean) RETURNS void LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION holdfast.configure(p_local boolean) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
+  -- Otherwise another role's function in `public` can be a better match than a built-in one.
+  PERFORM pg_catalog.set_config('search_path', 'pg_catalog, pg_temp', p_local);
   PERFORM set_config('lock_timeout', '2s', p_local), set_config('jit', 'off', p_local),
     set_config('plan_cache_mode', 'force_generic_plan', p_local),
     set_config('enable_seqscan', 'off', p_local), set_config('enable_bitmapscan', 'off', p_local),
@@ -29,14 +32,14 @@ BEGIN
 END $$;
 
 -- Begins a transaction with those settings on a connection whose session does not have them.
-CREATE PROCEDURE holdfast.begin_pooled() LANGUAGE plpgsql AS $$
+CREATE OR REPLACE PROCEDURE holdfast.begin_pooled() LANGUAGE plpgsql AS $$
 BEGIN
   COMMIT;
   SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
   PERFORM holdfast.configure(true);
 END $$;
 
-CREATE FUNCTION holdfast.raise_unregistered() RETURNS void LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION holdfast.raise_unregistered() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   -- This SQLSTATE makes the daemon connect and register again.
   RAISE EXCEPTION 'the server has restarted, failed over or been restored, or has dropped this daemon''s registration'
@@ -44,7 +47,7 @@ BEGIN
 END $$;
 
 -- How many standbys a commit waits for.
-CREATE FUNCTION holdfast.synchronous_standbys() RETURNS bigint LANGUAGE plpgsql STABLE AS $$
+CREATE OR REPLACE FUNCTION holdfast.synchronous_standbys() RETURNS bigint LANGUAGE plpgsql STABLE AS $$
 DECLARE
   names text := current_setting('synchronous_standby_names');
 BEGIN
@@ -55,7 +58,7 @@ BEGIN
 END $$;
 
 -- Makes the transaction's commit wait for the disk. Returns whether it also waits for a standby.
-CREATE FUNCTION holdfast.begin_durable(p_required_standbys bigint) RETURNS boolean LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION holdfast.begin_durable(p_required_standbys bigint) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
   standbys bigint := holdfast.synchronous_standbys();
   setting text;
@@ -74,7 +77,7 @@ END $$;
 -- from p_names to p_leases_ms and `results` are those of holdfast.write_records. p_events has the watch
 -- events of each write, or is empty. For each of p_tokens that its holder has confirmed, p_confirmed has the
 -- number of the write. `records` are those of the refused writes, as holdfast.read_records returns them.
-CREATE PROCEDURE holdfast.write_batch(
+CREATE OR REPLACE PROCEDURE holdfast.write_batch(
   p_daemon bigint, p_incarnation bigint, p_acked bigint, p_serial bigint, p_pooled boolean,
   p_required_standbys bigint, p_unix_ms bigint, p_knows_audience boolean,
   p_names bytea[], p_expected bigint[], p_values bytea[], p_keep_ms bigint[], p_new_owner bigint[],
@@ -93,7 +96,7 @@ BEGIN
   UPDATE holdfast.daemons
   SET serial = p_serial, seen_at = now(), synchronous = write_batch.synchronous,
     revision = pg_sequence_last_value('holdfast.revisions') + cardinality(p_names)
-  WHERE id = p_daemon AND serial >= p_acked AND serial < p_serial
+  WHERE id = p_daemon AND joined <> 0 AND serial >= p_acked AND serial < p_serial
     AND revision <= pg_sequence_last_value('holdfast.revisions')
     AND EXISTS (SELECT FROM holdfast.sessions WHERE daemon = p_daemon AND server = holdfast.server_id())
   RETURNING (SELECT s.last_join FROM holdfast.state s WHERE version = 1 AND incarnation = p_incarnation),
@@ -155,7 +158,7 @@ END $$;
 
 -- Publishes events, ends and begins watches, takes up to p_most entries from the daemon's inbox, and
 -- reads the records that they and p_read name. It does not wait for the disk.
-CREATE PROCEDURE holdfast.read_batch(
+CREATE OR REPLACE PROCEDURE holdfast.read_batch(
   p_daemon bigint, p_incarnation bigint, p_acked bigint, p_serial bigint, p_pooled boolean,
   p_published bytea[], p_unwatch bytea[], p_watch bytea[], p_read bytea[], p_most bigint,
   INOUT records bytea[], INOUT audience boolean, INOUT last_join bigint,

@@ -1,14 +1,14 @@
 -- SPDX-License-Identifier: Apache-2.0
 
 -- A row of name, revision, age in ms and value for each of these records that exists.
-CREATE FUNCTION holdfast.read_records(p_names bytea[]) RETURNS bytea[] LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION holdfast.read_records(p_names bytea[]) RETURNS bytea[] LANGUAGE plpgsql AS $$
 BEGIN
   RETURN ARRAY(SELECT ARRAY[name, int8send(revision), int8send(holdfast.age_ms(written_at)), value]
                FROM holdfast.records WHERE name = ANY (p_names) AND revision <> 0);
 END $$;
 
 -- Whether a transaction in holdfast.assert_held has this row. If not, the caller has locked it against them.
-CREATE FUNCTION holdfast.is_pinned(p_name bytea) RETURNS boolean LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION holdfast.is_pinned(p_name bytea) RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
   RETURN NOT EXISTS (SELECT FROM holdfast.records WHERE name = p_name FOR UPDATE SKIP LOCKED);
 END $$;
@@ -18,7 +18,7 @@ END $$;
 -- holdfast.assert_held blocks a new owner. It never waits for such a transaction. It waits for other
 -- daemons, and cannot deadlock with them: the names are sorted, and all rows are created before any is locked.
 -- The owners of write i are in p_tokens and p_leases_ms, from p_first_owner[i] to before p_first_owner[i + 1].
-CREATE FUNCTION holdfast.write_records(
+CREATE OR REPLACE FUNCTION holdfast.write_records(
   p_daemon bigint, p_now timestamptz, p_names bytea[], p_expected bigint[], p_values bytea[], p_keep_ms bigint[],
   p_new_owner bigint[], p_first_owner bigint[], p_tokens bigint[], p_leases_ms bigint[], INOUT results bigint[]
 ) LANGUAGE plpgsql AS $$
@@ -58,7 +58,9 @@ BEGIN
           SELECT FROM holdfast.records WHERE name = p_names[i] AND revision = p_expected[i] FOR NO KEY UPDATE)
           THEN 'conflict'
         WHEN p_new_owner[i] = 0 AND p_values[i] <> '' THEN 'update'
-        WHEN NOT holdfast.is_pinned(p_names[i]) THEN 'replace'
+        -- The transaction has just ended. An update after both row locks would not fail its holder's older
+        -- snapshots, so the daemon repeats a grant.
+        WHEN NOT holdfast.is_pinned(p_names[i]) THEN CASE WHEN p_new_owner[i] = 1 THEN 'conflict' ELSE 'replace' END
         WHEN p_new_owner[i] = 1 THEN 'pinned'
         ELSE 'update' END
       FROM generate_series(1, n) i WHERE results[i] = -1

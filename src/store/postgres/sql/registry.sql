@@ -4,7 +4,7 @@
 -- the reasons for these rules.
 
 -- Where the data is. A server that does not say counts as another one after each restart.
-CREATE FUNCTION holdfast.identify(OUT storage text, OUT timeline bigint) LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION holdfast.identify(OUT storage text, OUT timeline bigint) LANGUAGE plpgsql AS $$
 BEGIN
   storage := concat_ws('/', (pg_control_system()).system_identifier,
     (SELECT oid FROM pg_database WHERE datname = current_database()), 'holdfast.records'::regclass::oid);
@@ -17,7 +17,7 @@ END $$;
 
 -- Moves the revisions past all that a lost history can have used: to 256 for each millisecond since
 -- 2024, and past p_seen and what the daemons have stored if the clock is behind.
-CREATE FUNCTION holdfast.raise_revisions(p_seen bigint) RETURNS void LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION holdfast.raise_revisions(p_seen bigint) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
   seen bigint;
   reached bigint;
@@ -30,17 +30,17 @@ BEGIN
 END $$;
 
 -- As GraceRecordName() in record_service.h.
-CREATE FUNCTION holdfast.grace_name() RETURNS bytea LANGUAGE sql STABLE AS $$
+CREATE OR REPLACE FUNCTION holdfast.grace_name() RETURNS bytea LANGUAGE sql STABLE AS $$
   SELECT '!grace'::bytea || decode('00', 'hex') || 'store'::bytea
 $$;
 
-CREATE FUNCTION holdfast.in_grace() RETURNS boolean LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION holdfast.in_grace() RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
   RETURN EXISTS (SELECT FROM holdfast.records WHERE name = holdfast.grace_name() AND revision <> 0);
 END $$;
 
 -- Writes the record that stops all daemons from granting for the longest lease of any of them.
-CREATE FUNCTION holdfast.begin_grace(p_revision bigint, p_max_lease_ms bigint) RETURNS void
+CREATE OR REPLACE FUNCTION holdfast.begin_grace(p_revision bigint, p_max_lease_ms bigint) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
   length_ms bigint := greatest(p_max_lease_ms, (SELECT max(max_lease_ms) FROM holdfast.daemons),
@@ -57,7 +57,7 @@ END $$;
 -- Registers a daemon's new connection. The arguments from p_incarnation to p_recent are what the daemon
 -- remembers, or 0. `intact` says that the server has all of it. With `must_wait`, the daemon gives the
 -- others time to see it before it grants.
-CREATE PROCEDURE holdfast.register(
+CREATE OR REPLACE PROCEDURE holdfast.register(
   p_daemon bigint, p_serial bigint, p_max_lease_ms bigint, p_required_standbys bigint,
   p_incarnation bigint, p_timeline bigint, p_acked bigint, p_joined bigint, p_last_join bigint,
   p_revision bigint, p_synchronous boolean, p_recent boolean,
@@ -75,6 +75,7 @@ BEGIN
   COMMIT;
   SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
   SET LOCAL lock_timeout = '2s';
+  SET LOCAL search_path = pg_catalog, pg_temp;
   PERFORM holdfast.begin_durable(p_required_standbys);
   SELECT * INTO STRICT s FROM holdfast.state FOR UPDATE;
   -- Waits for a transaction of the daemon's previous connection.
@@ -97,17 +98,18 @@ BEGIN
   IF moved THEN
     s.parent := CASE WHEN s.storage = here.storage AND NOT holdfast.in_grace() THEN s.incarnation END;
     s.parent_last_join := s.last_join;
-    s.awaited := ARRAY(SELECT id FROM holdfast.daemons);
+    s.awaited := ARRAY(SELECT id FROM holdfast.daemons d WHERE d.joined <> 0);
     s.incarnation := nextval('holdfast.revisions');
     -- No grace period on first use, or if the operator promotes only synchronous standbys.
     IF s.storage IS NOT NULL AND (s.parent IS NULL OR p_required_standbys = 0
-        OR EXISTS (SELECT FROM holdfast.daemons WHERE required_standbys = 0)) THEN
+        OR EXISTS (SELECT FROM holdfast.daemons d WHERE d.joined <> 0 AND required_standbys = 0)) THEN
       PERFORM holdfast.begin_grace(s.incarnation, p_max_lease_ms);
     END IF;
   END IF;
 
+  -- A missing row proves nothing: it may have lacked the daemon's last writes when it was removed.
   intact := p_incarnation = 0 OR (
-    coalesce(me.serial >= p_acked, s.last_forgotten >= p_joined) AND (p_incarnation = s.incarnation
+    coalesce(me.serial >= p_acked, false) AND (p_incarnation = s.incarnation
       OR (p_incarnation IS NOT DISTINCT FROM s.parent AND p_synchronous AND p_last_join <= s.parent_last_join)));
   IF intact AND s.parent IS NOT NULL AND p_daemon = ANY (s.awaited) THEN
     s.awaited := array_remove(s.awaited, p_daemon);
@@ -123,9 +125,10 @@ BEGIN
     PERFORM holdfast.begin_grace(s.incarnation, p_max_lease_ms);
   END IF;
 
-  must_wait := me.id IS NULL AND p_required_standbys = 0
-    AND EXISTS (SELECT FROM holdfast.daemons d WHERE d.synchronous);
-  IF me.id IS NULL THEN
+  me.joined := coalesce(me.joined, 0);
+  must_wait := me.joined = 0 AND p_required_standbys = 0
+    AND EXISTS (SELECT FROM holdfast.daemons d WHERE d.joined <> 0 AND d.synchronous);
+  IF me.joined = 0 THEN
     me.joined := nextval('holdfast.revisions');
     s.last_join := me.joined;
   END IF;
@@ -134,7 +137,8 @@ BEGIN
   VALUES (p_daemon, me.joined, p_serial, pg_sequence_last_value('holdfast.revisions'), p_max_lease_ms,
     p_required_standbys, synchronous, now())
   ON CONFLICT (id) DO UPDATE
-  SET serial = p_serial, revision = excluded.revision, synchronous = excluded.synchronous, seen_at = now();
+  SET joined = excluded.joined, serial = p_serial, revision = excluded.revision,
+    synchronous = excluded.synchronous, seen_at = now();
   UPDATE holdfast.state
   SET incarnation = s.incarnation, storage = here.storage, timeline = here.timeline,
     server = holdfast.server_id(), last_join = s.last_join, parent = s.parent,
@@ -144,6 +148,7 @@ BEGIN
   INSERT INTO holdfast.sessions (daemon, server) VALUES (p_daemon, holdfast.server_id())
   ON CONFLICT (daemon) DO UPDATE SET server = excluded.server, listens_until = NULL;
   COMMIT AND CHAIN;
+  SET LOCAL search_path = pg_catalog, pg_temp;
 
   IF s.parent IS NOT NULL AND cardinality(s.awaited) = 0 THEN
     PERFORM holdfast.notify_watchers(p_daemon, ARRAY[holdfast.grace_name()]);
@@ -155,16 +160,18 @@ BEGIN
 END $$;
 
 -- Removes a daemon that stops, unless a pooler has moved it to a server that must still hear from it.
-CREATE PROCEDURE holdfast.leave(p_daemon bigint, p_incarnation bigint, p_acked bigint) LANGUAGE sql AS $$
+CREATE OR REPLACE PROCEDURE holdfast.leave(p_daemon bigint, p_incarnation bigint, p_acked bigint)
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   DELETE FROM holdfast.daemons
   WHERE id = p_daemon AND serial >= p_acked
     AND EXISTS (SELECT FROM holdfast.state WHERE incarnation = p_incarnation AND server = holdfast.server_id());
 $$;
 
--- Removes up to 5,000 expired records and the daemons that have been silent for 20 s, unless another
--- daemon has just done so. Returns true if there may be more.
-CREATE FUNCTION holdfast.sweep(p_unix_ms bigint) RETURNS boolean
-LANGUAGE plpgsql SET lock_timeout = '2s' SET jit = off AS $$
+-- Removes up to 5,000 expired records and the sessions of daemons that have been silent for 20 s, unless another
+-- daemon has just done so. Returns true if there may be more. A silent daemon's serial stays for as long as its locks
+-- can be valid, so that it can return without a grace period.
+CREATE OR REPLACE FUNCTION holdfast.sweep(p_unix_ms bigint) RETURNS boolean
+LANGUAGE plpgsql SET lock_timeout = '2s' SET jit = off SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   earlier timestamptz := least(now(), to_timestamp(p_unix_ms / 1000.0));
   expired bytea[];
@@ -183,14 +190,19 @@ BEGIN
   PERFORM holdfast.notify_watchers(0, expired);
 
   WITH silent AS (
-    DELETE FROM holdfast.daemons
-    WHERE id IN (SELECT id FROM holdfast.daemons WHERE seen_at < now() - interval '20 s' FOR UPDATE SKIP LOCKED)
-    RETURNING joined
+    UPDATE holdfast.daemons d SET joined = 0
+    FROM (SELECT id, joined FROM holdfast.daemons
+          WHERE joined <> 0 AND seen_at < now() - interval '20 s' FOR UPDATE SKIP LOCKED) was
+    WHERE d.id = was.id RETURNING was.joined
   )
   SELECT max(joined) INTO forgotten FROM silent;
-  DELETE FROM holdfast.sessions x WHERE NOT EXISTS (SELECT FROM holdfast.daemons WHERE id = x.daemon);
-  DELETE FROM holdfast.watches x WHERE NOT EXISTS (SELECT FROM holdfast.daemons WHERE id = x.daemon);
-  DELETE FROM holdfast.inbox x WHERE NOT EXISTS (SELECT FROM holdfast.daemons WHERE id = x.daemon);
+  -- After a long outage all daemons look silent, and a grace period may be waiting for them.
+  DELETE FROM holdfast.daemons WHERE NOT holdfast.in_grace() AND id IN (
+    SELECT id FROM holdfast.daemons
+    WHERE joined = 0 AND seen_at < now() - interval '30 s' - max_lease_ms * interval '1 ms' FOR UPDATE SKIP LOCKED);
+  DELETE FROM holdfast.sessions x WHERE NOT EXISTS (SELECT FROM holdfast.daemons WHERE id = x.daemon AND joined <> 0);
+  DELETE FROM holdfast.watches x WHERE NOT EXISTS (SELECT FROM holdfast.sessions WHERE daemon = x.daemon);
+  DELETE FROM holdfast.inbox x WHERE NOT EXISTS (SELECT FROM holdfast.sessions WHERE daemon = x.daemon);
   DELETE FROM holdfast.confirmed WHERE NOT holdfast.in_grace();
   UPDATE holdfast.state
   SET last_forgotten = greatest(last_forgotten, forgotten),

@@ -25,7 +25,7 @@ CREATE TABLE holdfast.state (
   timeline bigint,
   server text,                               -- see holdfast.server_id
   last_join bigint NOT NULL DEFAULT 0,       -- the revision at which the newest daemon registered
-  last_forgotten bigint NOT NULL DEFAULT 0,  -- the same for the newest one that was removed
+  last_forgotten bigint NOT NULL DEFAULT 0,  -- the same for the newest one that fell silent
   -- Set after a promotion that may still turn out to have lost nothing:
   parent bigint,                             -- the incarnation before it
   parent_last_join bigint,                   -- last_join, as the standby had it
@@ -38,7 +38,7 @@ INSERT INTO holdfast.state (version) VALUES (1);
 -- its writes are all here, and a statement from an abandoned connection is refused.
 CREATE TABLE holdfast.daemons (
   id bigint PRIMARY KEY,
-  joined bigint NOT NULL,
+  joined bigint NOT NULL,             -- 0: it fell silent, and has to join again
   serial bigint NOT NULL,
   revision bigint NOT NULL,           -- that the sequence had reached; a restore can set it back
   max_lease_ms bigint NOT NULL,
@@ -76,7 +76,7 @@ CREATE UNLOGGED TABLE holdfast.watches (
 CREATE SEQUENCE holdfast.inbox_ids;
 CREATE UNLOGGED TABLE holdfast.inbox (
   daemon bigint,
-  id bigint DEFAULT nextval('holdfast.inbox_ids'),
+  id bigint DEFAULT pg_catalog.nextval('holdfast.inbox_ids'),
   name bytea,
   events bytea,
   revision bigint,
