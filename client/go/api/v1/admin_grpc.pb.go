@@ -59,7 +59,7 @@ type AdminServiceClient interface {
 	// the end of its lease. When all holds have ended, the daemon ends the stream with ABORTED and
 	// ERROR_REASON_SESSION_CLOSED. The call is idempotent.
 	//
-	// For a session with a reconnect grace, the response waits until the store has recorded the
+	// For a session that can be resumed, the response waits until the store has recorded the
 	// losses, so that no other daemon lets the session keep a hold.
 	// Errors: INVALID_ARGUMENT, NOT_FOUND (SESSION_NOT_FOUND), UNAVAILABLE if recording takes over 2
 	// s. The session is then closed at this daemon, which keeps trying to record it.
@@ -195,7 +195,7 @@ type AdminServiceServer interface {
 	// the end of its lease. When all holds have ended, the daemon ends the stream with ABORTED and
 	// ERROR_REASON_SESSION_CLOSED. The call is idempotent.
 	//
-	// For a session with a reconnect grace, the response waits until the store has recorded the
+	// For a session that can be resumed, the response waits until the store has recorded the
 	// losses, so that no other daemon lets the session keep a hold.
 	// Errors: INVALID_ARGUMENT, NOT_FOUND (SESSION_NOT_FOUND), UNAVAILABLE if recording takes over 2
 	// s. The session is then closed at this daemon, which keeps trying to record it.

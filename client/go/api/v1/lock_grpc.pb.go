@@ -73,10 +73,7 @@ type LockServiceClient interface {
 	// Errors: FAILED_PRECONDITION (NOT_OWNER, LEASE_EXPIRED, COMMAND_FORGOTTEN), UNAVAILABLE. After
 	// UNAVAILABLE the release may or may not have happened; retry with the same command_id.
 	Release(ctx context.Context, in *ReleaseRequest, opts ...grpc.CallOption) (*ReleaseResponse, error)
-	// A session: see session.proto. Its locks are released at once when the client half-closes the
-	// stream, and after the ttl when the client stops sending pings. A cancelled stream or a closed
-	// connection releases them at once too, unless the session has a `reconnect_grace` or the daemon
-	// runs with --behind-proxy.
+	// A session, whose locks the daemon renews. session.proto says when they are released.
 	Session(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SessionRequest, SessionResponse], error)
 	// Returns a key's holders and waiters.
 	Inspect(ctx context.Context, in *InspectRequest, opts ...grpc.CallOption) (*InspectResponse, error)
@@ -253,10 +250,7 @@ type LockServiceServer interface {
 	// Errors: FAILED_PRECONDITION (NOT_OWNER, LEASE_EXPIRED, COMMAND_FORGOTTEN), UNAVAILABLE. After
 	// UNAVAILABLE the release may or may not have happened; retry with the same command_id.
 	Release(context.Context, *ReleaseRequest) (*ReleaseResponse, error)
-	// A session: see session.proto. Its locks are released at once when the client half-closes the
-	// stream, and after the ttl when the client stops sending pings. A cancelled stream or a closed
-	// connection releases them at once too, unless the session has a `reconnect_grace` or the daemon
-	// runs with --behind-proxy.
+	// A session, whose locks the daemon renews. session.proto says when they are released.
 	Session(grpc.BidiStreamingServer[SessionRequest, SessionResponse]) error
 	// Returns a key's holders and waiters.
 	Inspect(context.Context, *InspectRequest) (*InspectResponse, error)

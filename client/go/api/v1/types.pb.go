@@ -336,6 +336,8 @@ const (
 	LossReason_LOSS_REASON_SESSION_CLOSED LossReason = 7
 	// The daemon shut down and reached its drain limit.
 	LossReason_LOSS_REASON_DRAINED LossReason = 8
+	// The session was resumed at a daemon that is configured with another store.
+	LossReason_LOSS_REASON_OTHER_STORE LossReason = 9
 )
 
 // Enum value maps for LossReason.
@@ -350,6 +352,7 @@ var (
 		6: "LOSS_REASON_FEED_MISSED",
 		7: "LOSS_REASON_SESSION_CLOSED",
 		8: "LOSS_REASON_DRAINED",
+		9: "LOSS_REASON_OTHER_STORE",
 	}
 	LossReason_value = map[string]int32{
 		"LOSS_REASON_UNSPECIFIED":    0,
@@ -361,6 +364,7 @@ var (
 		"LOSS_REASON_FEED_MISSED":    6,
 		"LOSS_REASON_SESSION_CLOSED": 7,
 		"LOSS_REASON_DRAINED":        8,
+		"LOSS_REASON_OTHER_STORE":    9,
 	}
 )
 
@@ -1286,7 +1290,7 @@ const file_holdfast_v1_types_proto_rawDesc = "" +
 	"\x1fNOT_ACQUIRED_REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18NOT_ACQUIRED_REASON_BUSY\x10\x01\x12$\n" +
 	" NOT_ACQUIRED_REASON_WAIT_EXPIRED\x10\x02\x12 \n" +
-	"\x1cNOT_ACQUIRED_REASON_DEADLOCK\x10\x03*\x8b\x02\n" +
+	"\x1cNOT_ACQUIRED_REASON_DEADLOCK\x10\x03*\xa8\x02\n" +
 	"\n" +
 	"LossReason\x12\x1b\n" +
 	"\x17LOSS_REASON_UNSPECIFIED\x10\x00\x12\x1d\n" +
@@ -1297,7 +1301,8 @@ const file_holdfast_v1_types_proto_rawDesc = "" +
 	"\x16LOSS_REASON_TAKEN_OVER\x10\x05\x12\x1b\n" +
 	"\x17LOSS_REASON_FEED_MISSED\x10\x06\x12\x1e\n" +
 	"\x1aLOSS_REASON_SESSION_CLOSED\x10\a\x12\x17\n" +
-	"\x13LOSS_REASON_DRAINED\x10\b*\xf4\x06\n" +
+	"\x13LOSS_REASON_DRAINED\x10\b\x12\x1b\n" +
+	"\x17LOSS_REASON_OTHER_STORE\x10\t*\xf4\x06\n" +
 	"\vErrorReason\x12\x1c\n" +
 	"\x18ERROR_REASON_UNSPECIFIED\x10\x00\x12\x1e\n" +
 	"\x1aERROR_REASON_INVALID_FIELD\x10\x01\x12\x1a\n" +
