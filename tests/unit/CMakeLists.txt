@@ -24,6 +24,9 @@ holdfast_test_properties(layout LABEL unit TIMEOUT 60)
 add_test(NAME version COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q -p no:cacheprovider ${CMAKE_CURRENT_SOURCE_DIR}/version_test.py)
 holdfast_test_properties(version LABEL unit TIMEOUT 60)
 
+add_test(NAME stubs COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q -p no:cacheprovider ${CMAKE_CURRENT_SOURCE_DIR}/stubs_test.py)
+holdfast_test_properties(stubs LABEL unit TIMEOUT 60)
+
 add_test(NAME words COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/words_test.py)
 holdfast_test_properties(words LABEL unit TIMEOUT 60)
 
