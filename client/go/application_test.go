@@ -188,9 +188,9 @@ func TestAHoldersOwnerSkipsTheQueueOfAHotKey(t *testing.T) {
 	defer waiters.Wait()
 	defer client.Close()
 	eventually(t, "the queue is full", func() bool {
-		client.lane(0).admission.mu.Lock()
-		defer client.lane(0).admission.mu.Unlock()
-		q := client.lane(0).admission.keys[t.Name()]
+		client.lane(&request{}).admission.mu.Lock()
+		defer client.lane(&request{}).admission.mu.Unlock()
+		q := client.lane(&request{}).admission.keys[t.Name()]
 		return q != nil && q.tickets == 2*maxWaitersPerKey && len(q.waiters) == maxWaitersPerKey
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -304,7 +304,7 @@ func TestADeposedLeaderIsNotAnnouncedAgain(t *testing.T) {
 		terms = append(terms, l.Token)
 		return true
 	}}
-	conn, err := client.dialer.dial(client.config.Addresses[0])
+	conn, err := client.dialer.dial(nil)
 	expect(t, err, nil)
 	defer conn.Close()
 	service := pb.NewLockServiceClient(conn)

@@ -216,6 +216,10 @@ func (t *callTable) all() []*call {
 	return slices.AppendSeq(slices.Clone(t.queued), maps.Values(t.inFlight))
 }
 
+func (t *callTable) releases() []*call {
+	return slices.DeleteFunc(t.all(), func(c *call) bool { return c.kind != releaseCall })
+}
+
 func (t *callTable) expire(now time.Duration, resuming bool) {
 	for _, c := range t.all() {
 		if now > c.begun+c.wait+responseTimeout {

@@ -144,8 +144,12 @@ func (s *session) acknowledgeLocked(h *hold, now time.Duration) {
 func (s *session) expireLocked(now time.Duration) {
 	var expired []*hold
 	for _, h := range s.holds.byID {
-		if now >= h.validity.Until() {
-			s.holds.check(h, now)
+		s.holds.check(h, now)
+		end := h.validity.Until()
+		if s.terms.outlastsStalls() && !h.expired {
+			end = h.validity.MaxHoldEnd() // the daemon keeps the key for work that may still run
+		}
+		if now >= end {
 			h.expired = true
 			expired = append(expired, h)
 		}
@@ -210,22 +214,44 @@ func (s *session) close() (releases []*call, lingers bool) {
 	return releases, s.blocks > 0
 }
 
-// endIfDoneLocked ends a retired session that has nothing left to do.
+// endIfDoneLocked ends a retired or disconnected session that has nothing left to do.
 func (s *session) endIfDoneLocked(now time.Duration) {
 	switch {
-	case !s.retired || s.ctx.Err() != nil:
+	case s.ctx.Err() != nil || s.closeBy != 0:
+	case s.opened != nil && !s.online && s.idle():
+		s.endLocked(errNoDaemon)
+	case !s.retired:
 	case s.blocks > 0:
 		s.closingSince = now
 	case s.closed:
 		if s.mayCloseLocked(now - s.closingSince) {
-			s.endLocked(ErrClosed)
+			s.finishClosingLocked(now)
 		}
-	case s.calls.empty() && s.holds.unexpired() == 0:
+	case s.idle():
 		s.endLocked(errDraining)
 	}
 }
 
-// mayCloseLocked reports whether half-closing the stream would release everything, or time is up.
+// finishClosingLocked keeps the holds until the daemon confirms, so that a resume can repeat `close`.
+func (s *session) finishClosingLocked(now time.Duration) {
+	if !s.serving() {
+		s.endLocked(ErrClosed)
+		return
+	}
+	s.closeBy = now + closeTimeout
+	s.calls.ready.notify()
+}
+
+// confirmClose notes that the stream ended with the status OK.
+func (s *session) confirmClose() {
+	s.enter()
+	defer s.mu.Unlock()
+	if s.closeBy != 0 {
+		s.endLocked(ErrClosed)
+	}
+}
+
+// mayCloseLocked reports whether `close` would release everything, or time is up.
 func (s *session) mayCloseLocked(elapsed time.Duration) bool {
 	if s.calls.flushing() {
 		return false // each is given up after the response timeout
@@ -235,5 +261,7 @@ func (s *session) mayCloseLocked(elapsed time.Duration) bool {
 	if s.serving() {
 		return !pending && !s.unconfirmed || elapsed > max(responseTimeout, s.config.ConnectTimeout)
 	}
+	// An unanswered acquire may have been granted.
+	pending = pending || !s.calls.empty() && elapsed < closeTimeout
 	return !pending && s.holds.unexpired() == 0 || elapsed > s.config.ConnectTimeout
 }

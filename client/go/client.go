@@ -17,6 +17,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"os"
 	"slices"
@@ -39,27 +40,37 @@ type Client struct {
 	sessionless sync.WaitGroup // acquires, and the undoing of abandoned ones
 
 	mu       sync.Mutex
-	lanes    map[time.Duration]*lane    // by reconnect grace
+	lanes    map[laneKey]*lane
 	sessions map[*session]chan struct{} // all that run; the channel is closed with the connection
 }
 
-// lane serves the acquires that have the same reconnect grace.
+// laneKey says what a broken connection does to a lock.
+type laneKey struct {
+	grace               time.Duration
+	releaseOnDisconnect bool
+}
+
+// lane serves the acquires that have the same laneKey.
 type lane struct {
 	config    Config
 	admission *admission
 	session   *session // takes new acquires; guarded by the client's mutex
 }
 
-func (c *Client) lane(grace time.Duration) *lane {
-	grace = max(grace, c.config.ReconnectGrace)
+func (c *Client) lane(r *request) *lane {
+	grace := max(r.grace, c.config.ReconnectGrace)
+	key := laneKey{grace, grace == 0 && (r.releaseOnDisconnect || c.config.ReleaseOnDisconnect)}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	l := c.lanes[grace]
+	l := c.lanes[key]
 	if l == nil {
 		l = &lane{config: c.config}
-		l.config.ReconnectGrace = grace
+		l.config.ReconnectGrace, l.config.ReleaseOnDisconnect = grace, key.releaseOnDisconnect
+		if grace > 0 {
+			l.config.TTL = c.config.finiteTTL()
+		}
 		l.admission = newAdmission(inFlightLimit(l.config) - maxBatch)
-		c.lanes[grace] = l
+		c.lanes[key] = l
 	}
 	return l
 }
@@ -79,15 +90,18 @@ func newClient(config Config, getenv func(string) string) (*Client, error) {
 	c := &Client{
 		config: config, dialer: d, log: newWarnings(config.Logger),
 		unary: &unaryCalls{dialer: d}, releases: &backgroundReleases{byKey: map[string][]pendingRelease{}},
-		lanes: map[time.Duration]*lane{}, sessions: map[*session]chan struct{}{},
+		lanes: map[laneKey]*lane{}, sessions: map[*session]chan struct{}{},
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c, nil
 }
 
+// Logger returns [Config.Logger] or its default, for integrations that have no caller to report to.
+func (c *Client) Logger() *slog.Logger { return c.config.Logger }
+
 // Close fails waiting and later calls, and reports every lock as lost. It releases the locks, except
 // those of running [Client.WithLock] calls: each stays locked until its function returns, which Close
-// does not wait for. If the daemon is restarting, Close waits for it for up to the connect timeout.
+// does not wait for. If the connection is broken, Close waits for a daemon for up to the connect timeout.
 // It then waits for background releases, and leaves sessionless locks held.
 func (c *Client) Close() error {
 	c.mu.Lock()
@@ -178,7 +192,7 @@ func (c *Client) acquire(ctx context.Context, keys []string, options []Option) (
 	if err := resolveNesting(ctx, c, r); err != nil {
 		return nil, err
 	}
-	r.lane = c.lane(r.grace)
+	r.lane = c.lane(r)
 	start := time.Now()
 	if r.wait == 0 {
 		return c.retry(ctx, r, 0, start)

@@ -14,6 +14,13 @@ import (
 	"time"
 )
 
+// NoTTL as [Config.TTL] asks for a session that needs no heartbeats, which is the protocol's TTL 0.
+// On a direct connection, a stalled process then keeps its keys until it releases them, ends, or
+// reaches their max hold. It excludes [Config.ReconnectGrace].
+const NoTTL time.Duration = -1
+
+const defaultTTL = 10 * time.Second
+
 // Config configures a [Client]. An empty field takes the environment variable or default shown.
 type Config struct {
 	// Addresses lists daemons on one store as HOST:PORT or unix:///path. They are tried in order.
@@ -24,10 +31,14 @@ type Config struct {
 	// Name appears in `holdfast sessions`. The default is the program's name.
 	Name string
 
-	// TTL is how long the daemon keeps the locks of a silent client. The default is 10 s.
+	// TTL is how long the daemon keeps the locks of a silent client, or [NoTTL]. The default is 10 s.
 	TTL time.Duration
-	// ReconnectGrace lets locks survive a broken connection or a daemon crash. In exchange, they stay
-	// held for this long if the process is killed. It is off by default. A planned restart needs none.
+	// ReleaseOnDisconnect ends the locks with their connection, so that the keys of a killed remote
+	// client do not wait for its TTL. A broken connection or a daemon crash then loses the locks, and
+	// the next holder can start before this one has stopped. It excludes ReconnectGrace.
+	ReleaseOnDisconnect bool
+	// ReconnectGrace lets locks outlast a broken connection for this long, if that is more than the TTL.
+	// They also stay held for this long if the process is killed, even on a direct connection.
 	ReconnectGrace time.Duration
 	// ConnectTimeout is how long to try to reach a daemon. Once the client has connected, an acquire
 	// keeps trying for its whole wait if that is longer. The default is 5 s.
@@ -65,7 +76,7 @@ func (c Config) resolve(getenv func(string) string) (Config, error) {
 	}
 	c.Namespace = cmp.Or(c.Namespace, getenv("HOLDFAST_NAMESPACE"))
 	c.Name = cmp.Or(c.Name, fmt.Sprintf("%.30s (Go)", strings.ToValidUTF8(filepath.Base(os.Args[0]), "?")))
-	c.TTL = cmp.Or(c.TTL, 10*time.Second)
+	c.TTL = cmp.Or(c.TTL, defaultTTL)
 	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, 5*time.Second)
 	c.TLSCA = cmp.Or(c.TLSCA, getenv("HOLDFAST_TLS_CA"))
 	c.TLSCert = cmp.Or(c.TLSCert, getenv("HOLDFAST_TLS_CERT"))
@@ -75,11 +86,22 @@ func (c Config) resolve(getenv func(string) string) (Config, error) {
 	if c.Token == "" && c.TokenFile == "" {
 		c.Token, c.TokenFile = getenv("HOLDFAST_AUTH_TOKEN"), getenv("HOLDFAST_AUTH_TOKEN_FILE")
 	}
-	if min(c.TTL, c.ReconnectGrace, c.ConnectTimeout) < 0 {
+	if min(c.finiteTTL(), c.ReconnectGrace, c.ConnectTimeout) < 0 {
 		return c, fmt.Errorf("%w: TTL, ReconnectGrace and ConnectTimeout must not be negative", ErrInvalidArgument)
 	}
-	return c, cmp.Or(checkSessionTime("TTL", c.TTL), checkSessionTime("ReconnectGrace", c.ReconnectGrace),
+	if c.ReconnectGrace > 0 && (c.ReleaseOnDisconnect || c.TTL == NoTTL) {
+		return c, fmt.Errorf("%w: ReconnectGrace excludes ReleaseOnDisconnect and NoTTL", ErrInvalidArgument)
+	}
+	return c, cmp.Or(checkSessionTime("TTL", c.finiteTTL()), checkSessionTime("ReconnectGrace", c.ReconnectGrace),
 		checkText("namespace", c.Namespace, 64), checkText("name", c.Name, 128))
+}
+
+// finiteTTL returns the TTL, or the default in place of NoTTL.
+func (c Config) finiteTTL() time.Duration {
+	if c.TTL == NoTTL {
+		return defaultTTL
+	}
+	return c.TTL
 }
 
 func checkSessionTime(field string, d time.Duration) error {

@@ -18,10 +18,13 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"holdfast.example/holdfast/internal/socket"
 )
 
 const (
@@ -30,16 +33,41 @@ const (
 	windowBytes = 1 << 20
 )
 
+// connection is a gRPC channel to one of the configured addresses.
+type connection struct {
+	*grpc.ClientConn
+	address string
+	turn    uint64
+	socket  atomic.Pointer[socket.Conn] // the latest; nil until it has connected
+}
+
+// connect returns the connection's state once it is ready or has failed, or after the timeout.
+func (c *connection) connect(ctx context.Context, timeout time.Duration) connectivity.State {
+	state := c.GetState()
+	if state == connectivity.Ready {
+		return state
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for ; state == connectivity.Idle || state == connectivity.Connecting; state = c.GetState() {
+		if c.Connect(); !c.WaitForStateChange(ctx, state) {
+			return c.GetState()
+		}
+	}
+	return state
+}
+
 // dialer connects to the configured daemons, staying with one until it fails.
 type dialer struct {
 	config    Config
 	token     bearerToken
+	sockets   *socket.Dialer
 	failures  atomic.Uint64 // selects the address
 	connected atomic.Bool   // whether any daemon has ever responded
 }
 
 func newDialer(config Config) (*dialer, error) {
-	d := &dialer{config: config, token: bearerToken{config.Token, config.TokenFile}}
+	d := &dialer{config: config, token: bearerToken{config.Token, config.TokenFile}, sockets: socket.NewDialer()}
 	for _, address := range config.Addresses {
 		if _, err := d.transport(address); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrInvalidArgument, err)
@@ -55,31 +83,33 @@ func newDialer(config Config) (*dialer, error) {
 
 // with runs use on a new connection, so that a load balancer can pick another daemon each time.
 func (d *dialer) with(use func(*grpc.ClientConn) error) error {
-	turn := d.failures.Load()
-	address := d.address(turn)
-	conn, err := d.dial(address)
+	conn, err := d.dial(nil)
 	if err != nil {
-		// The settings were valid at first: the files may be in the middle of a rotation.
-		err = fmt.Errorf("%w: %w", ErrUnavailable, err)
-	} else {
-		defer conn.Close()
-		err = use(conn)
+		return err
 	}
-	if err == nil {
-		return nil
+	defer conn.Close()
+	if err := use(conn.ClientConn); err != nil {
+		d.avoid(conn)
+		return fmt.Errorf("%w (daemon %s)", err, conn.address)
 	}
-	d.failures.CompareAndSwap(turn, turn+1)
-	return fmt.Errorf("%w (daemon %s)", err, address)
+	return nil
 }
 
-func (d *dialer) address(turn uint64) string {
-	return d.config.Addresses[turn%uint64(len(d.config.Addresses))]
+// avoid moves on to the next address, unless the failure of another connection already has.
+func (d *dialer) avoid(conn *connection) {
+	if s := conn.socket.Load(); s != nil {
+		d.sockets.Avoid(s)
+	}
+	d.failures.CompareAndSwap(conn.turn, conn.turn+1)
 }
+
+// round returns how many attempts it takes to try every IP address of every name.
+func (d *dialer) round() int { return len(d.config.Addresses) * d.sockets.MaxPeers() }
 
 // attemptTimeout leaves time for the other addresses if one is silent.
 func (d *dialer) attemptTimeout() time.Duration {
 	total := d.config.ConnectTimeout
-	return max(total/time.Duration(len(d.config.Addresses)), min(total, time.Second))
+	return max(total/time.Duration(d.round()), min(total, time.Second))
 }
 
 // explain adds advice to the error of a client that has never reached a daemon.
@@ -99,13 +129,39 @@ func (d *dialer) retryPeriod(wait time.Duration) time.Duration {
 	return d.config.ConnectTimeout
 }
 
-func (d *dialer) dial(address string) (*grpc.ClientConn, error) {
+// dial returns a connection that connects on first use: to where like went, or if that is nil, to the
+// current address.
+func (d *dialer) dial(like *connection) (_ *connection, err error) {
+	conn := &connection{turn: d.failures.Load()}
+	var preferred *socket.Conn
+	if like != nil {
+		conn.turn, preferred = like.turn, like.socket.Load()
+	}
+	conn.address = d.config.Addresses[conn.turn%uint64(len(d.config.Addresses))]
+	conn.ClientConn, err = d.channel(conn.address, func(ctx context.Context, target string) (net.Conn, error) {
+		s, err := d.sockets.Dial(ctx, target, preferred)
+		if err != nil {
+			return nil, err
+		}
+		conn.socket.Store(s)
+		return s, nil
+	})
+	if err != nil {
+		d.avoid(conn)
+		// The settings were valid at first: the files may be in the middle of a rotation.
+		return nil, fmt.Errorf("%w: %w (daemon %s)", ErrUnavailable, err, conn.address)
+	}
+	return conn, nil
+}
+
+func (d *dialer) channel(address string, connect func(context.Context, string) (net.Conn, error)) (*grpc.ClientConn, error) {
 	transport, err := d.transport(address)
 	if err != nil {
 		return nil, err
 	}
 	options := []grpc.DialOption{
 		grpc.WithTransportCredentials(transport),
+		grpc.WithContextDialer(connect),
 		grpc.WithNoProxy(),
 		grpc.WithDisableRetry(),
 		grpc.WithStaticStreamWindowSize(windowBytes),
@@ -181,6 +237,9 @@ func (t bearerToken) read() (string, error) {
 		token = string(content)
 	}
 	token = strings.TrimSpace(token)
+	if token == "" && t.file != "" {
+		return "", fmt.Errorf("token file: %s is empty", t.file)
+	}
 	if !isPrintableWord(token) {
 		return "", errors.New("the bearer token must be one word of printable ASCII")
 	}
@@ -190,7 +249,8 @@ func (t bearerToken) read() (string, error) {
 func (t bearerToken) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
 	token, err := t.read()
 	if err != nil {
-		return nil, status.Error(codes.Unauthenticated, err.Error())
+		// The file was valid at first, and may be in the middle of a rotation.
+		return nil, status.Error(codes.Unavailable, err.Error())
 	}
 	return map[string]string{"authorization": "Bearer " + token}, nil
 }

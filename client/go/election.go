@@ -62,7 +62,7 @@ func (c *Client) Observe(ctx context.Context, election string) iter.Seq2[Leader,
 			if o.stopped {
 				return
 			}
-			timedOut := attempt+1 >= len(c.config.Addresses) && time.Since(start) > c.dialer.retryPeriod(forever)
+			timedOut := attempt+1 >= c.dialer.round() && time.Since(start) > c.dialer.retryPeriod(forever)
 			if !errors.Is(err, ErrUnavailable) || timedOut || !backoff(ctx, attempt, forever) {
 				yield(Leader{}, causeOr(ctx, c.dialer.explain(err)))
 				return
@@ -102,7 +102,7 @@ func (o *observer) watch(ctx context.Context, service pb.LockServiceClient) erro
 			if gap := o.apply(response); gap {
 				err = o.inspect(ctx, service)
 			}
-		case <-time.After(o.dialer.config.TTL):
+		case <-time.After(o.dialer.config.finiteTTL()):
 			err = o.inspect(ctx, service) // tells a quiet election from a dead connection
 		case <-ctx.Done():
 			err = context.Cause(ctx)

@@ -92,6 +92,19 @@ func (e *Error) endsSession() bool {
 	return false
 }
 
+// allowsResume reports whether a session outlives a stream that ended so, after or before its `opened`.
+func (e *Error) allowsResume(opened bool) bool {
+	switch e.Reason {
+	case pb.ErrorReason_ERROR_REASON_UNSPECIFIED, // proxies end streams with many statuses
+		pb.ErrorReason_ERROR_REASON_SLOW_READER, pb.ErrorReason_ERROR_REASON_LIMIT_REACHED:
+		return true
+	}
+	if e.endsSession() || errors.Is(e, ErrInvalidArgument) {
+		return false
+	}
+	return !opened || errors.Is(e, ErrUnavailable) || errors.Is(e, ErrUnauthenticated)
+}
+
 func (e *Error) holdIsGone() bool {
 	return e.Reason == pb.ErrorReason_ERROR_REASON_LEASE_EXPIRED || e.Reason == pb.ErrorReason_ERROR_REASON_NOT_OWNER
 }
@@ -164,6 +177,7 @@ const (
 	LossFeedMissed    LossReason = "FEED_MISSED"
 	LossSessionClosed LossReason = "SESSION_CLOSED"
 	LossDrained       LossReason = "DRAINED"
+	LossOtherStore    LossReason = "OTHER_STORE"
 )
 
 func lossReason(reason pb.LossReason) LossReason {
@@ -182,6 +196,9 @@ func (e *LostError) Error() string {
 	text := fmt.Sprintf("%v: %q: %s", ErrLost, e.Key, e.Reason)
 	if e.Reason == LossMaxHold {
 		return text + " (it reached its max hold, 3 minutes by default; see WithMaxHold)"
+	}
+	if e.Reason == LossOtherStore {
+		return text + " (the session resumed at a daemon on another store; all of a client's daemons must share one store)"
 	}
 	if e.detail != "" {
 		return text + " (" + e.detail + ")"

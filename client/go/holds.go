@@ -26,6 +26,10 @@ type hold struct {
 	used      bool // the application has received it
 	borrowed  bool // its owner is that of an enclosing lock
 	expired   bool // it is past its validity, and in no resume
+
+	note       string
+	minHoldEnd time.Duration
+	warnAt     time.Duration // that the default max hold is near; zero for never
 }
 
 // claim is one successful acquire of its holds, shared by reentered handles.
@@ -65,7 +69,7 @@ type holdTable struct {
 	log     *warnings
 }
 
-func (t *holdTable) grant(c *call, grants []*pb.Grant, defaultLease *durationpb.Duration, now time.Duration) *claim {
+func (t *holdTable) grant(c *call, grants []*pb.Grant, opened *pb.SessionOpened, now time.Duration) *claim {
 	granted := &claim{request: c.request}
 	for _, g := range grants {
 		h := t.byID[g.GetHoldId()]
@@ -74,17 +78,21 @@ func (t *holdTable) grant(c *call, grants []*pb.Grant, defaultLease *durationpb.
 				Namespace: g.GetNamespace(), Key: g.GetKey(), Owner: g.GetOwner(), HoldId: g.GetHoldId(),
 				Mode: g.GetMode(), Limit: c.request.limit,
 			}}
-			h.borrowed = c.loan.lender != nil
+			h.borrowed, h.note = c.loan.lender != nil, c.request.note
+			if !isReentry(g) {
+				h.warnAt = t.log.granted(c.request, opened.GetDefaultMaxHold().AsDuration(), h.validity.MaxHoldEnd())
+			}
 			t.byID[g.GetHoldId()], t.byOwner[h.ownerKey()] = h, h
 		} else if h.loss == nil {
 			h.validity.Regrant(c.sent, now, g)
 		}
-		if lease := cmp.Or(c.request.lease, defaultLease); lease.AsDuration() > h.known.Lease.AsDuration() {
+		if lease := cmp.Or(c.request.lease, opened.GetLease()); lease.AsDuration() > h.known.Lease.AsDuration() {
 			h.known.Lease = lease
 		}
 		if h.known.Feed.AsDuration() == 0 {
 			h.known.Feed = c.request.feed
 		}
+		h.minHoldEnd = max(h.minHoldEnd, now+c.request.minHold.AsDuration())
 		h.grants++
 		granted.add(h)
 	}
@@ -147,6 +155,14 @@ func (t *holdTable) check(h *hold, now time.Duration) {
 	}
 }
 
+func (t *holdTable) warnOfMaxHold(now time.Duration) {
+	for _, h := range t.byID {
+		if h.warnAt != 0 && now >= h.warnAt && h.loss == nil && len(h.claims) > 0 {
+			t.log.nearMaxHold(h.known.Key)
+		}
+	}
+}
+
 // limits returns the next expiry and the shortest lease of the live holds.
 func (t *holdTable) limits() (next, shortestLease time.Duration) {
 	next, shortestLease = validity.Never, validity.Never
@@ -168,14 +184,35 @@ func (t *holdTable) unexpired() (count int) {
 }
 
 // known lists the unexpired holds for a resume. It includes lost ones, under which work may still run.
-func (t *holdTable) known() []*pb.KnownHold {
+func (t *holdTable) known(releases []*call, now time.Duration) []*pb.KnownHold {
+	unanswered := map[*hold]int{}
+	for _, c := range releases {
+		unanswered[c.hold]++
+	}
 	known := make([]*pb.KnownHold, 0, len(t.byID))
 	for _, h := range t.byID {
 		if !h.expired {
-			known = append(known, proto.CloneOf(h.known))
+			k := proto.CloneOf(h.known)
+			k.Count, k.Valid = uint32(h.grants+unanswered[h]), h.validGrant(now)
+			known = append(known, k)
 		}
 	}
 	return known
+}
+
+// validGrant returns what a daemon needs to reclaim the hold, or nil if it must not.
+func (h *hold) validGrant(now time.Duration) *pb.ValidGrant {
+	if h.grants == 0 || h.loss != nil || now >= h.validity.Until() {
+		return nil
+	}
+	valid := &pb.ValidGrant{FencingToken: h.token, Note: h.note}
+	if end := h.validity.MaxHoldEnd(); end != validity.Never {
+		valid.MaxHoldRemaining = durationpb.New(end - now)
+	}
+	if h.minHoldEnd > now {
+		valid.MinHoldRemaining = durationpb.New(h.minHoldEnd - now)
+	}
+	return valid
 }
 
 func (t *holdTable) resumed(sent, now time.Duration, opened *pb.SessionOpened) {

@@ -57,8 +57,11 @@ func WithMinHold(d time.Duration) Option { return func(r *request) { r.minHold =
 func WithHeartbeat(d time.Duration) Option { return func(r *request) { r.feed = durationpb.New(d) } }
 
 // WithReconnectGrace gives this lock a longer reconnect grace than that of the client's [Config].
-// Each value uses one more session.
-func WithReconnectGrace(d time.Duration) Option { return func(r *request) { r.grace = d } }
+// If both are 0, the lock ends with its connection, as with [Config.ReleaseOnDisconnect]. A grace
+// overrides that field, and replaces [NoTTL] with the default TTL. Each value uses one more session.
+func WithReconnectGrace(d time.Duration) Option {
+	return func(r *request) { r.grace, r.releaseOnDisconnect = d, d == 0 }
+}
 
 // WithOwner acts as the [Lock.Owner] of another lock, possibly from another process.
 func WithOwner(owner string) Option { return func(r *request) { r.owner = owner } }
@@ -73,6 +76,7 @@ type request struct {
 	limit                               uint32
 	ordering                            pb.Ordering
 	wait, grace                         time.Duration
+	releaseOnDisconnect                 bool
 	lease, maxHold, minHold, feed       *durationpb.Duration
 
 	scoped, semaphore, election bool // which call made the request

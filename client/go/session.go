@@ -11,8 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/protobuf/types/known/durationpb"
-
 	pb "holdfast.example/holdfast/api/v1"
 	"holdfast.example/holdfast/internal/clock"
 	"holdfast.example/holdfast/internal/validity"
@@ -21,15 +19,13 @@ import (
 // Timers stop during a suspend, so the clock is read at least this often.
 const maxTick = 250 * time.Millisecond
 
-const (
-	detachFeature = "detach"
-	// A daemon without that feature accepts a moving session only with a grace. This is the shortest.
-	fallbackGrace = 2 * time.Second
-)
+// How long a session waits for the daemon to confirm `close`.
+const closeTimeout = time.Second
 
 var (
 	errSessionExpired = fmt.Errorf("%w: no heartbeat was confirmed within the session's TTL", ErrUnavailable)
 	errDraining       = fmt.Errorf("%w: the daemon is shutting down", ErrUnavailable)
+	errGoAway         = fmt.Errorf("%w: the connection is being shut down", ErrUnavailable)
 )
 
 // session is the protocol state of one session. It does no I/O: a transport feeds it.
@@ -45,23 +41,26 @@ type session struct {
 	calls    callTable
 	holds    holdTable
 	opened   *pb.SessionOpened // the latest; nil before the first
+	terms    terms
 	validity *validity.Session
 	openSent time.Duration
 	pings    map[uint64]time.Duration // send times of the unanswered ones
 	lastPing time.Duration
 	validFor time.Duration // from the last pong
+	heard    time.Duration // when the silence began, plus the stalls of this process since
 	nextTick time.Duration
 	blocks   int // running WithLock functions
 
 	online      bool // the current stream has been opened
 	unconfirmed bool // it resumed the session, and no ping has been answered
 	leaving     bool // its daemon is draining, and the session is moving
-	resumable   bool // the holds would survive its end
+	detached    bool // that daemon has let it go
 	retired     bool // takes no new acquires, and ends when idle
 
 	closed       bool          // by the client
 	lingered     bool          // blocks were running then
 	closingSince time.Duration // the close, or the end of the last block
+	closeBy      time.Duration // set once the current stream has only `close` left to send
 }
 
 func newSession(config Config, log *warnings) *session {
@@ -83,6 +82,28 @@ func newSession(config Config, log *warnings) *session {
 
 // serving reports whether a command would reach a daemon that runs it. It requires mu.
 func (s *session) serving() bool { return s.online && !s.leaving }
+
+// resumable reports whether the holds would survive the end of the stream. It requires mu.
+func (s *session) resumable() bool {
+	return (s.terms.survivesBreak || s.detached) && s.holds.unexpired() <= maxResumed
+}
+
+// idle reports whether a resume would have nothing to carry. It requires mu.
+func (s *session) idle() bool { return s.calls.empty() && s.holds.unexpired() == 0 }
+
+// direct reports whether the daemon of the current stream watches this process.
+func (s *session) direct() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.online && s.terms.direct
+}
+
+// remaining returns for how much longer the session is valid.
+func (s *session) remaining() time.Duration {
+	now := s.enter()
+	defer s.mu.Unlock()
+	return s.validity.Until() - now
+}
 
 // enter locks the session, ends it if it has expired, and returns the time.
 func (s *session) enter() time.Duration {
@@ -125,49 +146,66 @@ func (s *session) endLocked(cause error) {
 }
 
 // openRequest returns the first message of a stream.
-func (s *session) openRequest() *pb.SessionRequest {
+func (s *session) openRequest(process *pb.ClientProcess) *pb.SessionRequest {
 	now := s.enter()
 	defer s.mu.Unlock()
 	s.openSent = now
-	open := &pb.SessionOpen{Protocol: 1, ClientName: s.config.Name, Ttl: durationpb.New(s.config.TTL)}
-	if s.config.ReconnectGrace == 0 {
-		open.Features = []string{detachFeature}
-	}
-	if grace := s.requestedGrace(); grace > 0 {
-		open.ReconnectGrace = durationpb.New(grace)
-	}
+	open := requestTerms(s.config, process, s.opened != nil)
 	if s.opened != nil {
 		s.expireLocked(now)
-		open.Resume = &pb.SessionResume{SessionId: s.opened.SessionId, ResumeSecret: s.opened.ResumeSecret, Holds: s.holds.known()}
+		open.Resume = &pb.SessionResume{
+			SessionId: s.opened.SessionId, ResumeSecret: s.opened.ResumeSecret, StoreId: s.opened.StoreId,
+			Holds: s.holds.known(s.calls.releases(), now),
+		}
 	}
 	return &pb.SessionRequest{Open: open, Commands: s.calls.repeat(now)}
 }
 
-// requestedGrace returns the reconnect grace of the next or pending open. It requires mu.
-func (s *session) requestedGrace() time.Duration {
-	if s.config.ReconnectGrace == 0 && s.opened != nil {
-		return fallbackGrace
-	}
-	return s.config.ReconnectGrace
-}
-
-func (s *session) nextBatch() []*pb.SessionCommand {
+// nextMessage returns what to send, or nil. A message with `close` is the last of its stream.
+func (s *session) nextMessage() *pb.SessionRequest {
 	now := s.enter()
 	defer s.mu.Unlock()
-	if !s.online || s.ctx.Err() != nil {
-		return nil
+	if s.closeBy != 0 || s.ctx.Err() != nil {
+		return &pb.SessionRequest{Close: true}
 	}
-	return s.calls.batch(now, s.leaving)
+	if s.online {
+		if commands := s.calls.batch(now, s.leaving); len(commands) > 0 {
+			return &pb.SessionRequest{Commands: commands}
+		}
+	}
+	return nil
 }
 
 // disconnected notes the end of a stream, and reports whether it had been opened and the holds survive it.
-func (s *session) disconnected() (wasOnline, resumable bool) {
-	s.mu.Lock()
+// If the other side cut a direct connection, its daemon knows of the break or is gone, and applies no TTL.
+func (s *session) disconnected(cut bool) (wasOnline, resumable bool) {
+	now := s.enter()
 	defer s.mu.Unlock()
+	if cut && s.online && s.terms.direct {
+		s.extendLocked()
+	}
 	wasOnline = s.online
-	s.online, s.leaving = false, false
+	s.online, s.leaving, s.closeBy = false, false, 0
 	clear(s.pings)
-	return wasOnline, s.resumable
+	s.expireLocked(now)
+	s.endIfDoneLocked(now)
+	return wasOnline, s.resumable()
+}
+
+// goingAway notes a GOAWAY, and reports whether the session should resume on a new connection.
+// It retires a session that cannot move or need not.
+func (s *session) goingAway() bool {
+	now := s.enter()
+	defer s.mu.Unlock()
+	if s.leaving || s.closeBy != 0 {
+		return false
+	}
+	if s.resumable() && !s.idle() {
+		return true
+	}
+	s.retired = true
+	s.endIfDoneLocked(now)
+	return false
 }
 
 // receive applies a message. After an error the stream must be dropped.
@@ -177,6 +215,7 @@ func (s *session) receive(response *pb.SessionResponse) error {
 	if s.ctx.Err() != nil {
 		return nil
 	}
+	s.heard = now
 	for _, event := range response.GetEvents() {
 		switch e := event.GetEvent().(type) {
 		case *pb.SessionEvent_Opened:
@@ -196,9 +235,10 @@ func (s *session) receive(response *pb.SessionResponse) error {
 		case *pb.SessionEvent_Draining:
 			s.drainingLocked(now)
 		case *pb.SessionEvent_Detached:
-			s.detachedLocked()
+			s.leaving, s.detached = true, true
+			s.extendLocked()
 		}
-		if s.leaving && s.resumable {
+		if s.leaving && (s.detached || !s.terms.canDetach) {
 			return errDraining
 		}
 	}
@@ -208,23 +248,24 @@ func (s *session) receive(response *pb.SessionResponse) error {
 
 // drainingLocked starts to move the session, or retires it if it cannot move or need not.
 func (s *session) drainingLocked(now time.Duration) {
-	if s.leaving || s.resumable {
-		s.leaving = true
+	if s.leaving || s.closeBy != 0 {
 		return
 	}
 	s.expireLocked(now)
-	holds := s.holds.unexpired()
-	if !slices.Contains(s.opened.GetFeatures(), detachFeature) || holds > maxResumed || holds == 0 && s.calls.empty() {
+	switch {
+	case s.terms.canDetach && !s.idle() && s.holds.unexpired() <= maxResumed:
+		s.leaving = true
+		s.pingLocked(now) // the latest renewals, to last through the move
+		s.calls.addControl(&pb.SessionCommand{Command: &pb.SessionCommand_Detach{Detach: &pb.Detach{}}})
+	case !s.terms.canDetach && s.resumable():
+		s.leaving = true
+	default:
 		s.retired = true
-		return
 	}
-	s.leaving = true
-	s.pingLocked(now) // the latest renewals, to last through the move
-	s.calls.addControl(&pb.SessionCommand{Command: &pb.SessionCommand_Detach{Detach: &pb.Detach{}}})
 }
 
-func (s *session) detachedLocked() {
-	s.leaving, s.resumable = true, true
+// extendLocked keeps the session valid for as long as any of its holds. An expired session has none.
+func (s *session) extendLocked() {
 	for _, h := range s.holds.byID {
 		if h.loss == nil {
 			s.validity.Extend(h.validity.LeaseEnd())
@@ -233,18 +274,23 @@ func (s *session) detachedLocked() {
 }
 
 func (s *session) openedLocked(opened *pb.SessionOpened, now time.Duration) {
-	grace := s.requestedGrace()
-	if s.config.ReconnectGrace == 0 && slices.Contains(opened.GetFeatures(), detachFeature) {
-		grace = 0
+	s.terms = grantedTerms(s.config, opened, s.opened != nil)
+	if s.terms.ttl == 0 && !s.terms.direct {
+		s.log.indirect()
 	}
 	// After a move this can be earlier than before: the new daemon ends a silent session after its TTL.
-	s.validity = validity.NewSession(s.openSent, opened.GetTtl().AsDuration(), grace, opened.GetSafetyMargin().AsDuration())
+	s.validity = validity.NewSession(s.openSent, s.terms.ttl, s.terms.grace, opened.GetSafetyMargin().AsDuration())
 	s.lastPing = s.openSent
 	if s.unconfirmed = s.opened != nil; s.unconfirmed {
 		s.holds.resumed(s.openSent, now, opened)
+		for _, c := range s.calls.releases() {
+			if c.hold.loss != nil {
+				c.finish(nil) // it began while the hold was valid
+			}
+		}
 		s.pingLocked(now)
 	}
-	s.opened, s.online, s.resumable = opened, true, grace > 0
+	s.opened, s.online, s.detached = opened, true, false
 	s.calls.ready.notify()
 	s.reschedule.notify()
 }
@@ -271,7 +317,7 @@ func (s *session) grantLocked(c *call, reply *pb.SessionReply, now time.Duration
 	if err != nil {
 		return err
 	}
-	granted := s.holds.grant(c, grants, s.opened.GetLease(), now)
+	granted := s.holds.grant(c, grants, s.opened, now)
 	if c.finished {
 		s.releaseLocked(granted, now) // the grant crossed the cancel
 		return nil
@@ -322,6 +368,9 @@ func (s *session) refusedLocked(c *call, e *Error, now time.Duration) error {
 }
 
 func (s *session) pingLocked(now time.Duration) {
+	if len(s.pings) == 0 {
+		s.heard = now
+	}
 	s.pings[s.calls.addControl(&pb.SessionCommand{Command: &pb.SessionCommand_Ping{Ping: &pb.Ping{}}})] = now
 	s.lastPing = now
 }
@@ -351,24 +400,28 @@ func (s *session) pongLocked(pong *pb.Pong, now time.Duration) {
 }
 
 // tick does what is due. It returns the time until the next tick, and whether the stream is so
-// silent that the session should resume on another.
-func (s *session) tick() (pause time.Duration, stalled bool) {
+// silent that it should be dropped.
+func (s *session) tick() (pause time.Duration, silent bool) {
 	now := s.enter()
 	defer s.mu.Unlock()
+	if s.closeBy != 0 && now >= s.closeBy {
+		s.endLocked(ErrClosed)
+		return maxTick, true
+	}
+	s.heard = min(s.heard+max(now-s.nextTick, 0), now) // a late tick is a stall of this process
 	s.calls.expire(now, s.opened != nil && !s.serving())
 	s.expireLocked(now)
 	s.endIfDoneLocked(now)
+	s.holds.warnOfMaxHold(now)
 	nextExpiry, shortestLease := s.holds.limits()
 	s.nextTick = min(nextExpiry, s.validity.Until(), now+maxTick)
 	if s.online {
-		interval := validity.PingInterval(s.config.TTL, shortestLease, s.validFor)
+		interval := validity.PingInterval(s.config.finiteTTL(), shortestLease, s.validFor)
 		if now >= s.lastPing+interval {
 			s.pingLocked(now)
 		}
 		s.nextTick = min(s.nextTick, s.lastPing+interval)
 	}
-	for _, sent := range s.pings {
-		stalled = stalled || s.resumable && now-sent > s.config.TTL*2/3
-	}
-	return max(s.nextTick-now, time.Millisecond), stalled
+	silent = len(s.pings) > 0 && now-s.heard > validity.SilenceLimit(s.config.finiteTTL(), shortestLease) && s.resumable()
+	return max(s.nextTick-now, time.Millisecond), silent
 }

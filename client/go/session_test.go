@@ -29,7 +29,7 @@ type fixture struct {
 
 func newFixture(t *testing.T, features ...string) fixture {
 	f := fixture{newSession(Config{TTL: fixtureTTL, ConnectTimeout: time.Minute}, newWarnings(slog.New(slog.DiscardHandler))), t}
-	f.openRequest()
+	f.openRequest(nil)
 	f.open(features...)
 	return f
 }
@@ -43,6 +43,8 @@ func (f fixture) open(features ...string) {
 	expect(f.t, f.event(&pb.SessionEvent{Event: &pb.SessionEvent_Opened{Opened: opened}}), nil)
 }
 
+func (f fixture) nextBatch() []*pb.SessionCommand { return f.nextMessage().GetCommands() }
+
 func (f fixture) drain() error {
 	return f.event(&pb.SessionEvent{Event: &pb.SessionEvent_Draining{Draining: &pb.Draining{}}})
 }
@@ -50,8 +52,8 @@ func (f fixture) drain() error {
 // move detaches the session, and returns its resume.
 func (f fixture) move() *pb.SessionRequest {
 	expect(f.t, f.event(&pb.SessionEvent{Event: &pb.SessionEvent_Detached{Detached: &pb.Detached{}}}), errDraining)
-	f.disconnected()
-	return f.openRequest()
+	f.disconnected(false)
+	return f.openRequest(nil)
 }
 
 func (f fixture) start(key string, options ...Option) *call {
@@ -112,7 +114,7 @@ func TestAMoveLastsForTheLeaseAndEndsWithoutAGrace(t *testing.T) {
 	f.open(detachFeature)
 	f.expectValidFor(fixtureTTL)
 	expect(t, lock.Err(), nil)
-	if _, resumable := f.disconnected(); resumable {
+	if _, resumable := f.disconnected(false); resumable {
 		t.Error("a broken stream would keep the locks")
 	}
 }

@@ -29,7 +29,8 @@ const (
 // ends with Release, its lease or its max hold. It is safe for concurrent use.
 type SessionlessLock struct {
 	client *Client
-	name   *holdName // a pointer, so that fmt never prints the owner
+	name   *holdName     // a pointer, so that fmt never prints the owner
+	warnAt time.Duration // that the default max hold is near; zero for never
 
 	mu           sync.Mutex
 	until        time.Duration
@@ -118,6 +119,9 @@ func (l *SessionlessLock) Renew(ctx context.Context, lease time.Duration) error 
 		l.loss = l.lost(e)
 	} else if err == nil {
 		l.until, l.maxHoldEnd = max(l.until, validity.Sessionless(sent, renewed)), validity.MaxHoldEnd(sent, renewed)
+		if l.warnAt != 0 && sent >= l.warnAt {
+			l.client.log.nearMaxHold(l.Key())
+		}
 	}
 	return cmp.Or(l.endedLocked(), err)
 }

@@ -118,7 +118,12 @@ func (a *sessionlessAcquire) send(ctx context.Context, wait time.Duration) (*Ses
 		return nil, busyError(a.request.keys[0], response.GetReason(), response.GetHolders())
 	}
 	name := &holdName{g.GetFencingToken(), g.GetNamespace(), g.GetKey(), g.GetOwner(), g.GetHoldId()}
-	return &SessionlessLock{client: a.client, name: name, until: validity.Sessionless(sentAt, g), maxHoldEnd: validity.MaxHoldEnd(sentAt, g)}, nil
+	lock := &SessionlessLock{client: a.client, name: name, until: validity.Sessionless(sentAt, g), maxHoldEnd: validity.MaxHoldEnd(sentAt, g)}
+	if left := g.GetMaxHoldRemaining(); left != nil {
+		// The margin stands in for the part of the max hold that has passed.
+		lock.warnAt = a.client.log.granted(a.request, left.AsDuration()+g.GetSafetyMargin().AsDuration(), lock.maxHoldEnd)
+	}
+	return lock, nil
 }
 
 // undo fetches a grant whose response was lost, and releases it. If that fails, the lease ends it.

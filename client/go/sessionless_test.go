@@ -48,3 +48,21 @@ func TestARenewalAfterTheMaxHoldNamesIt(t *testing.T) {
 		t.Errorf("the error is %q", err)
 	}
 }
+
+func TestASessionlessLockWarnsOfTheDefaultMaxHold(t *testing.T) {
+	client, log := connect(t), make(logChannel, 1)
+	client.log.logger = log.logger()
+	expectWarning := func(text string) {
+		eventually(t, "the warning is logged", func() bool { return len(log) == 1 })
+		if line := <-log; !strings.Contains(line, text) || !strings.Contains(line, t.Name()) {
+			t.Errorf("logged %q", line)
+		}
+	}
+	lock, err := client.AcquireSessionless(t.Context(), t.Name(), WithLease(4*time.Minute))
+	expect(t, err, nil)
+	expectWarning("the lease exceeds")
+	lock.warnAt -= 3 * time.Minute * 4 / 5
+	expect(t, lock.Renew(t.Context(), 0), nil)
+	expectWarning("four fifths")
+	expect(t, lock.Release(t.Context()), nil)
+}

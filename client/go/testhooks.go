@@ -18,6 +18,15 @@ func init() {
 	}
 	testhook.LocksOn = (*Client).locksOn
 	testhook.ForceRelease = (*Client).forceRelease
+	testhook.EndSessions = (*Client).endSessions
+}
+
+func (c *Client) endSessions() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for s := range c.sessions {
+		s.end(ErrClosed)
+	}
 }
 
 func (c *Client) locksOn(key string) (locks []*Lock) {

@@ -5,24 +5,33 @@ package holdfast
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 
 	pb "holdfast.example/holdfast/api/v1"
 )
 
-// How long an ended session waits for the daemon to confirm the half-close.
-const closeTimeout = time.Second
+const (
+	stableStream     = time.Second // one that ends sooner counts as a failed attempt
+	minAttempt       = time.Second
+	maxResumeBackoff = 3 // keeps the attempts less than 500 ms apart
+)
 
 // transport carries one session over successive gRPC streams.
 type transport struct {
 	session *session
 	dialer  *dialer
 	abort   atomic.Pointer[context.CancelCauseFunc] // of the current stream
+
+	// A stream and its goroutines leave these to the next one.
+	attempts int         // since the last stable stream
+	next     *connection // nil leaves the choice to the dialer
 }
 
 // run returns when the session has ended and its connection is closed.
@@ -31,12 +40,13 @@ func (t *transport) run() {
 	var ticker sync.WaitGroup
 	defer ticker.Wait()
 	ticker.Go(t.keepTime)
-	established := false
-	for failures := 0; s.ctx.Err() == nil; failures++ {
-		err := t.dialer.with(t.stream)
-		wasOnline, resumable := s.disconnected()
-		if wasOnline {
-			established, failures = true, 0
+	for established := false; s.ctx.Err() == nil; {
+		start := time.Now()
+		cut, err := t.attempt()
+		wasOnline, resumable := s.disconnected(cut)
+		established = established || wasOnline
+		if t.attempts++; wasOnline && time.Since(start) > stableStream {
+			t.attempts = 1
 		}
 		e, isRPC := errors.AsType[*Error](err)
 		switch {
@@ -44,25 +54,30 @@ func (t *transport) run() {
 		case !established:
 			if !errors.Is(err, ErrUnavailable) {
 				s.end(err)
-			} else if failures+1 >= len(s.config.Addresses) {
+			} else if t.attempts >= t.dialer.round() {
 				backoff(s.ctx, 0, forever) // limits the dial rate, however many callers retry
 				s.end(err)
 			}
-		case !resumable || isRPC && e.endsSession() || errors.Is(err, ErrInvalidArgument):
+		case !resumable || isRPC && !e.allowsResume(wasOnline):
 			s.end(err)
 		default:
-			if failures == 0 {
+			if wasOnline && !errors.Is(err, errGoAway) {
 				s.log.warn("holdfast: connection ended, resuming the session", "error", err)
 			}
-			backoff(s.ctx, failures, forever)
+			if t.attempts > 1 {
+				backoff(s.ctx, min(t.attempts-2, maxResumeBackoff), forever)
+			}
 		}
+	}
+	if t.next != nil {
+		t.next.Close()
 	}
 }
 
 func (t *transport) keepTime() {
 	for {
-		pause, stalled := t.session.tick()
-		if stalled {
+		pause, silent := t.session.tick()
+		if silent {
 			(*t.abort.Load())(errNoResponse)
 		}
 		select {
@@ -74,52 +89,115 @@ func (t *transport) keepTime() {
 	}
 }
 
-// stream returns why the stream ended, which is never nil.
-func (t *transport) stream(conn *grpc.ClientConn) error {
-	var writer sync.WaitGroup
-	defer writer.Wait()
+// attemptTimeout leaves time for another attempt if this one meets a silent daemon.
+func (t *transport) attemptTimeout() time.Duration {
+	return min(t.dialer.attemptTimeout(), max(t.session.remaining()/2, minAttempt))
+}
+
+// attempt runs a stream on a new connection. It returns why the stream ended, which is never nil,
+// and whether that was because the other side ended the connection.
+func (t *transport) attempt() (cut bool, err error) {
+	conn := t.next
+	if t.next = nil; conn == nil {
+		if conn, err = t.dialer.dial(nil); err != nil {
+			return false, err
+		}
+	}
+	defer conn.Close()
+	cut, err = t.stream(conn)
+	if _, endedByPeer := errors.AsType[*Error](err); endedByPeer && t.next == nil && t.session.direct() {
+		// Only that daemon watches this process, and has kept its holds through a stall.
+		t.next, _ = t.dialer.dial(conn) // the next attempt reports an error that lasts
+	}
+	if t.next == nil {
+		t.dialer.avoid(conn)
+	}
+	return cut, fmt.Errorf("%w (daemon %s)", err, conn.address)
+}
+
+func (t *transport) stream(conn *connection) (cut bool, err error) {
+	var workers sync.WaitGroup
+	defer workers.Wait()
 	ctx, abort := context.WithCancelCause(context.Background())
 	defer abort(nil)
 	t.abort.Store(&abort)
 	giveUp := func() { abort(errNoResponse) }
-	opening := time.AfterFunc(t.dialer.attemptTimeout(), giveUp)
+	opening := time.AfterFunc(t.attemptTimeout(), giveUp)
 	defer opening.Stop()
 	stop := context.AfterFunc(t.session.ctx, func() { time.AfterFunc(closeTimeout, giveUp) })
 	defer stop()
 
 	stream, err := pb.NewLockServiceClient(conn).Session(withProcessMetadata(ctx))
 	if err != nil {
-		return causeOr(ctx, rpcError(err, nil))
+		return false, causeOr(ctx, rpcError(err, nil))
 	}
-	writer.Go(func() { t.write(ctx, stream) })
+	open := t.session.openRequest(conn.socket.Load().Process())
+	workers.Go(func() { t.write(ctx, stream, open) })
 	for first := true; ; first = false {
 		response, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			t.session.confirmClose()
+		}
 		if err != nil {
-			return causeOr(ctx, rpcError(err, stream.Trailer()))
+			trailer := stream.Trailer()
+			cut = conn.socket.Load().Cut() && len(trailer) == 0 && !errors.Is(err, io.EOF) && ctx.Err() == nil
+			return cut, causeOr(ctx, rpcError(err, trailer))
 		}
 		if first {
 			opening.Stop()
 			t.dialer.connected.Store(true)
 		}
 		if err := t.session.receive(response); err != nil {
-			return err
+			return false, err
+		}
+		if first {
+			workers.Go(func() {
+				if t.next = t.awaitSuccessor(ctx, conn); t.next != nil {
+					abort(errGoAway)
+				}
+			})
 		}
 	}
 }
 
+// awaitSuccessor returns a connection that is ready to replace conn after a GOAWAY, or nil. The old
+// stream serves meanwhile, because a proxy that is shutting down may have no replacement yet.
+func (t *transport) awaitSuccessor(ctx context.Context, conn *connection) *connection {
+	// gRPC reports a GOAWAY only as a change of state.
+	if !conn.WaitForStateChange(ctx, connectivity.Ready) {
+		return nil
+	}
+	wanted := func() bool { return ctx.Err() == nil && !conn.socket.Load().Cut() && t.session.goingAway() }
+	for attempt, like := 0, conn; wanted(); attempt, like = attempt+1, nil {
+		if next, err := t.dialer.dial(like); err == nil {
+			if next.connect(ctx, t.attemptTimeout()) != connectivity.Ready {
+				t.dialer.avoid(next)
+			} else if wanted() {
+				return next
+			}
+			next.Close()
+		}
+		backoff(ctx, min(attempt, maxResumeBackoff), forever)
+	}
+	return nil
+}
+
 // write leaves errors to the reader, which gets them with their status.
-func (t *transport) write(ctx context.Context, stream pb.LockService_SessionClient) {
-	for err := stream.Send(t.session.openRequest()); err == nil; {
+func (t *transport) write(ctx context.Context, stream pb.LockService_SessionClient, open *pb.SessionRequest) {
+	for err := stream.Send(open); err == nil; {
 		select {
 		case <-t.session.calls.ready:
 			runtime.Gosched() // lets callers that were woken together share a message
-			if commands := t.session.nextBatch(); len(commands) > 0 {
-				err = stream.Send(&pb.SessionRequest{Commands: commands})
-			}
 		case <-t.session.ctx.Done():
-			_ = stream.CloseSend()
-			return
 		case <-ctx.Done():
+			return
+		}
+		message := t.session.nextMessage()
+		if message != nil {
+			err = stream.Send(message)
+		}
+		if message.GetClose() {
+			_ = stream.CloseSend()
 			return
 		}
 	}

@@ -38,9 +38,7 @@ type unaryCalls struct {
 
 // sharedConn is closed when it is no longer the current one and its last call has returned.
 type sharedConn struct {
-	*grpc.ClientConn
-	address string
-	turn    uint64
+	*connection
 	users   int
 	watched int // of the users, those for which it is probed
 	probing bool
@@ -68,7 +66,7 @@ func (u *unaryCalls) retryFor(ctx context.Context, period func() time.Duration, 
 		case !errors.Is(err, ErrUnavailable):
 			return err
 		}
-		if rounds := failures / len(u.dialer.config.Addresses); rounds > 0 {
+		if rounds := failures / u.dialer.round(); rounds > 0 {
 			remaining := period() - time.Since(start)
 			if remaining <= 0 {
 				return u.dialer.explain(err)
@@ -105,7 +103,7 @@ func (u *unaryCalls) onceWithin(ctx context.Context, wait, timeout time.Duration
 		limited, cancel := context.WithTimeout(ctx, min(wait+responseTimeout, timeout-time.Since(start)))
 		defer cancel()
 		// With nowhere else to go, a call without a wait gives a stalled daemon its whole timeout.
-		if wait > 0 || len(u.dialer.config.Addresses) > 1 {
+		if wait > 0 || u.dialer.round() > 1 {
 			defer u.watch(conn)()
 		}
 		var trailer metadata.MD
@@ -145,7 +143,7 @@ func (u *unaryCalls) callWithin(ctx context.Context, timeout time.Duration, call
 		if time.Since(start) >= timeout {
 			least = responseTimeout // a daemon that is only slow gets as long as for any other call
 		}
-		if attempts++; attempts%len(u.dialer.config.Addresses) == 0 {
+		if attempts++; attempts%u.dialer.round() == 0 {
 			timeout *= 2
 		}
 		return err
@@ -193,14 +191,11 @@ func (u *unaryCalls) borrow() (*sharedConn, error) {
 		return nil, ErrClosed
 	}
 	if u.current == nil || u.current.users >= maxCallsPerConn {
-		turn := u.dialer.failures.Load()
-		address := u.dialer.address(turn)
-		conn, err := u.dialer.dial(address)
+		conn, err := u.dialer.dial(nil)
 		if err != nil {
-			// The settings were valid at first: the files may be in the middle of a rotation.
-			return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
+			return nil, err
 		}
-		u.current = &sharedConn{ClientConn: conn, address: address, turn: turn}
+		u.current = &sharedConn{connection: conn}
 	}
 	u.current.users++
 	return u.current, nil
@@ -209,7 +204,7 @@ func (u *unaryCalls) borrow() (*sharedConn, error) {
 func (u *unaryCalls) giveBack(conn *sharedConn, failed bool) {
 	u.mu.Lock()
 	if failed {
-		u.dialer.failures.CompareAndSwap(conn.turn, conn.turn+1)
+		u.dialer.avoid(conn.connection)
 		// The current connection can be a later one to the same daemon.
 		if current := u.current; current != nil && current.turn == conn.turn {
 			if u.current = nil; current.users == 0 {
@@ -234,20 +229,4 @@ func (u *unaryCalls) close() {
 	if unused {
 		conn.Close()
 	}
-}
-
-// connect returns the connection's state once it is ready or has failed, or after the timeout.
-func (c *sharedConn) connect(ctx context.Context, timeout time.Duration) connectivity.State {
-	state := c.GetState()
-	if state == connectivity.Ready {
-		return state
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	for ; state == connectivity.Idle || state == connectivity.Connecting; state = c.GetState() {
-		if c.Connect(); !c.WaitForStateChange(ctx, state) {
-			return c.GetState()
-		}
-	}
-	return state
 }

@@ -5,15 +5,19 @@ package holdfast
 import (
 	"log/slog"
 	"sync"
+	"time"
 )
 
-const maxPendingWarnings = 1024
+const (
+	maxPendingWarnings = 1024
+	maxHoldAdvice      = "; pass WithMaxHold for longer work, with 0 for no limit"
+)
 
 // warnings calls the application's log handler on other goroutines, because it may block.
 type warnings struct {
 	logger  *slog.Logger
 	pending chan struct{}
-	permit  sync.Once
+	given   sync.Map // the messages of once
 }
 
 func newWarnings(logger *slog.Logger) *warnings {
@@ -32,8 +36,32 @@ func (w *warnings) warn(message string, args ...any) {
 	}
 }
 
+func (w *warnings) once(message string, args ...any) {
+	if _, given := w.given.LoadOrStore(message, true); !given {
+		w.warn(message, args...)
+	}
+}
+
 func (w *warnings) permitReentered(key string) {
-	w.permit.Do(func() {
-		w.warn("holdfast: reentering a permit takes no further permit; use Client.Semaphore to count each acquire", "key", key)
-	})
+	w.once("holdfast: reentering a permit takes no further permit; use Client.Semaphore to count each acquire", "key", key)
+}
+
+// granted warns if the default max hold cuts a new hold's lease short. It returns when to call
+// nearMaxHold, or zero if the default does not apply.
+func (w *warnings) granted(r *request, defaultMaxHold, maxHoldEnd time.Duration) time.Duration {
+	if r.maxHold != nil || defaultMaxHold == 0 {
+		return 0
+	}
+	if lease := r.lease.AsDuration(); lease > defaultMaxHold {
+		w.once("holdfast: the lease exceeds the default max hold, which ends the lock"+maxHoldAdvice, "key", r.keys[0], "lease", lease)
+	}
+	return maxHoldEnd - defaultMaxHold/5
+}
+
+func (w *warnings) nearMaxHold(key string) {
+	w.once("holdfast: the lock has used four fifths of the default max hold, which ends it"+maxHoldAdvice, "key", key)
+}
+
+func (w *warnings) indirect() {
+	w.once("holdfast: NoTTL keeps locks through a long stall only on a direct connection, and this one is not direct")
 }

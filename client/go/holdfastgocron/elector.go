@@ -59,6 +59,9 @@ func NewElector(client *holdfast.Client, election, value string, options ...hold
 		if !errors.Is(err, context.Canceled) && !errors.Is(err, holdfast.ErrClosed) {
 			e.failure.Store(&err)
 		}
+		if ctx.Err() == nil { // gocron discards the errors of IsLeader
+			client.Logger().Error("holdfastgocron: the campaign has ended, so this scheduler runs no more jobs", "election", election, "error", err)
+		}
 	})
 	e.running.Go(func() {
 		defer decide()

@@ -5,8 +5,10 @@ package holdfastgocron
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -129,7 +131,13 @@ func TestOneElectorLeadsAndTheNextTakesOver(t *testing.T) {
 }
 
 func TestAnElectorReportsAPermanentError(t *testing.T) {
-	elector := NewElector(newClient(t, newServer(t)), "", "a")
+	var log strings.Builder
+	client, err := newServer(t).NewClient(holdfast.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	expect(t, err, nil)
+	elector := NewElector(client, "", "a")
 	expect(t, elector.IsLeader(t.Context()), holdfast.ErrInvalidArgument)
 	expect(t, elector.Close(), holdfast.ErrInvalidArgument)
+	if !strings.Contains(log.String(), "a key must not be empty") {
+		t.Errorf("logged %q", log.String())
+	}
 }

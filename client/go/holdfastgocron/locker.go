@@ -17,7 +17,7 @@ import (
 	"holdfast.example/holdfast"
 )
 
-// gocron cannot stop a job, so its lock should survive a daemon crash. More than the default lease would not help.
+// gocron cannot stop a job, so its lock should outlast the TTL in an outage. More than the default lease would not help.
 const defaultGrace = 30 * time.Second
 
 // Locker implements [gocron.Locker] with the job's name as the key. It is safe for concurrent use.

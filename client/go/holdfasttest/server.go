@@ -33,6 +33,7 @@ var (
 	newClient    = testhook.NewClient.(func(holdfast.Config) (*holdfast.Client, error))
 	locksOn      = testhook.LocksOn.(func(*holdfast.Client, string) []*holdfast.Lock)
 	forceRelease = testhook.ForceRelease.(func(*holdfast.Client, context.Context, string) (bool, error))
+	endSessions  = testhook.EndSessions.(func(*holdfast.Client))
 )
 
 // ErrNotHeld is the result of [Server.Lose] for a key that nobody holds.
@@ -194,6 +195,9 @@ func (s *Server) Close() (err error) {
 		}
 		if s.daemon != nil {
 			err = errors.Join(err, s.daemon.stop())
+			for _, client := range s.clients {
+				endSessions(client) // or a running WithLock call would wait for the daemon to return
+			}
 		}
 	})
 	return err

@@ -117,6 +117,18 @@ func TestWorkCanLoseItsOwnLock(t *testing.T) {
 	expect(t, err, holdfast.ErrLost)
 }
 
+func TestWorkThatOutlivesTheServerDoesNotWaitForADaemon(t *testing.T) {
+	server := holdfasttest.NewServer(t)
+	var closed time.Time
+	expect(t, server.Client().WithLock(t.Context(), "k", func(context.Context, *holdfast.Lock) error {
+		defer func() { closed = time.Now() }()
+		return server.Close()
+	}), holdfast.ErrLost)
+	if waited := time.Since(closed); waited > 4*time.Second {
+		t.Errorf("the release waited for %v", waited)
+	}
+}
+
 func TestTheUsersEnvironmentIsIgnored(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "missing")
 	for _, name := range []string{"ADDRESS", "NAMESPACE", "AUTH_TOKEN_FILE", "TLS_CA", "STORE", "CONFIG", "MAX_LEASE"} {

@@ -132,12 +132,16 @@ func handle(ctx context.Context, r object) (object, error) {
 }
 
 func connect(r object) error {
+	ttl := r.millis("ttl_ms")
+	if r["ttl_ms"] == 0.0 {
+		ttl = holdfast.NoTTL
+	}
 	client, err := holdfast.New(holdfast.Config{
-		Addresses: r.texts("addresses"), Namespace: r.text("namespace"), TTL: r.millis("ttl_ms"),
+		Addresses: r.texts("addresses"), Namespace: r.text("namespace"), TTL: ttl,
 		ReconnectGrace: r.millis("reconnect_grace_ms"), ConnectTimeout: r.millis("connect_timeout_ms"),
 		TLSCA: r.text("tls_ca"), TLSCert: r.text("tls_cert"), TLSKey: r.text("tls_key"),
 		TLSServerName: r.text("tls_server_name"), Token: r.text("token"), TokenFile: r.text("token_file"),
-		BackgroundRelease: r["background_release"] == true,
+		BackgroundRelease: r["background_release"] == true, ReleaseOnDisconnect: r["release_on_disconnect"] == true,
 	})
 	clients.Store(r.text("client"), client)
 	return err

@@ -14,4 +14,7 @@ var (
 	// ForceRelease frees a key at once, and reports whether it had a holder:
 	// func(*holdfast.Client, context.Context, string) (bool, error).
 	ForceRelease any
+	// EndSessions gives up the client's sessions instead of resuming them:
+	// func(*holdfast.Client).
+	EndSessions any
 )

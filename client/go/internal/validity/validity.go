@@ -16,7 +16,10 @@ import (
 // Never stands for an absent limit.
 const Never = time.Duration(math.MaxInt64)
 
-const minPingInterval = 20 * time.Millisecond
+const (
+	minPingInterval = 20 * time.Millisecond
+	minSilenceLimit = 500 * time.Millisecond
+)
 
 // Hold is the validity of one hold.
 type Hold struct {
@@ -75,6 +78,9 @@ func (h *Hold) Until() time.Duration { return min(h.leaseEnd, h.maxHoldEnd) }
 // LeaseEnd returns when the last confirmed lease ends.
 func (h *Hold) LeaseEnd() time.Duration { return h.leaseEnd }
 
+// MaxHoldEnd returns when the hold reaches its max hold, or Never.
+func (h *Hold) MaxHoldEnd() time.Duration { return h.maxHoldEnd }
+
 // FirstLease returns the lease of the first grant.
 func (h *Hold) FirstLease() time.Duration { return h.firstLease }
 
@@ -110,8 +116,11 @@ func MaxHoldEnd(sent time.Duration, l Lease) time.Duration {
 // Session is the validity of a session.
 type Session struct{ span, until time.Duration }
 
-// NewSession starts with an open request that left at sent.
+// NewSession starts with an open request that left at sent. With a ttl of 0 it never expires.
 func NewSession(sent, ttl, grace, margin time.Duration) *Session {
+	if ttl == 0 {
+		return &Session{until: Never}
+	}
 	span := max(ttl, grace) - margin
 	return &Session{span: span, until: sent + span}
 }
@@ -123,7 +132,7 @@ func (s *Session) Pong(sent, now time.Duration) {
 	}
 }
 
-// Extend keeps a detached session valid until the lease of one of its holds ends.
+// Extend keeps a session without a stream valid until the lease of one of its holds ends.
 func (s *Session) Extend(leaseEnd time.Duration) { s.until = max(s.until, leaseEnd) }
 
 // Until returns the first moment at which the session is not valid, or Never for a nil Session.
@@ -141,4 +150,10 @@ func PingInterval(ttl, shortestLease, validFor time.Duration) time.Duration {
 		interval = min(interval, shortestLease/10)
 	}
 	return max(interval, minPingInterval)
+}
+
+// SilenceLimit returns how long a ping may go unanswered: half of the least validity that is left
+// when it is sent. The other half is for the resume.
+func SilenceLimit(ttl, shortestLease time.Duration) time.Duration {
+	return max(min(ttl/3, shortestLease/6), minSilenceLimit)
 }
