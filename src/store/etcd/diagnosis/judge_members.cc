@@ -55,7 +55,7 @@ void JudgeCompaction(const absl::StatusOr<int64_t>& history, const Check& check)
       StrCat("never compacted; revisions so far: ", CountText(static_cast<uint64_t>(*history)));
   if (*history < kLongHistory) return check.Ok(message);
   check.Warn(message, "Each grant and release adds a revision until the database is full.",
-             "Start etcd with --auto-compaction-mode=periodic --auto-compaction-retention=1h. If "
+             "Start etcd with --auto-compaction-mode=periodic --auto-compaction-retention=5m. If "
              "that is set, this warning ends with the first compaction.");
 }
 
