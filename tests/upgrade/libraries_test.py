@@ -15,7 +15,9 @@ PREVIOUS_BIN = os.path.abspath(os.environ["HOLDFAST_PREVIOUS_BIN"])
 TODAYS_BIN = os.path.abspath(BIN)
 # These expect a broken connection to lose locks, which now takes `release_on_disconnect`. Today's suite has them with that option.
 OUTDATED = ("test_a_moved_session_has_no_grace", "test_a_black_hole_is_noticed_by_the_clock",
-            "test_a_killed_daemon_loses_locks_and_waiters_get_a_new_session")
+            "test_a_killed_daemon_loses_locks_and_waiters_get_a_new_session",
+            # Their reconnect grace of 0 is the unset value, so the lock now survives.
+            "test_a_token_file_rotates[go-0]", "test_a_token_file_rotates[cpp-0]")
 
 
 def git(*arguments):
@@ -31,9 +33,9 @@ def extract_release(tree, *paths):
     subprocess.run(["tar", "-x", "--touch", "-C", tree], input=git("archive", RELEASE, "--", *paths), check=True)
 
 
-def run_suite(tree, language, programs, selection):
+def run_suite(tree, language, programs, selection, processes=4):
     env = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
-    subprocess.run([tree / "tests/clients/run", language, "--", "-k", selection], check=True, timeout=3600,
+    subprocess.run([tree / "tests/clients/run", language, "--", "-k", selection, f"--numprocesses={processes}"], check=True, timeout=3600,
                    env={**env, "HOLDFAST_BIN": programs, "HOLDFAST_PREVIOUS_BIN": PREVIOUS_BIN, "HOLDFAST_TODAYS_BIN": TODAYS_BIN})
 
 
@@ -74,7 +76,8 @@ def test_released_libraries_work_with_todays_daemon(released_tree, language):
 
 @each_language
 def test_released_drivers_and_examples_run_on_todays_libraries(upgraded_tree, language):
-    run_suite(upgraded_tree, language, TODAYS_BIN, f"(not test_task or package) and not ({' or '.join(OUTDATED)})")
+    run_suite(upgraded_tree, language, TODAYS_BIN, f"not (test_task or {' or '.join(OUTDATED)})")
+    run_suite(upgraded_tree, language, TODAYS_BIN, "test_task and package", processes=0)
 
 
 @each_language
