@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /// <reference lib="esnext.disposable" preserve="true" />
 // The public types. They are interfaces, so that a test can pass its own fake.
-import {Client as Implementation} from './client';
 import type {LockLostError} from './errors';
 import type {Leader} from './observer';
-import type {ClientOptions, Keys, LeadOptions, LockOptions, PermitOptions, RenewOptions, SessionlessOptions} from './options';
+import type {Keys, LeadOptions, LockOptions, PermitOptions, RenewOptions, SessionlessOptions} from './options';
 import type {KeyState} from './state';
 
 export type Work<T> = (lock: Lock) => T | Promise<T>;
@@ -75,7 +74,7 @@ export interface Semaphore {
   tryAcquire(options?: PermitOptions): Promise<Lock | undefined>;
 }
 
-/** A connection to Holdfast. Create one per process: it connects on first use, and all its locks share a session. */
+/** The methods of the `Client` in index.ts. */
 export interface Client extends AsyncDisposable {
   /** Runs `work` under the lock. Rejects with `LockLostError` if the lock was lost, else with what `work` throws. */
   withLock<T>(keys: Keys, work: Work<T>): Promise<T>;
@@ -129,5 +128,3 @@ export interface Client extends AsyncDisposable {
   close(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }
-
-export const Client: {new (options?: ClientOptions): Client; readonly prototype: Client} = Implementation;

@@ -1,32 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
+import type {Call} from './call';
 import {ownership} from './hold';
 import {Table} from './table';
 import {Counter, WaitQueues} from './waiters';
-import {type Command, keysOf, MAX_RESUMED, MAX_WAIT_MS, type Reply, sizeOf, termsOf, toDuration} from './wire';
+import {type Command, keysOf, MAX_RESUMED, MAX_WAIT_MS, sizeOf, termsOf, toDuration} from './wire';
 
 /** A resume's 8 MiB, less room for 4,096 of the largest holds. */
 const MAX_REPLAY_BYTES = 3 << 20;
-
-/** A command that awaits its reply. */
-export interface Call {
-  readonly command: Command;
-  readonly begun: number;
-  /** An acquire's whole wait. Its command has what remained when it was last sent. */
-  readonly waitMs: number;
-  /** When the caller stops waiting. */
-  readonly deadline: number;
-  /** When it stops waiting for the session to reach a daemon again. */
-  readonly offlineDeadline: number;
-  readonly onReply: (reply: Reply, call: Call) => void;
-  readonly onFailure: (error: unknown) => void;
-  sent: number;
-  /** An earlier copy may have run. */
-  repeated: boolean;
-  /** The caller has stopped waiting. */
-  abandoned: boolean;
-  /** It counts toward the limits of `WaitQueues`. */
-  admitted: boolean;
-}
 
 /** A session's unsent and unanswered commands. */
 export class Calls {

@@ -1,11 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
+import type {Call} from './call';
 import {now} from './clock';
-import type {LockLostError} from './errors';
-import type {Hold} from './hold';
-import type {Session} from './session';
+import type {HoldfastError, LockLostError} from './errors';
+import type {Claimant, Hold, Holds} from './hold';
+import type {Command, Opened} from './wire';
+
+/** What claims and lock commands need from their session. */
+export interface LockSession {
+  readonly holds: Holds;
+  readonly opened?: Opened;
+  readonly error?: HoldfastError;
+  readonly stalledMs: number;
+  newCommandId(): string;
+  submit(command: Command, timeoutMs: number, onReply: Call['onReply'], onFailure: Call['onFailure'], options?: {waits?: boolean; offlineDeadline?: number}): Call;
+  abandon(call: Call, error: unknown): void;
+  track(hold: Hold): void;
+  expire(at: number): void;
+}
 
 /** One handle's share of the hold of each of its keys. */
-export class Claim {
+export class Claim implements Claimant {
   /** The application has the handle. */
   delivered = false;
   /** A `withLock` callback runs under it. */
@@ -14,7 +28,7 @@ export class Claim {
   onRelease?: () => void;
   #loss?: LockLostError;
 
-  constructor(readonly session: Session, readonly holds: readonly Hold[]) {
+  constructor(readonly session: LockSession, readonly holds: readonly Hold[]) {
     for (const hold of holds) {
       hold.claims.add(this);
       this.#loss ??= hold.loss;

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-import type {Claim} from './claim';
 import type {LockLostError} from './errors';
 import {lostError} from './status';
 import {Table} from './table';
@@ -13,11 +12,19 @@ interface HoldTerms {
   lease?: Duration;
 }
 
+/** What a hold knows of a handle that shares it. */
+export interface Claimant {
+  readonly holds: readonly Hold[];
+  readonly delivered: boolean;
+  readonly scoped: boolean;
+  lose(loss: LockLostError): void;
+}
+
 /** One key of one owner in one session. Reentrant locks share it. */
 export class Hold {
   readonly validity: HoldValidity;
   readonly firstLeaseMs: number;
-  readonly claims = new Set<Claim>();
+  readonly claims = new Set<Claimant>();
   /** Grants for which no release has been sent. Local re-entry makes more claims than that. */
   grants = 1;
   /** Whether a released claim had reached the application, so that the minimum hold applies. */

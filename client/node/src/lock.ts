@@ -1,12 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 import type {Lock as LockInterface, Work} from './api';
 import {expect} from './arguments';
+import type {Owner} from './chain';
 import {Claim} from './claim';
 import {HoldfastError, type LockLostError} from './errors';
-import type {Acquired} from './locker';
 import {feed, release} from './operations';
+import type {Keys, LockOptions} from './options';
 import type {BackgroundReleases} from './releases';
 import {toNumber} from './wire';
+
+export interface Request {
+  keys: Keys;
+  options: LockOptions;
+  /** These stand outside any call chain. */
+  kind?: 'semaphore' | 'election';
+}
+
+/** How a lock was acquired, for the block that may run under it. */
+export interface Acquired {
+  locker: object;
+  request: Request;
+  claim: Claim;
+  /** Whether the lock's owner may be lent to its call chain. */
+  chained: boolean;
+  borrowed?: Owner;
+}
 
 /** See the interface in api.ts. */
 export class Lock implements LockInterface {
@@ -87,7 +105,7 @@ export class Lock implements LockInterface {
     this.#released = true;
     this.#controller?.abort(loss);
     this.#claim.onRelease?.();
-    const releases = release(this.#claim);
+    const releases = release(this.#claim.session, this.#claim);
     if (!loss && this.#background.adopt(this.#claim, releases)) return;
     await (loss ? Promise.allSettled(releases) : releases.length === 1 ? releases[0] : Promise.all(releases));
     if (loss) throw loss;

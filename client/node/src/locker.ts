@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 import type {Lock, Work} from './api';
 import {checkNumber, checkOptions, expect, LOCK_OPTIONS, warnOnce} from './arguments';
-import {blockedKey, borrow, enclosing, enclosingReader, type Owner, runIn, type Scope} from './chain';
+import {blockedKey, borrow, enclosing, enclosingReader, runIn, type Scope} from './chain';
 import type {Claim} from './claim';
 import {backoffMs, now, pause} from './clock';
 import type {Connector} from './connector';
 import {type HoldfastError, LockBusyError, LockLostError, SelfWaitError, UnavailableError} from './errors';
-import {Lock as Handle} from './lock';
+import {Lock as Handle, type Request} from './lock';
 import {acquire, giveUp, ownerHoldsKey, reenter} from './operations';
-import type {Keys, LockOptions} from './options';
+import type {LockOptions} from './options';
 import type {BackgroundReleases} from './releases';
 import {acquireCommand} from './request';
 import {Session, type SessionOptions} from './session';
@@ -17,23 +17,6 @@ import {type Command, MAX_WAIT_MS, termsOf} from './wire';
 
 /** How long an acquire without `waitMs` gives an enclosing `withLock` to end, in case it is an unrelated request. */
 export const SELF_WAIT_MS = 2000;
-
-export interface Request {
-  keys: Keys;
-  options: LockOptions;
-  /** These stand outside any call chain. */
-  kind?: 'semaphore' | 'election';
-}
-
-/** How a lock was acquired, for the block that may run under it. */
-export interface Acquired {
-  locker: Locker;
-  request: Request;
-  claim: Claim;
-  /** Whether the lock's owner may be lent to its call chain. */
-  chained: boolean;
-  borrowed?: Owner;
-}
 
 /** Carries out a client's acquires: picks the owner and the session, and retries. */
 export class Locker {
@@ -152,7 +135,7 @@ export class Locker {
   /** Throws, and undoes the grant, if it was lost in transit or its caller has just given up. */
   #deliver(claim: Claim, signal?: AbortSignal): void {
     const failure = this.#closed ?? claim.check();
-    if (failure || signal?.aborted) giveUp(claim);
+    if (failure || signal?.aborted) giveUp(claim.session, claim);
     signal?.throwIfAborted();
     if (failure) throw failure;
     claim.delivered = true;

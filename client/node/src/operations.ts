@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The lock commands on a session.
-import type {Call} from './calls';
-import {Claim} from './claim';
+import type {Call} from './call';
+import {Claim, type LockSession} from './claim';
 import {backoffMs, now, setTimeout} from './clock';
 import {HoldfastError, LockBusyError, ResourceExhaustedError, UnavailableError} from './errors';
-import {Hold} from './hold';
-import type {Session} from './session';
+import {type Claimant, Hold} from './hold';
 import {fromFailure, lostError} from './status';
 import {busyReason, type Command, type Grant, type Holder, keysOf, type Reply, termsOf, toMs} from './wire';
 
@@ -36,13 +35,13 @@ interface AcquireOptions {
   borrowed?: boolean;
 }
 
-export function acquire(session: Session, command: Command, {signal, offlineDeadline, borrowed}: AcquireOptions): Promise<Claim> {
+export function acquire(session: LockSession, command: Command, {signal, offlineDeadline, borrowed}: AcquireOptions): Promise<Claim> {
   return new Promise((resolve, reject) => {
     const terms = termsOf(command) ?? {};
     const {owner, wait} = terms;
     terms.commandId = session.newCommandId();
     const owned = owner ? keysOf(command).flatMap(({key}) => session.holds.find(owner, key) ?? []) : [];
-    for (const hold of owned) dropIfExpired(hold);
+    for (const hold of owned) dropIfExpired(session, hold);
     const cancel = (): void => session.abandon(call, signal?.reason);
     let newIds = 0;
     const onReply = (reply: Reply): void => {
@@ -56,7 +55,7 @@ export function acquire(session: Session, command: Command, {signal, offlineDead
       if (!grants.length) return reject(refusal(call, reply));
       const claim = new Claim(session, grants.map((grant) => record(session, call, grant)));
       const intrudes = borrowed && grants.some(({holdCount}) => holdCount > 1);
-      if (call.abandoned || intrudes) giveUp(claim);
+      if (call.abandoned || intrudes) giveUp(session, claim);
       if (intrudes) reject(new HoldfastError('the borrowed owner already holds the key', 'REENTRY_REFUSED'));
       else resolve(claim);
     };
@@ -72,14 +71,14 @@ export function acquire(session: Session, command: Command, {signal, offlineDead
 }
 
 /** The daemon may still have an expired hold, and would let its owner's next acquire re-enter it. */
-function dropIfExpired(hold: Hold): void {
+function dropIfExpired(session: LockSession, hold: Hold): void {
   const at = now();
   hold.expire(at);
-  if (at >= hold.validity.until && !hold.working) for (const claim of hold.claims) giveUp(claim, [hold]);
+  if (at >= hold.validity.until && !hold.working) for (const claim of hold.claims) giveUp(session, claim, [hold]);
 }
 
 /** Shares the holds that the command's owner has in the session, if it asks for nothing more. */
-export function reenter(session: Session, command: Command): Claim | undefined {
+export function reenter(session: LockSession, command: Command): Claim | undefined {
   const terms = termsOf(command);
   if (!terms?.owner) return undefined;
   const at = now();
@@ -94,7 +93,7 @@ export function reenter(session: Session, command: Command): Claim | undefined {
   return new Claim(session, holds);
 }
 
-function record(session: Session, {command, sent}: Call, grant: Grant): Hold {
+function record(session: LockSession, {command, sent}: Call, grant: Grant): Hold {
   const {feed, lease = session.opened?.lease ?? undefined} = termsOf(command) ?? {};
   const terms = {limit: keysOf(command)[0].limit, feed, lease};
   const known = session.holds.get(grant.holdId);
@@ -125,8 +124,7 @@ function heldBy(holder: Holder | undefined): string {
 }
 
 /** Takes the claim off the holds, and releases the grants that no other claim needs. Returns what to wait for. */
-export function release(claim: Claim, holds = claim.holds): Promise<void>[] {
-  const {session} = claim;
+export function release(session: LockSession, claim: Claimant, holds = claim.holds): Promise<void>[] {
   const releases: Promise<void>[] = [];
   for (const hold of holds) {
     if (!hold.claims.delete(claim)) continue;
@@ -143,12 +141,12 @@ export function release(claim: Claim, holds = claim.holds): Promise<void>[] {
 }
 
 /** A release that the application did not ask for, and that nobody waits for. */
-export function giveUp(claim: Claim, holds = claim.holds): void {
-  for (const pending of release(claim, holds)) pending.catch(ignore);
+export function giveUp(session: LockSession, claim: Claimant, holds = claim.holds): void {
+  for (const pending of release(session, claim, holds)) pending.catch(ignore);
 }
 
 /** Retries continue after the caller's timeout, because the daemon renews a hold until it is released. */
-function sendRelease(session: Session, hold: Hold): Promise<void> {
+function sendRelease(session: LockSession, hold: Hold): Promise<void> {
   const isLast = --hold.grants === 0;
   const {namespace, key, owner, holdId} = hold.grant;
   const undo = !hold.used;
@@ -185,7 +183,7 @@ function sendRelease(session: Session, hold: Hold): Promise<void> {
   });
 }
 
-export async function feed(session: Session, hold: Hold): Promise<void> {
+export async function feed(session: LockSession, hold: Hold): Promise<void> {
   const reply = await new Promise<Reply>((resolve, reject) => {
     session.submit({feed: {holdId: hold.grant.holdId}}, RESPONSE_TIMEOUT_MS, resolve, (error) => reject(hold.loss ?? error));
   });

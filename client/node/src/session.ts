@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 import {randomBytes} from 'node:crypto';
-import {type Call, Calls} from './calls';
+import type {Call} from './call';
+import {Calls} from './calls';
+import type {LockSession} from './claim';
 import {backoffMs, clearTimeout, nextTick, now, setImmediate, setTimeout} from './clock';
 import type {Connector} from './connector';
 import {type HoldfastError, UnavailableError} from './errors';
@@ -39,7 +41,7 @@ interface Closing {
 }
 
 /** Keeps one session alive across its streams: opening, batching, heartbeats, expiry, resume and the move on drain. */
-export class Session {
+export class Session implements LockSession {
   /** The sessions of this process that have not ended. */
   static readonly active = new Set<Session>();
 
@@ -147,7 +149,7 @@ export class Session {
     for (const claim of new Set([...this.holds].flatMap((hold) => [...hold.claims]))) {
       claim.lose(lostError(claim.holds[0].grant.key, 'SESSION_CLOSED', error.message));
       // If no callback is running, the half-close releases everything at once.
-      if (!claim.delivered || (working && !claim.scoped)) giveUp(claim);
+      if (!claim.delivered || (working && !claim.scoped)) giveUp(this, claim);
     }
     this.#continueClosing(now());
     return done;
@@ -394,7 +396,7 @@ export class Session {
       for (const claim of hold.claims) {
         for (const each of claim.holds) each.expire(at);
         // Only what the daemon may still be renewing needs a release.
-        giveUp(claim, claim.holds.filter((each) => !each.loss || each.overdue));
+        giveUp(this, claim, claim.holds.filter((each) => !each.loss || each.overdue));
       }
     }
   }

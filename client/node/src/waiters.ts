@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-import type {Call} from './calls';
+import type {Call} from './call';
 import {keysOf} from './wire';
 
 const MAX_WAITERS_PER_KEY = 128;

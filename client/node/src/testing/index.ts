@@ -3,12 +3,12 @@
 // `holdfast-client/testing`: runs the real daemon for a test.
 import {randomBytes} from 'node:crypto';
 import {Metadata} from '@grpc/grpc-js';
-import {Client, type Lock} from '../api';
 import {checkText, expect} from '../arguments';
 import {now, setImmediate} from '../clock';
 import {env, testTransports} from '../connector';
 import {HoldfastError, UnavailableError} from '../errors';
 import type {Hold} from '../hold';
+import {Client, type Lock} from '../index';
 import {RESPONSE_TIMEOUT_MS} from '../operations';
 import type {ClientOptions, Keys, LockOptions} from '../options';
 import {Session} from '../session';
