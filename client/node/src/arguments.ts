@@ -12,6 +12,7 @@ export const CLIENT_OPTIONS: Names<ClientOptions> = {
   name: ['clientName'],
   ttlMs: ['sessionTtl'],
   reconnectGraceMs: ['grace'],
+  releaseOnDisconnect: [],
   connectTimeoutMs: ['timeout'],
   backgroundRelease: ['asyncRelease'],
   tls: ['tlsCa', 'tlsCert', 'tlsKey', 'tlsServerName', 'tlsConfig', 'ca', 'cert', 'key', 'serverName'],

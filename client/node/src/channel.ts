@@ -60,11 +60,11 @@ export class Channel {
         return await this.#attempt(unary, Math.min(timeoutMs, RESPONSE_TIMEOUT_MS), signal);
       } catch (error) {
         signal?.throwIfAborted();
-        if (!(error instanceof UnavailableError)) throw error;
+        if (!connector.isTransient(error)) throw error;
         // A daemon that is only slow gets as long as for any other call.
         if (now() >= begun + timeoutMs) retryMs = Math.max(retryMs, RESPONSE_TIMEOUT_MS);
         if (attempt % connector.addresses.length === 0) timeoutMs *= 2;
-        if (attempt < connector.addresses.length) continue;
+        if (attempt < connector.round) continue;
         const left = Math.max(start + retryMs, connector.reached ? unary.waitEnd : 0) - now();
         if (left <= 0) throw connector.explain(error);
         await pause(Math.min(backoffMs(attempt), left), signal);
@@ -90,7 +90,7 @@ export class Channel {
     const waitMs = Math.min(Math.max(unary.waitEnd - now(), 0), MAX_WAIT_MS);
     const slot = this.#slot(waitMs > 0);
     // With nowhere else to go, a call without a wait gives a stalled daemon its whole timeout.
-    const watched = slot.waits || this.connector.addresses.length > 1;
+    const watched = slot.waits || this.connector.round > 1;
     if (!slot.users++ && watched) slot.stopProbing = probe(this.connector, slot.connection, () => slot.attempts.forEach((giveUp) => giveUp()));
     try {
       return await this.#exchange(slot, unary, waitMs, timeoutMs, signal);
@@ -143,7 +143,10 @@ export class Channel {
       attempts.add(giveUp);
       const waiting = setTimeout(() => timers.push(setRunningTimeout(giveUp, timeoutMs)), waitMs);
       const timers = [(): void => clearTimeout(waiting)];
-      if (!connection.isReady()) timers.push(setRunningTimeout(() => connection.isReady() || giveUp(), connector.timeoutMs));
+      if (!connection.isReady()) {
+        const connected = setRunningTimeout(giveUp, connector.timeoutMs);
+        timers.push(connected, connection.watch(connected));
+      }
       signal?.addEventListener('abort', cancel);
     });
   }

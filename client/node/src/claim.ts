@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+import type {Advice} from './advice';
 import type {Call} from './call';
 import {now} from './clock';
 import type {HoldfastError, LockLostError} from './errors';
@@ -8,6 +9,7 @@ import type {Command, Opened} from './wire';
 /** What claims and lock commands need from their session. */
 export interface LockSession {
   readonly holds: Holds;
+  readonly advice: Advice;
   readonly opened?: Opened;
   readonly error?: HoldfastError;
   readonly stalledMs: number;

@@ -20,6 +20,7 @@ import {acquireCommand} from './request';
 import {Semaphore} from './semaphore';
 import {parse} from './serialized';
 import {acquireSessionless, SessionlessLock} from './sessionless';
+import {sessionOptions} from './settings';
 import {settledOrAborted, withAnySignal} from './signals';
 import {type KeyState, keyState} from './state';
 import {INSPECT, keysOf} from './wire';
@@ -42,16 +43,11 @@ export class Client implements ClientInterface {
     checkOptions(options, CLIENT_OPTIONS);
     this.#connector = new Connector(options);
     this.#namespace = checkText('namespace', options.namespace ?? env('NAMESPACE') ?? '', 64);
-    const grace = options.reconnectGraceMs ?? 0;
     expect(typeof (options.backgroundRelease ?? false) === 'boolean', 'backgroundRelease must be a boolean');
     this.#releases = new BackgroundReleases(options.backgroundRelease ?? false);
-    const name = checkText('name', options.name ?? `holdfast-node pid ${process.pid}`, 128);
-    this.#locker = new Locker(this.#connector, this.#namespace, {
-      name,
-      ttlMs: checkNumber('ttlMs', options.ttlMs ?? 10_000, 2000, 600_000),
-      reconnectGraceMs: grace === 0 ? 0 : checkNumber('reconnectGraceMs', grace, 2000, 600_000),
-    }, this.#releases, this.#closing.signal);
-    this.#channel = new Channel(this.#connector, name);
+    const session = sessionOptions(options);
+    this.#locker = new Locker(this.#connector, this.#namespace, session, this.#releases, this.#closing.signal);
+    this.#channel = new Channel(this.#connector, session.name);
     this.#loops = new LeaderLoops(this.#locker);
     setMaxListeners(Number.MAX_SAFE_INTEGER, this.#closing.signal);
   }

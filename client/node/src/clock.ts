@@ -40,9 +40,9 @@ export function now(): number {
   return precise() + offset;
 }
 
-/** Exponential backoff with jitter, at most one second. */
-export function backoffMs(attempt: number): number {
-  return Math.min(20 * 2 ** attempt, 1000) * (0.5 + Math.random() / 2);
+/** Exponential backoff with jitter. */
+export function backoffMs(attempt: number, maxMs = 1000): number {
+  return Math.min(20 * 2 ** attempt, maxMs) * (0.5 + Math.random() / 2);
 }
 
 /** Like `setTimeout`, but a blocked event loop uses up at most one step of the time. Returns a function that cancels it. */

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 import {readFileSync} from 'node:fs';
-import type {Socket} from 'node:net';
+import {isIP, type Socket} from 'node:net';
 import {hostname} from 'node:os';
 import * as grpc from '@grpc/grpc-js';
 import {checkNumber, checkOptions, expect, TLS_OPTIONS} from './arguments';
+import {nextTick} from './clock';
 import {type HoldfastError, InvalidArgumentError, UnauthenticatedError, UnavailableError} from './errors';
 import type {ClientOptions, TlsOptions} from './options';
 import type {Rpc} from './rpc';
@@ -17,14 +18,23 @@ export interface Connection {
   address: string;
   rpc: Rpc;
   sockets: Set<{destroy(): void}>;
-  /** Whether a daemon has completed the handshake. */
-  isReady(): boolean;
+  /** Whether a daemon has completed the handshake. `connect` starts one if there is none. */
+  isReady(connect?: boolean): boolean;
+  /** Reports each change of `isReady`, which a GOAWAY makes false. Returns a function that ends the reports. */
+  watch(listener: (ready: boolean) => void): () => void;
   /** Whether it has ever had a socket, so that a request may have left. */
   hasConnected(): boolean;
 }
 
 /** How to connect to the addresses of this process's test servers. */
 export const testTransports = new Map<string, () => Connection>();
+
+const tokenFileErrors = new WeakSet<Error>();
+
+/** Whether the token file was empty or unreadable, as it can be during a rotation. */
+export function isTokenFileError(error: unknown): error is UnauthenticatedError {
+  return error instanceof Error && tokenFileErrors.has(error);
+}
 
 /** The variable `HOLDFAST_<name>`. An empty one counts as unset. */
 export function env(name: string): string | undefined {
@@ -56,6 +66,26 @@ export class Connector {
     for (const each of this.addresses) this.#checkAddress(each);
   }
 
+  /**
+   * How many attempts it takes to try every daemon. A new connection to a host name goes to the first of its IP addresses
+   * that completes the handshake, so a name whose daemon has fallen silent is worth a second attempt.
+   */
+  get round(): number {
+    return this.addresses.length + (this.reached && this.addresses.some(isHostName) ? 1 : 0);
+  }
+
+  /** Whether a call that failed so is tried again. */
+  isTransient(error: unknown): error is HoldfastError {
+    return error instanceof UnavailableError || (this.reached && isTokenFileError(error));
+  }
+
+  /** Makes the next `connect` go to this address. */
+  prefer(address: string): void {
+    if (this.#current?.address === address) return;
+    this.discard();
+    this.#next = this.addresses.indexOf(address);
+  }
+
   connect(): Connection {
     return (this.#current ??= this.dial(this.addresses[this.#next++ % this.addresses.length]));
   }
@@ -70,6 +100,7 @@ export class Connector {
     let connected = false;
     const tracked = trackSockets(credentials(tls), (socket) => {
       connected = true;
+      socket.unref(); // A TLS handshake with a frozen daemon would keep the process alive.
       sockets.add(socket.once('close', () => sockets.delete(socket)));
     });
     const rpc = new grpc.Client(isUnix ? address : `dns:${address}`, tracked, {
@@ -82,8 +113,7 @@ export class Connector {
       'grpc.use_local_subchannel_pool': 1,
       ...(tls?.serverName && {'grpc.ssl_target_name_override': tls.serverName}),
     });
-    const isReady = (): boolean => rpc.getChannel().getConnectivityState(false) === grpc.connectivityState.READY;
-    return {address, rpc, sockets, isReady, hasConnected: () => connected};
+    return {address, rpc, sockets, ...readiness(rpc.getChannel()), hasConnected: () => connected};
   }
 
   isCurrent(connection: Connection): boolean {
@@ -115,12 +145,18 @@ export class Connector {
     try {
       if (this.#tokenFile) token = readFileSync(this.#tokenFile, 'utf8');
     } catch (error) {
-      throw new UnauthenticatedError(`cannot read the token file: ${(error as Error).message}`);
+      throw this.#tokenError(`cannot read the token file: ${(error as Error).message}`);
     }
     // gRPC's own check would put the token into its message.
-    if (!PRINTABLE_WORD.test(token.trim())) throw new UnauthenticatedError('the bearer token is empty or not printable ASCII');
+    if (!PRINTABLE_WORD.test(token.trim())) throw this.#tokenError('the bearer token is empty or not printable ASCII');
     metadata.set('authorization', `Bearer ${token.trim()}`);
     return metadata;
+  }
+
+  #tokenError(message: string): UnauthenticatedError {
+    const error = new UnauthenticatedError(message);
+    if (this.#tokenFile) tokenFileErrors.add(error);
+    return error;
   }
 
   #checkAddress(address: string): void {
@@ -135,13 +171,38 @@ export class Connector {
   }
 }
 
+function isHostName(address: string): boolean {
+  return !UNIX.test(address) && !address.startsWith('[') && !isIP(address.split(':')[0]);
+}
+
+function readiness(channel: grpc.ChannelInterface): Pick<Connection, 'isReady' | 'watch'> {
+  const {READY, SHUTDOWN} = grpc.connectivityState;
+  const listeners = new Set<(ready: boolean) => void>();
+  const follow = (before?: grpc.connectivityState): void => {
+    const state = channel.getConnectivityState(false);
+    if (state === SHUTDOWN) return;
+    channel.watchConnectivityState(state, Infinity, () => follow(state));
+    // Deferred, because a listener may close the channel, which is in the middle of a change.
+    if (state === READY || before === READY) for (const listener of listeners) nextTick(listener, state === READY);
+  };
+  follow();
+  return {
+    isReady: (connect = false) => channel.getConnectivityState(connect) === READY,
+    watch(listener) {
+      listeners.add(listener);
+      return () => listeners.delete(listener);
+    },
+  };
+}
+
+/** `false`, as from `condition && path`, counts as no value. */
 function checkTypes({address, authToken, authTokenFile, tls}: ClientOptions): void {
-  expect([address ?? ''].flat().every((each) => typeof each === 'string'), 'address must be a string or an array of strings');
-  expect(typeof (authToken ?? '') === 'string', 'authToken must be a string');
+  expect([address ?? ''].flat().every((each) => typeof each === 'string' || (each as unknown) instanceof URL), 'address must be a string or an array of strings');
+  expect(typeof (authToken || '') === 'string', 'authToken must be a string');
   if (tls && (tls as unknown) !== true) checkOptions(tls, TLS_OPTIONS);
-  expect(typeof (tls?.serverName ?? '') === 'string', 'tls.serverName must be a string');
+  expect(typeof (tls?.serverName || '') === 'string', 'tls.serverName must be a string');
   for (const [name, path] of Object.entries<unknown>({authTokenFile, 'tls.ca': tls?.ca, 'tls.cert': tls?.cert, 'tls.key': tls?.key})) {
-    const isPath = typeof path === 'string' ? !path.includes('-----BEGIN') : path == null || path instanceof URL;
+    const isPath = typeof path === 'string' ? !path.includes('-----BEGIN') : !path || path instanceof URL;
     expect(isPath, `${name} must be the path of a file`);
   }
 }

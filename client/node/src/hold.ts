@@ -3,13 +3,14 @@ import type {LockLostError} from './errors';
 import {lostError} from './status';
 import {Table} from './table';
 import {HoldValidity} from './validity';
-import {type Duration, type Grant, type KeyAndMode, MODES, type Terms, toMs} from './wire';
+import {type Duration, type Grant, type KeyAndMode, MODES, type Terms, toDuration, toMs} from './wire';
 
 /** What a resume must repeat from the request. */
 interface HoldTerms {
   limit?: number;
   feed?: Duration;
   lease?: Duration;
+  note?: string;
 }
 
 /** What a hold knows of a handle that shares it. */
@@ -27,6 +28,11 @@ export class Hold {
   readonly claims = new Set<Claimant>();
   /** Grants for which no release has been sent. Local re-entry makes more claims than that. */
   grants = 1;
+  /** Releases that may be sent again. A hold that replaces this one under the same id shares the count. */
+  releasing = {count: 0};
+  minHoldUntil = 0;
+  /** When to warn that the default max hold is near. */
+  warnAt = Infinity;
   /** Whether a released claim had reached the application, so that the minimum hold applies. */
   used = false;
   loss?: LockLostError;
@@ -63,6 +69,18 @@ export class Hold {
     if (!toMs(this.terms.feed)) this.terms.feed = feed;
   }
 
+  /** Its entry in a resume. */
+  describe(at: number): object {
+    const {grant, terms, validity} = this;
+    const valid = this.grants && !this.loss && at < validity.until ? {
+      fencingToken: grant.fencingToken,
+      note: terms.note,
+      maxHoldRemaining: validity.hardUntil < Infinity ? toDuration(validity.hardUntil - at) : undefined,
+      minHoldRemaining: this.minHoldUntil > at ? toDuration(this.minHoldUntil - at) : undefined,
+    } : undefined;
+    return {...grant, ...terms, count: this.grants + this.releasing.count, valid};
+  }
+
   expire(at: number): void {
     if (this.loss || at < this.validity.until) return;
     this.lose(this.validity.expiryReason);
@@ -83,6 +101,8 @@ export function ownership(owner: string, key: string): string {
 
 /** A session's holds. */
 export class Holds implements Iterable<Hold> {
+  /** The daemon renews them while this process lives, also after they have expired on its clock. */
+  outlastStalls = false;
   readonly #byId = new Table<string, Hold>();
   readonly #byOwner = new Table<string, Hold>();
 
@@ -102,9 +122,19 @@ export class Holds implements Iterable<Hold> {
     return this.#byOwner.get(ownership(owner, key));
   }
 
+  /** Whether its key need no longer be kept for work that may still run. */
+  isOver({validity}: Hold, at: number): boolean {
+    return at >= (this.outlastStalls ? validity.hardUntil : validity.until);
+  }
+
   /** What a resume lists. That includes lost holds, under which work may still run. */
   unexpired(at: number): Hold[] {
-    return [...this].filter((hold) => at < hold.validity.until);
+    return [...this].filter((hold) => !this.isOver(hold, at));
+  }
+
+  /** When the last lease ends, of those that are still held. */
+  lastLeaseEnd(at: number): number {
+    return [...this].reduce((end, {loss, validity}) => (loss || at >= validity.until ? end : Math.max(end, validity.leaseUntil)), 0);
   }
 
   add(hold: Hold): void {

@@ -3,6 +3,7 @@ import {inspect} from 'node:util';
 import type {Leadership, LeaderWork} from './api';
 import {warn} from './arguments';
 import {pause} from './clock';
+import {isTokenFileError} from './connector';
 import {HoldfastError, InvalidArgumentError, LockLostError, PermissionDeniedError, SelfWaitError, UnauthenticatedError} from './errors';
 import type {Locker} from './locker';
 import {settledOrAborted, withAnySignal} from './signals';
@@ -10,6 +11,7 @@ import {settledOrAborted, withAnySignal} from './signals';
 const MAX_PAUSE_MS = 5000;
 
 function isPermanent(error: unknown): boolean {
+  if (isTokenFileError(error)) return false;
   return !(error instanceof HoldfastError) ||
     [InvalidArgumentError, UnauthenticatedError, PermissionDeniedError, SelfWaitError].some((kind) => error instanceof kind);
 }

@@ -2,7 +2,7 @@
 import type {Lock, Work} from './api';
 import {checkNumber, checkOptions, expect, LOCK_OPTIONS, warnOnce} from './arguments';
 import {blockedKey, borrow, enclosing, enclosingReader, runIn, type Scope} from './chain';
-import type {Claim} from './claim';
+import type {Claim, LockSession} from './claim';
 import {backoffMs, now, pause} from './clock';
 import type {Connector} from './connector';
 import {type HoldfastError, LockBusyError, LockLostError, SelfWaitError, UnavailableError} from './errors';
@@ -11,7 +11,8 @@ import {acquire, giveUp, ownerHoldsKey, reenter} from './operations';
 import type {LockOptions} from './options';
 import type {BackgroundReleases} from './releases';
 import {acquireCommand} from './request';
-import {Session, type SessionOptions} from './session';
+import {Session} from './session';
+import type {SessionOptions} from './settings';
 import {settledOrAborted, withAnySignal} from './signals';
 import {type Command, MAX_WAIT_MS, termsOf} from './wire';
 
@@ -83,7 +84,14 @@ export class Locker {
       if (this.#closed) throw this.#closed;
       const deadline = (): number => start + stalledMs + Math.max(this.connector.timeoutMs, this.connector.reached ? waitMs : 0);
       const local = this.#reenter(command);
-      const session = local?.session ?? this.#session();
+      let session: LockSession;
+      try {
+        session = local?.session ?? this.#session();
+      } catch (error) {
+        if (!this.connector.isTransient(error) || now() >= deadline()) throw error;
+        await pause(Math.min(backoffMs(attempt), deadline() - now()), options.signal);
+        continue;
+      }
       const stalledBefore = session.stalledMs;
       const loan = mayBorrow && !joins ? this.#borrow(scopes.at(-1), keys, command) : undefined;
       try {
@@ -108,7 +116,7 @@ export class Locker {
         }
         const expired = error instanceof LockLostError && error.reason !== 'MAX_HOLD' && !options.owner;
         if (!(error instanceof UnavailableError) && !expired) throw error;
-        if (attempt < this.connector.addresses.length) continue;
+        if (attempt < this.connector.round) continue;
         stalledMs += session.stalledMs - stalledBefore;
         if (now() >= deadline()) throw this.connector.explain(error);
         await pause(Math.min(backoffMs(attempt), deadline() - now()), options.signal);

@@ -44,7 +44,8 @@ export class Observer {
       } catch (cause) {
         if (signal.aborted) return;
         const error = cause instanceof HoldfastError ? cause : fromStatus(cause as ServiceError, connection.address);
-        if (!(error instanceof UnavailableError)) throw error;
+        const retried: boolean = connector.isTransient(error);
+        if (!retried) throw error;
         connector.discard(connection);
         if (!connector.reached && now() >= deadline && attempt >= connector.addresses.length) throw connector.explain(error);
       }

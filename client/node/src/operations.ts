@@ -74,7 +74,7 @@ export function acquire(session: LockSession, command: Command, {signal, offline
 function dropIfExpired(session: LockSession, hold: Hold): void {
   const at = now();
   hold.expire(at);
-  if (at >= hold.validity.until && !hold.working) for (const claim of hold.claims) giveUp(session, claim, [hold]);
+  if (session.holds.isOver(hold, at) && !hold.working) for (const claim of hold.claims) giveUp(session, claim, [hold]);
 }
 
 /** Shares the holds that the command's owner has in the session, if it asks for nothing more. */
@@ -94,11 +94,19 @@ export function reenter(session: LockSession, command: Command): Claim | undefin
 }
 
 function record(session: LockSession, {command, sent}: Call, grant: Grant): Hold {
-  const {feed, lease = session.opened?.lease ?? undefined} = termsOf(command) ?? {};
-  const terms = {limit: keysOf(command)[0].limit, feed, lease};
+  const at = now();
+  const {feed, lease, note, minHold, maxHold} = termsOf(command) ?? {};
+  const terms = {limit: keysOf(command)[0].limit, feed, lease: lease ?? session.opened?.lease ?? undefined, note};
   const known = session.holds.get(grant.holdId);
-  const hold = known?.claims.size ? known : new Hold(grant, terms, sent, now());
-  if (hold === known) hold.reenter(grant, terms, sent, now());
+  const hold = known?.claims.size ? known : new Hold(grant, terms, sent, at);
+  if (hold === known) hold.reenter(grant, terms, sent, at);
+  else if (known) hold.releasing = known.releasing;
+  if (minHold) hold.minHoldUntil = Math.max(hold.minHoldUntil, at + toMs(minHold));
+  const defaultMs = maxHold || grant.holdCount > 1 ? 0 : toMs(session.opened?.defaultMaxHold);
+  if (defaultMs) {
+    hold.warnAt = hold.validity.hardUntil - defaultMs / 5;
+    if (toMs(lease) > defaultMs) session.advice.longLease(grant.key, toMs(lease), defaultMs);
+  }
   session.track(hold);
   return hold;
 }
@@ -148,6 +156,8 @@ export function giveUp(session: LockSession, claim: Claimant, holds = claim.hold
 /** Retries continue after the caller's timeout, because the daemon renews a hold until it is released. */
 function sendRelease(session: LockSession, hold: Hold): Promise<void> {
   const isLast = --hold.grants === 0;
+  hold.releasing.count++;
+  const {opened} = session;
   const {namespace, key, owner, holdId} = hold.grant;
   const undo = !hold.used;
   let commandId = session.newCommandId();
@@ -169,10 +179,11 @@ function sendRelease(session: LockSession, hold: Hold): Promise<void> {
         send();
         return;
       }
+      hold.releasing.count--;
       if (isLast) session.holds.delete(hold);
       if (!error || isForgotten(error)) resolve();
       else if (!isGone(error)) reject(error);
-      else if (call.repeated || retries || newIds) resolve();
+      else if (call.repeated || retries || newIds || session.opened !== opened) resolve();
       else reject(lostError(key, 'STORE_LOST_IT', error.message));
     };
     const send = (): Call => {

@@ -18,10 +18,21 @@ export interface ClientOptions {
   namespace?: string;
   /** Shown by `holdfast sessions`. */
   name?: string;
-  /** How long a silent client keeps its locks, from 2 s to 10 min. Default: 10 s. */
+  /**
+   * How long a silent client keeps its locks, from 2 s to 10 min. Default: 10 s. With 0 on a direct connection, a process
+   * whose event loop is blocked keeps its keys until it releases them, ends, or reaches their max hold.
+   */
   ttlMs?: number;
-  /** How long the session can be resumed after its connection breaks, from 2 s to 10 min. A planned restart needs none. */
+  /**
+   * How long the session can be resumed after its connection breaks, from 2 s to 10 min. A killed client's keys wait as long.
+   * Default: the remaining TTL, or the remaining lease on a direct connection. 0 means `releaseOnDisconnect`.
+   */
   reconnectGraceMs?: number;
+  /**
+   * A broken connection loses the locks and frees their keys at once, so a killed remote client's keys do not wait for the TTL.
+   * Another owner can then start before this one has stopped. Default: false.
+   */
+  releaseOnDisconnect?: boolean;
   /** Default: 5 s. */
   connectTimeoutMs?: number;
   /**

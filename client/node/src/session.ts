@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 import {randomBytes} from 'node:crypto';
+import type {Advice} from './advice';
 import type {Call} from './call';
 import {Calls} from './calls';
 import type {LockSession} from './claim';
@@ -8,9 +9,10 @@ import type {Connector} from './connector';
 import {type HoldfastError, UnavailableError} from './errors';
 import {type Hold, Holds} from './hold';
 import {giveUp, RESPONSE_TIMEOUT_MS} from './operations';
-import {lostError} from './status';
-import {Stream} from './stream';
-import {pingInterval, SessionValidity} from './validity';
+import {grantedSettings, openRequest, type SessionOptions, UNOPENED} from './settings';
+import {finalError, lostError, SESSION_ENDED} from './status';
+import {CLOSE_TIMEOUT_MS, Stream} from './stream';
+import {pingInterval, SessionValidity, silenceLimit} from './validity';
 import * as wire from './wire';
 
 /** Small enough that the daemon works on one batch while the client prepares the next. */
@@ -20,17 +22,12 @@ const IDLE_MS = 250;
 /** With a reconnect grace, the daemon takes back the commands that do not fit into a resume. */
 const RESUMABLE_WINDOW = 2048;
 const WINDOW = 60_000;
-const DETACH = 'detach';
-/** For a move to a daemon without the detach feature. */
-const FALLBACK_GRACE_MS = 2000;
-const ENDED_REASONS = ['SESSION_NOT_FOUND', 'SESSION_EXPIRED', 'SESSION_CLOSED', 'TAKEN_OVER'];
-const FINAL_REASONS = ['INVALID_FIELD', 'UNSUPPORTED', ...ENDED_REASONS];
-
-export interface SessionOptions {
-  name: string;
-  ttlMs: number;
-  reconnectGraceMs: number;
-}
+const MAX_BACKOFF_MS = 500;
+/** A stream that ends sooner counts as a failed attempt. */
+const STABLE_MS = 1000;
+const MIN_ATTEMPT_MS = 1000;
+/** How often to look for the connection that replaces one with a GOAWAY. */
+const SUCCESSOR_POLL_MS = 20;
 
 interface Closing {
   readonly error: HoldfastError;
@@ -50,7 +47,7 @@ export class Session implements LockSession {
   opened?: wire.Opened;
   /** Why the session ended. */
   error?: HoldfastError;
-  /** It takes no new acquires, because the daemon has closed it, or is draining and it cannot move. */
+  /** It takes no new acquires, because the daemon has closed it, or its daemon or connection is going away and it cannot move. */
   retired = false;
 
   readonly #connector: Connector;
@@ -59,16 +56,17 @@ export class Session implements LockSession {
   readonly #idPrefix = randomBytes(12).toString('base64url');
   readonly #pings = new Map<number, number>();
   #commandCount = 0;
-  /** `leaving`: `detach` was sent, and new commands wait for the next daemon. */
-  #state: 'opening' | 'open' | 'leaving' | 'disconnected' | 'ended' = 'disconnected';
-  /** Whether the holds would survive the end of the stream. */
-  #resumable: boolean;
+  /** `leaving`: `detach` was sent, and new commands wait for the next daemon. `closing`: `close` was sent. */
+  #state: 'opening' | 'open' | 'leaving' | 'closing' | 'disconnected' | 'ended' = 'disconnected';
+  #settings = UNOPENED;
   #closing?: Closing;
   #stream?: Stream;
   #validity?: SessionValidity;
   #openSent = 0;
   #stalledMs = 0;
-  #stalledAtOpen = 0;
+  /** When the current attempt to connect is given up. This and `#silentSince` are in `#runningTime`. */
+  #connectBy = Infinity;
+  #silentSince = 0;
   #lastPing = 0;
   #lastUse = 0;
   #validFor = Infinity;
@@ -82,10 +80,13 @@ export class Session implements LockSession {
     this.#connector = connector;
     this.#options = options;
     this.#onEnd = onEnd;
-    this.#resumable = options.reconnectGraceMs > 0;
-    this.calls = new Calls(this.#resumable ? RESUMABLE_WINDOW : WINDOW);
+    this.calls = new Calls(options.reconnectGraceMs ? RESUMABLE_WINDOW : WINDOW);
     this.#connect(now());
     Session.active.add(this);
+  }
+
+  get advice(): Advice {
+    return this.#options.advice;
   }
 
   get addresses(): readonly string[] {
@@ -133,8 +134,13 @@ export class Session implements LockSession {
   /** Ends the session if its validity is over. */
   expire(at: number): void {
     if (this.error || !this.#validity || at < this.#validity.until) return;
+    this.abort(new UnavailableError('no heartbeat was answered within the session ttl', 'SESSION_EXPIRED'));
+  }
+
+  /** Ends the session without notifying the daemon. */
+  abort(error: HoldfastError): void {
     this.#stream?.abort();
-    this.#end(new UnavailableError('no heartbeat was answered within the session ttl', 'SESSION_EXPIRED'));
+    this.#end(error);
   }
 
   /** Signals every holder and releases the plain handles. The session ends after the last `withLock` callback. */
@@ -148,11 +154,30 @@ export class Session implements LockSession {
     const working = this.#working();
     for (const claim of new Set([...this.holds].flatMap((hold) => [...hold.claims]))) {
       claim.lose(lostError(claim.holds[0].grant.key, 'SESSION_CLOSED', error.message));
-      // If no callback is running, the half-close releases everything at once.
+      // If no callback is running, `close` releases everything at once.
       if (!claim.delivered || (working && !claim.scoped)) giveUp(this, claim);
     }
     this.#continueClosing(now());
     return done;
+  }
+
+  get #idle(): boolean {
+    return !this.holds.size && !this.calls.size;
+  }
+
+  /** Whether the current stream has got its `opened`. */
+  get #online(): boolean {
+    return this.#state === 'open' || this.#state === 'leaving' || this.#state === 'closing';
+  }
+
+  /** A clock that stops while the event loop is blocked, which is no silence of the daemon. */
+  get #runningTime(): number {
+    return now() - this.stalledMs;
+  }
+
+  /** Whether the holds would survive the end of the stream. */
+  #resumable(at: number): boolean {
+    return this.#settings.survivesBreak && this.holds.unexpired(at).length <= wire.MAX_RESUMED;
   }
 
   #working(): boolean {
@@ -161,54 +186,98 @@ export class Session implements LockSession {
 
   #continueClosing(at: number): void {
     const closing = this.#closing;
-    if (!closing || this.error) return;
-    // A half-close would leave the minimum hold of a grant that has yet to be undone.
+    if (!closing || this.error || this.#state === 'closing') return;
+    // `close` would leave the minimum hold of a grant that has yet to be undone.
     const pending = this.calls.all().filter(({command}) => command.release ?? wire.toMs(wire.termsOf(command)?.minHold));
     if (this.#working()) {
       if (pending.every((call) => at >= call.begun + RESPONSE_TIMEOUT_MS)) closing.resolve();
       return;
     }
     closing.since ??= at;
-    const waiting = this.#state === 'open'
-      ? pending.length > 0 && at < closing.since + RESPONSE_TIMEOUT_MS
-      : pending.length + this.holds.size > 0 && at < closing.since + this.#connector.timeoutMs;
-    if (waiting) return;
-    const stream = this.#stream;
+    const open = this.#state === 'open';
+    // An unanswered acquire may have been granted, which is worth a short wait.
+    const offlineMs = pending.length + this.holds.size ? this.#connector.timeoutMs : this.calls.size ? CLOSE_TIMEOUT_MS : 0;
+    if (at < closing.since + (open ? (pending.length ? RESPONSE_TIMEOUT_MS : 0) : offlineMs)) return;
+    const closed = this.#stream?.close();
     this.#stream = undefined;
-    this.#end(closing.error, stream?.close());
+    if (!open || this.#idle) return this.#end(closing.error, closed);
+    // The holds stay listed until the daemon confirms, so that `close` can follow a resume.
+    this.#state = 'closing';
+    for (const hold of this.holds) hold.lose('SESSION_CLOSED', closing.error.message);
+    void closed?.then((broken) => {
+      if (this.error) return;
+      if (broken) this.#disconnect(broken);
+      else this.#end(closing.error);
+    });
   }
 
   #connect(at: number): void {
-    this.#stream = new Stream(this.#connector, (message) => this.#receive(message), (error) => this.#disconnect(error));
+    this.#stream = new Stream(this.#connector, {
+      open: (address) => this.#open(address),
+      onMessage: (message) => this.#receive(message),
+      onGoAway: (stream) => this.#onGoAway(stream),
+      onEnd: (error, cut) => this.#onStreamEnd(error, cut),
+    });
     this.#state = 'opening';
-    this.#openSent = at;
-    this.#stalledAtOpen = this.stalledMs;
-    const {name, ttlMs, reconnectGraceMs} = this.#options;
-    const resume = this.opened && {
-      sessionId: this.opened.sessionId,
-      resumeSecret: this.opened.resumeSecret,
-      holds: this.holds.unexpired(at).map(({grant, terms}) => ({...grant, ...terms})),
-    };
-    const reconnectGrace = wire.toDuration(reconnectGraceMs || (resume ? FALLBACK_GRACE_MS : 0));
-    const features = reconnectGraceMs ? [] : [DETACH];
-    const open = {protocol: 1, clientName: name, ttl: wire.toDuration(ttlMs), reconnectGrace, features, resume};
-    this.#stream.write({open, commands: this.calls.replay(at)});
+    this.#connectBy = this.#runningTime + this.#attemptMs(at);
     this.#wakeBy(at + IDLE_MS);
   }
 
+  /** A resume that meets a silent daemon leaves time for another attempt. */
+  #attemptMs(at: number): number {
+    const {timeoutMs, addresses} = this.#connector;
+    if (!this.#validity) return timeoutMs;
+    return Math.min(timeoutMs, Math.max(Math.min(timeoutMs / addresses.length, (this.#validity.until - at) / 2), MIN_ATTEMPT_MS));
+  }
+
+  #open(address: string): object {
+    const at = (this.#openSent = now());
+    const resume = this.opened && {
+      sessionId: this.opened.sessionId,
+      resumeSecret: this.opened.resumeSecret,
+      storeId: this.opened.storeId,
+      holds: this.holds.unexpired(at).map((hold) => hold.describe(at)),
+    };
+    return {open: openRequest(this.#options, address, resume), commands: this.calls.replay(at)};
+  }
+
+  #onGoAway({connection}: Stream): void {
+    if (this.#state !== 'open') return;
+    const at = now();
+    if (this.#settings.direct) this.#connector.prefer(connection.address);
+    this.retired ||= this.#idle || !this.#resumable(at);
+    this.#connectBy = this.#runningTime + MIN_ATTEMPT_MS;
+    this.#wakeBy(at + SUCCESSOR_POLL_MS);
+  }
+
+  #onStreamEnd(error: HoldfastError, cut: boolean): void {
+    if (cut && this.#stream && this.#online && this.#settings.direct) {
+      this.#extendToLeases(now()); // The daemon knows of the break, or is gone.
+      this.#connector.prefer(this.#stream.connection.address); // Only that one has kept the holds through a stall.
+    }
+    this.#disconnect(error);
+  }
+
+  #extendToLeases(at: number): void {
+    this.#validity?.extend(this.holds.lastLeaseEnd(at), at);
+  }
+
   #disconnect(error: HoldfastError): void {
+    const at = now();
     this.#stream?.abort();
     this.#stream = undefined;
-    if (!this.#resumable || !this.opened) return this.#end(error);
-    if (FINAL_REASONS.includes(error.reason)) return this.#end(new UnavailableError(error.message, error.reason));
+    const final = this.#resumable(at) && !this.#idle ? finalError(error, this.#online) : error;
+    if (final) return this.#end(final);
+    if (this.#online && at >= this.#openSent + STABLE_MS) this.#attempts = 0;
     this.#state = 'disconnected';
     this.#pings.clear();
-    this.#retryAt = now() + backoffMs(this.#attempts++);
+    this.#retryAt = at + (this.#attempts && backoffMs(this.#attempts, MAX_BACKOFF_MS));
+    this.#attempts++;
     this.#wakeBy(this.#retryAt);
   }
 
   /** `flushed` settles when the daemon has seen the end. */
-  #end(error: HoldfastError, flushed = Promise.resolve()): void {
+  #end(error: HoldfastError, flushed: Promise<unknown> = Promise.resolve()): void {
     this.#state = 'ended';
     this.error = error;
     Session.active.delete(this);
@@ -225,14 +294,15 @@ export class Session implements LockSession {
   #receive({events}: wire.SessionResponse): void {
     const at = now();
     this.expire(at);
+    if (this.#pings.size) this.#silentSince = this.#runningTime;
     for (const {reply, pong, lost, opened, draining, detached} of events) {
       if (this.error || !this.#stream) return;
       if (reply) this.#onReply(reply, this.#stream, at);
       else if (pong) this.#onPong(pong, at);
       else if (lost) this.#onLost(lost);
-      else if (opened) this.#onOpened(opened, at);
+      else if (opened) this.#onOpened(opened, this.#stream, at);
       else if (draining) this.#onDraining(this.#stream, at);
-      else if (detached) this.#onDetached();
+      else if (detached) this.#onDetached(at);
     }
     this.expire(now()); // A blocked event loop can deliver `opened` too late.
     this.#continueClosing(at);
@@ -241,25 +311,26 @@ export class Session implements LockSession {
 
   #onReply(reply: wire.Reply, stream: Stream, at: number): void {
     const reason = wire.errorReason(reply.error?.reason);
-    if (ENDED_REASONS.includes(reason)) this.#retire(stream);
+    if (SESSION_ENDED.includes(reason)) this.#retire(stream);
     if (reason === 'DRAINING') {
       this.#onDraining(stream, at);
-      if (!this.retired) return; // The resume repeats the command.
+      if (this.#state !== 'open') return; // The resume repeats the command.
     }
     const call = this.calls.take(wire.toNumber(reply.requestId));
     call?.onReply(reply, call);
   }
 
-  #onOpened(opened: wire.Opened, at: number): void {
+  #onOpened(opened: wire.Opened, stream: Stream, at: number): void {
     const sent = (this.#lastPing = this.#openSent);
     const resumed = this.opened !== undefined;
-    const graceMs = this.#options.reconnectGraceMs || (resumed && !opened.features.includes(DETACH) ? FALLBACK_GRACE_MS : 0);
+    const {ttlMs, graceMs, direct} = (this.#settings = grantedSettings(this.#options, opened, resumed));
     this.opened = opened;
-    this.#resumable = graceMs > 0;
     this.#state = 'open';
-    this.#attempts = 0;
     this.#connector.reached = true;
-    this.#validity = new SessionValidity(sent, wire.toMs(opened.ttl), graceMs, wire.toMs(opened.safetyMargin));
+    this.#validity = new SessionValidity(sent, ttlMs, graceMs, wire.toMs(opened.safetyMargin));
+    this.holds.outlastStalls = direct && !ttlMs;
+    if (!direct && !ttlMs) this.advice.indirect(stream.connection.address);
+    if (stream.goingAway) this.#onGoAway(stream);
     if (!resumed) return;
     for (const grant of opened.kept) this.holds.get(grant.holdId)?.validity.resume(grant, sent, at);
     for (const lost of opened.lost) this.#onLost(lost);
@@ -271,10 +342,11 @@ export class Session implements LockSession {
   }
 
   #onDraining(stream: Stream, at: number): void {
-    if (this.#resumable) return this.#disconnect(new UnavailableError('the daemon is shutting down', 'DRAINING'));
-    if (this.retired || this.#state === 'leaving') return;
+    const {canDetach} = this.#settings;
+    if (!canDetach && this.#resumable(at)) return this.#disconnect(new UnavailableError('the daemon is shutting down', 'DRAINING'));
+    if (this.#state === 'leaving') return;
     const holds = this.holds.unexpired(at).length;
-    if (this.opened?.features.includes(DETACH) && holds <= wire.MAX_RESUMED && holds + this.calls.size > 0) {
+    if (canDetach && holds <= wire.MAX_RESUMED && holds + this.calls.size > 0) {
       this.#state = 'leaving';
       this.#ping(at); // Fetches the latest renewals, which must last through the move.
       stream.write({commands: [{requestId: this.calls.nextId(), detach: {}}]});
@@ -288,11 +360,9 @@ export class Session implements LockSession {
     this.#connector.discard(stream.connection);
   }
 
-  #onDetached(): void {
-    for (const {loss, validity} of this.holds) {
-      if (!loss && this.#validity) this.#validity.until = Math.max(this.#validity.until, validity.leaseUntil);
-    }
-    this.#resumable = true;
+  #onDetached(at: number): void {
+    this.#extendToLeases(at);
+    this.#settings = {...this.#settings, survivesBreak: true};
     this.#disconnect(new UnavailableError('the daemon is shutting down', 'DRAINING'));
   }
 
@@ -309,6 +379,7 @@ export class Session implements LockSession {
 
   #ping(at: number): void {
     const requestId = this.calls.nextId();
+    if (!this.#pings.size) this.#silentSince = this.#runningTime;
     this.#pings.set(requestId, (this.#lastPing = at));
     this.#stream?.write({commands: [{requestId, ping: {}}]});
   }
@@ -346,7 +417,7 @@ export class Session implements LockSession {
     if (this.error) return;
     const nextParked = this.#expireCalls(at);
     this.#expireHolds(at);
-    if (!this.holds.size && !this.calls.size && at >= this.#lastUse + IDLE_MS && this.opened) {
+    if (this.#idle && at >= this.#lastUse + IDLE_MS && this.opened) {
       void this.close(new UnavailableError('the session was idle'));
     }
     this.#continueClosing(at);
@@ -357,8 +428,9 @@ export class Session implements LockSession {
       if (hold.loss || !hold.claims.size) continue;
       next = Math.min(next, hold.validity.until);
       shortestLease = Math.min(shortestLease, hold.firstLeaseMs);
+      if (at >= hold.warnAt) this.advice.nearMaxHold(hold.grant.key);
     }
-    this.#checkStream(at);
+    next = Math.min(next, at + this.#checkStream(at, shortestLease));
     if (this.#state === 'open' || this.#state === 'leaving') {
       const interval = pingInterval(this.#options.ttlMs, shortestLease, this.#validFor);
       if (at >= this.#lastPing + interval) this.#ping(at);
@@ -391,7 +463,7 @@ export class Session implements LockSession {
   #expireHolds(at: number): void {
     for (const hold of this.holds) {
       hold.expire(at);
-      if (at < hold.keepUntil || hold.working) continue;
+      if (at < hold.keepUntil || !this.holds.isOver(hold, at) || hold.working) continue;
       this.holds.delete(hold);
       for (const claim of hold.claims) {
         for (const each of claim.holds) each.expire(at);
@@ -401,20 +473,39 @@ export class Session implements LockSession {
     }
   }
 
-  /** Gives up a silent stream, and replaces a broken one. */
-  #checkStream(at: number): void {
-    if (this.#stream) {
-      const [oldestPing = Infinity] = this.#pings.values();
-      const silent = this.#state === 'opening'
-        ? at >= this.#openSent + this.#connector.timeoutMs + this.#stalledMs - this.#stalledAtOpen
-        : this.#resumable && at >= oldestPing + (this.#options.ttlMs * 2) / 3;
-      if (silent) this.#disconnect(new UnavailableError(`${this.#stream.connection.address} does not respond`));
-    } else if (at >= this.#retryAt) {
+  /** Replaces a stream that is broken, silent or going away. Returns how soon to check again. */
+  #checkStream(at: number, shortestLease: number): number {
+    const stream = this.#stream;
+    if (!stream) {
       try {
-        this.#connect(at);
+        if (this.#state === 'disconnected' && at >= this.#retryAt) this.#connect(at);
       } catch (error) {
         this.#disconnect(error as HoldfastError); // A credential file may be in the middle of a rotation.
       }
+      return Infinity;
     }
+    const silentAt = this.#pings.size && this.#resumable(at) ? this.#silentSince + silenceLimit(this.#options.ttlMs, shortestLease) : Infinity;
+    const leftMs = (this.#state === 'opening' ? this.#connectBy : silentAt) - this.#runningTime;
+    if (leftMs <= 0) {
+      this.#disconnect(new UnavailableError(`${stream.connection.address} does not respond`));
+    } else if (stream.goingAway && this.#state === 'open' && this.#resumable(at)) {
+      if (this.#hasSuccessor(at)) this.#disconnect(new UnavailableError(`${stream.connection.address} is closing the connection`));
+      return SUCCESSOR_POLL_MS;
+    }
+    return leftMs;
+  }
+
+  /** The old stream serves until a new connection is ready, because a proxy that is shutting down may have no replacement yet. */
+  #hasSuccessor(at: number): boolean {
+    try {
+      if (this.#connector.connect().isReady(true)) return true;
+    } catch {
+      return false; // A TLS file may be in the middle of a rotation.
+    }
+    if (this.#runningTime >= this.#connectBy) {
+      this.#connector.discard();
+      this.#connectBy = this.#runningTime + this.#attemptMs(at);
+    }
+    return false;
   }
 }

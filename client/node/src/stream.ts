@@ -1,39 +1,68 @@
 // SPDX-License-Identifier: Apache-2.0
-import type {StatusObject} from '@grpc/grpc-js';
+import {status as codes, type StatusObject} from '@grpc/grpc-js';
 import {clearTimeout, setTimeout} from './clock';
 import type {Connection, Connector} from './connector';
 import type {HoldfastError} from './errors';
 import type {DuplexCall} from './rpc';
-import {fromStatus} from './status';
+import {fromStatus, isCut} from './status';
 import {SESSION, type SessionResponse} from './wire';
 
-const CLOSE_TIMEOUT_MS = 1000;
+export const CLOSE_TIMEOUT_MS = 1000;
 
-/** One `Session` call. Its callbacks are not called after `abort` or `close`. */
+/** The connections that this library broke, which also ends the other streams on them. */
+const aborted = new WeakSet<Connection>();
+
+interface Listener {
+  /** Returns the first message. It is called once the daemon is connected, so that the message is up to date. */
+  open(address: string): object;
+  onMessage(message: SessionResponse): void;
+  /** The connection takes no new calls. If it is broken, `onEnd` follows. */
+  onGoAway(stream: Stream): void;
+  /** `cut`: the other side broke the transport. */
+  onEnd(error: HoldfastError, cut: boolean): void;
+}
+
+/** One `Session` call. Its listener is not called after `abort` or `close`. */
 export class Stream {
   readonly connection: Connection;
+  goingAway = false;
   readonly #connector: Connector;
   readonly #call: DuplexCall;
-  readonly #ended: Promise<void>;
+  readonly #ended: Promise<StatusObject>;
   #active = true;
+  #begun = false;
 
-  constructor(connector: Connector, onMessage: (message: SessionResponse) => void, onEnd: (error: HoldfastError) => void) {
+  constructor(connector: Connector, listener: Listener) {
     this.#connector = connector;
-    this.connection = connector.connect();
-    this.#call = this.connection.rpc.makeBidiStreamRequest(...SESSION, connector.metadata());
+    const connection = (this.connection = connector.connect());
+    this.#call = connection.rpc.makeBidiStreamRequest(...SESSION, connector.metadata());
     this.#call.on('data', (message: SessionResponse) => {
-      if (this.#active) onMessage(message);
+      if (this.#active) listener.onMessage(message);
     });
     this.#call.on('error', () => undefined); // The status follows.
+    const follow = (ready: boolean): void => {
+      if (!this.#active) return;
+      if (ready && !this.#begun) {
+        this.#begun = true;
+        this.write(listener.open(connection.address));
+      } else if (!ready && this.#begun) {
+        this.goingAway = true;
+        connector.discard(connection);
+        listener.onGoAway(this);
+      }
+    };
+    const unwatch = connection.watch(follow);
     this.#ended = new Promise((resolve) => {
       this.#call.on('status', (status: StatusObject) => {
-        resolve();
+        unwatch();
+        resolve(status);
         if (!this.#active) return;
         this.#active = false;
-        connector.discard(this.connection);
-        onEnd(fromStatus(status, this.connection.address));
+        connector.discard(connection);
+        listener.onEnd(fromStatus(status, connection.address), isCut(status) && !aborted.has(connection));
       });
     });
+    follow(connection.isReady());
   }
 
   write(message: object): void {
@@ -44,18 +73,32 @@ export class Stream {
   abort(): void {
     if (!this.#active) return;
     this.#active = false;
-    // Node half-closes a stream before it resets it, and a half-close releases the locks.
+    aborted.add(this.connection);
+    // Node half-closes a stream before it resets it, which releases the locks of a session without the resume feature.
     for (const socket of this.connection.sockets) socket.destroy();
     this.#call.cancel();
     this.#connector.discard(this.connection);
   }
 
-  /** Half-closes the stream, which releases the session's locks. */
-  async close(): Promise<void> {
+  /** Ends the session, which releases its locks. Resolves to an error if the stream broke before the daemon confirmed that. */
+  async close(): Promise<HoldfastError | undefined> {
     this.#active = false;
-    this.#call.end();
-    const timer = setTimeout(() => this.#call.cancel(), CLOSE_TIMEOUT_MS);
-    await this.#ended;
+    let cancelled = false;
+    const cancel = (): void => {
+      cancelled = true;
+      this.#call.cancel();
+    };
+    if (this.#begun) {
+      this.write({close: true});
+      this.#call.end();
+    } else {
+      cancel();
+    }
+    const timer = setTimeout(cancel, CLOSE_TIMEOUT_MS);
+    const status = await this.#ended;
     clearTimeout(timer);
+    if (status.code === codes.OK) return undefined;
+    this.#connector.discard(this.connection);
+    return cancelled ? undefined : fromStatus(status, this.connection.address);
   }
 }

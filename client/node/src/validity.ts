@@ -3,6 +3,9 @@
 // `at` is when its response arrived. An expired limit is never extended.
 import {type Grant, type Pong, toMs} from './wire';
 
+/** It also paces the heartbeats of a session without a TTL. */
+export const DEFAULT_TTL_MS = 10_000;
+
 export class HoldValidity {
   #leaseEnd = -Infinity;
   #maxHoldEnd = Infinity;
@@ -22,6 +25,10 @@ export class HoldValidity {
 
   get leaseUntil(): number {
     return this.#leaseEnd;
+  }
+
+  get hardUntil(): number {
+    return this.#maxHoldEnd;
   }
 
   get expiryReason(): string {
@@ -66,16 +73,25 @@ export class SessionValidity {
   readonly #span: number;
 
   constructor(sent: number, ttl: number, reconnectGrace: number, margin: number) {
-    this.#span = Math.max(ttl, reconnectGrace) - margin;
+    this.#span = ttl ? Math.max(ttl, reconnectGrace) - margin : Infinity;
     this.until = sent + this.#span;
   }
 
   pong(sent: number, at: number): void {
-    if (at < this.until) this.until = Math.max(this.until, sent + this.#span);
+    this.extend(sent + this.#span, at);
+  }
+
+  extend(until: number, at: number): void {
+    if (at < this.until) this.until = Math.max(this.until, until);
   }
 }
 
 export function pingInterval(ttl: number, shortestLease = Infinity, validFor = Infinity): number {
   const renewalIsLate = validFor < shortestLease / 2;
-  return Math.max(20, Math.min(ttl / 3, shortestLease / (renewalIsLate ? 10 : 3)));
+  return Math.max(20, Math.min((ttl || DEFAULT_TTL_MS) / 3, shortestLease / (renewalIsLate ? 10 : 3)));
+}
+
+/** How long a ping may go unanswered: half of the least validity that is left when it is sent. */
+export function silenceLimit(ttl: number, shortestLease: number): number {
+  return Math.max(500, Math.min((ttl || DEFAULT_TTL_MS) / 3, shortestLease / 6));
 }

@@ -120,6 +120,9 @@ export interface Opened {
   kept: Grant[];
   lost: Lost[];
   features: string[];
+  direct: boolean;
+  storeId: Uint8Array;
+  defaultMaxHold: Duration | null;
 }
 
 export interface SessionResponse {

@@ -51,7 +51,7 @@ const operations = {
       address: r.addresses, namespace: r.namespace, ttlMs: r.ttl_ms, reconnectGraceMs: r.reconnect_grace_ms,
       connectTimeoutMs: r.connect_timeout_ms, authToken: r.token, authTokenFile: r.token_file,
       tls: r.tls_ca && {ca: r.tls_ca, cert: r.tls_cert, key: r.tls_key, serverName: r.tls_server_name},
-      backgroundRelease: r.background_release, ...r.extra,
+      backgroundRelease: r.background_release, releaseOnDisconnect: r.release_on_disconnect, ...r.extra,
     }));
   },
   close: (_, client) => client.close(),

@@ -110,6 +110,10 @@ class TestServer implements Server {
     if (!this.daemon) return; // Other servers may use the same address.
     testTransports.delete(this.address);
     await this.daemon.stop();
+    // The daemon never returns, so the application's own clients must not wait to resume.
+    for (const session of Session.active) {
+      if (session.addresses.every((address) => address === this.address)) session.abort(new UnavailableError('the test server was stopped'));
+    }
   }
 
   #checkRunning(): void {

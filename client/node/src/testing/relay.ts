@@ -77,6 +77,7 @@ export function relay(address: string): Connection {
     address,
     sockets,
     isReady: () => true,
+    watch: () => () => undefined,
     hasConnected: () => true,
     rpc: {
       makeBidiStreamRequest: (path, encode, decode, metadata) => start([path, encode, decode], metadata),
