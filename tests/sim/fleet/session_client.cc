@@ -145,7 +145,7 @@ void SessionClient::RelyOnLeases(const char* event) {
   for (const Lock& lock : locks_) {
     if (!lock.validity.has_value()) continue;
     workload_.checker->Count(event);
-    session_->OnDetached(lock.validity->until());
+    session_->ExtendToLeases(lock.validity->until());
   }
 }
 
