@@ -217,6 +217,7 @@ public final class Driver {
     ifSet("token", builder::token);
     ifSet("token_file", path -> builder.tokenFile(Path.of(path)));
     builder.backgroundRelease(request.path("background_release").asBoolean());
+    builder.releaseOnDisconnect(request.path("release_on_disconnect").asBoolean());
     CLIENTS.put(text("client"), builder.build());
   }
 

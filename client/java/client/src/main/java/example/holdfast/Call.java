@@ -18,7 +18,7 @@ final class Call {
   final Hold hold; // of the other kinds
   /** Can complete under the monitor, so user code must not depend on it. Done early if the caller gave up. */
   final CompletableFuture<HeldLock> result = new CompletableFuture<>();
-  long outageLimit = BootClock.FOREVER; // how long an acquire waits for a daemon during a move
+  long outageLimit = BootClock.FOREVER; // how long an acquire waits for a daemon to resume the session
   boolean undo; // of a release
   boolean background; // a release that only closing the client waits for
   String commandId = "";

@@ -105,14 +105,14 @@ final class CallTable {
   }
 
   /** Handles the calls that are overdue, and returns when the next wait in the client ends. */
-  long expire(long now, boolean detached) {
+  long expire(long now, boolean offline) {
     long next = BootClock.FOREVER;
     for (Call call : all()) {
       long deadline = call.begun + call.wait;
       if (!call.result.isDone() && now > deadline + RESPONSE_TIMEOUT) {
         abandon(call, new UnavailableException("the daemon did not respond"));
-      } else if (!call.result.isDone() && detached && now - call.begun > call.outageLimit) {
-        abandon(call, new UnavailableException("the daemon shut down, and no other is available"));
+      } else if (!call.result.isDone() && offline && now - call.begun > call.outageLimit) {
+        abandon(call, new UnavailableException("the connection ended, and no daemon is available"));
       } else if (call.parked && now >= deadline) {
         waiters.expire(call);
       } else if (call.parked) {
@@ -128,6 +128,10 @@ final class CallTable {
     calls.addAll(queued);
     calls.addAll(inFlight.values());
     return calls;
+  }
+
+  List<Call> releases() {
+    return all().stream().filter(call -> call.kind == Call.Kind.RELEASE).toList();
   }
 
   /** Whether an acquire at the daemon, even an abandoned one, has the request's owner and one of its keys. */

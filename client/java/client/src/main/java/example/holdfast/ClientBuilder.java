@@ -8,6 +8,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Executors;
@@ -21,8 +22,9 @@ public final class ClientBuilder {
   private List<String> addresses;
   private String namespace;
   private String name = "java " + ProcessHandle.current().pid();
-  private Duration ttl = Duration.ofSeconds(10);
-  private Duration reconnectGrace = Duration.ZERO;
+  private Duration ttl = Duration.ofNanos(Settings.DEFAULT_TTL);
+  private Duration reconnectGrace; // null if unset
+  private boolean releaseOnDisconnect;
   private Duration connectTimeout = Duration.ofSeconds(5);
   private boolean backgroundRelease;
   private CredentialSource tlsCa;
@@ -63,18 +65,31 @@ public final class ClientBuilder {
     return this;
   }
 
-  /** How long the daemon keeps the locks of a silent client. The default is 10 s. */
+  /**
+   * How long the daemon keeps the locks of a silent client. The default is 10 s. With zero and a direct connection, a
+   * stalled process keeps its keys until their max hold. Zero cannot be combined with {@link #reconnectGrace}.
+   */
   public ClientBuilder ttl(Duration ttl) {
     this.ttl = ttl;
     return this;
   }
 
   /**
-   * Lets locks survive a broken connection or a daemon crash. In exchange, they stay held for this long if the
-   * process is killed. It is off by default; a planned restart needs no grace.
+   * Lets locks survive a broken connection for this long, if that is more than the TTL. They also stay held for as long
+   * if the process is killed, even on a direct connection. Zero means {@link #releaseOnDisconnect}.
    */
   public ClientBuilder reconnectGrace(Duration reconnectGrace) {
-    this.reconnectGrace = reconnectGrace;
+    this.reconnectGrace = Objects.requireNonNull(reconnectGrace, "reconnectGrace");
+    return this;
+  }
+
+  /**
+   * Makes a broken connection release the locks at once, so that the keys of a killed remote client do not wait for
+   * its TTL. The next holder can then start before this one has noticed the loss. It is off by default, and cannot be
+   * combined with {@link #reconnectGrace}.
+   */
+  public ClientBuilder releaseOnDisconnect(boolean releaseOnDisconnect) {
+    this.releaseOnDisconnect = releaseOnDisconnect;
     return this;
   }
 
@@ -150,11 +165,16 @@ public final class ClientBuilder {
    * @throws InvalidArgumentException if a setting or a file is invalid
    */
   public HoldfastClient build() {
-    if (addresses.isEmpty() || ttl.isZero() || connectTimeout.isZero()) {
-      throw new InvalidArgumentException("a client needs an address, a positive ttl and a positive connect timeout");
+    if (addresses.isEmpty() || connectTimeout.isZero()) {
+      throw new InvalidArgumentException("a client needs an address and a positive connect timeout");
     }
     if (!namespace.matches("[a-z0-9._-]*")) {
       throw new InvalidArgumentException("namespace may only contain a-z, 0-9, '.', '_' and '-'");
+    }
+    long grace = reconnectGrace == null ? 0 : Wire.checkGrace(reconnectGrace);
+    if (grace > 0 && (releaseOnDisconnect || ttl.isZero())) {
+      throw new InvalidArgumentException("a reconnect grace cannot be combined with "
+          + (releaseOnDisconnect ? "release on disconnect" : "a ttl of zero"));
     }
     BackgroundReleases releases = new BackgroundReleases();
     HoldfastClient client = new HoldfastClient(new Settings(
@@ -162,11 +182,13 @@ public final class ClientBuilder {
         Wire.checkText("namespace", namespace, 64),
         Wire.checkText("name", name, 128),
         Wire.checkSessionTime("ttl", ttl),
-        Wire.checkGrace(reconnectGrace),
+        grace,
+        releaseOnDisconnect || Duration.ZERO.equals(reconnectGrace),
         Wire.checkDuration("connect timeout", connectTimeout),
         new Credentials(tlsCa, tlsCert, tlsKey, tlsServerName, token, tokenFile),
         CALLBACKS,
-        releases));
+        releases,
+        new Warnings()));
     if (backgroundRelease) {
       releases.enable();
     }

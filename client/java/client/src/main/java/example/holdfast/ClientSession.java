@@ -2,8 +2,8 @@
 
 package example.holdfast;
 
-import holdfast.v1.Requests.AcquireRequest;
-import holdfast.v1.Session.Lost;
+import holdfast.v1.Session.ClientProcess;
+import holdfast.v1.Session.KnownHold;
 import holdfast.v1.Session.Pong;
 import holdfast.v1.Session.SessionCommand;
 import holdfast.v1.Session.SessionEvent;
@@ -19,6 +19,7 @@ import holdfast.v1.Types.Grant;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.NavigableMap;
+import java.util.Optional;
 import java.util.TreeMap;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
@@ -35,21 +36,9 @@ final class ClientSession {
     void onEnded();
   }
 
-  /** Where the session is in a move from a draining daemon. */
-  private enum Move {
-    NONE,
-    /** {@code detach} is unanswered, and new commands are held back. */
-    DETACHING,
-    /** The session has left its daemon, and its holds are valid until their own limits. */
-    DETACHED,
-    /** Another daemon has the session, but no pong has confirmed that yet. */
-    CONFIRMING
-  }
-
-  private static final String DETACH = "detach";
+  /** How long a closing session waits for a daemon that may be silent. */
+  static final long CLOSE_TIMEOUT = TimeUnit.SECONDS.toNanos(1);
   private static final int MAX_RESUMED_HOLDS = 4096;
-  // A daemon that does not know the detach feature resumes only sessions with a grace.
-  private static final long FALLBACK_GRACE = TimeUnit.SECONDS.toNanos(2);
   // Timers stop during a suspend, so the clock is read at least this often.
   private static final long MAX_TICK = TimeUnit.MILLISECONDS.toNanos(250);
 
@@ -61,23 +50,28 @@ final class ClientSession {
   private final List<Runnable> completions = new ArrayList<>(); // used by the I/O thread only
   private SessionOpened opened; // the latest; null before the first
   private SessionValidity validity;
-  private long grace; // in force at the current daemon
-  private Move move = Move.NONE;
+  private SessionTerms terms = SessionTerms.UNOPENED;
   private CompletableFuture<Void> settled; // once the client is closed; completes when no call is unanswered
   private boolean online; // the current stream has been opened
+  private boolean leaving; // detach was sent on it, and new commands are held back
+  private boolean detached; // from a draining daemon, since the latest opened
   private boolean retired; // takes no new acquires, and ends when idle
   private boolean ended;
+  private List<KnownHold> heldAtEnd = List.of(); // for a resume that repeats the close
+  private long closeBy; // until when that is worth trying
   private long openSent;
   private long lastPing;
   private long validFor = BootClock.FOREVER; // from the last pong
   private long nextTick;
+  private long silence; // since an unanswered ping or a later message, without the stalls of this process
+  private long silenceCounted;
+  private long silenceLimit = BootClock.FOREVER;
 
   ClientSession(Settings settings, Listener listener) {
     this.settings = settings;
     this.listener = listener;
-    grace = settings.reconnectGrace();
     calls = new CallTable(listener::onCommandsReady);
-    holds = new HoldTable(calls);
+    holds = new HoldTable(calls, settings.warnings());
   }
 
   /** Returns false if the session is retired. */
@@ -104,6 +98,10 @@ final class ClientSession {
   /** Whether the owner has the key here, even as a lost lock, or may be about to get it. */
   synchronized boolean ownerHas(String owner, String key) {
     return holds.ownerHas(owner, key) || calls.ownerAwaits(owner, key);
+  }
+
+  synchronized List<HeldLock> locks() {
+    return holds.locks();
   }
 
   synchronized List<HeldLock> locksOn(String key) {
@@ -141,14 +139,25 @@ final class ClientSession {
     return CompletableFuture.allOf(results.toArray(CompletableFuture[]::new));
   }
 
+  /** Acknowledges a lost lock that may never be released, once its validity has ended. */
+  synchronized void releaseWhenExpired(HeldLock lock) {
+    long now = advance();
+    if (lock.holds.stream().allMatch(hold -> hold.hasExpired(now))) {
+      release(lock, false);
+    } else {
+      lock.expired.thenRunAsync(() -> release(lock, false), settings.executor());
+    }
+  }
+
   /**
    * Fails waiting calls, signals all locks, and releases those that are not scoped. The result completes when the
    * daemon has answered, or after the time that is worth waiting for that. Then call {@link #endUnlessWorking}.
    */
   synchronized CompletableFuture<?> close(RuntimeException cause) {
     long now = advance();
-    if (move == Move.NONE && calls.all().stream().noneMatch(call -> call.background || call.risksMinHold())) {
-      endUnlessWorking(cause); // the half-close releases everything
+    boolean moving = leaving || isResuming();
+    if (!moving && calls.all().stream().noneMatch(call -> call.background || call.risksMinHold())) {
+      endUnlessWorking(cause); // the close request releases everything
     }
     if (ended) {
       return CompletableFuture.completedFuture(null);
@@ -161,7 +170,7 @@ final class ClientSession {
     calls.all().stream().filter(Call::isAcquire).forEach(call -> calls.abandon(call, cause));
     holds.revokeAll(now);
     endIfIdle();
-    long timeout = move == Move.NONE ? CallTable.RESPONSE_TIMEOUT : settings.connectTimeout();
+    long timeout = moving ? closePeriod() : CallTable.RESPONSE_TIMEOUT;
     return settled.completeOnTimeout(null, timeout, TimeUnit.NANOSECONDS);
   }
 
@@ -189,7 +198,13 @@ final class ClientSession {
     }
     ended = true;
     retired = true;
+    long lastLeaseEnd = holds.lastLeaseEnd();
     holds.all().forEach(hold -> hold.lose(reason, cause.getMessage()));
+    if (online && canResume() && !isIdle()) {
+      long now = BootClock.SYSTEM.now();
+      heldAtEnd = holds.known(now);
+      closeBy = Math.min(now + closePeriod(), Math.max(validity.until(), terms.direct() ? lastLeaseEnd : 0));
+    }
     holds.forgetAll();
     for (Call call : calls.all()) {
       if (call.isAcquire()) {
@@ -208,40 +223,64 @@ final class ClientSession {
     return ended;
   }
 
+  synchronized SessionTerms terms() {
+    return terms;
+  }
+
   /** The first message of a stream. */
-  synchronized SessionRequest openRequest() {
+  synchronized SessionRequest openRequest(Optional<ClientProcess> process) {
     openSent = advance();
     holds.checkAll(openSent);
-    SessionOpen.Builder open = SessionOpen.newBuilder()
-        .setProtocol(1)
-        .setClientName(settings.name())
-        .setTtl(Wire.duration(settings.ttl()))
-        .setReconnectGrace(Wire.duration(settings.reconnectGrace()));
-    if (!settings.resumable()) {
-      open.addFeatures(DETACH).setReconnectGrace(Wire.duration(opened == null ? 0 : FALLBACK_GRACE));
-    }
+    SessionOpen.Builder open = SessionTerms.request(settings, process, opened != null);
     if (opened != null) {
       open.setResume(SessionResume.newBuilder()
           .setSessionId(opened.getSessionId())
           .setResumeSecret(opened.getResumeSecret())
-          .addAllHolds(holds.all().stream().map(Hold::known).toList()));
+          .setStoreId(opened.getStoreId())
+          .addAllHolds(ended ? heldAtEnd : holds.known(openSent)));
     }
     return SessionRequest.newBuilder().setOpen(open).addAllCommands(calls.repeat(openSent)).build();
   }
 
   synchronized List<SessionCommand> nextBatch() {
     long now = advance();
-    return online && !ended ? calls.batch(now, move == Move.DETACHING) : List.of();
+    return online && !ended ? calls.batch(now, leaving) : List.of();
+  }
+
+  /** The last message of an ended session. Its ping confirms a resume, before which a daemon releases nothing. */
+  synchronized SessionRequest closeRequest() {
+    calls.ping();
+    return SessionRequest.newBuilder().addAllCommands(calls.batch(advance(), true)).setClose(true).build();
   }
 
   /** Whether the holds outlive the current stream. */
   synchronized boolean canResume() {
-    return grace > 0 || move == Move.DETACHED;
+    return (terms.survivesBreak() || detached) && holds.all().size() <= MAX_RESUMED_HOLDS;
   }
 
-  synchronized void disconnected() {
+  /** For how long a new stream is of use: to go on, or to repeat the close of an ended session. */
+  synchronized long timeLeft() {
+    long now = advance();
+    return validity == null && !ended ? BootClock.FOREVER : (ended ? closeBy : validity.until()) - now;
+  }
+
+  /** With {@code cut}, the other side ended the connection, so a direct daemon is gone or knows of the break. */
+  synchronized void disconnected(boolean cut) {
+    advance();
+    if (cut && online && terms.direct() && !ended) {
+      validity.extend(holds.lastLeaseEnd());
+    }
     online = false;
+    leaving = false;
     pings.clear();
+    endIfIdle();
+  }
+
+  /** Handles a GOAWAY, and returns whether to resume on another connection. A move on drain takes its own course. */
+  synchronized boolean onGoAway() {
+    retired |= !leaving && (!canResume() || isIdle());
+    endIfIdle();
+    return !leaving && !ended && canResume();
   }
 
   /** Applies a message. Returns false if the session must move to another stream. */
@@ -255,20 +294,22 @@ final class ClientSession {
 
   private synchronized boolean apply(SessionResponse response) {
     long now = advance();
+    endSilence(now);
     for (SessionEvent event : response.getEventsList()) {
       if (ended) {
+        opened = event.hasOpened() ? event.getOpened() : opened; // a repeated close needs the latest secret
         break;
       }
       switch (event.getEventCase()) {
         case OPENED -> onOpened(event.getOpened(), now);
         case REPLY -> onReply(event.getReply(), now);
         case PONG -> onPong(event.getPong(), now);
-        case LOST -> onLost(event.getLost());
+        case LOST -> holds.onLost(event.getLost());
         case DRAINING -> onDraining(now);
         case DETACHED -> onDetached();
         default -> { }
       }
-      if (move == Move.DETACHED) {
+      if (detached) {
         return false; // what follows refuses the waiters, which move with the session instead
       }
     }
@@ -279,8 +320,11 @@ final class ClientSession {
   /** Does what is due, and returns the time until the next tick. */
   synchronized long tick() {
     long now = advance();
+    if (ended) {
+      return MAX_TICK;
+    }
     nextTick = Math.min(now + MAX_TICK, validity == null ? BootClock.FOREVER : validity.until());
-    nextTick = Math.min(nextTick, calls.expire(now, move == Move.DETACHED && grace == 0));
+    nextTick = Math.min(nextTick, calls.expire(now, isResuming() && terms.grace() == 0));
     long shortestLease = BootClock.FOREVER;
     holds.checkAll(now);
     for (Hold hold : holds.all()) {
@@ -291,7 +335,10 @@ final class ClientSession {
     }
     endIfIdle();
     if (online) {
-      long interval = SessionValidity.pingInterval(settings.ttl(), shortestLease, validFor);
+      silence += Math.min(now - silenceCounted, MAX_TICK);
+      silenceCounted = now;
+      silenceLimit = SessionValidity.silenceLimit(settings.ttlOrDefault(), shortestLease);
+      long interval = SessionValidity.pingInterval(settings.ttlOrDefault(), shortestLease, validFor);
       if (now >= lastPing + interval) {
         ping(now);
       }
@@ -301,10 +348,22 @@ final class ClientSession {
   }
 
   /** Whether the stream is so silent that the session should resume on another. */
-  synchronized boolean isStalled() {
-    return grace > 0
-        && !pings.isEmpty()
-        && advance() - pings.firstEntry().getValue() > settings.ttl() * 2 / 3;
+  synchronized boolean isSilent() {
+    return !ended && canResume() && !pings.isEmpty() && silence >= silenceLimit;
+  }
+
+  synchronized boolean isIdle() {
+    return holds.all().isEmpty() && calls.isEmpty();
+  }
+
+  private boolean isResuming() {
+    return opened != null && !online;
+  }
+
+  /** How long a close looks for a daemon. Even without a hold, an unanswered acquire may have been granted. */
+  private long closePeriod() {
+    boolean mustRelease = !holds.all().isEmpty() || calls.all().stream().anyMatch(Call::risksMinHold);
+    return mustRelease ? settings.connectTimeout() : CLOSE_TIMEOUT;
   }
 
   /** Ends the session if it has expired, and returns the time. */
@@ -321,7 +380,7 @@ final class ClientSession {
     if (settled != null && calls.isEmpty()) {
       settled.complete(null);
     }
-    if (retired && holds.all().isEmpty() && calls.isEmpty()) {
+    if ((retired || isResuming()) && isIdle()) {
       end(LossReason.DRAINED, new UnavailableException("the daemon is shutting down"));
     }
   }
@@ -333,7 +392,15 @@ final class ClientSession {
     }
   }
 
+  private void endSilence(long now) {
+    silence = 0;
+    silenceCounted = now;
+  }
+
   private void ping(long now) {
+    if (pings.isEmpty()) {
+      endSilence(now);
+    }
     pings.put(calls.ping(), now);
     lastPing = now;
   }
@@ -342,22 +409,21 @@ final class ClientSession {
     if (opened == null) {
       lastPing = openSent;
     } else {
-      if (!settings.resumable()) {
-        grace = message.getFeaturesList().contains(DETACH) ? 0 : FALLBACK_GRACE;
-      }
-      move = move == Move.NONE ? Move.NONE : Move.CONFIRMING;
       ping(now); // confirms the resume
     }
-    // After a detach this can end earlier than before: the new daemon counts the TTL again.
-    validity = new SessionValidity(
-        openSent, Wire.nanos(message.getTtl()), grace, Wire.nanos(message.getSafetyMargin()));
-    for (Grant kept : message.getKeptList()) {
-      Hold hold = holds.get(kept.getHoldId());
-      if (hold != null && !hold.isLost()) {
-        hold.validity.regrant(openSent, now, kept);
+    terms = SessionTerms.granted(settings, message, opened != null);
+    // This can end earlier than an extended validity: the new daemon counts the TTL again.
+    validity = new SessionValidity(openSent, terms.ttl(), terms.grace(), Wire.nanos(message.getSafetyMargin()));
+    holds.onOpened(message, terms, openSent, now);
+    for (Call release : calls.releases()) {
+      if (release.hold.isLost()) {
+        completions.add(() -> release.result.complete(null)); // it began while the hold was valid
       }
     }
-    message.getLostList().forEach(this::onLost);
+    if (terms.ttl() == 0 && !terms.direct()) {
+      settings.warnings().indirectWithoutTtl();
+    }
+    detached = false;
     opened = message;
     online = true;
     listener.onCommandsReady();
@@ -365,13 +431,12 @@ final class ClientSession {
   }
 
   private void onDraining(long now) {
-    boolean idle = holds.all().isEmpty() && calls.isEmpty();
-    if (grace > 0) {
-      move = Move.DETACHED;
-    } else if (idle || !opened.getFeaturesList().contains(DETACH) || holds.all().size() > MAX_RESUMED_HOLDS) {
+    if (canResume() && !terms.canDetach()) {
+      detached = true;
+    } else if (isIdle() || !terms.canDetach() || holds.all().size() > MAX_RESUMED_HOLDS) {
       retired = true;
-    } else if (move != Move.DETACHING) {
-      move = Move.DETACHING;
+    } else if (!leaving) {
+      leaving = true;
       ping(now); // its pong reports the last renewals, which the move has to live on
       calls.detach();
     }
@@ -381,15 +446,8 @@ final class ClientSession {
     if (holds.all().size() > MAX_RESUMED_HOLDS) {
       end(LossReason.DRAINED, new UnavailableException("the daemon shut down, and the session is too large to move"));
     } else {
-      validity.detached(holds.lastLeaseEnd());
-      move = Move.DETACHED;
-    }
-  }
-
-  private void onLost(Lost lost) {
-    Hold hold = holds.get(lost.getHoldId());
-    if (hold != null) {
-      hold.lose(LossReason.of(lost.getReason()), "");
+      validity.extend(holds.lastLeaseEnd());
+      detached = true;
     }
   }
 
@@ -397,7 +455,6 @@ final class ClientSession {
     Long sent = pings.get(pong.getRequestId());
     if (sent != null) {
       pings.headMap(pong.getRequestId(), true).clear();
-      move = move == Move.CONFIRMING ? Move.NONE : move;
       validity.pong(sent, now);
       holds.all().stream().filter(hold -> !hold.isLost()).forEach(hold -> hold.validity.pong(sent, now, pong));
       validFor = pong.hasValidFor() ? Wire.nanos(pong.getValidFor()) : BootClock.FOREVER;
@@ -406,7 +463,7 @@ final class ClientSession {
   }
 
   private void onReply(SessionReply reply, long now) {
-    if (move == Move.DETACHING && reply.getError().getReason() == ErrorReason.ERROR_REASON_DRAINING) {
+    if (leaving && reply.getError().getReason() == ErrorReason.ERROR_REASON_DRAINING) {
       return; // the resume repeats the command
     }
     boolean forgotten = reply.getError().getReason() == ErrorReason.ERROR_REASON_COMMAND_FORGOTTEN;
@@ -437,12 +494,9 @@ final class ClientSession {
   }
 
   private void onGranted(Call call, List<Grant> grants, long now) {
-    AcquireRequest terms = call.request.terms();
-    long lease = Wire.nanos(terms.hasLease() ? terms.getLease() : opened.getLease());
     HeldLock lock = new HeldLock(this, call.request, settings.executor());
     for (Grant grant : grants) {
-      Hold hold = holds.add(grant, terms, call.sent, now);
-      hold.longestLease = Math.max(hold.longestLease, lease);
+      Hold hold = holds.add(grant, call.request.terms(), call.sent, now);
       hold.locks.add(lock);
       lock.holds.add(hold);
       if (grant.getHoldCount() > 1) {

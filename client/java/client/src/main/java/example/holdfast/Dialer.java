@@ -17,24 +17,24 @@ import io.grpc.netty.shaded.io.netty.channel.socket.nio.NioSocketChannel;
 import io.grpc.netty.shaded.io.netty.util.concurrent.DefaultThreadFactory;
 import java.io.IOException;
 import java.net.UnixDomainSocketAddress;
+import java.util.List;
+import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
+import java.util.function.Supplier;
 
 /** Owns the client's I/O thread and connects to the daemons, staying with one until it fails. Thread-safe. */
 final class Dialer {
-  private static final Pattern HOST_AND_PORT = Pattern.compile("(\\[[0-9a-fA-F:.]+]|[^:/\\[\\]\\s]+):([1-9]\\d{0,4})");
-  private static final String UNIX = "unix://";
   private static final int MAX_RESPONSE_BYTES = 64 << 20;
 
   final Settings settings;
   @SuppressWarnings("deprecation") // its replacement is missing from the Netty of older gRPC versions
   private final EventLoopGroup loop = new NioEventLoopGroup(1, new DefaultThreadFactory("holdfast-io", true));
+  private final List<Endpoint> endpoints;
   private final AtomicInteger current = new AtomicInteger();
   private volatile boolean everConnected;
 
@@ -42,9 +42,10 @@ final class Dialer {
     this.settings = settings;
     Log.init();
     try {
+      endpoints = settings.addresses().stream().map(Endpoint::new).toList();
       settings.credentials().headers();
       // Validates the settings, and loads gRPC before any timeout runs. An unused channel does not connect.
-      settings.addresses().forEach(address -> channel(address).shutdownNow());
+      endpoints.forEach(endpoint -> channel(endpoint, endpoint.new Route(settings.executor())).shutdownNow());
     } catch (RuntimeException e) {
       close();
       throw e;
@@ -53,12 +54,25 @@ final class Dialer {
 
   /** A new connection each time, so that a load balancer can pick another daemon. */
   final class Connection {
-    private final int index = current.get();
-    final String address = settings.addresses().get(index);
-    private final ManagedChannel channel = channel(address);
+    final Endpoint endpoint;
+    final String address;
+    private final Endpoint.Route route;
+    private final ManagedChannel channel;
+
+    private Connection(Endpoint endpoint, Endpoint.Route route) {
+      this.endpoint = endpoint;
+      this.route = route;
+      address = endpoint.address;
+      channel = reread(() -> channel(endpoint, route));
+    }
+
+    /** A new connection to the same peer. */
+    Connection redial() {
+      return new Connection(endpoint, route);
+    }
 
     <Q, R> ClientCall<Q, R> start(MethodDescriptor<Q, R> method, Q first, ClientCall.Listener<R> listener) {
-      Metadata headers = settings.credentials().headers();
+      Metadata headers = reread(settings.credentials()::headers);
       ProcessMetadata.addName(headers, settings.name());
       ClientCall<Q, R> call = channel.newCall(method, CallOptions.DEFAULT.withExecutor(Dialer.this::execute));
       call.start(listener, headers);
@@ -96,12 +110,27 @@ final class Dialer {
 
     /** Sends later connections to the next address. */
     void skip() {
-      current.compareAndSet(index, (index + 1) % settings.addresses().size());
+      if (route.skip()) {
+        int index = endpoints.indexOf(endpoint);
+        current.compareAndSet(index, (index + 1) % endpoints.size());
+      }
     }
   }
 
   Connection connect() {
-    return new Connection();
+    Endpoint endpoint = endpoints.get(current.get());
+    return new Connection(endpoint, endpoint.new Route(settings.executor()));
+  }
+
+  /** Each known address of a host name counts. */
+  int addressCount() {
+    return endpoints.stream().mapToInt(Endpoint::peerCount).sum();
+  }
+
+  /** Leaves time for the other addresses if one is silent. */
+  long attemptTimeout() {
+    long total = settings.connectTimeout();
+    return Math.max(total / addressCount(), Math.min(total, TimeUnit.SECONDS.toNanos(1)));
   }
 
   /** Short for a client that has never connected, whose address is probably wrong. */
@@ -142,9 +171,18 @@ final class Dialer {
     loop.shutdownGracefully(100, 1000, TimeUnit.MILLISECONDS);
   }
 
-  private ManagedChannel channel(String address) {
+  /** The credentials were valid at first, so their files may be in the middle of a rotation. */
+  private static <T> T reread(Supplier<T> read) {
     try {
-      return (address.matches(UNIX + "/.+") ? unix(address) : tcp(address))
+      return read.get();
+    } catch (InvalidArgumentException e) {
+      throw new UnavailableException(e.getMessage());
+    }
+  }
+
+  private ManagedChannel channel(Endpoint endpoint, Endpoint.Route route) {
+    try {
+      return (endpoint.isUnix() ? unix(endpoint) : tcp(endpoint, route))
           .eventLoopGroup(loop)
           .directExecutor()
           .disableRetry()
@@ -154,27 +192,25 @@ final class Dialer {
           .maxInboundMessageSize(MAX_RESPONSE_BYTES)
           .build();
     } catch (IOException | IllegalArgumentException e) {
-      throw new InvalidArgumentException("cannot set up a connection to " + address + ": " + e.getMessage());
+      throw new InvalidArgumentException("cannot set up a connection to " + endpoint.address + ": " + e.getMessage());
     }
   }
 
-  private static NettyChannelBuilder unix(String address) {
-    return NettyChannelBuilder.forAddress(UnixDomainSocketAddress.of(address.substring(UNIX.length())))
+  private static NettyChannelBuilder unix(Endpoint endpoint) {
+    return NettyChannelBuilder.forAddress(UnixDomainSocketAddress.of(endpoint.socket()))
         .usePlaintext()
         .channelType(NioDomainSocketChannel.class, UnixDomainSocketAddress.class)
         .withOption(ChannelOption.SO_KEEPALIVE, null)
         .overrideAuthority("localhost");
   }
 
-  private NettyChannelBuilder tcp(String address) throws IOException {
-    Matcher parts = HOST_AND_PORT.matcher(address);
-    if (!parts.matches() || Integer.parseInt(parts.group(2)) > 65_535) {
-      throw new InvalidArgumentException("address '" + address + "' is neither HOST:PORT nor unix:///path");
-    }
+  @SuppressWarnings("deprecation") // the replacement of nameResolverFactory is a process-wide registry
+  private NettyChannelBuilder tcp(Endpoint endpoint, Endpoint.Route route) throws IOException {
     Credentials credentials = settings.credentials();
-    NettyChannelBuilder builder = NettyChannelBuilder
-        .forAddress(parts.group(1), Integer.parseInt(parts.group(2)), credentials.transport(parts.group(1)))
-        .channelType(NioSocketChannel.class);
-    return credentials.serverName() == null ? builder : builder.overrideAuthority(credentials.serverName());
+    String authority = Objects.requireNonNullElse(credentials.serverName(), endpoint.address);
+    return NettyChannelBuilder.forAddress(endpoint.host, endpoint.port, credentials.transport(endpoint.host))
+        .channelType(NioSocketChannel.class)
+        .nameResolverFactory(route)
+        .overrideAuthority(authority.replaceFirst("\\.(:\\d+)?$", "$1")); // TLS names have no trailing dot
   }
 }

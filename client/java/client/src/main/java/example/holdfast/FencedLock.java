@@ -9,6 +9,10 @@ import java.util.concurrent.locks.Lock;
  *
  * <p>{@code unlock} throws {@link LockLostException} if the lock was lost, and {@link IllegalMonitorStateException} if
  * this thread has not locked it.
+ *
+ * <p>Locking a lost lock again throws {@link LockLostException}, unless such a call, {@link #isHeldByCurrentThread} or
+ * {@link #token} has already reported the loss. From then on the thread waits for the key as a new owner. Unlock a lost
+ * lock anyway: that frees the key before its lease ends.
  */
 public interface FencedLock extends Lock {
   /** Whether this thread has locked the key and has not lost it. It reads the clock and does no I/O. */

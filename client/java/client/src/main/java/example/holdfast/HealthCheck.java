@@ -24,7 +24,7 @@ final class HealthCheck {
   private HealthCheck() {}
 
   static String run(UnaryCalls unary) throws InterruptedException {
-    long timeout = unary.dialer.settings.attemptTimeout();
+    long timeout = unary.dialer.attemptTimeout();
     try (UnaryCalls.Exchange exchange = unary.open()) {
       return exchange.retry(() -> 0, () -> {
         if (exchange.once(CHECK, StringValue.of(LockServiceGrpc.SERVICE_NAME), timeout).getValue() != SERVING) {

@@ -25,6 +25,8 @@ public class HeldLock implements AutoCloseable {
   final List<String> reentered = new ArrayList<>(0);
   /** A {@link LockView} took it. Used by the thread that did. */
   boolean viewed;
+  /** The thread of the blocking call that took it, or null. */
+  volatile Thread acquirer;
   private final ClientSession session;
   private final Executor executor;
   private final CompletableFuture<LockLostException> lost = new CompletableFuture<>();
@@ -113,6 +115,11 @@ public class HeldLock implements AutoCloseable {
 
   CompletableFuture<?> startRelease() {
     return released.complete(null) ? session.release(this, false) : released;
+  }
+
+  /** For a lost lock. A later {@link #close} still reports the loss. */
+  void releaseWhenExpired() {
+    session.releaseWhenExpired(this);
   }
 
   /** Releases a lock that its caller never received. */

@@ -4,6 +4,7 @@ package example.holdfast;
 
 import holdfast.v1.Requests.AcquireRequest;
 import holdfast.v1.Session.KnownHold;
+import holdfast.v1.Session.ValidGrant;
 import holdfast.v1.Types.Grant;
 import holdfast.v1.Types.Mode;
 import java.util.ArrayList;
@@ -19,6 +20,9 @@ final class Hold {
   boolean used; // the application has had a lock on it, so its minimum hold applies
   int grants; // the daemon's count, which local reentries do not raise
   int returning; // unanswered releases and acknowledgements
+  long minHoldEnd;
+  long warnAt = BootClock.FOREVER; // of the default max hold
+  boolean lostAtDaemon; // otherwise the daemon may still renew a hold that has expired on this clock
   private final AcquireRequest terms;
   private LossReason lossReason;
   private String lossDetail;
@@ -41,9 +45,11 @@ final class Hold {
   void lose(LossReason reason, String detail) {
     if (!isLost()) {
       lossReason = reason;
-      lossDetail = reason == LossReason.MAX_HOLD
-          ? "it reached its max hold, 3 minutes by default; see LockOptions.withMaxHold"
-          : detail;
+      lossDetail = switch (reason) {
+        case MAX_HOLD -> "it reached its max hold, 3 minutes by default; see LockOptions.withMaxHold";
+        case OTHER_STORE -> "the session resumed at a daemon on another store; all addresses must share one store";
+        default -> detail;
+      };
       locks.forEach(lock -> lock.notifyLoss(loss()));
     }
   }
@@ -70,8 +76,8 @@ final class Hold {
     }
   }
 
-  KnownHold known() {
-    return KnownHold.newBuilder()
+  KnownHold known(int unansweredReleases, long now) {
+    KnownHold.Builder known = KnownHold.newBuilder()
         .setNamespace(grant.getNamespace())
         .setKey(grant.getKey())
         .setOwner(grant.getOwner())
@@ -80,6 +86,16 @@ final class Hold {
         .setLimit(terms.getLimit())
         .setFeed(Wire.duration(feed))
         .setLease(Wire.duration(longestLease))
-        .build();
+        .setCount(grants + unansweredReleases);
+    if (grants > 0 && !isLost() && now < validity.until()) {
+      ValidGrant.Builder valid = known.getValidBuilder()
+          .setFencingToken(grant.getFencingToken())
+          .setMinHoldRemaining(Wire.duration(Math.max(minHoldEnd - now, 0)))
+          .setNote(terms.getNote());
+      if (validity.maxHoldEnd() < BootClock.FOREVER) {
+        valid.setMaxHoldRemaining(Wire.duration(validity.maxHoldEnd() - now));
+      }
+    }
+    return known.build();
   }
 }

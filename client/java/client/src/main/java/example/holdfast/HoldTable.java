@@ -3,6 +3,9 @@
 package example.holdfast;
 
 import holdfast.v1.Requests.AcquireRequest;
+import holdfast.v1.Session.KnownHold;
+import holdfast.v1.Session.Lost;
+import holdfast.v1.Session.SessionOpened;
 import holdfast.v1.Types.Grant;
 import java.util.ArrayList;
 import java.util.Collection;
@@ -21,9 +24,42 @@ final class HoldTable {
   private final Map<String, Hold> byId = new HashMap<>();
   private final Map<Name, Hold> byName = new HashMap<>();
   private final CallTable calls;
+  private final Warnings warnings;
+  private long defaultLease;
+  private long defaultMaxHold;
+  private boolean outlastsStalls;
 
-  HoldTable(CallTable calls) {
+  HoldTable(CallTable calls, Warnings warnings) {
     this.calls = calls;
+    this.warnings = warnings;
+  }
+
+  /** The holds as a resume lists them. */
+  List<KnownHold> known(long now) {
+    Map<Hold, Integer> releases = new HashMap<>();
+    calls.releases().forEach(call -> releases.merge(call.hold, 1, Integer::sum));
+    return all().stream().map(hold -> hold.known(releases.getOrDefault(hold, 0), now)).toList();
+  }
+
+  void onOpened(SessionOpened opened, SessionTerms terms, long sent, long now) {
+    defaultLease = Wire.nanos(opened.getLease());
+    defaultMaxHold = Wire.nanos(opened.getDefaultMaxHold());
+    outlastsStalls = terms.outlastsStalls();
+    for (Grant kept : opened.getKeptList()) {
+      Hold hold = get(kept.getHoldId());
+      if (hold != null && !hold.isLost()) {
+        hold.validity.regrant(sent, now, kept);
+      }
+    }
+    opened.getLostList().forEach(this::onLost);
+  }
+
+  void onLost(Lost lost) {
+    Hold hold = get(lost.getHoldId());
+    if (hold != null) {
+      hold.lostAtDaemon = true;
+      hold.lose(LossReason.of(lost.getReason()), "");
+    }
   }
 
   Collection<Hold> all() {
@@ -41,6 +77,14 @@ final class HoldTable {
     hold.validity.regrant(sent, now, grant);
     hold.grants++;
     hold.feed = hold.feed > 0 ? hold.feed : Wire.nanos(terms.getFeed());
+    hold.longestLease = Math.max(hold.longestLease, terms.hasLease() ? Wire.nanos(terms.getLease()) : defaultLease);
+    hold.minHoldEnd = Math.max(hold.minHoldEnd, now + Wire.nanos(terms.getMinHold()));
+    if (defaultMaxHold > 0 && grant.getHoldCount() == 1 && !terms.hasMaxHold()) {
+      hold.warnAt = hold.validity.maxHoldEnd() - defaultMaxHold / 5;
+      if (Wire.nanos(terms.getLease()) > defaultMaxHold) {
+        warnings.longLease(grant.getKey());
+      }
+    }
     byName.put(new Name(grant), hold);
     return hold;
   }
@@ -126,7 +170,7 @@ final class HoldTable {
 
   /** Signals every lock that the client is closed, and releases those that are not scoped. */
   void revokeAll(long now) {
-    for (HeldLock lock : all().stream().flatMap(hold -> hold.locks.stream()).distinct().toList()) {
+    for (HeldLock lock : locks()) {
       if (lossOf(lock, now) == null) {
         lock.revoked = true;
         lock.notifyLoss(revocation(lock));
@@ -137,15 +181,23 @@ final class HoldTable {
     }
   }
 
+  List<HeldLock> locks() {
+    return all().stream().flatMap(hold -> hold.locks.stream()).distinct().toList();
+  }
+
   boolean hasScopedLock() {
-    return all().stream().flatMap(hold -> hold.locks.stream()).anyMatch(lock -> lock.request.scoped());
+    return locks().stream().anyMatch(lock -> lock.request.scoped());
   }
 
   /** Notices a loss by the clock. An expired hold is dropped, so that it takes no memory and no place in a resume. */
   private void check(Hold hold, long now) {
     hold.check(now);
-    if (hold.hasExpired(now)) {
+    // A resume that left out such a hold would free a key whose work may still run.
+    boolean stillRenewed = outlastsStalls && !hold.lostAtDaemon && now < hold.validity.maxHoldEnd();
+    if (hold.hasExpired(now) && !stillRenewed) {
       forget(hold);
+    } else if (now >= hold.warnAt && !hold.isLost() && !hold.locks.isEmpty()) {
+      warnings.nearMaxHold(hold.grant.getKey());
     }
   }
 

@@ -66,6 +66,10 @@ final class HoldValidity {
     return leaseEnd;
   }
 
+  long maxHoldEnd() {
+    return maxHoldEnd;
+  }
+
   long firstLease() {
     return firstLease;
   }

@@ -159,8 +159,7 @@ public class HoldfastClient implements AutoCloseable {
 
   /**
    * A reentrant view of the key that also tells whether this thread holds it, and its token. The code between lock and
-   * unlock is treated as the work of {@code withLock}: closing the client does not free its key, and after a loss this
-   * thread cannot lock the key again until it has unlocked it.
+   * unlock is treated as the work of {@code withLock}: closing the client does not free its key.
    */
   public FencedLock asFencedLock(String key) {
     return asFencedLock(key, LockOptions.defaults());

@@ -53,8 +53,11 @@ public class LeaderObserver implements AutoCloseable {
         poll();
       } catch (UnavailableException e) {
         ensureOpen();
-        connection.fail();
-        if (System.nanoTime() - start > dialer.retryPeriod(BootClock.FOREVER)) {
+        if (connection != null) {
+          connection.fail();
+        }
+        boolean triedAll = failures + 1 >= dialer.addressCount();
+        if (triedAll && System.nanoTime() - start > dialer.retryPeriod(BootClock.FOREVER)) {
           throw dialer.explain(e);
         }
         TimeUnit.NANOSECONDS.sleep(Dialer.backoff(failures++));
@@ -84,7 +87,7 @@ public class LeaderObserver implements AutoCloseable {
     if (stale) {
       inspect();
     } else {
-      WatchResponse response = active.poll(dialer.settings.ttl());
+      WatchResponse response = active.poll(dialer.settings.ttlOrDefault());
       if (response == null) {
         stale = true; // an inspection tells a quiet election from a dead connection
       } else {
@@ -105,7 +108,7 @@ public class LeaderObserver implements AutoCloseable {
     }
     WatchRequest request = WatchRequest.newBuilder().setNamespace(dialer.settings.namespace()).setPrefix(key).build();
     Responses<WatchResponse> started = new Responses<>(connection, LockServiceGrpc.getWatchMethod(), request);
-    started.take(dialer.settings.attemptTimeout());
+    started.take(dialer.attemptTimeout());
     connection.responded();
     stale = true;
     return started;

@@ -51,7 +51,10 @@ public final class LockOptions {
     return new LockOptions(template, waitNanos, false, reconnectGrace);
   }
 
-  /** Gives this lock a longer {@link ClientBuilder#reconnectGrace} than the client's. Each value uses one session. */
+  /**
+   * Gives this lock a longer {@link ClientBuilder#reconnectGrace} than the client's. Each value uses one session, which
+   * ignores {@link ClientBuilder#releaseOnDisconnect} and has the default TTL if the client's is zero.
+   */
   public LockOptions withReconnectGrace(Duration grace) {
     return new LockOptions(template, waitNanos, reentrant, Wire.checkGrace(grace));
   }

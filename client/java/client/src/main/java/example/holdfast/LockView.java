@@ -62,13 +62,19 @@ record LockView(HoldfastClient client, String key, LockOptions options, boolean 
 
   @Override
   public boolean isHeldByCurrentThread() {
-    return current().filter(HeldLock::isHeld).isPresent();
+    boolean held = current().filter(HeldLock::isHeld).isPresent();
+    if (!held) {
+      client.threadLocks.get().lossReported(key);
+    }
+    return held;
   }
 
   @Override
   public long token() {
     HeldLock lock = current().orElseThrow(this::notHeld);
-    lock.ensureHeld();
+    if (!isHeldByCurrentThread()) {
+      lock.ensureHeld();
+    }
     return lock.tokens().get(lock.keys().indexOf(key));
   }
 

@@ -24,7 +24,9 @@ public enum LossReason {
   /** The daemon shut down. */
   DRAINED,
   /** A reason that is newer than this library. */
-  UNSPECIFIED;
+  UNSPECIFIED,
+  /** The session was resumed at a daemon that uses another store. */
+  OTHER_STORE;
 
   static LossReason of(Types.LossReason wire) {
     return Arrays.stream(values())

@@ -170,7 +170,7 @@ final class SessionPool {
         return;
       }
       Call call = new Call(request, Math.min(Math.max(wait - elapsed(), 0), LockRequest.MAX_WAIT));
-      call.outageLimit = dialer.retryPeriod(wait) - elapsed();
+      call.outageLimit = Math.max(wait, dialer.settings.connectTimeout()) - elapsed();
       call.result.whenComplete((lock, failure) -> {
         // The daemon does not name the key of a lost hold, so it could be one of the thread's own.
         boolean borrowedHoldIsLost = failure instanceof HoldfastException e && e.ownerHasLostHold

@@ -13,21 +13,21 @@ record Settings(
     String name,
     long ttl,
     long reconnectGrace,
+    boolean releaseOnDisconnect,
     long connectTimeout,
     Credentials credentials,
     Executor executor,
-    BackgroundReleases releases) {
+    BackgroundReleases releases,
+    Warnings warnings) {
+  static final long DEFAULT_TTL = TimeUnit.SECONDS.toNanos(10);
 
   Settings withReconnectGrace(long grace) {
-    return new Settings(addresses, namespace, name, ttl, grace, connectTimeout, credentials, executor, releases);
+    return new Settings(addresses, namespace, name, ttl, grace, releaseOnDisconnect, connectTimeout, credentials,
+        executor, releases, warnings);
   }
 
-  boolean resumable() {
-    return reconnectGrace > 0;
-  }
-
-  /** Leaves time for the other addresses if one is silent. */
-  long attemptTimeout() {
-    return Math.max(connectTimeout / addresses.size(), Math.min(connectTimeout, TimeUnit.SECONDS.toNanos(1)));
+  /** For the intervals that follow from the TTL, which a client with TTL 0 needs too. */
+  long ttlOrDefault() {
+    return ttl == 0 ? DEFAULT_TTL : ttl;
   }
 }

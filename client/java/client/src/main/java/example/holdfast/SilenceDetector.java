@@ -78,7 +78,7 @@ final class SilenceDetector {
       if (probing) {
         new Probe().start();
       }
-    } catch (InvalidArgumentException e) {
+    } catch (UnavailableException e) {
       scheduleProbe(); // the token file may be in the middle of a rotation
     }
   }

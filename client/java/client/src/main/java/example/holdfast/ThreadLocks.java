@@ -51,6 +51,7 @@ final class ThreadLocks {
   /**
    * Returns the options with the owner that the thread must use for these keys. A lost lock fails the call until it
    * has expired, or for as long as scoped work runs under it. After that it may be left over from an earlier task.
+   * The lock of a view fails at most one call; see {@link #lossReported}.
    */
   LockOptions nest(List<String> keys, LockOptions options) {
     if (!options.reentrant || !options.template.getOwner().isEmpty()) {
@@ -64,6 +65,7 @@ final class ThreadLocks {
         continue;
       }
       if (loss != null) {
+        outer.keys().forEach(this::lossReported);
         throw loss;
       }
       if (chosen != null && !chosen.equals(outer.owner())) {
@@ -78,6 +80,19 @@ final class ThreadLocks {
     }
     synchronized (this) {
       return owner.isEmpty() ? options : options.withThreadOwner(owner, borrowed);
+    }
+  }
+
+  /**
+   * Sets aside the lost locks that views took on the key. A thread that knows of a loss may never unlock, as with
+   * {@code if (isHeldByCurrentThread()) unlock()}, and that must bar neither its later tasks nor other owners.
+   */
+  void lossReported(String key) {
+    for (Entry entry : entries(key)) {
+      if (entry.lock.viewed && entry.lock.loss() != null) {
+        expire(entry, false);
+        entry.lock.releaseWhenExpired();
+      }
     }
   }
 
@@ -99,21 +114,26 @@ final class ThreadLocks {
 
   synchronized HeldLock add(HeldLock lock, boolean reentrant) {
     Entry entry = new Entry(lock, reentrant);
+    lock.acquirer = Thread.currentThread();
     if (reentrant) {
       reentrantLocks++;
       owner = owner.isEmpty() && lock.request.terms().getOwner().isEmpty() ? lock.owner() : owner;
     }
     lock.keys().forEach(key -> byKey.computeIfAbsent(key, unused -> new ArrayDeque<>(1)).push(entry));
     lock.released.thenRun(() -> remove(entry));
-    lock.expired.thenRun(() -> expire(entry));
+    lock.expired.thenRun(() -> expire(entry, lock.request.scoped()));
     return lock;
   }
 
-  private synchronized void expire(Entry entry) {
+  private synchronized List<Entry> entries(String key) {
+    return byKey.containsKey(key) ? List.copyOf(byKey.get(key)) : List.of();
+  }
+
+  private synchronized void expire(Entry entry, boolean working) {
     if (owner.equals(entry.lock.owner())) {
       owner = ""; // the daemon may still have the hold, and would take this owner's next call for a reentry
     }
-    if (!entry.lock.released.isDone() && !entry.lock.request.scoped()) {
+    if (!entry.lock.released.isDone() && !working) {
       remove(entry);
       expired.push(entry.lock);
       if (expired.size() > MAX_EXPIRED) {

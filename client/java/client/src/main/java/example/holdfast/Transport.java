@@ -9,36 +9,43 @@ import holdfast.v1.Session.SessionResponse;
 import holdfast.v1.Types;
 import holdfast.v1.Types.ErrorReason;
 import io.grpc.ClientCall;
+import io.grpc.ConnectivityState;
 import io.grpc.Metadata;
 import io.grpc.Status;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Supplier;
 
 /** Carries one session over successive gRPC streams. Its private methods run on the I/O thread. */
 final class Transport implements ClientSession.Listener {
-  private static final long CLOSE_TIMEOUT = TimeUnit.SECONDS.toNanos(1);
+  // A stream that ends sooner counts as a failed attempt.
+  private static final long STABLE = TimeUnit.SECONDS.toNanos(1);
+  private static final long MIN_ATTEMPT = TimeUnit.SECONDS.toNanos(1);
+  private static final int MAX_BACKOFF_STEP = 3; // 200 to 400 ms
 
   final ClientSession session;
   /** Completes when the session has ended and its connection is closed. */
   final CompletableFuture<Void> closed = new CompletableFuture<>();
   private final Dialer dialer;
-  private final Settings settings;
+  private final ExitHook exitHook;
   private volatile boolean flushScheduled;
-  private Attempt attempt; // null between streams
+  private Attempt stream; // null between streams
+  private Attempt dialing; // after a GOAWAY the old stream serves meanwhile, because there may be no replacement yet
+  private Future<?> nextDial = CompletableFuture.completedFuture(null);
   private Future<?> timer;
   private boolean established;
   private int failures;
 
   Transport(Dialer dialer, Settings settings) {
     this.dialer = dialer;
-    this.settings = settings;
     session = new ClientSession(settings, this);
+    exitHook = new ExitHook(session, closed);
   }
 
   void start() {
-    dialer.execute(this::connect);
+    dialer.execute(() -> dial(dialer::connect));
     onTickDue();
   }
 
@@ -57,32 +64,38 @@ final class Transport implements ClientSession.Listener {
 
   @Override
   public void onEnded() {
-    dialer.execute(() -> {
-      if (attempt == null) {
-        closed.complete(null);
-      } else {
-        attempt.call.halfClose();
-        dialer.schedule(attempt::timeOut, CLOSE_TIMEOUT);
-      }
-    });
+    onTickDue();
   }
 
-  private void connect() {
-    if (session.hasEnded()) {
-      return;
-    }
+  private void dial(Supplier<Dialer.Connection> connect) {
     try {
-      attempt = new Attempt();
-    } catch (InvalidArgumentException e) {
-      // The settings were valid at first: the files may be in the middle of a rotation.
-      onFailure(Types.Error.newBuilder().setCode(Status.Code.UNAVAILABLE.value()).setMessage(e.getMessage()).build());
+      if (!closed.isDone()) {
+        dialing = new Attempt(connect.get());
+        dialing.awaitConnection();
+      }
+    } catch (UnavailableException e) {
+      onFailure(unavailable(e.getMessage()), false, dialer::connect);
+    }
+  }
+
+  private void redial(Supplier<Dialer.Connection> connect) {
+    stopDialing();
+    long pause = failures == 0 ? 0 : Dialer.backoff(Math.min(failures - 1, MAX_BACKOFF_STEP));
+    failures++;
+    nextDial = dialer.schedule(() -> dial(connect), pause);
+  }
+
+  private void stopDialing() {
+    nextDial.cancel(false);
+    if (dialing != null) {
+      dialing.drop(false);
     }
   }
 
   private void flush() {
     flushScheduled = false;
     for (List<SessionCommand> batch = session.nextBatch(); !batch.isEmpty(); batch = session.nextBatch()) {
-      attempt.call.sendMessage(SessionRequest.newBuilder().addAllCommands(batch).build());
+      stream.call.sendMessage(SessionRequest.newBuilder().addAllCommands(batch).build());
     }
   }
 
@@ -90,84 +103,183 @@ final class Transport implements ClientSession.Listener {
     if (timer != null) {
       timer.cancel(false);
     }
-    if (!session.hasEnded()) {
-      timer = dialer.schedule(this::tick, session.tick());
-      if (session.isStalled()) {
-        attempt.timeOut();
-      }
+    if (closed.isDone()) {
+      return;
+    }
+    timer = dialer.schedule(this::tick, session.tick());
+    if (dialing != null && dialing.isOverdue()) {
+      dialing.abandon("no response");
+    }
+    if (stream != null && (stream.isOverdue() || session.isSilent())) {
+      stream.abandon("no response");
+    }
+    if (session.hasEnded() && stream != null && stream.opened) {
+      stream.sendClose();
+    } else if (session.hasEnded() && session.timeLeft() <= 0) {
+      finish();
     }
   }
 
-  private void onFailure(Types.Error error) {
+  private void finish() {
+    stopDialing();
+    if (stream != null) {
+      stream.connection.skip(); // its daemon may be draining or silent
+      stream.drop(false);
+    }
+    exitHook.setEnabled(false);
+    closed.complete(null);
+  }
+
+  private void onFailure(Types.Error error, boolean wasOpen, Supplier<Dialer.Connection> next) {
     HoldfastException cause = Wire.exception(error);
     boolean retryable = established
-        ? session.canResume() && !Wire.endsSession(error) && !(cause instanceof InvalidArgumentException)
+        ? stream != null || (session.canResume() && Wire.isBreak(error, wasOpen))
         : cause instanceof UnavailableException;
-    if (session.hasEnded()) {
-      closed.complete(null);
-    } else if (!retryable) {
+    if (!retryable || session.timeLeft() <= 0) {
       boolean takenOver = error.getReason() == ErrorReason.ERROR_REASON_TAKEN_OVER;
       session.end(takenOver ? LossReason.TAKEN_OVER : LossReason.SESSION_CLOSED, cause);
+      finish();
     } else if (established) {
-      if (failures == 0) {
+      if (wasOpen) {
         Log.warn("Resuming the session: " + error.getMessage());
       }
-      dialer.schedule(this::connect, Dialer.backoff(failures++));
-    } else if (++failures < dialer.settings.addresses().size()) {
-      connect();
+      redial(next);
+    } else if (++failures < dialer.addressCount()) {
+      dial(next);
     } else {
       // The pause limits the dial rate, however many callers retry.
       dialer.schedule(() -> session.end(LossReason.SESSION_CLOSED, cause), Dialer.backoff(0));
     }
   }
 
-  /** One stream. Once it is no longer the current one, its events are ignored. */
-  private final class Attempt extends ClientCall.Listener<SessionResponse> {
-    private final Dialer.Connection connection = dialer.connect();
-    private final ClientCall<SessionRequest, SessionResponse> call;
-    private Future<?> openTimeout; // null once opened
+  private static Types.Error unavailable(String message) {
+    return Types.Error.newBuilder().setCode(Status.Code.UNAVAILABLE.value()).setMessage(message).build();
+  }
 
-    Attempt() {
-      try {
-        call = connection.start(LockServiceGrpc.getSessionMethod(), session.openRequest(), this);
-      } catch (InvalidArgumentException e) {
-        connection.close();
-        throw e;
-      }
-      openTimeout = dialer.schedule(this::timeOut, dialer.settings.attemptTimeout());
+  /** One connection and its stream. Once it has been dropped, its events are ignored. */
+  private final class Attempt extends ClientCall.Listener<SessionResponse> {
+    private final Dialer.Connection connection;
+    private final long begun = System.nanoTime();
+    private final long limit = Math.max(session.timeLeft() / 2, MIN_ATTEMPT); // leaves time for another attempt
+    private ClientCall<SessionRequest, SessionResponse> call;
+    private boolean opened;
+    private boolean closing;
+
+    Attempt(Dialer.Connection connection) {
+      this.connection = connection;
     }
 
     @Override
     public void onMessage(SessionResponse response) {
-      if (attempt != this) {
+      if (stream != this) {
         return;
       }
-      if (openTimeout != null) {
-        openTimeout.cancel(false);
-        openTimeout = null;
-        connection.responded();
+      boolean stays = session.receive(response);
+      if (!opened) {
+        opened = true;
         established = true;
-        failures = 0;
+        connection.responded();
+        exitHook.setEnabled(session.terms().lingersAfterExit());
+        connection.whenStateChanges(ConnectivityState.READY, () -> dialer.execute(this::onGoAway));
+        dialer.schedule(() -> failures = stream == this ? 0 : failures, STABLE);
+        onTickDue();
       }
-      if (session.receive(response)) {
+      if (stays) {
         call.request(1);
       } else {
-        onClose(Status.UNAVAILABLE.withDescription("shutting down"), new Metadata());
+        abandon("shutting down");
       }
     }
 
     @Override
     public void onClose(Status status, Metadata trailers) {
-      if (attempt == this) {
-        attempt = null;
-        session.disconnected();
-        connection.fail();
-        onFailure(Wire.error(connection.address, status, trailers));
+      if (stream == this && closing && status.isOk()) {
+        finish();
+      } else if (stream == this) {
+        // A status from the daemon has trailers, and gRPC reports its own failures with other codes.
+        boolean cut = status.getCode() == Status.Code.UNAVAILABLE && trailers.keys().isEmpty();
+        fail(Wire.error(connection.address, status, trailers), cut);
       }
     }
 
-    void timeOut() {
-      onClose(Status.UNAVAILABLE.withDescription("no response"), new Metadata());
+    boolean isOverdue() {
+      return !opened && System.nanoTime() - begun >= Math.min(limit, dialer.attemptTimeout());
+    }
+
+    void awaitConnection() {
+      if (dialing != this) {
+        return;
+      }
+      ConnectivityState state = connection.state();
+      if (state == ConnectivityState.IDLE || state == ConnectivityState.CONNECTING) {
+        connection.whenStateChanges(state, () -> dialer.execute(this::awaitConnection));
+      } else if (stream == null) {
+        open(); // without a connection, the call fails at once with the cause
+      } else if (!session.onGoAway()) {
+        drop(false);
+      } else if (state == ConnectivityState.READY) {
+        stream.drop(false);
+        open();
+      } else {
+        abandon("cannot connect");
+      }
+    }
+
+    void sendClose() {
+      if (!closing) {
+        closing = true;
+        stopDialing();
+        call.sendMessage(session.closeRequest());
+        call.halfClose();
+        dialer.schedule(() -> {
+          if (stream == this) {
+            finish();
+          }
+        }, ClientSession.CLOSE_TIMEOUT);
+      }
+    }
+
+    void abandon(String why) {
+      fail(unavailable("daemon " + connection.address + ": " + why), false);
+    }
+
+    /** It never half-closes the stream, which would release the locks of some sessions. */
+    void drop(boolean cut) {
+      if (stream == this) {
+        stream = null;
+        session.disconnected(cut);
+      } else {
+        dialing = null;
+      }
+      connection.close();
+    }
+
+    private void open() {
+      dialing = null;
+      stream = this;
+      try {
+        SessionRequest request = session.openRequest(ProcessMetadata.connectedTo(connection.endpoint));
+        call = connection.start(LockServiceGrpc.getSessionMethod(), request, this);
+      } catch (UnavailableException e) {
+        abandon(e.getMessage());
+      }
+    }
+
+    /** gRPC shows a GOAWAY only as a channel that is no longer ready while its stream goes on. */
+    private void onGoAway() {
+      if (stream == this && session.onGoAway()) {
+        redial(dialer::connect);
+      }
+    }
+
+    private void fail(Types.Error error, boolean cut) {
+      // A direct daemon comes first: only it watches this process, and has kept its holds through a stall.
+      boolean returns = cut && opened && session.terms().direct();
+      drop(cut);
+      if (!returns) {
+        connection.skip();
+      }
+      onFailure(error, opened, returns ? connection::redial : dialer::connect);
     }
   }
 }

@@ -76,13 +76,8 @@ final class UnaryCalls {
   }
 
   private synchronized SilenceDetector sharedConnection() {
-    try {
-      shared = shared == null ? new SilenceDetector(dialer, dialer.connect()) : shared;
-      return shared;
-    } catch (InvalidArgumentException e) {
-      // The settings were valid at first: the files may be in the middle of a rotation.
-      throw new UnavailableException(e.getMessage());
-    }
+    shared = shared == null ? new SilenceDetector(dialer, dialer.connect()) : shared;
+    return shared;
   }
 
   private synchronized void retire(SilenceDetector failed) {
@@ -136,7 +131,7 @@ final class UnaryCalls {
         } catch (UnavailableException e) {
           ensureRunning();
           retire(detector);
-          int rounds = failures / dialer.settings.addresses().size();
+          int rounds = failures / dialer.addressCount();
           long remaining = period.getAsLong() - (System.nanoTime() - start);
           if (rounds > 0 && remaining <= 0) {
             throw dialer.explain(e);
@@ -160,13 +155,13 @@ final class UnaryCalls {
         public R run() throws InterruptedException {
           long deadline = System.nanoTime() + limit;
           try {
-            select(Math.min(limit, dialer.settings.attemptTimeout()));
+            select(Math.min(limit, dialer.attemptTimeout()));
             return send(method, request, deadline - System.nanoTime(), false);
           } finally {
             if (System.nanoTime() - deadline >= 0) {
               leastPeriod = CallTable.RESPONSE_TIMEOUT;
             }
-            if (++attempts % dialer.settings.addresses().size() == 0) {
+            if (++attempts % dialer.addressCount() == 0) {
               limit = Math.min(2 * limit, CallTable.RESPONSE_TIMEOUT);
             }
           }
@@ -177,13 +172,13 @@ final class UnaryCalls {
 
     /** Makes one call at the current daemon, and cancels it after the timeout or an interrupt. */
     <Q, R> R once(MethodDescriptor<Q, R> method, Q request, long timeout) throws InterruptedException {
-      select(dialer.settings.attemptTimeout());
+      select(dialer.attemptTimeout());
       return send(method, request, timeout, false);
     }
 
     /** As {@link #once}, for a call that waits at the daemon. It leaves even its only daemon if that is silent. */
     <Q, R> R onceWaiting(MethodDescriptor<Q, R> method, Q request, long wait) throws InterruptedException {
-      select(dialer.settings.attemptTimeout());
+      select(dialer.attemptTimeout());
       return send(method, request, wait + CallTable.RESPONSE_TIMEOUT, wait > 0);
     }
 
@@ -197,7 +192,7 @@ final class UnaryCalls {
     private <Q, R> R send(MethodDescriptor<Q, R> method, Q request, long timeout, boolean waits)
         throws InterruptedException {
       // With nowhere else to go, a call without a wait gives a stalled daemon its whole timeout.
-      boolean probed = waits || dialer.settings.addresses().size() > 1;
+      boolean probed = waits || dialer.addressCount() > 1;
       sentAt = BootClock.SYSTEM.now();
       Responses<R> responses = new Responses<>(connection, method, request);
       try {

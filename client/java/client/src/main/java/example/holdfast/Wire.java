@@ -39,14 +39,15 @@ final class Wire {
 
   /** Checks a TTL or a reconnect grace. */
   static long checkSessionTime(String name, Duration duration) {
-    if (duration.compareTo(Duration.ofSeconds(2)) < 0 || duration.compareTo(Duration.ofMinutes(10)) > 0) {
-      throw new InvalidArgumentException(name + " must be from 2 seconds to 10 minutes, not " + duration);
+    boolean tooShort = !duration.isZero() && duration.compareTo(Duration.ofSeconds(2)) < 0;
+    if (tooShort || duration.compareTo(Duration.ofMinutes(10)) > 0) {
+      throw new InvalidArgumentException(name + " must be from 2 seconds to 10 minutes, or zero, not " + duration);
     }
     return duration.toNanos();
   }
 
   static long checkGrace(Duration grace) {
-    return grace.isZero() ? 0 : checkSessionTime("reconnect grace", grace);
+    return checkSessionTime("reconnect grace", grace);
   }
 
   /** Rejects what would break the shared stream or change in encoding. The daemon validates the rest. */
@@ -84,6 +85,19 @@ final class Wire {
       case ERROR_REASON_SESSION_NOT_FOUND, ERROR_REASON_SESSION_EXPIRED, ERROR_REASON_SESSION_CLOSED,
           ERROR_REASON_TAKEN_OVER -> true;
       default -> false;
+    };
+  }
+
+  /** Whether a session can outlive a stream that ended so, after or before that stream's {@code opened}. */
+  static boolean isBreak(Types.Error error, boolean opened) {
+    return switch (error.getReason()) {
+      // Without a reason the status can be a proxy's, and says nothing about the session.
+      case ERROR_REASON_UNSPECIFIED, ERROR_REASON_SLOW_READER, ERROR_REASON_LIMIT_REACHED -> true;
+      default -> !endsSession(error) && switch (Status.fromCodeValue(error.getCode()).getCode()) {
+        case UNAVAILABLE, UNAUTHENTICATED -> true;
+        case INVALID_ARGUMENT -> false;
+        default -> !opened;
+      };
     };
   }
 

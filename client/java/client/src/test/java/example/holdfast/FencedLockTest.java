@@ -7,10 +7,15 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.locks.Lock;
+import java.util.concurrent.locks.ReadWriteLock;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 
 class FencedLockTest extends DaemonTestBase {
   @Test
@@ -43,11 +48,61 @@ class FencedLockTest extends DaemonTestBase {
     FencedLock lock = client.asFencedLock("k", DEFAULTS.withMaxHold(Duration.ofSeconds(1)));
     lock.lock();
     assertTrue(daemon.becomesFree("k"));
+    assertThrows(LockLostException.class, lock::tryLock);
     assertFalse(lock.isHeldByCurrentThread());
     assertThrows(LockLostException.class, lock::token);
-    assertThrows(LockLostException.class, lock::tryLock);
     assertThrows(LockLostException.class, lock::unlock);
     assertTrue(client.asFencedLock("k").tryLock());
+  }
+
+  @Test
+  void aGuardedUnlockDoesNotBarTheThreadsNextTask() throws Exception {
+    FencedLock lock = client.asFencedLock("k");
+    lock.lock();
+    lock.lock();
+    long first = lock.token();
+    lose("--immediate", "k");
+    assertFalse(lock.isHeldByCurrentThread());
+    assertTrue(lock.tryLock());
+    assertTrue(lock.token() > first);
+    lock.unlock();
+    assertTrue(daemon.isFree("k"));
+  }
+
+  @Test
+  void everyViewReportsALossOnceAndKeepsTheKeyForItsWork() throws Exception {
+    ReadWriteLock pair = client.asReadWriteLock("k");
+    for (Lock lock : List.of(client.asFencedLock("k"), client.asLock("k"), pair.readLock(), pair.writeLock())) {
+      lock.lock();
+      lose("k");
+      assertThrows(LockLostException.class, lock::tryLock);
+      assertFalse(pair.writeLock().tryLock());
+      assertThrows(LockLostException.class, lock::unlock);
+      assertTrue(daemon.becomesFree("k"));
+    }
+  }
+
+  @Test
+  void aGuardedUnlockFreesAKeyThatTheDaemonStillRenews(@TempDir Path folder) throws Exception {
+    try (Relay relay = new Relay(folder.resolve("relay"), daemon.address());
+        HoldfastClient remote = HoldfastClient.builder()
+            .addresses(relay.address).ttl(Duration.ofMinutes(1)).releaseOnDisconnect(true).build()) {
+      FencedLock lock = remote.asFencedLock("k", DEFAULTS.withMaxHold(Duration.ZERO).withLease(Duration.ofSeconds(2)));
+      lock.lock();
+      CompletableFuture<?> lost = InternalTestAccess.whenEnded(List.of(remote), "k");
+      relay.freeze();
+      lost.get();
+      relay.thaw();
+      assertFalse(daemon.isFree("k"));
+      assertFalse(lock.isHeldByCurrentThread());
+      assertTrue(daemon.becomesFree("k"));
+    }
+  }
+
+  private void lose(String... arguments) throws Exception {
+    CompletableFuture<?> lost = InternalTestAccess.whenEnded(List.of(client), "k");
+    daemon.cli(Stream.concat(Stream.of("force-release"), Stream.of(arguments)).toArray(String[]::new));
+    lost.get();
   }
 
   @Test

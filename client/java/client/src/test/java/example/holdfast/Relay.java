@@ -22,9 +22,13 @@ final class Relay implements AutoCloseable {
   private volatile CompletableFuture<Void> thawed = CompletableFuture.completedFuture(null);
 
   Relay(Path socket, String daemonAddress) throws IOException {
-    address = "unix://" + socket;
+    this(ServerSocketChannel.open(StandardProtocolFamily.UNIX).bind(UnixDomainSocketAddress.of(socket)),
+        "unix://" + socket, daemonAddress);
+  }
+
+  Relay(ServerSocketChannel listener, String address, String daemonAddress) {
+    this.address = address;
     var target = UnixDomainSocketAddress.of(daemonAddress.substring("unix://".length()));
-    var listener = ServerSocketChannel.open(StandardProtocolFamily.UNIX).bind(UnixDomainSocketAddress.of(socket));
     threads.submit(() -> {
       try (listener) {
         while (true) {

@@ -54,6 +54,16 @@ class TaskProtectionTest extends DaemonTestBase {
   }
 
   @Test
+  void aLostLockThatIsNeverUnlockedBarsNoLaterRun() throws IOException {
+    lock(HOUR, Duration.ZERO);
+    daemon.cli("force-release", "--immediate", "job");
+    SimpleLock next = lock(HOUR, Duration.ZERO);
+    assertFalse(daemon.isFree("job"));
+    next.unlock();
+    assertTrue(daemon.isFree("job"));
+  }
+
+  @Test
   void weekLongMinimumOutlivesTheTaskAndItsClient() {
     lock(WEEK, WEEK).unlock();
     assertFalse(daemon.isFree("job"));

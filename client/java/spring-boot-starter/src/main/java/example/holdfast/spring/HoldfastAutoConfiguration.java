@@ -53,7 +53,7 @@ public class HoldfastAutoConfiguration {
     if (name.length > 0) {
       builder.name(new String(name, 0, name.length));
     }
-    properties.applyTo(builder, resources);
+    properties.applyTo(builder, environment, resources);
     return builder.build();
   }
 

@@ -10,7 +10,10 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
 import org.springframework.boot.context.properties.ConfigurationProperties;
+import org.springframework.boot.context.properties.bind.Binder;
+import org.springframework.boot.context.properties.bind.ConstructorBinding;
 import org.springframework.boot.context.properties.bind.DefaultValue;
+import org.springframework.core.env.Environment;
 import org.springframework.core.io.FileSystemResource;
 import org.springframework.core.io.Resource;
 import org.springframework.core.io.ResourceLoader;
@@ -23,10 +26,11 @@ import org.springframework.util.StringUtils;
  * @param address Daemons on one store, as HOST:PORT or unix:///path. The default is 127.0.0.1:7420.
  * @param namespace Namespace of the keys. The default is the daemon's.
  * @param name Name of the client in "holdfast sessions". The default is spring.application.name.
- * @param ttl How long the daemon keeps the locks of a silent client.
- * @param reconnectGrace How long locks survive a broken connection, and also a killed process.
+ * @param ttl How long the daemon keeps the locks of a silent client. Zero means no limit.
+ * @param reconnectGrace How long locks outlast a break or a killed process. Setting zero means release-on-disconnect.
  * @param connectTimeout How long to try to reach a daemon.
  * @param backgroundRelease Whether a release returns without waiting for the daemon.
+ * @param releaseOnDisconnect Whether a broken connection releases the locks at once.
  */
 @ConfigurationProperties(prefix = "holdfast", ignoreUnknownFields = false)
 public record HoldfastProperties(
@@ -40,17 +44,29 @@ public record HoldfastProperties(
     @DefaultValue("false") boolean backgroundRelease,
     @DefaultValue Tls tls,
     @DefaultValue Auth auth,
-    @DefaultValue Registry lockRegistry) {
+    @DefaultValue Registry lockRegistry,
+    @DefaultValue("false") boolean releaseOnDisconnect) {
 
   /** Checks here what the client would reject without naming the property. */
+  @ConstructorBinding
   public HoldfastProperties {
-    if (!isSessionTime(ttl)) {
-      throw new InvalidArgumentException("holdfast.ttl must be from 2 seconds to 10 minutes");
+    checkSessionTime("holdfast.ttl", ttl);
+    checkSessionTime("holdfast.reconnect-grace", reconnectGrace);
+    if (!reconnectGrace.isZero() && (releaseOnDisconnect || ttl.isZero())) {
+      throw new InvalidArgumentException("holdfast.reconnect-grace cannot be combined with "
+          + (releaseOnDisconnect ? "holdfast.release-on-disconnect" : "a holdfast.ttl of zero"));
     }
-    checkGrace("holdfast.reconnect-grace", reconnectGrace);
     if (connectTimeout.compareTo(Duration.ZERO) <= 0) {
       throw new InvalidArgumentException("holdfast.connect-timeout must be positive");
     }
+  }
+
+  /** Without {@code releaseOnDisconnect}. */
+  public HoldfastProperties(boolean enabled, List<String> address, String namespace, String name, Duration ttl,
+      Duration reconnectGrace, Duration connectTimeout, boolean backgroundRelease, Tls tls, Auth auth,
+      Registry lockRegistry) {
+    this(enabled, address, namespace, name, ttl, reconnectGrace, connectTimeout, backgroundRelease, tls, auth,
+        lockRegistry, false);
   }
 
   /**
@@ -100,17 +116,22 @@ public record HoldfastProperties(
       if (!inRange && !Duration.ZERO.equals(maxHold)) {
         throw new InvalidArgumentException("holdfast.lock-registry.max-hold must be zero, or from 100 ms to 365 days");
       }
-      checkGrace("holdfast.lock-registry.reconnect-grace", reconnectGrace);
+      checkSessionTime("holdfast.lock-registry.reconnect-grace", reconnectGrace);
     }
   }
 
-  void applyTo(ClientBuilder builder, ResourceLoader resources) {
+  void applyTo(ClientBuilder builder, Environment environment, ResourceLoader resources) {
     if (!address.isEmpty()) {
       builder.addresses(address.toArray(String[]::new));
     }
     text(namespace).ifPresent(builder::namespace);
     text(name).ifPresent(builder::name);
-    builder.ttl(ttl).reconnectGrace(reconnectGrace).connectTimeout(connectTimeout).backgroundRelease(backgroundRelease);
+    builder.ttl(ttl).connectTimeout(connectTimeout);
+    builder.backgroundRelease(backgroundRelease).releaseOnDisconnect(releaseOnDisconnect);
+    // The record has zero for an unset grace too, which the builder treats differently.
+    if (!reconnectGrace.isZero() || Binder.get(environment).bind("holdfast.reconnect-grace", String.class).isBound()) {
+      builder.reconnectGrace(reconnectGrace);
+    }
     file("tls.ca", tls.ca(), resources).ifPresent(builder::tlsCaFrom);
     if (text(tls.cert()).or(() -> text(tls.key())).isPresent()) {
       builder.tlsIdentityFrom(
@@ -143,8 +164,8 @@ public record HoldfastProperties(
     return time.compareTo(Duration.ofSeconds(2)) >= 0 && time.compareTo(Duration.ofMinutes(10)) <= 0;
   }
 
-  private static void checkGrace(String property, Duration grace) {
-    if (!grace.isZero() && !isSessionTime(grace)) {
+  private static void checkSessionTime(String property, Duration time) {
+    if (!time.isZero() && !isSessionTime(time)) {
       throw new InvalidArgumentException(property + " must be zero, or from 2 seconds to 10 minutes");
     }
   }

@@ -45,6 +45,17 @@ class HoldfastLockRegistryTest extends DaemonTestBase {
   }
 
   @Test
+  void aLostLockThatIsNeverUnlockedBarsNoLaterTask() throws Exception {
+    HoldfastLockRegistry registry = new HoldfastLockRegistry(client);
+    registry.obtain("k").lock();
+    daemon.cli("force-release", "--immediate", "k");
+    while (registry.obtain("k").isHeldByCurrentThread()) {
+      Thread.sleep(10);
+    }
+    assertEquals("ran", registry.executeLocked("k", () -> "ran"));
+  }
+
+  @Test
   void theLeaderInitiatorNoticesALossAndLeadsAgain() throws Exception {
     BlockingQueue<String> events = new LinkedBlockingQueue<>();
     LockRegistryLeaderInitiator initiator =

@@ -9,6 +9,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import example.holdfast.DaemonTestBase;
+import example.holdfast.HeldLock;
 import example.holdfast.HoldfastClient;
 import example.holdfast.LockBusyException;
 import java.io.IOException;
@@ -28,6 +29,8 @@ import java.util.stream.Stream;
 import net.javacrumbs.shedlock.core.LockProvider;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.springframework.boot.Banner;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.SpringBootVersion;
@@ -78,6 +81,20 @@ class StarterTest extends DaemonTestBase {
       assertTrue(busy.contains("client 'till'"), busy);
       context.getBean(HoldfastLockRegistry.class).obtain("7").unlock();
       other.tryAcquire("p/7").orElseThrow();
+    }
+  }
+
+  @ParameterizedTest
+  @CsvSource({"name=default, true", "ttl=0, true", "release-on-disconnect=true, false", "reconnectGrace=0s, false"})
+  void propertiesDecideWhetherALockSurvivesACrash(String property, boolean survives) throws Exception {
+    try (var context = start("holdfast." + property)) {
+      HoldfastClient configured = context.getBean(HoldfastClient.class);
+      HeldLock lock = configured.acquire("k");
+      daemon.kill();
+      daemon.start();
+      configured.acquire("after the break").close();
+      assertEquals(survives, lock.isHeld());
+      context.getBean(HoldfastLockRegistry.class).executeLocked("r", () -> assertFalse(daemon.isFree("r")));
     }
   }
 

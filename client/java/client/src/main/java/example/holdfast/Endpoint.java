@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package example.holdfast;
+
+import io.grpc.EquivalentAddressGroup;
+import io.grpc.NameResolver;
+import io.grpc.Status;
+import java.net.InetAddress;
+import java.net.InetSocketAddress;
+import java.net.URI;
+import java.net.UnknownHostException;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.List;
+import java.util.concurrent.Executor;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+
+/** One of the client's addresses. The IP addresses of a host name, its peers, are tried in turn. Thread-safe. */
+final class Endpoint {
+  private static final Pattern HOST_AND_PORT = Pattern.compile("(\\[[0-9a-fA-F:.]+]|[^:/\\[\\]\\s]+):([1-9]\\d{0,4})");
+  private static final String UNIX = "unix://";
+
+  final String address;
+  final String host; // null for a Unix socket
+  final int port;
+  private final List<InetAddress> peers = new ArrayList<>(); // the first is in use
+  private int skipped;
+
+  Endpoint(String address) {
+    Matcher parts = HOST_AND_PORT.matcher(address);
+    boolean tcp = parts.matches() && Integer.parseInt(parts.group(2)) <= 65_535;
+    if (!tcp && !address.matches(UNIX + "/.+")) {
+      throw new InvalidArgumentException("address '" + address + "' is neither HOST:PORT nor unix:///path");
+    }
+    this.address = address;
+    host = tcp ? parts.group(1) : null;
+    port = tcp ? Integer.parseInt(parts.group(2)) : 0;
+  }
+
+  boolean isUnix() {
+    return host == null;
+  }
+
+  Path socket() {
+    return Path.of(address.substring(UNIX.length()));
+  }
+
+  /** As of the latest lookup. */
+  synchronized int peerCount() {
+    return Math.max(peers.size(), 1);
+  }
+
+  /** Keeps its own order, because a DNS server may shuffle each response. */
+  private synchronized InetAddress choose(List<InetAddress> resolved) {
+    peers.retainAll(resolved);
+    resolved.stream().filter(peer -> !peers.contains(peer)).forEachOrdered(peers::add);
+    return peers.get(0);
+  }
+
+  private synchronized boolean leave(InetAddress peer) {
+    if (peers.indexOf(peer) != 0) {
+      return peer == null; // otherwise another connection has left it already
+    }
+    Collections.rotate(peers, -1);
+    skipped = (skipped + 1) % peers.size();
+    return skipped == 0;
+  }
+
+  /** Gives a channel one peer. Given all, gRPC would stay with the first that accepts, as a frozen daemon does. */
+  final class Route extends NameResolver.Factory {
+    private final Executor lookups;
+    private volatile InetAddress peer;
+
+    Route(Executor lookups) {
+      this.lookups = lookups;
+    }
+
+    /** Sends later routes to the next peer. Returns whether all have been tried. */
+    boolean skip() {
+      return leave(peer);
+    }
+
+    @Override
+    public String getDefaultScheme() {
+      return "dns";
+    }
+
+    @Override
+    public NameResolver newNameResolver(URI target, NameResolver.Args args) {
+      return new NameResolver() {
+        private Listener2 listener;
+
+        @Override
+        public String getServiceAuthority() {
+          return address;
+        }
+
+        @Override
+        public void start(Listener2 listener) {
+          this.listener = listener;
+          refresh();
+        }
+
+        @Override
+        public void refresh() {
+          lookups.execute(() -> resolve(listener));
+        }
+
+        @Override
+        public void shutdown() {}
+      };
+    }
+
+    @SuppressWarnings("deprecation") // the replacement of setAddresses is missing from older gRPC versions
+    private void resolve(NameResolver.Listener2 listener) {
+      try {
+        List<InetAddress> resolved = List.of(InetAddress.getAllByName(host));
+        if (peer == null || !resolved.contains(peer)) {
+          peer = choose(resolved);
+        }
+        listener.onResult(NameResolver.ResolutionResult.newBuilder()
+            .setAddresses(List.of(new EquivalentAddressGroup(new InetSocketAddress(peer, port))))
+            .build());
+      } catch (UnknownHostException e) {
+        listener.onError(Status.UNAVAILABLE.withDescription("Unable to resolve host " + host).withCause(e));
+      }
+    }
+  }
+}
