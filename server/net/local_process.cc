@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/net/local_process.h"
 
+#include <linux/inet_diag.h>
+#include <linux/netlink.h>
+#include <linux/sock_diag.h>
 #include <linux/tcp.h>
 #include <netdb.h>
 #include <netinet/in.h>
@@ -11,6 +14,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include <cstring>
+#include <filesystem>
 #include <fstream>
 #include <utility>
 
@@ -31,6 +36,8 @@ namespace {
 
 // TCP_INFO counts in kernel ticks, which are at most this long.
 constexpr absl::Duration kKernelTick = absl::Milliseconds(10);
+// They are read on the event loop, at a few microseconds each.
+constexpr int kMaxFilesSearched = 10'000;
 
 FileId IdOfFile(const char* path) {
   struct stat file = {};
@@ -97,6 +104,61 @@ int PidfdOverUnixSocket(int socket, const FileId& listener, const ProcessClaim& 
                                                                           : OpenPidfd(peer.pid);
 }
 
+// Fills in one end of a socket's id. Returns the address family, or AF_UNSPEC after an error.
+uint8_t ReadEnd(int socket, int (*get_name)(int, sockaddr*, socklen_t*), uint32_t* host,
+                uint16_t* port) {
+  sockaddr_storage address = {};
+  socklen_t size = sizeof(address);
+  if (get_name(socket, reinterpret_cast<sockaddr*>(&address), &size) != 0) return AF_UNSPEC;
+  if (address.ss_family == AF_INET) {
+    const auto& v4 = reinterpret_cast<const sockaddr_in&>(address);
+    *host = v4.sin_addr.s_addr;
+    *port = v4.sin_port;
+    return AF_INET;
+  }
+  const auto& v6 = reinterpret_cast<const sockaddr_in6&>(address);
+  std::memcpy(host, &v6.sin6_addr, sizeof(v6.sin6_addr));
+  *port = v6.sin6_port;
+  return AF_INET6;
+}
+
+// The inode of the socket at the other end of a local TCP connection; 0 if it cannot be found.
+uint32_t PeerInodeOf(int connection) {
+  struct {
+    nlmsghdr header;
+    inet_diag_req_v2 body;
+  } request = {};
+  request.header = {sizeof(request), SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST, 0, 0};
+  inet_diag_sockid& id = request.body.id;
+  request.body.sdiag_protocol = IPPROTO_TCP;
+  request.body.sdiag_family = ReadEnd(connection, getpeername, id.idiag_src, &id.idiag_sport);
+  ReadEnd(connection, getsockname, id.idiag_dst, &id.idiag_dport);
+  id.idiag_cookie[0] = id.idiag_cookie[1] = INET_DIAG_NOCOOKIE;
+  struct {
+    nlmsghdr header;
+    inet_diag_msg body;
+  } response = {};
+  const int kernel =
+      socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_SOCK_DIAG);
+  if (kernel < 0) return 0;
+  if (send(kernel, &request, sizeof(request), 0) > 0) recv(kernel, &response, sizeof(response), 0);
+  close(kernel);
+  return response.header.nlmsg_type == SOCK_DIAG_BY_FAMILY ? response.body.idiag_inode : 0;
+}
+
+bool HasSocket(uint32_t pid, uint32_t inode) {
+  namespace fs = std::filesystem;
+  const std::string wanted = absl::StrCat("socket:[", inode, "]");
+  std::error_code error;
+  fs::directory_iterator file(absl::StrCat("/proc/", pid, "/fd"), error);
+  for (int left = kMaxFilesSearched; left > 0 && !error && file != fs::directory_iterator();
+       --left) {
+    if (fs::read_symlink(file->path(), error) == wanted) return true;
+    file.increment(error);
+  }
+  return false;
+}
+
 // A firewall can reset one end of a TCP connection without the other end noticing. A stopped
 // process still acknowledges keepalive probes, and a reset socket does not.
 bool AcknowledgedWithin(int socket, absl::Duration period) {
@@ -144,6 +206,12 @@ bool LocalProcess::HasExited() const {
 
 bool LocalProcess::WasConnectedWithin(absl::Duration period) const {
   return connection_.socket.IfThere([&](int socket) {
+    // A tunnel can drop the client's side and keep ours.
+    std::call_once(checked_for_tunnel_, [&] {
+      is_the_peer_ = connection_.is_tcp ? HasSocket(claim_.pid, PeerInodeOf(socket))
+                                        : claim_.socket_file == connection_.listener_file;
+    });
+    if (!is_the_peer_) return false;
     if (connection_.is_tcp && !AcknowledgedWithin(socket, period)) return false;
     pollfd state = {socket, POLLIN | POLLRDHUP, 0};
     return poll(&state, 1, 0) == 0;

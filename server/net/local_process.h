@@ -6,13 +6,14 @@
 // client states who it is and what it dialed, and the connection is direct in these cases:
 //  * Same pid namespace, Unix socket: the kernel names the client's pid as the peer.
 //  * Same pid namespace, TCP: the peer is on this host, and the client dialed our port. The process
-//    that is watched is the client's own, so an undetected tunnel gives no false proof.
+//    that is watched is the client's own, so the end of an undetected tunnel is no false proof.
 //  * Another pid namespace, Unix socket: the client dialed our socket file, so it is the peer.
 //    Unless that namespace is nested in ours, this needs SO_PEERPIDFD (Linux 6.5).
 #pragma once
 
 #include <cstdint>
 #include <memory>
+#include <mutex>
 #include <string>
 
 #include "absl/time/time.h"
@@ -60,6 +61,7 @@ class LocalProcess {
   bool HasExited() const;
   // Whether its end of the connection was open at some moment within the last `period`, and gRPC
   // has read all that it sent. Over TCP this sends a probe, whose result a later call returns.
+  // Always false unless a tunnel can be ruled out, for which TCP needs access to /proc/PID/fd.
   bool WasConnectedWithin(absl::Duration period) const;
 
  private:
@@ -68,6 +70,8 @@ class LocalProcess {
   const AcceptedSocket connection_;
   const ProcessClaim claim_;
   const int pidfd_;
+  mutable std::once_flag checked_for_tunnel_;
+  mutable bool is_the_peer_ = false;
 };
 
 }  // namespace holdfast::server

@@ -12,6 +12,7 @@ from support.admin_http import ADMIN, Metrics
 from support.daemon import Daemon
 from support.holder_process import HolderProcess
 from support.lossy_proxy import LossyProxy
+from support.process import Program
 from support.raw_session import RawSession
 from support.resuming import DEFAULT_FEATURES, process_dialing
 from support.unary_client import UnaryClient
@@ -62,6 +63,19 @@ def test_a_frozen_process_has_its_ttl_and_not_its_lease(local):
         holder.wait_said("believes")
         holder.stop()
         client.wait_free("k", 15)
+
+
+def test_a_client_that_may_be_behind_a_tunnel_has_its_lease(memory):
+    """This process plays a tunnel with the daemon's port number, which has dropped its client's side."""
+    with Daemon(memory) as daemon, UnaryClient(daemon.address) as client, Program(["sleep", "600"]) as behind:
+        process = process_dialing(daemon.address)
+        process.pid = behind.pid
+        with default_session(daemon.address, ttl=2, process=process) as session:
+            session.acquire("k")
+            session.stop_pinging()
+            stays(lambda: not client.inspect("k").free, 4, "the lock outlasts the TTL")
+            behind.kill()
+            client.wait_free("k", 10)
 
 
 @pytest.mark.parametrize("wrong", [{"boot_id": "another"}, {"pid_namespace": 1, "socket_inode": 1}, {"port": 1, "pid": 1}, {"pid": 2**32 - 1}])
