@@ -7,6 +7,7 @@ BREAKS = ("sim_fleet", "*Break")
 SIM = ("sim", "*Promise*")
 ENGINE = ("unit_engine", "Resume.*")
 ELSEWHERE = ("unit_engine", "ResumeElsewhere.*")
+STREAM = ("unit_engine", "BrokenStream.*")
 TABLE = ("conformance", "*/Memory")
 REDIS = ("conformance", "*/Redis")
 GRACE = ("redis", "*Grace*")
@@ -30,6 +31,8 @@ MUTANTS = [
     ("exit-not-noticed", BREAKS, "session_life.cc", "!session.direct->HasExited()", "true"),
     ("grant-not-reclaimed", BREAKS, "resumes.cc", "valid->token > 0", "false"),
     ("lost-reentry-stays", BREAKS, "holds.cc", "if (!counted || ", "if (true || "),
+    ("undo-has-stale-epoch", STREAM, "sessions.cc", "std::max(epoch, ended->second.last)", "epoch"),
+    ("move-counts-as-loss", STREAM, "session_life.cc", "session.broke_at > kExitDelay", "session.broke_at > absl::Hours(1)"),
     ("nested-release-frees", ENGINE, "releases.cc", "command.nested && hold->count ==", "false && hold->count =="),
     ("takeover-overtakes-release", ELSEWHERE, "takeovers.cc", "if (IsBeingGivenBack(", "if (false && IsBeingGivenBack("),
     ("late-reentry-granted", ENGINE, "takes.cc", "early.channel == session->channel", "true"),

@@ -12,6 +12,8 @@ namespace {
 
 // An answer to a resume may be lost, too, and so may the next one's.
 constexpr size_t kToldEpochs = 4;
+// Beyond that, a grant that crosses the end of its session stays until its lease ends.
+constexpr size_t kEndedSessionsKept = 4096;
 
 }  // namespace
 
@@ -77,6 +79,15 @@ const Session* Sessions::LatestNamed(const SharedText& session_id) const {
 const Session* Sessions::Named(const SharedText& session_id) const {
   const Session* session = LatestNamed(session_id);
   return session == nullptr || session->ending ? nullptr : session;
+}
+
+uint64_t Sessions::LatestEpoch(const SharedText& session_id, uint64_t epoch) const {
+  if (const Session* const session = LatestNamed(session_id)) {
+    return session->first_epoch <= epoch ? session->epoch : epoch;
+  }
+  const auto ended = ended_.find(session_id);
+  const bool same_record = ended != ended_.end() && ended->second.first <= epoch;
+  return same_record ? std::max(epoch, ended->second.last) : epoch;
 }
 
 absl::Status Sessions::OfStream(ReplyTo reply_to, SharedText* session_id,
@@ -187,6 +198,15 @@ void Sessions::Forget(const Session& session) {
     by_name_.erase(named);
   }
   order_.erase(session.id);
+  if (session.epoch != session.first_epoch &&
+      ended_.insert_or_assign(session.session_id, EpochRange{session.first_epoch, session.epoch})
+          .second) {
+    ended_order_.push_back(session.session_id);
+  }
+  if (ended_order_.size() > kEndedSessionsKept) {
+    ended_.erase(ended_order_.front());
+    ended_order_.pop_front();
+  }
   if (session.tenant != nullptr) --session.tenant->sessions.mine();
   last_found_ = nullptr;
   sessions_.erase(session.id);

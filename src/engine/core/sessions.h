@@ -5,6 +5,7 @@
 // begins, falls silent or ends is SessionLife's business (session_life.h).
 #pragma once
 
+#include <deque>
 #include <memory>
 #include <optional>
 #include <string>
@@ -38,6 +39,10 @@ class Sessions {
   const Session* Named(const SharedText& session_id) const;
   // Also one that is ending.
   bool IsKnown(const SharedText& session_id) const { return by_name_.contains(session_id); }
+  // The last epoch of the session's record that once had `epoch`. It is also known for a while
+  // after the record has ended, because an undo must reach what the store granted under that last
+  // epoch.
+  uint64_t LatestEpoch(const SharedText& session_id, uint64_t epoch) const;
 
   // Whose a command is. One on a session's own stream is that session's: `session` is set, and
   // `session_id` filled in. Others may name one, which the second finds. OK and null: a bare lease.
@@ -76,6 +81,11 @@ class Sessions {
   Owned<Shares, Holds> held;  // what all of them hold
 
  private:
+  struct EpochRange {
+    uint64_t first = 0;
+    uint64_t last = 0;
+  };
+
   Turn& turn_;
   Timers& timers_;
   Tenants& tenants_;
@@ -85,6 +95,9 @@ class Sessions {
   IdSet order_;
   absl::flat_hash_map<SharedText, LocalId> by_name_;
   absl::flat_hash_map<uint64_t, LocalId> by_channel_;
+  // Of the latest resumed sessions that have ended.
+  absl::flat_hash_map<SharedText, EpochRange> ended_;
+  std::deque<SharedText> ended_order_;
 };
 
 // What an operator's CloseSession says to whoever is concerned.

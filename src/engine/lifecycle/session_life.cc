@@ -163,6 +163,10 @@ void SessionLife::NoteReliance(const Session& session, StreamEnd how) {
 
 bool SessionLife::EndIfExited(const Session& session) {
   if (session.direct == nullptr || !session.direct->HasExited()) return false;
+  // A process that outlived its stream may have released its holds through another daemon.
+  if (session.channel == 0 && turn_.now - session.broke_at > kExitDelay) {
+    for (const LocalId id : *session.holds) RecordAbandoned(*holds_.Find(id), turn_);
+  }
   // None of its attempts to resume is the live one now, so this one may release.
   if (!session.confirmed()) sessions_.Confirm(session);
   End(session, Fail(Reason::kSessionNotFound, "session_id", "the session's process has ended"));

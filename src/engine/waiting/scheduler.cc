@@ -18,9 +18,7 @@ constexpr uint32_t kSkippedAtOnce = 256;
 uint64_t EpochToSend(const Step& step, const Sessions& sessions) {
   const bool fixed = step.ref.epoch == kFixedEpoch;
   if (fixed || std::holds_alternative<GiveBackStep>(step.what)) return step.ref.epoch;
-  const Session* const session = sessions.LatestNamed(step.ref.session);
-  const bool same_record = session != nullptr && session->first_epoch <= step.ref.epoch;
-  const uint64_t epoch = same_record ? session->epoch : step.ref.epoch;
+  const uint64_t epoch = sessions.LatestEpoch(step.ref.session, step.ref.epoch);
   return std::holds_alternative<UndoStep>(step.what) ? CleanupEpoch(epoch) : epoch;
 }
 

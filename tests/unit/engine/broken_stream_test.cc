@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Sessions with the "resume" feature: when their holds are released, and what a resume restores.
+#include "src/engine/telemetry/telemetry.h"
 #include "tests/unit/engine/resume_rig.h"
 
 namespace holdfast::engine {
@@ -111,6 +112,26 @@ TEST_F(BrokenStream, TheEndOfTheProcessReleasesBeforeAResumeIsConfirmed) {
   peer_->exited = true;
   Break(2);
   ExpectFreeAtOnce();
+}
+
+TEST_F(BrokenStream, AGrantThatCrossesTheEndOfAResumedSessionIsUndone) {
+  Return(Known("other"));
+  rig_.HoldUp();
+  rig_.Ask(2, rig_.MakeAcquire("k", kAlice));
+  rig_.Do(ConfirmResume{2});
+  rig_.Do(ChannelClosed{2, StreamEnd::kFinished});
+  rig_.LetGo();
+  ExpectFreeAtOnce();
+}
+
+TEST_F(BrokenStream, AProcessThatEndsLongAfterItsStreamIsNotCountedAsALoss) {
+  OpenAndLock();
+  Break(1);
+  const uint64_t incidents = rig_.engine().telemetry().history.incidents.end();
+  rig_.Pass(absl::Seconds(1));
+  peer_->exited = true;
+  ExpectFreeAtOnce();
+  EXPECT_EQ(rig_.engine().telemetry().history.incidents.end(), incidents);
 }
 
 TEST_F(BrokenStream, AFrozenDirectClientHasOnlyItsTtl) {
