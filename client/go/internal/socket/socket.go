@@ -31,13 +31,24 @@ type Conn struct {
 
 func (c *Conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
-		c.cut.Store(true)
-	}
+	c.note(err)
 	return n, err
 }
 
-// Cut reports whether the other side closed or reset the connection.
+func (c *Conn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	c.note(err)
+	return n, err
+}
+
+// note ignores the errors of this process's own Close and deadlines, which have no errno.
+func (c *Conn) note(err error) {
+	if _, fromKernel := errors.AsType[syscall.Errno](err); fromKernel || errors.Is(err, io.EOF) {
+		c.cut.Store(true)
+	}
+}
+
+// Cut reports whether the other side or the kernel ended the connection.
 func (c *Conn) Cut() bool { return c.cut.Load() }
 
 // Dialer prefers the IP addresses of a name that have not failed, and then those that failed longest
