@@ -109,6 +109,9 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(absl::string_view address
   // gRPC would share the connection, and the pause after a failed one, with earlier channels to the
   // same address: who comes back to it may be meant for another daemon.
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
+  // With its retry filter, gRPC 1.51 may never finish a call that gets a proxy's error page, even
+  // after a cancellation.
+  arguments.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);
   if (HasHostName(address)) {
     // Despite its name, this is gRPC's timeout for one address, up to the HTTP/2 settings.
     arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS,

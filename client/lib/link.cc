@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <utility>
+#include <vector>
 
 #include "client/lib/convert.h"
 #include "client/lib/process_metadata.h"
@@ -11,6 +12,19 @@ namespace holdfast::client {
 
 Link::Link(const std::shared_ptr<grpc::Channel>& channel, Listener* listener)
     : listener_(listener), channel_(channel), stub_(v1::LockService::NewStub(channel)) {}
+
+// Waits for OnDone to return.
+Link::~Link() { const std::lock_guard<std::mutex> lock(listener_mutex_); }
+
+void Link::Abandon(const std::shared_ptr<Link>& link) {
+  const std::lock_guard<std::mutex> lock(link->listener_mutex_);
+  if (std::exchange(link->listener_, nullptr) == nullptr) return;
+  // OnDone cannot free it: destroying the last channel joins the thread that runs OnDone.
+  static std::mutex kept_mutex;
+  static auto* const kKept = new std::vector<std::shared_ptr<Link>>();
+  const std::lock_guard<std::mutex> keeping(kept_mutex);
+  kKept->push_back(link);
+}
 
 void Link::Start(v1::SessionRequest first) {
   outgoing_ = std::move(first);
@@ -66,7 +80,10 @@ void Link::OnReadDone(bool ok) {
     reading_ = false;
     return LetGoIfIdle();
   }
-  listener_->OnMessage(incoming_);
+  {
+    const std::lock_guard<std::mutex> lock(listener_mutex_);
+    if (listener_ != nullptr) listener_->OnMessage(incoming_);
+  }
   Flush();
   StartRead(&incoming_);
 }
@@ -86,6 +103,10 @@ void Link::LetGoIfIdle() {
   RemoveHold();
 }
 
-void Link::OnDone(const grpc::Status& status) { listener_->OnLinkEnd(StatusOf(status, context_)); }
+void Link::OnDone(const grpc::Status& status) {
+  const std::lock_guard<std::mutex> lock(listener_mutex_);
+  if (listener_ != nullptr)
+    std::exchange(listener_, nullptr)->OnLinkEnd(StatusOf(status, context_));
+}
 
 }  // namespace holdfast::client

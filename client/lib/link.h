@@ -33,6 +33,7 @@ class Link final : public grpc::ClientBidiReactor<v1::SessionRequest, v1::Sessio
   };
 
   Link(const std::shared_ptr<grpc::Channel>& channel, Listener* listener);
+  ~Link() override;
 
   // Begins the stream. Nothing else is sent before Admit.
   void Start(v1::SessionRequest first);
@@ -46,6 +47,8 @@ class Link final : public grpc::ClientBidiReactor<v1::SessionRequest, v1::Sessio
   void CloseSession();
   // Ends the stream without a word.
   void BreakOff() { context_.TryCancel(); }
+  // Ends all calls to the listener. If gRPC has not finished the stream, the link is never freed.
+  static void Abandon(const std::shared_ptr<Link>& link);
   // After Admit: whether the connection got a GOAWAY or has just broken.
   bool IsGoingAway() const { return channel_->GetState(false) != GRPC_CHANNEL_READY; }
 
@@ -58,7 +61,10 @@ class Link final : public grpc::ClientBidiReactor<v1::SessionRequest, v1::Sessio
   // Lets gRPC finish the stream once nothing more will be started on it from outside a reaction.
   void LetGoIfIdle();
 
-  Listener* const listener_;
+  std::mutex listener_mutex_;  // held during each call to the listener
+  // Guarded by listener_mutex_.
+  Listener* listener_;  // null once the stream is finished or abandoned
+
   const std::shared_ptr<grpc::Channel> channel_;
   const std::unique_ptr<v1::LockService::Stub> stub_;
   grpc::ClientContext context_;

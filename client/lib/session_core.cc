@@ -120,7 +120,13 @@ void SessionCore::Close() {
     lock.unlock();
     link_->BreakOff();
     lock.lock();
-    changed_.wait(lock, [&] { return link_ended_; });
+    changed_.wait_for(lock, Chrono(kCloseLimit), [&] { return link_ended_; });
+  }
+  if (!link_ended_) {
+    lock.unlock();
+    Link::Abandon(link_);
+    lock.lock();
+    link_ended_ = true;
   }
   if (state_ != State::kOver) End(absl::OkStatus());
   WakeWaiters();

@@ -35,7 +35,7 @@ class SessionCore final : private Link::Listener {
   explicit SessionCore(SessionOptions options);
   ~SessionCore() override { Close(); }
 
-  // Ends the session; returns when gRPC has let go of its stream. One thread at a time.
+  // Ends the session in bounded time, even if gRPC keeps its stream. One thread at a time.
   void Close();
 
   // Begins the first stream and waits for `opened`.

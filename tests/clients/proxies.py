@@ -11,6 +11,7 @@ import pytest
 
 from counter_test import Counter
 from daemon_calls import await_free, await_waiter, state
+from support.daemon import Daemon
 from support.process import Program
 from support.sentinel_group import free_ports
 from support.waiting import until
@@ -80,6 +81,40 @@ class HAProxy(Proxy):
 
     def config(self, _folder, section):
         return f"global\nhard-stop-after 2s\n{section}"
+
+
+class HAProxyWithoutRetries(HAProxy):
+    """It responds with 503 at once."""
+
+    def section(self, daemons):
+        return f"{super().section(daemons)}retries 0\n"
+
+
+@pytest.mark.parametrize(("kind", "settings"), [(Nginx, "default"), (Nginx, "documented"), (HAProxy, "default"), (HAProxy, "documented"),
+                                                (HAProxyWithoutRetries, "default")])
+def test_error_pages_during_a_restart_lose_no_lock_and_fail_no_call(connect, stack, folder, kind, settings):
+    daemon = stack.enter_context(Daemon(f"memory:{folder}/state", listen=f"127.0.0.1:{free_ports(1)[0]}"))
+    proxy = kind(folder, [daemon], settings == "documented")
+    stack.callback(proxy.close)
+    # Many sessions, so that the error page arrives at different points in the start of a stream.
+    holders = {f"k{number}": connect(proxy.address, ttl_ms=20_000) for number in range(12)}
+    tokens = {key: holder.call("acquire", key)["tokens"] for key, holder in holders.items()}
+    client = connect(proxy.address)
+    client.call("acquire_sessionless", "old")
+    observers = [client.start("observe", "e", until="elected")]
+
+    daemon.kill()
+    observers.append(connect(proxy.address).start("observe", "e", until="elected"))
+    calls = [client.start("inspect", "k0"), client.start("renew", "old"), client.start("acquire_sessionless", "new"),
+             client.start("campaign", "e", value="elected"), *observers]
+    assert [call.result() for call in concurrent.futures.wait(calls, timeout=4).done] == []
+    daemon.start()
+
+    assert [call.result(20).get("error") for call in calls] == [None] * len(calls)
+    for key, holder in holders.items():
+        assert holder.call("check", key)["held"] and [state(daemon, key).fencing_token] == tokens[key]
+        holder.call("release", key)
+        await_free(daemon, key)
 
 
 @pytest.mark.parametrize("settings", ["default", "documented"])
