@@ -104,6 +104,18 @@ final class CallTable {
     }
   }
 
+  /**
+   * Ends the wait for the overdue releases and progress heartbeats that began before {@code breakEnd}. They have not
+   * failed, because the resume delivers them.
+   */
+  void completeInterrupted(long now, long breakEnd) {
+    for (Call call : all()) {
+      if (!call.isAcquire() && call.begun <= breakEnd && now > call.begun + RESPONSE_TIMEOUT) {
+        call.result.complete(null);
+      }
+    }
+  }
+
   /** Handles the calls that are overdue, and returns when the next wait in the client ends. */
   long expire(long now, boolean offline) {
     long next = BootClock.FOREVER;

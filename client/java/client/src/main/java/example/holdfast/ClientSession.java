@@ -60,6 +60,7 @@ final class ClientSession {
   private List<KnownHold> heldAtEnd = List.of(); // for a resume that repeats the close
   private long closeBy; // until when that is worth trying
   private long openSent;
+  private long openedAt;
   private long lastPing;
   private long validFor = BootClock.FOREVER; // from the last pong
   private long nextTick;
@@ -324,6 +325,9 @@ final class ClientSession {
       return MAX_TICK;
     }
     nextTick = Math.min(now + MAX_TICK, validity == null ? BootClock.FOREVER : validity.until());
+    if (terms.survivesBreak() && terms.grace() == 0) {
+      calls.completeInterrupted(now, online ? openedAt : now);
+    }
     nextTick = Math.min(nextTick, calls.expire(now, isResuming() && terms.grace() == 0));
     long shortestLease = BootClock.FOREVER;
     holds.checkAll(now);
@@ -425,6 +429,7 @@ final class ClientSession {
     }
     detached = false;
     opened = message;
+    openedAt = now;
     online = true;
     listener.onCommandsReady();
     listener.onTickDue();

@@ -96,7 +96,8 @@ public class HeldLock implements AutoCloseable {
    * Releases the lock, also in an interrupted thread. Further calls do nothing.
    *
    * @throws LockLostException if it was lost before
-   * @throws UnavailableException if the daemon is silent for 10 s; the release continues in the background
+   * @throws UnavailableException if the daemon is silent for 10 s; the release continues in the background. A default
+   *     session that has had to reconnect returns normally at that time.
    */
   @Override
   public void close() {

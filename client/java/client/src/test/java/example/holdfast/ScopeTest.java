@@ -138,4 +138,18 @@ class ScopeTest extends DaemonTestBase {
     assertTrue(loss.isKeyKept());
     assertTrue(daemon.isFree("k"));
   }
+
+  @Test
+  void aHeartbeatAndAReleaseSucceedInABreakThatOutlastsTheirTimeout() throws Exception {
+    HoldfastClient patient = daemon.client(HoldfastClient.builder().ttl(Duration.ofMinutes(1)));
+    HeldLock kept = patient.acquire("kept", DEFAULTS.withHeartbeat(Duration.ofMinutes(1)));
+    CompletableFuture<?> heartbeat = patient.withLock("k", lock -> {
+      daemon.kill();
+      return CompletableFuture.runAsync(kept::heartbeat);
+    });
+    heartbeat.get();
+    daemon.start();
+    assertTrue(daemon.becomesFree("k"));
+    assertTrue(kept.isHeld());
+  }
 }
