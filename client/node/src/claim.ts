@@ -13,6 +13,8 @@ export interface LockSession {
   readonly opened?: Opened;
   readonly error?: HoldfastError;
   readonly stalledMs: number;
+  /** Whether a break has delayed the commands submitted under that `opened`, which the resume then delivers. */
+  interruptedSince(opened?: Opened): boolean;
   newCommandId(): string;
   submit(command: Command, timeoutMs: number, onReply: Call['onReply'], onFailure: Call['onFailure'], options?: {waits?: boolean; offlineDeadline?: number}): Call;
   abandon(call: Call, error: unknown): void;

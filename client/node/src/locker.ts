@@ -82,7 +82,7 @@ export class Locker {
       const terms = termsOf(command);
       if (joins && terms) terms.owner = reader;
       if (this.#closed) throw this.#closed;
-      const deadline = (): number => start + stalledMs + Math.max(this.connector.timeoutMs, this.connector.reached ? waitMs : 0);
+      const deadline = (reached = this.connector.reached): number => start + stalledMs + Math.max(this.connector.timeoutMs, reached ? waitMs : 0);
       const local = this.#reenter(command);
       let session: LockSession;
       try {
@@ -95,7 +95,7 @@ export class Locker {
       const stalledBefore = session.stalledMs;
       const loan = mayBorrow && !joins ? this.#borrow(scopes.at(-1), keys, command) : undefined;
       try {
-        const claim = local ?? (await acquire(session, command, {signal: options.signal, offlineDeadline: deadline(), borrowed: !!loan}));
+        const claim = local ?? (await acquire(session, command, {signal: options.signal, offlineDeadline: deadline(true), borrowed: !!loan}));
         this.#deliver(claim, options.signal);
         claim.onRelease = loan?.end;
         const acquired = {locker: this, request, claim, chained: chained && !joins, borrowed: loan?.owner};

@@ -164,8 +164,8 @@ function sendRelease(session: LockSession, hold: Hold): Promise<void> {
   return new Promise((resolve, reject) => {
     let retries = 0;
     let newIds = 0;
-    // The lock was valid until its release, and a session's end frees it.
-    const onFailure = (error: unknown): void => (session.error ? resolve() : reject(error));
+    // The lock was valid until its release, and a session's end or its resume frees it.
+    const onFailure = (error: unknown): void => (session.error || session.interruptedSince(opened) ? resolve() : reject(error));
     const onReply = (reply: Reply, call: Call): void => {
       const error = reply.error && fromFailure(reply.error);
       const transient = error instanceof UnavailableError || error instanceof ResourceExhaustedError;
@@ -195,10 +195,16 @@ function sendRelease(session: LockSession, hold: Hold): Promise<void> {
 }
 
 export async function feed(session: LockSession, hold: Hold): Promise<void> {
-  const reply = await new Promise<Reply>((resolve, reject) => {
-    session.submit({feed: {holdId: hold.grant.holdId}}, RESPONSE_TIMEOUT_MS, resolve, (error) => reject(hold.loss ?? error));
+  const {opened} = session;
+  const reply = await new Promise<Reply | undefined>((resolve, reject) => {
+    const onFailure = (error: unknown): void => {
+      hold.expire(now());
+      if (!hold.loss && session.interruptedSince(opened)) resolve(undefined);
+      else reject(hold.loss ?? error);
+    };
+    session.submit({feed: {holdId: hold.grant.holdId}}, RESPONSE_TIMEOUT_MS, resolve, onFailure);
   });
-  if (!reply.error) return;
+  if (!reply?.error) return;
   const error = fromFailure(reply.error);
   if (isGone(error)) hold.lose('LEASE_EXPIRED', error.message);
   throw hold.loss ?? error;

@@ -98,6 +98,10 @@ export class Session implements LockSession {
     return this.#stalledMs + Math.max(now() - this.#timerAt, 0);
   }
 
+  interruptedSince(opened?: wire.Opened): boolean {
+    return this.#settings.resumes && !this.error && (!this.#online || this.opened !== opened);
+  }
+
   newCommandId(): string {
     return this.#idPrefix + String(++this.#commandCount);
   }

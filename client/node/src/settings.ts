@@ -23,6 +23,8 @@ export interface SessionOptions {
 
 /** How a session behaves until its next `opened`. */
 export interface Settings {
+  /** It has the resume feature. */
+  readonly resumes: boolean;
   readonly survivesBreak: boolean;
   readonly canDetach: boolean;
   readonly direct: boolean;
@@ -30,7 +32,7 @@ export interface Settings {
   readonly graceMs: number;
 }
 
-export const UNOPENED: Settings = {survivesBreak: false, canDetach: false, direct: false, ttlMs: 0, graceMs: 0};
+export const UNOPENED: Settings = {resumes: false, survivesBreak: false, canDetach: false, direct: false, ttlMs: 0, graceMs: 0};
 
 export function sessionOptions(options: ClientOptions): SessionOptions {
   const period = (name: string, ms: number): number => (ms === 0 ? 0 : checkNumber(name, ms, 2000, 600_000));
@@ -64,7 +66,7 @@ export function grantedSettings(options: SessionOptions, opened: Opened, resumed
   const graceMs = canDetach ? 0 : requestedGraceMs(options, resumed);
   const ttlMs = toMs(opened.ttl);
   // Without a TTL, the client cannot tell when a grace began.
-  return {survivesBreak: resumes || (graceMs > 0 && ttlMs > 0), canDetach, direct: resumes && opened.direct, ttlMs, graceMs};
+  return {resumes, survivesBreak: resumes || (graceMs > 0 && ttlMs > 0), canDetach, direct: resumes && opened.direct, ttlMs, graceMs};
 }
 
 function requestedGraceMs({reconnectGraceMs}: SessionOptions, resumed: boolean): number {

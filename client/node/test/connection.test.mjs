@@ -7,6 +7,7 @@ import {once} from 'node:events';
 import {mkdtempSync, rmSync, writeFileSync} from 'node:fs';
 import net from 'node:net';
 import {describe, test} from 'node:test';
+import {setTimeout} from 'node:timers/promises';
 import {fileURLToPath} from 'node:url';
 import {promisify} from 'node:util';
 import {Client} from '../dist/index.js';
@@ -50,8 +51,12 @@ async function startProxy(t, {path}, host = '127.0.0.1', port = 0) {
     frozen = true;
     for (const socket of sockets) socket.unpipe();
   };
+  const thaw = () => {
+    frozen = false;
+    cut();
+  };
   t.after(() => (server.close(), cut()));
-  return {port: server.address().port, address: `${host}:${server.address().port}`, cut, freeze};
+  return {port: server.address().port, address: `${host}:${server.address().port}`, cut, freeze, thaw};
 }
 
 describe('connections', {concurrency: true}, () => {
@@ -80,6 +85,39 @@ describe('connections', {concurrency: true}, () => {
     const [kept, lost] = [await client.acquire('kept'), await connect(t, {address, reconnectGraceMs: 0}).acquire('lost')];
     cut();
     await Promise.all([once(lost.signal, 'abort'), client.acquire('lost', {waitMs: 5000})]);
+    assert.ok(kept.held);
+    await client.close();
+  });
+
+  check("a client's first acquire keeps its queue position in a cut after the connect timeout", async (t) => {
+    const daemon = await startDaemon(t);
+    const {address, cut} = await startProxy(t, daemon);
+    const [local, remote] = [connect(t, {address: daemon.address}), connect(t, {address})];
+    const lock = await local.acquire('k');
+    const queued = async (count) => {
+      while ((await local.inspect('k')).waiters.length !== count) await setTimeout(10);
+    };
+    const first = remote.withLock('k', {ordering: 'fifo'}, ({token}) => token);
+    await queued(1);
+    const second = local.withLock('k', {ordering: 'fifo'}, ({token}) => token);
+    assert.equal(await local.tryAcquire('k', {waitMs: 3100}), undefined);
+    cut();
+    await remote.acquire('resumed');
+    await queued(2);
+    await lock.release();
+    assert.ok((await first) < (await second));
+    await remote.close();
+  });
+
+  check('a heartbeat and a release succeed in a break that outlasts their timeout', async (t) => {
+    const {address, cut, freeze, thaw} = await startProxy(t, await startDaemon(t));
+    const client = connect(t, {address, ttlMs: 60_000});
+    const [kept, released] = [await client.acquire('kept', {heartbeatMs: 60_000}), await client.acquire('k')];
+    freeze();
+    cut();
+    await Promise.all([kept.heartbeat(), released.release()]);
+    thaw();
+    assert.ok(await client.tryAcquire('k', {waitMs: 5000}));
     assert.ok(kept.held);
     await client.close();
   });
