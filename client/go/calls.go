@@ -22,7 +22,7 @@ const (
 	maxBatch        = 256
 	maxInFlight     = 65536
 	maxReissues     = 4
-	// With a grace, a resume must repeat all calls in flight, each perhaps with a cancel.
+	// With a grace, a resume must repeat all calls in flight.
 	maxInFlightResumable = maxResumed / 2
 	maxResumed           = 4096    // holds, and commands, in a resume
 	maxRepeatedBytes     = 4 << 20 // leaves half of the message to the holds
@@ -182,6 +182,11 @@ func (t *callTable) want(c *call, change int) {
 
 func (t *callTable) undoing() bool { return slices.ContainsFunc(t.all(), (*call).risksMinHold) }
 
+// recovering reports whether an abandoned acquire has been repeated to find a grant whose reply was lost.
+func (t *callTable) recovering() bool {
+	return slices.ContainsFunc(t.all(), func(c *call) bool { return c.kind == acquireCall && c.finished && c.repeated })
+}
+
 // flushing reports whether a background release has been neither answered nor given up.
 func (t *callTable) flushing() bool {
 	return slices.ContainsFunc(t.all(), func(c *call) bool { return c.onFinish != nil && !c.finished })
@@ -276,17 +281,12 @@ func (t *callTable) repeat(now time.Duration) []*pb.SessionCommand {
 	size := 0
 	for _, c := range calls {
 		c.repeated, c.requestID = true, 0
-		if len(commands)+2 > maxResumed || size > maxRepeatedBytes {
+		if len(commands) == maxResumed || size > maxRepeatedBytes {
 			later = append(later, c)
 			continue
 		}
 		command := t.send(c, now)
 		commands, size = append(commands, command), size+proto.Size(command)
-		// A cancel would hide a grant whose reply was lost, and leave its minimum hold.
-		if c.finished && c.kind == acquireCall && !c.risksMinHold() {
-			t.cancel(c)
-			commands, t.control = append(commands, t.control...), nil
-		}
 	}
 	t.queued = append(later, t.queued...)
 	return commands

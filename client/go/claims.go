@@ -259,7 +259,7 @@ func (s *session) mayCloseLocked(elapsed time.Duration) bool {
 	// The process may exit as soon as the last block returns, so its release is awaited.
 	pending := s.calls.undoing() || s.lingered && !s.calls.empty()
 	if s.serving() {
-		return !pending && !s.unconfirmed || elapsed > max(responseTimeout, s.config.ConnectTimeout)
+		return !pending && !s.unconfirmed && !s.calls.recovering() || elapsed > max(responseTimeout, s.config.ConnectTimeout)
 	}
 	// An unanswered acquire may have been granted.
 	pending = pending || !s.calls.empty() && elapsed < closeTimeout

@@ -36,9 +36,12 @@ google::protobuf::Duration Rest(const google::protobuf::Duration& wait, absl::Du
   return ToMessage(std::max(FromMessage(wait) - over, absl::ZeroDuration()));
 }
 
-// As it is said when so much of its wait is over.
-v1::SessionCommand After(absl::Duration over, v1::SessionCommand command) {
-  ShortenWait(over, command);
+// The command with the rest of its wait. An abandoned acquire has none: it only fetches a grant
+// whose reply was lost. A cancel would not find such a grant at a restarted daemon.
+v1::SessionCommand CommandAt(BootTime now, const CommandBook::Entry& entry) {
+  const absl::Duration over = now - entry.begun;
+  v1::SessionCommand command = entry.command;
+  ShortenWait(entry.awaited ? over : absl::InfiniteDuration(), command);
   if (command.acquire().has_wait()) {
     *command.mutable_acquire()->mutable_waited_before() =
         ToMessage(std::min(over, limits::kMaxWait));
@@ -102,7 +105,7 @@ bool CommandBook::GiveUp(uint64_t request_id) {
   entry->awaited = false;
   if (!IsAcquire(entry->command)) return false;
   if (entry->sent.has_value()) return true;
-  Forget(request_id);
+  if (!entry->again) Forget(request_id);
   return false;
 }
 
@@ -127,13 +130,10 @@ void CommandBook::FitIntoResume() {
   for (Entry* const entry : unanswered) {
     Renumber(*entry);
     if (!entry->sent.has_value()) continue;
-    const bool abandoned = !entry->awaited && IsAcquire(entry->command);
-    count += abandoned ? 2 : 1;  // with its cancel
+    ++count;
     bytes += entry->command.ByteSizeLong();
     if (count <= limits::kMaxCommandsPerMessage && bytes <= kMaxBytes) {
       first_new_ = last_request_id_ + 1;
-    } else if (abandoned) {
-      Forget(entry->command.request_id());
     } else {
       entry->sent.reset();
       entry->again = true;
@@ -144,19 +144,11 @@ void CommandBook::FitIntoResume() {
 std::vector<v1::SessionCommand> CommandBook::SendAgain(BootTime now) {
   if (full()) FitIntoResume();
   std::vector<v1::SessionCommand> commands;
-  std::vector<v1::SessionCommand> cancels;
   for (auto& [id, entry] : entries_) {
     if (entry.reply.has_value() || !entry.sent.has_value()) continue;
     entry.sent = now;
     entry.again = true;
-    commands.push_back(After(now - entry.begun, entry.command));
-    if (entry.awaited || !IsAcquire(entry.command)) continue;
-    v1::SessionCommand& cancel = cancels.emplace_back();
-    cancel.mutable_cancel()->set_cancelled_request_id(id);
-  }
-  for (v1::SessionCommand& cancel : cancels) {
-    cancel.set_request_id(NewRequestId());
-    commands.push_back(std::move(cancel));
+    commands.push_back(CommandAt(now, entry));
   }
   return commands;
 }
@@ -167,7 +159,7 @@ std::vector<v1::SessionCommand> CommandBook::SendNew(BootTime now, bool late) {
     Entry& entry = it->second;
     entry.sent = now;
     entry.delayed = late;
-    commands.push_back(late ? After(now - entry.begun, entry.command) : entry.command);
+    commands.push_back(late ? CommandAt(now, entry) : entry.command);
   }
   first_new_ = last_request_id_ + 1;
   return commands;
@@ -186,7 +178,7 @@ bool CommandBook::HasAbandoned(const std::string& owner, const std::string& key)
 
 void CommandBook::ForgetAbandonedAcquires() {
   std::erase_if(entries_, [](const auto& item) {
-    return !item.second.awaited && IsAcquire(item.second.command);
+    return !item.second.awaited && !item.second.again && IsAcquire(item.second.command);
   });
 }
 
@@ -194,6 +186,12 @@ void CommandBook::FinishPosted() {
   for (auto& [id, entry] : entries_) {
     if (const Done done = std::exchange(entry.done, nullptr)) done(absl::OkStatus());
   }
+}
+
+bool CommandBook::IsRecovering() const {
+  return std::ranges::any_of(entries_, [](const auto& item) {
+    return !item.second.awaited && item.second.again && IsAcquire(item.second.command);
+  });
 }
 
 bool CommandBook::OwesUndo() const {

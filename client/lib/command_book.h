@@ -69,13 +69,14 @@ class CommandBook {
   bool GiveUp(uint64_t request_id);
 
   // What the message with the next `open` takes along, if it is sent now. Waits are shorter by the
-  // time that is over, and acquires that nobody waits for are cancelled at once. What does not
+  // time that is over, and acquires that nobody waits for have no wait. What does not
   // fit is left for SendNew. Request ids can change, but entries keep their addresses.
   std::vector<v1::SessionCommand> SendAgain(BootTime now);
   // What has not been sent at all.
   // `late`: it waited for a resume, so waits are shortened as in SendAgain.
   std::vector<v1::SessionCommand> SendNew(BootTime now, bool late = false);
-  // After `detached` no unanswered acquire holds anything. Forgets those that nobody waits for.
+  // After `detached` an unanswered acquire holds nothing, unless an earlier daemon granted it.
+  // Forgets those that nobody waits for and that were sent only once.
   void ForgetAbandonedAcquires();
   // No response will come: calls each `done` with OK, because the holds end with the session.
   void FinishPosted();
@@ -86,6 +87,8 @@ class CommandBook {
   bool HasAbandoned(const std::string& owner, const std::string& key) const;
   // Whether an acquire may still be granted with a minimum hold, which a close must undo.
   bool OwesUndo() const;
+  // Whether an abandoned acquire has been repeated to find a grant whose reply was lost.
+  bool IsRecovering() const;
 
  private:
   // Gives the unanswered commands consecutive ids, and marks those as unsent that exceed a message.

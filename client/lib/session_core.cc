@@ -88,7 +88,8 @@ void SessionCore::CloseAtDaemon(Lock& lock) {
     return now >= begun + (holds ? away_timeout : std::min(away_timeout, kQuickResume));
   };
   WaitPatiently(lock, std::max(options_.patience, away_timeout), [&] {
-    return state_ == State::kOpen ? book_->session_over() || !commands_.OwesUndo() : is_futile();
+    if (state_ != State::kOpen) return is_futile();
+    return book_->session_over() || !(commands_.OwesUndo() || commands_.IsRecovering());
   });
   closing_ = true;
   if (connected()) {

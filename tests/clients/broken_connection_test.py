@@ -88,6 +88,26 @@ def test_commands_in_flight_at_a_cut_run_once(connect, daemon, proxy):
     await_free(daemon, "outer", "a", "b")
 
 
+@pytest.mark.parametrize("then", ["goes on", "closes"])
+@pytest.mark.parametrize("store", ["embedded", "redis"])
+def test_a_cancelled_grant_of_a_killed_daemon_is_undone(connect, stack, folder, daemon, proxy, store, then):
+    if store == "redis":
+        daemon.kill()
+        daemon = stack.enter_context(Daemon(stack.enter_context(RedisServer(folder)).url, "--no-grace", listen=daemon.address))
+    client = connect(f"unix://{proxy.path}", ttl_ms=MINUTE)
+    client.call("acquire", "connected")
+    proxy.lose_answers()
+    proxy.lead_to(f"{folder}/nothing")
+    calls = [client.start("acquire", *keys, wait_ms=MINUTE, cancel_after_us=2_000_000) for keys in (["k"], ["a", "b"])]
+    until(lambda: not any(state(daemon, key).free for key in "kab"), 20, "the keys are granted")
+    daemon.restart()
+    assert [call.result(TIMEOUT).get("error") for call in calls] == ["cancelled"] * 2
+    last = client.start("close") if then == "closes" else client.start("acquire", "resumed")
+    proxy.lead_to(daemon.address.removeprefix("unix://"))
+    assert "error" not in last.result(TIMEOUT)
+    await_free(daemon, "k", "a", "b")
+
+
 def test_twelve_seconds_without_a_daemon_lose_nothing_on_a_direct_connection(connect, daemon):
     client = connect(daemon.address)
     tokens = client.call("acquire", "k")["tokens"]

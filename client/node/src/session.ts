@@ -201,7 +201,9 @@ export class Session implements LockSession {
     const open = this.#state === 'open';
     // An unanswered acquire may have been granted, which is worth a short wait.
     const offlineMs = pending.length + this.holds.size ? this.#connector.timeoutMs : this.calls.size ? CLOSE_TIMEOUT_MS : 0;
-    if (at < closing.since + (open ? (pending.length ? RESPONSE_TIMEOUT_MS : 0) : offlineMs)) return;
+    // A restarted daemon learns of a grant whose reply was lost only from the repeated acquire.
+    const recovering = this.calls.all().some((call) => call.repeated && wire.termsOf(call.command));
+    if (at < closing.since + (open ? (pending.length || recovering ? RESPONSE_TIMEOUT_MS : 0) : offlineMs)) return;
     const closed = this.#stream?.close();
     this.#stream = undefined;
     if (!open || this.#idle) return this.#end(closing.error, closed);

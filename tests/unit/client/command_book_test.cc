@@ -62,16 +62,29 @@ TEST(CommandBook, WhatCameWhileThereWasNoStreamIsNew) {
   EXPECT_TRUE(book.SendNew(At(103)).empty());
 }
 
-TEST(CommandBook, AnAcquireThatNobodyWaitsForIsSentAgainToBeCancelled) {
+TEST(CommandBook, AnAcquireThatNobodyWaitsForIsSentAgainWithoutAWait) {
   CommandBook book("random-");
   const uint64_t id = book.Begin(Acquire(absl::Seconds(30)), At(100));
   book.SendNew(At(100));
   EXPECT_TRUE(book.GiveUp(id)) << "the daemon may have it";
   const auto again = book.SendAgain(At(105));
-  ASSERT_EQ(again.size(), 2);
+  ASSERT_EQ(again.size(), 1);
   EXPECT_TRUE(again[0].has_acquire());
-  EXPECT_EQ(again[1].cancel().cancelled_request_id(), id);
-  EXPECT_GT(again[1].request_id(), id);
+  EXPECT_EQ(FromMessage(again[0].acquire().wait()), absl::ZeroDuration());
+  book.ForgetAbandonedAcquires();
+  EXPECT_TRUE(book.IsRecovering());
+}
+
+TEST(CommandBook, AnAbandonedAcquireThatDoesNotFitIntoAResumeFollowsIt) {
+  CommandBook book("random-");
+  for (size_t i = 0; i <= limits::kMaxCommandsPerMessage; ++i) {
+    book.Begin(Acquire(absl::Seconds(30)), At(100));
+  }
+  for (const auto& command : book.SendNew(At(100))) book.GiveUp(command.request_id());
+  EXPECT_EQ(book.SendAgain(At(101)).size(), limits::kMaxCommandsPerMessage);
+  const auto rest = book.SendNew(At(102), /*late=*/true);
+  ASSERT_EQ(rest.size(), 1);
+  EXPECT_EQ(FromMessage(rest[0].acquire().wait()), absl::ZeroDuration());
 }
 
 TEST(CommandBook, ALargeResumeHasReleasesFirstAndNoGapsAndTheRestFollows) {

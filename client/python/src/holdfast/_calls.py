@@ -142,6 +142,10 @@ class CallTable:
             if isinstance(call, (AcquireCall, HoldCall))
         )
 
+    def recovering(self) -> bool:
+        """Whether an abandoned acquire has been repeated to find a grant whose reply was lost."""
+        return any(isinstance(call, AcquireCall) and call.finished and call.repeated for call in self.all())
+
     def releases(self) -> list[HoldCall]:
         """The unanswered ones, even if they are overdue."""
         return [call for call in self.all() if isinstance(call, HoldCall) and call.kind == "release"]

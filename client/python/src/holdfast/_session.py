@@ -240,7 +240,7 @@ class Session:
             return False
         waited = now - close_by + self.config.connect_timeout
         if self.online and not self.leaving:
-            return not self.calls.undoing() or waited > RESPONSE_TIMEOUT
+            return not (self.calls.undoing() or self.calls.recovering()) or waited > RESPONSE_TIMEOUT
         if self.holds.by_id or self.calls.undoing():
             return now > close_by
         return not self.calls or waited > CLOSE_TIMEOUT  # an unanswered acquire may have been granted

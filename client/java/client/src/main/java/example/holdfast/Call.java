@@ -55,9 +55,11 @@ final class Call {
   }
 
   SessionCommand.Builder command(long now) {
+    // A cancel does not undo a grant whose reply was lost, so an abandoned acquire asks for it again.
+    boolean triesOnce = probing || result.isDone();
     return switch (kind) {
       case ACQUIRE ->
-          request.command(commandId, probing ? 0 : Math.max(wait - (now - begun), 0), repeated ? now - begun : 0);
+          request.command(commandId, triesOnce ? 0 : Math.max(wait - (now - begun), 0), repeated ? now - begun : 0);
       case RELEASE -> SessionCommand.newBuilder().setRelease(ReleaseRequest.newBuilder()
           .setNamespace(hold.grant.getNamespace())
           .setKey(hold.grant.getKey())

@@ -27,7 +27,7 @@ final class CallTable {
   static final long RESPONSE_TIMEOUT = TimeUnit.SECONDS.toNanos(10);
   private static final int MAX_BATCH = 256;
   private static final int MAX_REISSUES = 4;
-  // A resume repeats all calls in flight, each perhaps with a cancel, in one message of 4,096 commands.
+  // A resume repeats all calls in flight in one message of 4,096 commands.
   // What the waiters leave of this is for releases and try-acquires, which are answered at once.
   private static final int MAX_IN_FLIGHT = WaitQueues.MAX_ADMITTED + 512;
   private static final int MAX_REPEATED_ACQUIRE_BYTES = 2 << 20; // what holds and releases leave of a resume's 8 MiB
@@ -98,7 +98,7 @@ final class CallTable {
     if (call.requestId != 0) {
       control.add(cancelOf(call));
       onReady.run();
-    } else {
+    } else if (!call.repeated) {
       queued.remove(call);
       waiters.remove(call);
     }
@@ -179,20 +179,15 @@ final class CallTable {
     List<SessionCommand> commands = new ArrayList<>();
     int bytes = 0;
     for (Call call : unanswered) {
-      boolean abandoned = call.isAcquire() && call.result.isDone();
       call.repeated = true;
-      // A cancel does not undo a grant whose reply was lost, so that grant is asked for again and then undone.
-      call.probing |= abandoned && call.risksMinHold();
       if (call.isAcquire() && bytes > MAX_REPEATED_ACQUIRE_BYTES) {
-        postpone(call);
+        call.requestId = 0;
+        queued.add(call);
         continue;
       }
       SessionCommand command = send(call, now);
       commands.add(command);
       bytes += call.isAcquire() ? command.getSerializedSize() : 0;
-      if (abandoned && !call.probing) {
-        commands.add(cancelOf(call));
-      }
     }
     return commands;
   }
@@ -207,15 +202,6 @@ final class CallTable {
       waiters.remove(call);
     }
     return call;
-  }
-
-  private void postpone(Call call) {
-    call.requestId = 0;
-    if (call.result.isDone()) {
-      waiters.remove(call);
-    } else {
-      queued.add(call);
-    }
   }
 
   private void enqueue(Call call) {

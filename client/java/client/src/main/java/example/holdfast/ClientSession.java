@@ -157,7 +157,7 @@ final class ClientSession {
   synchronized CompletableFuture<?> close(RuntimeException cause) {
     long now = advance();
     boolean moving = leaving || isResuming();
-    if (!moving && calls.all().stream().noneMatch(call -> call.background || call.risksMinHold())) {
+    if (!moving && calls.all().stream().noneMatch(call -> call.background || call.repeated || call.risksMinHold())) {
       endUnlessWorking(cause); // the close request releases everything
     }
     if (ended) {
