@@ -175,6 +175,8 @@ enum class ReleaseKind {
           // if the hold remembers `op_id`, which it then forgets, so that the command can be run
           // again; else nothing. A min_hold does not keep the key back. Of a bare lease it names
           // the attempt by hold.hold_id: what another attempt took or was told of is left alone.
+          // In a resumable session the last count goes only if hold.hold_id names the hold: a
+          // renewal (RenewOp::agreed) may have removed the count of a re-entry and kept its op.
 };
 
 // Gives back (part of) a hold. What the owner held is free when its count is 0,

@@ -150,6 +150,20 @@ TEST_P(ReleaseTest, UndoFindsTheHoldThatItsCommandJoined) {
   EXPECT_TRUE(Expect<Released>(Release(op.hold, ReleaseKind::kUndo, "op-1")).freed);
 }
 
+TEST_P(ReleaseTest, UndoOfAReentryWhoseCountWasCorrectedKeepsTheHold) {
+  AcquireOp first = Acquire(Hold("k", "a"));
+  first.hold.epoch = 2;
+  first.op_id = "op-1";
+  Expect<Granted>(first);
+  AcquireOp reentry = first;
+  reentry.hold.hold_id = "never-used";
+  reentry.op_id = "op-2";
+  Expect<Granted>(reentry);
+  Expect<Renewed>(RenewOp{first.hold, first.lease, first.mode, Agreed{.count = 1}});
+  EXPECT_EQ(Expect<Released>(Release(reentry.hold, ReleaseKind::kUndo, "op-2")).hold_count, 1u);
+  EXPECT_TRUE(Expect<Released>(Release(first.hold, ReleaseKind::kUndo, "op-1")).freed);
+}
+
 TEST_P(ReleaseTest, UndoOfWhatWasNotCarriedOutDoesNothing) {
   AcquireOp op = Acquire(Hold("k", "a"));
   op.op_id = "op-1";

@@ -8,6 +8,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "src/base/epoch.h"
 #include "src/base/limits.h"
 #include "src/store/table/op_memory.h"
 #include "src/store/table/record_rules.h"
@@ -48,6 +49,8 @@ Effect EffectOn(const HoldRecord& hold, const ReleaseOp& op) {
   }
   if (op.kind == ReleaseKind::kAll) return Effect::kGivesBack;
   if (!known) return Effect::kUnchanged;
+  if (hold.count == 1 && hold.epoch != kFixedEpoch && hold.hold_id != op.hold.hold_id)
+    return Effect::kLeftToOthers;
   return IsOf(hold, op.op_id, op.hold.hold_id) ? Effect::kGivesBack : Effect::kLeftToOthers;
 }
 

@@ -16,6 +16,7 @@ local function subtract(hold, request)
   if kind == OP_UNDO then
     if not remembered then return false end
     if not ops.belongs_to(hold, op, request.id) then return nil end
+    if hold.count == 1 and hold.id ~= request.id and tonumber(hold.who:match('^%d+')) > 1 then return nil end
     ops.replace(hold, op, '\31') -- the entry stays, so that a full list still shows that it may have dropped some
   elseif remembered or kind == OP_RELEASE_AGAIN and ops.count(hold) >= OPS_PER_HOLD then
     return false
