@@ -76,6 +76,22 @@ def test_the_released_schema_is_upgraded_with_its_locks_and_rights(server, stack
         server.sql(GUARD, grant.fencing_token, user="other")
 
 
+def test_an_upgrade_waits_for_another_session_and_keeps_one_owner(server, stack):
+    server.sql(f"GRANT CREATE ON DATABASE postgres TO daemon_role; SET ROLE daemon_role; {RELEASED_SCHEMA}")
+    with closing(server.connect()) as abandoned:
+        abandoned.cursor().execute(printed_schema())
+        daemon, _ = start(stack, server.url, ready=False)
+        daemon.log.wait_for("another session locks", 30)
+    daemon.wait_serving(30)
+    assert server.sql("SELECT proowner::regrole::text FROM pg_proc WHERE proname = 'require_held'") == [("daemon_role",)]
+
+
+def test_an_upgrade_replaces_no_function_of_the_application(server):
+    server.sql(f"{RELEASED_SCHEMA}; CREATE FUNCTION holdfast.require_held(text, text, bigint) RETURNS boolean LANGUAGE sql AS 'SELECT true'")
+    with pytest.raises(psycopg2.Error, match="rename the function"):
+        server.sql(printed_schema())
+
+
 def test_a_schema_with_other_objects_keeps_its_rights(server, stack):
     server.sql("CREATE SCHEMA holdfast; CREATE TABLE holdfast.orders ()")
     assert start(stack, server.url)[1].is_granted("k")

@@ -33,11 +33,7 @@ absl::Status StatusOfError(const PGresult* error) {
   if (state.empty()) return absl::UnavailableError(OneLine(PQresultErrorMessage(error)));
   const std::string message = OneLine(PQresultErrorField(error, PG_DIAG_MESSAGE_PRIMARY));
   if (state == "53100" || state == "53200") return absl::ResourceExhaustedError(message);
-  if (state == "55P03") {
-    return absl::FailedPreconditionError(
-        "another session locks Holdfast's tables or rows, as DDL, VACUUM FULL, a manual edit or a "
-        "commit that waits for a standby does; see the doctor check postgres-table-locks");
-  }
+  if (state == "55P03") return LockTimeout();
   if (state == "42501") {
     return absl::FailedPreconditionError(absl::StrCat(
         message, "; holdfastd --print-schema lists the GRANT statements that the role needs"));
@@ -95,6 +91,12 @@ absl::StatusOr<std::vector<Parameters>> HostsOf(const PostgresUrl& url) {
   // Only libpq knows a service's hosts, so it has to pass over the standbys.
   if (parameters.contains("service")) parameters.try_emplace("target_session_attrs", "read-write");
   return SplitByHost(parameters);
+}
+
+absl::Status LockTimeout() {
+  return absl::FailedPreconditionError(
+      "another session locks Holdfast's tables or rows, as DDL, VACUUM FULL, a manual edit or a "
+      "commit that waits for a standby does; see the doctor check postgres-table-locks");
 }
 
 absl::Status NoResponse(absl::Duration timeout) {

@@ -76,5 +76,7 @@ class Connection {
 };
 
 absl::Status NoResponse(absl::Duration timeout);
+// The error of a statement that has reached its lock_timeout.
+absl::Status LockTimeout();
 
 }  // namespace holdfast::postgres

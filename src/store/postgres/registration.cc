@@ -33,6 +33,9 @@ absl::Status PrepareSchema(Session& session, const std::string& schema, int64_t 
   if (!state.ok()) return state.status();
   if (state->Int("version") == kSchemaVersion) {
     if (installed > 0 && installed < kRoutinesVersion) session.upgrade = install().status();
+    // A daemon that has no locks yet can wait for another session's upgrade.
+    if (session.upgrade == LockTimeout() && session.registration.incarnation == 0)
+      return session.upgrade;
     // A role that may not upgrade goes on with the older routines.
     return absl::IsFailedPrecondition(session.upgrade) ? absl::OkStatus() : session.upgrade;
   }

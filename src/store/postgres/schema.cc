@@ -60,7 +60,14 @@ END IF;
 $5
 END IF;
 IF installed < $3 THEN
+IF EXISTS (SELECT FROM pg_proc WHERE pronamespace = '$1'::regnamespace AND proname = 'require_held'
+           AND prosrc NOT LIKE '%.assert_held(namespace, key, token);%') THEN
+  RAISE EXCEPTION 'rename the function $0.require_held, because Holdfast needs its name';
+END IF;
 $6
+-- A superuser may run this, and the owner of the other routines must be able to upgrade again.
+EXECUTE format('ALTER FUNCTION $1.require_held OWNER TO %s',
+  (SELECT proowner::regrole FROM pg_proc WHERE oid = '$1.server_id()'::regprocedure));
 COMMENT ON FUNCTION $1.server_id() IS 'Holdfast routines $3';
 END IF;
 IF installed = 0 THEN
