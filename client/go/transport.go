@@ -163,8 +163,8 @@ func (t *transport) stream(conn *connection) (cut bool, err error) {
 // awaitSuccessor returns a connection that is ready to replace conn after a GOAWAY, or nil. The old
 // stream serves meanwhile, because a proxy that is shutting down may have no replacement yet.
 func (t *transport) awaitSuccessor(ctx context.Context, conn *connection) *connection {
-	// gRPC reports a GOAWAY only as a change of state.
-	if !conn.WaitForStateChange(ctx, connectivity.Ready) {
+	// gRPC reports a GOAWAY only as a change of state. A stream can work before the state is Ready.
+	if !conn.WaitForStateChange(ctx, connectivity.Connecting) || !conn.WaitForStateChange(ctx, connectivity.Ready) {
 		return nil
 	}
 	wanted := func() bool { return ctx.Err() == nil && !conn.socket.Load().Cut() && t.session.goingAway() }
