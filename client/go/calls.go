@@ -225,6 +225,16 @@ func (t *callTable) releases() []*call {
 	return slices.DeleteFunc(t.all(), func(c *call) bool { return c.kind != releaseCall })
 }
 
+// finishInterrupted ends the wait for the overdue releases and progress heartbeats that began before
+// breakEnd. They have not failed, because the resume delivers them.
+func (t *callTable) finishInterrupted(now, breakEnd time.Duration) {
+	for _, c := range t.all() {
+		if c.kind != acquireCall && c.begun <= breakEnd && now > c.begun+responseTimeout {
+			c.finish(nil)
+		}
+	}
+}
+
 func (t *callTable) expire(now time.Duration, resuming bool) {
 	for _, c := range t.all() {
 		if now > c.begun+c.wait+responseTimeout {

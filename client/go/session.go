@@ -409,6 +409,13 @@ func (s *session) tick() (pause time.Duration, silent bool) {
 		return maxTick, true
 	}
 	s.heard = min(s.heard+max(now-s.nextTick, 0), now) // a late tick is a stall of this process
+	if s.terms.survivesBreak && s.terms.grace == 0 {
+		breakEnd := now
+		if s.online {
+			breakEnd = s.openSent
+		}
+		s.calls.finishInterrupted(now, breakEnd)
+	}
 	s.calls.expire(now, s.opened != nil && !s.serving())
 	s.expireLocked(now)
 	s.endIfDoneLocked(now)

@@ -142,6 +142,7 @@ absl::StatusOr<v1::SessionReply> SessionCore::Call(v1::SessionCommand command, a
   });
   const bool is_acquire = command.has_acquire() || command.has_acquire_all();
   const bool has_min_hold = HasMinHold(command);
+  const bool is_feed = command.has_feed();
   Lock lock(mutex_);
   if (state_ == State::kOver || closing_) return WhyOver();
   if (settling_ && has_min_hold) return BeingClosed();
@@ -193,7 +194,11 @@ absl::StatusOr<v1::SessionReply> SessionCore::Call(v1::SessionCommand command, a
   if (state_ == State::kOver) return why;
   QueueNew();  // an unsent command would leave a gap in the request ids
   if (commands_.GiveUp(id) && state_ != State::kAway) Cancel(id);
+  // A progress heartbeat that a break has delayed has not failed: the resume delivers it.
+  const bool delayed =
+      is_feed && settings_.survives_break && !has_grace() && (moving() || begun <= open_sent_);
   Flush(std::move(lock));
+  if (delayed) return v1::SessionReply();
   return why;
 }
 

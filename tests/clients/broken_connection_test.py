@@ -114,9 +114,14 @@ def test_twelve_seconds_without_a_daemon_lose_nothing_on_a_direct_connection(con
     waiter = client.start("acquire", "k", lock="b", wait_ms=MINUTE)
     await_waiter(daemon, "k")
     loss = client.start("await_loss", "k")
+    client.call("enter", "ends")
+    client.call("acquire", "progresses", heartbeat_ms=MINUTE)
     daemon.kill()
+    meanwhile = [client.start("release", "ends"), client.start("heartbeat", "progresses")]
     assert not concurrent.futures.wait([loss, waiter], timeout=12).done
     daemon.start()
+    assert [call.result(TIMEOUT).get("error") for call in meanwhile] == [None, None]
+    await_free(daemon, "ends")
     await_waiter(daemon, "k")
     assert held(client, "k") and [state(daemon, "k").fencing_token] == tokens
     client.call("release", "k")

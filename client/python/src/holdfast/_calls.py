@@ -178,6 +178,12 @@ class CallTable:
             self._leave(call)
             self._count_owned(call, -1)
 
+    def finish_interrupted(self, now: float, break_end: float) -> None:
+        """Ends the wait for overdue releases and progress heartbeats from before `break_end`. A resume sends them."""
+        for call in self.all():
+            if isinstance(call, HoldCall) and call.begun <= break_end and now > call.deadline:
+                call.finish()
+
     def expire(self, now: float, online: bool) -> float:
         """Fails what is overdue, and returns when the next parked acquire's wait ends."""
         due = math.inf

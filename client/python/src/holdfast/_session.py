@@ -203,6 +203,8 @@ class Session:
         self._expire(now)
         if self._close_by and self._may_close(now, self._close_by):
             self._finish_closing()
+        if self.terms.survives_break and not self.terms.grace:
+            self.calls.finish_interrupted(now, self._open_sent if self.online else now)
         parked = self.calls.expire(now, online=not self.opened or (self.online and not self.leaving))
         expiry, shortest_lease = self.holds.tick(now)
         self._silence_limit = silence_limit(self.config.ttl, shortest_lease)
