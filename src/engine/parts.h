@@ -82,7 +82,7 @@ struct Parts {
   Sets sets{&turn,      &agenda, &outbox,   &timers, &log,     &sessions, &keys,
             &announcer, &holds,  &watchdog, &queue,  &retries, &takes,    &releases};
   Watching watching{&turn, &outbox, &announcer, &tenants};
-  Takeovers takeovers{&turn, &outbox, &keys, &bounds, &grants};
+  Takeovers takeovers{&turn, &outbox, &keys, &holds, &bounds, &grants};
   Resumes resumes{&turn, &outbox, &sessions, &chores, &holds, &watchdog, &queue, &takeovers, &sets};
   SessionLife session_life{&turn,  &agenda, &outbox, &sessions, &chores,
                            &holds, &queue,  &sets,   &watching, &resumes};

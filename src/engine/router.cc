@@ -39,7 +39,10 @@ void Router::Handle(Command&& command, BootTime now) {
                    [&](LostAck&& c) { p.renewals.Handle(c); },
                    [&](OpenSession&& c) { p.session_life.Handle(std::move(c)); },
                    [&](Resumed&& c) { p.resumes.Handle(c); },
-                   [&](ConfirmResume&& c) { p.resumes.Handle(c); },
+                   [&](ConfirmResume&& c) {
+                     p.resumes.Handle(c);
+                     p.releases.Handle(c);
+                   },
                    [&](Ping&& c) { p.session_life.Handle(c); },
                    [&](Detach&& c) { p.session_life.Handle(c); },
                    [&](Cancel&& c) { p.session_life.Handle(c); },
@@ -85,7 +88,7 @@ void Router::OnStoreReply(StoreReply&& reply, BootTime now) {
                    [&](ForCut& f) { p.outbox.ReplyAll(f.callers, LostStatus(f.loss)); },
                    [&](ForResume& f) { p.resumes.OnRenewed(f, sent, reply); },
                    [&](ForTakeOver& f) { p.resumes.OnTakenOver(f, sent, reply); },
-                   [&](ForDetails& f) { p.resumes.OnDetails(f, reply); },
+                   [&](ForDetails& f) { p.takeovers.OnDetails(f, reply); },
                    [&](ForInspect& f) { p.inspection.OnReport(f, &reply); },
                    [&](ForList& f) { p.inspection.OnPage(f, &reply); },
                    [&](ForForce& f) {

@@ -30,7 +30,7 @@ MUTANTS = [
     ("unseen-break-frees", BREAKS, "session_life.cc", "session.direct->WasConnectedAt(expired)", "true"),
     ("exit-not-noticed", BREAKS, "session_life.cc", "!session.direct->HasExited()", "true"),
     ("grant-not-reclaimed", BREAKS, "resumes.cc", "valid->token > 0", "false"),
-    ("lost-reentry-stays", BREAKS, "holds.cc", "if (!counted || ", "if (true || "),
+    ("lost-reentry-stays", BREAKS, "releases.cc", "if (!counted || ", "if (true || "),
     ("undo-has-stale-epoch", STREAM, "sessions.cc", "std::max(epoch, ended->second.last)", "epoch"),
     ("move-counts-as-loss", STREAM, "session_life.cc", "session.broke_at > kExitDelay", "session.broke_at > absl::Hours(1)"),
     ("nested-release-frees", ENGINE, "releases.cc", "command.nested && hold->count ==", "false && hold->count =="),

@@ -179,20 +179,6 @@ void Holds::EndRelease(const Hold& hold, std::optional<uint32_t> left) {
   if (left == 0U) mine.count = 0;
 }
 
-void Holds::NoteClientRelease(const Hold& hold, bool nested) {
-  if (hold.client_count > 0) --hold.client_count;
-  Mine(hold).outermost_released = !nested;
-}
-
-void Holds::ReleaseSurplus(const Hold& hold) {
-  const Session& session = *hold.session;
-  // Before the confirmation, another attempt may have given the client a grant.
-  const bool counted = session.survives_breaks && session.resumed && session.confirmed();
-  if (!counted || hold.client_count > 0 || !hold.outermost_released || hold.releasing > 0) return;
-  steps_.GiveBack(hold, session.epoch);
-  Drop(hold);
-}
-
 void Holds::NotifyLoss(const Hold& hold, LossReason reason) {
   RecordLost(hold, reason, turn_);
   const Session& session = *hold.session;

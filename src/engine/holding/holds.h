@@ -74,10 +74,6 @@ class Holds {
   void BeginRelease(const Hold& hold);
   // With `left` 0 the caller drops the hold next.
   void EndRelease(const Hold& hold, std::optional<uint32_t> left = std::nullopt);
-  // The client has released one of its grants. Call it once for each release.
-  void NoteClientRelease(const Hold& hold, bool nested);
-  // Releases and drops the hold if only re-entries are left whose grants the client never got.
-  void ReleaseSurplus(const Hold& hold);
   // As the store says, after something was given back.
   void SetCount(const Hold& hold, uint32_t count);
 

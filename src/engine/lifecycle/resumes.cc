@@ -84,9 +84,6 @@ void Resumes::Handle(const ConfirmResume& command) {
   const Session* const session = sessions_.OfChannel(command.channel);
   if (session == nullptr || session->ending || session->confirmed()) return;
   sessions_.Confirm(*session);
-  std::vector<LocalId> held;
-  for (const LocalId id : *session->holds) held.push_back(id);
-  for (const LocalId id : held) holds_.ReleaseSurplus(*holds_.Find(id));
   RenewAll(*session);
 }
 
@@ -236,15 +233,6 @@ void Resumes::OnTakenOver(const ForTakeOver& question, BootTime sent, const Stor
     Ask(*session, std::move(asked.known));  // it is this daemon's now
   }
   TellWhenKnown(*session);
-}
-
-void Resumes::OnDetails(const ForDetails& asked, const StoreReply& reply) {
-  const Hold* const hold = holds_.Find(asked.hold);
-  const auto* report = std::get_if<KeyReport>(&reply.result);
-  if (hold == nullptr || report == nullptr) return;
-  for (const HolderState& stored : report->holders) {
-    if (stored.hold_id == hold->hold_id) holds_.Restore(*hold, stored);
-  }
 }
 
 void Resumes::Keep(const Session& session, const Hold& hold) {

@@ -47,7 +47,6 @@ class Resumes {
   void Handle(const ConfirmResume& command);
   void RenewAll(const Session& session);
   // A hold of this daemon's was renewed.
-  void OnDetails(const ForDetails& asked, const StoreReply& reply);
   void OnRenewed(const ForResume& asked, BootTime sent, const StoreReply& reply);
   void OnTakenOver(const ForTakeOver& asked, BootTime sent, const StoreReply& reply);
   // A step of kResumed. False: it is done.

@@ -76,4 +76,13 @@ absl::StatusOr<const Hold*> Takeovers::Finish(ForTakeOver asked, const Session* 
   return &hold;
 }
 
+void Takeovers::OnDetails(const ForDetails& asked, const StoreReply& reply) {
+  const Hold* const hold = holds_.Find(asked.hold);
+  const auto* report = std::get_if<KeyReport>(&reply.result);
+  if (hold == nullptr || report == nullptr) return;
+  for (const HolderState& stored : report->holders) {
+    if (stored.hold_id == hold->hold_id) holds_.Restore(*hold, stored);
+  }
+}
+
 }  // namespace holdfast::engine

@@ -10,6 +10,7 @@
 #include "src/engine/api/commands.h"
 #include "src/engine/core/keys.h"
 #include "src/engine/core/outbox.h"
+#include "src/engine/holding/holds.h"
 #include "src/engine/requests/grants.h"
 #include "src/engine/support/turn.h"
 #include "src/engine/waiting/bounds.h"
@@ -18,8 +19,13 @@ namespace holdfast::engine {
 
 class Takeovers {
  public:
-  Takeovers(Turn* turn, Outbox* outbox, Keys* keys, Bounds* bounds, Grants* grants)
-      : turn_(*turn), outbox_(*outbox), keys_(*keys), bounds_(*bounds), grants_(*grants) {}
+  Takeovers(Turn* turn, Outbox* outbox, Keys* keys, Holds* holds, Bounds* bounds, Grants* grants)
+      : turn_(*turn),
+        outbox_(*outbox),
+        keys_(*keys),
+        holds_(*holds),
+        bounds_(*bounds),
+        grants_(*grants) {}
 
   // Sends the takeover, or with `reclaim` restores the hold from `known.valid`, which a store does
   // only in a grace period. After an error nothing was sent, and the client may resume again.
@@ -33,6 +39,9 @@ class Takeovers {
                                      const KnownHold& known, BootTime sent,
                                      const StoreReply& reply);
 
+  // The note and age of a hold that was taken over.
+  void OnDetails(const ForDetails& asked, const StoreReply& reply);
+
   // The session of each takeover that is at the store, by its question.
   const LargeMap<uint64_t, LocalId>& in_flight() const { return in_flight_; }
 
@@ -40,6 +49,7 @@ class Takeovers {
   Turn& turn_;
   Outbox& outbox_;
   Keys& keys_;
+  Holds& holds_;
   Bounds& bounds_;
   Grants& grants_;
   LargeMap<uint64_t, LocalId> in_flight_;

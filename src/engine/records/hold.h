@@ -81,10 +81,10 @@ struct Hold {
   bool contended : 1 = false;  // its client was told that somebody waits
   // Part of an AcquireAll that is not complete: its client knows nothing of it.
   bool partial : 1 = false;
-  bool taken_over : 1 = false;            // by a resume: its note and its age come from the store
-  bool reentered : 1 = false;             // so older data may show another count
-  bool outermost_released : 1 = false;    // the latest release was not `nested`
-  mutable bool end_recorded : 1 = false;  // hold_telemetry.h
+  bool taken_over : 1 = false;  // by a resume: its note and its age come from the store
+  bool reentered : 1 = false;   // so older data may show another count
+  mutable bool outermost_released : 1 = false;  // the latest release was not `nested`
+  mutable bool end_recorded : 1 = false;        // hold_telemetry.h
 
   Owned<Renewal, Watchdog> renewal;
   Owned<uint64_t, Outbox> told_to;  // the latest channel that heard that it is held

@@ -2,6 +2,7 @@
 #include "src/engine/requests/releases.h"
 
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "src/base/status.h"
@@ -32,6 +33,12 @@ bool DropsMinHold(const Release& command, const Hold& hold) {
          hold.releasing == 0;
 }
 
+// Called once for each release.
+void NoteClientRelease(const Hold& hold, bool nested) {
+  if (hold.client_count > 0) --hold.client_count;
+  hold.outermost_released = !nested;
+}
+
 }  // namespace
 
 void Releases::Handle(Release&& command) {
@@ -49,7 +56,7 @@ void Releases::Handle(Release&& command) {
     const Retries::Earlier earlier = retries_.Of(log_key, /*digest=*/0, caller, false);
     // The count in a resume includes the releases that it repeats.
     if (earlier.kind != Retries::Earlier::Kind::kNone && is_known && !hold->session->confirmed()) {
-      holds_.NoteClientRelease(*hold, command.nested);
+      NoteClientRelease(*hold, command.nested);
     }
     if (earlier.kind == Retries::Earlier::Kind::kUnderWay) {
       if (!turn_.store_up) return outbox_.Reply(caller.to, turn_.StoreUnreachable());
@@ -59,7 +66,7 @@ void Releases::Handle(Release&& command) {
   }
   if (!claim.ok()) return outbox_.Reply(caller.to, claim);
   if (hold != nullptr && holds_.IsOver(*hold)) return outbox_.Reply(caller.to, HoldIsOver());
-  if (hold != nullptr) holds_.NoteClientRelease(*hold, command.nested);
+  if (hold != nullptr) NoteClientRelease(*hold, command.nested);
   if (hold != nullptr && DropsMinHold(command, *hold)) {
     steps_.Undo(*hold->key, hold->ref(), hold->terms->min_hold_op, hold, /*granted=*/true);
     holds_.BeginRelease(*hold);
@@ -158,7 +165,7 @@ void Releases::OnReleased(const Key& key, const Step& step, const StoreReply& re
   }
   if (hold != nullptr) holds_.SetCount(*hold, released->hold_count);
   if (hold != nullptr && released->hold_count == 0) holds_.Drop(*hold);
-  if (hold != nullptr && released->hold_count > 0) holds_.ReleaseSurplus(*hold);
+  if (hold != nullptr && released->hold_count > 0) ReleaseSurplus(*hold);
   if (released->hold_count == 0) KeyHolders::ForgetInStore(key, step.ref.hold_id);
   if (released->freed) agenda_.NoteMayBeFree(key);
   NoteNextTurn(key, *released);
@@ -191,7 +198,24 @@ void Releases::OnGone(const Step& step, const HoldGone& gone, const Hold* hold) 
 void Releases::GiveForgotten(const Hold& hold) {
   if (hold.count == 1) return holds_.Drop(hold);
   holds_.SetCount(hold, hold.count - 1);
-  holds_.ReleaseSurplus(hold);
+  ReleaseSurplus(hold);
+}
+
+void Releases::ReleaseSurplus(const Hold& hold) {
+  const Session& session = *hold.session;
+  // Before the confirmation, another attempt may have given the client a grant.
+  const bool counted = session.survives_breaks && session.resumed && session.confirmed();
+  if (!counted || hold.client_count > 0 || !hold.outermost_released || hold.releasing > 0) return;
+  steps_.GiveBack(hold, session.epoch);
+  holds_.Drop(hold);
+}
+
+void Releases::Handle(const ConfirmResume& command) {
+  const Session* const session = sessions_.OfChannel(command.channel);
+  if (session == nullptr || session->ending) return;
+  std::vector<LocalId> held;
+  for (const LocalId id : *session->holds) held.push_back(id);
+  for (const LocalId id : held) ReleaseSurplus(*holds_.Find(id));
 }
 
 void Releases::NoteNextTurn(const Key& key, const Released& released) {

@@ -39,6 +39,8 @@ class Releases {
 
   void Handle(Release&& command);
   void Handle(const engine::Undo& command);
+  // After the confirmation: completes the releases that had to wait for it.
+  void Handle(const ConfirmResume& command);
   // As if it had never been granted.
   void Undo(const Grant& grant);
 
@@ -55,6 +57,8 @@ class Releases {
   // It was carried out, or its hold was over before: what the store had said is lost.
   void FinishUnknown(const ReleaseStep& release);
   void OnGone(const Step& step, const HoldGone& gone, const Hold* hold);
+  // Releases and drops the hold if only re-entries are left whose grants the client never got.
+  void ReleaseSurplus(const Hold& hold);
   // One count of a hold that the store has forgotten.
   void GiveForgotten(const Hold& hold);
   // Whether the hold had forgotten the op that was to be undone, so that one count of it is given
