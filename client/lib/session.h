@@ -164,7 +164,7 @@ class Session {
   bool HasAbandoned(const std::string& owner, const std::string& key);
 
   // Gives everything back, as destroying the session does. Calls that wait for an answer are told
-  // that it is over.
+  // that it is over. A concurrent Close waits for the first.
   void Close();
 
   // What the daemon said first.

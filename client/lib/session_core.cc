@@ -109,6 +109,7 @@ void SessionCore::SendClose(BootTime now) {
 }
 
 void SessionCore::Close() {
+  const Lock one_at_a_time(close_mutex_);
   Lock lock(mutex_);
   if (book_.has_value() && !closing_) CloseAtDaemon(lock);
   closing_ = closed_ = true;

@@ -160,6 +160,7 @@ class SessionCore final : private Link::Listener {
   std::thread watcher_;
   v1::SessionOpened opened_;  // written once, before Open returns
 
+  std::mutex close_mutex_;  // held throughout Close, and taken before mutex_
   std::mutex mutex_;
   std::condition_variable changed_;  // who waits: Close
   // Guarded by mutex_.

@@ -362,6 +362,19 @@ def test_a_signal_while_it_waits_ends_it_and_leaves_the_line(daemon, client):
     assert client.inspect("k").free
 
 
+def test_many_waiters_that_are_interrupted_together_all_end(memory):
+    """The signal closes the session, and the thread that waits for the lock sees that as a daemon's end."""
+    with Daemon(memory) as daemon, UnaryClient(daemon.address) as client, ExitStack() as stack:
+        client.acquire("k", lease=60)
+        command = ["run", "k", "--reconnect-grace=5m", "--wait=5m", "--", "true"]
+        runs = [stack.enter_context(start_holdfast(daemon.address, *command)) for _ in range(30)]
+        client.wait_queue("k", len(runs), 50)
+        for ran in runs:
+            ran.signal(signal.SIGTERM)
+        assert {ran.wait(30) for ran in runs} == {-signal.SIGTERM}
+        client.wait_queue("k", 0, 30)
+
+
 def test_a_killed_run_leaves_its_lock_for_the_grace_and_no_process(memory):
     with Daemon(memory) as daemon, RawSession(daemon.address) as other:
         with start_holdfast(daemon.address, "run", "k", "--reconnect-grace=11s", "--", "bash", "-c", WORK) as ran:

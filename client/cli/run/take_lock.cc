@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <atomic>
 #include <climits>
+#include <mutex>
 #include <thread>
 #include <utility>
 
@@ -255,9 +256,10 @@ absl::StatusOr<Contact> Reach(const GlobalOptions& global, const client::Session
   }
 }
 
-// `opened` is set as soon as there is a session, for the other thread.
+// `interruption` guards `attempt->session`. A signal locks it for good, so that no new session can
+// enter the wait queue while the process ends.
 void TakeLock(const GlobalOptions& global, const RunOptions& options, client::BootTimer* wake,
-              Attempt* attempt, std::atomic<Session*>* opened) {
+              Attempt* attempt, std::mutex& interruption) {
   const client::SessionOptions session_options = SessionOptionsFor(global, options, wake);
   // A daemon that is starting, as after a reboot, is waited for like the lock.
   const MachineClock clock;
@@ -270,9 +272,10 @@ void TakeLock(const GlobalOptions& global, const RunOptions& options, client::Bo
       attempt->answer = contact.status();
       return;
     }
-    if (attempt->session != nullptr) attempt->ended.push_back(std::move(attempt->session));
-    attempt->session = std::move(contact->session);
-    *opened = attempt->session.get();
+    {
+      const std::lock_guard lock(interruption);
+      attempt->session.swap(contact->session);
+    }
     Client client(contact->channel, kPatience);
     attempt->answer = TakeAsWhoeverIsDue(client, *attempt->session, global, options, limit);
     const bool lost_it = !attempt->answer.ok() && clock.Now() < limit &&
@@ -289,9 +292,9 @@ Attempt TakeLockOrDie(const GlobalOptions& global, const RunOptions& options, Si
                       client::BootTimer* wake) {
   Attempt attempt;
   std::atomic<bool> done = false;
-  std::atomic<Session*> opened = nullptr;
+  std::mutex interruption;
   std::thread taker([&] {
-    TakeLock(global, options, wake, &attempt, &opened);
+    TakeLock(global, options, wake, &attempt, interruption);
     done = true;
     wake->Wake();
   });
@@ -302,7 +305,8 @@ Attempt TakeLockOrDie(const GlobalOptions& global, const RunOptions& options, Si
     wake->Drain();
     while (const std::optional<int> signal = signals.Take()) {
       if (*signal == SIGCHLD || *signal == SIGCONT) continue;
-      if (Session* const session = opened) session->Close();
+      const std::lock_guard lock(interruption);
+      if (attempt.session != nullptr) attempt.session->Close();
       DieOf(*signal);
     }
   }

@@ -9,7 +9,6 @@
 #pragma once
 
 #include <memory>
-#include <vector>
 
 #include "absl/status/statusor.h"
 #include "client/cli/common/options.h"
@@ -22,8 +21,6 @@ namespace holdfast::cli {
 
 struct Attempt {
   std::unique_ptr<client::Session> session;  // null: `answer` is why
-  // Of daemons that went while we waited. The other thread may be closing one.
-  std::vector<std::unique_ptr<client::Session>> ended;
   absl::StatusOr<Taken> answer = absl::UnavailableError("no response");
 };
 
