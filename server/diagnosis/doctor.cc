@@ -9,6 +9,7 @@
 #include "server/diagnosis/judge_daemon.h"
 #include "server/diagnosis/judge_fleet.h"
 #include "server/diagnosis/judge_key.h"
+#include "server/diagnosis/judge_losses.h"
 #include "server/diagnosis/loop_questions.h"
 #include "server/process/log.h"
 #include "src/base/status.h"
@@ -155,9 +156,12 @@ void Doctor::Serve(const std::vector<Request>& requests) {
     JudgeDaemon(snapshot, MaskStoreUrl(store_.url), &findings);
     if (request.key && inspection) JudgeKey(*request.key, ask.Await(*inspection), &findings);
     if (snapshot.has_value()) {
-      JudgeActivity(*snapshot, label, &findings);
+      const engine::KeyHistory own = IncidentsOf(*snapshot);
+      JudgeActivity(*snapshot, &findings);
+      JudgeLosses(own, fleet.ok() ? fleet->incidents : own, label,
+                  Check(&findings, "recent-losses"));
       JudgeHotKey(hot_state, label, &findings);
-      JudgeFleet(fleet, label, &findings);
+      JudgeFleet(fleet, own, label, &findings);
       if (handovers.ok()) JudgeHandovers(*handovers, &findings);
       if (access_.has_policy()) JudgePolicyEffects(access_.denials(), *snapshot, &findings);
     }

@@ -2,8 +2,6 @@
 #include "server/diagnosis/judge_daemon.h"
 
 #include <algorithm>
-#include <map>
-#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "src/base/durations.h"
@@ -17,29 +15,6 @@ using engine::HistoryEvent;
 
 constexpr int kFlappingOutages = 3;
 constexpr absl::Duration kTimeToResume = absl::Seconds(20);
-
-// What to do about a loss; null if an operator or the client itself caused it.
-const char* FixForLoss(LossReason reason) {
-  switch (reason) {
-    case LossReason::kLeaseExpired:
-      return "Look for store outages or an overloaded daemon, or use a longer lease.";
-    case LossReason::kMaxHold:
-      return "Set a longer max hold, or find out why the work took so long.";
-    case LossReason::kStoreLostIt:
-      return "Look for evictions, flushes or programs that delete keys in the store.";
-    case LossReason::kFeedMissed:
-      return "Find out where the holder stalled, or allow a longer progress heartbeat.";
-    case LossReason::kSessionClosed:
-      return "Unless an operator closed the session, look for pauses in the client or network.";
-    case LossReason::kDrained:
-      return "Raise --drain-limit, or upgrade the clients so that their sessions can move.";
-    case LossReason::kForced:
-    case LossReason::kTakenOver:
-    case LossReason::kOtherStore:
-      break;
-  }
-  return nullptr;
-}
 
 void JudgeStoreState(const LoopSnapshot& snapshot, const Check& check) {
   if (!snapshot.status.store_up) {
@@ -122,29 +97,6 @@ void JudgeDaemon(const std::optional<LoopSnapshot>& snapshot, const std::string&
   JudgeStoreState(*snapshot, Check(findings, "store", store));
 }
 
-void JudgeLosses(absl::Span<const HistoryEvent> events, BootTime now, const KeyLabel& label,
-                 const Check& check) {
-  std::map<LossReason, std::vector<const HistoryEvent*>> by_reason;
-  for (const HistoryEvent& event : events) {
-    if (event.kind == HistoryEvent::Kind::kLost && now - event.at <= kRecently) {
-      by_reason[event.reason].push_back(&event);
-    }
-  }
-  if (by_reason.empty()) check.Ok(StrCat("none in the last ", DurationText(kRecently)));
-  for (const auto& [reason, losses] : by_reason) {
-    const HistoryEvent& last = *losses.back();
-    std::string message = StrCat(
-        losses.size(), " recorded as ", engine::kLossReasonNames[static_cast<size_t>(reason)],
-        "; the last was ", label(last.name), ", ", RoundedText(now - last.at), " ago");
-    if (last.client != nullptr) absl::StrAppend(&message, ", on ", last.client->host);
-    if (const char* const fix = FixForLoss(reason)) {
-      check.Warn(message, "The holder's work was interrupted, or continued without the lock.", fix);
-    } else {
-      check.Ok(message);
-    }
-  }
-}
-
 bool IsRecentLoss(const EngineLoop::Handover& handover) {
   return handover.age > kTimeToResume && handover.age < kRecently;
 }
@@ -159,9 +111,8 @@ void JudgeHandovers(absl::Span<const EngineLoop::Handover> open, Findings* findi
       "Stop applications before their only daemon, or start its successor sooner.");
 }
 
-void JudgeActivity(const LoopSnapshot& snapshot, const KeyLabel& label, Findings* findings) {
+void JudgeActivity(const LoopSnapshot& snapshot, Findings* findings) {
   JudgeRenewals(snapshot, Check(findings, "renewals"));
-  JudgeLosses(snapshot.incidents, snapshot.at, label, Check(findings, "recent-losses"));
   JudgeOutages(snapshot, Check(findings, "recent-outages"));
 }
 

@@ -25,12 +25,8 @@ using KeyLabel = std::function<std::string(const KeyName&)>;
 void JudgeDaemon(const std::optional<LoopSnapshot>& snapshot, const std::string& store,
                  Findings* findings);
 
-// Late renewals, losses and outages of the last minutes.
-void JudgeActivity(const LoopSnapshot& snapshot, const KeyLabel& label, Findings* findings);
-
-// Reports the recent losses among `events`, one finding for each reason.
-void JudgeLosses(absl::Span<const engine::HistoryEvent> events, BootTime now, const KeyLabel& label,
-                 const Check& check);
+// Late renewals and outages of the last minutes.
+void JudgeActivity(const LoopSnapshot& snapshot, Findings* findings);
 
 // Whether it is recent, and old enough that a client with default settings has given up.
 bool IsRecentLoss(const EngineLoop::Handover& handover);

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "server/codec/convert.h"
+#include "server/diagnosis/judge_losses.h"
 
 namespace holdfast::server {
 namespace {
@@ -47,21 +48,36 @@ void JudgeDeadDaemons(const v1::ListDaemonsResponse& list, const Check& check) {
 void JudgeSharedSettings(const v1::ListDaemonsResponse& list, const Check& check) {
   // For each option and value, the daemons that have it.
   std::map<std::string, std::map<std::string, std::vector<const v1::DaemonInfo*>>> options;
+  size_t running = 0;
   for (const v1::DaemonInfo& daemon : list.daemons()) {
     if (daemon.state() >= v1::DAEMON_STATE_STOPPED) continue;
+    ++running;
     for (const auto& [name, value] : daemon.settings()) options[name][value].push_back(&daemon);
   }
-  std::erase_if(options, [](const auto& option) { return option.second.size() == 1; });
-  if (options.empty()) check.Ok("the same on all running daemons");
+  std::vector<std::string> same;
   for (const auto& [name, values] : options) {
+    if (values.size() == 1) {
+      if (const size_t silent = running - values.begin()->second.size(); silent > 0) {
+        check.Skip(StrCat("--", name, " is unknown for daemons of an older version: ", silent),
+                   "Compare their configurations.");
+      } else {
+        same.push_back("--" + name);
+      }
+      continue;
+    }
     std::vector<std::string> groups;
     for (const auto& [value, daemons] : values) {
       groups.push_back(StrCat(value, " on ", daemons.size(), " (", DaemonLabel(*daemons.front()),
                               daemons.size() > 1 ? ", ...)" : ")"));
     }
     check.Warn(StrCat("--", name, " differs: ", absl::StrJoin(groups, "; ")),
-               "The pause and the safety of a failover follow the worst value.",
+               name == "namespace"
+                   ? "Clients that set no namespace can hold the same key at once."
+                   : "The pause and the safety of a failover follow the worst value.",
                "Unless a rollout is in progress, set the same value on all daemons.");
+  }
+  if (same.size() == options.size()) {
+    check.Ok(StrCat("the same on all running daemons: ", absl::StrJoin(same, ", ")));
   }
 }
 
@@ -86,15 +102,14 @@ void JudgeContention(const std::vector<FleetReport::ContendedKey>& keys, const K
 
 }  // namespace
 
-void JudgeFleet(const absl::StatusOr<FleetReport>& report, const KeyLabel& label,
-                Findings* findings) {
+void JudgeFleet(const absl::StatusOr<FleetReport>& report, const engine::KeyHistory& own_incidents,
+                const KeyLabel& label, Findings* findings) {
   const Check daemons(findings, "daemons");
   if (!report.ok()) return daemons.Skip(std::string(report.status().message()), "");
   JudgeDeadDaemons(report->daemons, daemons);
   JudgeSharedSettings(report->daemons, Check(findings, "daemon-settings"));
   JudgeContention(report->contended, label, findings);
-  JudgeLosses(report->incidents.events, report->incidents.now, label,
-              Check(findings, "losses-elsewhere"));
+  JudgeLosses(report->incidents, own_incidents, label, Check(findings, "losses-elsewhere"));
 }
 
 }  // namespace holdfast::server

@@ -10,7 +10,7 @@
 namespace holdfast::server {
 
 // Dead daemons, settings that differ, the most contended keys, and losses at other daemons.
-void JudgeFleet(const absl::StatusOr<FleetReport>& report, const KeyLabel& label,
-                Findings* findings);
+void JudgeFleet(const absl::StatusOr<FleetReport>& report, const engine::KeyHistory& own_incidents,
+                const KeyLabel& label, Findings* findings);
 
 }  // namespace holdfast::server

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "server/diagnosis/judge_losses.h"
 #include "src/base/status.h"
 #include "src/engine/api/stored_note.h"
 #include "src/engine/telemetry/stats.h"
@@ -113,10 +114,11 @@ void JudgeKey(const KeyName& name, const absl::StatusOr<engine::InspectAnswer>& 
   if (state->history == nullptr) return;
   const engine::KeyHistory& history = *state->history;
   const Check losses(findings, "key-losses", name.ToString());
-  const bool has_losses = std::ranges::count(history.events, engine::HistoryEvent::Kind::kLost,
-                                             &engine::HistoryEvent::kind) > 0;
+  const bool has_losses = std::ranges::any_of(history.events, [&](const auto& event) {
+    return event.kind == engine::HistoryEvent::Kind::kLost && history.now - event.at <= kRecently;
+  });
   if (!JudgeCrashes(history, losses) || has_losses) {
-    JudgeLosses(history.events, history.now, &KeyName::ToString, losses);
+    JudgeLosses(history, {}, &KeyName::ToString, losses);
   }
 }
 

@@ -67,6 +67,7 @@ FleetReport ReportOf(const FleetView& view, v1::DaemonInfo self,
         latest->second, std::back_inserter(report.incidents.events),
         [&](const engine::HistoryEvent& event) { return event.client->daemon_id != view.own_id; });
   }
+  view.NoteGaps(kLatestHistory, report.incidents);
   return report;
 }
 

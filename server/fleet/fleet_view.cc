@@ -5,6 +5,7 @@
 #include <memory>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "server/codec/convert.h"
 #include "src/engine/api/hold_id.h"
 
@@ -16,6 +17,9 @@ using engine::InspectAnswer;
 using engine::KeyWaiters;
 using engine::WaiterInLine;
 using WaitersByDaemon = std::map<std::string, KeyWaiters>;
+
+// An entry drops whole lines, so a full one is up to a line short of its limit.
+constexpr size_t kLongHistoryLineBytes = 3072;
 
 engine::ClientPtr WithDaemonGone(engine::ClientInfo client) {
   client.daemon_gone = true;
@@ -122,6 +126,7 @@ engine::KeyHistory MergeHistory(const InspectAnswer& answer, const FleetView& vi
   AddHoldsOfDeadDaemons(answer, view, history.events);
   std::ranges::stable_sort(history.events, {}, &HistoryEvent::at);
   history.now = std::max(history.now, view.now.boot);
+  view.NoteGaps(HistoryNameOf(name), history);
   return history;
 }
 
@@ -143,6 +148,9 @@ void FleetView::Add(Directory::Table table, const Directory::Entry& entry) {
       return;
     case Directory::Table::kHistory:
       history[entry.name] = DecodeEvents(entry, now);
+      if (entry.value.size() + kLongHistoryLineBytes > Directory::kMaxLogBytes) {
+        full_history.insert(entry.name);
+      }
       return;
   }
 }
@@ -150,6 +158,23 @@ void FleetView::Add(Directory::Table table, const Directory::Entry& entry) {
 bool FleetView::IsGone(const std::string& daemon_id) const {
   const auto daemon = daemons.find(daemon_id);
   return daemon_id != own_id && daemon != daemons.end() && daemon->second.is_gone();
+}
+
+void FleetView::NoteGaps(const std::string& entry, engine::KeyHistory& to) const {
+  if (!complete) return to.NoteGap(to.now, "the history in the store could not be read");
+  if (full_history.contains(entry) && !history.at(entry).empty()) {
+    to.NoteGap(history.at(entry).front().at,
+               "the history in the store keeps only the latest events");
+  }
+  for (const auto& [id, daemon] : daemons) {
+    if (daemon.info.state() != v1::DAEMON_STATE_DEAD || id == own_id) continue;
+    // Only a key's history shows the holds that a heartbeat names.
+    const size_t shown = entry == kLatestHistory ? 0 : daemon.holds.size();
+    if (daemon.info.holds() <= shown) continue;
+    to.NoteGap(now.boot - DurationOf(daemon.info.since_heartbeat()),
+               absl::StrCat("daemon ", id, " on ", daemon.info.host(),
+                            " died with locks that the history does not list"));
+  }
 }
 
 SharedText ClientIdOf(const HolderState& holder) {

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include <set>
 #include "absl/container/flat_hash_map.h"
 #include "server/fleet/records_codec.h"
 #include "src/engine/api/commands.h"
@@ -26,9 +27,13 @@ struct FleetView {
   absl::flat_hash_map<KeyName, std::map<std::string, engine::KeyWaiters>>
       waiters;                                                                  // then by daemon
   absl::flat_hash_map<std::string, std::vector<engine::HistoryEvent>> history;  // by entry name
+  std::set<std::string> full_history;  // the entries that may have dropped events
+  bool complete = false;               // every read has succeeded
 
   void Add(Directory::Table table, const Directory::Entry& entry);
   bool IsGone(const std::string& daemon_id) const;
+  // Notes why losses may be missing from that history entry and from dead daemons' heartbeats.
+  void NoteGaps(const std::string& entry, engine::KeyHistory& to) const;
 };
 
 // The name of the holder's entry in the table of clients. Empty if it cannot have one.

@@ -26,7 +26,9 @@ v1::DaemonInfo OwnDaemonInfo(const Options& options, const std::string& daemon_i
   info.set_pid(static_cast<uint32_t>(getpid()));
   info.set_version(std::string(Version()));
   for (const OptionSpec& option : OptionTable()) {
-    if (option.name != "max-lease" && option.name != "replication") continue;
+    if (option.name != "max-lease" && option.name != "replication" && option.name != "namespace") {
+      continue;
+    }
     (*info.mutable_settings())[std::string(option.name)] = absl::StrJoin(option.get(options), ",");
   }
   return info;

@@ -29,7 +29,9 @@ class ParallelReads : public std::enable_shared_from_this<ParallelReads> {
   // Called once after the last List or Get, and once for each of them.
   void Finish(const absl::Status& status) {
     status_.Update(status);
-    if (--pending_ == 0) done_(*view_, status_);
+    if (--pending_ > 0) return;
+    view_->complete = status_.ok();
+    done_(*view_, status_);
   }
 
  private:

@@ -21,7 +21,7 @@ from support.raw_session import RawSession
 from support.redis_cluster import RedisCluster
 from support.redis_server import RedisServer
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, until
+from support.waiting import boot_now, stays, until
 from support.zookeeper_group import ZooKeeperGroup
 
 HOST = socket.gethostname()
@@ -99,7 +99,7 @@ def test_holders_waiters_daemons_and_losses_are_known_at_every_daemon(any_store,
     listed = until(lambda: next((one for one in idle.json("daemons") if one["holds"] and one["waiters"]), None),
                    10, "the heartbeat has the hold and the waiter")
     assert (listed["daemon_id"], listed["pid"], f"http://{listed['admin_address']}") == (first_id, first.program.process.pid, first.admin)
-    assert listed["settings"] == {"max-lease": "1m", "replication": "async"}
+    assert listed["settings"] == {"max-lease": "1m", "namespace": "default", "replication": "async"}
 
     assert holdfast(second.address, "force-release", "k", "--note=stuck").returncode == 0
     holder.lost.get(timeout=20)
@@ -250,6 +250,47 @@ def test_doctor_names_settings_that_differ(redis_server, stack):
     assert "daemon-settings" in Report(daemon).checks("ok")
     other = Sidecar(stack, redis_server.url, "--max-lease=40s")
     assert_names(daemon, "warning", "daemon-settings", f"40s on 1 ({other.id} on {HOST})")
+
+
+def test_doctor_names_default_namespaces_that_differ(redis_server, stack):
+    daemon, _ = Sidecar(stack, redis_server.url), Sidecar(stack, redis_server.url, "--namespace=prod")
+    assert "the same on all" not in assert_names(daemon, "warning", "daemon-settings", "--namespace differs").text
+
+
+def test_doctor_denies_no_loss_of_a_daemon_that_died_with_many_locks(redis_server, stack):
+    dying, other = Sidecar(stack, redis_server.url), Sidecar(stack, redis_server.url)
+    session, keys = dying.session("billing"), [f"job{number}" for number in range(10)]
+    for key in keys:
+        session.acquire(key)
+    until(lambda: any(daemon["holds"] == 10 for daemon in other.json("daemons")), 30, "the heartbeat counts them")
+    dying.kill()
+    assert_names(other, "skipped", "losses-elsewhere", "died with locks")
+    assert [key for key in keys if "key-losses" in Report(other, key).checks("ok")] == []
+
+
+def test_doctor_denies_no_loss_if_the_history_is_full_or_unreadable(redis_server, stack):
+    first, second = Sidecar(stack, redis_server.url), Sidecar(stack, redis_server.url)
+    with Caller(first.address, "operator") as operator:
+        for number in range(100):
+            operator.admin.ForceRelease(admin_pb2.ForceReleaseRequest(key="k", note=f"{number:200}"))
+    for daemon, check in (first, "recent-losses"), (second, "losses-elsewhere"), (second, "key-losses"):
+        assert check not in assert_names(daemon, "skipped", check, "only the latest events", "k").checks("ok")
+    assert_names(second, "ok", "key-losses", "none recorded", "other")
+    redis_server.client.set("holdfast:#fleet:history", "another type")
+    assert_names(second, "skipped", "key-losses", "could not be read", "other")
+
+
+def test_doctor_tells_a_force_release_at_another_daemon_from_a_deletion(redis_server, stack):
+    first, second, idle = (Sidecar(stack, redis_server.url) for _ in range(3))
+    session = first.session("billing", lease=15)
+    session.acquire("k")
+    stays(session.lost.empty, 1.5, "it is held for longer than clocks may differ")
+    assert holdfast(second.address, "force-release", "k", "--immediate").returncode == 0
+    for daemon, check in (first, "recent-losses"), (second, "losses-elsewhere"), (idle, "losses-elsewhere"), (idle, "key-losses"):
+        assert check not in assert_names(daemon, "ok", check, "1 recorded as forced", "k").problems
+    first.session("next", lease=15).acquire("k", wait=30)
+    assert redis_server.client.delete("holdfast:default:k")
+    assert_names(idle, "warning", "key-losses", "1 recorded as store_lost_it", "k")
 
 
 def test_damaged_entries_are_skipped(redis_server, stack):

@@ -385,6 +385,15 @@ struct KeyWaiters {
 struct KeyHistory {
   BootTime now;
   std::vector<HistoryEvent> events;
+  // If there is a cause, losses up to that time may be missing.
+  BootTime gap_end = {};
+  std::string gap_cause = {};
+
+  void NoteGap(BootTime end, absl::string_view cause) {
+    if (end < gap_end) return;
+    gap_end = end;
+    gap_cause = std::string(cause);
+  }
 };
 
 struct InspectAnswer {
