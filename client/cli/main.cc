@@ -10,6 +10,7 @@
 
 #include "client/cli/commands/commands.h"
 #include "client/cli/common/options.h"
+#include "client/cli/process/self.h"
 
 #if GRPC_CPP_VERSION_MINOR >= 65  // logs through Abseil
 #include "absl/log/globals.h"
@@ -29,6 +30,7 @@ void SilenceGrpc() {
 
 int main(int argc, char** argv) {
   using namespace holdfast::cli;
+  ReserveStandardDescriptors();
   // What gRPC complains of comes back as a status, which is explained.
   if (std::getenv("GRPC_VERBOSITY") == nullptr) SilenceGrpc();
   auto parsed =

@@ -23,14 +23,18 @@ void DefaultFrom(const char* variable, std::string& value) {
 
 }  // namespace
 
+std::vector<std::string> SplitAddresses(absl::string_view list) {
+  std::vector<std::string> addresses = absl::StrSplit(list, ',');
+  for (std::string& address : addresses) absl::StripAsciiWhitespace(&address);
+  return addresses;
+}
+
 ClientOptions WithEnvironment(ClientOptions options) {
   if (options.addresses.empty()) {
     std::string list;
     DefaultFrom("HOLDFAST_ADDRESS", list);
     if (list.empty()) list = kDefaultAddress;
-    for (const absl::string_view address : absl::StrSplit(list, ',')) {
-      options.addresses.emplace_back(absl::StripAsciiWhitespace(address));
-    }
+    options.addresses = SplitAddresses(list);
   }
   DefaultFrom("HOLDFAST_NAMESPACE", options.key_namespace);
   DefaultFrom("HOLDFAST_TLS_CA", options.tls_ca);
@@ -77,6 +81,29 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Dialer::Channel(size_t turn, size
   return Connect(address(turn),
                  {options_.tls_ca, options_.tls_cert, options_.tls_key, options_.tls_server_name},
                  {options_.token, options_.token_file}, HandshakeTimeout(failures));
+}
+
+absl::StatusOr<std::shared_ptr<grpc::Channel>> Dialer::DialFirstReady(size_t& turn) const {
+  for (size_t left = options_.addresses.size();; ++turn) {
+    auto channel = Channel(turn, /*failures=*/2);  // a handshake timeout for slow networks
+    if (!channel.ok() || --left == 0 ||
+        AwaitConnection(**channel, AttemptTimeout()) == GRPC_CHANNEL_READY) {
+      return channel;
+    }
+  }
+}
+
+void Dialer::Route(size_t turn, SessionOptions& session) const {
+  session.address = address(turn);
+  session.open_timeout = AttemptTimeout();
+  session.reconnect = [dialer = std::make_shared<Dialer>(options_), turn](
+                          const ResumeAttempt& attempt) mutable -> absl::StatusOr<DialedChannel> {
+    if (attempt.failures == 0) dialer->NoteConnected();
+    if (!attempt.same_address) ++turn;
+    auto next = dialer->Dial(turn);
+    if (!next.ok()) return next.status();
+    return DialedChannel{*std::move(next), dialer->address(turn)};
+  };
 }
 
 absl::Duration Dialer::AttemptTimeout() const {

@@ -7,9 +7,13 @@
 #include <string>
 
 #include "client/lib/endpoint.h"
+#include "client/lib/session.h"
 #include "holdfast/options.h"
 
 namespace holdfast::client {
+
+// Splits a comma-separated list.
+std::vector<std::string> SplitAddresses(absl::string_view list);
 
 // Fills empty options from the HOLDFAST_* variables, and sets the default address.
 ClientOptions WithEnvironment(ClientOptions options);
@@ -25,6 +29,12 @@ class Dialer {
   // Successive turns cycle through the addresses.
   const std::string& address(size_t turn) const;
   absl::StatusOr<std::shared_ptr<grpc::Channel>> Dial(size_t turn);
+  // For a caller that may not retry. Advances `turn` to the first address that connects. The last
+  // one is returned untested, so that the call on it reports the cause.
+  absl::StatusOr<std::shared_ptr<grpc::Channel>> DialFirstReady(size_t& turn) const;
+  // Sets where a session that opens on this turn is, and where it resumes. It can outlive the
+  // dialer.
+  void Route(size_t turn, SessionOptions& session) const;
 
   // Leaves time for the other addresses if one is silent.
   absl::Duration AttemptTimeout() const;

@@ -109,20 +109,10 @@ absl::Status SessionPool::Open(SharedSession& session, size_t turn) const {
   options.ttl = absl::FromChrono(dialer_.options().ttl);
   // Without a TTL, pings still detect a silent daemon.
   if (options.ttl == absl::ZeroDuration()) options.max_ping_interval = limits::kDefaultTtl / 3;
-  options.address = dialer_.address(turn);
   options.release_on_disconnect = dialer_.options().release_on_disconnect;
-  options.open_timeout = dialer_.AttemptTimeout();
   options.reconnect_grace = absl::FromChrono(dialer_.options().reconnect_grace);
   options.away_timeout = absl::FromChrono(dialer_.options().connect_timeout);
-  // A copy, because the session can outlive the client.
-  options.reconnect = [dialer = std::make_shared<Dialer>(dialer_.options()), turn](
-                          const ResumeAttempt& attempt) mutable -> absl::StatusOr<DialedChannel> {
-    if (attempt.failures == 0) dialer->NoteConnected();
-    if (!attempt.same_address) ++turn;
-    auto next = dialer->Dial(turn);
-    if (!next.ok()) return next.status();
-    return DialedChannel{*std::move(next), dialer->address(turn)};
-  };
+  dialer_.Route(turn, options);
   return session.Open(*std::move(channel), std::move(options));
 }
 

@@ -35,7 +35,7 @@ def daemon(memory):
 
 
 def pid_of(ran):
-    return int(ran.out.wait_for("pid ", 10).split()[1])
+    return int(ran.out.wait_for("pid ", 60).split()[1])
 
 
 def test_kill_9_of_the_command_line_ends_the_command_and_frees_the_key(daemon, client, open_session):
@@ -63,7 +63,7 @@ def test_the_key_stays_until_a_killed_command_is_really_gone(daemon, client, ope
 
 
 # What is started with these leaves the process group of the command, and the last one its parent, too.
-STARTERS = ["timeout 60 {0}; echo goes on", "setsid -w {0}", "set -m; {0} & wait", "(setsid {0} &); sleep 60"]
+STARTERS = ["timeout 60 {0}; echo goes on", "setsid -fw {0}", "set -m; {0} & wait", "(setsid {0} &); sleep 60"]
 
 
 @pytest.mark.parametrize("starter", STARTERS)
@@ -85,7 +85,7 @@ def test_nothing_that_the_command_started_outlives_the_lock(daemon, open_session
 @pytest.mark.parametrize("starter", STARTERS)
 def test_what_a_command_that_a_signal_ended_had_started_ends_before_the_key_is_free(daemon, open_session, starter):
     script = starter.format(f'bash -c "{STUBBORN}"'.replace("$", "\\$"))
-    with start_holdfast(daemon.address, "run", "k", "--lease=4s", "--", "bash", "-c", script) as ran:
+    with start_holdfast(daemon.address, "run", "k", "--kill-after=2s", "--", "bash", "-c", script) as ran:
         pid = pid_of(ran)
         waiting = open_session().begin_acquire("k", wait=20)
         ran.signal(signal.SIGTERM)

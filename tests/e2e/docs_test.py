@@ -138,6 +138,11 @@ def test_shell_examples_run(page, memory, folder):
         assert re.search(r"fencing token \d+", shell("\n".join(commands(page, "holdfast")), folder, daemon.address))
 
 
+def test_the_ci_example_runs(memory, folder):
+    with Daemon(memory) as daemon:
+        assert "released deploy" in shell("\n".join(commands("docs/shell.md", "holdfast")), folder, daemon.address)
+
+
 def test_store_urls_are_valid(folder):
     examples = [command for page in ROOT.glob("docs/stores/*.md") for command in commands(page, "holdfastd")]
     assert examples

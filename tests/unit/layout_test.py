@@ -103,7 +103,7 @@ EDGES = {
     "holdfast_client": "holdfast_proto holdfast_base gRPC::grpc++",
     "holdfast_lock": "holdfast_client",
     "holdfast_testing": "holdfast_lock holdfast_client",
-    "holdfast_cli": "holdfast_client holdfast_base holdfast_version CLI11::CLI11 nlohmann_json::nlohmann_json",
+    "holdfast_cli": "holdfast_lock holdfast_client holdfast_base holdfast_version CLI11::CLI11 nlohmann_json::nlohmann_json",
 }
 
 # The subfolders of a component, lowest first; "." is the component's own folder. Each includes only itself and earlier ones.
@@ -111,7 +111,7 @@ LAYERS = {
     "src/engine": "api telemetry support records core holding waiting requests multikey observe lifecycle .",
     "src/store/redis": "net protocol diagnosis scripting failover requests watch node cluster .",
     "server": "process config access rpc codec fleet loop diagnosis net standard front metrics admin .",
-    "client/cli": "common process run top commands .",
+    "client/cli": "common process lease run top commands .",
 }
 GENERATED = {"src/store/redis/embedded_scripts.h", "src/store/postgres/embedded_sql.h", "server/admin/embedded_web.h"}
 

@@ -5,13 +5,14 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/cli/commands/commands.h"
+#include "client/cli/common/connection.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/quote.h"
 #include "client/cli/common/report.h"
 #include "client/lib/client.h"
 #include "client/lib/convert.h"
-#include "client/lib/endpoint.h"
 #include "src/base/durations.h"
+#include "src/base/status.h"
 
 namespace holdfast::cli {
 namespace {
@@ -100,7 +101,7 @@ std::string TextOf(const std::string& key, const v1::ForceReleaseResponse& answe
 
 int Execute(const GlobalOptions& global, const CheckTokenOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls, global.auth);
+  const auto channel = Connect(global);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::CheckTokenRequest request;
   request.set_namespace_(global.ns);
@@ -125,7 +126,7 @@ int Execute(const GlobalOptions& global, const CheckTokenOptions& options) {
 
 int Execute(const GlobalOptions& global, const SessionsOptions& /*options*/) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls, global.auth);
+  const auto channel = Connect(global);
   if (!channel.ok()) return report.Failure(channel.status());
   const absl::Status status =
       client::Client(*channel).ListSessions([&](const v1::SessionInfo& session) {
@@ -136,7 +137,7 @@ int Execute(const GlobalOptions& global, const SessionsOptions& /*options*/) {
 
 int Execute(const GlobalOptions& global, const CloseSessionOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls, global.auth);
+  const auto channel = Connect(global);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::CloseSessionRequest request;
   request.set_session_id(options.session_id);
@@ -159,7 +160,12 @@ int Execute(const GlobalOptions& global, const CloseSessionOptions& options) {
 
 int Execute(const GlobalOptions& global, const DrainOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls, global.auth);
+  // Each repetition would shut down another daemon.
+  if (const auto dialer = DialerOptions(global); dialer.ok() && dialer->addresses.size() > 1) {
+    return report.Failure(Fail(Reason::kInvalidField, "address",
+                               "drain needs the address of one daemon, not a list"));
+  }
+  const auto channel = Connect(global);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::DrainRequest request;
   request.set_note(options.note);
@@ -174,7 +180,7 @@ int Execute(const GlobalOptions& global, const DrainOptions& options) {
 
 int Execute(const GlobalOptions& global, const ForceReleaseOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls, global.auth);
+  const auto channel = Connect(global);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::ForceReleaseRequest request;
   request.set_namespace_(global.ns);

@@ -7,22 +7,23 @@
 #include "absl/strings/str_format.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/commands/pair_load.h"
+#include "client/cli/common/connection.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/report.h"
-#include "client/lib/endpoint.h"
 
 namespace holdfast::cli {
 
 int Execute(const GlobalOptions& global, const BenchOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls, global.auth);
+  std::string address;
+  const auto channel = Connect(global, &address);
   if (!channel.ok()) return report.Failure(channel.status());
   const auto figures = PairLoad(*channel, global.ns).Run(absl::Seconds(options.seconds));
   if (!figures.ok()) return report.Failure(figures.status());
   const size_t count = figures->alone.size();
   const int64_t half = absl::ToInt64Microseconds(figures->alone[count / 2]);
   const int64_t most = absl::ToInt64Microseconds(figures->alone[count * 99 / 100]);
-  report.Answer({{"address", global.address},
+  report.Answer({{"address", address},
                  {"pair_p50_us", half},
                  {"pair_p99_us", most},
                  {"in_flight", kPairsAtOnce},

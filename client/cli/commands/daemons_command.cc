@@ -6,12 +6,12 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/strip.h"
 #include "client/cli/commands/commands.h"
+#include "client/cli/common/connection.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/report.h"
 #include "client/cli/top/table.h"
 #include "client/lib/client.h"
 #include "client/lib/convert.h"
-#include "client/lib/endpoint.h"
 #include "src/base/durations.h"
 
 namespace holdfast::cli {
@@ -68,7 +68,7 @@ std::vector<std::string> DaemonCells(const v1::DaemonInfo& daemon, bool is_asked
 
 int Execute(const GlobalOptions& global, const DaemonsOptions& /*options*/) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls, global.auth);
+  const auto channel = Connect(global);
   if (!channel.ok()) return report.Failure(channel.status());
   const absl::StatusOr<v1::ListDaemonsResponse> list = client::Client(*channel).ListDaemons();
   if (absl::IsUnimplemented(list.status())) {

@@ -7,12 +7,12 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "client/cli/commands/commands.h"
+#include "client/cli/common/connection.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/quote.h"
 #include "client/cli/common/report.h"
 #include "client/lib/client.h"
 #include "client/lib/convert.h"
-#include "client/lib/endpoint.h"
 
 namespace holdfast::cli {
 namespace {
@@ -58,7 +58,7 @@ v1::DiagnoseResponse WithoutDaemon(const absl::Status& status, const GlobalOptio
 
 int Execute(const GlobalOptions& global, const DoctorOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls, global.auth);
+  const auto channel = Connect(global);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::DiagnoseRequest request;
   request.set_namespace_(global.ns);

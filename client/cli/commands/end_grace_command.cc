@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/cli/commands/commands.h"
+#include "client/cli/common/connection.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/report.h"
 #include "client/lib/boot_timer.h"
@@ -29,7 +30,7 @@ absl::StatusOr<bool> AwaitServing(client::Client& daemon) {
 
 int Execute(const GlobalOptions& global, const EndGraceOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls, global.auth);
+  const auto channel = Connect(global);
   if (!channel.ok()) return report.Failure(channel.status());
   client::Client daemon(*channel);
   const absl::StatusOr<bool> was_serving = daemon.IsServing();

@@ -6,15 +6,16 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/cli/commands/commands.h"
+#include "client/cli/common/connection.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/quote.h"
 #include "client/cli/common/report.h"
 #include "client/cli/common/several.h"
-#include "client/cli/common/trace_context.h"
+#include "client/cli/lease/take_lease.h"
 #include "client/lib/client.h"
 #include "client/lib/convert.h"
-#include "client/lib/endpoint.h"
 #include "src/base/durations.h"
+#include "src/base/status.h"
 
 namespace holdfast::cli {
 namespace {
@@ -98,33 +99,28 @@ void AnswerGrants(const Report& report, const GlobalOptions& global,
 
 int Execute(const GlobalOptions& global, const AcquireOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls, global.auth);
-  if (!channel.ok()) return report.Failure(channel.status());
-  v1::AcquireRequest request;
-  request.set_namespace_(global.ns);
-  request.set_key(options.key);
-  SetMode(options.mode, request);
-  request.set_owner(options.owner);
-  request.set_note(options.note);
-  request.set_traceparent(TraceparentFromEnvironment());
-  *request.mutable_wait() = ToMessage(options.wait);
-  if (options.lease.has_value()) *request.mutable_lease() = ToMessage(*options.lease);
-  *request.mutable_max_hold() = ToMessage(options.max_hold);
-  const BootTime sent = MachineClock().Now();
-  client::Client client(*channel);
-  const auto taken = Take(client, request, options.mode, options.more_keys);
-  if (!taken.ok()) return report.Failure(taken.status());
-  if (taken->grants.empty()) {
-    report.Busy(taken->busy_key, taken->refusal);
+  // With the caller's owner, a repeated request could count twice.
+  const bool outlasts_outages = options.wait == absl::InfiniteDuration() && options.owner.empty();
+  const auto lease = TakeLease(global, options, outlasts_outages);
+  if (!lease.ok()) {
+    const int exit_code = report.Failure(lease.status());
+    if (!global.json && FieldOf(lease.status()) == "lease" && options.lease > absl::Seconds(1)) {
+      report.Note("advice",
+                  "for a longer time, use `holdfast hold`, which renews in the background");
+    }
+    return exit_code;
+  }
+  if (lease->taken.grants.empty()) {
+    report.Busy(lease->taken.busy_key, lease->taken.refusal);
     return kExitConflict;
   }
-  AnswerGrants(report, global, options.lease, taken->grants, sent);
+  AnswerGrants(report, global, options.lease, lease->taken.grants, lease->sent);
   return kExitOk;
 }
 
 int Execute(const GlobalOptions& global, const RenewOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls, global.auth);
+  const auto channel = Connect(global);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::RenewRequest request;
   request.set_namespace_(global.ns);
@@ -153,7 +149,7 @@ int Execute(const GlobalOptions& global, const RenewOptions& options) {
 
 int Execute(const GlobalOptions& global, const ReleaseOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls, global.auth);
+  const auto channel = Connect(global);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::ReleaseRequest request;
   request.set_namespace_(global.ns);

@@ -5,13 +5,13 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/cli/commands/commands.h"
+#include "client/cli/common/connection.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/history.h"
 #include "client/cli/common/mode.h"
 #include "client/cli/common/report.h"
 #include "client/lib/client.h"
 #include "client/lib/convert.h"
-#include "client/lib/endpoint.h"
 #include "src/base/clock.h"
 #include "src/base/durations.h"
 #include "src/base/status.h"
@@ -60,7 +60,7 @@ void AddHistory(const v1::InspectResponse& answer, bool all, json& object, std::
   if (all) {
     object["history"] = json::array();
     absl::StrAppend(&text, answer.history().empty() ? "no recent events" : "recent events",
-                    " at this daemon, or losses at others\n");
+                    " at this daemon, or recorded losses at others\n");
   }
   const v1::HistoryEvent* last_loss = nullptr;
   for (const v1::HistoryEvent& event : answer.history()) {
@@ -100,7 +100,7 @@ absl::Status WhyNotServing(client::Client& client) {
 
 int Execute(const GlobalOptions& global, const InspectOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls, global.auth);
+  const auto channel = Connect(global);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::InspectRequest request;
   request.set_namespace_(global.ns);
@@ -117,7 +117,7 @@ int Execute(const GlobalOptions& global, const InspectOptions& options) {
 
 int Execute(const GlobalOptions& global, const ListOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls, global.auth);
+  const auto channel = Connect(global);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::ListRequest request;
   request.set_namespace_(global.ns);
@@ -129,7 +129,8 @@ int Execute(const GlobalOptions& global, const ListOptions& options) {
 
 int Execute(const GlobalOptions& global, const PingOptions& /*options*/) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls, global.auth);
+  std::string address;
+  const auto channel = Connect(global, &address);
   if (!channel.ok()) return report.Failure(channel.status());
   client::Client client(*channel);
   const MachineClock clock;
@@ -150,7 +151,7 @@ int Execute(const GlobalOptions& global, const PingOptions& /*options*/) {
     }
   }
   const std::string trouble = why.ok() ? "" : Explain(why, global);
-  json object = {{"address", global.address},
+  json object = {{"address", address},
                  {"round_trip_us", absl::ToInt64Microseconds(round_trip)},
                  {"serving", *serving},
                  {"reason", std::string(why.ok() ? "" : ReasonName(ReasonOf(why)))},
@@ -158,11 +159,10 @@ int Execute(const GlobalOptions& global, const PingOptions& /*options*/) {
   if (const auto retry = RetryAfterOf(why)) {
     object["retry_after_ms"] = absl::ToInt64Milliseconds(*retry);
   }
-  report.Answer(
-      object,
-      absl::StrCat(global.address, ": ", *serving ? "serving" : "not serving", ", round trip ",
-                   absl::FormatDuration(absl::Trunc(round_trip, absl::Microseconds(1))), "\n",
-                   trouble, trouble.empty() ? "" : "\n"));
+  report.Answer(object,
+                absl::StrCat(address, ": ", *serving ? "serving" : "not serving", ", round trip ",
+                             absl::FormatDuration(absl::Trunc(round_trip, absl::Microseconds(1))),
+                             "\n", trouble, trouble.empty() ? "" : "\n"));
   return *serving ? kExitOk : kExitUnavailable;
 }
 

@@ -26,17 +26,28 @@ namespace {
 using client::Session;
 
 // Runs the command as often as it may be run. Answers the exit code, and whether the lock was lost.
-Supervisor::Outcome RunUnderLock(Supervisor& supervisor, const RunOptions& options,
-                                 const Report& report) {
-  Supervisor::Outcome outcome;
+Supervisor::Outcome RunUnderLock(const Supervisor::Parts& parts,
+                                 const std::vector<v1::Grant>& grants) {
+  const RunOptions& options = *parts.options;
+  const Report& report = *parts.report;
+  std::vector<LockAround> locks;
+  locks.reserve(grants.size());
+  for (const v1::Grant& grant : grants) {
+    locks.push_back({grant.key(), grant.owner(), grant.hold_id(), grant.fencing_token()});
+  }
   for (int retries = 0;; ++retries) {
-    outcome = supervisor.RunOnce();
+    auto guard = Guard::Start({.command = options.command,
+                               .environment = EnvironmentInside(CurrentEnvironment(), locks),
+                               .signals = parts.signals,
+                               .dies_with_parent = options.on_lost != OnLost::kContinue});
+    if (!guard.ok()) return {.exit_code = report.Failure(guard.status())};
+    const auto outcome = Supervisor(parts, grants, &*guard, retries == options.retry).Run();
     const bool may_retry = outcome.started && outcome.exit_code != 0 && !outcome.lost &&
                            !outcome.interrupted && retries < options.retry;
     if (!may_retry) return outcome;
-    report.Note("retry",
-                absl::StrCat("the command failed with ", outcome.exit_code, "; running it again (",
-                             retries + 1, " of ", options.retry, ")"));
+    report.Progress(
+        "retry", absl::StrCat("the command failed with ", outcome.exit_code, "; running it again (",
+                              retries + 1, " of ", options.retry, ")"));
   }
 }
 
@@ -58,55 +69,26 @@ bool GiveBack(Session& session, const std::string& hold_id, bool lost, const Rep
   return true;
 }
 
-// A shell's script ends of Ctrl-C only where the shell gets it, too, and its command died of it.
-[[noreturn]] void EndOfCtrlC(std::unique_ptr<Session> session, bool had_terminal) {
-  session.reset();
-  if (had_terminal) kill(0, SIGINT);
-  DieOf(SIGINT);
-}
-
-}  // namespace
-
-int Execute(const GlobalOptions& global, const RunOptions& options) {
-  const Report report(global);
-  // Not behind the lock: --at-least would keep that from whoever corrects the mistake.
-  if (const int why = WhyNotThere(options.command[0]); why != 0) {
-    return report.CannotRun(options.command[0], why);
-  }
-  Signals signals;  // before anything starts a thread
-  // Should the guard be killed, what it guarded is this process's.
-  prctl(PR_SET_CHILD_SUBREAPER, 1);
+// Returns the exit code, or minus the signal of which this process should die.
+int LockAndRun(const GlobalOptions& global, const RunOptions& options, Signals& signals) {
+  Witness witness;
+  ErrorStream errors;
+  const Report report(global, &errors, options.quiet);
   client::BootTimer wake;
-  Attempt attempt = TakeLockOrDie(global, options, signals, &wake);
+  Attempt attempt = TakeLockOrDie(global, options, report, signals, &wake);
   if (!attempt.answer.ok()) return report.Failure(attempt.answer.status());
   const std::vector<v1::Grant>& grants = attempt.answer->grants;
   if (grants.empty()) {
     report.Busy(attempt.answer->busy_key, attempt.answer->refusal);
     return options.conflict_exit_code;
   }
-
-  std::vector<LockAround> locks;
-  locks.reserve(grants.size());
-  for (const v1::Grant& grant : grants) {
-    locks.push_back({grant.key(), grant.owner(), grant.hold_id(), grant.fencing_token()});
-  }
-  const bool kills = options.on_lost != OnLost::kContinue;
-  auto started = Guard::Start({.command = options.command,
-                               .environment = EnvironmentInside(CurrentEnvironment(), locks),
-                               .signal_mask = signals.original_mask(),
-                               .dies_with_parent = kills},
-                              kills);
-  if (!started.ok()) return report.Failure(started.status());
-  std::optional<Guard> guard(*std::move(started));
-  Supervisor supervisor({.options = &options,
-                         .report = &report,
-                         .signals = &signals,
-                         .session = attempt.session.get(),
-                         .wake = &wake,
-                         .guard = &*guard},
-                        grants);
-  const Supervisor::Outcome outcome = RunUnderLock(supervisor, options, report);
-  guard.reset();
+  const Supervisor::Outcome outcome = RunUnderLock({.options = &options,
+                                                    .report = &report,
+                                                    .signals = &signals,
+                                                    .witness = &witness,
+                                                    .session = attempt.session.get(),
+                                                    .wake = &wake},
+                                                   grants);
   bool all_there = true;
   for (const v1::Grant& grant : grants) {
     if (GiveBack(*attempt.session, grant.hold_id(), outcome.lost, report)) continue;
@@ -117,8 +99,23 @@ int Execute(const GlobalOptions& global, const RunOptions& options) {
   }
   const bool lost = options.on_lost != OnLost::kContinue && (outcome.lost || !all_there);
   if (lost) return kExitLost;
-  if (outcome.by_ctrl_c) EndOfCtrlC(std::move(attempt.session), outcome.had_terminal);
-  return outcome.exit_code;
+  // After Ctrl-C, bash ends a script only if its current command has died of the signal.
+  return outcome.by_ctrl_c ? -SIGINT : outcome.exit_code;
+}
+
+}  // namespace
+
+int Execute(const GlobalOptions& global, const RunOptions& options) {
+  // Not behind the lock: --at-least would keep that from whoever corrects the mistake.
+  if (const int why = WhyNotThere(options.command[0]); why != 0) {
+    return Report(global).CannotRun(options.command[0], why);
+  }
+  Signals signals;  // before anything starts a thread
+  // Should the guard be killed, what it guarded is this process's.
+  prctl(PR_SET_CHILD_SUBREAPER, 1);
+  const int result = LockAndRun(global, options, signals);
+  if (result < 0) DieOf(-result);
+  return result;
 }
 
 }  // namespace holdfast::cli

@@ -12,12 +12,12 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "client/cli/commands/commands.h"
+#include "client/cli/common/connection.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/report.h"
 #include "client/cli/top/sampler.h"
 #include "client/cli/top/screen.h"
 #include "client/cli/top/view.h"
-#include "client/lib/endpoint.h"
 
 namespace holdfast::cli {
 namespace {
@@ -39,7 +39,7 @@ bool HasTerminal() {
 // Prints the second sample, because rates need an interval.
 int PrintOneSample(const GlobalOptions& global, const TopOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls, global.auth);
+  const auto channel = Connect(global);
   if (!channel.ok()) return report.Failure(channel.status());
   std::promise<absl::StatusOr<Sample>> result;
   int samples = 0;
@@ -70,7 +70,7 @@ int PrintOneSample(const GlobalOptions& global, const TopOptions& options) {
 // Returns the exit code once the terminal is restored.
 absl::StatusOr<int> RunFullScreen(const GlobalOptions& global, const TopOptions& options) {
   Screen screen;
-  const auto channel = client::Connect(global.address, global.tls, global.auth);
+  const auto channel = Connect(global);
   if (!channel.ok()) return channel.status();
   std::mutex mutex;
   View view(TopTitle(global, options));  // guarded by mutex

@@ -6,13 +6,13 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "client/cli/commands/commands.h"
+#include "client/cli/common/connection.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/mode.h"
 #include "client/cli/common/quote.h"
 #include "client/cli/common/report.h"
 #include "client/lib/client.h"
 #include "client/lib/convert.h"
-#include "client/lib/endpoint.h"
 
 namespace holdfast::cli {
 namespace {
@@ -75,7 +75,7 @@ std::string TextOf(const v1::WatchEvent& event) {
 
 int Execute(const GlobalOptions& global, const WatchOptions& options) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls, global.auth);
+  const auto channel = Connect(global);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::WatchRequest request;
   request.set_namespace_(global.ns);

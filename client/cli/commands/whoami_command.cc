@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "client/cli/commands/commands.h"
+#include "client/cli/common/connection.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/quote.h"
 #include "client/cli/common/report.h"
@@ -52,7 +53,7 @@ std::string CallerText(const v1::WhoAmIResponse& caller) {
 
 int Execute(const GlobalOptions& global, const WhoAmIOptions& /*options*/) {
   const Report report(global);
-  const auto channel = client::Connect(global.address, global.tls, global.auth);
+  const auto channel = Connect(global);
   if (!channel.ok()) return report.Failure(channel.status());
   const absl::StatusOr<v1::WhoAmIResponse> caller = client::Client(*channel).WhoAmI();
   if (!caller.ok()) return report.Failure(caller.status());

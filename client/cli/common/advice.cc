@@ -67,7 +67,8 @@ std::string WhatToType(const std::string& command, absl::Span<const std::string>
 std::string WhereToFindTheHold(const std::string& command) {
   return absl::StrCat("`holdfast acquire` printed the complete command.",
                       command == "release"
-                          ? " To release another client's lock, use `holdfast force-release KEY`."
+                          ? " After `holdfast hold`, set --state-file. To release another client's "
+                            "lock, use `holdfast force-release KEY`."
                           : "");
 }
 
@@ -105,7 +106,7 @@ std::string LossWords(v1::LossReason reason) {
       return "an operator force-released it";
     case v1::LOSS_REASON_STORE_LOST_IT:
       return "the store no longer has it: the store was flushed or restarted, or the key was "
-             "evicted or deleted";
+             "evicted, deleted or force-released at another daemon";
     case v1::LOSS_REASON_TAKEN_OVER:
       return "its session was resumed on another stream";
     case v1::LOSS_REASON_FEED_MISSED:

@@ -3,18 +3,15 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
-#include <functional>
-#include <map>
-#include <memory>
 #include <utility>
 
 #include "absl/status/status.h"
 #include "absl/strings/ascii.h"
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
 #include "client/cli/common/advice.h"
 #include "client/cli/common/exit_codes.h"
+#include "client/cli/common/lock_options.h"
+#include "client/cli/common/option_definer.h"
 #include "client/lib/endpoint.h"
 #include "src/base/durations.h"
 #include "src/base/empty_values.h"
@@ -26,7 +23,6 @@
 namespace holdfast::cli {
 namespace {
 
-constexpr int kMaxRetries = 1'000'000;
 constexpr int kMaxBenchSeconds = 3600;
 constexpr absl::Duration kMinTopInterval = absl::Milliseconds(100);
 
@@ -42,134 +38,11 @@ constexpr char kFooter[] =
     "out; 125 lock lost; 126 command not executable; 127 command not found; 69 daemon\n"
     "unavailable; 77 denied by the policy; 64 usage error.";
 
-constexpr char kRunFooter[] =
-    "The command receives HOLDFAST_TOKEN (the fencing token), HOLDFAST_KEY and HOLDFAST_OWNER\n"
-    "for the first key. HOLDFAST_TOKENS has a line 'TOKEN KEY' for each key. The command runs\n"
-    "in its own process group. TERM, INT, HUP and QUIT are forwarded to the group, USR1 and\n"
-    "USR2 to the command only.\n"
-    "\n"
-    "If any key is lost, or holdfast is killed or stopped, the command and its descendants\n"
-    "are terminated (see --on-lost). They can still overlap with the next holder after a\n"
-    "deletion in the store. Work started through at, systemd-run, containers, ssh or sudo is\n"
-    "not terminated.\n"
-    "\n"
-    "The command survives a broken connection and a daemon's restart or crash, if a daemon\n"
-    "responds in time: within 12s with the default lease. If holdfast is killed with KILL, the\n"
-    "lock is free at once on a direct local connection. On other connections that takes up to\n"
-    "the lease or 10s, whichever is longer. With --release-on-disconnect it is always free at\n"
-    "once, but after a connection reset the command can overlap with the next holder.";
-
-// CLI::Range says of "5s" that it is not between 1 and 3600.
-std::function<std::string(const std::string&)> WholeNumber(int64_t least, int64_t most) {
-  return [=](const std::string& text) {
-    int64_t number = 0;
-    if (absl::SimpleAtoi(text, &number) && number >= least && number <= most) return std::string();
-    return absl::StrCat("must be a whole number from ", least, " to ", most, ", not ", text);
-  };
-}
-
-// A check for CLI11: empty, or what is wrong.
-std::string Complaint(const absl::Status& status) {
-  return status.ok() ? std::string() : std::string(status.message());
-}
-
-// CLI11 puts the option's name in front of this, so the field's name would repeat it.
-std::string BrokenRule(const absl::Status& status) {
-  return std::string(absl::StripPrefix(status.message(), FieldOf(status) + " "));
-}
-
-// CLI11 does not see the command behind `--`.
-class RunFormatter final : public CLI::Formatter {
- public:
-  std::string make_usage(const CLI::App* /*app*/, std::string /*name*/) const override {
-    return "Usage: holdfast run KEY [OPTIONS] -- COMMAND [ARGUMENTS...]\n";
-  }
-};
-
-// Defines the options of one command. The targets must outlive the parsing.
-class Definer {
- public:
-  explicit Definer(CLI::App* app) : app_(app) {}
-
-  // `to`: absl::Duration, or an optional one.
-  template <typename Target>
-  CLI::Option* Duration(const std::string& name, Target* to, const std::string& help) {
-    const auto parse = [name, to](const std::string& text) {
-      const absl::StatusOr<absl::Duration> parsed = ParseDuration(text, name);
-      if (!parsed.ok()) throw CLI::ValidationError(Complaint(parsed.status()));
-      *to = *parsed;
-    };
-    return app_->add_option_function<std::string>(name, parse, help)->type_name("DURATION");
-  }
-  CLI::Option* Text(const std::string& name, std::string* to, const std::string& help,
-                    const std::string& type) {
-    return app_->add_option(name, *to, help)->type_name(type);
-  }
-  CLI::Option* Key(std::string* to) {
-    return Text("KEY", to, "lock name", "")->required()->check(Check([](const std::string& text) {
-      return CheckKey(text);
-    }));
-  }
-  void MoreKeys(std::vector<std::string>* to) {
-    app_->add_option("--key", *to, "additional key to acquire, all or none; repeatable")
-        ->type_name("KEY")
-        ->allow_extra_args(false)
-        ->take_all()
-        ->check(Check([](const std::string& text) { return CheckKey(text); }));
-  }
-  // Names a hold: the owner is a secret, so the environment is the better place for it.
-  void Hold(std::string* owner, std::string* hold_id) {
-    Text("--owner", owner, "owner printed by acquire", "OWNER")
-        ->required()
-        ->envname("HOLDFAST_OWNER");
-    Text("--hold-id", hold_id, "hold id printed by acquire", "ID")
-        ->required()
-        ->envname("HOLDFAST_HOLD_ID");
-  }
-  void Mode(ModeOptions* to) {
-    std::vector<CLI::Option*> modes;
-    // One of them at most.
-    const auto is_mode = [&modes](CLI::Option* option) {
-      for (CLI::Option* other : modes) option->excludes(other);
-      modes.push_back(option);
-    };
-    const auto flag = [&](const char* name, v1::Mode mode, const char* help) {
-      is_mode(app_->add_flag_callback(
-          name, [to, mode] { to->mode = mode; }, help));
-    };
-    flag("--shared", v1::MODE_SHARED, "take a read lock");
-    is_mode(app_->add_option_function<uint32_t>(
-                    "--permits",
-                    [to](uint32_t permits) {
-                      to->mode = v1::MODE_PERMIT;
-                      to->permits = permits;
-                    },
-                    "take one of a semaphore's N permits; all clients must give the same N")
-                ->type_name("N")
-                ->check(WholeNumber(1, limits::kMaxPermitLimit)));
-    app_->add_flag("--fifo", to->fifo,
-                   "wait in order of arrival across daemons (on Redlock, within one)");
-  }
-  void Note(std::function<void(std::string)> set, const std::string& help) {
-    app_->add_option_function<std::string>("--note", std::move(set), help)
-        ->type_name("TEXT")
-        ->check(Check([](const std::string& text) {
-          return CheckText(text, "note", limits::kMaxNoteBytes);
-        }));
-  }
-
-  static CLI::Validator Check(std::function<absl::Status(const std::string&)> check) {
-    return CLI::Validator([check](std::string& text) { return BrokenRule(check(text)); }, "");
-  }
-
- private:
-  CLI::App* const app_;
-};
-
 void DefineGlobal(CLI::App* app, GlobalOptions* to) {
   to->address = client::kDefaultAddress;
   app->add_option("--address", to->address,
-                  "daemon address: HOST:PORT or unix:///path (default 127.0.0.1:7420)")
+                  "daemon address: HOST:PORT, unix:///path or a comma-separated list (default "
+                  "127.0.0.1:7420)")
       ->type_name("ADDR")
       ->envname("HOLDFAST_ADDRESS");
   const auto tls = [app](const char* option, std::string* file, const char* help) {
@@ -203,78 +76,6 @@ bool HasOption(const std::vector<std::string>& arguments, absl::string_view opti
   return std::any_of(
       arguments.begin(), std::find(arguments.begin(), arguments.end(), "--"),
       [&](absl::string_view word) { return word.substr(0, word.find('=')) == option; });
-}
-
-void DefineRun(CLI::App* app, RunOptions* to) {
-  Definer define(app);
-  define.Key(&to->key);
-  define.MoreKeys(&to->more_keys);
-  define.Mode(&to->mode);
-  define.Duration("--wait", &to->wait,
-                  "timeout for reaching the daemon and acquiring (default 5s; 0: try once)");
-  define.Duration("--lease", &to->lease,
-                  "how long the lock outlives an unresponsive holder (default 30s)");
-  define.Duration("--max-hold", &to->max_hold, "maximum hold time (default: no limit)");
-  define.Duration("--at-least", &to->at_least,
-                  "minimum hold time, which prevents a second run due to clock skew");
-  define.Duration(
-      "--reconnect-grace", &to->reconnect_grace,
-      "keep the lock this long (at least 10s) after a disconnect, even if killed; 0: release");
-  app->add_flag("--release-on-disconnect", to->release_on_disconnect,
-                "lose the lock as soon as the connection breaks");
-  const auto on_lost = [to](const std::string& text) {
-    static const std::map<std::string, OnLost> kChoices = {
-        {"term", OnLost::kTerm}, {"kill", OnLost::kKill}, {"continue", OnLost::kContinue}};
-    const auto chosen = kChoices.find(text);
-    if (chosen == kChoices.end()) {
-      throw CLI::ValidationError("--on-lost must be term, kill or continue, not " + text);
-    }
-    to->on_lost = chosen->second;
-  };
-  app->add_option_function<std::string>(
-         "--on-lost", on_lost,
-         "action when the lock is lost: term (TERM, then KILL; default), kill or continue")
-      ->type_name("term|kill|continue");
-  app->add_option("--retry", to->retry, "retry a failed command up to N times")
-      ->type_name("N")
-      ->check(WholeNumber(0, kMaxRetries));
-  app->add_option("--conflict-exit-code", to->conflict_exit_code,
-                  "exit code if the lock is busy (default 124)")
-      ->type_name("N")
-      ->check(WholeNumber(0, 255));
-  define.Note([to](std::string text) { to->note = std::move(text); },
-              "description of the holder (default: user@host, process and program)");
-  app->formatter(std::make_shared<RunFormatter>());
-  app->footer(kRunFooter);
-}
-
-void DefineAcquire(CLI::App* app, AcquireOptions* to) {
-  Definer define(app);
-  define.Key(&to->key);
-  define.MoreKeys(&to->more_keys);
-  define.Mode(&to->mode);
-  define.Duration("--wait", &to->wait, "timeout for acquiring (default: try once)");
-  define.Duration("--lease", &to->lease,
-                  "time until the lock expires unless renewed (default 30s)");
-  define.Duration("--max-hold", &to->max_hold, "maximum hold time (default: no limit)");
-  define
-      .Text("--owner", &to->owner,
-            "owner secret of at least 16 unguessable bytes (default: generated)", "OWNER")
-      ->check(Definer::Check([](const std::string& text) { return CheckOwner(text); }));
-  define.Note([to](std::string text) { to->note = std::move(text); }, "description of the holder");
-}
-
-void DefineRenew(CLI::App* app, RenewOptions* to) {
-  Definer define(app);
-  define.Key(&to->key);
-  define.Hold(&to->owner, &to->hold_id);
-  define.Duration("--lease", &to->lease, "new lease, counted from now (default: unchanged)");
-}
-
-void DefineRelease(CLI::App* app, ReleaseOptions* to) {
-  Definer define(app);
-  define.Key(&to->key);
-  define.Hold(&to->owner, &to->hold_id);
 }
 
 void DefineCheckToken(CLI::App* app, CheckTokenOptions* to) {
@@ -402,6 +203,9 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
                                                 std::ostream& out, std::ostream& err) {
   CommandLine line;
   RunOptions run;
+  HoldOptions hold;
+  CheckOptions check;
+  ReleaseHeldOptions release_held;
   AcquireOptions acquire;
   RenewOptions renew;
   ReleaseOptions release;
@@ -428,13 +232,19 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   };
   CLI::App* const run_app = command("run", "run a command under a lock");
   DefineRun(run_app, &run);
+  CLI::App* const hold_app =
+      command("hold", "acquire a lock and renew it in the background, as across CI steps");
+  DefineHold(hold_app, &hold);
+  CLI::App* const check_app = command("check", "check that a lock from hold is still held");
+  DefineCheck(check_app, &check);
   CLI::App* const acquire_app =
       command("acquire", "acquire a sessionless lock, which you renew and release yourself");
   DefineAcquire(acquire_app, &acquire);
   CLI::App* const renew_app = command("renew", "extend the lease of a sessionless lock");
   DefineRenew(renew_app, &renew);
-  CLI::App* const release_app = command("release", "release a sessionless lock");
-  DefineRelease(release_app, &release);
+  CLI::App* const release_app = command("release", "release a lock from acquire or hold");
+  const bool has_state_file = HasOption(arguments, "--state-file");
+  DefineRelease(release_app, &release, &release_held, has_state_file);
   CLI::App* const inspect_app = command("inspect", "show a lock's holders and waiters");
   DefineInspect(inspect_app, &inspect);
   CLI::App* const list_app = command("ls", "list held locks");
@@ -492,10 +302,11 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
         error.get_exit_code() == static_cast<int>(CLI::ExitCodes::RequiredError);
     std::string advice = WhatToType(chosen, app.remaining(true), marked);
     const bool lacks_hold = (renew_app->parsed() && LacksHold(*renew_app)) ||
-                            (release_app->parsed() && LacksHold(*release_app));
+                            (release_app->parsed() && !has_state_file && LacksHold(*release_app));
     if (advice.empty() && is_missing && lacks_hold) advice = WhereToFindTheHold(chosen);
     return Complain(err, absl::StrCat(error.what(), advice.empty() ? "" : "\n", advice), chosen);
   }
+  line.global.has_address = app.count("--address") > 0;
   if (run_app->parsed()) {
     if (!behind_mark.has_value() || behind_mark->empty()) {
       return Complain(err, "run needs a command: holdfast run KEY -- COMMAND...", "run");
@@ -507,6 +318,9 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   if (acquire_app->parsed()) line.command = std::move(acquire);
   if (renew_app->parsed()) line.command = std::move(renew);
   if (release_app->parsed()) line.command = std::move(release);
+  if (release_app->parsed() && has_state_file) line.command = std::move(release_held);
+  if (hold_app->parsed()) line.command = std::move(hold);
+  if (check_app->parsed()) line.command = std::move(check);
   if (inspect_app->parsed()) line.command = std::move(inspect);
   if (list_app->parsed()) line.command = std::move(list);
   if (watch_app->parsed()) line.command = std::move(watch);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The command line, as people type it, and what it means. Each option is
-// defined once, in options.cc; help and errors come from there.
+// defined once, in options.cc or lock_options.cc; help and errors come from there.
 #pragma once
 
 #include <iosfwd>
@@ -20,7 +20,8 @@ namespace holdfast::cli {
 // Before or after the command's name.
 struct GlobalOptions {
   std::string program = "holdfast";  // as it was called, for lines that people copy
-  std::string address;               // where the daemon is
+  std::string address;               // one daemon, or a comma-separated list
+  bool has_address = false;          // otherwise it is the default
   client::TlsOptions tls;
   client::AuthOptions auth;
   std::string ns;  // empty: the daemon's default namespace
@@ -38,13 +39,15 @@ struct RunOptions {
   std::string key;
   std::vector<std::string> more_keys;  // to be held together with it
   ModeOptions mode;
-  absl::Duration wait = absl::Seconds(5);
+  absl::Duration wait = absl::Seconds(5);  // may be infinite
   std::optional<absl::Duration> lease;  // nullopt: the daemon's, 30s unless its --max-lease is less
   absl::Duration max_hold;              // 0: no limit; a backup may take its time
   absl::Duration at_least;
   std::optional<absl::Duration> reconnect_grace;  // 0: like release_on_disconnect
   bool release_on_disconnect = false;
   OnLost on_lost = OnLost::kTerm;
+  absl::Duration kill_after = absl::InfiniteDuration();
+  bool quiet = false;
   int retry = 0;
   int conflict_exit_code = 124;
   std::optional<std::string> note;  // nullopt: user@host, pid and program
@@ -73,6 +76,20 @@ struct ReleaseOptions {
   std::string key;
   std::string owner;
   std::string hold_id;
+};
+
+struct HoldOptions {
+  AcquireOptions lock;
+  std::string state_file;
+};
+
+struct CheckOptions {
+  std::string state_file;
+};
+
+// `release --state-file`.
+struct ReleaseHeldOptions {
+  std::string state_file;
 };
 
 struct InspectOptions {
@@ -147,7 +164,7 @@ struct CommandLine {
                ListOptions, WatchOptions, PingOptions, WhoAmIOptions, DoctorOptions, TopOptions,
                CompletionOptions, CheckTokenOptions, SessionsOptions, DaemonsOptions,
                CloseSessionOptions, ForceReleaseOptions, DrainOptions, EndGraceOptions,
-               BenchOptions>
+               BenchOptions, HoldOptions, CheckOptions, ReleaseHeldOptions>
       command;
 };
 

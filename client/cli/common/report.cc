@@ -73,10 +73,23 @@ void Report::Answer(const json& object, absl::string_view text) const {
 
 void Report::Note(absl::string_view event, absl::string_view message) const {
   if (global_.json) {
-    std::cerr << Line({{"event", std::string(event)}, {"message", std::string(message)}});
+    WriteError(Line({{"event", std::string(event)}, {"message", std::string(message)}}));
   } else {
-    std::cerr << "holdfast: " << message << "\n";
+    WriteError(absl::StrCat("holdfast: ", message, "\n"));
   }
+}
+
+void Report::Progress(absl::string_view event, absl::string_view message) const {
+  if (!quiet_) Note(event, message);
+}
+
+void Report::Flush(absl::Duration timeout) const {
+  if (errors_ != nullptr) errors_->Flush(timeout);
+}
+
+void Report::WriteError(std::string line) const {
+  if (errors_ != nullptr) return errors_->Write(std::move(line));
+  std::cerr << line;
 }
 
 int Report::CannotRun(const std::string& program, int error) const {
@@ -87,7 +100,7 @@ int Report::CannotRun(const std::string& program, int error) const {
 int Report::Failure(const absl::Status& status) const {
   const std::string text = Explain(status, global_);
   if (!global_.json) {
-    std::cerr << "holdfast: " << text << "\n";
+    WriteError(absl::StrCat("holdfast: ", text, "\n"));
     return ExitCodeOf(status);
   }
   json error = {{"code", absl::StatusCodeToString(status.code())},
@@ -97,11 +110,12 @@ int Report::Failure(const absl::Status& status) const {
   if (const auto retry = RetryAfterOf(status)) {
     error["retry_after_ms"] = absl::ToInt64Milliseconds(*retry);
   }
-  std::cerr << Line({{"error", error}});
+  WriteError(Line({{"error", error}}));
   return ExitCodeOf(status);
 }
 
 void Report::Busy(const std::string& key, const v1::AcquireResponse& answer) const {
+  if (quiet_ && answer.reason() != v1::NOT_ACQUIRED_REASON_DEADLOCK) return;
   json object = {{"acquired", false},
                  {"key", key},
                  {"reason", RefusalReason(answer)},
@@ -132,7 +146,7 @@ void Report::Busy(const std::string& key, const v1::AcquireResponse& answer) con
   if (global_.json) {
     std::cout << Line(object) << std::flush;
   } else {
-    std::cerr << "holdfast: " << text << "\n";
+    WriteError(absl::StrCat("holdfast: ", text, "\n"));
   }
 }
 

@@ -9,6 +9,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
+#include "client/cli/common/error_stream.h"
 #include "client/cli/common/options.h"
 #include "holdfast/v1/lock.pb.h"
 
@@ -16,12 +17,18 @@ namespace holdfast::cli {
 
 class Report {
  public:
-  explicit Report(const GlobalOptions& global) : global_(global) {}
+  // With `errors`, nothing blocks on standard error. `quiet` omits Progress and Busy.
+  explicit Report(const GlobalOptions& global, ErrorStream* errors = nullptr, bool quiet = false)
+      : global_(global), errors_(errors), quiet_(quiet) {}
 
   // An answer: `object` or `text`, whichever was asked for.
   void Answer(const nlohmann::json& object, absl::string_view text) const;
   // What happens meanwhile, to people: "holdfast: ..."; as JSON {"event": ..., "message": ...}.
   void Note(absl::string_view event, absl::string_view message) const;
+  // A note that needs no action.
+  void Progress(absl::string_view event, absl::string_view message) const;
+  // Waits until the notes are written.
+  void Flush(absl::Duration timeout) const;
   // A failure and what to do about it. Answers the exit code.
   int Failure(const absl::Status& status) const;
   // The command cannot be run, for that reason (errno). Answers the exit code.
@@ -30,7 +37,11 @@ class Report {
   void Busy(const std::string& key, const v1::AcquireResponse& answer) const;
 
  private:
+  void WriteError(std::string line) const;
+
   const GlobalOptions& global_;
+  ErrorStream* const errors_;
+  const bool quiet_;
 };
 
 // What went wrong, and what to do next.

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/cli/common/several.h"
 
+#include <algorithm>
 #include <utility>
+#include "src/base/limits.h"
 
 namespace holdfast::cli {
 
@@ -46,6 +48,16 @@ v1::AcquireAllRequest ForAll(const v1::AcquireRequest& one, const ModeOptions& m
   if (one.has_max_hold()) *all.mutable_max_hold() = one.max_hold();
   if (one.has_min_hold()) *all.mutable_min_hold() = one.min_hold();
   return all;
+}
+
+absl::Duration WaitOfRequest(absl::Duration remaining) {
+  if (remaining == absl::InfiniteDuration()) return limits::kMaxWait;
+  return std::max(remaining, absl::ZeroDuration());
+}
+
+bool WaitGoesOn(const Taken& taken, absl::Duration wait) {
+  return wait == absl::InfiniteDuration() && taken.grants.empty() &&
+         taken.refusal.reason() == v1::NOT_ACQUIRED_REASON_WAIT_EXPIRED;
 }
 
 }  // namespace holdfast::cli

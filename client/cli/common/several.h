@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "client/cli/common/mode.h"
 #include "holdfast/v1/requests.pb.h"
 
@@ -26,6 +27,10 @@ Taken ToTaken(v1::AcquireAllResponse answer);
 // The same request for its key and more of them, all in the same mode.
 v1::AcquireAllRequest ForAll(const v1::AcquireRequest& one, const ModeOptions& mode,
                              const std::vector<std::string>& more_keys);
+
+// A request's wait is bounded, so --wait=forever takes one request after another.
+absl::Duration WaitOfRequest(absl::Duration remaining);
+bool WaitGoesOn(const Taken& taken, absl::Duration wait);
 
 // `taker`: a Session or a Client.
 template <typename Taker>

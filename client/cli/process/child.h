@@ -1,23 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A command in a process group of its own, which its id names, too.
-//
-// Threading: made anywhere; Start is safe after a fork of a process with
-// threads. The command may be told to die with the thread that started it.
+// The command to run, prepared so that Exec is safe after a fork of a process with threads.
 #pragma once
 
-#include <signal.h>
 #include <sys/types.h>
 
 #include <string>
 #include <vector>
+#include "client/cli/process/signals.h"
 
 namespace holdfast::cli {
 
 struct ChildOptions {
   std::vector<std::string> command;      // looked up in PATH; not empty
   std::vector<std::string> environment;  // all of it, as NAME=value
-  sigset_t signal_mask;
+  const Signals* signals = nullptr;
   bool dies_with_parent = true;
 };
 
@@ -31,14 +28,11 @@ class Child {
   Child(const Child&) = delete;
   Child& operator=(const Child&) = delete;
 
-  // As often as wanted. The process's id; 0: there is no such command, or it cannot be run, for the
-  // reason `*error` (errno).
-  pid_t Start(bool lend_terminal, int* error) const;
+  // In a process that `parent` has just forked: waits for a byte from `gate_fd`, and becomes the
+  // command. Exits if the gate is closed instead. Returns errno if the command cannot be run.
+  int Exec(pid_t parent, int gate_fd) const;
 
  private:
-  // What the new process does.
-  [[noreturn]] void Become(pid_t parent, bool lend_terminal, int error_fd) const;
-
   const ChildOptions options_;
   std::vector<char*> argv_;  // into options_
   std::vector<char*> envp_;

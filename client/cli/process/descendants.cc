@@ -9,6 +9,7 @@
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
+#include <map>
 
 namespace holdfast::cli {
 namespace {
@@ -16,14 +17,7 @@ namespace {
 // After so long without news it is looked again who lives.
 constexpr timespec kQuiet = {.tv_sec = 0, .tv_nsec = 20'000'000};
 
-struct Process {
-  bool runs = false;
-  pid_t parent = 0;
-  pid_t group = 0;
-  long long started = 0;  // ticks since the machine booted
-};
-
-// From /proc/<pid>/stat: "pid (name) state parent group ... started ...", the 22nd field.
+// From /proc/<pid>/stat: "pid (name) state ...", with fields numbered as in proc(5).
 Process Look(int proc, const char* pid) {
   char path[32];
   strcpy(stpcpy(path, pid), "/stat");
@@ -37,13 +31,20 @@ Process Look(int proc, const char* pid) {
   const char* const name_end = strrchr(text, ')');
   if (name_end == nullptr || strlen(name_end) < 5) return {};
   Process found;
+  found.pid = static_cast<pid_t>(strtol(text, nullptr, 10));
+  found.stopped = name_end[2] == 'T';
   found.runs = name_end[2] != 'Z' && name_end[2] != 'X';
   char* rest = const_cast<char*>(name_end) + 3;
-  for (int field = 4; field <= 22; ++field) {
+  for (int field = 4; field <= 49; ++field) {
     const long long value = strtoll(rest, &rest, 10);
     if (field == 4) found.parent = static_cast<pid_t>(value);
     if (field == 5) found.group = static_cast<pid_t>(value);
+    if (field == 6) found.session = static_cast<pid_t>(value);
+    if (field == 20 && value > 1) found.runs = true;  // only its first thread has ended
     if (field == 22) found.started = value;
+    if (field == 33) found.ignores_int = (value >> (SIGINT - 1) & 1) != 0;
+    if (field == 48) found.arguments_begin = static_cast<uintptr_t>(value);
+    if (field == 49) found.arguments_end = static_cast<uintptr_t>(value);
   }
   return found;
 }
@@ -57,17 +58,17 @@ Process Look(int proc, pid_t pid) {
 }
 
 // Most processes are older than `root`, and their parents need not be asked for.
-bool IsBelow(int proc, Process process, pid_t root, long long root_started) {
-  while (process.parent > 1 && process.started >= root_started) {
-    if (process.parent == root) return true;
+// Returns 1 for a child, and 0 for no descendant.
+int DepthBelow(int proc, Process process, pid_t root, long long root_started) {
+  for (int depth = 1; process.parent > 0 && process.started >= root_started; ++depth) {
+    if (process.parent == root) return depth;
     process = Look(proc, process.parent);
   }
-  return false;
+  return 0;
 }
 
-}  // namespace
-
-void SignalDescendants(pid_t root, int signal, pid_t except) {
+template <typename Visitor>
+void VisitDescendants(pid_t root, Visitor visit) {
   const int proc = open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   if (proc < 0) return;
   const long long root_started = Look(proc, root).started;
@@ -80,23 +81,30 @@ void SignalDescendants(pid_t root, int signal, pid_t except) {
       const bool is_pid = entry->d_name[0] >= '1' && entry->d_name[0] <= '9';
       if (!is_pid || strlen(entry->d_name) >= 16) continue;
       const Process process = Look(proc, entry->d_name);
-      if (!process.runs || (except != 0 && process.group == except)) continue;
-      if (!IsBelow(proc, process, root, root_started)) continue;
-      kill(static_cast<pid_t>(strtol(entry->d_name, nullptr, 10)), signal);
+      if (!process.runs) continue;
+      if (const int depth = DepthBelow(proc, process, root, root_started)) visit(process, depth);
     }
   }
   close(proc);
 }
 
+}  // namespace
+
+Process OwnProcess() { return Look(AT_FDCWD, "/proc/self"); }
+
+std::vector<Process> ListDescendants(pid_t root) {
+  std::multimap<int, Process> by_depth;
+  VisitDescendants(root, [&](const Process& one, int depth) { by_depth.emplace(depth, one); });
+  std::vector<Process> processes;
+  for (const auto& [depth, process] : by_depth) processes.push_back(process);
+  return processes;
+}
+
 bool ReapChildren(Watched& watched) {
   int status = 0;
   pid_t pid = 0;
-  while ((pid = waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0) {
+  while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
     if (pid != watched.pid) continue;
-    if (WIFSTOPPED(status)) {
-      watched.stopped = watched.stopped || WSTOPSIG(status) != SIGSTOP;
-      continue;
-    }
     watched.ended = true;
     watched.status = status;
   }
@@ -107,9 +115,10 @@ bool EndDescendants(BootTime limit, const Clock& clock, Watched& watched) {
   sigset_t child;
   sigemptyset(&child);
   sigaddset(&child, SIGCHLD);
-  if (watched.pid > 0) kill(-watched.pid, SIGKILL);  // at once, and also where there is no /proc
+  if (watched.pid > 0 && !watched.ended)
+    kill(watched.pid, SIGKILL);  // at once, and also where there is no /proc
   for (;;) {
-    SignalDescendants(getpid(), SIGKILL);
+    VisitDescendants(getpid(), [](const Process& one, int) { kill(one.pid, SIGKILL); });
     // Whoever lives on after all the ends that come of it was started meanwhile, or takes its time.
     do {
       if (!ReapChildren(watched)) return true;

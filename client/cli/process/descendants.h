@@ -8,23 +8,38 @@
 // Not found: what others start on request (at, cron, systemd-run, a container's
 // daemon, ssh). Found but not killed: processes of another user (sudo).
 //
-// Calls only what is safe after a fork of a process with threads. SIGCHLD must
-// be blocked.
+// All but ListDescendants are safe after a fork of a process with threads. SIGCHLD must be blocked.
 #pragma once
 
 #include <sys/types.h>
 
+#include <cstdint>
+#include <vector>
 #include "src/base/clock.h"
 
 namespace holdfast::cli {
 
-// Signals all that live below `root`, but for the members of the process group `except`.
-void SignalDescendants(pid_t root, int signal, pid_t except = 0);
+struct Process {
+  pid_t pid = 0;
+  pid_t parent = 0;
+  pid_t group = 0;
+  pid_t session = 0;
+  long long started = 0;  // ticks since the machine booted
+  bool runs = false;
+  bool stopped = false;
+  bool ignores_int = false;
+  uintptr_t arguments_begin = 0;  // addresses in its memory
+  uintptr_t arguments_end = 0;
+};
+
+Process OwnProcess();
+
+// All that live below `root`, each after its parent.
+std::vector<Process> ListDescendants(pid_t root);
 
 // One child of this process, whose end shall not be missed.
 struct Watched {
   pid_t pid = 0;
-  bool stopped = false;  // by the terminal, since this was last set to false
   bool ended = false;
   int status = 0;  // as of waitpid
 };
@@ -32,7 +47,7 @@ struct Watched {
 // Takes note of all children of this process that have ended. Answers whether there are any left.
 bool ReapChildren(Watched& watched);
 
-// Kills the group of `watched` and all that live below this process, and returns when they are
+// Kills `watched` and all that live below this process, and returns when they are
 // gone, which takes a moment each (SIGKILL is only noted when kill() returns); or at `limit`.
 // Answers whether they are.
 bool EndDescendants(BootTime limit, const Clock& clock, Watched& watched);

@@ -8,6 +8,9 @@
 // lock's validity runs out. So nothing works on under a lock that its holder no
 // longer keeps.
 //
+// The command stays in the caller's process group and session. The guard moves to a session of its
+// own, where it survives a signal to that group and has no effect on job control.
+//
 // It inherits the connection to the daemon. When the command line is killed,
 // the connection therefore closes, and the daemon frees the lock, only after
 // all were killed and are gone. connection_keeper.h extends that to later connections.
@@ -26,55 +29,64 @@
 namespace holdfast::cli {
 
 struct GuardDeadline;
-enum class GuardOrder : char;
+struct GuardOrder;
 
 class Guard {
  public:
-  struct News {
-    enum class Kind {
-      kStarted,    // `value`: the command's process, which also names its group
-      kCannotRun,  // `value`: errno
-      kStopped,    // the command, from the terminal
-      kEnded,      // the command; `value`: as of waitpid
-      kNoneLeft,   // of all that it started, by now
-      kGone,       // the guard was killed: what it guarded is below this process now
-    };
-    Kind kind = Kind::kGone;
-    int value = 0;
-  };
-
-  // Forks. Call it when the lock is held. `kills`: otherwise it only runs the command.
-  static absl::StatusOr<Guard> Start(ChildOptions command, bool kills);
+  // Forks the guard and the command's process, which waits for OpenGate with its signals blocked.
+  // Call it when the lock is held.
+  static absl::StatusOr<Guard> Start(ChildOptions command);
   Guard(Guard&& other) noexcept;
   Guard& operator=(Guard&&) = delete;
   // Dismisses the guard. What the command left behind lives on.
   ~Guard();
 
-  // Runs the command, once more maybe. Its first news is whether it runs.
-  void Run(bool lend_terminal);
+  // Lets the command's process run the command, or exit without it.
+  void OpenGate(bool run);
+  // The guard sends it, because sudo does not pass on a signal from its own process group.
+  void Signal(pid_t pid, int signal);
   // Kill everything at that time, unless told another time before. Infinite: no more, whatever
   // happens.
   void SetDeadline(BootTime kill_at);
   // Kill everything now.
   void Kill(BootTime now);
 
-  // Readable when there is news.
-  int fd() const { return news_fd_; }
-  // nullopt: none by now.
-  std::optional<News> Take();
-  // Waits for it.
-  News Await();
+  // Readable when Update has work. If the guard was killed, Update takes its place: it kills the
+  // job, or waits for a command that may outlive its parent.
+  int fd() const { return s_.news_fd; }
+  void Update();
 
-  pid_t pid() const { return pid_; }
+  pid_t pid() const { return s_.pid; }
+  pid_t command() const { return s_.command; }
+  // As of waitpid, once the command has ended.
+  std::optional<int> status() const { return s_.status; }
+  // errno if the command could not be run.
+  int exec_error() const { return s_.exec_error; }
+  // Whether all that the command started have ended too.
+  bool none_left() const { return s_.none_left; }
+  bool was_killed() const { return s_.was_killed; }
 
  private:
-  Guard(GuardDeadline* deadline, int orders_fd, int news_fd, pid_t pid);
-  void Order(GuardOrder order);
+  struct State {
+    GuardDeadline* deadline = nullptr;
+    bool kills = true;
+    int orders_fd = -1;
+    int news_fd = -1;
+    int gate_fd = -1;
+    pid_t pid = 0;
+    pid_t command = 0;
+    std::optional<int> status = {};
+    int exec_error = 0;
+    bool none_left = false;
+    bool was_killed = false;
+  };
 
-  GuardDeadline* deadline_;
-  int orders_fd_;
-  int news_fd_;
-  pid_t pid_;
+  explicit Guard(const State& state) : s_(state) {}
+  void Order(const GuardOrder& order);
+  void AwaitNews();
+  void TakeOver();
+
+  State s_;
 };
 
 }  // namespace holdfast::cli

@@ -8,6 +8,8 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
+#include "client/cli/process/self.h"
 
 namespace holdfast::cli {
 namespace {
@@ -26,18 +28,17 @@ int EndsOfChildren() {
 
 }  // namespace
 
-GuardDuty::GuardDuty(const Child& command, bool kills, GuardDeadline* deadline, int orders_fd,
-                     int news_fd)
-    : command_(command),
-      kills_(kills),
+GuardDuty::GuardDuty(bool kills, GuardDeadline* deadline, int orders_fd, int news_fd)
+    : kills_(kills),
       deadline_(deadline),
       orders_fd_(orders_fd),
       news_fd_(news_fd),
       ends_fd_(EndsOfChildren()) {}
 
-void GuardDuty::Do() {
-  setpgid(0, 0);  // what is meant for the others does not reach it
+void GuardDuty::Do(const Child& command, int gate_fd) {
+  BecomeHelper("hf-guard");
   prctl(PR_SET_CHILD_SUBREAPER, 1);
+  Fork(command, gate_fd);
   for (;;) {
     Wait();
     TellEnds(ReapChildren(watched_));
@@ -59,26 +60,22 @@ void GuardDuty::Wait() {
 }
 
 void GuardDuty::TakeOrder() {
-  auto order = GuardOrder::kLook;
-  if (read(orders_fd_, &order, 1) != 1) EndAlone();
-  switch (order) {
-    case GuardOrder::kRun:
-    case GuardOrder::kRunWithTerminal:
-      return Run(order == GuardOrder::kRunWithTerminal);
-    case GuardOrder::kLook:
-      return;
-    case GuardOrder::kDismissed:
-      _exit(0);
-  }
+  GuardOrder order;
+  if (read(orders_fd_, &order, sizeof order) <= 0) EndAlone();
+  if (order.kind == GuardOrder::Kind::kDismissed) _exit(0);
+  if (order.kind == GuardOrder::Kind::kSignal && order.pid > 0) kill(order.pid, order.signal);
 }
 
-void GuardDuty::Run(bool lend_terminal) {
-  int error = 0;
-  watched_ = Watched();
-  watched_.pid = command_.Start(lend_terminal, &error);
-  if (watched_.pid == 0) return Tell(Guard::News::Kind::kCannotRun, error);
-  told_end_ = told_none_left_ = false;
-  Tell(Guard::News::Kind::kStarted, watched_.pid);
+void GuardDuty::Fork(const Child& command, int gate_fd) {
+  const pid_t self = getpid();
+  watched_.pid = fork();
+  if (watched_.pid <= 0) {
+    Tell(GuardNews::Kind::kCannotRun, watched_.pid < 0 ? errno : command.Exec(self, gate_fd));
+    _exit(1);
+  }
+  close(gate_fd);
+  setsid();
+  Tell(GuardNews::Kind::kForked, watched_.pid);
 }
 
 void GuardDuty::KillAll(BootTime limit) {
@@ -94,16 +91,14 @@ void GuardDuty::EndAlone() {
 }
 
 void GuardDuty::TellEnds(bool any_left) {
-  if (watched_.stopped) Tell(Guard::News::Kind::kStopped);
-  watched_.stopped = false;
-  if (watched_.ended && !told_end_) Tell(Guard::News::Kind::kEnded, watched_.status);
+  if (watched_.ended && !told_end_) Tell(GuardNews::Kind::kEnded, watched_.status);
   told_end_ = told_end_ || watched_.ended;
-  if (!any_left && !told_none_left_) Tell(Guard::News::Kind::kNoneLeft);
+  if (!any_left && !told_none_left_) Tell(GuardNews::Kind::kNoneLeft);
   told_none_left_ = told_none_left_ || !any_left;
 }
 
-void GuardDuty::Tell(Guard::News::Kind kind, int value) const {
-  const Guard::News news{.kind = kind, .value = value};
+void GuardDuty::Tell(GuardNews::Kind kind, int value) const {
+  const GuardNews news{.kind = kind, .value = value};
   [[maybe_unused]] const ssize_t written = write(news_fd_, &news, sizeof news);
 }
 

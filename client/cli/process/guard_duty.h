@@ -8,7 +8,6 @@
 
 #include "client/cli/process/child.h"
 #include "client/cli/process/descendants.h"
-#include "client/cli/process/guard.h"
 #include "client/lib/boot_timer.h"
 #include "src/base/clock.h"
 
@@ -20,27 +19,43 @@ struct GuardDeadline {
   std::atomic<int64_t> kill_at_ns{BootTime::Infinite().nanos()};
 };
 
-// A byte each, from the command line.
-enum class GuardOrder : char { kRun = 'r', kRunWithTerminal = 't', kLook = 'l', kDismissed = 'x' };
+// From the command line.
+struct GuardOrder {
+  enum class Kind { kLook, kSignal, kDismissed };
+  Kind kind = Kind::kLook;
+  pid_t pid = 0;
+  int signal = 0;
+};
+
+// To the command line.
+struct GuardNews {
+  enum class Kind {
+    kForked,     // `value`: the command's process
+    kCannotRun,  // `value`: errno
+    kEnded,      // the command; `value`: as of waitpid
+    kNoneLeft,   // of all that it started, by now
+  };
+  Kind kind = Kind::kForked;
+  int value = 0;
+};
 
 class GuardDuty {
  public:
-  GuardDuty(const Child& command, bool kills, GuardDeadline* deadline, int orders_fd, int news_fd);
+  GuardDuty(bool kills, GuardDeadline* deadline, int orders_fd, int news_fd);
   // Until it is dismissed, or the command line is gone and the last duty done.
-  [[noreturn]] void Do();
+  [[noreturn]] void Do(const Child& command, int gate_fd);
 
  private:
   BootTime KillAt() const { return BootTime::FromNanos(deadline_->kill_at_ns); }
   void Wait();
   void TakeOrder();
-  void Run(bool lend_terminal);
+  void Fork(const Child& command, int gate_fd);
   void KillAll(BootTime limit);
   [[noreturn]] void EndAlone();
   // Tells what has happened since the last time.
   void TellEnds(bool any_left);
-  void Tell(Guard::News::Kind kind, int value = 0) const;
+  void Tell(GuardNews::Kind kind, int value = 0) const;
 
-  const Child& command_;
   const bool kills_;
   GuardDeadline* const deadline_;
   const int orders_fd_;
@@ -49,8 +64,8 @@ class GuardDuty {
   const MachineClock clock_;
   client::BootTimer timer_;
   Watched watched_;
-  bool told_end_ = true;
-  bool told_none_left_ = true;
+  bool told_end_ = false;
+  bool told_none_left_ = false;
   bool has_order_ = false;
 };
 

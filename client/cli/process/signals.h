@@ -10,11 +10,16 @@
 
 namespace holdfast::cli {
 
+struct ReceivedSignal {
+  int number = 0;
+  pid_t sender = 0;
+  bool from_terminal = false;
+  bool ignored = false;  // this process was started to ignore it, as under nohup
+};
+
 class Signals {
  public:
-  // Takes TERM, INT, HUP, QUIT, USR1, USR2, CONT and CHLD, except those that this process was
-  // started to ignore (nohup). TTOU is blocked, so that the terminal can be taken back, and
-  // PIPE, so that whoever was written to may end first.
+  // Takes TERM, INT, HUP, QUIT, USR1 and USR2, and defers TSTP. CHLD and PIPE are blocked.
   Signals();
   ~Signals();
   Signals(const Signals&) = delete;
@@ -22,15 +27,23 @@ class Signals {
 
   int fd() const { return fd_; }
   // The next one that came; nullopt: none.
-  std::optional<int> Take();
+  std::optional<ReceivedSignal> Take();
 
-  // What was blocked before: for the command.
-  const sigset_t& original_mask() const { return original_; }
+  // Readable while a TSTP is pending. Suspend lets it act, unless a CONT has cancelled it since.
+  int suspend_fd() const { return suspend_fd_; }
+  static void Suspend();
+
+  // Restores the mask and the dispositions with which this process started. Async-signal-safe.
+  void Restore() const;
 
  private:
-  sigset_t original_;
+  sigset_t original_mask_;
+  sigset_t ignored_;
   int fd_;
+  int suspend_fd_;
 };
+
+sigset_t SignalSetOf(int signal);
 
 // Ends this process as the signal would have.
 [[noreturn]] void DieOf(int signal);

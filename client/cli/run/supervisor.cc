@@ -3,23 +3,23 @@
 
 #include <poll.h>
 
+#include <sys/wait.h>
 #include <algorithm>
-#include <cerrno>
-#include <cstring>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "client/cli/common/advice.h"
-#include "client/cli/common/exit_codes.h"
-#include "client/cli/process/descendants.h"
-#include "client/cli/process/terminal.h"
 #include "client/lib/convert.h"
+#include "src/base/durations.h"
 
 namespace holdfast::cli {
 namespace {
 
 // After KILL: how long to wait at least for processes that cannot be ended.
 constexpr absl::Duration kGiveUpAfter = absl::Seconds(1);
+// Lets a `tee` write its last lines, and a daemon detach, before leftover processes get TERM.
+constexpr absl::Duration kSettleTime = absl::Seconds(1);
+constexpr absl::Duration kScanInterval = absl::Milliseconds(100);
 
 absl::Duration ShortestLease(const std::vector<v1::Grant>& holds) {
   absl::Duration shortest = absl::InfiniteDuration();
@@ -31,10 +31,14 @@ absl::Duration ShortestLease(const std::vector<v1::Grant>& holds) {
 
 }  // namespace
 
-Supervisor::Supervisor(const Parts& parts, std::vector<v1::Grant> holds)
+Supervisor::Supervisor(const Parts& parts, std::vector<v1::Grant> holds, Guard* guard,
+                       bool is_last_attempt)
     : p_(parts),
       holds_(std::move(holds)),
-      span_(StopSpan(ShortestLease(holds_), absl::Seconds(p_.session->opened().ttl().seconds()))) {}
+      span_(StopSpan(ShortestLease(holds_), absl::Seconds(p_.session->opened().ttl().seconds()))),
+      is_last_attempt_(is_last_attempt),
+      guard_(*guard),
+      job_(guard) {}
 
 const v1::Grant& Supervisor::Weakest() const {
   // A hold that is lost is valid until 0.
@@ -43,49 +47,92 @@ const v1::Grant& Supervisor::Weakest() const {
   });
 }
 
-Supervisor::Outcome Supervisor::RunOnce() {
-  outcome_ = Outcome();
-  ended_ = broken_off_ = none_left_ = stopping_ = term_sent_ = kill_sent_ = false;
-  outcome_.had_terminal = has_terminal_ = OwnsTerminal();
-  NoteValidity();  // before there is anything to guard
-  p_.guard->Run(has_terminal_);
-  const Guard::News begun = AwaitBeginning();
-  if (begun.kind == Guard::News::Kind::kGone) {
-    command_ = 0;  // it may run, or be over
-    outcome_.started = true;
-    OnGuardGone();
-    if (has_terminal_) TakeTerminalBack();
-    return outcome_;
-  }
-  if (begun.kind != Guard::News::Kind::kStarted) {
-    outcome_.exit_code = p_.report->CannotRun(p_.options->command[0], begun.value);
-    if (has_terminal_) TakeTerminalBack();
-    return outcome_;
-  }
-  command_ = begun.value;
-  outcome_.started = true;
-  if (has_terminal_) LendTerminal(command_);
-
+Supervisor::Outcome Supervisor::Run() {
+  if (guard_.command() == 0) return Finish();
+  StartCommand();
   for (;;) {
-    MindHold(clock_.Now());
-    TakeSignals();
-    TakeNews();
-    if (broken_off_) EndTheRest(clock_.Now());
-    if (IsOver(clock_.Now())) break;
-    Wait(NextWake());
+    // Its news comes first, so that the loss or signal that ended the command is seen with it.
+    guard_.Update();
+    const BootTime now = clock_.Now();
+    MindHold(now);
+    TakeSignals(now);
+    if (guard_.none_left()) return Finish();
+    if (stopping_ ? guard_.status().has_value() && now >= GiveUpAt() : WindDown(now))
+      return Finish();
+    Wait(NextWake(now));
   }
-  p_.guard->SetDeadline(BootTime::Infinite());
-  if (has_terminal_) TakeTerminalBack();
-  return outcome_;
 }
 
-Guard::News Supervisor::AwaitBeginning() const {
-  for (;;) {
-    const Guard::News news = p_.guard->Await();
-    const bool is_earlier =  // of the last run
-        news.kind == Guard::News::Kind::kEnded || news.kind == Guard::News::Kind::kNoneLeft;
-    if (!is_earlier) return news;
+void Supervisor::StartCommand() {
+  MindHold(clock_.Now());
+  // These may be older than the command's process. If it has them too, the kernel merges the two.
+  while (const std::optional<ReceivedSignal> signal = p_.signals->Take()) {
+    NoteSignal(*signal, clock_.Now());
+    kill(guard_.command(), signal->number);
   }
+  guard_.OpenGate(!stopping_);
+}
+
+void Supervisor::NoteSignal(const ReceivedSignal& signal, BootTime now) {
+  if (signal.ignored || signal.number == SIGUSR1 || signal.number == SIGUSR2) return;
+  outcome_.interrupted = true;
+  had_ctrl_c_ |= signal.number == SIGINT && signal.from_terminal;
+  if (signal.number == SIGTERM || signal.number == SIGINT) {
+    asked_to_stop_at_ = std::min(asked_to_stop_at_, now);
+  }
+}
+
+void Supervisor::TakeSignals(BootTime now) {
+  while (const std::optional<ReceivedSignal> signal = p_.signals->Take()) {
+    NoteSignal(*signal, now);
+    p_.witness->Ask(*signal, now);
+  }
+  while (const std::optional<Witness::Verdict> verdict = p_.witness->Take()) job_.Forward(*verdict);
+}
+
+bool Supervisor::WindDown(BootTime now) {
+  const std::optional<int> status = guard_.status();
+  const bool overdue = now >= asked_to_stop_at_ + p_.options->kill_after;
+  if (!status.has_value() && !overdue) return false;
+  const bool ended_by_itself = status.has_value() && !outcome_.interrupted && WIFEXITED(*status);
+  if (ended_by_itself && WEXITSTATUS(*status) == 0) return true;
+  // A failure may be a trap's response to a signal that went to the command alone. The next attempt
+  // has another guard, which would not find this one's daemons.
+  const bool spares_daemons = ended_by_itself && is_last_attempt_;
+  const std::vector<Process> left = job_.Processes(!spares_daemons);
+  if (status.has_value()) ended_at_ = std::min(ended_at_, now);
+  // One scan can miss a process whose parent is just exiting.
+  if (left.empty()) return spares_daemons && job_.Processes(false).empty();
+  if (overdue) {
+    if (!std::exchange(said_killing_, true)) {
+      p_.report->Note("killing", "the job did not stop within --kill-after; killing it");
+    }
+    job_.Signal(left, SIGKILL);
+  } else if (now >= ended_at_ + kSettleTime && !p_.witness->has_questions()) {
+    if (!std::exchange(said_waiting_, true)) {
+      p_.report->Progress(
+          "waiting",
+          absl::StrCat(
+              "the command has ended; keeping the lock until its remaining processes stop (pid ",
+              left.front().pid, left.size() > 1 ? " and others)" : ")"));
+    }
+    asked_to_stop_at_ = std::min(asked_to_stop_at_, now);
+    job_.AskToStop(left);
+  }
+  return false;
+}
+
+Supervisor::Outcome Supervisor::Finish() {
+  guard_.SetDeadline(BootTime::Infinite());
+  const int status = guard_.status().value_or(0);
+  outcome_.started = guard_.exec_error() == 0;
+  outcome_.exit_code = outcome_.started
+                           ? ExitCodeOf(status)
+                           : p_.report->CannotRun(p_.options->command[0], guard_.exec_error());
+  outcome_.by_ctrl_c =
+      (WIFSIGNALED(status) && WTERMSIG(status) == SIGINT) || (had_ctrl_c_ && status != 0);
+  outcome_.interrupted |= outcome_.by_ctrl_c || guard_.was_killed();
+  return outcome_;
 }
 
 void Supervisor::NoteValidity() {
@@ -93,11 +140,12 @@ void Supervisor::NoteValidity() {
   if (until == BootTime()) return;  // lost in this moment: the next look finds it so
   valid_until_ = until;
   plan_ = PlanStop(valid_until_, span_);
-  if (p_.options->on_lost != OnLost::kContinue) p_.guard->SetDeadline(plan_.kill_at);
+  if (p_.options->on_lost != OnLost::kContinue) guard_.SetDeadline(plan_.kill_at);
 }
 
 void Supervisor::MindHold(BootTime now) {
-  if (stopping_) return GoOnStopping(now);
+  if (stopping_) return KillIfDue(now);
+  if (outcome_.lost) return;
   const std::optional<client::Loss> loss = p_.session->LossOf(Weakest().hold_id());
   if (loss.has_value()) {
     BeginToStop(now, PlanStopNow(now, valid_until_, span_), WhyLost(loss));
@@ -109,43 +157,23 @@ void Supervisor::MindHold(BootTime now) {
 
 void Supervisor::BeginToStop(BootTime now, const StopTimes& plan, const std::string& why) {
   outcome_.lost = true;
-  if (p_.options->on_lost == OnLost::kContinue) {
-    if (!said_lost_) {
-      p_.report->Note("lost", absl::StrCat("lost the lock ", Weakest().key(), " (", why,
-                                           "): the command continues without it"));
-    }
-    said_lost_ = true;
-    return;
-  }
-  p_.report->Note("lost", absl::StrCat("lost the lock ", Weakest().key(), " (", why,
-                                       "): stopping the command"));
-  stopping_ = true;
+  stopping_ = p_.options->on_lost != OnLost::kContinue;
+  p_.report->Note(
+      "lost",
+      absl::StrCat("lost the lock ", Weakest().key(), " (", why,
+                   "): ", stopping_ ? "stopping the command" : "the command continues without it"));
+  if (!stopping_) return;
   plan_ = plan;
+  plan_.kill_at =
+      std::min(plan_.kill_at, std::min(asked_to_stop_at_, now) + p_.options->kill_after);
   if (p_.options->on_lost == OnLost::kKill) plan_.kill_at = now;
-  p_.guard->SetDeadline(plan_.kill_at);
-  GoOnStopping(now);
+  guard_.SetDeadline(plan_.kill_at);
+  KillIfDue(now);
+  if (!kill_sent_) job_.Signal(job_.Processes(), SIGTERM);
 }
 
-void Supervisor::EndTheRest(BootTime now) {
-  if (none_left_ || stopping_ || p_.options->on_lost == OnLost::kContinue) return;
-  stopping_ = true;
-  plan_ = PlanStopNow(now, valid_until_, span_);
-  p_.guard->SetDeadline(plan_.kill_at);
-  GoOnStopping(now);
-}
-
-void Supervisor::GoOnStopping(BootTime now) {
-  if (now >= plan_.kill_at && !kill_sent_) {
-    p_.guard->Kill(now);
-    kill_sent_ = true;
-  }
-  if (!term_sent_ && !kill_sent_) {
-    for (const int signal : {SIGTERM, SIGCONT}) {  // a stopped process hears TERM only then
-      SignalGroup(signal);
-      SignalDescendants(p_.guard->pid(), signal, command_);
-    }
-  }
-  term_sent_ = true;
+void Supervisor::KillIfDue(BootTime now) {
+  if (now >= plan_.kill_at && !std::exchange(kill_sent_, true)) guard_.Kill(now);
 }
 
 std::string Supervisor::WhyLost(const std::optional<client::Loss>& loss) const {
@@ -154,16 +182,13 @@ std::string Supervisor::WhyLost(const std::optional<client::Loss>& loss) const {
   return loss->told ? LossWords(loss->reason) : "it expired and was not renewed";
 }
 
-bool Supervisor::IsOver(BootTime now) const {
-  if (!ended_) return false;
-  if (!stopping_ || none_left_) return true;
-  return kill_sent_ && now >= GiveUpAt();
-}
-
-BootTime Supervisor::NextWake() const {
-  if (stopping_) return kill_sent_ ? GiveUpAt() : plan_.kill_at;
-  if (said_lost_) return BootTime::Infinite();
-  return StopAt();
+BootTime Supervisor::NextWake(BootTime now) const {
+  const BootTime soon = now + kScanInterval;
+  if (stopping_) return kill_sent_ ? soon : plan_.kill_at;
+  const BootTime scan = guard_.status().has_value()
+                            ? soon
+                            : std::max(soon, asked_to_stop_at_ + p_.options->kill_after);
+  return outcome_.lost ? scan : std::min(scan, StopAt());
 }
 
 BootTime Supervisor::GiveUpAt() const {
@@ -178,12 +203,24 @@ BootTime Supervisor::StopAt() const {
 
 void Supervisor::Wait(BootTime until) {
   p_.wake->Arm(until);
-  pollfd fds[] = {{.fd = p_.signals->fd(), .events = POLLIN, .revents = 0},
+  pollfd fds[] = {{.fd = p_.signals->suspend_fd(), .events = POLLIN, .revents = 0},
+                  {.fd = p_.witness->fd(), .events = POLLIN, .revents = 0},
+                  {.fd = p_.signals->fd(), .events = POLLIN, .revents = 0},
                   {.fd = p_.wake->timer_fd(), .events = POLLIN, .revents = 0},
                   {.fd = p_.wake->wake_fd(), .events = POLLIN, .revents = 0},
-                  {.fd = p_.guard->fd(), .events = POLLIN, .revents = 0}};
-  poll(fds, 4, -1);
+                  {.fd = guard_.fd(), .events = POLLIN, .revents = 0}};
+  poll(fds, std::size(fds), -1);
   p_.wake->Drain();
+  if (fds[0].revents == 0) return;
+  MindHold(clock_.Now());  // the guard gets the latest deadline
+  if (!outcome_.lost) {
+    const absl::Duration left = absl::Floor(StopAt() - clock_.Now(), absl::Milliseconds(100));
+    p_.report->Progress(
+        "stopped", absl::StrCat("stopped; the lock is lost unless the command is continued within ",
+                                DurationText(left)));
+    p_.report->Flush(absl::Seconds(1));
+  }
+  Signals::Suspend();
 }
 
 }  // namespace holdfast::cli

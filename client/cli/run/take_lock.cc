@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/cli/common/connection.h"
 #include "client/cli/common/report.h"
 #include "client/cli/common/trace_context.h"
 #include "client/cli/process/connection_keeper.h"
@@ -20,8 +21,6 @@
 #include "client/lib/backoff.h"
 #include "client/lib/client.h"
 #include "client/lib/convert.h"
-#include "client/lib/endpoint.h"
-#include "client/lib/transport_failure.h"
 #include "src/base/durations.h"
 #include "src/base/limits.h"
 #include "src/base/names.h"
@@ -123,11 +122,12 @@ absl::StatusOr<Taken> TakeAsWhoeverIsDue(Client& client, Session& session,
                                          BootTime limit) {
   const MachineClock clock;
   for (;;) {
-    const absl::Duration wait = std::max(limit - clock.Now(), absl::ZeroDuration());
+    const absl::Duration wait = WaitOfRequest(limit - clock.Now());
     const absl::StatusOr<Around> around = FindAround(client, global, options);
     if (!around.ok()) return around.status();
     auto taken = Take(session, RequestFor(global, options, around->owner, wait), options.mode,
                       options.more_keys);
+    if (taken.ok() && WaitGoesOn(*taken, options.wait)) continue;
     if (!taken.ok() || taken->grants.empty()) return taken;
     const absl::StatusOr<bool> nested = AllLive(client, global, *around);
     if (!nested.ok()) return nested.status();
@@ -149,18 +149,18 @@ std::string Another(absl::Duration time) {
 void Tell(const Report& report, const client::SessionEvent& event) {
   using Kind = client::SessionEvent::Kind;
   if (event.kind == Kind::kDraining) {
-    report.Note("draining",
-                event.hold_id.empty()
-                    ? "the daemon is shutting down"
-                    : absl::StrCat("the daemon is shutting down; the lock will be lost in ",
-                                   DurationText(event.limit)));
+    report.Progress("draining",
+                    event.hold_id.empty()
+                        ? "the daemon is shutting down"
+                        : absl::StrCat("the daemon is shutting down; the lock will be lost in ",
+                                       DurationText(event.limit)));
   } else if (event.kind == Kind::kAway) {
     const char* const what =
         event.hold_id.empty() ? "the position in the wait queue is kept " : "the lock stays valid ";
-    report.Note("away", absl::StrCat("disconnected from the daemon: ", what, Another(event.limit),
-                                     "; reconnecting"));
+    report.Progress("away", absl::StrCat("disconnected from the daemon: ", what,
+                                         Another(event.limit), "; reconnecting"));
   } else if (event.kind == Kind::kBack) {
-    report.Note("back", "reconnected to a daemon");
+    report.Progress("back", "reconnected to a daemon");
   }
 }
 
@@ -172,11 +172,12 @@ absl::Duration TtlFor(const RunOptions& options) {
                     limits::kMaxTtl);
 }
 
-client::SessionOptions SessionOptionsFor(const GlobalOptions& global, const RunOptions& options,
+client::SessionOptions SessionOptionsFor(const client::Dialer& dialer, size_t turn,
+                                         const RunOptions& options, const Report& report,
                                          client::BootTimer* wake) {
   client::SessionOptions session;
   session.client_name = "holdfast run";
-  session.address = global.address;
+  dialer.Route(turn, session);
   session.ttl = TtlFor(options);
   // Of a 30 s lease, 20 s remain before a renewal. Stopping the command takes 5 s, so a 12 s outage
   // fits only if the last pong is recent.
@@ -186,29 +187,21 @@ client::SessionOptions SessionOptionsFor(const GlobalOptions& global, const RunO
   session.release_on_disconnect =
       options.release_on_disconnect || options.reconnect_grace == absl::ZeroDuration();
   const auto keeper = std::make_shared<ConnectionKeeper>();
-  session.reconnect =
-      [&global,
-       keeper](const client::ResumeAttempt& attempt) -> absl::StatusOr<client::DialedChannel> {
-    auto channel = client::Connect(global.address, global.tls, global.auth,
-                                   client::HandshakeTimeout(attempt.failures));
-    if (!channel.ok()) return channel.status();
+  session.reconnect = [dial = std::move(session.reconnect),
+                       keeper](const client::ResumeAttempt& attempt) {
+    auto dialed = dial(attempt);
+    if (!dialed.ok()) return dialed;
     // A local connection is kept before the session moves to it, and a slower one at kBack.
-    client::AwaitConnection(**channel, absl::Milliseconds(250));
+    client::AwaitConnection(*dialed->channel, absl::Milliseconds(250));
     keeper->KeepCurrent();
-    return client::DialedChannel{*std::move(channel), global.address};
+    return dialed;
   };
-  session.on_event = [wake, keeper, report = Report(global)](const client::SessionEvent& event) {
+  session.on_event = [wake, keeper, report](const client::SessionEvent& event) {
     if (event.kind == client::SessionEvent::Kind::kBack) keeper->KeepCurrent();
     Tell(report, event);
     wake->Wake();
   };
   return session;
-}
-
-// Nobody listens there, or not for long: the next one may be about to.
-bool MayBeStarting(const absl::Status& status) {
-  return ReasonOf(status) == Reason::kDraining ||
-         client::TransportFailureOf(status) == client::TransportFailure::kNoListener;
 }
 
 // The connection did; no daemon said so.
@@ -218,8 +211,8 @@ bool HasBroken(const absl::Status& status) {
 
 // The daemon went while we waited: there is nothing that could be lost.
 bool WentAway(const Session& session, const absl::Status& answer) {
-  return ReasonOf(answer) == Reason::kDraining || HasBroken(answer) ||
-         (absl::IsUnavailable(answer) && !session.end_status().ok());
+  return ReasonOf(answer) == Reason::kDraining || ReasonOf(answer) == Reason::kSessionExpired ||
+         HasBroken(answer) || (absl::IsUnavailable(answer) && !session.end_status().ok());
 }
 
 struct Contact {
@@ -227,47 +220,64 @@ struct Contact {
   std::unique_ptr<Session> session;
 };
 
+// Tries each address once.
+absl::StatusOr<Contact> OpenAny(const client::Dialer& dialer, const RunOptions& options,
+                                const Report& report, client::BootTimer* wake) {
+  absl::Status status;
+  for (size_t turn = 0; turn < dialer.options().addresses.size(); ++turn) {
+    auto channel = dialer.DialFirstReady(turn);
+    if (!channel.ok()) return channel.status();
+    auto session = Session::Open(*channel, SessionOptionsFor(dialer, turn, options, report, wake));
+    if (session.ok()) return Contact{*std::move(channel), *std::move(session)};
+    status = session.status();
+    if (!absl::IsUnavailable(status)) break;
+  }
+  return status;
+}
+
 // Where no daemon was seen yet: it may have gone just then, but whoever listens may also be none.
 constexpr int kMostBroken = 3;
 
 // Until `limit`. `again`: one was there.
-absl::StatusOr<Contact> Reach(const GlobalOptions& global, const client::SessionOptions& options,
-                              BootTime limit, bool again, client::Backoff* backoff) {
+absl::StatusOr<Contact> Reach(const GlobalOptions& global, const RunOptions& options,
+                              const Report& report, client::BootTimer* wake, BootTime limit,
+                              bool again, client::Backoff* backoff) {
   const MachineClock clock;
+  const auto dialer_options = DialerOptions(global);
+  if (!dialer_options.ok()) return dialer_options.status();
+  const client::Dialer dialer(*dialer_options);
   client::BootTimer pause;
   bool told = false;
   int broken = 0;
   for (bool first = !again;; first = false) {
     if (!first) pause.WaitUntil(std::min(clock.Now() + backoff->Next(), limit));
-    auto channel = client::Connect(global.address, global.tls, global.auth);
-    if (!channel.ok()) return channel.status();
-    auto session = Session::Open(*channel, options);
-    if (session.ok()) return Contact{*std::move(channel), *std::move(session)};
+    auto contact = OpenAny(dialer, options, report, wake);
+    if (contact.ok()) return contact;
     const absl::Duration left = limit - clock.Now();
-    const bool has_broken = HasBroken(session.status());
-    const bool away = MayBeStarting(session.status()) || (again && has_broken);
+    const bool has_broken = HasBroken(contact.status());
+    const bool away = MayBeStarting(contact.status()) || (again && has_broken);
     const bool may_come = away || (has_broken && ++broken <= kMostBroken);
-    if (left <= absl::ZeroDuration() || !may_come) return session.status();
+    if (left <= absl::ZeroDuration() || !may_come) return contact;
     if (away && !std::exchange(told, true)) {
-      Report(global).Note("away",
-                          absl::StrCat("no daemon responds at ", global.address, "; retrying for ",
-                                       DurationText(absl::Ceil(left, absl::Seconds(1)))));
+      const std::string span =
+          limit.is_infinite() ? "" : " for " + DurationText(absl::Ceil(left, absl::Seconds(1)));
+      report.Progress("away",
+                      absl::StrCat("no daemon responds at ", global.address, "; retrying", span));
     }
   }
 }
 
 // `interruption` guards `attempt->session`. A signal locks it for good, so that no new session can
 // enter the wait queue while the process ends.
-void TakeLock(const GlobalOptions& global, const RunOptions& options, client::BootTimer* wake,
-              Attempt* attempt, std::mutex& interruption) {
-  const client::SessionOptions session_options = SessionOptionsFor(global, options, wake);
+void TakeLock(const GlobalOptions& global, const RunOptions& options, const Report& report,
+              client::BootTimer* wake, Attempt* attempt, std::mutex& interruption) {
   // A daemon that is starting, as after a reboot, is waited for like the lock.
   const MachineClock clock;
   const BootTime limit = clock.Now() + options.wait;
   client::Backoff backoff;
   for (;;) {
     const bool again = attempt->session != nullptr;
-    absl::StatusOr<Contact> contact = Reach(global, session_options, limit, again, &backoff);
+    absl::StatusOr<Contact> contact = Reach(global, options, report, wake, limit, again, &backoff);
     if (!contact.ok()) {
       attempt->answer = contact.status();
       return;
@@ -288,26 +298,28 @@ void TakeLock(const GlobalOptions& global, const RunOptions& options, client::Bo
 }  // namespace
 
 // The taking has a thread of its own, so that signals can end the wait.
-Attempt TakeLockOrDie(const GlobalOptions& global, const RunOptions& options, Signals& signals,
-                      client::BootTimer* wake) {
+Attempt TakeLockOrDie(const GlobalOptions& global, const RunOptions& options, const Report& report,
+                      Signals& signals, client::BootTimer* wake) {
   Attempt attempt;
   std::atomic<bool> done = false;
   std::mutex interruption;
   std::thread taker([&] {
-    TakeLock(global, options, wake, &attempt, interruption);
+    TakeLock(global, options, report, wake, &attempt, interruption);
     done = true;
     wake->Wake();
   });
   while (!done) {
-    pollfd fds[] = {{.fd = signals.fd(), .events = POLLIN, .revents = 0},
+    pollfd fds[] = {{.fd = signals.suspend_fd(), .events = POLLIN, .revents = 0},
+                    {.fd = signals.fd(), .events = POLLIN, .revents = 0},
                     {.fd = wake->wake_fd(), .events = POLLIN, .revents = 0}};
-    poll(fds, 2, -1);
+    poll(fds, std::size(fds), -1);
+    if (fds[0].revents != 0) Signals::Suspend();
     wake->Drain();
-    while (const std::optional<int> signal = signals.Take()) {
-      if (*signal == SIGCHLD || *signal == SIGCONT) continue;
+    while (const std::optional<ReceivedSignal> signal = signals.Take()) {
+      if (signal->ignored) continue;
       const std::lock_guard lock(interruption);
       if (attempt.session != nullptr) attempt.session->Close();
-      DieOf(*signal);
+      DieOf(signal->number);
     }
   }
   taker.join();

@@ -12,6 +12,7 @@
 
 #include "absl/status/statusor.h"
 #include "client/cli/common/options.h"
+#include "client/cli/common/report.h"
 #include "client/cli/common/several.h"
 #include "client/cli/process/signals.h"
 #include "client/lib/boot_timer.h"
@@ -27,7 +28,7 @@ struct Attempt {
 // Main thread. `wake` is woken by what happens to the session, also later on. A signal that would
 // end this process does so: the session is closed, and the daemon takes the waiter out of the line,
 // or the grant back.
-Attempt TakeLockOrDie(const GlobalOptions& global, const RunOptions& options, Signals& signals,
-                      client::BootTimer* wake);
+Attempt TakeLockOrDie(const GlobalOptions& global, const RunOptions& options, const Report& report,
+                      Signals& signals, client::BootTimer* wake);
 
 }  // namespace holdfast::cli

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/cli/common/connection.h"
+
+#include <filesystem>
+
+#include "absl/strings/strip.h"
+#include "client/lib/transport_failure.h"
+#include "src/base/status.h"
+
+namespace holdfast::cli {
+
+absl::StatusOr<ClientOptions> DialerOptions(const GlobalOptions& global) {
+  ClientOptions options{.addresses = client::SplitAddresses(global.address),
+                        .tls_ca = global.tls.ca,
+                        .tls_cert = global.tls.cert,
+                        .tls_key = global.tls.key,
+                        .tls_server_name = global.tls.server_name,
+                        .token = global.auth.token,
+                        .token_file = global.auth.token_file};
+  absl::string_view path = global.address;
+  std::error_code error;
+  if (absl::ConsumePrefix(&path, "unix://") && std::filesystem::exists(std::string(path), error)) {
+    options.addresses = {global.address};  // a path may contain a comma
+  }
+  if (options.addresses.size() > 1) {
+    if (absl::Status valid = client::Dialer(options).Validate(); !valid.ok()) return valid;
+  }
+  return options;
+}
+
+absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(const GlobalOptions& global,
+                                                       std::string* address) {
+  const auto options = DialerOptions(global);
+  if (!options.ok()) return options.status();
+  const client::Dialer dialer(*options);
+  size_t turn = 0;
+  auto channel = dialer.DialFirstReady(turn);
+  if (address != nullptr) *address = dialer.address(turn);
+  return channel;
+}
+
+bool MayBeStarting(const absl::Status& status) {
+  const client::TransportFailure failure = client::TransportFailureOf(status);
+  return ReasonOf(status) == Reason::kDraining ||
+         failure == client::TransportFailure::kNoListener ||
+         failure == client::TransportFailure::kNoResponse;
+}
+
+}  // namespace holdfast::cli

@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Connects the global options to the C++ library's dialer.
+#pragma once
+
+#include "client/cli/common/options.h"
+#include "client/cpp/dialer.h"
+
+namespace holdfast::cli {
+
+// For a client::Dialer. A mistake in a list is an error, even if the first daemon would respond.
+absl::StatusOr<ClientOptions> DialerOptions(const GlobalOptions& global);
+
+// A channel to the first daemon that responds, whose address goes to `address`. If none does, calls
+// on the channel return the cause.
+absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(const GlobalOptions& global,
+                                                       std::string* address = nullptr);
+
+// Whether a daemon is absent, silent or shutting down, as opposed to misconfigured.
+bool MayBeStarting(const absl::Status& status);
+
+}  // namespace holdfast::cli
