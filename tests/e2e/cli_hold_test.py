@@ -49,7 +49,7 @@ def test_locks_outlast_their_step_their_lease_and_their_daemon(redis_server, tmp
 
 @pytest.mark.parametrize("end", ["max hold", "force-release", "killed"])
 def test_later_steps_learn_that_the_lock_has_ended(jobs, end):
-    renewer = hold(jobs, f"--lease=5s --max-hold={'3s' if end == 'max hold' else '2m'}")
+    renewer = hold(jobs, f"--lease=10s --max-hold={'3s' if end == 'max hold' else '2m'}")
     if end == "force-release":
         assert jobs.run(f"holdfast force-release $KEY && {CHECK}")[0] == 125
     if end == "killed":

@@ -98,6 +98,9 @@ void Guard::AwaitNews() {
     case GuardNews::Kind::kCannotRun:
       s_.exec_error = news.value;
       break;
+    case GuardNews::Kind::kDeadline:
+      s_.reached_deadline = true;
+      break;
     case GuardNews::Kind::kEnded:
       s_.status = news.value;
       break;

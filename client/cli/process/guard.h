@@ -64,6 +64,7 @@ class Guard {
   int exec_error() const { return s_.exec_error; }
   // Whether all that the command started have ended too.
   bool none_left() const { return s_.none_left; }
+  bool reached_deadline() const { return s_.reached_deadline; }
   bool was_killed() const { return s_.was_killed; }
 
  private:
@@ -78,6 +79,7 @@ class Guard {
     std::optional<int> status = {};
     int exec_error = 0;
     bool none_left = false;
+    bool reached_deadline = false;
     bool was_killed = false;
   };
 

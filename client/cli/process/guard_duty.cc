@@ -79,6 +79,8 @@ void GuardDuty::Fork(const Child& command, int gate_fd) {
 }
 
 void GuardDuty::KillAll(BootTime limit) {
+  if (!told_deadline_) Tell(GuardNews::Kind::kDeadline);
+  told_deadline_ = true;
   const bool gone = EndDescendants(limit, clock_, watched_);
   TellEnds(!gone);
   if (gone) deadline_->kill_at_ns = BootTime::Infinite().nanos();

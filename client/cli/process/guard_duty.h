@@ -32,6 +32,7 @@ struct GuardNews {
   enum class Kind {
     kForked,     // `value`: the command's process
     kCannotRun,  // `value`: errno
+    kDeadline,   // it has passed, and the job is being killed
     kEnded,      // the command; `value`: as of waitpid
     kNoneLeft,   // of all that it started, by now
   };
@@ -64,6 +65,7 @@ class GuardDuty {
   const MachineClock clock_;
   client::BootTimer timer_;
   Watched watched_;
+  bool told_deadline_ = false;
   bool told_end_ = false;
   bool told_none_left_ = false;
   bool has_order_ = false;

@@ -151,6 +151,10 @@ void Supervisor::MindHold(BootTime now) {
     BeginToStop(now, PlanStopNow(now, valid_until_, span_), WhyLost(loss));
     return;
   }
+  // A renewal that this process learns of only now has come too late for the job.
+  if (guard_.reached_deadline()) {
+    return BeginToStop(now, plan_, "holdfast was stopped or stalled for too long");
+  }
   NoteValidity();
   if (now >= StopAt()) BeginToStop(now, plan_, WhyLost(loss));
 }
