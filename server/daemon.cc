@@ -17,6 +17,7 @@
 #include "server/access/access_control.h"
 #include "server/access/policy_file.h"
 #include "server/admin/admin_endpoint.h"
+#include "server/admin/startup_wait.h"
 #include "server/config/reload.h"
 #include "server/config/store_factory.h"
 #include "server/config/tls_files.h"
@@ -29,6 +30,7 @@
 #include "server/loop/engine_loop.h"
 #include "server/loop/grpc_thread.h"
 #include "server/loop/loop_snapshot.h"
+#include "server/metrics/monitor.h"
 #include "server/net/exposure.h"
 #include "server/net/listeners.h"
 #include "server/process/log.h"
@@ -49,6 +51,8 @@ constexpr uint64_t kFewOpenFiles = 4096;
 constexpr absl::Duration kStreamsEndWithin = absl::Seconds(1);
 // For the store to take the last heartbeat and the losses of the drain.
 constexpr std::chrono::milliseconds kSignOffWithin{500};
+constexpr absl::Duration kDefaultStoreCheck = absl::Seconds(30);
+constexpr std::chrono::milliseconds kStoreCheckPoll{50};
 
 // 0 means "none" to people, infinity to the engine.
 absl::Duration MaxHoldOf(const Options& options) {
@@ -65,6 +69,7 @@ engine::EngineOptions EngineOptionsOf(const Options& options, const std::string&
   to.default_max_hold = MaxHoldOf(options);
   to.default_fifo = options.default_fifo;
   to.behind_proxy = options.behind_proxy;
+  to.drain_linger = options.drain_linger;
   to.release_delays = options.release_delays;
   to.max_waiters = options.max_waiters;
   to.max_waiters_per_session = options.max_waiters_per_session;
@@ -125,7 +130,11 @@ class Daemon {
   int Run(const std::string& program);
 
  private:
+  absl::Status StartLoop();
+  void StopLoop();
   absl::Status Start();
+  // --check-store. Returns the exit code.
+  int CheckStore();
   std::unique_ptr<Fleet> MakeFleet(uv_loop_s* loop, Directory& directory,
                                    const engine::Engine& engine) const;
   void SignOff();
@@ -198,11 +207,50 @@ Daemon::Daemon(const Options& options, std::function<absl::StatusOr<Options>()> 
              options.max_unsent_bytes,
              options.max_calls_per_connection} {}
 
-absl::Status Daemon::Start() {
+absl::Status Daemon::StartLoop() {
   grpc_.emplace(&loop_).Start();
   // A rollout must stop at a daemon that asks for more replicas than there are.
   if (options_.acked_replicas > 0) loop_.RequireFirstGrant();
-  absl::Status status = loop_.Start();
+  return loop_.Start();
+}
+
+void Daemon::StopLoop() {
+  SignOff();
+  loop_.Stop();
+  grpc_->Stop();
+  // Not given back: with the last one gRPC would wait for its own threads, one of which may be
+  // asleep for 10 s. They end with the process.
+  grpc_init();
+}
+
+int Daemon::CheckStore() {
+  const absl::Duration wait = options_.startup_wait;
+  const bool bounded = wait > absl::ZeroDuration() && wait < absl::InfiniteDuration();
+  const BootTime deadline = clock_.Now() + (bounded ? wait : kDefaultStoreCheck);
+  std::string failure(StartLoop().message());
+  if (failure.empty()) {
+    const std::future<engine::DrainDone> drained = drained_.get_future();
+    for (Monitor monitor(&loop_, &clock_);;) {
+      failure = StartupFailure(*monitor.Observe().loop);
+      if (failure.empty() || clock_.Now() >= deadline) break;
+      if (drained.wait_for(kStoreCheckPoll) == std::future_status::ready) break;  // by a signal
+    }
+    loop_.PostUnrefusable({0, nullptr, {engine::Drain{clock_.Now(), absl::ZeroDuration()}}});
+    drained.wait();
+    StopLoop();
+  } else {
+    loop_.Stop();
+  }
+  if (!failure.empty()) {
+    LogError(failure, {{"store", MaskStoreUrl(options_.store)}});
+    return EX_UNAVAILABLE;
+  }
+  std::puts("holdfastd: the configuration is valid, and the store is reachable");
+  return 0;
+}
+
+absl::Status Daemon::Start() {
+  absl::Status status = StartLoop();
   if (!status.ok()) return status;
   loop_.AwaitStore();
   const CancelBounds cancels{options_.max_calls_per_connection, options_.max_cancels_per_second};
@@ -320,6 +368,7 @@ int Daemon::Run(const std::string& program) {
                                   [this] { policy_file_.Reload(PolicySetter()); });
                          }
                        });
+  if (options_.check_store) return CheckStore();
   const absl::Status status = Start();
   if (!status.ok()) {
     LogError(status.message(), {{"store", MaskStoreUrl(options_.store)}});
@@ -340,12 +389,7 @@ int Daemon::Run(const std::string& program) {
   server_->Shutdown(kStreamsEndWithin);
   admin_.reset();
   access_.EndAuditInterval();
-  SignOff();
-  loop_.Stop();
-  grpc_->Stop();
-  // Not given back: with the last one gRPC would wait for its own threads, one of which may be
-  // asleep for 10 s. They end with the process.
-  grpc_init();
+  StopLoop();
   if (done.left_to_lease > 0) {
     LogWarn("drained; some locks were not released and will expire with their leases",
             {{"holds", absl::StrCat(done.left_to_lease)}});

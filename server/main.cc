@@ -97,7 +97,7 @@ int main(int argc, char** argv) {
     Print(stdout, PrintConfig(*options));
   } else if (options->print_schema) {
     return PrintSchema(options->store);
-  } else if (options->check_config) {
+  } else if (options->check_config && !options->check_store) {
     absl::Status files = TlsFiles::Open(*options).status();
     if (files.ok()) files = PolicyFile(options->policy).Load().status();
     Print(files.ok() ? stdout : stderr,

@@ -32,6 +32,7 @@ AdminEndpoint::AdminEndpoint(const Options& options, const Front& front, const T
       access_(*front.access),
       facts_(FactsAtStart(front)),
       monitor_(front.loop, front.clock),
+      startup_(front.clock, options.startup_wait, options.startup_marker),
       exit_losses_(front.loop, front.clock),
       console_(front, &monitor_) {}
 
@@ -62,8 +63,8 @@ HttpResponse AdminEndpoint::Handle(const HttpRequest& request) {
   if (request.method == "GET" || request.method == "HEAD") {
     if (request.path == "/metrics") return Metrics();
     if (request.path == "/livez") return Livez(monitor_.Observe());
-    if (request.path == "/startupz") return Startupz(monitor_.Observe());
-    if (request.path == "/readyz") return Readyz(monitor_.Observe(), request);
+    if (request.path == "/startupz") return Startupz(monitor_.Observe(), startup_);
+    if (request.path == "/readyz") return Readyz(monitor_.Observe(), startup_, request);
   }
   if (!console_forwarded_) return console_.Handle(request);
   HttpRequest local = request;

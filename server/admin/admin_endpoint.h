@@ -10,6 +10,7 @@
 #include "absl/status/statusor.h"
 #include "server/admin/console.h"
 #include "server/admin/http_server.h"
+#include "server/admin/startup_wait.h"
 #include "server/config/options.h"
 #include "server/config/tls_files.h"
 #include "server/diagnosis/exit_losses.h"
@@ -42,6 +43,7 @@ class AdminEndpoint {
   const AccessControl& access_;
   const ProcessFacts facts_;
   Monitor monitor_;
+  StartupWait startup_;
   ExitLosses exit_losses_;
   Console console_;
   std::unique_ptr<HttpServer> server_;  // ends first

@@ -27,14 +27,7 @@ std::string WithStoreError(absl::string_view what, const LoopSnapshot& loop) {
   return absl::StrCat(what, ": ", loop.store_error.empty() ? "connecting" : loop.store_error);
 }
 
-HealthCheck StartupCheck(const LoopSnapshot& loop) {
-  if (loop.stats.store.connects == 0) {
-    return {"startup", WithStoreError("the store has never been reached", loop)};
-  }
-  if (!loop.awaits_first_grant) return {"startup", ""};
-  return {"startup", absl::StrCat("the store has not yet granted a lock with this --replication",
-                                  loop.store_refusing ? ": " : "", loop.store_refusal)};
-}
+HealthCheck StartupCheck(const LoopSnapshot& loop) { return {"startup", StartupFailure(loop)}; }
 
 HealthCheck StoreCheck(const LoopSnapshot& loop) {
   if (!loop.status.store_up) return {"store", WithStoreError("the store is unreachable", loop)};
@@ -77,11 +70,12 @@ HttpResponse Livez(const Observation& observed) {
   return ProbeResponse("livez", {LoopCheck(observed)});
 }
 
-HttpResponse Startupz(const Observation& observed) {
-  return ProbeResponse("startupz", {StartupCheck(*observed.loop)});
+HttpResponse Startupz(const Observation& observed, StartupWait& wait) {
+  const LoopSnapshot& loop = *observed.loop;
+  return ProbeResponse("startupz", {{"startup", wait.IsOver(loop) ? "" : StartupFailure(loop)}});
 }
 
-HttpResponse Readyz(const Observation& observed, const HttpRequest& request) {
+HttpResponse Readyz(const Observation& observed, StartupWait& wait, const HttpRequest& request) {
   const std::vector<HealthCheck> checks = CheckHealth(observed);
   std::vector<std::string> excluded;
   for (const auto& [parameter, names] : request.query) {
@@ -92,6 +86,11 @@ HttpResponse Readyz(const Observation& observed, const HttpRequest& request) {
       }
       excluded.emplace_back(name);
     }
+  }
+  // Without exclude=store the question is whether locks can be granted, which no wait changes.
+  if (wait.IsOver(*observed.loop) && !StartupFailure(*observed.loop).empty() &&
+      std::ranges::count(excluded, "store") > 0) {
+    excluded.emplace_back("startup");
   }
   return ProbeResponse("readyz", checks, excluded);
 }

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "server/admin/http.h"
+#include "server/admin/startup_wait.h"
 #include "server/metrics/monitor.h"
 
 namespace holdfast::server {
@@ -23,9 +24,9 @@ std::vector<HealthCheck> CheckHealth(const Observation& observed);
 // The event loop runs. The store does not count: restarting the daemon cannot fix it.
 HttpResponse Livez(const Observation& observed);
 // The daemon has reached its store at least once and, if replicas must acknowledge grants, has
-// got a lock.
-HttpResponse Startupz(const Observation& observed);
+// got a lock. Or `wait` is over.
+HttpResponse Startupz(const Observation& observed, StartupWait& wait);
 // The daemon can grant locks now. Each `exclude` parameter names checks to ignore.
-HttpResponse Readyz(const Observation& observed, const HttpRequest& request);
+HttpResponse Readyz(const Observation& observed, StartupWait& wait, const HttpRequest& request);
 
 }  // namespace holdfast::server

@@ -23,6 +23,7 @@ namespace holdfast::server {
 namespace {
 
 constexpr absl::Duration kMaxDrainLimit = absl::Hours(24);
+constexpr absl::Duration kMaxStartupWait = absl::Hours(24);
 constexpr size_t kMaxPrefixBytes = 128;
 constexpr size_t kMaxAckedReplicas = 100;
 
@@ -244,6 +245,15 @@ absl::Status SetLogFormat(absl::string_view text, Options& options) {
   return absl::OkStatus();
 }
 
+absl::Status SetStartupWait(absl::string_view value, Options& options) {
+  if (absl::EqualsIgnoreCase(value, "forever")) {
+    options.startup_wait = absl::InfiniteDuration();
+    return absl::OkStatus();
+  }
+  return SetDuration(value, absl::Milliseconds(1), kMaxStartupWait, "do not wait; or forever",
+                     options.startup_wait);
+}
+
 std::vector<std::string> Switch(bool on) { return {on ? "true" : "false"}; }
 
 constexpr OptionScope kEverywhere = OptionScope::kEverywhere;
@@ -296,6 +306,10 @@ const OptionSpec kTable[] = {
        return CheckStoreUrl(o.store);
      },
      [](const Options& o) { return std::vector<std::string>{MaskStoreUrl(o.store)}; }},
+    {"require-shared-store", "", kEverywhere, false,
+     "refuse to start on the embedded store, whose locks no other daemon sees",
+     [](absl::string_view v, Options& o) { return SetSwitch(v, o.require_shared_store); },
+     [](const Options& o) { return Switch(o.require_shared_store); }},
     {"namespace", "NAME", kEverywhere, false, "default namespace", SetNamespace,
      [](const Options& o) { return std::vector<std::string>{o.default_namespace}; }},
     {"redis-prefix", "TEXT", kEverywhere, false,
@@ -391,6 +405,23 @@ const OptionSpec kTable[] = {
        return SetDuration(v, absl::Milliseconds(1), kMaxDrainLimit, "do not wait", o.drain_limit);
      },
      [](const Options& o) { return std::vector<std::string>{DurationText(o.drain_limit)}; }},
+    {"drain-linger", "DURATION", kEverywhere, false,
+     "how long a graceful shutdown watches local clients that still hold locks, to release those "
+     "of one that is killed",
+     [](absl::string_view v, Options& o) {
+       return SetDuration(v, absl::Milliseconds(1), kMaxDrainLimit, "do not wait", o.drain_linger);
+     },
+     [](const Options& o) { return std::vector<std::string>{DurationText(o.drain_linger)}; }},
+    {"startup-wait", "DURATION", kEverywhere, false,
+     "how long /startupz fails if the store has not been reached, or forever", SetStartupWait,
+     [](const Options& o) {
+       const bool forever = o.startup_wait == absl::InfiniteDuration();
+       return std::vector<std::string>{forever ? "forever" : DurationText(o.startup_wait)};
+     }},
+    {"startup-marker", "FILE", kEverywhere, false,
+     "created when /startupz first passes; a daemon that finds it skips --startup-wait",
+     [](absl::string_view v, Options& o) { return SetFile(v, o.startup_marker); },
+     [](const Options& o) { return File(o.startup_marker); }},
     {"config", "FILE", kFlagOrEnv, false, "a YAML file with any of the options above",
      [](absl::string_view v, Options& o) { return SetFile(v, o.config); },
      [](const Options& o) { return File(o.config); }},
@@ -404,6 +435,11 @@ const OptionSpec kTable[] = {
     {"check-policy", "", kFlagOnly, false, "validate the file of --policy and exit",
      [](absl::string_view v, Options& o) { return SetSwitch(v, o.check_policy); },
      [](const Options& o) { return Switch(o.check_policy); }},
+    {"check-store", "", kFlagOnly, false,
+     "connect to the store as a starting daemon does, and exit; fails after --startup-wait, or 30s "
+     "if that is 0 or forever",
+     [](absl::string_view v, Options& o) { return SetSwitch(v, o.check_store); },
+     [](const Options& o) { return Switch(o.check_store); }},
     {"print-config", "", kFlagOnly, false, "print the effective configuration as YAML and exit",
      [](absl::string_view v, Options& o) { return SetSwitch(v, o.print_config); },
      [](const Options& o) { return Switch(o.print_config); }},

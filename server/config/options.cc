@@ -113,6 +113,16 @@ absl::StatusOr<Options> PutTogether(const std::vector<std::string>& arguments,
   }
   status = CheckEmptyVariables(environment, *flags, *file, options);
   if (!status.ok()) return status;
+  if (options.require_shared_store && absl::StartsWith(options.store, "memory")) {
+    const bool chosen = Sets(*flags, "store") || Sets(*variables, "store") || Sets(*file, "store");
+    return Fail(
+        Reason::kInvalidField, "store",
+        absl::StrCat(
+            "--require-shared-store: the embedded store would give this daemon locks of its own. ",
+            chosen ? "Use Redis, PostgreSQL, etcd or ZooKeeper"
+                   : "HOLDFAST_STORE is not set; if it comes from a Secret, check the name of the "
+                     "key"));
+  }
   return options;
 }
 

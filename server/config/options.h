@@ -38,6 +38,7 @@ struct Options {
   bool tls_client_optional = false;
   std::string policy;  // empty: everything is allowed
   std::string store = "memory:";
+  bool require_shared_store = false;
   std::string default_namespace = "default";
   std::string redis_prefix = "holdfast:";
   absl::Duration max_lease = limits::kDefaultMaxLease;
@@ -59,12 +60,16 @@ struct Options {
   LogLevel log_level = LogLevel::kInfo;
   LogFormat log_format = LogFormat::kText;
   absl::Duration drain_limit = absl::Seconds(10);
+  absl::Duration drain_linger = absl::Milliseconds(250);
+  absl::Duration startup_wait = absl::InfiniteDuration();
+  std::string startup_marker;  // empty: none
 
   // Not in the file: where it is, and what to do instead of serving.
   std::string config;
   bool exit_on_stdin_close = false;
   bool check_config = false;
   bool check_policy = false;
+  bool check_store = false;
   bool print_config = false;
   bool print_schema = false;
   bool version = false;

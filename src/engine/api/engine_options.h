@@ -38,6 +38,8 @@ struct EngineOptions {
   bool default_fifo = false;
   // A closed connection proves nothing: wait for the ttl there too.
   bool behind_proxy = false;
+  // How long a drain watches for the end of direct clients that have left with their holds.
+  absl::Duration drain_linger;
   // How long what a hold has is kept back when it ended without its release. At most
   // kMaxReleaseDelays.
   std::vector<ReleaseDelay> release_delays;

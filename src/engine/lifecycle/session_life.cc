@@ -20,6 +20,14 @@ constexpr absl::Duration kExitDelay = absl::Milliseconds(250);
 // This long before a disconnected session expires, a renewal finds the holds that have moved to
 // another daemon, so that they are not counted as lost.
 constexpr absl::Duration kMoveCheckLead = absl::Milliseconds(500);
+// The next daemon may start only when this one has exited, so the linger takes at most this part of
+// any lease.
+constexpr int kLingersPerLease = 15;
+
+absl::Status ResumeElsewhere() {
+  return Fail(Reason::kDraining, "",
+              "the daemon has shut down; resume the session at another daemon");
+}
 
 }  // namespace
 
@@ -52,9 +60,38 @@ void SessionLife::Handle(const Detach& command) {
   const ReplyTo reply_to = command.head.reply_to;
   const Session* session = sessions_.OfChannel(reply_to.channel);
   if (session == nullptr || session->ending) return;
-  if (session->detachable && turn_.draining) return LeaveToNext(*session);
-  outbox_.Reply(reply_to, Fail(Reason::kInvalidField, "detach",
-                               "detach needs a draining daemon and the \"detach\" feature"));
+  if (!session->detachable || !turn_.draining) {
+    return outbox_.Reply(reply_to,
+                         Fail(Reason::kInvalidField, "detach",
+                              "detach needs a draining daemon and the \"detach\" feature"));
+  }
+  LimitLinger(*session);
+  if (session->direct == nullptr || session->holds->empty()) return LeaveToNext(*session);
+  outbox_.Send(session->channel, Detached{});
+  outbox_.Send(session->channel, EndStream{ResumeElsewhere()});
+  session->detached.mine() = true;
+  sessions_.NoteChannelGone(*session);
+  NoteReliance(*session, StreamEnd::kByClient);
+  ReviewDisconnected(*session);
+}
+
+void SessionLife::LimitLinger(const Session& session) {
+  if (session.holds->empty()) return;
+  absl::Duration linger = turn_.options.drain_linger;
+  for (const LocalId id : *session.holds) {
+    const Hold& hold = *holds_.Find(id);
+    // The client cannot send progress heartbeats until it has resumed.
+    linger = std::min(
+        {linger, hold.lease() / kLingersPerLease, (hold.terms->feeding.end - turn_.now) / 2});
+  }
+  linger_until_ = std::min(linger_until_.value_or(BootTime::Infinite()), turn_.now + linger);
+}
+
+BootTime SessionLife::WatchedUntil(const Session& session) const {
+  if (session.direct == nullptr) return turn_.now;
+  const BootTime linger_end =
+      session.holds->empty() ? turn_.now : linger_until_.value_or(turn_.now);
+  return *session.detached ? linger_end : std::max(linger_end, session.broke_at + kExitDelay);
 }
 
 void SessionLife::Handle(const Cancel& command) {
@@ -77,6 +114,7 @@ void SessionLife::Handle(const ChannelClosed& command) {
   sessions_.NoteChannelGone(*session);
   if (session->ending) return;
   if (may_return || (may_live && has_ttl)) {
+    if (turn_.draining) LimitLinger(*session);
     NoteReliance(*session, command.how);
     return ReviewDisconnected(*session);
   }
@@ -90,9 +128,7 @@ void SessionLife::LeaveToNext(const Session& session) {
   if (session.detachable && session.channel != 0 && *session.resuming == nullptr) {
     outbox_.Send(session.channel, Detached{});
   }
-  End(session,
-      Fail(Reason::kDraining, "", "the daemon has shut down; resume the session at another daemon"),
-      /*leaves_holds=*/true);
+  End(session, ResumeElsewhere(), /*leaves_holds=*/true);
 }
 
 void SessionLife::Handle(const SlowReader& command) {
@@ -126,9 +162,9 @@ void SessionLife::ReviewDisconnected(const Session& session) {
   if (EndIfExited(session)) return;
   const bool direct = session.direct != nullptr;
   const absl::Duration away = turn_.now - session.broke_at;
-  if (turn_.draining && session.outlives_stream() && (!direct || away >= kExitDelay)) {
-    return LeaveToNext(session);
-  }
+  const BootTime leave_at =
+      turn_.draining && session.outlives_stream() ? WatchedUntil(session) : BootTime::Infinite();
+  if (leave_at <= turn_.now) return LeaveToNext(session);
   BootTime next = session.ends();
   if (session.IsReliedOnAt(turn_.now)) next = std::max(next, *session.relied_until);
   if (next <= turn_.now) return Expire(session);
@@ -139,7 +175,7 @@ void SessionLife::ReviewDisconnected(const Session& session) {
   } else if (session.survives_breaks && session.holds->size() <= limits::kMaxHoldsToResume) {
     resumes_.RenewAll(session);
   }
-  sessions_.Arm(session, next);
+  sessions_.Arm(session, std::min(next, leave_at));
 }
 
 void SessionLife::NoteReliance(const Session& session, StreamEnd how) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The life of clients' streams, from open to the last hold that is given back, and the end of unary
-// calls. Owns nothing: the sessions are in sessions.h.
+// calls. Owns only the end of the linger: the sessions are in sessions.h.
 //
 // One rule ends every session. Its holds are released at once if the client closed it or is known
 // to be gone, and otherwise when the client can no longer rely on them. The settings decide what
@@ -11,7 +11,12 @@
 //
 // A direct client that sees its stream break relies on its leases instead of the ttl, in order to
 // outlast a restart of the daemon. So the ttl ends its session only if the stream is proved intact.
+//
+// A client is often killed just after its daemon is told to stop. So a drain lingers: it keeps the
+// session of a direct client that has left for a moment, to release the holds if the process ends.
 #pragma once
+
+#include <optional>
 
 #include "src/engine/api/commands.h"
 #include "src/engine/core/agenda.h"
@@ -61,6 +66,10 @@ class SessionLife {
   void EndClosed();
 
  private:
+  // Starts the linger, or shortens it so that this session still has time to reach the next daemon.
+  void LimitLinger(const Session& session);
+  // When a drain stops watching the process of a disconnected session.
+  BootTime WatchedUntil(const Session& session) const;
   void ReviewConnected(const Session& session);
   void ReviewDisconnected(const Session& session);
   // Notes until when the client may rely on its holds if its stream has ended in this way.
@@ -83,6 +92,7 @@ class SessionLife {
   Sets& sets_;
   Watching& watching_;
   Resumes& resumes_;
+  std::optional<BootTime> linger_until_;
 };
 
 }  // namespace holdfast::engine

@@ -29,6 +29,7 @@ class Bounds;
 class Holds;
 class Queue;
 class Resumes;
+class SessionLife;
 class Sets;
 class Takes;
 
@@ -90,8 +91,9 @@ struct Session {
   Owned<absl::flat_hash_map<SharedText, LossReason>, Holds> losses;
   Owned<SharedText, Holds> latest_owner;  // mostly there is one: its holds share the text
   Owned<IdList, Queue> waiters;
-  Owned<IdList, Sets> sets;     // AcquireAlls that are not answered yet
-  Owned<size_t, Bounds> tries;  // at the store, each of which may become another hold
+  Owned<IdList, Sets> sets;           // AcquireAlls that are not answered yet
+  Owned<size_t, Bounds> tries;        // at the store, each of which may become another hold
+  Owned<bool, SessionLife> detached;  // its client was sent Detached, and the drain lingers
   Owned<EarlyReentry, Takes> early_reentry;
   Owned<std::unique_ptr<Resuming>, Resumes> resuming;  // null: its client has been told
 

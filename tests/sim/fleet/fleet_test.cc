@@ -42,7 +42,8 @@ void Search(Clients clients) {
     std::cout << event << ": " << coverage[event] << "\n";
   }
   for (const char* event : {"holds of broken direct streams", "direct clients killed",
-                            "breaks during a failover", "re-entries that are not repeated"}) {
+                            "holds of clients killed while detached", "breaks during a failover",
+                            "re-entries that are not repeated"}) {
     EXPECT_EQ(coverage[event] > 0, clients == Clients::kDefault) << event;
   }
   EXPECT_EQ(coverage["holds detached"] > 0, clients != Clients::kWithGrace);

@@ -117,6 +117,12 @@ void Node::CheckEnded(const SharedText& session_id) {
   }
 }
 
+void Node::CheckReleased(const SharedText& hold_id) {
+  if (checker_.strict() && !released_.contains(hold_id)) {
+    checker_.Fail(absl::StrCat(hold_id, " has outlived its process"));
+  }
+}
+
 void Node::OnStoreReply(StoreReply reply) {
   if (const auto request = holds_of_requests_.extract(reply.id)) {
     absl::Duration lease;
@@ -146,6 +152,8 @@ void Node::Submit(StoreRequest request) {
         }
       },
       request.op);
+  if (const auto* release = std::get_if<ReleaseOp>(&request.op))
+    released_.insert(release->hold.hold_id);
   store_->Submit(std::move(request));
 }
 

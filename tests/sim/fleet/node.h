@@ -8,6 +8,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 #include "src/engine/engine.h"
@@ -72,6 +73,8 @@ class Node final : private StoreListener {
   void CheckIdle();
   // Reports the session if it still exists, in a strict scenario.
   void CheckEnded(const SharedText& session_id);
+  // Reports the hold unless this daemon has sent its release to the store, in a strict scenario.
+  void CheckReleased(const SharedText& hold_id);
   const std::string& name() const { return name_; }
 
  private:
@@ -92,6 +95,7 @@ class Node final : private StoreListener {
   const std::unique_ptr<Alarm> alarm_;
   std::deque<Stream> streams_;  // channel 1 is the first
   std::map<uint64_t, SharedText> holds_of_requests_;
+  std::set<SharedText> released_;
   bool draining_ = false;
 };
 

@@ -64,6 +64,7 @@ Scenario::Scenario(uint64_t seed, Clients clients, Coverage* coverage, bool with
     workload_.longest_restart = seed % 2 == 0 ? 100 * kMillisecond : 4 * kSecond;
   }
   options_.max_lease = workload_.leases.back();
+  options_.drain_linger = absl::Seconds(1);
   options_.default_fifo = world_.Chance(0.3);
   if (seed % 3 == 0) options_.policy = std::make_shared<SimPolicy>();
   if (is_redlock_) {

@@ -251,8 +251,19 @@ void SessionClient::OnDetached() {
   world_.Note(name_, " is detached");
   detached_ = true;
   RelyOnLeases("holds detached");
+  if (open_ && peer_ != nullptr && world_.Chance(0.3)) return CrashWhileDetached();
   if (world_.Chance(0.3)) return MoveAfterAbandonedAttempt(world_.Millis(0, 400));
   Move(world_.Between(0, workload_.longest_restart));
+}
+
+void SessionClient::CrashWhileDetached() {
+  for (const Lock& lock : locks_) {
+    if (!lock.validity.has_value() || clock_.Now() >= lock.max_hold_near) continue;
+    workload_.checker->Count("holds of clients killed while detached");
+    world_.After(300 * kMillisecond,
+                 [node = node(), id = lock.grant.hold_id] { node->CheckReleased(id); });
+  }
+  Crash();
 }
 
 void SessionClient::OnOpened(const engine::SessionOpened& opened) {

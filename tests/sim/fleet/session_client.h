@@ -65,6 +65,7 @@ class SessionClient final : public Holder {
   void OnEvent(const engine::Event& event);
   void OnDraining();
   void OnDetached();
+  void CrashWhileDetached();
   void OnOpened(const engine::SessionOpened& opened);
   void OnReply(int key, const engine::Reply& reply);
   void OnPong(const engine::Pong& pong);
