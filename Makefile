@@ -14,7 +14,7 @@ SEQUENCES ?= 300
 SECONDS ?= 60
 MINUTES ?= 10
 
-.PHONY: help run build check test test-clients test-hosts test-sanitizers test-upgrade test-versions test-console test-monitoring soak mutation fuzz sim model torture bench bench-instructions bench-profile docs lint lint-workflows format check-build dist check-dist image check-image deb check-deb check-deploy clean
+.PHONY: help run build check test test-clients test-hosts test-sanitizers test-upgrade test-versions test-console test-monitoring test-kubernetes soak mutation fuzz sim model torture bench bench-instructions bench-profile docs lint lint-workflows format check-build dist check-dist image check-image deb check-deb check-deploy clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
@@ -78,6 +78,9 @@ test-monitoring: ## check the alerts and the dashboard against a real Prometheus
 	@promtool test rules deploy/monitoring/alerts_test.yaml
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B -m pytest -v -p no:cacheprovider tests/monitoring
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/monitoring/scrape_time.py
+
+test-kubernetes: $(if $(HOLDFAST_BIN),,image) ## run the image in real pods; HOLDFAST_BIN=build/bin skips its build
+	@tests/kubernetes/with-cluster /usr/bin/python3 -B -m pytest -v -p no:cacheprovider tests/kubernetes
 
 soak: ## lock ever-new keys on every store for MINUTES=10; nothing may grow
 	@scripts/install-deps build test

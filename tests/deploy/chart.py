@@ -3,6 +3,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 
@@ -31,6 +32,19 @@ def pod_in(objects):
         if one["kind"] in ("Deployment", "DaemonSet", "CronJob"):
             return one["spec"].get("jobTemplate", one)["spec"]["template"]
     raise AssertionError("there is no workload")
+
+
+def as_released(spec):
+    """Removes from a pod's spec what chart 0.3.0 added to every daemon."""
+    def older(entries):
+        return [one for one in entries if one["name"] not in ("holdfast-pod", "HOLDFAST_KEEP_SETTINGS", "HOLDFAST_REQUIRE_SHARED_STORE")]
+
+    (daemon,) = spec["containers"]
+    spec["volumes"], daemon["volumeMounts"], daemon["env"] = map(older, (spec["volumes"], daemon["volumeMounts"], daemon["env"]))
+    spec["volumes"][0].get("emptyDir", {}).pop("medium", None)
+    daemon["env"][1]["valueFrom"]["secretKeyRef"].pop("optional", None)
+    daemon.pop("terminationMessagePolicy", None)
+    return spec
 
 
 class Charts:
@@ -66,6 +80,8 @@ class Charts:
     def render(self, shape, values, *flags, chart=None, base=os.devnull):
         """The objects. `base` is a file of values that `values` override."""
         text = self._helm("template", "locks", "-f", base, *self.arguments(shape, values, chart), *flags)
+        # These digests would make every value seem to have an effect.
+        text = re.sub(r"  annotations:\n    holdfast.example/store: .*\n    holdfast.example/values: .*\n", "", text)
         return [one for one in yaml.safe_load_all(text) if one]
 
     def _helm(self, *arguments):

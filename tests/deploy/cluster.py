@@ -36,7 +36,8 @@ class Cluster:
         return self._run([f"{self._bin}/kubectl", *arguments], stdin)
 
     def helm(self, *arguments):
-        return self._run([self._helm, *arguments])
+        no_kubelet = ["--no-hooks"] if {"install", "upgrade"} & set(arguments) else []
+        return self._run([self._helm, *arguments, *no_kubelet])
 
     def create(self, *objects, namespace="default"):
         self.kubectl("-n", namespace, "create", "-f-", stdin="\n".join(map(json.dumps, objects)))

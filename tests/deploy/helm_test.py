@@ -9,7 +9,7 @@ import subprocess
 import pytest
 import yaml
 
-from chart import CHART
+from chart import CHART, as_released
 from cluster import ROOT
 from pod_runner import PodRunner, check_probes, daemon_of
 from support.cli import holdfast
@@ -130,7 +130,48 @@ def test_an_upgrade_from_the_released_chart_keeps_the_pods_settings(cluster, new
     before["terminationGracePeriodSeconds"] = 80
     before["containers"][0]["startupProbe"]["periodSeconds"] = 2
     before["containers"][0]["securityContext"]["runAsUser"] = 9
-    assert cluster.get(namespace, "deployment", "holdfast")["spec"]["template"]["spec"] == before
+    assert as_released(cluster.get(namespace, "deployment", "holdfast")["spec"]["template"]["spec"]) == as_released(before)
+
+
+@pytest.mark.parametrize("released", [False, True])
+def test_each_change_of_store_needs_its_own_confirmation(cluster, new_namespace, charts, released):
+    namespace = new_namespace()
+    cluster.helm("install", "-n", namespace, "holdfast", charts.released if released else CHART, STORE, TLS)
+    cluster.kubectl("-n", namespace, "create", "secret", "generic", "mine",
+                    "--from-literal=HOLDFAST_STORE=redis://redis:6379/0", "--from-literal=other=etcd://etcd")
+
+    def upgrade(*values):
+        cluster.helm("upgrade", "-n", namespace, "holdfast", CHART, STORE, TLS, *(f"--set={one}" for one in values))
+
+    def refused(*values):
+        with pytest.raises(RuntimeError, match="could hold the same lock") as refusal:
+            upgrade(*values)
+        return re.search(r"store\.confirmChange=[\w.-]+", str(refusal.value))[0]
+
+    refused("config.redis-prefix=other")
+    refused("config.namespace=other")
+    refused("store.url=,store.existingSecret=mine,store.existingSecretKey=other")
+    upgrade("store.url=redis://:new@redis:6379/0,config.namespace=default")
+    upgrade("store.url=redis://redis:6379/0?password_file=/password")
+    upgrade("store.url=,store.existingSecret=mine")
+    confirmation = refused("store.url=redis://redis:6379/1")
+    upgrade("store.url=redis://redis:6379/1", confirmation)
+    refused(confirmation)
+
+
+def test_the_hook_runs_in_a_parent_chart_only_if_holdfasts_values_change(cluster, new_namespace, charts):
+    namespace = new_namespace()
+
+    def hook_pods(verb, *flags):
+        cluster.helm(verb, "-n", namespace, "report", charts.example, *flags)
+        hooks = yaml.safe_load_all(cluster.helm("get", "hooks", "-n", namespace, "report"))
+        return [one["spec"]["template"] for one in hooks if one and one["kind"] == "Job"]
+
+    assert hook_pods("install") == hook_pods("upgrade") == []
+    (pod,) = hook_pods("upgrade", "--set=holdfast.store.filesSecret=files")
+    cluster.wait_for(namespace, "serviceaccounts", bool, "the namespace has its service account")
+    (check,) = cluster.admit(namespace, pod)["spec"]["containers"]
+    assert "--check-store" in check["command"][-1] and "/run/secrets/holdfast-store" in str(check["volumeMounts"])
 
 
 def test_a_misspelt_policy_fails_the_upgrade_and_leaves_the_old_one(cluster, new_namespace, tmp_path):

@@ -58,6 +58,14 @@ def test_the_daemon_starts_after_the_proxy_and_before_its_clients(add_sidecar):
     assert names(pod["spec"]["containers"][0]["env"]) == ["HOLDFAST_ADDRESS", "HOLDFAST_ADDRESS_OLD"]
 
 
+def test_an_annotation_starts_the_daemon_last(add_sidecar):
+    pod = application()
+    pod["metadata"]["annotations"] = {"holdfast.example/start": "last"}
+    pod = add_sidecar({}, pod)
+    assert names(pod["spec"]["initContainers"]) == ["setup", "proxy", "migrate", "holdfastd"]
+    check_client(pod, "app", "worker")
+
+
 def test_a_pod_keeps_what_it_sets_itself(add_sidecar):
     pod = application()
     address = [{"name": "HOLDFAST_ADDRESS", "value": "central:7420"}]

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 import yaml
 
-from chart import CHART, pod_in
+from chart import CHART, as_released, pod_in
 from pod_runner import daemon_of
 from support.daemon import BIN
 from workload import names
@@ -40,6 +40,7 @@ POD_VALUES = {
 OTHER_VALUES = {
     "image.registry": "other.example", "store.url": "etcd://etcd:2379", "policy": {"rules": []},
     "existingPolicySecret": "mine", "openshift": True, "terminationGracePeriodSeconds": 45, "serviceAccount.automount": True,
+    "adminPort": 7431, "preflight": {"enabled": True, "timeoutSeconds": 5},
     "nameOverride": "other", "fullnameOverride": "other", "monitoring.podMonitor.enabled": True, "monitoring.rules.enabled": True,
 }
 CENTRAL_VALUES = {"central.replicas": 5, "central.service.port": 1, "central.allowFrom": [{"namespaceSelector": {}}],
@@ -217,7 +218,10 @@ def test_the_released_charts_values_give_the_same_objects(charts, shape):
         "extraEnv": [{"name": "A", "value": "b"}], "terminationGracePeriodSeconds": 12, "monitoring.podMonitor.enabled": True}
 
     def objects(chart):
-        rendered = [json.dumps(one, sort_keys=True) for one in charts.render("central", values, chart=chart, base=defaults)]
+        found = charts.render("central", values, chart=chart, base=defaults)
+        if shape != "sidecar":
+            as_released(pod_in(found)["spec"])
+        rendered = [json.dumps(one, sort_keys=True) for one in found]
         return sorted(re.sub(r'version": "[^"]*"', "", text) for text in rendered)
 
     assert objects(CHART) == objects(charts.released)

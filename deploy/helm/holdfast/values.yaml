@@ -31,11 +31,23 @@ store:
   # A Secret that is mounted at /run/secrets/holdfast-store, for files that the URL names. For example:
   # postgresql://holdfast@db/shop?password_file=/run/secrets/holdfast-store/password&sslmode=verify-full&sslrootcert=/run/secrets/holdfast-store/ca.crt
   filesSecret: ""
+  # An upgrade to another store fails until this has the code from its error message.
+  confirmChange: ""
+
+# A hook Job tries the new settings and the store before an upgrade changes anything.
+preflight:
+  enabled: auto # only for sidecars; the other shapes stop their own rollout
+  checkStore: true # false checks only the settings
+  timeoutSeconds: 30 # for reaching the store
+  podLabels: {} # for example to pass a network policy, or to stay out of a service mesh
 
 # Any other option of holdfastd, by its YAML key (docs/configuration.md). A change restarts the daemons.
 config: {}
 #  max-lease: 30s
 #  replication: acked:2
+#  startup-wait: forever # how long a new pod waits for the store; the default for sidecars is 30s
+
+adminPort: 7421 # metrics and probes
 
 # The access policy (--policy), as YAML or as text. Or the name of a Secret with the key policy.yaml.
 policy: null
@@ -101,7 +113,7 @@ securityContext:
 # true leaves out the default user and group, which OpenShift assigns. auto asks the cluster.
 openshift: auto
 
-# Ready once the store has been reached, so a wrong URL stops a rollout. Later outages fail no probe.
+# Ready once the store has been reached or config.startup-wait has passed. Later outages fail no probe.
 # Each takes the fields of a Kubernetes probe. exec, tcpSocket or grpc replaces httpGet.
 startupProbe:
   enabled: true

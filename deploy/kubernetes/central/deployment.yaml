@@ -46,6 +46,8 @@ spec:
               value: /run/secrets/holdfast/ca.crt
             - name: HOLDFAST_ADDRESS # for `kubectl exec deploy/holdfast -- holdfast ls`
               value: unix:///run/holdfast/holdfast.sock
+            - name: HOLDFAST_REQUIRE_SHARED_STORE
+              value: "true"
           envFrom:
             - secretRef:
                 name: holdfast-store
@@ -56,6 +58,7 @@ spec:
               containerPort: 7421
           # Ready once the store has been reached, so a wrong URL stops a rollout. Later outages fail no probe:
           # a restart does not repair the store, and it drops sessions.
+          terminationMessagePolicy: FallbackToLogsOnError
           startupProbe:
             httpGet:
               path: /startupz
@@ -102,7 +105,8 @@ spec:
               readOnly: true
       volumes:
         - name: socket
-          emptyDir: {}
+          emptyDir:
+            medium: Memory
         - name: tls
           secret:
             secretName: holdfast-tls

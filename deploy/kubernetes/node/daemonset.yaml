@@ -49,6 +49,8 @@ spec:
               value: 0.0.0.0:7421
             - name: HOLDFAST_ADDRESS # for `kubectl exec ... -- holdfast doctor`
               value: unix:///run/holdfast/holdfast.sock
+            - name: HOLDFAST_REQUIRE_SHARED_STORE
+              value: "true"
           envFrom:
             - secretRef:
                 name: holdfast-store
@@ -57,6 +59,7 @@ spec:
               containerPort: 7421
           # Ready once the store has been reached, so a wrong URL stops a rollout. Later outages fail no probe:
           # a restart does not repair the store, and it drops sessions.
+          terminationMessagePolicy: FallbackToLogsOnError
           startupProbe:
             httpGet:
               path: /startupz

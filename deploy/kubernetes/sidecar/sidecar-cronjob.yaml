@@ -24,12 +24,23 @@ spec:
                   value: 0.0.0.0:7421
                 - name: HOLDFAST_ADDRESS
                   value: unix:///run/holdfast/holdfast.sock
+                - name: HOLDFAST_REQUIRE_SHARED_STORE
+                  value: "true"
+                - name: HOLDFAST_KEEP_SETTINGS
+                  value: /run/holdfast-pod
+                - name: HOLDFAST_STARTUP_WAIT
+                  value: 30s
+                - name: HOLDFAST_STARTUP_MARKER
+                  value: /run/holdfast-pod/started
+                - name: HOLDFAST_DRAIN_LINGER
+                  value: 2s
               envFrom:
                 - secretRef:
                     name: holdfast-store
               ports:
                 - name: holdfast-admin
                   containerPort: 7421
+              terminationMessagePolicy: FallbackToLogsOnError
               startupProbe:
                 httpGet:
                   path: /startupz
@@ -67,6 +78,12 @@ spec:
               volumeMounts:
                 - name: holdfast
                   mountPath: /run/holdfast
+                - name: holdfast-pod
+                  mountPath: /run/holdfast-pod
           volumes:
             - name: holdfast
-              emptyDir: {}
+              emptyDir:
+                medium: Memory
+            - name: holdfast-pod
+              emptyDir:
+                medium: Memory

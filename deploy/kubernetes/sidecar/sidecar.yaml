@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# A native sidecar (Kubernetes 1.29): it starts before the application and is stopped after it. It is ready once it has
-# reached the store, so a wrong URL stops a rollout. There is no CPU limit, because a throttled daemon renews late.
+# A native sidecar (Kubernetes 1.29): it starts before the application and is stopped after it. Only a pod's first start
+# waits for the store, and for at most 30 s. There is no CPU limit, because a throttled daemon renews late.
 #
 # Keep comments out of the lists below: kustomize fails on them if the workload writes that list as [a, b].
 apiVersion: apps/v1
@@ -25,12 +25,23 @@ spec:
               value: 0.0.0.0:7421
             - name: HOLDFAST_ADDRESS
               value: unix:///run/holdfast/holdfast.sock
+            - name: HOLDFAST_REQUIRE_SHARED_STORE
+              value: "true"
+            - name: HOLDFAST_KEEP_SETTINGS
+              value: /run/holdfast-pod
+            - name: HOLDFAST_STARTUP_WAIT
+              value: 30s
+            - name: HOLDFAST_STARTUP_MARKER
+              value: /run/holdfast-pod/started
+            - name: HOLDFAST_DRAIN_LINGER
+              value: 2s
           envFrom:
             - secretRef:
                 name: holdfast-store
           ports:
             - name: holdfast-admin
               containerPort: 7421
+          terminationMessagePolicy: FallbackToLogsOnError
           startupProbe:
             httpGet:
               path: /startupz
@@ -68,6 +79,12 @@ spec:
           volumeMounts:
             - name: holdfast
               mountPath: /run/holdfast
+            - name: holdfast-pod
+              mountPath: /run/holdfast-pod
       volumes:
         - name: holdfast
-          emptyDir: {}
+          emptyDir:
+            medium: Memory
+        - name: holdfast-pod
+          emptyDir:
+            medium: Memory

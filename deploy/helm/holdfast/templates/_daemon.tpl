@@ -16,11 +16,24 @@ env:
         {{- else }}
         name: {{ include "holdfast.fullname" . }}-store
         key: HOLDFAST_STORE
+        optional: true # a running pod has its own copy, and must restart after this Secret is removed
         {{- end }}
+  - name: HOLDFAST_KEEP_SETTINGS
+    value: /run/holdfast-pod
+  {{- $options := dict "require-shared-store" "true" }}
+  {{- if eq .Values.shape "sidecar" }}
+  {{- $options = merge $options (dict "startup-wait" "30s" "startup-marker" "/run/holdfast-pod/started" "drain-linger" "2s") }}
+  {{- end }}
+  {{- range $option, $default := $options }}
+  {{- if not (hasKey ($.Values.config | default dict) $option) }}
+  - name: HOLDFAST_{{ $option | upper | replace "-" "_" }}
+    value: {{ quote $default }}
+  {{- end }}
+  {{- end }}
   - name: HOLDFAST_LISTEN
     value: unix:///run/holdfast/holdfast.sock{{ if $central }},0.0.0.0:7420{{ end }}
   - name: HOLDFAST_ADMIN
-    value: 0.0.0.0:7421
+    value: 0.0.0.0:{{ .Values.adminPort | default 7421 | int }}
   - name: HOLDFAST_ADDRESS
     value: unix:///run/holdfast/holdfast.sock
   {{- if $tls }}
@@ -69,7 +82,7 @@ ports:
     containerPort: 7420
   {{- end }}
   - name: holdfast-admin
-    containerPort: 7421
+    containerPort: {{ .Values.adminPort | default 7421 | int }}
 {{- range $name := list "startupProbe" "readinessProbe" "livenessProbe" }}
 {{- $probe := get (include "holdfast.reusesOldValues" $ | empty | ternary $.Values $defaults) $name | default dict }}
 {{- $probe = mergeOverwrite (deepCopy $probe) (get $.Values $name | default dict) }}
@@ -78,6 +91,7 @@ ports:
   {{- omit $probe "enabled" (or $probe.exec $probe.tcpSocket $probe.grpc | empty | ternary "" "httpGet") | toYaml | nindent 2 }}
 {{- end }}
 {{- end }}
+terminationMessagePolicy: FallbackToLogsOnError
 resources:
   {{- toYaml .Values.resources | nindent 2 }}
 securityContext:
@@ -85,6 +99,8 @@ securityContext:
 volumeMounts:
   - name: holdfast
     mountPath: /run/holdfast
+  - name: holdfast-pod
+    mountPath: /run/holdfast-pod
   - name: holdfast-config
     mountPath: /etc/holdfast
     readOnly: true
@@ -108,7 +124,7 @@ volumeMounts:
   {{- end }}
 {{- end }}
 
-{{- /* The volumes of the daemon's pod. The one named holdfast has the socket. */}}
+{{- /* The volumes of the daemon's pod. The one named holdfast has the socket. An emptyDir on disk would block the autoscaler. */}}
 {{- define "holdfast.volumes" -}}
 - name: holdfast
   {{- if eq .Values.shape "node" }}
@@ -116,8 +132,12 @@ volumeMounts:
     path: {{ .Values.node.hostPath | quote }}
     type: DirectoryOrCreate
   {{- else }}
-  emptyDir: {}
+  emptyDir:
+    medium: Memory
   {{- end }}
+- name: holdfast-pod
+  emptyDir:
+    medium: Memory
 - name: holdfast-config
   configMap:
     name: {{ include "holdfast.fullname" . | quote }}

@@ -33,11 +33,12 @@ template with the daemon. The daemon follows the pod's last native sidecar, whic
 {{- fail (printf "holdfast.pod needs a pod template with spec.containers: %s" ($pod.Error | default "it has none")) }}
 {{- end }}
 {{- $spec := $pod.spec }}
+{{- $last := eq (get (($pod.metadata).annotations | default dict) "holdfast.example/start") "last" }}
 {{- $before := list }}
 {{- $after := list }}
 {{- range $spec.initContainers }}
 {{- $after = append $after . }}
-{{- if eq (get . "restartPolicy") "Always" }}
+{{- if or $last (eq (get . "restartPolicy") "Always") }}
 {{- $before = concat $before $after }}
 {{- $after = list }}
 {{- end }}

@@ -57,7 +57,9 @@ spec:
       expression: "!object.spec.?initContainers.orValue([]).exists(c, c.name == 'holdfastd')"
   variables:
     - name: position # after the last native sidecar
-      expression: object.spec.?initContainers.orValue([]).map(c, c.?restartPolicy.orValue('')).lastIndexOf('Always') + 1
+      expression: |
+        object.metadata.?annotations[?'holdfast.example/start'].orValue('') == 'last' ? size(object.spec.?initContainers.orValue([])) :
+        object.spec.?initContainers.orValue([]).map(c, c.?restartPolicy.orValue('')).lastIndexOf('Always') + 1
   # Each mutation sees the result of the one before.
   mutations:
     - patchType: JSONPatch
@@ -91,6 +93,22 @@ spec:
             {{- end }}
             JSONPatch{op: "add", path: "/spec/initContainers/" + string(variables.position),
               value: {{ include "holdfast.cel" $parts.container }}}
+          ]
+    # Pods on the host's network need different ports to share a node.
+    - patchType: JSONPatch
+      jsonPatch:
+        expression: |
+          {{- $daemon := `"/spec/initContainers/" + string(object.spec.initContainers.map(c, c.name).indexOf("holdfastd"))` }}
+          {{- $port := `object.metadata.annotations["holdfast.example/admin-port"]` }}
+          !("holdfast.example/admin-port" in object.metadata.annotations) ? [] : [
+            {{- range $index, $variable := $parts.container.env }}
+            {{- if and (eq $variable.name "HOLDFAST_ADMIN") $variable.value }}
+            JSONPatch{op: "add", path: {{ $daemon }} + "/env/{{ $index }}/value",
+              value: {{ regexReplaceAll "[0-9]+$" $variable.value "" | toJson }} + {{ $port }}},
+            {{- end }}
+            {{- end }}
+            JSONPatch{op: "replace", path: {{ $daemon }} + "/ports/0",
+              value: {"name": dyn("holdfast-admin"), "containerPort": dyn(int({{ $port }}))}}
           ]
     {{- range $list := list "initContainers" "containers" }}
     {{- range list (list "env" "name" $parts.env) (list "volumeMounts" "mountPath" $parts.mount) }}

@@ -8,6 +8,9 @@ metadata:
   namespace: {{ quote $namespace }}
   labels:
     {{- include "holdfast.labels" $ | nindent 4 }}
+  annotations:
+    holdfast.example/store: {{ include "holdfast.confirmedStore" (list $ $namespace) | quote }}
+    holdfast.example/values: {{ include "holdfast.valuesDigest" $ | quote }}
 data:
   holdfastd.yaml: |
     {{- toYaml $.Values.config | nindent 4 }}
