@@ -35,7 +35,7 @@ def pod_in(objects):
 
 
 def as_released(spec):
-    """Removes from a pod's spec what chart 0.3.0 added to every daemon."""
+    """Removes from a pod's spec what chart 0.3.0 changed for every daemon."""
     def older(entries):
         return [one for one in entries if one["name"] not in ("holdfast-pod", "HOLDFAST_KEEP_SETTINGS", "HOLDFAST_REQUIRE_SHARED_STORE")]
 
@@ -44,6 +44,8 @@ def as_released(spec):
     spec["volumes"][0].get("emptyDir", {}).pop("medium", None)
     daemon["env"][1]["valueFrom"]["secretKeyRef"].pop("optional", None)
     daemon.pop("terminationMessagePolicy", None)
+    for probe in ("readinessProbe", "livenessProbe"):
+        daemon[probe] |= {"periodSeconds": None, "failureThreshold": None}
     return spec
 
 

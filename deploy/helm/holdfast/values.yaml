@@ -114,6 +114,7 @@ securityContext:
 openshift: auto
 
 # Ready once the store has been reached or config.startup-wait has passed. Later outages fail no probe.
+# Longer periods delay the restart after a second crash: a probe that notices it late resets the kubelet's retry timer.
 # Each takes the fields of a Kubernetes probe. exec, tcpSocket or grpc replaces httpGet.
 startupProbe:
   enabled: true
@@ -127,14 +128,16 @@ readinessProbe:
   httpGet:
     path: /readyz?exclude=store
     port: holdfast-admin
-  periodSeconds: 5
+  periodSeconds: 2
+  failureThreshold: 8
   timeoutSeconds: 5
 livenessProbe:
   enabled: true
   httpGet:
     path: /livez
     port: holdfast-admin
-  periodSeconds: 10
+  periodSeconds: 2
+  failureThreshold: 15
   timeoutSeconds: 5
 
 # For example for the store's TLS and password files.

@@ -70,13 +70,15 @@ spec:
             httpGet:
               path: /readyz?exclude=store
               port: holdfast-admin
-            periodSeconds: 5
+            periodSeconds: 2
+            failureThreshold: 8
             timeoutSeconds: 5
           livenessProbe:
             httpGet:
               path: /livez
               port: holdfast-admin
-            periodSeconds: 10
+            periodSeconds: 2
+            failureThreshold: 15
             timeoutSeconds: 5
           resources: # no limit of the processor: a daemon that is throttled renews late
             requests:
