@@ -78,6 +78,18 @@ def install_toolchain(language: str) -> str | None:
     return f"{' and '.join(missing)} cannot be found or installed" if missing else None
 
 
+def install_dotnet() -> str | None:
+    """Returns why there is no .NET SDK, if there is none. The library itself needs no registry."""
+    done = subprocess.run([ROOT / "scripts/dotnet", "--list-sdks"], stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    if done.returncode == 0:
+        return None
+    if done.returncode == CANNOT_INSTALL:
+        return "neither a .NET 10 SDK nor micromamba can be found"
+    if re.search("Download error|CondaHTTPError|repodata.* not loaded|Subdir .* not loaded", done.stderr):
+        return "there is no .NET 10 SDK, and conda-forge cannot be reached"
+    sys.exit(f"{done.stderr}ecosystems: installing the toolchain for dotnet failed")
+
+
 def probe_registry(language: str) -> str | None:
     """Returns why the registry is unreachable, if it is."""
     ecosystem = ECOSYSTEMS[language]
@@ -105,6 +117,8 @@ def main(languages: list[str]) -> None:
     known = sorted(task.parent.name for task in ROOT.glob("tests/clients/*/task"))
     if unknown := [language for language in mandatory if language not in known]:
         sys.exit(f"unknown language '{unknown[0]}' in LANGS; choose from: {' '.join(known)}")
+    if "dotnet" in languages and "dotnet" not in mandatory and (reason := install_dotnet()):
+        print(f"dotnet: {reason}")
     optional = [language for language in languages if language in ECOSYSTEMS and language not in mandatory]
     missing = {language: install_toolchain(language) for language in optional}  # one apt at a time
     with ThreadPoolExecutor() as pool:

@@ -30,13 +30,17 @@ jobs:
       image: debian:${{ matrix.debian }}
       options: --init --privileged # for network namespaces
     env:
-      LANGS: python node go java cpp # so that an unreachable registry is a failure
+      LANGS: python node go java cpp dotnet # so that an unreachable registry is a failure
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # the contract is compared with a released commit
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: apt-get install -y --no-install-recommends curl
+      - uses: actions/setup-dotnet@v4
+        with:
+          dotnet-version: 10.0.100
       # Formatting, warnings and clang-tidy's findings are defined by Debian 12's compilers.
       - run: ${{ matrix.debian == 12 && '.ci/run' || 'make test' }}
 

@@ -186,7 +186,7 @@ def test_a_session_too_large_to_move_stays_until_it_is_done(connect, two_daemons
 
 
 def test_a_slow_loss_callback_delays_no_heartbeat(connect, daemon, driver):
-    only(driver, "python", "java", "go", "cpp")
+    only(driver, "python", "java", "go", "cpp", "dotnet")
     client = connect(daemon.address, ttl_ms=2000)
     client.call("acquire", "other")
     client.call("acquire", "k", max_hold_ms=1500)

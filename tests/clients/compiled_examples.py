@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""compiled_examples.py go|java|cpp: installs a library outside the checkout and runs its README's examples.
+"""compiled_examples.py go|java|cpp|dotnet: installs a library outside the checkout and runs its README's examples.
 
 The first example is a whole program, and the one under "Testing" a file of two tests. The others are function bodies
 that are given a client. Each that takes a lock must print its fencing token.
 """
 
+import http.client
 import os
 import pathlib
 import re
@@ -159,6 +160,54 @@ def cpp(folder):
     assert "[  PASSED  ] 2 tests" in run_tests("out/tests", folder)
 
 
+DOTNET_PROJECT = """<Project Sdk="Microsoft.NET.Sdk.Web"><PropertyGroup><TargetFramework>net10.0</TargetFramework>
+<Nullable>enable</Nullable><ImplicitUsings>enable</ImplicitUsings><TreatWarningsAsErrors>true</TreatWarningsAsErrors>
+<UseAppHost>false</UseAppHost></PropertyGroup></Project>"""
+
+
+def dotnet_program(examples):
+    """One program, whose first argument selects the example, because each compilation takes seconds."""
+    usings, cases, classes = set(), "", ""
+    for number, example in enumerate(examples):
+        head, body, tail = re.fullmatch(r"((?:using [\w.]+;\n)*)(.*?)(\nclass .*|)", example, re.DOTALL).groups()
+        usings.update(head.splitlines())
+        client = "" if head else "await using var locks = new HoldfastClient();"
+        cases += f'if (args[0] == "{number}") {{ {client}\n{body}}}\n'
+        classes += tail
+    return "\n".join([*usings, cases, classes])
+
+
+def run_web_example(command, folder, serves_orders):
+    with subprocess.Popen(["timeout", "300", *command, "--urls=http://127.0.0.1:0"], cwd=folder, stdout=subprocess.PIPE, text=True) as app:
+        try:
+            wanted = r"listening on: http://(\S+)" if serves_orders else "fencing token [1-9]"
+            found = next(match for line in app.stdout if (match := re.search(wanted, line)))
+            if serves_orders:
+                connection = http.client.HTTPConnection(found[1], timeout=60)
+                connection.request("POST", "/orders/1")
+                assert re.search(b"fencing token [1-9]", connection.getresponse().read())
+        finally:
+            app.terminate()
+            app.communicate()
+
+
+def dotnet(folder):
+    page = "client/dotnet/README.md"
+    examples = blocks(page, "csharp")
+    write(folder / "app.csproj", DOTNET_PROJECT)
+    write(folder / "nuget.config", "<configuration><packageSources><clear/></packageSources></configuration>")
+    write(folder / "Program.cs", dotnet_program(examples + blocks(page, "csharp", testing=True)))
+    sdk = '"$HOLDFAST/scripts/dotnet"'
+    shell(f'dotnet() {{ {sdk} "$@"; }}\n{blocks(page, "sh")[0]}dotnet build -o out', folder,
+          NUGET_PACKAGES=str(folder / ".cache"), RunAnalyzers="false")
+    for number, example in enumerate(examples):
+        if "app.Run()" in example:
+            run_web_example([ROOT / "scripts/dotnet", "out/app.dll", str(number)], folder, "/orders/" in example)
+        else:
+            run_fragment(example, f"{sdk} out/app.dll {number}", folder)
+    assert run_tests(f"{sdk} out/app.dll {len(examples)}", folder).split() == ["True", "Forced"]
+
+
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory(prefix="holdfast-") as scratch:
-        {"go": go, "java": java, "cpp": cpp}[sys.argv[1]](pathlib.Path(scratch))
+        {"go": go, "java": java, "cpp": cpp, "dotnet": dotnet}[sys.argv[1]](pathlib.Path(scratch))

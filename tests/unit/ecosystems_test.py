@@ -162,6 +162,14 @@ def test_any_other_failure_stays_a_failure(tree, broken):
     assert not [line for line in lines if line.startswith("skipped: ")]
 
 
+@pytest.mark.parametrize(("script", "status", "skipped"), [
+    ("true", 0, False), ("exit 69", 0, True), ("echo Download error >&2; exit 1", 0, True), ("echo no such version >&2; exit 1", 1, False)])
+def test_dotnet_is_skipped_only_if_no_sdk_can_be_downloaded(tree, script, status, skipped):
+    tree.stub("scripts/dotnet", script)
+    found, lines = tree.run("scripts/ecosystems.py", "dotnet")
+    assert (found, any(line.startswith("dotnet: ") for line in lines)) == (status, skipped)
+
+
 def test_a_missing_toolchain_is_a_skip_unless_its_installation_fails(tree):
     tree.stub("scripts/install-deps", "exit 69")
     assert tree.run("scripts/ecosystems.py", "go", "java", PATH="/missing") == (

@@ -26,7 +26,8 @@ def git(*arguments):
 
 RELEASED_FILES = git("ls-tree", "-r", "--name-only", RELEASE).decode().splitlines()
 RELEASED_LANGUAGES = [path.split("/")[2] for path in RELEASED_FILES if pathlib.PurePath(path).match("tests/clients/*/task")]
-each_language = pytest.mark.parametrize("language", os.environ.get("LANGS", "").split() or RELEASED_LANGUAGES)
+LANGUAGES = os.environ.get("LANGS", "").split() or sorted(task.parent.name for task in ROOT.glob("tests/clients/*/task"))
+each_language = pytest.mark.parametrize("language", [language for language in LANGUAGES if language in RELEASED_LANGUAGES])
 
 
 def extract_release(tree, *paths):
@@ -80,6 +81,6 @@ def test_released_drivers_and_examples_run_on_todays_libraries(upgraded_tree, la
     run_suite(upgraded_tree, language, TODAYS_BIN, "test_task and package", processes=0)
 
 
-@each_language
+@pytest.mark.parametrize("language", LANGUAGES)
 def test_todays_libraries_work_with_the_released_daemon(language):
     run_suite(ROOT, language, PREVIOUS_BIN, "scenarios_test or rollback_test")

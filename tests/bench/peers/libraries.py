@@ -27,12 +27,16 @@ from support.sentinel_group import free_ports
 
 LANGUAGES = {name.split()[-1].lower(): (name, peer) for name, peer in LIBRARIES.items()} | {"cpp": ("Holdfast for C++", "hiredis")}
 PROGRAMS = [*PEERS, ("Holdfast for C++", "holdfast", lambda: programs.cpp("holdfast")), ("hiredis", "redis", lambda: programs.cpp("redis"))]
+# C# has no peer that installs without NuGet. Its aim is to be level with the Java library under the same load.
+LANGUAGES["dotnet"] = ("Holdfast for C#", "Holdfast for Java")
+PROGRAMS.append(("Holdfast for C#", "holdfast", programs.dotnet))
 # Title, where Redis is, Holdfast's load, the peer's load, and the range that the ratio should be in.
 ROWS = [
     ("one pair, background release, us", "distant", "background", "alone", (0, 0.85)),
     ("one pair, default release, us", "distant", "alone", "alone", (0, 1.3)),
     ("pairs/s, 64 in flight, on loopback", "near", "pairs", "pairs", (1.2, float("inf"))),
 ]
+LEVEL_ROWS = [(title, place, load, load, (1, most) if least else (0, 1)) for title, place, load, _, (least, most) in ROWS]
 Sample = collections.namedtuple("Sample", "figure pairs cpu")
 
 
@@ -86,14 +90,14 @@ def cpu_text(samples):
 
 def measure(language, places, options):
     commands = [(server, make()) for wanted in LANGUAGES[language] for name, server, make in PROGRAMS if name == wanted]
-    warm_up = options.seconds * (10 if language == "java" else 2)
+    warm_up = options.seconds * (10 if language in ("java", "dotnet") else 2)
     with contextlib.ExitStack() as stack:
         peers = {place: [stack.enter_context(contextlib.closing(Peer(command(addresses[server])))) for server, command in commands]
                  for place, (addresses, _) in places.items()}
         for pair in peers.values():
             for peer in pair:
                 figure(peer, "pairs", warm_up, {})
-        for title, place, our_load, their_load, (least, most) in ROWS:
+        for title, place, our_load, their_load, (least, most) in LEVEL_ROWS if language == "dotnet" else ROWS:
             (ours, theirs), (_, pids) = peers[place], places[place]
             rounds = [(figure(ours, our_load, options.seconds, pids), figure(theirs, their_load, options.seconds, pids))
                       for _ in range(options.rounds + 1)][1:]
@@ -104,6 +108,9 @@ def measure(language, places, options):
             print(f"{language:7}{title:36}{ratio:5.2f}  {target:8}{'pass ' if least <= ratio <= most else 'short'}"
                   f"  ({our:.0f}; {LANGUAGES[language][1]} {their:.0f})")
             print(f"{'':9}CPU, us: {cpu_text(sides[0])}; {LANGUAGES[language][1]}: {cpu_text(sides[1])}", flush=True)
+        if options.memory and language != "cpp":
+            answer = peers["near"][0].ask("memory", 1_000_000, timeout=900)
+            print(f"{language:7}memory growth over a million keys:", f"{answer[0]:.0f} KiB" if answer else "no response", flush=True)
 
 
 def main():
@@ -112,6 +119,7 @@ def main():
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=0.7, help="that each figure is measured for in a round")
     parser.add_argument("--distance-ms", type=float, default=0.5, help="added to each round trip to Redis")
+    parser.add_argument("--memory", action="store_true", help="also measure memory growth over a million keys, except in C++")
     options = parser.parse_args()
     with contextlib.ExitStack() as stack:
         places = {"distant": start_servers(stack, options.distance_ms / 1000), "near": start_servers(stack, 0)}

@@ -78,6 +78,13 @@ def java(kind):
     return lambda address: ["java", "-cp", f"{_DEPS / 'redisson'}/*:{library}", str(_HERE / "java/Client.java"), kind, address]
 
 
+def dotnet():
+    sdk = str(_ROOT / "scripts/dotnet")
+    if subprocess.call([sdk, "build", _HERE / "dotnet", "-c", "Release", "-v", "quiet", "-p:RunAnalyzers=false"], stdout=sys.stderr):
+        raise Missing("dotnet build failed")
+    return lambda address: [sdk, str(_ROOT / "build/clients/dotnet/bin/Bench/release/Bench.dll"), address]
+
+
 def cpp(kind):
     program = _ROOT / "build/bin/bench/peer_library"
     if not program.exists():

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+namespace Holdfast.Tests;
+
+internal sealed class ReentryTests : TestBase
+{
+    public async Task ALoanAdmitsOneChildAtATime()
+    {
+        await using var outer = await Client.AcquireAsync("k");
+        var inside = 0;
+        await outer.LendAsync(() => Task.WhenAll(Enumerable.Range(0, 20).Select(_ => Task.Run(async () =>
+        {
+            await using var inner = await Client.AcquireAsync("k");
+            Check(Interlocked.Increment(ref inside) == 1 && inner.FencingToken == outer.FencingToken);
+            await inner.LendAsync(() => Client.WithLockAsync("k", (_, token) => Task.Delay(2, token)));
+            Interlocked.Decrement(ref inside);
+        }))));
+        Check(outer.IsHeld && await Client.TryAcquireAsync("k") is null);
+    }
+
+    public async Task ALoanEndsWithItsLastBorrowerAndAdmitsNobodyLater()
+    {
+        await using var outer = await Client.AcquireAsync("k");
+        var (borrowed, later) = (new TaskCompletionSource<ILockHandle>(), new TaskCompletionSource());
+        Task<ILockHandle?>? straggler = null;
+        var loan = outer.LendAsync(async () =>
+        {
+            straggler = later.Task.ContinueWith(_ => Client.TryAcquireAsync("k")).Unwrap();
+            using (var first = await Client.AcquireAsync("k")) borrowed.SetResult(first.Reenter());
+        });
+        using (await borrowed.Task)
+        {
+            Check(await outer.LendAsync(() => Client.TryAcquireAsync("k", TimeSpan.FromMilliseconds(50))) is null);
+            Check(!loan.IsCompleted);
+        }
+        await loan;
+        later.SetResult();
+        Check(await straggler! is null);
+    }
+
+    public async Task ALossFailsTheWaitingBorrowers()
+    {
+        await using var outer = await Client.AcquireAsync("k");
+        await outer.LendAsync(async () =>
+        {
+            await using var first = await Client.AcquireAsync("k");
+            var second = Client.AcquireAsync("k");
+            await Server.LoseAsync("k");
+            await Throws<LockLostException>(() => second);
+            await Throws<LockLostException>(() => Client.AcquireAsync("k"));
+        });
+    }
+
+    public async Task ALoanKeepsTheKeyAfterTheLenderHasReleased()
+    {
+        var outer = await Client.AcquireAsync("k");
+        await outer.LendAsync(async () =>
+        {
+            await outer.ReleaseAsync();
+            await (await Client.AcquireAsync("k", options: new() { Lease = Long })).ReleaseAsync();
+            Check(await IsLocked("k"));
+        });
+        Check(!(await Client.InspectAsync("k")).IsLocked);
+    }
+
+    public Task WaitingForTheEnclosingBlockIsAnErrorThatNamesBothWays() => Client.WithLockAsync("k", async (_, token) =>
+    {
+        var error = await Throws<SelfWaitException>(() => Client.AcquireAsync("k", token));
+        Check(error.Message.Contains("Reenter") && error.Message.Contains("LendAsync"));
+        await Throws<SelfWaitException>(() => Client.AcquireSessionlessAsync("k"));
+        await Throws<SelfWaitException>(() => Client.LeadAsync("k", "v", (_, _) => Task.CompletedTask));
+        await Throws<SelfWaitException>(() => Client.WithLockAsync("r", (_, _) => Client.AcquireAllAsync(["r", "k"], null, new() { Shared = true }, token),
+            options: new() { Shared = true }));
+        Check(await Client.TryAcquireAsync("k", default, new() { Independent = true }, token) is null);
+    });
+
+    public Task ChildrenOfABlockExcludeEachOtherOnAnotherKey() => Client.WithLockAsync("k", async (_, _) =>
+        Check((await Task.WhenAll(Enumerable.Range(0, 20).Select(_ => Client.TryAcquireAsync("other")))).Count(handle => handle is not null) == 1));
+
+    public async Task ANestedReaderPassesAWaitingWriter()
+    {
+        var read = new LockOptions { Shared = true };
+        await await Client.WithLockAsync("k", async (_, token) =>
+        {
+            var writer = Server.CreateClient().AcquireAsync("k", token);
+            while ((await Client.InspectAsync("k", token)).WaiterCount == 0) await Task.Delay(10, token);
+            await using var inner = await Client.AcquireAsync("k", TimeSpan.Zero, read, token);
+            return writer;
+        }, options: read);
+    }
+}
