@@ -56,11 +56,12 @@ def holdfastd(*arguments):
     return subprocess.run([f"{BIN}/holdfastd", *arguments], capture_output=True, text=True, timeout=30, check=False)
 
 
-def hands_over(first, second):
+def hands_over(first, second, when=lambda: True):
     grant = first.acquire("handed")
     assert outcome(second.try_acquire("handed")) == "BUSY"
     waiting = second.begin_acquire("handed", wait=30)
     first.wait_queue("handed", 1, 30)
+    until(when, 30, "the lock may be released")
     first.release(grant)
     # A waiter that misses the release asks again only after 5 s.
     return waiting.result(4).grant.fencing_token > grant.fencing_token
@@ -273,7 +274,7 @@ def test_only_a_waiter_at_another_daemon_is_notified_and_never_in_a_durable_tran
     session.release(hold)
     second.release(second.acquire("short"))
     assert server.sql(f"SELECT FROM {schema}.notifications") == []
-    assert hands_over(first, second)
+    assert hands_over(first, second, when=lambda: server.value(f"SELECT count(*) = 2 FROM {schema}.watches WHERE name LIKE '%handed'"))
     assert server.sql(f"SELECT DISTINCT durable FROM {schema}.notifications") == [(False,)]
 
 
