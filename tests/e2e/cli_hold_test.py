@@ -21,12 +21,6 @@ def store(memory):
     return memory
 
 
-@pytest.fixture
-def jobs(tmp_path, daemon):
-    with Jobs(tmp_path, daemon.address) as made:
-        yield made
-
-
 def hold(jobs, flags="--max-hold=2m"):
     """Returns the renewing process. The step's pipes close, and its process group is killed."""
     _, output, errors = jobs.run(f"{HOLD} --json {flags} 7>&1; kill -9 0")
@@ -57,6 +51,10 @@ def test_later_steps_learn_that_the_lock_has_ended(jobs, end):
     assert process_ends(renewer, 60) and jobs.run(CHECK)[0] == 125
     until(lambda: not jobs.is_locked(), 60, "the key is free")
     assert jobs.run(f"holdfast acquire $KEY --lease=60s && {RELEASE}")[0] == 125 and jobs.is_locked()
+
+
+def test_renewals_go_on_if_nobody_reads_the_output(jobs):
+    assert jobs.run(f"mkfifo pipe; exec 8<>pipe 9>pipe 8<&-; {HOLD} --max-hold=1m >&9 && {CHECK} && {RELEASE}")[0] == 0
 
 
 def test_a_release_in_an_outage_stops_the_renewals_and_can_be_repeated(jobs, daemon):

@@ -7,6 +7,7 @@ import pytest
 
 from support.daemon import Daemon
 from support.etcd_group import EtcdGroup
+from support.jobs import Jobs
 from support.postgres_server import PostgresServer
 from support.raw_session import RawSession
 from support.redis_server import RedisServer
@@ -61,6 +62,12 @@ def daemon(store):
 def client(daemon):
     with UnaryClient(daemon.address) as connected:
         yield connected
+
+
+@pytest.fixture
+def jobs(tmp_path, daemon):
+    with Jobs(tmp_path, daemon.address) as made:
+        yield made
 
 
 @pytest.fixture

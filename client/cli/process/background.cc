@@ -44,6 +44,7 @@ absl::StatusOr<int> RunDetachable(const std::function<int(const Detach&)>& body)
   if (pid == 0) {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != parent) _exit(kExitUnavailable);
+    signal(SIGPIPE, SIG_IGN);  // a reader such as `head -1` must not end it unnoticed
     _exit(body([&] {
       setsid();
       const int null = open("/dev/null", O_RDWR | O_CLOEXEC);
