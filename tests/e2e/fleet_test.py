@@ -288,6 +288,7 @@ def test_doctor_tells_a_force_release_at_another_daemon_from_a_deletion(redis_se
     assert holdfast(second.address, "force-release", "k", "--immediate").returncode == 0
     for daemon, check in (first, "recent-losses"), (second, "losses-elsewhere"), (idle, "losses-elsewhere"), (idle, "key-losses"):
         assert check not in assert_names(daemon, "ok", check, "1 recorded as forced", "k").problems
+    assert "or force-released at another daemon" in holdfast(idle.address, "inspect", "k", "--history").stdout
     first.session("next", lease=15).acquire("k", wait=30)
     assert redis_server.client.delete("holdfast:default:k")
     assert_names(idle, "warning", "key-losses", "1 recorded as store_lost_it", "k")

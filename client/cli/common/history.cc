@@ -6,6 +6,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "client/cli/common/advice.h"
 #include "client/cli/common/client_text.h"
 #include "client/cli/common/quote.h"
 #include "client/lib/convert.h"
@@ -92,6 +93,11 @@ std::string Describe(const v1::HistoryEvent& event, absl::Time now) {
     absl::StrAppend(&text, ", client ", Plain(event.client_name()));
   }
   if (!event.traceparent().empty()) absl::StrAppend(&text, ", trace ", Plain(event.traceparent()));
+  // The name suggests a cause, but the holder's daemon only found the record missing.
+  if (event.kind() == v1::HISTORY_EVENT_KIND_LOST &&
+      event.loss_reason() == v1::LOSS_REASON_STORE_LOST_IT) {
+    absl::StrAppend(&text, "; ", LossWords(event.loss_reason()));
+  }
   return text;
 }
 
