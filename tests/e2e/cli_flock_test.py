@@ -143,8 +143,18 @@ def test_signals_from_the_terminal_arrive_once(jobs, key, name):
     assert_signals(jobs, ["WINCH", name])
 
 
+@pytest.mark.parametrize("code", [0, 3, 130])
+def test_a_command_that_handles_ctrl_c_keeps_its_exit_code(jobs, differs, code):
+    terminal = jobs.terminal(f"trap : INT; $LOCK ./worker {code}; echo code-$?-end; read -r", interactive=False)
+    jobs.worker()
+    terminal.type(CTRL_C)
+    until(jobs.signals, 60, "it is interrupted")
+    jobs.finish()
+    assert f"code-{differs(flock=130, holdfast=code)}-end" in terminal.wait_for("-end")
+
+
 @pytest.mark.parametrize("shell", ["sh", "bash"])
-@pytest.mark.parametrize("code", [0, 1])
+@pytest.mark.parametrize("code", [0, 1, 130])
 def test_ctrl_c_ends_a_loop(jobs, differs, shell, code):
     """Without any wrapper, bash also goes on after a command that has handled Ctrl-C."""
     terminal = jobs.terminal(f"{shell} -c 'for host in 1 2; do $LOCK ./worker {code}; echo next-$host; done'")
@@ -153,7 +163,7 @@ def test_ctrl_c_ends_a_loop(jobs, differs, shell, code):
     until(jobs.signals, 60, "it is interrupted")
     jobs.finish()
     screen = terminal.wait_until(lambda text: text.count("ready>") == 2)
-    assert ("next-1" in screen) == differs(flock=False, holdfast=(shell, code) == ("bash", 0))
+    assert ("next-1" in screen) == differs(flock=False, holdfast=shell == "bash" and code != 130)
 
 
 @pytest.mark.parametrize("line", ["$LOCK ./ask", "echo data | $LOCK ./ask", "$LOCK sh -c 'echo; ./worker' | (read -r; ./ask)"])

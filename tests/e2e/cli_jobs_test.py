@@ -19,12 +19,6 @@ def store(memory):
     return memory
 
 
-@pytest.fixture
-def jobs(tmp_path, daemon):
-    with Jobs(tmp_path, daemon.address) as made:
-        yield made
-
-
 def test_a_shutdown_may_take_longer_than_the_lease(jobs):
     job = jobs.start("exec holdfast run $KEY --lease=10s -- sh -c './worker; true'")
     worker = jobs.worker()
@@ -56,6 +50,21 @@ def test_a_nested_run_keeps_both_locks_until_its_job_has_stopped(jobs, client, k
     assert jobs.is_locked() and not client.inspect("inner").free
     jobs.finish()
     assert job.wait(60) == 3
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can start another user's process")
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_another_users_process_is_named_and_keeps_the_key(jobs, is_lost):
+    """Without CAP_KILL, root can no more signal that process than a user can signal sudo's command."""
+    jobs.script("job", "setpriv --reuid=65534 sh -c 'echo $$; exec sleep 120' >log & wait")
+    job = jobs.start("exec setpriv --bounding-set=-kill --inh-caps=-kill holdfast run $KEY --lease=60s --kill-after=1s -- sh job")
+    worker = jobs.worker()
+    jobs.run("holdfast force-release $KEY" if is_lost else f"kill {job.pid}")
+    job.err.wait_for(f"not permitted to kill pid {worker}", 30)
+    assert jobs.is_locked()
+    os.kill(worker, signal.SIGKILL)
+    assert job.wait(60) in ((125,) if is_lost else (137, 143))
+    until(lambda: not jobs.is_locked(), 30, "the key is free")
 
 
 def test_a_retry_waits_for_the_processes_of_the_failed_attempt(jobs):

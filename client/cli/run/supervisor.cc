@@ -5,10 +5,12 @@
 
 #include <sys/wait.h>
 #include <algorithm>
+#include <cerrno>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "client/cli/common/advice.h"
+#include "client/cli/common/exit_codes.h"
 #include "client/lib/convert.h"
 #include "src/base/durations.h"
 
@@ -106,6 +108,7 @@ bool Supervisor::WindDown(BootTime now) {
   if (overdue) {
     if (!std::exchange(said_killing_, true)) {
       p_.report->Note("killing", "the job did not stop within --kill-after; killing it");
+      ReportUnkillable();
     }
     job_.Signal(left, SIGKILL);
   } else if (now >= ended_at_ + kSettleTime && !p_.witness->has_questions()) {
@@ -129,8 +132,9 @@ Supervisor::Outcome Supervisor::Finish() {
   outcome_.exit_code = outcome_.started
                            ? ExitCodeOf(status)
                            : p_.report->CannotRun(p_.options->command[0], guard_.exec_error());
+  // A shell reports a death by INT as 130, so any other exit code must be passed on as it is.
   outcome_.by_ctrl_c =
-      (WIFSIGNALED(status) && WTERMSIG(status) == SIGINT) || (had_ctrl_c_ && status != 0);
+      outcome_.exit_code == kExitSignalBase + SIGINT && (WIFSIGNALED(status) || had_ctrl_c_);
   outcome_.interrupted |= outcome_.by_ctrl_c || guard_.was_killed();
   return outcome_;
 }
@@ -177,7 +181,18 @@ void Supervisor::BeginToStop(BootTime now, const StopTimes& plan, const std::str
 }
 
 void Supervisor::KillIfDue(BootTime now) {
-  if (now >= plan_.kill_at && !std::exchange(kill_sent_, true)) guard_.Kill(now);
+  if (now < plan_.kill_at || std::exchange(kill_sent_, true)) return;
+  guard_.Kill(now);
+  ReportUnkillable();
+}
+
+void Supervisor::ReportUnkillable() const {
+  for (const Process& process : job_.Processes()) {
+    if (kill(process.pid, 0) == 0 || errno != EPERM) continue;
+    p_.report->Note("not_killed", absl::StrCat("not permitted to kill pid ", process.pid,
+                                               ", so a part of the job is still running"));
+    return;
+  }
 }
 
 std::string Supervisor::WhyLost(const std::optional<client::Loss>& loss) const {

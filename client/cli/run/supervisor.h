@@ -27,7 +27,7 @@ class Supervisor {
     bool started = false;      // otherwise it cannot be run
     bool lost = false;         // the hold was over, or about to be, before the command was
     bool interrupted = false;  // a signal asked to end it
-    bool by_ctrl_c = false;    // it died of INT, or failed after an INT from the terminal
+    bool by_ctrl_c = false;    // it died of INT, or exited with 130 after an INT from the terminal
   };
 
   struct Parts {
@@ -61,6 +61,8 @@ class Supervisor {
   void NoteValidity();
   void BeginToStop(BootTime now, const StopTimes& plan, const std::string& why);
   void KillIfDue(BootTime now);
+  // Names the first process that belongs to another user, as under sudo.
+  void ReportUnkillable() const;
   // The first hold that is lost, or whose time is over first.
   const v1::Grant& Weakest() const;
   std::string WhyLost(const std::optional<client::Loss>& loss) const;
