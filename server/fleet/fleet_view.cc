@@ -146,6 +146,8 @@ void FleetView::Add(Directory::Table table, const Directory::Entry& entry) {
         by_daemon[entry.name] = std::move(key);
       }
       return;
+    case Directory::Table::kServerLists:
+      return;
     case Directory::Table::kHistory:
       history[entry.name] = DecodeEvents(entry, now);
       if (entry.value.size() + kLongHistoryLineBytes > Directory::kMaxLogBytes) {

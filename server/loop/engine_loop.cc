@@ -147,7 +147,8 @@ LoopSnapshot EngineLoop::Impl::TakeSnapshot() const {
           .store_refusal = probe_.has_value() ? probe_->refusal() : "",
           .awaits_first_grant = probe_.has_value() && probe_->awaits_first_grant(),
           .store_error = store_error_,
-          .incidents = telemetry.history.LatestIncidents(LoopSnapshot::kMaxIncidents)};
+          .incidents = telemetry.history.LatestIncidents(LoopSnapshot::kMaxIncidents),
+          .store_members = store_ != nullptr ? store_->members() : std::vector<StoreMember>()};
 }
 
 EngineLoop::EngineLoop(engine::EngineOptions options, StoreFactory make_store, IdSource* ids,

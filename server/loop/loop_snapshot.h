@@ -10,6 +10,7 @@
 #include "src/engine/api/history_event.h"
 #include "src/engine/engine.h"
 #include "src/engine/telemetry/stats.h"
+#include "src/store/store.h"
 
 namespace holdfast::server {
 
@@ -25,6 +26,7 @@ struct LoopSnapshot {
   std::string store_error;          // why it was last unreachable
   // The latest losses and force-releases of all keys, and the store's events; oldest first.
   std::vector<engine::HistoryEvent> incidents;
+  std::vector<StoreMember> store_members = {};
 
   bool in_grace() const { return status.grace_until > at; }
 };

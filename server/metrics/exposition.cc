@@ -72,6 +72,10 @@ void AddStoreMetrics(const LoopSnapshot& loop, MetricList& list) {
   const engine::StoreStats& store = loop.stats.store;
   list.Gauge("holdfast_store_up", "Whether the store is reachable and accepts writes.")
       .Add(loop.status.store_up && !loop.store_refusing ? 1 : 0);
+  list.Gauge("holdfast_store_member_up", "Whether this server of a Redlock is reachable.");
+  for (const StoreMember& member : loop.store_members) {
+    list.Add(member.up ? 1 : 0, {{"member", member.name}});
+  }
   list.Histogram("holdfast_store_request_duration_seconds", "Latency of store requests.");
   for (size_t i = 0; i < store.latency.size(); ++i) {
     list.Add(store.latency[i], {{"operation", std::string(engine::kStoreOperationNames[i])}});

@@ -453,9 +453,10 @@ enum class StoreFailureKind {
                  // words
   kOutOfMemory,  // as kRefused: it has no room
   // For good.
-  kWrongType,  // something that is no lock is stored there; untouched
-  kLimit,      // `message` says which bound is reached
-  kOther,      // the request cannot be carried out, whoever asks when: `message` says why
+  kWrongType,        // something that is no lock is stored there; untouched
+  kLimit,            // `message` says which bound is reached
+  kOther,            // the request cannot be carried out, whoever asks when: `message` says why
+  kUnsupportedMode,  // the store has no locks of this mode: `message` says why
 };
 
 // Whether what was asked may be carried out when it is asked again.

@@ -6,7 +6,8 @@
 namespace holdfast {
 
 absl::string_view TableName(Directory::Table table) {
-  constexpr std::array<absl::string_view, 4> kNames = {"daemons", "clients", "waiters", "history"};
+  constexpr std::array<absl::string_view, 5> kNames = {"daemons", "clients", "waiters", "history",
+                                                       "server-lists"};
   return kNames.at(static_cast<size_t>(table));
 }
 

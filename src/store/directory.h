@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A few tables of expiring entries beside the locks, in which the daemons on a store describe
-// themselves and their clients to each other. No lock depends on them: a write may be lost, and a
-// read may be stale.
+// themselves and their clients to each other. A write may be lost, and a read may be stale, so no
+// lock depends on them. The exception is kServerLists, which only a Redlock uses: each of its
+// servers runs reads and writes in order.
 //
 // Threading: as the store's. Each callback is called once, possibly from within the call, unless
 // the store stops first. Requests are sent with the store's next Flush() at the latest.
@@ -27,7 +28,7 @@ class Directory {
   static constexpr size_t kMaxNamesPerGet = 256;
   static constexpr size_t kMaxLogBytes = 8192;
 
-  enum class Table { kDaemons, kClients, kWaiters, kHistory };
+  enum class Table { kDaemons, kClients, kWaiters, kHistory, kServerLists };
 
   struct Change {
     enum class Kind {

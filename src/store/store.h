@@ -52,11 +52,20 @@
 // from within Submit(). The listener must outlive the store.
 #pragma once
 
+#include <string>
+#include <vector>
+
 #include "src/base/store_types.h"
 
 namespace holdfast {
 
 class Directory;
+
+// One of several servers that a daemon uses at the same time.
+struct StoreMember {
+  std::string name;  // as Store::Describe()
+  bool up = false;
+};
 
 class StoreListener {
  public:
@@ -106,6 +115,9 @@ class Store {
 
   // See directory.h. It lives as long as the store. Null: the store has none.
   virtual Directory* directory() { return nullptr; }
+
+  // Empty unless the daemon itself forms a quorum of servers.
+  virtual std::vector<StoreMember> members() const { return {}; }
 
   // For the log and for people: "redis://127.0.0.1:6379/0", without secrets.
   virtual std::string Describe() const = 0;

@@ -6,6 +6,7 @@ import os
 import pytest
 from holdfast.v1 import types_pb2
 
+from support.admin_http import ADMIN, Metrics
 from support.daemon import Daemon
 from support.raw_session import RawSession
 from support.redis_server import RedisServer
@@ -127,6 +128,19 @@ def test_a_hold_on_three_servers_outlives_the_loss_of_one_of_them(servers, daemo
         assert again.fencing_token > grant.fencing_token
 
 
+def test_each_server_has_a_metric(servers):
+    def states():
+        metrics = Metrics(daemon)
+        return [metrics("holdfast_store_member_up", member=server.url) for server in servers]
+
+    with daemon_on(servers, "--no-grace", ADMIN) as daemon:
+        assert states() == [1] * 5
+        servers[1].kill()
+        until(lambda: states() == [1, 0, 1, 1, 1], 10, "the server is reported as down")
+        servers[1].start()
+        until(lambda: states() == [1] * 5, 10, "the server is reported as up")
+
+
 def test_waiters_of_two_daemons_are_woken(servers, daemon, client):
     with daemon_on(servers, "--no-grace") as other, UnaryClient(other.address) as second:
         grant = client.acquire("k")
@@ -141,6 +155,7 @@ def test_waiters_of_two_daemons_are_woken(servers, daemon, client):
 def test_permits_and_replication_are_refused_with_the_reason(servers, client):
     with pytest.raises(Refused) as refused:
         client.try_acquire("k", mode=types_pb2.MODE_PERMIT, limit=2)
+    assert refused.value == ("UNIMPLEMENTED", "UNSUPPORTED")
     assert "PERMIT" in refused.value.message and "semaphores" in refused.value.message
     url = "redlock:" + ",".join(server.url for server in servers)
     with pytest.raises(Exception, match="replicas"):

@@ -35,6 +35,8 @@ absl::Status StatusOf(const StoreFailure& failure, absl::string_view outcome) {
                   "modified");
     case StoreFailureKind::kLimit:
       return Fail(Reason::kLimitReached, "key", failure.message);
+    case StoreFailureKind::kUnsupportedMode:
+      return Fail(Reason::kUnsupported, "mode", failure.message);
     case StoreFailureKind::kOther:
       break;
   }

@@ -17,7 +17,7 @@ std::optional<StoreFailure> WhyNever(const AcquireOp& op) {
   if (!IsKnown(op.mode)) return StoreFailure{StoreFailureKind::kOther, false, "unknown lock mode"};
   if (!RulesOf(op.mode).limited) return std::nullopt;
   return StoreFailure{
-      StoreFailureKind::kOther, false,
+      StoreFailureKind::kUnsupportedMode, false,
       "Redlock does not support semaphores (PERMIT), because its servers count separately and "
       "could together exceed the limit; use another store, such as redis://"};
 }

@@ -87,6 +87,13 @@ void Redlock::Stop() {
   queue_.clear();
 }
 
+std::vector<StoreMember> Redlock::members() const {
+  std::vector<StoreMember> states;
+  states.reserve(members_.size());
+  for (const auto& member : members_) states.push_back({member->Describe(), member->up()});
+  return states;
+}
+
 std::string Redlock::Describe() const {
   return absl::StrCat("redlock:", absl::StrJoin(members_, ",", [](std::string* out, const auto& m) {
                         absl::StrAppend(out, m->Describe());

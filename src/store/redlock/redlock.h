@@ -39,6 +39,7 @@ class Redlock final : public Store, private Member::Owner, private Coordinator {
     for (const auto& member : members_) member->EndGrace();
   }
   Directory* directory() override { return &directory_; }
+  std::vector<StoreMember> members() const override;
   std::string Describe() const override;
   void Stop() override;
 

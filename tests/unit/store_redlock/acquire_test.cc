@@ -118,7 +118,7 @@ TEST_F(AcquireTest, PermitsAreRefusedWithTheReason) {
   AcquireOp op = Take(Hold("a"), Mode::kPermit);
   op.limit = 3;
   const StoreFailure failure = Ask<StoreFailure>(op);
-  EXPECT_EQ(failure.kind, StoreFailureKind::kOther);
+  EXPECT_EQ(failure.kind, StoreFailureKind::kUnsupportedMode);
   EXPECT_NE(failure.message.find("PERMIT"), std::string::npos);
   EXPECT_EQ(servers_[0]->asked, 0u);
 }
