@@ -189,6 +189,7 @@ absl::StatusOr<std::unique_ptr<Store>> MakeRedlock(const StoreOptions& options, 
         "--replication=acked:N cannot be used with redlock: its servers have no replicas, and a "
         "quorum already stores each grant");
   }
+  RedlockOptions redlock;
   std::vector<std::unique_ptr<Store>> servers;
   for (const absl::string_view url : ServersOfRedlock(options.url)) {
     StoreOptions one = options;
@@ -196,8 +197,9 @@ absl::StatusOr<std::unique_ptr<Store>> MakeRedlock(const StoreOptions& options, 
     absl::StatusOr<std::unique_ptr<Store>> server = MakeRedis(one, loop, parts);
     if (!server.ok()) return server.status();
     servers.push_back(*std::move(server));
+    redlock.databases.push_back(ParseRedis(url)->db);
   }
-  RedlockOptions redlock;
+  redlock.no_grace = options.no_grace;
   redlock.max_lease = options.max_lease;
   redlock.random = [ids = parts.ids] { return RandomNumber(*ids); };
   redlock.clock = parts.clock;

@@ -40,10 +40,18 @@ RenewOp ToKeep(const AcquireOp& op, const Agreement& agreement) {
   return keep;
 }
 
-ReleaseOp UndoOf(const AcquireOp& op) {
+ReleaseOp UndoOf(const AcquireOp& op, const SharedText& hold_id, uint64_t epoch) {
   ReleaseOp undo{op.hold, ReleaseKind::kUndo, op.op_id};
-  undo.hold.epoch = CleanupEpoch(op.hold.epoch);
+  undo.hold.hold_id = hold_id;
+  undo.hold.epoch = epoch;
   return undo;
+}
+
+// If such a grant is a replay, the session's former daemon began it. The replay has raised the
+// epoch, so only this daemon can still undo it.
+bool IsSessionGrant(const AcquireOp& op, const Result& result) {
+  return op.attempt() != nullptr && !op.hold.session.empty() &&
+         std::holds_alternative<Granted>(result);
 }
 
 // What a vote may have taken there, now or when it comes, is to be given back.
@@ -56,7 +64,7 @@ bool MayHaveTaken(const Result& result) {
 
 }  // namespace
 
-void Acquires::BeginAttempt(uint64_t request, AcquireOp op) {
+void Acquires::BeginRound(uint64_t request, AcquireOp op, bool repeated) {
   if (auto never = WhyNever(op)) return coordinator_.Answer(request, *std::move(never));
   const uint64_t id = coordinator_.NewId();
   Attempt& attempt = *attempts_.emplace(id, std::make_unique<Attempt>()).first->second;
@@ -65,9 +73,12 @@ void Acquires::BeginAttempt(uint64_t request, AcquireOp op) {
   if (attempt.op.op_id.empty() && !attempt.op.is<operation::Reclaim>())
     attempt.op.op_id = coordinator_.NewOp();
   attempt.votes.servers = members_.size();
+  attempt.sent = clock_.Now();
+  attempt.repeated = repeated;
+  if (repeated) attempt.votes.extra_wait = SlowestResponse(attempt.op.lease);
   attempt.parts.assign(members_.size(), Part::kOpen);
   const HoldRef& hold = attempt.op.hold;
-  coordinator_.OnAcquireBegun(hold.name);
+  coordinator_.OnAcquireBegun(hold);
   mending_.Cancel(hold);
   const AcquireOp asked = AsAsked(attempt.op, notifications_.is_heard());
   for (size_t i = 0; i < members_.size(); ++i) {
@@ -105,7 +116,7 @@ void Acquires::Consider(uint64_t id) {
     case Outcome::kOpen:
       return coordinator_.WaitForRest(id, attempt.votes);
     case Outcome::kLost:
-      return Lose(attempt);
+      return RestoreOrLose(id, attempt);
     case Outcome::kWon:
       break;
   }
@@ -120,6 +131,28 @@ void Acquires::Consider(uint64_t id) {
   SettleIfAgreed(attempt);
 }
 
+void Acquires::RestoreOrLose(uint64_t id, Attempt& attempt) {
+  const AcquireOp& op = attempt.op;
+  const Votes& votes = attempt.votes;
+  const bool reclaims = op.is<operation::Reclaim>();
+  if (attempt.repeated || !(reclaims || op.is<operation::TakeOver>())) return Lose(attempt);
+  if (votes.open() > 0) return coordinator_.WaitForRest(id, votes);
+  if (votes.count<Granted>() == 0 || votes.count<HoldGone>() == 0) return Lose(attempt);
+  if (std::exchange(attempt.restoring, true)) return;
+  // Only a reclaim states that the lease is valid.
+  const Confirmation last{0, reclaims ? attempt.sent + op.lease : BootTime()};
+  mending_.Restore(op.hold, op.mode, votes, last, [this, id] { Repeat(id); });
+}
+
+void Acquires::Repeat(uint64_t id) {
+  const auto it = attempts_.find(id);
+  if (it == attempts_.end() || it->second->decided || it->second->granted) return;
+  const std::unique_ptr<Attempt> first = std::move(it->second);
+  attempts_.erase(it);
+  BeginRound(first->request, std::move(first->op), /*repeated=*/true);
+  coordinator_.Proceed();
+}
+
 void Acquires::JudgeVote(Attempt& attempt, const Votes::Vote& vote) {
   if (attempt.decided && !attempt.won) return;  // it is undone there
   const auto* granted = std::get_if<Granted>(&vote.result);
@@ -130,8 +163,13 @@ void Acquires::JudgeVote(Attempt& attempt, const Votes::Vote& vote) {
   }
   part = Part::kOut;
   if (attempt.op.replays()) return;
-  if (MayHaveTaken(vote.result)) {
-    members_[vote.member]->Owe(UndoOf(attempt.op));
+  const AcquireOp& op = attempt.op;
+  if (IsSessionGrant(op, vote.result)) {
+    // A session has one hold for each owner of a key, and a quorum has another. So no attempt to
+    // resume can rely on this one, and the full epoch is safe.
+    members_[vote.member]->Owe(UndoOf(op, std::get<Granted>(vote.result).hold_id, op.hold.epoch));
+  } else if (MayHaveTaken(vote.result)) {
+    members_[vote.member]->Owe(UndoOf(op, op.hold.hold_id, CleanupEpoch(op.hold.epoch)));
   }
   MendSoon(attempt, vote.member);
 }
@@ -196,7 +234,8 @@ void Acquires::Win(Attempt& attempt) {
   for (const Votes::Vote& vote : attempt.votes.given) {
     if (attempt.parts[vote.member] == Part::kAgrees) agreed.given.push_back(vote);
   }
-  const Granted granted = GrantOf(attempt.agreement, agreed);
+  Granted granted = GrantOf(attempt.agreement, agreed);
+  granted.note = Confirmation::Of(agreed, attempt.sent + granted.lease_remaining).ToNote();
   notifications_.TellGranted(attempt.op, granted);
   End(attempt, granted);
 }
@@ -204,11 +243,19 @@ void Acquires::Win(Attempt& attempt) {
 void Acquires::Lose(Attempt& attempt) {
   const AcquireOp& op = attempt.op;
   std::vector<bool> undone(members_.size(), op.attempt() != nullptr);
+  // Then no quorum has the hold, so no other attempt to resume has been granted it either.
+  const bool outvoted = attempt.votes.count<Busy>() > members_.size() - attempt.votes.quorum();
   for (const Votes::Vote& vote : attempt.votes.given) {
-    if (!MayHaveTaken(vote.result)) undone[vote.member] = false;
+    if (MayHaveTaken(vote.result)) continue;
+    undone[vote.member] = false;
+    if (outvoted && IsSessionGrant(op, vote.result)) {
+      members_[vote.member]->Owe(
+          UndoOf(op, std::get<Granted>(vote.result).hold_id, CleanupEpoch(op.hold.epoch)));
+    }
   }
+  const uint64_t epoch = outvoted ? op.hold.epoch : CleanupEpoch(op.hold.epoch);
   for (size_t i = 0; i < members_.size(); ++i) {
-    if (undone[i]) members_[i]->Owe(UndoOf(op));
+    if (undone[i]) members_[i]->Owe(UndoOf(op, op.hold.hold_id, epoch));
   }
   notifications_.NoteBlockers(op.hold.name, attempt.votes);
   Result refusal = attempt.granted
@@ -251,6 +298,7 @@ void Acquires::Fail(uint64_t id) {
   if (it == attempts_.end()) return;
   it->second->votes.closed = true;
   if (!it->second->decided) Lose(*it->second);
+  ForgetIfOver(id);
 }
 
 void Acquires::RepairDue(BootTime now) {

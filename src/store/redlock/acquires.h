@@ -24,7 +24,9 @@ class Acquires {
         clock_(clock),
         coordinator_(*coordinator) {}
 
-  void BeginAttempt(uint64_t request, AcquireOp op);
+  void BeginAttempt(uint64_t request, AcquireOp op) {
+    BeginRound(request, std::move(op), /*repeated=*/false);
+  }
 
   // Appends the ids of all attempts.
   void ListOpen(std::vector<uint64_t>* ids) const;
@@ -50,6 +52,11 @@ class Acquires {
     bool decided = false;
     bool won = false;
     size_t unanswered = 0;  // questions of either round
+    BootTime sent;
+    // If too few servers have the hold of a takeover or reclaim, it is restored and the request
+    // repeated once.
+    bool restoring = false;
+    bool repeated = false;
   };
   struct ToMend {
     BootTime at;
@@ -58,8 +65,11 @@ class Acquires {
     std::vector<size_t> lacking;
   };
 
+  void BeginRound(uint64_t request, AcquireOp op, bool repeated);
   void OnVote(uint64_t id, size_t member, Result result);
   void Consider(uint64_t id);
+  void RestoreOrLose(uint64_t id, Attempt& attempt);
+  void Repeat(uint64_t id);
   // Of one that a quorum has granted.
   void JudgeVote(Attempt& attempt, const Votes::Vote& vote);
   // Has the server keep what a quorum is to agree on.

@@ -20,11 +20,17 @@ Result OwesFirst() {
 
 }  // namespace
 
-void Broadcasts::AskAll(StoreRequest request) {
+void Broadcasts::BeginRound(StoreRequest request, bool repeated) {
   const uint64_t id = coordinator_.NewId();
   Question& question = *questions_.emplace(id, std::make_unique<Question>()).first->second;
   question.request = std::move(request);
   question.votes.servers = members_.size();
+  if (auto* renewal = std::get_if<RenewOp>(&question.request.op)) {
+    question.sent = clock_.Now();
+    question.last = Confirmation::FromNote(std::exchange(renewal->note, {}));
+    question.repeated = repeated;
+    if (repeated) question.votes.extra_wait = SlowestResponse(renewal->lease);
+  }
   const HoldRef* const hold = HoldOf(question.request.op);
   for (size_t i = 0; i < members_.size(); ++i) {
     if (hold != nullptr && members_[i]->Owes(*hold)) {
@@ -35,6 +41,7 @@ void Broadcasts::AskAll(StoreRequest request) {
     }
   }
   Count(id);
+  ForgetIfOver(id);
 }
 
 void Broadcasts::Answered(uint64_t id, size_t member, Result result) {
@@ -47,9 +54,7 @@ void Broadcasts::Answered(uint64_t id, size_t member, Result result) {
   } else {
     Count(id);
   }
-  if (question.votes.given.size() < question.votes.servers) return;
-  Mend(question);
-  questions_.erase(id);
+  ForgetIfOver(id);
 }
 
 void Broadcasts::Count(uint64_t id) {
@@ -57,13 +62,34 @@ void Broadcasts::Count(uint64_t id) {
   if (question.decided) return;
   std::optional<Result> result = Decide(question.request.op, question.votes);
   if (!result.has_value()) return coordinator_.WaitForRest(id, question.votes);
-  Decided(question, *std::move(result));
+  const auto* renewal = std::get_if<RenewOp>(&question.request.op);
+  const Votes& votes = question.votes;
+  const bool is_split = renewal != nullptr && std::holds_alternative<StoreFailure>(*result) &&
+                        votes.count<Renewed>() > 0 && votes.count<HoldGone>() > 0;
+  if (!is_split || question.repeated) return Decided(question, *std::move(result));
+  if (std::exchange(question.restoring, true)) return;
+  mending_.Restore(renewal->hold, renewal->mode, votes, question.last,
+                   [this, id] { RepeatRenewal(id); });
+}
+
+void Broadcasts::RepeatRenewal(uint64_t id) {
+  const auto it = questions_.find(id);
+  if (it == questions_.end() || it->second->decided) return;
+  StoreRequest request = std::move(it->second->request);
+  questions_.erase(it);
+  // The first round has stored the count, which the owner may have changed since.
+  std::get<RenewOp>(request.op).agreed.reset();
+  BeginRound(std::move(request), /*repeated=*/true);
 }
 
 void Broadcasts::Decided(Question& question, Result result) {
   question.decided = true;
   question.done = !std::holds_alternative<StoreFailure>(result);
   if (const auto* released = std::get_if<Released>(&result)) question.left = released->hold_count;
+  if (auto* renewed = std::get_if<Renewed>(&result)) {
+    renewed->note =
+        Confirmation::Of(question.votes, question.sent + renewed->lease_remaining).ToNote();
+  }
   for (const Votes::Vote& vote : question.votes.given) FollowUp(question, vote);
   coordinator_.Answer(question.request.id, std::move(result));
 }
@@ -92,24 +118,18 @@ void Broadcasts::CorrectCount(const HoldRef& hold, size_t member, uint32_t count
   if (count == 0) members_[member]->Owe(ReleaseOp{hold, ReleaseKind::kOne, coordinator_.NewOp()});
 }
 
-void Broadcasts::Mend(const Question& question) {
+void Broadcasts::ForgetIfOver(uint64_t id) {
+  const auto it = questions_.find(id);
+  if (it == questions_.end()) return;
+  const Question& question = *it->second;
+  const Votes& votes = question.votes;
+  if (!question.decided || votes.given.size() < votes.servers) return;
   const auto* renewal = std::get_if<RenewOp>(&question.request.op);
-  if (renewal == nullptr || !question.done) return;
-  std::vector<size_t> lacking;
-  std::optional<size_t> source;
-  size_t renewed = 0;
-  for (const Votes::Vote& vote : question.votes.given) {
-    if (std::holds_alternative<Renewed>(vote.result)) {
-      // One that is in its grace period shows nothing.
-      if (!source || members_[vote.member]->grace() == absl::ZeroDuration()) source = vote.member;
-      ++renewed;
-    }
-    const auto* gone = std::get_if<HoldGone>(&vote.result);
-    const bool taken = gone != nullptr && gone->held_by_other && RulesOf(renewal->mode).alone;
-    if (gone != nullptr && !taken) lacking.push_back(vote.member);
+  if (renewal != nullptr && votes.count<HoldGone>() > 0 &&
+      votes.count<Renewed>() >= votes.quorum()) {
+    mending_.Restore(renewal->hold, renewal->mode, votes, {}, [] {});
   }
-  if (renewed < question.votes.quorum()) return;
-  mending_.Begin(renewal->hold, *source, std::move(lacking));
+  questions_.erase(it);
 }
 
 void Broadcasts::AskOne(StoreRequest request) {
@@ -150,6 +170,7 @@ void Broadcasts::Fail(uint64_t id) {
   const auto it = questions_.find(id);
   if (it != questions_.end() && !it->second->decided)
     Decided(*it->second, TooFew(it->second->votes));
+  ForgetIfOver(id);
 }
 
 }  // namespace holdfast::redlock

@@ -16,10 +16,10 @@ namespace holdfast::redlock {
 class Broadcasts {
  public:
   // Everything outlives it.
-  Broadcasts(const Members& members, Mending* mending, Coordinator* coordinator)
-      : members_(members), mending_(*mending), coordinator_(*coordinator) {}
+  Broadcasts(const Members& members, Mending* mending, const Clock& clock, Coordinator* coordinator)
+      : members_(members), mending_(*mending), clock_(clock), coordinator_(*coordinator) {}
 
-  void AskAll(StoreRequest request);
+  void AskAll(StoreRequest request) { BeginRound(std::move(request), /*repeated=*/false); }
   // A listing, which one server serves.
   void AskOne(StoreRequest request);
 
@@ -36,18 +36,26 @@ class Broadcasts {
     bool decided = false;
     bool done = false;  // by a quorum, so that the others are to do it, too
     std::optional<uint32_t> left = std::nullopt;  // of a hold, after a release
+    // Of a renewal. If the servers disagree, the hold is restored and the renewal repeated once.
+    BootTime sent;
+    Confirmation last;
+    bool restoring = false;
+    bool repeated = false;
   };
 
+  void BeginRound(StoreRequest request, bool repeated);
   void Count(uint64_t id);
+  void RepeatRenewal(uint64_t id);
   void Answered(uint64_t id, size_t member, Result result);
   void Decided(Question& question, Result result);
   // The rest of them is to do as the quorum did.
   void FollowUp(const Question& question, const Votes::Vote& late);
   void CorrectCount(const HoldRef& hold, size_t member, uint32_t count);
-  void Mend(const Question& question);
+  void ForgetIfOver(uint64_t id);
 
   const Members& members_;
   Mending& mending_;
+  const Clock& clock_;
   Coordinator& coordinator_;
   absl::flat_hash_map<uint64_t, std::unique_ptr<Question>> questions_;
 };

@@ -25,12 +25,12 @@ class Coordinator {
   // Ids of rounds increase, across all parts.
   virtual uint64_t NewId() = 0;
   virtual std::string NewOp() = 0;
-  // A round is undecided. Once a quorum has responded, the others get a short time; then the round
-  // is closed.
+  // A round is undecided. Once a quorum has given meaningful responses, the others get a short
+  // time; then the round is closed.
   virtual void WaitForRest(uint64_t id, const Votes& votes) = 0;
 
   // Between these two, other requests for the key wait. Proceed() starts those that may go on.
-  virtual void OnAcquireBegun(const KeyName& name) = 0;
+  virtual void OnAcquireBegun(const HoldRef& hold) = 0;
   virtual void OnAcquireDecided(const KeyName& name) = 0;
   virtual void Proceed() = 0;
   // A random pause before a split vote is tried again.

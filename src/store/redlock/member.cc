@@ -32,22 +32,29 @@ Member::Member(size_t index, std::unique_ptr<Store> store, absl::Duration longes
 
 void Member::Flush() {
   has_unsent_ = false;
+  for (const Done& done : std::exchange(rejected_, {})) {
+    done(StoreFailure{StoreFailureKind::kUnreachable, false, "the server is too far behind"});
+  }
   store_->Flush();
 }
 
 void Member::Stop() {
   store_->Stop();
   asked_.clear();
+  rejected_.clear();
 }
 
 void Member::Ask(Op op, Done done) {
+  has_unsent_ = true;
+  // Nothing overtakes a rejected request, which may have to be repeated first.
+  if (lagging_ || !rejected_.empty()) return rejected_.push_back(std::move(done));
   const uint64_t id = next_id_++;
   asked_[id] = std::move(done);
   store_->Submit({id, std::move(op)});
-  has_unsent_ = true;
 }
 
 void Member::Tell(Op op) {
+  if (lagging_ && std::holds_alternative<TellOp>(op)) return;
   store_->Submit({next_id_++, std::move(op)});
   has_unsent_ = true;
 }

@@ -53,11 +53,15 @@ class Member final : private StoreListener {
   void Flush();
   void Stop();
   std::string Describe() const { return store_->Describe(); }
+  Directory* directory() const { return store_->directory(); }
 
   // Goes out with the next Flush().
   void Ask(Op op, Done done);
   void Tell(Op op);  // has no answer
   bool has_unsent() const { return has_unsent_; }
+  size_t backlog() const { return asked_.size(); }
+  // While it is set, requests fail without being sent.
+  void set_lagging(bool lagging) { lagging_ = lagging; }
 
   // Gives something back there, and repeats that until it is done or over by itself.
   void Owe(Op op);
@@ -97,10 +101,12 @@ class Member final : private StoreListener {
   bool down_ = false;
   bool watched_ = false;
   bool has_unsent_ = false;
+  bool lagging_ = false;
   SharedText server_id_;
   BootTime grace_until_;
   uint64_t next_id_ = 1;
   absl::flat_hash_map<uint64_t, Done> asked_;
+  std::vector<Done> rejected_;                 // they fail with the next Flush()
   std::vector<std::shared_ptr<Debt>> unpaid_;  // to be sent again
   absl::flat_hash_map<Claim, size_t> claims_;  // of those, how many
   size_t debts_ = 0;                           // all of them

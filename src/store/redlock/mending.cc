@@ -1,80 +1,148 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/redlock/mending.h"
 
+#include <optional>
+
 namespace holdfast::redlock {
 namespace {
 
 // What is not begun now the next renewal begins.
 constexpr size_t kMostUnderWay = 10'000;
+constexpr size_t kMostForces = 10'000;
+
+// Nullopt unless the server has the hold.
+std::optional<absl::Duration> MaxHoldIn(const Result& result) {
+  if (const auto* renewed = std::get_if<Renewed>(&result)) return renewed->max_hold_remaining;
+  if (const auto* granted = std::get_if<Granted>(&result)) return granted->max_hold_remaining;
+  return std::nullopt;
+}
+
+bool IsInGrace(const Member& member) { return member.grace() > absl::ZeroDuration(); }
 
 }  // namespace
 
-bool Mending::IsOver(const Work& work) const {
-  const auto it = under_way_.find({work.hold.name, work.hold.owner});
-  return it == under_way_.end() || it->second != work.id;
+Confirmation Confirmation::Of(const Votes& votes, BootTime valid_until) {
+  Confirmation confirmation{0, valid_until};
+  for (const Votes::Vote& vote : votes.given) {
+    if (MaxHoldIn(vote.result).has_value()) confirmation.servers |= uint64_t{1} << vote.member;
+  }
+  return confirmation;
 }
 
-void Mending::EndOne(Work& work) {
-  if (--work.open == 0) Cancel(work.hold);
+Confirmation Confirmation::FromNote(const RenewalNote& note) {
+  return {note[0], BootTime::FromNanos(static_cast<int64_t>(note[1]))};
+}
+
+RenewalNote Confirmation::ToNote() const {
+  return {servers, static_cast<uint64_t>(valid_until.nanos())};
 }
 
 void Mending::Begin(const HoldRef& hold, size_t source, std::vector<size_t> lacking) {
-  std::erase_if(lacking, [&](size_t member) { return members_[member]->Owes(hold); });
-  if (lacking.empty() || under_way_.size() >= kMostUnderWay) return;
-  const bool is_new = under_way_.try_emplace({hold.name, hold.owner}, next_id_).second;
-  if (!is_new) return;
-  const size_t open = lacking.size();
-  auto work = std::make_shared<Work>(Work{next_id_++, hold, std::move(lacking), open, {}});
+  Run(hold, {source, std::move(lacking)}, [] {});
+}
+
+void Mending::Restore(const HoldRef& hold, Mode mode, const Votes& votes, const Confirmation& last,
+                      std::function<void()> done) {
+  Run(hold, PlanFor(hold, mode, votes, last), std::move(done));
+}
+
+Mending::Plan Mending::PlanFor(const HoldRef& hold, Mode mode, const Votes& votes,
+                               const Confirmation& last) const {
+  Plan plan;
+  size_t copies = 0;
+  size_t denials = 0;  // by servers that have lost no data
+  bool removed = false;
+  std::pair<absl::Duration, bool> best;
+  for (const Votes::Vote& vote : votes.given) {
+    const bool in_grace = IsInGrace(*members_[vote.member]);
+    if (const auto max_hold = MaxHoldIn(vote.result)) {
+      // A revocation shortens the max hold, and a restarted server may have an old copy.
+      const std::pair rank(*max_hold, in_grace);
+      if (copies++ > 0 && best <= rank) continue;
+      best = rank;
+      plan.source = vote.member;
+    } else if (const auto* gone = std::get_if<HoldGone>(&vote.result)) {
+      const bool taken = gone->held_by_other && RulesOf(mode).alone;
+      if (in_grace || !taken) plan.lacking.push_back(vote.member);
+      if (in_grace) continue;
+      ++denials;
+      removed = removed || (last.servers >> vote.member & 1) != 0;
+    }
+  }
+  if (copies >= votes.quorum()) return plan;
+  const size_t minority = votes.servers - votes.quorum();
+  if (copies == 0 || removed) return {};
+  // Any daemon can release a sessionless lock, so its lease proves nothing.
+  if (!hold.session.empty() && clock_.Now() < last.valid_until && denials <= minority) {
+    plan.deadline = last.valid_until;
+    return plan;
+  }
+  // Half of an even number of servers: no quorum can have ended the hold, or granted another.
+  if (copies <= minority) return {};
+  std::erase_if(plan.lacking, [this](size_t member) { return IsInGrace(*members_[member]); });
+  return plan;
+}
+
+void Mending::Run(const HoldRef& hold, Plan plan, std::function<void()> done) {
+  Member& source = *members_[plan.source];
+  if (plan.lacking.empty() || under_way_.size() >= kMostUnderWay || source.Owes(hold)) {
+    return done();
+  }
+  UnderWay& work = under_way_[{hold.name, hold.owner}];
+  if (work.looks++ == 0) work.id = coordinator_.NewId();
   AcquireOp look;
   look.hold = hold;
-  look.operation = operation::Replay{};
-  members_[source]->Ask(std::move(look), [this, work](Result result) {
-    if (IsOver(*work)) return;
-    auto* known = std::get_if<Granted>(&result);
-    if (known == nullptr || known->hold_id != work->hold.hold_id) return Cancel(work->hold);
-    work->known = std::move(*known);
-    for (const size_t member : work->lacking) PutBack(work, member);
+  look.operation = operation::TakeOver{};  // unlike a Replay, it works in a grace period
+  source.Ask(std::move(look), [this, id = work.id, hold, plan = std::move(plan),
+                               done = std::move(done)](const Result& result) {
+    const auto it = under_way_.find({hold.name, hold.owner});
+    if (it == under_way_.end() || it->second.id != id) return done();
+    if (--it->second.looks == 0) under_way_.erase(it);
+    const auto* known = std::get_if<Granted>(&result);
+    if (known != nullptr && known->hold_id == hold.hold_id && clock_.Now() < plan.deadline &&
+        !WasForced(hold)) {
+      for (const size_t member : plan.lacking) Copy(hold, *known, *members_[member]);
+    }
+    done();
   });
 }
 
-AcquireOp Mending::AskFor(const Work& work) const {
+// No request waits for the response to another, so a slow server has the copy in one round trip.
+void Mending::Copy(const HoldRef& hold, const Granted& known, Member& to) {
+  if (to.Owes(hold)) return;
   AcquireOp op;
-  op.hold = work.hold;
-  op.mode = work.known.mode;
-  op.lease = work.known.lease_remaining;
-  op.max_hold = work.known.max_hold_remaining;
-  return op;
+  op.hold = hold;
+  op.mode = known.mode;
+  op.lease = known.lease_remaining;
+  op.max_hold = known.max_hold_remaining;
+  if (IsInGrace(to)) {
+    op.operation = operation::Reclaim{known.token, known.hold_count};
+  } else {
+    op.op_id = coordinator_.NewOp();
+    op.operation = operation::Acquire{{.silent = true}, /*will_agree=*/true};
+  }
+  to.Ask(std::move(op), [](const Result&) {});
+  to.Owe(RenewOp{hold, absl::ZeroDuration(), known.mode, Agreed{known.token, known.hold_count}});
 }
 
-void Mending::PutBack(const std::shared_ptr<Work>& work, size_t lacking) {
-  AcquireOp op = AskFor(*work);
-  op.operation = operation::Reclaim{work->known.token, work->known.hold_count};
-  members_[lacking]->Ask(std::move(op), [this, work, lacking](const Result& result) {
-    if (IsOver(*work)) return;
-    if (std::holds_alternative<HoldGone>(result)) return AskForVote(work, lacking);
-    EndOne(*work);
-    // It was there, and something of what happened to it since was not.
-    const auto* there = std::get_if<Granted>(&result);
-    const bool differs = there != nullptr && (there->hold_count != work->known.hold_count ||
-                                              there->token != work->known.token);
-    if (differs) Agree(*work, lacking);
-  });
+void Mending::NoteForced(const KeyName& name, const SharedText& hold_id, absl::Duration span) {
+  forces_.emplace_back(clock_.Now() + span, ForcedHold(name, hold_id));
+  ++forced_[forces_.back().second];
+  ForgetOldForces();
 }
 
-void Mending::AskForVote(const std::shared_ptr<Work>& work, size_t lacking) {
-  AcquireOp op = AskFor(*work);
-  op.op_id = new_op_();
-  op.operation = operation::Acquire{{.silent = true}, /*will_agree=*/true};
-  members_[lacking]->Ask(std::move(op), [this, work, lacking](const Result& result) {
-    if (IsOver(*work)) return;
-    EndOne(*work);
-    if (std::holds_alternative<Granted>(result)) Agree(*work, lacking);
-  });
+bool Mending::WasForced(const HoldRef& hold) {
+  ForgetOldForces();
+  return forced_.contains(ForcedHold(hold.name, "")) ||
+         forced_.contains(ForcedHold(hold.name, hold.hold_id));
 }
 
-void Mending::Agree(const Work& work, size_t lacking) {
-  members_[lacking]->Owe(RenewOp{work.hold, absl::ZeroDuration(), work.known.mode,
-                                 Agreed{work.known.token, work.known.hold_count}});
+void Mending::ForgetOldForces() {
+  const BootTime now = clock_.Now();
+  while (!forces_.empty() && (forces_.front().first <= now || forces_.size() > kMostForces)) {
+    if (--forced_[forces_.front().second] == 0) forced_.erase(forces_.front().second);
+    forces_.pop_front();
+  }
 }
 
 }  // namespace holdfast::redlock

@@ -1,56 +1,76 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Puts a hold that a quorum has on a server that lacks it: because the server was away when it was
-// taken, has lost its data, or had given its vote to somebody else who failed. What there is to put
-// back one of the others tells, so nobody has to remember it.
+// Restores a hold on servers that lack it: they were unreachable when it was taken, have lost their
+// data, or had voted for an acquire that failed. It is copied from a server that has it.
+// README.md says when that is safe.
 //
-// One at a time for each owner of a key. Whatever the owner does with the key ends it: what was
-// asked about before would be out of date.
+// The owner's next acquire or release cancels a restoration, because the copy would be out of date.
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <functional>
-#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "src/store/redlock/member.h"
+#include "src/store/redlock/coordinator.h"
 
 namespace holdfast::redlock {
 
+// The latest grant or renewal of a hold. The engine keeps it as the hold's RenewalNote.
+struct Confirmation {
+  uint64_t servers = 0;  // a bit for each server that had the hold
+  BootTime valid_until;
+
+  static Confirmation Of(const Votes& votes, BootTime valid_until);
+  static Confirmation FromNote(const RenewalNote& note);
+  RenewalNote ToNote() const;
+};
+
 class Mending {
  public:
-  Mending(const std::vector<std::unique_ptr<Member>>* members, std::function<std::string()> new_op)
-      : members_(*members), new_op_(std::move(new_op)) {}
+  // Everything outlives it.
+  Mending(const Members& members, const Clock& clock, Coordinator* coordinator)
+      : members_(members), clock_(clock), coordinator_(*coordinator) {}
 
-  // `source` has the hold, those that are `lacking` do not.
+  // For a hold that a quorum has just granted: `source` has it, and `lacking` do not.
   void Begin(const HoldRef& hold, size_t source, std::vector<size_t> lacking);
+  // Restores the hold where `votes` show that it is missing, if they and `last` prove that it has
+  // not ended. Calls `done` once, possibly at once. A request sent from then on finds the copies.
+  void Restore(const HoldRef& hold, Mode mode, const Votes& votes, const Confirmation& last,
+               std::function<void()> done);
+
   void Cancel(const HoldRef& hold) { under_way_.erase({hold.name, hold.owner}); }
-  void CancelAll() { under_way_.clear(); }
+  // A force-release may be on its way to some servers for `span`. Until then that hold, or any of
+  // the key if `hold_id` is empty, is not restored.
+  void NoteForced(const KeyName& name, const SharedText& hold_id, absl::Duration span);
 
  private:
-  struct Work {
-    uint64_t id;
-    HoldRef hold;
+  using ForcedHold = std::pair<KeyName, std::string>;
+  struct UnderWay {
+    uint64_t id = 0;
+    size_t looks = 0;  // requests to a source that have no response yet
+  };
+  struct Plan {
+    size_t source = 0;
     std::vector<size_t> lacking;
-    size_t open;    // of those, who has not been dealt with
-    Granted known;  // as the source has it
+    BootTime deadline = BootTime::Infinite();
   };
 
-  bool IsOver(const Work& work) const;
-  void EndOne(Work& work);
-  AcquireOp AskFor(const Work& work) const;
-  // In a grace period it is put back; else the server is asked for its vote like by anybody.
-  void PutBack(const std::shared_ptr<Work>& work, size_t lacking);
-  void AskForVote(const std::shared_ptr<Work>& work, size_t lacking);
-  void Agree(const Work& work, size_t lacking);
+  Plan PlanFor(const HoldRef& hold, Mode mode, const Votes& votes, const Confirmation& last) const;
+  void Run(const HoldRef& hold, Plan plan, std::function<void()> done);
+  void Copy(const HoldRef& hold, const Granted& known, Member& to);
+  bool WasForced(const HoldRef& hold);
+  void ForgetOldForces();
 
-  const std::vector<std::unique_ptr<Member>>& members_;
-  const std::function<std::string()> new_op_;
-  uint64_t next_id_ = 1;
-  absl::flat_hash_map<Claim, uint64_t> under_way_;
+  const Members& members_;
+  const Clock& clock_;
+  Coordinator& coordinator_;
+  absl::flat_hash_map<Claim, UnderWay> under_way_;
+  std::deque<std::pair<BootTime, ForcedHold>> forces_;  // by their end
+  absl::flat_hash_map<ForcedHold, size_t> forced_;      // how often each is among them
 };
 
 }  // namespace holdfast::redlock

@@ -21,6 +21,8 @@ constexpr absl::Duration kGraceTolerance = absl::Milliseconds(50);
 // milliseconds.
 constexpr int64_t kShortestPauseMs = 5;
 constexpr int64_t kLongestPauseMs = 50;
+// A server with this many more open requests than a quorum has gets no more until it catches up.
+constexpr size_t kLongestLag = 10'000;
 
 // Null: it is about no key, or does not care for the order.
 const KeyName* NameOf(const Op& op) {
@@ -57,10 +59,11 @@ Redlock::Redlock(RedlockOptions options, std::vector<std::unique_ptr<Store>> ser
                  const MakeAlarm& make_alarm)
     : options_(std::move(options)),
       clock_(*options_.clock),
-      mending_(&members_, [this] { return NewOp(); }),
+      membership_(members_, options_),
+      mending_(members_, clock_, this),
       notifications_(members_, this),
       acquires_(members_, &mending_, &notifications_, clock_, this),
-      broadcasts_(members_, &mending_, this),
+      broadcasts_(members_, &mending_, clock_, this),
       alarm_(make_alarm([this] { OnAlarm(); })),
       life_(absl::StrFormat("q%016x.", options_.random())) {
   Member::Owner* const owner = this;
@@ -73,6 +76,7 @@ Redlock::Redlock(RedlockOptions options, std::vector<std::unique_ptr<Store>> ser
 
 absl::Status Redlock::Start(StoreListener* listener) {
   listener_ = listener;
+  membership_.Start();
   for (const std::unique_ptr<Member>& member : members_) {
     if (absl::Status status = member->Start(); !status.ok()) return status;
   }
@@ -102,6 +106,8 @@ std::string Redlock::Describe() const {
 
 void Redlock::Flush() {
   if (listener_ == nullptr) return;
+  MindMembership();
+  MindBacklogs();
   MindGrace();
   for (StoreRequest& request : std::exchange(queue_, {})) Begin(std::move(request));
   for (int round = 0; round == 0 || (round < kMaxRoundsPerTurn && AnyUnsent()); ++round) {
@@ -115,10 +121,24 @@ bool Redlock::AnyUnsent() const {
                      [](const auto& member) { return member->has_unsent(); });
 }
 
+bool Redlock::Lane::MayBePassedBy(const Op& op) const {
+  const auto* renewal = std::get_if<RenewOp>(&op);
+  if (renewal == nullptr || renewal->hold.owner == owner) return false;
+  const auto concerns_hold = [&](const auto& earlier) {
+    if constexpr (requires { earlier.hold.owner; }) {
+      return earlier.hold.owner == renewal->hold.owner;
+    } else {
+      return std::is_same_v<decltype(earlier), const ForceOp&>;
+    }
+  };
+  return std::ranges::none_of(
+      waiting, [&](const StoreRequest& earlier) { return std::visit(concerns_hold, earlier.op); });
+}
+
 void Redlock::Begin(StoreRequest request) {
   const KeyName* const name = NameOf(request.op);
   const auto lane = name == nullptr ? lanes_.end() : lanes_.find(*name);
-  if (lane != lanes_.end()) {
+  if (lane != lanes_.end() && !lane->second.MayBePassedBy(request.op)) {
     lane->second.waiting.push_back(std::move(request));
     return;
   }
@@ -152,6 +172,10 @@ void Redlock::Carry(StoreRequest request) {
     return Answer(request.id, StoreFailure{StoreFailureKind::kUnreachable, false, why_down_});
   }
   if (auto* acquire = std::get_if<AcquireOp>(&request.op)) {
+    if (acquire->is<operation::Acquire>() && !membership_.obstacle().empty()) {
+      return Answer(request.id,
+                    StoreFailure{StoreFailureKind::kRefused, false, membership_.obstacle()});
+    }
     return acquires_.BeginAttempt(request.id, std::move(*acquire));
   }
   if (std::holds_alternative<ListOp>(request.op)) return broadcasts_.AskOne(std::move(request));
@@ -172,12 +196,20 @@ void Redlock::Carry(StoreRequest request) {
     pass_on->kind = PassOnOp::Kind::kWriterGone;
     pass_on->place = {};
   }
-  if (std::holds_alternative<ForceOp>(request.op)) mending_.CancelAll();
+  if (const auto* force = std::get_if<ForceOp>(&request.op)) {
+    mending_.NoteForced(force->name, force->hold_id, SlowestResponse(options_.max_lease));
+  }
   if (auto* release = std::get_if<ReleaseOp>(&request.op)) {
     mending_.Cancel(release->hold);
     if (release->op_id.empty() && release->kind == ReleaseKind::kOne) release->op_id = NewOp();
   }
   broadcasts_.AskAll(std::move(request));
+}
+
+void Redlock::OnAcquireBegun(const HoldRef& hold) {
+  Lane& lane = lanes_[hold.name];
+  lane.acquires = true;
+  lane.owner = hold.owner;
 }
 
 void Redlock::OnAcquireDecided(const KeyName& name) {
@@ -188,11 +220,15 @@ void Redlock::OnAcquireDecided(const KeyName& name) {
 void Redlock::OnMemberEvent(size_t member, StoreEvent event) {
   switch (event.kind) {
     case StoreEvent::Kind::kUp:
+      membership_.OnServerChanged(member);
       notifications_.Resubscribe(member);
-      MindHealth(event.detail);
+      grace_detail_ = last_change_ = event.detail;
+      MindHealth();
       return notifications_.WatchElsewhere();
     case StoreEvent::Kind::kDown:
-      MindHealth(absl::StrCat(members_[member]->Describe(), ": ", event.detail));
+      membership_.OnServerChanged(member);
+      grace_detail_ = last_change_ = absl::StrCat(members_[member]->Describe(), ": ", event.detail);
+      MindHealth();
       notifications_.MindAudience();
       return notifications_.WatchElsewhere();
     case StoreEvent::Kind::kGrace:
@@ -201,9 +237,11 @@ void Redlock::OnMemberEvent(size_t member, StoreEvent event) {
     case StoreEvent::Kind::kWake:
       return notifications_.OnWake(member, std::move(event));
     case StoreEvent::Kind::kForced:
+      mending_.NoteForced(event.name, event.hold_id, SlowestResponse(options_.max_lease));
       return Emit(std::move(event));
     case StoreEvent::Kind::kForgot:  // those who have holds renew them, and so put them back there
-      if (up_) Emit(std::move(event));
+      membership_.OnServerChanged(member);
+      if (started_) Emit(std::move(event));
       return;
     case StoreEvent::Kind::kNews:
     case StoreEvent::Kind::kNewsMissed:
@@ -213,15 +251,14 @@ void Redlock::OnMemberEvent(size_t member, StoreEvent event) {
   }
 }
 
-void Redlock::MindHealth(const std::string& detail) {
+void Redlock::MindHealth() {
   const auto is_up = [](const auto& member) { return member->up(); };
   const auto ups = static_cast<size_t>(std::count_if(members_.begin(), members_.end(), is_up));
   const size_t quorum = QuorumOf(members_.size());
-  grace_detail_ = detail;
   const auto is_down = [](const auto& member) { return member->is_known_down(); };
   const auto downs = static_cast<size_t>(std::count_if(members_.begin(), members_.end(), is_down));
   const std::string duplicate = FindDuplicate(members_);
-  if (ups >= quorum && duplicate.empty()) {
+  if (ups >= quorum && duplicate.empty() && membership_.joined()) {
     // At the start all are waited for: what is locked before the last of them has come is at fewer
     // servers than it could be.
     if (up_ || (!started_ && ups + downs < members_.size())) return;
@@ -229,14 +266,32 @@ void Redlock::MindHealth(const std::string& detail) {
     return Emit({StoreEvent::Kind::kUp, {}, {}, Describe()});
   }
   why_down_ = absl::StrCat(ups, " of ", members_.size(), " servers are reachable, and ", quorum,
-                           " are needed; ", detail);
+                           " are needed; ", last_change_);
   if (!duplicate.empty()) {
     why_down_ = duplicate;
+  } else if (ups >= quorum) {
+    const std::string& obstacle = membership_.obstacle();
+    why_down_ = obstacle.empty() ? "this daemon's server list is being published" : obstacle;
+    if (obstacle.empty() && !up_) return;
   } else if (downs <= members_.size() - quorum) {
     return;  // the others are about to come
   }
   if (std::exchange(up_, false)) FailAll();
   Emit({StoreEvent::Kind::kDown, {}, {}, why_down_});
+}
+
+void Redlock::MindMembership() {
+  if (clock_.Now() < membership_.due()) return;
+  if (membership_.Advance(/*may_join=*/FindDuplicate(members_).empty())) MindHealth();
+}
+
+void Redlock::MindBacklogs() {
+  for (const std::unique_ptr<Member>& member : members_) {
+    const auto far_ahead = std::ranges::count_if(members_, [&](const auto& other) {
+      return other->up() && other->backlog() + kLongestLag <= member->backlog();
+    });
+    member->set_lagging(static_cast<size_t>(far_ahead) >= QuorumOf(members_.size()));
+  }
 }
 
 // A server that comes up says a little later that it is in its grace period, so this is looked at
@@ -273,16 +328,16 @@ void Redlock::FailAll() {
 }
 
 void Redlock::WaitForRest(uint64_t id, const Votes& votes) {
-  if (votes.given.size() >= votes.quorum() && !votes.closed) {
-    patience_.emplace_back(clock_.Now() + kPatience, id);
+  if (votes.meaningful() >= votes.quorum() && !votes.closed) {
+    patience_.emplace(clock_.Now() + kPatience + votes.extra_wait, id);
   }
 }
 
 void Redlock::OnAlarm() {
   const BootTime now = clock_.Now();
-  while (!patience_.empty() && patience_.front().first <= now) {
-    const uint64_t id = patience_.front().second;
-    patience_.pop_front();
+  while (!patience_.empty() && patience_.begin()->first <= now) {
+    const uint64_t id = patience_.begin()->second;
+    patience_.erase(patience_.begin());
     acquires_.Close(id);
     broadcasts_.Close(id);
   }
@@ -295,8 +350,8 @@ void Redlock::OnAlarm() {
 }
 
 void Redlock::SetAlarm() {
-  BootTime next = patience_.empty() ? BootTime::Infinite() : patience_.front().first;
-  next = std::min(next, acquires_.next_repair());
+  BootTime next = patience_.empty() ? BootTime::Infinite() : patience_.begin()->first;
+  next = std::min({next, acquires_.next_repair(), membership_.due()});
   for (const std::unique_ptr<Member>& member : members_) next = std::min(next, member->retry_at());
   if (next.is_infinite() || alarm_ == nullptr) return;
   alarm_->Set(std::max(next - clock_.Now(), absl::ZeroDuration()));

@@ -4,13 +4,14 @@
 // quorum has.
 //
 // Requests of one key are begun in their order, and none while an acquire of that key is not
-// decided, which may take a second round. A server carries out what it is asked in the order in
-// which it is asked, so what is undone or agreed on there comes after what it is about, also where
-// the answer is late.
+// decided, which may take a second round. Only a renewal passes other owners' requests. A server
+// carries out what it is asked in the order in which it is asked, so what is undone or agreed on
+// there comes after what it is about, also where the answer is late.
 #pragma once
 
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -21,6 +22,7 @@
 #include "src/store/alarm.h"
 #include "src/store/redlock/acquires.h"
 #include "src/store/redlock/broadcasts.h"
+#include "src/store/redlock/membership.h"
 #include "src/store/redlock/quorum_directory.h"
 #include "src/store/redlock/redlock_store.h"
 
@@ -47,14 +49,19 @@ class Redlock final : public Store, private Member::Owner, private Coordinator {
   // What waits behind an acquire of the same key.
   struct Lane {
     bool acquires = true;
+    SharedText owner;  // of that acquire
     std::deque<StoreRequest> waiting;
+
+    bool MayBePassedBy(const Op& op) const;
   };
 
   void Begin(StoreRequest request);
   void Carry(StoreRequest request);
 
   void OnMemberEvent(size_t member, StoreEvent event) override;
-  void MindHealth(const std::string& detail);
+  void MindHealth();
+  void MindMembership();
+  void MindBacklogs();
   void MindGrace();
   void FailAll();
   void OnAlarm();
@@ -67,7 +74,7 @@ class Redlock final : public Store, private Member::Owner, private Coordinator {
   uint64_t NewId() override { return next_id_++; }
   std::string NewOp() override;
   void WaitForRest(uint64_t id, const Votes& votes) override;
-  void OnAcquireBegun(const KeyName& name) override { lanes_[name].acquires = true; }
+  void OnAcquireBegun(const HoldRef& hold) override;
   void OnAcquireDecided(const KeyName& name) override;
   void Proceed() override;
   absl::Duration Pause() const override;
@@ -75,6 +82,7 @@ class Redlock final : public Store, private Member::Owner, private Coordinator {
   const RedlockOptions options_;
   const Clock& clock_;
   Members members_;
+  Membership membership_;
   Mending mending_;
   Notifications notifications_;
   Acquires acquires_;
@@ -86,6 +94,7 @@ class Redlock final : public Store, private Member::Owner, private Coordinator {
   bool started_ = false;  // it was up once
   bool up_ = false;
   std::string why_down_;
+  std::string last_change_;                  // of a server's health
   BootTime grace_until_;                     // the beginning of time: a quorum grants
   std::optional<std::string> grace_detail_;  // that may have changed
   const std::string life_;
@@ -94,7 +103,7 @@ class Redlock final : public Store, private Member::Owner, private Coordinator {
   absl::flat_hash_map<KeyName, Lane> lanes_;
   std::vector<KeyName> decided_lanes_;
   // Until when the rest is waited for, of those of which a quorum has answered.
-  std::deque<std::pair<BootTime, uint64_t>> patience_;
+  std::multimap<BootTime, uint64_t> patience_;
 };
 
 }  // namespace holdfast::redlock

@@ -11,6 +11,7 @@
 //    round. The holder's own margin (SafetyMargin) covers the clocks' drift.
 //  * A hold that a server lacks (it was away, or has lost its data) is put there by the next
 //    renewal.
+//  * Nothing is granted while another daemon's quorum can be disjoint from ours (membership.h).
 //  * PERMIT is refused: over several servers two of them may each count others. So is a place in
 //    line that all daemons share; each daemon's own line is its own business.
 //
@@ -39,6 +40,9 @@ struct RedlockOptions {
   absl::Duration max_lease = limits::kDefaultMaxLease;
   std::function<uint64_t()> random;  // for pauses, and names of commands that have none
   const Clock* clock = nullptr;      // outlives the store
+  // Each server's database number, 0 if it is missing. Two databases of a server share no locks.
+  std::vector<int> databases = {};
+  bool no_grace = false;  // a server without a grace period may have restarted all the same
 };
 
 // `servers`: 3 to 7 of them, on the same loop and not started. The loop has to run once more after

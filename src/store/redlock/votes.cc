@@ -27,11 +27,7 @@ bool IsOut(const Result& result) {
   return std::holds_alternative<InGrace>(result) || (failure != nullptr && MayPass(failure->kind));
 }
 
-size_t Outs(const Votes& votes) {
-  const auto is_out = [](const Votes::Vote& vote) { return IsOut(vote.result); };
-  const auto given = std::count_if(votes.given.begin(), votes.given.end(), is_out);
-  return static_cast<size_t>(given) + (votes.closed ? votes.servers - votes.given.size() : 0);
-}
+size_t Outs(const Votes& votes) { return votes.servers - votes.open() - votes.meaningful(); }
 
 // What a quorum of them has at least.
 template <typename T, typename Value>
@@ -184,6 +180,11 @@ std::optional<Result> DecideByQuorum(const Votes& votes, const Merge& merge) {
 }
 
 }  // namespace
+
+size_t Votes::meaningful() const {
+  return static_cast<size_t>(
+      std::ranges::count_if(given, [](const Vote& vote) { return !IsOut(vote.result); }));
+}
 
 StoreFailure TooFew(const Votes& votes) {
   StoreFailure merged{StoreFailureKind::kUnreachable, votes.given.size() < votes.servers, ""};

@@ -7,6 +7,7 @@
 // any quorum's answers, and of two that want to take a key one fails.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -19,6 +20,9 @@ namespace holdfast::redlock {
 
 constexpr size_t QuorumOf(size_t servers) { return servers / 2 + 1; }
 
+// A server that responds within this time costs no lock.
+inline absl::Duration SlowestResponse(absl::Duration lease) { return lease / 5; }
+
 // The answers to one request so far.
 struct Votes {
   struct Vote {
@@ -28,10 +32,19 @@ struct Votes {
   size_t servers = 0;
   std::vector<Vote> given = {};
   bool closed = false;  // whoever has not answered is not waited for
+  // Added to the short time that the others get once a quorum has responded.
+  absl::Duration extra_wait = {};
 
   size_t quorum() const { return QuorumOf(servers); }
   // Who may still say yes.
   size_t open() const { return closed ? 0 : servers - given.size(); }
+  // How many responses say something about the key, unlike an outage or a grace period.
+  size_t meaningful() const;
+  template <typename T>
+  size_t count() const {
+    return static_cast<size_t>(std::ranges::count_if(
+        given, [](const Vote& vote) { return std::holds_alternative<T>(vote.result); }));
+  }
 };
 
 // The answer to anything but an acquire; nullopt: more votes are needed.

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Keeps daemons whose quorums can be disjoint from granting at the same time.
+//
+// Each daemon publishes its server list in the directory of all its servers. To join, it reads the
+// lists, writes its own and reads them again. The first read keeps a misconfigured daemon from
+// disturbing the others. The second ensures that, of two daemons that join at once, one sees the
+// other. A list stays until no lease can depend on it, even if its daemon has stopped.
+//
+// Threading: as the store's. The state changes only within Advance().
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "src/store/directory.h"
+#include "src/store/redlock/coordinator.h"
+#include "src/store/redlock/redlock_store.h"
+#include "src/store/redlock/server_list.h"
+
+namespace holdfast::redlock {
+
+class Membership {
+ public:
+  // Both outlive it.
+  Membership(const Members& members, const RedlockOptions& options);
+
+  // Call it once `members` is complete. Servers without a directory are joined at once.
+  void Start();
+  // The server has connected, disconnected or lost its data.
+  void OnServerChanged(size_t member);
+
+  // Call Advance() at this time, and before any request is sent after it.
+  BootTime due() const { return due_; }
+  // Returns whether joined() or obstacle() has changed.
+  bool Advance(bool may_join);
+
+  // Whether the published list outlasts any lease that is requested now.
+  bool joined() const { return phase_ == Phase::kJoined; }
+  // Why no new lock may be granted. Empty if one may, or if joining is only a matter of time.
+  const std::string& obstacle() const { return obstacle_; }
+
+ private:
+  enum class Phase : uint8_t { kReading, kClaiming, kJoined };
+
+  struct Server {
+    std::vector<std::string> ids;
+    // Until then other daemons may not have noticed its restart. Unset before its first response.
+    std::optional<BootTime> restart_known_at;
+    int in_flight = 0;  // requests of the current exchange
+    absl::Status status;
+    std::optional<absl::Status> outcome;  // of the latest exchange that began in this phase
+    BootTime next_exchange;
+    BootTime responds_until;
+    BootTime published_until;
+  };
+  struct Published {
+    std::optional<ServerList> list;  // unset: unreadable
+    BootTime written;
+  };
+
+  void Enter(Phase phase);
+  void Exchange(size_t member, BootTime now);
+  void NoteProcess(size_t member);
+  void NoteLists(const std::vector<Directory::Entry>& entries);
+
+  ServerList OwnList(BootTime now) const;
+  std::string FindConflict(BootTime now) const;
+  // Whether a quorum has completed this phase. Unset while a reachable server has yet to respond.
+  std::optional<absl::Status> PhaseOutcome() const;
+  BootTime PublishedUntil() const;
+
+  const Members& members_;
+  const RedlockOptions& options_;
+  const absl::Duration term_;  // for which one publication lets the daemon grant and renew
+  Phase phase_ = Phase::kReading;
+  uint64_t phases_entered_ = 0;
+  BootTime due_ = BootTime::Infinite();
+  std::string obstacle_;
+  std::string entry_name_;
+  std::vector<Server> servers_;
+  std::map<std::string, Published> published_;  // by its text; servers may lose what was read
+};
+
+}  // namespace holdfast::redlock
