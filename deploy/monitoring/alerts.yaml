@@ -29,6 +29,28 @@ groups:
           summary: The store of {{ $labels.instance }} is unreachable or refuses writes.
           runbook: docs/runbook.md#holdfaststoredown
 
+      - alert: HoldfastStoreMemberDown
+        # One alert for each server, however many daemons miss it.
+        expr: count by (namespace, job, member) (holdfast_store_member_up == 0)
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: The Redlock server {{ $labels.member }} is unreachable for {{ $value }} of the daemons.
+          runbook: docs/runbook.md#holdfaststorememberdown
+
+      - alert: HoldfastEtcdNearlyFull
+        # These are etcd's own metrics, so Prometheus must scrape it too.
+        expr: |
+          etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes > 0.8
+          and on () holdfast_build_info{store=~"etcds?"}
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The etcd member {{ $labels.instance }} has used {{ $value | humanizePercentage }} of its quota.
+          runbook: docs/runbook.md#holdfastetcdnearlyfull
+
       - alert: HoldfastGracePeriod
         # The counter catches a period that fits between two scrapes.
         expr: holdfast_grace_period_remaining_seconds > 0 or increase(holdfast_grace_periods_total[5m]) > 0

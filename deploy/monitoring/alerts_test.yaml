@@ -34,6 +34,40 @@ tests:
               summary: The store of bad is unreachable or refuses writes.
               runbook: docs/runbook.md#holdfaststoredown
 
+  - name: a Redlock server is down for longer than a restart
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_store_member_up{instance="one", member="bad"}', values: 0x4}
+      - {series: 'holdfast_store_member_up{instance="two", member="bad"}', values: 0x4}
+      - {series: 'holdfast_store_member_up{instance="one", member="good"}', values: 1 1 1 0 1}
+    alert_rule_test:
+      - alertname: HoldfastStoreMemberDown
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: bad}
+            exp_annotations:
+              summary: The Redlock server bad is unreachable for 2 of the daemons.
+              runbook: docs/runbook.md#holdfaststorememberdown
+
+  - name: etcd is nearly full, which matters once a daemon uses etcd
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_build_info{store="redis"}', values: 1x6}
+      - {series: 'holdfast_build_info{store="etcd"}', values: _ _ _ 1x3}
+      - {series: 'etcd_mvcc_db_total_size_in_bytes{instance="bad"}', values: 85x6}
+      - {series: 'etcd_server_quota_backend_bytes{instance="bad"}', values: 100x6}
+      - {series: 'etcd_mvcc_db_total_size_in_bytes{instance="good"}', values: 85x6}
+      - {series: 'etcd_server_quota_backend_bytes{instance="good"}', values: 200x6}
+    alert_rule_test:
+      - {alertname: HoldfastEtcdNearlyFull, eval_time: 2m}
+      - alertname: HoldfastEtcdNearlyFull
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: bad}
+            exp_annotations:
+              summary: The etcd member bad has used 85% of its quota.
+              runbook: docs/runbook.md#holdfastetcdnearlyfull
+
   - name: a grace period fits between two scrapes
     interval: 1m
     input_series:

@@ -2,17 +2,21 @@
 """Each alert is quiet at first, and fires when its condition is caused."""
 
 import re
+import tempfile
+from contextlib import ExitStack
 from types import SimpleNamespace
 
 import pytest
 
 from prometheus_server import MONITORING, RULES, Prometheus
 from support.access import Caller, PolicyFile, refusal, rule
-from support.admin_http import ADMIN
+from support.admin_http import ADMIN, fetch
 from support.certificates import Authority, put
 from support.cli import holdfast
 from support.daemon import Daemon
+from support.etcd_group import EtcdGroup
 from support.raw_session import RawSession
+from support.redis_server import RedisServer
 from support.waiting import boot_now, boot_to, until
 
 
@@ -92,7 +96,7 @@ def system(folder, redis_server):
 
 def test_each_alert_has_a_cause_a_unit_test_and_a_runbook_section():
     alerts = set(re.findall(r"- alert: (\w+)", RULES))
-    assert set(CAUSES) == alerts
+    assert {*CAUSES, "HoldfastStoreMemberDown", "HoldfastEtcdNearlyFull"} == alerts
     assert set(re.findall(r"- alertname: (\w+)", (MONITORING / "alerts_test.yaml").read_text())) == alerts
     assert set(re.findall(r"^## (\w+)", (MONITORING / "../../docs/runbook.md").read_text(), re.MULTILINE)) == alerts
     assert set(re.findall(r"runbook.md#(\w+)", RULES)) == {alert.lower() for alert in alerts}
@@ -104,3 +108,34 @@ def test_the_alert_fires(alert, system, folder):
         assert alert not in prometheus.firing()
         CAUSES[alert](system)
         until(lambda: alert in prometheus.firing(), 40, f"{alert} fires")
+
+
+def test_a_dead_redlock_server_alerts(folder):
+    with ExitStack() as stack:
+        servers = [stack.enter_context(RedisServer(tempfile.mkdtemp(dir=folder))) for _ in range(3)]
+        daemon = stack.enter_context(Daemon("redlock:" + ",".join(server.url for server in servers), ADMIN, "--no-grace"))
+        prometheus = stack.enter_context(Prometheus(folder, daemon))
+        assert "HoldfastStoreMemberDown" not in prometheus.firing()
+        servers[1].kill()
+        until(lambda: "HoldfastStoreMemberDown" in prometheus.firing(), 40, "the alert fires")
+        assert [alert["member"] for alert in prometheus.alerts() if "member" in alert] == [servers[1].url]
+
+
+def test_etcd_alerts_while_it_still_grants(folder, monkeypatch):
+    def size():
+        metrics = fetch(f"http://127.0.0.1:{etcd.members[0]}/metrics").text
+        return float(re.search(r"^etcd_mvcc_db_total_size_in_bytes (.+)", metrics, re.MULTILINE)[1])
+
+    quota = 4 << 20
+    monkeypatch.setenv("ETCD_QUOTA_BACKEND_BYTES", str(quota))
+    monkeypatch.setenv("ETCD_BACKEND_BATCH_LIMIT", "1")  # so that each write shows in the size at once
+    with EtcdGroup(folder) as etcd, Daemon(etcd.url, ADMIN) as daemon, \
+            Prometheus(folder, daemon, others=[f"127.0.0.1:{etcd.members[0]}"]) as prometheus:
+        assert "HoldfastEtcdNearlyFull" not in prometheus.firing()
+        for _ in range(1000):
+            if size() > 0.8 * quota:
+                break
+            etcd.put({"filler": bytes(32 << 10)})
+        until(lambda: "HoldfastEtcdNearlyFull" in prometheus.firing(), 40, "the alert fires")
+        with RawSession(daemon.address) as session:
+            session.acquire("k")

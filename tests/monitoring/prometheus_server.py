@@ -15,16 +15,16 @@ RULES = (MONITORING / "alerts.yaml").read_text(encoding="utf-8")
 
 
 class Prometheus:
-    """Ready once it has a baseline for the daemons' counters."""
+    """Ready once it has a baseline for the daemons' counters. `others` are addresses of further targets."""
 
-    def __init__(self, folder, *daemons):
+    def __init__(self, folder, *daemons, others=()):
         folder = pathlib.Path(folder)
         targets = [urlsplit(daemon.admin).netloc for daemon in daemons]
         (folder / "rules.yaml").write_text(re.sub(r" +for: .*\n", "", RULES).replace("> 3600", "> 3"))
         (folder / "prometheus.yaml").write_text(json.dumps({
             "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
             "rule_files": ["rules.yaml"],
-            "scrape_configs": [{"job_name": "holdfast", "static_configs": [{"targets": targets}]}],
+            "scrape_configs": [{"job_name": "holdfast", "static_configs": [{"targets": [*targets, *others]}]}],
         }))
         self._program = Program(["prometheus", f"--config.file={folder}/prometheus.yaml",
                                  f"--storage.tsdb.path={folder}/tsdb", "--web.listen-address=127.0.0.1:0"])
