@@ -78,6 +78,8 @@ REMOVED_RULES = [
         ANY_ORIGIN]),
     ("reassigned-slots", ("cluster", "--seeds=44,85,90"), [
         ("cluster_grace.cc", "LostInMove(move, lost_at))", "LostInMove(move, lost_at); lost && history_.SeenFor(slot))")]),
+    ("redlock-server-lists", ("redlock", "--seeds=1-3", "--steps=other-list:0:1"), [
+        ("membership.cc", "if (QuorumsCanBeDisjoint(", "if (false && QuorumsCanBeDisjoint(")]),
     ("other-cluster", ("etcd", "--seeds=1,3,4"), [
         ("cluster_pin.cc", "if (id != pinned_) {", "if (false) {"),
         ("calls.cc", "cluster_id_ != 0 && ", "false && "),

@@ -21,6 +21,7 @@ class Member:
         self.lives = []
         self.started_at = []
         self.busy = False
+        self.url = None  # of its store, if that is not the first one
         self.faults = []  # [from, until, kind]
 
 
@@ -89,6 +90,18 @@ class Fleet:
                 self._timeline.after(delay, member.link.cut)
         return "after losing responses" if choice % 2 else "at once"
 
+    def reconfigure(self, member, url):
+        """Gives a daemon another --store, and restarts it if it runs."""
+        self._timeline.run(30, until=lambda: not member.busy)
+        member.url = url
+        if member.lives:
+            member.busy = True
+            member.faults.append([boot_now(), math.inf, "drain"])
+            program = member.lives[-1].program
+            program.signal(signal.SIGTERM)
+            assert self._timeline.run(30, until=lambda: program.process.poll() is not None), f"{member.name} does not exit"
+            self._restart(member)
+
     def _begin(self, choice, kind):
         member = pick(self.running(), choice)
         if member.busy:
@@ -107,7 +120,7 @@ class Fleet:
         self._end(member, "is back")
 
     def _start(self, member, *options):
-        member.lives.append(Daemon(self._url, f"--max-lease={self._lease}s", "--drain-limit=500ms", *self._options, *options,
+        member.lives.append(Daemon(member.url or self._url, f"--max-lease={self._lease}s", "--drain-limit=500ms", *self._options, *options,
                                    listen=member.address, ready=False))
         member.started_at.append(boot_now())
         return member.lives[-1]

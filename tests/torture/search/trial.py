@@ -9,6 +9,7 @@ import judge
 import redis
 from consensus import Etcd, ZooKeeper
 from load import TAGS, Load, tag_of
+from redlock import Redlock, RedlockOfFive
 from replicated import MovingAddress, Sentinel
 from schedule import NotApplicable, Timeline
 
@@ -18,7 +19,8 @@ from postgres import PooledPostgres, Postgres, SynchronousPostgres
 from support.waiting import boot_now
 
 TOPOLOGIES = {"sentinel": Sentinel, "address": MovingAddress, "cluster": Cluster, "valkey": ValkeyCluster, "etcd": Etcd,
-              "zookeeper": ZooKeeper, "postgres": Postgres, "postgres-sync": SynchronousPostgres, "pgbouncer": PooledPostgres}
+              "zookeeper": ZooKeeper, "postgres": Postgres, "postgres-sync": SynchronousPostgres, "pgbouncer": PooledPostgres,
+              "redlock": Redlock, "redlock-5": RedlockOfFive}
 LEASE = 6  # longer than two failovers, so that a replica that missed both can still look recent
 
 
@@ -93,6 +95,7 @@ def run(topology, seed, sequence, *, sticky, only):
         store.start(seed, LEASE)
         fleet = stack.enter_context(closing(Fleet(store.url, LEASE, folder, timeline, getattr(store, "daemon_options", ()))))
         fleet.start()
+        store.fleet = fleet
         load = Load(fleet, LEASE, seed, sticky=sticky, only=only, renews_released=isinstance(store, Postgres))
         with closing(load), closing(OutageMonitor(store)) as outages:
             assert _await_grants(load, timeline, 30), "no lock is granted before the first operation"

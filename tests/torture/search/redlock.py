@@ -1,0 +1,98 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Independent Redis servers under a Redlock, and changes to the daemons' lists of them."""
+from typing import ClassVar
+
+from schedule import NotApplicable, Timeline, pick
+
+from fleet import Fleet
+from servers import RedisTopology, Server
+
+_SPARES = 3
+
+
+def _url_of(servers: list[Server]) -> str:
+    return "redlock:" + ",".join(f"redis://127.0.0.1:{server.port}" for server in servers)
+
+
+class Redlock(RedisTopology):
+    SIZE = 3
+    WEIGHTS: ClassVar = {"kill": 6, "stall": 5, "restart": 8, "other-list": 3, "replace": 2}
+    fleet: Fleet
+
+    def __init__(self, folder: str, timeline: Timeline) -> None:
+        super().__init__(folder, timeline)
+        self._listed: list[Server] = []
+        self._spares: list[Server] = []
+        self._lease = 0.0
+
+    @property
+    def url(self) -> str:
+        return _url_of(self._listed)
+
+    def start(self, _seed: int, lease: float) -> None:
+        self._lease = lease
+        self._listed = [self._new_server() for _ in range(self.SIZE)]
+        self._spares = [self._new_server() for _ in range(_SPARES)]
+
+    def primaries(self) -> list[Server]:
+        return [server for server in self._listed if server.responds]
+
+    def rejoin(self, _server: Server) -> tuple[str, ...]:
+        return ()
+
+    def is_available(self) -> bool:
+        return 2 * len(self.primaries()) > len(self._listed)
+
+    def kill(self, choice: int) -> str:
+        """The server returns after 2 s, or when the sequence ends."""
+        server = pick(self.primaries(), choice)
+        server.kill()
+        if choice >= 8:
+            self.timeline.after(2, lambda: self._revive(server))
+        return str(server)
+
+    def other_list(self, choice: int) -> str:
+        """For some seconds, a daemon runs on a list whose quorum can be disjoint from that of the others."""
+        self._await_spares()
+        listed, spares = self._listed, self._spares
+        servers = (listed[:2] + spares, listed[1:] + spares[:1], listed + spares[:2])[choice % 3]
+        # Daemons can meet only on a server that both reach, and that has kept its data.
+        if not any(server.uptime() > self._lease for server in servers if server in listed):
+            raise NotApplicable
+        member = pick(self.fleet.running(), choice // 3)
+        self.fleet.reconfigure(member, _url_of(servers))
+        self.timeline.run(3)
+        self.fleet.reconfigure(member, self.url)
+        return f"{member.name} on {', '.join(map(str, servers))}"
+
+    def replace(self, choice: int) -> str:
+        """Follows docs/stores/redlock.md. It replaces a dead server if there is one."""
+        self._await_spares()
+        old = pick([server for server in self._listed if not server.program] or self._listed, choice)
+        new = self._spares.pop(0)
+        self._spares.append(self._new_server())
+        self._roll_out([*self._listed, new])
+        self.timeline.run(2 * self._lease + 1)
+        self._roll_out([server for server in self._listed if server is not old])
+        old.kill()
+        return f"{old} with {new}"
+
+    def _new_server(self) -> Server:
+        server = Server(self.folder)
+        self.servers.append(server)
+        server.start(*self.SERVER_OPTIONS)
+        return server
+
+    def _await_spares(self) -> None:
+        """Until they are too old for a grace period."""
+        self.timeline.run(self._lease + 3, until=lambda: self._spares[-1].uptime() > self._lease + 1)
+
+    def _roll_out(self, servers: list[Server]) -> None:
+        self._listed = servers
+        for member in (*self.fleet.members, self.fleet.quiet):
+            self.fleet.reconfigure(member, self.url)
+            self.timeline.run(0.5)
+
+
+class RedlockOfFive(Redlock):
+    SIZE = 5
