@@ -11,7 +11,7 @@ RUN scripts/check-hardening build-release/bin/holdfast build-release/bin/holdfas
 
 FROM debian:trixie-slim
 RUN apt-get update \
- && apt-get install -y --no-install-recommends ca-certificates libcares2 libhiredis1.1.0 \
+ && apt-get install -y --no-install-recommends ca-certificates libcares2 libgnutls30t64 libhiredis1.1.0 \
       libjemalloc2 liblmdb0 libmicrohttpd12t64 libpq5 libprometheus-cpp-core1.0 \
       libspdlog1.15 libssl3t64 libuv1t64 \
       libyaml-cpp0.8 libzookeeper-st2 zlib1g \

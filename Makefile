@@ -20,6 +20,7 @@ help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
 
 run: export HOLDFAST_ADMIN ?= 127.0.0.1:7421
+run: export HOLDFAST_HTTP ?= 127.0.0.1:7422
 run: build ## build and start a daemon
 	@exec build/bin/holdfastd $(if $(STORE),--store='$(STORE)')
 
@@ -114,7 +115,7 @@ bench: ## the benchmarks
 	@scripts/build dev bench_programs
 	@scripts/build release holdfastd
 	@build/bin/bench/speed_bench --json build/speed.json $(if $(COMPARE),--compare='$(COMPARE)')
-	@for program in build/bin/bench/{scripts,stall,instructions,engine_instructions}_bench; do $$program; done
+	@for program in build/bin/bench/{scripts,stall,http,instructions,engine_instructions}_bench; do $$program; done
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/bench/tenants/isolation.py
 	@/usr/bin/python3 tests/bench/peers/consensus.py
 	@/usr/bin/python3 tests/bench/peers/compare.py

@@ -93,7 +93,7 @@ function(holdfast_optional name description)
     set(HOLDFAST_WITH_${name} 0 PARENT_SCOPE)
   endif()
 endfunction()
-set(HOLDFAST_WITHOUT "" CACHE STRING "Parts to leave out: any of REDIS;REDIS_TLS;ZOOKEEPER;POSTGRES;ADMIN;JEMALLOC")
+set(HOLDFAST_WITHOUT "" CACHE STRING "Parts to leave out: any of REDIS;REDIS_TLS;ZOOKEEPER;POSTGRES;ADMIN;HTTP;JEMALLOC")
 
 holdfast_find_library(lmdb lmdb.h lmdb REQUIRED)
 holdfast_find_library(zookeeper zookeeper/zookeeper.h zookeeper_st) # the C client without threads
@@ -121,6 +121,13 @@ if(HOLDFAST_WITH_ADMIN)
   target_link_libraries(admin_libraries INTERFACE PkgConfig::microhttpd PkgConfig::prometheus)
 endif()
 
+holdfast_find_library(gnutls_library gnutls/x509.h gnutls) # libmicrohttpd leaves client certificates to its caller
+holdfast_optional(HTTP "--http (needs libmicrohttpd and GnuTLS)" microhttpd_FOUND AND gnutls_library_FOUND)
+add_library(http_libraries INTERFACE)
+if(HOLDFAST_WITH_HTTP)
+  target_link_libraries(http_libraries INTERFACE PkgConfig::microhttpd gnutls_library)
+endif()
+
 add_library(allocator INTERFACE)
 if(NOT HOLDFAST_SANITIZE) # the sanitizers have one of their own
   find_library(jemalloc_library NAMES jemalloc libjemalloc.so.2 NO_CACHE)
@@ -135,8 +142,8 @@ configure_file(${CMAKE_CURRENT_LIST_DIR}/build_features.h.in ${CMAKE_BINARY_DIR}
 if(HOLDFAST_TESTS)
   find_package(GTest CONFIG)
   if(NOT (GTest_FOUND AND HOLDFAST_WITH_REDIS_TLS AND HOLDFAST_WITH_ZOOKEEPER AND HOLDFAST_WITH_POSTGRES
-          AND HOLDFAST_WITH_ADMIN))
-    message(STATUS "Left out: the tests (need GoogleTest, every store and --admin)")
+          AND HOLDFAST_WITH_ADMIN AND HOLDFAST_WITH_HTTP))
+    message(STATUS "Left out: the tests (need GoogleTest, every store, --admin and --http)")
     set(HOLDFAST_TESTS OFF)
   endif()
   # The system's Python has Debian's grpc module; another one earlier in PATH may not.

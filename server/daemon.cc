@@ -27,6 +27,7 @@
 #include "server/front/front.h"
 #include "server/front/store_identity.h"
 #include "server/grpc_server.h"
+#include "server/http/api.h"
 #include "server/loop/engine_loop.h"
 #include "server/loop/grpc_thread.h"
 #include "server/loop/loop_snapshot.h"
@@ -80,9 +81,13 @@ engine::EngineOptions EngineOptionsOf(const Options& options, const std::string&
   return to;
 }
 
+bool IsOpenToAll(const Options& options, const TlsFiles* tls) {
+  return options.policy.empty() && (tls == nullptr || !tls->requires_clients());
+}
+
 void WarnIfOpenToAll(const std::vector<ListenSocket>& sockets, const Options& options,
                      const TlsFiles* tls) {
-  if (!options.policy.empty() || (tls != nullptr && tls->requires_clients())) return;
+  if (!IsOpenToAll(options, tls)) return;
   for (const ListenSocket& socket : sockets) {
     if (!IsExposed(socket)) continue;
     LogWarn(
@@ -98,10 +103,11 @@ StoreOptions StoreOptionsOf(const Options& options, const std::string& daemon_id
           daemon_id};
 }
 
-// Where it serves, and what to try next. Parsed by nobody but for the `serving:` and `admin:`
-// lines.
+// Where it serves, and what to try next. Parsed by nobody but for the `serving:`, `admin:` and
+// `http:` lines.
 void PrintHello(const std::vector<std::string>& addresses, const std::string& store,
-                const std::string& program, bool has_tls, const AdminEndpoint* admin) {
+                const std::string& program, bool has_tls, const AdminEndpoint* admin,
+                const HttpApi* http) {
   const size_t slash = program.rfind('/');
   std::string command =
       slash == std::string::npos ? "holdfast" : absl::StrCat(program.substr(0, slash), "/holdfast");
@@ -114,6 +120,7 @@ void PrintHello(const std::vector<std::string>& addresses, const std::string& st
   std::string text;
   for (const std::string& address : addresses) absl::StrAppend(&text, "serving: ", address, "\n");
   if (admin != nullptr) absl::StrAppend(&text, "admin: http://", admin->address(), "\n");
+  if (http != nullptr) absl::StrAppend(&text, "http: ", http->url(), "\n");
   absl::StrAppend(&text, "holdfastd ", Version(), " serves on ", absl::StrJoin(addresses, " and "),
                   ", store ", store, "\n", "Try:  ", command,
                   " run demo -- sh -c 'echo token $HOLDFAST_TOKEN'\n", "      ", command,
@@ -133,6 +140,7 @@ class Daemon {
   absl::Status StartLoop();
   void StopLoop();
   absl::Status Start();
+  absl::Status StartHttp();
   // --check-store. Returns the exit code.
   int CheckStore();
   std::unique_ptr<Fleet> MakeFleet(uv_loop_s* loop, Directory& directory,
@@ -173,6 +181,7 @@ class Daemon {
   GrpcServer* health_ = nullptr;          // guarded by mutex_
   std::unique_ptr<GrpcServer> server_;    // the main thread's
   std::unique_ptr<AdminEndpoint> admin_;  // null without --admin
+  std::unique_ptr<HttpApi> http_;         // null without --http
   std::optional<Repeater> watchdog_;      // systemd's
   std::optional<Repeater> policy_poll_;
 };
@@ -279,6 +288,11 @@ absl::Status Daemon::Start() {
       fleet.set_admin_address(address);
     });
   }
+  if (!options_.http.empty()) status = StartHttp();
+  if (!status.ok()) {
+    return absl::UnavailableError(
+        absl::StrCat("cannot listen on --http=", options_.http, ": ", status.message()));
+  }
   WarnIfOpenToAll(*sockets, options_, tls_.get());
   absl::StatusOr<std::unique_ptr<GrpcServer>> server =
       GrpcServer::Start(*std::move(sockets), tls_.get(), front_, &*grpc_);
@@ -293,6 +307,22 @@ absl::Status Daemon::Start() {
   loop_.Snapshot([this](const LoopSnapshot& now) {
     if (now.status.store_up) doctor_->LogUnsafeSettings();
   });
+  return absl::OkStatus();
+}
+
+absl::Status Daemon::StartHttp() {
+  absl::StatusOr<ListenSocket> socket = ListenSocket::Open(options_.http);
+  if (!socket.ok()) return socket.status();
+  if (IsExposed(*socket) && IsOpenToAll(options_, tls_.get())) {
+    LogWarn(
+        "--http listens beyond loopback without authentication: anyone who can connect can take "
+        "any lock; set --policy or --tls-client-ca",
+        {{"address", socket->address()}});
+  }
+  absl::StatusOr<std::unique_ptr<HttpApi>> http =
+      HttpApi::Start(*std::move(socket), tls_.get(), front_);
+  if (!http.ok()) return http.status();
+  http_ = *std::move(http);
   return absl::OkStatus();
 }
 
@@ -372,6 +402,7 @@ int Daemon::Run(const std::string& program) {
   const absl::Status status = Start();
   if (!status.ok()) {
     LogError(status.message(), {{"store", MaskStoreUrl(options_.store)}});
+    if (http_ != nullptr) http_->Shutdown();
     admin_.reset();
     loop_.Stop();
     return EX_UNAVAILABLE;
@@ -381,11 +412,12 @@ int Daemon::Run(const std::string& program) {
   TellReady();
   started_ = true;
   PrintHello(server_->addresses(), loop_.store_description(), program, tls_ != nullptr,
-             admin_.get());
+             admin_.get(), http_.get());
 
   const engine::DrainDone done = drained_.get_future().get();
   policy_poll_.reset();
   doctor_->Stop();
+  if (http_ != nullptr) http_->Shutdown();
   server_->Shutdown(kStreamsEndWithin);
   admin_.reset();
   access_.EndAuditInterval();

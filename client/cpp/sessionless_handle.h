@@ -7,9 +7,9 @@
 #include <string>
 #include <utility>
 
-#include "client/cpp/hold_name.h"
 #include "client/cpp/unary_calls.h"
 #include "holdfast/sessionless_lock.h"
+#include "src/base/hold_name.h"
 
 namespace holdfast::client {
 

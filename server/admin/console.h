@@ -6,8 +6,8 @@
 #include <atomic>
 
 #include "server/admin/console_guard.h"
-#include "server/admin/http.h"
 #include "server/front/front.h"
+#include "server/http/message.h"
 #include "server/metrics/monitor.h"
 
 namespace holdfast::server {

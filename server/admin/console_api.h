@@ -8,8 +8,8 @@
 
 #include "absl/status/statusor.h"
 #include "server/admin/console_guard.h"
-#include "server/admin/http.h"
 #include "server/front/front.h"
+#include "server/http/message.h"
 #include "server/metrics/monitor.h"
 
 namespace holdfast::server {

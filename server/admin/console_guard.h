@@ -9,7 +9,7 @@
 
 #include "absl/status/statusor.h"
 #include "server/access/access_control.h"
-#include "server/admin/http.h"
+#include "server/http/message.h"
 
 namespace holdfast::server {
 

@@ -11,11 +11,10 @@
 #include <climits>
 #include <utility>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "server/http/microhttpd_message.h"
 #include "server/process/log.h"
 
 namespace holdfast::server {
@@ -25,7 +24,6 @@ namespace {
 constexpr unsigned kMaxLibraryConnections = 2 * HttpConnections::kMaxConnections;
 constexpr unsigned kHttpIdleSeconds = 20;
 constexpr size_t kMaxHeaderBytes = size_t{32} << 10;
-constexpr size_t kMaxBodyBytes = size_t{16} << 10;
 
 struct NumericAddress {
   std::string host;
@@ -53,26 +51,9 @@ NumericAddress AddressOfSocket(int file, int (*get)(int, sockaddr*, socklen_t*))
   return {std::string(is_mapped ? absl::StripPrefix(host, "::ffff:") : host), port};
 }
 
-MHD_Result CollectValue(void* into, MHD_ValueKind kind, const char* name, size_t name_size,
-                        const char* value, size_t value_size) {
-  std::string key(name, name_size);
-  if (kind == MHD_HEADER_KIND) absl::AsciiStrToLower(&key);
-  static_cast<HttpRequest::Values*>(into)->emplace(
-      std::move(key), value == nullptr ? "" : std::string(value, value_size));
-  return MHD_YES;
-}
-
-int FileOf(MHD_Connection* connection) {
-  return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
-}
-
 std::unique_ptr<HttpRequest> BeginRequest(MHD_Connection* connection, const char* method,
                                           const char* path) {
-  auto request = std::make_unique<HttpRequest>();
-  request->method = method;
-  request->path = path;
-  MHD_get_connection_values_n(connection, MHD_HEADER_KIND, CollectValue, &request->headers);
-  MHD_get_connection_values_n(connection, MHD_GET_ARGUMENT_KIND, CollectValue, &request->query);
+  auto request = std::make_unique<HttpRequest>(ReadRequestHead(connection, method, path));
   const int file = FileOf(connection);
   const NumericAddress peer = AddressOfSocket(file, getpeername);
   request->peer = peer.ToString();
@@ -82,28 +63,8 @@ std::unique_ptr<HttpRequest> BeginRequest(MHD_Connection* connection, const char
   return request;
 }
 
-MHD_Result SendResponse(MHD_Connection* connection, HttpResponse response) {
-  MHD_Response* const to = MHD_create_response_from_buffer(
-      response.body.size(), response.body.data(), MHD_RESPMEM_MUST_COPY);
-  if (to == nullptr) return MHD_NO;
-  MHD_add_response_header(to, "Content-Type", response.content_type.c_str());
-  MHD_add_response_header(to, "X-Content-Type-Options", "nosniff");
-  MHD_add_response_header(to, "Cache-Control", "no-store");
-  for (const auto& [name, value] : response.headers) {
-    MHD_add_response_header(to, name.c_str(), value.c_str());
-  }
-  const MHD_Result queued = MHD_queue_response(connection, response.status, to);
-  MHD_destroy_response(to);
-  return queued;
-}
-
 HttpResponse BodyTooLong() {
-  return {413, absl::StrCat("the body is longer than ", kMaxBodyBytes, " bytes\n")};
-}
-
-bool DeclaresLongBody(const HttpRequest& request) {
-  uint64_t length = 0;
-  return absl::SimpleAtoi(request.Header("content-length"), &length) && length > kMaxBodyBytes;
+  return {413, absl::StrCat("the body is longer than ", kMaxHttpBodyBytes, " bytes\n")};
 }
 
 // The first byte has arrived unless the client was silent for long, because of TCP_DEFER_ACCEPT.
@@ -131,12 +92,12 @@ struct HttpServer::Callbacks {
     }
     if (const size_t size = std::exchange(*data_size, 0); size > 0) {
       // A response cannot be sent in the middle of a chunked body, so the excess is dropped.
-      if (request->body.size() <= kMaxBodyBytes) request->body.append(data, size);
+      if (request->body.size() <= kMaxHttpBodyBytes) request->body.append(data, size);
       return MHD_YES;
     }
     self.connections_.SetTimeout(file, absl::InfiniteDuration());
     HttpResponse response =
-        request->body.size() > kMaxBodyBytes ? BodyTooLong() : self.handler_(*request);
+        request->body.size() > kMaxHttpBodyBytes ? BodyTooLong() : self.handler_(*request);
     self.connections_.SetTimeout(file, HttpConnections::kResponseTimeout);
     return SendResponse(connection, std::move(response));
   }
@@ -194,7 +155,7 @@ HttpServer::Instance HttpServer::StartInstance(const TlsIdentity* identity) {
     flags |= MHD_USE_TLS;
     add_text(MHD_OPTION_HTTPS_MEM_CERT, identity->certificate.text.c_str());
     add_text(MHD_OPTION_HTTPS_MEM_KEY, identity->key.text.c_str());
-    add_text(MHD_OPTION_HTTPS_PRIORITIES, "NORMAL:-VERS-TLS1.0:-VERS-TLS1.1");
+    add_text(MHD_OPTION_HTTPS_PRIORITIES, kHttpsPriorities);
   }
   options.push_back({MHD_OPTION_END, 0, nullptr});
   return {MHD_start_daemon(flags, 0, nullptr, nullptr, Callbacks::OnRequestData, this,

@@ -11,9 +11,9 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "server/admin/http.h"
 #include "server/admin/http_connections.h"
 #include "server/config/tls_files.h"
+#include "server/http/message.h"
 #include "server/net/connection_acceptor.h"
 #include "server/net/listen_socket.h"
 

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "server/admin/http.h"
 #include "server/admin/startup_wait.h"
+#include "server/http/message.h"
 #include "server/metrics/monitor.h"
 
 namespace holdfast::server {

@@ -88,6 +88,18 @@ absl::Status SetListen(absl::string_view text, Options& options) {
   return absl::OkStatus();
 }
 
+absl::Status SetHttp(absl::string_view text, Options& options) {
+  options.http.clear();
+  if (text.empty()) return absl::OkStatus();
+  Options parsed;
+  if (!SetListen(text, parsed).ok()) {
+    return NotAllowed(
+        "HOST:PORT such as 127.0.0.1:7422 (port 0 picks a free port), or unix:///absolute/path");
+  }
+  options.http = parsed.listen.back();
+  return absl::OkStatus();
+}
+
 absl::Status SetAdmin(absl::string_view text, Options& options) {
   options.admin.clear();
   if (text.empty()) return absl::OkStatus();
@@ -265,6 +277,9 @@ const OptionSpec kTable[] = {
      "address to listen on: HOST:PORT or unix:///path; repeatable; ignored under systemd socket "
      "activation",
      SetListen, [](const Options& o) { return o.listen; }, [](Options& o) { o.listen.clear(); }},
+    {"http", "ADDRESS", kEverywhere, false,
+     "address of the HTTP API for locks: HOST:PORT or unix:///path; off unless set", SetHttp,
+     [](const Options& o) { return File(o.http); }},
     {"admin", "ADDRESS", kEverywhere, false,
      "HOST:PORT of the HTTP endpoint for metrics, probes and the console; off unless set", SetAdmin,
      [](const Options& o) { return File(o.admin); }},

@@ -29,6 +29,7 @@ namespace holdfast::server {
 struct Options {
   // "127.0.0.1:7420", "[::1]:7420", "unix:///run/holdfast/holdfast.sock"; port 0: any free one.
   std::vector<std::string> listen = {"127.0.0.1:7420"};
+  std::string http;   // like one of `listen`; empty: none
   std::string admin;  // HOST:PORT; empty: none
   bool console_forwarded = false;
   // Of TCP listeners; empty: none.

@@ -49,6 +49,8 @@ std::vector<std::string> MisspeltVariables(absl::Span<const std::string> names) 
     const std::string typed = absl::StrReplaceAll(absl::AsciiStrToLower(word), {{"_", "-"}});
     const OptionSpec* meant = NearestOption(typed, OptionScope::kFlagOrEnv);
     if (meant == nullptr || meant->name == typed) continue;
+    // Unrelated words are this close to a short name: HOLDFAST_TTL does not mean HOLDFAST_HTTP.
+    if (2 * EditDistance(typed, meant->name) >= meant->name.size()) continue;
     wrong.push_back(
         absl::StrCat(name, " is not an option (did you mean ", meant->variable(), "?)"));
   }

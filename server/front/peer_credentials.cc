@@ -16,30 +16,32 @@
 namespace holdfast::server {
 namespace {
 
-// Those that are printable: names go into messages.
 std::vector<std::string> PropertiesOf(const grpc_auth_context* context, const char* name) {
   std::vector<std::string> values;
   grpc_auth_property_iterator all = grpc_auth_context_find_properties_by_name(context, name);
   while (const grpc_auth_property* const property = grpc_auth_property_iterator_next(&all)) {
-    std::string value(property->value, property->value_length);
-    if (CheckKey(value).ok()) values.push_back(std::move(value));
+    values.emplace_back(property->value, property->value_length);
   }
   return values;
 }
 
 // An authority may check each kind of name differently, so no kind can pose as another.
-std::vector<std::string> CertificateNamesOf(const grpc_auth_context* context) {
+std::vector<std::string> CertificateNamesOf(CertificateSubject subject) {
+  // Names go into messages.
+  const auto is_unprintable = [](const std::string& name) { return !CheckKey(name).ok(); };
+  std::erase_if(subject.alternative_names, is_unprintable);
+  std::erase_if(subject.common_names, is_unprintable);
   const auto is_plain = [](absl::string_view name) {
     return !absl::StrContains(name, '/') && !absl::StartsWith(name, "CN=");
   };
-  const std::vector<std::string> uris = PropertiesOf(context, GRPC_PEER_URI_PROPERTY_NAME);
-  std::vector<std::string> names = PropertiesOf(context, GRPC_X509_SAN_PROPERTY_NAME);
+  std::vector<std::string> names = std::move(subject.alternative_names);
   const bool has_alternative_names = !names.empty();
   std::erase_if(names, [&](const std::string& name) {
-    const bool is_uri = std::ranges::count(uris, name) > 0 && absl::StrContains(name, "://");
+    const bool is_uri =
+        std::ranges::count(subject.uris, name) > 0 && absl::StrContains(name, "://");
     return !is_uri && !is_plain(name);
   });
-  for (const std::string& common : PropertiesOf(context, GRPC_X509_CN_PROPERTY_NAME)) {
+  for (const std::string& common : subject.common_names) {
     if (!has_alternative_names && is_plain(common)) names.push_back(common);
     names.push_back(absl::StrCat("CN=", common));
   }
@@ -62,8 +64,15 @@ PeerCredentials PeerCredentialsOf(const grpc_auth_context* context, std::string 
   const bool tls =
       std::ranges::count(PropertiesOf(context, GRPC_TRANSPORT_SECURITY_TYPE_PROPERTY_NAME),
                          GRPC_SSL_TRANSPORT_SECURITY_TYPE) > 0;
+  return PeerCredentialsOf(std::move(peer), tls,
+                           {PropertiesOf(context, GRPC_X509_SAN_PROPERTY_NAME),
+                            PropertiesOf(context, GRPC_PEER_URI_PROPERTY_NAME),
+                            PropertiesOf(context, GRPC_X509_CN_PROPERTY_NAME)});
+}
+
+PeerCredentials PeerCredentialsOf(std::string peer, bool tls, CertificateSubject subject) {
   const bool confidential = tls || IsOnThisHost(peer);
-  return {std::move(peer), confidential, CertificateNamesOf(context)};
+  return {std::move(peer), confidential, CertificateNamesOf(std::move(subject))};
 }
 
 PeerCredentials PeerCredentialsOf(UnixPeer peer) {

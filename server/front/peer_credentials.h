@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "server/access/credentials.h"
 
@@ -9,6 +10,15 @@ struct grpc_auth_context;
 
 namespace holdfast::server {
 
+// The names in a verified client certificate.
+struct CertificateSubject {
+  std::vector<std::string> alternative_names;
+  std::vector<std::string> uris;  // those of the alternative names that have this type
+  std::vector<std::string> common_names;
+};
+
+// Of a TCP connection.
+PeerCredentials PeerCredentialsOf(std::string peer, bool tls, CertificateSubject subject);
 // Of a connection that gRPC has accepted. `peer` is gRPC's name for the other end.
 PeerCredentials PeerCredentialsOf(const grpc_auth_context* context, std::string peer);
 PeerCredentials PeerCredentialsOf(UnixPeer peer);

@@ -37,14 +37,6 @@ absl::Status CheckOpen(const v1::SessionOpen& open) {
   return absl::OkStatus();
 }
 
-ProcessClaim ClaimOf(const v1::ClientProcess& process) {
-  return {process.boot_id(),
-          process.pid_namespace(),
-          process.pid(),
-          process.port(),
-          {process.socket_device(), process.socket_inode()}};
-}
-
 // A hold is reclaimed only into the store that granted it. A reclaim also raises the store's token
 // counter, so a client must not be able to name a token from the future.
 void RestrictReclaims(const Front& front, absl::string_view store_id, engine::OpenSession& open) {
@@ -230,7 +222,8 @@ absl::Status SessionStream::OnOpen(v1::SessionRequest& message) {
   if (process != nullptr)
     direct_ = std::make_shared<DirectStream>(std::move(process), front_.clock);
   open->direct = direct_;
-  open->client = SessionClientOf(front_, *connection_, context(), principal_, open->client_name);
+  open->client =
+      SessionClientOf(front_, *connection_, HeadersOf(context()), principal_, open->client_name);
   return front_.loop->Post({channel_, self_, {*std::move(open)}, connection_->lane})
              ? absl::OkStatus()
              : QueueFull();

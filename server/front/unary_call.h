@@ -91,7 +91,7 @@ void UnaryCall::Start(const Front& front, std::unique_ptr<UnaryTransport> transp
   if (command.ok()) {
     if constexpr (requires { command->client; }) {
       if (command->session_id.empty()) {
-        command->client = SessionlessClientOf(front, *call->connection_, call->context(),
+        command->client = SessionlessClientOf(front, *call->connection_, HeadersOf(call->context()),
                                               command->head.principal);
       }
     }

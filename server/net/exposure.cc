@@ -9,7 +9,6 @@
 #include "server/access/credentials.h"
 
 namespace holdfast::server {
-namespace {
 
 bool IsBoundToLoopback(int file) {
   sockaddr_storage storage = {};
@@ -20,8 +19,6 @@ bool IsBoundToLoopback(int file) {
          getnameinfo(address, size, host, sizeof(host), nullptr, 0, NI_NUMERICHOST) == 0 &&
          IsLoopbackAddress(host);
 }
-
-}  // namespace
 
 bool IsExposed(const ListenSocket& socket) {
   return socket.is_tcp() && !std::ranges::all_of(socket.files(), IsBoundToLoopback);

@@ -5,6 +5,9 @@
 
 namespace holdfast::server {
 
+// Whether a TCP socket's own address is a loopback address.
+bool IsBoundToLoopback(int file);
+
 // Whether other machines may be able to connect: it is bound to more than loopback.
 bool IsExposed(const ListenSocket& socket);
 

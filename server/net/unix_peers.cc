@@ -44,15 +44,21 @@ std::vector<uint32_t> SupplementaryGroupsOf(int file) {
 
 }  // namespace
 
-bool UnixPeers::Add(int file, const FileId& listener, absl::FunctionRef<void()> hand_over) {
+std::optional<UnixPeer> UnixPeerOf(int file) {
   ucred process = {};
   socklen_t bytes = sizeof(process);
-  if (getsockopt(file, SOL_SOCKET, SO_PEERCRED, &process, &bytes) != 0) return false;
+  if (getsockopt(file, SOL_SOCKET, SO_PEERCRED, &process, &bytes) != 0) return std::nullopt;
   UnixPeer peer{process.uid, process.pid, SupplementaryGroupsOf(file)};
   peer.groups.insert(peer.groups.begin(), process.gid);
+  return peer;
+}
+
+bool UnixPeers::Add(int file, const FileId& listener, absl::FunctionRef<void()> hand_over) {
+  std::optional<UnixPeer> peer = UnixPeerOf(file);
+  if (!peer.has_value()) return false;
   std::unique_lock<std::mutex> lock(mutex_);
   by_file_.insert_or_assign(
-      file, Accepted{++last_serial_, std::move(peer),
+      file, Accepted{++last_serial_, *std::move(peer),
                      AcceptedSocket{KnownSocket(file), /*is_tcp=*/false, listener}});
   g_hand_over = {file, last_serial_};
   lock.unlock();

@@ -23,6 +23,9 @@
 
 namespace holdfast::server {
 
+// Of a Unix socket; nullopt if the kernel does not name the peer.
+std::optional<UnixPeer> UnixPeerOf(int file);
+
 // Thread-safe.
 class UnixPeers {
  public:

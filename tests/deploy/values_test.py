@@ -40,7 +40,7 @@ POD_VALUES = {
 OTHER_VALUES = {
     "image.registry": "other.example", "store.url": "etcd://etcd:2379", "policy": {"rules": []},
     "existingPolicySecret": "mine", "openshift": True, "terminationGracePeriodSeconds": 45, "serviceAccount.automount": True,
-    "adminPort": 7431, "preflight": {"enabled": True, "timeoutSeconds": 5},
+    "http.enabled": True, "adminPort": 7431, "preflight": {"enabled": True, "timeoutSeconds": 5},
     "nameOverride": "other", "fullnameOverride": "other", "monitoring.podMonitor.enabled": True, "monitoring.rules.enabled": True,
 }
 CENTRAL_VALUES = {"central.replicas": 5, "central.service.port": 1, "central.allowFrom": [{"namespaceSelector": {}}],
@@ -131,6 +131,7 @@ def test_the_tests_know_every_value():
     ("extraEnvFrom", [{"secretref": {}}], "secretref"),
     ("extraVolumes", [{"name": "a", "secrets": {}}], "secrets"),
     ("extraVolumeMounts", [{"name": "a", "mountPath": "/a", "readonly": True}], "readonly"),
+    ("http.port", 8080, "without http.enabled"),
     ("config.drain-limt", "1m", "drain-limt"),
     ("config.drain-limit", 60, "must be a duration"),
     ("injection.namespaces", ["a"], "without injection.enabled"),
@@ -152,6 +153,22 @@ def test_values_that_cannot_apply_are_refused(charts):
     ]:
         with pytest.raises(RuntimeError, match=named):
             charts.render(shape, values, chart=chart)
+
+
+@pytest.mark.parametrize(("shape", "port", "address"), [
+    ("central", None, "0.0.0.0:7422"), ("central", 8080, "0.0.0.0:8080"), ("node", None, "unix:///run/holdfast/http.sock"),
+    ("sidecar", None, "unix:///run/holdfast/http.sock"), ("sidecar", 8080, "127.0.0.1:8080"),
+])
+def test_the_http_api_is_served_where_its_clients_are(charts, shape, port, address):
+    assert "HOLDFAST_HTTP" not in names(daemon_of(pod_in(charts.render(shape, {})))["env"])
+    objects = charts.render(shape, {"http.enabled": True, "http.port": port})
+    daemon = daemon_of(pod_in(objects))
+    assert {"name": "HOLDFAST_HTTP", "value": address} in daemon["env"]
+    if shape == "central":
+        specs = {one["kind"]: one.get("spec") for one in objects}
+        assert {"name": "holdfast-http", "containerPort": port or 7422} in daemon["ports"]
+        assert specs["Service"]["ports"][1].items() >= {"port": port or 7422, "targetPort": "holdfast-http"}.items()
+        assert {"port": "holdfast-http"} in specs["NetworkPolicy"]["ingress"][1]["ports"]
 
 
 def test_config_accepts_the_daemons_options():

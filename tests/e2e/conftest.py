@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Fixtures: every test has servers of its own, in a folder of its own, and none is left behind."""
 
+import contextlib
 import tempfile
 
 import pytest
@@ -20,6 +21,13 @@ def folder():
     # Short, because the path of a Unix socket is.
     with tempfile.TemporaryDirectory(prefix="holdfast-") as path:
         yield path
+
+
+@pytest.fixture
+def stack(folder):
+    """Closes what a test has started, before its folder is removed."""
+    with contextlib.ExitStack() as exits:
+        yield exits
 
 
 @pytest.fixture

@@ -27,13 +27,14 @@ Target StoreUrlTarget();
 Target ConfigTarget();
 Target PolicyTarget();
 Target RequestTarget();
+Target HttpRequestTarget();
 Target ResumeSecretTarget();
 Target StoredRecordTarget();
 Target ScriptReplyTarget();
 
 inline std::vector<Target> AllTargets() {
-  return {StoreUrlTarget(),     ConfigTarget(),       PolicyTarget(),     RequestTarget(),
-          ResumeSecretTarget(), StoredRecordTarget(), ScriptReplyTarget()};
+  return {StoreUrlTarget(),     ConfigTarget(),       PolicyTarget(),      RequestTarget(),
+          ResumeSecretTarget(), StoredRecordTarget(), ScriptReplyTarget(), HttpRequestTarget()};
 }
 
 }  // namespace holdfast::fuzz

@@ -99,7 +99,7 @@ EDGES = {
                        " holdfast_store_redlock holdfast_store_versioned holdfast_store_zookeeper holdfast_store_etcd"
                        " holdfast_store_postgres holdfast_proto holdfast_base gRPC::grpc++"
                        " spdlog::spdlog CLI11::CLI11 yaml-cpp::yaml-cpp nlohmann_json::nlohmann_json"
-                       " PkgConfig::libuv admin_libraries holdfast_version",
+                       " PkgConfig::libuv admin_libraries http_libraries holdfast_version",
     "holdfast_client": "holdfast_proto holdfast_base gRPC::grpc++",
     "holdfast_lock": "holdfast_client",
     "holdfast_testing": "holdfast_lock holdfast_client",
@@ -110,10 +110,11 @@ EDGES = {
 LAYERS = {
     "src/engine": "api telemetry support records core holding waiting requests multikey observe lifecycle .",
     "src/store/redis": "net protocol diagnosis scripting failover requests watch node cluster .",
-    "server": "process config access rpc codec fleet loop diagnosis net standard front metrics admin .",
+    "server": "process config access rpc codec fleet loop diagnosis net standard front http metrics admin .",
     "client/cli": "common process lease run top commands .",
 }
-GENERATED = {"src/store/redis/embedded_scripts.h", "src/store/postgres/embedded_sql.h", "server/admin/embedded_web.h"}
+GENERATED = {"src/store/redis/embedded_scripts.h", "src/store/postgres/embedded_sql.h", "server/admin/embedded_web.h",
+             "server/http/embedded_openapi.h"}
 
 LICENCE = "SPDX-License-Identifier: Apache-2.0"
 

@@ -49,6 +49,11 @@ config: {}
 
 adminPort: 7421 # metrics and probes
 
+# The HTTP API (docs/http.md): port 7422 of the central Service, or else the socket /run/holdfast/http.sock.
+http:
+  enabled: false
+  port: null # another port; a sidecar then listens on loopback instead of the socket. Not for the node shape.
+
 # The access policy (--policy), as YAML or as text. Or the name of a Secret with the key policy.yaml.
 policy: null
 existingPolicySecret: ""

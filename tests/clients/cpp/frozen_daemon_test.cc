@@ -17,8 +17,8 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "client/cpp/hold_name.h"
 #include "holdfast/test_server.h"
+#include "src/base/hold_name.h"
 
 namespace holdfast {
 namespace {
@@ -210,7 +210,7 @@ TEST_F(FrozenDaemonTest, AnUnlimitedWaitRepeatsItsCommandAtTheNextAddress) {
   const auto lock = Within(25s, StartAcquire("k", {.permits = 2}));
   ASSERT_EQ(lock.status(), absl::OkStatus());
   EXPECT_EQ(direct_.Inspect("k").value().holder_count, 1U);
-  EXPECT_TRUE(relay_.HasForwarded(client::HoldName::Parse(lock->Serialize()).value().owner));
+  EXPECT_TRUE(relay_.HasForwarded(HoldName::Parse(lock->Serialize()).value().owner));
 }
 
 TEST_F(FrozenDaemonTest, ARenewalMovesOnWithinItsLeaseAndLeavesNoWaiterBehind) {

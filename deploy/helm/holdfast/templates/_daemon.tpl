@@ -34,6 +34,14 @@ env:
     value: unix:///run/holdfast/holdfast.sock{{ if $central }},0.0.0.0:7420{{ end }}
   - name: HOLDFAST_ADMIN
     value: 0.0.0.0:{{ .Values.adminPort | default 7421 | int }}
+  {{- if (.Values.http).enabled }}
+  - name: HOLDFAST_HTTP
+    {{- if or $central .Values.http.port }}
+    value: {{ $central | ternary "0.0.0.0" "127.0.0.1" }}:{{ .Values.http.port | default 7422 | int }}
+    {{- else }}
+    value: unix:///run/holdfast/http.sock
+    {{- end }}
+  {{- end }}
   - name: HOLDFAST_ADDRESS
     value: unix:///run/holdfast/holdfast.sock
   {{- if $tls }}
@@ -80,6 +88,10 @@ ports:
   {{- if $central }}
   - name: holdfast
     containerPort: 7420
+  {{- if (.Values.http).enabled }}
+  - name: holdfast-http
+    containerPort: {{ .Values.http.port | default 7422 | int }}
+  {{- end }}
   {{- end }}
   - name: holdfast-admin
     containerPort: {{ .Values.adminPort | default 7421 | int }}

@@ -54,6 +54,12 @@ spec:
       port: {{ .Values.central.service.port | int }}
       targetPort: holdfast
       appProtocol: {{ .Values.central.plaintext | ternary "grpc" "tls" }}
+    {{- if (.Values.http).enabled }}
+    - name: http
+      port: {{ .Values.http.port | default 7422 | int }}
+      targetPort: holdfast-http
+      appProtocol: {{ .Values.central.plaintext | ternary "http" "tls" }}
+    {{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

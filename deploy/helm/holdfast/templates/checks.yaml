@@ -12,7 +12,10 @@
 {{- if and .Values.policy .Values.existingPolicySecret }}
 {{- fail "set only one of policy and existingPolicySecret" }}
 {{- end }}
-{{- range list "listen" "admin" "store" "policy" "tls-cert" "tls-key" "tls-client-ca" }}
+{{- if and (.Values.http).port (or (not .Values.http.enabled) (eq .Values.shape "node")) }}
+{{- fail "http.port has no effect without http.enabled, or in the node shape" }}
+{{- end }}
+{{- range list "listen" "http" "admin" "store" "policy" "tls-cert" "tls-key" "tls-client-ca" }}
 {{- if hasKey $.Values.config . }}
 {{- fail (printf "config.%s is set by the chart; see values.yaml" .) }}
 {{- end }}

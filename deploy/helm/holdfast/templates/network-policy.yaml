@@ -17,5 +17,8 @@ spec:
         {{- toYaml .Values.central.allowFrom | nindent 8 }}
       ports:
         - port: holdfast
+        {{- if (.Values.http).enabled }}
+        - port: holdfast-http
+        {{- end }}
     {{- end }}
 {{- end }}

@@ -6,7 +6,7 @@
 
 #include "absl/status/statusor.h"
 
-namespace holdfast::client {
+namespace holdfast {
 
 // Identifies a sessionless hold. All libraries write it as the same text.
 struct HoldName {
@@ -21,4 +21,4 @@ struct HoldName {
   std::string Serialize() const;
 };
 
-}  // namespace holdfast::client
+}  // namespace holdfast

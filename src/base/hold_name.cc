@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cpp/hold_name.h"
+#include "src/base/hold_name.h"
 
 #include <algorithm>
 #include <vector>
@@ -12,7 +12,7 @@
 #include "absl/strings/strip.h"
 #include "src/base/names.h"
 
-namespace holdfast::client {
+namespace holdfast {
 namespace {
 
 constexpr char kHandleVersion[] = "hf1";
@@ -55,4 +55,4 @@ std::string HoldName::Serialize() const {
   return text;
 }
 
-}  // namespace holdfast::client
+}  // namespace holdfast

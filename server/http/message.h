@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// HTTP requests and responses as the admin endpoint's handlers see them.
+// HTTP requests and responses as handlers see them.
 #pragma once
 
 #include <map>
@@ -20,6 +20,7 @@ struct HttpRequest {
   Values query;      // decoded
   Values headers;    // names in lower case
   std::string body;
+  // Only the admin endpoint sets the rest.
   std::string peer;       // "ADDRESS:PORT"
   bool loopback = false;  // both ends of the connection are loopback addresses
   bool tls = false;

@@ -1,0 +1,206 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/http/client.h"
+
+#include <linux/sockios.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "server/config/connection_limits.h"
+#include "server/http/microhttpd_message.h"
+#include "server/http/responses.h"
+#include "src/base/durations.h"
+#include "src/base/status.h"
+
+namespace holdfast::server {
+namespace {
+
+constexpr absl::Duration kRequestTimeout = absl::Seconds(5);
+// Longer than the 60 s for which proxies usually keep a connection, so that they close it first.
+constexpr absl::Duration kIdleTimeout = absl::Seconds(75);
+// Closing a socket with unread input resets it, and the client would miss the response.
+constexpr absl::Duration kDiscardTime = absl::Seconds(1);
+constexpr size_t kStreamBlockBytes = 512;
+
+void SetSocketOption(int socket, int level, int name, int64_t value) {
+  const int narrow = static_cast<int>(value);
+  setsockopt(socket, level, name, &narrow, sizeof narrow);
+}
+
+// Whether a TCP peer has acknowledged everything that was sent, but has no room for more.
+bool IsWindowClosed(int socket) {
+  int unsent = 0;
+  tcp_info info = {};
+  socklen_t size = sizeof info;
+  return getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 && info.tcpi_unacked == 0 &&
+         ioctl(socket, SIOCOUTQNSD, &unsent) == 0 && unsent > 0;
+}
+
+}  // namespace
+
+HttpClient::HttpClient(MHD_Connection* connection, const Clock* clock, bool* has_work)
+    : connection_(connection), file_(FileOf(connection)), clock_(*clock), has_work_(*has_work) {
+  Enter(State::kNew, kRequestTimeout);
+  // Nothing is sent during a wait, so only probes notice that the client's host has vanished.
+  SetSocketOption(file_, SOL_SOCKET, SO_KEEPALIVE, 1);
+  for (const int option : {TCP_KEEPIDLE, TCP_KEEPINTVL}) {
+    SetSocketOption(file_, IPPROTO_TCP, option, absl::ToInt64Seconds(kKeepaliveTimeout) / 2);
+  }
+}
+
+gnutls_session_t HttpClient::tls() const {
+  const auto* const info = MHD_get_connection_info(connection_, MHD_CONNECTION_INFO_GNUTLS_SESSION);
+  return info == nullptr ? nullptr : static_cast<gnutls_session_t>(info->tls_session);
+}
+
+void HttpClient::Enter(State state, absl::Duration timeout) {
+  state_ = state;
+  deadline_ = clock_.Now() + timeout;
+}
+
+void HttpClient::Defer(bool cancellable, std::function<void()> on_gone) {
+  cancellable_ = cancellable;
+  on_gone_ = std::move(on_gone);
+}
+
+bool HttpClient::HasHungUp() const {
+  pollfd socket = {file_, POLLRDHUP, 0};
+  return poll(&socket, 1, 0) > 0;
+}
+
+void HttpClient::Respond(HttpResponse response) {
+  response_ = std::move(response);
+  EndStream();
+}
+
+void HttpClient::BeginStream(HttpResponse response) {
+  stream_ = std::exchange(response.body, {});
+  response_ = std::move(response);
+  CloseAfterResponse();  // PHP's streams read until the connection ends
+  Enter(State::kStreaming);
+  Resume();
+}
+
+void HttpClient::Write(absl::string_view text) {
+  absl::StrAppend(&*stream_, text);
+  Resume();
+}
+
+void HttpClient::WriteUnlessBehind(absl::string_view text) {
+  // The user timeout also ends a connection whose peer is alive and merely does not read.
+  if (IsWindowClosed(file_)) return SetSocketOption(file_, IPPROTO_TCP, TCP_USER_TIMEOUT, 0);
+  if (stream_->empty()) Write(text);
+}
+
+void HttpClient::EndStream() {
+  Enter(State::kSending, kKeepaliveTimeout);
+  Resume();
+  Defer(/*cancellable=*/false, nullptr);
+}
+
+void HttpClient::OnRequestLine() {
+  if (state_ <= State::kIdle) Enter(State::kHeaders, kRequestTimeout);
+}
+
+MHD_Result HttpClient::OnRequestData(const char* method, const char* path, absl::string_view data,
+                                     const Handler& handler) {
+  if (state_ == State::kRefused && !data.empty()) return MHD_YES;
+  if (state_ >= State::kRefused) return MHD_NO;
+  if (state_ == State::kHeaders || !data.empty()) {
+    if (state_ == State::kHeaders) request_ = ReadRequestHead(connection_, method, path);
+    state_ = State::kBody;
+    absl::StrAppend(&request_.body, data);
+    if (request_.body.size() > kMaxHttpBodyBytes || DeclaresLongBody(request_)) {
+      RefuseIncomplete(413, absl::StrCat("the body is longer than ", kMaxHttpBodyBytes, " bytes"));
+    }
+    return MHD_YES;
+  }
+  if (state_ == State::kBody) {
+    Enter(State::kHandling);
+    handler(*this, std::exchange(request_, {}));
+    if (hung_up_) OnHangUp();
+  }
+  return state_ == State::kClosed ? MHD_NO : SendOrSuspend();
+}
+
+MHD_Result HttpClient::SendOrSuspend() {
+  if (!response_.has_value()) {
+    Suspend();
+    return MHD_YES;
+  }
+  HttpResponse response = *std::exchange(response_, std::nullopt);
+  if (!keeps_alive_) response.headers.emplace_back("Connection", "close");
+  if (!stream_.has_value()) return SendResponse(connection_, std::move(response));
+  return SendResponse(connection_, response,
+                      MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, kStreamBlockBytes,
+                                                        ReadStream, this, nullptr));
+}
+
+ssize_t HttpClient::ReadStream(void* client, uint64_t /*offset*/, char* buffer, size_t capacity) {
+  HttpClient& self = *static_cast<HttpClient*>(client);
+  if (self.state_ == State::kClosed) return MHD_CONTENT_READER_END_WITH_ERROR;
+  const size_t size = self.stream_->copy(buffer, capacity);
+  self.stream_->erase(0, size);
+  if (size == 0 && self.state_ == State::kSending) return MHD_CONTENT_READER_END_OF_STREAM;
+  if (size == 0) self.Suspend();
+  return static_cast<ssize_t>(size);
+}
+
+void HttpClient::OnRequestEnd() {
+  if (state_ != State::kSending || hung_up_) return Close();
+  Enter(State::kIdle, kIdleTimeout);
+}
+
+void HttpClient::OnHangUp() {
+  hung_up_ = true;
+  if (cancellable_) Close();
+}
+
+void HttpClient::CheckDeadline(BootTime now) {
+  if (now < deadline_) return;
+  const bool incomplete = state_ == State::kHeaders || state_ == State::kBody ||
+                          (state_ == State::kNew && tls() == nullptr);
+  if (!incomplete) return Close();
+  RefuseIncomplete(408, absl::StrCat("the request's ", state_ == State::kBody ? "body" : "headers",
+                                     " did not arrive within ", DurationText(kRequestTimeout)));
+}
+
+// libmicrohttpd cannot respond in the middle of a request, so this writes to the socket itself.
+void HttpClient::RefuseIncomplete(unsigned status, absl::string_view why) {
+  const HttpResponse problem = Problem(status, Fail(Reason::kInvalidField, "", why));
+  const std::string text =
+      absl::StrCat("HTTP/1.1 ", status, " ", MHD_get_reason_phrase_for(status),
+                   "\r\nConnection: close\r\nContent-Type: ", problem.content_type,
+                   "\r\nContent-Length: ", problem.body.size(), "\r\n\r\n", problem.body);
+  if (tls() != nullptr) {
+    gnutls_record_send(tls(), text.data(), text.size());
+  } else {
+    send(file_, text.data(), text.size(), MSG_NOSIGNAL);
+  }
+  shutdown(file_, SHUT_WR);
+  Enter(State::kRefused, kDiscardTime);
+}
+
+void HttpClient::Close() {
+  Enter(State::kClosed);
+  shutdown(file_, SHUT_RDWR);  // libmicrohttpd notices this, and closes the file
+  Resume();
+  if (const std::function<void()> on_gone = std::exchange(on_gone_, nullptr)) on_gone();
+}
+
+void HttpClient::Suspend() {
+  if (!std::exchange(suspended_, true)) MHD_suspend_connection(connection_);
+}
+
+void HttpClient::Resume() {
+  if (!std::exchange(suspended_, false)) return;
+  MHD_resume_connection(connection_);
+  has_work_ = true;
+}
+
+}  // namespace holdfast::server

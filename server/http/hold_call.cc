@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/http/hold_call.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/http/idempotency.h"
+#include "server/http/responses.h"
+#include "src/base/limits.h"
+#include "src/base/status.h"
+
+namespace holdfast::server {
+namespace {
+
+// A lease is renewed after a third, so the client always knows of half of it.
+constexpr int kPingsPerLease = 6;
+// Below the read timeouts of clients and proxies.
+constexpr absl::Duration kMaxPingInterval = absl::Seconds(5);
+
+}  // namespace
+
+engine::OpenSession HoldSession(const engine::CommandHead& head, const ResumeSecret& secret,
+                                engine::ClientPtr client) {
+  engine::OpenSession open;
+  open.head = head;
+  open.head.reply_to.request_id = 0;
+  open.client_name = client->name;
+  open.peer = client->peer;
+  open.client = std::move(client);
+  open.ttl = absl::ZeroDuration();
+  open.session_id = secret.SessionId();
+  open.epoch = secret.epoch;
+  open.detachable = true;
+  open.survives_breaks = true;
+  return open;
+}
+
+HoldCall::HoldCall(const HttpCaller& caller, HoldsByOwner* holds, engine::Acquire acquire,
+                   std::shared_ptr<const LocalProcess> process)
+    : HttpCall(caller),
+      holds_(*holds),
+      acquire_(std::move(acquire)),
+      session_{NewResumeSecret(caller.principal.name), acquire_.mode, acquire_.limit},
+      direct_(process == nullptr
+                  ? nullptr
+                  : std::make_shared<DirectStream>(std::move(process), front_.clock)) {}
+
+void HoldCall::Start(engine::ClientPtr client) {
+  engine::OpenSession open = HoldSession(head_, session_.secret, std::move(client));
+  open.direct = direct_;
+  acquire_.session_id = open.session_id;
+  if (!acquire_.max_hold.has_value() && front_.default_max_hold == absl::InfiniteDuration()) {
+    acquire_.max_hold = limits::kDefaultMaxHold;
+  }
+  Begin(std::move(open));
+}
+
+void HoldCall::OnEvent(const engine::Event& event) {
+  if (client_ == nullptr) return;
+  if (std::holds_alternative<engine::SessionOpened>(event.body)) return Send(acquire_);
+  if (const auto* const grant = ResultOf<engine::Grant>(event)) return OnGrant(*grant);
+  if (const auto* const refusal = ResultOf<engine::NotAcquired>(event)) {
+    Respond(Problem(*refusal));
+    return EndSession();
+  }
+  if (!grant_.has_value()) return;
+  if (const auto* const pong = std::get_if<engine::Pong>(&event.body)) return OnPong(*pong);
+  if (const auto* const lost = std::get_if<engine::Lost>(&event.body))
+    return EndWith(LostLine(lost->reason));
+  if (const auto* const drain = std::get_if<engine::Draining>(&event.body))
+    client_->Write(DrainingLine(drain->limit));
+}
+
+void HoldCall::OnError(const absl::Status& error) {
+  if (client_ == nullptr) return;
+  if (grant_.has_value()) return EndWith(EndedLine(error));
+  // The engine's message advises a resume, which is not how this client retries.
+  HttpCall::OnError(ReasonOf(error) != Reason::kDraining
+                        ? error
+                        : Fail(Reason::kDraining, "", "the daemon is shutting down"));
+  EndSession();
+}
+
+void HoldCall::OnGone() { EndSession(); }
+
+void HoldCall::OnGrant(const engine::Grant& grant) {
+  if (!CanRespond()) return Send(engine::Undo{{grant}});
+  grant_ = grant;
+  entry_ = holds_.emplace(std::string(grant.owner), self());
+  client_->BeginStream(HoldResponse(grant, session_, direct_ != nullptr));
+  SchedulePing();
+}
+
+void HoldCall::SchedulePing() {
+  const absl::Duration interval =
+      std::min(std::max(grant_->lease, limits::kMinLease) / kPingsPerLease, kMaxPingInterval);
+  loop_.After(interval, [weak = std::weak_ptr<HoldCall>(self())] {
+    if (const std::shared_ptr<HoldCall> call = weak.lock()) call->Ping();
+  });
+}
+
+void HoldCall::Ping() {
+  if (client_ == nullptr) return;
+  // A child process can keep the connection open.
+  if (direct_ != nullptr && direct_->HasExited())
+    return EndWith(LostLine(LossReason::kSessionClosed));
+  engine::CommandHead head = head_;
+  head.received = pinged_ = loop_.Now();
+  head.credential = {};  // the session stands for it
+  Send(engine::Ping{std::move(head)});
+}
+
+void HoldCall::OnPong(const engine::Pong& pong) {
+  // A loss would have been reported first.
+  if (pong.classes.empty()) return EndWith(ReleasedLine());
+  const engine::LeaseClassValidity& lease = pong.classes.front();
+  const absl::Duration elapsed = pinged_ - head_.received;
+  const absl::Duration max_hold =
+      grant_->waited + grant_->max_hold_remaining.value_or(absl::InfiniteDuration()) - elapsed;
+  // A direct client shares our clock.
+  const absl::Duration drift = direct_ != nullptr ? absl::ZeroDuration() : ClockDrift(elapsed);
+  client_->WriteUnlessBehind(
+      ValidLine({elapsed - drift, std::min(lease.valid_for, max_hold) - lease.safety_margin}));
+  SchedulePing();
+}
+
+void HoldCall::EndWith(const std::string& line) {
+  client_->Write(line);
+  std::exchange(client_, nullptr)->EndStream();
+  EndSession();
+}
+
+void HoldCall::EndSession() {
+  if (direct_ != nullptr) direct_->MarkEnded();
+  // A client that was never sent the grant cannot rely on it.
+  CloseChannel(grant_.has_value() ? engine::StreamEnd::kFellSilent : engine::StreamEnd::kFinished);
+  if (!entry_.has_value()) return;
+  // The hold outlives its stream by up to a lease, and the release of a retry must find it.
+  const absl::Duration keep =
+      IsIdempotentOwner(grant_->owner) ? grant_->lease : absl::ZeroDuration();
+  loop_.After(keep, [weak = std::weak_ptr<HoldCall>(self())] {
+    const std::shared_ptr<HoldCall> call = weak.lock();
+    if (call != nullptr && call->entry_.has_value())
+      call->holds_.erase(*std::exchange(call->entry_, std::nullopt));
+  });
+}
+
+void HoldCall::OnReleased(HoldsByOwner& holds, const HoldName& released) {
+  for (auto [entry, end] = holds.equal_range(released.owner); entry != end;) {
+    const std::shared_ptr<HoldCall> call = entry->second;
+    const engine::Grant& grant = *call->grant_;
+    // The release may be a late copy, and the key may have been acquired again since.
+    if (grant.token != released.token) {
+      ++entry;
+      continue;
+    }
+    entry = holds.erase(entry);
+    call->entry_.reset();
+    if (grant.hold_id != released.hold_id)
+      call->Send(engine::Release{call->head_, grant.name, grant.owner, grant.hold_id, {}});
+    if (call->client_ != nullptr) call->EndWith(ReleasedLine());
+  }
+}
+
+}  // namespace holdfast::server

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/http/release_call.h"
+
+#include <utility>
+
+#include "server/http/idempotency.h"
+#include "server/http/responses.h"
+#include "src/base/status.h"
+
+namespace holdfast::server {
+namespace {
+
+class ReleaseCall final : public HttpCall {
+ public:
+  ReleaseCall(const HttpCaller& caller, HoldsByOwner* holds, LockHandle handle,
+              std::string command_id, engine::ClientPtr client)
+      : HttpCall(caller),
+        holds_(*holds),
+        handle_(std::move(handle)),
+        command_id_(std::move(command_id)),
+        info_(std::move(client)) {}
+
+  void Start() {
+    if (handle_.session.has_value() && front_.access->has_policy() &&
+        !handle_.session->secret.MayBeUsedBy(head_.principal)) {
+      return OnError(
+          Fail(Reason::kPermissionDenied, "handle", "the hold belongs to another identity"));
+    }
+    Begin(Command(head_));
+  }
+
+ private:
+  enum class Step { kRelease, kResume, kReleaseRetries };
+
+  KeyName key() const { return {handle_.name.key_namespace, handle_.name.key}; }
+
+  engine::Release Command(const engine::CommandHead& head) const {
+    return {head, key(), handle_.name.owner, handle_.name.hold_id,
+            step_ == Step::kReleaseRetries ? "" : command_id_};
+  }
+
+  void OnEvent(const engine::Event& event) override {
+    if (std::holds_alternative<engine::SessionOpened>(event.body)) return Send(Command(head_));
+    const auto* const released = ResultOf<engine::ReleaseAnswer>(event);
+    if (released == nullptr) return;
+    if (handle_.session.has_value()) {
+      HoldCall::OnReleased(holds_, handle_.name);
+    } else if (released->remaining_count > 0 && IsIdempotentOwner(handle_.name.owner)) {
+      step_ = Step::kReleaseRetries;  // each daemon that saw the acquire has counted it
+      return OpenChannel(Command(NextChannel()));
+    }
+    if (step_ == Step::kResume) CloseChannel(engine::StreamEnd::kFinished);
+    Respond(ReleaseResponse());
+  }
+
+  void OnError(const absl::Status& error) override {
+    if (step_ == Step::kReleaseRetries) return Respond(ReleaseResponse());
+    if (step_ == Step::kRelease && handle_.session.has_value() &&
+        ReasonOf(error) == Reason::kNotOwner)
+      return Resume();
+    if (step_ == Step::kResume) CloseChannel(engine::StreamEnd::kFinished);
+    HttpCall::OnError(error);
+  }
+
+  // The resume is never confirmed, so that the handle's secret stays good for another attempt.
+  void Resume() {
+    step_ = Step::kResume;
+    const LockHandle::Session& session = *handle_.session;
+    engine::OpenSession open = HoldSession(NextChannel(), session.secret.Next(), info_);
+    open.resume = true;
+    open.earlier_epoch = session.secret.epoch;
+    open.known.push_back({.name = key(),
+                          .owner = handle_.name.owner,
+                          .hold_id = handle_.name.hold_id,
+                          .mode = session.mode,
+                          .limit = session.limit,
+                          .feed = {},
+                          .count = 1});
+    OpenChannel(std::move(open));
+  }
+
+  HoldsByOwner& holds_;
+  const LockHandle handle_;
+  const std::string command_id_;
+  const engine::ClientPtr info_;
+  Step step_ = Step::kRelease;
+};
+
+}  // namespace
+
+void StartReleaseCall(const HttpCaller& caller, HoldsByOwner* holds, LockHandle handle,
+                      std::string command_id, engine::ClientPtr client) {
+  std::make_shared<ReleaseCall>(caller, holds, std::move(handle), std::move(command_id),
+                                std::move(client))
+      ->Start();
+}
+
+}  // namespace holdfast::server

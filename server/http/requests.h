@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Decodes the requests of the HTTP API into the messages of the gRPC API. Only names and types are
+// checked here; the codec and the engine check the values. Errors are INVALID_FIELD.
+#pragma once
+
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "holdfast/v1/lock.pb.h"
+#include "server/http/handle.h"
+#include "server/http/message.h"
+
+namespace holdfast::server {
+
+absl::Status DecodeAcquire(absl::string_view body, v1::AcquireRequest& request);
+absl::Status DecodeHold(absl::string_view body, v1::AcquireRequest& request,
+                        v1::ClientProcess& process);
+absl::Status DecodeRenew(absl::string_view body, v1::RenewRequest& request);
+absl::Status DecodeRelease(absl::string_view body, LockHandle& handle);
+absl::Status DecodeInspect(const HttpRequest::Values& query, v1::InspectRequest& request);
+
+// The Idempotency-Key header without its quotes. Empty if there is none.
+absl::StatusOr<std::string> IdempotencyKeyOf(const HttpRequest& request);
+
+}  // namespace holdfast::server

@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Admits the requests of the HTTP API, decodes them, and starts their calls.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "holdfast/v1/requests.pb.h"
+#include "server/front/front.h"
+#include "server/http/client.h"
+#include "server/http/event_loop.h"
+#include "server/http/hold_call.h"
+
+namespace holdfast::server {
+
+// Used only on the HTTP thread.
+class HttpRouter {
+ public:
+  struct Listener {
+    uint32_t port = 0;  // 0: a Unix socket
+    FileId socket_file;
+    bool requires_certificate = false;
+    // Connections with this file number or a higher one may not wait, hold or stay open, so that
+    // releases still get through when descriptors run out.
+    int first_reserved_file = 0;
+  };
+
+  HttpRouter(const Front& front, HttpEventLoop* loop, const Listener& listener)
+      : front_(front), loop_(*loop), listener_(listener) {}
+
+  void Handle(HttpClient& client, const HttpRequest& request);
+
+ private:
+  struct Request : HttpCaller {
+    const HttpRequest& http;
+    std::string idempotency_key;
+  };
+
+  absl::Status Identify(HttpClient& client) const;
+  absl::StatusOr<Principal> Admit(HttpClient& client, const HttpRequest& request) const;
+  bool HasForeignHost(const HttpClient& client, const HttpRequest& request) const;
+  absl::Status CheckRoomToStay(const HttpClient& client) const;
+  absl::StatusOr<engine::Acquire> ToCommand(const Request& request,
+                                            v1::AcquireRequest message) const;
+  std::string CommandIdOf(const Request& request) const;
+
+  // Each starts a call, or returns the error to respond with.
+  absl::Status Acquire(const Request& request);
+  absl::Status Hold(const Request& request);
+  absl::Status Renew(const Request& request);
+  absl::Status Release(const Request& request);
+  absl::Status Inspect(const Request& request);
+
+  const Front& front_;
+  HttpEventLoop& loop_;
+  const Listener listener_;
+  HoldsByOwner holds_;
+};
+
+}  // namespace holdfast::server

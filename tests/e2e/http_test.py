@@ -1,0 +1,175 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The HTTP API's requests, errors and documented examples."""
+
+import base64
+import json
+import pathlib
+import re
+import select
+import subprocess
+import uuid
+from contextlib import ExitStack, closing
+
+import pytest
+
+from support.daemon import BIN
+from support.http_api import DOCUMENT, TIMEOUT, Api, Call
+from support.lossy_proxy import LossyProxy
+from support.process import Program
+from support.redis_server import RedisServer
+from support.unary_client import UnaryClient
+from support.waiting import boot_now, until
+
+ROOT = DOCUMENT.parents[2]
+OK = (200, None)
+
+
+def test_a_lock_is_acquired_renewed_and_released_on_one_connection(stack: ExitStack, store: str) -> None:
+    api, key = Api.start(stack, store), "a b+c/é&=?"
+    grant = api.post("acquire", {"User-Agent": "shop/1 (x)"}, key=key, namespace="n", lease="20s", max_hold="1m", note="job")
+    assert 19_000 < grant.body["valid_for_ms"] <= 19_590 and 59_000 < grant.body["max_hold_remaining_ms"] <= 60_000
+    with UnaryClient(api.daemon.address) as client:
+        assert client.inspect(key, "n").fencing_token == grant.body["fencing_token"]
+    until(lambda: api.lock(key, namespace="n")["holders"][0]["client_name"] == "shop/1", TIMEOUT, "the holder has a name")
+    busy = api.post("acquire", key=key, namespace="n")
+    assert (busy.outcome, busy.body["holders"][0]["note"]) == ((409, "BUSY"), "job")
+    handle = grant.body["handle"]
+    assert 38_000 < api.post("renew", over=grant.socket, handle=handle, lease="40s").body["valid_for_ms"] <= 39_190
+    assert api.post("release", over=grant.socket, handle=handle).outcome == OK
+    assert api.release(grant) == api.post("renew", handle=handle).outcome == (410, "LEASE_EXPIRED")
+
+
+@pytest.mark.parametrize("name", ["acquire", "hold"])
+def test_modes_and_waits_reach_the_engine(stack: ExitStack, memory: str, name: str) -> None:
+    api = Api.start(stack, memory)
+    assert [api.post(name, key="r", mode=mode).outcome for mode in ("shared", "shared", "exclusive")] == [OK, OK, (409, "BUSY")]
+    permit = api.post(name, key="p", mode="permit", limit=1)
+    assert api.post(name, key="p", mode="permit", limit=2).outcome == (409, "LIMIT_MISMATCH")
+    waiter = api.begin(name, key="p", mode="permit", limit=1, wait="1m", ordering="fifo")
+    api.wait_queue("p", 1)
+    assert api.lock("p")["waiters"][0]["ordering"] == "fifo"
+    assert api.post(name, key="r", wait="500ms").outcome == (409, "WAIT_EXPIRED")
+    assert api.release(permit) == OK
+    assert 490 < waiter.wait().body["elapsed_ms"] < (boot_now() - waiter.sent) * 1000
+
+
+@pytest.mark.parametrize("name", ["acquire", "hold"])
+def test_a_disconnect_cancels_the_wait_and_a_grant_in_flight(stack: ExitStack, redis_server: RedisServer, name: str) -> None:
+    api = Api.start(stack, redis_server.url)
+    api.post("acquire", key="k")
+    waiter = api.begin(name, key="k", wait="1m")
+    api.wait_queue("k", 1)
+    waiter.close()
+    api.wait_queue("k", 0)
+    redis_server.stop()
+    call = api.begin(name, key="other", min_hold="1m")
+    assert api.post("acquire", key="").outcome[0] == 400  # a round trip through the engine
+    call.close()
+    redis_server.go_on()
+    assert api.post("acquire", key="other", wait="10s").outcome == OK
+
+
+def test_a_retry_gets_the_same_lock_at_any_daemon(stack: ExitStack, shared_store: str) -> None:
+    one, other = (Api.start(stack, shared_store) for _ in range(2))
+    retry = {"Idempotency-Key": f'"{uuid.uuid4()}"'}
+    grants = [api.post("acquire", retry, key="k") for api in (one, one, other)]
+    assert len({grant.body["handle"] for grant in grants}) == 1
+    assert one.post("acquire", retry, key="k", lease="5s").outcome == (422, "COMMAND_MISMATCH")
+    assert one.post("acquire", {"Idempotency-Key": uuid.uuid4()}, key="k").outcome == (409, "BUSY")
+    assert one.release(grants[0], retry) == OK and one.lock("k")["free"]
+    assert one.release(grants[0], retry) == OK
+    assert one.post("acquire", retry, key="k").outcome == (410, "LEASE_EXPIRED")
+
+
+def test_an_abandoned_attempt_does_not_undo_its_retry_at_another_daemon(stack: ExitStack, redis_server: RedisServer, folder: str) -> None:
+    proxy = stack.enter_context(closing(LossyProxy(f"{folder}/proxy", redis_server.socket)))
+    slow, other = Api.start(stack, redis_server.url.replace(redis_server.socket, proxy.path)), Api.start(stack, redis_server.url)
+    retry = {"Idempotency-Key": uuid.uuid4()}
+    slow.post("acquire", key="loads the script")
+    with proxy.delaying_answers():
+        first = slow.begin("acquire", retry, key="k")
+        until(lambda: not other.lock("k")["free"], TIMEOUT, "the store has granted the first attempt")
+        first.close()
+        second = other.post("acquire", retry, key="k")
+    assert slow.post("acquire", key="k", wait="500ms").outcome == (409, "WAIT_EXPIRED")
+    assert other.release(second) == OK
+
+
+def test_an_outage_is_not_reported_as_busy(stack: ExitStack, redis_server: RedisServer) -> None:
+    api = Api.start(stack, redis_server.url)
+    redis_server.kill()
+    for name in ("acquire", "hold"):
+        call = api.post(name, key="k")
+        assert call.outcome == (503, "STORE_UNREACHABLE") and int(call.response.headers["Retry-After"]) >= 1
+
+
+def test_handles_have_the_libraries_format(stack: ExitStack, memory: str) -> None:
+    api = Api.start(stack, memory)
+    with UnaryClient(api.daemon.address) as client:
+        grant = client.acquire("ü?>")
+        fields = (base64.urlsafe_b64encode(text.encode()).decode().rstrip("=") for text in ("default", grant.key, grant.owner, grant.hold_id))
+        assert api.post("release", handle=".".join(["hf1", str(grant.fencing_token), *fields])).outcome == OK
+    assert re.fullmatch(r"hf1\.\d+\.ZGVmYXVsdA\.aw\.[\w-]+\.[\w-]+", api.post("acquire", key="k").body["handle"])
+    invalid = json.loads((ROOT / "tests/clients/handles.json").read_text())["invalid"]
+    assert {api.post("release", handle=text).outcome for text in invalid.values()} == {(400, "INVALID_FIELD")}
+
+
+def test_an_invalid_request_names_its_field(stack: ExitStack, memory: str) -> None:
+    api = Api.start(stack, memory)
+    for name, body, field in [
+        ("acquire", b"", "body"), ("acquire", b"[]", "body"), ("acquire", b'{"key": "\xff"}', "body"),
+        ("acquire", b'{"key": "k"}\0x', "body"), ("acquire", b"[" * 8000 + b"]" * 8000, "body"), ("acquire", b'{"limit": 1e999}', "body"),
+        ("acquire", b"{}", "key"), ("hold", b"{}", "key"), ("acquire", b'{"key": 1}', "key"), ("acquire", b'{"key": "a", "key": "b"}', "key"),
+        ("acquire", b'{"key": "k", "owner": "x"}', "owner"), ("acquire", b'{"key": "k", "wait": 5}', "wait"),
+        ("acquire", b'{"key": "k", "lease": "1h"}', "lease"), ("acquire", b'{"key": "k", "mode": "read"}', "mode"),
+        ("acquire", b'{"key": "k", "mode": "permit", "limit": 4294967297}', "limit"), ("acquire?wait=5s", b'{"key": "k"}', "query"),
+        ("hold", b'{"key": "k", "max_hold": "0s"}', "max_hold"), ("hold", b'{"key": "k", "process": {"pid": -1}}', "process.pid"),
+        ("renew", b"{}", "handle"), ("lock", None, "key"), ("lock?key=%ff", None, "key"), ("lock?key=k&%ff=1", None, "\ufffd"),
+    ]:
+        call = api.send(name, body).wait()
+        assert (call.outcome, call.body["field"]) == ((400, "INVALID_FIELD"), field), (name, body)
+    assert api.post("acquire", {"Idempotency-Key": "1"}, key="k").body["field"] == "Idempotency-Key"
+    assert api.post("steal").outcome[0] == 404
+    assert api.send("acquire", None).wait().response.headers["Allow"] == "POST"
+    assert api.lock("k")["free"]
+
+
+def test_oversized_and_trickling_requests_are_refused_before_their_end(stack: ExitStack, memory: str) -> None:
+    api = Api.start(stack, memory)
+    holder = api.post("acquire", key="k")
+    waiter = api.begin("acquire", key="k", wait="1m")
+    assert api.send("acquire", b" " * 200_000).wait().outcome[0] == 413
+    assert api.send("acquire", b"", {"Content-Length": 10**9, "Expect": "100-continue"}).wait().outcome[0] == 413
+    assert api.send("acquire", b"ffff\r\n" + b" " * 20_000, {"Content-Length": None, "Transfer-Encoding": "chunked"}).wait().outcome[0] == 413
+    headers = Call(api.connect(), "/v1/acquire", b"POST /v1/acquire HTTP/1.1\r\nHo")
+    body = api.send("acquire", b"{", {"Content-Length": 100})
+    while not select.select([body.socket], [], [], 0.2)[0]:
+        body.socket.send(b" ")
+    assert (body.wait().outcome[0], headers.wait().outcome[0]) == (408, 408)
+    assert "body" in body.body["detail"] and "headers" in headers.body["detail"]
+    assert api.release(holder) == waiter.wait().outcome == OK
+
+
+def test_the_openapi_document_is_served(stack: ExitStack, memory: str) -> None:
+    assert Api.start(stack, memory).send("openapi.json", None).wait().body == json.loads(DOCUMENT.read_text())
+
+
+def test_an_address_in_use_stops_the_start(stack: ExitStack, memory: str) -> None:
+    option = f"--http={Api.start(stack, memory).url.removeprefix('http://')}"
+    run = subprocess.run([f"{BIN}/holdfastd", "--listen=127.0.0.1:0", f"--store={memory}2", option],
+                         capture_output=True, text=True, timeout=TIMEOUT, check=False)
+    assert run.returncode == 69 and option in run.stderr
+
+
+@pytest.mark.parametrize(("language", "output"), [("sh", '{"released":true}'), ("php", "writing with token"), ("ruby", "writing with token")])
+def test_the_documented_example_waits_works_and_releases(stack: ExitStack, memory: str, folder: str, language: str, output: str) -> None:
+    api, script = Api.start(stack, memory), pathlib.Path(folder, "example")
+    code = "".join(re.findall(rf"^```{language}\n(.*?)^```", (ROOT / "docs/http.md").read_text(), re.MULTILINE | re.DOTALL))
+    script.write_text(code.replace("7422", api.url.rpartition(":")[2]))
+    holder = api.post("acquire", key="report")
+    with Program([language, str(script)], env={"no_proxy": "*"}) as example:
+        api.wait_queue("report", 1)
+        api.release(holder)
+        example.out.wait_for(output, TIMEOUT)
+        assert (example.wait(), example.err.all()) == (0, [])
+    assert api.lock("report")["free"]
