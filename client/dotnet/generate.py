@@ -47,9 +47,9 @@ def field_code(field: FieldDescriptor) -> tuple[str, str, str]:
     elif field.message_type:
         kind, read = f"{field.message_type.name}?", f"WireReader.Parse<{field.message_type.name}>(reader.Bytes())"
     elif field.type == FieldDescriptor.TYPE_STRING:
-        kind, read, initial = "string", "reader.String()", ' = ""'
+        kind, read, initial = "string", "reader.String()", ' = "";'
     elif field.type == FieldDescriptor.TYPE_BYTES:
-        kind, read, initial = "byte[]", "reader.Bytes().ToArray()", " = []"
+        kind, read, initial = "byte[]", "reader.Bytes().ToArray()", " = [];"
     elif field.type == FieldDescriptor.TYPE_BOOL:
         kind, read, wire_type = "bool", "reader.Varint() != 0", 0
     else:
@@ -59,9 +59,9 @@ def field_code(field: FieldDescriptor) -> tuple[str, str, str]:
     if (repeated and wire_type == 0) or (field.containing_oneof and not field.message_type):
         raise NotImplementedError(f"{field.full_name}: packed fields and scalars with presence are not supported")
     if repeated:
-        kind, initial = f"List<{kind.rstrip('?')}>", " = []"
+        kind, initial = f"List<{kind.rstrip('?')}>", " = [];"
     store = f"{name}.Add({read})" if repeated else f"{name} = {read}"
-    return (f"public {kind} {name}{initial};", f"writer.Write({field.number}, {cast}{name});",
+    return (f"public {kind} {name} {{ get; set; }}{initial}", f"writer.Write({field.number}, {cast}{name});",
             f"case {field.number << 3 | wire_type}: {store}; break;")
 
 

@@ -9,8 +9,6 @@ namespace Holdfast.Tests;
 
 internal sealed class WireTests : TestBase
 {
-    private static readonly JsonSerializerOptions Fields = new() { IncludeFields = true };
-
     public static void EveryMessageIsEncodedAndDecodedAsProtobufDoes()
     {
         HashSet<Type> seen = [];
@@ -21,7 +19,7 @@ internal sealed class WireTests : TestBase
             var parse = typeof(WireReader).GetMethod("Parse")!.MakeGenericMethod(type).CreateDelegate<Func<ReadOnlySpan<byte>, IMessage>>();
             var bytes = vector["bytes"].Deserialize<byte[]>()!;
             byte[] withUnknownFields = [0xa0, 6, 0x81, 1, 0xa1, 6, .. new byte[8], 0xa2, 6, 1, 0, 0xa5, 6, .. new byte[4], .. bytes];
-            foreach (var message in new[] { (IMessage)vector["value"].Deserialize(type, Fields)!, parse(withUnknownFields) })
+            foreach (var message in new[] { (IMessage)vector["value"].Deserialize(type)!, parse(withUnknownFields) })
             {
                 Check(new WireWriter().Frame(message).Span[WireWriter.FrameHeaderBytes..].SequenceEqual(bytes), type.Name);
             }

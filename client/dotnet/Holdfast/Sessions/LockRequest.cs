@@ -63,24 +63,8 @@ internal sealed class LockRequest
         ? new() { Acquire = Single(commandId, owner, wait, waitedBefore) }
         : new() { AcquireAll = Multiple(commandId, owner, wait) };
 
-    public AcquireRequest Single(string commandId, string owner, TimeSpan wait, TimeSpan? waitedBefore = null) => new()
-    {
-        Namespace = _namespace,
-        Key = Keys[0],
-        Mode = Mode,
-        Limit = Limit,
-        WaitedBefore = waitedBefore,
-        Owner = owner,
-        CommandId = commandId,
-        Wait = wait,
-        Lease = Options.Lease,
-        MaxHold = MaxHold,
-        MinHold = Options.MinHold,
-        Feed = Options.HeartbeatTimeout,
-        Ordering = Ordering,
-        Note = Note,
-        Traceparent = _traceparent,
-    };
+    public AcquireRequest Single(string commandId, string owner, TimeSpan wait, TimeSpan? waitedBefore = null) =>
+        Fill(new AcquireRequest { Key = Keys[0], Mode = Mode, Limit = Limit, WaitedBefore = waitedBefore }, commandId, owner, wait);
 
     /// <summary>Warns if the default max hold cuts the lease short, and returns when to warn that it is near.</summary>
     public TimeSpan CheckMaxHold(Warnings log, TimeSpan? defaultMaxHold, TimeSpan maxHoldEnd)
@@ -103,19 +87,22 @@ internal sealed class LockRequest
         return new LockBusyException(key, message + ".");
     }
 
-    private AcquireAllRequest Multiple(string commandId, string owner, TimeSpan wait) => new()
+    private AcquireAllRequest Multiple(string commandId, string owner, TimeSpan wait) =>
+        Fill(new AcquireAllRequest { Keys = [.. Keys.Select(key => new KeyAndMode { Key = key, Mode = Mode })] }, commandId, owner, wait);
+
+    private T Fill<T>(T message, string commandId, string owner, TimeSpan wait) where T : IAcquireMessage
     {
-        Namespace = _namespace,
-        Keys = [.. Keys.Select(key => new KeyAndMode { Key = key, Mode = Mode })],
-        Owner = owner,
-        CommandId = commandId,
-        Wait = wait,
-        Lease = Options.Lease,
-        MaxHold = MaxHold,
-        MinHold = Options.MinHold,
-        Feed = Options.HeartbeatTimeout,
-        Ordering = Ordering,
-        Note = Note,
-        Traceparent = _traceparent,
-    };
+        message.Namespace = _namespace;
+        message.Owner = owner;
+        message.CommandId = commandId;
+        message.Wait = wait;
+        message.Lease = Options.Lease;
+        message.MaxHold = MaxHold;
+        message.MinHold = Options.MinHold;
+        message.Feed = Options.HeartbeatTimeout;
+        message.Ordering = Ordering;
+        message.Note = Note;
+        message.Traceparent = _traceparent;
+        return message;
+    }
 }

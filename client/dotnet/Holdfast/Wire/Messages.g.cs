@@ -121,7 +121,7 @@ internal enum WatchEventKind
 
 internal sealed partial class HealthCheckRequest : IMessage
 {
-    public string Service = "";
+    public string Service { get; set; } = "";
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Service);
     }
@@ -135,7 +135,7 @@ internal sealed partial class HealthCheckRequest : IMessage
 
 internal sealed partial class HealthCheckResponse : IMessage
 {
-    public ServingStatus Status;
+    public ServingStatus Status { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, (ulong)Status);
     }
@@ -149,20 +149,20 @@ internal sealed partial class HealthCheckResponse : IMessage
 
 internal sealed partial class AcquireAllRequest : IMessage
 {
-    public string Namespace = "";
-    public List<KeyAndMode> Keys = [];
-    public string Owner = "";
-    public string SessionId = "";
-    public Reentry Reentry;
-    public TimeSpan? Lease;
-    public TimeSpan? Wait;
-    public TimeSpan? MaxHold;
-    public TimeSpan? MinHold;
-    public TimeSpan? Feed;
-    public Ordering Ordering;
-    public string Note = "";
-    public string Traceparent = "";
-    public string CommandId = "";
+    public string Namespace { get; set; } = "";
+    public List<KeyAndMode> Keys { get; set; } = [];
+    public string Owner { get; set; } = "";
+    public string SessionId { get; set; } = "";
+    public Reentry Reentry { get; set; }
+    public TimeSpan? Lease { get; set; }
+    public TimeSpan? Wait { get; set; }
+    public TimeSpan? MaxHold { get; set; }
+    public TimeSpan? MinHold { get; set; }
+    public TimeSpan? Feed { get; set; }
+    public Ordering Ordering { get; set; }
+    public string Note { get; set; } = "";
+    public string Traceparent { get; set; } = "";
+    public string CommandId { get; set; } = "";
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Namespace);
         writer.Write(2, Keys);
@@ -202,14 +202,14 @@ internal sealed partial class AcquireAllRequest : IMessage
 
 internal sealed partial class AcquireAllResponse : IMessage
 {
-    public Outcome Outcome;
-    public List<Grant> Grants = [];
-    public NotAcquiredReason Reason;
-    public string BusyKey = "";
-    public List<Holder> Holders = [];
-    public uint QueueLength;
-    public List<CycleStep> Cycle = [];
-    public bool HoldersHidden;
+    public Outcome Outcome { get; set; }
+    public List<Grant> Grants { get; set; } = [];
+    public NotAcquiredReason Reason { get; set; }
+    public string BusyKey { get; set; } = "";
+    public List<Holder> Holders { get; set; } = [];
+    public uint QueueLength { get; set; }
+    public List<CycleStep> Cycle { get; set; } = [];
+    public bool HoldersHidden { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, (ulong)Outcome);
         writer.Write(2, Grants);
@@ -237,23 +237,23 @@ internal sealed partial class AcquireAllResponse : IMessage
 
 internal sealed partial class AcquireRequest : IMessage
 {
-    public string Namespace = "";
-    public string Key = "";
-    public string Owner = "";
-    public string SessionId = "";
-    public Mode Mode;
-    public uint Limit;
-    public Reentry Reentry;
-    public TimeSpan? Lease;
-    public TimeSpan? Wait;
-    public TimeSpan? MaxHold;
-    public TimeSpan? MinHold;
-    public TimeSpan? Feed;
-    public Ordering Ordering;
-    public string Note = "";
-    public string Traceparent = "";
-    public string CommandId = "";
-    public TimeSpan? WaitedBefore;
+    public string Namespace { get; set; } = "";
+    public string Key { get; set; } = "";
+    public string Owner { get; set; } = "";
+    public string SessionId { get; set; } = "";
+    public Mode Mode { get; set; }
+    public uint Limit { get; set; }
+    public Reentry Reentry { get; set; }
+    public TimeSpan? Lease { get; set; }
+    public TimeSpan? Wait { get; set; }
+    public TimeSpan? MaxHold { get; set; }
+    public TimeSpan? MinHold { get; set; }
+    public TimeSpan? Feed { get; set; }
+    public Ordering Ordering { get; set; }
+    public string Note { get; set; } = "";
+    public string Traceparent { get; set; } = "";
+    public string CommandId { get; set; } = "";
+    public TimeSpan? WaitedBefore { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Namespace);
         writer.Write(2, Key);
@@ -299,13 +299,13 @@ internal sealed partial class AcquireRequest : IMessage
 
 internal sealed partial class AcquireResponse : IMessage
 {
-    public Outcome Outcome;
-    public Grant? Grant;
-    public NotAcquiredReason Reason;
-    public List<Holder> Holders = [];
-    public uint QueueLength;
-    public List<CycleStep> Cycle = [];
-    public bool HoldersHidden;
+    public Outcome Outcome { get; set; }
+    public Grant? Grant { get; set; }
+    public NotAcquiredReason Reason { get; set; }
+    public List<Holder> Holders { get; set; } = [];
+    public uint QueueLength { get; set; }
+    public List<CycleStep> Cycle { get; set; } = [];
+    public bool HoldersHidden { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, (ulong)Outcome);
         writer.Write(2, Grant);
@@ -331,7 +331,7 @@ internal sealed partial class AcquireResponse : IMessage
 
 internal sealed partial class Cancel : IMessage
 {
-    public ulong CancelledRequestId;
+    public ulong CancelledRequestId { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, (ulong)CancelledRequestId);
     }
@@ -345,14 +345,14 @@ internal sealed partial class Cancel : IMessage
 
 internal sealed partial class ClientInfo : IMessage
 {
-    public string Name = "";
-    public string Host = "";
-    public uint Pid;
-    public string Principal = "";
-    public string Peer = "";
-    public string DaemonId = "";
-    public string DaemonHost = "";
-    public bool DaemonGone;
+    public string Name { get; set; } = "";
+    public string Host { get; set; } = "";
+    public uint Pid { get; set; }
+    public string Principal { get; set; } = "";
+    public string Peer { get; set; } = "";
+    public string DaemonId { get; set; } = "";
+    public string DaemonHost { get; set; } = "";
+    public bool DaemonGone { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Name);
         writer.Write(2, Host);
@@ -380,12 +380,12 @@ internal sealed partial class ClientInfo : IMessage
 
 internal sealed partial class ClientProcess : IMessage
 {
-    public string BootId = "";
-    public ulong PidNamespace;
-    public uint Pid;
-    public uint Port;
-    public ulong SocketDevice;
-    public ulong SocketInode;
+    public string BootId { get; set; } = "";
+    public ulong PidNamespace { get; set; }
+    public uint Pid { get; set; }
+    public uint Port { get; set; }
+    public ulong SocketDevice { get; set; }
+    public ulong SocketInode { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, BootId);
         writer.Write(2, (ulong)PidNamespace);
@@ -409,9 +409,9 @@ internal sealed partial class ClientProcess : IMessage
 
 internal sealed partial class Contended : IMessage
 {
-    public string Key = "";
-    public string Namespace = "";
-    public string HoldId = "";
+    public string Key { get; set; } = "";
+    public string Namespace { get; set; } = "";
+    public string HoldId { get; set; } = "";
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Key);
         writer.Write(2, Namespace);
@@ -429,10 +429,10 @@ internal sealed partial class Contended : IMessage
 
 internal sealed partial class CycleStep : IMessage
 {
-    public string Namespace = "";
-    public string Key = "";
-    public string OwnerFingerprint = "";
-    public string Note = "";
+    public string Namespace { get; set; } = "";
+    public string Key { get; set; } = "";
+    public string OwnerFingerprint { get; set; } = "";
+    public string Note { get; set; } = "";
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Namespace);
         writer.Write(2, Key);
@@ -474,7 +474,7 @@ internal sealed partial class Detached : IMessage
 
 internal sealed partial class Draining : IMessage
 {
-    public TimeSpan? Limit;
+    public TimeSpan? Limit { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Limit);
     }
@@ -488,11 +488,11 @@ internal sealed partial class Draining : IMessage
 
 internal sealed partial class Error : IMessage
 {
-    public int Code;
-    public ErrorReason Reason;
-    public string Field = "";
-    public string Message = "";
-    public TimeSpan? RetryAfter;
+    public int Code { get; set; }
+    public ErrorReason Reason { get; set; }
+    public string Field { get; set; } = "";
+    public string Message { get; set; } = "";
+    public TimeSpan? RetryAfter { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, (ulong)Code);
         writer.Write(2, (ulong)Reason);
@@ -514,7 +514,7 @@ internal sealed partial class Error : IMessage
 
 internal sealed partial class Feed : IMessage
 {
-    public string HoldId = "";
+    public string HoldId { get; set; } = "";
     public void WriteTo(WireWriter writer) {
         writer.Write(1, HoldId);
     }
@@ -539,11 +539,11 @@ internal sealed partial class FeedReply : IMessage
 
 internal sealed partial class ForceReleaseRequest : IMessage
 {
-    public string Namespace = "";
-    public string Key = "";
-    public string HoldId = "";
-    public bool Immediate;
-    public string Note = "";
+    public string Namespace { get; set; } = "";
+    public string Key { get; set; } = "";
+    public string HoldId { get; set; } = "";
+    public bool Immediate { get; set; }
+    public string Note { get; set; } = "";
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Namespace);
         writer.Write(2, Key);
@@ -565,10 +565,10 @@ internal sealed partial class ForceReleaseRequest : IMessage
 
 internal sealed partial class ForceReleaseResponse : IMessage
 {
-    public uint Ended;
-    public TimeSpan? FreeWithin;
-    public bool OverlapPossible;
-    public List<Holder> Holders = [];
+    public uint Ended { get; set; }
+    public TimeSpan? FreeWithin { get; set; }
+    public bool OverlapPossible { get; set; }
+    public List<Holder> Holders { get; set; } = [];
     public void WriteTo(WireWriter writer) {
         writer.Write(1, (ulong)Ended);
         writer.Write(2, FreeWithin);
@@ -588,19 +588,19 @@ internal sealed partial class ForceReleaseResponse : IMessage
 
 internal sealed partial class Grant : IMessage
 {
-    public string Key = "";
-    public string Owner = "";
-    public string HoldId = "";
-    public Mode Mode;
-    public long FencingToken;
-    public uint HoldCount;
-    public TimeSpan? Lease;
-    public TimeSpan? Waited;
-    public TimeSpan? MaxHoldRemaining;
-    public string SessionId = "";
-    public TimeSpan? SafetyMargin;
-    public string Namespace = "";
-    public uint LeaseClass;
+    public string Key { get; set; } = "";
+    public string Owner { get; set; } = "";
+    public string HoldId { get; set; } = "";
+    public Mode Mode { get; set; }
+    public long FencingToken { get; set; }
+    public uint HoldCount { get; set; }
+    public TimeSpan? Lease { get; set; }
+    public TimeSpan? Waited { get; set; }
+    public TimeSpan? MaxHoldRemaining { get; set; }
+    public string SessionId { get; set; } = "";
+    public TimeSpan? SafetyMargin { get; set; }
+    public string Namespace { get; set; } = "";
+    public uint LeaseClass { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Key);
         writer.Write(2, Owner);
@@ -638,18 +638,18 @@ internal sealed partial class Grant : IMessage
 
 internal sealed partial class HistoryEvent : IMessage
 {
-    public HistoryEventKind Kind;
-    public TimeSpan? Age;
-    public LossReason LossReason;
-    public string OwnerFingerprint = "";
-    public string HoldId = "";
-    public long FencingToken;
-    public string Note = "";
-    public string Traceparent = "";
-    public string ClientName = "";
-    public TimeSpan? HeldFor;
-    public string Principal = "";
-    public ClientInfo? Client;
+    public HistoryEventKind Kind { get; set; }
+    public TimeSpan? Age { get; set; }
+    public LossReason LossReason { get; set; }
+    public string OwnerFingerprint { get; set; } = "";
+    public string HoldId { get; set; } = "";
+    public long FencingToken { get; set; }
+    public string Note { get; set; } = "";
+    public string Traceparent { get; set; } = "";
+    public string ClientName { get; set; } = "";
+    public TimeSpan? HeldFor { get; set; }
+    public string Principal { get; set; } = "";
+    public ClientInfo? Client { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, (ulong)Kind);
         writer.Write(2, Age);
@@ -685,20 +685,20 @@ internal sealed partial class HistoryEvent : IMessage
 
 internal sealed partial class Holder : IMessage
 {
-    public string OwnerFingerprint = "";
-    public string HoldId = "";
-    public Mode Mode;
-    public string Note = "";
-    public TimeSpan? HeldFor;
-    public TimeSpan? ExpiresIn;
-    public uint HoldCount;
-    public long FencingToken;
-    public bool HasSession;
-    public bool Foreign;
-    public string Traceparent = "";
-    public string ClientName = "";
-    public string Peer = "";
-    public ClientInfo? Client;
+    public string OwnerFingerprint { get; set; } = "";
+    public string HoldId { get; set; } = "";
+    public Mode Mode { get; set; }
+    public string Note { get; set; } = "";
+    public TimeSpan? HeldFor { get; set; }
+    public TimeSpan? ExpiresIn { get; set; }
+    public uint HoldCount { get; set; }
+    public long FencingToken { get; set; }
+    public bool HasSession { get; set; }
+    public bool Foreign { get; set; }
+    public string Traceparent { get; set; } = "";
+    public string ClientName { get; set; } = "";
+    public string Peer { get; set; } = "";
+    public ClientInfo? Client { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, OwnerFingerprint);
         writer.Write(2, HoldId);
@@ -738,9 +738,9 @@ internal sealed partial class Holder : IMessage
 
 internal sealed partial class InspectRequest : IMessage
 {
-    public string Namespace = "";
-    public string Key = "";
-    public bool History;
+    public string Namespace { get; set; } = "";
+    public string Key { get; set; } = "";
+    public bool History { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Namespace);
         writer.Write(2, Key);
@@ -758,8 +758,8 @@ internal sealed partial class InspectRequest : IMessage
 
 internal sealed partial class InspectResponse : IMessage
 {
-    public KeyState? State;
-    public List<HistoryEvent> History = [];
+    public KeyState? State { get; set; }
+    public List<HistoryEvent> History { get; set; } = [];
     public void WriteTo(WireWriter writer) {
         writer.Write(1, State);
         writer.Write(2, History);
@@ -775,9 +775,9 @@ internal sealed partial class InspectResponse : IMessage
 
 internal sealed partial class KeyAndMode : IMessage
 {
-    public string Key = "";
-    public Mode Mode;
-    public uint Limit;
+    public string Key { get; set; } = "";
+    public Mode Mode { get; set; }
+    public uint Limit { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Key);
         writer.Write(2, (ulong)Mode);
@@ -795,16 +795,16 @@ internal sealed partial class KeyAndMode : IMessage
 
 internal sealed partial class KeyState : IMessage
 {
-    public string Key = "";
-    public bool Free;
-    public Mode Mode;
-    public long FencingToken;
-    public List<Holder> Holders = [];
-    public uint QueueLength;
-    public TimeSpan? KeptFor;
-    public uint Limit;
-    public uint HolderCount;
-    public List<WaiterInLine> Waiters = [];
+    public string Key { get; set; } = "";
+    public bool Free { get; set; }
+    public Mode Mode { get; set; }
+    public long FencingToken { get; set; }
+    public List<Holder> Holders { get; set; } = [];
+    public uint QueueLength { get; set; }
+    public TimeSpan? KeptFor { get; set; }
+    public uint Limit { get; set; }
+    public uint HolderCount { get; set; }
+    public List<WaiterInLine> Waiters { get; set; } = [];
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Key);
         writer.Write(2, Free);
@@ -836,16 +836,16 @@ internal sealed partial class KeyState : IMessage
 
 internal sealed partial class KnownHold : IMessage
 {
-    public string Namespace = "";
-    public string Key = "";
-    public string Owner = "";
-    public string HoldId = "";
-    public Mode Mode;
-    public uint Limit;
-    public TimeSpan? Feed;
-    public TimeSpan? Lease;
-    public uint Count;
-    public ValidGrant? Valid;
+    public string Namespace { get; set; } = "";
+    public string Key { get; set; } = "";
+    public string Owner { get; set; } = "";
+    public string HoldId { get; set; } = "";
+    public Mode Mode { get; set; }
+    public uint Limit { get; set; }
+    public TimeSpan? Feed { get; set; }
+    public TimeSpan? Lease { get; set; }
+    public uint Count { get; set; }
+    public ValidGrant? Valid { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Namespace);
         writer.Write(2, Key);
@@ -877,9 +877,9 @@ internal sealed partial class KnownHold : IMessage
 
 internal sealed partial class LeaseClassValidity : IMessage
 {
-    public uint LeaseClass;
-    public TimeSpan? ValidFor;
-    public TimeSpan? SafetyMargin;
+    public uint LeaseClass { get; set; }
+    public TimeSpan? ValidFor { get; set; }
+    public TimeSpan? SafetyMargin { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, (ulong)LeaseClass);
         writer.Write(2, ValidFor);
@@ -897,12 +897,12 @@ internal sealed partial class LeaseClassValidity : IMessage
 
 internal sealed partial class Lost : IMessage
 {
-    public string Key = "";
-    public string Owner = "";
-    public string HoldId = "";
-    public long FencingToken;
-    public LossReason Reason;
-    public string Namespace = "";
+    public string Key { get; set; } = "";
+    public string Owner { get; set; } = "";
+    public string HoldId { get; set; } = "";
+    public long FencingToken { get; set; }
+    public LossReason Reason { get; set; }
+    public string Namespace { get; set; } = "";
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Key);
         writer.Write(2, Owner);
@@ -926,7 +926,7 @@ internal sealed partial class Lost : IMessage
 
 internal sealed partial class LostAck : IMessage
 {
-    public string HoldId = "";
+    public string HoldId { get; set; } = "";
     public void WriteTo(WireWriter writer) {
         writer.Write(1, HoldId);
     }
@@ -962,9 +962,9 @@ internal sealed partial class Ping : IMessage
 
 internal sealed partial class Pong : IMessage
 {
-    public ulong RequestId;
-    public TimeSpan? ValidFor;
-    public List<LeaseClassValidity> Classes = [];
+    public ulong RequestId { get; set; }
+    public TimeSpan? ValidFor { get; set; }
+    public List<LeaseClassValidity> Classes { get; set; } = [];
     public void WriteTo(WireWriter writer) {
         writer.Write(1, (ulong)RequestId);
         writer.Write(2, ValidFor);
@@ -982,13 +982,13 @@ internal sealed partial class Pong : IMessage
 
 internal sealed partial class ReleaseRequest : IMessage
 {
-    public string Namespace = "";
-    public string Key = "";
-    public string Owner = "";
-    public string HoldId = "";
-    public string CommandId = "";
-    public bool Nested;
-    public bool Undo;
+    public string Namespace { get; set; } = "";
+    public string Key { get; set; } = "";
+    public string Owner { get; set; } = "";
+    public string HoldId { get; set; } = "";
+    public string CommandId { get; set; } = "";
+    public bool Nested { get; set; }
+    public bool Undo { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Namespace);
         writer.Write(2, Key);
@@ -1014,7 +1014,7 @@ internal sealed partial class ReleaseRequest : IMessage
 
 internal sealed partial class ReleaseResponse : IMessage
 {
-    public uint RemainingCount;
+    public uint RemainingCount { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, (ulong)RemainingCount);
     }
@@ -1028,12 +1028,12 @@ internal sealed partial class ReleaseResponse : IMessage
 
 internal sealed partial class RenewRequest : IMessage
 {
-    public string Namespace = "";
-    public string Key = "";
-    public string Owner = "";
-    public string HoldId = "";
-    public TimeSpan? Lease;
-    public string CommandId = "";
+    public string Namespace { get; set; } = "";
+    public string Key { get; set; } = "";
+    public string Owner { get; set; } = "";
+    public string HoldId { get; set; } = "";
+    public TimeSpan? Lease { get; set; }
+    public string CommandId { get; set; } = "";
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Namespace);
         writer.Write(2, Key);
@@ -1057,10 +1057,10 @@ internal sealed partial class RenewRequest : IMessage
 
 internal sealed partial class RenewResponse : IMessage
 {
-    public TimeSpan? Lease;
-    public TimeSpan? Waited;
-    public TimeSpan? MaxHoldRemaining;
-    public TimeSpan? SafetyMargin;
+    public TimeSpan? Lease { get; set; }
+    public TimeSpan? Waited { get; set; }
+    public TimeSpan? MaxHoldRemaining { get; set; }
+    public TimeSpan? SafetyMargin { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Lease);
         writer.Write(2, Waited);
@@ -1080,16 +1080,16 @@ internal sealed partial class RenewResponse : IMessage
 
 internal sealed partial class SessionCommand : IMessage
 {
-    public ulong RequestId;
-    public AcquireRequest? Acquire;
-    public AcquireAllRequest? AcquireAll;
-    public RenewRequest? Renew;
-    public ReleaseRequest? Release;
-    public Feed? Feed;
-    public Cancel? Cancel;
-    public LostAck? LostAck;
-    public Ping? Ping;
-    public Detach? Detach;
+    public ulong RequestId { get; set; }
+    public AcquireRequest? Acquire { get; set; }
+    public AcquireAllRequest? AcquireAll { get; set; }
+    public RenewRequest? Renew { get; set; }
+    public ReleaseRequest? Release { get; set; }
+    public Feed? Feed { get; set; }
+    public Cancel? Cancel { get; set; }
+    public LostAck? LostAck { get; set; }
+    public Ping? Ping { get; set; }
+    public Detach? Detach { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, (ulong)RequestId);
         writer.Write(2, Acquire);
@@ -1121,13 +1121,13 @@ internal sealed partial class SessionCommand : IMessage
 
 internal sealed partial class SessionEvent : IMessage
 {
-    public SessionOpened? Opened;
-    public SessionReply? Reply;
-    public Pong? Pong;
-    public Lost? Lost;
-    public Contended? Contended;
-    public Draining? Draining;
-    public Detached? Detached;
+    public SessionOpened? Opened { get; set; }
+    public SessionReply? Reply { get; set; }
+    public Pong? Pong { get; set; }
+    public Lost? Lost { get; set; }
+    public Contended? Contended { get; set; }
+    public Draining? Draining { get; set; }
+    public Detached? Detached { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Opened);
         writer.Write(2, Reply);
@@ -1153,14 +1153,14 @@ internal sealed partial class SessionEvent : IMessage
 
 internal sealed partial class SessionOpen : IMessage
 {
-    public uint Protocol;
-    public List<string> Features = [];
-    public string ClientName = "";
-    public TimeSpan? Ttl;
-    public TimeSpan? Lease;
-    public TimeSpan? ReconnectGrace;
-    public SessionResume? Resume;
-    public ClientProcess? Process;
+    public uint Protocol { get; set; }
+    public List<string> Features { get; set; } = [];
+    public string ClientName { get; set; } = "";
+    public TimeSpan? Ttl { get; set; }
+    public TimeSpan? Lease { get; set; }
+    public TimeSpan? ReconnectGrace { get; set; }
+    public SessionResume? Resume { get; set; }
+    public ClientProcess? Process { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, (ulong)Protocol);
         writer.Write(2, Features);
@@ -1188,23 +1188,23 @@ internal sealed partial class SessionOpen : IMessage
 
 internal sealed partial class SessionOpened : IMessage
 {
-    public string SessionId = "";
-    public byte[] ResumeSecret = [];
-    public string DaemonId = "";
-    public TimeSpan? Ttl;
-    public TimeSpan? Lease;
-    public TimeSpan? SafetyMargin;
-    public TimeSpan? MinLease;
-    public TimeSpan? MaxLease;
-    public TimeSpan? MaxWait;
-    public TimeSpan? DefaultMaxHold;
-    public uint MaxCommandsPerMessage;
-    public List<Grant> Kept = [];
-    public List<Lost> Lost = [];
-    public List<string> Features = [];
-    public List<string> Warnings = [];
-    public bool Direct;
-    public byte[] StoreId = [];
+    public string SessionId { get; set; } = "";
+    public byte[] ResumeSecret { get; set; } = [];
+    public string DaemonId { get; set; } = "";
+    public TimeSpan? Ttl { get; set; }
+    public TimeSpan? Lease { get; set; }
+    public TimeSpan? SafetyMargin { get; set; }
+    public TimeSpan? MinLease { get; set; }
+    public TimeSpan? MaxLease { get; set; }
+    public TimeSpan? MaxWait { get; set; }
+    public TimeSpan? DefaultMaxHold { get; set; }
+    public uint MaxCommandsPerMessage { get; set; }
+    public List<Grant> Kept { get; set; } = [];
+    public List<Lost> Lost { get; set; } = [];
+    public List<string> Features { get; set; } = [];
+    public List<string> Warnings { get; set; } = [];
+    public bool Direct { get; set; }
+    public byte[] StoreId { get; set; } = [];
     public void WriteTo(WireWriter writer) {
         writer.Write(1, SessionId);
         writer.Write(2, ResumeSecret);
@@ -1250,14 +1250,14 @@ internal sealed partial class SessionOpened : IMessage
 
 internal sealed partial class SessionReply : IMessage
 {
-    public ulong RequestId;
-    public AcquireResponse? Acquire;
-    public AcquireAllResponse? AcquireAll;
-    public RenewResponse? Renew;
-    public ReleaseResponse? Release;
-    public FeedReply? Feed;
-    public LostAckReply? LostAck;
-    public Error? Error;
+    public ulong RequestId { get; set; }
+    public AcquireResponse? Acquire { get; set; }
+    public AcquireAllResponse? AcquireAll { get; set; }
+    public RenewResponse? Renew { get; set; }
+    public ReleaseResponse? Release { get; set; }
+    public FeedReply? Feed { get; set; }
+    public LostAckReply? LostAck { get; set; }
+    public Error? Error { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, (ulong)RequestId);
         writer.Write(2, Acquire);
@@ -1285,9 +1285,9 @@ internal sealed partial class SessionReply : IMessage
 
 internal sealed partial class SessionRequest : IMessage
 {
-    public SessionOpen? Open;
-    public List<SessionCommand> Commands = [];
-    public bool Close;
+    public SessionOpen? Open { get; set; }
+    public List<SessionCommand> Commands { get; set; } = [];
+    public bool Close { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Open);
         writer.Write(2, Commands);
@@ -1305,7 +1305,7 @@ internal sealed partial class SessionRequest : IMessage
 
 internal sealed partial class SessionResponse : IMessage
 {
-    public List<SessionEvent> Events = [];
+    public List<SessionEvent> Events { get; set; } = [];
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Events);
     }
@@ -1319,10 +1319,10 @@ internal sealed partial class SessionResponse : IMessage
 
 internal sealed partial class SessionResume : IMessage
 {
-    public string SessionId = "";
-    public byte[] ResumeSecret = [];
-    public List<KnownHold> Holds = [];
-    public byte[] StoreId = [];
+    public string SessionId { get; set; } = "";
+    public byte[] ResumeSecret { get; set; } = [];
+    public List<KnownHold> Holds { get; set; } = [];
+    public byte[] StoreId { get; set; } = [];
     public void WriteTo(WireWriter writer) {
         writer.Write(1, SessionId);
         writer.Write(2, ResumeSecret);
@@ -1342,10 +1342,10 @@ internal sealed partial class SessionResume : IMessage
 
 internal sealed partial class ValidGrant : IMessage
 {
-    public long FencingToken;
-    public TimeSpan? MaxHoldRemaining;
-    public TimeSpan? MinHoldRemaining;
-    public string Note = "";
+    public long FencingToken { get; set; }
+    public TimeSpan? MaxHoldRemaining { get; set; }
+    public TimeSpan? MinHoldRemaining { get; set; }
+    public string Note { get; set; } = "";
     public void WriteTo(WireWriter writer) {
         writer.Write(1, (ulong)FencingToken);
         writer.Write(2, MaxHoldRemaining);
@@ -1365,15 +1365,15 @@ internal sealed partial class ValidGrant : IMessage
 
 internal sealed partial class WaiterInLine : IMessage
 {
-    public string Daemon = "";
-    public string OwnerFingerprint = "";
-    public string Note = "";
-    public Mode Mode;
-    public Ordering Ordering;
-    public TimeSpan? WaitingFor;
-    public TimeSpan? GivesUpIn;
-    public string Traceparent = "";
-    public ClientInfo? Client;
+    public string Daemon { get; set; } = "";
+    public string OwnerFingerprint { get; set; } = "";
+    public string Note { get; set; } = "";
+    public Mode Mode { get; set; }
+    public Ordering Ordering { get; set; }
+    public TimeSpan? WaitingFor { get; set; }
+    public TimeSpan? GivesUpIn { get; set; }
+    public string Traceparent { get; set; } = "";
+    public ClientInfo? Client { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Daemon);
         writer.Write(2, OwnerFingerprint);
@@ -1403,16 +1403,16 @@ internal sealed partial class WaiterInLine : IMessage
 
 internal sealed partial class WatchEvent : IMessage
 {
-    public WatchEventKind Kind;
-    public string Key = "";
-    public string OwnerFingerprint = "";
-    public string HoldId = "";
-    public long FencingToken;
-    public LossReason LossReason;
-    public string Note = "";
-    public Mode Mode;
-    public uint QueueLength;
-    public string Traceparent = "";
+    public WatchEventKind Kind { get; set; }
+    public string Key { get; set; } = "";
+    public string OwnerFingerprint { get; set; } = "";
+    public string HoldId { get; set; } = "";
+    public long FencingToken { get; set; }
+    public LossReason LossReason { get; set; }
+    public string Note { get; set; } = "";
+    public Mode Mode { get; set; }
+    public uint QueueLength { get; set; }
+    public string Traceparent { get; set; } = "";
     public void WriteTo(WireWriter writer) {
         writer.Write(1, (ulong)Kind);
         writer.Write(2, Key);
@@ -1444,8 +1444,8 @@ internal sealed partial class WatchEvent : IMessage
 
 internal sealed partial class WatchRequest : IMessage
 {
-    public string Namespace = "";
-    public string Prefix = "";
+    public string Namespace { get; set; } = "";
+    public string Prefix { get; set; } = "";
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Namespace);
         writer.Write(2, Prefix);
@@ -1461,7 +1461,7 @@ internal sealed partial class WatchRequest : IMessage
 
 internal sealed partial class WatchResponse : IMessage
 {
-    public List<WatchEvent> Events = [];
+    public List<WatchEvent> Events { get; set; } = [];
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Events);
     }
