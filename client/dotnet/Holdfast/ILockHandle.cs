@@ -39,7 +39,7 @@ public interface ILockHandle : IAsyncDisposable, IDisposable
 
     /// <summary>
     /// Lends the lock to a call. Acquires of its keys through the same client inside <paramref name="work"/> re-enter it, one at a
-    /// time. Completes when the work has ended and the last of them is released.
+    /// time for each key. Completes when the work has ended and the last of them is released.
     /// </summary>
     /// <exception cref="LockLostException">The lock is already lost.</exception>
     Task LendAsync(Func<Task> work);

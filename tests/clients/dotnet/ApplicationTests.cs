@@ -80,6 +80,17 @@ internal sealed class ApplicationTests : TestBase
         await Until(() => Warnings.Any(warning => warning.Contains("callback")));
     }
 
+    public async Task ALossCallbackCanWaitForItsScopedBlockToBeCancelled()
+    {
+        var cancelled = new TaskCompletionSource<bool>(TaskCreationOptions.RunContinuationsAsynchronously);
+        await Throws<LockLostException>(() => Client.WithLockAsync("k", (handle, token) =>
+        {
+            handle.Lost.Register(() => cancelled.SetResult(token.WaitHandle.WaitOne(Long / 2)));
+            return Task.WhenAll(Server.LoseAsync("k", default), cancelled.Task);
+        }));
+        Check(await cancelled.Task);
+    }
+
     public async Task MistakesAreArgumentErrorsAndAnOutageIsNeverNull()
     {
         var client = Server.CreateClient(options => (options.Address, options.ConnectTimeout) = (Server.Address + "-missing", TimeSpan.FromMilliseconds(50)));

@@ -38,6 +38,33 @@ internal sealed class ReentryTests : TestBase
         Check(await straggler! is null);
     }
 
+    public async Task EachKeyOfALoanHasItsOwnBorrower()
+    {
+        await using var outer = await Client.AcquireAllAsync(["a", "b"]);
+        await outer.LendAsync(async () =>
+        {
+            Task<ILockHandle> both;
+            await using (await Client.AcquireAsync("b"))
+            {
+                // Each of these gets the turn for "a", and must return it.
+                Check(await Client.TryAcquireAllAsync(["a", "b"]) is null);
+                using var soon = new CancellationTokenSource(20);
+                await Throws<OperationCanceledException>(() => Client.AcquireAllAsync(["a", "b"], cancellationToken: soon.Token));
+                await using var nested = await Client.AcquireAsync("a", TimeSpan.Zero);
+                both = Client.AcquireAllAsync(["b", "a"]);
+                Check(!both.IsCompleted);
+            }
+            await using (await both) Check(await Client.TryAcquireAsync("a") is null && await Client.TryAcquireAsync("b") is null);
+        });
+    }
+
+    public async Task ABorrowersBlockDoesNotWaitForItselfInASecondLoan()
+    {
+        await using var outer = await Client.AcquireAsync("k");
+        await outer.LendAsync(() => Client.WithLockAsync("k", (_, _) =>
+            Throws<SelfWaitException>(() => outer.LendAsync(() => Client.TryAcquireAsync("k")))));
+    }
+
     public async Task ALossFailsTheWaitingBorrowers()
     {
         await using var outer = await Client.AcquireAsync("k");

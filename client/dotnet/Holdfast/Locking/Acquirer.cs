@@ -29,9 +29,9 @@ internal sealed class Acquirer(SessionPool pool)
         try
         {
             pool.ThrowIfClosed();
-            var (parent, loan) = Scope.Resolve(pool, request);
-            using var ticket = loan is null && request.Wait > TimeSpan.Zero ? new Admission.Ticket(_admission, request.Keys) : null;
-            var pending = loan is not null ? BorrowAsync(request, loan, cancellation)
+            var (parent, turn) = Scope.Resolve(pool, request);
+            using var ticket = turn is null && request.Wait > TimeSpan.Zero ? new Admission.Ticket(_admission, request.Keys) : null;
+            var pending = turn is not null ? BorrowAsync(request, turn, cancellation)
                 : ticket is { Admitted: false } ? QueueAsync(request, parent, ticket, cancellation)
                 : SendAsync(request, parent, request.Deadline, cancellation);
             outcome = await pending.ConfigureAwait(false);
@@ -45,21 +45,19 @@ internal sealed class Acquirer(SessionPool pool)
         return outcome.Busy is { } busy && (throwIfBusy || busy is DeadlockException) ? throw busy : outcome.Handle;
     }
 
-    private async Task<Outcome> BorrowAsync(LockRequest request, Loan loan, CancellationToken cancellation)
+    private async Task<Outcome> BorrowAsync(LockRequest request, Turn turn, CancellationToken cancellation)
     {
-        var (outcome, hasTurn) = (default(Outcome), false);
+        Outcome outcome = default;
         try
         {
-            hasTurn = await loan.TakeTurnAsync(request.Deadline, cancellation).ConfigureAwait(false);
-            loan.ThrowIfLost();
-            return outcome = hasTurn
+            return outcome = await turn.WaitAsync(request.Deadline, cancellation).ConfigureAwait(false)
                 ? await SendAsync(request, null, request.Deadline, cancellation).ConfigureAwait(false)
-                : new(null, new LockBusyException(request.Keys[0], $"The lock \"{request.Keys[0]}\" is held by another call inside LendAsync."));
+                : new(null, turn.Busy());
         }
         finally
         {
-            if (outcome.Handle is { } handle) handle.Turn = new Turn(loan);
-            else loan.Leave(hasTurn);
+            if (outcome.Handle is { } handle) handle.Turn = turn;
+            else turn.Release();
         }
     }
 

@@ -9,7 +9,7 @@ namespace Holdfast.Locking;
 /// <summary>It has no finalizer, because a handle can be collected while its work still runs.</summary>
 internal sealed class LockHandle(SessionPool pool, Session session, Claim claim) : ILockHandle
 {
-    private SemaphoreSlim? _borrowers; // shared by all loans of this handle
+    private Place[]? _places; // shared by all loans of this handle
 
     public string Key => claim.Request.Keys[0];
 
@@ -66,7 +66,7 @@ internal sealed class LockHandle(SessionPool pool, Session session, Claim claim)
         ArgumentNullException.ThrowIfNull(work);
         if (claim.Request.Limit > 0) throw new InvalidOperationException("A permit cannot be lent: each acquire of a semaphore takes its own.");
         using var lent = Copy();
-        var loan = new Loan(pool.Gate, LazyInitializer.EnsureInitialized(ref _borrowers, () => new SemaphoreSlim(1)), lent);
+        var loan = new Loan(pool.Gate, LazyInitializer.EnsureInitialized(ref _places, () => Place.For(claim.Request.Keys)), lent);
         lent.EnterScope(loan);
         try
         {
@@ -74,7 +74,7 @@ internal sealed class LockHandle(SessionPool pool, Session session, Claim claim)
         }
         finally
         {
-            loan.Leave(hadTurn: false);
+            loan.Leave();
             await loan.Ended.ConfigureAwait(false);
         }
     }
@@ -122,7 +122,13 @@ internal sealed class LockHandle(SessionPool pool, Session session, Claim claim)
     internal async Task<T> RunAsync<T>(Func<ILockHandle, CancellationToken, Task<T>> work, CancellationToken cancellation)
     {
         using var activity = Tracing.Start("holdfast.hold", claim.Request)?.SetTag(Tracing.Token, FencingToken);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, Lost);
+        CancellationToken lost;
+        lock (pool.Gate)
+        {
+            session.Check(claim);
+            lost = claim.BlockLost;
+        }
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, lost);
         EnterScope(null);
         try
         {
@@ -157,7 +163,7 @@ internal sealed class LockHandle(SessionPool pool, Session session, Claim claim)
         return calls.Find(call => call.Error is not null)?.Failure;
     }
 
-    private void EnterScope(Loan? loan) => new Scope(pool, session, claim, loan).Enter();
+    private void EnterScope(Loan? loan) => new Scope(pool, session, claim, Turn, loan).Enter();
 
     private LockHandle Copy()
     {

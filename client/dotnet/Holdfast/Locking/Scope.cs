@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-using Holdfast.Runtime;
 using Holdfast.Sessions;
 using Holdfast.Wire;
 
@@ -10,13 +9,14 @@ namespace Holdfast.Locking;
 /// A scoped block or a loan that encloses the running code. It flows into awaited calls and parallel children alike, so
 /// being inside a block gives no right to enter.
 /// </summary>
-internal sealed class Scope(SessionPool pool, Session session, Claim claim, Loan? loan)
+internal sealed class Scope(SessionPool pool, Session session, Claim claim, Turn? turn, Loan? loan)
 {
     private static readonly AsyncLocal<Scope?> Innermost = new();
 
     private readonly SessionPool _pool = pool;
     private readonly Session _session = session;
     private readonly Claim _claim = claim;
+    private readonly Turn? _turn = turn; // if the lock is borrowed
     private readonly Loan? _loan = loan;
     private Scope? _outer;
 
@@ -30,9 +30,9 @@ internal sealed class Scope(SessionPool pool, Session session, Claim claim, Loan
 
     /// <summary>
     /// Relates a request to the enclosing locks, and throws if it would wait for one. Returns the claim whose owner it
-    /// may use, or a loan that it has joined and must leave. For a re-entry it sets the request's owner.
+    /// may use, or a turn in a loan, which it must release. For a re-entry it sets the request's owner.
     /// </summary>
-    public static (Claim? Parent, Loan? Loan) Resolve(SessionPool pool, LockRequest request, bool sessionless = false)
+    public static (Claim? Parent, Turn? Turn) Resolve(SessionPool pool, LockRequest request, bool sessionless = false)
     {
         if (Innermost.Value is not { } innermost || request.Limit > 0 || request.Options.Independent) return default;
         Claim? parent = null;
@@ -55,7 +55,7 @@ internal sealed class Scope(SessionPool pool, Session session, Claim claim, Loan
         return (request.JoinsChain && !overlaps ? parent : null, null);
     }
 
-    private Loan? Admit(LockRequest request, bool sessionless)
+    private Turn? Admit(LockRequest request, bool sessionless)
     {
         if (_session.Check(_claim) is { } loss) throw loss.ToException();
         if (request.Owner == _claim.Owner) return null;
@@ -71,66 +71,19 @@ internal sealed class Scope(SessionPool pool, Session session, Claim claim, Loan
         }
         // As another owner, a reader could queue behind a writer that waits for the enclosing lock.
         if (canReenter) request.Owner = _claim.Owner;
-        return readers ? null : _loan!.Join();
-    }
-}
-
-/// <summary>One call of <see cref="ILockHandle.LendAsync(Func{Task})"/>. It ends when the lender and all borrowers have left.</summary>
-internal sealed class Loan(Lock gate, SemaphoreSlim turn, ILockHandle handle)
-{
-    private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private int _members = 1;
-
-    public Task Ended => _ended.Task;
-
-    /// <summary>Requires the client's mutex.</summary>
-    public Loan Join()
-    {
-        _members++;
-        return this;
+        return readers ? null : Borrow(_loan!, request.Keys);
     }
 
-    /// <summary>Returns whether the caller has the turn.</summary>
-    public async Task<bool> TakeTurnAsync(TimeSpan deadline, CancellationToken cancellation)
+    private Turn Borrow(Loan from, string[] keys)
     {
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, handle.Lost);
-        try
+        var places = from.PlacesOf(keys);
+        for (var scope = _outer; scope is not null; scope = scope._outer)
         {
-            return await turn.WaitAsync(Clock.TimeoutUntil(deadline), either.Token).ConfigureAwait(false);
+            if (scope is not { _claim.Released: false, _turn: { } own } || Array.Find(places, own.Has) is not { } taken) continue;
+            throw new SelfWaitException(
+                $"This call would wait for \"{taken.Key}\", which its own call chain has borrowed. "
+                + "Call Reenter() or LendAsync() on the borrower's handle, not on the lender's.");
         }
-        catch (OperationCanceledException)
-        {
-            cancellation.ThrowIfCancellationRequested();
-            ThrowIfLost();
-            throw;
-        }
-    }
-
-    public void ThrowIfLost() => handle.ThrowIfLost();
-
-    public void Leave(bool hadTurn)
-    {
-        if (hadTurn) turn.Release();
-        lock (gate)
-        {
-            if (--_members == 0) _ended.SetResult();
-        }
-    }
-}
-
-/// <summary>A borrower's turn, which lasts until its handle and those re-entered from it are released.</summary>
-internal sealed class Turn(Loan loan)
-{
-    private int _handles = 1;
-
-    public Turn Share()
-    {
-        Interlocked.Increment(ref _handles);
-        return this;
-    }
-
-    public void Release()
-    {
-        if (Interlocked.Decrement(ref _handles) == 0) loan.Leave(hadTurn: true);
+        return from.Join(places);
     }
 }

@@ -55,10 +55,10 @@ internal sealed class Hold(Grant grant, LockRequest request, HoldValidity validi
 /// <summary>One handle's use of its holds, from an acquire or a re-entry to its release.</summary>
 internal sealed class Claim
 {
-    // Each handle posts at most one callback, which bounds the queue.
+    // Each handle posts at most two callbacks, which bounds the queue.
     private static readonly CallbackThreads Notifier = new("Holdfast loss", maxThreads: 256, maxQueued: int.MaxValue);
     private readonly Warnings _log;
-    private CancellationTokenSource? _lost;
+    private CancellationTokenSource? _lost, _blockLost;
 
     public Claim(LockRequest request, Hold[] holds, Warnings log)
     {
@@ -82,23 +82,29 @@ internal sealed class Claim
     /// <summary>A nested acquire uses its owner.</summary>
     public bool HasChild { get; set; }
 
-    public CancellationToken Lost => Loss is null ? (_lost ??= new()).Token : new CancellationToken(canceled: true);
+    public CancellationToken Lost => TokenOf(ref _lost);
 
-    /// <summary>Every token that <see cref="Lost"/> has returned is cancelled.</summary>
-    public bool Notified => Loss is not null && _lost is null or { IsCancellationRequested: true };
+    /// <summary>Stops a scoped block. A token runs its callbacks in turn, so those of <see cref="Lost"/> could delay that.</summary>
+    public CancellationToken BlockLost => TokenOf(ref _blockLost);
+
+    /// <summary>Every token that it has returned is cancelled.</summary>
+    public bool Notified => Loss is not null && _lost?.IsCancellationRequested != false && _blockLost?.IsCancellationRequested != false;
 
     public void Lose(Loss loss)
     {
         if (Loss is not null) return;
         Loss = loss;
-        if (_lost is not null) Notifier.Post(Notify);
+        if (_lost is not null) Notifier.Post(() => Notify(_lost));
+        if (_blockLost is not null) Notifier.Post(() => Notify(_blockLost));
     }
 
-    private void Notify()
+    private CancellationToken TokenOf(ref CancellationTokenSource? source) => Loss is null ? (source ??= new()).Token : new(canceled: true);
+
+    private void Notify(CancellationTokenSource source)
     {
         try
         {
-            _lost!.Cancel();
+            source.Cancel();
         }
         catch (AggregateException e)
         {
