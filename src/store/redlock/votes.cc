@@ -347,6 +347,11 @@ Result RefusalOf(const AcquireOp& op, const Votes& votes, absl::Duration pause) 
     if (in_grace > 0 && Outs(votes) - in_grace <= may_be_out) return InGrace{GraceOf(votes)};
     return TooFew(votes);
   }
+  // The servers that are out may yet complete a quorum, so the hold is not known to be lost.
+  if (op.is<operation::Reclaim>() &&
+      votes.count<Granted>() + votes.servers - votes.meaningful() >= votes.quorum()) {
+    return TooFew(votes);
+  }
   // What most of the others say.
   std::map<size_t, size_t> kinds;
   const Result* common = nullptr;

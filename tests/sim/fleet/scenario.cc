@@ -144,8 +144,6 @@ void Scenario::InjectShortFault(SessionClient& client, Node& node) {
       StartNode();
       return node.Kill();
     default:
-      // A Redlock hold that only a bare quorum has may be lost with one of its servers.
-      if (is_redlock_ && profile_ != Profile::kChaos) return;
       checker_.Count("losses of data");
       return backend_->LoseData();
   }
@@ -171,7 +169,7 @@ void Scenario::InjectLongFault(SessionClient& client, Node& node) {
 }
 
 void Scenario::BreakDuringFailover(SessionClient& client) {
-  if (client.node() == nullptr || (is_redlock_ && profile_ != Profile::kChaos)) return;
+  if (client.node() == nullptr) return;
   checker_.Count("breaks during a failover");
   if (world_.Chance(0.5)) {
     StartNode();

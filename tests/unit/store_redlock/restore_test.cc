@@ -56,6 +56,15 @@ TEST_F(RestoreTest, AReclaimAlsoReachesServersThatNeverHadTheHold) {
   EXPECT_EQ(Ask<Granted>(Reclaim()).token, granted_.token);
 }
 
+TEST_F(RestoreTest, AReclaimThatDependsOnAnUnreachableServerReportsNoLoss) {
+  TakeOnBareQuorum();
+  for (const size_t i : {3, 4}) servers_[i]->Do(Take(Hold("other")));
+  servers_[0]->Die();
+  Ask<StoreFailure>(Reclaim());
+  servers_[0]->ComeBack(/*empty=*/true);
+  Ask<Granted>(Reclaim());
+}
+
 TEST_F(RestoreTest, AReclaimDoesNotUndoAForceRelease) {
   granted_ = Ask<Granted>(Take(hold_));
   for (const size_t i : {0, 1, 2}) servers_[i]->Do(Force());
