@@ -24,10 +24,8 @@ std::string IdempotentOwner(absl::string_view idempotency_key, absl::string_view
          DeriveFrom(idempotency_key, absl::StrCat(path, "\n", principal, "\n", name.ToString()));
 }
 
-std::string IdempotentCommandId(absl::string_view idempotency_key, absl::string_view path,
-                                absl::string_view daemon_id) {
-  return idempotency_key.empty() ? ""
-                                 : DeriveFrom(idempotency_key, absl::StrCat(path, "\n", daemon_id));
+std::string IdempotentCommandId(absl::string_view idempotency_key, absl::string_view path) {
+  return idempotency_key.empty() ? "" : DeriveFrom(idempotency_key, std::string(path));
 }
 
 bool IsIdempotentOwner(absl::string_view owner) {

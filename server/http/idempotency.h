@@ -2,9 +2,8 @@
 //
 // Maps an Idempotency-Key to the engine's owners and command ids.
 //
-// All attempts of an acquire have one owner, so a retry at any daemon gets the same lock. Only
-// those at one daemon share a command id: elsewhere a retry is a re-entry. Otherwise the first
-// daemon could undo its abandoned attempt after the second has sent the same grant to the client.
+// The store recognizes a repeated acquire by both together, so a retry at any daemon gets the same
+// grant. Each attempt of a hold has its own session, and re-enters the lock as the same owner.
 #pragma once
 
 #include <string>
@@ -17,8 +16,7 @@ namespace holdfast::server {
 // Both return an empty string for an empty `idempotency_key`.
 std::string IdempotentOwner(absl::string_view idempotency_key, absl::string_view path,
                             absl::string_view principal, const KeyName& name);
-std::string IdempotentCommandId(absl::string_view idempotency_key, absl::string_view path,
-                                absl::string_view daemon_id);
+std::string IdempotentCommandId(absl::string_view idempotency_key, absl::string_view path);
 
 // Whether all of the owner's acquires are attempts of one request.
 bool IsIdempotentOwner(absl::string_view owner);

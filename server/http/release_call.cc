@@ -3,7 +3,6 @@
 
 #include <utility>
 
-#include "server/http/idempotency.h"
 #include "server/http/responses.h"
 #include "src/base/status.h"
 
@@ -26,45 +25,36 @@ class ReleaseCall final : public HttpCall {
       return OnError(
           Fail(Reason::kPermissionDenied, "handle", "the hold belongs to another identity"));
     }
-    Begin(Command(head_));
+    Begin(Command());
   }
 
  private:
-  enum class Step { kRelease, kResume, kReleaseRetries };
-
   KeyName key() const { return {handle_.name.key_namespace, handle_.name.key}; }
 
-  engine::Release Command(const engine::CommandHead& head) const {
-    return {head, key(), handle_.name.owner, handle_.name.hold_id,
-            step_ == Step::kReleaseRetries ? "" : command_id_};
+  engine::Release Command() const {
+    return {head_, key(), handle_.name.owner, handle_.name.hold_id, command_id_};
   }
 
   void OnEvent(const engine::Event& event) override {
-    if (std::holds_alternative<engine::SessionOpened>(event.body)) return Send(Command(head_));
-    const auto* const released = ResultOf<engine::ReleaseAnswer>(event);
-    if (released == nullptr) return;
-    if (handle_.session.has_value()) {
-      HoldCall::OnReleased(holds_, handle_.name);
-    } else if (released->remaining_count > 0 && IsIdempotentOwner(handle_.name.owner)) {
-      step_ = Step::kReleaseRetries;  // each daemon that saw the acquire has counted it
-      return OpenChannel(Command(NextChannel()));
-    }
-    if (step_ == Step::kResume) CloseChannel(engine::StreamEnd::kFinished);
+    if (std::holds_alternative<engine::SessionOpened>(event.body)) return Send(Command());
+    if (ResultOf<engine::ReleaseAnswer>(event) == nullptr) return;
+    if (handle_.session.has_value()) HoldCall::OnReleased(holds_, handle_.name);
+    if (resumed_) CloseChannel(engine::StreamEnd::kFinished);
     Respond(ReleaseResponse());
   }
 
   void OnError(const absl::Status& error) override {
-    if (step_ == Step::kReleaseRetries) return Respond(ReleaseResponse());
-    if (step_ == Step::kRelease && handle_.session.has_value() &&
-        ReasonOf(error) == Reason::kNotOwner)
+    if (resumed_) {
+      CloseChannel(engine::StreamEnd::kFinished);
+    } else if (handle_.session.has_value() && ReasonOf(error) == Reason::kNotOwner) {
       return Resume();
-    if (step_ == Step::kResume) CloseChannel(engine::StreamEnd::kFinished);
+    }
     HttpCall::OnError(error);
   }
 
   // The resume is never confirmed, so that the handle's secret stays good for another attempt.
   void Resume() {
-    step_ = Step::kResume;
+    resumed_ = true;
     const LockHandle::Session& session = *handle_.session;
     engine::OpenSession open = HoldSession(NextChannel(), session.secret.Next(), info_);
     open.resume = true;
@@ -83,7 +73,7 @@ class ReleaseCall final : public HttpCall {
   const LockHandle handle_;
   const std::string command_id_;
   const engine::ClientPtr info_;
-  Step step_ = Step::kRelease;
+  bool resumed_ = false;
 };
 
 }  // namespace

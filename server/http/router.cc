@@ -140,10 +140,6 @@ absl::Status HttpRouter::CheckRoomToStay(const HttpClient& client) const {
               "LimitNOFILE=)");
 }
 
-std::string HttpRouter::CommandIdOf(const Request& request) const {
-  return IdempotentCommandId(request.idempotency_key, request.http.path, front_.daemon_id);
-}
-
 absl::StatusOr<engine::Acquire> HttpRouter::ToCommand(const Request& request,
                                                       v1::AcquireRequest message) const {
   message.set_traceparent(request.http.Header("traceparent"));
@@ -164,7 +160,7 @@ absl::Status HttpRouter::Acquire(const Request& request) {
   if (!status.ok()) return status;
   absl::StatusOr<engine::Acquire> command = ToCommand(request, std::move(message));
   if (!command.ok()) return command.status();
-  command->command_id = CommandIdOf(request);
+  command->command_id = IdempotentCommandId(request.idempotency_key, request.http.path);
   command->client = SessionlessClientOf(front_, *request.client.identity, HeadersOf(request.http),
                                         request.head.principal);
   StartCommandCall(request, *std::move(command));
@@ -211,7 +207,9 @@ absl::Status HttpRouter::Release(const Request& request) {
     client = SessionClientOf(front_, *request.client.identity, HeadersOf(request.http),
                              request.head.principal, "");
   }
-  StartReleaseCall(request, &holds_, std::move(handle), CommandIdOf(request), std::move(client));
+  StartReleaseCall(request, &holds_, std::move(handle),
+                   IdempotentCommandId(request.idempotency_key, request.http.path),
+                   std::move(client));
   return absl::OkStatus();
 }
 

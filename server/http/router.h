@@ -43,7 +43,6 @@ class HttpRouter {
   absl::Status CheckRoomToStay(const HttpClient& client) const;
   absl::StatusOr<engine::Acquire> ToCommand(const Request& request,
                                             v1::AcquireRequest message) const;
-  std::string CommandIdOf(const Request& request) const;
 
   // Each starts a call, or returns the error to respond with.
   absl::Status Acquire(const Request& request);

@@ -154,6 +154,12 @@ def test_the_openapi_document_is_served(stack: ExitStack, memory: str) -> None:
     assert Api.start(stack, memory).send("openapi.json", None).wait().body == json.loads(DOCUMENT.read_text())
 
 
+def test_an_unrelated_variable_is_not_taken_for_a_misspelt_option(memory: str) -> None:
+    run = subprocess.run([f"{BIN}/holdfastd", f"--store={memory}", "--check-config"], env={"HOLDFAST_TTL": "5s", "HOLDFAST_HTP": ":0"},
+                         capture_output=True, text=True, timeout=TIMEOUT, check=False)
+    assert "HOLDFAST_HTP" in run.stderr and "HOLDFAST_TTL" not in run.stderr
+
+
 def test_an_address_in_use_stops_the_start(stack: ExitStack, memory: str) -> None:
     option = f"--http={Api.start(stack, memory).url.removeprefix('http://')}"
     run = subprocess.run([f"{BIN}/holdfastd", "--listen=127.0.0.1:0", f"--store={memory}2", option],
