@@ -19,10 +19,11 @@ MINUTES ?= 10
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
 
-run: export HOLDFAST_ADMIN ?= 127.0.0.1:7421
-run: export HOLDFAST_HTTP ?= 127.0.0.1:7422
 run: build ## build and start a daemon
-	@exec build/bin/holdfastd $(if $(STORE),--store='$(STORE)')
+	@has() { grep -q "HOLDFAST_WITH_$$1 1" build/generated/build_features.h; }; \
+	if has ADMIN; then export HOLDFAST_ADMIN=$${HOLDFAST_ADMIN-127.0.0.1:7421}; fi; \
+	if has HTTP; then export HOLDFAST_HTTP=$${HOLDFAST_HTTP-127.0.0.1:7422}; fi; \
+	exec build/bin/holdfastd $(if $(STORE),--store='$(STORE)')
 
 build: ## leave the daemon and the command line in build/bin
 	@scripts/build dev holdfastd holdfast
