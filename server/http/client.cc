@@ -10,6 +10,7 @@
 
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "server/config/connection_limits.h"
 #include "server/http/microhttpd_message.h"
@@ -26,6 +27,18 @@ constexpr absl::Duration kIdleTimeout = absl::Seconds(75);
 // Closing a socket with unread input resets it, and the client would miss the response.
 constexpr absl::Duration kDiscardTime = absl::Seconds(1);
 constexpr size_t kStreamBlockBytes = 512;
+// The response's headers must fit into the rest of the connection's memory, or a grant is not sent.
+constexpr size_t kMaxHeadBytes = size_t{14} << 10;
+
+// The memory that libmicrohttpd uses for a request's head. It copies cookies to parse them.
+size_t HeadBytes(MHD_Connection* connection, const HttpRequest& request) {
+  constexpr size_t kBytesPerValue = 64;
+  const size_t values =
+      request.headers.size() + request.query.size() +
+      static_cast<size_t>(MHD_get_connection_values(connection, MHD_COOKIE_KIND, nullptr, nullptr));
+  return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_REQUEST_HEADER_SIZE)->header_size +
+         request.Header("cookie").size() + values * kBytesPerValue;
+}
 
 void SetSocketOption(int socket, int level, int name, int64_t value) {
   const int narrow = static_cast<int>(value);
@@ -117,11 +130,14 @@ MHD_Result HttpClient::OnRequestData(const char* method, const char* path, absl:
     absl::StrAppend(&request_.body, data);
     if (request_.body.size() > kMaxHttpBodyBytes || DeclaresLongBody(request_)) {
       RefuseIncomplete(413, absl::StrCat("the body is longer than ", kMaxHttpBodyBytes, " bytes"));
+    } else if (HeadBytes(connection_, request_) > kMaxHeadBytes) {
+      RefuseIncomplete(431, absl::StrCat("the headers take more than ", kMaxHeadBytes, " bytes"));
     }
     return MHD_YES;
   }
   if (state_ == State::kBody) {
     Enter(State::kHandling);
+    asked_to_close_ = absl::EqualsIgnoreCase(request_.Header("connection"), "close");
     handler(*this, std::exchange(request_, {}));
     if (hung_up_) OnHangUp();
   }
@@ -136,9 +152,13 @@ MHD_Result HttpClient::SendOrSuspend() {
   HttpResponse response = *std::exchange(response_, std::nullopt);
   if (!keeps_alive_) response.headers.emplace_back("Connection", "close");
   if (!stream_.has_value()) return SendResponse(connection_, std::move(response));
-  return SendResponse(connection_, response,
-                      MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, kStreamBlockBytes,
-                                                        ReadStream, this, nullptr));
+  MHD_Response* const body = MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, kStreamBlockBytes,
+                                                               ReadStream, this, nullptr);
+  // PHP's fopen, which asks to close, returns nothing of a chunked body until its buffer is full.
+  // Other clients do that with a body that is not chunked.
+  if (body != nullptr && asked_to_close_)
+    MHD_set_response_options(body, MHD_RF_HTTP_VERSION_1_0_ONLY, MHD_RO_END);
+  return SendResponse(connection_, response, body);
 }
 
 ssize_t HttpClient::ReadStream(void* client, uint64_t /*offset*/, char* buffer, size_t capacity) {
@@ -152,8 +172,13 @@ ssize_t HttpClient::ReadStream(void* client, uint64_t /*offset*/, char* buffer, 
 }
 
 void HttpClient::OnRequestEnd() {
-  if (state_ != State::kSending || hung_up_) return Close();
-  Enter(State::kIdle, kIdleTimeout);
+  if (state_ == State::kSending && !hung_up_ && !stream_.has_value())
+    return Enter(State::kIdle, kIdleTimeout);
+  // libmicrohttpd stops polling a connection that ReadStream has ended, and would free it only
+  // after all older ones. It visits a connection with a timeout of its own in every run.
+  MHD_set_connection_option(connection_, MHD_CONNECTION_OPTION_TIMEOUT, 1U);
+  has_work_ = true;
+  Close();
 }
 
 void HttpClient::OnHangUp() {

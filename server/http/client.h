@@ -88,6 +88,7 @@ class HttpClient {
   bool suspended_ = false;
   bool hung_up_ = false;
   bool keeps_alive_ = true;
+  bool asked_to_close_ = false;
   bool cancellable_ = false;
   std::function<void()> on_gone_;
   HttpRequest request_;

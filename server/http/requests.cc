@@ -162,7 +162,18 @@ absl::Status DecodeHold(absl::string_view body, v1::AcquireRequest& request,
   }
   if (!object.contains("process")) return absl::OkStatus();
   if (!object["process"].is_object()) return BadField("process", "must be an object");
-  return SetFields(object["process"], kProcessFields, process, "process.");
+  status = SetFields(object["process"], kProcessFields, process, "process.");
+  // Otherwise the client would expect a release at its end, and not get one.
+  constexpr std::pair<const char*, const char*> kRequired[] = {
+      {"pid", "must be the id of the process that does the work"},
+      {"pid_namespace", "must be the inode number of /proc/self/ns/pid"},
+      {"boot_id", "must be the content of /proc/sys/kernel/random/boot_id"}};
+  for (const auto& [name, rule] : kRequired) {
+    if (!object["process"].contains(name))
+      status.Update(BadField(absl::StrCat("process.", name), rule));
+  }
+  absl::StripAsciiWhitespace(process.mutable_boot_id());
+  return status;
 }
 
 absl::Status DecodeRenew(absl::string_view body, v1::RenewRequest& request) {

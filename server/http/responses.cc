@@ -231,8 +231,13 @@ std::string DrainingLine(absl::Duration limit) {
 
 std::string LostLine(LossReason reason) {
   const std::string name(v1::LossReason_Name(static_cast<int>(reason)));
+  // The store keeps no record of a release, so this daemon cannot tell the two apart.
+  const std::string detail(
+      reason == LossReason::kStoreLostIt
+          ? "the hold was released through another daemon, or the store has lost it"
+          : engine::LostStatus(reason).message());
   return EventLine("lost", {{"reason", std::string(absl::StripPrefix(name, "LOSS_REASON_"))},
-                            {"detail", std::string(engine::LostStatus(reason).message())}});
+                            {"detail", detail}});
 }
 
 std::string ReleasedLine() { return EventLine("released", json::object()); }

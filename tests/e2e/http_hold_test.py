@@ -75,6 +75,34 @@ def test_the_end_of_a_direct_process_frees_the_key(stack: ExitStack, memory: str
     api.wait_free("k")
 
 
+@pytest.mark.parametrize("connection", ["keep-alive", "close"])
+def test_an_ended_hold_leaves_no_descriptor(stack: ExitStack, memory: str, connection: str) -> None:
+    api = Api.start(stack, memory)
+    api.post("acquire", key="an older connection stays idle")
+    releaser, files = api.post("acquire", key="k"), f"/proc/{api.daemon.program.pid}/fd"
+    before = len(os.listdir(files))
+    for i in range(20):
+        with closing(api.post("hold", {"Connection": connection}, key=str(i))) as hold:
+            if i % 2:
+                assert api.post("release", over=releaser.socket, handle=hold.body["handle"]).outcome == OK
+                assert hold.event() == {"event": "released"} and hold.response.read() == b""
+    until(lambda: len(os.listdir(files)) <= before, TIMEOUT, "the connections are closed")
+
+
+def test_a_client_that_never_reads_outlasts_the_tcp_timeout(stack: ExitStack, memory: str) -> None:
+    api, connection = Api.start(stack, memory), socket.socket()
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1)  # full within 10 s; the timeout is 20 s
+    connection.settimeout(TIMEOUT)
+    connection.connect(("127.0.0.1", int(api.url.rpartition(":")[2])))
+    hold = api.post("hold", over=connection, key="k", lease="2s")
+    assert {api.post("acquire", key="k", wait="10s").outcome for _ in range(4)} == {(409, "WAIT_EXPIRED")}
+    elapsed = [0]
+    while hold.valid_until < boot_now():
+        elapsed.append(hold.line()["elapsed_ms"])
+    assert max(b - a for a, b in itertools.pairwise(elapsed)) > 20_000, "lines are skipped, not queued"
+    assert api.release(hold) == OK
+
+
 def test_nothing_is_direct_behind_a_proxy(stack: ExitStack, memory: str) -> None:
     assert not Api.start(stack, memory, "--behind-proxy").post("hold", key="k", process=process(os.getpid())).body["direct"]
 
@@ -116,6 +144,17 @@ def test_another_daemon_names_and_releases_a_hold(stack: ExitStack, shared_store
         assert other.release(hold) == OK and other.lock("k")["free"]
         assert other.release(hold)[0] == 410
     assert other.post("acquire", key="k").outcome == OK
+
+
+def test_a_release_at_another_daemon_is_no_loss_once_the_response_is_closed(stack: ExitStack, redis_server: RedisServer) -> None:
+    one, other = Api.start(stack, redis_server.url, ADMIN), Api.start(stack, redis_server.url)
+    closed = one.post("hold", key="k", lease="4s")
+    closed.close()
+    assert other.release(closed) == OK
+    until(lambda: Metrics(one.daemon)("holdfast_holds") == 0, TIMEOUT, "the first daemon has noticed")
+    assert Metrics(one.daemon)("holdfast_losses_total") == 0
+    still_open = one.post("hold", key="k", lease="2s")
+    assert other.release(still_open) == OK and "released through another daemon" in still_open.event()["detail"]
 
 
 def test_a_drain_refuses_waiters_and_waits_for_the_release(stack: ExitStack, memory: str) -> None:

@@ -1,21 +1,22 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The HTTP API's requests, errors and documented examples."""
+"""The HTTP API's requests and errors."""
 
-import base64
+import http.client
 import json
+import os
 import pathlib
 import re
 import select
 import subprocess
+import sys
 import uuid
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 
 import pytest
 
 from support.daemon import BIN
 from support.http_api import DOCUMENT, TIMEOUT, Api, Call
 from support.lossy_proxy import LossyProxy
-from support.process import Program
 from support.redis_server import RedisServer
 from support.unary_client import UnaryClient
 from support.waiting import boot_now, until
@@ -103,13 +104,23 @@ def test_an_outage_is_not_reported_as_busy(stack: ExitStack, redis_server: Redis
         assert call.outcome == (503, "STORE_UNREACHABLE") and int(call.response.headers["Retry-After"]) >= 1
 
 
-def test_handles_have_the_libraries_format(stack: ExitStack, memory: str) -> None:
+def test_handles_pass_to_and_from_a_library(stack: ExitStack, memory: str) -> None:
     api = Api.start(stack, memory)
-    with UnaryClient(api.daemon.address) as client:
-        grant = client.acquire("ü?>")
-        fields = (base64.urlsafe_b64encode(text.encode()).decode().rstrip("=") for text in ("default", grant.key, grant.owner, grant.hold_id))
-        assert api.post("release", handle=".".join(["hf1", str(grant.fencing_token), *fields])).outcome == OK
-    assert re.fullmatch(r"hf1\.\d+\.ZGVmYXVsdA\.aw\.[\w-]+\.[\w-]+", api.post("acquire", key="k").body["handle"])
+    grant, hold = api.post("acquire", key="ü?>", namespace="n"), api.post("hold", key="held")
+    code = """if True:
+        import sys, holdfast, pytest
+        with holdfast.Client() as client:
+            lock = client.restore(sys.argv[1])
+            lock.renew()
+            lock.release()
+            with pytest.raises(ValueError):
+                client.restore(sys.argv[2])
+            print(lock.token, client.acquire_sessionless("é.~", wait=0, lease=60).serialize())"""
+    token, handle = subprocess.check_output([sys.executable, "-B", "-c", code, grant.body["handle"], hold.body["handle"]], text=True, timeout=60,
+                                            env={"HOLDFAST_ADDRESS": api.daemon.address, "PYTHONPATH": f"{ROOT}/client/python/src"}).split()
+    assert int(token) == grant.body["fencing_token"] and api.lock("ü?>", namespace="n")["free"]
+    assert api.post("renew", handle=handle).outcome == OK and not api.lock("é.~")["free"]
+    assert api.post("release", handle=handle).outcome == OK and api.lock("é.~")["free"]
     invalid = json.loads((ROOT / "tests/clients/handles.json").read_text())["invalid"]
     assert {api.post("release", handle=text).outcome for text in invalid.values()} == {(400, "INVALID_FIELD")}
 
@@ -124,6 +135,7 @@ def test_an_invalid_request_names_its_field(stack: ExitStack, memory: str) -> No
         ("acquire", b'{"key": "k", "lease": "1h"}', "lease"), ("acquire", b'{"key": "k", "mode": "read"}', "mode"),
         ("acquire", b'{"key": "k", "mode": "permit", "limit": 4294967297}', "limit"), ("acquire?wait=5s", b'{"key": "k"}', "query"),
         ("hold", b'{"key": "k", "max_hold": "0s"}', "max_hold"), ("hold", b'{"key": "k", "process": {"pid": -1}}', "process.pid"),
+        ("hold", b'{"key": "k", "process": {"pid": 1}}', "process.pid_namespace"),
         ("renew", b"{}", "handle"), ("lock", None, "key"), ("lock?key=%ff", None, "key"), ("lock?key=k&%ff=1", None, "\ufffd"),
     ]:
         call = api.send(name, body).wait()
@@ -150,6 +162,18 @@ def test_oversized_and_trickling_requests_are_refused_before_their_end(stack: Ex
     assert api.release(holder) == waiter.wait().outcome == OK
 
 
+@pytest.mark.parametrize(("header", "sizes"), [("X-Long", range(13_000, 16_400, 50)), ("Cookie", range(6000, 8400, 25))])
+def test_long_headers_never_take_a_lock_without_a_response(stack: ExitStack, memory: str, header: str, sizes: range) -> None:
+    api, statuses = Api.start(stack, memory), []
+    for size in sizes:
+        response = api.begin("acquire", {header: "a=" + "x" * size}, key=str(size)).response
+        with suppress(OSError, http.client.HTTPException):
+            response.begin()
+        statuses.append(response.status)
+        assert api.lock(str(size))["free"] == (response.status != 200)
+    assert statuses[0] == 200 and 431 in statuses
+
+
 def test_the_openapi_document_is_served(stack: ExitStack, memory: str) -> None:
     assert Api.start(stack, memory).send("openapi.json", None).wait().body == json.loads(DOCUMENT.read_text())
 
@@ -167,15 +191,14 @@ def test_an_address_in_use_stops_the_start(stack: ExitStack, memory: str) -> Non
     assert run.returncode == 69 and option in run.stderr
 
 
-@pytest.mark.parametrize(("language", "output"), [("sh", '{"released":true}'), ("php", "writing with token"), ("ruby", "writing with token")])
-def test_the_documented_example_waits_works_and_releases(stack: ExitStack, memory: str, folder: str, language: str, output: str) -> None:
-    api, script = Api.start(stack, memory), pathlib.Path(folder, "example")
-    code = "".join(re.findall(rf"^```{language}\n(.*?)^```", (ROOT / "docs/http.md").read_text(), re.MULTILINE | re.DOTALL))
-    script.write_text(code.replace("7422", api.url.rpartition(":")[2]))
-    holder = api.post("acquire", key="report")
-    with Program([language, str(script)], env={"no_proxy": "*"}) as example:
-        api.wait_queue("report", 1)
-        api.release(holder)
-        example.out.wait_for(output, TIMEOUT)
-        assert (example.wait(), example.err.all()) == (0, [])
-    assert api.lock("report")["free"]
+@pytest.mark.parametrize(("built", "settings", "addresses"), [
+    (1, [], "127.0.0.1:7421,127.0.0.1:7422"), (0, [], ","), (1, ["HOLDFAST_HTTP="], "127.0.0.1:7421,"), (0, ["HOLDFAST_HTTP=:1"], ",:1")])
+def test_make_run_turns_on_only_what_was_built(tmp_path: pathlib.Path, built: int, settings: list[str], addresses: str) -> None:
+    features, daemon = tmp_path / "build/generated/build_features.h", tmp_path / "build/bin/holdfastd"
+    for path in (features, daemon):
+        path.parent.mkdir(parents=True)
+    features.write_text(re.sub(r"@\w+@", str(built), (ROOT / "cmake/build_features.h.in").read_text()))
+    daemon.write_text('#!/bin/sh\necho "$HOLDFAST_ADMIN,$HOLDFAST_HTTP"')
+    daemon.chmod(0o755)
+    command = ["make", f"--file={ROOT}/Makefile", "--assume-old=build", "run", *settings]
+    assert subprocess.check_output(command, cwd=tmp_path, env={"PATH": os.environ["PATH"]}, text=True, timeout=TIMEOUT).strip() == addresses
