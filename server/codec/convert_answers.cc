@@ -268,6 +268,7 @@ void ToMessage(const engine::InspectAnswer& answer, v1::KeyState& to) {
   const KeyReport& report = answer.report;
   to.set_key(std::string(report.name.key));
   to.set_free(report.free());
+  to.set_pinned(report.pinned);
   to.set_mode(report.free() ? v1::MODE_UNSPECIFIED : static_cast<v1::Mode>(report.mode));
   to.set_limit(report.free() ? 0 : report.limit);
   to.set_fencing_token(report.free() ? 0 : report.token);

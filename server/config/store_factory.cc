@@ -230,8 +230,11 @@ absl::StatusOr<std::unique_ptr<Store>> MakeZooKeeper(const StoreOptions& options
   const auto random = [ids = parts.ids] { return RandomNumber(*ids); };
   absl::StatusOr<std::unique_ptr<versioned::RecordService>> service;
   if constexpr (kWithZooKeeper) {
-    service =
-        MakeZooKeeperService({.url = options.url, .clock = parts.clock, .random = random}, loop);
+    service = MakeZooKeeperService({.url = options.url,
+                                    .clock = parts.clock,
+                                    .random = random,
+                                    .max_lease = options.max_lease},
+                                   loop);
   }
   return MakeOver(std::move(service), options, loop, parts);
 }
@@ -244,8 +247,13 @@ absl::StatusOr<std::unique_ptr<Store>> MakeEtcd(const StoreOptions& options, uv_
         "stores each grant");
   }
   const auto random = [ids = parts.ids] { return RandomNumber(*ids); };
-  absl::StatusOr<std::unique_ptr<versioned::RecordService>> service = MakeEtcdService(
-      {.url = options.url, .clock = parts.clock, .random = random, .queue = parts.grpc}, loop);
+  absl::StatusOr<std::unique_ptr<versioned::RecordService>> service =
+      MakeEtcdService({.url = options.url,
+                       .clock = parts.clock,
+                       .random = random,
+                       .queue = parts.grpc,
+                       .max_lease = options.max_lease},
+                      loop);
   return MakeOver(std::move(service), options, loop, parts);
 }
 

@@ -99,7 +99,11 @@ void JudgeKey(const KeyName& name, const absl::StatusOr<engine::InspectAnswer>& 
   if (!state.ok()) return check.Skip(cause, "");
 
   const KeyReport& report = state->report;
-  if (report.holders.empty()) {
+  if (report.holders.empty() && report.pinned) {
+    check.Warn("no holder, but pinned by an open transaction that has called assert_held",
+               "The key gets no new owner until that transaction ends.",
+               "Find it in pg_stat_activity, and set idle_in_transaction_session_timeout.");
+  } else if (report.holders.empty()) {
     check.Ok(report.free() ? "free"
                            : StrCat("reserved by a minimum hold or release delay for another ",
                                     RoundedText(report.kept_for)));

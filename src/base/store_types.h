@@ -259,6 +259,7 @@ inline constexpr char kRevocationOp[] = "!";
 
 struct InspectOp {
   KeyName name;
+  bool checks_pin = false;  // for KeyReport::pinned; later requests may then overtake it
 };
 
 // One bounded step of a listing. `cursor` is empty at first, then what the last answer said.
@@ -425,6 +426,7 @@ struct KeyReport {
   absl::Duration kept_for;           // > 0: nobody's, but kept back
   // The first kMaxWaitersInReport of those whose daemons live; none in a listing.
   std::vector<Place> line = {};
+  bool pinned = false;  // an application's transaction blocks a new owner
   bool free() const { return holders.empty() && kept_for <= absl::ZeroDuration(); }
 };
 

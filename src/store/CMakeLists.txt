@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # The interface and what implements it; a store knows no other store.
-holdfast_library(holdfast_store DEPS holdfast_base)
+holdfast_library(holdfast_store DEPS holdfast_base PkgConfig::libuv)
 add_subdirectory(table)
 add_subdirectory(memory)
 add_subdirectory(versioned)

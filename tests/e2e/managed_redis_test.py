@@ -47,6 +47,33 @@ def test_without_a_replication_id_a_grant_waits_for_the_replica(stack, folder):
     client.acquire("unreplicated", wait=10)
 
 
+@pytest.mark.parametrize("first", ["the holder's daemon", "a new daemon"])
+def test_the_promotion_of_a_replica_that_dropped_out_starts_a_grace_period(stack, folder, first):
+    replica, proxy = replicated(stack, folder)
+    proxy.give_run_id_to(replica.socket)
+    daemon = stack.enter_context(Daemon(proxy.url, "--no-grace"))
+    client = stack.enter_context(UnaryClient(daemon.address))
+    grant = client.acquire("job", wait=10, lease=3)
+    replica.client.execute_command("REPLICAOF", "NO", "ONE")
+    until(lambda: client.begin_renew(grant, lease=60).exception() is None, 10, "it is renewed without the replica")
+    proxy.server = replica.socket
+    if first == "a new daemon":
+        daemon = stack.enter_context(Daemon(proxy.url, ready=False))
+    else:
+        proxy.disconnect()
+    daemon.log.wait_for("may have been promoted", 20)
+    until(lambda: not replica.client.exists("holdfast:default:job"), 10, "the replica's copy expires")
+    assert not stack.enter_context(UnaryClient(daemon.address)).is_granted("job")
+
+
+def test_a_reconnect_with_all_replicas_present_does_not_pause(stack, folder):
+    _, proxy = replicated(stack, folder)
+    client = stack.enter_context(UnaryClient(stack.enter_context(Daemon(proxy.url, "--no-grace")).address))
+    client.acquire("before", wait=10)
+    proxy.disconnect()
+    assert client.acquire("after", wait=20).fencing_token
+
+
 def test_without_wait_the_daemon_logs_an_error_and_doctor_fails(stack, folder):
     _, proxy = replicated(stack, folder, "--rename-command", "WAIT", "")
     daemon = stack.enter_context(Daemon(proxy.url, "--no-grace"))

@@ -84,6 +84,18 @@ def test_only_the_owners_token_passes(client, begin, key):
         client.renew(grant)
 
 
+def test_inspect_shows_a_key_that_a_transaction_pins(daemon, client, begin, key):
+    grant = client.acquire(key)
+    assert not client.inspect(key).pinned
+    transaction = begin()
+    assert transaction.assert_held(key, grant.fencing_token) is None
+    assert client.inspect(key).pinned
+    client.release(grant)
+    assert "pinned by an open transaction" in holdfast(daemon.address, "inspect", key).stdout
+    transaction.connection.commit()
+    assert not client.inspect(key).pinned
+
+
 def test_a_role_needs_the_right_to_call_it_and_gets_no_other(server, client, key):
     token = client.acquire(key).fencing_token
     server.sql("CREATE ROLE stranger LOGIN")

@@ -90,6 +90,8 @@ TEST_F(PostgresFaults, AWriteOfAnAbandonedConnectionIsNeverCarriedOut) {
   ASSERT_EQ(reply.kind, Kind::kFailed);
   ASSERT_TRUE(reply.failure.maybe_applied);
   ASSERT_TRUE(loop_.RunUntil([&] { return client->up; }, kTimeout));
+  // The old connection was closed only now. The proxy reads its last message meanwhile.
+  ASSERT_EQ(client->Read("k").kind, Kind::kDone);
   ASSERT_GT(proxy.Deliver(), 0U);
   const std::string backends = "SELECT FROM pg_stat_activity WHERE application_name = 'holdfastd'";
   ASSERT_TRUE(loop_.RunUntil([&] { return Sql(backends) == 1; }, kTimeout));

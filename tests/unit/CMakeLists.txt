@@ -8,6 +8,7 @@ endfunction()
 unit_tests(base holdfast_base)
 # The lock table stands for any store.
 unit_tests(engine holdfast_engine holdfast_store_table)
+unit_tests(store holdfast_store)
 unit_tests(store_table holdfast_store_table)
 unit_tests(store_memory holdfast_store_memory)
 unit_tests(store_redis holdfast_store_redis)

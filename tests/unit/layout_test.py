@@ -83,7 +83,7 @@ EDGES = {
     "holdfast_base": "absl::flat_hash_map absl::status absl::statusor absl::strings absl::time"
                      " OpenSSL::SSL OpenSSL::Crypto",
     "holdfast_engine": "holdfast_base",
-    "holdfast_store": "holdfast_base",
+    "holdfast_store": "holdfast_base PkgConfig::libuv",
     "holdfast_store_table": "holdfast_base",
     "holdfast_store_memory": "holdfast_store_table holdfast_store holdfast_base protobuf::libprotobuf lmdb PkgConfig::libuv"
                              " nlohmann_json::nlohmann_json",

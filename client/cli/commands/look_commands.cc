@@ -27,7 +27,8 @@ constexpr char kProbeKey[] = "holdfast-ping";
 
 std::string TextOf(const v1::KeyState& state) {
   std::string text = state.key();
-  if (state.free()) return absl::StrCat(text, "  free\n");
+  if (state.pinned()) absl::StrAppend(&text, "  pinned by an open transaction (assert_held)");
+  if (state.free()) return absl::StrCat(text, state.pinned() ? "  no holder\n" : "  free\n");
   if (state.holders().empty()) {
     return absl::StrCat(text, "  no holder, in a minimum hold or release delay for another ",
                         DurationText(FromMessage(state.kept_for())), "\n");

@@ -258,6 +258,7 @@ json ToJson(const v1::KeyState& state) {
   object["waiters"] = json::array();
   for (const v1::WaiterInLine& waiter : state.waiters())
     object["waiters"].push_back(ToJson(waiter));
+  if (state.pinned()) object["pinned"] = true;
   if (state.has_kept_for()) object["kept_for_ms"] = Millis(state.kept_for());
   return object;
 }

@@ -30,7 +30,7 @@ void Inspection::Handle(Inspect command) {
   absl::Status valid = Validate(command);
   if (valid.ok() && !turn_.store_up) valid = StatusOf(turn_.store_down, kOfAQuestion);
   if (!valid.ok()) return outbox_.Reply(command.head.reply_to, valid);
-  outbox_.Ask(InspectOp{std::move(command.name)},
+  outbox_.Ask(InspectOp{std::move(command.name), /*checks_pin=*/true},
               ForInspect{command.head.reply_to, command.history, command.token_only});
 }
 

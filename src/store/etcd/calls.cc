@@ -1,12 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/etcd/calls.h"
 
+#include <algorithm>
+
 #include "src/store/etcd/verdict.h"
+#include "src/store/reconnector.h"
 
 namespace holdfast::etcd {
 namespace {
 
 constexpr int kMostLogins = 2;  // for one call
+constexpr absl::Duration kSlowFor = absl::Minutes(1);
 
 }  // namespace
 
@@ -21,19 +25,19 @@ void Calls::Call::OnOver(bool /*ok*/) {
 }
 
 Calls::Calls(std::shared_ptr<grpc::Channel> channel, Completions* completions, Login login,
-             OnBroken on_broken)
+             const Clock* clock, OnBroken on_broken)
     : channel_(std::move(channel)),
       completions_(completions),
       login_(std::move(login)),
+      clock_(clock),
       on_broken_(std::move(on_broken)),
       token_(login_.token) {
   if (has_login() && token_.empty()) LogIn();
 }
 
-Calls::Call* Calls::Take(std::unique_ptr<Call> call, absl::Duration limit) {
+Calls::Call* Calls::Take(std::unique_ptr<Call> call) {
   call->calls = this;
   call->completions = completions_;
-  call->limit = limit;
   Call* const taken = call.get();
   completions_->Keep(std::move(call));
   return taken;
@@ -49,14 +53,18 @@ void Calls::SendWaiting() {
 
 void Calls::Send(Call* call) {
   call->in_flight = true;
+  call->sent = clock_->Now();
   in_flight_.insert(call);
   call->Begin();
 }
 
+std::optional<BootTime> Calls::WaitingSince() const {
+  if (in_flight_.empty()) return std::nullopt;
+  return std::ranges::min(in_flight_, {}, &Call::sent)->sent;
+}
+
 void Calls::Prepare(Call* call) const {
   call->context.emplace();
-  call->context->set_deadline(
-      gpr_time_from_nanos(absl::ToInt64Nanoseconds(call->limit), GPR_TIMESPAN));
   AddTokenTo(&*call->context);
 }
 
@@ -71,6 +79,8 @@ void Calls::OnComplete(Call* call) {
     return on_broken_({grpc::StatusCode::UNAVAILABLE, "the response came from another cluster"});
   }
   in_flight_.erase(call);
+  answered_at_ = clock_->Now();
+  if (answered_at_ - call->sent > kSlowResponse) slow_until_ = answered_at_ + kSlowFor;
   if (verdict == Verdict::kTokenRefused && has_login() && call->refused_tokens++ < kMostLogins) {
     waiting_.push_front(call);
     return LogIn();
@@ -106,7 +116,7 @@ void Calls::LogIn() {
         SendWaiting();
         for (const auto& fn : std::exchange(on_token_, {})) fn();
       });
-  Send(Take(std::move(call), kPatientTime));
+  Send(Take(std::move(call)));
 }
 
 std::vector<Calls::Call*> Calls::TakeAll() {

@@ -22,15 +22,12 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/time/time.h"
+#include "src/base/clock.h"
 #include "src/store/etcd/completions.h"
 #include "src/store/etcd/rpc.pb.h"
 
 namespace holdfast::etcd {
 
-// How long a server may take for an answer. Within that, the others elect a new leader by default.
-inline constexpr absl::Duration kAnswerTime = absl::Milliseconds(1'500);
-// The same while a connection is opened, and where a password is looked at.
-inline constexpr absl::Duration kPatientTime = absl::Seconds(3);
 // More wait here, so that none times out for the mere length of the server's queue.
 inline constexpr size_t kMostInFlight = 512;
 
@@ -67,12 +64,12 @@ class Calls {
   using OnBroken = std::function<void(const grpc::Status&)>;
 
   Calls(std::shared_ptr<grpc::Channel> channel, Completions* completions, Login login,
-        OnBroken on_broken);
+        const Clock* clock, OnBroken on_broken);
   ~Calls() { Abandon(); }
 
   template <class Request, class Response>
   void Ask(const Method<Request, Response>& method, Request request,
-           std::type_identity_t<OnAnswer<Response>> on_answer, absl::Duration limit = kAnswerTime);
+           std::type_identity_t<OnAnswer<Response>> on_answer);
 
   // Answers all that was asked with `why`, which is for good: nothing may be asked any more.
   void Fail(const grpc::Status& why);
@@ -81,6 +78,13 @@ class Calls {
 
   // From now on, a response from another cluster breaks the connection.
   void ExpectCluster(uint64_t id) { cluster_id_ = id; }
+  uint64_t cluster_id() const { return cluster_id_; }
+
+  // When the oldest call in flight was sent. Calls have no deadline of their own.
+  std::optional<BootTime> WaitingSince() const;
+  BootTime answered_at() const { return answered_at_; }
+  // Whether a call has lately taken long.
+  bool slow() const { return answered_at_ < slow_until_; }
 
   bool has_login() const { return !login_.user.empty(); }
   const std::string& token() const { return token_; }
@@ -105,14 +109,14 @@ class Calls {
     std::optional<grpc::ClientContext> context;
     bool in_flight = false;
     grpc::Status status;
-    absl::Duration limit;
+    BootTime sent;
     int refused_tokens = 0;
   };
   template <class Request, class Response>
   class CallOf;
 
   void Prepare(Call* call) const;
-  Call* Take(std::unique_ptr<Call> call, absl::Duration limit);
+  Call* Take(std::unique_ptr<Call> call);
   void Send(Call* call);
   void SendWaiting();
   void OnComplete(Call* call);
@@ -122,7 +126,10 @@ class Calls {
   const std::shared_ptr<grpc::ChannelInterface> channel_;
   Completions* const completions_;  // keeps the calls
   const Login login_;
+  const Clock* const clock_;
   const OnBroken on_broken_;
+  BootTime answered_at_;
+  BootTime slow_until_;
   std::string token_;
   uint64_t cluster_id_ = 0;  // 0: any
   bool logging_in_ = false;
@@ -166,10 +173,9 @@ class Calls::CallOf final : public Call {
 
 template <class Request, class Response>
 void Calls::Ask(const Method<Request, Response>& method, Request request,
-                std::type_identity_t<OnAnswer<Response>> on_answer, absl::Duration limit) {
+                std::type_identity_t<OnAnswer<Response>> on_answer) {
   waiting_.push_back(Take(std::make_unique<CallOf<Request, Response>>(
-                              method.path, std::move(request), std::move(on_answer)),
-                          limit));
+      method.path, std::move(request), std::move(on_answer))));
   SendWaiting();
 }
 

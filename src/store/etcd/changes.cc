@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/etcd/changes.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -20,6 +21,8 @@ constexpr size_t kMostTransactions = 8;
 constexpr size_t kMostBytes = 256'000;
 constexpr int kMostRefusals = 4;
 constexpr absl::Duration kNewsKept = absl::Seconds(10);
+// An etcd lease of this length serves many renewals, which saves each of them a round trip.
+constexpr absl::Duration kRenewalKeptIfSlow = absl::Minutes(5);
 
 Reply NotDone(const grpc::Status& why) {
   Reply reply;
@@ -68,7 +71,8 @@ void Changes::Publish(std::string news, OnReply on_reply) {
 void Changes::FindLease(Work work) {
   const versioned::Change& change = work.change;
   if (change.value.empty() && change.news.empty()) return ready_.push_back(std::move(work));
-  const absl::Duration keep = change.value.empty() ? kNewsKept : change.keep;
+  absl::Duration keep = change.value.empty() ? kNewsKept : change.keep;
+  if (change.renews() && calls_->slow()) keep = std::max(keep, kRenewalKeptIfSlow);
   work.lease = leases_->AtHand(keep);
   work.lease_age = leases_->AgeFor(keep);
   if (work.lease != 0) return ready_.push_back(std::move(work));
@@ -99,6 +103,11 @@ Changes::Batch Changes::NextBatch() {
 
 void Changes::Flush() {
   while (!ready_.empty() && in_flight_ < kMostTransactions) Send(NextBatch());
+  if (!calls_->slow()) return;
+  // A renewal cannot spare the round trip that it would wait here.
+  const auto renews = [](const Work& work) { return work.change.renews(); };
+  std::ranges::stable_partition(ready_, renews);
+  while (!ready_.empty() && renews(ready_.front())) Send(NextBatch());
 }
 
 void Changes::Send(Batch batch) {

@@ -13,8 +13,6 @@ namespace {
 
 // A few records of the largest size; a listing that has more asks for fewer.
 constexpr int kMostBytesOfAnswer = 32 << 20;
-constexpr int kPingMillis = 10'000;  // etcd refuses more than one in 5 s
-constexpr int kPingLimitMillis = 3'000;
 
 absl::StatusOr<std::shared_ptr<grpc::ChannelCredentials>> Credentials(const EtcdUrl& url) {
   if (!url.tls) return grpc::InsecureChannelCredentials();
@@ -50,9 +48,6 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> MakeChannel(const EtcdUrl& url,
   // What is tried again, and where, is decided here, and with a connection of its own.
   arguments.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
-  arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, kPingMillis);
-  arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, kPingLimitMillis);
-  arguments.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
   arguments.SetMaxReceiveMessageSize(kMostBytesOfAnswer);
   return grpc::CreateCustomChannel(absl::StrCat("dns:///", server), *credentials, arguments);
 }

@@ -16,10 +16,8 @@ constexpr absl::Duration kFenceKept = absl::Minutes(5);  // without its daemon
 
 }  // namespace
 
-void EtcdService::Connect() {
-  const std::string server = url_.servers[next_server_];
-  next_server_ = (next_server_ + 1) % url_.servers.size();
-  ++attempts_;
+void EtcdService::Connect(size_t turn) {
+  const std::string& server = url_.servers[turn % url_.servers.size()];
   auto channel = MakeChannel(url_, server);
   absl::StatusOr<Login> login = ReadLogin(url_);
   if (!channel.ok() || !login.ok()) {
@@ -29,10 +27,32 @@ void EtcdService::Connect() {
   connection_ =
       std::make_unique<Connection>(server, *std::move(channel), *login, completions_.get(), clock_,
                                    [this](const grpc::Status& why) { Break(why); });
-  connection_->opened_by = clock_->Now() + kPatientTime;
+  connection_->began = clock_->Now();
   connection_->fence = {names_.Fence(id_), absl::StrCat(absl::Hex(random_()))};
   AskForMembers();
   SetTimer(kAskAgain);
+}
+
+// The last step of an attempt is a watch, which is no call.
+std::optional<BootTime> EtcdService::WaitingSince() {
+  const std::optional<BootTime> since = connection_->calls.WaitingSince();
+  return since.has_value() || up_ ? since : connection_->calls.answered_at();
+}
+
+// It writes, because a cluster with slow disks may still read quickly.
+std::shared_ptr<void> EtcdService::Probe(size_t turn, std::function<void()> answered) {
+  auto channel = MakeChannel(url_, url_.servers[turn % url_.servers.size()]);
+  const absl::StatusOr<Login> login = ReadLogin(url_);
+  if (!channel.ok() || !login.ok()) return nullptr;
+  auto calls = std::make_shared<Calls>(*std::move(channel), completions_.get(), *login, clock_,
+                                       [](const grpc::Status& /*why*/) {});
+  calls->ExpectCluster(connection_->calls.cluster_id());
+  rpc::LeaseGrantRequest request;
+  request.set_ttl(1);
+  calls->Ask(
+      kLeaseGrant, std::move(request),
+      [answered = std::move(answered)](const auto& /*status*/, auto& /*lease*/) { answered(); });
+  return calls;
 }
 
 // A gateway or a strict role may refuse it. The cluster then counts as one member.
@@ -45,7 +65,7 @@ void EtcdService::AskForMembers() {
     connection_->ask_again = [this] { AskForLease(); };
     AskForLease();
   };
-  connection_->calls.Ask(kMemberList, rpc::MemberListRequest(), on_answer, kPatientTime);
+  connection_->calls.Ask(kMemberList, rpc::MemberListRequest(), on_answer);
 }
 
 void EtcdService::AskForLease() {
@@ -67,7 +87,7 @@ void EtcdService::AskForLease() {
     connection_->ask_again = [this] { WriteFence(); };
     WriteFence();
   };
-  connection_->calls.Ask(kLeaseGrant, std::move(request), on_answer, kPatientTime);
+  connection_->calls.Ask(kLeaseGrant, std::move(request), on_answer);
 }
 
 // Where the key is as it was left: so what is asked for more than once is done once, and nothing
@@ -89,7 +109,7 @@ void EtcdService::WriteFence() {
     if (!status.ok()) return Break(status);
     if (connection_->ask_again != nullptr) OnFence(response);
   };
-  connection_->calls.Ask(kTxn, std::move(request), on_answer, kPatientTime);
+  connection_->calls.Ask(kTxn, std::move(request), on_answer);
 }
 
 void EtcdService::OnFence(const rpc::TxnResponse& response) {

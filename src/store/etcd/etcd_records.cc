@@ -24,7 +24,9 @@ OnReply EtcdService::WithAge(OnReply on_reply) {
 
 void EtcdService::Commit(versioned::Change change, OnReply on_reply) {
   if (!up_) return AnswerUnreachable(std::move(on_reply));
-  connection_->changes->Commit(std::move(change), WithAge(std::move(on_reply)));
+  // The age costs a round trip after a conflict.
+  if (!change.renews() || !connection_->calls.slow()) on_reply = WithAge(std::move(on_reply));
+  connection_->changes->Commit(std::move(change), std::move(on_reply));
 }
 
 void EtcdService::Read(const KeyName& name, OnReply on_reply) {

@@ -9,6 +9,7 @@
 #include "src/store/etcd/etcd_service_impl.h"
 #include "src/store/etcd/stored.h"
 #include "src/store/etcd/verdict.h"
+#include "src/store/uv_alarm.h"
 
 namespace holdfast {
 namespace etcd {
@@ -17,8 +18,6 @@ namespace {
 // It keeps a login's token in use, too, which etcd forgets after 5 minutes.
 constexpr absl::Duration kFenceRenewal = absl::Minutes(1);
 constexpr absl::Duration kRevisionPoll = absl::Seconds(1);
-constexpr absl::Duration kFirstPause = absl::Milliseconds(50);
-constexpr absl::Duration kLongestPause = absl::Seconds(2);
 constexpr int kMostLostLeases = 3;
 
 // The revision that a record gets when it is written at etcd's `revision`.
@@ -46,8 +45,10 @@ EtcdService::EtcdService(EtcdUrl url, const EtcdServiceOptions& options, uv_loop
       id_(absl::StrCat(absl::Hex(random_()), absl::Hex(random_()))),
       queue_(options.queue),
       pin_(url_.servers.size(), ClusterPin::Replacement::kRefuse),
-      // So that daemons with the same URL do not all use its first server.
-      next_server_(random_() % url_.servers.size()) {}
+      reconnector_({.response_timeout = ResponseTimeout(options.max_lease),
+                    .servers = url_.servers.size(),
+                    .random = random_},
+                   UvAlarms(loop), *clock_, this) {}
 
 absl::Status EtcdService::Start(versioned::ServiceListener* listener) {
   listener_ = listener;
@@ -59,9 +60,10 @@ absl::Status EtcdService::Start(versioned::ServiceListener* listener) {
   timer_ = new uv_timer_t;
   uv_timer_init(loop_, timer_);
   timer_->data = this;
-  const auto channel = MakeChannel(url_, url_.servers[next_server_]);
+  const auto channel = MakeChannel(url_, url_.servers[0]);
   if (!channel.ok()) return channel.status();
-  SetTimer(absl::ZeroDuration());
+  // So that daemons with the same URL do not all use its first server.
+  reconnector_.Start(random_() % url_.servers.size());
   return absl::OkStatus();
 }
 
@@ -70,6 +72,7 @@ void EtcdService::Stop() {
   uv_close(reinterpret_cast<uv_handle_t*>(timer_),
            [](uv_handle_t* handle) { delete reinterpret_cast<uv_timer_t*>(handle); });
   timer_ = nullptr;
+  reconnector_.Stop();
   up_ = false;
   if (connection_ != nullptr) {
     connection_->calls.Abandon();
@@ -93,19 +96,17 @@ void EtcdService::SetTimer(absl::Duration after) {
 }
 
 void EtcdService::OnTimer() {
-  if (connection_ == nullptr) return Connect();
+  if (connection_ == nullptr) return;
   if (!up_) {
-    if (clock_->Now() > connection_->opened_by) {
-      return Break({grpc::StatusCode::DEADLINE_EXCEEDED, ""});
-    }
     if (connection_->ask_again != nullptr) connection_->ask_again();
-    return SetTimer(kAskAgain);
+    return SetTimer(std::max(kAskAgain, (clock_->Now() - connection_->began) / 8));
   }
   if (clock_->Now() >= renew_fence_at_) {
     renew_fence_at_ = clock_->Now() + kFenceRenewal;
     RenewFence();
   }
   ReadRevision();
+  reconnector_.Expect();  // often enough for all other calls too
   SetTimer(kRevisionPoll);
 }
 
@@ -121,7 +122,7 @@ void EtcdService::ReadRevision() {
 
 void EtcdService::Up() {
   up_ = true;
-  attempts_ = 0;
+  reconnector_.Healthy();
   why_down_.clear();
   renew_fence_at_ = clock_->Now() + kFenceRenewal;
   SetTimer(kRevisionPoll);
@@ -166,9 +167,7 @@ void EtcdService::Down(const std::string& why, bool was_up) {
   watched_.clear();
   news_watch_ = 0;
   listening_.clear();
-  const size_t rounds = std::min<size_t>(attempts_ / url_.servers.size(), 10);
-  const absl::Duration pause = std::min(kFirstPause * (1 << rounds), kLongestPause);
-  SetTimer(pause * (0.5 + 0.5 * static_cast<double>(random_() % 1000) / 1000));
+  reconnector_.Ended();
   const bool known = !was_up && why == why_down_;
   why_down_ = why;
   if (!known) listener_->OnServiceDown(why);

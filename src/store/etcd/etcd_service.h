@@ -3,8 +3,8 @@
 // etcd (3.4 and later) as a service of versioned records (src/store/versioned/record_service.h).
 // A Change is one transaction of etcd; a revision is etcd's.
 //
-// It is connected to one member at a time, and moves to the next where that fails or is silent for
-// kAnswerTime (calls.h).
+// It is connected to one member at a time, and moves to the next where that fails or is silent
+// (src/store/reconnector.h).
 #pragma once
 
 #include <uv.h>
@@ -26,6 +26,7 @@ struct EtcdServiceOptions {
   const Clock* clock = nullptr;      // must outlive the service
   std::function<uint64_t()> random;  // must differ between daemons, and cannot be foreseen
   GrpcQueue* queue = nullptr;        // for its calls, must outlive them; null: one of its own
+  absl::Duration max_lease = {};     // the timeouts follow from it
 };
 
 // A failure is the URL's. `loop` must outlive the service by a turn.

@@ -21,10 +21,11 @@
 #include "src/store/etcd/own_queue.h"
 #include "src/store/etcd/record_ages.h"
 #include "src/store/etcd/watches.h"
+#include "src/store/reconnector.h"
 
 namespace holdfast::etcd {
 
-class EtcdService final : public versioned::RecordService {
+class EtcdService final : public versioned::RecordService, private Reconnector::Link {
  public:
   EtcdService(EtcdUrl url, const EtcdServiceOptions& options, uv_loop_t* loop);
   ~EtcdService() override { Stop(); }
@@ -52,7 +53,7 @@ class EtcdService final : public versioned::RecordService {
     Connection(std::string to, std::shared_ptr<grpc::Channel> channel, Login login,
                Completions* completions, const Clock* clock, const Calls::OnBroken& on_broken)
         : server(std::move(to)),
-          calls(std::move(channel), completions, std::move(login), on_broken),
+          calls(std::move(channel), completions, std::move(login), clock, on_broken),
           leases(&calls, clock),
           ages(&calls, clock) {}
     const std::string server;
@@ -62,7 +63,7 @@ class EtcdService final : public versioned::RecordService {
     // A member that has not noticed yet that its leader is gone loses what it is asked, so the
     // steps until the fence stands are asked again and again. Null: that is over.
     std::function<void()> ask_again;
-    BootTime opened_by;
+    BootTime began;
     size_t members = 1;  // that vote
     int64_t lease = 0;   // of the fence, at first
     Fence fence;
@@ -77,7 +78,12 @@ class EtcdService final : public versioned::RecordService {
   using OnStatus = std::function<void(const grpc::Status&)>;
 
   // ---- etcd_opening.cc
-  void Connect();
+  void Connect(size_t turn) override;
+  std::optional<BootTime> WaitingSince() override;
+  void GiveUp(absl::Duration /*waited*/) override {
+    Break({grpc::StatusCode::DEADLINE_EXCEEDED, ""});
+  }
+  std::shared_ptr<void> Probe(size_t turn, std::function<void()> answered) override;
   void AskForMembers();
   void AskForLease();
   void WriteFence();
@@ -127,8 +133,7 @@ class EtcdService final : public versioned::RecordService {
   BootTime renew_fence_at_;
   int64_t fence_revision_ = 0;  // etcd's, of what is known to stand there
   bool up_ = false;
-  size_t attempts_ = 0;  // since it was up
-  size_t next_server_ = 0;
+  Reconnector reconnector_;
   std::string why_down_ = "not connected yet";
 
   absl::flat_hash_map<KeyName, Watched> watched_;

@@ -79,7 +79,8 @@ absl::StatusOr<std::vector<Parameters>> SplitByHost(const Parameters& parameters
 
 }  // namespace
 
-absl::StatusOr<std::vector<Parameters>> HostsOf(const PostgresUrl& url) {
+absl::StatusOr<std::vector<Parameters>> HostsOf(const PostgresUrl& url,
+                                                absl::Duration connect_timeout) {
   Parameters parameters = url.parameters;
   absl::Status status = ReadLoginFile("user_file", url.user_file, &parameters["user"]);
   status.Update(ReadLoginFile("password_file", url.password_file, &parameters["password"]));
@@ -87,7 +88,9 @@ absl::StatusOr<std::vector<Parameters>> HostsOf(const PostgresUrl& url) {
   parameters.try_emplace("fallback_application_name", "holdfastd");
   parameters["client_encoding"] = "UTF8";
   // libpq would wait for a silent host for minutes.
-  if (std::getenv("PGCONNECT_TIMEOUT") == nullptr) parameters.try_emplace("connect_timeout", "3");
+  if (std::getenv("PGCONNECT_TIMEOUT") == nullptr) {
+    parameters.try_emplace("connect_timeout", absl::StrCat(absl::ToInt64Seconds(connect_timeout)));
+  }
   // Only libpq knows a service's hosts, so it has to pass over the standbys.
   if (parameters.contains("service")) parameters.try_emplace("target_session_attrs", "read-write");
   return SplitByHost(parameters);
@@ -198,6 +201,7 @@ absl::StatusOr<Rows> Connection::Run(const Statement& statement, absl::Duration 
 }
 
 absl::Status Connection::Prepare(const std::string& sql, absl::Duration timeout) {
+  if (prepared_.contains(sql)) return absl::OkStatus();
   const std::string name = absl::StrCat("holdfast_", prepared_.size());
   if (PQsendPrepare(connection_, name.c_str(), sql.c_str(), 0, nullptr) == 0) return WhyBroken();
   busy_ = true;

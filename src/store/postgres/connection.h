@@ -25,7 +25,8 @@ namespace holdfast::postgres {
 
 // The parameters for each of the URL's hosts, with the contents of its files and Holdfast's
 // defaults. libpq would give up the whole list if one host refuses the login.
-absl::StatusOr<std::vector<Parameters>> HostsOf(const PostgresUrl& url);
+absl::StatusOr<std::vector<Parameters>> HostsOf(const PostgresUrl& url,
+                                                absl::Duration connect_timeout = absl::Seconds(3));
 
 class Connection {
  public:
@@ -59,6 +60,7 @@ class Connection {
   // As in 150004 for 15.4.
   int version() const { return PQserverVersion(connection_); }
   bool uses_tls() const { return PQsslInUse(connection_) != 0; }
+  int64_t backend() const { return PQbackendPID(connection_); }
   // A pooler invents the process id that it announces. `backend` is from pg_backend_pid().
   bool IsPooled(int64_t backend) const { return backend != PQbackendPID(connection_); }
 

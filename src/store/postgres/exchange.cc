@@ -109,15 +109,31 @@ bool Exchange::has_reads() const {
   return poll_ || !queued_.publications.empty() || !queued_.lookups.empty();
 }
 
-Statement Exchange::TakeBatch(int64_t unix_ms) {
-  writing_ = has_writes() && !(writing_ && has_reads());
+BootTime Exchange::due() const {
+  BootTime due = BootTime::Infinite();
+  for (const Write& write : queued_.writes) due = std::min(due, write.change.due);
+  return due;
+}
+
+Statement Exchange::TakeBatch(int64_t unix_ms, bool writes_first) {
+  writing_ = has_writes() && (writes_first || !(writing_ && has_reads()));
   return writing_ ? TakeWrites(unix_ms) : TakeReads();
 }
 
 Statement Exchange::TakeWrites(int64_t unix_ms) {
   touch_ = false;
+  const bool renews = !due().is_infinite();
+  if (renews) {
+    queued_.writes.sort(
+        [](const Write& one, const Write& other) { return one.change.due < other.change.due; });
+  }
   MoveSome(queued_.writes, batch_.writes,
            [](const Write& write) { return write.change.value.size() + write.change.news.size(); });
+  if (renews && std::exchange(renewals_alone_, false)) {
+    const auto others = std::ranges::find_if(
+        batch_.writes, [](const Write& write) { return !write.change.renews(); });
+    queued_.writes.splice(queued_.writes.begin(), batch_.writes, others, batch_.writes.end());
+  }
   // All daemons lock rows in the same order, so they cannot deadlock.
   batch_.writes.sort([](const Write& one, const Write& other) { return one.name < other.name; });
   WriteColumns writes;
@@ -241,6 +257,7 @@ void Exchange::Refuse(const StoreFailure& failure) {
   for (const std::string& name : batch.unwatched) {
     if (!watched_.contains(name)) queued_.unwatched.insert(name);
   }
+  renewals_alone_ |= !batch.writes.empty();
   Fail(batch, failure);
 }
 

@@ -38,8 +38,10 @@ class Exchange {
   void Touch() { touch_ = true; }
 
   bool has_work() const { return has_writes() || has_reads(); }
-  // Begins a batch. Deliver, Refuse or Reset ends it.
-  Statement TakeBatch(int64_t unix_ms);
+  // The earliest Change::due of the writes that wait.
+  BootTime due() const;
+  // Begins a batch. Deliver, Refuse or Reset ends it. With `writes_first`, reads lose their turn.
+  Statement TakeBatch(int64_t unix_ms, bool writes_first);
   // Whether the batch that began last is one of writes.
   bool is_writing() const { return writing_; }
   // `listening`: whether the listener wants watch events.
@@ -95,6 +97,8 @@ class Exchange {
   bool poll_ = false;
   bool touch_ = false;
   bool writing_ = false;
+  // One row that another session locks fails a whole batch, so renewals are retried by themselves.
+  bool renewals_alone_ = false;
 };
 
 }  // namespace holdfast::postgres

@@ -51,7 +51,7 @@ LoopConnection::LoopConnection(uv_loop_t* loop, std::unique_ptr<Connection> conn
       on_result_(std::move(on_result)),
       on_notification_(std::move(on_notification)),
       poll_(new uv_poll_t),
-      timeout_(loop, [this] { Receive(/*timed_out=*/true); }) {
+      failure_(loop, [this] { Receive(); }) {
   uv_poll_init_socket(loop, poll_, connection_->socket());
   poll_->data = this;
   Watch();
@@ -61,13 +61,11 @@ LoopConnection::~LoopConnection() { CloseAndFree(poll_); }
 
 void LoopConnection::Send(const Statement& statement) {
   connection_->Send(statement);
-  uv_update_time(poll_->loop);  // the process may have been paused in this loop iteration
   // libpq closes a socket on which it finds an error, and then no event comes.
   if (connection_->socket() < 0) {
     uv_poll_stop(poll_);
-    return timeout_.Start(absl::ZeroDuration());
+    return failure_.Start(absl::ZeroDuration());
   }
-  timeout_.Start(kResponseTimeout);
   Watch();
 }
 
@@ -77,17 +75,15 @@ void LoopConnection::Watch() {
   uv_poll_start(poll_, events, [](uv_poll_t* poll, int status, int /*events*/) {
     auto& self = *static_cast<LoopConnection*>(poll->data);
     if (status < 0) self.events_ = 0;  // libuv has stopped the handle
-    self.Receive(/*timed_out=*/false);
+    self.Receive();
   });
 }
 
-// After a timeout it reads once more, because this process may have been the slow one.
-void LoopConnection::Receive(bool timed_out) {
+void LoopConnection::Receive() {
   std::optional<absl::StatusOr<Rows>> result = connection_->Receive();
-  if (!result.has_value() && timed_out) result = NoResponse(kResponseTimeout);
   if (connection_->socket() >= 0) Watch();
   if (result.has_value()) {
-    timeout_.Stop();
+    failure_.Stop();
     const OnResult on_result = on_result_;
     on_result(*std::move(result));
   } else if (connection_->TakeNotification()) {

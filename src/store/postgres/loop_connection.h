@@ -45,21 +45,23 @@ class LoopConnection {
   LoopConnection(const LoopConnection&) = delete;
   LoopConnection& operator=(const LoopConnection&) = delete;
 
-  // Only while no statement is running. A result that takes kResponseTimeout is an error.
+  // Only while no statement is running.
   void Send(const Statement& statement);
   // A notification that comes with a result is left here for `on_result` to take.
   Connection& connection() { return *connection_; }
+  // Only the destructor may follow.
+  std::unique_ptr<Connection> Release() { return std::move(connection_); }
 
  private:
   void Watch();
-  void Receive(bool timed_out);
+  void Receive();
 
-  const std::unique_ptr<Connection> connection_;
+  std::unique_ptr<Connection> connection_;
   const OnResult on_result_;
   const std::function<void()> on_notification_;
   uv_poll_t* const poll_;  // freed by its close callback
   int events_ = 0;
-  UvTimer timeout_;
+  UvTimer failure_;  // reports an error of Send
 };
 
 }  // namespace holdfast::postgres

@@ -11,6 +11,8 @@
 #include "src/store/postgres/exchange.h"
 #include "src/store/postgres/loop_connection.h"
 #include "src/store/postgres/schema.h"
+#include "src/store/reconnector.h"
+#include "src/store/uv_alarm.h"
 
 namespace holdfast {
 namespace postgres {
@@ -26,8 +28,11 @@ constexpr absl::Duration kBusyPoll = absl::Milliseconds(50);
 constexpr absl::Duration kJoinDelay = absl::Seconds(2);
 // holdfast.sweep ends the session of a daemon that has not written for 20 s.
 constexpr absl::Duration kTouchInterval = absl::Seconds(7);
+constexpr absl::Duration kLatestTouch = absl::Seconds(18);
 constexpr absl::Duration kSweepInterval = absl::Seconds(5);
-constexpr absl::Duration kFirstReconnectPause = absl::Milliseconds(50);
+constexpr absl::Duration kShortestConnectTimeout = absl::Seconds(3);
+// Added to the longest lease before the daemon counts its locks as expired.
+constexpr absl::Duration kExpiryMargin = absl::Seconds(3);
 constexpr absl::Duration kLongestReconnectPause = absl::Seconds(1);
 constexpr absl::Duration kLeaveTimeout = absl::Milliseconds(250);
 constexpr int64_t kMaxHeartbeatsRead = 10'000;
@@ -65,10 +70,16 @@ versioned::Page PageOf(const absl::StatusOr<Rows>& rows) {
   return page;
 }
 
-class PostgresService final : public versioned::RecordService {
+class PostgresService final : public versioned::RecordService, private Reconnector::Link {
  public:
   PostgresService(PostgresUrl url, const PostgresServiceOptions& options, uv_loop_t* loop)
-      : url_(std::move(url)), options_(options), loop_(loop) {
+      : url_(std::move(url)),
+        options_(options),
+        loop_(loop),
+        reconnector_({.response_timeout = ResponseTimeout(options.max_lease),
+                      .max_pause = kLongestReconnectPause,
+                      .random = options.random},
+                     UvAlarms(loop), machine_clock_, this) {
     registration_.daemon = static_cast<int64_t>(options.random() >> 1 | 1);
     registration_.max_lease_ms =
         absl::ToInt64Milliseconds(absl::Ceil(options.max_lease, absl::Milliseconds(1)));
@@ -95,6 +106,7 @@ class PostgresService final : public versioned::RecordService {
   }
   void List(const std::string& ns, const std::string& prefix, const std::string& cursor,
             std::function<void(versioned::Page)> on_page) override;
+  void IsPinned(const KeyName& name, const std::function<void(bool)>& on_answer) override;
   void Listen(OnReply on_reply) override;
   void Unlisten() override;
   void Beat(const std::string& daemon) override;
@@ -121,7 +133,11 @@ class PostgresService final : public versioned::RecordService {
   }
   BootTime Now() const { return options_.clock->Now(); }
 
-  void Connect();
+  void Connect(size_t turn) override;
+  std::optional<BootTime> WaitingSince() override;
+  void GiveUp(absl::Duration waited) override;
+  std::shared_ptr<void> Probe(size_t turn, std::function<void()> answered) override;
+
   void OnSession(absl::StatusOr<Session> session, bool recent);
   void GoUp();
   void GoDown(const std::string& why);
@@ -135,19 +151,26 @@ class PostgresService final : public versioned::RecordService {
   const PostgresUrl url_;
   const PostgresServiceOptions options_;
   uv_loop_t* const loop_;
+  const MachineClock machine_clock_;  // the one that an attempt's thread reads
+  Reconnector reconnector_;
   versioned::ServiceListener* listener_ = nullptr;
   Registration registration_;
   std::unique_ptr<Exchange> exchange_;
   std::deque<Query> queries_;
-  std::unique_ptr<UvTimer> timer_;       // for what comes next: to connect, to go up, or to poll
+  std::unique_ptr<UvTimer> timer_;       // for what comes next: to go up or to poll
   std::unique_ptr<UvTimer> fail_timer_;  // answers what is asked while the service is down
   std::unique_ptr<Connector> connector_;
+  std::shared_ptr<Attempt> attempt_;  // of the connector
   std::unique_ptr<LoopConnection> connection_;
+  // One that was given up. At max_connections, closing it would give its place away.
+  std::unique_ptr<Connection> stalled_;
+  size_t probed_host_ = 0;  // the turn of the last probe that was answered
   std::string server_;
 
   bool up_ = false;
   std::string why_down_ = "there is no connection";
-  absl::Duration reconnect_pause_ = kFirstReconnectPause;
+  BootTime sent_;              // the running statement, by machine_clock_
+  absl::Duration round_trip_;  // without a commit
   Running running_ = Running::kNothing;
   bool batch_is_next_ = false;  // batches and queries take turns
   bool told_of_polling_ = false;
@@ -157,7 +180,7 @@ class PostgresService final : public versioned::RecordService {
   bool listening_ = false;
   BootTime usable_at_;
   BootTime last_batch_;  // when the last response to one came
-  BootTime last_write_;
+  BootTime last_write_;  // when it was sent
   BootTime next_sweep_;
 };
 
@@ -166,7 +189,7 @@ absl::Status PostgresService::Start(versioned::ServiceListener* listener) {
   exchange_ = std::make_unique<Exchange>(url_.schema, &registration_, listener);
   timer_ = std::make_unique<UvTimer>(loop_, [this] { OnTimer(); });
   fail_timer_ = std::make_unique<UvTimer>(loop_, [this] { FailAll(); });
-  Connect();
+  reconnector_.Start();
   return absl::OkStatus();
 }
 
@@ -182,23 +205,71 @@ void PostgresService::Stop() {
   }
   up_ = false;
   connection_ = nullptr;
+  reconnector_.Stop();
+  stalled_ = nullptr;
   connector_ = nullptr;
   timer_ = nullptr;
   fail_timer_ = nullptr;
 }
 
-void PostgresService::Connect() {
+void PostgresService::Connect(size_t turn) {
   ++registration_.serial;
-  const bool recent = Now() - last_batch_ < options_.max_lease + kResponseTimeout;
+  attempt_ = std::make_shared<Attempt>();
+  attempt_->url = url_;
+  attempt_->known = registration_;
+  attempt_->recent = Now() - last_batch_ < options_.max_lease + kExpiryMargin;
+  // It applies to each address of a host.
+  attempt_->connect_timeout = std::max(reconnector_.timeout() / 4, kShortestConnectTimeout);
+  attempt_->response_timeout = ResponseTimeout(options_.max_lease);
+  attempt_->first_host = turn == probed_host_ ? turn : 0;
+  if (stalled_ != nullptr && stalled_->Receive().has_value()) attempt_->idle = std::move(stalled_);
   connector_ = std::make_unique<Connector>(
+      loop_, [attempt = attempt_] { return OpenSession(*attempt); },
+      [this](absl::StatusOr<Session> session) { OnSession(std::move(session), attempt_->recent); });
+}
+
+std::optional<BootTime> PostgresService::WaitingSince() {
+  if (running_ != Running::kNothing) return sent_;
+  const BootTime since = attempt_->connecting_since;
+  return since.is_infinite() ? std::nullopt : std::optional(since);
+}
+
+void PostgresService::GiveUp(absl::Duration waited) {
+  const absl::Status timeout = NoResponse(waited);
+  if (connector_ != nullptr) {
+    // libpq ends an attempt by itself, and the URL may ask for a longer connect_timeout.
+    if (!reconnector_.probe_answered()) return;
+    attempt_->abandoned = true;
+    return OnSession(timeout, attempt_->recent);
+  }
+  stalled_ = connection_->Release();
+  GoDown(absl::StrCat(
+      server_, ": ", timeout.message(),
+      registration_.synchronous ? "; check that a synchronous standby is connected" : "",
+      registration_.pooled ? "; check that the pooler has a free connection" : ""));
+}
+
+std::shared_ptr<void> PostgresService::Probe(size_t turn, std::function<void()> answered) {
+  // A pooler hides which backend has the statement, so a slow commit would look like a lost one.
+  if (up_ && registration_.pooled) return nullptr;
+  const int64_t backend = up_ ? connection_->connection().backend() : 0;
+  return std::make_shared<Connector>(
       loop_,
-      [url = url_, known = registration_, recent] { return OpenSession(url, known, recent); },
-      [this, recent](absl::StatusOr<Session> session) { OnSession(std::move(session), recent); });
+      [url = url_, turn, backend] {
+        return CanReplace(url, turn, backend) ? Session() : absl::StatusOr<Session>();
+      },
+      [this, turn, answered = std::move(answered)](const absl::StatusOr<Session>& result) {
+        if (!result.ok()) return;
+        probed_host_ = turn;
+        answered();
+      });
 }
 
 void PostgresService::OnSession(absl::StatusOr<Session> session, bool recent) {
   connector_ = nullptr;
   if (!session.ok()) return GoDown(std::string(session.status().message()));
+  stalled_ = nullptr;
+  round_trip_ = {};
   registration_ = session->registration;
   data_lost_ = data_lost_ || (!session->intact && recent);
   last_write_ = Now();
@@ -250,8 +321,8 @@ void PostgresService::GoDown(const std::string& why) {
   running_ = Running::kNothing;
   listening_ = false;
   FailAll();
-  timer_->Start(reconnect_pause_ * (0.5 + static_cast<double>(options_.random() % 1000) / 2000));
-  reconnect_pause_ = std::min(2 * reconnect_pause_, kLongestReconnectPause);
+  timer_->Stop();
+  reconnector_.Ended();
   if (!known) listener_->OnServiceDown(why);
 }
 
@@ -268,13 +339,21 @@ void PostgresService::FailAll() {
 
 void PostgresService::Flush() {
   if (!up_ || running_ != Running::kNothing) return;
-  if (exchange_->has_work() && (batch_is_next_ || queries_.empty())) {
+  if (!exchange_->has_work() && queries_.empty()) return;
+  // On a slow link, another statement could make a renewal late or cost the registration.
+  const bool slow = round_trip_ > kSlowResponse;
+  const bool must_touch = slow && Now() + round_trip_ > last_write_ + kLatestTouch;
+  if (must_touch) exchange_->Touch();
+  const bool urgent = must_touch || (slow && Now() + 2 * round_trip_ > exchange_->due());
+  if (exchange_->has_work() && (urgent || batch_is_next_ || queries_.empty())) {
     running_ = Running::kBatch;
-    connection_->Send(exchange_->TakeBatch(options_.wall_clock->UnixMillis()));
-  } else if (!queries_.empty()) {
+    connection_->Send(exchange_->TakeBatch(options_.wall_clock->UnixMillis(), urgent));
+  } else {
     running_ = Running::kQuery;
     connection_->Send(queries_.front().statement);
   }
+  sent_ = machine_clock_.Now();
+  reconnector_.Expect();
 }
 
 // `running_` stays set during the callbacks, so all that they ask for goes into one batch.
@@ -282,13 +361,11 @@ void PostgresService::OnResult(const absl::StatusOr<Rows>& rows) {
   const bool refused =
       !rows.ok() && FailureOf(rows.status()).kind != StoreFailureKind::kUnreachable;
   if (!rows.ok() && !(refused && exchange_->can_refuse())) {
-    const bool stalled = absl::IsDeadlineExceeded(rows.status());
-    return GoDown(absl::StrCat(
-        server_, ": ", rows.status().message(),
-        stalled && registration_.synchronous ? "; check that a synchronous standby is connected"
-                                             : "",
-        stalled && registration_.pooled ? "; check that the pooler has a free connection" : ""));
+    return GoDown(absl::StrCat(server_, ": ", rows.status().message()));
   }
+  const absl::Duration took = machine_clock_.Now() - sent_;
+  const bool wrote = running_ == Running::kBatch && exchange_->is_writing();
+  round_trip_ = wrote ? std::min(round_trip_, took) : took;
   if (connection_->connection().TakeNotification()) exchange_->Poll();
   batch_is_next_ = running_ == Running::kQuery;
   if (running_ == Running::kBatch && !exchange_->is_writing()) ArmPoll();
@@ -299,9 +376,9 @@ void PostgresService::OnResult(const absl::StatusOr<Rows>& rows) {
   } else if (refused) {
     exchange_->Refuse(FailureOf(rows.status()));
   } else {
-    if (exchange_->is_writing()) last_write_ = Now();
+    if (wrote) last_write_ = Now() - took;
     last_batch_ = Now();
-    reconnect_pause_ = kFirstReconnectPause;
+    reconnector_.Healthy();
     exchange_->Deliver(*rows, listening_);
     if (Now() - last_write_ > kTouchInterval) exchange_->Touch();
     if (Now() >= next_sweep_) Sweep();
@@ -311,7 +388,6 @@ void PostgresService::OnResult(const absl::StatusOr<Rows>& rows) {
 }
 
 void PostgresService::OnTimer() {
-  if (connection_ == nullptr) return Connect();
   if (!up_) return GoUp();
   exchange_->Poll();
   Flush();
@@ -327,8 +403,9 @@ void PostgresService::SetWaiting(bool waiting) {
 }
 
 void PostgresService::Sweep() {
-  next_sweep_ = Now() + kSweepInterval;
+  next_sweep_ = BootTime::Infinite();
   const auto on_rows = [this](const absl::StatusOr<Rows>& rows) {
+    next_sweep_ = Now() + kSweepInterval;
     if (rows.ok() && rows->Bool("more")) Sweep();
   };
   Ask(on_rows, "SELECT holdfast.sweep($1) AS more", options_.wall_clock->UnixMillis());
@@ -343,6 +420,15 @@ void PostgresService::List(const std::string& ns, const std::string& prefix,
       "WHERE name >= $1 AND name < $2 AND revision <> 0 ORDER BY name LIMIT $3",
       cursor.empty() ? first : RowName({ns, cursor}) + '\0', EndOfPrefix(first),
       int64_t{limits::kKeysPerListStep});
+}
+
+// A row that another daemon is writing refuses both locks, and a pinned one only the stronger.
+void PostgresService::IsPinned(const KeyName& name, const std::function<void(bool)>& on_answer) {
+  Ask([on_answer](const auto& rows) { on_answer(rows.ok() && rows->Bool("pinned")); },
+      "SELECT pg_catalog.set_config('synchronous_commit', 'off', true), CASE WHEN EXISTS ("
+      "SELECT FROM holdfast.records WHERE name = $1 FOR NO KEY UPDATE SKIP LOCKED) "
+      "THEN holdfast.is_pinned($1) END AS pinned",
+      RowName(name));
 }
 
 void PostgresService::Listen(OnReply on_reply) {

@@ -14,11 +14,13 @@ namespace {
 constexpr int kOldestServer = 130000;
 // Daemons that start together take turns.
 constexpr absl::Duration kSchemaTimeout = absl::Seconds(10);
+constexpr absl::Duration kHostProbeTimeout = absl::Seconds(2);
 
-absl::Status PrepareSchema(Session& session, const std::string& schema, int64_t installed) {
+absl::Status PrepareSchema(Session& session, const std::string& schema, int64_t installed,
+                           absl::Duration timeout) {
   Connection& connection = *session.connection;
   const auto install = [&] {
-    return connection.Run(Statement(InstallSchemaStatement(schema)), kSchemaTimeout);
+    return connection.Run(Statement(InstallSchemaStatement(schema)), kSchemaTimeout + timeout);
   };
   if (installed == 0) {
     const auto created = install();
@@ -28,8 +30,8 @@ absl::Status PrepareSchema(Session& session, const std::string& schema, int64_t 
                        "; an administrator can run the output of holdfastd --print-schema"));
     }
   }
-  const absl::StatusOr<Rows> state = connection.Run(
-      Statement(InSchema("SELECT version FROM holdfast.state", schema)), kResponseTimeout);
+  const absl::StatusOr<Rows> state =
+      connection.Run(Statement(InSchema("SELECT version FROM holdfast.state", schema)), timeout);
   if (!state.ok()) return state.status();
   if (state->Int("version") == kSchemaVersion) {
     if (installed > 0 && installed < kRoutinesVersion) session.upgrade = install().status();
@@ -50,7 +52,7 @@ absl::Status PrepareSchema(Session& session, const std::string& schema, int64_t 
 }
 
 // Session state. Through a pooler it would stay on a connection that other applications use.
-absl::Status PrepareDirect(Connection& connection, Registration& known) {
+absl::Status PrepareDirect(Connection& connection, Registration& known, absl::Duration timeout) {
   // Without keepalives, the server keeps the connection of a vanished daemon for two hours.
   const Statement settings(
       "SELECT set_config('search_path', 'pg_catalog, pg_temp', false), "
@@ -59,48 +61,50 @@ absl::Status PrepareDirect(Connection& connection, Registration& known) {
       "set_config('tcp_keepalives_idle', '10', false), "
       "set_config('tcp_keepalives_interval', '5', false), "
       "set_config('tcp_user_timeout', '30000', false)");
-  absl::Status status = connection.Run(settings, kResponseTimeout).status();
+  absl::Status status = connection.Run(settings, timeout).status();
   if (!status.ok()) return status;
   status =
-      connection.Run(Statement(absl::StrCat("LISTEN holdfast_", known.daemon)), kResponseTimeout)
-          .status();
+      connection.Run(Statement(absl::StrCat("LISTEN holdfast_", known.daemon)), timeout).status();
   known.notified = status.ok();
   // Polling replaces a refused LISTEN. If the connection has broken, the next statement says so.
   return absl::IsDeadlineExceeded(status) ? status : absl::OkStatus();
 }
 
 // More session state, for which the schema must exist.
-absl::Status PrepareBatches(Connection& connection, const std::string& schema) {
+absl::Status PrepareBatches(Connection& connection, const std::string& schema,
+                            absl::Duration timeout) {
   const Statement configure(InSchema("SELECT holdfast.configure(false)", schema));
-  absl::Status status = connection.Run(configure, kResponseTimeout).status();
-  if (status.ok()) status = connection.Prepare(WriteBatchCall(schema), kResponseTimeout);
-  if (status.ok()) status = connection.Prepare(ReadBatchCall(schema), kResponseTimeout);
+  absl::Status status = connection.Run(configure, timeout).status();
+  if (status.ok()) status = connection.Prepare(WriteBatchCall(schema), timeout);
+  if (status.ok()) status = connection.Prepare(ReadBatchCall(schema), timeout);
   return status;
 }
 
-absl::Status Register(const std::string& schema, bool recent, Session& session) {
+absl::Status Register(const Attempt& attempt, Session& session) {
+  const std::string& schema = attempt.url.schema;
+  const absl::Duration timeout = attempt.response_timeout;
   Connection& connection = *session.connection;
   if (connection.version() < kOldestServer) {
     return absl::UnavailableError("Holdfast needs PostgreSQL 13 or later");
   }
-  const absl::StatusOr<ServerFacts> facts = ReadServerFacts(connection, schema, kResponseTimeout);
+  const absl::StatusOr<ServerFacts> facts = ReadServerFacts(connection, schema, timeout);
   if (!facts.ok()) return facts.status();
   if (facts->standby) return absl::UnavailableError("it is a standby, not the primary");
   if (facts->read_only) return absl::UnavailableError("default_transaction_read_only is on");
   Registration& known = session.registration;
   known.pooled = facts->pooled;
   known.notified = false;
-  absl::Status status = known.pooled ? absl::OkStatus() : PrepareDirect(connection, known);
-  if (status.ok()) status = PrepareSchema(session, schema, facts->routines_version);
-  if (status.ok() && !known.pooled) status = PrepareBatches(connection, schema);
+  absl::Status status = known.pooled ? absl::OkStatus() : PrepareDirect(connection, known, timeout);
+  if (status.ok()) status = PrepareSchema(session, schema, facts->routines_version, timeout);
+  if (status.ok() && !known.pooled) status = PrepareBatches(connection, schema, timeout);
   if (!status.ok()) return status;
 
   const absl::StatusOr<Rows> row = connection.Run(
       Statement(InSchema(CallText("holdfast.register", /*inputs=*/12, /*outputs=*/7), schema),
                 known.daemon, known.serial, known.max_lease_ms, known.required_standbys,
                 known.incarnation, known.timeline, known.acked, known.joined, known.last_join,
-                known.revision, known.synchronous, recent),
-      kResponseTimeout);
+                known.revision, known.synchronous, attempt.recent),
+      timeout);
   if (!row.ok()) {
     const bool timed_out = absl::IsDeadlineExceeded(row.status());
     return absl::UnavailableError(absl::StrCat(
@@ -152,24 +156,50 @@ absl::StatusOr<ServerFacts> ReadServerFacts(Connection& connection, const std::s
                      .routines_version = row->Int("routines")};
 }
 
-absl::StatusOr<Session> OpenSession(const PostgresUrl& url, const Registration& known,
-                                    bool recent) {
-  const absl::StatusOr<std::vector<Parameters>> hosts = HostsOf(url);
+absl::StatusOr<Session> OpenSession(Attempt& attempt) {
+  if (attempt.idle != nullptr) {
+    Session session{.connection = std::move(attempt.idle), .registration = attempt.known};
+    const absl::Status status = Register(attempt, session);
+    if (!status.ok()) return status;
+    return session;
+  }
+  const absl::StatusOr<std::vector<Parameters>> hosts =
+      HostsOf(attempt.url, attempt.connect_timeout);
   if (!hosts.ok()) return hosts.status();
   std::vector<std::string> causes;
-  for (const Parameters& host : *hosts) {
-    absl::StatusOr<std::unique_ptr<Connection>> opened = Connection::Open(host);
+  for (size_t i = 0; i < hosts->size(); ++i) {
+    attempt.connecting_since = MachineClock().Now();
+    absl::StatusOr<std::unique_ptr<Connection>> opened =
+        Connection::Open((*hosts)[(attempt.first_host + i) % hosts->size()]);
+    attempt.connecting_since = BootTime::Infinite();
+    if (attempt.abandoned) break;
     if (!opened.ok()) {
       causes.emplace_back(opened.status().message());
       continue;
     }
-    Session session{.connection = *std::move(opened), .registration = known};
+    Session session{.connection = *std::move(opened), .registration = attempt.known};
     const std::string server = session.connection->server();
-    const absl::Status status = Register(url.schema, recent, session);
+    const absl::Status status = Register(attempt, session);
     if (status.ok()) return session;
     causes.push_back(absl::StrCat("PostgreSQL at ", server, ": ", status.message()));
   }
   return absl::UnavailableError(absl::StrJoin(causes, "; "));
+}
+
+bool CanReplace(const PostgresUrl& url, size_t host, int64_t backend) {
+  const absl::StatusOr<std::vector<Parameters>> hosts = HostsOf(url);
+  if (!hosts.ok()) return false;
+  Parameters parameters = (*hosts)[host % hosts->size()];
+  parameters["connect_timeout"] = absl::StrCat(absl::ToInt64Seconds(kHostProbeTimeout));
+  const absl::StatusOr<std::unique_ptr<Connection>> opened = Connection::Open(parameters);
+  if (!opened.ok()) return false;
+  const Statement question(R"(
+      SELECT NOT pg_catalog.pg_is_in_recovery() AND NOT EXISTS (
+        SELECT FROM pg_catalog.pg_stat_activity WHERE pid OPERATOR(pg_catalog.=) $1
+          AND (state OPERATOR(pg_catalog.=) 'idle') IS NOT TRUE) AS usable)",
+                           backend);
+  const absl::StatusOr<Rows> row = (*opened)->Run(question, kHostProbeTimeout);
+  return row.ok() && row->Bool("usable");
 }
 
 }  // namespace holdfast::postgres

@@ -4,19 +4,18 @@
 // registers (sql/registry.sql).
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <string>
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "src/base/clock.h"
 #include "src/base/names.h"
 #include "src/store/postgres/connection.h"
 
 namespace holdfast::postgres {
-
-// A connection that takes longer for a statement is given up.
-inline constexpr absl::Duration kResponseTimeout = absl::Seconds(3);
 
 // The primary key of a record, and back.
 std::string RowName(const KeyName& name);
@@ -48,9 +47,25 @@ struct Session {
   absl::Status upgrade = {};  // why the routines are older than this release's
 };
 
-// Blocks for a bounded time. `known.serial` is new. `recent`: a lock that the daemon has granted
-// may still be valid. The error says for each host why it cannot be used.
-absl::StatusOr<Session> OpenSession(const PostgresUrl& url, const Registration& known, bool recent);
+// One attempt to open a session. Other threads may use the atomic members while it runs.
+struct Attempt {
+  PostgresUrl url;
+  Registration known;   // with a new serial
+  bool recent = false;  // a lock that the daemon has granted may still be valid
+  absl::Duration connect_timeout;
+  absl::Duration response_timeout;
+  std::unique_ptr<Connection> idle;  // is tried first; may be null
+  size_t first_host = 0;             // modulo their number
+  // Infinite while a host is connected.
+  std::atomic<BootTime> connecting_since = BootTime::Infinite();
+  std::atomic<bool> abandoned = false;
+};
+// Blocks for a bounded time. The error says for each host why it cannot be used.
+absl::StatusOr<Session> OpenSession(Attempt& attempt);
+
+// Whether that host is a primary on which the process `backend` is not working, as it would be
+// during a slow commit. Blocks for a few seconds.
+bool CanReplace(const PostgresUrl& url, size_t host, int64_t backend);
 
 // What a server says of itself and of the schema.
 struct ServerFacts {

@@ -33,6 +33,7 @@ struct Desk {
   Step step;                   // and what comes of them
   Moments step_moments;
   int tries = 0;
+  uint64_t read = 0;        // the number of the read that is to confirm the step; 0: none
   bool one_by_one = false;  // together they are too large
   bool pinned = false;      // the service has refused them a new owner
   // When a waiter tries a pinned key again. It doubles until the key has a new owner.

@@ -8,6 +8,7 @@
 #include "absl/container/btree_map.h"
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
+#include "src/store/reconnector.h"
 #include "src/store/table/record_rules.h"
 #include "src/store/versioned/news_codec.h"
 #include "src/store/versioned/step_tokens.h"
@@ -22,6 +23,9 @@ constexpr int kMaxTries = 1'000;
 // heap.
 constexpr size_t kMaxBytesForNewHold = size_t{256} << 10;
 
+// A write is slow if a lease lasts for fewer of them. It counts for as many of them, too.
+constexpr int kWritesPerLease = 15;
+
 // The end of a pin is not announced, so waiters poll.
 constexpr absl::Duration kFirstPinnedRetry = absl::Milliseconds(10);
 constexpr absl::Duration kLongestPinnedRetry = absl::Milliseconds(250);
@@ -33,6 +37,42 @@ bool Confirms(const Asked& asked, const SharedText& hold_id) {
   return renew != nullptr
              ? renew->hold.hold_id == hold_id
              : acquire != nullptr && acquire->passes_grace() && acquire->hold.hold_id == hold_id;
+}
+
+const table::HoldRecord* FindHold(const KeyState& state, const SharedText& hold_id) {
+  if (!state.record.has_value()) return nullptr;
+  for (const table::HoldRecord& hold : state.record->holds) {
+    if (hold.hold_id == hold_id) return &hold;
+  }
+  return nullptr;
+}
+
+bool IsRenewal(const Asked& asked) { return std::holds_alternative<RenewOp>(asked.request.op); }
+
+// A renewal leaves itself time for a conflict, after which it has none. Any other write to a key
+// that this daemon goes on holding can have a renewal behind it.
+BootTime RenewalDue(const Desk& desk, BootTime now) {
+  BootTime due = BootTime::Infinite();
+  for (const Asked& asked : desk.at_work) {
+    const auto* renew = std::get_if<RenewOp>(&asked.request.op);
+    if (renew != nullptr) due = std::min(due, desk.tries > 0 ? now : now + renew->lease / 6);
+  }
+  const auto is_kept = [&](const SharedText& id) {
+    return FindHold(desk.step.state, id) != nullptr;
+  };
+  return due.is_infinite() && std::ranges::any_of(desk.granted, is_kept) ? now : due;
+}
+
+bool CanTakeRenewalAlong(const Desk& desk) {
+  return !desk.one_by_one && desk.at_work.size() + desk.waiting.size() < kTokensPerWrite &&
+         std::ranges::any_of(desk.waiting, IsRenewal) &&
+         std::ranges::none_of(desk.at_work, IsRenewal);
+}
+
+void ReturnToWaiting(Desk& desk) {
+  for (; !desk.at_work.empty(); desk.at_work.pop_back()) {
+    desk.waiting.push_front(std::move(desk.at_work.back()));
+  }
 }
 
 // Sorted by token.
@@ -80,14 +120,6 @@ bool IsWorthATry(const KeyState& before, const KeyState& after, BootTime now) {
          (!CanBeJoined(before, now) || before.record->holds.size() != after.record->holds.size());
 }
 
-const table::HoldRecord* FindHold(const KeyState& state, const SharedText& hold_id) {
-  if (!state.record.has_value()) return nullptr;
-  for (const table::HoldRecord& hold : state.record->holds) {
-    if (hold.hold_id == hold_id) return &hold;
-  }
-  return nullptr;
-}
-
 }  // namespace
 
 DeskWorker::DeskWorker(RecordService* service, Desks* desks, DaemonSigns* signs, Outlet* outlet,
@@ -105,6 +137,11 @@ CodecTime DeskWorker::CodecNow() const {
 }
 
 void DeskWorker::Work(Desk& desk) {
+  // A renewal does not wait for a read. Its write confirms the state just as well.
+  if (desk.read != 0 && CanTakeRenewalAlong(desk)) {
+    desk.read = 0;
+    ReturnToWaiting(desk);
+  }
   if (!desk.at_work.empty() || desk.waiting.empty()) return;
   int64_t takes = 0;
   while (!desk.waiting.empty() && desk.at_work.size() < kMaxAtWork) {
@@ -139,6 +176,11 @@ void DeskWorker::Try(Desk& desk, bool fresh) {
                       .lives = lives};
   desk.based_on = desk.version;
   desk.step = CarryOut(desk.name, desk.state, desk.at_work, view);
+  if (PutsOffQueueing(desk, now)) {
+    std::erase_if(desk.step.state.line, [&](const table::Standing& entry) {
+      return std::ranges::count(desk.state.line, entry.place, &table::Standing::place) == 0;
+    });
+  }
   const bool leftover = desk.step.state.empty() && desk.version.exists();
   const bool changed = desk.step.new_tokens || leftover || !(desk.step.state == desk.state);
   if (changed && !desk.no_lock) return Write(desk);
@@ -154,14 +196,32 @@ void DeskWorker::Try(Desk& desk, bool fresh) {
                     });
 }
 
+bool DeskWorker::PutsOffQueueing(const Desk& desk, BootTime now) const {
+  const absl::Duration span = kWritesPerLease * write_time_;
+  if (write_time_ < kSlowResponse || now - written_at_ > span) return false;
+  const auto has_short_lease = [&](const Asked& asked) {
+    const auto* acquire = std::get_if<AcquireOp>(&asked.request.op);
+    return acquire != nullptr && acquire->lease < span;
+  };
+  return HoldCount(desk.state) > 0 && desk.step.state.record == desk.state.record &&
+         std::ranges::any_of(desk.at_work, has_short_lease);
+}
+
 void DeskWorker::Confirm(Desk& desk, bool fresh) {
   if (fresh) return Deliver(desk);
-  service_->Read(desk.name, [this, &desk](const Reply& reply) { OnRead(desk, reply); });
+  desk.read = ++reads_;
+  service_->Read(desk.name, [this, name = desk.name, read = desk.read](const Reply& reply) {
+    Desk* const found = desks_.Find(name);
+    if (found == nullptr || found->read != read) return;
+    found->read = 0;
+    OnRead(*found, reply);
+  });
 }
 
 void DeskWorker::Write(Desk& desk) {
   const BootTime now = clock_->Now();
   Change change{.name = desk.name, .expected = desk.version, .value = "", .keep = {}};
+  change.due = RenewalDue(desk, now);
   desk.step_moments = desk.moments;
   // A key that came and went in one step is written all the same: its tokens are the write's.
   if (!desk.step.state.empty() || desk.step.new_tokens) {
@@ -177,10 +237,7 @@ void DeskWorker::Write(Desk& desk) {
                  .message = "the key's holds, notes and waiters exceed the maximum record size"});
     }
     desk.one_by_one = true;
-    while (!desk.at_work.empty()) {
-      desk.waiting.push_front(std::move(desk.at_work.back()));
-      desk.at_work.pop_back();
-    }
+    ReturnToWaiting(desk);
     return Work(desk);
   }
   if (!desk.step.news.empty()) change.news = EncodeNews(desk.step.news);
@@ -190,8 +247,11 @@ void DeskWorker::Write(Desk& desk) {
   change.new_owner =
       desk.step.new_tokens || !std::ranges::includes(OwnersOf(desk.state, now), change.owners, {},
                                                      &Owner::token, &Owner::token);
-  service_->Commit(std::move(change),
-                   [this, &desk](const Reply& reply) { OnWritten(desk, reply); });
+  service_->Commit(std::move(change), [this, &desk, now](const Reply& reply) {
+    written_at_ = clock_->Now();
+    write_time_ = reply.kind == Reply::Kind::kFailed ? absl::ZeroDuration() : written_at_ - now;
+    OnWritten(desk, reply);
+  });
 }
 
 void DeskWorker::OnWritten(Desk& desk, const Reply& reply) {
@@ -230,6 +290,10 @@ void DeskWorker::OnRead(Desk& desk, const Reply& reply) {
 
 void DeskWorker::OnOutdated(Desk& desk, const Snapshot& now) {
   Learn(desk, now);
+  if (CanTakeRenewalAlong(desk)) {
+    ReturnToWaiting(desk);
+    return Work(desk);
+  }
   if (++desk.tries == kMaxTries) {
     return Refuse(desk, {.kind = StoreFailureKind::kRefused,
                          .maybe_applied = false,
@@ -274,6 +338,10 @@ void DeskWorker::TellOfChange(const Desk& desk, const KeyState& before) {
 }
 
 void DeskWorker::Deliver(Desk& desk) {
+  for (StoreReply& reply : desk.step.replies) {
+    auto* const report = std::get_if<KeyReport>(&reply.result);
+    if (report != nullptr) report->pinned = std::ranges::any_of(desk.at_work, &Asked::pinned);
+  }
   desk.at_work.clear();
   NoteGranted(desk);
   const Step step = std::exchange(desk.step, {});

@@ -39,6 +39,9 @@ class DeskWorker {
   // `fresh`: the state was read since the requests at work came.
   void Try(Desk& desk, bool fresh);
   void Write(Desk& desk);
+  // Each new entry in the wait queue can make the holder's renewal conflict, which costs it a round
+  // trip. On a slow service it has none to spare, so waiters queue with a later attempt.
+  bool PutsOffQueueing(const Desk& desk, BootTime now) const;
   // Nothing changes by them: the answers hold where the record is as they were told.
   void Confirm(Desk& desk, bool fresh);
   void OnWritten(Desk& desk, const Reply& reply);
@@ -61,6 +64,9 @@ class DeskWorker {
   const std::function<uint64_t()> new_tag_;
   bool listening_ = false;
   bool audience_ = false;
+  absl::Duration write_time_;  // of the last write
+  BootTime written_at_;
+  uint64_t reads_ = 0;
   int64_t revision_ = 0;
   BootTime grace_until_;
 };

@@ -22,7 +22,8 @@
 // Each request is answered once, never from within the call that asks; after OnServiceDown, which
 // comes when all in flight were answered kFailed, requests are answered kUnreachable at once.
 // Requests are independent of each other and may be carried out in any order, but for those for one
-// name: the store has no more than one of them in flight, a Watch aside.
+// name: the store has no more than one of them in flight, apart from a Watch and from a Read whose
+// answer it will ignore.
 //
 // Threading: all calls and callbacks on the thread of the loop that the service was made for.
 #pragma once
@@ -35,6 +36,7 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "src/base/clock.h"
 #include "src/base/names.h"
 #include "src/base/store_types.h"
 
@@ -90,6 +92,9 @@ struct Change {
   // For a service that lets applications check a token and pin the key's owners meanwhile.
   std::vector<Owner> owners = {};
   bool new_owner = false;
+  // Set if a renewal depends on it. A slow service puts off other work to answer by then.
+  BootTime due = BootTime::Infinite();
+  bool renews() const { return !due.is_infinite(); }
 };
 
 struct Reply {
@@ -158,6 +163,11 @@ class RecordService {
   // any order. `cursor` is empty at first, then what the last page said.
   virtual void List(const std::string& ns, const std::string& prefix, const std::string& cursor,
                     std::function<void(Page)> on_page) = 0;
+
+  // Whether the record would refuse a new owner with kPinned. It may answer from within the call.
+  virtual void IsPinned(const KeyName& /*name*/, const std::function<void(bool)>& on_answer) {
+    on_answer(false);
+  }
 
   // Tells all who listen.
   virtual void Publish(std::string news, OnReply on_reply) = 0;

@@ -20,6 +20,7 @@ namespace holdfast::versioned {
 struct Asked {
   StoreRequest request;   // id 0: the store's own, which nobody is answered
   bool followed = false;  // the next is to be in the same step (FollowsRelease)
+  bool pinned = false;    // for the report of an InspectOp
 };
 
 struct Step {

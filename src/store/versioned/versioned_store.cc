@@ -88,6 +88,9 @@ void VersionedStore::Flush() {
       watch_.End();
     } else if (const auto* subscribe = std::get_if<SubscribeOp>(&requests[i].op)) {
       Ask(requests[i].id, *subscribe);
+    } else if (const auto* inspect = std::get_if<InspectOp>(&requests[i].op);
+               inspect != nullptr && inspect->checks_pin) {
+      Ask(requests[i].id, *inspect);
     } else if (const KeyName* name = KeyOf(requests[i]); ends) {
       EndSubscription(*name);
     } else if (name != nullptr) {
@@ -120,6 +123,14 @@ void VersionedStore::Ask(uint64_t id, const ListOp& op) {
       if (!report.free()) answer.keys.push_back(std::move(report));
     }
     outlet_.Answer(id, std::move(answer));
+  });
+}
+
+void VersionedStore::Ask(uint64_t id, const InspectOp& op) {
+  service_->IsPinned(op.name, [this, id, op](bool pinned) {
+    Desk& desk = desks_.DeskOf(op.name);
+    desk.waiting.push_back({.request = {.id = id, .op = op}, .pinned = pinned});
+    worker_.Work(desk);
   });
 }
 
@@ -208,6 +219,7 @@ void VersionedStore::EndGrace() {
 void VersionedStore::OnServiceDown(const std::string& detail) {
   up_ = false;
   subscriptions_ = 0;
+  reading_beats_ = false;
   watch_.Reset();
   desks_.OnServiceDown();
   Tell(StoreEvent::Kind::kDown, detail);
@@ -299,9 +311,10 @@ void VersionedStore::MindBeats(BootTime now) {
     const auto is_own = [&](const auto& standing) { return standing.place.daemon == signs_.own(); };
     return desk == nullptr || (desk->idle() && std::ranges::none_of(desk->state.line, is_own));
   });
-  if (!needs_beats()) return;
+  if (!needs_beats() || std::exchange(reading_beats_, true)) return;
   if (!signs_.own().empty()) service_->Beat(signs_.own());
   service_->ReadBeats([this](const std::vector<std::pair<std::string, int64_t>>& signs) {
+    reading_beats_ = false;
     if (!signs.empty()) signs_.Note(signs, clock_->Now());
   });
 }

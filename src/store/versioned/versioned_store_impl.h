@@ -41,6 +41,7 @@ class VersionedStore final : public Store, public ServiceListener {
   void OnAudience(bool listening) override;
 
  private:
+  void Ask(uint64_t id, const InspectOp& op);
   void Ask(uint64_t id, const ListOp& op);
   void Ask(uint64_t id, const SubscribeOp& op);
   void Ask(uint64_t id, const WatchOp& op);
@@ -78,6 +79,7 @@ class VersionedStore final : public Store, public ServiceListener {
   // The keys in whose wait queues this daemon may have a place. It has no subscription to one
   // that it holds itself.
   absl::flat_hash_set<KeyName> queued_for_;
+  bool reading_beats_ = false;  // more would pile up at a slow service
   BootTime next_beat_;
 };
 

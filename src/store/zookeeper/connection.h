@@ -12,22 +12,20 @@
 #include <string>
 #include <vector>
 
+#include "src/store/reconnector.h"
+#include "src/store/resolver.h"
 #include "src/store/uv_timer.h"
 #include "src/store/zookeeper/session.h"
 #include "src/store/zookeeper/zookeeper_url.h"
 
 namespace holdfast::zookeeper {
 
-class Connection final : private Session::Owner {
+class Connection final : private Session::Owner, private Reconnector::Link {
  public:
   struct Options {
     ZooKeeperUrl url;
-    // A server that says nothing for two thirds of it counts as gone. Servers may insist on more.
-    absl::Duration session_timeout = absl::Seconds(6);
-    // From the beginning of an attempt until Healthy().
-    absl::Duration attempt_timeout = absl::Seconds(3);
-    absl::Duration min_pause = absl::Milliseconds(100);
-    absl::Duration max_pause = absl::Seconds(2);
+    absl::Duration response_timeout;
+    const Clock* clock = nullptr;  // outlives the connection
     std::function<uint64_t()> random;
   };
   class Owner {
@@ -43,7 +41,9 @@ class Connection final : private Session::Owner {
   Connection(Options options, uv_loop_t* loop, Owner* owner);
   ~Connection() override { Stop(); }
 
-  void Start() { timer_.Start(absl::ZeroDuration()); }
+  void Start() { reconnector_.Start(options_.random() % options_.url.servers.size()); }
+  // Without Start(), this makes a single attempt.
+  void Connect(size_t turn) override;
   // Says nothing more to the owner.
   void Stop();
 
@@ -51,34 +51,31 @@ class Connection final : private Session::Owner {
   Session* session() const { return session_.get(); }
   const std::string& server() const { return server_; }  // of the last attempt
   // The session is fit for use.
-  void Healthy();
+  void Healthy() { reconnector_.Healthy(); }
   // No server would do since then.
-  bool tried_all() const { return attempts_ >= options_.url.servers.size(); }
+  bool tried_all() const { return reconnector_.tried_all(); }
 
  private:
-  struct Resolution;
-
-  void OnSessionBegun() override { owner_->OnConnected(); }
+  void OnSessionBegun() override;
   void OnSessionEnded(const std::string& why) override;
   void OnNodeChanged(const std::string& path) override { owner_->OnNodeChanged(path); }
 
-  void OnTimer();
-  void Connect();
-  void OnResolved(const std::vector<std::string>& addresses, const std::string& error);
-  void Ended(const std::string& why);
-  void ForgetResolution();
+  std::optional<BootTime> WaitingSince() override { return waiting_since_; }
+  void GiveUp(absl::Duration waited) override;
+  std::shared_ptr<void> Probe(size_t turn, std::function<void()> answered) override;
+
+  void Open(const std::string& address);
+  void Ping();
 
   const Options options_;
   uv_loop_t* const loop_;
   Owner* const owner_;
-  UvTimer timer_;  // the pause before an attempt, then the attempt's limit
+  Reconnector reconnector_;
+  Resolver resolver_;
+  UvTimer ping_timer_;
   std::shared_ptr<Session> session_;
-  Resolution* resolution_ = nullptr;  // running; owned by the loop
+  std::optional<BootTime> waiting_since_;
   std::string server_;
-  size_t next_server_;
-  size_t attempts_ = 0;  // since it was healthy
-  bool attempting_ = false;
-  bool stopped_ = false;
 };
 
 }  // namespace holdfast::zookeeper

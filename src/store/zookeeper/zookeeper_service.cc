@@ -37,7 +37,11 @@ ZooKeeperService::ZooKeeperService(const ZooKeeperUrl& url, const ZooKeeperServi
       random_(options.random),
       upkeep_interval_(options.upkeep_interval),
       pin_(url.servers.size(), ClusterPin::Replacement::kAccept),
-      connection_({.url = url, .random = options.random}, loop, this),
+      connection_({.url = url,
+                   .response_timeout = ResponseTimeout(options.max_lease),
+                   .clock = options.clock,
+                   .random = options.random},
+                  loop, this),
       upkeep_(loop, [this] { OnUpkeep(); }),
       late_flush_(loop, [this] { Flush(); }),
       news_(&paths_) {}

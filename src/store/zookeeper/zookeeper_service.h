@@ -22,6 +22,7 @@ struct ZooKeeperServiceOptions {
   std::string url;                   // src/store/zookeeper/zookeeper_url.h
   const Clock* clock = nullptr;      // must outlive the service
   std::function<uint64_t()> random;  // must differ between daemons, and cannot be foreseen
+  absl::Duration max_lease = {};     // the timeouts follow from it
   // How often it looks for records that need not be kept any longer.
   absl::Duration upkeep_interval = absl::Seconds(5);
 };

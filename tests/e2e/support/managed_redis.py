@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Imitates the proxy of a managed Redis: INFO lacks some fields, scripts cannot call it, and the address can move."""
+import re
 import socket
 import threading
 from contextlib import suppress
+
+import redis
 
 # Start the servers with these. Replacements keep their length, so the proxy need not parse the protocol.
 SERVER_OPTIONS = ("--rename-command", "INFO", "OFNI")
@@ -17,6 +20,12 @@ class ManagedRedis:
         self._sockets = []
         self._listener = socket.create_server(path, family=socket.AF_UNIX)
         threading.Thread(target=self._accept, daemon=True).start()
+
+    def give_run_id_to(self, other):
+        """The server at that socket appears with the present one's run id, as when the id is the database's."""
+        own, others = (re.search(rb"run_id:\w+", redis.Redis(unix_socket_path=path).execute_command("OFNI", "server"))[0]
+                       for path in (self.server, other))
+        self._replies[others] = own
 
     def disconnect(self):
         for one in self._sockets:

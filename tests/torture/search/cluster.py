@@ -29,7 +29,7 @@ class Cluster(RedisTopology):
         for primary, replica in zip(self.servers[:3], self.servers[3:], strict=True):
             until(lambda a=replica, b=primary: a.try_call("CLUSTER", "REPLICATE", self._ids[b]), 30, "the nodes meet")
         self._slots = [self.servers[0].call("CLUSTER", "KEYSLOT", tag) for tag in TAGS]
-        until(lambda: self.servers[-1].uptime() > lease, 30, "the nodes are too old for a grace period")
+        until(lambda: self.servers[-1].uptime() > lease, lease + 30, "the nodes are too old for a grace period")
         until(lambda: all(server.call("CLUSTER", "NODES").count("slave") == 3 for server in self.servers), 30, "all know all")
         self.url = f"redis+cluster://{','.join(f'127.0.0.1:{server.port}' for server in self.servers)}/"
 
@@ -59,7 +59,8 @@ class Cluster(RedisTopology):
             if self.is_available() and not self._has_open():
                 break
             self._forget([])  # a stalled server misses a FORGET, and redis-cli fixes nothing while a primary is unreachable
-            self.timeline.note(f"fix {self.fix(0)}")
+            with suppress(NotApplicable):
+                self.timeline.note(f"fix {self.fix(0)}")
 
     def failover(self, choice):
         primary = pick(self.primaries(), choice)

@@ -20,6 +20,7 @@ class Member:
         self.link = LossyProxy(f"{folder}/{name}.link", f"{folder}/{name}.sock")
         self.lives = []
         self.started_at = []
+        self.env = None
         self.busy = False
         self.url = None  # of its store, if that is not the first one
         self.faults = []  # [from, until, kind]
@@ -27,7 +28,7 @@ class Member:
 
 class Fleet:
     def __init__(self, url, lease, folder, timeline, options):
-        self._url, self._lease, self._timeline, self._options = url, lease, timeline, options
+        self.url, self._lease, self._timeline, self._options = url, lease, timeline, options
         self.members = [Member(f"daemon{number}", folder) for number in range(SIZE)]
         self.quiet = Member("quiet", folder)  # like a sidecar that is seldom used, it learns little from the store's responses
 
@@ -120,7 +121,7 @@ class Fleet:
         self._end(member, "is back")
 
     def _start(self, member, *options):
-        member.lives.append(Daemon(member.url or self._url, f"--max-lease={self._lease}s", "--drain-limit=500ms", *self._options, *options,
-                                   listen=member.address, ready=False))
+        member.lives.append(Daemon(member.url or self.url, f"--max-lease={self._lease}s", "--drain-limit=500ms", *self._options, *options,
+                                   listen=member.address, env=member.env, ready=False))
         member.started_at.append(boot_now())
         return member.lives[-1]

@@ -3,7 +3,7 @@
 import itertools
 from collections import defaultdict
 
-from load import DEFAULT_CLIENTS, NOT_RESUMED, TAGS, tag_of
+from load import ANCHOR, DEFAULT_CLIENTS, NOT_RESUMED, TAGS, tag_of
 
 # Beyond a grace period: two servers' clock skew, the reconnection to the store, and a busy test machine.
 PAUSE_SLACK = 6
@@ -47,6 +47,15 @@ def falling_tokens(uses):
                 break
 
 
+def readers_tokens(uses):
+    """Readers that hold a key together have one token."""
+    for of_key in _by_key(uses):
+        for earlier, later in itertools.combinations([use for use in of_key if use.shared and not use.loss], 2):
+            if later.began < earlier.ended and earlier.token != later.token:
+                yield "token", later.began, f"{later.key} was read by {_name(earlier)} together with {_name(later)}"
+                break
+
+
 def revivals(revived):
     for moment, use in revived:
         yield "revived", moment, f"{_name(use)} renewed {use.key} after its release"
@@ -56,14 +65,19 @@ def _time_within(spans, start, end):
     return sum(max(0, min(end, last) - max(start, first)) for first, last, *_ in spans)
 
 
-def false_losses(uses, lease, outages, fleet_faults, store_steps):
+def false_losses(uses, lease, outages, fleet_faults, store_steps, slow):
     """A lock may expire when its store or a daemon was away for part of its last lease. It must not be taken early, unless
-    a session with a reconnect grace moved between a loss of data and the reclaim."""
+    a session with a reconnect grace moved between a loss of data and the reclaim.
+
+    A store that is `slow`, within a fifth of the lease, excuses only what needs several round trips: a contended key, a move,
+    or the recovery from another fault."""
     for use in (use for use in uses if use.loss not in ("", "DRAINED")):
         since = use.lost_at - lease - 1
         if use.loss == NOT_RESUMED and any(since - lease < last and first < use.lost_at for first, last in store_steps):
             continue
         away = _time_within(outages, since, use.lost_at) + _time_within(fleet_faults, since, use.lost_at)
+        if ANCHOR not in use.key or _time_within([*outages, *fleet_faults, *store_steps], since - lease, use.lost_at):
+            away += _time_within(slow, since, use.lost_at)
         # A default session outlives its daemon, so a crash counts only by its length.
         crashed = use.client not in DEFAULT_CLIENTS and any(kind == "crash" and since < last for _, last, kind in fleet_faults)
         if use.valid_for > lease / 6 or not (crashed or away > lease / 6):

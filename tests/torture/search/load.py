@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Clients that lock ever-new keys, so that every moment has recent grants, long holds and rivals for both."""
 import itertools
+import math
 import random
 import threading
 from contextlib import suppress
@@ -23,6 +24,7 @@ NOT_RECLAIMED = "not reclaimed from its grant"
 DEFAULT_CLIENTS = ("direct", "remote")
 TAGS = ("b", "c", "a")  # one hash slot on each of three shards
 _RIVAL_DELAY = 12  # in ticks
+ANCHOR = "anchor"  # in the keys that are held throughout, and have no rival
 KINDS = ("mutex", "permit1", "mutex", "rw", "permit2")
 
 
@@ -66,11 +68,14 @@ class Load:
         self.revived = []  # when such a renewal succeeded, and the Use
         self._kinds = (only,) if only else KINDS
         self.uses, self.lost = [], []
+        self.winding_down = False  # the clients release everything, but keep their sessions
         self.stop = threading.Event()
         self._began = boot_now()
         clients = [SessionClient(self, name, random.Random(f"{seed}r{n}"), None) for n, name in enumerate(("graced", *DEFAULT_CLIENTS))]
         for member in fleet.members:
             clients.append(SessionClient(self, f"session@{member.name}", random.Random(f"{seed}s{member.name}"), member))
+        # In sessions of their own, because a pong reports the shortest validity among a session's locks.
+        clients += [SessionClient(self, f"{ANCHOR}@{member.name}", random.Random(seed), member) for member in fleet.members[:2]]
         clients.append(SessionlessClient(self, random.Random(f"{seed}u")))
         self._errors = []
         self._threads = [threading.Thread(target=self._run, args=(client,), daemon=True) for client in clients]
@@ -86,7 +91,9 @@ class Load:
 
     def requests(self, chance, count):
         """Some keys with their modes. Half are new, and the others up to two leases old. Those just lost are always among them."""
-        yield from {use.key: use.fields for use in self.lost[-8:] if boot_now() < use.lost_at + STOPPING}.items()
+        if self.winding_down:
+            return
+        yield from {use.key: use.fields for use in self.lost[-8:] if ANCHOR not in use.key and boot_now() < use.lost_at + STOPPING}.items()
         newest = int((boot_now() - self._began) / KEY_INTERVAL)
         ages = {chance.randrange(6 if n % 2 else int(2 * self.lease / KEY_INTERVAL)) for n in range(count)}
         for number in (newest - age for age in ages if age <= newest):
@@ -101,6 +108,8 @@ class Load:
         now = boot_now()
         use = Use(key, fields, token, client, daemon, sent, now,
                   now + chance.choice([0.3, 0.3, 1.5, self.lease * 0.9, self.lease * 1.5]), ended=now)
+        if ANCHOR in key:
+            use.planned_end = math.inf
         self.uses.append(use)
         return use
 
@@ -177,13 +186,18 @@ class SessionClient:
     def _ask(self):
         busy = {use.key for use in self._held.values()} | set(self._asked)
         with self._session.batched():
-            for key, fields in self._load.requests(self._chance, 8):
+            for key, fields in self._requests():
                 if key not in busy:
                     busy.add(key)
                     # An owner that returns to a key tests the reclaim of one hold beside the record of an earlier one.
                     owner = f"{self._name}-{self._session.session_id}-{self._chance.choice([0, next(self._ids)])}"
                     wait = 1 if self._chance.random() < 0.2 else None
                     self._asked[key] = self._session.begin_acquire(key, owner=owner, wait=wait, **fields), fields
+
+    def _requests(self):
+        if ANCHOR in self._name and not self._load.winding_down:
+            return [(f"{{{tag}}}{self._name}", {}) for tag in TAGS]
+        return self._load.requests(self._chance, 8)
 
     def _collect(self):
         for key, (future, fields) in list(self._asked.items()):
@@ -196,6 +210,9 @@ class SessionClient:
                     use = self._load.begin_use(self._chance, self._name, self._daemon, key, fields, hold.token, future.sent)
                     use.reentry, use.valid_until = hold.count > 1, hold.valid_until
                     self._held[hold.hold_id] = use
+                else:
+                    hold.given_back = True
+                    self._session.begin_release(hold)
 
     def _work(self):
         session, now = self._session, boot_now()
@@ -208,7 +225,7 @@ class SessionClient:
                 use.ended = now
             if not use.loss and (hold.lost or not valid) and not (self._home and session.ended.done()):
                 self._note_loss(use, hold.lost or "expired")
-            stopped = now >= use.lost_at + STOPPING if use.loss else now >= use.planned_end
+            stopped = now >= use.lost_at + STOPPING if use.loss else now >= use.planned_end or self._load.winding_down
             if valid and not stopped:
                 continue
             del self._held[hold_id]
@@ -245,7 +262,7 @@ class SessionlessClient:
         for held in list(self._held):
             use, grant, valid_until, renew_at = held
             use.ended = max(use.began, min(now, valid_until))
-            if now >= min(valid_until, use.planned_end):
+            if now >= min(valid_until, use.planned_end) or self._load.winding_down:
                 self._held.remove(held)
                 self._release(use, grant)
             elif now >= renew_at:
@@ -254,6 +271,8 @@ class SessionlessClient:
         for released in [released for released in self._released if released[0] <= now]:
             self._released.remove(released)
             self._renew_released(*released[1:])
+        if self._load.winding_down:
+            return
         for key, fields in self._load.requests(self._chance, 4):
             self._acquire(self._any(), key, fields, now)
         # These leases are left to expire, and have one rival. Its daemon has never used their hash slot.

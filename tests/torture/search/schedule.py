@@ -26,7 +26,7 @@ class Step(NamedTuple):
         return cls(operation, int(choice or 0), float(gap or 1))
 
 
-def sequence_of(seed, weights):
+def sequence_of(seed, weights, network_operations):
     chance = random.Random(seed)
     operations = chance.choices(list(weights), list(weights.values()), k=chance.choice([2, 3, 4, 4, 5, 5]))
     steps = [Step(operation, chance.randrange(12), chance.choice(_GAPS)) for operation in operations]
@@ -36,6 +36,8 @@ def sequence_of(seed, weights):
         steps = [Step("crash", 0, 3), *steps[:4]]
     if chance.random() < 0.6:
         steps.insert(chance.randrange(len(steps)), Step("connections-break", chance.randrange(12), 0))
+    if network_operations and chance.random() < 0.6:
+        steps.insert(chance.randrange(len(steps)), Step(chance.choice(network_operations), chance.randrange(12), chance.choice(_GAPS)))
     return steps
 
 

@@ -6,6 +6,7 @@ from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
 
 import judge
+import network
 import redis
 from consensus import Etcd, ZooKeeper
 from load import TAGS, Load, tag_of
@@ -16,6 +17,8 @@ from schedule import NotApplicable, Timeline
 from cluster import Cluster, ValkeyCluster
 from fleet import OPERATIONS, WEIGHTS, Fleet
 from postgres import PooledPostgres, Postgres, SynchronousPostgres
+from support.requests import Refused
+from support.unary_client import UnaryClient
 from support.waiting import boot_now
 
 TOPOLOGIES = {"sentinel": Sentinel, "address": MovingAddress, "cluster": Cluster, "valkey": ValkeyCluster, "etcd": Etcd,
@@ -44,7 +47,7 @@ def weights_of(topology):
 
 
 def operations_of(topology):
-    return [*TOPOLOGIES[topology].WEIGHTS, *sorted(OPERATIONS)]
+    return [*TOPOLOGIES[topology].WEIGHTS, *sorted(OPERATIONS), *network.OPERATIONS]
 
 
 class OutageMonitor:
@@ -69,8 +72,8 @@ class OutageMonitor:
             last = boot_now()
 
 
-def _perform(step, store, fleet, timeline):
-    operation = getattr(fleet if step.operation in OPERATIONS else store, step.operation.replace("-", "_"))
+def _perform(step, target, timeline):
+    operation = getattr(target, step.operation.replace("-", "_"))
     timeline.note(f"{step} begins")
     try:
         timeline.note(f"{step.operation} {operation(step.choice)}")
@@ -87,16 +90,35 @@ def _await_grants(load, timeline, seconds):
     return timeline.run(seconds, until=lambda: set(TAGS) <= {tag_of(use.key) for use in load.uses if use.sent > since})
 
 
-def run(topology, seed, sequence, *, sticky, only):
+def _left_locked(load, fleet, timeline):
+    """A lease after all clients have released their locks, no key has a holder."""
+    def held():
+        try:
+            return [f"{state.key} is still held" for state in client.list() if state.holders]
+        except Refused as error:
+            return [f"cannot list the keys: {error}"]
+
+    load.winding_down = True
+    deadline = boot_now() + load.lease + judge.PAUSE_SLACK
+    with UnaryClient(fleet.quiet.address) as client:
+        while (remaining := held()) and boot_now() < deadline:
+            timeline.run(0.5)
+    return [("stuck", boot_now(), text) for text in remaining]
+
+
+def run(topology, seed, sequence, *, sticky, only, lease):
     timeline, result, store_steps = Timeline(), Result(), []
     with ExitStack() as stack:
         folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="holdfast-"))
         store = stack.enter_context(closing(TOPOLOGIES[topology](folder, timeline)))
-        store.start(seed, LEASE)
-        fleet = stack.enter_context(closing(Fleet(store.url, LEASE, folder, timeline, getattr(store, "daemon_options", ()))))
+        store.start(seed, lease)
+        fleet = stack.enter_context(closing(Fleet(store.url, lease, folder, timeline, getattr(store, "daemon_options", ()))))
+        links = stack.enter_context(closing(network.Network(fleet, lease, timeline)))
+        if any(step.operation in network.OPERATIONS for step in sequence):
+            links.install(folder)
         fleet.start()
         store.fleet = fleet
-        load = Load(fleet, LEASE, seed, sticky=sticky, only=only, renews_released=isinstance(store, Postgres))
+        load = Load(fleet, lease, seed, sticky=sticky, only=only, renews_released=isinstance(store, Postgres))
         with closing(load), closing(OutageMonitor(store)) as outages:
             assert _await_grants(load, timeline, 30), "no lock is granted before the first operation"
             store.on_load()
@@ -104,25 +126,30 @@ def run(topology, seed, sequence, *, sticky, only):
             timeline.began = boot_now()
             for step in sequence:
                 began = boot_now()
-                _perform(step, store, fleet, timeline)
-                if step.operation not in OPERATIONS:
+                target = fleet if step.operation in OPERATIONS else links if step.operation in network.OPERATIONS else store
+                _perform(step, target, timeline)
+                if target is store:
                     store_steps.append((began, boot_now()))
+            timeline.run(links.until - boot_now())
             timeline.drain(5)
             store.heal()
             result.recovered = bool(timeline.run(20, until=store.is_available))
             if result.recovered:
-                _await_grants(load, timeline, 2 * LEASE + judge.PAUSE_SLACK)
+                _await_grants(load, timeline, 2 * lease + judge.PAUSE_SLACK)
                 timeline.run(2)  # for the rivals to try the keys that were held meanwhile
             end = boot_now()
-        result.faults = [("crash", end, f"{name} has exited") for name in fleet.crashed()]
+            if result.recovered:
+                result.faults += _left_locked(load, fleet, timeline)
+        result.faults += [("crash", end, f"{name} has exited") for name in fleet.crashed()]
         result.logs = store.logs() | {member.name: "\n".join(life.log.text() for life in member.lives) for member in fleet.started()}
 
     fleet_faults = [fault for member in fleet.members for fault in member.faults]
-    disturbances = [*(moment for moment, _ in timeline.log), *(last for _, last in outages.spans)]
-    result.faults += [*judge.overlaps(load.uses, store.wiped_at), *judge.false_losses(load.uses, LEASE, outages.spans, fleet_faults, store_steps),
-                      *judge.long_pauses(load.uses, end, LEASE, disturbances), *judge.revivals(load.revived)]
+    away = outages.spans + links.outages
+    disturbances = [*(moment for moment, _ in timeline.log), *(last for _, last in away)]
+    result.faults += [*judge.overlaps(load.uses, store.wiped_at), *judge.false_losses(load.uses, lease, away, fleet_faults, store_steps, links.slow),
+                      *judge.long_pauses(load.uses, end, lease, disturbances), *judge.revivals(load.revived)]
     if not store.wiped_at:
-        result.faults += judge.falling_tokens(load.uses)
+        result.faults += [*judge.falling_tokens(load.uses), *judge.readers_tokens(load.uses)]
     result.faults = [(kind, moment - timeline.began, text) for kind, moment, text in result.faults]
     result.events = [(moment - timeline.began, text) for moment, text in timeline.log]
     result.grants, result.losses = len(load.uses), sum(bool(use.loss) for use in load.uses)

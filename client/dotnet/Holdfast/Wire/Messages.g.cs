@@ -805,6 +805,7 @@ internal sealed partial class KeyState : IMessage
     public uint Limit { get; set; }
     public uint HolderCount { get; set; }
     public List<WaiterInLine> Waiters { get; set; } = [];
+    public bool Pinned { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Key);
         writer.Write(2, Free);
@@ -816,6 +817,7 @@ internal sealed partial class KeyState : IMessage
         writer.Write(8, (ulong)Limit);
         writer.Write(9, (ulong)HolderCount);
         writer.Write(10, Waiters);
+        writer.Write(11, Pinned);
     }
     public void ReadField(ulong tag, ref WireReader reader) {
         switch (tag) {
@@ -829,6 +831,7 @@ internal sealed partial class KeyState : IMessage
             case 64: Limit = (uint)reader.Varint(); break;
             case 72: HolderCount = (uint)reader.Varint(); break;
             case 82: Waiters.Add(WireReader.Parse<WaiterInLine>(reader.Bytes())); break;
+            case 88: Pinned = reader.Varint() != 0; break;
             default: reader.Skip(tag); break;
         }
     }

@@ -1042,7 +1042,10 @@ type KeyState struct {
 	// The number of holds, including those that `holders` omits.
 	HolderCount uint32 `protobuf:"varint,9,opt,name=holder_count,json=holderCount,proto3" json:"holder_count,omitempty"`
 	// The wait queue, next waiter first; at most 100. A listing has at most 16, grouped by daemon.
-	Waiters       []*WaiterInLine `protobuf:"bytes,10,rep,name=waiters,proto3" json:"waiters,omitempty"`
+	Waiters []*WaiterInLine `protobuf:"bytes,10,rep,name=waiters,proto3" json:"waiters,omitempty"`
+	// On PostgreSQL: a transaction that has called assert_held is open. The key gets no new owner
+	// until it ends, even if `free` is set. Never set in a listing.
+	Pinned        bool `protobuf:"varint,11,opt,name=pinned,proto3" json:"pinned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1147,6 +1150,13 @@ func (x *KeyState) GetWaiters() []*WaiterInLine {
 	return nil
 }
 
+func (x *KeyState) GetPinned() bool {
+	if x != nil {
+		return x.Pinned
+	}
+	return false
+}
+
 var File_holdfast_v1_requests_proto protoreflect.FileDescriptor
 
 const file_holdfast_v1_requests_proto_rawDesc = "" +
@@ -1241,7 +1251,7 @@ const file_holdfast_v1_requests_proto_rawDesc = "" +
 	"\x06nested\x18\x06 \x01(\bR\x06nested\x12\x12\n" +
 	"\x04undo\x18\a \x01(\bR\x04undo\":\n" +
 	"\x0fReleaseResponse\x12'\n" +
-	"\x0fremaining_count\x18\x01 \x01(\rR\x0eremainingCount\"\xf2\x02\n" +
+	"\x0fremaining_count\x18\x01 \x01(\rR\x0eremainingCount\"\x8a\x03\n" +
 	"\bKeyState\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04free\x18\x02 \x01(\bR\x04free\x12%\n" +
@@ -1253,7 +1263,8 @@ const file_holdfast_v1_requests_proto_rawDesc = "" +
 	"\x05limit\x18\b \x01(\rR\x05limit\x12!\n" +
 	"\fholder_count\x18\t \x01(\rR\vholderCount\x123\n" +
 	"\awaiters\x18\n" +
-	" \x03(\v2\x19.holdfast.v1.WaiterInLineR\awaitersB-Z+holdfast.example/holdfast/api/v1;holdfastv1b\x06proto3"
+	" \x03(\v2\x19.holdfast.v1.WaiterInLineR\awaiters\x12\x16\n" +
+	"\x06pinned\x18\v \x01(\bR\x06pinnedB-Z+holdfast.example/holdfast/api/v1;holdfastv1b\x06proto3"
 
 var (
 	file_holdfast_v1_requests_proto_rawDescOnce sync.Once

@@ -18,7 +18,7 @@ CREATE OR REPLACE FUNCTION holdfast.age_ms(p_since timestamptz) RETURNS bigint L
 $$;
 
 -- Applies the settings for batches: once for a direct connection, and for each transaction behind a pooler.
--- A daemon gives up a connection after 3 s without a response. Lock waits end before that, or each
+-- A daemon gives up a connection after 3 s of silence at the earliest. Lock waits end before that, or each
 -- attempt would leave a waiting backend behind. Statistics of such small tables favour sequential
 -- scans, which dead rows make slow, so the planner is told to use the indexes.
 CREATE OR REPLACE FUNCTION holdfast.configure(p_local boolean) RETURNS void LANGUAGE plpgsql AS $$

@@ -59,6 +59,11 @@ void ClusterStore::Stop() {
 // ---- Servers
 
 void ClusterStore::OnMap(const SlotMap& map) {
+  // Before the map applies, so that a frozen primary counts as down when its slots move.
+  for (ClusterNode* const node : nodes_.AllUp()) {
+    const auto is_own = [&](const auto& range) { return range.primary.id == node->place.id; };
+    if (std::ranges::none_of(map.ranges, is_own)) node->store().connection().BreakIfOverdue();
+  }
   grace_.moves().BeforeMap();
   shards_.Apply(nodes_.Apply(map));
   grace_.moves().AfterMap();

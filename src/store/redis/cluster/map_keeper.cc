@@ -38,8 +38,8 @@ MapKeeper::MapKeeper(const RedisUrl& url, Connection::Options options, uv_loop_t
 Connection::Options MapKeeper::OptionsOf(Connection::Options options) {
   options.url = url_.At(url_.seeds[0]);
   options.max_pause = kMapRefreshInterval;
-  options.find = [this](const Connection::Found& found) {
-    found(url_.At(servers_[next_++ % servers_.size()]));
+  options.find = [this](size_t turn, const Connection::Found& found) {
+    found(url_.At(servers_[(first_ + turn) % servers_.size()]));
   };
   return options;
 }
@@ -111,7 +111,8 @@ void MapKeeper::LearnServers(const SlotMap& map) {
   if (known == servers_) return;
   servers_ = std::move(known);
   const auto at = std::find(servers_.begin(), servers_.end(), asked);
-  next_ = static_cast<size_t>(at - servers_.begin()) + 1;
+  // The next turn goes to the server after this one.
+  first_ = static_cast<size_t>(at - servers_.begin()) - connection_.turn();
 }
 
 }  // namespace holdfast::redis

@@ -46,7 +46,7 @@ class MapKeeper final : private Connection::Owner {
   const OnMap on_map_;
   const OnNone on_none_;
   std::vector<RedisAddress> servers_;  // to ask
-  size_t next_ = 0;                    // of them
+  size_t first_ = 0;                   // of them
   size_t failures_ = 0;                // one after the other
   Connection connection_;
   UvTimer timer_;

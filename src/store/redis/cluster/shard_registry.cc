@@ -41,7 +41,7 @@ Connection::Options ShardRegistry::ConnectionTo(const RedisStoreOptions& options
                                                 const RedisUrl& url) {
   Connection::Options out = ConnectionOptions(options, url.At(url.seeds[0]));
   out.max_pause = kMaxReconnectPause;
-  out.find = [this](Connection::Found found) {
+  out.find = [this](size_t /*turn*/, Connection::Found found) {
     if (primary_.has_value()) return found(*primary_);
     awaiting_primary_ = std::move(found);
   };
@@ -80,13 +80,13 @@ void ShardRegistry::SetPrimary(std::optional<RedisUrl> primary) {
 
 void ShardRegistry::OnConnected() {
   if (!primary_.has_value()) return connection_.Break("the shard has no primary");
-  handshake_.Begin([this] { recovery_.Open(0, std::nullopt, [] {}); });
+  handshake_.Begin([this] { recovery_.Open({}, [] {}); });
 }
 
 void ShardRegistry::AskWho() {
   complete_at_.reset();
   handshake_.Repeat([this] {
-    recovery_.Open(0, std::nullopt, [this] {
+    recovery_.Open({}, [this] {
       if (recovery_.in_use()) pipeline_.Resume();
     });
   });

@@ -12,6 +12,8 @@ namespace {
 
 // Ms. The server does nothing else for this connection meanwhile.
 constexpr absl::string_view kPatience = "500";
+// If the replicas lag, each of these takes that long in turn.
+constexpr size_t kMaxWaitsInFlight = 8;
 // While a server that hides its failovers has no replica.
 constexpr absl::Duration kRecountInterval = absl::Seconds(1);
 
@@ -24,11 +26,14 @@ bool Wins(const decltype(StoreReply::result)& result) {
 void Acknowledgements::OnServer(const ServerInfo& server, const std::string& wait_error) {
   hides_failover_ = server.repl_id.empty();
   wait_error_ = wait_error;
+  lagging_ = false;
   NoteReported(hides_failover_ ? server.connected_replicas : 0);
 }
 
 void Acknowledgements::NoteReported(size_t replicas) {
   counted_at_ = clock_.Now();
+  most_reported_ = std::max(most_reported_, replicas);
+  replica_may_lag_ |= (wait_error_.empty() ? replicas : 0) < most_reported_;
   if (std::exchange(reported_, replicas) == replicas || replicas == 0) return;
   if (wait_error_.empty()) {
     return log_(LogLevel::kInfo, absl::StrCat("the server hides its replication id, so each grant "
@@ -43,12 +48,17 @@ void Acknowledgements::NoteReported(size_t replicas) {
 }
 
 void Acknowledgements::Ask() {
+  if (waits_in_flight_ >= (lagging_ ? 1 : kMaxWaitsInFlight)) return;
   if (!std::exchange(owed_, false)) return;
   if (const size_t required = this->required(); required > 0) {
-    connection_.Call({"WAIT", std::to_string(required), kPatience},
-                     [this, required](const redisReply* reply) {
-                       if (reply != nullptr) OnWaited(*reply, required);
-                     });
+    const auto on_reply = [this, required](const redisReply* reply) {
+      --waits_in_flight_;
+      if (reply == nullptr) return;
+      OnWaited(*reply, required);
+      Ask();
+    };
+    if (connection_.Call({"WAIT", std::to_string(required), kPatience}, on_reply))
+      ++waits_in_flight_;
   }
   if (hides_failover_ && (waits() || clock_.Now() >= counted_at_ + kRecountInterval)) {
     counted_at_ = clock_.Now();
@@ -77,13 +87,46 @@ void Acknowledgements::OnWaited(const redisReply& reply, size_t required) {
     return Fail(Refusal(absl::StrCat("WAIT: ", TextOf(&reply)), /*maybe_applied=*/true));
   }
   acknowledged_ = static_cast<size_t>(reply.integer);
-  if (acknowledged_ < required) {
-    return Fail(
-        {StoreFailureKind::kRefused, true,
-         absl::StrCat("only ", acknowledged_, " of ", required, " replicas acknowledged the write",
-                      required == configured_ ? " (--replication)" : "")});
+  lagging_ = acknowledged_ < required;
+  if (lagging_) {
+    const bool has_offsets = !repl_id_.empty();
+    for (auto& [id, result] : has_offsets ? std::exchange(held_, {}) : TakeAll()) {
+      if (has_offsets && std::holds_alternative<Renewed>(result)) {
+        held_.emplace_back(id, std::move(result));
+      } else {
+        tell_(id, Shortfall(required));
+      }
+    }
+    owed_ = owed_ || !held_.empty() || !unreplicated_.empty();
+  } else if (repl_id_.empty() && !hides_failover_) {
+    TellAll();
   }
-  if (repl_id_.empty() && !hides_failover_) TellAll();
+}
+
+StoreFailure Acknowledgements::Shortfall(size_t required) const {
+  return {StoreFailureKind::kRefused, true,
+          absl::StrCat("only ", acknowledged_, " of ", required, " replicas acknowledged the write",
+                       required == configured_ ? " (--replication)" : "")};
+}
+
+void Acknowledgements::AwaitOffset(const ServerInfo& server) {
+  const BootTime now = clock_.Now();
+  if (!held_.empty()) unreplicated_.push_back({server.offset, now, std::exchange(held_, {})});
+  while (!unreplicated_.empty()) {
+    Unreplicated& oldest = unreplicated_.front();
+    const auto has_it = [&](const auto& replica) { return replica.offset >= oldest.offset; };
+    const bool replicated =
+        oldest.offset > 0 &&
+        std::cmp_greater_equal(std::ranges::count_if(server.replicas, has_it), required());
+    const bool in_time = now - oldest.since < connection_.reply_timeout();
+    if (!replicated && in_time && server.replicas.size() >= required()) return;
+    Results renewals = std::move(oldest.renewals);
+    unreplicated_.pop_front();
+    for (auto& [id, result] : renewals) {
+      if (!replicated) result = Shortfall(required());
+      tell_(id, std::move(result));
+    }
+  }
 }
 
 // A replica that has attached since the last count may lack what waits here.
@@ -92,6 +135,7 @@ void Acknowledgements::OnCounted(const redisReply& reply) {
     return Fail(Refusal(absl::StrCat("INFO: ", TextOf(&reply)), /*maybe_applied=*/true));
   ServerInfo server;
   ParseInfo(TextOf(&reply), &server);
+  if (acknowledged_ >= most_reported_) replica_may_lag_ = false;
   NoteReported(server.connected_replicas);
   if (std::exchange(acknowledged_, 0) >= required()) return TellAll();
   Fail({StoreFailureKind::kRefused, true, "the server's replicas have changed"});
@@ -101,16 +145,27 @@ void Acknowledgements::OnSaidWho(const redisReply& reply) {
   if (repl_id_.empty()) return TellAll();  // its last replica has left since
   ServerInfo server;
   ParseInfo(TextOf(&reply), &server);
-  if (server.repl_id == repl_id_ && server.role == kPrimaryRole) return TellAll();
+  if (server.repl_id == repl_id_ && server.role == kPrimaryRole) {
+    return lagging_ ? AwaitOffset(server) : TellAll();
+  }
   connection_.Break("the server's role changed during the request");
 }
 
+Acknowledgements::Results Acknowledgements::TakeAll() {
+  Results all = std::exchange(held_, {});
+  for (; !unreplicated_.empty(); unreplicated_.pop_back()) {
+    const Results& earlier = unreplicated_.back().renewals;
+    all.insert(all.begin(), earlier.begin(), earlier.end());
+  }
+  return all;
+}
+
 void Acknowledgements::TellAll() {
-  for (auto& [id, result] : std::exchange(held_, {})) tell_(id, std::move(result));
+  for (auto& [id, result] : TakeAll()) tell_(id, std::move(result));
 }
 
 void Acknowledgements::Fail(const StoreFailure& why) {
-  for (const auto& [id, result] : std::exchange(held_, {})) tell_(id, why);
+  for (const auto& [id, result] : TakeAll()) tell_(id, why);
 }
 
 }  // namespace holdfast::redis

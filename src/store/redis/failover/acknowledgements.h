@@ -7,12 +7,16 @@
 // of the loop has sent. What came before such an answer is covered by it, since a server answers in
 // order.
 //
+// WAIT blocks the connection, so it is short. If it times out, grants fail. Renewals go on waiting
+// until INFO shows that the replicas have reached their offset.
+//
 // Behind a proxy that hides the replication id a failover cannot be seen. Grants and renewals then
 // wait for all replicas that the server reports, so that none is lost in it.
 #pragma once
 
 #include <algorithm>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <string>
 #include <utility>
@@ -58,13 +62,26 @@ class Acknowledgements {
   // Nobody will say any more what became of those that wait.
   void Fail(const StoreFailure& why);
 
+  // Of a server that hides its failovers: a replica that it once reported may lack a grant.
+  bool replica_may_lag() const { return replica_may_lag_; }
+
  private:
+  using Results = std::vector<std::pair<uint64_t, decltype(StoreReply::result)>>;
+  struct Unreplicated {
+    int64_t offset;
+    BootTime since;
+    Results renewals;
+  };
+
   size_t required() const { return std::max(configured_, wait_error_.empty() ? reported_ : 0); }
   bool waits() const { return required() > 0 || !repl_id_.empty(); }
   void NoteReported(size_t replicas);
   void OnCounted(const redisReply& reply);
   void OnWaited(const redisReply& reply, size_t required);
   void OnSaidWho(const redisReply& reply);
+  void AwaitOffset(const ServerInfo& server);
+  StoreFailure Shortfall(size_t required) const;
+  Results TakeAll();
   void TellAll();
 
   const size_t configured_;
@@ -74,12 +91,17 @@ class Acknowledgements {
   const Tell tell_;
   std::string repl_id_;
   bool hides_failover_ = false;
-  size_t reported_ = 0;      // replicas of a server that hides its failovers
+  size_t reported_ = 0;  // replicas of a server that hides its failovers
+  size_t most_reported_ = 0;
+  bool replica_may_lag_ = false;
+  size_t waits_in_flight_ = 0;
+  bool lagging_ = false;     // the last WAIT timed out
   size_t acknowledged_ = 0;  // by the last WAIT
   BootTime counted_at_;
   std::string wait_error_;
   bool owed_ = false;  // something was written since the last question
-  std::vector<std::pair<uint64_t, decltype(StoreReply::result)>> held_;
+  Results held_;
+  std::deque<Unreplicated> unreplicated_;
 };
 
 }  // namespace holdfast::redis

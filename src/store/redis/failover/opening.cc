@@ -57,16 +57,33 @@ void Opening::Open(const Past& past, const Done& done) {
                 open_arg::kToken == 4 && open_arg::kLife == 5 && open_arg::kAddress == 6 &&
                 open_arg::kClock == 7 && open_arg::kLastMarker == 8 && open_arg::kMaxLease == 9 &&
                 open_arg::kHoldsFor == 10 && open_arg::kReset == 11 && open_arg::kEpoch == 12 &&
-                open_arg::kSameFor == 13 && open_arg::kEnd == 14);
+                open_arg::kSameFor == 13 && open_arg::kReplicas == 14 && open_arg::kMayLag == 15 &&
+                open_arg::kEnd == 16);
   const BootTime now = clock_.Now();
   const std::optional<int64_t> clock_ms = server_clock_.Now();
+  const ServerInfo& server = handshake_.server();
   connection_->Call(
-      {"EVAL", scripts_.open_text(), "3", layout_.state_key(), layout_.DaemonsKey(),
-       layout_.ReplicasKey(), handshake_.incarnation(), no_grace_ ? kYes : "",
-       MillisText(now - written_at_), absl::StrCat(past.token), life_, handshake_.Addresses(),
-       clock_ms.has_value() ? absl::StrCat(*clock_ms) : "", marker_, MillisText(max_lease_),
-       MillisText(past.held_until - now), absl::StrCat(past.reset),
-       past.epoch.has_value() ? absl::StrCat(*past.epoch) : "", SameFor()},
+      {"EVAL",
+       scripts_.open_text(),
+       "3",
+       layout_.state_key(),
+       layout_.DaemonsKey(),
+       layout_.ReplicasKey(),
+       handshake_.incarnation(),
+       no_grace_ ? kYes : "",
+       MillisText(now - written_at_),
+       absl::StrCat(past.token),
+       life_,
+       handshake_.Addresses(),
+       clock_ms.has_value() ? absl::StrCat(*clock_ms) : "",
+       marker_,
+       MillisText(max_lease_),
+       MillisText(past.held_until - now),
+       absl::StrCat(past.reset),
+       past.epoch.has_value() ? absl::StrCat(*past.epoch) : "",
+       SameFor(),
+       server.repl_id.empty() && handshake_.is_new() ? absl::StrCat(server.connected_replicas) : "",
+       past.replica_may_lag && !marker_.empty() ? kYes : ""},
       [this, now, done](const redisReply* reply) {
         if (reply != nullptr) done(Judge(*reply, now), *reply);
       });

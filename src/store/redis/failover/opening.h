@@ -48,6 +48,7 @@ class Opening {
   struct Past {
     int64_t token = 0;  // the greatest that it has seen; no later one will be smaller
     std::optional<int64_t> epoch = std::nullopt;  // the sentinels' configuration epoch
+    bool replica_may_lag = false;                 // as in Acknowledgements
     BootTime held_until = {};                     // by any grant or renewal
     int64_t reset = 0;                            // Registration::reset()
   };

@@ -59,19 +59,19 @@ Recovery::Recovery(const Parts& parts, absl::Duration max_lease, bool no_grace, 
       grace_timer_(loop, [this] { OnGraceTimer(); }),
       replicas_timer_(loop, [this] { OnStanding(); }) {}
 
-void Recovery::Open(int64_t token, std::optional<int64_t> epoch,
-                    const std::function<void()>& done) {
-  opening_.Open(
-      {.token = token, .epoch = epoch, .held_until = held_until_, .reset = registration_.reset()},
-      [this, done](absl::StatusOr<Opening::Outcome> outcome, const redisReply& reply) {
-        if (outcome.ok()) {
-          OnOutcome(*std::move(outcome));
-        } else {
-          host_.OnError(reply);
-          parts_.connection->Break(std::string(outcome.status().message()));
-        }
-        done();
-      });
+void Recovery::Open(Opening::Past past, const std::function<void()>& done) {
+  past.held_until = held_until_;
+  past.reset = registration_.reset();
+  opening_.Open(past,
+                [this, done](absl::StatusOr<Opening::Outcome> outcome, const redisReply& reply) {
+                  if (outcome.ok()) {
+                    OnOutcome(*std::move(outcome));
+                  } else {
+                    host_.OnError(reply);
+                    parts_.connection->Break(std::string(outcome.status().message()));
+                  }
+                  done();
+                });
 }
 
 void Recovery::OnOutcome(Opening::Outcome opened) {

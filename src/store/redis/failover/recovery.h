@@ -66,9 +66,9 @@ class Recovery {
   Recovery(const Parts& parts, absl::Duration max_lease, bool no_grace, uint64_t instance,
            uv_loop_t* loop, Host* host);
 
-  // After each handshake; see Opening::Past for `token` and `epoch`. `done` is called once the
-  // server has responded; if it cannot be used, the connection is broken first.
-  void Open(int64_t token, std::optional<int64_t> epoch, const std::function<void()>& done);
+  // After each handshake. It sets `past.held_until` and `past.reset` itself. `done` is called once
+  // the server has responded; if it cannot be used, the connection is broken first.
+  void Open(Opening::Past past, const std::function<void()>& done);
   void OnDisconnected();
   // Shortens the registry entry to what is still held, and stops the timers.
   void SignOff();

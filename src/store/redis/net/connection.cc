@@ -1,21 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/redis/net/connection.h"
 
-#include <arpa/inet.h>
-#include <netdb.h>
 #include <signal.h>
 
-#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "src/store/redis/net/login.h"
 #include "src/store/redis/net/unreachable.h"
+#include "src/store/uv_alarm.h"
 
 namespace holdfast::redis {
 namespace {
-
-constexpr absl::Duration kSilenceCheck = absl::Milliseconds(250);
 
 class FunctionHandler final : public ReplyHandler {
  public:
@@ -34,12 +30,6 @@ void IgnoreSigpipe() {
   if (sigaction(SIGPIPE, nullptr, &current) == 0 && current.sa_handler == SIG_DFL) {
     signal(SIGPIPE, SIG_IGN);
   }
-}
-
-bool IsAddress(const std::string& host) {
-  unsigned char buffer[sizeof(in6_addr)];
-  return inet_pton(AF_INET, host.c_str(), buffer) == 1 ||
-         inet_pton(AF_INET6, host.c_str(), buffer) == 1;
 }
 
 // Nobody has asked for it, at least not just now.
@@ -66,26 +56,25 @@ bool IsError(const redisReply* reply) {
   return reply != nullptr && reply->type == REDIS_REPLY_ERROR;
 }
 
-// A running getaddrinfo. It cannot always be cancelled, so it outlives its connection if need be.
-struct Connection::Resolution {
-  uv_getaddrinfo_t request = {};
-  Connection* connection = nullptr;
-
-  static void Done(uv_getaddrinfo_t* request, int status, addrinfo* found) {
-    std::unique_ptr<Resolution> self(static_cast<Resolution*>(request->data));
-    std::vector<std::string> addresses;
-    for (addrinfo* info = found; info != nullptr; info = info->ai_next) {
-      char text[NI_MAXHOST];
-      if (getnameinfo(info->ai_addr, info->ai_addrlen, text, sizeof text, nullptr, 0,
-                      NI_NUMERICHOST) == 0) {
-        addresses.emplace_back(text);
-      }
-    }
-    uv_freeaddrinfo(found);
-    if (self->connection == nullptr) return;
-    self->connection->resolution_ = nullptr;
-    self->connection->OnResolved(std::move(addresses), status == 0 ? "" : uv_strerror(status));
+// One attempt to connect and log in.
+class Connection::LoginProbe final : private Owner {
+ public:
+  LoginProbe(const Connection& like, size_t turn, std::function<void()> answered)
+      : answered_(std::move(answered)), connection_(like.options_, like.loop_, like.clock_, this) {
+    if (connection_.MakeSocket().ok()) connection_.Connect(turn);
   }
+
+ private:
+  // A proxy may handle the login by itself, so this asks for something that only its server knows.
+  void OnConnected() override {
+    connection_.Call({"INFO", "replication"}, [this](const redisReply* reply) {
+      if (reply != nullptr) answered_();
+    });
+  }
+  void OnDisconnected(const std::string& /*why*/) override {}
+
+  const std::function<void()> answered_;
+  Connection connection_;
 };
 
 Connection::Connection(Options options, uv_loop_t* loop, const Clock& clock, Owner* owner)
@@ -93,23 +82,23 @@ Connection::Connection(Options options, uv_loop_t* loop, const Clock& clock, Own
       loop_(loop),
       clock_(clock),
       owner_(owner),
-      attempt_timer_(loop,
-                     [this] {
-                       if (pausing_) return Connect();
-                       if (socket_->open()) return socket_->Close(TooSlow("connecting"));
-                       if (resolution_ == nullptr) return Ended(WhyNoSentinel());
-                       resolution_->connection = nullptr;
-                       resolution_ = nullptr;
-                       Ended(TooSlow("resolving the host name"));
-                     }),
-      silence_timer_(loop, [this] { OnSilenceCheck(); }),
-      server_(options_.url),
-      pause_(options_.min_pause) {}
+      reconnector_({.response_timeout = options_.reply_timeout,
+                    .max_pause = options_.max_pause,
+                    .random = options_.random},
+                   UvAlarms(loop), clock, this),
+      resolver_(loop),
+      server_(options_.url) {}
 
 Connection::~Connection() { Stop(); }
 
 absl::Status Connection::Start() {
   IgnoreSigpipe();
+  absl::Status status = MakeSocket();
+  if (status.ok()) reconnector_.Start();
+  return status;
+}
+
+absl::Status Connection::MakeSocket() {
   if (options_.url.transport == RedisUrl::Transport::kTls) {
     auto tls = TlsContext::Create(options_.url);
     if (!tls.ok()) return tls.status();
@@ -117,82 +106,66 @@ absl::Status Connection::Start() {
   }
   AsyncSocket::Listener* const self = this;
   socket_ = std::make_unique<AsyncSocket>(loop_, tls_.get(), self);
-  pausing_ = true;
-  attempt_timer_.Start(absl::ZeroDuration());
   return absl::OkStatus();
 }
 
 void Connection::Stop() {
   if (stopped_) return;
   stopped_ = true;
-  attempt_timer_.Stop();
-  silence_timer_.Stop();
-  if (resolution_ != nullptr) {
-    resolution_->connection = nullptr;
-    uv_cancel(reinterpret_cast<uv_req_t*>(&resolution_->request));
-    resolution_ = nullptr;
-  }
+  attempt_ = nullptr;
+  reconnector_.Stop();
+  resolver_.Cancel();
   if (socket_ != nullptr) socket_->Close("stopped");
 }
 
-void Connection::Connect() {
-  pausing_ = false;
-  attempt_timer_.Start(options_.connect_timeout);
-  ++attempts_;
-  if (!options_.find) return ConnectToServer();
-  const std::weak_ptr<const bool> alive = alive_;
-  options_.find([this, alive, attempt = attempts_](absl::StatusOr<RedisUrl> found) {
-    if (alive.expired() || stopped_ || pausing_ || attempt != attempts_) return;
+void Connection::Connect(size_t turn) {
+  attempt_ = std::make_shared<const bool>(true);
+  last_progress_ = clock_.Now();
+  if (!options_.find) return ConnectToServer(turn);
+  const std::weak_ptr<const bool> attempt = attempt_;
+  options_.find(turn, [this, attempt, turn](absl::StatusOr<RedisUrl> found) {
+    if (attempt.expired()) return;
     if (!found.ok()) return Ended(std::string(found.status().message()));
     server_ = *std::move(found);
-    ConnectToServer();
+    ConnectToServer(turn);
   });
 }
 
-void Connection::ConnectToServer() {
+void Connection::ConnectToServer(size_t turn) {
   if (tls_ != nullptr) tls_->Prepare(server_);
-  const RedisUrl& url = server_;
-  if (url.transport == RedisUrl::Transport::kUnix) {
-    absl::Status status = socket_->ConnectUnix(url.path);
-    if (!status.ok()) Ended(WhyNoConnection(url, status.message(), false));
-  } else if (IsAddress(url.host)) {
-    ConnectTo(url.host);
-  } else {
-    Resolve();
+  const auto began = [this](const absl::Status& status) {
+    last_progress_ = clock_.Now();
+    if (!status.ok()) Ended(WhyNoConnection(server_, status.message(), false));
+  };
+  if (server_.transport == RedisUrl::Transport::kUnix) {
+    return began(socket_->ConnectUnix(server_.path));
   }
+  resolver_.Resolve(server_.host, turn, [this, began](const auto& address) {
+    if (!address.ok()) return Ended(WhyNoAddress(server_, address.status().message()));
+    began(socket_->ConnectTcp(*address, server_.port));
+  });
 }
 
-void Connection::Resolve() {
-  auto* resolution = new Resolution;
-  resolution->request.data = resolution;
-  resolution->connection = this;
-  resolution_ = resolution;
-  addrinfo hints = {};
-  hints.ai_socktype = SOCK_STREAM;
-  const int error = uv_getaddrinfo(loop_, &resolution->request, Resolution::Done,
-                                   server_.host.c_str(), nullptr, &hints);
-  if (error != 0) {
-    delete resolution;
-    resolution_ = nullptr;
-    Ended(WhyNoAddress(server_, uv_strerror(error)));
-  }
+std::optional<BootTime> Connection::WaitingSince() {
+  const bool waits = due_ > 0 || (attempt_ != nullptr && !resolver_.running());
+  return waits ? std::optional(last_progress_) : std::nullopt;
 }
 
-void Connection::OnResolved(std::vector<std::string> addresses, const std::string& error) {
-  if (addresses.empty()) {
-    return Ended(WhyNoAddress(server_, error));
-  }
-  // Each attempt tries the next address of the host.
-  ConnectTo(addresses[(attempts_ - 1) % addresses.size()]);
+void Connection::GiveUp(absl::Duration waited) {
+  if (!socket_->open()) return Ended(WhyNoSentinel());
+  if (attempt_ != nullptr) return Break(WhyTooSlow(server_, "connecting", waited));
+  Break(tls_ != nullptr && !connected_
+            ? WhyNoTls("the handshake timed out; the port may not use TLS")
+            : WhyTooSlow(server_, "a reply", waited));
 }
 
-void Connection::ConnectTo(const std::string& address) {
-  absl::Status status = socket_->ConnectTcp(address, server_.port);
-  if (!status.ok()) Ended(WhyNoConnection(server_, status.message(), false));
+std::shared_ptr<void> Connection::Probe(size_t turn, std::function<void()> answered) {
+  if (!socket_->open()) return nullptr;
+  return std::make_shared<LoginProbe>(*this, turn, std::move(answered));
 }
 
 void Connection::OnSocketConnected() {
-  attempt_timer_.Stop();
+  attempt_ = nullptr;
   LogIn();
 }
 
@@ -231,22 +204,12 @@ void Connection::OnSocketClosed(std::string why, bool by_us) {
   if (!stopped_) Ended(by_us ? why : WhyNoConnection(server_, why, connected_));
 }
 
-std::string Connection::TooSlow(absl::string_view doing) const {
-  return WhyTooSlow(server_, doing, options_.connect_timeout);
-}
-
 void Connection::Ended(const std::string& why) {
   connected_ = false;
   due_ = 0;
-  suspect_ = false;
-  silence_timer_.Stop();
+  attempt_ = nullptr;
   owner_->OnDisconnected(why);
-  if (stopped_) return;
-  // Between half the pause and all of it, so that daemons do not come back in step.
-  const double part = static_cast<double>(options_.random() % 1024) / 1023.0;
-  pausing_ = true;
-  attempt_timer_.Start(pause_ * (0.5 + part / 2));
-  pause_ = std::min(pause_ * 2, options_.max_pause);
+  reconnector_.Ended();
 }
 
 bool Connection::Send(absl::string_view wire, ReplyHandler* handler) {
@@ -310,29 +273,13 @@ bool Connection::SendToStream(std::initializer_list<absl::string_view> args) {
 void Connection::Expect() {
   if (due_++ == 0) {
     last_progress_ = clock_.Now();
-    suspect_ = false;
-    if (!silence_timer_.active()) silence_timer_.Start(kSilenceCheck);
+    reconnector_.Expect();
   }
 }
 
 void Connection::Arrived() {
   if (due_ > 0) --due_;
-  suspect_ = false;
   last_progress_ = clock_.Now();
-}
-
-void Connection::OnSilenceCheck() {
-  if (due_ == 0) return;
-  if (clock_.Now() - last_progress_ <= options_.reply_timeout) {
-    suspect_ = false;
-    return silence_timer_.Start(std::min(kSilenceCheck, options_.reply_timeout / 4));
-  }
-  // Replies may lie unread because this loop was held up: look once more after it has read.
-  if (suspect_ && tls_ != nullptr && !connected_)
-    return Break(WhyNoTls("the handshake timed out; the port may not use TLS"));
-  if (suspect_) return Break(WhyTooSlow(server_, "a reply", options_.reply_timeout));
-  suspect_ = true;
-  silence_timer_.Start(absl::Milliseconds(1));
 }
 
 }  // namespace holdfast::redis

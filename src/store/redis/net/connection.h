@@ -16,9 +16,11 @@
 
 #include "absl/types/span.h"
 #include "src/base/clock.h"
+#include "src/store/reconnector.h"
 #include "src/store/redis/net/async_socket.h"
 #include "src/store/redis/net/redis_url.h"
 #include "src/store/redis/net/resp_writer.h"
+#include "src/store/resolver.h"
 #include "src/store/uv_timer.h"
 
 namespace holdfast::redis {
@@ -31,7 +33,7 @@ class ReplyHandler {
   virtual void OnReply(const redisReply* reply) = 0;
 };
 
-class Connection final : private AsyncSocket::Listener {
+class Connection final : private AsyncSocket::Listener, private Reconnector::Link {
  public:
   // The server to connect to, as it is to be logged into; or why there is none to know of.
   using Found = std::function<void(absl::StatusOr<RedisUrl>)>;
@@ -39,14 +41,12 @@ class Connection final : private AsyncSocket::Listener {
   struct Options {
     RedisUrl url;
     // Asked before each attempt where the server may move; null: it is at `url`. It answers once,
-    // at once or later; an answer to an attempt that is over counts for nothing.
-    std::function<void(Found)> find;
+    // at once or later; an answer to an attempt that is over counts for nothing. Probes ask too.
+    std::function<void(size_t turn, Found)> find;
     // It is a sentinel, which has no databases.
     bool is_sentinel = false;
-    absl::Duration connect_timeout = absl::Seconds(2);
     // So long without any reply while one is due, and the connection counts as broken.
     absl::Duration reply_timeout = absl::Seconds(2);
-    absl::Duration min_pause = absl::Milliseconds(50);
     absl::Duration max_pause = absl::Seconds(2);
     std::function<uint64_t()> random;  // for the jitter
   };
@@ -94,9 +94,13 @@ class Connection final : private AsyncSocket::Listener {
 
   // Gives this connection up and tries anew. For servers that are not what they should be, too.
   void Break(std::string why) { socket_->Close(std::move(why)); }
+  // For a server that is known to have a successor, so that it gets no time to be slow.
+  void BreakIfOverdue() {
+    if (reconnector_.overdue()) Break("the server does not respond, and has been replaced");
+  }
 
   // The server is fit for use: the next break is followed by the shortest pause again.
-  void Healthy() { pause_ = options_.min_pause; }
+  void Healthy() { reconnector_.Healthy(); }
 
   // Ends it all; handlers get their null replies, the owner hears nothing any more.
   void Stop();
@@ -104,22 +108,26 @@ class Connection final : private AsyncSocket::Listener {
   bool connected() const { return connected_; }
   // The server of the last attempt.
   const RedisUrl& server() const { return server_; }
+  // During a reply's handler, this is when the reply arrived.
+  BootTime last_progress() const { return last_progress_; }
+  absl::Duration reply_timeout() const { return options_.reply_timeout; }
+  size_t turn() const { return reconnector_.turn(); }
 
  private:
-  struct Resolution;
+  class LoginProbe;
 
   void OnSocketConnected() override;
   void OnSocketClosed(std::string why, bool by_us) override;
 
-  void Connect();
-  void ConnectToServer();
-  void Resolve();
-  void OnResolved(std::vector<std::string> addresses, const std::string& error);
-  void ConnectTo(const std::string& address);
+  void Connect(size_t turn) override;
+  std::optional<BootTime> WaitingSince() override;
+  void GiveUp(absl::Duration waited) override;
+  std::shared_ptr<void> Probe(size_t turn, std::function<void()> answered) override;
+
+  absl::Status MakeSocket();
+  void ConnectToServer(size_t turn);
   void LogIn();
-  std::string TooSlow(absl::string_view doing) const;
   void Ended(const std::string& why);
-  void OnSilenceCheck();
   void Expect();
   void Arrived();
 
@@ -129,20 +137,15 @@ class Connection final : private AsyncSocket::Listener {
   Owner* const owner_;
   std::unique_ptr<TlsContext> tls_;
   std::unique_ptr<AsyncSocket> socket_;  // from Start() on
-  UvTimer attempt_timer_;                // the pause before an attempt, then the attempt's limit
-  UvTimer silence_timer_;
-  Resolution* resolution_ = nullptr;  // running; owned by the loop
+  Reconnector reconnector_;
+  Resolver resolver_;
   RespWriter writer_;
-  const std::shared_ptr<const bool> alive_ = std::make_shared<const bool>(true);
+  std::shared_ptr<const bool> attempt_;  // until its socket is connected
   RedisUrl server_;
-  size_t attempts_ = 0;
-  absl::Duration pause_;
   bool stopped_ = false;
   bool connected_ = false;
-  bool pausing_ = false;
   size_t due_ = 0;          // replies that have not come
   BootTime last_progress_;  // the last reply, or the first command after all were answered
-  bool suspect_ = false;    // silent for too long, unless the loop itself was late
 };
 
 // What a Redis reply says as text; "" for what is none.

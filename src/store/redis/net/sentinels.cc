@@ -52,7 +52,8 @@ Sentinels::Sentinels(const RedisUrl& url, const Connection::Options& options, uv
           [](const std::string&) {}),
       ask_timer_(loop, [this] { Ask(); }),
       rotate_timer_(loop, [this] {
-        if (asking_.connection().connected())
+        // A slow sentinel is not left before its answer has been tried.
+        if (asking_.connection().connected() && waiting_.empty())
           asking_.connection().Break("the primary that it reports cannot be used");
       }) {}
 
@@ -62,8 +63,8 @@ void Sentinels::OnPrimaryDown() {
 
 Connection::Options Sentinels::OptionsOf(Connection::Options options, size_t first) {
   options.is_sentinel = true;
-  options.find = [this, next = first](const Connection::Found& found) mutable {
-    found(url_.SentinelAt(url_.sentinels[next++ % url_.sentinels.size()]));
+  options.find = [this, first](size_t turn, const Connection::Found& found) {
+    found(url_.SentinelAt(url_.sentinels[(first + turn) % url_.sentinels.size()]));
   };
   return options;
 }

@@ -18,8 +18,7 @@ StoreFailure Invalid(std::string why) { return {StoreFailureKind::kOther, false,
 Connection::Options ConnectionOptions(const RedisStoreOptions& options, const RedisUrl& url) {
   Connection::Options out;
   out.url = url;
-  out.connect_timeout = options.connect_timeout;
-  out.reply_timeout = options.reply_timeout;
+  out.reply_timeout = options.reply_timeout.value_or(ResponseTimeout(options.max_lease));
   out.random = options.random;
   return out;
 }

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "src/base/clock.h"
@@ -29,9 +30,8 @@ struct RedisStoreOptions {
   const Clock* clock = nullptr;  // outlives the store
   redis::LogFunction log;        // may be empty
 
-  absl::Duration connect_timeout = absl::Seconds(2);
-  // So long without any reply while one is due, and the connection counts as broken.
-  absl::Duration reply_timeout = absl::Seconds(2);
+  // Replaces the response timeout that follows from `max_lease`.
+  std::optional<absl::Duration> reply_timeout = {};
 };
 
 }  // namespace holdfast

@@ -40,7 +40,9 @@ Connection::Options RedisStore::PrimaryOptions(const RedisStoreOptions& options,
                                                const RedisUrl& url) {
   Connection::Options out = ConnectionOptions(options, url);
   if (sentinels_ != nullptr) {
-    out.find = [this](Connection::Found found) { sentinels_->Find(std::move(found)); };
+    out.find = [this](size_t /*turn*/, Connection::Found found) {
+      sentinels_->Find(std::move(found));
+    };
     out.max_pause = kPauseInFailover;
   }
   return out;
@@ -59,8 +61,10 @@ void RedisStore::Stop() {
 
 void RedisStore::Open(const std::function<void()>& done) {
   if (node_.handshake().server().in_cluster) return node_.connection().Break(WhyNotAlone());
-  recovery_.Open(node_.encoder().greatest_token(),
-                 sentinels_ != nullptr ? sentinels_->epoch() : std::nullopt, done);
+  recovery_.Open({.token = node_.encoder().greatest_token(),
+                  .epoch = sentinels_ != nullptr ? sentinels_->epoch() : std::nullopt,
+                  .replica_may_lag = node_.responder().acknowledgements().replica_may_lag()},
+                 done);
 }
 
 void RedisStore::OnOpened(const Opening::Outcome& opened, bool changed) {

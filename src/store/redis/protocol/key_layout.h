@@ -173,6 +173,8 @@ inline constexpr absl::string_view kParent = "parent";
 inline constexpr absl::string_view kParentResets = "parent_resets";
 // "EPOCH INCARNATION": the greatest configuration epoch that the sentinels have given for it.
 inline constexpr absl::string_view kEpoch = "epoch";
+// How many replicas a server without a replication id reported to the last new connection.
+inline constexpr absl::string_view kReplicas = "replicas";
 }  // namespace state_field
 
 namespace replicas_field {

@@ -68,6 +68,8 @@ enum Place : size_t {
   kReset,       // the last reset of the replica list that it made under that marker; 0: none
   kEpoch,       // the sentinels' configuration epoch; empty: not known
   kSameFor,     // ms for which a server that hides an id has been the same; empty: its ids show it
+  kReplicas,    // how many a server without a replication id reports to a new connection; or empty
+  kMayLag,      // kYes: this daemon has not waited for a replica that was once reported
   kEnd
 };
 }

@@ -18,6 +18,8 @@ constexpr size_t kFewRequests = 8;  // for which a call has room from the start
 // The last request waits about 10 ms at the server. This keeps a server busy that is a millisecond
 // away.
 constexpr size_t kWorkInFlight = 4 * kWorkPerCall;
+// On a slow link, each turn in the backlog would cost a renewal a round trip.
+constexpr size_t kWorkInFlightIfSlow = 16 * kWorkInFlight;
 // This much is written before the iteration ends. The server responds in one piece to what it reads
 // in one, so daemon and server would otherwise take turns instead of working at the same time.
 constexpr size_t kWorkPerWrite = kWorkPerCall;
@@ -50,7 +52,8 @@ bool Batcher::MustWait(const StoreRequest& request) const {
 }
 
 bool Batcher::HasRoom() const {
-  return pipeline_.work_in_flight() + (batch_ != nullptr ? batch_->work : 0) < kWorkInFlight;
+  return pipeline_.work_in_flight() + (batch_ != nullptr ? batch_->work : 0) <
+         (pipeline_.slow() ? kWorkInFlightIfSlow : kWorkInFlight);
 }
 
 void Batcher::Add(Script script, StoreRequest&& request) {

@@ -65,6 +65,7 @@ void Pipeline::Transmit(std::unique_ptr<Command> command) {
 void Pipeline::OnReply(std::unique_ptr<Command> command, const redisReply* reply) {
   --in_flight_;
   if (reply == nullptr) return host_->OnLost(std::move(command), true);
+  slow_ = connection_->last_progress() - command->sent > kSlowResponse;
   if (IsError(reply) && KindOfError(TextOf(reply)) == ErrorKind::kNoScript) {
     reload_ = true;
     Drain();

@@ -86,6 +86,8 @@ class Pipeline {
 
   // Of all calls that were given to it and are not done with.
   size_t work_in_flight() const { return work_in_flight_; }
+  // Whether the last call took long.
+  bool slow() const { return slow_; }
 
   // The connection is over: what never went out is lost too.
   void Reset();
@@ -110,6 +112,7 @@ class Pipeline {
   size_t in_flight_ = 0;
   size_t work_in_flight_ = 0;
 
+  bool slow_ = false;
   bool draining_ = false;
   bool reload_ = false;
   bool ask_who_ = false;

@@ -17,7 +17,6 @@ namespace {
 using absl::StrCat;
 
 constexpr int64_t kShortSessionMillis = 3'000;
-constexpr int64_t kLongSessionMillis = 20'000;
 constexpr int64_t kManyOutstanding = 500;  // half of globalOutstandingLimit's default
 // Daemons rewrite the clock node at least every 15 s, so it may be that old on a correct clock.
 constexpr absl::Duration kClockAhead = absl::Seconds(1);
@@ -59,13 +58,7 @@ void JudgeSessionTimeout(const std::string& conf, const Check& check) {
       StrCat("session timeouts may be from ", shortest, "ms to ", longest, "ms");
   if (longest < kShortSessionMillis) {
     return check.Warn(message, "A short pause or an election then ends the daemon's session.",
-                      "Set maxSessionTimeout to 6000 or more.");
-  }
-  if (shortest > kLongSessionMillis) {
-    return check.Warn(message,
-                      "The daemon leaves a silent server only after two thirds of the timeout, "
-                      "which leaves little of a lease.",
-                      "Set minSessionTimeout to 6000 or less.");
+                      "Set maxSessionTimeout to 21000 or more.");
   }
   check.Ok(message);
 }

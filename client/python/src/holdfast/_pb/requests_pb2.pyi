@@ -139,7 +139,7 @@ class KeyAndMode(_message.Message):
     def __init__(self, key: _Optional[str] = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., limit: _Optional[int] = ...) -> None: ...
 
 class KeyState(_message.Message):
-    __slots__ = ["fencing_token", "free", "holder_count", "holders", "kept_for", "key", "limit", "mode", "queue_length", "waiters"]
+    __slots__ = ["fencing_token", "free", "holder_count", "holders", "kept_for", "key", "limit", "mode", "pinned", "queue_length", "waiters"]
     FENCING_TOKEN_FIELD_NUMBER: _ClassVar[int]
     FREE_FIELD_NUMBER: _ClassVar[int]
     HOLDERS_FIELD_NUMBER: _ClassVar[int]
@@ -148,6 +148,7 @@ class KeyState(_message.Message):
     KEY_FIELD_NUMBER: _ClassVar[int]
     LIMIT_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
+    PINNED_FIELD_NUMBER: _ClassVar[int]
     QUEUE_LENGTH_FIELD_NUMBER: _ClassVar[int]
     WAITERS_FIELD_NUMBER: _ClassVar[int]
     fencing_token: int
@@ -158,9 +159,10 @@ class KeyState(_message.Message):
     key: str
     limit: int
     mode: _types_pb2.Mode
+    pinned: bool
     queue_length: int
     waiters: _containers.RepeatedCompositeFieldContainer[_types_pb2.WaiterInLine]
-    def __init__(self, key: _Optional[str] = ..., free: bool = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., fencing_token: _Optional[int] = ..., holders: _Optional[_Iterable[_Union[_types_pb2.Holder, _Mapping]]] = ..., queue_length: _Optional[int] = ..., kept_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., limit: _Optional[int] = ..., holder_count: _Optional[int] = ..., waiters: _Optional[_Iterable[_Union[_types_pb2.WaiterInLine, _Mapping]]] = ...) -> None: ...
+    def __init__(self, key: _Optional[str] = ..., free: bool = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., fencing_token: _Optional[int] = ..., holders: _Optional[_Iterable[_Union[_types_pb2.Holder, _Mapping]]] = ..., queue_length: _Optional[int] = ..., kept_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., limit: _Optional[int] = ..., holder_count: _Optional[int] = ..., waiters: _Optional[_Iterable[_Union[_types_pb2.WaiterInLine, _Mapping]]] = ..., pinned: bool = ...) -> None: ...
 
 class ReleaseRequest(_message.Message):
     __slots__ = ["command_id", "hold_id", "key", "namespace", "nested", "owner", "undo"]

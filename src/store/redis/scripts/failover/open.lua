@@ -3,7 +3,7 @@
 -- decision together with the daemon's registry entry.
 -- KEYS: STATE, DAEMONS, REPLICAS
 -- ARGV: MARKER (of the server, without an opening), OPEN_NO_GRACE, OPEN_LEFT, OPEN_TOKEN, OPEN_LIFE, OPEN_ADDRESS, OPEN_CLOCK,
--- OPEN_LAST_MARKER, OPEN_MAX_LEASE, OPEN_HOLDS_FOR, OPEN_RESET, OPEN_EPOCH, OPEN_SAME_FOR
+-- OPEN_LAST_MARKER, OPEN_MAX_LEASE, OPEN_HOLDS_FOR, OPEN_RESET, OPEN_EPOCH, OPEN_SAME_FOR, OPEN_REPLICAS, OPEN_MAY_LAG
 -- Answers an opened_row (answer_words.h), with ANSWER_NEWER_FORMAT for data of a newer format.
 local grace_rule = require('grace_rule')
 local registration = require('registration')
@@ -89,6 +89,10 @@ local function doubt_of_tenure()
   if ARGV[OPEN_SAME_FOR] == '' then return nil end
   if now - ARGV[OPEN_SAME_FOR] > opened_at then return 'the server may have restarted' end
   if tonumber(ARGV[OPEN_TOKEN]) > (tonumber(token or 0) or 0) then return 'the server has lost a grant' end
+  local reported = tonumber(ARGV[OPEN_REPLICAS])
+  if reported and (ARGV[OPEN_MAY_LAG] == YES or reported < (tonumber(redis.call('HGET', state, STATE_REPLICAS) or 0) or 0)) then
+    return 'a replica that has missed writes may have been promoted'
+  end
 end
 
 local life, entry_until, reclaimed = ARGV[OPEN_LIFE], 0, nil
@@ -139,6 +143,7 @@ redis.call('HSET', state, STATE_FORMAT, FORMAT, STATE_INCARNATION, inc, STATE_GR
 if tonumber(ARGV[OPEN_TOKEN]) > (tonumber(token or 0) or math.huge) then
   redis.call('HSET', state, STATE_TOKEN, ARGV[OPEN_TOKEN])
 end
+if ARGV[OPEN_REPLICAS] ~= '' then redis.call('HSET', state, STATE_REPLICAS, ARGV[OPEN_REPLICAS]) end
 -- The other daemons read a raised value with their next heartbeat (registration.cc has the interval).
 known_at = tonumber(known_at or 0) or 0
 local known_span = known_at > now and math.min(tonumber(span_before or 0) or 0, stored_span) or stored_span
