@@ -67,6 +67,7 @@ engine::EngineOptions EngineOptionsOf(const Options& options, const std::string&
   to.daemon_id = daemon_id;
   to.default_namespace = options.default_namespace;
   to.max_lease = options.max_lease;
+  to.default_lease = options.session_lease;
   to.default_max_hold = MaxHoldOf(options);
   to.default_fifo = options.default_fifo;
   to.behind_proxy = options.behind_proxy;

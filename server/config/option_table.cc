@@ -335,6 +335,12 @@ const OptionSpec kTable[] = {
        return SetDuration(v, limits::kMinLease, limits::kMaxMaxLease, "", o.max_lease);
      },
      [](const Options& o) { return std::vector<std::string>{DurationText(o.max_lease)}; }},
+    {"session-lease", "DURATION", kEverywhere, false,
+     "default lease of locks in a session; --max-lease applies if that is less",
+     [](absl::string_view v, Options& o) {
+       return SetDuration(v, limits::kMinLease, limits::kMaxMaxLease, "", o.session_lease);
+     },
+     [](const Options& o) { return std::vector<std::string>{DurationText(o.session_lease)}; }},
     {"default-max-hold", "DURATION", kEverywhere, false, "default maximum hold time; 0: no limit",
      [](absl::string_view v, Options& o) {
        return SetDuration(v, limits::kMinLease, limits::kMaxMaxHold, "no limit",

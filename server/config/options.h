@@ -43,6 +43,7 @@ struct Options {
   std::string default_namespace = "default";
   std::string redis_prefix = "holdfast:";
   absl::Duration max_lease = limits::kDefaultMaxLease;
+  absl::Duration session_lease = limits::kDefaultLease;
   absl::Duration default_max_hold = limits::kDefaultMaxHold;  // 0: none
   bool default_fifo = false;
   bool no_grace = false;

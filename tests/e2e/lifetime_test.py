@@ -6,6 +6,7 @@ import pytest
 from support.daemon import Daemon
 from support.raw_session import RawSession
 from support.requests import Refused, outcome, seconds
+from support.unary_client import UnaryClient
 from support.waiting import boot_now, boot_to, stays
 
 
@@ -49,6 +50,13 @@ def test_the_daemon_s_default_max_hold_is_announced_and_kept(memory):
         bounded, unbounded = session.acquire("k"), session.acquire("other", max_hold=0)
         assert session.wait_lost(bounded, 2) == "MAX_HOLD"
         assert unbounded.is_valid() and not unbounded.lost
+
+
+@pytest.mark.parametrize(("options", "lease"), [([], 30), (["--session-lease=1m"], 60), (["--session-lease=1m", "--max-lease=40s"], 40)])
+def test_the_session_lease_is_the_default_only_in_sessions(memory, options, lease):
+    with Daemon(memory, *options) as daemon, RawSession(daemon.address) as session, UnaryClient(daemon.address) as client:
+        assert seconds(session.opened.lease) == lease
+        assert seconds(client.acquire("sessionless").lease) == 30
 
 
 def test_a_lost_key_is_granted_on_only_after_the_acknowledgement_or_the_end_of_validity(client, open_session):

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "src/base/limits.h"
 #include "src/engine/records/waiter.h"
 
 namespace holdfast::engine {
@@ -92,7 +93,7 @@ void Sessionless::Check(Lock& lock) {
   AcquireOp look;
   look.hold = hold;
   look.operation = operation::Replay{};
-  look.lease = turn_.options.default_lease;
+  look.lease = limits::kDefaultLease;
   look.op_id = turn_.NewOpId();
   outbox_.Ask(std::move(look), ForSessionless{hold});
 }

@@ -72,7 +72,7 @@ void Renewals::AskWhatIsLeft(const Renew& command) {
   AcquireOp ask;
   ask.hold = HoldRef{command.name, command.owner, command.hold_id, "", 1};
   ask.operation = operation::Replay{};
-  ask.lease = turn_.options.default_lease;
+  ask.lease = limits::kDefaultLease;
   ask.op_id = turn_.NewOpId();
   outbox_.Ask(std::move(ask),
               ForRenewalByHand{0, {Caller{command.head.reply_to, command.head.received}}, ""});

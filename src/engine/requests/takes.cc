@@ -17,8 +17,9 @@ namespace holdfast::engine {
 Terms TermsOf(std::optional<absl::Duration> lease, std::optional<absl::Duration> max_hold,
               const Session* session, const EngineOptions& options) {
   Terms terms;
+  // The default without a session is fixed, because callers time their own renewals by it.
   terms.lease = lease.value_or(
-      session != nullptr ? session->lease : std::min(options.default_lease, options.max_lease));
+      session != nullptr ? session->lease : std::min(limits::kDefaultLease, options.max_lease));
   terms.max_hold = max_hold.value_or(options.default_max_hold);
   if (terms.max_hold == absl::ZeroDuration()) terms.max_hold = absl::InfiniteDuration();
   if (terms.max_hold == absl::InfiniteDuration()) return terms;

@@ -127,7 +127,7 @@ type SessionOpen struct {
 	// its connection breaks. On a direct connection a frozen client keeps them until their max hold.
 	Ttl *durationpb.Duration `protobuf:"bytes,4,opt,name=ttl,proto3" json:"ttl,omitempty"`
 	// The default lease of the session's acquires, with the same limits as in AcquireRequest. Unset:
-	// 30 s.
+	// the daemon's --session-lease (30 s).
 	Lease *durationpb.Duration `protobuf:"bytes,5,opt,name=lease,proto3" json:"lease,omitempty"`
 	// How long the session survives a broken stream so that it can be resumed, from 2 s to 10 min.
 	// Unset or 0: it ends with the stream. A session with a reconnect grace lives for the longer of
