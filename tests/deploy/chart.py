@@ -37,7 +37,8 @@ def pod_in(objects):
 def as_released(spec):
     """Removes from a pod's spec what chart 0.3.0 changed for every daemon."""
     def older(entries):
-        return [one for one in entries if one["name"] not in ("holdfast-pod", "HOLDFAST_KEEP_SETTINGS", "HOLDFAST_REQUIRE_SHARED_STORE")]
+        added = ("holdfast-pod", "HOLDFAST_KEEP_SETTINGS", "HOLDFAST_REQUIRE_SHARED_STORE", "HOLDFAST_SESSION_LEASE")
+        return [one for one in entries if one["name"] not in added]
 
     (daemon,) = spec["containers"]
     spec["volumes"], daemon["volumeMounts"], daemon["env"] = map(older, (spec["volumes"], daemon["volumeMounts"], daemon["env"]))
@@ -83,7 +84,7 @@ class Charts:
         """The objects. `base` is a file of values that `values` override."""
         text = self._helm("template", "locks", "-f", base, *self.arguments(shape, values, chart), *flags)
         # These digests would make every value seem to have an effect.
-        text = re.sub(r"  annotations:\n    holdfast.example/store: .*\n    holdfast.example/values: .*\n", "", text)
+        text = re.sub(r"  annotations:\n    holdfast.example/values: .*\n|  store-digest: .*\n", "", text)
         return [one for one in yaml.safe_load_all(text) if one]
 
     def _helm(self, *arguments):

@@ -26,6 +26,7 @@ def test_pods_are_admitted_and_their_probes_follow_the_store(cluster, new_namesp
     cluster.kubectl("-n", namespace, "apply", "--validate=strict", "-k", KUBERNETES / "overlays" / overlay)
     pod = cluster.pods(namespace, count)[0]
     assert [port["containerPort"] for port in daemon_of(pod)["ports"]] == ([7420, 7421] if shape == "central" else [7421])
+    assert ({"name": "HOLDFAST_SESSION_LEASE", "value": "1m"} in daemon_of(pod)["env"]) == (shape != "central")
     if shape == "node":
         assert pod["spec"]["priority"] > 1_000_000_000
     if shape == "sidecar":

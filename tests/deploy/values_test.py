@@ -171,6 +171,20 @@ def test_the_http_api_is_served_where_its_clients_are(charts, shape, port, addre
         assert {"port": "holdfast-http"} in specs["NetworkPolicy"]["ingress"][1]["ports"]
 
 
+@pytest.mark.parametrize(("shape", "values", "leases"), [
+    ("central", {}, []), ("node", {}, ["1m"]), ("sidecar", {}, ["1m"]), ("sidecar", {"config.session-lease": "30s"}, [])])
+def test_a_daemon_without_a_peer_has_a_longer_session_lease(charts, shape, values, leases):
+    variables = daemon_of(pod_in(charts.render(shape, values)))["env"]
+    assert [one["value"] for one in variables if one["name"] == "HOLDFAST_SESSION_LEASE"] == leases
+
+
+@pytest.mark.parametrize(("shape", "enabled", "guarded"), [
+    ("injection", "auto", True), ("injection", False, False), ("central", "auto", False), ("central", True, True), ("sidecar", True, True)])
+def test_a_hook_guards_the_store_with_injection_or_on_request(charts, shape, enabled, guarded):
+    names = [one["metadata"]["name"] for one in charts.render(shape, {"preflight.enabled": enabled})]
+    assert ("locks-holdfast-guard" in names) == guarded
+
+
 def test_config_accepts_the_daemons_options():
     options = re.findall(r"^  --([a-z0-9-]+)", subprocess.check_output([f"{BIN}/holdfastd", "--help"], text=True), re.MULTILINE)
     schema = json.loads((CHART / "values.schema.json").read_text())

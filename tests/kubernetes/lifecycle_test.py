@@ -20,6 +20,29 @@ def test_a_pod_killed_at_the_end_of_its_grace_period_frees_its_key(ns):
         assert ns.try_lock("next", name, "5s") == 0
 
 
+def test_a_default_lock_survives_a_second_crash_just_before_its_renewal(ns):
+    ns.install(INJECTION)
+    work = "holdfast run key --wait=1m -- sh -c 'touch working; until [ -e finish ]; do sleep 0.2; done'"
+    ns.start("pod", ns.template(f"{work}; echo $? >code; mv code ended; sleep infinity"))
+    ns.await_file("working")
+    ns.await_ready("pod")
+    ns.crash("holdfastd", "pod")
+    longest = 0
+
+    def renewal_is_near():
+        nonlocal longest
+        left = int(ns.redis.call("pttl", "holdfast:default:key"))
+        longest = max(longest, left)
+        return left < longest * 2 / 3 + 2000
+
+    eventually(renewal_is_near, "almost a third of the lease has passed")
+    ns.crash("holdfastd", "pod")
+    assert ns.try_lock("pod", "key", "1s") == 124
+    (ns.shared / "finish").touch()
+    ns.await_file("ended")
+    assert (ns.shared / "ended").read_text() == "0\n"
+
+
 def test_restarts_in_an_outage_keep_the_application_in_service(ns):
     ns.install(INJECTION, "config.startup-wait=forever")
     ns.start("running")

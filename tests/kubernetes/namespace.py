@@ -84,7 +84,7 @@ class Namespace:
 
     def install(self, *values):
         """Installs or upgrades the chart."""
-        base = f"image.tag=dev,config.no-grace=true,config.max-lease=30s,store.url={self.redis.url}"
+        base = f"image.tag=dev,config.no-grace=true,store.url={self.redis.url}"
         run("helm", "-n", self.name, "upgrade", "--install", "--wait", "holdfast", ROOT / "deploy/helm/holdfast",
             *(f"--set={one}" for one in (base, *values)))
         if INJECTION in values:

@@ -10,6 +10,10 @@ import pytest
 from namespace import INJECTION, NODE, ROOT, eventually, run
 
 
+def confirmation(refusal):
+    return re.search(r"store\.confirmChange=[\w.-]+", str(refusal))[0]
+
+
 def test_running_pods_keep_their_settings_and_a_new_store_needs_a_confirmation(ns):
     ns.install(INJECTION)
     ns.start("leader", ns.template("holdfast run leader --wait=1m -- sh -c 'touch leads; sleep infinity'"))
@@ -19,7 +23,7 @@ def test_running_pods_keep_their_settings_and_a_new_store_needs_a_confirmation(n
     change = f"store.url={ns.redis.url}/1,config.redis-prefix=new:"
     with pytest.raises(RuntimeError, match="could hold the same lock") as refusal:
         ns.install(INJECTION, change)
-    ns.install(INJECTION, change, re.search(r"store\.confirmChange=[\w.-]+", str(refusal.value))[0])
+    ns.install(INJECTION, change, confirmation(refusal.value))
     ns.start("new")
     ns.await_ready("new")
     assert ns.try_lock("new", "leader", "1m") == 0
@@ -35,6 +39,43 @@ def test_running_pods_keep_their_settings_and_a_new_store_needs_a_confirmation(n
     assert ns.try_lock("leader", "leader", "3s") == 124
 
 
+def test_a_rollback_is_refused_only_if_it_changes_the_store(ns):
+    def roll_back(*arguments):
+        run("helm", "-n", ns.name, "rollback", "holdfast", *arguments)
+        return ns.get("configmaps/holdfast")["data"]["holdfastd.yaml"]
+
+    ns.install(INJECTION)
+    with pytest.raises(RuntimeError) as refusal:
+        ns.install(INJECTION, "config.redis-prefix=new")
+    ns.install(INJECTION, "config.redis-prefix=new", confirmation(refusal.value))
+    ns.redis.kill()
+    with pytest.raises(RuntimeError, match="could hold the same lock"):
+        roll_back("1")
+    assert "new" in roll_back("2")
+    assert "new" not in roll_back("1", "--no-hooks")
+    with pytest.raises(RuntimeError, match="could hold the same lock"):
+        roll_back("2")
+
+
+def test_a_chart_rendered_without_the_cluster_needs_the_confirmation_too(ns):
+    def run_hook(*values):
+        """As Argo CD does before a sync. Returns the pod's last phase and its output."""
+        job = run("helm", "-n", ns.name, "template", "holdfast", ROOT / "deploy/helm/holdfast", "-s", "templates/store-guard.yaml",
+                  *(f"--set={one}" for one in (INJECTION, f"image.tag=dev,store.url={ns.redis.url}", *values)))
+        assert "hook: pre-upgrade" in job
+        ns.kubectl("delete", "jobs", "--all")
+        selector = "controller-uid=" + ns.kubectl("create", "-f-", "-o=jsonpath={.metadata.uid}", stdin=job)
+        (phase,) = eventually(lambda: {pod["status"]["phase"] for pod in ns.pods(selector).values()} & {"Succeeded", "Failed"}, "the hook ends")
+        return phase, ns.kubectl("logs", "-l", selector)
+
+    assert run_hook() == ("Succeeded", "")
+    ns.install(INJECTION)
+    phase, refusal = run_hook("config.redis-prefix=new")
+    assert phase == "Failed"
+    assert run_hook("config.redis-prefix=new", confirmation(refusal)) == ("Succeeded", "")
+    assert run_hook("config.redis-prefix=third", confirmation(refusal))[0] == "Failed"
+
+
 def test_a_bad_setting_or_an_unusable_store_fails_the_upgrade(ns):
     with pytest.raises(RuntimeError, match="max-lease: '30' is not allowed"):
         ns.install(INJECTION, "config.max-lease=30")
@@ -44,6 +85,9 @@ def test_a_bad_setting_or_an_unusable_store_fails_the_upgrade(ns):
     with pytest.raises(RuntimeError, match="the store has never been reached") as refusal:
         ns.install(INJECTION, "preflight.timeoutSeconds=2", "store.url=" + ns.redis.url.replace(NODE, f":hunter2@{NODE}"))
     assert "hunter2" not in str(refusal.value)
+    ns.kubectl("create", "secret", "generic", "mine", f"--from-literal=url={ns.redis.url}")
+    with pytest.raises(RuntimeError, match="HOLDFAST_STORE is not set"):
+        ns.install(INJECTION, "store.url=,store.existingSecret=mine")
     ns.start("pod")
     ns.await_ready("pod")
     assert ns.try_lock("pod", "key", "1m") == 0

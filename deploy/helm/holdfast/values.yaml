@@ -35,6 +35,7 @@ store:
   confirmChange: ""
 
 # A hook Job tries the new settings and the store before an upgrade changes anything.
+# With injection or `enabled: true`, another one refuses a change of store by `helm rollback` or Argo CD.
 preflight:
   enabled: auto # only for sidecars; the other shapes stop their own rollout
   checkStore: true # false checks only the settings
@@ -43,7 +44,7 @@ preflight:
 
 # Any other option of holdfastd, by its YAML key (docs/configuration.md). A change restarts the daemons.
 config: {}
-#  max-lease: 30s
+#  max-lease: 2m
 #  replication: acked:2
 #  startup-wait: forever # how long a new pod waits for the store; the default for sidecars is 30s
 

@@ -51,6 +51,8 @@ spec:
               value: unix:///run/holdfast/holdfast.sock
             - name: HOLDFAST_REQUIRE_SHARED_STORE
               value: "true"
+            - name: HOLDFAST_SESSION_LEASE
+              value: 1m
           envFrom:
             - secretRef:
                 name: holdfast-store

@@ -27,6 +27,8 @@ spec:
               value: unix:///run/holdfast/holdfast.sock
             - name: HOLDFAST_REQUIRE_SHARED_STORE
               value: "true"
+            - name: HOLDFAST_SESSION_LEASE
+              value: 1m
             - name: HOLDFAST_KEEP_SETTINGS
               value: /run/holdfast-pod
             - name: HOLDFAST_STARTUP_WAIT

@@ -21,6 +21,9 @@ env:
   - name: HOLDFAST_KEEP_SETTINGS
     value: /run/holdfast-pod
   {{- $options := dict "require-shared-store" "true" }}
+  {{- if not $central }}{{/* its clients have no other daemon, so their locks must outlast the kubelet's back-off */}}
+  {{- $_ := set $options "session-lease" "1m" }}
+  {{- end }}
   {{- if eq .Values.shape "sidecar" }}
   {{- $options = merge $options (dict "startup-wait" "30s" "startup-marker" "/run/holdfast-pod/started" "drain-linger" "2s") }}
   {{- end }}

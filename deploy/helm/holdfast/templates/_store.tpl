@@ -44,7 +44,7 @@
 {{- $values := (first .).Values }}{{ $namespace := last . }}
 {{- $name := include "holdfast.fullname" (first .) }}
 {{- $installed := lookup "v1" "ConfigMap" $namespace $name }}
-{{- $old := dig "metadata" "annotations" "holdfast.example/store" "" $installed }}
+{{- $old := dig "data" "store-digest" "" $installed }}
 {{- if and $installed (not $old) }}{{/* charts before 0.3.0 recorded none */}}
 {{- $url := include "holdfast.secretText" (list $namespace (print $name "-store") "HOLDFAST_STORE") | default (include "holdfast.storeUrl" .) }}
 {{- $old = include "holdfast.storeDigest" (list $url (dig "data" "holdfastd.yaml" "" $installed | fromYaml) $values.extraEnv) }}
@@ -53,9 +53,13 @@
 {{- /* The code names one change, so a confirmation that stays in the values does not cover the next. */}}
 {{- $code := printf "%s-to-%s" (trunc 6 $old) (trunc 6 $new) }}
 {{- if and $old (ne $old $new) (not (contains $code ($values.store.confirmChange | default ""))) }}
-{{- fail (printf "this upgrade changes the store's URL, redis-prefix or default namespace in the Kubernetes namespace %s. Running pods keep the old one, so old and new pods could hold the same lock. Stop the applications first, unless both settings lead to the same locks. Then set store.confirmChange=%s" $namespace (list $values.store.confirmChange $code | compact | join ".")) }}
+{{- fail (printf "this upgrade %s Then set store.confirmChange=%s" (include "holdfast.storeChange" $namespace) (list $values.store.confirmChange $code | compact | join ".")) }}
 {{- end }}
 {{- $new }}
+{{- end }}
+
+{{- define "holdfast.storeChange" -}}
+changes the store's URL, redis-prefix or default namespace in the Kubernetes namespace {{ . }}. Running pods keep the old one, so old and new pods could hold the same lock. Stop the applications first, unless both settings lead to the same locks.
 {{- end }}
 
 {{- define "holdfast.valuesDigest" -}}

@@ -17,19 +17,14 @@ it brings its own copy of the settings.
 {{- $unchanged := eq (dig "metadata" "annotations" "holdfast.example/values" "" $installed) (include "holdfast.valuesDigest" $) }}
 {{- if and $enabled (or $.Chart.IsRoot (not $unchanged)) }}
 {{- $daemon := include "holdfast.container" $ | fromYaml }}
-{{- $pod := omit (include "holdfast.podFields" $ | fromYaml) "topologySpreadConstraints" "terminationGracePeriodSeconds" }}
-{{- $_ := unset ($pod.affinity | default dict) "podAntiAffinity" }}
-{{- if and ($.Values.serviceAccount).create (not (lookup "v1" "ServiceAccount" $namespace $pod.serviceAccountName)) }}
-{{- $_ = unset $pod "serviceAccountName" }}
-{{- end }}
 
 {{- /* At the first install the store may not exist yet. A proxy or a volume of the application's pod is out of reach. */}}
 {{- $local := regexMatch `^[\w+]*unix:|(://|@)(localhost\b|127\.|\[::1\]|/)` (include "holdfast.storeUrl" (list $ $namespace)) }}
 {{- $connects := and $preflight.checkStore $installed (not $local) }}
 {{- $available := dict }}
-{{- range $pod.volumes }}
+{{- range include "holdfast.volumes" $ | fromYamlArray }}
 {{- if not (hasKey . "emptyDir") }}
-{{- $_ = set $available .name . }}
+{{- $_ := set $available .name . }}
 {{- end }}
 {{- end }}
 {{- range $.Values.extraVolumeMounts }}
@@ -46,9 +41,12 @@ it brings its own copy of the settings.
 {{- end }}
 {{- $env := list }}
 {{- range $daemon.env }}
+{{- if and (eq .name "HOLDFAST_STORE") (.valueFrom).secretKeyRef }}{{/* or a missing key would leave the pod pending, with no log */}}
+{{- $_ := set .valueFrom.secretKeyRef "optional" true }}
+{{- end }}
 {{- $literal := and .value (not (contains "$(" (toString .value))) }}
 {{- if and $.Values.store.url (eq (dig "valueFrom" "secretKeyRef" "name" "" .) (printf "%s-store" (include "holdfast.fullname" $))) }}
-{{- $_ = set .valueFrom.secretKeyRef "name" $name }}
+{{- $_ := set .valueFrom.secretKeyRef "name" $name }}
 {{- $env = append $env . }}
 {{- else if regexMatch "^HOLDFAST_(POLICY$|TLS_)" .name }}
 {{- else if or $connects (and $literal (not (has .name (list "HOLDFAST_REQUIRE_SHARED_STORE" "HOLDFAST_CONFIG")))) }}
@@ -71,48 +69,19 @@ data:
   holdfastd.yaml: {{ toYaml $.Values.config | b64enc | quote }}
   HOLDFAST_STORE: {{ $.Values.store.url | default "" | b64enc | quote }}
 ---
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: {{ $name }}
-  namespace: {{ quote $namespace }}
-  labels:
-    {{- include "holdfast.labels" $ | nindent 4 }}
-  annotations:
-    helm.sh/hook: pre-install,pre-upgrade
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-    helm.sh/hook-output-log-policy: hook-failed
-spec:
-  backoffLimit: 0
-  activeDeadlineSeconds: {{ add $preflight.timeoutSeconds 180 }} # also to schedule the pod and pull the image
-  ttlSecondsAfterFinished: 3600
-  template:
-    metadata:
-      labels:
-        {{- omit (merge dict ($preflight.podLabels | default dict) ($.Values.podLabels | default dict)) "holdfast" | toYaml | nindent 8 }}
-      annotations:
-        {{- $.Values.podAnnotations | default dict | toYaml | nindent 8 }}
-    spec:
-      restartPolicy: Never
-      {{- set $pod "volumes" $volumes | toYaml | nindent 6 }}
-      containers:
-        - name: check
-          {{- if $connects }}
-          command: # images before 0.3.0 can check only their settings
-            - sh
-            - -c
-            - |
-              holdfastd --check-config || exit
-              case $(holdfastd --help) in *--check-store*)
-                exec holdfastd --check-store --startup-wait={{ $preflight.timeoutSeconds | int }}s
-              esac
-          {{- with $daemon.envFrom }}
-          envFrom: {{ toJson . }}
-          {{- end }}
-          {{- else }}
-          command: [holdfastd, --check-config, --config=/etc/holdfast/holdfastd.yaml]
-          {{- end }}
-          terminationMessagePolicy: FallbackToLogsOnError
-          {{- pick $daemon "image" "imagePullPolicy" "resources" "securityContext" | merge (dict "env" $env "volumeMounts" $mounts) | toYaml | nindent 10 }}
+{{- $check := dict "name" "check" "env" $env "volumeMounts" $mounts "command" (list "holdfastd" "--check-config" "--config=/etc/holdfast/holdfastd.yaml") }}
+{{- if $connects }}
+{{- $_ := set $check "command" (list "sh" "-c" (include "holdfast.checkStoreScript" $preflight)) }}
+{{- $_ = set $check "envFrom" ($daemon.envFrom | default list) }}
 {{- end }}
+{{ include "holdfast.hookJob" (dict "chart" $ "namespace" $namespace "events" "pre-install,pre-upgrade" "container" $check "volumes" $volumes) }}
+{{- end }}
+{{- end }}
+
+{{- /* Images before 0.3.0 can check only their settings. */}}
+{{- define "holdfast.checkStoreScript" -}}
+holdfastd --check-config || exit
+case $(holdfastd --help) in *--check-store*)
+  exec holdfastd --check-store --startup-wait={{ .timeoutSeconds | int }}s
+esac
 {{- end }}

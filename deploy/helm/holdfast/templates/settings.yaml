@@ -9,9 +9,9 @@ metadata:
   labels:
     {{- include "holdfast.labels" $ | nindent 4 }}
   annotations:
-    holdfast.example/store: {{ include "holdfast.confirmedStore" (list $ $namespace) | quote }}
     holdfast.example/values: {{ include "holdfast.valuesDigest" $ | quote }}
 data:
+  store-digest: {{ include "holdfast.confirmedStore" (list $ $namespace) | quote }}
   holdfastd.yaml: |
     {{- toYaml $.Values.config | nindent 4 }}
 {{- with $.Values.store.url }}
