@@ -270,6 +270,16 @@ int64_t TokenOf(const std::vector<const Granted*>& granted) {
   return OfQuorum(granted, 1, &Granted::token);
 }
 
+// Whether it joins holds that too few servers have to exclude a quorum. They may be left from an
+// ownership that has ended, and later owners may have had greater tokens.
+bool JoinsAMinority(const std::vector<const Granted*>& granted, int64_t token, const Votes& votes) {
+  const auto is_own = [](const Granted* one) { return one->replayed || one->hold_count > 1; };
+  const auto joined = std::ranges::count_if(
+      granted, [&](const Granted* one) { return IsEstablished(*one) && one->token == token; });
+  return joined > 0 && std::cmp_less_equal(joined, votes.servers - votes.quorum()) &&
+         std::ranges::none_of(granted, is_own);
+}
+
 // The key is another's, or kept back, and not just shared out among some who want it now.
 std::optional<Busy> HeldByOthers(const AcquireOp& op, const std::vector<const Busy*>& busy,
                                  size_t granted, const Votes& votes) {
@@ -320,6 +330,10 @@ Outcome Count(const AcquireOp& op, const Votes& votes, Agreement* agreement) {
   if (granted.size() < votes.quorum()) return Outcome::kOpen;
   agreement->hold_id = hold_id;
   agreement->token = TokenOf(granted);
+  if (op.is<operation::Acquire>() && JoinsAMinority(granted, agreement->token, votes)) {
+    if (votes.open() > 0) return Outcome::kOpen;
+    agreement->token = OfQuorum(granted, 1, &Granted::token);
+  }
   agreement->count = CountOf(granted);
   return Outcome::kWon;
 }

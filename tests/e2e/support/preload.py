@@ -9,6 +9,7 @@ def preload(folder, name):
     """Builds support/NAME.c in `folder`; what is returned goes into the daemon's environment."""
     library = f"{folder}/{name}.so"
     source = pathlib.Path(__file__).parent / f"{name}.c"
-    subprocess.run(["cc", "-shared", "-fPIC", "-O1", "-Wall", "-o", library, source], check=True)
+    if not pathlib.Path(library).exists():
+        subprocess.run(["cc", "-shared", "-fPIC", "-O1", "-Wall", "-o", library, source], check=True)
     # A daemon built with AddressSanitizer wants to be the first library otherwise.
     return {"LD_PRELOAD": library, "ASAN_OPTIONS": "verify_asan_link_order=0"}

@@ -132,6 +132,7 @@ class SessionClient:
         self._session = self._daemon = None
         self._asked = {}  # by key: the future and the request's fields
         self._held = {}  # by hold id: its Use
+        self._releases = []
         self._ids = itertools.count()
 
     def tick(self):
@@ -211,11 +212,14 @@ class SessionClient:
                     use.reentry, use.valid_until = hold.count > 1, hold.valid_until
                     self._held[hold.hold_id] = use
                 else:
-                    hold.given_back = True
-                    self._session.begin_release(hold)
+                    self._release(self._session, hold)
 
     def _work(self):
         session, now = self._session, boot_now()
+        while self._load.winding_down and self._releases and self._releases[0][2].done():
+            owner, hold, release = self._releases.pop(0)
+            if owner is session and hold.hold_id not in self._held and not release.exception() and release.result().remaining_count:
+                self._release(session, hold)
         for hold_id, use in list(self._held.items()):
             hold = session.holds[hold_id]
             # A pong does not extend a hold that is lost.
@@ -233,7 +237,12 @@ class SessionClient:
             if hold.lost:
                 session.begin(lost_ack={"hold_id": hold_id})
             else:
-                session.begin_release(hold)
+                self._release(session, hold)
+
+    def _release(self, session, hold):
+        """An owner that has taken the key again after a lost response keeps a count, which it releases at the end."""
+        hold.given_back = True
+        self._releases.append((session, hold, session.begin_release(hold)))
 
     def _note_loss(self, use, reason):
         use.loss, use.lost_at = reason, boot_now()

@@ -5,6 +5,7 @@ import threading
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
 
+import grpc
 import judge
 import network
 import redis
@@ -17,7 +18,6 @@ from schedule import NotApplicable, Timeline
 from cluster import Cluster, ValkeyCluster
 from fleet import OPERATIONS, WEIGHTS, Fleet
 from postgres import PooledPostgres, Postgres, SynchronousPostgres
-from support.requests import Refused
 from support.unary_client import UnaryClient
 from support.waiting import boot_now
 
@@ -94,8 +94,8 @@ def _left_locked(load, fleet, timeline):
     """A lease after all clients have released their locks, no key has a holder."""
     def held():
         try:
-            return [f"{state.key} is still held" for state in client.list() if state.holders]
-        except Refused as error:
+            return [f"{state.key} is still held: {' '.join(str(state.holders[0]).split())}" for state in client.list() if state.holders]
+        except grpc.RpcError as error:
             return [f"cannot list the keys: {error}"]
 
     load.winding_down = True

@@ -114,6 +114,14 @@ TEST_F(AcquireTest, AReaderWhoCrossesTheFirstOnesSecondRoundHasItsToken) {
   EXPECT_EQ(Ask<Granted>(Take(Hold("c"), Mode::kShared)).token, token);
 }
 
+TEST_F(AcquireTest, AReaderLeftOnAMinorityDoesNotPassOnItsOldToken) {
+  servers_[0]->Do(Take(Hold("stray"), Mode::kShared));
+  for (FakeWallClock& wall : walls_) wall.millis += 100'000;
+  const int64_t writer = Ask<Granted>(Take(Hold("a"))).token;
+  Ask<Released>(ReleaseOp{Hold("a"), ReleaseKind::kOne, "release"});
+  EXPECT_GT(Ask<Granted>(Take(Hold("b"), Mode::kShared)).token, writer);
+}
+
 TEST_F(AcquireTest, PermitsAreRefusedWithTheReason) {
   AcquireOp op = Take(Hold("a"), Mode::kPermit);
   op.limit = 3;
