@@ -95,6 +95,22 @@ def test_a_lock_survives_changes_of_one_server_at_a_time(site: Site, dead: str, 
     assert session.acquire("k", wait=10).token > hold.token
 
 
+def test_a_rival_vote_on_the_added_server_only_delays_a_resume(site: Site) -> None:
+    old, new = site.daemon("abc"), site.daemon("abcd")
+    voter = site.stack.enter_context(UnaryClient(site.stack.enter_context(Daemon(site.urls["d"])).address))
+    vote = voter.acquire("k", lease=60)
+    session = site.stack.enter_context(RawSession(old.address, ttl=30, reconnect_grace=30))
+    session.acquire("k")
+    site.await_copies("abc")
+    site.servers["c"].kill()
+    old.kill()
+    session.ended.result(10)
+    with pytest.raises(Refused, match="half of the servers"):
+        site.stack.enter_context(RawSession(new.address, resumes=session))
+    voter.release(vote)
+    assert site.stack.enter_context(RawSession(new.address, resumes=session)).opened.kept
+
+
 @pytest.mark.parametrize(("dead", "restarted"), [("c", "a"), ("c", "ab"), ("", "abc")])
 def test_a_lock_is_restored_on_each_server_that_restarts(site: Site, dead: str, restarted: str) -> None:
     with RawSession(site.daemon("abc").address) as session:

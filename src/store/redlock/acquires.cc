@@ -62,6 +62,26 @@ bool MayHaveTaken(const Result& result) {
          (failure != nullptr && failure->maybe_applied);
 }
 
+// Whether the open votes can still prove that the key is another's. Without that proof, the votes
+// of an unconfirmed resume cannot be undone, and keep the holder from being restored.
+bool MayYetBeOutvoted(const AcquireOp& op, const Votes& votes) {
+  const size_t minority = votes.servers - votes.quorum();
+  const size_t busy = votes.count<Busy>();
+  return op.attempt() != nullptr && IsTentative(op.hold.epoch) && busy <= minority &&
+         busy + votes.open() > minority;
+}
+
+// No quorum can have ended such a hold, so a later takeover can restore it. A server in its grace
+// period needs a reclaim instead, which follows if the hold is reported as missing.
+bool IsKeptByHalf(const AcquireOp& op, const Votes& votes, const Members& members) {
+  const auto needs_reclaim = [&](const Votes::Vote& vote) {
+    return std::holds_alternative<HoldGone>(vote.result) &&
+           members[vote.member]->grace() > absl::ZeroDuration();
+  };
+  return op.is<operation::TakeOver>() && 2 * votes.count<Granted>() == votes.servers &&
+         std::ranges::none_of(votes.given, needs_reclaim);
+}
+
 }  // namespace
 
 void Acquires::BeginRound(uint64_t request, AcquireOp op, bool repeated) {
@@ -134,10 +154,12 @@ void Acquires::Consider(uint64_t id) {
 void Acquires::RestoreOrLose(uint64_t id, Attempt& attempt) {
   const AcquireOp& op = attempt.op;
   const Votes& votes = attempt.votes;
+  if (MayYetBeOutvoted(op, votes)) return coordinator_.WaitForRest(id, votes);
   const bool reclaims = op.is<operation::Reclaim>();
-  if (attempt.repeated || !(reclaims || op.is<operation::TakeOver>())) return Lose(attempt);
+  if (!reclaims && !op.is<operation::TakeOver>()) return Lose(attempt);
   if (votes.open() > 0) return coordinator_.WaitForRest(id, votes);
-  if (votes.count<Granted>() == 0 || votes.count<HoldGone>() == 0) return Lose(attempt);
+  if (attempt.repeated || votes.count<Granted>() == 0 || votes.count<HoldGone>() == 0)
+    return Lose(attempt);
   if (std::exchange(attempt.restoring, true)) return;
   // Only a reclaim states that the lease is valid.
   const Confirmation last{0, reclaims ? attempt.sent + op.lease : BootTime()};
@@ -265,6 +287,10 @@ void Acquires::Lose(Attempt& attempt) {
   // Whatever was taken is given back, in front of all that is asked from now on.
   if (auto* failure = std::get_if<StoreFailure>(&refusal)) {
     failure->maybe_applied = failure->maybe_applied && op.is<operation::Reclaim>();
+  }
+  if (std::holds_alternative<HoldGone>(refusal) && IsKeptByHalf(op, attempt.votes, members_)) {
+    refusal = StoreFailure{StoreFailureKind::kUnreachable, false,
+                           "only half of the servers have the lock, and no other accepts it yet"};
   }
   End(attempt, std::move(refusal));
 }

@@ -144,5 +144,18 @@ TEST_F(RestoreTest, TheVotesOfAnUnconfirmedResumeThatLostAreUndone) {
   EXPECT_EQ(Holding(op.hold), 0U);
 }
 
+TEST_F(RestoreTest, TheVotesOfAnUnconfirmedResumeAreUndoneWhileAServerIsDown) {
+  TakeOnBareQuorum();
+  servers_[4]->Die();
+  servers_[2]->Be(FakeServer::Mood::kSilent);
+  AcquireOp op = Take(Hold("b"));
+  op.hold.epoch = 3;
+  const uint64_t acquire = Submit(op);
+  servers_[2]->Be(FakeServer::Mood::kFine);
+  store_->Flush();
+  AnswerTo<Busy>(acquire);
+  EXPECT_EQ(Holding(op.hold), 0U);
+}
+
 }  // namespace
 }  // namespace holdfast::redlock
