@@ -98,8 +98,8 @@ set(HOLDFAST_WITHOUT "" CACHE STRING "Parts to leave out: any of REDIS;REDIS_TLS
 holdfast_find_library(lmdb lmdb.h lmdb REQUIRED)
 holdfast_find_library(zookeeper zookeeper/zookeeper.h zookeeper_st) # the C client without threads
 holdfast_optional(ZOOKEEPER "the ZooKeeper store (needs libzookeeper_st)" zookeeper_FOUND)
-pkg_check_modules(libpq IMPORTED_TARGET libpq)
-holdfast_optional(POSTGRES "the PostgreSQL store (needs libpq)" libpq_FOUND)
+pkg_check_modules(libpq IMPORTED_TARGET libpq>=14)
+holdfast_optional(POSTGRES "the PostgreSQL store (needs libpq 14)" libpq_FOUND)
 
 # Debian 12's hiredis is too old: scripts/build-hiredis makes a newer one there.
 if(NOT HOLDFAST_CONDA_PREFIX)

@@ -7,7 +7,7 @@ import pytest
 
 from support.daemon import Daemon
 from support.etcd_group import EtcdGroup
-from support.postgres_server import PostgresServer
+from support.postgres_server import PgBouncer, PostgresServer
 from support.preload import preload
 from support.raw_session import RawSession
 from support.redis_server import RedisServer
@@ -71,7 +71,8 @@ def test_on_a_slow_store_contended_locks_stay_held_and_new_daemons_connect(stack
 
 
 def test_a_connection_that_is_dropped_silently_is_replaced_before_the_response_timeout(stack, urls, link):
-    daemons = start(stack, urls, link, "--max-lease=5m")
+    pooler = stack.enter_context(PgBouncer(stack.enter_context(PostgresServer())))
+    daemons = start(stack, [*urls, pooler.url], link, "--max-lease=5m")
     clients = [stack.enter_context(UnaryClient(daemon.address)) for daemon in daemons]
     link.drop()
     for grant in [client.begin_acquire("job", wait=30, timeout=40) for client in clients]:
@@ -96,6 +97,25 @@ def test_a_renewal_waits_for_a_replica_that_lags(stack, folder):
     assert renewal.result().lease.seconds > 0
 
 
+def test_a_pipeline_survives_a_refused_statement_and_a_reset(stack, link):
+    server = stack.enter_context(PostgresServer())
+    (daemon,) = start(stack, [server.url], link)
+    client = stack.enter_context(UnaryClient(daemon.address))
+    server.sql("ALTER TABLE holdfast.records ADD CONSTRAINT picky CHECK (position('bad' IN name) = 0)")
+    link.delay = 0.5
+    grant = client.acquire("job", wait=20, lease=60)
+    with pytest.raises(Refused, match="picky"):
+        client.try_acquire("bad")
+    assert client.inspect("job").holders
+    assert "unreachable" not in daemon.log.text()
+    link.delay = 2
+    waiter = client.begin_acquire("other", wait=50, timeout=60)
+    until(lambda: server.sql("SELECT FROM holdfast.records WHERE position('other' IN name) > 0"), 20, "the write has run")
+    link.cut()
+    link.delay = 0
+    assert waiter.result().grant.fencing_token > grant.fencing_token
+
+
 def test_postgres_keeps_a_stalled_connection_while_it_cannot_open_another(stack, link):
     server = stack.enter_context(PostgresServer())
     (daemon,) = start(stack, [server.url], link, "--max-lease=10s")
@@ -105,11 +125,63 @@ def test_postgres_keeps_a_stalled_connection_while_it_cannot_open_another(stack,
     assert stack.enter_context(UnaryClient(daemon.address)).acquire("job", wait=20, lease=5).fencing_token
 
 
-def test_a_postgres_commit_may_wait_for_a_slow_standby(stack):
+@pytest.fixture
+def replicated(stack):
     server = stack.enter_context(PostgresServer())
     standby = stack.enter_context(PostgresServer(standby_of=server))
     server.require(standby)
-    client = stack.enter_context(UnaryClient(stack.enter_context(Daemon(server.url)).address))
+    return server, standby
+
+
+def test_renewals_on_a_slow_postgres_do_not_starve_reads_and_waiters(stack, link):
+    server = stack.enter_context(PostgresServer())
+    daemons = start(stack, [server.url, stack.enter_context(PgBouncer(server)).url], link)
+    fast = stack.enter_context(UnaryClient(stack.enter_context(Daemon(server.url)).address))
+    clients = [stack.enter_context(UnaryClient(daemon.address)) for daemon in daemons]
+    sessions, holds = [session_at(stack, daemon) for daemon in daemons], []
+    for second in range(LEASE // 3):  # so that a renewal is always due
+        holds += [session.acquire(f"held/{number}/{second}") for number, session in enumerate(sessions)]
+        boot_to(boot_now() + 1)
+    grant = fast.acquire("job", lease=60)
+    waiters = [client.begin_acquire("job", mode="MODE_SHARED", wait=60, timeout=70) for client in clients]
+    link.delay = 3
+    boot_to(boot_now() + 3 * link.delay)
+    fast.release(grant)
+    for client in clients:
+        assert client.inspect("held/0/0").holders
+    assert all(waiter.result().grant.fencing_token for waiter in waiters)
+    assert all(hold.is_valid() for hold in holds)
+
+
+def await_commit(server, routine):
+    until(lambda: server.sql("SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query ~ %s", routine), 30, f"{routine} commits")
+
+
+def test_a_daemon_joins_without_waiting_for_the_slow_commit_of_another(stack, replicated):
+    server, standby = replicated
+    stack.enter_context(Daemon(server.url, "--max-lease=5m"))
+    standby.stall()
+    await_commit(server, "write_batch")
+    newcomer = stack.enter_context(Daemon(server.url, "--max-lease=5m", ready=False))
+    await_commit(server, "register")
+    standby.go_on()
+    newcomer.wait_serving(30)
+
+
+def test_a_daemon_that_joins_during_a_slow_commit_does_not_lock_the_others_out(stack, replicated):
+    server, standby = replicated
+    stack.enter_context(Daemon(server.url)).kill()  # its row stays, and only the newcomer can lock it
+    standby.stall()
+    stack.enter_context(Daemon(server.url, ready=False))
+    await_commit(server, "register")
+    assert len(server.sql("SET synchronous_commit = off; SELECT FROM holdfast.daemons FOR UPDATE SKIP LOCKED")) == 1
+
+
+@pytest.mark.parametrize("pooled", [False, True])
+def test_a_postgres_commit_may_wait_for_a_slow_standby(stack, replicated, pooled):
+    server, standby = replicated
+    url = stack.enter_context(PgBouncer(server)).url if pooled else server.url
+    client = stack.enter_context(UnaryClient(stack.enter_context(Daemon(url)).address))
     grant = client.acquire("job", lease=LEASE)
     standby.stall()
     renewal = client.begin_renew(grant)

@@ -157,19 +157,44 @@ void Connection::Send(const Statement& statement) {
   has_output_ = !broken_.ok() || PQflush(connection_) != 0;
 }
 
+void Connection::SendAll(const std::vector<Statement>& statements) {
+  earlier_.clear();
+  if (statements.size() == 1) return Send(statements.front());
+  pipelined_ = statements.size();
+  if (PQenterPipelineMode(connection_) == 0) broken_ = WhyBroken();
+  for (const Statement& statement : statements) {
+    Send(statement);
+    if (PQpipelineSync(connection_) == 0) broken_ = WhyBroken();
+  }
+  has_output_ = !broken_.ok() || PQflush(connection_) != 0;
+}
+
+void Connection::EndPipelinedStatement() {
+  if (!result_.has_value()) result_ = absl::UnavailableError("a statement has no result");
+  if (--pipelined_ > 0) return earlier_.push_back(*std::exchange(result_, std::nullopt));
+  busy_ = false;
+  if (PQexitPipelineMode(connection_) == 0) broken_ = WhyBroken();
+}
+
 std::optional<absl::StatusOr<Rows>> Connection::Receive() {
   if (!broken_.ok() || PQconsumeInput(connection_) == 0) return WhyBroken();
   const int flushed = PQflush(connection_);
   if (flushed < 0) return WhyBroken();
   has_output_ = flushed > 0;
-  bool done = false;
+  bool after_null = false;
   while (busy_ && PQisBusy(connection_) == 0) {
     PGresult* const result = PQgetResult(connection_);
-    done = result == nullptr;
-    busy_ = !done;
-    if (done) break;
+    // A second null means that libpq expects nothing more, so the pipeline would never end.
+    if (result == nullptr && after_null) return WhyBroken();
+    after_null = result == nullptr;
+    if (result == nullptr) {
+      busy_ = pipelined_ > 0;
+      continue;
+    }
     Rows rows(result);
-    if (PQresultStatus(result) == PGRES_FATAL_ERROR) {
+    if (PQresultStatus(result) == PGRES_PIPELINE_SYNC) {
+      EndPipelinedStatement();
+    } else if (PQresultStatus(result) == PGRES_FATAL_ERROR) {
       result_ = StatusOfError(result);
     } else {
       result_ = std::move(rows);
@@ -180,7 +205,7 @@ std::optional<absl::StatusOr<Rows>> Connection::Receive() {
     notified_ = true;
   }
   if (!broken_.ok() || PQstatus(connection_) != CONNECTION_OK) return WhyBroken();
-  return done ? std::exchange(result_, std::nullopt) : std::nullopt;
+  return busy_ ? std::nullopt : std::exchange(result_, std::nullopt);
 }
 
 absl::StatusOr<Rows> Connection::Wait(absl::Duration timeout) {

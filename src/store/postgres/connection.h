@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A libpq connection that runs one statement at a time. It may move between threads, but only one
-// uses it at a time.
+// A libpq connection that runs one statement, or one pipeline of them, at a time. It may move
+// between threads, but only one uses it at a time.
 //
 // Errors: UNAVAILABLE and DEADLINE_EXCEEDED mean that the connection must not be used again.
 // RESOURCE_EXHAUSTED is a full disk or a lack of memory, and FAILED_PRECONDITION any other refusal.
@@ -42,6 +42,10 @@ class Connection {
   // has_output(). It returns the statement's result, or an error at any time.
   void Send(const Statement& statement);
   std::optional<absl::StatusOr<Rows>> Receive();
+  // Sends them in one round trip. They run in order, and each commits or fails by itself. Receive
+  // returns the last one's result, and TakeEarlierResults then has those of the others.
+  void SendAll(const std::vector<Statement>& statements);
+  std::vector<absl::StatusOr<Rows>> TakeEarlierResults() { return std::exchange(earlier_, {}); }
   int socket() const { return PQsocket(connection_); }
   bool has_output() const { return has_output_; }
   bool busy() const { return busy_; }
@@ -67,6 +71,7 @@ class Connection {
  private:
   static void OnNotice(void* self, const PGresult* notice);
   absl::Status WhyBroken() const;
+  void EndPipelinedStatement();
 
   PGconn* const connection_;
   absl::flat_hash_map<std::string, std::string> prepared_;  // names by text
@@ -74,6 +79,8 @@ class Connection {
   bool has_output_ = false;
   bool notified_ = false;
   std::optional<absl::StatusOr<Rows>> result_;
+  size_t pipelined_ = 0;  // statements of a pipeline that have not ended
+  std::vector<absl::StatusOr<Rows>> earlier_;
   absl::Status broken_;
 };
 

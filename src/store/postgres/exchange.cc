@@ -115,9 +115,21 @@ BootTime Exchange::due() const {
   return due;
 }
 
-Statement Exchange::TakeBatch(int64_t unix_ms, bool writes_first) {
-  writing_ = has_writes() && (writes_first || !(writing_ && has_reads()));
-  return writing_ ? TakeWrites(unix_ms) : TakeReads();
+Exchange::Batch Exchange::NextBatch(bool writes_first) const {
+  const bool writes = has_writes() && (writes_first || !(wrote_last_ && has_reads()));
+  return writes ? Batch::kWrites : Batch::kReads;
+}
+
+Statement Exchange::TakeBatch(Batch kind, int64_t unix_ms) {
+  wrote_last_ = kind == Batch::kWrites;
+  return wrote_last_ ? TakeWrites(unix_ms) : TakeReads();
+}
+
+Exchange::Requests Exchange::EndBatch(Batch kind) {
+  Requests ended;
+  if (kind == Batch::kReads) std::swap(ended, batch_);
+  ended.writes.swap(batch_.writes);
+  return ended;
 }
 
 Statement Exchange::TakeWrites(int64_t unix_ms) {
@@ -195,14 +207,14 @@ Exchange::Snapshots Exchange::NoteRecords(const Rows& row) {
   return found;
 }
 
-void Exchange::Deliver(const Rows& row, bool listening) {
-  const Requests batch = std::exchange(batch_, {});
-  if (writing_) NoteSerial(row);
+void Exchange::Deliver(Batch kind, const Rows& row, bool listening) {
+  const Requests batch = EndBatch(kind);
+  if (kind == Batch::kWrites) NoteSerial(row);
   registration_.last_join = row.Int("last_join");
   Snapshots found = NoteRecords(row);
   const bool audience = row.Bool("audience");
   if (std::exchange(audience_, audience) != audience) listener_.OnAudience(audience);
-  if (writing_) {
+  if (kind == Batch::kWrites) {
     DeliverWrites(batch, row, found, listening);
   } else {
     DeliverReads(batch, row, found, listening);
@@ -250,10 +262,12 @@ void Exchange::DeliverReads(const Requests& batch, const Rows& row, Snapshots& f
   if (std::cmp_equal(notified.size() + events.size(), kMaxInboxEntries)) Poll();
 }
 
-bool Exchange::can_refuse() const { return std::ranges::none_of(batch_.lookups, &Lookup::watch); }
+bool Exchange::can_refuse(Batch kind) const {
+  return kind == Batch::kWrites || std::ranges::none_of(batch_.lookups, &Lookup::watch);
+}
 
-void Exchange::Refuse(const StoreFailure& failure) {
-  const Requests batch = std::exchange(batch_, {});
+void Exchange::Refuse(Batch kind, const StoreFailure& failure) {
+  const Requests batch = EndBatch(kind);
   for (const std::string& name : batch.unwatched) {
     if (!watched_.contains(name)) queued_.unwatched.insert(name);
   }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Collects a daemon's requests into batches (sql/exchange.sql), and hands out the results. Batches
-// of writes and of reads take turns. One is in flight at a time, so results come in the order in
-// which they were true. Pure: no connection, no clock.
+// Collects a daemon's requests into batches (sql/exchange.sql), and hands out the results. At most
+// one of writes and one of reads are in flight. Their results must be delivered in the order in
+// which they ran. Pure: no connection, no clock.
 #pragma once
 
 #include <list>
@@ -22,6 +22,8 @@ versioned::Snapshot SnapshotOf(int64_t revision, std::string value, int64_t age_
 
 class Exchange {
  public:
+  enum class Batch { kWrites, kReads };
+
   // The pointers outlive it.
   Exchange(const std::string& schema, Registration* registration,
            versioned::ServiceListener* listener);
@@ -37,18 +39,20 @@ class Exchange {
   // Asks for a batch of writes even if it is empty, to stay registered.
   void Touch() { touch_ = true; }
 
+  bool has_writes() const { return touch_ || !queued_.writes.empty(); }
+  bool has_reads() const;
   bool has_work() const { return has_writes() || has_reads(); }
   // The earliest Change::due of the writes that wait.
   BootTime due() const;
-  // Begins a batch. Deliver, Refuse or Reset ends it. With `writes_first`, reads lose their turn.
-  Statement TakeBatch(int64_t unix_ms, bool writes_first);
-  // Whether the batch that began last is one of writes.
-  bool is_writing() const { return writing_; }
+  // Writes and reads take turns. With `writes_first`, reads lose theirs.
+  Batch NextBatch(bool writes_first) const;
+  // Begins a batch. Deliver, Refuse or Reset ends it.
+  Statement TakeBatch(Batch kind, int64_t unix_ms);
   // `listening`: whether the listener wants watch events.
-  void Deliver(const Rows& row, bool listening);
+  void Deliver(Batch kind, const Rows& row, bool listening);
   // A watch that is refused leaves the store blind, so such a batch needs a new connection.
-  bool can_refuse() const;
-  void Refuse(const StoreFailure& failure);
+  bool can_refuse(Batch kind) const;
+  void Refuse(Batch kind, const StoreFailure& failure);
   // The connection is gone: fails all requests and forgets the watches.
   void Reset(const StoreFailure& failure);
 
@@ -76,8 +80,7 @@ class Exchange {
   };
   using Snapshots = absl::flat_hash_map<std::string, versioned::Snapshot>;
 
-  bool has_writes() const { return touch_ || !queued_.writes.empty(); }
-  bool has_reads() const;
+  Requests EndBatch(Batch kind);
   Statement TakeWrites(int64_t unix_ms);
   Statement TakeReads();
   void NoteSerial(const Rows& row);
@@ -96,7 +99,7 @@ class Exchange {
   std::optional<bool> audience_;  // as the listener knows it
   bool poll_ = false;
   bool touch_ = false;
-  bool writing_ = false;
+  bool wrote_last_ = false;
   // One row that another session locks fails a whole batch, so renewals are retried by themselves.
   bool renewals_alone_ = false;
 };

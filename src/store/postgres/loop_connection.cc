@@ -59,8 +59,8 @@ LoopConnection::LoopConnection(uv_loop_t* loop, std::unique_ptr<Connection> conn
 
 LoopConnection::~LoopConnection() { CloseAndFree(poll_); }
 
-void LoopConnection::Send(const Statement& statement) {
-  connection_->Send(statement);
+void LoopConnection::Send(const std::vector<Statement>& statements) {
+  connection_->SendAll(statements);
   // libpq closes a socket on which it finds an error, and then no event comes.
   if (connection_->socket() < 0) {
     uv_poll_stop(poll_);

@@ -36,7 +36,7 @@ class Connector {
 // Drives a connection without blocking.
 class LoopConnection {
  public:
-  // A statement's result. An error may also come while none is running.
+  // The last statement's result. An error may also come while none is running.
   using OnResult = std::function<void(absl::StatusOr<Rows>)>;
 
   LoopConnection(uv_loop_t* loop, std::unique_ptr<Connection> connection, OnResult on_result,
@@ -46,7 +46,7 @@ class LoopConnection {
   LoopConnection& operator=(const LoopConnection&) = delete;
 
   // Only while no statement is running.
-  void Send(const Statement& statement);
+  void Send(const std::vector<Statement>& statements);
   // A notification that comes with a result is left here for `on_result` to take.
   Connection& connection() { return *connection_; }
   // Only the destructor may follow.

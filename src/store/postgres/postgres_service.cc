@@ -20,6 +20,7 @@ namespace {
 
 using versioned::OnReply;
 using versioned::Reply;
+using Batch = Exchange::Batch;
 
 constexpr absl::Duration kIdlePoll = absl::Seconds(1);
 // Without notifications, while a request waits or a client watches.
@@ -28,7 +29,6 @@ constexpr absl::Duration kBusyPoll = absl::Milliseconds(50);
 constexpr absl::Duration kJoinDelay = absl::Seconds(2);
 // holdfast.sweep ends the session of a daemon that has not written for 20 s.
 constexpr absl::Duration kTouchInterval = absl::Seconds(7);
-constexpr absl::Duration kLatestTouch = absl::Seconds(18);
 constexpr absl::Duration kSweepInterval = absl::Seconds(5);
 constexpr absl::Duration kShortestConnectTimeout = absl::Seconds(3);
 // Added to the longest lease before the daemon counts its locks as expired.
@@ -36,6 +36,12 @@ constexpr absl::Duration kExpiryMargin = absl::Seconds(3);
 constexpr absl::Duration kLongestReconnectPause = absl::Seconds(1);
 constexpr absl::Duration kLeaveTimeout = absl::Milliseconds(250);
 constexpr int64_t kMaxHeartbeatsRead = 10'000;
+constexpr size_t kMaxPipelinedQueries = 16;
+// Not every pooler supports pipelines, so a short stall does not start one there.
+constexpr absl::Duration kSlowPooledResponse = absl::Seconds(2);
+// After a slow response, the next statements wait for this part of its time. The requests that the
+// response causes, such as an overdue renewal, would otherwise just miss them.
+constexpr double kGatheringPart = 0.01;
 
 StoreFailure FailureOf(const absl::Status& status) {
   const StoreFailureKind kind = absl::IsResourceExhausted(status) ? StoreFailureKind::kOutOfMemory
@@ -124,7 +130,11 @@ class PostgresService final : public versioned::RecordService, private Reconnect
     Statement statement;
     OnRows on_rows;
   };
-  enum class Running { kNothing, kBatch, kQuery };
+  // The statements of one round trip: these batches, and then the first of `queries_`.
+  struct Round {
+    std::vector<Batch> batches = {};
+    size_t queries = 0;
+  };
 
   template <typename... Arguments>
   void Ask(OnRows on_rows, absl::string_view sql, const Arguments&... arguments) {
@@ -143,7 +153,9 @@ class PostgresService final : public versioned::RecordService, private Reconnect
   void GoDown(const std::string& why);
   void FailIfDown();
   void FailAll();
-  void OnResult(const absl::StatusOr<Rows>& rows);
+  Round NextRound() const;
+  void OnResult(absl::StatusOr<Rows> last);
+  void OnBatch(Batch kind, const absl::StatusOr<Rows>& rows);
   void OnTimer();
   void ArmPoll();
   void Sweep();
@@ -159,6 +171,7 @@ class PostgresService final : public versioned::RecordService, private Reconnect
   std::deque<Query> queries_;
   std::unique_ptr<UvTimer> timer_;       // for what comes next: to go up or to poll
   std::unique_ptr<UvTimer> fail_timer_;  // answers what is asked while the service is down
+  std::unique_ptr<UvTimer> gathering_;
   std::unique_ptr<Connector> connector_;
   std::shared_ptr<Attempt> attempt_;  // of the connector
   std::unique_ptr<LoopConnection> connection_;
@@ -169,9 +182,10 @@ class PostgresService final : public versioned::RecordService, private Reconnect
 
   bool up_ = false;
   std::string why_down_ = "there is no connection";
-  BootTime sent_;              // the running statement, by machine_clock_
+  BootTime sent_;              // the running round, by machine_clock_
   absl::Duration round_trip_;  // without a commit
-  Running running_ = Running::kNothing;
+  absl::Duration took_;        // the last round
+  std::optional<Round> running_;
   bool batch_is_next_ = false;  // batches and queries take turns
   bool told_of_polling_ = false;
   bool told_of_upgrade_ = false;
@@ -189,6 +203,7 @@ absl::Status PostgresService::Start(versioned::ServiceListener* listener) {
   exchange_ = std::make_unique<Exchange>(url_.schema, &registration_, listener);
   timer_ = std::make_unique<UvTimer>(loop_, [this] { OnTimer(); });
   fail_timer_ = std::make_unique<UvTimer>(loop_, [this] { FailAll(); });
+  gathering_ = std::make_unique<UvTimer>(loop_, [this] { Flush(); });
   reconnector_.Start();
   return absl::OkStatus();
 }
@@ -210,6 +225,7 @@ void PostgresService::Stop() {
   connector_ = nullptr;
   timer_ = nullptr;
   fail_timer_ = nullptr;
+  gathering_ = nullptr;
 }
 
 void PostgresService::Connect(size_t turn) {
@@ -229,7 +245,7 @@ void PostgresService::Connect(size_t turn) {
 }
 
 std::optional<BootTime> PostgresService::WaitingSince() {
-  if (running_ != Running::kNothing) return sent_;
+  if (running_.has_value()) return sent_;
   const BootTime since = attempt_->connecting_since;
   return since.is_infinite() ? std::nullopt : std::optional(since);
 }
@@ -250,9 +266,8 @@ void PostgresService::GiveUp(absl::Duration waited) {
 }
 
 std::shared_ptr<void> PostgresService::Probe(size_t turn, std::function<void()> answered) {
-  // A pooler hides which backend has the statement, so a slow commit would look like a lost one.
-  if (up_ && registration_.pooled) return nullptr;
-  const int64_t backend = up_ ? connection_->connection().backend() : 0;
+  int64_t backend = 0;
+  if (up_) backend = registration_.pooled ? kPooledBackend : connection_->connection().backend();
   return std::make_shared<Connector>(
       loop_,
       [url = url_, turn, backend] {
@@ -269,7 +284,7 @@ void PostgresService::OnSession(absl::StatusOr<Session> session, bool recent) {
   connector_ = nullptr;
   if (!session.ok()) return GoDown(std::string(session.status().message()));
   stalled_ = nullptr;
-  round_trip_ = {};
+  round_trip_ = took_ = {};
   registration_ = session->registration;
   data_lost_ = data_lost_ || (!session->intact && recent);
   last_write_ = Now();
@@ -285,7 +300,7 @@ void PostgresService::OnSession(absl::StatusOr<Session> session, bool recent) {
   server_ = absl::StrCat("PostgreSQL at ", session->connection->server());
   connection_ = std::make_unique<LoopConnection>(
       loop_, std::move(session->connection),
-      [this](const absl::StatusOr<Rows>& rows) { OnResult(rows); },
+      [this](absl::StatusOr<Rows> rows) { OnResult(std::move(rows)); },
       [this] {
         exchange_->Poll();
         Flush();
@@ -318,7 +333,7 @@ void PostgresService::GoDown(const std::string& why) {
   const bool known = !std::exchange(up_, false) && why == why_down_;
   why_down_ = why;
   connection_ = nullptr;
-  running_ = Running::kNothing;
+  running_.reset();
   listening_ = false;
   FailAll();
   timer_->Stop();
@@ -337,54 +352,74 @@ void PostgresService::FailAll() {
   for (const Query& query : std::exchange(queries_, {})) query.on_rows(down);
 }
 
-void PostgresService::Flush() {
-  if (!up_ || running_ != Running::kNothing) return;
-  if (!exchange_->has_work() && queries_.empty()) return;
-  // On a slow link, another statement could make a renewal late or cost the registration.
-  const bool slow = round_trip_ > kSlowResponse;
-  const bool must_touch = slow && Now() + round_trip_ > last_write_ + kLatestTouch;
-  if (must_touch) exchange_->Touch();
-  const bool urgent = must_touch || (slow && Now() + 2 * round_trip_ > exchange_->due());
-  if (exchange_->has_work() && (urgent || batch_is_next_ || queries_.empty())) {
-    running_ = Running::kBatch;
-    connection_->Send(exchange_->TakeBatch(options_.wall_clock->UnixMillis(), urgent));
-  } else {
-    running_ = Running::kQuery;
-    connection_->Send(queries_.front().statement);
+// On a slow server, taking turns would either make renewals late or starve everything else.
+PostgresService::Round PostgresService::NextRound() const {
+  if (took_ > (registration_.pooled ? kSlowPooledResponse : kSlowResponse)) {
+    Round all{.queries = std::min(queries_.size(), kMaxPipelinedQueries)};
+    if (exchange_->has_writes()) all.batches.push_back(Batch::kWrites);
+    all.batches.push_back(Batch::kReads);
+    return all;
   }
+  const bool urgent = round_trip_ > kSlowResponse && Now() + 2 * round_trip_ > exchange_->due();
+  if (exchange_->has_work() && (urgent || batch_is_next_ || queries_.empty())) {
+    return {.batches = {exchange_->NextBatch(urgent)}};
+  }
+  return {.queries = 1};
+}
+
+void PostgresService::Flush() {
+  if (!up_ || running_.has_value() || gathering_->active()) return;
+  if (!exchange_->has_work() && queries_.empty()) return;
+  const Round& round = running_.emplace(NextRound());
+  std::vector<Statement> statements;
+  statements.reserve(round.batches.size() + round.queries);
+  for (const Batch kind : round.batches) {
+    statements.push_back(exchange_->TakeBatch(kind, options_.wall_clock->UnixMillis()));
+  }
+  for (size_t i = 0; i < round.queries; ++i) statements.push_back(queries_[i].statement);
+  connection_->Send(statements);
   sent_ = machine_clock_.Now();
   reconnector_.Expect();
 }
 
 // `running_` stays set during the callbacks, so all that they ask for goes into one batch.
-void PostgresService::OnResult(const absl::StatusOr<Rows>& rows) {
-  const bool refused =
-      !rows.ok() && FailureOf(rows.status()).kind != StoreFailureKind::kUnreachable;
-  if (!rows.ok() && !(refused && exchange_->can_refuse())) {
-    return GoDown(absl::StrCat(server_, ": ", rows.status().message()));
+void PostgresService::OnResult(absl::StatusOr<Rows> last) {
+  const std::vector<Batch> batches = running_.value_or(Round()).batches;
+  std::vector<absl::StatusOr<Rows>> results = connection_->connection().TakeEarlierResults();
+  results.push_back(std::move(last));
+  for (size_t i = 0; i < results.size(); ++i) {
+    if (results[i].ok()) continue;
+    const StoreFailure failure = FailureOf(results[i].status());
+    if (failure.kind == StoreFailureKind::kUnreachable ||
+        (i < batches.size() && !exchange_->can_refuse(batches[i]))) {
+      return GoDown(absl::StrCat(server_, ": ", failure.message));
+    }
   }
-  const absl::Duration took = machine_clock_.Now() - sent_;
-  const bool wrote = running_ == Running::kBatch && exchange_->is_writing();
-  round_trip_ = wrote ? std::min(round_trip_, took) : took;
+  took_ = machine_clock_.Now() - sent_;
+  const bool wrote = std::ranges::count(batches, Batch::kWrites) > 0;
+  round_trip_ = wrote ? std::min(round_trip_, took_) : took_;
+  if (took_ > kSlowResponse) gathering_->Start(took_ * kGatheringPart);
   if (connection_->connection().TakeNotification()) exchange_->Poll();
-  batch_is_next_ = running_ == Running::kQuery;
-  if (running_ == Running::kBatch && !exchange_->is_writing()) ArmPoll();
-  if (running_ == Running::kQuery) {
+  batch_is_next_ = batches.empty();
+  for (size_t i = 0; i < batches.size(); ++i) OnBatch(batches[i], results[i]);
+  for (size_t i = batches.size(); i < results.size(); ++i) {
     const Query query = std::move(queries_.front());
     queries_.pop_front();
-    query.on_rows(rows);
-  } else if (refused) {
-    exchange_->Refuse(FailureOf(rows.status()));
-  } else {
-    if (wrote) last_write_ = Now() - took;
-    last_batch_ = Now();
-    reconnector_.Healthy();
-    exchange_->Deliver(*rows, listening_);
-    if (Now() - last_write_ > kTouchInterval) exchange_->Touch();
-    if (Now() >= next_sweep_) Sweep();
+    query.on_rows(results[i]);
   }
-  running_ = Running::kNothing;
+  running_.reset();
   Flush();
+}
+
+void PostgresService::OnBatch(Batch kind, const absl::StatusOr<Rows>& rows) {
+  if (kind == Batch::kReads) ArmPoll();
+  if (!rows.ok()) return exchange_->Refuse(kind, FailureOf(rows.status()));
+  if (kind == Batch::kWrites) last_write_ = Now() - took_;
+  last_batch_ = Now();
+  reconnector_.Healthy();
+  exchange_->Deliver(kind, *rows, listening_);
+  if (Now() - last_write_ > kTouchInterval) exchange_->Touch();
+  if (Now() >= next_sweep_) Sweep();
 }
 
 void PostgresService::OnTimer() {

@@ -193,11 +193,17 @@ bool CanReplace(const PostgresUrl& url, size_t host, int64_t backend) {
   parameters["connect_timeout"] = absl::StrCat(absl::ToInt64Seconds(kHostProbeTimeout));
   const absl::StatusOr<std::unique_ptr<Connection>> opened = Connection::Open(parameters);
   if (!opened.ok()) return false;
+  // The age leaves out the quick batches of other daemons.
   const Statement question(R"(
       SELECT NOT pg_catalog.pg_is_in_recovery() AND NOT EXISTS (
-        SELECT FROM pg_catalog.pg_stat_activity WHERE pid OPERATOR(pg_catalog.=) $1
-          AND (state OPERATOR(pg_catalog.=) 'idle') IS NOT TRUE) AS usable)",
-                           backend);
+        SELECT FROM pg_catalog.pg_stat_activity
+        WHERE (state OPERATOR(pg_catalog.=) 'idle') IS NOT TRUE
+          AND (pid OPERATOR(pg_catalog.=) $1 OR $2 AND usename OPERATOR(pg_catalog.=) session_user
+            AND (state OPERATOR(pg_catalog.=) 'disabled'
+              OR query OPERATOR(pg_catalog.~) '^CALL .*[.](read|write)_batch'
+                AND pg_catalog.age(pg_catalog.clock_timestamp(), query_start)
+                  OPERATOR(pg_catalog.>) '20 ms'))) AS usable)",
+                           backend, backend == kPooledBackend);
   const absl::StatusOr<Rows> row = (*opened)->Run(question, kHostProbeTimeout);
   return row.ok() && row->Bool("usable");
 }

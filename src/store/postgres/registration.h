@@ -63,6 +63,9 @@ struct Attempt {
 // Blocks for a bounded time. The error says for each host why it cannot be used.
 absl::StatusOr<Session> OpenSession(Attempt& attempt);
 
+// A pooler hides which process has a statement. This stands for any that runs a batch for our role.
+inline constexpr int64_t kPooledBackend = -1;
+
 // Whether that host is a primary on which the process `backend` is not working, as it would be
 // during a slow commit. Blocks for a few seconds.
 bool CanReplace(const PostgresUrl& url, size_t host, int64_t backend);

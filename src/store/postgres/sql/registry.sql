@@ -89,10 +89,24 @@ BEGIN
     RAISE EXCEPTION 'this is a former primary: it is on timeline %, and this daemon has used timeline %. '
       'Make it a standby; if it was restored on purpose, restart the daemons', s.timeline, p_timeline;
   END IF;
-  -- A new daemon cannot tell whether the data was restored into the same tables.
-  IF moved OR s.server <> holdfast.server_id()
-      OR NOT coalesce(me.revision <= pg_sequence_last_value('holdfast.revisions'), false) THEN
+  IF moved OR s.server <> holdfast.server_id() THEN
     PERFORM holdfast.raise_revisions(greatest(p_revision, p_last_join));
+  ELSIF p_incarnation = 0
+      AND (SELECT max(revision) FROM holdfast.daemons) <= pg_sequence_last_value('holdfast.revisions')
+      AND EXISTS (SELECT FROM holdfast.daemons d JOIN pg_stat_activity a ON a.backend_xid = d.xmax
+        WHERE a.query ~ '^CALL .*[.]write_batch' AND a.query_start < clock_timestamp() - interval '400 ms') THEN
+    -- A running daemon has just checked the sequence, and its commit is slow. Waiting for its row with the
+    -- other rows locked would delay renewals, and would mostly time out.
+    NULL;
+  ELSIF NOT coalesce(me.revision <= pg_sequence_last_value('holdfast.revisions'), false) THEN
+    -- A new daemon cannot tell whether the data was restored into the same tables. The rollback keeps the
+    -- sequence's new value and unlocks the other daemons' rows, so their renewals do not wait for this commit.
+    BEGIN
+      PERFORM holdfast.raise_revisions(greatest(p_revision, p_last_join));
+      RAISE SQLSTATE 'HF003';
+    EXCEPTION WHEN SQLSTATE 'HF003' THEN
+      NULL;
+    END;
   END IF;
 
   IF moved THEN
