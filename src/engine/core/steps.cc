@@ -116,13 +116,18 @@ void Steps::TakeOneOff(const Key& key, const Step& undo, LocalId hold) {
 }
 
 void Steps::GiveBack(const Hold& hold, uint64_t epoch) {
-  const Key& key = *hold.key;
+  HoldRef ref = hold.ref();
+  ref.epoch = epoch;
+  GiveBack(*hold.key, std::move(ref));
+  List(*hold.key).back().drop_at = LeaseIsOver(turn_, &hold);
+}
+
+void Steps::GiveBack(const Key& key, HoldRef ref) {
   Step& step = *Insert(key, List(key).end());
   step.what = GiveBackStep{};
-  step.ref = hold.ref();
-  step.ref.epoch = epoch;
+  step.ref = std::move(ref);
   step.op_id = turn_.NewOpId();
-  step.drop_at = LeaseIsOver(turn_, &hold);
+  step.drop_at = LeaseIsOver(turn_, nullptr);
 }
 
 void Steps::Undo(const Key& key, HoldRef ref, SharedText op_id, const Hold* hold, bool granted) {

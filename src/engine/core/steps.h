@@ -44,6 +44,8 @@ class Steps {
   void TakeOneOff(const Key& key, const Step& undo, LocalId hold);
   // The whole hold, for nobody.
   void GiveBack(const Hold& hold, uint64_t epoch);
+  // The same for a hold that only the store still has.
+  void GiveBack(const Key& key, HoldRef ref);
   // Takes back what the op was granted, if it was, before anything else happens to the key.
   // `hold`: where its grant was recorded; else null.
   void Undo(const Key& key, HoldRef ref, SharedText op_id, const Hold* hold, bool granted);

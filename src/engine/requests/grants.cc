@@ -199,6 +199,13 @@ bool Grants::IsSpoilt(const Waiter& waiter, const Step& step, const Granted& gra
   } else if (orphan) {
     queue_.Answer(waiter, absl::UnavailableError("the session has no stream; resume it first"));
   } else if (joined_ended || (waiter.waits() && waiter.deadline > turn_.now)) {
+    // A long outage has outlasted that hold's release. Each attempt would join and extend it again.
+    if (joined_ended && !IsGivenBack(key, granted.hold_id) &&
+        !sessions_.Find(waiter.session)->resumed) {
+      HoldRef ended = step.ref;
+      ended.hold_id = granted.hold_id;
+      steps_.GiveBack(key, std::move(ended));
+    }
     steps_.AddTake(waiter, step.take()->kind);
   } else {
     queue_.Answer(waiter, engine::StatusOf(StoreFailure{StoreFailureKind::kUnreachable, false,

@@ -78,7 +78,6 @@ class Calls {
 
   // From now on, a response from another cluster breaks the connection.
   void ExpectCluster(uint64_t id) { cluster_id_ = id; }
-  uint64_t cluster_id() const { return cluster_id_; }
 
   // When the oldest call in flight was sent. Calls have no deadline of their own.
   std::optional<BootTime> WaitingSince() const;

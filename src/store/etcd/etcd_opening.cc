@@ -46,7 +46,7 @@ std::shared_ptr<void> EtcdService::Probe(size_t turn, std::function<void()> answ
   if (!channel.ok() || !login.ok()) return nullptr;
   auto calls = std::make_shared<Calls>(*std::move(channel), completions_.get(), *login, clock_,
                                        [](const grpc::Status& /*why*/) {});
-  calls->ExpectCluster(connection_->calls.cluster_id());
+  calls->ExpectCluster(cluster_id_);
   rpc::LeaseGrantRequest request;
   request.set_ttl(1);
   calls->Ask(
@@ -83,6 +83,7 @@ void EtcdService::AskForLease() {
     }
     // gRPC connects a channel anew by itself, maybe to another cluster at the same address.
     connection_->calls.ExpectCluster(cluster);
+    cluster_id_ = cluster;
     connection_->lease = granted.id();
     connection_->ask_again = [this] { WriteFence(); };
     WriteFence();

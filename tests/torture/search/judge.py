@@ -3,7 +3,7 @@
 import itertools
 from collections import defaultdict
 
-from load import ANCHOR, DEFAULT_CLIENTS, NOT_RESUMED, TAGS, tag_of
+from load import ANCHOR, DEFAULT_CLIENTS, NOT_RECLAIMED, NOT_RESUMED, TAGS, tag_of
 
 # Beyond a grace period: two servers' clock skew, the reconnection to the store, and a busy test machine.
 PAUSE_SLACK = 6
@@ -65,15 +65,19 @@ def _time_within(spans, start, end):
     return sum(max(0, min(end, last) - max(start, first)) for first, last, *_ in spans)
 
 
-def false_losses(uses, lease, outages, fleet_faults, store_steps, slow):
+def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns):
     """A lock may expire when its store or a daemon was away for part of its last lease. It must not be taken early, unless
-    a session with a reconnect grace moved between a loss of data and the reclaim.
+    a session with a reconnect grace moved between a loss of data and the reclaim, or a stalled primary `returns`
+    with grants of its own. A resume can also miss the one renewal that a failover has lost.
 
     A store that is `slow`, within a fifth of the lease, excuses only what needs several round trips: a contended key, a move,
     or the recovery from another fault."""
     for use in (use for use in uses if use.loss not in ("", "DRAINED")):
         since = use.lost_at - lease - 1
-        if use.loss == NOT_RESUMED and any(since - lease < last and first < use.lost_at for first, last in store_steps):
+        if use.loss == "STORE_LOST_IT" and any(since < moment < use.lost_at for moment in returns):
+            continue
+        moved = use.loss == NOT_RESUMED or (use.loss == NOT_RECLAIMED and use.valid_for < lease / 3)
+        if moved and any(since - lease < last and first < use.lost_at for first, last in store_steps):
             continue
         away = _time_within(outages, since, use.lost_at) + _time_within(fleet_faults, since, use.lost_at)
         if ANCHOR not in use.key or _time_within([*outages, *fleet_faults, *store_steps], since - lease, use.lost_at):

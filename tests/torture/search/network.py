@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The operations on the links between the daemons and the store."""
+import threading
+
 from schedule import NotApplicable, pick
 
 from support.store_link import StoreLink
@@ -51,7 +53,7 @@ class Network:
                     link.cut()
 
         self._reserve(self.outages, 1, seconds)
-        self._timeline.after(1, begin)
+        self._after(1, begin)
         return f"for {seconds:g} s, {state}"
 
     def _delay(self, members, choice):
@@ -71,7 +73,14 @@ class Network:
             raise NotApplicable
         self.until = now + after + seconds + last_delay
         spans.append((now + after, self.until))
-        self._timeline.after(after + seconds, self._heal)
+        self._after(after + seconds, self._heal)
+
+    @staticmethod
+    def _after(seconds, action):
+        """Not on the timeline, which stands still during some operations."""
+        timer = threading.Timer(seconds, action)
+        timer.daemon = True
+        timer.start()
 
     def _heal(self):
         for link in self._links.values():

@@ -6,7 +6,7 @@ from schedule import NotApplicable, pick
 
 from servers import RedisTopology, Server
 from support.lossy_proxy import LossyProxy
-from support.waiting import until
+from support.waiting import boot_now, until
 
 _NAME = "locks"
 
@@ -18,6 +18,7 @@ class Replicated(RedisTopology):
 
     def start(self, seed, _lease):
         self._former = None
+        self.returns = []  # when a stalled primary continued, and had been replaced
         first = self._add()
         for _ in range(1 + seed % 2):
             self._add("--replicaof", "127.0.0.1", first.port)
@@ -85,6 +86,12 @@ class Replicated(RedisTopology):
         replica.kill()
         self.servers.remove(replica)
         return str(replica)
+
+    def _resume(self, server):
+        stalled = server.stalled
+        super()._resume(server)
+        if stalled and server.is_primary() and self.primary() is not server:
+            self.returns.append(boot_now())
 
     def _crash(self, choice):
         return super().crash(choice)

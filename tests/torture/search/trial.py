@@ -18,6 +18,7 @@ from schedule import NotApplicable, Timeline
 from cluster import Cluster, ValkeyCluster
 from fleet import OPERATIONS, WEIGHTS, Fleet
 from postgres import PooledPostgres, Postgres, SynchronousPostgres
+from support.requests import Refused
 from support.unary_client import UnaryClient
 from support.waiting import boot_now
 
@@ -94,8 +95,9 @@ def _left_locked(load, fleet, timeline):
     """A lease after all clients have released their locks, no key has a holder."""
     def held():
         try:
-            return [f"{state.key} is still held: {' '.join(str(state.holders[0]).split())}" for state in client.list() if state.holders]
-        except grpc.RpcError as error:
+            return [f"{state.key} is still held: {' '.join(str(state.holders[0]).split())}"
+                    for state in (client.inspect(listed.key) for listed in client.list()) if state.holders]
+        except (grpc.RpcError, Refused) as error:
             return [f"cannot list the keys: {error}"]
 
     load.winding_down = True
@@ -146,10 +148,13 @@ def run(topology, seed, sequence, *, sticky, only, lease):
     fleet_faults = [fault for member in fleet.members for fault in member.faults]
     away = outages.spans + links.outages
     disturbances = [*(moment for moment, _ in timeline.log), *(last for _, last in away)]
-    result.faults += [*judge.overlaps(load.uses, store.wiped_at), *judge.false_losses(load.uses, lease, away, fleet_faults, store_steps, links.slow),
+    result.faults += [*judge.overlaps(load.uses, store.wiped_at),
+                      *judge.false_losses(load.uses, lease, away, fleet_faults, store_steps, links.slow, getattr(store, "returns", ())),
                       *judge.long_pauses(load.uses, end, lease, disturbances), *judge.revivals(load.revived)]
     if not store.wiped_at:
-        result.faults += [*judge.falling_tokens(load.uses), *judge.readers_tokens(load.uses)]
+        result.faults += judge.falling_tokens(load.uses)
+    if not store.wiped_at and not isinstance(store, Redlock):  # where a reader in doubt gets a greater one
+        result.faults += judge.readers_tokens(load.uses)
     result.faults = [(kind, moment - timeline.began, text) for kind, moment, text in result.faults]
     result.events = [(moment - timeline.began, text) for moment, text in timeline.log]
     result.grants, result.losses = len(load.uses), sum(bool(use.loss) for use in load.uses)

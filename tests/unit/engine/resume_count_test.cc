@@ -55,6 +55,18 @@ TEST_F(ResumeCount, AReclaimedHoldRecognizesTheRetryOfItsAcquire) {
   EXPECT_EQ(retry.hold_count, 1);
 }
 
+// After its restart, etcd cannot say how old a record is, so a hold there gets a new lease.
+TEST_F(ResumeCount, AnOwnerTakesAKeyAgainWhoseLostHoldHasOutlivedAnOutage) {
+  Open(1, kEpoch);
+  const Granted lost = TakeElsewhere("k", kEpoch);
+  rig_.HoldUp();
+  const uint64_t request = rig_.Ask(1, WithId("c1"));
+  for (int i = 0; i < 10 && !rig_.held_up().empty(); ++i) rig_.LetGoOne();
+  EXPECT_EQ(rig_.Answers(1, request), 1);
+  EXPECT_NE(Snapshot().holds[0].hold_id, lost.hold_id);
+  EXPECT_EQ(StoredCount(), 1);
+}
+
 TEST_F(ResumeCount, AReclaimedMemberRecognizesTheRetryOfItsSet) {
   Open(1, kEpoch);
   AcquireAll set = MakeSet({"a", "k"}, absl::ZeroDuration(), kAlice);
