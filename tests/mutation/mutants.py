@@ -88,8 +88,7 @@ REMOVED_RULES = [
         ("registry.sql", "IF s.storage IS NOT NULL AND (", "IF false AND ("),
         ("postgres_service.cc", "attempt_->recent = ", "attempt_->recent = false && "),
         ("postgres_service.cc", "(!session->intact && recent)", "false")]),
-    ("postgres-missing-registration", ("postgres-sync", "--seeds=2,4,6", "--lease=20",
-                                       "--steps=outage:0:0,promote:9:0,daemon-joins:0:1,registrations-age:1:1"), [
+    ("postgres-missing-registration", ("postgres-sync", "--seeds=2,4,6", "--lease=12", "--steps=slow-failover:1:2"), [
         ("registry.sql", "me.serial >= p_acked, false)", "me.serial >= p_acked, s.last_forgotten >= p_joined)"),
         ("registry.sql", "holdfast.daemons WHERE NOT holdfast.in_grace() AND ", "holdfast.daemons WHERE ")]),
     ("postgres-wrong-standby", ("postgres-sync", "--seeds=2,4,6", "--steps=promote:9:2"), [

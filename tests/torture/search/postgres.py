@@ -118,12 +118,13 @@ class Postgres:
     def _candidate(self, choice):
         return pick(self._standbys, choice)
 
-    def _hand_over(self, successor, keep=None):
+    def _hand_over(self, successor, keep=None, then=lambda: None):
         """The other servers are rebuilt as standbys of the successor, except `keep`."""
         others = [server for server in (self._primary, *self._standbys) if server not in (successor, keep)]
         successor.promote()
         self._primary, self._standbys = successor, [keep] if keep else []
         self._on_promoted()
+        then()
         for server in others:
             server.close()
             self._add_standby(server.port)
@@ -145,7 +146,7 @@ class Postgres:
 class SynchronousPostgres(Postgres):
     """One standby is synchronous. In odd seeds the daemons have acked:1, and only that standby is promoted. In even ones
     the other may be, so the daemons have to find out what is lost."""
-    WEIGHTS: ClassVar = {**Postgres.WEIGHTS, "promote-stale": 2, "standby-stalls": 3, "promote-dropped": 3}
+    WEIGHTS: ClassVar = {**Postgres.WEIGHTS, "promote-stale": 2, "standby-stalls": 3, "promote-dropped": 3, "slow-failover": 4}
 
     def start(self, seed, lease):
         super().start(seed, lease)
@@ -174,6 +175,32 @@ class SynchronousPostgres(Postgres):
         self._primary.require()
         return super().promote(8)
 
+    def slow_failover(self, choice):
+        """The wrong standby is promoted so late that a new daemon, which connects first, finds all others silent."""
+        members = self.fleet.started()
+        if self.daemon_options or any(member.busy for member in members) or all(member.lives for member in self.fleet.members):
+            raise NotApplicable
+        successor = self._standbys[1]
+        self._resume()
+        successor.follow(None)
+        self.timeline.run(1.5)
+        self._primary.crash()
+        for member in members:
+            member.lives[-1].program.stop()
+
+        def sweep_first():
+            self._blocked = True
+            self.fleet.daemon_joins(0)
+            self.timeline.run(3, until=lambda: successor.value("SELECT holdfast.in_grace()"))
+            self.registrations_age(choice)
+            for member in members:
+                member.lives[-1].program.go_on()
+            self.timeline.note("the daemons continue")
+            self._blocked = False
+
+        self._hand_over(successor, then=sweep_first)
+        return successor.name
+
     def standby_stalls(self, choice):
         self._blocked, seconds = True, (1.0, 2.5, 4.0)[choice // 4]
         self._standbys[0].stall()
@@ -185,10 +212,10 @@ class SynchronousPostgres(Postgres):
     def _candidate(self, choice):
         return self._standbys[0] if self.daemon_options else super()._candidate(choice)
 
-    def _hand_over(self, successor, keep=None):
+    def _hand_over(self, successor, keep=None, then=lambda: None):
         # With acked:1, the successor refuses grants until it has a synchronous standby of its own.
         self._blocked = bool(self.daemon_options)
-        super()._hand_over(successor, keep)
+        super()._hand_over(successor, keep, then)
         if not keep:
             self._primary.require(self._standbys[0])
         self._blocked = False
