@@ -49,7 +49,7 @@ void DefineRun(CLI::App* app, RunOptions* to) {
       &to->wait,
       "timeout for reaching the daemon and acquiring, or forever (default 5s; 0: try once)");
   define.Duration("--lease", &to->lease,
-                  "how long the lock outlives an unresponsive holder (default 30s)");
+                  "how long the lock outlives an unresponsive holder (usually 30s)");
   define.Duration("--max-hold", &to->max_hold, "maximum hold time (default: no limit)");
   define.Duration("--at-least", &to->at_least,
                   "minimum hold time, which prevents a second run due to clock skew");
@@ -109,7 +109,7 @@ void DefineHold(CLI::App* app, HoldOptions* to) {
       &lock.wait,
       "timeout for reaching the daemon and acquiring, or forever (default 5s; 0: try once)");
   define.Duration("--lease", &lock.lease,
-                  "how long the lock outlives the background process (default 30s)");
+                  "how long the lock outlives the background process (usually 30s)");
   define.Note([&lock](std::string text) { lock.note = std::move(text); },
               "description of the holder");
   app->footer(
