@@ -115,17 +115,11 @@ void Steps::TakeOneOff(const Key& key, const Step& undo, LocalId hold) {
   step.drop_at = undo.drop_at;
 }
 
-void Steps::GiveBack(const Hold& hold, uint64_t epoch) {
-  HoldRef ref = hold.ref();
-  ref.epoch = epoch;
-  GiveBack(*hold.key, std::move(ref));
-  List(*hold.key).back().drop_at = LeaseIsOver(turn_, &hold);
-}
-
-void Steps::GiveBack(const Key& key, HoldRef ref) {
+void Steps::GiveBack(const Key& key, HoldRef ref, uint64_t epoch) {
   Step& step = *Insert(key, List(key).end());
   step.what = GiveBackStep{};
   step.ref = std::move(ref);
+  step.ref.epoch = epoch;
   step.op_id = turn_.NewOpId();
   step.drop_at = LeaseIsOver(turn_, nullptr);
 }

@@ -220,7 +220,7 @@ void Holds::Acknowledge(const Hold& hold) {
   if (!hold.lost) Mine(hold).loss = LossReason::kLeaseExpired;
   RecordGivenUp(hold, hold.loss, turn_);
   announcer_.TellEnd(hold);
-  steps_.GiveBack(hold, hold.session->epoch);
+  steps_.GiveBack(*hold.key, hold.ref(), hold.session->epoch);
   hold.session->losses.mine().erase(hold.hold_id);
   Drop(hold);
 }
@@ -229,7 +229,7 @@ void Holds::GiveBack(const Hold& hold) {
   const Session& session = *hold.session;
   // The session may live on at another daemon. If it does not, the store publishes the end.
   if (!session.outlives_stream() || hold.lost || hold.partial) announcer_.TellEnd(hold);
-  steps_.GiveBack(hold, CleanupEpoch(session.epoch));
+  steps_.GiveBack(*hold.key, hold.ref(), CleanupEpoch(session.epoch));
   RecordAbandoned(hold, turn_);
   session.confirmed() ? Drop(hold) : Abandon(hold);
 }

@@ -204,7 +204,7 @@ bool Grants::IsSpoilt(const Waiter& waiter, const Step& step, const Granted& gra
         !sessions_.Find(waiter.session)->resumed) {
       HoldRef ended = step.ref;
       ended.hold_id = granted.hold_id;
-      steps_.GiveBack(key, std::move(ended));
+      steps_.GiveBack(key, std::move(ended), step.ref.epoch);
     }
     steps_.AddTake(waiter, step.take()->kind);
   } else {

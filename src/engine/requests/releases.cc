@@ -136,7 +136,8 @@ void Releases::OnReleased(const Key& key, const Step& step, const StoreReply& re
   if (hold != nullptr && hold->count > 1 && !failed) NoteReleaseOp(step.op_id, *hold);
   if (hold != nullptr && released != nullptr && IsMiscounted(*hold, *released, turn_)) {
     holds_.EndRelease(*hold);
-    if (hold->count == 1 && released->hold_count > 0) steps_.GiveBack(*hold, hold->session->epoch);
+    if (hold->count == 1 && released->hold_count > 0)
+      steps_.GiveBack(*hold->key, hold->ref(), hold->session->epoch);
     Finish(*step.release(),
            ReleaseAnswer{released->owner_count - released->hold_count + hold->count - 1});
     return GiveForgotten(*hold);
@@ -206,7 +207,7 @@ void Releases::ReleaseSurplus(const Hold& hold) {
   // Before the confirmation, another attempt may have given the client a grant.
   const bool counted = session.survives_breaks && session.resumed && session.confirmed();
   if (!counted || hold.client_count > 0 || !hold.outermost_released || hold.releasing > 0) return;
-  steps_.GiveBack(hold, session.epoch);
+  steps_.GiveBack(*hold.key, hold.ref(), session.epoch);
   holds_.Drop(hold);
 }
 
