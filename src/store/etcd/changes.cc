@@ -106,7 +106,7 @@ void Changes::Flush() {
   if (!calls_->slow()) return;
   // A renewal cannot spare the round trip that it would wait here.
   const auto renews = [](const Work& work) { return work.change.renews(); };
-  std::ranges::stable_partition(ready_, renews);
+  std::stable_partition(ready_.begin(), ready_.end(), renews);
   while (!ready_.empty() && renews(ready_.front())) Send(NextBatch());
 }
 
