@@ -3,5 +3,5 @@
 std = "lua51"
 max_line_length = 130
 read_globals = {"redis", "cmsgpack"}
--- Names in capitals are KEYS, ARGV, and constants that the daemon fills in. It refuses one that it does not know.
+-- Names in capitals are KEYS, ARGV, and constants that the daemon fills in. The build refuses an undefined one.
 ignore = {"113/[A-Z][A-Z0-9_]+"}

@@ -90,6 +90,7 @@ EDGES = {
     "holdfast_store_versioned": "holdfast_store_table holdfast_store holdfast_base protobuf::libprotobuf"
                                 " PkgConfig::libuv",
     "holdfast_store_redis": "holdfast_store holdfast_base hiredis PkgConfig::libuv",
+    "holdfast_lua_linker": "absl::strings",
     "holdfast_store_redlock": "holdfast_store holdfast_base PkgConfig::libuv",
     "holdfast_store_zookeeper": "holdfast_store_versioned holdfast_store holdfast_base zookeeper PkgConfig::libuv",
     "holdfast_store_etcd": "holdfast_store_versioned holdfast_store holdfast_base gRPC::grpc++ protobuf::libprotobuf"
@@ -109,7 +110,7 @@ EDGES = {
 # The subfolders of a component, lowest first; "." is the component's own folder. Each includes only itself and earlier ones.
 LAYERS = {
     "src/engine": "api telemetry support records core holding waiting requests multikey observe lifecycle .",
-    "src/store/redis": "net protocol diagnosis scripting failover requests watch node cluster .",
+    "src/store/redis": "net protocol diagnosis scripting failover requests watch node cluster . linker",
     "server": "process config access rpc codec fleet loop diagnosis net standard front http metrics admin .",
     "client/cli": "common process lease run top commands .",
 }

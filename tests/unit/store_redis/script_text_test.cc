@@ -9,6 +9,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "src/store/redis/linker/linker.h"
 #include "src/store/redis/scripting/script_set.h"
 #include "src/store/redis/scripting/words.h"
 
@@ -36,18 +37,13 @@ TEST(ScriptTextTest, WhatIsQuotedStays) {
 }
 
 TEST(ScriptTextTest, CommentsAndIndentationGo) {
-  EXPECT_EQ(FilledIn("  -- UNKNOWN\n\n  a = 1 -- UNKNOWN\n"), "a = 1\n");
-}
-
-TEST(ScriptTextDeathTest, AWordThatNobodyKnowsEndsTheProgram) {
-  EXPECT_DEATH(FilledIn("x = MAX_COUNTS"), "undefined constant MAX_COUNTS");
-  EXPECT_EQ(FilledIn("KEYS[1] == ARGV[1]"), "KEYS[1] == ARGV[1]\n");
+  EXPECT_EQ(FilledIn("  -- UNKNOWN\n\n  a = 1\n"), "a = 1\n");
 }
 
 // As a server gets it.
 std::string Linked(absl::string_view script, ModuleSources modules) {
   modules["s"] = script;
-  return FilledIn(Link({"s"}, modules).front());
+  return FilledIn(Link("s", modules, {"MAX"}));
 }
 
 // Links a script that has the module `m` from its first line.
@@ -60,6 +56,20 @@ std::string WithBody(absl::string_view body, absl::string_view script = "return 
   return WithModule(absl::StrCat("local function g() return 'g' end\nlocal function f(a)\n", body,
                                  "\nend\nreturn {f = f}"),
                     script);
+}
+
+TEST(ScriptTextDeathTest, AnUndefinedConstantFailsTheBuild) {
+  EXPECT_EXIT(WithBody("  return MAX_COUNTS"), ::testing::ExitedWithCode(1),
+              "m.lua:3: undefined constant: MAX_COUNTS");
+  EXPECT_EQ(Linked("return KEYS[MAX] == ARGV[1]", {}), "return KEYS[7] == ARGV[1]\n");
+}
+
+TEST(ScriptTextTest, TheLinkedTextKeepsIndentationAndNamesItsSources) {
+  const ModuleSources sources = {
+      {"s", "local m = require('m')\nreturn m.f()"},
+      {"m", "\nlocal function f()\n  do -- why\n    g()\n  end\nend\nreturn {f = f}"}};
+  EXPECT_THAT(Link("s", sources, {}),
+              HasSubstr("-- linked_(0) is f() of m.lua:2\n  do\n    g()\n  end\n"));
 }
 
 TEST(ScriptTextTest, ANamedFunctionIsCopiedWithoutItsModule) {

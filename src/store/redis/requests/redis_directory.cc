@@ -43,7 +43,7 @@ RedisDirectory::RedisDirectory(KeyLayout layout, std::function<Connection*()> co
       on_error_(std::move(on_error)) {
   const absl::string_view source(scripts::kDirectory.data(), scripts::kDirectory.size());
   AppendFilledIn(
-      Link({"directory"}, {{"directory", source}}).front(),
+      source,
       {{"MAX_ENTRIES", absl::StrCat(kMaxEntries)}, {"MAX_LOG_BYTES", absl::StrCat(kMaxLogBytes)}},
       &script_);
 }

@@ -3,8 +3,6 @@
 
 #include <algorithm>
 #include <string_view>
-#include <utility>
-#include <vector>
 
 #include "src/store/redis/embedded_scripts.h"
 #include "src/store/redis/protocol/codec.h"
@@ -13,30 +11,6 @@ namespace holdfast::redis {
 namespace {
 
 absl::string_view View(std::string_view text) { return {text.data(), text.size()}; }
-
-ModuleSources AllModules() {
-  ModuleSources modules;
-  for (const scripts::File& file : scripts::kFiles) modules[View(file.name)] = View(file.text);
-  return modules;
-}
-
-// Linking does not depend on the server, so it is done once and not for each connection.
-const std::string& Linked(std::string_view script) {
-  static const auto* const kLinked = [] {
-    const ModuleSources modules = AllModules();
-    const std::vector<absl::string_view> names = {
-        "apply",   "apply_general", "acquire_one",     "release_one",
-        "handoff", "renew_batch",   "renew_migrating", "inspect",
-        "force",   "beat",          "watch",           "registry",
-        "open",    "end_grace",     "check_shard",     "open_slot",
-        "meet",    "redisson"};
-    std::vector<std::string> texts = Link(names, modules);
-    auto* const linked = new absl::flat_hash_map<absl::string_view, std::string>;
-    for (size_t i = 0; i < names.size(); ++i) (*linked)[modules.at(names[i])] = std::move(texts[i]);
-    return linked;
-  }();
-  return kLinked->at(View(script));
-}
 
 }  // namespace
 
@@ -58,16 +32,16 @@ void ScriptSet::Build(const ServerInfo& server, Scope scope, const ScriptSizes& 
   sharded_ = !node_.empty() && server.major_version >= 7;
   const absl::string_view full = flags ? "#!lua flags=allow-oom\n" : "";
   const absl::string_view reading = flags ? "#!lua flags=no-writes\n" : "";
-  WordTexts words = WordsOf(max_lease_, database_, node_, wide, sharded_, sizes);
-  words["BEFORE_REDIS_7"] = flags ? "false" : "true";
+  const WordTexts words =
+      WordsOf(max_lease_, database_, node_, server.major_version, wide, sharded_, sizes);
   const auto assemble = [&](std::string_view source, absl::string_view shebang) {
     std::string text(shebang);
     if (unprefixed_) {
       text += "local redis = (function()\n";
-      AppendFilledIn(Linked(scripts::kRedisson), words, &text);
+      AppendFilledIn(View(scripts::kRedisson), words, &text);
       text += "end)()\n";
     }
-    AppendFilledIn(Linked(source), words, &text);
+    AppendFilledIn(View(source), words, &text);
     return text;
   };
   const auto set = [&](Script script, std::string_view source, absl::string_view shebang) {

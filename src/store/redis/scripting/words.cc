@@ -218,8 +218,8 @@ absl::Span<const Word> SharedWords() {
   return *kWords;
 }
 
-WordTexts WordsOf(absl::Duration max_lease, int database, absl::string_view node, bool wide,
-                  bool sharded, const ScriptSizes& sizes) {
+WordTexts WordsOf(absl::Duration max_lease, int database, absl::string_view node, int major_version,
+                  bool wide, bool sharded, const ScriptSizes& sizes) {
   WordTexts words = {
       {"MAX_LEASE", LuaMillis(max_lease)},
       {"PAUSE", LuaMillis(PauseAfter(max_lease))},
@@ -262,6 +262,7 @@ WordTexts WordsOf(absl::Duration max_lease, int database, absl::string_view node
       {"NEW_LIST", "{nil, nil, nil, nil, nil, nil, nil, nil, nil, nil}"},
       {"NEW_MAP", "{_ = nil, _ = nil, _ = nil, _ = nil, _ = nil}"},
       {"AFTER_OFFSET", absl::StrCat(StringPacker::kOffsetBytes)},
+      {"BEFORE_REDIS_7", major_version < 7 ? "true" : "false"},
       {"CLUSTER", node.empty() ? "false" : "true"},
       {"QUEUE_EXPIRY_TEXT", LuaString(LuaMillis(limits::kLineExpiry))},
       {"LEAST_KNOWN_LEASE", LuaMillis(kLeastKnownLease)},

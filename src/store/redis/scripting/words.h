@@ -35,7 +35,7 @@ struct ScriptSizes {
 // All that a script may say: those, and bounds of src/base/limits.h. `node`: of a cluster, or
 // empty. `wide`: the server's numbers have 64 bits. `sharded`: what wakes waiters goes to the
 // servers of the key's hash slot, not to all.
-WordTexts WordsOf(absl::Duration max_lease, int database, absl::string_view node, bool wide,
-                  bool sharded, const ScriptSizes& sizes);
+WordTexts WordsOf(absl::Duration max_lease, int database, absl::string_view node, int major_version,
+                  bool wide, bool sharded, const ScriptSizes& sizes);
 
 }  // namespace holdfast::redis

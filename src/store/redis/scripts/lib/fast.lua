@@ -2,7 +2,7 @@
 -- The fast paths: an uncontended exclusive acquire, its release, and its renewal. Each either completes, or changes nothing
 -- and returns nil. The general code then carries out the request.
 --
--- Scripts name these functions one by one, because a copy is cheaper to call (scripting/script_text.h).
+-- Scripts name these functions one by one, because a copy is cheaper to call (linker/linker.h).
 
 -- Returns the server's time in ms, as a number and as text.
 local function clock()

@@ -17,7 +17,7 @@ struct LuaToken {
   static constexpr size_t kNoVariable = SIZE_MAX - 1;
 
   absl::string_view text;
-  // What precedes it: the spaces in its line, or a single line break. Never a comment.
+  // The spaces that precede it in its line.
   absl::string_view space;
   int line = 0;
   // Of a local variable, the index of the token that declares it.

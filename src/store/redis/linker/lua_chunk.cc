@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/scripting/lua_chunk.h"
+#include "src/store/redis/linker/lua_chunk.h"
 
 #include <algorithm>
 #include <cstdio>
@@ -51,13 +51,13 @@ size_t TokenLength(absl::string_view line) {
 }
 
 void AddTokens(absl::string_view line, int number, LuaChunk* chunk) {
-  for (bool first = true;; first = false) {
+  while (true) {
     const absl::string_view rest = absl::StripLeadingAsciiWhitespace(line);
     const bool is_comment = absl::StartsWith(rest, "--");
     const bool is_long = StartsLongBracket(rest.substr(is_comment ? 2 : 0));
     if (rest.empty() || (is_comment && !is_long)) return;
     const size_t length = TokenLength(rest);
-    const absl::string_view space = first ? "\n" : line.substr(0, line.size() - rest.size());
+    const absl::string_view space = line.substr(0, line.size() - rest.size());
     chunk->tokens.push_back({rest.substr(0, length), space, number});
     const size_t token = chunk->tokens.size() - 1;
     if (is_long) chunk->Refuse(token, "long strings and block comments are not supported");
@@ -261,7 +261,7 @@ class NameResolver {
 
 void LuaChunk::Refuse(size_t token, absl::string_view cause) const {
   std::fputs(absl::StrCat(name, ".lua:", tokens[token].line, ": ", cause, "\n").c_str(), stderr);
-  std::abort();
+  std::_Exit(EXIT_FAILURE);
 }
 
 LuaChunk ParseLua(absl::string_view name, absl::string_view source) {
@@ -276,7 +276,7 @@ LuaChunk ParseLua(absl::string_view name, absl::string_view source) {
     source.remove_prefix(absl::StartsWith(source, "\r\n") ? 2 : 1);
     ++line;
   }
-  chunk.tokens.push_back({"", "\n", line});
+  chunk.tokens.push_back({"", "", line});
   NameResolver(&chunk).Run();
   return chunk;
 }
