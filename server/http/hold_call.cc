@@ -56,8 +56,11 @@ void HoldCall::Start(engine::ClientPtr client) {
 }
 
 void HoldCall::OnEvent(const engine::Event& event) {
-  if (client_ == nullptr) return;
-  if (std::holds_alternative<engine::SessionOpened>(event.body)) return Send(acquire_);
+  if (client_ == nullptr && !acquiring_) return;
+  if (std::holds_alternative<engine::SessionOpened>(event.body)) {
+    acquiring_ = true;
+    return Send(acquire_);
+  }
   if (const auto* const grant = ResultOf<engine::Grant>(event)) return OnGrant(*grant);
   if (const auto* const refusal = ResultOf<engine::NotAcquired>(event)) {
     Respond(Problem(*refusal));
@@ -72,7 +75,7 @@ void HoldCall::OnEvent(const engine::Event& event) {
 }
 
 void HoldCall::OnError(const absl::Status& error) {
-  if (client_ == nullptr) return;
+  if (client_ == nullptr && !acquiring_) return;
   if (grant_.has_value()) return EndWith(EndedLine(error));
   // The engine's message advises a resume, which is not how this client retries.
   HttpCall::OnError(ReasonOf(error) != Reason::kDraining
@@ -81,10 +84,18 @@ void HoldCall::OnError(const absl::Status& error) {
   EndSession();
 }
 
-void HoldCall::OnGone() { EndSession(); }
+// A grant may be on its way here. Ending the session would release it and keep its minimum hold.
+void HoldCall::OnGone() {
+  acquiring_ ? Send(engine::Cancel{acquire_.head.reply_to}) : EndSession();
+}
 
 void HoldCall::OnGrant(const engine::Grant& grant) {
-  if (!CanRespond()) return Send(engine::Undo{{grant}});
+  acquiring_ = false;
+  if (!CanRespond()) {
+    Send(engine::Undo{{grant}});
+    if (client_ == nullptr) EndSession();
+    return;
+  }
   grant_ = grant;
   entry_ = holds_.emplace(std::string(grant.owner), self());
   client_->BeginStream(HoldResponse(grant, session_, direct_ != nullptr));
@@ -131,6 +142,7 @@ void HoldCall::EndWith(const std::string& line) {
 }
 
 void HoldCall::EndSession() {
+  acquiring_ = false;
   if (direct_ != nullptr) direct_->MarkEnded();
   // A client that was never sent the grant cannot rely on it.
   CloseChannel(grant_.has_value() ? engine::StreamEnd::kFellSilent : engine::StreamEnd::kFinished);

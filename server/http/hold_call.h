@@ -54,6 +54,7 @@ class HoldCall final : public HttpCall {
   engine::Acquire acquire_;
   const LockHandle::Session session_;
   const std::shared_ptr<DirectStream> direct_;  // null: not a direct connection
+  bool acquiring_ = false;                      // the engine owes a reply to `acquire_`
   std::optional<engine::Grant> grant_;          // set once the client may have it
   std::optional<HoldsByOwner::iterator> entry_;
   BootTime pinged_;

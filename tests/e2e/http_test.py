@@ -12,8 +12,10 @@ import sys
 import uuid
 from contextlib import ExitStack, closing, suppress
 
+import grpc
 import pytest
 
+from holdfast.v1 import admin_pb2, admin_pb2_grpc
 from support.daemon import BIN
 from support.http_api import DOCUMENT, TIMEOUT, Api, Call
 from support.lossy_proxy import LossyProxy
@@ -68,6 +70,24 @@ def test_a_disconnect_cancels_the_wait_and_a_grant_in_flight(stack: ExitStack, r
     call.close()
     redis_server.go_on()
     assert api.post("acquire", key="other", wait="10s").outcome == OK
+
+
+@pytest.mark.parametrize("name", ["acquire", "hold"])
+def test_a_grant_that_arrives_with_the_disconnect_is_undone(stack: ExitStack, redis_server: RedisServer, name: str) -> None:
+    api = Api.start(stack, redis_server.url)
+    for key in map(str, range(20)):  # either thread of the daemon may wake first
+        redis_server.stop()
+        call = api.begin(name, key=key, min_hold="1m")
+        for _ in range(2):
+            assert api.post("acquire", key="").outcome[0] == 400
+        api.daemon.program.stop()
+        redis_server.go_on()
+        redis_server.client.ping()
+        call.close()
+        api.daemon.program.go_on()
+        assert api.post("acquire", key=key, wait="10s").outcome == OK
+    admin = admin_pb2_grpc.AdminServiceStub(stack.enter_context(grpc.insecure_channel(api.daemon.address)))
+    until(lambda: not any(page.sessions for page in admin.ListSessions(admin_pb2.ListSessionsRequest())), TIMEOUT, "no session is left")
 
 
 def test_a_retry_gets_the_same_lock_at_any_daemon(stack: ExitStack, shared_store: str) -> None:
