@@ -83,6 +83,18 @@ class LineTest : public StoreTest {
   Released PassOn(const std::string& daemon, PassOnOp::Kind kind, Place place) {
     return Do<Released>(daemon, PassOnOp{{"default", "k"}, place, kind});
   }
+  // Silence counts only while the store responds, so a stall starts the span again.
+  bool RunWithoutStall(absl::Duration span) {
+    const BootTime start = loop_.clock().Now();
+    for (BootTime since = start, now = start; now - since < span;) {
+      if (now - start > absl::Minutes(2)) return false;
+      loop_.RunFor(absl::Milliseconds(50));
+      client_->Ask(InspectOp{{"default", "unused"}});
+      const BootTime before = std::exchange(now, loop_.clock().Now());
+      if (now - before > absl::Milliseconds(250)) since = now;
+    }
+    return true;
+  }
 
   std::map<std::string, std::unique_ptr<StoreClient>> daemons_;
 };
@@ -432,7 +444,7 @@ TEST_P(LineTest, ADaemonWithoutSubscriptionsKeepsItsPlace) {
   Wait("c", 1);
   Daemon("b").Submit(UnsubscribeOp{{"default", "k"}});
   Wait("b", 2);
-  loop_.RunFor(limits::kDaemonSilence);
+  ASSERT_TRUE(RunWithoutStall(limits::kDaemonSilence));
   EXPECT_EQ(Give().handed_to, "b");
 }
 
@@ -442,7 +454,7 @@ TEST_P(LineTest, AHundredPlacesOfADeadDaemonCostNoTime) {
   for (uint64_t number = 1; number <= 100; ++number) Wait("dead", number);
   Wait("b", 1);
   Daemon("dead").StopStore();
-  loop_.RunFor(limits::kDaemonSilence);
+  ASSERT_TRUE(RunWithoutStall(limits::kDaemonSilence));
   EXPECT_EQ(Give().handed_to, "b") << "one release skips them all";
   Do<Granted>("b", Waiter("b", 1));
   EXPECT_TRUE(Do<Released>("b", Release(Waiter("b", 1).hold)).freed) << "none gets a turn later";

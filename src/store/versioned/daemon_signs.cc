@@ -4,7 +4,9 @@
 namespace holdfast::versioned {
 
 void DaemonSigns::Note(const std::vector<std::pair<std::string, int64_t>>& signs, BootTime now) {
-  if (!IsReading(now)) signs_.clear();
+  if (!IsReading(now)) {
+    for (auto& [daemon, sign] : signs_) sign.changed = now;
+  }
   last_read_ = now;
   for (const auto& [daemon, number] : signs) {
     const auto [it, is_new] = signs_.try_emplace(daemon, Sign{number, now, now});
@@ -13,16 +15,20 @@ void DaemonSigns::Note(const std::vector<std::pair<std::string, int64_t>>& signs
     it->second.number = number;
     it->second.changed = now;
   }
-  // Silent for so long that nobody asks for them.
+  ForgetUnused(now);
+}
+
+void DaemonSigns::ForgetUnused(BootTime now) {
   absl::erase_if(signs_,
                  [&](const auto& sign) { return sign.second.used + limits::kLineExpiry < now; });
 }
 
 bool DaemonSigns::Lives(const std::string& daemon, BootTime now) {
-  if (daemon == own_ || !IsReading(now)) return true;
+  if (daemon == own_) return true;
   const auto [it, is_new] = signs_.try_emplace(daemon, Sign{0, now, now});
   it->second.used = now;
-  return now - it->second.changed < kSignSilence;
+  if (is_new) ForgetUnused(now);
+  return is_new || !IsReading(now) || now - it->second.changed < kSignSilence;
 }
 
 }  // namespace holdfast::versioned

@@ -42,6 +42,7 @@ class DaemonSigns {
   };
   // Signs that were not read for a while say nothing of silence.
   bool IsReading(BootTime now) const { return now - last_read_ < 3 * kSignInterval; }
+  void ForgetUnused(BootTime now);
 
   std::string own_;
   BootTime last_read_;
