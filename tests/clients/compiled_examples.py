@@ -15,6 +15,8 @@ import sys
 import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+# For long compilations, which must not delay tests that measure time. Examples have timeouts, so they run without it.
+LOW_PRIORITY = "renice 10 $$ >/dev/null || true\n"
 
 
 def blocks(page, language, testing=False):
@@ -146,7 +148,7 @@ def cpp(folder):
     page = "client/cpp/README.md"
     program, *fragments = blocks(page, "cpp")
     env = {"PREFIX": str(folder / "prefix"), "CMAKE_BUILD_TYPE": "None", "CMAKE_GENERATOR": "Ninja"}
-    shell(blocks(page, "sh")[0], folder, **env)
+    shell(LOW_PRIORITY + blocks(page, "sh")[0], folder, **env)
     cache = (folder / "holdfast-build/CMakeCache.txt").read_text(encoding="utf-8")
     assert not re.search("hiredis|zookeeper|lmdb|libuv|spdlog|GTest", cache)
     shutil.rmtree(folder / "holdfast-build")
@@ -198,7 +200,7 @@ def dotnet(folder):
     write(folder / "nuget.config", "<configuration><packageSources><clear/></packageSources></configuration>")
     write(folder / "Program.cs", dotnet_program(examples + blocks(page, "csharp", testing=True)))
     sdk = '"$HOLDFAST/scripts/dotnet"'
-    shell(f'dotnet() {{ {sdk} "$@"; }}\n{blocks(page, "sh")[0]}dotnet build -o out', folder,
+    shell(f'{LOW_PRIORITY}dotnet() {{ {sdk} "$@"; }}\n{blocks(page, "sh")[0]}dotnet build -o out', folder,
           NUGET_PACKAGES=str(folder / ".cache"), RunAnalyzers="false")
     for number, example in enumerate(examples):
         if "app.Run()" in example:

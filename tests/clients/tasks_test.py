@@ -14,6 +14,4 @@ from support.daemon import Daemon
 def test_task(language, task, folder):
     with Daemon(f"memory:{folder}/state", "--max-lease=10m") as daemon:
         env = {**TASK_ENV, "HOLDFAST_ADDRESS": daemon.address}
-        # Packaging mostly compiles, and must not delay tests that measure time.
-        priority = ["nice", "-n", "10"] if task == "package" else []
-        subprocess.run([*priority, HERE / language / "task", task], env=env, check=True, timeout=1500)
+        subprocess.run([HERE / language / "task", task], env=env, check=True, timeout=1500)
