@@ -86,8 +86,7 @@ REMOVED_RULES = [
         ("versioned_store.cc", "revision > before && !replaced", "true")]),
     ("postgres-promotion", ("postgres", "--seeds=1-3", "--steps=promote:8:2"), [
         ("registry.sql", "IF s.storage IS NOT NULL AND (", "IF false AND ("),
-        ("postgres_service.cc", "attempt_->recent = ", "attempt_->recent = false && "),
-        ("postgres_service.cc", "(!session->intact && recent)", "false")]),
+        ("primary_link.cc", "attempt_->recent = ", "attempt_->recent = false && ")]),
     ("postgres-missing-registration", ("postgres-sync", "--seeds=2,4,6", "--lease=12", "--steps=slow-failover:1:2"), [
         ("registry.sql", "me.serial >= p_acked, false)", "me.serial >= p_acked, s.last_forgotten >= p_joined)"),
         ("registry.sql", "holdfast.daemons WHERE NOT holdfast.in_grace() AND ", "holdfast.daemons WHERE ")]),

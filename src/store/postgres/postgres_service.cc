@@ -9,10 +9,10 @@
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
 #include "src/store/postgres/exchange.h"
-#include "src/store/postgres/loop_connection.h"
+#include "src/store/postgres/primary_link.h"
 #include "src/store/postgres/schema.h"
 #include "src/store/reconnector.h"
-#include "src/store/uv_alarm.h"
+#include "src/store/uv_timer.h"
 
 namespace holdfast {
 namespace postgres {
@@ -30,11 +30,6 @@ constexpr absl::Duration kJoinDelay = absl::Seconds(2);
 // holdfast.sweep ends the session of a daemon that has not written for 20 s.
 constexpr absl::Duration kTouchInterval = absl::Seconds(7);
 constexpr absl::Duration kSweepInterval = absl::Seconds(5);
-constexpr absl::Duration kShortestConnectTimeout = absl::Seconds(3);
-// Added to the longest lease before the daemon counts its locks as expired.
-constexpr absl::Duration kExpiryMargin = absl::Seconds(3);
-constexpr absl::Duration kLongestReconnectPause = absl::Seconds(1);
-constexpr absl::Duration kLeaveTimeout = absl::Milliseconds(250);
 constexpr int64_t kMaxHeartbeatsRead = 10'000;
 constexpr size_t kMaxPipelinedQueries = 16;
 // Not every pooler supports pipelines, so a short stall does not start one there.
@@ -76,21 +71,10 @@ versioned::Page PageOf(const absl::StatusOr<Rows>& rows) {
   return page;
 }
 
-class PostgresService final : public versioned::RecordService, private Reconnector::Link {
+class PostgresService final : public versioned::RecordService, private PrimaryLink::Listener {
  public:
   PostgresService(PostgresUrl url, const PostgresServiceOptions& options, uv_loop_t* loop)
-      : url_(std::move(url)),
-        options_(options),
-        loop_(loop),
-        reconnector_({.response_timeout = ResponseTimeout(options.max_lease),
-                      .max_pause = kLongestReconnectPause,
-                      .random = options.random},
-                     UvAlarms(loop), machine_clock_, this) {
-    registration_.daemon = static_cast<int64_t>(options.random() >> 1 | 1);
-    registration_.max_lease_ms =
-        absl::ToInt64Milliseconds(absl::Ceil(options.max_lease, absl::Milliseconds(1)));
-    registration_.required_standbys = static_cast<int64_t>(options.required_standbys);
-  }
+      : url_(std::move(url)), options_(options), loop_(loop), link_(&url_, &options_, loop, this) {}
 
   absl::Status Start(versioned::ServiceListener* listener) override;
   void Commit(versioned::Change change, OnReply on_reply) override {
@@ -143,18 +127,15 @@ class PostgresService final : public versioned::RecordService, private Reconnect
   }
   BootTime Now() const { return options_.clock->Now(); }
 
-  void Connect(size_t turn) override;
-  std::optional<BootTime> WaitingSince() override;
-  void GiveUp(absl::Duration waited) override;
-  std::shared_ptr<void> Probe(size_t turn, std::function<void()> answered) override;
+  void OnConnected(bool data_lost, bool must_wait) override;
+  void OnDisconnected(const std::string& why) override;
+  void OnResults(const std::vector<absl::StatusOr<Rows>>& results, absl::Duration took) override;
+  void OnNotification() override;
 
-  void OnSession(absl::StatusOr<Session> session, bool recent);
   void GoUp();
-  void GoDown(const std::string& why);
   void FailIfDown();
   void FailAll();
   Round NextRound() const;
-  void OnResult(absl::StatusOr<Rows> last);
   void OnBatch(Batch kind, const absl::StatusOr<Rows>& rows);
   void OnTimer();
   void ArmPoll();
@@ -163,148 +144,52 @@ class PostgresService final : public versioned::RecordService, private Reconnect
   const PostgresUrl url_;
   const PostgresServiceOptions options_;
   uv_loop_t* const loop_;
-  const MachineClock machine_clock_;  // the one that an attempt's thread reads
-  Reconnector reconnector_;
   versioned::ServiceListener* listener_ = nullptr;
-  Registration registration_;
+  PrimaryLink link_;
   std::unique_ptr<Exchange> exchange_;
   std::deque<Query> queries_;
   std::unique_ptr<UvTimer> timer_;       // for what comes next: to go up or to poll
   std::unique_ptr<UvTimer> fail_timer_;  // answers what is asked while the service is down
   std::unique_ptr<UvTimer> gathering_;
-  std::unique_ptr<Connector> connector_;
-  std::shared_ptr<Attempt> attempt_;  // of the connector
-  std::unique_ptr<LoopConnection> connection_;
-  // One that was given up. At max_connections, closing it would give its place away.
-  std::unique_ptr<Connection> stalled_;
-  size_t probed_host_ = 0;  // the turn of the last probe that was answered
-  std::string server_;
 
   bool up_ = false;
   std::string why_down_ = "there is no connection";
-  BootTime sent_;              // the running round, by machine_clock_
   absl::Duration round_trip_;  // without a commit
   absl::Duration took_;        // the last round
   std::optional<Round> running_;
   bool batch_is_next_ = false;  // batches and queries take turns
   bool told_of_polling_ = false;
-  bool told_of_upgrade_ = false;
   bool data_lost_ = false;  // and the listener does not know yet
   bool waiting_ = false;
   bool listening_ = false;
   BootTime usable_at_;
-  BootTime last_batch_;  // when the last response to one came
-  BootTime last_write_;  // when it was sent
+  BootTime last_write_;  // when the last batch of writes was sent
   BootTime next_sweep_;
 };
 
 absl::Status PostgresService::Start(versioned::ServiceListener* listener) {
   listener_ = listener;
-  exchange_ = std::make_unique<Exchange>(url_.schema, &registration_, listener);
+  exchange_ = std::make_unique<Exchange>(url_.schema, &link_.registration(), listener);
   timer_ = std::make_unique<UvTimer>(loop_, [this] { OnTimer(); });
   fail_timer_ = std::make_unique<UvTimer>(loop_, [this] { FailAll(); });
   gathering_ = std::make_unique<UvTimer>(loop_, [this] { Flush(); });
-  reconnector_.Start();
+  link_.Start();
   return absl::OkStatus();
 }
 
-// A daemon that leaves the registry is not waited for after the next promotion.
 void PostgresService::Stop() {
-  if (connection_ != nullptr) {
-    Connection& connection = connection_->connection();
-    if (!connection.busy() || connection.Wait(kLeaveTimeout).ok()) {
-      const Statement leave(InSchema("CALL holdfast.leave($1, $2, $3)", url_.schema),
-                            registration_.daemon, registration_.incarnation, registration_.acked);
-      connection.Run(leave, kLeaveTimeout).IgnoreError();  // a sweep does the same later
-    }
-  }
+  link_.Stop();
   up_ = false;
-  connection_ = nullptr;
-  reconnector_.Stop();
-  stalled_ = nullptr;
-  connector_ = nullptr;
   timer_ = nullptr;
   fail_timer_ = nullptr;
   gathering_ = nullptr;
 }
 
-void PostgresService::Connect(size_t turn) {
-  ++registration_.serial;
-  attempt_ = std::make_shared<Attempt>();
-  attempt_->url = url_;
-  attempt_->known = registration_;
-  attempt_->recent = Now() - last_batch_ < options_.max_lease + kExpiryMargin;
-  // It applies to each address of a host.
-  attempt_->connect_timeout = std::max(reconnector_.timeout() / 4, kShortestConnectTimeout);
-  attempt_->response_timeout = ResponseTimeout(options_.max_lease);
-  attempt_->first_host = turn == probed_host_ ? turn : 0;
-  if (stalled_ != nullptr && stalled_->Receive().has_value()) attempt_->idle = std::move(stalled_);
-  connector_ = std::make_unique<Connector>(
-      loop_, [attempt = attempt_] { return OpenSession(*attempt); },
-      [this](absl::StatusOr<Session> session) { OnSession(std::move(session), attempt_->recent); });
-}
-
-std::optional<BootTime> PostgresService::WaitingSince() {
-  if (running_.has_value()) return sent_;
-  const BootTime since = attempt_->connecting_since;
-  return since.is_infinite() ? std::nullopt : std::optional(since);
-}
-
-void PostgresService::GiveUp(absl::Duration waited) {
-  const absl::Status timeout = NoResponse(waited);
-  if (connector_ != nullptr) {
-    // libpq ends an attempt by itself, and the URL may ask for a longer connect_timeout.
-    if (!reconnector_.probe_answered()) return;
-    attempt_->abandoned = true;
-    return OnSession(timeout, attempt_->recent);
-  }
-  stalled_ = connection_->Release();
-  GoDown(absl::StrCat(
-      server_, ": ", timeout.message(),
-      registration_.synchronous ? "; check that a synchronous standby is connected" : "",
-      registration_.pooled ? "; check that the pooler has a free connection" : ""));
-}
-
-std::shared_ptr<void> PostgresService::Probe(size_t turn, std::function<void()> answered) {
-  int64_t backend = 0;
-  if (up_) backend = registration_.pooled ? kPooledBackend : connection_->connection().backend();
-  return std::make_shared<Connector>(
-      loop_,
-      [url = url_, turn, backend] {
-        return CanReplace(url, turn, backend) ? Session() : absl::StatusOr<Session>();
-      },
-      [this, turn, answered = std::move(answered)](const absl::StatusOr<Session>& result) {
-        if (!result.ok()) return;
-        probed_host_ = turn;
-        answered();
-      });
-}
-
-void PostgresService::OnSession(absl::StatusOr<Session> session, bool recent) {
-  connector_ = nullptr;
-  if (!session.ok()) return GoDown(std::string(session.status().message()));
-  stalled_ = nullptr;
+void PostgresService::OnConnected(bool data_lost, bool must_wait) {
   round_trip_ = took_ = {};
-  registration_ = session->registration;
-  data_lost_ = data_lost_ || (!session->intact && recent);
+  data_lost_ = data_lost_ || data_lost;
   last_write_ = Now();
-  if (!session->upgrade.ok() && !std::exchange(told_of_upgrade_, true) &&
-      options_.log_warning != nullptr) {
-    const absl::string_view cause = session->upgrade.message();
-    options_.log_warning(absl::StrCat("cannot upgrade the routines in the schema ", url_.schema,
-                                      " (", cause.substr(0, cause.find(';')),
-                                      "), so they lack safety fixes; their owner must run the "
-                                      "output of holdfastd --print-schema"));
-  }
-  if (session->must_wait) usable_at_ = Now() + kJoinDelay;
-  server_ = absl::StrCat("PostgreSQL at ", session->connection->server());
-  connection_ = std::make_unique<LoopConnection>(
-      loop_, std::move(session->connection),
-      [this](absl::StatusOr<Rows> rows) { OnResult(std::move(rows)); },
-      [this] {
-        exchange_->Poll();
-        Flush();
-      });
+  if (must_wait) usable_at_ = Now() + kJoinDelay;
   if (Now() < usable_at_) return timer_->Start(usable_at_ - Now());
   GoUp();
 }
@@ -312,12 +197,12 @@ void PostgresService::OnSession(absl::StatusOr<Session> session, bool recent) {
 void PostgresService::GoUp() {
   FailAll();
   up_ = true;
-  if (!registration_.notified && !std::exchange(told_of_polling_, true) &&
+  if (!link_.registration().notified && !std::exchange(told_of_polling_, true) &&
       options_.log_info != nullptr) {
     options_.log_info(absl::StrCat(
-        server_,
-        registration_.pooled ? " is behind a connection pooler, where LISTEN is unreliable"
-                             : " refuses LISTEN",
+        link_.server(),
+        link_.registration().pooled ? " is behind a connection pooler, where LISTEN is unreliable"
+                                    : " refuses LISTEN",
         "; waiters poll every ", absl::FormatDuration(kBusyPoll)));
   }
   if (std::exchange(data_lost_, false)) {
@@ -325,19 +210,17 @@ void PostgresService::GoUp() {
         "has failed over or was restored, and may have lost locks. Grants pause for --max-lease");
   }
   exchange_->Poll();
-  listener_->OnServiceUp(server_);
+  listener_->OnServiceUp(link_.server());
   Flush();
 }
 
-void PostgresService::GoDown(const std::string& why) {
+void PostgresService::OnDisconnected(const std::string& why) {
   const bool known = !std::exchange(up_, false) && why == why_down_;
   why_down_ = why;
-  connection_ = nullptr;
   running_.reset();
   listening_ = false;
   FailAll();
   timer_->Stop();
-  reconnector_.Ended();
   if (!known) listener_->OnServiceDown(why);
 }
 
@@ -354,7 +237,7 @@ void PostgresService::FailAll() {
 
 // On a slow server, taking turns would either make renewals late or starve everything else.
 PostgresService::Round PostgresService::NextRound() const {
-  if (took_ > (registration_.pooled ? kSlowPooledResponse : kSlowResponse)) {
+  if (took_ > (link_.registration().pooled ? kSlowPooledResponse : kSlowResponse)) {
     Round all{.queries = std::min(queries_.size(), kMaxPipelinedQueries)};
     if (exchange_->has_writes()) all.batches.push_back(Batch::kWrites);
     all.batches.push_back(Batch::kReads);
@@ -377,29 +260,26 @@ void PostgresService::Flush() {
     statements.push_back(exchange_->TakeBatch(kind, options_.wall_clock->UnixMillis()));
   }
   for (size_t i = 0; i < round.queries; ++i) statements.push_back(queries_[i].statement);
-  connection_->Send(statements);
-  sent_ = machine_clock_.Now();
-  reconnector_.Expect();
+  link_.Send(statements);
 }
 
 // `running_` stays set during the callbacks, so all that they ask for goes into one batch.
-void PostgresService::OnResult(absl::StatusOr<Rows> last) {
+void PostgresService::OnResults(const std::vector<absl::StatusOr<Rows>>& results,
+                                absl::Duration took) {
   const std::vector<Batch> batches = running_.value_or(Round()).batches;
-  std::vector<absl::StatusOr<Rows>> results = connection_->connection().TakeEarlierResults();
-  results.push_back(std::move(last));
   for (size_t i = 0; i < results.size(); ++i) {
     if (results[i].ok()) continue;
     const StoreFailure failure = FailureOf(results[i].status());
     if (failure.kind == StoreFailureKind::kUnreachable ||
         (i < batches.size() && !exchange_->can_refuse(batches[i]))) {
-      return GoDown(absl::StrCat(server_, ": ", failure.message));
+      return link_.Disconnect(failure.message);
     }
   }
-  took_ = machine_clock_.Now() - sent_;
+  took_ = took;
   const bool wrote = std::ranges::count(batches, Batch::kWrites) > 0;
   round_trip_ = wrote ? std::min(round_trip_, took_) : took_;
   if (took_ > kSlowResponse) gathering_->Start(took_ * kGatheringPart);
-  if (connection_->connection().TakeNotification()) exchange_->Poll();
+  if (link_.TakeNotification()) exchange_->Poll();
   batch_is_next_ = batches.empty();
   for (size_t i = 0; i < batches.size(); ++i) OnBatch(batches[i], results[i]);
   for (size_t i = batches.size(); i < results.size(); ++i) {
@@ -415,26 +295,27 @@ void PostgresService::OnBatch(Batch kind, const absl::StatusOr<Rows>& rows) {
   if (kind == Batch::kReads) ArmPoll();
   if (!rows.ok()) return exchange_->Refuse(kind, FailureOf(rows.status()));
   if (kind == Batch::kWrites) last_write_ = Now() - took_;
-  last_batch_ = Now();
-  reconnector_.Healthy();
+  link_.Healthy();
   exchange_->Deliver(kind, *rows, listening_);
   if (Now() - last_write_ > kTouchInterval) exchange_->Touch();
   if (Now() >= next_sweep_) Sweep();
 }
 
-void PostgresService::OnTimer() {
-  if (!up_) return GoUp();
+void PostgresService::OnTimer() { up_ ? OnNotification() : GoUp(); }
+
+void PostgresService::OnNotification() {
   exchange_->Poll();
   Flush();
 }
 
 void PostgresService::ArmPoll() {
   if (up_)
-    timer_->Start(!registration_.notified && (waiting_ || listening_) ? kBusyPoll : kIdlePoll);
+    timer_->Start(!link_.registration().notified && (waiting_ || listening_) ? kBusyPoll
+                                                                             : kIdlePoll);
 }
 
 void PostgresService::SetWaiting(bool waiting) {
-  if (!std::exchange(waiting_, waiting) && waiting && !registration_.notified) ArmPoll();
+  if (!std::exchange(waiting_, waiting) && waiting && !link_.registration().notified) ArmPoll();
 }
 
 void PostgresService::Sweep() {
@@ -482,20 +363,21 @@ void PostgresService::Listen(OnReply on_reply) {
       "daemon = $1 "
       "RETURNING (SELECT listens_until > now() FROM holdfast.sessions WHERE daemon = $1) AS "
       "listened",
-      registration_.daemon, absl::ToInt64Milliseconds(limits::kWatchSpan));
+      link_.registration().daemon, absl::ToInt64Milliseconds(limits::kWatchSpan));
 }
 
 void PostgresService::Unlisten() {
   if (!std::exchange(listening_, false)) return;
   Ask([this](const auto& /*rows*/) { exchange_->Poll(); },
-      "UPDATE holdfast.sessions SET listens_until = NULL WHERE daemon = $1", registration_.daemon);
+      "UPDATE holdfast.sessions SET listens_until = NULL WHERE daemon = $1",
+      link_.registration().daemon);
 }
 
 void PostgresService::Beat(const std::string& daemon) {
   Ask([](const auto& /*rows*/) {},
       "UPDATE holdfast.sessions SET heartbeat_name = $2, heartbeats = heartbeats + 1 "
       "WHERE daemon = $1",
-      registration_.daemon, daemon);
+      link_.registration().daemon, daemon);
 }
 
 void PostgresService::ReadBeats(
