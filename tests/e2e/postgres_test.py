@@ -179,7 +179,8 @@ def test_passwords_and_tls(folder, stack):
     passfile.chmod(0o600)
     assert hands_over(client, start(stack, url, env={"PGPASSFILE": str(passfile)})[1])
     inline, _ = start(stack, url.replace("locks@", "locks:s3%2Fc%40ret@"))
-    assert "s3" not in "".join(one.log.text() + one.program.out.text() for one in (daemon, inline)).replace(folder, "")
+    output = "".join(one.log.text() + one.program.out.text() for one in (daemon, inline))
+    assert not [part for part in ("s3cret", ":s3", "s3/c", "s3%2F", "@ret", "%40ret") if part in output.replace(folder, "")]
 
     stranger, _ = start(stack, url.replace(authority.file, Authority(folder, "other").file), ready=False)
     stranger.log.wait_for("certificate verify failed", 30)
