@@ -280,18 +280,27 @@ struct UnsubscribeOp {
   KeyName name;
 };
 
-// From the answer (Subscribed) on, what happens to the keys of this store, whichever daemon does
-// it, is told as StoreEvent::kNews, in the order in which it happened to each key. Where some of it
-// may have been missed, kNewsMissed comes in its place. A store that does not see a hold end looks
-// out for the ends of those that are there already, too, of the keys of `ns` that begin with
-// `prefix`; news of others come all the same.
+// From the answer (Subscribed) on, what any daemon does to the keys of `ns` that begin with
+// `prefix` is reported as StoreEvent::kNews: once, even if watches overlap, and in order for each
+// key. Where some of it may have been missed, kNewsMissed comes in its place. That includes the
+// ends of holds that predate the watch. Events of other keys may come too. Repeating a watch adds
+// nothing.
 struct WatchOp {
   std::string ns;
   std::string prefix;
+
+  bool Covers(const KeyName& name) const {
+    return name.ns == ns && absl::string_view(name.key).substr(0, prefix.size()) == prefix;
+  }
+  friend auto operator<=>(const WatchOp&, const WatchOp&) = default;
 };
 
-// Ends all of that. Has no answer.
-struct UnwatchOp {};
+// Ends all watches, or `only` that one while others remain. Has no answer.
+struct UnwatchOp {
+  std::optional<WatchOp> only = {};
+
+  bool Ends(const WatchOp& watch) const { return !only.has_value() || *only == watch; }
+};
 
 // Tells those who watch, in whichever daemon, of what the store cannot know. Has no answer.
 struct TellOp {

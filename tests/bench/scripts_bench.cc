@@ -133,7 +133,7 @@ void MeasureReaders(Scripts& scripts, Rows& rows) {
   rows.Measure("a writer's refusal among 1,000 readers",
                [&] { scripts.Ask(Attempt("readers", kCrowd + 1, Mode::kExclusive)); });
   rows.Measure("a step of an inspection of them", [&] { scripts.Ask(InspectOp{last.hold.name}); });
-  scripts.Ask(WatchOp{"default", "nothing"});
+  scripts.Ask(WatchOp{"default", "readers"});
   scripts.Ask(ReleaseOp{last.hold, ReleaseKind::kAll, ""});
   rows.Measure("join of the 1,000th reader, watched", join, leave);
 }

@@ -261,6 +261,32 @@ TEST_P(WatchTest, AfterUnwatchingNothingIsTold) {
   }
 }
 
+TEST_P(WatchTest, APrefixOfAnyLengthGetsItsEvents) {
+  const std::string key = "jobs:*[a]/\u00e4/0123456789";
+  client_->Submit(UnwatchOp{});
+  Expect<Subscribed>(WatchOp{"default", "jobs:other"});
+  for (size_t size = 0; size <= key.size(); ++size) {
+    const WatchOp watch{"default", key.substr(0, size)};
+    Expect<Subscribed>(watch);
+    const HoldRef hold = Hold(key, absl::StrCat("o", size));
+    Expect<Granted>(Acquire(hold));
+    Expect<Released>(Release(hold));
+    EXPECT_EQ(ShortNewsOf(key).size(), 2U) << watch.prefix;
+    client_->Submit(UnwatchOp{watch});
+  }
+}
+
+TEST_P(WatchTest, OverlappingWatchesGetEachEventOnceAndEndSeparately) {
+  Expect<Subscribed>(WatchOp{"default", "k"});
+  Expect<Subscribed>(WatchOp{"default", "key"});
+  Expect<Granted>(Acquire(Hold("key", "a")));
+  EXPECT_THAT(ShortNewsOf("key"), ElementsAre("granted " + Id("key", "a")));
+  client_->Submit(UnwatchOp{WatchOp{"default", ""}});
+  client_->Submit(UnwatchOp{WatchOp{"default", "k"}});
+  Expect<Released>(Release(Hold("key", "a")));
+  EXPECT_THAT(ShortNewsOf("key"), ElementsAre("released " + Id("key", "a")));
+}
+
 TEST_P(WatchTest, HoldsThatWereThereBeforeAreLookedOutForToo) {
   if (environment_->moves_keys()) GTEST_SKIP() << "a listing finds them, and may miss one";
   client_->Submit(UnwatchOp{});

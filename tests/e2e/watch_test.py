@@ -3,69 +3,22 @@
 
 import contextlib
 import json
-import queue
 import signal
 import threading
 
-import grpc
 import pytest
-from holdfast.v1 import lock_pb2, lock_pb2_grpc, types_pb2
+from holdfast.v1 import lock_pb2, lock_pb2_grpc
 
 from support.channels import channel_to
 from support.cli import holdfast, start_holdfast
 from support.daemon import Daemon
 from support.raw_session import RawSession
-from support.requests import Refused, refusal_of
+from support.requests import Refused
 from support.unary_client import UnaryClient
 from support.waiting import boot_now, until
+from support.watcher import Watcher, short
 
 OWNER = "an-owner-of-the-tests"
-
-
-def short(event):
-    """"granted k", or "lost k FORCED", or "gap"."""
-    kind = lock_pb2.WatchEventKind.Name(event.kind).removeprefix("WATCH_EVENT_KIND_").lower()
-    reason = types_pb2.LossReason.Name(event.loss_reason).removeprefix("LOSS_REASON_") if event.loss_reason else ""
-    return " ".join(word for word in (kind, event.key, reason) if word)
-
-
-class Watcher:
-    """Reads from a thread of its own; begun when it is made."""
-
-    def __init__(self, address, prefix="", namespace=""):
-        self.channel = channel_to(address)
-        request = lock_pb2.WatchRequest(prefix=prefix, namespace=namespace)
-        self.call = lock_pb2_grpc.LockServiceStub(self.channel).Watch(request)
-        try:
-            assert not next(self.call).events
-        except grpc.RpcError as error:
-            raise refusal_of(error) from None
-        self.events = []
-        self.ended = queue.SimpleQueue()
-        threading.Thread(target=self._read, daemon=True).start()
-
-    def _read(self):
-        try:
-            for response in self.call:
-                assert response.events
-                self.events.extend(response.events)
-            self.ended.put(None)
-        except grpc.RpcError as error:
-            self.ended.put(refusal_of(error))
-
-    def heard(self):
-        return [short(event) for event in self.events]
-
-    def wait_for(self, *wanted, within=10):
-        """Until exactly these were heard."""
-        try:
-            until(lambda: len(self.events) >= len(wanted), within, f"{wanted} are heard")
-        finally:
-            assert self.heard() == list(wanted)
-
-    def close(self):
-        self.call.cancel()
-        self.channel.close()
 
 
 @pytest.fixture

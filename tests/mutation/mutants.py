@@ -57,7 +57,7 @@ MUTANTS = [
     ("lua-revocation-forgotten", REDIS, "force.lua", "if epoch_of(hold) > 1 and", "if false and"),
     ("lua-claim-displaces-foreign", LAYOUT, "lock.lua", "if owner then lock.reserved = nil end", ""),
     ("lua-grant-in-grace", GRACE, "acquire.lua", "if call.grace > call.now and", "if false and"),
-    ("lua-fast-grant-in-grace", GRACE, "general.lua", "call.watched or call.grace > call.now", "call.watched"),
+    ("lua-fast-grant-in-grace", GRACE, "general.lua", "CLUSTER or call.grace > call.now", "CLUSTER"),
 ]
 
 # Rules of the failover protocol, each removed as a whole: (name, the search's arguments, [(file, original text, replacement)]).

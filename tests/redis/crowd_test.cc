@@ -190,7 +190,7 @@ TEST_F(CrowdTest, AllAreReportedInSteps) {
 
 TEST_F(CrowdTest, WhoWatchesIsToldWithoutAllBeingRead) {
   FillWith(Reader, kCrowd - 1);
-  As<Subscribed>(client_->Ask(WatchOp{"default", "other"}));
+  As<Subscribed>(client_->Ask(WatchOp{"default", ""}));
   const auto news = [&](KeyNews::Kind kind, const std::string& owner) {
     return loop_.RunUntil([&] {
       for (const StoreEvent& event : client_->events()) {

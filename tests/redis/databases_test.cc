@@ -44,8 +44,8 @@ TEST_F(DatabasesTest, NobodyHearsOfAnother) {
     first_->ForgetEvents();
     second_->ForgetEvents();
     TakeAndRelease(*client);
-    EXPECT_TRUE(client->WaitEvent(Kind::kWake).has_value());
     EXPECT_TRUE(client->WaitEvent(Kind::kNews).has_value());
+    EXPECT_TRUE(client->WaitEvent(Kind::kWake).has_value());
     // What the server has published by now is there before its answer to this.
     As<Subscribed>(other->Ask(SubscribeOp{{"default", "another"}}));
     EXPECT_FALSE(other->HasEvent(Kind::kWake));

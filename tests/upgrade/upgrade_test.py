@@ -6,7 +6,7 @@ import pathlib
 import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 
 import pytest
 
@@ -15,10 +15,12 @@ from support.etcd_group import EtcdGroup
 from support.postgres_server import PostgresServer
 from support.process import Program
 from support.raw_session import RawSession
+from support.redis_cluster import RedisCluster
 from support.redis_server import RedisServer
 from support.requests import outcome
 from support.unary_client import UnaryClient
-from support.waiting import stays
+from support.waiting import stays, until
+from support.watcher import Watcher
 from support.zookeeper_group import ZooKeeperGroup
 
 PREVIOUS = os.environ["HOLDFAST_PREVIOUS_BIN"]
@@ -114,3 +116,32 @@ def test_a_mixed_pair_reads_and_renews_the_others_sessionless_lock(shared_store,
         assert second.renew(grant).lease.seconds >= 49
         second.release(grant)
         assert first.inspect("k").free
+
+
+@both_ways
+@pytest.mark.parametrize("kind", [*SERVERS, "cluster"])
+def test_watchers_of_each_release_get_the_events_of_both(kind, folder, stack, releases):
+    server = stack.enter_context(closing({**SERVERS, "cluster": RedisCluster}[kind](folder)))
+    daemons = [stack.enter_context(Daemon(server.url, "--no-grace", programs=programs)) for programs in releases]
+    clients = [stack.enter_context(UnaryClient(daemon.address)) for daemon in daemons]
+
+    def check(watcher, client, key):
+        def has_begun():
+            client.release(client.acquire(f"{key}/probe"))
+            return f"released {key}/probe" in watcher.heard()
+
+        until(has_begun, 10, "the daemon knows of the watch")
+        grant = client.acquire(key)
+        waiting = client.begin_acquire(key, wait=20)
+        until(lambda: f"waiting {key}" in watcher.heard(), 10, "the wait is reported")
+        client.release(grant)
+        waiting.result(10)
+        expected = [f"{event} {key}" for event in ("granted", "waiting", "released", "granted")]
+        until(lambda: [event for event in watcher.heard() if event.endswith(key)] == expected, 10, "each event comes once")
+
+    watchers = {}
+    for prefix, daemon in zip("ab", daemons, strict=True):
+        watchers[prefix] = stack.enter_context(closing(Watcher(daemon.address, prefix)))
+        for watched, watcher in watchers.items():
+            for number, client in enumerate(clients):
+                check(watcher, client, f"{watched}/{len(watchers)}/{number}")

@@ -101,9 +101,19 @@ void Watching::OnAnswer(uint64_t channel, const StoreReply& reply) {
 }
 
 void Watching::OnChannelClosed(uint64_t channel) {
-  if (!watches_.Remove(channel) || watches_.size() > 0) return;
-  announcer_.set_watched_here(false);
-  outbox_.Tell(UnwatchOp{});
+  const Watcher* const closed = watches_.Find(channel);
+  if (closed == nullptr) return;
+  WatchOp watch{closed->ns, closed->prefix};
+  watches_.Remove(channel);
+  const auto is_same = [&](const Watcher* other) {
+    return other->ns == watch.ns && other->prefix == watch.prefix;
+  };
+  if (watches_.size() == 0) {
+    announcer_.set_watched_here(false);
+    outbox_.Tell(UnwatchOp{});
+  } else if (std::ranges::none_of(watches_.All(), is_same)) {
+    outbox_.Tell(UnwatchOp{std::move(watch)});
+  }
 }
 
 void Watching::OnNews(const StoreEvent& event) {

@@ -302,8 +302,8 @@ std::optional<StoreReply> MemoryStore::CarryOut(const StoreRequest& request, Boo
     subscribed_.erase(op->name);
     return std::nullopt;
   }
-  if (std::holds_alternative<UnwatchOp>(request.op)) {
-    table_->news().Close();
+  if (const auto* op = std::get_if<UnwatchOp>(&request.op)) {
+    if (!op->only.has_value()) table_->news().Close();
     return std::nullopt;
   }
   if (const auto* op = std::get_if<TellOp>(&request.op)) {

@@ -36,22 +36,23 @@ void Notifications::Watch(const StoreRequest& request) {
                                  [](const auto& member) { return member->up(); });
     watched_member_ = static_cast<size_t>(up - members_.begin());
   }
-  const auto same = [&](const WatchOp& one) { return one.ns == op.ns && one.prefix == op.prefix; };
-  if (std::none_of(watches_.begin(), watches_.end(), same)) watches_.push_back(op);
+  watches_.insert(op);
   // What a quorum did before may still be under way to this server, and is no news: it is asked
   // anything first.
   Member& member = *members_[watched_member_];
   member.Ask(InspectOp{{op.ns, "watch"}}, [this, &member, request](const Result&) {
+    const bool ended = !watches_.contains(std::get<WatchOp>(request.op));
+    if (ended && member.up()) return coordinator_.Answer(request.id, Subscribed{});
     member.Ask(request.op, [this, id = request.id](Result result) {
       coordinator_.Answer(id, std::move(result));
     });
   });
 }
 
-void Notifications::Unwatch() {
+void Notifications::Unwatch(const UnwatchOp& op) {
   if (watches_.empty()) return;
-  watches_.clear();
-  members_[watched_member_]->Tell(UnwatchOp{});
+  std::erase_if(watches_, [&](const WatchOp& watch) { return op.Ends(watch); });
+  members_[watched_member_]->Tell(op);
 }
 
 void Notifications::WatchElsewhere() {
@@ -108,7 +109,7 @@ void Notifications::Unsubscribe(const KeyName& name) {
 
 void Notifications::Clear() {
   for (const auto& [name, blocks] : std::exchange(subscribed_, {})) Unsubscribe(name);
-  Unwatch();
+  Unwatch({});
 }
 
 }  // namespace holdfast::redlock

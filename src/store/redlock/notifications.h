@@ -3,6 +3,7 @@
 // Wake-ups, which come from any server, and watch events, which come from one of them.
 #pragma once
 
+#include <set>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
@@ -22,7 +23,7 @@ class Notifications {
   // Only the servers that refused an attempt can wake its waiters.
   void NoteBlockers(const KeyName& name, const Votes& votes);
   void Watch(const StoreRequest& request);
-  void Unwatch();
+  void Unwatch(const UnwatchOp& op);
   // Ends all subscriptions and watches.
   void Clear();
 
@@ -41,7 +42,7 @@ class Notifications {
   const Members& members_;
   Coordinator& coordinator_;
   absl::flat_hash_map<KeyName, std::vector<bool>> subscribed_;  // and which servers can wake it
-  std::vector<WatchOp> watches_;
+  std::set<WatchOp> watches_;
   size_t watched_member_ = 0;
   bool audience_ = false;
 };

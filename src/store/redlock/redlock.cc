@@ -180,7 +180,7 @@ void Redlock::Carry(StoreRequest request) {
   }
   if (std::holds_alternative<ListOp>(request.op)) return broadcasts_.AskOne(std::move(request));
   if (std::holds_alternative<WatchOp>(request.op)) return notifications_.Watch(request);
-  if (std::holds_alternative<UnwatchOp>(request.op)) return notifications_.Unwatch();
+  if (const auto* op = std::get_if<UnwatchOp>(&request.op)) return notifications_.Unwatch(*op);
   if (const auto* tell = std::get_if<TellOp>(&request.op)) {
     for (const std::unique_ptr<Member>& member : members_) member->Tell(*tell);
     return;

@@ -84,8 +84,8 @@ void VersionedStore::Flush() {
       Ask(requests[i].id, *list);
     } else if (const auto* watch = std::get_if<WatchOp>(&requests[i].op)) {
       Ask(requests[i].id, *watch);
-    } else if (std::holds_alternative<UnwatchOp>(requests[i].op)) {
-      watch_.End();
+    } else if (const auto* unwatch = std::get_if<UnwatchOp>(&requests[i].op)) {
+      if (!unwatch->only.has_value()) watch_.End();
     } else if (const auto* subscribe = std::get_if<SubscribeOp>(&requests[i].op)) {
       Ask(requests[i].id, *subscribe);
     } else if (const auto* inspect = std::get_if<InspectOp>(&requests[i].op);

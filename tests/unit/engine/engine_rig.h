@@ -245,7 +245,8 @@ class EngineRig {
     return CommandHead{{channel, request}, "tester", now_, connection_};
   }
   void Carry(const StoreRequest& request, bool followed) {
-    if (std::holds_alternative<UnwatchOp>(request.op)) table_.news().Close();
+    const auto* unwatch = std::get_if<UnwatchOp>(&request.op);
+    if (unwatch != nullptr && !unwatch->only.has_value()) table_.news().Close();
     if (const auto* tell = std::get_if<TellOp>(&request.op)) {
       ++tells_;
       table_.news().Tell(tell->news);

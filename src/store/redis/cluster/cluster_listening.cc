@@ -29,18 +29,15 @@ void ClusterListening::Unsubscribe(const KeyName& name) {
 }
 
 void ClusterListening::Watch(uint64_t id, const WatchOp& op) {
-  const bool known = std::any_of(watches_.begin(), watches_.end(), [&](const WatchOp& other) {
-    return other.ns == op.ns && other.prefix == op.prefix;
-  });
-  if (!known) watches_.push_back(op);
+  if (std::ranges::count(watches_, op) == 0) watches_.push_back(op);
   const std::vector<ClusterNode*> nodes = host_.AllUp();
   starting_[id] = nodes.size();
   for (ClusterNode* node : nodes) SendTo(*node, op, {Purpose::Kind::kWatch, id});
 }
 
-void ClusterListening::Unwatch() {
-  watches_.clear();
-  for (ClusterNode* node : host_.AllUp()) node->Submit({0, UnwatchOp{}});
+void ClusterListening::Unwatch(const UnwatchOp& op) {
+  std::erase_if(watches_, [&](const WatchOp& watch) { return op.Ends(watch); });
+  for (ClusterNode* node : host_.AllUp()) node->Submit({0, op});
 }
 
 void ClusterListening::LookFor(ClusterNode& node, const KeyName& name) {

@@ -33,7 +33,7 @@ class ClusterListening {
   void Subscribe(uint64_t id, const KeyName& name);
   void Unsubscribe(const KeyName& name);
   void Watch(uint64_t id, const WatchOp& op);
-  void Unwatch();
+  void Unwatch(const UnwatchOp& op);
 
   // Whether a hold that `node` watches is over, whose key is elsewhere now.
   void LookFor(ClusterNode& node, const KeyName& name);

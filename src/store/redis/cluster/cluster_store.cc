@@ -177,8 +177,8 @@ void ClusterStore::Dispatch(StoreRequest&& request) {
     listening_.Unsubscribe(unsubscribe->name);
   } else if (const auto* watch = std::get_if<WatchOp>(&request.op)) {
     listening_.Watch(request.id, *watch);
-  } else if (std::holds_alternative<UnwatchOp>(request.op)) {
-    listening_.Unwatch();
+  } else if (const auto* unwatch = std::get_if<UnwatchOp>(&request.op)) {
+    listening_.Unwatch(*unwatch);
   } else {
     Route(std::move(request));
   }

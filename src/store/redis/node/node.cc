@@ -52,6 +52,7 @@ Node::Node(const RedisStoreOptions& options, const Connection::Options& server, 
       encoder_(scripts_, server_clock_, heartbeat_.daemon()),
       reader_(&connection_, &batcher_, &encoder_, &responder_, &server_clock_, this),
       inspector_(&connection_, layout_, &batcher_, &responder_),
+      publisher_(&connection_, layout_, scripts_, &batcher_, &responder_, *options.clock),
       feed_(&connection_, layout_, &batcher_, &inspector_, &responder_, loop, *options.clock,
             [this](const HeardNews& heard) { host_.OnHeard(heard); }),
       notifications_(&feed_, &responder_),
@@ -121,7 +122,7 @@ void Node::SetUp() {
     up.server_id = handshake_.server().run_id;
     responder_.Emit(std::move(up));
   }
-  feed_.ReportGaps();
+  publisher_.ReportGaps();
 }
 
 void Node::OnDisconnected(const std::string& why) {
@@ -136,6 +137,7 @@ void Node::OnDisconnected(const std::string& why) {
   encoder_.sessionless_records().Clear();
   subscriber_.Clear();
   feed_.OnDisconnected();
+  publisher_.OnDisconnected();
   Flush();
   if (reported) return;
   log_(LogLevel::kWarn, absl::StrCat("down: ", why));
@@ -156,7 +158,7 @@ void Node::Flush() {
       host_.OnReclaimed(*reclaimed);
     } else if (!up_) {
       if (HasAnswer(request)) responder_.AnswerUnreachable(request.id, false);
-      if (std::holds_alternative<TellOp>(request.op)) feed_.NoteUnpublished();
+      if (std::holds_alternative<TellOp>(request.op)) publisher_.NoteUnpublished();
     } else if (std::string why = layout_.Refusal(NameOf(request));
                !why.empty() && !NameOf(request).ns.empty()) {
       if (HasAnswer(request)) responder_.Answer(request.id, Invalid(std::move(why)));
@@ -217,14 +219,14 @@ void Node::Dispatch(StoreRequest&& request) {
     subscriber_.Subscribe(id, subscribe->name, heartbeat_.daemon());
   } else if (const auto* unsubscribe = std::get_if<UnsubscribeOp>(&request.op)) {
     subscriber_.Unsubscribe(unsubscribe->name);
-  } else if (std::holds_alternative<WatchOp>(request.op)) {
-    feed_.Begin(std::move(request));
-    subscriber_.SubscribeNews(id);
-  } else if (std::holds_alternative<UnwatchOp>(request.op) && feed_.watching()) {
-    feed_.End();
-    subscriber_.UnsubscribeNews();
+  } else if (const auto* watch = std::get_if<WatchOp>(&request.op)) {
+    feed_.Begin(request);
+    subscriber_.SubscribeNews(id, *watch);
+  } else if (const auto* unwatch = std::get_if<UnwatchOp>(&request.op)) {
+    feed_.End(*unwatch);
+    subscriber_.RetainNews(feed_.watches());
   } else if (const auto* tell = std::get_if<TellOp>(&request.op)) {
-    feed_.Publish(tell->news);
+    publisher_.Publish(tell->news, feed_.Covers(tell->news.name));
   }
 }
 
@@ -235,6 +237,8 @@ void Node::DispatchAcquire(StoreRequest&& request) {
     return responder_.Answer(request.id, Invalid("the lease exceeds this store's maximum"));
   }
   if (const operation::Attempt* const attempt = op.attempt()) {
+    // A quorum of other servers may have the grant published before this one has answered.
+    if (attempt->silent) publisher_.NoteKey(op.hold.name, /*maybe_watched=*/true);
     heartbeat_.NoteDaemon(attempt->place.daemon);
     if (Enqueues(attempt->queue)) heartbeat_.NoteWaiter(layout_.SlotOf(op.hold.name));
   }
@@ -285,6 +289,7 @@ Pipeline::Verdict Node::Read(std::unique_ptr<Command> command, const redisReply&
         responder_.Answer(command->requests[0].id, Unexpected(reply));
       }
       break;
+    case Script::kPublish:   // not sent through the pipeline
     case Script::kRegistry:  // the host's
       break;
   }
@@ -305,8 +310,8 @@ bool Node::OnInternalResult(uint64_t id, const Result& result) {
 }
 
 void Node::NoteMissedEvents() {
-  feed_.NoteUnpublished();
-  feed_.ReportGaps();
+  publisher_.NoteUnpublished();
+  publisher_.ReportGaps();
 }
 
 }  // namespace holdfast::redis

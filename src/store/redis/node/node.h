@@ -17,6 +17,7 @@
 #include "src/store/redis/node/options.h"
 #include "src/store/redis/requests/queue_heartbeat.h"
 #include "src/store/redis/requests/reply_reader.h"
+#include "src/store/redis/watch/event_publisher.h"
 #include "src/store/redis/watch/notifications.h"
 
 namespace holdfast::redis {
@@ -122,7 +123,10 @@ class Node final : private Connection::Owner,
   void NoteChange(const StoreRequest& request, BootTime sent, const Result& result) override {
     host_.NoteChange(request, sent, result);
   }
-  void NoteAudience(bool watched) override { feed_.NoteAudience(watched); }
+  void NoteAudience(bool watched) override { publisher_.NoteAudience(watched); }
+  void NoteKey(const KeyName& name, bool maybe_watched) override {
+    publisher_.NoteKey(name, maybe_watched);
+  }
   void NoteMissedEvents() override;
 
   Host& host_;
@@ -142,6 +146,7 @@ class Node final : private Connection::Owner,
   CallEncoder encoder_;
   ReplyReader reader_;
   Inspector inspector_;
+  EventPublisher publisher_;
   WatchFeed feed_;
   Notifications notifications_;
   Subscriber subscriber_;

@@ -35,8 +35,9 @@ enum Code : int64_t {
   kModeRefused = 16,
   kTooManyHolds = 17,                // the key has as many holds as it may
   kFreshlyGrantedBesideOthers = 18,  // fresh_row: somebody else is first in line
-  kDoneAndWatched = 19,              // kDone, and somebody watches
+  kDoneAndWatched = 19,              // kDone, and somebody watches a key of the call
   kRefused = 20,                     // refused_row
+  kDoneBesideWatchers = 21,          // kDone, and only other keys are watched
 };
 }  // namespace answer
 

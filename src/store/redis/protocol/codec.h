@@ -111,7 +111,8 @@ struct Outcome {
   Kind kind = Kind::kMalformed;
   int64_t now_ms = 0;  // the server's clock, since 1970
   absl::Duration grace;
-  bool watched = false;  // somebody watches
+  bool watched = false;       // somebody watches
+  bool keys_watched = false;  // a key of this call, if it is one of apply.lua
   // kDone: what is answered to each request.
   const redisReply& Row(size_t i) const;
   absl::Span<redisReply* const> rows;

@@ -169,11 +169,13 @@ Outcome DecodeOutcome(const redisReply& reply, size_t requests) {
     outcome.kind = Outcome::Kind::kNewIncarnation;
     outcome.grace = Span(reply, new_incarnation_row::kGrace);
     outcome.now_ms = Int(reply, new_incarnation_row::kNow);
-  } else if ((code == answer::kDone || code == answer::kDoneAndWatched) &&
+  } else if ((code == answer::kDone || code == answer::kDoneAndWatched ||
+              code == answer::kDoneBesideWatchers) &&
              reply.type == REDIS_REPLY_ARRAY && reply.elements == done_row::kCells + requests &&
              reply.element[done_row::kNow]->type == REDIS_REPLY_INTEGER) {
     outcome.kind = Outcome::Kind::kDone;
-    outcome.watched = code == answer::kDoneAndWatched;
+    outcome.watched = code != answer::kDone;
+    outcome.keys_watched = code == answer::kDoneAndWatched;
     outcome.rows = absl::MakeConstSpan(reply.element + done_row::kCells, requests);
     outcome.now_ms = Int(reply, done_row::kNow);
   }

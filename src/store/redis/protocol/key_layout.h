@@ -25,8 +25,7 @@
 //   <prefix>#forced                  the channel that tells the daemons of an operator who ended
 //                                    holds, or fixed their end: which (nothing: all), byte 31, and
 //                                    the lock's key
-//   <prefix>#watch                   the channel of all news, while somebody watches: a message a
-//                                    call (scripts/lib/events.lua)
+//   <prefix>#watch                   the start of the channels of watches (watch_channels.h)
 // Redis' channels know no databases: in another than 0 they begin with '#' and its number after the
 // prefix (#1#free:..., #1#watch).
 // An empty prefix serves the namespace "default" only: the lock is just <key> (which then may not
@@ -152,8 +151,9 @@ inline constexpr absl::string_view kIncarnation = "inc";
 inline constexpr absl::string_view kOpening = "opening";
 inline constexpr absl::string_view kGrace = "grace";  // until when nothing is granted
 inline constexpr absl::string_view kToken = "token";  // the last one
-// A short form of the marker, if no grace period runs and nobody watches; whoever begins either
-// empties it. So one look shows that a request need not mind the rest of the state.
+// A short form of the marker, if no grace period runs; whoever begins one empties it. So one look
+// shows that a request need not mind the rest of the state. While anybody watches it is empty, or
+// has '@' and kWatchedUntil appended, which keeps daemons up to 0.2.0 off their fast paths.
 inline constexpr absl::string_view kCalm = "calm";
 inline constexpr absl::string_view kMaxLease = "max_lease";  // ms, the greatest among the daemons
 // When the running daemons will have read a raised kMaxLease.
@@ -161,6 +161,8 @@ inline constexpr absl::string_view kMaxLeaseKnown = "max_lease_known";
 // The value, in ms, that all of them know until then.
 inline constexpr absl::string_view kMaxLeaseBefore = "max_lease_before";
 inline constexpr absl::string_view kWatchedUntil = "watch";  // somebody watches
+// In front of that time: scripts cannot count subscribers here, so every key counts as watched.
+inline constexpr absl::string_view kWatchUncounted = "0";
 inline constexpr absl::string_view kSwept = "swept";  // when #alive was last cleared of the dead
 // "0": the running grace period may end early. Earlier releases wrote the time before which it may
 // not. Empty: it may not.

@@ -43,7 +43,7 @@ class Batcher {
 
   // The result of an acquire shows what later requests for the key will cost.
   void Learn(const KeyName& name, const Result& result) { crowds_.Learn(name, result); }
-  // While anybody watches, no request takes a fast path.
+  // Whether the last call had a watched key. Those take no fast path.
   void set_watched(bool watched) { watched_ = watched; }
   // Drops everything that was not sent.
   void Clear();

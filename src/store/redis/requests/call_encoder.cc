@@ -52,8 +52,9 @@ void CallEncoder::Encode(const Command& command, const std::string& marker, cons
       return EncodeLook(names.first(n), list ? limits::kMaxHoldersInAnswer : kHoldersPerLook,
                         list ? nullptr : &command.after, layout, out);
     }
+    case Script::kPublish:
     case Script::kRegistry:
-      std::abort();  // Recovery encodes it
+      std::abort();  // EventPublisher and Recovery encode them
   }
 }
 

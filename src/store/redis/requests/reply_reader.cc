@@ -67,7 +67,7 @@ Pipeline::Verdict ReplyReader::OnApplied(std::unique_ptr<Command> command,
     return RetryAfterNewIncarnation(std::move(command), outcome.grace);
   }
   host_.NoteAudience(outcome.watched);
-  batcher_.set_watched(outcome.watched);
+  batcher_.set_watched(outcome.keys_watched);
   std::unique_ptr<Command> when_full;
   std::string wrong_server;
   for (size_t i = 0; i < requests.size(); ++i) {
@@ -84,6 +84,8 @@ Pipeline::Verdict ReplyReader::OnApplied(std::unique_ptr<Command> command,
     }
     if (const StoreFailure* failure = WrongServer(result)) wrong_server = failure->message;
     if (acquire != nullptr) batcher_.Learn(acquire->hold.name, result);
+    if (acquire != nullptr && outcome.watched)
+      host_.NoteKey(acquire->hold.name, outcome.keys_watched);
     const auto* release = std::get_if<ReleaseOp>(&requests[i].op);
     if (release != nullptr && release->hold.session.empty()) {
       encoder_.sessionless_records().Forget(release->hold.hold_id);

@@ -22,6 +22,8 @@ class ReplyReader {
     // The server has carried out a request that was sent at `sent`.
     virtual void NoteChange(const StoreRequest& request, BootTime sent, const Result& result) = 0;
     virtual void NoteAudience(bool watched) = 0;
+    // The key of an acquire, while there is an audience.
+    virtual void NoteKey(const KeyName& name, bool maybe_watched) = 0;
     // A script failed half-way, so watchers may have missed events.
     virtual void NoteMissedEvents() = 0;
   };

@@ -65,6 +65,7 @@ void ScriptSet::Build(const ServerInfo& server, Scope scope, const ScriptSizes& 
   set(Script::kForce, scripts::kForce, full);
   set(Script::kBeat, scripts::kBeat, full);
   set(Script::kWatch, scripts::kWatch, full);
+  set(Script::kPublish, scripts::kPublish, full);
   if (node_.empty()) return;
   open_slot_ = assemble(scripts::kOpenSlot, full);
   meet_ = assemble(scripts::kMeet, full);

@@ -33,12 +33,13 @@ enum class Script {
   kForce,
   kBeat,
   kWatch,
+  kPublish,
   kRegistry
 };
 inline constexpr std::array kAllScripts = {
-    Script::kApply,   Script::kGeneral, Script::kAcquireOne, Script::kReleaseOne,
-    Script::kHandoff, Script::kGive,    Script::kRenew,      Script::kInspect,
-    Script::kForce,   Script::kBeat,    Script::kWatch,      Script::kRegistry};
+    Script::kApply, Script::kGeneral, Script::kAcquireOne, Script::kReleaseOne, Script::kHandoff,
+    Script::kGive,  Script::kRenew,   Script::kInspect,    Script::kForce,      Script::kBeat,
+    Script::kWatch, Script::kPublish, Script::kRegistry};
 
 // The cheapest script that carries out these requests of kApply.
 Script ScriptFor(absl::Span<const StoreRequest> requests);

@@ -15,6 +15,7 @@
 #include "src/store/redis/protocol/news_codec.h"
 #include "src/store/redis/protocol/request_words.h"
 #include "src/store/redis/protocol/timing.h"
+#include "src/store/redis/protocol/watch_channels.h"
 
 namespace holdfast::redis {
 namespace {
@@ -72,6 +73,7 @@ absl::Span<const Word> SharedWords() {
       {"ANSWER_TOO_MANY_HOLDS", Code(answer::kTooManyHolds), Side::kBoth},
       {"ANSWER_FRESHLY_GRANTED_BESIDE_OTHERS", Code(answer::kFreshlyGrantedBesideOthers),
        Side::kBoth},
+      {"ANSWER_DONE_BESIDE_WATCHERS", Code(answer::kDoneBesideWatchers), Side::kBoth},
       {"ANSWER_DONE_AND_WATCHED", Code(answer::kDoneAndWatched), Side::kBoth},
       {"ANSWER_REFUSED", Code(answer::kRefused), Side::kBoth},
       {"LOOK_FREE", Code(look::kFree), Side::kScripts},
@@ -210,6 +212,11 @@ absl::Span<const Word> SharedWords() {
       {"CHANNEL_FREE", LuaString(beside::kFree), Side::kBoth},
       {"CHANNEL_FORCED", LuaString(beside::kForced), Side::kBoth},
       {"CHANNEL_WATCH", LuaString(beside::kWatch), Side::kBoth},
+      {"WATCH_SELECTIVE", LuaString(watch_channel::kSelective), Side::kBoth},
+      {"WATCH_PREFIX", LuaString(watch_channel::kPrefix), Side::kBoth},
+      {"WATCH_INITIAL", LuaString(watch_channel::kInitial), Side::kBoth},
+      {"WATCH_BLOCK", LuaString(watch_channel::kBlock), Side::kBoth},
+      {"WATCH_UNCOUNTED", LuaString(state_field::kWatchUncounted), Side::kScripts},
       {"EVENT_GRANTED", LuaString(news_kind::kGranted), Side::kBoth},
       {"EVENT_RELEASED", LuaString(news_kind::kReleased), Side::kBoth},
       {"EVENT_LOST", LuaString(news_kind::kLost), Side::kBoth},
@@ -252,6 +259,7 @@ WordTexts WordsOf(absl::Duration max_lease, int database, absl::string_view node
       {"MODE_PERMIT", LuaNumber(Mode::kPermit)},
       {"LENGTH_OF_STATE", absl::StrCat(beside::kState.size())},
       {"WAKE", LuaString(sharded ? "SPUBLISH" : "PUBLISH")},
+      {"WATCH_BLOCK_BYTES", absl::StrCat(watch_channel::kBlockBytes)},
       {"LENGTH_OF_TAG", absl::StrCat(kTagBytes)},
       {"DEFAULT_SPACE", LuaString(absl::StrCat(kDefaultNamespace, ":"))},
       {"FORMAT", absl::StrCat(kFormat)},

@@ -107,6 +107,14 @@ HoldLedger::Due HoldLedger::TakeDue(BootTime now, size_t max) {
 
 bool HoldLedger::full() const { return holds_.size() >= limits::kTrackedHolds; }
 
+void HoldLedger::Retain(const std::function<bool(const KeyName&)>& wanted) {
+  std::vector<std::string> others;
+  for (const auto& [due, id] : due_) {
+    if (!wanted(holds_.at(id).lost.name)) others.push_back(id);
+  }
+  for (const std::string& id : others) Forget(id);
+}
+
 void HoldLedger::Clear() {
   holds_.clear();
   of_key_.clear();

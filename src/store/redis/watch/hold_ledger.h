@@ -5,6 +5,7 @@
 #pragma once
 
 #include <deque>
+#include <functional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -37,6 +38,8 @@ class HoldLedger {
   BootTime NextDue() const { return due_.empty() ? BootTime::Infinite() : due_.begin()->first; }
 
   bool full() const;
+  // Forgets the holds of all other keys.
+  void Retain(const std::function<bool(const KeyName&)>& wanted);
   void Clear();
 
  private:

@@ -4,9 +4,11 @@
 #include <optional>
 #include <utility>
 
+#include "absl/container/flat_hash_set.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "src/store/redis/protocol/watch_channels.h"
 
 namespace holdfast::redis {
 namespace {
@@ -72,10 +74,32 @@ void Subscriber::SubscribeForced() {
   Flush();
 }
 
-void Subscriber::SubscribeNews(uint64_t request_id) {
-  Channel& channel = channels_[layout_.WatchChannel()];
-  channel.kind = Channel::Kind::kNews;
-  Request(layout_.WatchChannel(), &channel, request_id);
+// The selective channel is joined after the shared one and left before it. In between, this daemon
+// would otherwise hide one that needs all events from the scripts.
+void Subscriber::SubscribeNews(uint64_t request_id, const WatchOp& watch) {
+  const auto want = [this](const std::string& channel_name, Channel::Kind kind) {
+    Channel& channel = channels_[channel_name];
+    channel.kind = kind;
+    Want(channel_name, &channel);
+  };
+  want(layout_.WatchChannel(), Channel::Kind::kNews);
+  want(SelectiveChannel(layout_), Channel::Kind::kWatch);
+  const std::vector<std::string> own = ChannelsOf(watch, layout_);
+  for (const std::string& channel_name : own) want(channel_name, Channel::Kind::kWatch);
+  Request(own.back(), &channels_[own.back()], request_id);
+}
+
+void Subscriber::RetainNews(const std::vector<WatchOp>& watches) {
+  absl::flat_hash_set<std::string> unused;
+  for (const auto& [channel_name, channel] : channels_) {
+    if (channel.kind == Channel::Kind::kWatch) unused.insert(channel_name);
+  }
+  if (!watches.empty()) unused.erase(SelectiveChannel(layout_));
+  for (const WatchOp& watch : watches) {
+    for (const std::string& used : ChannelsOf(watch, layout_)) unused.erase(used);
+  }
+  for (const std::string& channel_name : unused) Drop(channel_name);
+  if (watches.empty()) Drop(layout_.WatchChannel());
 }
 
 bool Subscriber::IsLive(const Channel& channel) const {
@@ -124,8 +148,6 @@ void Subscriber::DropLingering() {
   Flush();
 }
 
-void Subscriber::UnsubscribeNews() { Drop(layout_.WatchChannel()); }
-
 void Subscriber::Drop(const std::string& channel_name) {
   const auto it = channels_.find(channel_name);
   if (it == channels_.end() || !it->second.wanted) return;
@@ -166,8 +188,14 @@ void Subscriber::OnConnected() {
   asked_.clear();
   connection_->Call({"CLIENT", "SETNAME", "holdfast-wakeups"}, [](const redisReply*) {});
   if (sharded_) connection_->BeginStream(this);
+  // The selective channel is last, so the shared one carries all events until the rest is back.
+  const std::string selective = SelectiveChannel(layout_);
   for (auto& [channel_name, channel] : channels_) {
+    if (channel_name == selective) continue;
     if (channel.wanted || !channel.requests.empty()) SendSubscribe(channel_name, &channel);
+  }
+  if (const auto it = channels_.find(selective); it != channels_.end() && it->second.wanted) {
+    SendSubscribe(selective, &it->second);
   }
   ping_timer_.Start(kPingEvery);
 }
@@ -207,7 +235,17 @@ void Subscriber::OnReply(const redisReply* reply) {
   if (kind != "message" && kind != "smessage") return;
   const auto it = channels_.find(channel_name);
   if (it == channels_.end() || !it->second.wanted) return;
-  OnMessage(it->second, TextOf(reply->element[2]));
+  const absl::string_view message = TextOf(reply->element[2]);
+  if (it->second.kind != Channel::Kind::kWatch) return OnMessage(it->second, message);
+  if (it->second.unconfirmed == 0) OnWatchMessage(channel_name, message);
+}
+
+// If watches overlap, a message arrives on each one's channel in a row, shortest prefix first.
+void Subscriber::OnWatchMessage(const std::string& channel_name, absl::string_view message) {
+  const size_t previous_bytes = std::exchange(last_watch_channel_bytes_, channel_name.size());
+  if (channel_name.size() > previous_bytes && message == last_watch_message_) return;
+  last_watch_message_ = std::string(message);
+  listener_->OnNews(message);
 }
 
 void Subscriber::OnMessage(const Channel& channel, absl::string_view message) {
@@ -286,7 +324,7 @@ void Subscriber::StartPolling() {
 void Subscriber::AnswerWithoutServer(Channel* channel) {
   channel->confirmed_before = true;
   for (const uint64_t id : std::exchange(channel->requests, {})) {
-    if (channel->kind == Channel::Kind::kNews) {
+    if (channel->kind == Channel::Kind::kWatch) {
       listener_->OnWatchRefused(id, kChannelsDenied);
     } else {
       listener_->OnSubscribed(id, false);

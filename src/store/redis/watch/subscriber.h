@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "src/base/names.h"
+#include "src/base/store_types.h"
 #include "src/store/redis/net/connection.h"
 #include "src/store/redis/net/log.h"
 #include "src/store/redis/protocol/key_layout.h"
@@ -53,9 +53,10 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
   void Unsubscribe(const KeyName& name);
   // Until Clear(): OnForced() follows where somebody does so.
   void SubscribeForced();
-  // The same as Subscribe() for the channel of all news.
-  void SubscribeNews(uint64_t request_id);
-  void UnsubscribeNews();
+  // The same as Subscribe() for the channels of a watch (watch_channels.h).
+  void SubscribeNews(uint64_t request_id, const WatchOp& watch);
+  // Ends the subscriptions of all other watches.
+  void RetainNews(const std::vector<WatchOp>& watches);
 
   void Flush();
 
@@ -65,7 +66,8 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
 
  private:
   struct Channel {
-    enum class Kind { kKey, kHandoff, kForced, kNews };
+    // kNews is the channel that all watching daemons share, and kWatch any other of watches.
+    enum class Kind { kKey, kHandoff, kForced, kNews, kWatch };
     Kind kind = Kind::kKey;
     KeyName name;                 // kKey, kHandoff
     std::string handoff_channel;  // kKey
@@ -87,6 +89,7 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
   void OnReply(const redisReply* reply) override;
   void OnConfirmed(const std::string& channel_name);
   void OnMessage(const Channel& channel, absl::string_view message);
+  void OnWatchMessage(const std::string& channel_name, absl::string_view message);
   void SendSubscribe(const std::string& channel_name, Channel* channel);
   void SendUnsubscribe(const std::string& channel_name, const Channel& channel);
   // Of a cluster's server: the channel's slot has gone, or was never there.
@@ -120,6 +123,8 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
   bool sharded_ = false;
   std::deque<std::string> asked_;  // sharded: subscriptions that are not answered
   std::string last_failure_;
+  std::string last_watch_message_;
+  size_t last_watch_channel_bytes_ = 0;
 };
 
 }  // namespace holdfast::redis

@@ -34,7 +34,9 @@ WatchFeed::WatchFeed(Connection* connection, const KeyLayout& layout, Batcher* b
       expiry_timer_(loop, [this] { OnExpiryTimer(); }) {}
 
 void WatchFeed::Begin(StoreRequest request) {
-  if (!std::exchange(watching_, true)) refresh_timer_.Start(limits::kWatchRefresh);
+  if (!watching()) refresh_timer_.Start(limits::kWatchRefresh);
+  const auto& op = std::get<WatchOp>(request.op);
+  if (std::ranges::count(watches_, op) == 0) watches_.push_back(op);
   const uint64_t id = request.id;
   starting_[id] = std::move(request);
 }
@@ -49,15 +51,13 @@ bool WatchFeed::OnSubscribed(uint64_t request_id) {
 }
 
 void WatchFeed::OnAnnounced(const Command& command, bool uninterrupted) {
-  if (watching_ && std::exchange(announced_, true) && !uninterrupted) {
+  if (watching() && std::exchange(announced_, true) && !uninterrupted) {
     responder_.Emit({StoreEvent::Kind::kNewsMissed, {}, {}, "the store's watch flag had expired"});
   }
   for (const StoreRequest& request : command.requests) {
     responder_.Answer(request.id, Subscribed{});
-    if (!watching_) continue;
     const auto& op = std::get<WatchOp>(request.op);
-    if (watches_.size() < kMaxWatchesToRescan) watches_.push_back(op);
-    Scan(op);
+    if (std::ranges::count(watches_, op) > 0) Scan(op);
   }
 }
 
@@ -70,29 +70,33 @@ void WatchFeed::OnRefreshTimer() {
   Announce();
 }
 
-void WatchFeed::End() {
-  watching_ = false;
+bool WatchFeed::Covers(const KeyName& name) const {
+  return std::ranges::any_of(watches_, [&](const WatchOp& watch) { return watch.Covers(name); });
+}
+
+void WatchFeed::End(const UnwatchOp& op) {
+  std::erase_if(watches_, [&](const WatchOp& watch) { return op.Ends(watch); });
+  if (watching()) return ledger_.Retain([this](const KeyName& name) { return Covers(name); });
   announced_ = false;
   refresh_timer_.Stop();
   expiry_timer_.Stop();
   ledger_.Clear();
   scans_.clear();
-  watches_.clear();
 }
 
 void WatchFeed::OnDisconnected() {
   End();
-  audience_ = false;
   starting_.clear();
 }
 
 void WatchFeed::OnMessage(absl::string_view message) {
-  if (!watching_) return;
+  if (!watching()) return;
   for (std::optional<HeardNews>& heard : DecodeNews(message, layout_)) {
     if (!heard.has_value()) {
       OnGap();
       continue;
     }
+    if (!Covers(heard->news.name)) continue;
     tap_(*heard);
     for (KeyNews& lost : ledger_.Hear(*heard, clock_.Now())) EmitNews(std::move(lost));
     EmitNews(std::move(heard->news));
@@ -101,17 +105,17 @@ void WatchFeed::OnMessage(absl::string_view message) {
 }
 
 void WatchFeed::OnGap() {
-  if (!watching_) return;
+  if (!watching()) return;
   responder_.Emit({StoreEvent::Kind::kNewsMissed, {}, {}, "watch events may have been missed"});
 }
 
 void WatchFeed::OnHeardElsewhere(const HeardNews& heard) {
-  if (!watching_) return;
+  if (!watching()) return;
   for (KeyNews& lost : ledger_.HearFromElsewhere(heard, clock_.Now())) EmitNews(std::move(lost));
 }
 
 void WatchFeed::OnDataLost() {
-  if (!watching_) return;
+  if (!watching()) return;
   ledger_.Clear();
   scans_.clear();
   rescan_after_grace_ = true;
@@ -120,7 +124,7 @@ void WatchFeed::OnDataLost() {
 
 void WatchFeed::OnGraceOver() {
   if (!std::exchange(rescan_after_grace_, false)) return;
-  for (const WatchOp& op : watches_) Scan(op);
+  for (size_t i = 0; i < std::min(watches_.size(), kMaxWatchesToRescan); ++i) Scan(watches_[i]);
 }
 
 void WatchFeed::Scan(const WatchOp& op) {
@@ -136,12 +140,14 @@ void WatchFeed::ContinueScan() {
 }
 
 void WatchFeed::OnRead(const Result& result) {
-  if (!watching_) return;
+  if (!watching()) return;
   const BootTime now = clock_.Now();
   if (const auto* report = std::get_if<KeyReport>(&result)) {
-    ledger_.See(*report, now);
+    if (Covers(report->name)) ledger_.See(*report, now);
   } else if (const auto* page = std::get_if<ListPage>(&result)) {
-    for (const KeyReport& key : page->keys) ledger_.See(key, now);
+    for (const KeyReport& key : page->keys) {
+      if (Covers(key.name)) ledger_.See(key, now);
+    }
     if (!scans_.empty()) {
       scans_.front().cursor = page->next_cursor;
       if (page->next_cursor.empty()) scans_.pop_front();
@@ -173,30 +179,6 @@ void WatchFeed::EmitNews(KeyNews news) {
   StoreEvent event{StoreEvent::Kind::kNews, {}, {}, ""};
   event.news = std::make_shared<const KeyNews>(std::move(news));
   responder_.Emit(std::move(event));
-}
-
-void WatchFeed::NoteAudience(bool watched) {
-  if (std::exchange(audience_, watched) == watched) return;
-  StoreEvent event{StoreEvent::Kind::kAudience, {}, {}, ""};
-  event.watched = watched;
-  responder_.Emit(std::move(event));
-}
-
-void WatchFeed::Publish(const KeyNews& news) {
-  batcher_.SendBatch();
-  PublishMessage(EncodeNews(news, layout_));
-}
-
-void WatchFeed::ReportGaps() {
-  if (std::exchange(unpublished_, false)) PublishMessage(EncodeMissed());
-}
-
-void WatchFeed::PublishMessage(const std::string& message) {
-  const bool sent = connection_.Call({"PUBLISH", layout_.WatchChannel(), message},
-                                     [this](const redisReply* reply) {
-                                       if (reply == nullptr || IsError(reply)) NoteUnpublished();
-                                     });
-  if (!sent) NoteUnpublished();
 }
 
 }  // namespace holdfast::redis

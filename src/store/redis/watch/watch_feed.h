@@ -27,7 +27,8 @@ class WatchFeed {
   WatchFeed(Connection* connection, const KeyLayout& layout, Batcher* batcher, Inspector* inspector,
             Responder* responder, uv_loop_t* loop, const Clock& clock, Tap tap);
 
-  bool watching() const { return watching_; }
+  const std::vector<WatchOp>& watches() const { return watches_; }
+  bool Covers(const KeyName& name) const;
 
   // ---- Starting a watch: Begin(), then OnSubscribed() or OnRefused(), then OnAnnounced().
   void Begin(StoreRequest request);
@@ -38,8 +39,7 @@ class WatchFeed {
   void OnAnnounced(const Command& command, bool uninterrupted);
   // Repeats that somebody watches, if so.
   void Announce();
-  // Ends all watches.
-  void End();
+  void End(const UnwatchOp& op = {});
   void OnDisconnected();
 
   // ---- Receiving
@@ -53,15 +53,8 @@ class WatchFeed {
   void OnDataLost();
   void OnGraceOver();
 
-  // ---- Publishing
-  // Whether any daemon watches, as a script last reported.
-  void NoteAudience(bool watched);
-  void Publish(const KeyNews& news);
-  // An event could not be published. ReportGaps() notifies all watchers of that.
-  void NoteUnpublished() { unpublished_ = true; }
-  void ReportGaps();
-
  private:
+  bool watching() const { return !watches_.empty(); }
   void OnRefreshTimer();
   // Lists the holds that predate a watch, one listing after the other.
   void Scan(const WatchOp& op);
@@ -69,7 +62,6 @@ class WatchFeed {
   void ArmExpiryTimer();
   void OnExpiryTimer();
   void EmitNews(KeyNews news);
-  void PublishMessage(const std::string& message);
 
   Connection& connection_;
   const KeyLayout& layout_;
@@ -82,11 +74,8 @@ class WatchFeed {
   UvTimer expiry_timer_;
   HoldLedger ledger_;
 
-  bool watching_ = false;
   bool announced_ = false;
   bool rescan_after_grace_ = false;
-  bool audience_ = false;
-  bool unpublished_ = false;
   absl::flat_hash_map<uint64_t, StoreRequest> starting_;  // not subscribed yet
   std::vector<WatchOp> watches_;
   std::deque<ListOp> scans_;

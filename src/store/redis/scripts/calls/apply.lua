@@ -1,21 +1,23 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Carries out acquires, releases and changes to wait queues, in order.
 -- KEYS: STATE, then the lock of each request. ARGV: APPLY_REQUESTS (protocol/request_words.h).
--- Replies ANSWER_DONE or ANSWER_DONE_AND_WATCHED, the time, and a row for each request. If the marker has changed, it does
--- nothing, and replies ANSWER_NEW_INCARNATION, the time, and the ms of grace period left.
+-- Replies a code, the time, and a row for each request. The code is ANSWER_DONE_AND_WATCHED if one of the locks is watched,
+-- ANSWER_DONE_BESIDE_WATCHERS if only others are, and else ANSWER_DONE. If the marker has changed, it does nothing, and
+-- replies ANSWER_NEW_INCARNATION, the time, and the ms of grace period left.
 local calm = require('fast').calm
 local clock = require('fast').clock
 local others_first = require('fast').others_first
 local acquire = require('fast').acquire
 local release = require('fast').release
 local general = require('general')
+local watchers = require('watchers')
 
 local keys, packed, next_values = KEYS, ARGV[APPLY_REQUESTS], cmsgpack.unpack_limit
 local at, trailer, expected = next_values(packed, 2, 0)
 local now, now_text = clock()
-local is_calm = calm(expected)
+local is_calm, audience = calm(expected, now)
 local last_token = is_calm and tonumber(redis.call('HGET', keys[STATE], STATE_TOKEN))
-local is_fast, reply = last_token, {ANSWER_DONE, now}
+local may_be_fast, reply = last_token, {audience and ANSWER_DONE_BESIDE_WATCHERS or ANSWER_DONE, now}
 local call -- of the general path, once a request needs it
 local token_text -- of the fast path's last grant
 local wake -- the previous request released this key for a handoff, and has not notified its waiters
@@ -24,6 +26,7 @@ for i = FIRST_LOCK, #keys do
   local key, row = keys[i], nil
   local next_at, owner, hold_field, ops_field, op, terms, lease, note, kind, queue, others_wait, handoff, _, options =
     next_values(packed, REQUEST_VALUES, at)
+  local is_fast = may_be_fast and not (audience and watchers.of(audience, key))
   if is_fast and kind == OP_ACQUIRE and queue < QUEUE_DEQUEUE and not options and redis.pcall('EXISTS', key) == 0 then
     local waits = others_wait or wake or false
     local beside_others = waits and others_first(key, now, trailer)
@@ -38,7 +41,7 @@ for i = FIRST_LOCK, #keys do
   end
   if not row then
     local refusal
-    if not call then call, refusal = general.open(is_calm, now, now_text, trailer) end
+    if not call then call, refusal = general.open(is_calm, audience, now, now_text, trailer) end
     if not call then return refusal end
     call.token = last_token
     row, wake = general.run(call, key, wake, at)

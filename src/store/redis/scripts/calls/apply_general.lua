@@ -5,4 +5,6 @@ local clock = require('fast').clock
 local general = require('general')
 
 local _, expected = cmsgpack.unpack_limit(ARGV[APPLY_REQUESTS], 1, AFTER_OFFSET)
-return general.run_all(calm(expected), clock())
+local now, now_text = clock()
+local is_calm, audience = calm(expected, now)
+return general.run_all(is_calm, audience, now, now_text)

@@ -4,7 +4,6 @@
 -- ARGV: MARKER, FORCE_HOLD_ID, FORCE_IMMEDIATE, FORCE_WITHIN, FORCE_AFTER, FORCE_REVOCATION, FORCE_EPOCH
 -- Replies a forced_row, ANSWER_NO_LOCK, or ANSWER_NEW_INCARNATION as apply.lua does.
 local clock = require('fast').clock
-local events = require('events')
 local index = require('index')
 local locks = require('lock')
 local ops = require('ops')
@@ -12,6 +11,7 @@ local record = require('record')
 local replies = require('replies')
 local save = require('save')
 local state = require('state')
+local watchers = require('watchers')
 
 local key, id, immediate = KEYS[FIRST_LOCK], ARGV[FORCE_HOLD_ID], ARGV[FORCE_IMMEDIATE] == YES
 local within, epoch = tonumber(ARGV[FORCE_WITHIN]), tonumber(ARGV[FORCE_EPOCH])
@@ -74,12 +74,11 @@ local function force_read(lock)
 end
 
 -- Watchers need an event for each hold, so then all are read.
-local needs_all = id == '' and (immediate and call.watched or not immediate and within)
+local needs_all = id == '' and (immediate and call.audience and watchers.of(call.audience, key) or not immediate and within)
 local lock = locks.read(call, key, not needs_all and '' or nil, id)
 if not lock or lock.is_string then return {ANSWER_NO_LOCK} end
 local count, over, rows, more = (id == '' and lock.unread and force_by_index or force_read)(lock)
 if call.wake then redis.pcall(WAKE, state.beside(call, CHANNEL_FREE, key), '') end
-if call.events then events.publish(call) end
 -- A daemon that cuts its own hold needs no notification.
 if count > 0 and not within and not epoch then redis.pcall('PUBLISH', call.prefix .. CHANNEL_FORCED, id .. '\31' .. key) end
 return {ANSWER_FORCED, count, over < NEVER and over - call.now or -1, rows, lock.mode, more}

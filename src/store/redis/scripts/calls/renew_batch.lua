@@ -6,7 +6,6 @@
 local calm = require('fast').calm
 local clock = require('fast').clock
 local fast_renew = require('fast').renew
-local events = require('events')
 local renew = require('renew')
 local state = require('state')
 
@@ -14,12 +13,14 @@ local keys, packed, next_values = KEYS, ARGV[RENEW_KNOWN], cmsgpack.unpack_limit
 local at, expected, expected_now = next_values(packed, 2, 0)
 local now, now_text = clock()
 local reply, call, rest = {now, expected_now}, nil, nil
-if not calm(expected) then
+local is_calm, audience = calm(expected, now)
+if not is_calm then
   local refusal
   call, refusal = state.open(ARGV[MARKER], now, now_text)
   if not call then return refusal end
-  if call.watched then reply[1] = -now end
+  audience = call.audience
 end
+if audience then reply[1] = -now end
 
 -- The daemon has computed the fast path's deadlines, so its idea of the server's clock must be right.
 local timely = math.abs(now - expected_now) <= CLOCK_TOLERANCE
@@ -29,6 +30,7 @@ for i = FIRST_LOCK, #keys do
   at, deadline, size = next_at, its_deadline or deadline, its_size or size
   if not (record and timely and fast_renew(keys[i], hold_field, record, size, deadline)) then
     call, rest = call or state.new(keys[STATE], now, now_text), rest or {cmsgpack.unpack(ARGV[RENEW_REST])}
+    if audience then call.audience = audience end
     local from = (i - FIRST_LOCK) * REST_VALUES
     local owner, lease, who, count, token = unpack(rest, from + 1, from + REST_VALUES)
     lease = lease or deadline - expected_now
@@ -40,5 +42,4 @@ for i = FIRST_LOCK, #keys do
     reply[n + 5], reply[n + 6], reply[n + 7] = granted or 0, bound or 0, fields or 0
   end
 end
-if call and call.events then events.publish(call) end
 return reply

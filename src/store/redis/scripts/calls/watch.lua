@@ -1,5 +1,5 @@
 -- SPDX-License-Identifier: Apache-2.0
--- Makes the other scripts publish events for WATCH_SPAN ms. All daemons use the same span, so the last one ends latest.
+-- Makes the other scripts look for watchers for WATCH_SPAN ms. All daemons use the same span, so the last one ends latest.
 -- KEYS: STATE. ARGV: MARKER, WATCH_SPAN.
 -- Replies ANSWER_DONE, the time, and 1 if they already did; or ANSWER_NEW_INCARNATION as apply.lua does.
 local clock = require('fast').clock
@@ -9,5 +9,9 @@ local now = clock()
 local refusal = state.check_marker(ARGV[MARKER], now)
 if refusal then return refusal end
 local watched = (tonumber(redis.call('HGET', KEYS[STATE], STATE_WATCHED_UNTIL)) or 0) > now
-redis.call('HSET', KEYS[STATE], STATE_WATCHED_UNTIL, string.format(INT, now + ARGV[WATCH_SPAN]), STATE_CALM, '')
+-- The caller has subscribed. A proxy or an ACL may hide that from scripts.
+local subscribers = redis.pcall('PUBSUB', 'NUMSUB', (KEYS[STATE]:match(PREFIX_PATTERN) or '') .. CHANNEL_WATCH)[2] or 0
+local ends = (subscribers == 0 and WATCH_UNCOUNTED or '') .. string.format(INT, now + ARGV[WATCH_SPAN])
+local calm = (redis.call('HGET', KEYS[STATE], STATE_CALM) or ''):match('^[^@]+')
+redis.call('HSET', KEYS[STATE], STATE_WATCHED_UNTIL, ends, STATE_CALM, calm and calm .. '@' .. ends or '')
 return {ANSWER_DONE, now, watched and 1 or 0}

@@ -1,11 +1,13 @@
 -- SPDX-License-Identifier: Apache-2.0
--- Events for watchers. One message carries those of a whole call. protocol/news_codec.h has the format.
+-- Events for watchers. One message carries those of one change to a lock. protocol/news_codec.h has the format.
+local watchers = require('watchers')
 
 local function netstring(text) return string.format('%d:', #text) .. text end
 
--- Notes an event, which counts once the lock is saved. `number` is the lease of EVENT_GRANTED, or the reason of EVENT_LOST.
--- `first` says that nobody held the key before this grant.
-local function note(lock, event, hold, number, first)
+-- Notes an event if the key is watched. Requires call.audience. `number` is the lease of EVENT_GRANTED, or the reason of
+-- EVENT_LOST. `first` says that nobody held the key before this grant.
+local function note(call, lock, event, hold, number, first)
+  if not watchers.of(call.audience, lock.key) then return end
   local token = lock.mode == MODE_PERMIT and string.format(INT, hold.number) or lock.token or '0'
   local parts = {event, lock.key, hold.id, hold.owner, hold.who:match('\31(.*)$'), string.format(INT, lock.mode), token,
     hold.note or lock.fields[FIELD_NOTE .. hold.id] or '', string.format(INT, number or 0), first and '1' or '0'}
@@ -14,11 +16,11 @@ local function note(lock, event, hold, number, first)
   lock.events[#lock.events + 1] = netstring(table.concat(parts))
 end
 
+-- Publishes the noted events, once the lock is saved.
 local function commit(call, lock)
-  call.events = call.events or {}
-  call.events[#call.events + 1], lock.events = table.concat(lock.events), nil
+  local message = table.concat(lock.events)
+  for _, channel in ipairs(watchers.of(call.audience, lock.key)) do redis.pcall('PUBLISH', channel, message) end
+  lock.events = nil
 end
 
-local function publish(call) redis.pcall('PUBLISH', call.prefix .. CHANNEL_WATCH, table.concat(call.events)) end
-
-return {note = note, commit = commit, publish = publish}
+return {note = note, commit = commit}

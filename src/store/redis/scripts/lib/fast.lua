@@ -13,15 +13,21 @@ local function clock()
   return text + 0, text
 end
 
--- Whether the marker is the expected one, no grace period runs, and nobody watches. A single server has one field for that.
--- In a cluster, `expected` is the whole marker.
-local function calm(expected)
-  if not CLUSTER then return redis.pcall('HGET', KEYS[STATE], STATE_CALM) == expected end
+-- Whether the marker is the expected one and no grace period runs. If so, it also returns the audience (state.lua).
+-- A single server has one field for all that. In a cluster, `expected` is the whole marker. `now` is optional.
+local function calm(expected, now)
+  if not CLUSTER then
+    local stored = redis.pcall('HGET', KEYS[STATE], STATE_CALM)
+    if stored == expected then return true end
+    local marker, ends = tostring(stored):match('^([^@]*)@(%d+)$')
+    if marker ~= expected or ends + 0 <= (now or redis.call('TIME')[1] * 1000) then return false end
+    return true, {ends = ends}
+  end
   redis.call('EXISTS', KEYS[STATE] .. '?') -- as in state.lua
   local state = redis.pcall('HMGET', KEYS[STATE], STATE_INCARNATION, STATE_OPENING, STATE_GRACE)
-  local channel = (KEYS[STATE]:match(PREFIX_PATTERN) or '') .. CHANNEL_WATCH
-  return (state[1] or '') .. '/' .. (state[2] or '') == expected and redis.call('PUBSUB', 'NUMSUB', channel)[2] == 0
-    and (state[3] == '0' or (tonumber(state[3]) or math.huge) <= redis.call('TIME')[1] * 1000)
+  if (state[1] or '') .. '/' .. (state[2] or '') ~= expected then return false end
+  if state[3] ~= '0' and (tonumber(state[3]) or math.huge) > (now or redis.call('TIME')[1] * 1000) then return false end
+  return true, redis.call('PUBSUB', 'NUMSUB', (KEYS[STATE]:match(PREFIX_PATTERN) or '') .. CHANNEL_WATCH)[2] > 0 and {}
 end
 
 -- Whether another daemon is first in the key's wait queue. Nil if the first one is dead or is being passed over.

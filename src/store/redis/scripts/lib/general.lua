@@ -1,21 +1,22 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Carries out any request of calls/apply.lua, whatever the lock contains. protocol/request_words.h has the arguments.
 local acquire = require('acquire')
-local events = require('events')
 local pass_on = require('pass_on')
 local queue = require('queue')
 local reclaim = require('reclaim')
 local release = require('release')
 local state = require('state')
+local watchers = require('watchers')
 
--- `is_calm` is the result of calm() in fast.lua. Returns `call` (state.lua), or nil and the call's reply.
-local function open(is_calm, now, now_text, trailer)
+-- `is_calm` and `audience` come from calm() in fast.lua. Returns `call` (state.lua), or nil and the call's reply.
+local function open(is_calm, audience, now, now_text, trailer)
   local _, daemon, _, _, _, marker = cmsgpack.unpack_limit(ARGV[APPLY_REQUESTS], is_calm and 1 or 5, trailer)
   local call, reply
   if is_calm then call = state.new(KEYS[STATE], now, now_text) else call, reply = state.open(marker, now, now_text) end
   if not call then return nil, reply end
   if not call.grace or call.grace < 0 then return nil, {err = 'HOLDFAST ' .. KEYS[STATE] .. ' has an invalid number'} end
   call.daemon = daemon
+  if audience then call.audience = audience end
   return call
 end
 
@@ -57,6 +58,7 @@ end
 local function run(call, key, wake, at)
   local request, next_at = decode(key, at)
   call.wake, call.wake_next = wake, nil
+  if call.audience then watchers.of(call.audience, key) end -- the reply says so even if there is no event
   local ok, row = pcall(execute, call, request)
   if not ok then row = failure_row(row) end
   if call.wake then
@@ -66,22 +68,21 @@ local function run(call, key, wake, at)
   return row, call.wake_next, next_at
 end
 
--- Stores the last token, publishes the events, and returns the call's reply. `reply` has the rows after its first two cells.
+-- Stores the last token and returns the call's reply. `reply` has the rows after its first two cells.
 -- `expected` is the value for calm() in fast.lua.
 local function close(call, reply, expected)
   if call.new_token then
-    local calm = not (CLUSTER or call.watched or call.grace > call.now) and expected or ''
+    local calm = (CLUSTER or call.grace > call.now) and '' or call.audience and expected .. '@' .. call.audience.ends or expected
     redis.call('HSET', KEYS[STATE], STATE_TOKEN, string.format(INT, call.token), STATE_CALM, calm)
   end
-  if call.events then events.publish(call) end
-  if call.watched then reply[1] = ANSWER_DONE_AND_WATCHED end
+  if call.audience then reply[1] = call.audience.concerned and ANSWER_DONE_AND_WATCHED or ANSWER_DONE_BESIDE_WATCHERS end
   return reply
 end
 
 -- All of that for a whole call. If the fast path has served the first request, `first_row` is its row.
-local function run_all(is_calm, now, now_text, first_row, wake)
+local function run_all(is_calm, audience, now, now_text, first_row, wake)
   local at, trailer, expected = cmsgpack.unpack_limit(ARGV[APPLY_REQUESTS], 2, 0)
-  local call, refusal = open(is_calm, now, now_text, trailer)
+  local call, refusal = open(is_calm, audience, now, now_text, trailer)
   if not call then return refusal end
   local keys, reply = KEYS, {ANSWER_DONE, now, first_row}
   if first_row then at = cmsgpack.unpack_limit(ARGV[APPLY_REQUESTS], REQUEST_VALUES, at) end

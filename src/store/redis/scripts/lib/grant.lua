@@ -86,8 +86,8 @@ local function add(call, lock, request, hold)
   end
   local is_new = hold.count == 0
   add_count(call, lock, request, hold)
-  if is_new and call.watched and not request.silent then
-    events.note(lock, EVENT_GRANTED, hold, hold.deadline - call.now, first)
+  if is_new and call.audience and not request.silent then
+    events.note(call, lock, EVENT_GRANTED, hold, hold.deadline - call.now, first)
   end
   lock.announce = lock.announce or is_new and request.others_wait
   save(call, lock)

@@ -65,7 +65,7 @@ local function remove(call, lock, position, kept_until, event, reason)
   local hold = table.remove(lock.holds, position)
   if lock.removed then table.insert(lock.removed, hold) else lock.removed = {hold} end
   lock.changed = true
-  if call.watched then events.note(lock, event, hold, reason) end
+  if call.audience then events.note(call, lock, event, hold, reason) end
   if kept_until <= call.now then return end
   if lock.mode == MODE_PERMIT then return modes.keep_permit(lock, hold, kept_until) end
   lock.kept_until = math.max(lock.kept_until, kept_until)

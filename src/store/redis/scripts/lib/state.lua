@@ -54,7 +54,8 @@ local function check_marker(marker, now)
   return {ANSWER_NEW_INCARNATION, now, span}
 end
 
--- Returns `call` with grace (the end of the grace period; nil if it cannot be read) and watched.
+-- Returns `call` with grace (the end of the grace period; nil if it cannot be read) and audience. That is a table
+-- for watchers.lua if anybody watches any key. Outside a cluster, its `ends` is STATE_WATCHED_UNTIL.
 -- If the marker differs, returns nil and the call's reply.
 local function open(marker, now, now_text)
   local call = new(KEYS[STATE], now, now_text)
@@ -63,9 +64,9 @@ local function open(marker, now, now_text)
   local state = redis.call('HMGET', KEYS[STATE], STATE_GRACE, STATE_WATCHED_UNTIL)
   call.grace = tonumber(state[1] or 0)
   if CLUSTER then -- it has too many states to mark each, so watchers subscribe at every server
-    call.watched = redis.call('PUBSUB', 'NUMSUB', call.prefix .. CHANNEL_WATCH)[2] > 0
+    call.audience = redis.call('PUBSUB', 'NUMSUB', call.prefix .. CHANNEL_WATCH)[2] > 0 and {}
   else
-    call.watched = (tonumber(state[2]) or 0) > now
+    call.audience = (tonumber(state[2]) or 0) > now and {ends = state[2]}
   end
   return call
 end

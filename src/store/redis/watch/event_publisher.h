@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Publishes the events that no script causes (TellOp), and tells watchers of those that were lost.
+#pragma once
+
+#include <string>
+
+#include "absl/container/flat_hash_map.h"
+#include "src/store/redis/requests/batcher.h"
+#include "src/store/redis/requests/responder.h"
+
+namespace holdfast::redis {
+
+class EventPublisher {
+ public:
+  // Everything outlives it.
+  EventPublisher(Connection* connection, const KeyLayout& layout, const ScriptSet& scripts,
+                 Batcher* batcher, Responder* responder, const Clock& clock)
+      : connection_(*connection),
+        layout_(layout),
+        scripts_(scripts),
+        batcher_(*batcher),
+        responder_(*responder),
+        clock_(clock) {}
+
+  // Whether any daemon watches anything, as a script last reported.
+  void NoteAudience(bool watched);
+  // False: a script has just found that nobody watches this key.
+  void NoteKey(const KeyName& name, bool maybe_watched);
+  void OnDisconnected();
+
+  // Waits and grants are frequent, so they are dropped if their key was just found unwatched.
+  void Publish(const KeyNews& news, bool watched_here);
+  // An event could not be published. ReportGaps() notifies all watchers of that.
+  void NoteUnpublished() { unpublished_ = true; }
+  void ReportGaps();
+
+ private:
+  bool IsUnwatched(const KeyName& name) const;
+  void Send(const std::string& key, const std::string& message, bool by_hash);
+
+  Connection& connection_;
+  const KeyLayout& layout_;
+  const ScriptSet& scripts_;
+  Batcher& batcher_;
+  Responder& responder_;
+  const Clock& clock_;
+  bool audience_ = false;
+  bool unpublished_ = false;
+  absl::flat_hash_map<KeyName, BootTime> unwatched_until_;
+};
+
+}  // namespace holdfast::redis
