@@ -1,14 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Starts 1,000 idle daemons on one store. Prints how long it takes to list them, and what their heartbeats cost the store."""
+"""Starts 1,000 idle daemons on one store. Prints how long it takes to list them, and what their heartbeats cost the store.
+With --sidecars, they run on Sentinel and also hold locks, campaign and observe."""
 
 import argparse
+import asyncio
 import json
 import pathlib
+import resource
 import statistics
 import subprocess
 import sys
 import tempfile
 from contextlib import ExitStack, closing
+
+import fleet_cost
 
 from support.cli import holdfast
 from support.daemon import BIN, Daemon
@@ -67,7 +72,15 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--store", action="append", choices=STORES, help="repeatable (default: redis)")
     parser.add_argument("--daemons", type=int, default=1000)
+    parser.add_argument("--sidecars", action="store_true", help="measure what working sidecars cost Redis")
+    parser.add_argument("--baseline", metavar="DIR", help="with --sidecars: also measure the holdfastd in this directory")
+    parser.add_argument("--seconds", type=float, default=30, help="with --sidecars: the length of a sample; use a multiple of 10")
     options = parser.parse_args()
+    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
+    if options.sidecars:
+        asyncio.run(fleet_cost.compare(BIN, options.baseline, options.daemons, options.seconds))
+        return
     results = [measure(name, [options.daemons // 10, options.daemons]) for name in options.store or ["redis"]]
     sys.exit(not all(results))
 
