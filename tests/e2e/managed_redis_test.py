@@ -14,7 +14,7 @@ from support.redis_server import RedisServer
 from support.requests import Refused, outcome
 from support.sentinel_group import free_ports
 from support.unary_client import UnaryClient
-from support.waiting import stays, until
+from support.waiting import boot_now, boot_to, stays, until
 
 NO_REPLICATION_ID = ("master_replid", "second_repl_offset")
 
@@ -101,11 +101,13 @@ def test_daemons_share_a_server_without_a_run_id_and_notice_its_restart(stack, f
     daemons = [stack.enter_context(Daemon(proxy.url, *options)) for options in (["--no-grace"], [])]
     clients = [stack.enter_context(UnaryClient(daemon.address)) for daemon in daemons]
     stays(lambda: all(client.release(client.acquire("k")) == 0 for client in clients), 2, "both grant")
+    boot_to(boot_now() + 10)  # the connections get clearly older than the next server
     server.client.save()
     hold = stack.enter_context(RawSession(daemons[0].address)).acquire("job")
     server.restart()
     until(lambda: server.client.exists("holdfast:default:job"), 20, "the lock is reclaimed")
     assert not any(client.is_granted("free") for client in clients) and hold.is_valid()
+    assert b"client|kill" not in server.client.execute_command("OFNI", "commandstats"), "the old ids are now other clients'"
 
 
 def test_a_hash_tag_in_the_prefix_puts_every_key_into_one_slot(stack, redis_server):

@@ -23,6 +23,7 @@ Handshake::Handshake(Connection* connection, ScriptSet* scripts, ScriptSet::Scop
 void Handshake::Begin(const Done& done) {
   client_id_ = 0;
   is_new_ = true;
+  begun_at_ = connection_.last_progress();
   own_address_.clear();
   connection_.Call({"CLIENT", "INFO"}, [this](const redisReply* reply) {
     own_address_ = ParseOwnAddress(TextOf(reply));
@@ -46,6 +47,7 @@ void Handshake::Repeat(const Done& done) {
 bool Handshake::MarkInUse() {
   is_new_ = false;
   used_client_id_ = client_id_;
+  used_since_ = begun_at_;
   return std::exchange(used_run_id_, server_.run_id) == server_.run_id;
 }
 
@@ -75,6 +77,9 @@ void Handshake::Identify(const Done& then) {
 // within one server process.
 void Handshake::ClosePrevious() {
   if (used_client_id_ == 0 || used_run_id_ != server_.run_id) return;
+  // Without a run id, only the uptime shows a restart. Servers count whole seconds.
+  const absl::Duration uptime = server_.uptime.value_or(absl::InfiniteDuration());
+  if (server_.run_id.empty() && uptime + absl::Seconds(1) < begun_at_ - used_since_) return;
   connection_.Call({"CLIENT", "KILL", "ID", absl::StrCat(used_client_id_)},
                    [this](const redisReply* reply) {
                      if (!IsDenied(reply)) return;

@@ -54,9 +54,11 @@ class Handshake {
   ServerInfo server_;
   std::string own_address_;
   bool is_new_ = true;
-  std::string refusal_;         // why the server denied a command; empty if it did not
+  std::string refusal_;  // why the server denied a command; empty if it did not
+  BootTime begun_at_;
   int64_t client_id_ = 0;       // 0: unknown
   int64_t used_client_id_ = 0;  // of the last connection in use, which went to `used_run_id_`
+  BootTime used_since_;
   std::string used_run_id_;
 };
 
