@@ -48,7 +48,7 @@ void Heartbeat::Beat() {
   if (writing_) return BeatSoon();
   idle_ = !std::exchange(active_, false);
   const absl::Duration interval = idle_ ? kIdleInterval : kActiveInterval;
-  timer_.Start(interval);
+  timer_.StartAligned(interval);
   writing_ = true;
   Write(Describe(), interval, [this](const absl::Status& status) { OnWritten(status); });
 }

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "server/fleet/fleet_context.h"
-#include "src/store/uv_timer.h"
+#include "src/store/beat_timer.h"
 
 namespace holdfast::server {
 
@@ -36,7 +36,7 @@ class Heartbeat {
   const FleetContext& context_;
   const BootTime started_;
   v1::DaemonInfo self_;
-  UvTimer timer_;
+  BeatTimer timer_;
   bool active_ = false;  // it has had a hold or a waiter since the last heartbeat
   bool idle_ = true;     // the last heartbeat announced the long interval
   bool draining_ = false;

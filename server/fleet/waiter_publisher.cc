@@ -27,7 +27,14 @@ size_t DigestOfWaiters(const std::vector<engine::KeyWaiters>& keys, BootTime now
 }  // namespace
 
 WaiterPublisher::WaiterPublisher(const FleetContext* context)
-    : context_(*context), timer_(context->loop, [this] { Publish(); }) {}
+    : context_(*context),
+      timer_(context->loop, [this] { Publish(); }),
+      refresh_timer_(context->loop, [this] { Refresh(); }) {}
+
+void WaiterPublisher::Refresh() {
+  Republish();
+  Publish();
+}
 
 void WaiterPublisher::Publish() {
   const Moment now = context_.Now();
@@ -36,9 +43,10 @@ void WaiterPublisher::Publish() {
   if (keys.empty() && value_.empty()) return;
   timer_.Start(kWaitersInterval);
   const size_t digest = DigestOfWaiters(keys, now.boot);
-  if (writing_ || (digest == digest_ && now.boot < refresh_at_)) return;
+  if (writing_ || (digest == digest_ && !stale_)) return;
   digest_ = digest;
-  refresh_at_ = now.boot + kWaitersRefreshInterval;
+  stale_ = false;
+  refresh_timer_.StartAligned(kWaitersRefreshInterval);
   Directory::Change change{.table = Directory::Table::kWaiters,
                            .name = context_.daemon_id,
                            .value = "",

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "server/fleet/fleet_context.h"
-#include "src/store/uv_timer.h"
+#include "src/store/beat_timer.h"
 
 namespace holdfast::server {
 
@@ -22,16 +22,18 @@ class WaiterPublisher {
     if (status.waiters > 0 && !timer_.active()) timer_.Start(2 * kShortestPublishedWait);
   }
   // The store may have lost the entry.
-  void Republish() { refresh_at_ = BootTime(); }
+  void Republish() { stale_ = true; }
 
  private:
   void Publish();
+  void Refresh();
 
   const FleetContext& context_;
   UvTimer timer_;
-  std::string value_;  // of the entry; empty: there is none
-  size_t digest_ = 0;  // of who waits in it
-  BootTime refresh_at_;
+  BeatTimer refresh_timer_;
+  std::string value_;   // of the entry; empty: there is none
+  size_t digest_ = 0;   // of who waits in it
+  bool stale_ = false;  // it is to be written even if nothing has changed
   bool writing_ = false;
 };
 

@@ -20,6 +20,7 @@ from support.postgres_server import PostgresServer
 from support.raw_session import RawSession
 from support.redis_cluster import RedisCluster
 from support.redis_server import RedisServer
+from support.store_calls import StoreCalls
 from support.unary_client import UnaryClient
 from support.waiting import boot_now, stays, until
 from support.zookeeper_group import ZooKeeperGroup
@@ -118,9 +119,10 @@ def test_a_dead_daemon_is_named_as_gone(redis_server, stack):
     assert_names(other, "ok", "key", "renewed by its session", "k")
     until(lambda: any(daemon["holds"] for daemon in other.json("daemons")), 10, "the heartbeat has the hold")
     dying.kill()
+    until(lambda: other.state_of(dying_id) == "dead", 30, "it is dead for all of the report")
     report = assert_names(other, "warning", "key", "that daemon is gone", "k")
     assert report.names("warning", "key", f"billing on {HOST}") and report.names("warning", "daemons", dying_id)
-    assert other.state_of(dying_id) == "dead" and report.names("warning", "key-losses", "when that daemon died")
+    assert report.names("warning", "key-losses", "when that daemon died")
     assert "which is gone" in (text := holdfast(other.address, "inspect", "k").stdout) and "renews it" not in text
     assert [(event["event"], event["client"]["name"]) for event in other.history("k")] == [("granted", "billing"), ("abandoned", "billing")]
 
@@ -165,10 +167,10 @@ def test_a_holder_without_an_entry_is_not_looked_up_for_each_busy_answer(redis_s
     first.client.acquire("k")
     until(lambda: redis_server.client.delete("holdfast:#fleet:clients"), 10, "the entry is gone, as for an older daemon")
     session, began = second.session("rival"), boot_now()
-    before = redis_server.client.info("commandstats")["cmdstat_eval"]["calls"]
+    lookups = StoreCalls(redis_server, "holdfast:#fleet:clients")
     assert not any(session.try_acquire("k").holders[0].HasField("client") for _ in range(300))
-    scripts = redis_server.client.info("commandstats")["cmdstat_eval"]["calls"] - before
-    assert scripts <= 10 + 12 * (boot_now() - began)  # ten lookups a second, and heartbeats
+    lookups.close()
+    assert 1 <= len(lookups.calls) <= 10 + 12 * (boot_now() - began)  # ten lookups a second
 
 
 def test_fifo_waiters_of_several_daemons_are_listed_in_order(redis_server, stack):

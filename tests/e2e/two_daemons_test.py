@@ -12,6 +12,7 @@ from support.postgres_server import PostgresServer, url_of
 from support.raw_session import RawSession
 from support.redis_server import BESIDE_LOCKS
 from support.requests import Refused, outcome
+from support.store_calls import StoreCalls
 from support.unary_client import UnaryClient
 from support.waiting import boot_now, until
 from support.witness import Witness
@@ -40,10 +41,6 @@ def sessions(daemons):
 
 def stand_in_line(redis_server, length):
     until(lambda: redis_server.client.zcard(LINE) == length, 5, f"{length} stand in line")
-
-
-def script_calls(redis_server):
-    return redis_server.client.info("commandstats")["cmdstat_evalsha"]["calls"]
 
 
 def test_fifo_is_the_order_of_arrival_at_whichever_daemon(redis_server, sessions):
@@ -291,11 +288,12 @@ def test_the_release_of_a_key_with_a_thousand_waiters_wakes_one_of_them(redis_se
     waiting = [sessions[1 + n % 2].begin_acquire("k", wait=60) for n in range(1000)]
     stand_in_line(redis_server, 2)
     until(lambda: sum(redis_server.client.pubsub_numsub("holdfast:#free:default:k")[0][1:]) == 2, 5, "both listen")
-    before = script_calls(redis_server)
+    calls = StoreCalls(redis_server, "holdfast:default:k")
     sessions[0].release(hold)
     until(lambda: any(future.done() for future in waiting), 5, "one is granted")
     assert sum(future.done() for future in waiting) == 1
-    assert script_calls(redis_server) - before <= 5
+    calls.close()
+    assert 2 <= len(calls.calls) <= 5, calls.calls
 
 
 def test_nothing_is_left_when_nobody_waits_any_more(redis_server, sessions):

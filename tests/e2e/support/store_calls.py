@@ -3,7 +3,16 @@
 
 import threading
 
+from redis.client import Monitor
+
 from support.waiting import boot_now
+
+
+def next_command(monitor: Monitor) -> tuple[float, bool, str]:
+    """Its time, whether a script ran it, and its text. redis-py's own parser fails on a value that contains "] "."""
+    line = monitor.connection.read_response(disable_decoding=True).decode()
+    head, text = line.replace('"', "").split("] ", 1)
+    return float(head.split()[0]), head.endswith(" lua"), text
 
 
 class StoreCalls:
@@ -20,12 +29,12 @@ class StoreCalls:
         threading.Thread(target=self._read, daemon=True).start()
 
     def _read(self):
-        for seen in self._monitor.listen():
-            command = seen["command"]
+        while True:
+            _, in_script, command = next_command(self._monitor)
             if self._end in command:
                 self._ended.set()
                 return
-            if seen["client_type"] != "lua" and self._key in command:
+            if not in_script and self._key in command:
                 self.calls.append((boot_now(), command))
 
     def close(self):

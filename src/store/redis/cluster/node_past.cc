@@ -44,16 +44,29 @@ void NodePast::Meet(const ServerInfo& server, int slot, Done done) {
   MeetAgain(slot, std::move(done));
 }
 
-void NodePast::MeetAgain(int slot, Done done) {
+std::vector<std::string> NodePast::MeetArguments(int slot) const {
   static_assert(call_arg::kMarker == 1 && meet_arg::kKnownFor == 2 && meet_arg::kLosses == 3 &&
                 meet_arg::kPromoted == 4);
   const std::string known =
       losses_.empty() ? "" : absl::StrCat(absl::ToInt64Milliseconds(WholeFor()));
-  connection_.Call({"EVAL", scripts_.meet_text(), "1", layout_.OfSlot(slot).NodeKey(), incarnation_,
-                    known, losses_, promoted_ ? kYes : ""},
-                   [this, done = std::move(done)](const redisReply* reply) {
-                     if (reply != nullptr) Learn(*reply, done);
-                   });
+  return {"1",     layout_.OfSlot(slot).NodeKey(),    incarnation_, known,
+          losses_, std::string(promoted_ ? kYes : "")};
+}
+
+void NodePast::MeetAgain(int slot, Done done) {
+  const std::vector<std::string> arguments = MeetArguments(slot);
+  std::vector<absl::string_view> words = {"EVAL", scripts_.meet_text()};
+  words.insert(words.end(), arguments.begin(), arguments.end());
+  connection_.Call(words, [this, done = std::move(done)](const redisReply* reply) {
+    if (reply != nullptr) Learn(*reply, done);
+  });
+}
+
+void NodePast::KeepRecord(int slot) {
+  connection_.CallScript(scripts_.meet_text(), MeetArguments(slot),
+                         [this](const redisReply* reply) {
+                           if (reply != nullptr) Learn(*reply, [](const absl::Status&) {});
+                         });
 }
 
 void NodePast::ReadMaxLease(int slot, std::function<void()> done) {

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "src/base/clock.h"
@@ -32,6 +33,8 @@ class NodePast {
   // the server cannot be used.
   void Meet(const ServerInfo& server, int slot, Done done);
   void MeetAgain(int slot, Done done);
+  // The periodic MeetAgain(). It costs the server less, but later commands may overtake it.
+  void KeepRecord(int slot);
 
   // Whether it still is what it was, by its own INFO.
   bool IsSame(const ServerInfo& server) const;
@@ -53,6 +56,7 @@ class NodePast {
   bool was_replica() const { return promoted_; }
 
  private:
+  std::vector<std::string> MeetArguments(int slot) const;
   void Learn(const redisReply& reply, const Done& done);
 
   Connection& connection_;

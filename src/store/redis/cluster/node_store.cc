@@ -66,10 +66,14 @@ void NodeStore::Stop() {
   gate_.Clear();
 }
 
-void NodeStore::Open(const std::function<void()>& done) {
+void NodeStore::LoadOpenSlot() {
   connection_.Call({"SCRIPT", "LOAD", scripts_.open_slot_text()}, [this](const redisReply* reply) {
     open_slot_sha_ = reply == nullptr || IsError(reply) ? "" : std::string(TextOf(reply));
   });
+}
+
+void NodeStore::Open(const std::function<void()>& done) {
+  LoadOpenSlot();
   const auto on_met = [this, done](const absl::Status& met) {
     if (!met.ok()) return connection_.Break(std::string(met.message()));
     ReportMaxLease();
@@ -105,7 +109,7 @@ void NodeStore::OnTick() {
     if (!past_.IsSame(server)) connection_.Break("the server has become a replica");
   });
   const int slot = cluster_.AnySlotOf(*this);
-  if (asked && ++ticks_ % kTicksPerMeeting == 0) RefreshPast();
+  if (asked && ++ticks_ % kTicksPerMeeting == 0 && slot != kNoSlot) past_.KeepRecord(slot);
   if (asked && slot != kNoSlot) past_.ReadMaxLease(slot, [this] { ReportMaxLease(); });
   if (asked) migrations_.Poll();
   connection_.Flush();
@@ -318,7 +322,7 @@ void NodeStore::OnMarker(int slot, BootTime sent, const redisReply& reply) {
 
 void NodeStore::OnNotOpened(int slot, const redisReply& reply) {
   if (IsError(&reply) && KindOfError(TextOf(&reply)) == ErrorKind::kNoScript) {
-    open_slot_sha_.clear();
+    if (!std::exchange(open_slot_sha_, "").empty()) LoadOpenSlot();
     return OpenSlot(slot);
   }
   if (IsNewIncarnation(reply)) {  // data was lost since the server was met

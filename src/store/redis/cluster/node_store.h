@@ -141,6 +141,7 @@ class NodeStore final : private Node::Host, private SlotGate::Host {
   void GiveUp(SlotGate::Commands commands, SlotGate::Why why) override;
 
   void SendOpenSlot(int slot);
+  void LoadOpenSlot();
   void OnMarker(int slot, BootTime sent, const redisReply& reply);
   void OnNotOpened(int slot, const redisReply& reply);
   void NotCarriedOut(std::unique_ptr<Command> command, const SlotTrouble& trouble);

@@ -131,9 +131,9 @@ void ShardRegistry::WriteEntry() {
   Check();
 }
 
-void ShardRegistry::Encode(const Command& command, absl::string_view /*head*/,
-                           absl::string_view /*script*/, RespWriter* out) {
-  recovery_.EncodeEntry("EVAL", scripts_.text(command.script), out);
+void ShardRegistry::Encode(const Command& /*command*/, absl::string_view head,
+                           absl::string_view script, RespWriter* out) {
+  recovery_.EncodeEntry(head, script, out);
 }
 
 Pipeline::Verdict ShardRegistry::OnAnswer(std::unique_ptr<Command> command,
@@ -196,11 +196,18 @@ void ShardRegistry::Check() {
   if (!recovery_.in_use()) return;
   static_assert(call_arg::kMarker == 1 && shard_arg::kSlots == 2 && shard_arg::kTrusted == 3);
   const std::string digest = std::exchange(distrusted_, false) ? "" : digest_;
-  connection_.Call({"EVAL", scripts_.check_shard_text(), "1", layout_.state_key(),
-                    recovery_.marker(), digest, std::exchange(trusted_, false) ? kYes : ""},
-                   [this, digest, sent = clock_.Now()](const redisReply* reply) {
-                     if (reply != nullptr) OnChecked(*reply, digest, sent);
-                   });
+  const std::string trusted(std::exchange(trusted_, false) ? kYes : "");
+  const auto on_reply = [this, digest, sent = clock_.Now()](const redisReply* reply) {
+    if (reply != nullptr) OnChecked(*reply, digest, sent);
+  };
+  const std::string& script = scripts_.check_shard_text();
+  const std::string& key = layout_.state_key();
+  // A call that tells the server something new must keep its place even after SCRIPT FLUSH.
+  if (std::exchange(checked_digest_, digest) != digest || digest.empty() || !trusted.empty()) {
+    connection_.Call({"EVAL", script, "1", key, recovery_.marker(), digest, trusted}, on_reply);
+  } else {
+    connection_.CallScript(script, {"1", key, recovery_.marker(), digest, trusted}, on_reply);
+  }
   connection_.Flush();
 }
 

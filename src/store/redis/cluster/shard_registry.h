@@ -115,6 +115,7 @@ class ShardRegistry final : private Connection::Owner,
 
   std::optional<RedisUrl> primary_;
   Connection::Found awaiting_primary_;
+  std::string checked_digest_;  // of the last Check()
   std::string digest_;
   BootTime mapped_at_;
   // While the registry proves nothing, grants need not wait for it: after slots have moved, and

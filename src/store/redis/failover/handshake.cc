@@ -89,8 +89,9 @@ void Handshake::ClosePrevious() {
 
 void Handshake::LoadScripts(const Done& done) {
   scripts_.Build(server_, scope_);
-  if (scope_ == ScriptSet::Scope::kRegistry) return Finish(done);
+  static_assert(kAllScripts.back() == Script::kRegistry, "the last one is in every scope");
   for (const Script script : kAllScripts) {
+    if (scope_ == ScriptSet::Scope::kRegistry && script != Script::kRegistry) continue;
     const auto on_loaded = [this, script, done](const redisReply* reply) {
       if (reply == nullptr) return;
       if (IsError(reply)) {

@@ -28,6 +28,7 @@ Registration::Registration(absl::Duration max_lease, uint64_t life, Connection* 
       connection_(*connection),
       clock_(clock),
       host_(std::move(host)),
+      beat_timer_(loop, [this] { OnBeat(); }),
       timer_(loop, [this] { OnTimer(); }),
       standing_(max_lease) {}
 
@@ -36,9 +37,10 @@ void Registration::OnWritten(const Standing::Entry& entry, bool early, BootTime 
   if (entry.new_opening || !standing_.Counts(sent)) told_ = false;
   standing_.OnWritten(entry, sent);
   const BootTime now = clock_.Now();
-  next_write_ = sent + (early                             ? kHurry
-                        : standing_.WantedReset(now) != 0 ? kWhileWaiting
-                                                          : Interval());
+  if (!beat_timer_.active()) beat_timer_.Start(sent + Interval() - now);
+  if (early || standing_.WantedReset(now) != 0) {
+    next_write_ = std::min(next_write_, sent + (early ? kHurry : kWhileWaiting));
+  }
   if (entry.reset_wanted > std::max(entry.resets, reset_) && standing_.Counts(now)) {
     reset_ = entry.reset_wanted;
     next_write_ = now;
@@ -53,6 +55,8 @@ absl::Duration Registration::Interval() const {
 
 void Registration::OnDisconnected() {
   standing_.OnLeft();
+  next_write_ = BootTime::Infinite();
+  beat_timer_.Stop();
   timer_.Stop();
 }
 
@@ -69,14 +73,21 @@ void Registration::Arm() {
   if (counts && !std::exchange(told_, true)) host_.changed();
   BootTime next = next_write_;
   if (!counts) next = std::min(next, now + std::min(kHurry, standing_.Remaining(now)));
+  if (next.is_infinite()) return timer_.Stop();
   timer_.Start(std::max(next - now, absl::Milliseconds(1)));
+}
+
+void Registration::OnBeat() {
+  beat_timer_.StartAligned(Interval());
+  next_write_ = clock_.Now();
+  OnTimer();
 }
 
 void Registration::OnTimer() {
   if (!connection_.connected()) return;
   standing_.Settle(clock_.Now());
   if (clock_.Now() >= next_write_) {
-    next_write_ = clock_.Now() + Interval();
+    next_write_ = BootTime::Infinite();
     host_.write();
   } else if (standing_.waits_for_replicas()) {
     AskReplicas();

@@ -13,9 +13,9 @@
 #include <utility>
 
 #include "src/base/clock.h"
+#include "src/store/beat_timer.h"
 #include "src/store/redis/failover/standing.h"
 #include "src/store/redis/net/connection.h"
-#include "src/store/uv_timer.h"
 
 namespace holdfast::redis {
 
@@ -53,6 +53,7 @@ class Registration {
 
  private:
   absl::Duration Interval() const;
+  void OnBeat();
   void OnTimer();
   void AskReplicas();
   void Arm();
@@ -62,11 +63,12 @@ class Registration {
   Connection& connection_;
   const Clock& clock_;
   const Host host_;
+  BeatTimer beat_timer_;
   UvTimer timer_;
   Standing standing_;
   int64_t reset_ = 0;
-  bool told_ = false;  // that grants count
-  BootTime next_write_;
+  bool told_ = false;                           // that grants count
+  BootTime next_write_ = BootTime::Infinite();  // beside the regular ones
   std::string reclaimed_;
   BootTime rest_ends_;
 };

@@ -208,6 +208,7 @@ void Connection::Ended(const std::string& why) {
   connected_ = false;
   due_ = 0;
   attempt_ = nullptr;
+  for (auto& [text, script] : scripts_) script.Forget();
   owner_->OnDisconnected(why);
   reconnector_.Ended();
 }
@@ -229,6 +230,13 @@ bool Connection::Call(absl::Span<const absl::string_view> args,
   if (!Send(writer_.Command(args), handler.get())) return false;
   static_cast<void>(handler.release());
   return true;
+}
+
+void Connection::CallScript(const std::string& text, std::vector<std::string> arguments,
+                            CachedScript::OnReply fn) {
+  CachedScript& script =
+      scripts_.try_emplace(text, text, std::bind_front(&Connection::Call, this)).first->second;
+  script.Call(std::move(arguments), std::move(fn));
 }
 
 bool Connection::Subscribe(absl::string_view channel, ReplyHandler* handler) {

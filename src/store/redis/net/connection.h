@@ -10,6 +10,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -18,6 +19,7 @@
 #include "src/base/clock.h"
 #include "src/store/reconnector.h"
 #include "src/store/redis/net/async_socket.h"
+#include "src/store/redis/net/cached_script.h"
 #include "src/store/redis/net/redis_url.h"
 #include "src/store/redis/net/resp_writer.h"
 #include "src/store/resolver.h"
@@ -73,6 +75,9 @@ class Connection final : private AsyncSocket::Listener, private Reconnector::Lin
   bool Send(absl::string_view wire, ReplyHandler* handler);
   // The same for people's pace: `fn` is called once.
   bool Call(absl::Span<const absl::string_view> args, std::function<void(const redisReply*)> fn);
+  // Appends a call of a script that runs again and again. See CachedScript::Call().
+  void CallScript(const std::string& text, std::vector<std::string> arguments,
+                  CachedScript::OnReply fn);
   // Appends a SUBSCRIBE or UNSUBSCRIBE of one channel. `handler` gets its confirmations and
   // messages and has to outlive the connection.
   bool Subscribe(absl::string_view channel, ReplyHandler* handler);
@@ -135,6 +140,7 @@ class Connection final : private AsyncSocket::Listener, private Reconnector::Lin
   uv_loop_t* const loop_;
   const Clock& clock_;
   Owner* const owner_;
+  std::map<std::string, CachedScript> scripts_;  // by text
   std::unique_ptr<TlsContext> tls_;
   std::unique_ptr<AsyncSocket> socket_;  // from Start() on
   Reconnector reconnector_;

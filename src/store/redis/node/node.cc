@@ -48,7 +48,7 @@ Node::Node(const RedisStoreOptions& options, const Connection::Options& server, 
       responder_(options.acked_replicas, &connection_, *options.clock, log_, this),
       batcher_(&connection_, pipeline_, layout_,
                [this](std::unique_ptr<Command> command) { host_.Send(std::move(command)); }),
-      heartbeat_(&connection_, &batcher_, loop, *options.clock),
+      heartbeat_([this] { WriteSoon(); }, &batcher_, loop, *options.clock),
       encoder_(scripts_, server_clock_, heartbeat_.daemon()),
       reader_(&connection_, &batcher_, &encoder_, &responder_, &server_clock_, this),
       inspector_(&connection_, layout_, &batcher_, &responder_),
@@ -56,7 +56,8 @@ Node::Node(const RedisStoreOptions& options, const Connection::Options& server, 
       feed_(&connection_, layout_, &batcher_, &inspector_, &responder_, loop, *options.clock,
             [this](const HeardNews& heard) { host_.OnHeard(heard); }),
       notifications_(&feed_, &responder_),
-      subscriber_(server, loop, *options.clock, layout_, log_, &notifications_) {
+      subscriber_(server, loop, *options.clock, layout_, log_, &notifications_),
+      write_timer_(loop, [this] { Write(); }) {
   responder_.set_unreachable_reason(absl::StrCat("no connection to ", description_));
 }
 
@@ -68,6 +69,7 @@ absl::Status Node::Start(StoreListener* listener) {
 void Node::Stop() {
   responder_.set_listener(nullptr);
   up_ = false;
+  write_timer_.Stop();
   heartbeat_.Stop();
   feed_.End();
   subscriber_.Stop();
@@ -171,6 +173,10 @@ void Node::Flush() {
   flushing_.clear();
   DrainBacklog();
   batcher_.EndIteration();
+  Write();
+}
+
+void Node::Write() {
   if (!up_) return;
   responder_.acknowledgements().Ask();
   connection_.Flush();
@@ -247,7 +253,10 @@ void Node::DispatchAcquire(StoreRequest&& request) {
 
 void Node::EncodeWith(const std::string& marker, const KeyLayout& layout, const Command& command,
                       absl::string_view head, absl::string_view script, RespWriter* out) {
-  if (command.script != Script::kInspect) responder_.acknowledgements().NoteWrite();
+  // No lock depends on a queue heartbeat, so it needs no confirmation.
+  if (command.script != Script::kInspect && command.script != Script::kBeat) {
+    responder_.acknowledgements().NoteWrite();
+  }
   encoder_.Encode(command, marker, layout, head, script, out);
 }
 

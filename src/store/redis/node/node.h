@@ -76,6 +76,8 @@ class Node final : private Connection::Owner,
   bool up() const { return up_; }
   // Sends requests at once, past the backlog.
   void SendNow(std::vector<StoreRequest> requests);
+  // Writes what was sent, after the other timers that are due now. Heartbeats thus share a write.
+  void WriteSoon() { write_timer_.Start(absl::ZeroDuration()); }
   void Transmit(std::unique_ptr<Command> command) { pipeline_.Send(std::move(command)); }
   void EncodeWith(const std::string& marker, const KeyLayout& layout, const Command& command,
                   absl::string_view head, absl::string_view script, RespWriter* out);
@@ -101,6 +103,7 @@ class Node final : private Connection::Owner,
   void DispatchAcquire(StoreRequest&& request);
   void DrainBacklog();
   void TryWait();
+  void Write();
 
   void OnConnected() override;
   void OnDisconnected(const std::string& why) override;
@@ -150,6 +153,7 @@ class Node final : private Connection::Owner,
   WatchFeed feed_;
   Notifications notifications_;
   Subscriber subscriber_;
+  UvTimer write_timer_;
 
   bool up_ = false;
   std::string why_down_;

@@ -55,6 +55,7 @@ absl::Status RedisStore::Start(StoreListener* listener) {
 
 void RedisStore::Stop() {
   recovery_.SignOff();
+  node_.connection().Flush();
   node_.Stop();
   if (sentinels_ != nullptr) sentinels_->Stop();
 }
@@ -104,7 +105,8 @@ bool RedisStore::OnRepeated(uint64_t id, const Result& result) {
 }
 
 void RedisStore::WriteEntry() {
-  node_.batcher().SendNow(std::make_unique<Command>(Script::kRegistry));
+  node_.batcher().Send(std::make_unique<Command>(Script::kRegistry));
+  node_.WriteSoon();
 }
 
 void RedisStore::OnDataLost(const std::string& why) {

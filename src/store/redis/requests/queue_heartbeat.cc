@@ -29,14 +29,14 @@ void QueueHeartbeat::Beat(int slot) {
 void QueueHeartbeat::OnTimer() {
   absl::erase_if(needed_until_, [&](const auto& entry) { return entry.second <= clock_.Now(); });
   if (needed_until_.empty()) return;
-  timer_.Start(limits::kDaemonBeat);
+  timer_.StartAligned(limits::kDaemonBeat);
   if (!up_) return;
   // Sending can hand a slot over to another node, which calls Forget().
   std::vector<int> slots;
   slots.reserve(needed_until_.size());
   for (const auto& [slot, until] : needed_until_) slots.push_back(slot);
   for (const int slot : slots) Beat(slot);
-  connection_.Flush();
+  flush_();
 }
 
 }  // namespace holdfast::redis

@@ -4,19 +4,21 @@
 // a daemon without them.
 #pragma once
 
+#include <functional>
 #include <string>
+#include <utility>
 
 #include "absl/container/flat_hash_map.h"
+#include "src/store/beat_timer.h"
 #include "src/store/redis/requests/batcher.h"
-#include "src/store/uv_timer.h"
 
 namespace holdfast::redis {
 
 class QueueHeartbeat {
  public:
-  // `connection` and `batcher` outlive it.
-  QueueHeartbeat(Connection* connection, Batcher* batcher, uv_loop_t* loop, const Clock& clock)
-      : connection_(*connection),
+  // `batcher` outlives it. `flush` has the connection write what the timer has sent.
+  QueueHeartbeat(std::function<void()> flush, Batcher* batcher, uv_loop_t* loop, const Clock& clock)
+      : flush_(std::move(flush)),
         batcher_(*batcher),
         clock_(clock),
         timer_(loop, [this] { OnTimer(); }) {}
@@ -40,10 +42,10 @@ class QueueHeartbeat {
  private:
   void OnTimer();
 
-  Connection& connection_;
+  const std::function<void()> flush_;
   Batcher& batcher_;
   const Clock& clock_;
-  UvTimer timer_;
+  BeatTimer timer_;
   std::string daemon_;
   bool up_ = false;
   absl::flat_hash_map<int, BootTime> needed_until_;  // by slot

@@ -98,11 +98,11 @@ void RedisDirectory::Call(Table table, const std::vector<std::string>& arguments
     on_reply(absl::FailedPreconditionError(TextOf(reply)));
   };
   const std::string key = layout_.DirectoryKey(TableName(table));
-  const std::string expiries = key + ":expiries";
-  std::vector<absl::string_view> words = {"EVAL", script_, "2", key, expiries};
+  std::vector<std::string> words = {"2", key, key + ":expiries"};
   words.insert(words.end(), arguments.begin(), arguments.end());
   Connection* const connection = connection_();
-  if (connection == nullptr || !connection->Call(words, on_response)) on_reply(down);
+  if (connection == nullptr) return on_reply(down);
+  connection->CallScript(script_, std::move(words), on_response);
 }
 
 }  // namespace holdfast::redis

@@ -117,6 +117,7 @@ void Pipeline::Reload() {
   const auto ignore = [](const redisReply*) {};
   connection_->Call({"MULTI"}, ignore);
   for (Script script : kAllScripts) {
+    if (scripts_->text(script).empty()) continue;  // not in the set's scope
     connection_->Call({"SCRIPT", "LOAD", scripts_->text(script)}, ignore);
   }
   connection_->Call({"EXEC"}, ignore);

@@ -15,6 +15,8 @@ namespace {
 
 // A connection that only listens would not notice that its server is gone.
 constexpr absl::Duration kPingEvery = absl::Seconds(2);
+// A daemon that only holds locks pings less often. Its renewals also find a force-release.
+constexpr uint64_t kTurnsPerHolderPing = 5;
 
 constexpr absl::Duration kLinger = absl::Milliseconds(500);
 constexpr size_t kMaxLingering = 1024;
@@ -352,7 +354,9 @@ void Subscriber::Poll() {
 
 void Subscriber::Ping() {
   if (connection_ == nullptr || !connection_->connected()) return;
-  if (!channels_.empty()) {
+  const bool only_holds =
+      channels_.size() == 1 && channels_.begin()->second.kind == Channel::Kind::kForced;
+  if (only_holds ? ++ping_turns_ % kTurnsPerHolderPing == 0 : !channels_.empty()) {
     if (sharded_) {
       connection_->SendToStream({"PING"});
     } else {
@@ -360,7 +364,7 @@ void Subscriber::Ping() {
     }
     connection_->Flush();
   }
-  ping_timer_.Start(kPingEvery);
+  ping_timer_.StartAligned(kPingEvery);
 }
 
 void Subscriber::Clear() {

@@ -14,6 +14,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "src/base/store_types.h"
+#include "src/store/beat_timer.h"
 #include "src/store/redis/net/connection.h"
 #include "src/store/redis/net/log.h"
 #include "src/store/redis/protocol/key_layout.h"
@@ -108,7 +109,8 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
   const LogFunction log_;
   Listener* const listener_;
   std::unique_ptr<Connection> connection_;  // null: nobody has subscribed
-  UvTimer ping_timer_;
+  BeatTimer ping_timer_;
+  uint64_t ping_turns_ = 0;
   UvTimer poll_timer_;
   UvTimer linger_timer_;
   struct Lingering {

@@ -1,6 +1,6 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- One request to a table of the directory (src/store/directory.h). A field's value is "WRITTEN EXPIRES VALUE", with times in ms.
--- KEYS: the table, a hash; its names by expiry, a sorted set
+-- KEYS: the table, a hash; its names by when they may be removed, a sorted set
 -- ARGV: 'get', names... | 'scan', cursor | 'put' or 'append', name, value, ms to keep it | 'remove', name, value
 -- Reads answer the time, the next cursor, and names and fields by turns.
 local entries, expiries, request = KEYS[1], KEYS[2], ARGV[1]
@@ -17,7 +17,7 @@ local function remove(name)
   redis.call('ZREM', expiries, name)
 end
 
--- Each write removes more entries than it adds, so the table keeps to its size at a constant cost.
+-- Each write to the index removes more entries than it adds, so the table keeps to its size at a constant cost.
 local function sweep()
   for _ = 1, 4 do
     local first = redis.call('ZRANGE', expiries, 0, 0, 'WITHSCORES')
@@ -26,15 +26,23 @@ local function sweep()
   end
 end
 
+-- An entry that is rewritten stays in the index for up to a minute longer than it is valid. Most heartbeats then change
+-- only their field.
 local function put(name, value, keep)
-  local expires = string.format('%.0f', now + keep)
-  -- A full Redis still renews locks, so their daemons must not look dead. It lets a script go on after a first write.
-  if redis.call('HEXISTS', entries, name) == 1 then redis.call('ZREM', expiries, name) end
-  redis.call('HSET', entries, name, string.format('%.0f', now) .. ' ' .. expires .. ' ' .. value)
-  redis.call('ZADD', expiries, expires, name)
-  if redis.call('PTTL', entries) < tonumber(keep) or redis.call('PTTL', expiries) < 0 then
-    redis.call('PEXPIRE', entries, keep)
-    redis.call('PEXPIRE', expiries, keep)
+  local field = string.format('%.0f %.0f ', now, now + keep) .. value
+  local removed_at = tonumber(redis.call('ZSCORE', expiries, name))
+  if removed_at then
+    local spare, most_spare = removed_at - now - keep, math.min(keep, 60000)
+    if spare >= 0 and spare <= most_spare and redis.pcall('HSET', entries, name, field) == 0 then return end
+    keep = keep + most_spare
+    -- A full Redis still renews locks, so their daemons must not look dead. It lets a script go on after a first write.
+    redis.call('ZREM', expiries, name)
+  end
+  redis.call('HSET', entries, name, field)
+  redis.call('ZADD', expiries, string.format('%.0f', now + keep), name)
+  if redis.call('PTTL', entries) < keep or redis.call('PTTL', expiries) < 0 then
+    redis.call('PEXPIRE', entries, string.format('%.0f', keep))
+    redis.call('PEXPIRE', expiries, string.format('%.0f', keep))
   end
   sweep()
 end
@@ -49,11 +57,11 @@ elseif request == 'scan' then
   local page = redis.call('HSCAN', entries, ARGV[2], 'COUNT', 100)
   return {now, page[1], page[2]}
 elseif request == 'put' then
-  put(ARGV[2], ARGV[3], ARGV[4])
+  put(ARGV[2], ARGV[3], tonumber(ARGV[4]))
 elseif request == 'append' then
   local log = value_of(ARGV[2]) .. ARGV[3]
   if #log > MAX_LOG_BYTES then log = string.sub(log, string.find(log, '\n', #log - MAX_LOG_BYTES, true) + 1) end
-  put(ARGV[2], log, ARGV[4])
+  put(ARGV[2], log, tonumber(ARGV[4]))
 elseif value_of(ARGV[2]) == ARGV[3] then
   remove(ARGV[2])
 end

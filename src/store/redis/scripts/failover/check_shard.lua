@@ -23,7 +23,7 @@ local settling = 2 * math.max(tonumber(st[4] or 0) or 0, MAX_LEASE) + 2 * PAUSE
 local stable_at = tonumber(st[6] or '') or now + settling
 if flushed or st[5] ~= ARGV[SHARD_SLOTS] then stable_at = now + settling end
 if ARGV[SHARD_TRUSTED] == YES then stable_at = 0 end
-redis.call('HDEL', KEYS[STATE], '') -- as in registration.lua
+redis.call('HDEL', KEYS[STATE], '') -- as in registry.lua
 redis.call('HSET', KEYS[STATE], SHARD_FIELD_SLOTS, ARGV[SHARD_SLOTS], SHARD_FIELD_STABLE_AT, string.format(INT, stable_at),
   SHARD_FIELD_LOSSES, lost, SHARD_FIELD_LOSSES_OF, inc)
 redis.call('PEXPIRE', KEYS[STATE], string.format(INT, settling))

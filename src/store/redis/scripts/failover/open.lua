@@ -135,7 +135,7 @@ facts.registered = entry_until > dated + 2 * span + PAUSE
 
 local grace, early, why = grace_rule(facts)
 if not opening or facts.marker ~= 'same' or grace > stored_grace then opening = time[1] .. '.' .. time[2] end
-redis.call('HDEL', state, '') -- as in registration.lua
+redis.call('HDEL', state, '') -- as in registry.lua
 redis.call('HSET', state, STATE_FORMAT, FORMAT, STATE_INCARNATION, inc, STATE_GRACE, string.format(INT, grace),
   STATE_MAX_LEASE, string.format(INT, span), STATE_OPENING, opening, STATE_EARLY, early and '0' or '', STATE_CALM, '',
   STATE_PARENT, parent or '', STATE_PARENT_RESETS, parent_resets or 0,

@@ -3,17 +3,18 @@
 
 -- Lists the replicas that are connected now, and returns how many. A server that does not say who its replicas are has
 -- none; then no grace period ends early. With `responsive_only`, those that have been silent for seconds are left out.
-local function list_replicas(at, responsive_only)
-  local info, count = redis.pcall('INFO', 'replication'), 0
+-- `listed_by` is the replication id that the list has, if the caller has read it.
+local function list_replicas(at, responsive_only, listed_by)
+  local info, fields = redis.pcall('INFO', 'replication'), {}
   if type(info) ~= 'string' then return 0 end
   for ip, port, rest in string.gmatch(info, 'slave%d+:ip=([^,]*),port=([1-9]%d*)([^\n]*)') do
     if not responsive_only or string.find(rest, 'lag=[01]%f[%D]') then
-      redis.call('HSET', KEYS[REPLICAS], ip .. ':' .. port, string.format(INT, at))
-      count = count + 1
+      fields[#fields + 1], fields[#fields + 2] = ip .. ':' .. port, string.format(INT, at)
     end
   end
-  local id = string.match(info, 'master_replid:(%x+)')
-  if id then redis.call('HSET', KEYS[REPLICAS], REPLICAS_OF, id) end
+  local count, id = #fields / 2, string.match(info, 'master_replid:(%x+)')
+  if id and id ~= listed_by then fields[#fields + 1], fields[#fields + 2] = REPLICAS_OF, id end
+  if #fields > 0 then redis.call('HSET', KEYS[REPLICAS], unpack(fields)) end
   return count
 end
 
@@ -26,24 +27,32 @@ local function reset_replicas(number)
   redis.call('HSET', KEYS[STATE], STATE_RESETS, string.format(INT, number))
 end
 
+-- Looks up a field in a reply of HGETALL.
+local function field_of(hash, name)
+  for i = 1, #hash, 2 do
+    if hash[i] == name then return hash[i + 1] end
+  end
+end
+
 -- Writes the daemon's entry and lists the replicas. `entry` has now, span, grace, early, opening, life, reclaimed and dated,
 -- as open.lua names them. Returns for how many ms unlisted replicas may have recent data, the replicas that were listed
 -- lately before this call, and how many are connected. Data that has a later listing also has this entry.
 local function register(entry)
   local reach = 2 * entry.span + 2 * PAUSE
-  redis.call('HDEL', KEYS[DAEMONS], '') -- before version 7 a script goes on where Redis is full, once it has written
   redis.call('HSET', KEYS[DAEMONS], entry.life,
     string.format(INT, entry.now + reach) .. ' ' .. (entry.reclaimed and entry.opening or ''))
   redis.call('PEXPIRE', KEYS[DAEMONS], string.format(INT, reach))
-  if redis.call('HGET', KEYS[REPLICAS], REPLICAS_OPENING) ~= entry.opening then
+  local known = redis.call('HGETALL', KEYS[REPLICAS])
+  if field_of(known, REPLICAS_OPENING) ~= entry.opening then
     -- Those of before may have data that is fresh, and are not known here, until it is stale. A grace that does not end early
     -- lasts as long.
     redis.call('DEL', KEYS[REPLICAS])
     redis.call('HSET', KEYS[REPLICAS], REPLICAS_OPENING, entry.opening,
       REPLICAS_BLIND, string.format(INT, entry.early and entry.grace or 0),
       REPLICAS_DATED, string.format(INT, entry.dated))
+    known = redis.call('HGETALL', KEYS[REPLICAS])
   end
-  local recent, unknown_for, known = {}, 0, redis.call('HGETALL', KEYS[REPLICAS])
+  local recent, unknown_for = {}, 0
   for i = 1, #known, 2 do
     local time_of = tonumber(known[i + 1]) or 0
     if known[i] == REPLICAS_BLIND then
@@ -54,7 +63,7 @@ local function register(entry)
       redis.call('HDEL', KEYS[REPLICAS], known[i])
     end
   end
-  local connected = list_replicas(entry.now, false)
+  local connected = list_replicas(entry.now, false, field_of(known, REPLICAS_OF))
   redis.call('PEXPIRE', KEYS[REPLICAS], string.format(INT, reach))
   return unknown_for, recent, connected
 end

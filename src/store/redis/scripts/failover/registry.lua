@@ -11,14 +11,13 @@ local registration = require('registration')
 local state_key, life, reclaimed = KEYS[STATE], ARGV[REGISTRY_LIFE], ARGV[REGISTRY_RECLAIMED] == YES
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
-local refusal = check_marker(ARGV[MARKER], now)
-if refusal then return refusal end
 local st = redis.call('HMGET', state_key, STATE_INCARNATION, STATE_OPENING, STATE_GRACE, STATE_MAX_LEASE, STATE_EARLY,
   STATE_RESETS, STATE_RESET_WANTED)
+if (st[1] or '') .. '/' .. (st[2] or '') ~= ARGV[MARKER] then return check_marker(ARGV[MARKER], now) end
 local opening, grace, early = st[2], tonumber(st[3] or 0) or 0, tonumber(st[5] or '')
 local span = math.max(tonumber(st[4] or 0) or 0, MAX_LEASE)
 local resets, wanted = tonumber(st[6] or 0) or 0, tonumber(st[7] or 0) or 0
-redis.call('HDEL', state_key, '') -- as in registration.lua
+if BEFORE_REDIS_7 then redis.call('HDEL', state_key, '') end -- if it is full, it lets a script go on once that has written
 if ARGV[REGISTRY_LEAVES] ~= '' then
   redis.call('HSET', KEYS[DAEMONS], life, string.format(INT, now + ARGV[REGISTRY_LEAVES]) .. ' ')
   -- Data that lacks this call waits for this daemon in vain, so its successor need not wait for a missing replica.
