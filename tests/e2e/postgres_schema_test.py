@@ -15,6 +15,7 @@ from support.postgres_server import PgBouncer, PostgresServer, url_of
 from support.requests import outcome
 from support.unary_client import UnaryClient
 from support.waiting import until
+from support.watcher import Watcher
 
 RELEASED_SCHEMA = (Path(__file__).parent / "fixtures/9b85d2f.sql").read_text()
 GUARD = "SELECT 'written' WHERE holdfast.require_held('default', 'k', %s)"
@@ -58,6 +59,7 @@ def test_the_released_schema_is_upgraded_with_its_locks_and_rights(server, stack
     daemon, client = start(stack, url_of(server, user="daemon_role"))
     daemon.log.wait_for("cannot upgrade the routines", 30)
     assert Report(daemon).names("warning", "postgres-routines", "version 1")
+    watcher = stack.enter_context(closing(Watcher(daemon.address, "k")))
     grant = client.acquire("k", lease=60)
     stack.enter_context(closing(server.connect())).cursor().execute("SELECT holdfast.assert_held('default', 'k', %s)", [grant.fencing_token])
 
@@ -69,6 +71,8 @@ def test_the_released_schema_is_upgraded_with_its_locks_and_rights(server, stack
 
     assert Report(daemon).problems == {"postgres-durability": "warning"}
     client.renew(grant)
+    client.acquire("k2", lease=60)
+    watcher.wait_for("granted k", "granted k2", within=30)
     assert server.sql(GUARD, grant.fencing_token, user="application_role") == [("written",)]
     with pytest.raises(psycopg2.Error, match="does not hold"):
         server.sql(GUARD, grant.fencing_token - 16, user="application_role")

@@ -52,7 +52,7 @@ void EtcdService::Listen(OnReply on_reply) {
 }
 
 void EtcdService::SayThatItListens(OnReply on_reply) {
-  Put(absl::StrCat(names_.AllListening(), id_), "", limits::kWatchSpan,
+  Put(absl::StrCat(names_.AllListening(), id_), own_watches_, limits::kWatchSpan,
       [this, on_reply = std::move(on_reply)](const grpc::Status& status) {
         if (up_ && news_watch_ == 0) StopSayingSo();  // it has changed its mind meanwhile
         on_reply(status.ok() ? Reply() : Failed(status));
@@ -77,25 +77,25 @@ void EtcdService::StopSayingSo() {
 
 void EtcdService::WatchAudience() {
   const auto on_read = [this](const rpc::RangeResponse& response) {
-    listening_.clear();
-    for (const rpc::KeyValue& one : response.kvs()) listening_.insert(one.key());
+    listening_ = {};
+    for (const rpc::KeyValue& one : response.kvs()) listening_.Set(one.key(), one.value());
+    if (response.more()) listening_.Set("unread", "");
     if (!up_) Up();
     listener_->OnAudience(!listening_.empty());
   };
   const auto on_event = [this](const rpc::Event& event) {
     const bool before = !listening_.empty();
     if (event.type() == rpc::Event::PUT) {
-      listening_.insert(event.kv().key());
+      listening_.Set(event.kv().key(), event.kv().value());
     } else {
-      listening_.erase(event.kv().key());
+      listening_.Remove(event.kv().key());
     }
     if (before != !listening_.empty()) listener_->OnAudience(!before);
   };
   const auto on_over = [this](const grpc::Status& why) { Break(why); };
   const std::string all = names_.AllListening();
-  connection_->watches->Add(
-      {.key = all, .end = BehindAll(all), .keys_only = true, .most = kMostDaemons},
-      {on_read, on_event, on_over});
+  connection_->watches->Add({.key = all, .end = BehindAll(all), .most = kMostDaemons},
+                            {on_read, on_event, on_over});
 }
 
 void EtcdService::Beat(const std::string& daemon) {

@@ -166,7 +166,7 @@ void EtcdService::Break(const grpc::Status& why) {
 void EtcdService::Down(const std::string& why, bool was_up) {
   watched_.clear();
   news_watch_ = 0;
-  listening_.clear();
+  listening_ = {};
   reconnector_.Ended();
   const bool known = !was_up && why == why_down_;
   why_down_ = why;

@@ -22,6 +22,7 @@
 #include "src/store/etcd/record_ages.h"
 #include "src/store/etcd/watches.h"
 #include "src/store/reconnector.h"
+#include "src/store/versioned/audience.h"
 
 namespace holdfast::etcd {
 
@@ -39,6 +40,10 @@ class EtcdService final : public versioned::RecordService, private Reconnector::
             std::function<void(versioned::Page)> on_page) override;
   void Publish(std::string news, versioned::OnReply on_reply) override;
   void Listen(versioned::OnReply on_reply) override;
+  void SetWatches(const std::vector<WatchOp>& watches) override {
+    own_watches_ = versioned::EncodeWatches(watches);
+  }
+  bool MayBeWatched(const KeyName& name) const override { return listening_.Covers(name); }
   void Unlisten() override;
   void Beat(const std::string& daemon) override;
   void ReadBeats(
@@ -140,7 +145,8 @@ class EtcdService final : public versioned::RecordService, private Reconnector::
   absl::flat_hash_map<KeyName, Watched> watched_;
   int64_t news_watch_ = 0;                       // 0: does not listen
   std::vector<versioned::OnReply> will_listen_;  // until that watch has begun
-  std::set<std::string> listening_;              // keys of those who do
+  versioned::Audience listening_;                // by their keys
+  std::string own_watches_;
 };
 
 inline constexpr absl::Duration kAskAgain = absl::Milliseconds(200);

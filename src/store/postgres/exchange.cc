@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "src/store/postgres/schema.h"
+#include "src/store/versioned/news_codec.h"
 
 namespace holdfast::postgres {
 namespace {
@@ -32,6 +33,14 @@ void MoveSome(std::list<Request>& from, std::list<Request>& to, Size size_of) {
 int64_t CeilMillis(absl::Duration duration) {
   return absl::ToInt64Milliseconds(std::clamp(duration, absl::ZeroDuration(), kLongestKeep) +
                                    absl::Nanoseconds(999'999));
+}
+
+// Puts the record's name in front of its events, for holdfast.publish. The routines of 0.2.0 pass
+// the label on, so it is protobuf field 15, which readers skip. Its length always takes two bytes.
+std::string Labelled(const std::string& name, const std::string& events) {
+  const std::string head = {'\x7a', static_cast<char>(128 + name.size() % 128),
+                            static_cast<char>(name.size() / 128)};
+  return head + name + events;
 }
 
 // The writes of a batch, as the arguments of holdfast.write_batch. It refers to their text.
@@ -81,11 +90,23 @@ Exchange::Exchange(const std::string& schema, Registration* registration,
 
 void Exchange::Commit(versioned::Change change, versioned::OnReply on_reply) {
   std::string name = RowName(change.name);
+  if (!change.news.empty()) change.news = Labelled(name, change.news);
   queued_.writes.push_back(
       {std::move(name), std::move(change), std::move(on_reply), audience_.value_or(false)});
 }
 
+std::vector<std::string> Exchange::WatchRows() const {
+  const std::string mark(1, '\0');
+  std::vector<std::string> rows;
+  rows.reserve(watches_.size());
+  for (const WatchOp& watch : watches_) rows.push_back(mark + RowName({watch.ns, watch.prefix}));
+  if (rows.empty()) rows.push_back(mark);
+  return rows;
+}
+
 void Exchange::Publish(std::string events, versioned::OnReply on_reply) {
+  const std::vector<KeyNews> of_one_key = versioned::DecodeNews(events, 0);
+  if (!of_one_key.empty()) events = Labelled(RowName(of_one_key[0].name), events);
   queued_.publications.push_back({std::move(events), std::move(on_reply)});
 }
 
@@ -228,7 +249,11 @@ void Exchange::DeliverWrites(const Requests& batch, const Rows& row, Snapshots& 
   for (const Write& write : batch.writes) {
     const int64_t result = results.at(i++);
     // A daemon does not notify itself of its own events.
-    if (listening && !write.change.news.empty()) Poll();
+    const auto covers = [&](const WatchOp& watch) { return watch.Covers(write.change.name); };
+    if (listening && !write.change.news.empty() &&
+        (watches_.empty() || std::ranges::any_of(watches_, covers))) {
+      Poll();
+    }
     // No row matches the removal of a record that does not exist.
     const bool was_absent = write.change.value.empty() && !write.change.expected.exists();
     if (result == kPinned) {

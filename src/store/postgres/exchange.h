@@ -30,6 +30,9 @@ class Exchange {
 
   // As in RecordService.
   void Commit(versioned::Change change, versioned::OnReply on_reply);
+  void SetWatches(const std::vector<WatchOp>& watches) { watches_ = watches; }
+  // Their names in holdfast.watches.
+  std::vector<std::string> WatchRows() const;
   void Publish(std::string events, versioned::OnReply on_reply);
   void Read(const KeyName& name, versioned::OnReply on_reply);
   void Watch(const KeyName& name, versioned::OnReply on_reply);
@@ -96,6 +99,7 @@ class Exchange {
   Requests queued_;
   Requests batch_;
   absl::flat_hash_set<std::string> watched_;
+  std::vector<WatchOp> watches_;  // empty: all keys
   std::optional<bool> audience_;  // as the listener knows it
   bool poll_ = false;
   bool touch_ = false;

@@ -99,6 +99,7 @@ class PostgresService final : public versioned::RecordService, private PrimaryLi
   void IsPinned(const KeyName& name, const std::function<void(bool)>& on_answer) override;
   void Listen(OnReply on_reply) override;
   void Unlisten() override;
+  void SetWatches(const std::vector<WatchOp>& watches) override { exchange_->SetWatches(watches); }
   void Beat(const std::string& daemon) override;
   void ReadBeats(
       std::function<void(std::vector<std::pair<std::string, int64_t>>)> on_beats) override;
@@ -358,17 +359,22 @@ void PostgresService::Listen(OnReply on_reply) {
     exchange_->Poll();
     on_reply({});
   };
-  Ask(on_rows,
-      "UPDATE holdfast.sessions SET listens_until = now() + $2::float8 * interval '1 ms' WHERE "
-      "daemon = $1 "
-      "RETURNING (SELECT listens_until > now() FROM holdfast.sessions WHERE daemon = $1) AS "
-      "listened",
-      link_.registration().daemon, absl::ToInt64Milliseconds(limits::kWatchSpan));
+  // The registration lasts as long as the session, which a sweep ends if this daemon dies.
+  const std::vector<std::string> names = exchange_->WatchRows();
+  Ask(on_rows, R"sql(
+      WITH ended AS (DELETE FROM holdfast.watches
+                     WHERE name < decode('01', 'hex') AND daemon = $1 AND name <> ALL ($2::bytea[])),
+        begun AS (INSERT INTO holdfast.watches SELECT unnest($2::bytea[]), $1 ON CONFLICT DO NOTHING)
+      UPDATE holdfast.sessions SET listens_until = 'infinity' WHERE daemon = $1
+      RETURNING (SELECT listens_until > now() FROM holdfast.sessions WHERE daemon = $1) AS listened)sql",
+      link_.registration().daemon, std::vector<absl::string_view>(names.begin(), names.end()));
 }
 
 void PostgresService::Unlisten() {
   if (!std::exchange(listening_, false)) return;
   Ask([this](const auto& /*rows*/) { exchange_->Poll(); },
+      "WITH ended AS (DELETE FROM holdfast.watches WHERE name < decode('01', 'hex') AND daemon = "
+      "$1) "
       "UPDATE holdfast.sessions SET listens_until = NULL WHERE daemon = $1",
       link_.registration().daemon);
 }

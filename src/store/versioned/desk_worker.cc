@@ -161,6 +161,14 @@ void DeskWorker::Work(Desk& desk) {
   Try(desk, /*fresh=*/false);
 }
 
+bool DeskWorker::IsWatched(const KeyName& name) const {
+  return (audience_ && service_->MayBeWatched(name)) || IsWatchedHere(name);
+}
+
+bool DeskWorker::IsWatchedHere(const KeyName& name) const {
+  return std::ranges::any_of(watches_, [&](const WatchOp& watch) { return watch.Covers(name); });
+}
+
 void DeskWorker::Try(Desk& desk, bool fresh) {
   const BootTime now = clock_->Now();
   // A daemon gives signs only while it has waiters, so its new entry can arrive before them.
@@ -169,7 +177,7 @@ void DeskWorker::Try(Desk& desk, bool fresh) {
   };
   const StepView view{.now = now,
                       .moments = desk.moments,
-                      .told = audience_ || listening_,
+                      .told = IsWatched(desk.name),
                       .no_lock = desk.no_lock,
                       .grace_until = grace_until_,
                       .pinned_for = desk.pinned ? desk.pinned_retry : absl::ZeroDuration(),

@@ -31,8 +31,10 @@ class DeskWorker {
   int64_t ExchangeRevision(int64_t revision) { return std::exchange(revision_, revision); }
   void set_grace_until(BootTime until) { grace_until_ = until; }
 
-  // Events are published while this daemon or another one watches.
-  void set_watched_here(bool watched) { listening_ = watched; }
+  // A key's events are published while this daemon or another one watches it.
+  bool IsWatched(const KeyName& name) const;
+  bool IsWatchedHere(const KeyName& name) const;
+  void set_watched_here(std::vector<WatchOp> watches) { watches_ = std::move(watches); }
   void set_watched_elsewhere(bool watched) { audience_ = watched; }
 
  private:
@@ -62,7 +64,7 @@ class DeskWorker {
   const Clock* const clock_;
   const WallClock* const wall_clock_;
   const std::function<uint64_t()> new_tag_;
-  bool listening_ = false;
+  std::vector<WatchOp> watches_;
   bool audience_ = false;
   absl::Duration write_time_;  // of the last write
   BootTime written_at_;

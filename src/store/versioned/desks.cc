@@ -78,9 +78,14 @@ void Desks::LookAfter(Desk& desk) {
   if (!std::exchange(desk.looked_after, true)) ++looked_after_;
 }
 
-void Desks::StopLookingAfter() {
+void Desks::StopLookingAfter(const std::vector<WatchOp>& except) {
   looked_after_ = 0;
-  for (const auto& [name, desk] : desks_) desk->looked_after = false;
+  for (const auto& entry : desks_) {
+    Desk& desk = *entry.second;
+    const auto covers = [&](const WatchOp& watch) { return watch.Covers(desk.name); };
+    desk.looked_after = desk.looked_after && std::ranges::any_of(except, covers);
+    if (desk.looked_after) ++looked_after_;
+  }
 }
 
 void Desks::OnDataLost() {

@@ -36,7 +36,7 @@ class Desks {
   // A watch follows the holds of up to limits::kTrackedHolds keys until they end.
   bool can_look_after_more() const { return looked_after_ < limits::kTrackedHolds; }
   void LookAfter(Desk& desk);
-  void StopLookingAfter();
+  void StopLookingAfter(const std::vector<WatchOp>& except = {});
   void OnServiceDown();
   // While the service is down. A revision may now name another state than it did.
   void OnDataLost();

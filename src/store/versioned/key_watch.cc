@@ -3,26 +3,61 @@
 
 #include <algorithm>
 #include <memory>
+#include <utility>
 
 #include "src/store/versioned/news_codec.h"
 
 namespace holdfast::versioned {
 
-void KeyWatch::Begin(const WatchOp& op) {
-  listening_ = true;
-  worker_.set_watched_here(true);
-  next_listen_ = clock_->Now() + limits::kWatchRefresh;
-  if (looked_through_.emplace(op.ns, op.prefix).second) LookThrough(op.ns, op.prefix, "");
+void KeyWatch::Begin(const WatchOp& op, OnReply on_reply) {
+  if (std::ranges::count(watches_, op) == 0) watches_.push_back(op);
+  worker_.set_watched_here(watches_);
+  Register([this, op, on_reply = std::move(on_reply)](const Reply& reply) {
+    if (reply.kind != Reply::Kind::kFailed && std::ranges::count(watches_, op) > 0) {
+      listening_ = true;
+      if (looked_through_.insert(op).second) LookThrough(op, "");
+    }
+    on_reply(reply);
+  });
 }
 
-void KeyWatch::End() {
-  if (listening_) service_->Unlisten();
-  Reset();
+void KeyWatch::End(const UnwatchOp& op) {
+  if (std::erase_if(watches_, [&](const WatchOp& watch) { return op.Ends(watch); }) == 0) return;
+  if (watches_.empty()) {
+    service_->Unlisten();
+    return Reset();
+  }
+  std::erase_if(looked_through_, [&](const WatchOp& watch) { return op.Ends(watch); });
+  worker_.set_watched_here(watches_);
+  desks_.StopLookingAfter(watches_);
+  Register([](const Reply& /*reply*/) {});
+}
+
+void KeyWatch::Register(OnReply on_reply) {
+  next_listen_ = clock_->Now() + limits::kWatchRefresh;
+  to_register_.push_back(std::move(on_reply));
+  if (!registering_) SendRegistration();
+}
+
+void KeyWatch::SendRegistration() {
+  registering_ = true;
+  const auto on_reply = [this, waiting = std::exchange(to_register_, {})](const Reply& reply) {
+    registering_ = false;
+    for (const OnReply& one : waiting) one(reply);
+    if (reply.kind == Reply::Kind::kFailed || watches_.empty()) {
+      for (const OnReply& one : std::exchange(to_register_, {})) one(reply);
+    } else if (!registering_ && !to_register_.empty()) {
+      SendRegistration();
+    }
+  };
+  service_->SetWatches(watches_);
+  service_->Listen(on_reply);
 }
 
 void KeyWatch::Reset() {
   listening_ = false;
-  worker_.set_watched_here(false);
+  watches_.clear();
+  worker_.set_watched_here({});
   looked_through_.clear();
   desks_.StopLookingAfter();
 }
@@ -30,6 +65,7 @@ void KeyWatch::Reset() {
 void KeyWatch::OnNews(const std::string& news, int64_t revision) {
   if (!listening_) return;
   for (KeyNews& one : DecodeNews(news, revision)) {
+    if (!worker_.IsWatchedHere(one.name)) continue;
     LookOutFor(one);
     StoreEvent event;
     event.kind = StoreEvent::Kind::kNews;
@@ -41,14 +77,12 @@ void KeyWatch::OnNews(const std::string& news, int64_t revision) {
 // Other daemons stop publishing events when the service forgets that this one listens.
 void KeyWatch::KeepListening(BootTime now) {
   if (!listening_ || now < next_listen_) return;
-  next_listen_ = now + limits::kWatchRefresh;
-  service_->Listen([](const Reply& /*reply*/) {});  // the next refresh makes up for a failure
+  Register([](const Reply& /*reply*/) {});  // the next refresh makes up for a failure
 }
 
-void KeyWatch::LookThrough(const std::string& ns, const std::string& prefix,
-                           const std::string& cursor) {
-  service_->List(ns, prefix, cursor, [this, ns, prefix](const Page& page) {
-    if (page.failed || !listening_) return;
+void KeyWatch::LookThrough(const WatchOp& op, const std::string& cursor) {
+  service_->List(op.ns, op.prefix, cursor, [this, op](const Page& page) {
+    if (page.failed || !looked_through_.contains(op)) return;
     for (const auto& [name, snapshot] : page.records) {
       if (!desks_.can_look_after_more()) return;
       Desk& desk = desks_.DeskOf(name);
@@ -57,7 +91,7 @@ void KeyWatch::LookThrough(const std::string& ns, const std::string& prefix,
       worker_.Learn(desk, snapshot);
       desks_.PutAside(desk);
     }
-    if (!page.next_cursor.empty()) LookThrough(ns, prefix, page.next_cursor);
+    if (!page.next_cursor.empty()) LookThrough(op, page.next_cursor);
   });
 }
 

@@ -6,7 +6,7 @@
 
 #include <set>
 #include <string>
-#include <utility>
+#include <vector>
 
 #include "src/store/versioned/desk_worker.h"
 
@@ -19,9 +19,9 @@ class KeyWatch {
            const Clock* clock)
       : service_(service), desks_(*desks), worker_(*worker), outlet_(*outlet), clock_(clock) {}
 
-  // The service has confirmed a Listen() for this watch.
-  void Begin(const WatchOp& op);
-  void End();
+  // Answered once the service has registered the watch.
+  void Begin(const WatchOp& op, OnReply on_reply);
+  void End(const UnwatchOp& op);
   // The service has forgotten all watches.
   void Reset();
   void OnNews(const std::string& news, int64_t revision);
@@ -30,7 +30,10 @@ class KeyWatch {
   void KeepListening(BootTime now);
 
  private:
-  void LookThrough(const std::string& ns, const std::string& prefix, const std::string& cursor);
+  // Sends the current watches. One call is in flight at a time, because a service may reorder them.
+  void Register(OnReply on_reply);
+  void SendRegistration();
+  void LookThrough(const WatchOp& op, const std::string& cursor);
   void LookOutFor(const KeyNews& news);
 
   RecordService* const service_;
@@ -40,7 +43,10 @@ class KeyWatch {
   const Clock* const clock_;
   bool listening_ = false;
   BootTime next_listen_;
-  std::set<std::pair<std::string, std::string>> looked_through_;
+  std::vector<WatchOp> watches_;
+  std::set<WatchOp> looked_through_;
+  bool registering_ = false;
+  std::vector<OnReply> to_register_;
 };
 
 }  // namespace holdfast::versioned

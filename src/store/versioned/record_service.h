@@ -175,6 +175,10 @@ class RecordService {
   // whoever goes on listening says so again every limits::kWatchRefresh.
   virtual void Listen(OnReply on_reply) = 0;
   virtual void Unlisten() = 0;
+  // From the next Listen() on, this daemon needs only the news of these keys. Empty: of all keys.
+  virtual void SetWatches(const std::vector<WatchOp>& /*watches*/) {}
+  // False if the service knows that no listener needs the key's news.
+  virtual bool MayBeWatched(const KeyName& /*name*/) const { return true; }
 
   // A sign of life of a daemon, which is forgotten by itself within a minute or so. Has no answer.
   virtual void Beat(const std::string& daemon) = 0;

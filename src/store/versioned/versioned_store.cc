@@ -85,7 +85,10 @@ void VersionedStore::Flush() {
     } else if (const auto* watch = std::get_if<WatchOp>(&requests[i].op)) {
       Ask(requests[i].id, *watch);
     } else if (const auto* unwatch = std::get_if<UnwatchOp>(&requests[i].op)) {
-      if (!unwatch->only.has_value()) watch_.End();
+      watch_.End(*unwatch);
+    } else if (const auto* tell = std::get_if<TellOp>(&requests[i].op);
+               tell != nullptr && !worker_.IsWatched(tell->news.name)) {
+      continue;
     } else if (const auto* subscribe = std::get_if<SubscribeOp>(&requests[i].op)) {
       Ask(requests[i].id, *subscribe);
     } else if (const auto* inspect = std::get_if<InspectOp>(&requests[i].op);
@@ -161,9 +164,8 @@ void VersionedStore::EndSubscription(const KeyName& name) {
 }
 
 void VersionedStore::Ask(uint64_t id, const WatchOp& op) {
-  service_->Listen([this, id, op](const Reply& reply) {
+  watch_.Begin(op, [this, id](const Reply& reply) {
     if (reply.kind == Reply::Kind::kFailed) return outlet_.Answer(id, reply.failure);
-    watch_.Begin(op);
     ArmTimer();
     outlet_.Answer(id, Subscribed());
   });

@@ -34,10 +34,7 @@ void ZooKeeperService::Publish(std::string news, OnReply on_reply) {
 void ZooKeeperService::Listen(OnReply on_reply) {
   changes_.push_back([this, on_reply = std::move(on_reply)](Session* session) {
     if (session == nullptr) return on_reply(Unreachable());
-    if (listening_.empty()) {
-      listening_ = absl::StrCat(paths_.Listening(), "/", NewId());
-      session->Create(listening_, ZOO_EPHEMERAL, nullptr);
-    }
+    if (listening_.empty() || stored_watches_ != own_watches_) StoreWatches(session);
     CatchUp(session);
     session->Exists(paths_.NewsFolder(), false, [this, session, on_reply](const Answer& parent) {
       if (parent.code != ZOK && parent.code != ZNONODE) return on_reply(Failed(parent.code));
@@ -45,6 +42,19 @@ void ZooKeeperService::Listen(OnReply on_reply) {
       on_reply(Reply());
     });
   });
+}
+
+// A node's data never changes, so other daemons read it once and watch only the folder.
+void ZooKeeperService::StoreWatches(Session* session) {
+  const std::string previous =
+      std::exchange(listening_, absl::StrCat(paths_.Listening(), "/", NewId()));
+  stored_watches_ = own_watches_;
+  Transaction transaction;
+  transaction.Create(listening_, stored_watches_, ZOO_EPHEMERAL);
+  Run(session, transaction, [this](const Outcome& outcome) {
+    if (outcome.code != ZOK) stored_watches_.clear();  // the next refresh tries again
+  });
+  if (!previous.empty()) session->Delete(previous, nullptr);
 }
 
 void ZooKeeperService::Unlisten() {
@@ -58,6 +68,16 @@ void ZooKeeperService::Unlisten() {
 void ZooKeeperService::CountAudience() {
   connection_.session()->Children(paths_.Listening(), true, [this](const Answer& answer) {
     if (answer.code != ZOK) return LoseSession();
+    listeners_.Retain(answer.children);
+    for (const std::string& child : answer.children) {
+      if (listeners_.Has(child)) continue;
+      listeners_.Set(child, "");  // all keys, until its watches are read
+      connection_.session()->Get(absl::StrCat(paths_.Listening(), "/", child), false,
+                                 [this, child](const Answer& node) {
+                                   if (node.code == ZOK && listeners_.Has(child))
+                                     listeners_.Set(child, node.data);
+                                 });
+    }
     const bool listening = !answer.children.empty();
     if (audience_ == listening) return;
     audience_ = listening;

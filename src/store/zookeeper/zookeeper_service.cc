@@ -141,6 +141,7 @@ void ZooKeeperService::OnDisconnected(const std::string& why) {
   watched_.clear();
   publisher_.reset();
   listening_.clear();
+  listeners_ = {};
   audience_.reset();
   signs_.clear();
   SendAsked(nullptr);

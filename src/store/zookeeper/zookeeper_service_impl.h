@@ -17,6 +17,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "src/store/cluster_pin.h"
 #include "src/store/uv_timer.h"
+#include "src/store/versioned/audience.h"
 #include "src/store/zookeeper/connection.h"
 #include "src/store/zookeeper/event_publisher.h"
 #include "src/store/zookeeper/leader_clock.h"
@@ -43,6 +44,10 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
             std::function<void(versioned::Page)> on_page) override;
   void Publish(std::string news, versioned::OnReply on_reply) override;
   void Listen(versioned::OnReply on_reply) override;
+  void SetWatches(const std::vector<WatchOp>& watches) override {
+    own_watches_ = versioned::EncodeWatches(watches);
+  }
+  bool MayBeWatched(const KeyName& name) const override { return listeners_.Covers(name); }
   void Unlisten() override;
   void Beat(const std::string& daemon) override;
   void ReadBeats(
@@ -101,6 +106,7 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
   versioned::Snapshot SnapshotOf(const std::string& data, const struct Stat& stat, BootTime asked);
 
   // ---- news.cc
+  void StoreWatches(Session* session);
   void CountAudience();
 
   // ---- upkeep.cc
@@ -138,6 +144,9 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
   NewsReader news_;
   std::optional<EventPublisher> publisher_;
   std::string listening_;  // the node that says so; empty: does not listen
+  std::string own_watches_;
+  std::string stored_watches_;     // the data of that node
+  versioned::Audience listeners_;  // by their nodes
   std::optional<bool> audience_;
   absl::flat_hash_map<std::string, std::string> signs_;  // their nodes, by daemon
   int64_t beats_ = 0;

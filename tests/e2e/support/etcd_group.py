@@ -77,6 +77,12 @@ class EtcdGroup:
         keys = [base64.b64decode(kv["key"]).decode() for kv in found.get("kvs", [])]
         return [key for key in keys if "!" not in key]
 
+    def last_event(self):
+        """A number that grows with each published watch event."""
+        request = {"key": _text(b"holdfast/!news/"), "range_end": _text(b"holdfast/!news0"), "keys_only": True}
+        found = until(lambda: self._ask(self.members[0], "kv/range", request), 30, "etcd answers")
+        return max((int(kv["mod_revision"]) for kv in found.get("kvs", [])), default=0)
+
     def put(self, values):
         for key, value in values.items():
             self._ask(self.leader(), "kv/put", {"key": _text(key.encode()), "value": _text(value)})

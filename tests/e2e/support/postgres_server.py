@@ -60,6 +60,10 @@ class _Endpoint:
     def value(self, statement, *parameters):
         return self.sql(statement, *parameters)[0][0]
 
+    def last_event(self):
+        """Counts the watch events and other entries that were put into inboxes."""
+        return self.value("SELECT coalesce(pg_sequence_last_value('holdfast.inbox_ids'), 0)")
+
     def answers(self):
         with suppress(psycopg2.Error):
             return self.value("SELECT true")

@@ -82,6 +82,12 @@ class ZooKeeperGroup:
         with self._client() as client:
             return list(self._below(client, "/holdfast/records"))
 
+    def last_event(self):
+        """A number that grows with each published watch event."""
+        with self._client() as client:
+            parent = client.exists("/holdfast/news")
+            return (parent.cversion + parent.numChildren) // 2
+
     def metric(self, name):
         return int(re.search(rf"^zk_{name}\s+(\d+)", self._say(self.leader(), b"mntr"), re.M)[1])
 

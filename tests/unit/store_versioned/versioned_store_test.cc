@@ -201,8 +201,9 @@ TEST_F(VersionedStoreTest, ItsOwnReleaseIsNotTakenForAnothers) {
 }
 
 TEST_F(VersionedStoreTest, WhatIsToldBesideAnOutdatedStateIsToldOnce) {
+  Ask<Subscribed>(one_, WatchOp{"default", ""});
   Ask<Granted>(two_, Take(Ref("owner")));
-  Ask<Subscribed>(one_, WatchOp{"default", "nothing"});
+  ASSERT_TRUE(one_.client->WaitEvent(StoreEvent::Kind::kNews).has_value());
   KeyNews news;
   news.kind = KeyNews::Kind::kWaiting;
   news.name = kKey;

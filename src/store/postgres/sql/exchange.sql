@@ -88,6 +88,8 @@ CREATE OR REPLACE PROCEDURE holdfast.write_batch(
 DECLARE
   changed bytea[];
   refused bytea[];
+  last_entry bigint;
+  delivered boolean;  -- to some inbox, maybe by another daemon
 BEGIN
   IF p_pooled THEN
     CALL holdfast.begin_pooled();
@@ -139,9 +141,11 @@ BEGIN
     ON CONFLICT DO NOTHING;
   END IF;
   IF audience THEN
+    last_entry := pg_sequence_last_value('holdfast.inbox_ids');
     PERFORM holdfast.publish(p_events[i], results[i])
     FROM (SELECT i FROM generate_subscripts(p_events, 1) i
           WHERE results[i] > 0 AND p_events[i] <> '' ORDER BY results[i]) written;
+    delivered := pg_sequence_last_value('holdfast.inbox_ids') IS DISTINCT FROM last_entry;
   END IF;
 
   COMMIT;
@@ -151,7 +155,7 @@ BEGIN
   IF EXISTS (SELECT FROM holdfast.watches WHERE name = ANY (changed) AND daemon <> p_daemon) THEN
     PERFORM holdfast.notify_watchers(p_daemon, changed);
   END IF;
-  IF audience AND p_events <> '{}' THEN
+  IF delivered THEN
     PERFORM holdfast.notify_listeners(p_daemon);
   END IF;
 END $$;

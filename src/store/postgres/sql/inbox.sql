@@ -18,16 +18,33 @@ BEGIN
   END;
 END $$;
 
+-- Puts watch events into the inboxes of the daemons that want them. They begin with a label, as Labelled() in
+-- exchange.cc writes it. Those of 0.2.0 have none, and go to all daemons that listen.
 CREATE OR REPLACE FUNCTION holdfast.publish(p_events bytea, p_revision bigint) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  name_bytes integer;
+  prefixes bytea[];
 BEGIN
+  IF substr(p_events, 1, 1) <> decode('7a', 'hex') THEN
+    INSERT INTO holdfast.inbox (daemon, events, revision)
+    SELECT daemon, p_events, p_revision FROM holdfast.sessions WHERE listens_until > now();
+    RETURN;
+  END IF;
+  name_bytes := get_byte(p_events, 1) - 128 + get_byte(p_events, 2) * 128;
+  prefixes := ARRAY(SELECT decode('00', 'hex') || substr(p_events, 4, n) FROM generate_series(0, name_bytes) n);
   INSERT INTO holdfast.inbox (daemon, events, revision)
-  SELECT daemon, p_events, p_revision FROM holdfast.sessions WHERE listens_until > now();
+  SELECT daemon, substr(p_events, 4 + name_bytes), p_revision FROM (
+    SELECT daemon FROM holdfast.watches WHERE name = ANY (prefixes)
+    UNION
+    SELECT daemon FROM holdfast.sessions WHERE listens_until > now() AND listens_until < 'infinity') listeners;
 END $$;
 
--- Tells the other daemons that listen of what has been published.
+-- Tells the other daemons that have watch events to fetch.
 CREATE OR REPLACE FUNCTION holdfast.notify_listeners(p_daemon bigint) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM holdfast.notify(daemon) FROM holdfast.sessions WHERE listens_until > now() AND daemon <> p_daemon;
+  PERFORM holdfast.notify(daemon) FROM holdfast.sessions s
+  WHERE listens_until > now() AND daemon <> p_daemon
+    AND EXISTS (SELECT FROM holdfast.inbox i WHERE i.daemon = s.daemon AND i.events IS NOT NULL);
 END $$;
 
 -- Tells the other daemons that watch these records that they have changed.

@@ -61,10 +61,11 @@ CREATE UNLOGGED TABLE holdfast.sessions (
   server text NOT NULL,
   heartbeat_name bytea,
   heartbeats bigint NOT NULL DEFAULT 0,
-  listens_until timestamptz           -- for watch events
+  listens_until timestamptz           -- for watch events; 'infinity': only of its prefixes in holdfast.watches
 ) WITH (fillfactor = 20);
 CREATE INDEX ON holdfast.sessions (listens_until) WHERE listens_until IS NOT NULL;
 
+-- A record's name, or a zero byte and a prefix of the names whose watch events the daemon wants.
 CREATE UNLOGGED TABLE holdfast.watches (
   name bytea,
   daemon bigint,

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Which keys the daemons watch, for a service that cannot select events by itself. Each listening
+// daemon stores its watches, and all daemons keep a copy.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "src/base/store_types.h"
+
+namespace holdfast::versioned {
+
+// "NAMESPACE:PREFIX" for each watch, between newlines. Long ones are cut, and then cover more keys.
+// The empty text, which daemons up to 0.2.0 store, covers all keys.
+std::string EncodeWatches(const std::vector<WatchOp>& watches);
+
+class Audience {
+ public:
+  // `watches` is a result of EncodeWatches(), and replaces the listener's earlier ones.
+  void Set(const std::string& listener, const std::string& watches);
+  void Remove(const std::string& listener);
+  // Removes all other listeners.
+  void Retain(const std::vector<std::string>& listeners);
+
+  bool Has(const std::string& listener) const { return listeners_.contains(listener); }
+  bool empty() const { return listeners_.empty(); }
+  // Its cost does not depend on the number of watches.
+  bool Covers(const KeyName& name) const;
+
+ private:
+  absl::flat_hash_map<std::string, std::vector<std::string>> listeners_;
+  absl::flat_hash_map<std::string, size_t> prefixes_;  // and how many watches have each
+};
+
+}  // namespace holdfast::versioned
