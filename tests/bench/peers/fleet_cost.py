@@ -49,6 +49,7 @@ class Pod:
         self._outgoing: asyncio.Queue[list[dict[str, Any]]] = asyncio.Queue()
         self._missing_grants = 0
         self._streams = [asyncio.create_task(self._run_session())]
+        stack.push_async_callback(self._end_streams)
 
     def hold(self) -> None:
         self._missing_grants += LOCKS
@@ -64,6 +65,11 @@ class Pod:
         for stream in self._streams:
             assert not stream.done(), f"pod {self._number}: a stream has ended: {stream.exception()}"
         assert self._missing_grants == 0, f"pod {self._number} lacks {self._missing_grants} locks"
+
+    async def _end_streams(self) -> None:
+        for stream in self._streams:
+            stream.cancel()
+        await asyncio.gather(*self._streams, return_exceptions=True)
 
     def _acquire(self, keys: list[str]) -> None:
         self._outgoing.put_nowait([{"acquire": acquire_request(key, max_hold=0, wait=3600)} for key in keys])
