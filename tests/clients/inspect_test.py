@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rule 14 of README.md."""
+"""Rule 14 of docs/library-contract.md."""
 
 from daemon_calls import await_waiter
 from support.access import PolicyFile, by_token, rule, token_of

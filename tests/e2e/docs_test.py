@@ -117,8 +117,10 @@ def test_the_path_of_one_acquire_names_real_functions():
     assert [(file, name) for file, name in named if not re.search(rf"^\w.*\b{name}\(", text_of(file), re.MULTILINE)] == []
 
 
-def test_every_page_is_one_click_from_the_readme():
-    assert set(ROOT.glob("docs/**/*.md")) - {path for path, _ in links(ROOT / "README.md")} == set()
+def test_the_index_lists_every_page():
+    index = ROOT / "docs/README.md"
+    assert index in {path for path, _ in links(ROOT / "README.md")}
+    assert set(ROOT.glob("docs/**/*.md")) - {path for path, _ in links(index)} == {index}
 
 
 def test_make_targets_exist():
