@@ -235,7 +235,8 @@ void CountLines(Server& server, Rows& rows) {
         server.Ask(Attempt(absl::StrCat("line", n), 0));
         server.Ask(in_line(n));
       });
-  rows.Count("his acquire", [&](int n) { server.Ask(after(n)); });
+  // Not counted, because some of the reservations have ended by now.
+  for (int n = 0; n < kCalls; ++n) server.Ask(after(n));
   const auto next_of_all = [&](int n) {
     AcquireOp op = Attempt(absl::StrCat("passed", n), 2);
     op.attempt()->queue = QueueAction::kWait;
@@ -260,15 +261,15 @@ void CountLines(Server& server, Rows& rows) {
 }
 
 // A handoff between daemons: the release reserves the key, and the waiter claims it.
-void CountHandoffs(Server& server, Rows& rows) {
-  const auto waiter = [](int n) {
-    AcquireOp op = Attempt("handed", n);
+void CountHandoffs(Server& server, Rows& rows, bool fifo) {
+  const auto waiter = [fifo](int n) {
+    AcquireOp op = Attempt(fifo ? "queued" : "handed", n);
     op.attempt()->queue = QueueAction::kEnqueue;
-    op.attempt()->place.daemon = "daemon";
+    op.attempt()->place = {"daemon", fifo ? static_cast<uint64_t>(n) + 1 : 0};
     return op;
   };
   server.Ask(waiter(0));
-  rows.Count("a wait, a release and a claim", [&](int n) {
+  rows.Count(absl::StrCat("a wait, a release and a claim", fifo ? ", FIFO" : ""), [&](int n) {
     AcquireOp next = waiter(n + 1);
     server.Ask(next);
     server.Ask(Return(waiter(n)));
@@ -350,7 +351,7 @@ int main() {
   CountRenewals(server, rows);
   CountRefusals(server, rows);
   CountLines(server, rows);
-  CountHandoffs(server, rows);
+  for (const bool fifo : {false, true}) CountHandoffs(server, rows, fifo);
   CountCrowds(server, rows, Mode::kShared, "reader");
   CountCrowds(server, rows, Mode::kPermit, "permit");
   CountLargeCrowds(server, rows, Mode::kShared, "readers");

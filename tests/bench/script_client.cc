@@ -16,7 +16,9 @@ bool ScriptClient::Start(const testing::RedisServer& server, absl::Duration max_
   auto store = MakeRedisStore(options, loop_.uv());
   if (!store.ok()) return false;
   client_ = std::make_unique<testing::StoreClient>(&loop_, *std::move(store));
-  return client_->StartAndWait();
+  // Under valgrind, loading the scripts can outlast the usual limit.
+  return client_->StartAndWait() ||
+         client_->WaitEvent(StoreEvent::Kind::kUp, absl::Minutes(2)).has_value();
 }
 
 }  // namespace holdfast::bench

@@ -11,6 +11,8 @@ STREAM = ("unit_engine", "BrokenStream.*")
 TABLE = ("conformance", "*/Memory")
 REDIS = ("conformance", "*/Redis")
 GRACE = ("redis", "*Grace*")
+HANDOFF = ("redis", "Handoff*")
+DIFFERENTIAL = ("differential", "*")
 LAYOUT = ("redis", "Layout*")
 
 MUTANTS = [
@@ -55,6 +57,13 @@ MUTANTS = [
     ("lua-last-release-repeated", REDIS, "fast.lua", " or op ~= '' and ops:find(op, 1, true)", ""),
     ("lua-one-permit-too-many", REDIS, "modes.lua", "taken < lock.limit", "taken <= lock.limit"),
     ("lua-revocation-forgotten", REDIS, "force.lua", "if epoch_of(hold) > 1 and", "if false and"),
+    ("lua-anyone-claims", DIFFERENTIAL, "contended.lua", "if daemon == call.daemon then", "if true then"),
+    ("lua-claim-reuses-token", DIFFERENTIAL, "contended.lua", "call.token, call.new_token = token, true", ""),
+    ("lua-wait-not-announced", DIFFERENTIAL, "contended.lua", "if not waits then", "if false then"),
+    ("lua-owner-waits-for-itself", DIFFERENTIAL, "contended.lua", " or owner == request.owner", ""),
+    ("lua-release-wakes-nobody", DIFFERENTIAL, "release_one.lua", "released and not waits", "released"),
+    ("lua-claim-unwatched", HANDOFF, "contended.lua", "if call.audience and", "if false and"),
+    ("lua-fast-claim-displaces", HANDOFF, "contended.lua", "daemon and waits and", "daemon and"),
     ("lua-claim-displaces-foreign", LAYOUT, "lock.lua", "if owner then lock.reserved = nil end", ""),
     ("lua-grant-in-grace", GRACE, "acquire.lua", "if call.grace > call.now and", "if false and"),
     ("lua-fast-grant-in-grace", GRACE, "general.lua", "CLUSTER or call.grace > call.now", "CLUSTER"),

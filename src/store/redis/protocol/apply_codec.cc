@@ -100,10 +100,10 @@ void PackAcquire(const AcquireOp& op, StringPacker* out) {
   op.note.empty() ? out->Nothing(1) : out->Arg(op.note);
   const operation::Attempt* const attempt = op.attempt();
   const size_t who_length = absl::AlphaNum(op.hold.epoch).size() + 1 + op.hold.session.size();
-  InPlace(out, kKind)
+  InPlace(out, kOthersWait)
+      .Put(kOthersWait, Boolean{attempt != nullptr && attempt->others_wait})
       .Put(kKind, static_cast<int64_t>(op.operation.index()))
       .Put(kQueue, static_cast<int64_t>(attempt != nullptr ? attempt->queue : QueueAction::kNone))
-      .Put(kOthersWait, Boolean{attempt != nullptr && attempt->others_wait})
       .Put(kHandoff, Boolean{false})
       .Put(kWhoLength, static_cast<int64_t>(who_length))
       .End(kOptions);

@@ -186,9 +186,9 @@ enum Place : size_t {
            // epoch, byte 31 and session
   kLease,  // ms
   kNote,
+  kOthersWait,  // true
   kKind,        // op_kind
   kQueue,       // QueueAction
-  kOthersWait,  // true
   kHandoff,     // true: FollowsRelease() holds for the next request
   kWhoLength,   // of the epoch, byte 31 and session at the end of an acquire's kTerms
   // A map, which adds to the request's table in general.lua. An acquire that has one takes the

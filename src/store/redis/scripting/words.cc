@@ -299,6 +299,8 @@ WordTexts WordsOf(absl::Duration max_lease, int database, absl::string_view node
       // With one count and no minimum hold. Captures where the lease, max hold and epoch begin,
       // and then epoch and session.
       {"LONE_RECORD_PATTERN", R"('^1\31%d+\31()%d+\31()%d+\0310\31()(.*)')"},
+      // The same record. Captures the time of the grant, lease, max hold and session.
+      {"LONE_HOLDER_PATTERN", R"('^1\31(%d+)\31(%d+)\31(%d+)\0310\31%d+\31(.*)')"},
       // Of request_value::kTerms: lease, max hold and minimum hold.
       {"TERMS_PATTERN", R"('^\31(%d+)\31(%d+)\31(%d+)')"},
       // Of an exclusive hold's record: epoch and session.

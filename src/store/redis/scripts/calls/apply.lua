@@ -24,7 +24,7 @@ local wake -- the previous request released this key for a handoff, and has not 
 
 for i = FIRST_LOCK, #keys do
   local key, row = keys[i], nil
-  local next_at, owner, hold_field, ops_field, op, terms, lease, note, kind, queue, others_wait, handoff, _, options =
+  local next_at, owner, hold_field, ops_field, op, terms, lease, note, others_wait, kind, queue, handoff, _, options =
     next_values(packed, REQUEST_VALUES, at)
   local is_fast = may_be_fast and not (audience and watchers.of(audience, key))
   if is_fast and kind == OP_ACQUIRE and queue < QUEUE_DEQUEUE and not options and redis.pcall('EXISTS', key) == 0 then

@@ -1,5 +1,5 @@
 -- SPDX-License-Identifier: Apache-2.0
--- apply.lua for requests that no fast path can serve.
+-- apply.lua for requests that fast.lua cannot serve.
 local calm = require('fast').calm
 local clock = require('fast').clock
 local general = require('general')

@@ -9,27 +9,33 @@ local release = require('fast').release
 local general = require('general')
 local watchers = require('watchers')
 
-local command, state_key, key = redis.call, KEYS[STATE], KEYS[FIRST_LOCK]
-local _, trailer, expected, owner, hold_field, ops_field, op, who, _, _, _, _, _, _, _, _,
-  next_owner, next_hold_field, next_ops_field, next_op, terms, lease, note, _, _, others_wait =
-  cmsgpack.unpack_limit(ARGV[APPLY_REQUESTS], 2 + REQUEST_VALUES + 10, 0)
+local key, packed, next_values = KEYS[FIRST_LOCK], ARGV[APPLY_REQUESTS], cmsgpack.unpack_limit
+local at, trailer, expected = next_values(packed, 2, 0)
 local now, now_text = clock()
 local is_calm, audience = calm(expected, now)
 local is_fast = is_calm and not (audience and watchers.of(audience, key))
-local last_token = is_fast and tonumber(command('HGET', state_key, STATE_TOKEN))
+local last_token = is_fast and tonumber(redis.call('HGET', KEYS[STATE], STATE_TOKEN))
+
+-- The release.
 local released, waits
-if last_token then released, waits = release(key, owner, hold_field, ops_field, op, who, true) end
-if released then
-  local beside_others, token, text = (waits or others_wait or false) and others_first(key, now, trailer), nil, nil
-  if beside_others ~= nil then
-    token, text = acquire(key, now, now_text, last_token, next_owner, next_hold_field, next_ops_field, next_op, terms, lease,
-      note, waits or others_wait)
-  end
-  if token then
-    command('HSET', state_key, STATE_TOKEN, text)
-    if not (beside_others or audience) and token < (now + 1 - TOKEN_EPOCH) * TOKENS_PER_MILLI then return token end
-    return {audience and ANSWER_DONE_BESIDE_WATCHERS or ANSWER_DONE, now, ANSWER_RELEASED,
-      beside_others and {ANSWER_FRESHLY_GRANTED_BESIDE_OTHERS, token} or token}
-  end
+if last_token then
+  local next_at, owner, hold_field, ops_field, op, who = next_values(packed, REQUEST_VALUES, at)
+  released, waits = release(key, owner, hold_field, ops_field, op, who, true)
+  at = next_at
 end
-return general.run_all(is_calm, audience, now, now_text, released and ANSWER_RELEASED, released and waits)
+if not released then return general.run_all(is_calm, audience, now, now_text) end
+
+-- The acquire.
+local _, owner, hold_field, ops_field, op, terms, lease, note, others_wait = next_values(packed, REQUEST_VALUES, at)
+local has_waiters = waits or others_wait or false
+local beside_others = has_waiters and others_first(key, now, trailer)
+local token, text
+if beside_others ~= nil then
+  token, text = acquire(key, now, now_text, last_token, owner, hold_field, ops_field, op, terms, lease, note, has_waiters)
+end
+if not token then return general.run_all(is_calm, audience, now, now_text, ANSWER_RELEASED, waits) end
+redis.call('HSET', KEYS[STATE], STATE_TOKEN, text)
+
+if not (beside_others or audience) and token < (now + 1 - TOKEN_EPOCH) * TOKENS_PER_MILLI then return token end
+return {audience and ANSWER_DONE_BESIDE_WATCHERS or ANSWER_DONE, now, ANSWER_RELEASED,
+  beside_others and {ANSWER_FRESHLY_GRANTED_BESIDE_OTHERS, token} or token}

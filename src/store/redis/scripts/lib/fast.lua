@@ -40,7 +40,8 @@ local function others_first(key, now, trailer)
   return (tonumber(redis.pcall('HGET', alive, first)) or 0) + DAEMON_SILENCE > now or nil
 end
 
--- Takes a key that does not exist. Returns the token as a number and as text. The caller stores it as the last one.
+-- Takes a key that does not exist, or has only a reservation. Returns the token as a number and as text.
+-- The caller stores it as the last one.
 local function acquire(key, now, now_text, last_token, owner, hold_field, ops_field, op, terms, lease, note, waits)
   local token = (now - TOKEN_EPOCH) * TOKENS_PER_MILLI
   if token <= last_token then token = last_token + 1 end
@@ -60,12 +61,12 @@ local function acquire(key, now, now_text, last_token, owner, hold_field, ops_fi
 end
 
 -- Deletes a lock that has only this hold, with one count and no minimum hold. Waiters need a notification, so a lock that
--- has some is released only for a `handoff`. Returns true, and whether it had waiters.
+-- has some is released only for a `handoff`, whose caller sees to that. Returns true, and whether it had waiters.
 local function release(key, owner, hold_field, ops_field, op, who, handoff)
   local try = redis.pcall
   local size = try('HLEN', key)
   if size ~= 4 and size ~= 5 and size ~= 6 then return nil end
-  local values = handoff and try('HMGET', key, owner, FIELD_TOKEN, hold_field, ops_field, FIELD_WAITS)
+  local values = handoff and size > 4 and try('HMGET', key, owner, FIELD_TOKEN, hold_field, ops_field, FIELD_WAITS)
   local waits = values and values[5] and true
   local others = size - (waits and 5 or 4) -- only the hold's note may be among them
   if others > 1 or others == 1 and try('HEXISTS', key, FIELD_NOTE .. hold_field:sub(3)) ~= 1 then return nil end

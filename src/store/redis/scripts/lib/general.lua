@@ -1,6 +1,7 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Carries out any request of calls/apply.lua, whatever the lock contains. protocol/request_words.h has the arguments.
 local acquire = require('acquire')
+local contended = require('contended')
 local pass_on = require('pass_on')
 local queue = require('queue')
 local reclaim = require('reclaim')
@@ -15,18 +16,19 @@ local function open(is_calm, audience, now, now_text, trailer)
   if is_calm then call = state.new(KEYS[STATE], now, now_text) else call, reply = state.open(marker, now, now_text) end
   if not call then return nil, reply end
   if not call.grace or call.grace < 0 then return nil, {err = 'HOLDFAST ' .. KEYS[STATE] .. ' has an invalid number'} end
-  call.daemon = daemon
+  call.daemon, call.is_calm = daemon, is_calm
   if audience then call.audience = audience end
   return call
 end
 
--- Returns the request at this offset of the arguments, and the offset of the next.
+-- Returns the request at this offset of the arguments, and the offset of the next. `is_plain`: it is exclusive, and its key
+-- would expire with its lease.
 local function decode(key, at)
-  local next_at, owner, hold_field, _, op, terms, lease, note, kind, queue_action, others_wait, handoff, who_length, options =
+  local next_at, owner, hold_field, _, op, terms, lease, note, others_wait, kind, queue_action, handoff, who_length, options =
     cmsgpack.unpack_limit(ARGV[APPLY_REQUESTS], REQUEST_VALUES, at)
   local request = {key = key, kind = kind, owner = owner, id = hold_field:sub(3), op = op, terms = terms, lease = lease,
     who = who_length and terms:sub(-who_length) or terms, note = note, queue = queue_action, others_wait = others_wait,
-    handoff = handoff, mode = MODE_EXCLUSIVE}
+    handoff = handoff, mode = MODE_EXCLUSIVE, is_plain = not (options and (options.mode or options.delay))}
   if options then
     for name, value in next, options do request[name] = value end
   end
@@ -39,7 +41,8 @@ local function execute(call, request)
   if kind == OP_RECLAIM then return reclaim(call, request) end
   if kind >= OP_RELEASE then return release(call, request) end
   if request.queue >= QUEUE_ENQUEUE or request.place then queue.heartbeat(call) end
-  local row = acquire(call, request)
+  local is_fast = call.is_calm and kind == OP_ACQUIRE and request.queue >= QUEUE_ENQUEUE and request.is_plain
+  local row = is_fast and contended(call, request) or acquire(call, request)
   local code = request.queue >= QUEUE_ENQUEUE and type(row) == 'table' and row[ROW_CODE]
   if code == ANSWER_BUSY or code == ANSWER_IN_GRACE then queue.enqueue(call, request.key, request, request.waited) end
   return row
@@ -53,6 +56,14 @@ local function failure_row(cause)
   return text:find('OOM', 1, true) and {ANSWER_OUT_OF_MEMORY} or {ANSWER_REFUSED, text, untouched and 0 or 1}
 end
 
+-- Notifies the waiters of a key. Returns `row`, with the reservation if one was made.
+local function notify(call, key, row)
+  local ok, with_reservation = pcall(queue.wake, call, key, row)
+  if ok then return with_reservation end
+  redis.pcall(WAKE, state.beside(call, CHANNEL_FREE, key), '')
+  return row
+end
+
 -- Carries out the request at offset `at`. What the server refuses fails this request alone. With `wake`, the previous request
 -- has left the notification of the key's waiters to this one. Returns the row, and `wake` and `at` for the next request.
 local function run(call, key, wake, at)
@@ -61,10 +72,7 @@ local function run(call, key, wake, at)
   if call.audience then watchers.of(call.audience, key) end -- the reply says so even if there is no event
   local ok, row = pcall(execute, call, request)
   if not ok then row = failure_row(row) end
-  if call.wake then
-    local woken, with_reservation = pcall(queue.wake, call, key, row)
-    if woken then row = with_reservation else redis.pcall(WAKE, state.beside(call, CHANNEL_FREE, key), '') end
-  end
+  if call.wake then row = notify(call, key, row) end
   return row, call.wake_next, next_at
 end
 
@@ -90,4 +98,4 @@ local function run_all(is_calm, audience, now, now_text, first_row, wake)
   return close(call, reply, expected)
 end
 
-return {open = open, run = run, close = close, run_all = run_all}
+return {open = open, notify = notify, run = run, close = close, run_all = run_all}

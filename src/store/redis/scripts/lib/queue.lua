@@ -40,16 +40,26 @@ local function scan(queue, most, visit)
   return seen - #dropped
 end
 
--- Returns the daemon whose turn it is and its entry's number, or nil. Entries of dead daemons are removed on the way.
-local function first(call, key)
+-- first() for a queue whose head is dead or is being passed over.
+local function first_alive(call, queue)
   local heard, found, place = {}, nil, nil
-  scan(state.beside(call, PREFIX_QUEUE, key), 1000, function(daemon, number)
+  scan(queue, 1000, function(daemon, number)
     heard[daemon] = heard[daemon] or tonumber(redis.call('HGET', call.alive, daemon)) or 0
     if math.abs(heard[daemon]) + DAEMON_SILENCE <= call.now then return 'drop' end
     if heard[daemon] > 0 then found, place = daemon, number end
     return found and 'stop'
   end)
   return found, place
+end
+
+-- Returns the daemon whose turn it is and its entry's number, or nil. Entries of dead daemons are removed on the way.
+local function first(call, key)
+  local queue = state.beside(call, PREFIX_QUEUE, key)
+  local head = redis.call('ZRANGE', queue, '0', '0')[1]
+  if not head then return nil end
+  local daemon, place = head:match('^([^\31]*)\31?(%d*)')
+  if (tonumber(redis.call('HGET', call.alive, daemon)) or 0) + DAEMON_SILENCE > call.now then return daemon, place end
+  return first_alive(call, queue)
 end
 
 -- Updates the queue for a grant. Returns whether another daemon is first in it now. `is_fifo_turn`: a FIFO request has
