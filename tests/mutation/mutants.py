@@ -14,8 +14,21 @@ GRACE = ("redis", "*Grace*")
 HANDOFF = ("redis", "Handoff*")
 DIFFERENTIAL = ("differential", "*")
 LAYOUT = ("redis", "Layout*")
+# A file of tests/e2e.
+RIGHTS = ("e2e", "access_table_test.py")
+ACCESS = ("e2e", "access_paths_test.py")
+DEATH = ("e2e", "death_test.py")
+INPUT = ("e2e", "stream_input_test.py")
+DRAIN = ("e2e", "drain_test.py")
 
 MUTANTS = [
+    ("admin-rpc-unchecked", RIGHTS, "guarded_service.cc", "rule == RpcRule::kAdmin", "false"),
+    ("plaintext-token-accepted", ACCESS, "access_control.cc", "!peer.confidential", "false"),
+    ("proxy-close-frees", DEATH, "session_stream.cc", "cut_ || front_.behind_proxy", "cut_"),
+    ("own-stream-end-frees", INPUT, "session_stream.cc", "PostClosed(engine::StreamEnd::kFellSilent)",
+     "PostClosed(engine::StreamEnd::kFinished)"),
+    ("drain-does-not-wait", DRAIN, "daemon.cc", "Drain{clock_.Now(), limit}", "Drain{clock_.Now(), absl::ZeroDuration()}"),
+    ("drain-ignores-limit", DRAIN, "daemon.cc", "limit.value_or(options_.drain_limit)", "options_.drain_limit"),
     ("upper-bound-promised", FLEET, "step.cc", "if (!view.moments.empty()) BackPromise", "if (false) BackPromise"),
     ("drain-ends-grace", FLEET, "holds.cc", "std::max(turn_.abandoned_until, hold.lease_end)", "BootTime()"),
     ("late-resume", FLEET, "resumes.cc", "epoch < session->epoch", "false"),

@@ -29,7 +29,7 @@ def copy_tree():
             target.write_bytes(content)
     if not (COPY / ".deps").exists():
         (COPY / ".deps").symlink_to(ROOT / ".deps")
-    return [COPY / name for name in names if name.startswith(("src/", "client/lib/"))]
+    return [COPY / name for name in names if name.startswith(("src/", "server/", "client/lib/"))]
 
 
 def run_test(command: list[pathlib.Path | str]) -> tuple[int, str]:
@@ -64,9 +64,21 @@ def overlap_in(arguments):
     return None
 
 
+def e2e_failure_of(tests: str) -> str | None:
+    build("holdfastd", "holdfast", "holdfast_python_stubs")
+    code, output = run_test(["env", f"HOLDFAST_BIN={COPY}/build/bin", "PYTHONPATH=tests/e2e:build/python",
+                             "/usr/bin/python3", "-B", "-m", "pytest", "-qx", "-p", "no:cacheprovider", f"tests/e2e/{tests}"])
+    if code == 0:
+        return None
+    failed = re.search(r"^FAILED \S+?::(\S+)", output, re.MULTILINE)
+    return failed[1] if failed else sys.exit(output)
+
+
 def failure_of(suite):
     """Builds and runs the suite. Returns its first failure, or None if it passes."""
     program, pattern = suite
+    if program == "e2e":
+        return e2e_failure_of(pattern)
     build(program)
     code, output = run_test([COPY / "build/bin/tests" / program, f"--gtest_filter={pattern}", "--gtest_break_on_failure"])
     if code == 0:
