@@ -14,7 +14,7 @@ SEQUENCES ?= 300
 SECONDS ?= 60
 MINUTES ?= 10
 
-.PHONY: help run build check test test-clients test-hosts test-sanitizers test-upgrade test-versions test-console test-monitoring test-kubernetes soak mutation fuzz sim model torture bench bench-instructions bench-profile docs lint lint-workflows format check-build dist check-dist image check-image deb check-deb check-deploy clean
+.PHONY: help run build check test test-clients test-hosts test-sanitizers test-threads test-upgrade test-versions test-console test-monitoring test-kubernetes soak mutation fuzz sim model torture bench bench-instructions bench-profile docs lint lint-workflows format check-build dist check-dist image check-image deb check-deb check-deploy clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
@@ -53,6 +53,11 @@ test-sanitizers: ## the same tests with AddressSanitizer and UndefinedBehaviorSa
 	@scripts/install-deps build test
 	@scripts/build asan
 	@ctest --preset asan -j $$(($(JOBS) / 2))
+
+test-threads: ## the event loop, the engine and the stores with ThreadSanitizer
+	@scripts/install-deps build test
+	@scripts/build tsan
+	@ctest --preset tsan -j $$(($(JOBS) / 2))
 
 sim: ## the simulator, over SEEDS random schedules
 	@scripts/build dev sim sim_fleet
@@ -177,4 +182,4 @@ check-deploy: ## check deploy/, and install the manifests and the chart on a rea
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B -m pytest -v -p no:cacheprovider tests/deploy
 
 clean: ## remove what was built (not .deps)
-	@rm -rf build build-debug build-release build-dist build-asan build-fuzz
+	@rm -rf build build-debug build-release build-dist build-asan build-tsan build-fuzz

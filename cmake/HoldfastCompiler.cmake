@@ -37,6 +37,9 @@ add_compile_definitions(_FILE_OFFSET_BITS=64)
 if(HOLDFAST_SANITIZE)
   add_compile_options(-fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer)
   add_link_options(-fsanitize=address,undefined)
+elseif(HOLDFAST_SANITIZE_THREADS)
+  add_compile_options(-fsanitize=thread)
+  add_link_options(-fsanitize=thread)
 endif()
 
 # GCC clears a record of a few hundred bytes with `rep stos`, which takes longer to start than libc's

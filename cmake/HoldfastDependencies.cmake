@@ -129,7 +129,7 @@ if(HOLDFAST_WITH_HTTP)
 endif()
 
 add_library(allocator INTERFACE)
-if(NOT HOLDFAST_SANITIZE) # the sanitizers have one of their own
+if(NOT HOLDFAST_SANITIZE AND NOT HOLDFAST_SANITIZE_THREADS) # the sanitizers have one of their own
   find_library(jemalloc_library NAMES jemalloc libjemalloc.so.2 NO_CACHE)
   holdfast_optional(JEMALLOC "the faster allocator (needs jemalloc)" jemalloc_library)
   if(HOLDFAST_WITH_JEMALLOC)

@@ -94,7 +94,7 @@ endfunction()
 # What every ctest has, however it is run.
 function(holdfast_test_properties name)
   cmake_parse_arguments(ARG "" "LABEL;TIMEOUT" "ENVIRONMENT" ${ARGN})
-  if(HOLDFAST_SANITIZE) # instrumented programs are several times slower
+  if(HOLDFAST_SANITIZE OR HOLDFAST_SANITIZE_THREADS) # instrumented programs are several times slower
     math(EXPR ARG_TIMEOUT "${ARG_TIMEOUT} * 4")
   endif()
   set_tests_properties(${name} PROPERTIES
