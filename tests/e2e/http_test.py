@@ -14,8 +14,8 @@ from contextlib import ExitStack, closing, suppress
 
 import grpc
 import pytest
-
 from holdfast.v1 import admin_pb2, admin_pb2_grpc
+
 from support.daemon import BIN
 from support.http_api import DOCUMENT, TIMEOUT, Api, Call
 from support.lossy_proxy import LossyProxy
