@@ -60,15 +60,15 @@ def test_a_lease_above_the_default_max_hold_gets_one_warning(own_driver, stack, 
 
 
 def test_four_fifths_of_the_default_max_hold_get_one_warning(own_driver, stack, folder):
-    daemon = stack.enter_context(Daemon(f"memory:{folder}/state", "--default-max-hold=8s"))
+    daemon = stack.enter_context(Daemon(f"memory:{folder}/state", "--default-max-hold=15s"))
     client = own_driver.connect(daemon.address)
-    client.call("acquire", "chosen", max_hold_ms=8000)
-    client.call("acquire", "released")
+    client.call("acquire", "released")  # first, because a new process is slow
     client.call("release", "released")
+    client.call("acquire", "chosen", max_hold_ms=15000)
     for key in ("surprised-1", "surprised-2"):
         client.call("acquire", key)
-    until(lambda: max_hold_warnings(own_driver), 20, "the warning")
-    assert state(daemon, "surprised-1").holders[0].held_for.seconds >= 5
+    until(lambda: max_hold_warnings(own_driver), 30, "the warning")
+    assert state(daemon, "surprised-1").holders[0].held_for.seconds >= 10
     for key in ("chosen", "surprised-1", "surprised-2"):
         client.call("release", key)  # there was still time
     (warning,) = max_hold_warnings(own_driver)

@@ -56,8 +56,8 @@ def test_locks_waiters_rates_and_losses_appear_live(top, client, open_session):
         return re.search(r"brief +free +0 +[1-9]", text)
 
     top.wait_until(shows_a_brief_lock)
-    session.acquire("overdue", max_hold=0.2)
-    top.wait_for("Last loss (MAX_HOLD): overdue")
+    session.acquire("overdue", feed=1)  # a max hold would race with the expiry in the store
+    top.wait_for("Last loss (FEED_MISSED): overdue")
 
 
 def test_scrolling_filtering_and_resizing(top, open_session):
