@@ -75,7 +75,10 @@ void HoldCall::OnEvent(const engine::Event& event) {
 }
 
 void HoldCall::OnError(const absl::Status& error) {
-  if (client_ == nullptr && !acquiring_) return;
+  if (client_ == nullptr) {
+    if (acquiring_) EndSession();
+    return;
+  }
   if (grant_.has_value()) return EndWith(EndedLine(error));
   // The engine's message advises a resume, which is not how this client retries.
   HttpCall::OnError(ReasonOf(error) != Reason::kDraining
