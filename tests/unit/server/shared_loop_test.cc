@@ -26,7 +26,7 @@ class SharedLoopTest : public ::testing::Test {
       });
       event_.data = timer_.data = this;
       loop_.Run([&, first] {
-        if (std::this_thread::get_id() != thread_.get_id() && turn_ != nullptr) {
+        if (std::this_thread::get_id() == test_thread_ && turn_ != nullptr) {
           std::exchange(turn_, nullptr)();
         }
         if (first->exchange(false)) first_turn.set_value();
@@ -50,6 +50,7 @@ class SharedLoopTest : public ::testing::Test {
 
   SharedLoop loop_;
   std::function<void()> turn_;  // of the test's thread; nobody else looks at it
+  const std::thread::id test_thread_ = std::this_thread::get_id();
   std::thread thread_;
   uv_timer_t timer_{};
   uv_async_t event_{};
