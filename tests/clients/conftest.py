@@ -9,8 +9,8 @@ import pytest
 from drivers import LANGUAGES, Driver
 from holding_relay import HoldingRelay
 from support.daemon import Daemon
-from support.lossy_proxy import LossyProxy
 from support.redis_server import RedisServer
+from support.relay import Relay
 
 pytest_plugins = ["support.fixtures"]
 
@@ -43,7 +43,7 @@ def two_daemons(stack, folder):
 
 @pytest.fixture
 def proxy(stack, folder, daemon):
-    return stack.enter_context(contextlib.closing(LossyProxy(f"{folder}/proxy", daemon.address.removeprefix("unix://"))))
+    return stack.enter_context(contextlib.closing(Relay(f"{folder}/proxy", daemon.address.removeprefix("unix://"))))
 
 
 @pytest.fixture

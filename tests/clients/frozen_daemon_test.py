@@ -9,8 +9,8 @@ from daemon_calls import await_waiter, state
 from drivers import TIMEOUT
 from holding_relay import HoldingRelay
 from support.daemon import Daemon
-from support.lossy_proxy import LossyProxy
 from support.redis_server import RedisServer
+from support.relay import Relay
 from support.waiting import stays, until
 
 HOUR_MS = 3_600_000
@@ -68,7 +68,7 @@ def test_calls_without_a_wait_probe_their_daemon_and_leave_it(connect, stack, tw
 
 def test_a_thawed_daemon_does_not_undo_a_grant_that_another_has_returned(connect, stack, folder):
     redis = stack.enter_context(RedisServer(folder))
-    link = stack.enter_context(contextlib.closing(LossyProxy(f"{folder}/link", redis.socket)))
+    link = stack.enter_context(contextlib.closing(Relay(f"{folder}/link", redis.socket)))
     first, second = (stack.enter_context(Daemon(url, "--no-grace")) for url in (f"redis+unix://{link.path}", redis.url))
     client = connect(first.address, second.address)
     client.call("acquire_sessionless", "connects")
@@ -105,7 +105,7 @@ def test_a_retry_at_another_daemon_gets_the_same_hold(connect, stack, two_daemon
 
 def test_a_grant_behind_a_silent_connection_is_fetched(connect, stack, folder, two_daemons):
     first, second = two_daemons
-    proxy = stack.enter_context(contextlib.closing(LossyProxy(f"{folder}/proxy", ("127.0.0.1", int(first.address.rpartition(":")[2])))))
+    proxy = stack.enter_context(contextlib.closing(Relay(f"{folder}/proxy", ("127.0.0.1", int(first.address.rpartition(":")[2])))))
     client = connect(f"unix://{proxy.path}", second.address)
     client.call("acquire_sessionless", "connects", wait_ms=HOUR_MS)
     proxy.lose_answers()

@@ -12,8 +12,8 @@ import pytest
 from counter_test import Counter
 from daemon_calls import await_free, await_waiter, state
 from support.daemon import Daemon
+from support.ports import free_ports
 from support.process import Program
-from support.sentinel_group import free_ports
 from support.waiting import until
 
 MANUAL = (pathlib.Path(__file__).resolve().parents[2] / "docs/deploy.md").read_text()

@@ -9,8 +9,8 @@ import secrets
 import subprocess
 
 from support.etcd_group import EtcdGroup
+from support.ports import free_ports
 from support.process import Program
-from support.sentinel_group import free_ports
 from support.waiting import boot_now, boot_to, until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]

@@ -9,8 +9,8 @@ import urllib.error
 import urllib.request
 
 from support.daemon import BIN
+from support.ports import free_ports
 from support.process import Program
-from support.sentinel_group import free_ports
 from support.waiting import until
 
 PROBES = ("startupProbe", "readinessProbe", "livenessProbe")

@@ -13,10 +13,10 @@ import pytest
 
 from support.certificates import Authority
 from support.etcd_group import EtcdGroup
+from support.ports import free_ports
 from support.postgres_server import PostgresServer
 from support.process import Program
 from support.redis_server import RedisServer
-from support.sentinel_group import free_ports
 from support.zookeeper_group import ZooKeeperGroup
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]

@@ -11,9 +11,9 @@ from holdfast.v1 import session_pb2, types_pb2
 from support.admin_http import ADMIN, Metrics
 from support.daemon import Daemon
 from support.holder_process import HolderProcess
-from support.lossy_proxy import LossyProxy
 from support.process import Program
 from support.raw_session import RawSession
+from support.relay import Relay
 from support.resuming import DEFAULT_FEATURES, process_dialing
 from support.unary_client import UnaryClient
 from support.waiting import stays, until
@@ -95,7 +95,7 @@ def test_a_process_in_another_container_is_watched_unless_it_uses_a_tunnel(memor
         pytest.skip("needs Linux 6.5 and user namespaces")
     path = f"{folder}/daemon.sock"
     with (Daemon(memory, listen=f"unix://{path}", wrapper=CONTAINER) as daemon, UnaryClient(daemon.address) as client,
-          closing(LossyProxy(f"{folder}/link.sock", path)) as link,
+          closing(Relay(f"{folder}/link.sock", path)) as link,
           HolderProcess(f"unix://{link.path if tunnel else path}", "k", wrapper=CONTAINER, resume=1, ttl=LONG, lease=LONG) as holder):
         holder.wait_said("believes")
         assert holder.wait_said("asked")["direct"] != tunnel

@@ -10,8 +10,8 @@ import pytest
 
 from support.cli import holdfast, start_holdfast
 from support.daemon import Daemon
-from support.lossy_proxy import LossyProxy
 from support.process import is_there
+from support.relay import Relay
 from support.requests import outcome
 from support.unary_client import UnaryClient
 from support.waiting import boot_now, boot_to, process_ends, stays, until
@@ -135,7 +135,7 @@ def test_a_killed_daemon_ends_the_command_before_its_validity_ends(memory, folde
 def test_a_connection_that_is_cut_ends_the_command_at_once(memory, folder, flag):
     """The daemon lives, takes that for the end of its client, and frees the key."""
     with Daemon(memory, listen=f"unix://{folder}/holdfast.sock") as daemon, UnaryClient(daemon.address) as client:
-        link = LossyProxy(f"{folder}/link.sock", f"{folder}/holdfast.sock")
+        link = Relay(f"{folder}/link.sock", f"{folder}/holdfast.sock")
         with closing(link), start_holdfast(f"unix://{link.path}", "run", "k", flag, "--", "bash", "-c", OBEDIENT) as ran:
             pid = pid_of(ran)
             link.cut()

@@ -10,10 +10,10 @@ import pytest
 
 from support.cli import holdfast, start_holdfast
 from support.daemon import Daemon
-from support.lossy_proxy import LossyProxy
 from support.preload import preload
 from support.process import is_there
 from support.raw_session import RawSession
+from support.relay import Relay
 from support.requests import outcome
 from support.unary_client import UnaryClient
 from support.waiting import boot_now, process_ends, stays, until
@@ -116,7 +116,7 @@ def test_the_command_outlasts_twelve_seconds_without_a_daemon(memory):
 
 def test_a_cut_connection_keeps_the_command_and_its_lock(memory, folder):
     with Daemon(memory, listen=f"unix://{folder}/holdfast.sock") as daemon, UnaryClient(daemon.address) as client, \
-            closing(LossyProxy(f"{folder}/link.sock", f"{folder}/holdfast.sock")) as link, \
+            closing(Relay(f"{folder}/link.sock", f"{folder}/holdfast.sock")) as link, \
             start_holdfast(f"unix://{link.path}", "run", "k", "--", "bash", "-c", WORK) as ran:
         pid_of(ran)
         link.cut()
@@ -201,7 +201,7 @@ def test_each_mode_and_several_keys_are_kept_and_waited_for(redis_server, mode):
 def test_the_command_goes_on_at_another_daemon_while_its_own_still_drains(redis_server, folder):
     sockets = [f"{folder}/first.sock", f"{folder}/second.sock"]
     first, second = (Daemon(redis_server.url, "--no-grace", listen=f"unix://{path}") for path in sockets)
-    with first, second, closing(LossyProxy(f"{folder}/service.sock", sockets[0])) as service:
+    with first, second, closing(Relay(f"{folder}/service.sock", sockets[0])) as service:
         with start_holdfast(f"unix://{service.path}", "run", "k", GRACE, "--", "bash", "-c", WORK) as ran, \
                 RawSession(first.address) as other:
             pid_of(ran)
@@ -286,7 +286,7 @@ def test_who_waits_without_a_grace_asks_the_next_daemon(store, number):
 def test_who_waits_asks_the_next_daemon_behind_a_port_that_is_always_open(memory, folder, flags, says):
     """As Docker's: it takes every connection, and ends it while nobody is behind it."""
     with Daemon(memory, "--no-grace", listen=f"unix://{folder}/behind.sock") as daemon, \
-            closing(LossyProxy(f"{folder}/port.sock", f"{folder}/behind.sock")) as port:
+            closing(Relay(f"{folder}/port.sock", f"{folder}/behind.sock")) as port:
         with UnaryClient(daemon.address) as client:
             held = client.acquire("k")
             with start_holdfast(f"unix://{port.path}", "run", "k", *flags, "--wait=30s", "--", "echo", "my turn") as waiter:
@@ -318,7 +318,7 @@ def test_a_wait_does_not_begin_anew_with_the_daemon(memory):
 def test_a_connection_that_leads_nowhere_is_given_up_for_a_new_one(memory, folder):
     """A machine that died says nothing, and does not end its connections."""
     with Daemon(memory, listen=f"unix://{folder}/holdfast.sock") as daemon, \
-            closing(LossyProxy(f"{folder}/link.sock", f"{folder}/holdfast.sock")) as link:
+            closing(Relay(f"{folder}/link.sock", f"{folder}/holdfast.sock")) as link:
         with start_holdfast(f"unix://{link.path}", "run", "k", GRACE, "--", "bash", "-c", WORK) as ran:
             pid_of(ran)
             link.lose_answers()
@@ -332,7 +332,7 @@ def test_a_connection_that_leads_nowhere_is_given_up_for_a_new_one(memory, folde
 def test_a_release_whose_answer_was_lost_is_no_loss(memory, folder, meanwhile):
     """The run asks again; a daemon that was restarted can only say that the lock is not there."""
     with Daemon(memory, "--no-grace", listen=f"unix://{folder}/holdfast.sock") as daemon, \
-            closing(LossyProxy(f"{folder}/link.sock", f"{folder}/holdfast.sock")) as link:
+            closing(Relay(f"{folder}/link.sock", f"{folder}/holdfast.sock")) as link:
         with start_holdfast(f"unix://{link.path}", "run", "k", GRACE, "--", "bash", "-c", WORK) as ran:
             pid_of(ran)
             link.cut()

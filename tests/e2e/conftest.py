@@ -7,13 +7,11 @@ import tempfile
 import pytest
 
 from support.daemon import Daemon
-from support.etcd_group import EtcdGroup
 from support.jobs import Jobs
-from support.postgres_server import PostgresServer
 from support.raw_session import RawSession
 from support.redis_server import RedisServer
+from support.stores import running_store
 from support.unary_client import UnaryClient
-from support.zookeeper_group import ZooKeeperGroup
 
 
 @pytest.fixture
@@ -56,8 +54,8 @@ def shared_store(request, folder):
     if request.param == "redis":
         yield request.getfixturevalue("redis_server").url
         return
-    with {"zookeeper": ZooKeeperGroup, "etcd": EtcdGroup, "postgres": lambda _: PostgresServer()}[request.param](folder) as group:
-        yield group.url
+    with running_store(request.param, folder) as url:
+        yield url
 
 
 @pytest.fixture

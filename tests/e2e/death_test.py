@@ -7,8 +7,8 @@ import pytest
 
 from support.daemon import Daemon
 from support.holder_process import HolderProcess
-from support.lossy_proxy import LossyProxy
 from support.raw_session import RawSession
+from support.relay import Relay
 from support.requests import Refused, outcome
 from support.unary_client import UnaryClient
 from support.waiting import boot_now, stays
@@ -174,7 +174,7 @@ def test_a_session_of_a_killed_daemon_does_not_believe_past_its_own_limits(memor
 def test_a_session_whose_connection_is_cut_holds_nothing_from_then_on(memory, folder):
     """The daemon lives, and takes a closed connection for its client's death."""
     with Daemon(memory, listen=f"unix://{folder}/holdfast.sock") as daemon, UnaryClient(daemon.address) as client:
-        link = LossyProxy(f"{folder}/link.sock", f"{folder}/holdfast.sock")
+        link = Relay(f"{folder}/link.sock", f"{folder}/holdfast.sock")
         with closing(link), RawSession(f"unix://{link.path}", ttl=60, lease=60) as session:
             hold = session.acquire("k")
             link.cut()

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """`holdfast doctor` names faults planted in etcd and ZooKeeper, and is quiet without them."""
 
-import os
-import pathlib
 import subprocess
 
 from support import wall_clock
@@ -10,8 +8,7 @@ from support.channels import channel_to
 from support.daemon import Daemon
 from support.doctor import assert_names, assert_quiet
 from support.etcd_group import EtcdGroup
-from support.process import Program
-from support.sentinel_group import free_ports
+from support.ports import free_ports
 from support.zookeeper_group import ZooKeeperGroup
 
 
@@ -72,17 +69,8 @@ def test_zookeeper(folder):
 
 
 def test_two_standalone_zookeepers_with_other_settings(folder):
-    def start(port, *settings):
-        os.mkdir(f"{folder}/{port}")
-        config = pathlib.Path(folder, f"{port}.cfg")
-        config.write_text("\n".join([f"dataDir={folder}/{port}", f"clientPort={port}", "clientPortAddress=127.0.0.1",
-                                     "admin.enableServer=false", "forceSync=no", *settings]))
-        return Program(["java", "-Xmx64m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp",
-                        "/usr/share/java/zookeeper.jar", "org.apache.zookeeper.server.ZooKeeperServerMain", config])
-
-    default, hasty = free_ports(2)
-    with start(default), start(hasty, "tickTime=100", "4lw.commands.whitelist=*"):
-        with Daemon(f"zookeeper://127.0.0.1:{default},127.0.0.1:{hasty}/", ready=False) as daemon:
+    with ZooKeeperGroup(folder, settings=()) as default, ZooKeeperGroup(folder, settings=("tickTime=100", "4lw.commands.whitelist=*")) as hasty:
+        with Daemon(f"zookeeper://127.0.0.1:{default.members[0]},127.0.0.1:{hasty.members[0]}/", ready=False) as daemon:
             report = assert_names(daemon, "error", "zookeeper-split-brain", "standalone")
     assert report.names("warning", "zookeeper-session-timeout", "to 2000ms")
     assert report.names("skipped", "zookeeper-session-timeout", "`conf` is not permitted")

@@ -10,9 +10,10 @@ from support import wall_clock
 from support.certificates import Authority
 from support.daemon import Daemon
 from support.doctor import Report, assert_names, assert_quiet
+from support.ports import free_ports
 from support.redis_cluster import RedisCluster
-from support.redis_server import RedisServer
-from support.sentinel_group import NAME, SentinelGroup, free_ports
+from support.redis_server import RedisServer, redis_servers, store_url
+from support.sentinel_group import NAME, SentinelGroup
 from support.unary_client import UnaryClient
 
 SERVER_CHECKS = ("redis-eviction-policy", "redis-persistence", "redis-memory", "redis-replication", "redis-acl",
@@ -149,10 +150,8 @@ def test_cluster(folder):
 
 def test_redlock(folder):
     with contextlib.ExitStack() as stack:
-        for name in "abc":
-            os.mkdir(f"{folder}/{name}")
-        servers = [stack.enter_context(RedisServer(f"{folder}/{name}")) for name in "abc"]
-        daemon = stack.enter_context(Daemon("redlock:" + ",".join(server.url for server in servers), "--no-grace"))
+        servers = redis_servers(stack, folder, 3)
+        daemon = stack.enter_context(Daemon(store_url(servers), "--no-grace"))
         assert_quiet(daemon, *SERVER_CHECKS)
         servers[0].kill()
         assert_names(daemon, "warning", "redlock-quorum", servers[0].socket)

@@ -9,7 +9,7 @@ import pytest
 from support.cli import holdfast
 from support.daemon import Daemon
 from support.redis_cluster import RedisCluster
-from support.redis_server import RedisServer
+from support.redis_server import redis_servers, store_url
 from support.requests import Refused
 from support.unary_client import UnaryClient
 from support.waiting import until
@@ -39,10 +39,8 @@ def young_store(request, folder):
             stack.callback(cluster.close)
             yield cluster.url, [cluster.clients[port] for port in cluster.primaries()]
         else:
-            count = 1 if request.param == "redis" else 3
-            servers = [stack.enter_context(RedisServer(request.getfixturevalue("tmp_path_factory").mktemp("r"))) for _ in range(count)]
-            urls = ",".join(server.url for server in servers)
-            yield urls if count == 1 else f"redlock:{urls}", [server.client for server in servers]
+            servers = redis_servers(stack, folder, 1 if request.param == "redis" else 3)
+            yield store_url(servers), [server.client for server in servers]
 
 
 def test_all_daemons_grant_again_until_the_next_loss(young_store):

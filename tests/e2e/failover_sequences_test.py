@@ -7,8 +7,8 @@ import pytest
 from holdfast.v1 import types_pb2
 
 from support.daemon import Daemon
-from support.lossy_proxy import LossyProxy
 from support.raw_session import RawSession
+from support.relay import Relay
 from support.requests import Refused, outcome
 from support.sentinel_group import NAME, SentinelGroup
 from support.unary_client import UnaryClient
@@ -23,7 +23,7 @@ class Fleet:
         self._stack = stack
         self.group = stack.enter_context(closing(SentinelGroup(folder, down_after_ms=600_000, **group)))
         self.servers = self.group.servers
-        self._address = stack.enter_context(closing(LossyProxy(f"{folder}/address", ("127.0.0.1", self.servers[0]))))
+        self._address = stack.enter_context(closing(Relay(f"{folder}/address", ("127.0.0.1", self.servers[0]))))
         self.url = self.group.url if self.group.sentinels else f"redis+unix://{self._address.path}"
         until(lambda: self.call(self.servers[-1], "INFO", "server")["uptime_in_seconds"] >= 5, 15, "the replicas have aged")
 

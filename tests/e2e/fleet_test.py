@@ -2,7 +2,6 @@
 """Any daemon answers for all daemons on its store: holders, waiters, daemons and losses."""
 
 import json
-import os
 import signal
 import socket
 from contextlib import ExitStack, closing
@@ -15,15 +14,12 @@ from support.access import Caller, PolicyFile, by_token, rule
 from support.cli import holdfast, start_holdfast
 from support.daemon import Daemon
 from support.doctor import Report, assert_names
-from support.etcd_group import EtcdGroup
-from support.postgres_server import PostgresServer
 from support.raw_session import RawSession
-from support.redis_cluster import RedisCluster
-from support.redis_server import RedisServer
+from support.redis_server import redis_servers, store_url
 from support.store_calls import StoreCalls
+from support.stores import running_store
 from support.unary_client import UnaryClient
 from support.waiting import boot_now, stays, until
-from support.zookeeper_group import ZooKeeperGroup
 
 HOST = socket.gethostname()
 
@@ -68,15 +64,8 @@ def stack():
 
 @pytest.fixture(params=["redis", "cluster", "redlock", "etcd", "zookeeper", "postgres"])
 def any_store(request, folder):
-    with ExitStack() as servers:
-        if request.param == "redlock":
-            for number in range(3):
-                os.mkdir(f"{folder}/{number}")
-            yield "redlock:" + ",".join(servers.enter_context(RedisServer(f"{folder}/{number}")).url for number in range(3))
-        else:
-            kind = {"redis": RedisServer, "cluster": RedisCluster, "etcd": EtcdGroup, "zookeeper": ZooKeeperGroup,
-                    "postgres": lambda _: PostgresServer()}[request.param]
-            yield servers.enter_context(closing(kind(folder))).url
+    with running_store(request.param, folder) as url:
+        yield url
 
 
 def test_holders_waiters_daemons_and_losses_are_known_at_every_daemon(any_store, stack):
@@ -148,10 +137,8 @@ def test_heartbeats_go_on_in_a_full_redis(redis_server, stack):
 
 
 def test_a_redlock_server_that_restarts_hides_no_history(folder, stack):
-    for number in range(3):
-        os.mkdir(f"{folder}/{number}")
-    servers = [stack.enter_context(RedisServer(f"{folder}/{number}")) for number in range(3)]
-    writer, reader = (Sidecar(stack, "redlock:" + ",".join(server.url for server in servers)) for _ in range(2))
+    servers = redis_servers(stack, folder, 3)
+    writer, reader = (Sidecar(stack, store_url(servers)) for _ in range(2))
     for note in "before", "after":
         servers[0].client.delete("holdfast:#fleet:history")
         holdfast(writer.address, "force-release", "k", f"--note={note}")

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """What a daemon's heartbeats ask of Redis. The bounds are counts that a slow machine can only lower."""
 
-import pathlib
 import re
 from collections.abc import Callable
 from contextlib import ExitStack, closing
@@ -13,7 +12,7 @@ import redis
 from support.daemon import Daemon
 from support.raw_session import RawSession
 from support.redis_cluster import RedisCluster
-from support.redis_server import RedisServer
+from support.redis_server import RedisServer, redis_servers, store_url
 from support.store_calls import next_command
 from support.waiting import boot_now, until
 
@@ -85,11 +84,8 @@ def test_scripts_are_called_by_digest_again_after_a_flush(topology: str, folder:
         url, server = cluster.url, cluster.clients[cluster.primaries()[0]]
         keys += ["#shard", "#node"]
     else:
-        folders = [pathlib.Path(folder, name) for name in ("abc" if topology == "redlock" else "a")]
-        for path in folders:
-            path.mkdir()
-        servers = [stack.enter_context(RedisServer(path)) for path in folders]
-        url, server = ("redlock:" if topology == "redlock" else "") + ",".join(one.url for one in servers), servers[0].client
+        servers = redis_servers(stack, folder, 3 if topology == "redlock" else 1)
+        url, server = store_url(servers), servers[0].client
     stack.enter_context(Daemon(url, "--no-grace"))
 
     def all_ran_by_digest(calls: list[Call]) -> bool:

@@ -18,9 +18,9 @@ import pytest
 from support.admin_http import ADMIN, Metrics, fetch
 from support.cli import holdfast
 from support.http_api import TIMEOUT, Api, Call, process
-from support.lossy_proxy import LossyProxy
 from support.process import Program
 from support.redis_server import RedisServer
+from support.relay import Relay
 from support.waiting import boot_now, until
 
 OK = (200, None)
@@ -54,7 +54,7 @@ def test_a_hold_outlasts_its_lease_unread_and_ends_with_its_release(stack: ExitS
 @pytest.mark.parametrize("drop", ["close", "proxy"])
 def test_a_live_client_keeps_its_validity_after_a_drop(stack: ExitStack, memory: str, folder: str, drop: str) -> None:
     api = Api.start(stack, memory, f"--http=unix://{folder}/http")
-    proxy = stack.enter_context(closing(LossyProxy(f"{folder}/proxy", f"{folder}/http")))
+    proxy = stack.enter_context(closing(Relay(f"{folder}/proxy", f"{folder}/http")))
     connection = socket.socket(socket.AF_UNIX)
     connection.connect(proxy.path if drop == "proxy" else f"{folder}/http")
     hold = api.post("hold", over=connection, key="k", lease="2s", process=process(os.getppid() if drop == "proxy" else os.getpid()))

@@ -18,8 +18,8 @@ from holdfast.v1 import admin_pb2, admin_pb2_grpc
 
 from support.daemon import BIN
 from support.http_api import DOCUMENT, TIMEOUT, Api, Call
-from support.lossy_proxy import LossyProxy
 from support.redis_server import RedisServer
+from support.relay import Relay
 from support.unary_client import UnaryClient
 from support.waiting import boot_now, until
 
@@ -103,7 +103,7 @@ def test_a_retry_gets_the_same_lock_at_any_daemon(stack: ExitStack, shared_store
 
 
 def test_an_abandoned_attempt_does_not_undo_its_retry_at_another_daemon(stack: ExitStack, redis_server: RedisServer, folder: str) -> None:
-    proxy = stack.enter_context(closing(LossyProxy(f"{folder}/proxy", redis_server.socket)))
+    proxy = stack.enter_context(closing(Relay(f"{folder}/proxy", redis_server.socket)))
     slow, other = Api.start(stack, redis_server.url.replace(redis_server.socket, proxy.path)), Api.start(stack, redis_server.url)
     retry = {"Idempotency-Key": uuid.uuid4()}
     slow.post("acquire", key="loads the script")

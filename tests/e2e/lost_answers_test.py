@@ -6,9 +6,9 @@ import pytest
 
 from holdfast.v1 import types_pb2
 from support.daemon import Daemon
-from support.lossy_proxy import LossyProxy
 from support.raw_session import RawSession
-from support.requests import Refused, outcome
+from support.relay import Relay
+from support.requests import Refused
 from support.unary_client import UnaryClient
 from support.waiting import until
 
@@ -28,7 +28,7 @@ def mode(request):
 
 @pytest.fixture
 def to_redis(redis_server, folder):
-    proxy = LossyProxy(f"{folder}/proxy.sock", redis_server.socket)
+    proxy = Relay(f"{folder}/proxy.sock", redis_server.socket)
     yield proxy
     proxy.close()
 
@@ -41,7 +41,7 @@ def daemon(to_redis, folder):
 
 @pytest.fixture
 def to_daemon(daemon, folder):
-    proxy = LossyProxy(f"{folder}/to-daemon.sock", f"{folder}/daemon.sock")
+    proxy = Relay(f"{folder}/to-daemon.sock", f"{folder}/daemon.sock")
     yield proxy
     proxy.close()
 

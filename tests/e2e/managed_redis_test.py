@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """Servers that hide their replication id or their run id, and a prefix for a sharding proxy."""
-import os
 from contextlib import ExitStack, closing
 
 import pytest
@@ -9,10 +8,10 @@ from redis.crc import key_slot
 from support.cli import holdfast
 from support.daemon import Daemon
 from support.managed_redis import SERVER_OPTIONS, ManagedRedis
+from support.ports import free_ports
 from support.raw_session import RawSession
 from support.redis_server import RedisServer
 from support.requests import Refused, outcome
-from support.sentinel_group import free_ports
 from support.unary_client import UnaryClient
 from support.waiting import boot_now, boot_to, stays, until
 
@@ -27,8 +26,7 @@ def stack():
 
 def replicated(stack, folder, *options):
     (port,) = free_ports(1)
-    os.mkdir(f"{folder}/replica")
-    primary = stack.enter_context(RedisServer(folder, *SERVER_OPTIONS, *options, "--port", port, "--repl-diskless-sync-delay", 0))
+    primary = stack.enter_context(RedisServer(folder, *SERVER_OPTIONS, *options, "--port", port))
     replica = stack.enter_context(RedisServer(f"{folder}/replica", *SERVER_OPTIONS, "--replicaof", "127.0.0.1", port))
     until(lambda: b"state=online" in primary.client.execute_command("OFNI", "replication"), 20, "the replica is attached")
     return replica, stack.enter_context(closing(ManagedRedis(f"{folder}/proxy", primary.socket, NO_REPLICATION_ID)))
@@ -56,11 +54,11 @@ def test_the_promotion_of_a_replica_that_dropped_out_starts_a_grace_period(stack
     grant = client.acquire("job", wait=10, lease=3)
     replica.client.execute_command("REPLICAOF", "NO", "ONE")
     until(lambda: client.begin_renew(grant, lease=60).exception() is None, 10, "it is renewed without the replica")
-    proxy.server = replica.socket
+    proxy.lead_to(replica.socket)
     if first == "a new daemon":
         daemon = stack.enter_context(Daemon(proxy.url, ready=False))
     else:
-        proxy.disconnect()
+        proxy.cut()
     daemon.log.wait_for("may have been promoted", 20)
     until(lambda: not replica.client.exists("holdfast:default:job"), 10, "the replica's copy expires")
     assert not stack.enter_context(UnaryClient(daemon.address)).is_granted("job")
@@ -70,7 +68,7 @@ def test_a_reconnect_with_all_replicas_present_does_not_pause(stack, folder):
     _, proxy = replicated(stack, folder)
     client = stack.enter_context(UnaryClient(stack.enter_context(Daemon(proxy.url, "--no-grace")).address))
     client.acquire("before", wait=10)
-    proxy.disconnect()
+    proxy.cut()
     assert client.acquire("after", wait=20).fencing_token
 
 
@@ -89,7 +87,7 @@ def test_a_daemon_that_reconnects_notices_a_grant_that_the_same_server_has_lost(
     server.client.save()
     hold = stack.enter_context(RawSession(daemon.address)).acquire("job")
     server.client.execute_command("DEBUG", "RELOAD", "NOSAVE")  # as a stale replica under the same run id
-    proxy.disconnect()
+    proxy.cut()
     daemon.log.wait_for("has lost a grant", 20)
     until(lambda: server.client.exists("holdfast:default:job"), 20, "the lock is reclaimed")
     assert hold.is_valid()

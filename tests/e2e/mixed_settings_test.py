@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """Settings that would weaken mutual exclusion: different --max-lease values, and one Redis listed twice."""
-import contextlib
 import os
 
 import pytest
@@ -10,6 +9,7 @@ from support.raw_session import RawSession
 from support.redis_cluster import RedisCluster
 from support.redis_server import RedisServer
 from support.requests import Refused, outcome
+from support.stores import running_store
 from support.unary_client import UnaryClient
 from support.waiting import until
 
@@ -59,15 +59,8 @@ def test_a_lowered_max_lease_applies_when_the_last_greater_one_has_left(redis_se
 
 @pytest.fixture(params=["redis", "cluster", "redlock"])
 def any_redis(request, folder):
-    with contextlib.ExitStack() as stack:
-        if request.param == "cluster":
-            yield stack.enter_context(contextlib.closing(RedisCluster(folder))).url
-        elif request.param == "redlock":
-            for number in range(3):
-                os.mkdir(f"{folder}/{number}")
-            yield "redlock:" + ",".join(stack.enter_context(RedisServer(f"{folder}/{n}")).url for n in range(3))
-        else:
-            yield stack.enter_context(RedisServer(folder)).url
+    with running_store(request.param, folder) as url:
+        yield url
 
 
 def test_a_daemon_that_raises_max_lease_renews_and_resumes_before_it_grants(any_redis):
@@ -93,7 +86,6 @@ def test_a_daemon_that_raises_max_lease_renews_and_resumes_before_it_grants(any_
 
 def test_a_redlock_refuses_one_server_under_two_names(folder, redis_server):
     os.symlink(redis_server.socket, f"{folder}/alias.sock")
-    os.mkdir(f"{folder}/other")
     with RedisServer(f"{folder}/other") as other:
         url = f"redlock:{redis_server.url},redis+unix://{folder}/alias.sock,{other.url}"
         with Daemon(url, "--no-grace", ready=False) as daemon:

@@ -4,8 +4,8 @@
 from contextlib import closing
 
 from support.daemon import Daemon
-from support.lossy_proxy import LossyProxy
 from support.raw_session import RawSession
+from support.relay import Relay
 from support.requests import outcome
 from support.sentinel_group import SentinelGroup
 from support.unary_client import UnaryClient
@@ -18,7 +18,7 @@ def test_a_failover_keeps_an_unreplicated_lock_and_ends_its_grace_period_early(f
     with closing(SentinelGroup(folder, sentinels=0)) as group:
         primary, replica = group.servers
         until(lambda: group.clients[replica].info("server")["uptime_in_seconds"] >= 5, 15, "the replica has aged")
-        with closing(LossyProxy(f"{folder}/address", ("127.0.0.1", primary))) as address, \
+        with closing(Relay(f"{folder}/address", ("127.0.0.1", primary))) as address, \
                 Daemon(f"redis+unix://{address.path}", "--no-grace", f"--max-lease={MAX_LEASE}s") as daemon, \
                 RawSession(daemon.address) as session, UnaryClient(daemon.address) as client:
             client.release(client.acquire("before", wait=MAX_LEASE / 3))

@@ -15,8 +15,9 @@ from support.certificates import Authority, put
 from support.cli import holdfast, start_holdfast
 from support.daemon import Daemon
 from support.doctor import Report, assert_names
+from support.ports import free_ports
 from support.raw_session import RawSession
-from support.sentinel_group import SentinelGroup, free_ports
+from support.sentinel_group import SentinelGroup
 from support.waiting import stays, until
 
 OPERATOR = {"identity": "anonymous", "allow": "admin"}

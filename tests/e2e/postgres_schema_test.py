@@ -10,8 +10,8 @@ import pytest
 
 from support.daemon import BIN, Daemon
 from support.doctor import Report
-from support.lossy_proxy import LossyProxy
 from support.postgres_server import PgBouncer, PostgresServer, url_of
+from support.relay import Relay
 from support.requests import outcome
 from support.unary_client import UnaryClient
 from support.waiting import until
@@ -138,7 +138,7 @@ def test_daemons_poll_if_notify_fails(server, stack):
 
 
 def test_a_daemon_polls_if_listen_fails(folder, server, stack):
-    stack.enter_context(closing(LossyProxy(f"{folder}/.s.PGSQL.5432", ("127.0.0.1", server.port), lambda sent: sent.replace(b"LISTEN h", b"REFUSE h"))))
+    stack.enter_context(closing(Relay(f"{folder}/.s.PGSQL.5432", ("127.0.0.1", server.port), lambda sent: sent.replace(b"LISTEN h", b"REFUSE h"))))
     _, first = start(stack, server.url)
     daemon, second = start(stack, f"postgresql://holdfast@/postgres?host={folder}")
     daemon.log.wait_for("refuses LISTEN", 30)

@@ -2,17 +2,16 @@
 """Redis as operators set it up and change it: ACLs, certificates, sentinels, limits."""
 
 import contextlib
-import pathlib
 
 import pytest
 
 from support.certificates import Authority, put
 from support.cli import holdfast
 from support.daemon import Daemon
-from support.process import Program
+from support.ports import free_ports
 from support.redis_server import RedisServer
 from support.requests import outcome
-from support.sentinel_group import free_ports
+from support.sentinel_group import NAME, sentinel_config
 from support.unary_client import UnaryClient
 from support.waiting import stays, until
 
@@ -24,9 +23,7 @@ def tls_options(port, authority, names="IP:127.0.0.1"):
 
 
 def sentinel(folder, name, primary, *options):
-    config = pathlib.Path(folder, f"{name}.conf")
-    config.write_text(f"sentinel monitor main 127.0.0.1 {primary} 2\n")
-    return Program(["redis-server", config, "--bind", "127.0.0.1", *options, "--sentinel"])
+    return RedisServer(f"{folder}/{name}", *options, "--sentinel", config=sentinel_config(primary, quorum=2))
 
 
 @contextlib.contextmanager
@@ -88,9 +85,9 @@ def test_sentinel_over_tls(folder):
     port, watcher = free_ports(2)
     ca = Authority(folder)
     cert, key = ca.issue("client")
-    options = ["--port", 0, "--tls-replication", "yes", *tls_options(watcher, ca)]
+    options = ["--tls-replication", "yes", *tls_options(watcher, ca)]
     with RedisServer(folder, *tls_options(port, ca)), sentinel(folder, "s", port, *options):
-        assert_grants(f"rediss+sentinel://127.0.0.1:{watcher}/main?cacert={ca.file}&cert={cert}&key={key}")
+        assert_grants(f"rediss+sentinel://127.0.0.1:{watcher}/{NAME}?cacert={ca.file}&cert={cert}&key={key}")
 
 
 def test_a_cluster_certificate_must_name_the_address_or_the_announced_hostname(folder):
@@ -110,8 +107,8 @@ def test_a_stale_sentinel_is_passed_over(folder):
     primary, dead, stale, good = free_ports(4)
     with RedisServer(folder, "--bind", "127.0.0.1", "--port", primary):
         with sentinel(folder, "a", dead, "--port", stale) as first, sentinel(folder, "b", primary, "--port", good):
-            first.out.wait_for("+monitor", 10)
-            assert_grants(f"redis+sentinel://127.0.0.1:{stale},127.0.0.1:{good}/main")
+            first.program.out.wait_for("+monitor", 10)
+            assert_grants(f"redis+sentinel://127.0.0.1:{stale},127.0.0.1:{good}/{NAME}")
 
 
 @pytest.mark.parametrize("setting", ["min-replicas-to-write", "maxmemory"])

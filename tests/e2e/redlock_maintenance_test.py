@@ -9,9 +9,9 @@ import pytest
 
 from support.daemon import Daemon
 from support.doctor import assert_names
-from support.lossy_proxy import LossyProxy
 from support.raw_session import RawSession
 from support.redis_server import RedisServer
+from support.relay import Relay
 from support.requests import Refused, outcome
 from support.unary_client import UnaryClient
 from support.waiting import boot_now, until
@@ -24,10 +24,7 @@ class Site:
 
     def __init__(self, folder: str, stack: ExitStack) -> None:
         self.stack = stack
-        self.servers = {}
-        for name in "abcde":
-            os.mkdir(f"{folder}/{name}")
-            self.servers[name] = stack.enter_context(RedisServer(f"{folder}/{name}"))
+        self.servers = {name: stack.enter_context(RedisServer(f"{folder}/{name}")) for name in "abcde"}
         self.urls = {name: server.url for name, server in self.servers.items()}
 
     def daemon(self, names: str, max_lease: int = 60, *, ready: bool = True) -> Daemon:
@@ -126,7 +123,7 @@ def test_a_lock_is_restored_on_each_server_that_restarts(site: Site, dead: str, 
 
 
 def test_a_lock_is_restored_on_a_server_that_missed_it_when_another_dies(site: Site, folder: str) -> None:
-    link = LossyProxy(f"{folder}/link.sock", f"{folder}/nowhere.sock")
+    link = Relay(f"{folder}/link.sock", f"{folder}/nowhere.sock")
     site.stack.callback(link.close)
     site.urls["c"] = f"redis+unix://{link.path}"
     with RawSession(site.daemon("abc").address, lease=12) as session:

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Redlock: five Redis servers that know nothing of each other, of which some are killed, and some come back empty."""
 
-import os
 
 import pytest
 from holdfast.v1 import types_pb2
@@ -9,7 +8,7 @@ from holdfast.v1 import types_pb2
 from support.admin_http import ADMIN, Metrics
 from support.daemon import Daemon
 from support.raw_session import RawSession
-from support.redis_server import RedisServer
+from support.redis_server import redis_servers, store_url
 from support.requests import Refused, outcome
 from support.unary_client import UnaryClient
 from support.waiting import boot_now, until
@@ -20,18 +19,12 @@ LOCK = "holdfast:default:{}"
 
 
 @pytest.fixture
-def servers(folder):
-    started = []
-    for number in range(5):
-        os.mkdir(f"{folder}/{number}")
-        started.append(RedisServer(f"{folder}/{number}"))
-    yield started
-    for server in started:
-        server.close()
+def servers(stack, folder):
+    return redis_servers(stack, folder, 5)
 
 
 def daemon_on(servers, *options):
-    return Daemon("redlock:" + ",".join(server.url for server in servers), f"--max-lease={MAX_LEASE:.0f}s", *options)
+    return Daemon(store_url(servers), f"--max-lease={MAX_LEASE:.0f}s", *options)
 
 
 @pytest.fixture
@@ -157,6 +150,6 @@ def test_permits_and_replication_are_refused_with_the_reason(servers, client):
         client.try_acquire("k", mode=types_pb2.MODE_PERMIT, limit=2)
     assert refused.value == ("UNIMPLEMENTED", "UNSUPPORTED")
     assert "PERMIT" in refused.value.message and "semaphores" in refused.value.message
-    url = "redlock:" + ",".join(server.url for server in servers)
+    url = store_url(servers)
     with pytest.raises(Exception, match="replicas"):
         Daemon(url, "--replication=acked:1", ready=False)

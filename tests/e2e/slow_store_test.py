@@ -1,18 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 """A store that answers within a fifth of the lease loses no lock, and a dead connection is still left early."""
-import os
 from contextlib import ExitStack, closing
 
 import pytest
 
 from support.daemon import Daemon
 from support.etcd_group import EtcdGroup
+from support.ports import free_ports
 from support.postgres_server import PgBouncer, PostgresServer
 from support.preload import preload
 from support.raw_session import RawSession
 from support.redis_server import RedisServer
 from support.requests import Refused
-from support.sentinel_group import free_ports
 from support.store_link import StoreLink
 from support.unary_client import UnaryClient
 from support.waiting import boot_now, boot_to, until
@@ -28,17 +27,12 @@ def stack():
         yield entered
 
 
-def subfolder(folder, name):
-    os.mkdir(f"{folder}/{name}")
-    return f"{folder}/{name}"
-
-
 @pytest.fixture
 def urls(stack, folder):
     """One server of each kind. The tests mostly wait, so they use them side by side."""
     (port,) = free_ports(1)
     stack.enter_context(RedisServer(folder, "--port", port))
-    groups = [stack.enter_context(group(subfolder(folder, group.__name__))) for group in (EtcdGroup, ZooKeeperGroup)]
+    groups = [stack.enter_context(group(folder)) for group in (EtcdGroup, ZooKeeperGroup)]
     return [f"redis://127.0.0.1:{port}", *(group.url for group in groups), stack.enter_context(PostgresServer()).url]
 
 
@@ -81,8 +75,8 @@ def test_a_connection_that_is_dropped_silently_is_replaced_before_the_response_t
 
 def test_a_renewal_waits_for_a_replica_that_lags(stack, folder):
     port, replica_port = free_ports(2)
-    primary = stack.enter_context(RedisServer(folder, "--port", port, "--repl-diskless-sync-delay", 0))
-    replica = stack.enter_context(RedisServer(subfolder(folder, "replica"), "--port", replica_port, "--replicaof", "127.0.0.1", port))
+    primary = stack.enter_context(RedisServer(folder, "--port", port))
+    replica = stack.enter_context(RedisServer(f"{folder}/replica", "--port", replica_port, "--replicaof", "127.0.0.1", port))
     until(lambda: primary.client.info("replication").get("slave0", {}).get("state") == "online", 20, "the replica is attached")
     daemon = stack.enter_context(Daemon(primary.url, "--no-grace", "--replication=acked:1"))
     client = stack.enter_context(UnaryClient(daemon.address))

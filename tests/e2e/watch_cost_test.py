@@ -5,7 +5,6 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
-from tempfile import mkdtemp
 
 import pytest
 import redis
@@ -14,7 +13,7 @@ from holdfast.v1 import lock_pb2, lock_pb2_grpc
 from support.channels import channel_to
 from support.daemon import Daemon
 from support.redis_cluster import RedisCluster
-from support.redis_server import RedisServer, answers
+from support.redis_server import answers, redis_servers, store_url
 from support.requests import Refused
 from support.sentinel_group import SentinelGroup
 from support.unary_client import UnaryClient
@@ -71,8 +70,8 @@ def fleet(request: pytest.FixtureRequest, stack: ExitStack, folder: str) -> Flee
         return Fleet(stack, cluster.url, [connect(port) for port in cluster.servers],
                      lambda: cluster.fail_over(cluster.owner_of(cluster.slot_of("leader"))))
     redlock = request.param == "redlock"
-    servers = [stack.enter_context(RedisServer(mkdtemp(dir=folder))) for _ in range(3 if redlock else 1)]
-    url = ("redlock:" if redlock else "") + ",".join(server.url for server in servers)
+    servers = redis_servers(stack, folder, 3 if redlock else 1)
+    url = store_url(servers)
 
     def kill_the_watched() -> None:
         next(server for server in servers if server.client.pubsub_channels("*#watch")).kill()

@@ -2,7 +2,6 @@
 """Each alert is quiet at first, and fires when its condition is caused."""
 
 import re
-import tempfile
 from contextlib import ExitStack
 from types import SimpleNamespace
 
@@ -16,7 +15,7 @@ from support.cli import holdfast
 from support.daemon import Daemon
 from support.etcd_group import EtcdGroup
 from support.raw_session import RawSession
-from support.redis_server import RedisServer
+from support.redis_server import redis_servers, store_url
 from support.waiting import boot_now, boot_to, until
 
 
@@ -112,8 +111,8 @@ def test_the_alert_fires(alert, system, folder):
 
 def test_a_dead_redlock_server_alerts(folder):
     with ExitStack() as stack:
-        servers = [stack.enter_context(RedisServer(tempfile.mkdtemp(dir=folder))) for _ in range(3)]
-        daemon = stack.enter_context(Daemon("redlock:" + ",".join(server.url for server in servers), ADMIN, "--no-grace"))
+        servers = redis_servers(stack, folder, 3)
+        daemon = stack.enter_context(Daemon(store_url(servers), ADMIN, "--no-grace"))
         prometheus = stack.enter_context(Prometheus(folder, daemon))
         assert "HoldfastStoreMemberDown" not in prometheus.firing()
         servers[1].kill()

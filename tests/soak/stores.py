@@ -4,7 +4,6 @@
 import atexit
 import collections
 import json
-import os
 import pathlib
 import re
 import urllib.request
@@ -12,7 +11,7 @@ import urllib.request
 from support.etcd_group import EtcdGroup
 from support.postgres_server import PostgresServer
 from support.redis_cluster import RedisCluster
-from support.redis_server import RedisServer
+from support.redis_server import RedisServer, store_url
 from support.sentinel_group import SentinelGroup
 from support.waiting import until
 from support.zookeeper_group import ZooKeeperGroup
@@ -51,11 +50,8 @@ class Redis:
     redis_primaries = 1  # that share the keys
 
     def __init__(self, folder):
-        folders = [f"{folder}/{number}" for number in range(self.count)]
-        for path in folders:
-            os.mkdir(path)
-        self._servers = [RedisServer(path) for path in folders]
-        self.url = ("redlock:" if self.count > 1 else "") + ",".join(server.url for server in self._servers)
+        self._servers = [RedisServer(f"{folder}/{number}") for number in range(self.count)]
+        self.url = store_url(self._servers)
 
     def gauges(self):
         return redis_gauges(server.client for server in self._servers)

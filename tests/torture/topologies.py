@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """Each kind of store, as a context that gives its URL and a function that causes its next fault."""
-import os
 import random
 from contextlib import ExitStack, closing, contextmanager
 from functools import partial
@@ -9,7 +8,7 @@ from types import SimpleNamespace
 from faults import Failovers, LeaderDeaths
 from support.etcd_group import EtcdGroup
 from support.redis_cluster import RedisCluster
-from support.redis_server import RedisServer
+from support.redis_server import RedisServer, redis_servers, store_url
 from support.sentinel_group import SentinelGroup
 from support.waiting import boot_now, boot_to, until
 from support.zookeeper_group import ZooKeeperGroup
@@ -41,12 +40,8 @@ def _redis(folder):
 @contextmanager
 def _redlock(folder):
     with ExitStack() as stack:
-        servers = []
-        for name in "xyz":
-            os.mkdir(f"{folder}/{name}")
-            servers.append(stack.enter_context(RedisServer(f"{folder}/{name}")))
-        url = "redlock:" + ",".join(server.url for server in servers)
-        yield url, lambda number: _disturb(random.choice(servers), number)
+        servers = redis_servers(stack, folder, 3)
+        yield store_url(servers), lambda number: _disturb(random.choice(servers), number)
 
 
 @contextmanager

@@ -15,10 +15,10 @@ from kazoo.client import KazooClient
 from servers import ROOT
 from support.daemon import Daemon
 from support.etcd_group import EtcdGroup
+from support.ports import free_ports
 from support.process import Program
 from support.redis_server import RedisServer
 from support.requests import outcome
-from support.sentinel_group import free_ports
 from support.unary_client import UnaryClient
 from support.waiting import until
 from support.zookeeper_group import ZooKeeperGroup

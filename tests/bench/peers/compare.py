@@ -20,8 +20,8 @@ sys.path.insert(0, str(_ROOT / "tests/e2e"))
 import programs
 from support.daemon import Daemon
 from support.etcd_group import EtcdGroup
+from support.ports import free_ports
 from support.redis_server import RedisServer
-from support.sentinel_group import free_ports
 from support.zookeeper_group import ZooKeeperGroup
 
 # Name, server, what makes its command line. Where it says 1 ms, that is all that differs: how often it asks for a lock that is taken.

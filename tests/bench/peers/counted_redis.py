@@ -8,39 +8,30 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
-import redis
-
-from support.process import Program
 from support.raw_session import RawSession
-from support.redis_server import answers
+from support.redis_server import RedisServer
 from support.waiting import until
 
 KEY = "counted"
 IDLE_SECONDS = 3
 
 
-class CountedRedis:
+class CountedRedis(RedisServer):
     """Counts what happens within commands: scripts, publishing and subscribing, but not socket I/O."""
 
     def __init__(self, folder):
         self._counts = pathlib.Path(folder, "counts")
         self._dumps = 0
-        self.url = f"redis+unix://{folder}/counted.sock"
-        self._program = Program(["valgrind", "--quiet", "--tool=callgrind", "--toggle-collect=processCommand",
-                                 "--dump-before=lastsaveCommand", f"--callgrind-out-file={self._counts}", "redis-server", "--port", "0",
-                                 "--unixsocket", f"{folder}/counted.sock", "--save", "", "--dir", folder])
-        self._client = redis.Redis(unix_socket_path=f"{folder}/counted.sock", socket_timeout=60)
-        until(lambda: answers(self._client), 60, "Redis answers under valgrind")
+        self.command = ("valgrind", "--quiet", "--tool=callgrind", "--toggle-collect=processCommand", "--dump-before=lastsaveCommand",
+                        f"--callgrind-out-file={self._counts}", *self.command)
+        super().__init__(f"{folder}/counted", timeout=60)
 
     def sample(self):
         """The instructions since the last sample, and the time."""
-        self._client.lastsave()
+        self.client.lastsave()
         self._dumps += 1
         text = pathlib.Path(f"{self._counts}.{self._dumps}").read_text()
         return int(re.search(r"^(?:summary|totals): *(\d+)", text, re.MULTILINE)[1]), time.monotonic()
-
-    def close(self):
-        self._program.kill()
 
 
 def instructions_per_handoff(server, addresses, handoffs):

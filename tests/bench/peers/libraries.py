@@ -22,8 +22,8 @@ import programs
 from compare import LIBRARIES, PEERS, Peer
 
 from support.daemon import Daemon
+from support.ports import free_ports
 from support.redis_server import RedisServer
-from support.sentinel_group import free_ports
 
 LANGUAGES = {name.split()[-1].lower(): (name, peer) for name, peer in LIBRARIES.items()} | {"cpp": ("Holdfast for C++", "hiredis")}
 PROGRAMS = [*PEERS, ("Holdfast for C++", "holdfast", lambda: programs.cpp("holdfast")), ("hiredis", "redis", lambda: programs.cpp("redis"))]

@@ -20,10 +20,11 @@ from compare import Peer, redis_cpu
 from counted_redis import CountedRedis, instructions_per_handoff
 
 from support.daemon import Daemon
+from support.ports import free_ports
 from support.raw_session import RawSession
 from support.redis_cluster import RedisCluster
 from support.redis_server import RedisServer
-from support.sentinel_group import SentinelGroup, free_ports
+from support.sentinel_group import SentinelGroup
 from support.waiting import boot_now, stays, until
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]

@@ -4,30 +4,18 @@
 import base64
 import contextlib
 import json
-import shutil
 import urllib.request
 
+from support.consensus_group import ConsensusGroup
 from support.process import Program
-from support.sentinel_group import free_ports
 from support.waiting import until
 
 
-class EtcdGroup:
+class EtcdGroup(ConsensusGroup):
     scheme = "etcd"
 
     def __init__(self, folder, members=1):
-        self._folder = folder
-        ports = free_ports(2 * members)
-        self.members = ports[:members]
-        self._peers = dict(zip(self.members, ports[members:]))
-        self._programs = {}
-        for port in self.members:
-            self._start(port, "new")
-        self.wait_whole()
-
-    @property
-    def url(self):
-        return "etcd://" + ",".join(f"127.0.0.1:{port}" for port in self.members) + "/holdfast"
+        super().__init__(folder, members, peer_ports=1)
 
     def leader(self, among=None):
         for port in among or self.members:
@@ -36,40 +24,8 @@ class EtcdGroup:
                 return port
         return None
 
-    def kill(self, port):
-        self._programs.pop(port).kill()
-
-    def stop(self, port):
-        self._programs[port].stop()
-
-    def go_on(self, port):
-        self._programs[port].go_on()
-
     def start(self, port, state="existing"):
-        self._start(port, state)
-
-    def wipe(self, port):
-        if port in self._programs:
-            self.kill(port)
-        shutil.rmtree(f"{self._folder}/etcd-{port}", ignore_errors=True)
-
-    def start_alone(self, port):
-        """As a cluster of its own."""
-        self._start(port, "new", [port])
-
-    def recreate(self):
-        """Starts the same cluster again without its data."""
-        for port in self.members:
-            self.wipe(port)
-        for port in self.members:
-            self._start(port, "new")
-
-    def start_again(self, port):
-        self.start(port)
-        self.wait_whole()
-
-    def wait_whole(self):
-        until(lambda: all(self._ask(port, "kv/range", {"key": _text(b"?")}) for port in self.members), 90, "every member serves")
+        self._start(port, self.members, state)
 
     def records(self):
         """What is there for locks. A list of keys."""
@@ -98,27 +54,14 @@ class EtcdGroup:
             self._ask(self.leader(), "lease/revoke", {"ID": lease["ID"]})
         return len(leases)
 
-    def left_over(self, within):
-        """What is still there after that time."""
-        with contextlib.suppress(AssertionError):
-            until(lambda: not self.records(), within, "nothing is left")
-        return self.records()
+    def _serves(self, port):
+        return self._ask(port, "kv/range", {"key": _text(b"?")})
 
-    def close(self):
-        for program in self._programs.values():
-            program.kill()
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.close()
-
-    def _start(self, port, state, members=None):
-        peer = f"http://127.0.0.1:{self._peers[port]}"
-        cluster = ",".join(f"m{one}=http://127.0.0.1:{self._peers[one]}" for one in members or self.members)
+    def _start(self, port, members, state="new"):
+        peer = f"http://127.0.0.1:{self._peers[port][0]}"
+        cluster = ",".join(f"m{one}=http://127.0.0.1:{self._peers[one][0]}" for one in members)
         self._programs[port] = Program(
-            ["etcd", "--name", f"m{port}", "--data-dir", f"{self._folder}/etcd-{port}", "--listen-client-urls",
+            ["etcd", "--name", f"m{port}", "--data-dir", self._folder_of(port), "--listen-client-urls",
              f"http://127.0.0.1:{port}", "--advertise-client-urls", f"http://127.0.0.1:{port}", "--listen-peer-urls", peer,
              "--initial-advertise-peer-urls", peer, "--initial-cluster", cluster, "--initial-cluster-state", state,
              "--unsafe-no-fsync", "--log-level", "error"])

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import psycopg2
 
+from support.ports import free_ports
 from support.process import Program
-from support.sentinel_group import free_ports
 from support.waiting import until
 
 # Both programs refuse to run as root.

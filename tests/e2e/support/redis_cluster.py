@@ -2,29 +2,22 @@
 """A Redis Cluster on free ports of loopback: primaries that share the slots, with a replica each."""
 
 import itertools
-import os
 
 import redis
 
-from support.process import Program
-from support.redis_server import answers
-from support.sentinel_group import free_ports
+from support.ports import free_ports
+from support.redis_server import RedisNode
 from support.waiting import until
 
 SLOTS = 16384
 
 
 class RedisCluster:
-    def __init__(self, folder, *options, primaries=3):
-        self._folder = folder
-        self._programs = {}  # by port
-        self._options = options
-        self.clients = {}
-        ports = free_ports(4 * primaries)
-        self.servers = ports[:2 * primaries]
-        for port, bus in zip(self.servers, ports[2 * primaries:]):
-            self._start(port, bus, options)
-        self.ids = {port: self.ask(port, "CLUSTER MYID") for port in self.servers}
+    def __init__(self, folder, *options, primaries=3, node=RedisNode):
+        """`node` is the class of the servers."""
+        self._folder, self._options, self._node = folder, options, node
+        self.nodes, self.clients, self.ids, self.buses = {}, {}, {}, {}  # by port
+        self.servers = [self.start_node() for _ in range(2 * primaries)]
         self._join(primaries)
         until(lambda: all(self._is_whole(port) for port in self.servers), 30, "the cluster is whole")
 
@@ -55,14 +48,21 @@ class RedisCluster:
     def agrees(self):
         return len({self._map_by(port) for port in self._alive()}) == 1
 
+    def start_node(self):
+        """Returns the port of a node that knows no other yet."""
+        (bus,) = free_ports(1)
+        node = self._node(self._folder, "--cluster-enabled", "yes", "--cluster-port", bus, "--cluster-node-timeout", 3000,
+                          "--cluster-require-full-coverage", "no", *self._options, decode_responses=True).start()
+        self.nodes[node.port], self.clients[node.port], self.buses[node.port] = node, node.client, bus
+        self.ids[node.port] = self.ask(node.port, "CLUSTER MYID")
+        return node.port
+
     def add_primary(self):
         """Without slots. Returns its port once all nodes know it."""
-        port, bus = free_ports(2)
         others = self._alive()
-        self._start(port, bus, self._options)
-        self.ids[port] = self.ask(port, "CLUSTER MYID")
+        port = self.start_node()
         for other in others:
-            self.ask(other, "CLUSTER MEET", "127.0.0.1", port, bus)
+            self.ask(other, "CLUSTER MEET", "127.0.0.1", port, self.buses[port])
         until(lambda: self.ask(port, "CLUSTER INFO")["cluster_state"] == "ok" and self.agrees() and all(
             self.ids[port] in str(self.ask(other, "CLUSTER NODES")) for other in others), 30, "the new node has joined")
         return port
@@ -70,7 +70,7 @@ class RedisCluster:
     def remove(self, ports):
         """They are killed, and the others forget them."""
         for port in ports:
-            self._programs.pop(port).kill()
+            self.nodes[port].kill()
         for other, port in itertools.product(self._alive(), ports):
             self.ask(other, "CLUSTER FORGET", self.ids[port])
 
@@ -112,32 +112,18 @@ class RedisCluster:
         """The others notice within a second."""
         for other in self._alive():
             self.ask(other, "CONFIG SET", "cluster-node-timeout", 1000)
-        self._programs.pop(port).kill()
+        self.nodes[port].kill()
 
     def restart(self, port):
         """It comes back at once, with its options and whatever it has saved."""
-        old = self._programs[port]
-        old.kill()
-        self._programs[port] = Program(old.process.args, dies_with_us=False)  # the arguments already see to that
-        until(lambda: answers(self.clients[port]), 10, f"the server at {port} answers")
+        self.nodes[port].restart()
 
     def close(self):
-        for client in self.clients.values():
-            client.close()
-        for program in self._programs.values():
-            program.kill()
+        for node in self.nodes.values():
+            node.close()
 
     def _alive(self):
-        return list(self._programs)
-
-    def _start(self, port, bus, options):
-        os.makedirs(f"{self._folder}/{port}", exist_ok=True)
-        self._programs[port] = Program(
-            ["redis-server", "--port", port, "--bind", "127.0.0.1", "--dir", f"{self._folder}/{port}", "--save", "",
-             "--appendonly", "no", "--cluster-enabled", "yes", "--cluster-port", bus, "--cluster-node-timeout", "3000",
-             "--cluster-require-full-coverage", "no", "--repl-diskless-sync-delay", "0", *options])
-        self.clients[port] = redis.Redis(port=port, socket_timeout=10, decode_responses=True)
-        until(lambda: answers(self.clients[port]), 10, f"the server at {port} answers")
+        return [port for port, node in self.nodes.items() if node.program]
 
     def _join(self, primaries):
         share = [SLOTS * i // primaries for i in range(primaries + 1)]
@@ -147,8 +133,7 @@ class RedisCluster:
             if i < primaries:
                 self.ask(port, "CLUSTER ADDSLOTSRANGE", share[i], share[i + 1] - 1)
             if i > 0:
-                bus = self.clients[port].config_get("cluster-port")["cluster-port"]
-                self.ask(first, "CLUSTER MEET", "127.0.0.1", port, bus)
+                self.ask(first, "CLUSTER MEET", "127.0.0.1", port, self.buses[port])
         for port, primary in zip(self.servers[primaries:], self.servers):
             until(lambda port=port, primary=primary: self._follows(port, primary), 20, f"{port} knows {primary}")
 

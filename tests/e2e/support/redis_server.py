@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A redis-server on a Unix socket in a folder of its own."""
+"""Starts redis-server: on a Unix socket, or on loopback as a node of a topology."""
+
+import pathlib
 
 import redis
 
+from support.ports import free_ports
 from support.process import Program
 from support.waiting import until
 
@@ -19,35 +22,40 @@ def answers(client):
         return False
 
 
-class RedisServer:
-    def __init__(self, folder, *options):
-        self._folder = folder
-        self._options = options
-        self.socket = f"{folder}/redis.sock"
-        self.url = f"redis+unix://{self.socket}"
-        self._program = None
-        self.client = redis.Redis(unix_socket_path=self.socket, socket_timeout=10)
-        self.start()
+class _Redis:
+    command = ("redis-server",)
 
-    def start(self):
-        """A start is always empty: nothing is saved."""
-        self._program = Program(
-            ["redis-server", "--port", "0", "--unixsocket", self.socket, "--save", "", "--appendonly", "no",
-             "--dir", self._folder, "--enable-debug-command", "local", *self._options])
-        until(lambda: answers(self.client), 10, "redis-server answers")
+    def __init__(self, folder, options, client, config):
+        """`options` override the defaults, with which nothing is saved. `config` is the text of a configuration file."""
+        self.folder, self.client, self.program = pathlib.Path(folder), client, None
+        self.folder.mkdir(exist_ok=True)
+        self._arguments = ["--bind", "127.0.0.1", "--dir", folder, "--save", "", "--appendonly", "no",
+                           "--repl-diskless-sync-delay", 0, *options]
+        if config:
+            self._arguments.insert(0, self.folder / "redis.conf")
+            self._arguments[0].write_text(config)
+
+    def start(self, *options):
+        """`options` apply to this start only."""
+        self.program = Program([*self.command, *self._arguments, *options])
+        until(lambda: answers(self.client), 60, f"the Redis in {self.folder} answers")
+        return self
 
     def kill(self):
-        self._program.kill()
+        if self.program:
+            self.program.kill()
+        self.program = None
 
     def restart(self):
         self.kill()
         self.start()
 
     def stop(self):
-        self._program.stop()
+        self.program.stop()
 
     def go_on(self):
-        self._program.go_on()
+        if self.program:
+            self.program.go_on()
 
     def close(self):
         self.client.close()
@@ -58,3 +66,34 @@ class RedisServer:
 
     def __exit__(self, *_):
         self.close()
+
+
+class RedisServer(_Redis):
+    """On a Unix socket in `folder`. It starts at once."""
+
+    def __init__(self, folder, *options, config="", timeout=10):
+        self.socket = f"{folder}/redis.sock"
+        self.url = f"redis+unix://{self.socket}"
+        super().__init__(folder, ("--port", 0, "--unixsocket", self.socket, "--enable-debug-command", "local", *options),
+                         redis.Redis(unix_socket_path=self.socket, socket_timeout=timeout), config)
+        self.start()
+
+
+class RedisNode(_Redis):
+    """On a free port, with a folder of its own below `folder`. The caller starts it."""
+
+    def __init__(self, folder, *options, config="", **client_options):
+        (self.port,) = free_ports(1)
+        self.url = f"redis://127.0.0.1:{self.port}"
+        super().__init__(f"{folder}/{self.port}", ("--port", self.port, *options),
+                         redis.Redis("127.0.0.1", self.port, socket_timeout=10, **client_options), config)
+
+
+def redis_servers(stack, folder, count):
+    """Independent servers, which `stack` closes."""
+    return [stack.enter_context(RedisServer(f"{folder}/{number}")) for number in range(count)]
+
+
+def store_url(servers):
+    """Of the only server, or of a Redlock on several."""
+    return ("redlock:" if len(servers) > 1 else "") + ",".join(server.url for server in servers)

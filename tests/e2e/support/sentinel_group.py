@@ -2,58 +2,43 @@
 """A primary with its replicas, and the sentinels that watch over them, on free ports of loopback."""
 
 import contextlib
-import os
-import socket
 
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from support.process import Program
-from support.redis_server import answers
+from support.redis_server import RedisNode
 from support.waiting import boot_now, until
 
 NAME = "orders"
-_MAX_RESERVED = 200
-_reserved = []
 
 
-def free_ports(count):
-    """Loopback ports that refuse connections until a server listens on them with SO_REUSEADDR.
-
-    They stay bound, so the kernel does not assign them to other sockets while a server starts or restarts.
-    """
-    sockets = [socket.socket() for _ in range(count)]
-    for one in sockets:
-        one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        one.bind(("127.0.0.1", 0))
-    _reserved.extend(sockets)
-    while len(_reserved) > max(count, _MAX_RESERVED):
-        _reserved.pop(0).close()
-    return [one.getsockname()[1] for one in sockets]
+def sentinel_config(primary, quorum, down_after_ms=30_000, failover_timeout_ms=180_000):
+    return (f"sentinel monitor {NAME} 127.0.0.1 {primary} {quorum}\n"
+            f"sentinel down-after-milliseconds {NAME} {down_after_ms}\nsentinel failover-timeout {NAME} {failover_timeout_ms}\n")
 
 
 class SentinelGroup:
-    def __init__(self, folder, replicas=1, sentinels=3, down_after_ms=500, failover_timeout_ms=3000):
-        self._folder = folder
-        self._programs = {}  # by port
+    def __init__(self, folder, replicas=1, sentinels=3, down_after_ms=500, failover_timeout_ms=3000, options=(), node=RedisNode):
+        """`options` are for the servers. `node` is the class of the servers and the sentinels."""
+        self.nodes, self.clients = {}, {}  # by port
         self._stopped = set()
         self._parted = set()
-        self.clients = {}
-        ports = free_ports(1 + replicas + sentinels)
-        self.servers, self.sentinels = ports[:1 + replicas], ports[1 + replicas:]
+
+        def add(*arguments, config=""):
+            # Sentinel closes connections when it makes a server another's replica.
+            one = node(folder, *arguments, config=config, retry=Retry(NoBackoff(), 1), retry_on_error=[redis.exceptions.ConnectionError])
+            self.nodes[one.port], self.clients[one.port] = one, one.client
+            return one
+
+        self.servers = [add(*options).port for _ in range(1 + replicas)]
         first = self.servers[0]
         for port in self.servers:
             self._start_server(port, None if port == first else first)
         self._wait_in_sync()
-        for port in self.sentinels:
-            config = f"{folder}/sentinel-{port}.conf"
-            with open(config, "w", encoding="ascii") as file:
-                file.write(f"sentinel monitor {NAME} 127.0.0.1 {first} {len(self.sentinels) // 2 + 1}\n"
-                           f"sentinel down-after-milliseconds {NAME} {down_after_ms}\n"
-                           f"sentinel failover-timeout {NAME} {failover_timeout_ms}\n")
-            self._start(port, config=config)
-        until(lambda: all(self._knows_others(port) for port in self.sentinels), 20, "the sentinels know one another")
+        config = sentinel_config(first, sentinels // 2 + 1, down_after_ms, failover_timeout_ms)
+        self.sentinels = [add("--sentinel", config=config).start().port for _ in range(sentinels)]
+        until(lambda: all(self._knows_others(port) for port in self.sentinels), 30, "the sentinels know one another")
 
     @property
     def url(self):
@@ -75,16 +60,16 @@ class SentinelGroup:
         return None
 
     def kill(self, port):
-        self._programs.pop(port).kill()
+        self.nodes[port].kill()
 
     def stop(self, port):
         """It stands still, and keeps its connections."""
         self._stopped.add(port)
-        self._programs[port].stop()
+        self.nodes[port].stop()
 
     def go_on(self, port):
         """It takes itself for the primary until the sentinels tell it otherwise."""
-        self._programs[port].go_on()
+        self.nodes[port].go_on()
         self._stopped.remove(port)
 
     def cut_replication(self, primary):
@@ -148,19 +133,16 @@ class SentinelGroup:
         until(lambda: all(self._knows_others(sentinel) for sentinel in self.sentinels), 20, "the sentinels know it again")
 
     def close(self):
-        for client in self.clients.values():
-            client.close()
-        for program in self._programs.values():
-            program.kill()
+        for node in self.nodes.values():
+            node.close()
 
     def _let_replicas_log_in_with(self, password, primary):
         for port in self.servers:
-            if port != primary and port in self._programs:
+            if port != primary and self.nodes[port].program:
                 self.clients[port].config_set("masterauth", password)
 
     def _start_server(self, port, primary):
-        self._start(port, "--save", "", "--appendonly", "no", "--repl-diskless-sync-delay", "0",
-                    *(["--replicaof", f"127.0.0.1 {primary}"] if primary else []))
+        self.nodes[port].start(*(["--replicaof", "127.0.0.1", primary] if primary else []))
 
     def _wait_in_sync(self):
         """The sentinels may make yet another server the primary meanwhile."""
@@ -171,16 +153,6 @@ class SentinelGroup:
         primary = self.primary()
         return primary and self._info(primary)["connected_slaves"] == len(self.servers) - 1 and all(
             self._info(port).get("master_link_status") == "up" for port in self.servers if port != primary)
-
-    def _start(self, port, *options, config=None):
-        os.makedirs(f"{self._folder}/{port}", exist_ok=True)
-        place = ["--port", str(port), "--bind", "127.0.0.1", "--dir", f"{self._folder}/{port}"]
-        self._programs[port] = Program(
-            ["redis-server", *([config] if config else []), *place, *options, *(["--sentinel"] if config else [])])
-        # Sentinel closes connections when it makes a server another's replica.
-        self.clients[port] = redis.Redis(port=port, socket_timeout=10, retry=Retry(NoBackoff(), 1),
-                                         retry_on_error=[redis.exceptions.ConnectionError])
-        until(lambda: answers(self.clients[port]), 10, f"the server at {port} answers")
 
     def _info(self, port):
         return self.clients[port].info("replication")

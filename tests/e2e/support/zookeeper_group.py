@@ -4,78 +4,29 @@
 import contextlib
 import os
 import re
-import shutil
 import socket
 
 from kazoo.client import KazooClient
 from kazoo.exceptions import NoNodeError
 
+from support.consensus_group import ConsensusGroup
 from support.process import Program
-from support.sentinel_group import free_ports
 from support.waiting import until
 
 _JARS = "/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar"
+_SETTINGS = ("tickTime=200", "initLimit=50", "syncLimit=10", "maxClientCnxns=0", "4lw.commands.whitelist=*", "minSessionTimeout=400",
+             "maxSessionTimeout=40000")
 
 
-class ZooKeeperGroup:
+class ZooKeeperGroup(ConsensusGroup):
     scheme = "zookeeper"
 
-    def __init__(self, folder, members=1):
-        self._folder = folder
-        ports = free_ports(3 * members)
-        self.members = ports[:members]
-        self._peers = [(ports[members + 2 * i], ports[members + 2 * i + 1]) for i in range(members)]
-        self._programs = {}
-        for port in self.members:
-            self._start(port)
-        self.wait_whole()
-
-    @property
-    def url(self):
-        return "zookeeper://" + ",".join(f"127.0.0.1:{port}" for port in self.members) + "/holdfast"
+    def __init__(self, folder, members=1, settings=_SETTINGS):
+        self._settings = settings
+        super().__init__(folder, members, peer_ports=2)
 
     def leader(self, among=None):
         return next((port for port in among or self.members if self._mode(port) in ("leader", "standalone")), None)
-
-    def kill(self, port):
-        self._programs.pop(port).kill()
-
-    def stop(self, port):
-        self._programs[port].stop()
-
-    def go_on(self, port):
-        self._programs[port].go_on()
-
-    def start(self, port):
-        self._start(port)
-
-    def wipe(self, port):
-        if port in self._programs:
-            self.kill(port)
-        shutil.rmtree(f"{self._folder}/zookeeper-{port}", ignore_errors=True)
-
-    def start_alone(self, port):
-        """As a standalone server."""
-        self._start(port, alone=True)
-
-    def recreate(self):
-        """Starts the same ensemble again without its data."""
-        for port in self.members:
-            self.wipe(port)
-        for port in self.members:
-            self._start(port)
-
-    def start_again(self, port):
-        self.start(port)
-        self.wait_whole()
-
-    def wait_whole(self):
-        try:
-            until(lambda: all(self._mode(port) for port in self.members), 90, "every member serves")
-        except AssertionError as error:
-            states = [f"{port}: exit code {program.process.poll()}\n{program.err.text()}"
-                      for port, program in self._programs.items()]
-            raise AssertionError("\n".join([str(error), *states])) from None
 
     def records(self):
         """What is there for locks. A list of paths."""
@@ -122,22 +73,6 @@ class ZooKeeperGroup:
                 ended += 1
         return ended
 
-    def left_over(self, within):
-        """What is still there after that time."""
-        with contextlib.suppress(AssertionError):
-            until(lambda: not self.records(), within, "nothing is left")
-        return self.records()
-
-    def close(self):
-        for program in self._programs.values():
-            program.kill()
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.close()
-
     @contextlib.contextmanager
     def _client(self):
         client = KazooClient(f"127.0.0.1:{self.leader()}")
@@ -158,14 +93,13 @@ class ZooKeeperGroup:
         for child in children:
             yield from self._below(client, f"{path}/{child}")
 
-    def _start(self, port, alone=False):
-        folder = f"{self._folder}/zookeeper-{port}"
+    def _start(self, port, members):
+        folder = self._folder_of(port)
         os.makedirs(folder, exist_ok=True)
-        config = [f"dataDir={folder}", f"clientPort={port}", "clientPortAddress=127.0.0.1", "tickTime=200", "initLimit=50",
-                  "syncLimit=10", "maxClientCnxns=0", "admin.enableServer=false", "4lw.commands.whitelist=*", "forceSync=no",
-                  "minSessionTimeout=400", "maxSessionTimeout=40000"]
-        if len(self.members) > 1 and not alone:
-            config += [f"server.{n}=127.0.0.1:{peer}:{election}" for n, (peer, election) in enumerate(self._peers, 1)]
+        config = [f"dataDir={folder}", f"clientPort={port}", "clientPortAddress=127.0.0.1", "admin.enableServer=false",
+                  "forceSync=no", *self._settings]
+        if len(members) > 1:
+            config += [f"server.{n}=127.0.0.1:{peer}:{election}" for n, (peer, election) in enumerate(self._peers.values(), 1)]
             with open(f"{folder}/myid", "w", encoding="ascii") as file:
                 file.write(str(self.members.index(port) + 1))
         with open(f"{folder}/zoo.cfg", "w", encoding="ascii") as file:
@@ -173,6 +107,9 @@ class ZooKeeperGroup:
         self._programs[port] = Program(
             ["java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error",
              "-cp", f"{folder}:{_JARS}", "org.apache.zookeeper.server.quorum.QuorumPeerMain", f"{folder}/zoo.cfg"])
+
+    def _serves(self, port):
+        return self._mode(port) is not None
 
     def _mode(self, port):
         """`ruok` answers before the server serves."""

@@ -9,25 +9,20 @@ from load import TAGS
 from schedule import NotApplicable, pick
 
 from servers import RedisTopology, Server
+from support.redis_cluster import SLOTS, RedisCluster
 from support.waiting import until
-
-_SLOTS = 16384
 
 
 class Cluster(RedisTopology):
     WEIGHTS: ClassVar = {"crash": 8, "failover": 6, "stall": 3, "lag": 3, "restart": 4, "stall-replica": 1, "kill-replica": 1,
                "restart-replica": 1, "add-replica": 1, "reshard": 6, "interrupt-migration": 6, "fix": 3, "reassign-slots": 4,
                "add-shard": 3, "remove-shard": 3}
-    program = "redis-server"
+    NODE = Server
 
     def start(self, _seed, lease):
-        self._ids, self._gone = {}, []
-        for number in range(6):
-            server = self._add(("CLUSTER", "SET-CONFIG-EPOCH", number + 1))
-            if number < 3:
-                server.call("CLUSTER", "ADDSLOTSRANGE", _SLOTS * number // 3, _SLOTS * (number + 1) // 3 - 1)
-        for primary, replica in zip(self.servers[:3], self.servers[3:], strict=True):
-            until(lambda a=replica, b=primary: a.try_call("CLUSTER", "REPLICATE", self._ids[b]), 30, "the nodes meet")
+        self._cluster = RedisCluster(self.folder, *self.SERVER_OPTIONS, "--cluster-node-timeout", 1000,
+                                     "--cluster-replica-validity-factor", 0, node=self.NODE)
+        self.servers, self._ids, self._gone = list(self._cluster.nodes.values()), self._cluster.ids, []
         self._slots = [self.servers[0].call("CLUSTER", "KEYSLOT", tag) for tag in TAGS]
         until(lambda: self.servers[-1].uptime() > lease, lease + 30, "the nodes are too old for a grace period")
         until(lambda: all(server.call("CLUSTER", "NODES").count("slave") == 3 for server in self.servers), 30, "all know all")
@@ -48,7 +43,7 @@ class Cluster(RedisTopology):
         view = next((server for server in self.servers if server.responds), None)
         ranges = view and view.try_call("CLUSTER", "SLOTS") or []
         owners = [server for server in self.servers if any(server.port == primary[1] for _, _, primary, *_ in ranges)]
-        return sum(last - first + 1 for first, last, *_ in ranges) == _SLOTS and all(
+        return sum(last - first + 1 for first, last, *_ in ranges) == SLOTS and all(
             "cluster_state:ok" in (owner.try_call("CLUSTER", "INFO") or "") and owner.is_primary()
             and owner.try_call("EVAL", "return 1", 0, timeout=0.5) for owner in owners)  # a failover can pause writes
 
@@ -73,7 +68,7 @@ class Cluster(RedisTopology):
 
     def add_replica(self, choice):
         primary, replica = pick(self.primaries(), choice), self._add()
-        self.timeline.run(3, until=lambda: replica.try_call("CLUSTER", "REPLICATE", self._ids[primary]))
+        self.timeline.run(3, until=lambda: replica.try_call("CLUSTER", "REPLICATE", self._ids[primary.port]))
         return f"{replica} of {primary}"
 
     def reshard(self, choice):
@@ -142,23 +137,17 @@ class Cluster(RedisTopology):
         source.kill()
         return str(source)
 
-    def _add(self, *commands):
-        server = Server(self.folder, program=self.program)
-        server.options = ("--cluster-enabled", "yes", "--cluster-port", server.bus, "--cluster-node-timeout", 1000,
-                          "--cluster-require-full-coverage", "no", "--cluster-replica-validity-factor", 0)
-        server.start(*self.SERVER_OPTIONS)
-        self._ids[server] = server.call("CLUSTER", "MYID")
-        for command in commands:
-            server.call(*command)
+    def _add(self):
+        server = self._cluster.nodes[self._cluster.start_node()]
         for other in self.servers:
-            server.call("CLUSTER", "MEET", "127.0.0.1", other.port, other.bus)
+            server.call("CLUSTER", "MEET", "127.0.0.1", other.port, self._cluster.buses[other.port])
         self.servers.append(server)
         return server
 
     def _add_primary(self):
         server = self._add()
         self.timeline.run(4, until=lambda: "cluster_state:ok" in server.call("CLUSTER", "INFO") and all(
-            self._ids[server] in (other.try_call("CLUSTER", "NODES") or self._ids[server]) for other in self.servers))
+            self._ids[server.port] in (other.try_call("CLUSTER", "NODES") or self._ids[server.port]) for other in self.servers))
         return server
 
     def _forget(self, gone):
@@ -166,7 +155,7 @@ class Cluster(RedisTopology):
         self._gone += gone
         for server in self.servers:
             for one in self._gone:
-                server.try_call("CLUSTER", "FORGET", self._ids[one])
+                server.try_call("CLUSTER", "FORGET", self._ids[one.port])
 
     @staticmethod
     def _ranges_of(server):
@@ -191,8 +180,8 @@ class Cluster(RedisTopology):
         return slot, source, pick([server for server in self.servers if server is not source and self._ranges_of(server)], choice // 3)
 
     def _open(self, slot, source, target):
-        target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", self._ids[source])
-        source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", self._ids[target])
+        target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", self._ids[source.port])
+        source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", self._ids[target.port])
 
     @staticmethod
     def _migrate(source, target, keys):
@@ -203,19 +192,23 @@ class Cluster(RedisTopology):
         self._open(slot, source, target)
         while keys := source.call("CLUSTER", "GETKEYSINSLOT", slot, 10):
             self._migrate(source, target, keys)
-        target.call("CLUSTER", "SETSLOT", slot, "NODE", self._ids[target])
+        target.call("CLUSTER", "SETSLOT", slot, "NODE", self._ids[target.port])
         for server in (source, *self.servers):
-            server.try_call("CLUSTER", "SETSLOT", slot, "NODE", self._ids[target])
+            server.try_call("CLUSTER", "SETSLOT", slot, "NODE", self._ids[target.port])
+
+
+class ValkeyServer(Server):
+    command = ("valkey-server",)
 
 
 class ValkeyCluster(Cluster):
     WEIGHTS: ClassVar = {**Cluster.WEIGHTS, "atomic-migration": 20}
-    program = "valkey-server"
+    NODE = ValkeyServer
 
     def atomic_migration(self, choice):
         slot, source, target = self._plan_move(choice)
         try:
-            source.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", self._ids[target])
+            source.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", self._ids[target.port])
         except redis.ResponseError as error:
             raise NotApplicable from error
         return f"slot {slot} from {source} to {target}"

@@ -6,7 +6,7 @@ import signal
 from schedule import NotApplicable, pick
 
 from support.daemon import Daemon
-from support.lossy_proxy import LossyProxy
+from support.relay import Relay
 from support.waiting import boot_now
 
 WEIGHTS = {"daemon-joins": 3, "daemon-crashes": 3, "daemon-drains": 3, "daemon-pauses": 3}
@@ -17,7 +17,7 @@ SIZE = 4  # two of them join later
 class Member:
     def __init__(self, name, folder):
         self.name, self.address = name, f"unix://{folder}/{name}.sock"
-        self.link = LossyProxy(f"{folder}/{name}.link", f"{folder}/{name}.sock")
+        self.link = Relay(f"{folder}/{name}.link", f"{folder}/{name}.sock")
         self.lives = []
         self.started_at = []
         self.env = None

@@ -6,12 +6,9 @@ from schedule import NotApplicable, Timeline, pick
 
 from fleet import Fleet
 from servers import RedisTopology, Server
+from support.redis_server import store_url
 
 _SPARES = 3
-
-
-def _url_of(servers: list[Server]) -> str:
-    return "redlock:" + ",".join(f"redis://127.0.0.1:{server.port}" for server in servers)
 
 
 class Redlock(RedisTopology):
@@ -27,7 +24,7 @@ class Redlock(RedisTopology):
 
     @property
     def url(self) -> str:
-        return _url_of(self._listed)
+        return store_url(self._listed)
 
     def start(self, _seed: int, lease: float) -> None:
         self._lease = lease
@@ -60,7 +57,7 @@ class Redlock(RedisTopology):
         if not any(server.uptime() > self._lease for server in servers if server in listed):
             raise NotApplicable
         member = pick(self.fleet.running(), choice // 3)
-        self.fleet.reconfigure(member, _url_of(servers))
+        self.fleet.reconfigure(member, store_url(servers))
         self.timeline.run(3)
         self.fleet.reconfigure(member, self.url)
         return f"{member.name} on {', '.join(map(str, servers))}"
@@ -78,10 +75,8 @@ class Redlock(RedisTopology):
         return f"{old} with {new}"
 
     def _new_server(self) -> Server:
-        server = Server(self.folder)
-        self.servers.append(server)
-        server.start(*self.SERVER_OPTIONS)
-        return server
+        self.servers.append(Server(self.folder, *self.SERVER_OPTIONS))
+        return self.servers[-1].start()
 
     def _await_spares(self) -> None:
         """Until they are too old for a grace period."""

@@ -5,25 +5,23 @@ from typing import ClassVar
 from schedule import NotApplicable, pick
 
 from servers import RedisTopology, Server
-from support.lossy_proxy import LossyProxy
+from support.relay import Relay
+from support.sentinel_group import NAME, SentinelGroup
 from support.waiting import boot_now, until
-
-_NAME = "locks"
 
 
 class Replicated(RedisTopology):
-    """Subclasses provide primary() and promote()."""
+    """Subclasses provide sentinel_count(), watch(), primary() and promote()."""
     WEIGHTS: ClassVar = {"crash": 10, "failover": 8, "failback": 8, "stall": 4, "lag": 5, "restart": 3, "stall-replica": 2,
                "kill-replica": 2, "restart-replica": 1, "add-replica": 2, "remove-replica": 1}
 
     def start(self, seed, _lease):
         self._former = None
         self.returns = []  # when a stalled primary continued, and had been replaced
-        first = self._add()
-        for _ in range(1 + seed % 2):
-            self._add("--replicaof", "127.0.0.1", first.port)
-        until(lambda: all(replica.info().get("master_link_status") == "up" for replica in self.servers[1:]), 30, "replicas sync")
-        self.watch(seed, first)
+        group = SentinelGroup(self.folder, replicas=1 + seed % 2, sentinels=self.sentinel_count(seed), down_after_ms=800,
+                              failover_timeout_ms=1000, options=self.SERVER_OPTIONS, node=Server)
+        self.servers = [group.nodes[port] for port in group.servers]
+        self.watch(group)
         until(lambda: self.servers[-1].uptime() >= 3, 10, "the replicas are old enough to end a grace period early")
 
     def primaries(self):
@@ -97,8 +95,8 @@ class Replicated(RedisTopology):
         return super().crash(choice)
 
     def _add(self, *options):
-        self.servers.append(Server(self.folder))
-        return self.servers[-1].start(*self.SERVER_OPTIONS, *options)
+        self.servers.append(Server(self.folder, *self.SERVER_OPTIONS))
+        return self.servers[-1].start(*options)
 
     def _await_primary(self):
         return pick(self.timeline.run(4, until=self.primaries), 0)
@@ -111,26 +109,19 @@ class Replicated(RedisTopology):
 
 
 class Sentinel(Replicated):
-    def watch(self, seed, first):
-        count = 3 if seed % 5 == 0 else 1
-        self._sentinels = []
-        for number in range(count):
-            config = f"{self.folder}/sentinel{number}.conf"
-            with open(config, "w", encoding="ascii") as file:
-                file.write(f"sentinel monitor {_NAME} 127.0.0.1 {first.port} {count // 2 + 1}\n"
-                           f"sentinel down-after-milliseconds {_NAME} 800\nsentinel failover-timeout {_NAME} 1000\n")
-            self._sentinels.append(Server(self.folder, config, "--sentinel").start())
-        wanted = {"num-slaves": str(len(self.servers) - 1), "num-other-sentinels": str(count - 1)}
-        until(lambda: all(wanted.items() <= self._view(sentinel).items() for sentinel in self._sentinels), 30, "sentinels meet")
-        self.url = f"redis+sentinel://{','.join(f'127.0.0.1:{sentinel.port}' for sentinel in self._sentinels)}/{_NAME}"
+    def sentinel_count(self, seed):
+        return 3 if seed % 5 == 0 else 1
+
+    def watch(self, group):
+        self._sentinels, self.url = [group.nodes[port] for port in group.sentinels], group.url
 
     def primary(self):
-        address = self._sentinels[0].try_call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", _NAME)
+        address = self._sentinels[0].try_call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", NAME)
         return next((server for server in self.servers if address and server.port == int(address[1])), None)
 
     def promote(self, primary, _candidates):
         """Sentinel chooses."""
-        if not self.timeline.run(4, until=lambda: self._sentinels[0].try_call("SENTINEL", "FAILOVER", _NAME)):
+        if not self.timeline.run(4, until=lambda: self._sentinels[0].try_call("SENTINEL", "FAILOVER", NAME)):
             raise NotApplicable
         self.timeline.run(3, until=lambda: self.primary() is not primary)
 
@@ -142,18 +133,16 @@ class Sentinel(Replicated):
     def logs(self):
         return {**super().logs(), "sentinel": self._sentinels[0].program.out.text()}
 
-    @staticmethod
-    def _view(sentinel):
-        fields = sentinel.call("SENTINEL", "MASTER", _NAME)
-        return dict(zip(fields[::2], fields[1::2], strict=True))
-
 
 class MovingAddress(Replicated):
     """As a managed service does it: the address leads to the primary, and a failover closes its connections."""
 
-    def watch(self, _seed, first):
-        self._primary = first
-        self._address = LossyProxy(f"{self.folder}/address", ("127.0.0.1", first.port))
+    def sentinel_count(self, _seed):
+        return 0
+
+    def watch(self, _group):
+        self._primary = self.servers[0]
+        self._address = Relay(f"{self.folder}/address", ("127.0.0.1", self._primary.port))
         self.url = f"redis+unix://{self._address.path}"
 
     def primary(self):

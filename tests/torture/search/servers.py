@@ -1,29 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
 """One Redis server as the operations need it, and the operations that every Redis topology has."""
 import os
-import pathlib
 import shutil
 from contextlib import suppress
 
 import redis
 from schedule import pick
 
-from support.process import Program
-from support.sentinel_group import free_ports
-from support.waiting import until
+from support.redis_server import RedisNode
 
 _STALLS = (1.0, 2.5, 4.0)
 _RESTARTS = ("empty", "from a stale RDB", "from its AOF")
 
 
-class Server:
-    def __init__(self, folder, *options, program="redis-server"):
-        self.port, self.bus = free_ports(2)
-        self.folder = pathlib.Path(folder) / str(self.port)
-        self.folder.mkdir()
-        self._command, self.options = program, options
-        self.program = None
-        self.stalled = self.lagging = False
+class Server(RedisNode):
+    stalled = lagging = False
 
     def __str__(self):
         return f"server {self.port}"
@@ -32,16 +23,9 @@ class Server:
     def responds(self):
         return self.program is not None and not self.stalled
 
-    def start(self, *options):
-        self.program = Program([self._command, *self.options, "--port", self.port, "--bind", "127.0.0.1", "--dir", self.folder,
-                                *options])
-        until(lambda: self.try_call("PING"), 20, f"{self} responds")
-        return self
-
     def kill(self):
-        if self.program:
-            self.program.kill()
-        self.program, self.stalled, self.lagging = None, False, False
+        super().kill()
+        self.stalled = self.lagging = False
 
     def call(self, *command, timeout=3):
         """On a connection of its own, because failovers close connections. The response is not interpreted."""
@@ -76,7 +60,7 @@ class Server:
 
 class RedisTopology:
     """Subclasses provide primaries(), replicas_of(), rejoin() and is_available()."""
-    SERVER_OPTIONS = ("--save", "", "--repl-diskless-sync-delay", "0", "--appendonly", "yes", "--appendfsync", "no")
+    SERVER_OPTIONS = ("--appendonly", "yes", "--appendfsync", "no")
     wiped_at = ()
 
     def __init__(self, folder, timeline):
@@ -154,19 +138,19 @@ class RedisTopology:
 
     def _stall(self, server, seconds):
         server.stalled = True
-        server.program.stop()
+        server.stop()
         self.timeline.after(seconds, lambda: self._resume(server))
         return f"{server} for {seconds} s"
 
     def _resume(self, server):
         if server.stalled:
-            server.program.go_on()
+            server.go_on()
             server.stalled = False
             self.timeline.note(f"{server} continues")
 
     def _revive(self, server):
         if not server.program:
-            server.start(*self.SERVER_OPTIONS, *self.rejoin(server))
+            server.start(*self.rejoin(server))
             self.timeline.note(f"{server} is back")
 
     def _restart(self, server, how):
@@ -179,5 +163,5 @@ class RedisTopology:
             options = ["--appendonly", "no"]
         if "RDB" in how and (server.folder / "stale.rdb").exists():
             os.link(server.folder / "stale.rdb", server.folder / "dump.rdb")
-        server.start(*self.SERVER_OPTIONS, *options, *follows)
+        server.start(*options, *follows)
         return f"{server}, {how}"
