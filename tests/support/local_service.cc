@@ -29,10 +29,12 @@ LocalService::LocalService(std::shared_ptr<LocalRecords> records, uv_loop_t* loo
 
 absl::Status LocalService::Start(ServiceListener* listener) {
   listener_ = listener;
-  timer_ = new uv_timer_t;
-  uv_timer_init(loop_, timer_);
-  timer_->data = this;
-  records_->services.insert(this);
+  if (loop_ != nullptr) {
+    timer_ = new uv_timer_t;
+    uv_timer_init(loop_, timer_);
+    timer_->data = this;
+  }
+  records_->services.push_back(this);
   Mend();
   return absl::OkStatus();
 }
@@ -40,7 +42,7 @@ absl::Status LocalService::Start(ServiceListener* listener) {
 void LocalService::Stop() {
   if (timer_ == nullptr) return;
   Unlisten();
-  records_->services.erase(this);
+  std::erase(records_->services, this);
   uv_close(reinterpret_cast<uv_handle_t*>(timer_),
            [](uv_handle_t* handle) { delete reinterpret_cast<uv_timer_t*>(handle); });
   timer_ = nullptr;
@@ -52,18 +54,19 @@ void LocalService::Stop() {
 void LocalService::Do(std::function<Reply()> carry_out, OnReply on_reply) {
   if (up_) {
     steps_.push_back({std::move(carry_out), std::move(on_reply)});
-    ArmTimer();
+    OnQueued(Queue::kRequests);
   } else if (on_reply != nullptr) {
-    Say({.tell = [on_reply] { on_reply(Unreachable(false)); }, .fail = nullptr});
+    const auto refuse = [on_reply] { on_reply(Unreachable(false)); };
+    Say({.tell = refuse, .fail = refuse});
   }
 }
 
 void LocalService::Say(Answer answer) {
   answers_.push_back(std::move(answer));
-  ArmTimer();
+  OnQueued(Queue::kAnswers);
 }
 
-void LocalService::ArmTimer() {
+void LocalService::OnQueued(Queue /*queue*/) {
   if (timer_ == nullptr || by_hand_) return;
   const auto on_timer = [](uv_timer_t* timer) {
     auto* const service = static_cast<LocalService*>(timer->data);
@@ -122,8 +125,10 @@ void LocalService::Hint(const KeyName& name) {
 versioned::Snapshot LocalService::Look(const KeyName& name) const {
   const auto it = records_->records.find(name);
   if (it == records_->records.end()) return {.as_of = records_->revision};
-  return {
-      .version = {it->second.revision, ""}, .value = it->second.value, .as_of = records_->revision};
+  return {.version = {it->second.revision, ""},
+          .value = it->second.value,
+          .as_of = records_->revision,
+          .age = records_->known_age(records_->now() - it->second.written)};
 }
 
 Reply LocalService::CarryOut(const versioned::Change& change) {
@@ -147,7 +152,7 @@ Reply LocalService::CarryOut(const versioned::Change& change) {
   if (change.value.empty()) {
     records_->records.erase(change.name);
   } else {
-    records_->records[change.name] = {change.value, records_->revision};
+    records_->records[change.name] = {change.value, records_->revision, records_->now()};
   }
   const versioned::Snapshot now = Look(change.name);
   TellAll([&](const LocalService& other) { return other.watched_.contains(change.name); },
@@ -158,8 +163,7 @@ Reply LocalService::CarryOut(const versioned::Change& change) {
               to.OnNews(news, at);
             });
   }
-  reply.now.version = now.version;
-  reply.now.value.clear();
+  reply.now = {.version = now.version, .as_of = reply.now.as_of};
   return reply;
 }
 

@@ -25,19 +25,23 @@ struct LocalRecords {
   struct Record {
     std::string value;
     int64_t revision = 0;
+    BootTime written = {};
   };
   int64_t revision = 0;
   std::map<KeyName, Record> records;
   std::map<std::string, int64_t> beats;
   std::set<KeyName> pinned;  // these get no new owner
-  std::set<LocalService*> services;
+  std::vector<LocalService*> services;
+  // The service's clock, and how much of a record's age it reports.
+  std::function<BootTime()> now = [] { return BootTime(); };
+  std::function<absl::Duration(absl::Duration)> known_age = [](absl::Duration age) { return age; };
 };
 
-class LocalService final : public versioned::RecordService {
+class LocalService : public versioned::RecordService {
  public:
-  // Both must outlive the service.
+  // `loop` must outlive the service. It is null for a subclass that overrides OnQueued().
   LocalService(std::shared_ptr<LocalRecords> records, uv_loop_t* loop);
-  ~LocalService() override { Stop(); }
+  ~LocalService() override { LocalService::Stop(); }
 
   absl::Status Start(versioned::ServiceListener* listener) override;
   void Commit(versioned::Change change, versioned::OnReply on_reply) override;
@@ -75,6 +79,11 @@ class LocalService final : public versioned::RecordService {
   size_t listen_calls() const { return listen_calls_; }
   size_t reads() const { return reads_; }
 
+ protected:
+  enum class Queue { kRequests, kAnswers };
+  // Arranges for CarryOutSome() or AnswerSome() to take the new entry later.
+  virtual void OnQueued(Queue queue);
+
  private:
   // Carried out at the service, and answered later.
   struct Step {
@@ -88,7 +97,6 @@ class LocalService final : public versioned::RecordService {
     std::function<void()> fail;
   };
   void Say(Answer answer);
-  void ArmTimer();
   versioned::Reply CarryOut(const versioned::Change& change);
   versioned::Snapshot Look(const KeyName& name) const;
   // An event for every service that wants it, in its next turn.

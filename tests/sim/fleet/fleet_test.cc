@@ -33,7 +33,7 @@ void Search(Clients clients) {
     ++failures;
     ADD_FAILURE() << outcome.violation << "; replay with HOLDFAST_SIM_SEED=" << seed;
   }
-  if (testing::Test::HasFailure() || seeds < 1000) return;
+  if (::testing::Test::HasFailure() || seeds < 1000) return;
   for (const char* event :
        {"grants", "re-entries", "holds kept by a resume", "abandoned resumes",
         "revocations reported", "max holds reached", "other losses", "drains", "daemon kills",
