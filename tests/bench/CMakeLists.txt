@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Every *_bench.cc is a program of its own; the other sources belong to all of them.
 file(GLOB shared CONFIGURE_DEPENDS *.cc ${CMAKE_SOURCE_DIR}/tests/support/redis_server.cc
+  ${CMAKE_SOURCE_DIR}/tests/support/server_process.cc ${CMAKE_SOURCE_DIR}/tests/support/sockets.cc
   ${CMAKE_SOURCE_DIR}/tests/support/test_loop.cc)
 list(FILTER shared EXCLUDE REGEX "_bench\\.cc$")
 file(GLOB files CONFIGURE_DEPENDS *_bench.cc)

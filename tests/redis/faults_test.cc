@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "tests/redis/redis_test.h"
-#include "tests/support/holding_proxy.h"
+#include "tests/support/relay.h"
 
 namespace holdfast::testing {
 namespace {
@@ -158,7 +158,7 @@ TEST_F(FaultsTest, NothingThatLayUnreadIsCarriedOutLater) {
 
 TEST_F(FaultsTest, WhatArrivesOverALostConnectionIsNotCarriedOut) {
   const std::string path = server_->folder() + "/proxy.sock";
-  HoldingProxy proxy(&loop_, path, server_->socket_path());
+  Relay proxy(path, server_->socket_path());
   RedisStoreOptions options = NoGrace();
   options.url = "redis+unix://" + path;
   options.reply_timeout = absl::Milliseconds(200);

@@ -12,8 +12,8 @@
 #include "src/store/etcd/etcd_service.h"
 #include "tests/services/service_test.h"
 #include "tests/support/etcd_cluster.h"
-#include "tests/support/holding_proxy.h"
 #include "tests/support/redis_server.h"
+#include "tests/support/relay.h"
 
 namespace holdfast::testing {
 namespace {
@@ -176,7 +176,7 @@ TEST_F(EtcdRefusals, WhereItsFenceIsGoneTheServiceConnectsAnew) {
 TEST_F(EtcdRefusals, WhatArrivesAfterTheServiceIsUpAgainIsNotCarriedOut) {
   ASSERT_TRUE(StartServer()) << "etcd did not start";
   const int port = FreePort();
-  HoldingProxy proxy(&loop_, port, server_->port(0));
+  Relay proxy(port, server_->port(0));
   const auto client = Make(absl::StrCat("etcd://127.0.0.1:", port, "/late"));
   ASSERT_TRUE(client->StartAndWait());
   const Version first = client->Commit("k", {}, "one").now.version;

@@ -12,9 +12,9 @@
 #include "src/store/postgres/postgres_service.h"
 #include "tests/services/counter.h"
 #include "tests/services/service_test.h"
-#include "tests/support/holding_proxy.h"
 #include "tests/support/postgres_server.h"
 #include "tests/support/redis_server.h"
+#include "tests/support/relay.h"
 
 namespace holdfast::testing {
 namespace {
@@ -81,7 +81,7 @@ TEST_F(PostgresFaults, NothingIsLostOrDoneTwiceInACrash) {
 
 TEST_F(PostgresFaults, AWriteOfAnAbandonedConnectionIsNeverCarriedOut) {
   const int port = FreePort();
-  HoldingProxy proxy(&loop_, port, server_->port());
+  Relay proxy(port, server_->port());
   const auto client = Connect(server_->url(port) + "?sslmode=disable");
   // The first sweep must be over, or the write would wait behind it and never be sent.
   for (int i = 0; i < 3; ++i) ASSERT_EQ(client->Read("k").kind, Kind::kDone);

@@ -10,8 +10,8 @@
 #include "src/store/zookeeper/zookeeper_service.h"
 #include "tests/services/service_test.h"
 #include "tests/support/fake_clocks.h"
-#include "tests/support/holding_proxy.h"
 #include "tests/support/redis_server.h"
+#include "tests/support/relay.h"
 #include "tests/support/zookeeper_servers.h"
 
 namespace holdfast::testing {
@@ -135,7 +135,7 @@ TEST_F(ZooKeeperRefusals, WhatNeedNotBeKeptAnyLongerIsForgotten) {
 // still alive.
 TEST_F(ZooKeeperRefusals, WhatArrivesAfterTheServiceIsUpAgainIsNotCarriedOut) {
   const int port = FreePort();
-  HoldingProxy proxy(&loop_, port, server_->port(0));
+  Relay proxy(port, server_->port(0));
   const auto client = MakeAt(absl::StrCat("zookeeper://127.0.0.1:", port, "/late"));
   ASSERT_TRUE(client->StartAndWait());
   const Version first = client->Commit("k", {}, "one").now.version;

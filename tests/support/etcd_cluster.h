@@ -3,11 +3,12 @@
 // An etcd of the test's own on loopback: one member, or several that agree.
 #pragma once
 
-#include <sys/types.h>
-
 #include <memory>
 #include <string>
 #include <vector>
+
+#include "tests/support/server_process.h"
+#include "tests/support/sockets.h"
 
 namespace holdfast::testing {
 
@@ -16,9 +17,6 @@ class EtcdCluster {
   // Null where etcd is not installed or does not come up. `options`: more of its command line.
   static std::unique_ptr<EtcdCluster> Start(size_t members = 1,
                                             std::vector<std::string> options = {});
-  ~EtcdCluster();
-  EtcdCluster(const EtcdCluster&) = delete;
-  EtcdCluster& operator=(const EtcdCluster&) = delete;
 
   // etcd://127.0.0.1:PORT,.../PREFIX of all members, or of one.
   std::string url(const std::string& prefix) const;
@@ -26,10 +24,10 @@ class EtcdCluster {
   int port(size_t member) const { return members_[member].client_port; }
   size_t size() const { return members_.size(); }
 
-  void Kill(size_t member);
-  bool Launch(size_t member);          // again, with its data; answers once it runs
-  void Stop(size_t member) const;      // SIGSTOP
-  void Continue(size_t member) const;  // SIGCONT
+  void Kill(size_t member) { members_[member].process.Kill(); }
+  bool Launch(size_t member);  // again, with its data; answers once it runs
+  void Stop(size_t member) const { members_[member].process.Signal(SIGSTOP); }
+  void Continue(size_t member) const { members_[member].process.Signal(SIGCONT); }
 
   // What etcdctl prints when it asks that member, whatever its exit status.
   std::string Control(size_t member, const std::vector<std::string>& arguments) const;
@@ -40,15 +38,14 @@ class EtcdCluster {
 
  private:
   struct Member {
-    int client_port = 0;
-    int peer_port = 0;
-    pid_t pid = -1;
+    int client_port = FreePort();
+    int peer_port = FreePort();
+    ServerProcess process;
   };
-  EtcdCluster() = default;
+  explicit EtcdCluster(size_t members) : members_(members) {}
   bool Spawn(size_t member);
   bool IsHealthy(size_t member) const;
 
-  std::string folder_;
   std::vector<std::string> options_;
   std::vector<Member> members_;
 };

@@ -1,21 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/support/postgres_server.h"
 
-#include <fcntl.h>
-#include <poll.h>
 #include <pwd.h>
-#include <signal.h>
-#include <spawn.h>
 #include <stdlib.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <filesystem>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "src/base/clock.h"
-#include "tests/support/redis_server.h"
 
 namespace holdfast::testing {
 namespace {
@@ -37,6 +30,17 @@ std::filesystem::path PostgresPrograms() {
   return newest;
 }
 
+std::vector<std::string> PostgresCommand(std::vector<std::string> arguments) {
+  arguments[0] = PostgresPrograms() / arguments[0];
+  arguments.insert(arguments.begin(), {"setpriv", "--pdeathsig=QUIT"});
+  // PostgreSQL refuses to run as root.
+  if (geteuid() == 0) {
+    arguments.insert(arguments.begin() + 1,
+                     {"--reuid=nobody", "--regid=nogroup", "--clear-groups"});
+  }
+  return arguments;
+}
+
 std::string PostgresUrlAt(absl::string_view port) {
   return absl::StrCat("postgresql://holdfast@127.0.0.1:", port, "/postgres");
 }
@@ -45,22 +49,14 @@ std::string PostgresUrlAt(absl::string_view port) {
 
 std::unique_ptr<PostgresServer> PostgresServer::Start() {
   std::unique_ptr<PostgresServer> server(new PostgresServer);
-  server->folder_ = "/tmp/holdfast-postgres-XXXXXX";  // TMPDIR may be closed to other users
-  if (mkdtemp(server->folder_.data()) == nullptr) return nullptr;
   const passwd* const nobody = getpwnam("nobody");
-  if (geteuid() == 0 && chown(server->folder_.c_str(), nobody->pw_uid, nobody->pw_gid) != 0) {
+  if (geteuid() == 0 &&
+      chown(server->process_.folder().c_str(), nobody->pw_uid, nobody->pw_gid) != 0) {
     return nullptr;
   }
-  server->port_ = FreePort();
-  const bool made = server->Run({"initdb", "--no-sync", "--auth=trust", "--username=holdfast",
-                                 "--locale=C", server->folder_ + "/data"});
+  const bool made = server->process_.RunTool(PostgresCommand(
+      {"initdb", "--no-sync", "--auth=trust", "--username=holdfast", "--locale=C", "data"}));
   return made && server->Launch() ? std::move(server) : nullptr;
-}
-
-PostgresServer::~PostgresServer() {
-  Crash();
-  std::error_code ignored;
-  std::filesystem::remove_all(folder_, ignored);
 }
 
 std::string PostgresServer::NewSharedUrl() {
@@ -76,55 +72,17 @@ std::string PostgresServer::url(int port) const {
   return PostgresUrlAt(absl::StrCat(port == 0 ? port_ : port));
 }
 
-void PostgresServer::Crash() {
-  if (pid_ <= 0) return;
-  kill(pid_, SIGQUIT);
-  waitpid(pid_, nullptr, 0);
-  pid_ = -1;
-}
-
 // A killed process leaves its writes with the kernel, so nothing needs to reach the disk.
 bool PostgresServer::Launch() {
   const std::string port = absl::StrCat("--port=", port_);
-  pid_ = Spawn({"postgres", "-D", folder_ + "/data", port, "--listen_addresses=127.0.0.1",
-                "--unix_socket_directories=", "--fsync=off"});
-  const MachineClock clock;
-  const BootTime limit = clock.Now() + kPostgresTimeout;
-  while (!Run({"pg_isready", "--host=127.0.0.1", port, "--username=holdfast"})) {
-    if (pid_ < 0 || clock.Now() > limit) return false;
-    poll(nullptr, 0, 20);
-  }
-  return true;
-}
-
-pid_t PostgresServer::Spawn(std::vector<std::string> arguments) const {
-  arguments[0] = PostgresPrograms() / arguments[0];
-  arguments.insert(arguments.begin(), {"setpriv", "--pdeathsig=QUIT"});
-  // PostgreSQL refuses to run as root.
-  if (geteuid() == 0) {
-    arguments.insert(arguments.begin() + 1,
-                     {"--reuid=nobody", "--regid=nogroup", "--clear-groups"});
-  }
-  std::vector<char*> argv;
-  argv.reserve(arguments.size() + 1);
-  for (std::string& argument : arguments) argv.push_back(argument.data());
-  argv.push_back(nullptr);
-  posix_spawn_file_actions_t files;
-  posix_spawn_file_actions_init(&files);
-  const std::string log = folder_ + "/log";
-  posix_spawn_file_actions_addopen(&files, 1, log.c_str(), O_WRONLY | O_CREAT | O_APPEND, 0600);
-  posix_spawn_file_actions_adddup2(&files, 1, 2);
-  posix_spawn_file_actions_addchdir_np(&files, folder_.c_str());
-  pid_t pid = -1;
-  const int error = posix_spawnp(&pid, "setpriv", &files, nullptr, argv.data(), environ);
-  posix_spawn_file_actions_destroy(&files);
-  return error == 0 ? pid : -1;
-}
-
-bool PostgresServer::Run(std::vector<std::string> arguments) const {
-  const pid_t pid = Spawn(std::move(arguments));
-  int status = 1;
-  return pid > 0 && waitpid(pid, &status, 0) == pid && status == 0;
+  const auto ready = [&] {
+    return process_.RunTool(
+        PostgresCommand({"pg_isready", "--host=127.0.0.1", port, "--username=holdfast"}));
+  };
+  return process_.Start(
+             PostgresCommand({"postgres", "-D", "data", port, "--listen_addresses=127.0.0.1",
+                              "--unix_socket_directories=", "--fsync=off"})) &&
+         PollUntil(ready, kPostgresTimeout, 20);
 }
 
 }  // namespace holdfast::testing

@@ -3,11 +3,11 @@
 // A PostgreSQL server of the test's own on loopback. Its superuser `holdfast` needs no password.
 #pragma once
 
-#include <sys/types.h>
-
 #include <memory>
 #include <string>
-#include <vector>
+
+#include "tests/support/server_process.h"
+#include "tests/support/sockets.h"
 
 namespace holdfast::testing {
 
@@ -15,7 +15,7 @@ class PostgresServer {
  public:
   // Null if it does not come up. It is the one on PATH, or else Debian's.
   static std::unique_ptr<PostgresServer> Start();
-  ~PostgresServer();
+  ~PostgresServer() { Crash(); }
   PostgresServer(const PostgresServer&) = delete;
   PostgresServer& operator=(const PostgresServer&) = delete;
 
@@ -28,17 +28,14 @@ class PostgresServer {
   int port() const { return port_; }
 
   // Stops it without a checkpoint, so that it has to recover.
-  void Crash();
+  void Crash() { process_.Kill(SIGQUIT); }
   bool Launch();
 
  private:
   PostgresServer() = default;
-  pid_t Spawn(std::vector<std::string> arguments) const;
-  bool Run(std::vector<std::string> arguments) const;
 
-  std::string folder_;
-  int port_ = 0;
-  pid_t pid_ = -1;
+  ServerProcess process_{"/tmp"};  // TMPDIR may be closed to other users
+  const int port_ = FreePort();
 };
 
 }  // namespace holdfast::testing

@@ -1,10 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/support/redis_cluster.h"
 
-#include <poll.h>
-
 #include <algorithm>
-#include <functional>
 #include <set>
 #include <utility>
 
@@ -12,22 +9,11 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "src/base/clock.h"
 
 namespace holdfast::testing {
 namespace {
 
 constexpr int kSlots = 16384;
-
-bool Until(const std::function<bool()>& done) {
-  const MachineClock clock;
-  const BootTime limit = clock.Now() + absl::Seconds(30);
-  while (!done()) {
-    if (clock.Now() > limit) return false;
-    poll(nullptr, 0, 10);
-  }
-  return true;
-}
 
 bool IsOk(const std::string& answer) { return answer == "OK"; }
 
@@ -35,8 +21,8 @@ bool IsOk(const std::string& answer) { return answer == "OK"; }
 
 std::unique_ptr<RedisCluster> RedisCluster::Start(size_t primaries) {
   auto cluster = std::make_unique<RedisCluster>();
-  const bool up =
-      cluster->Launch(primaries) && cluster->Join() && Until([&] { return cluster->IsWhole(); });
+  const bool up = cluster->Launch(primaries) && cluster->Join() &&
+                  PollUntil([&] { return cluster->IsWhole(); });
   return up ? std::move(cluster) : nullptr;
 }
 
@@ -74,7 +60,9 @@ bool RedisCluster::Join() {
   }
   for (size_t i = primaries(); i < nodes_.size(); ++i) {
     const std::string& primary = nodes_[i - primaries()].id;
-    if (!Until([&] { return IsOk(nodes_[i].server->Get({"CLUSTER", "REPLICATE", primary})); })) {
+    if (!PollUntil([&] {
+          return IsOk(nodes_[i].server->Get({"CLUSTER", "REPLICATE", primary}));
+        })) {
       return false;
     }
   }
@@ -140,7 +128,7 @@ bool RedisCluster::Mover::Move(int slot, size_t from, size_t to) {
   // In another direction, one that has not heard of the last moves would tell the others what is
   // over, and a slot might end up with nobody.
   const std::pair<size_t, size_t> way = {from, to};
-  if (way != last_ && !Until([&] { return AllAgree(); })) return false;
+  if (way != last_ && !PollUntil([&] { return AllAgree(); })) return false;
   last_ = way;
   if (!IsOk(target.Get({"CLUSTER", "SETSLOT", number, "IMPORTING", ends_[from].id}))) return false;
   if (!IsOk(source.Get({"CLUSTER", "SETSLOT", number, "MIGRATING", ends_[to].id}))) {

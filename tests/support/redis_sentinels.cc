@@ -1,21 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/support/redis_sentinels.h"
 
-#include <poll.h>
-
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "src/base/clock.h"
 
 namespace holdfast::testing {
 namespace {
 
 constexpr size_t kReplicas = 2;
 constexpr size_t kSentinels = 3;
-constexpr absl::Duration kPatience = absl::Seconds(30);
 
 }  // namespace
 
@@ -30,13 +26,7 @@ std::unique_ptr<RedisSentinels> RedisSentinels::Start() {
   for (size_t i = 0; i < kSentinels; ++i) {
     if (!group->Launch(&group->sentinels_, {"--sentinel"}, watches)) return nullptr;
   }
-  const MachineClock clock;
-  const BootTime limit = clock.Now() + kPatience;
-  while (!group->IsWhole()) {
-    if (clock.Now() > limit) return nullptr;
-    poll(nullptr, 0, 10);
-  }
-  return group;
+  return PollUntil([&] { return group->IsWhole(); }) ? std::move(group) : nullptr;
 }
 
 bool RedisSentinels::Launch(std::vector<Member>* to, std::vector<std::string> options,

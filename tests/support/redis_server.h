@@ -4,14 +4,14 @@
 // plain client to look at it with.
 #pragma once
 
-#include <sys/types.h>
-
 #include <initializer_list>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "absl/strings/string_view.h"
+#include "tests/support/server_process.h"
+#include "tests/support/sockets.h"
 
 namespace holdfast::testing {
 
@@ -42,23 +42,16 @@ class RawRedis {
   std::string buffer_;
 };
 
-// A loopback port that refuses connections until a server listens on it with SO_REUSEADDR. The
-// kernel does not assign it to another socket while it is among the last 200 returned.
-int FreePort();
-
 class RedisServer {
  public:
   // Null where redis-server does not come up. `config`: what its configuration file says; empty: it
   // has none.
   static std::unique_ptr<RedisServer> Start(std::vector<std::string> options = {},
                                             const std::string& config = "");
-  ~RedisServer();
-  RedisServer(const RedisServer&) = delete;
-  RedisServer& operator=(const RedisServer&) = delete;
 
   std::string url() const { return "redis+unix://" + socket_path(); }
-  std::string socket_path() const { return folder_ + "/redis.sock"; }
-  const std::string& folder() const { return folder_; }
+  std::string socket_path() const { return folder() + "/redis.sock"; }
+  const std::string& folder() const { return process_.folder(); }
 
   RawReply Run(const std::vector<std::string>& args);
   std::string Get(const std::vector<std::string>& args);
@@ -67,17 +60,15 @@ class RedisServer {
   bool RestartEmpty();
   void Kill();
   bool Launch();
-  void Stop() const;      // SIGSTOP
-  void Continue() const;  // SIGCONT
+  void Stop() const { process_.Signal(SIGSTOP); }
+  void Continue() const { process_.Signal(SIGCONT); }
 
  private:
-  RedisServer(std::string folder, std::vector<std::string> options)
-      : folder_(std::move(folder)), options_(std::move(options)) {}
+  explicit RedisServer(std::vector<std::string> options) : options_(std::move(options)) {}
 
-  const std::string folder_;
   const std::vector<std::string> options_;
   std::string config_file_;
-  pid_t pid_ = -1;
+  ServerProcess process_;
   std::unique_ptr<RawRedis> raw_;
 };
 

@@ -3,13 +3,13 @@
 // ZooKeeper servers of the test's own, on loopback: one alone, or three that elect a leader.
 #pragma once
 
-#include <sys/types.h>
-
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "absl/time/time.h"
+#include "tests/support/server_process.h"
+#include "tests/support/sockets.h"
 
 namespace holdfast::testing {
 
@@ -17,9 +17,6 @@ class ZooKeeperServers {
  public:
   // Null where they do not come up, or are not installed.
   static std::unique_ptr<ZooKeeperServers> Start(size_t servers);
-  ~ZooKeeperServers();
-  ZooKeeperServers(const ZooKeeperServers&) = delete;
-  ZooKeeperServers& operator=(const ZooKeeperServers&) = delete;
 
   size_t size() const { return members_.size(); }
   // "127.0.0.1:1234,..." of all.
@@ -27,11 +24,11 @@ class ZooKeeperServers {
   std::string address(size_t number) const;
   int port(size_t number) const { return members_[number].port; }
 
-  bool runs(size_t number) const { return members_[number].pid > 0; }
-  void Kill(size_t number);
-  bool Launch(size_t number);          // again, with its data
-  void Stop(size_t number) const;      // SIGSTOP
-  void Continue(size_t number) const;  // SIGCONT
+  bool runs(size_t number) const { return members_[number].process.runs(); }
+  void Kill(size_t number) { members_[number].process.Kill(); }
+  bool Launch(size_t number);  // again, with its data
+  void Stop(size_t number) const { members_[number].process.Signal(SIGSTOP); }
+  void Continue(size_t number) const { members_[number].process.Signal(SIGCONT); }
   // "leader", "follower" or "standalone"; empty: it serves nobody.
   std::string ModeOf(size_t number) const;
   // size() where there is none.
@@ -43,17 +40,15 @@ class ZooKeeperServers {
 
  private:
   struct Member {
-    std::string folder;
-    int port = 0;
-    int peer_port = 0;
-    int election_port = 0;
-    pid_t pid = -1;
+    int port = FreePort();
+    int peer_port = FreePort();
+    int election_port = FreePort();
+    ServerProcess process;
   };
 
-  ZooKeeperServers() = default;
+  explicit ZooKeeperServers(size_t servers) : members_(servers) {}
   void Configure(size_t number) const;
 
-  std::string folder_;
   std::vector<Member> members_;
 };
 

@@ -2,16 +2,9 @@
 //
 // Calls whose daemon stops responding. Needs HOLDFAST_BIN.
 #include <gtest/gtest.h>
-#include <poll.h>
-#include <sys/socket.h>
-#include <sys/un.h>
-#include <unistd.h>
 
-#include <array>
-#include <atomic>
 #include <cstdlib>
 #include <future>
-#include <mutex>
 #include <thread>
 #include <utility>
 #include <vector>
@@ -19,77 +12,14 @@
 #include "absl/strings/str_cat.h"
 #include "holdfast/test_server.h"
 #include "src/base/hold_name.h"
+#include "tests/support/relay.h"
 
 namespace holdfast {
 namespace {
 
 using namespace std::chrono_literals;
 
-// A second address of a daemon, which can hold back the responses. To a client that is a frozen
-// daemon.
-class Relay {
- public:
-  explicit Relay(const std::string& daemon) : daemon_(daemon), address_(daemon + "2") {
-    const int listener = Socket(address_, bind);
-    EXPECT_EQ(listen(listener, SOMAXCONN), 0);
-    thread_ = std::jthread([this, listener](const std::stop_token& stop) { Run(listener, stop); });
-  }
-
-  const std::string& address() const { return address_; }
-  void Freeze() { frozen_ = true; }
-  void Thaw() { frozen_ = false; }
-  bool HasForwarded(const std::string& text) {
-    const std::lock_guard lock(mutex_);
-    return requests_.find(text) != std::string::npos;
-  }
-
- private:
-  static int Socket(const std::string& address, decltype(connect)* attach) {
-    sockaddr_un name = {.sun_family = AF_UNIX, .sun_path = {}};
-    address.copy(name.sun_path, sizeof name.sun_path - 1, sizeof "unix://" - 1);
-    const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    EXPECT_EQ(attach(fd, reinterpret_cast<sockaddr*>(&name), sizeof name), 0);
-    return fd;
-  }
-
-  void Run(int listener, const std::stop_token& stop) {
-    std::vector<pollfd> fds = {{listener, POLLIN, 0}};  // then each client and its daemon
-    while (!stop.stop_requested()) {
-      poll(fds.data(), fds.size(), 20);
-      for (size_t i = 1; i < fds.size(); i += 2) {
-        const bool frozen = frozen_;
-        fds[i + 1].events = frozen ? 0 : POLLIN;
-        if (Copy(fds[i], fds[i + 1], true) && (frozen || Copy(fds[i + 1], fds[i], false))) continue;
-        close(std::exchange(fds[i].fd, -1));
-        close(std::exchange(fds[i + 1].fd, -1));
-      }
-      if (fds[0].revents == 0) continue;
-      fds.push_back({accept4(listener, nullptr, nullptr, SOCK_CLOEXEC), POLLIN, 0});
-      fds.push_back({Socket(daemon_, connect), POLLIN, 0});
-    }
-    for (const pollfd& each : fds) close(each.fd);
-  }
-
-  // Returns false if the connection has ended.
-  bool Copy(const pollfd& from, const pollfd& to, bool is_request) {
-    if (from.revents == 0) return true;
-    std::array<char, 4096> bytes{};
-    const ssize_t size = read(from.fd, bytes.data(), bytes.size());
-    if (size <= 0) return false;
-    const std::lock_guard lock(mutex_);
-    if (is_request) requests_.append(bytes.data(), static_cast<size_t>(size));
-    return send(to.fd, bytes.data(), static_cast<size_t>(size), MSG_NOSIGNAL) == size;
-  }
-
-  const std::string daemon_;
-  const std::string address_;
-  std::atomic<bool> frozen_ = false;
-  std::mutex mutex_;
-  std::string requests_;  // guarded by mutex_
-  std::jthread thread_;
-};
-
-class FrozenDaemonTest : public testing::Test {
+class FrozenDaemonTest : public ::testing::Test {
  protected:
   static TestServer StartServer() {
     const char* const bin = std::getenv("HOLDFAST_BIN");
@@ -110,9 +40,11 @@ class FrozenDaemonTest : public testing::Test {
   }
 
   TestServer server_ = StartServer();
-  Relay relay_{server_.address()};
+  const std::string socket_ = server_.address().substr(sizeof "unix://" - 1);
+  const std::string relayed_ = server_.address() + "2";
+  testing::Relay relay_{socket_ + "2", socket_};
   LockClient direct_ = server_.NewClient({.connect_timeout = 1min}).value();
-  LockClient client_ = LockClient::Create({.addresses = {relay_.address(), server_.address()},
+  LockClient client_ = LockClient::Create({.addresses = {relayed_, server_.address()},
                                            .ttl = 1min,
                                            .connect_timeout = 1min,
                                            .background_release = true})
@@ -133,9 +65,9 @@ class FrozenDaemonTest : public testing::Test {
 TEST_F(FrozenDaemonTest, ExitFreesRemoteKeysUnlessAnotherThreadMayUseThem) {
   // The child runs this test from its start, so the variable leads it to the parent's daemon.
   GTEST_FLAG_SET(death_test_style, "threadsafe");
-  setenv("EXIT_TEST_ADDRESS", relay_.address().c_str(), /*replace=*/0);
+  setenv("EXIT_TEST_ADDRESS", relayed_.c_str(), /*replace=*/0);
   EXPECT_EXIT((server_.Stop(), ExitWhileHolding(std::getenv("EXIT_TEST_ADDRESS"))),
-              testing::ExitedWithCode(0), "");
+              ::testing::ExitedWithCode(0), "");
   unsetenv("EXIT_TEST_ADDRESS");
   EXPECT_TRUE(direct_.Acquire("own", {.wait = 10s}).ok());
   EXPECT_TRUE(IsBusy(direct_.Acquire("other", {.wait = 500ms}).status()));
@@ -180,7 +112,7 @@ TEST_F(FrozenDaemonTest, CloseSignalsAndFailsCallsBeforeItFlushes) {
 // Callers that wake together leave the sending to the last of them, which may have no command of
 // its own.
 TEST_F(FrozenDaemonTest, NoCommandWaitsForAPingWhenCallersWakeTogether) {
-  client_ = LockClient::Create({.addresses = {relay_.address()}, .ttl = 1min}).value();
+  client_ = LockClient::Create({.addresses = {relayed_}, .ttl = 1min}).value();
   const LockOptions options = {.lease = 1min, .reentrant = false};
   ASSERT_TRUE(client_.Acquire("connect", options).ok());
   for (int round = 0; round < 20; ++round) {
@@ -225,7 +157,7 @@ TEST_F(FrozenDaemonTest, ARenewalMovesOnWithinItsLeaseAndLeavesNoWaiterBehind) {
 }
 
 TEST_F(FrozenDaemonTest, ARenewalOutlastsAPauseOfTheOnlyDaemon) {
-  client_ = LockClient::Create({.addresses = {relay_.address()}, .connect_timeout = 1s}).value();
+  client_ = LockClient::Create({.addresses = {relayed_}, .connect_timeout = 1s}).value();
   SessionlessLock lock = client_.Restore(direct_.AcquireSessionless("k")->Serialize()).value();
   relay_.Freeze();
   auto renewed = std::async(std::launch::async, [&] { return lock.Renew(); });

@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "tests/support/server_process.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <spawn.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cstdlib>
+#include <filesystem>
+#include <utility>
+
+#include "src/base/clock.h"
+
+namespace holdfast::testing {
+
+ServerProcess::ServerProcess(const char* parent) {
+  if (parent == nullptr) parent = getenv("TMPDIR");
+  folder_ = std::string(parent != nullptr ? parent : "/tmp") + "/holdfast-test-XXXXXX";
+  if (mkdtemp(folder_.data()) != nullptr) return;
+  std::perror(folder_.c_str());
+  std::abort();
+}
+
+ServerProcess::~ServerProcess() {
+  Kill();
+  std::error_code ignored;
+  std::filesystem::remove_all(folder_, ignored);
+}
+
+bool ServerProcess::Start(std::vector<std::string> command) {
+  pid_ = Spawn(std::move(command));
+  return runs();
+}
+
+bool ServerProcess::RunTool(std::vector<std::string> command) const {
+  const pid_t pid = Spawn(std::move(command));
+  int status = 1;
+  return pid > 0 && waitpid(pid, &status, 0) == pid && status == 0;
+}
+
+void ServerProcess::Signal(int number) const {
+  if (runs()) kill(pid_, number);
+}
+
+void ServerProcess::Kill(int signal) {
+  Signal(signal);
+  if (runs()) waitpid(std::exchange(pid_, -1), nullptr, 0);
+}
+
+pid_t ServerProcess::Spawn(std::vector<std::string> command) const {
+  std::vector<char*> argv(command.size() + 1);
+  for (size_t i = 0; i < command.size(); ++i) argv[i] = command[i].data();
+  posix_spawn_file_actions_t files;
+  posix_spawn_file_actions_init(&files);
+  posix_spawn_file_actions_addchdir_np(&files, folder_.c_str());
+  posix_spawn_file_actions_addopen(&files, 1, "log", O_WRONLY | O_CREAT | O_APPEND, 0600);
+  posix_spawn_file_actions_adddup2(&files, 1, 2);
+  pid_t pid = -1;
+  const int error = posix_spawnp(&pid, argv[0], &files, nullptr, argv.data(), environ);
+  posix_spawn_file_actions_destroy(&files);
+  return error == 0 ? pid : -1;
+}
+
+bool PollUntil(const std::function<bool()>& done, absl::Duration limit, int interval_ms) {
+  const MachineClock clock;
+  const BootTime end = clock.Now() + limit;
+  while (!done()) {
+    if (clock.Now() > end) return false;
+    poll(nullptr, 0, interval_ms);
+  }
+  return true;
+}
+
+}  // namespace holdfast::testing
