@@ -11,7 +11,7 @@ from holdfast.v1 import types_pb2
 
 from daemon_calls import await_free, await_waiter, cli, state
 from drivers import TIMEOUT, Client, Driver
-from refusing_relay import RefusingRelay
+from holding_relay import HoldingRelay
 from support.waiting import stays, until
 
 LONG = 20_000
@@ -257,7 +257,7 @@ def test_opposite_orders_are_a_deadlock(connect, daemon):
 
 @pytest.mark.parametrize("wait_ms", [0, LONG])
 def test_a_borrowed_owner_with_a_lost_hold_gives_way_to_a_new_one(stack, connect, daemon, wait_ms):
-    relay = stack.enter_context(contextlib.closing(RefusingRelay(daemon.address)))
+    relay = stack.enter_context(contextlib.closing(HoldingRelay(daemon.address)))
     client = connect(relay.address)
     relay.errors[client.call("enter", "outer")["owner"]] = types_pb2.Error(
         code=grpc.StatusCode.FAILED_PRECONDITION.value[0], reason=types_pb2.ERROR_REASON_LEASE_EXPIRED, field="owner",

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Passes calls on to a daemon. It can hold releases back, lose a unary response, refuse a command id, or reload."""
+"""Passes calls on to a daemon. It can hold releases back, lose a unary response, refuse a command, or reload."""
 
 import concurrent.futures
 import contextlib
@@ -20,6 +20,8 @@ class HoldingRelay(grpc.GenericRpcHandler):
         self.holding = threading.Event()  # set once a release is held back
         self.lose_response_to: list[str] = []  # methods, each entry once
         self.forget: list[str] = []  # `acquire` or `release`: the next one's command id is COMMAND_FORGOTTEN
+        self.errors: dict[str, types_pb2.Error] = {}  # by the owner whose acquires in a session get it
+        self.refused: list[str] = []  # the keys of those acquires
         self.unary_methods: list[str] = []  # of the calls so far
         self.unavailable: set[str] = set()  # unary methods that fail without reaching the daemon
         self.breaks_at_close = False  # the next `close` ends its stream instead of arriving
@@ -94,6 +96,12 @@ class HoldingRelay(grpc.GenericRpcHandler):
             self._forgotten.add(request.command_id)
         return kind in ("acquire", "release") and request.command_id in self._forgotten
 
+    def _refusal_of(self, command: Any) -> types_pb2.Error | None:
+        if command.acquire.owner in self.errors:
+            self.refused.append(command.acquire.key)
+            return self.errors[command.acquire.owner]
+        return FORGOTTEN if self._is_forgotten(kind := command.WhichOneof("command"), getattr(command, kind)) else None
+
     def _passed(self, requests: Iterator[bytes], responses: Any, context: Any) -> Iterator[bytes]:
         with contextlib.suppress(grpc.RpcError):
             for request in requests:
@@ -104,8 +112,8 @@ class HoldingRelay(grpc.GenericRpcHandler):
                     return
                 commands = message.commands
                 for command in list(commands):
-                    if self._is_forgotten(kind := command.WhichOneof("command"), getattr(command, kind)):
-                        reply = session_pb2.SessionReply(request_id=command.request_id, error=FORGOTTEN)
+                    if error := self._refusal_of(command):
+                        reply = session_pb2.SessionReply(request_id=command.request_id, error=error)
                         responses.put(session_pb2.SessionResponse(events=[{"reply": reply}]).SerializeToString())
                         commands.remove(command)
                 if not self._passes.is_set() and any(command.HasField("release") for command in commands):
