@@ -34,15 +34,15 @@ struct Claim {
   const v1::Grant& first_grant() const { return shares.front()->grant; }
   // Only the first call counts: a loss, or OK for the release. It does not request the stop.
   void End(const absl::Status& loss) {
-    std::call_once(once_, [&] {
-      loss_ = loss;
-      ended_ = true;
-    });
+    const std::lock_guard lock(mutex_);
+    if (ended_) return;
+    loss_ = loss;
+    ended_ = true;
   }
   absl::Status loss() const { return ended_ ? loss_ : absl::OkStatus(); }
 
  private:
-  std::once_flag once_;
+  std::mutex mutex_;  // std::call_once would make a system call for every lock
   std::atomic<bool> ended_ = false;
   absl::Status loss_;
 };

@@ -244,21 +244,28 @@ absl::Status SessionCore::WhyOver() const {
 
 void SessionCore::WaitPatiently(Lock& lock, absl::Duration span,
                                 const std::function<bool()>& is_over) {
-  const auto waiter = waiters_.emplace(waiters_.end());
+  const auto waiter = std::make_shared<Waiter>();
   waiter->is_over = &is_over;
+  const auto position = waiters_.insert(waiters_.end(), waiter);
   while (!is_over() && span > absl::ZeroDuration()) {
     const absl::Duration step = std::min(span, kPatienceStep);
     const BootTime start = clock_.Now();
     waiter->wake.wait_for(lock, Chrono(step));
     span -= std::min(clock_.Now() - start, 2 * step);
   }
-  waiters_.erase(waiter);
+  waiters_.erase(position);
+}
+
+std::vector<std::shared_ptr<SessionCore::Waiter>> SessionCore::ReadyWaiters() const {
+  std::vector<std::shared_ptr<Waiter>> ready;
+  for (const auto& waiter : waiters_) {
+    if ((*waiter->is_over)()) ready.push_back(waiter);
+  }
+  return ready;
 }
 
 void SessionCore::WakeWaiters() {
-  for (Waiter& waiter : waiters_) {
-    if ((*waiter.is_over)()) waiter.wake.notify_one();
-  }
+  for (const auto& waiter : ReadyWaiters()) waiter->wake.notify_one();
 }
 
 void SessionCore::Cancel(uint64_t request_id) {
@@ -289,8 +296,10 @@ void SessionCore::Tell(Lock lock) {
     }
   }
   const std::vector<SessionEvent> events = std::exchange(events_, {});
-  WakeWaiters();
+  const auto ready = ReadyWaiters();
   lock.unlock();
+  // A thread that is woken under the mutex blocks on it at once, and needs a second wake-up.
+  for (const auto& waiter : ready) waiter->wake.notify_one();
   if (!options_.on_event) return;
   for (const SessionEvent& event : events) options_.on_event(event);
 }

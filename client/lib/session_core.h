@@ -108,6 +108,7 @@ class SessionCore final : private Link::Listener {
   bool IsFull() const;
   // Until `is_over`, or until this process has been waiting for `span`.
   void WaitPatiently(Lock& lock, absl::Duration span, const std::function<bool()>& is_over);
+  std::vector<std::shared_ptr<Waiter>> ReadyWaiters() const;
   void WakeWaiters();
   absl::Status WhyOver() const;
   absl::Status WhyNoReply(const std::stop_token& stop, absl::Duration waited) const;
@@ -164,7 +165,7 @@ class SessionCore final : private Link::Listener {
   std::mutex mutex_;
   std::condition_variable changed_;  // who waits: Close
   // Guarded by mutex_.
-  std::list<Waiter> waiters_;
+  std::list<std::shared_ptr<Waiter>> waiters_;  // Tell may notify one that has just left
   State state_ = State::kAway;
   Settings settings_;
   std::shared_ptr<Link> link_;  // also after its end, until the next one
