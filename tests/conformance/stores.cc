@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "src/base/limits.h"
 #include "src/store/etcd/etcd_service.h"
 #include "src/store/memory/memory_store.h"
@@ -108,7 +109,8 @@ std::unique_ptr<StoreEnvironment> MakeBehindSentinel() {
 
 class ClusterEnvironment : public RedisEnvironment {
  public:
-  ClusterEnvironment() : RedisEnvironment(Cluster()->url()) {}
+  explicit ClusterEnvironment(std::string url = Cluster()->url())
+      : RedisEnvironment(std::move(url)) {}
   static std::unique_ptr<StoreEnvironment> Make() {
     return Cluster() == nullptr ? nullptr : std::make_unique<ClusterEnvironment>();
   }
@@ -122,7 +124,8 @@ class MovingEnvironment final : public ClusterEnvironment {
     return Cluster() == nullptr ? nullptr : std::make_unique<MovingEnvironment>();
   }
 
-  MovingEnvironment() : thread_([this] { Run(); }) {}
+  MovingEnvironment()
+      : ClusterEnvironment(UrlWithoutMigrationTargets()), thread_([this] { Run(); }) {}
   ~MovingEnvironment() override {
     over_ = true;
     thread_.join();
@@ -131,6 +134,19 @@ class MovingEnvironment final : public ClusterEnvironment {
 
  private:
   static constexpr int kInARow = 20;  // each change of direction takes the servers some time
+
+  // A store that knows a migration's target, and next finds the slot elsewhere, must assume that
+  // the migration was cancelled and start a grace period. Here a slot can move twice between two
+  // requests, so the stores may not read targets. tests/e2e/cluster_moves_test.py covers that rule.
+  static std::string UrlWithoutMigrationTargets() {
+    for (size_t i = 0; i < Cluster()->primaries(); ++i) {
+      RawRedis server(Cluster()->primary(i).socket_path());
+      EXPECT_EQ(server.Get({"ACL", "SETUSER", "moving", "on", ">secret", "~*", "&*", "+@all",
+                            "-cluster|nodes"}),
+                "OK");
+    }
+    return absl::StrReplaceAll(Cluster()->url(), {{"://", "://moving:secret@"}});
+  }
 
   void Run() {
     RedisCluster::Mover mover(*Cluster());

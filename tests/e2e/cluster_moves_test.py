@@ -76,6 +76,25 @@ def test_a_migration_whose_target_lost_the_keys_has_a_grace_period(cluster, star
     assert first_decision(rival, key) == "GRACE_PERIOD"
 
 
+@pytest.mark.parametrize(("moves_on", "decision"), [(False, "ACQUIRED"), (True, "GRACE_PERIOD")])
+def test_a_migration_counts_as_cancelled_unless_the_slot_is_seen_at_its_target(cluster, start, moves_on, decision):
+    source, target, third = cluster.servers[:3]
+    key = cluster.key_at(source)
+    slot = cluster.slot_of(key)
+    daemon, client = start()
+    client.release(client.acquire(key))
+    cluster.begin_move(slot, target)
+    assert not client.is_granted(key)  # so the daemon has seen the migration
+    daemon.program.stop()
+    cluster.move_keys(slot, target)
+    cluster.end_move(slot, target)
+    if moves_on:
+        cluster.move(slot, third)
+        until(cluster.agrees, 10, "all nodes know of the move")
+    daemon.program.go_on()
+    assert first_decision(client, key) == decision
+
+
 def test_a_slot_that_moves_right_after_a_flush_has_a_grace_period(cluster, start):
     source, target = cluster.servers[:2]
     key = cluster.key_at(source)
