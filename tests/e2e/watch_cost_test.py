@@ -182,3 +182,11 @@ def test_watches_work_with_the_documented_acl_and_without_subscriber_counts(flee
     waiting = client.begin_acquire("leader", wait=25)
     watcher.wait_for("granted leader", "waiting leader")
     waiting.cancel()
+
+
+@single_server
+def test_an_older_watcher_that_scripts_cannot_count_gets_all_events(fleet: Fleet) -> None:
+    """Behind a proxy that keeps subscriptions to itself, this flag is the only trace of a watch on 0.2.0."""
+    client, server = fleet.client(), fleet.servers[0]
+    server.hset("holdfast:#state", mapping={"watch": (server.time()[0] + 300) * 1000, "calm": ""})
+    assert cost(fleet, client, "order:17")["PUBLISH"] == 2 * PAIRS

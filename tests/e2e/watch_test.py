@@ -203,8 +203,8 @@ def test_what_may_have_been_missed_is_said(redis_server, redis_daemon, harm):
         until(lambda: "gap" in watcher.heard(), 15, "the gap is told")
         redis_daemon.wait_serving()
         grant = client.acquire("after", lease=2, wait=20)
-        until(lambda: watcher.heard()[-1] == "granted after", 10, "it goes on after that")
-        assert watcher.heard().count("gap") <= 2 and grant.key == "after"
+        until(lambda: "granted after" in watcher.heard(), 10, "it goes on after that")
+        assert watcher.heard().count("gap") <= 3 and grant.key == "after"
     watcher.close()
 
 
@@ -218,7 +218,7 @@ def test_what_is_released_after_a_flush_is_not_told_lost(redis_server, redis_dae
         until(lambda: "gap" in watcher.heard(), 15, "the gap is told")
         redis_daemon.wait_serving()
         session.acquire("after", wait=20)
-        until(lambda: watcher.heard()[-1] == "granted after", 10, "it goes on after that")
+        until(lambda: "granted after" in watcher.heard(), 10, "it goes on after that")
         assert not any("lost" in event for event in watcher.heard())
     watcher.close()
 

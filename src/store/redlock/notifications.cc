@@ -2,6 +2,7 @@
 #include "src/store/redlock/notifications.h"
 
 #include <algorithm>
+#include <memory>
 #include <utility>
 
 namespace holdfast::redlock {
@@ -61,9 +62,15 @@ void Notifications::WatchElsewhere() {
                                [](const auto& member) { return member->up(); });
   if (up == members_.end()) return;
   watched_member_ = static_cast<size_t>(up - members_.begin());
-  for (const WatchOp& op : watches_) (*up)->Ask(op, [](const Result&) {});
-  coordinator_.Emit(
-      {StoreEvent::Kind::kNewsMissed, {}, {}, "watch events now come from another server"});
+  // Watchers read the state after a gap, so it is reported only once events flow again.
+  const auto unanswered = std::make_shared<size_t>(watches_.size());
+  for (const WatchOp& op : watches_) {
+    (*up)->Ask(op, [this, unanswered](const Result&) {
+      if (--*unanswered > 0) return;
+      coordinator_.Emit(
+          {StoreEvent::Kind::kNewsMissed, {}, {}, "watch events now come from another server"});
+    });
+  }
 }
 
 void Notifications::MindAudience() {

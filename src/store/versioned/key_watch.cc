@@ -41,8 +41,10 @@ void KeyWatch::Register(OnReply on_reply) {
 
 void KeyWatch::SendRegistration() {
   registering_ = true;
-  const auto on_reply = [this, waiting = std::exchange(to_register_, {})](const Reply& reply) {
+  const auto on_reply = [this, sent = clock_->Now(),
+                         waiting = std::exchange(to_register_, {})](const Reply& reply) {
     registering_ = false;
+    if (reply.kind != Reply::Kind::kFailed) OnRegistered(sent);
     for (const OnReply& one : waiting) one(reply);
     if (reply.kind == Reply::Kind::kFailed || watches_.empty()) {
       for (const OnReply& one : std::exchange(to_register_, {})) one(reply);
@@ -54,12 +56,23 @@ void KeyWatch::SendRegistration() {
   service_->Listen(on_reply);
 }
 
+// A registration can expire on an intact connection, as when the daemon is paused.
+void KeyWatch::OnRegistered(BootTime sent) {
+  if (std::exchange(registered_until_, sent + limits::kWatchSpan) < clock_->Now()) CatchUp();
+}
+
 void KeyWatch::Reset() {
   listening_ = false;
   watches_.clear();
   worker_.set_watched_here({});
   looked_through_.clear();
   desks_.StopLookingAfter();
+}
+
+void KeyWatch::CatchUp() {
+  if (!listening_) return;
+  for (const WatchOp& watch : watches_) LookThrough(watch, "");
+  outlet_.Emit({StoreEvent::Kind::kNewsMissed, {}, {}, "watch events may have been missed"});
 }
 
 void KeyWatch::OnNews(const std::string& news, int64_t revision) {

@@ -24,6 +24,8 @@ class KeyWatch {
   void End(const UnwatchOp& op);
   // The service has forgotten all watches.
   void Reset();
+  // Holds may have begun without an event. Reports a gap and reads them.
+  void CatchUp();
   void OnNews(const std::string& news, int64_t revision);
 
   BootTime next_refresh() const { return listening_ ? next_listen_ : BootTime::Infinite(); }
@@ -33,6 +35,7 @@ class KeyWatch {
   // Sends the current watches. One call is in flight at a time, because a service may reorder them.
   void Register(OnReply on_reply);
   void SendRegistration();
+  void OnRegistered(BootTime sent);
   void LookThrough(const WatchOp& op, const std::string& cursor);
   void LookOutFor(const KeyNews& news);
 
@@ -43,6 +46,7 @@ class KeyWatch {
   const Clock* const clock_;
   bool listening_ = false;
   BootTime next_listen_;
+  BootTime registered_until_;
   std::vector<WatchOp> watches_;
   std::set<WatchOp> looked_through_;
   bool registering_ = false;

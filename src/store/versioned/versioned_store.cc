@@ -210,6 +210,7 @@ void VersionedStore::ReportGrace() {
   if (std::exchange(has_lost_data_, false) || (in_grace && !was_in_grace)) {
     Tell(StoreEvent::Kind::kForgot, kLostData);
   }
+  if (was_in_grace && !in_grace) watch_.CatchUp();  // reclaims cause no events
   if (in_grace || was_in_grace) outlet_.Emit({StoreEvent::Kind::kGrace, {}, remaining, kLostData});
 }
 

@@ -137,8 +137,16 @@ TEST_F(Ledger, AnOlderReportBringsNothingBack) {
   EXPECT_TRUE(ledger_.NextDue().is_infinite());
 }
 
+TEST_F(Ledger, AReportFromBeforeAGrantDoesNotEndIt) {
+  ledger_.Hear(Grant("k", "h"), now_);
+  ledger_.See(Report("k", {}), now_);
+  EXPECT_TRUE(Pass(absl::Seconds(1)).lost.empty());
+  EXPECT_EQ(Pass(absl::Seconds(10)).look_at.size(), 1u);
+}
+
 TEST_F(Ledger, AReportThatLeavesSomeOutSaysNothingOfThem) {
   ledger_.See(Report("k", {"a"}), now_);
+  Pass(absl::Seconds(11));
   KeyReport part = Report("k", {"b"});
   part.holds = 20;
   ledger_.See(part, now_);

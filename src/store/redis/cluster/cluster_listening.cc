@@ -51,7 +51,22 @@ void ClusterListening::OnNodeUp(ClusterNode& node) {
     if (host_.ListenerOf(slot) != &node) continue;
     for (const KeyName& name : names) SubscribeAgain(name, node);
   }
-  for (const WatchOp& op : watches_) SendTo(node, op, {Purpose::Kind::kWatchAgain});
+  WatchAgain(node);
+}
+
+void ClusterListening::OnGrace(absl::Duration remaining) {
+  if (!std::exchange(in_grace_, remaining > absl::ZeroDuration()) || in_grace_) return;
+  for (ClusterNode* node : host_.AllUp()) WatchAgain(*node);
+}
+
+void ClusterListening::WatchAgain(ClusterNode& node) {
+  for (const WatchOp& op : watches_) SendTo(node, op, {Purpose::Kind::kWatchAgain, 0, {}, &node});
+}
+
+bool ClusterListening::AwaitsWatches(const ClusterNode* node) const {
+  return std::any_of(asked_.begin(), asked_.end(), [node](const auto& asked) {
+    return asked.second.kind == Purpose::Kind::kWatchAgain && asked.second.node == node;
+  });
 }
 
 void ClusterListening::OnMoved(int slot, ClusterNode* from, ClusterNode& to) {
@@ -97,11 +112,13 @@ bool ClusterListening::OnReply(const StoreReply& reply) {
       AnswerWatch(purpose.id);
       break;
     case Purpose::Kind::kWatchAgain:
-      if (done) host_.Emit({StoreEvent::Kind::kNewsMissed, {}, {}, "a server is reachable again"});
+      if (done && !AwaitsWatches(purpose.node)) {
+        host_.Emit({StoreEvent::Kind::kNewsMissed, {}, {}, "a server has recovered"});
+      }
       break;
     case Purpose::Kind::kLook:
       for (ClusterNode* node : host_.AllUp()) {
-        if (node == purpose.looks) node->store().OnLookedFor(reply.result);
+        if (node == purpose.node) node->store().OnLookedFor(reply.result);
       }
       break;
   }

@@ -40,6 +40,8 @@ class ClusterListening {
 
   // `node` has come back, or is new.
   void OnNodeUp(ClusterNode& node);
+  // At the end of a grace period the watches are repeated, because reclaims cause no events.
+  void OnGrace(absl::Duration remaining);
   // The slot has gone from one to the other; null: nobody had it.
   void OnMoved(int slot, ClusterNode* from, ClusterNode& to);
   // Whether the answer is to a request of this.
@@ -55,16 +57,19 @@ class ClusterListening {
     Kind kind = Kind::kSubscribe;
     uint64_t id = 0;  // of the engine's request
     KeyName name = {};
-    ClusterNode* looks = nullptr;
+    ClusterNode* node = nullptr;  // that looks, or is watched again
   };
 
   void SubscribeAgain(const KeyName& name, ClusterNode& node);
+  void WatchAgain(ClusterNode& node);
+  bool AwaitsWatches(const ClusterNode* node) const;
   bool IsWaitedFor(const KeyName& name) const;
   void SendTo(ClusterNode& node, decltype(StoreRequest::op) op, Purpose purpose);
   void AnswerWatch(uint64_t id);
 
   const KeyLayout& layout_;
   Host& host_;
+  bool in_grace_ = false;
   uint64_t last_id_ = kOwn;
   absl::flat_hash_map<uint64_t, Purpose> asked_;
   absl::flat_hash_map<int, absl::flat_hash_set<KeyName>> names_;  // by slot: what is waited for

@@ -327,6 +327,7 @@ void ClusterStore::Answer(uint64_t id, Result result) {
 
 void ClusterStore::Emit(StoreEvent event) {
   if (event.kind == StoreEvent::Kind::kForgot) ++losses_;
+  if (event.kind == StoreEvent::Kind::kGrace) listening_.OnGrace(event.remaining);
   if (listener_ != nullptr) listener_->OnStoreEvent(std::move(event));
 }
 

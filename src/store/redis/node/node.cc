@@ -313,8 +313,13 @@ void Node::OnLost(std::unique_ptr<Command> command, bool maybe_applied) {
 }
 
 bool Node::OnInternalResult(uint64_t id, const Result& result) {
-  if (id != kFeedRequestId) return host_.OnRepeated(id, result);
-  feed_.OnRead(result);
+  if (id == kFeedRequestId) {
+    feed_.OnRead(result);
+  } else if (id == kFeedListingId) {
+    feed_.OnListed(result);
+  } else {
+    return host_.OnRepeated(id, result);
+  }
   return true;
 }
 

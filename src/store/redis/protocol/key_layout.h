@@ -161,8 +161,8 @@ inline constexpr absl::string_view kMaxLeaseKnown = "max_lease_known";
 // The value, in ms, that all of them know until then.
 inline constexpr absl::string_view kMaxLeaseBefore = "max_lease_before";
 inline constexpr absl::string_view kWatchedUntil = "watch";  // somebody watches
-// In front of that time: scripts cannot count subscribers here, so every key counts as watched.
-inline constexpr absl::string_view kWatchUncounted = "0";
+// In front of that time: scripts can count subscribers here. Otherwise every key counts as watched.
+inline constexpr absl::string_view kWatchCounted = "0";
 inline constexpr absl::string_view kSwept = "swept";  // when #alive was last cleared of the dead
 // "0": the running grace period may end early. Earlier releases wrote the time before which it may
 // not. Empty: it may not.

@@ -25,7 +25,7 @@ void Responder::Answer(uint64_t id, Result&& result) {
   if (failure != nullptr && failure->kind == StoreFailureKind::kOther && failure->maybe_applied) {
     log_(LogLevel::kError, failure->message);
   }
-  const bool internal = id == kFeedRequestId || id >= kFirstRepeatId;
+  const bool internal = id == kFeedRequestId || id == kFeedListingId || id >= kFirstRepeatId;
   if (internal && owner_.OnInternalResult(id, result)) return;
   if (!has_granted_ && std::holds_alternative<Granted>(result)) {
     has_granted_ = true;

@@ -16,15 +16,16 @@
 
 namespace holdfast::redis {
 
-// The id of the watch feed's own reads.
+// The ids of the watch feed's own reads and listings.
 inline constexpr uint64_t kFeedRequestId = 0;
+inline constexpr uint64_t kFeedListingId = UINT64_MAX;
 
 class Responder {
  public:
   class Owner {
    public:
     virtual ~Owner() = default;
-    // The result of a request that the store made itself: kFeedRequestId, or kFirstRepeatId and
+    // The result of a request that the store made itself: the feed's, or kFirstRepeatId and
     // above. Returns false to pass it to the listener all the same.
     virtual bool OnInternalResult(uint64_t id, const Result& result) = 0;
     virtual void OnFirstGrant() = 0;

@@ -216,7 +216,7 @@ absl::Span<const Word> SharedWords() {
       {"WATCH_PREFIX", LuaString(watch_channel::kPrefix), Side::kBoth},
       {"WATCH_INITIAL", LuaString(watch_channel::kInitial), Side::kBoth},
       {"WATCH_BLOCK", LuaString(watch_channel::kBlock), Side::kBoth},
-      {"WATCH_UNCOUNTED", LuaString(state_field::kWatchUncounted), Side::kScripts},
+      {"WATCH_COUNTED", LuaString(state_field::kWatchCounted), Side::kScripts},
       {"EVENT_GRANTED", LuaString(news_kind::kGranted), Side::kBoth},
       {"EVENT_RELEASED", LuaString(news_kind::kReleased), Side::kBoth},
       {"EVENT_LOST", LuaString(news_kind::kLost), Side::kBoth},

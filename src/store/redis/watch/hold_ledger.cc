@@ -75,7 +75,7 @@ void HoldLedger::See(const KeyReport& report, BootTime now) {
     const bool all_seen = report.holds <= report.holders.size();
     for (const std::string& id : it->second) {
       Entry& entry = holds_.at(id);
-      if (there.contains(id) || entry.gone || !all_seen) continue;
+      if (there.contains(id) || !entry.looked_for || entry.gone || !all_seen) continue;
       entry.gone = true;
       Move(id, entry, now + kNewsDelay);
     }
@@ -100,6 +100,7 @@ HoldLedger::Due HoldLedger::TakeDue(BootTime now, size_t max) {
     if (due.look_at.empty() || due.look_at.back() != entry.lost.name) {
       due.look_at.push_back(entry.lost.name);
     }
+    entry.looked_for = true;
     Move(id, entry, now + kLookAgain);
   }
   return due;
@@ -134,7 +135,7 @@ void HoldLedger::NoteEnded(const std::string& hold_id, BootTime now) {
 
 void HoldLedger::Add(KeyNews lost, BootTime due) {
   if (const auto it = holds_.find(lost.hold_id); it != holds_.end()) {
-    it->second.gone = false;
+    it->second.looked_for = it->second.gone = false;
     return Move(it->first, it->second, due);
   }
   if (full()) return;

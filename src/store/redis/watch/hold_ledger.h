@@ -25,8 +25,8 @@ class HoldLedger {
   // The same of news from another server, which looks after what it has granted itself.
   std::vector<KeyNews> HearFromElsewhere(const HeardNews& heard, BootTime now);
 
-  // Somebody looked at the key. Its holds that are not there are over, unless there is news of them
-  // on its way.
+  // Somebody looked at the key. Its holds that were due and are not there are over, unless there is
+  // news of them on its way. The others may be newer than the report.
   void See(const KeyReport& report, BootTime now);
 
   struct Due {
@@ -46,6 +46,7 @@ class HoldLedger {
   struct Entry {
     KeyNews lost;  // what is to be told of it
     BootTime due;
+    bool looked_for = false;
     bool gone = false;  // it was looked for in vain
   };
 

@@ -15,8 +15,6 @@ namespace {
 constexpr size_t kExpiryChecksAtOnce = 64;
 constexpr absl::Duration kMinExpiryPause = absl::Milliseconds(50);
 constexpr absl::Duration kMaxExpiryPause = absl::Seconds(1);
-// After data loss, further watches may miss the expiry of older holds.
-constexpr size_t kMaxWatchesToRescan = 16;
 
 }  // namespace
 
@@ -68,6 +66,7 @@ void WatchFeed::Announce() {
 void WatchFeed::OnRefreshTimer() {
   refresh_timer_.Start(limits::kWatchRefresh);
   Announce();
+  StartScan();
 }
 
 bool WatchFeed::Covers(const KeyName& name) const {
@@ -76,16 +75,17 @@ bool WatchFeed::Covers(const KeyName& name) const {
 
 void WatchFeed::End(const UnwatchOp& op) {
   std::erase_if(watches_, [&](const WatchOp& watch) { return op.Ends(watch); });
+  std::erase_if(to_scan_, [&](const WatchOp& watch) { return op.Ends(watch); });
   if (watching()) return ledger_.Retain([this](const KeyName& name) { return Covers(name); });
   announced_ = false;
   refresh_timer_.Stop();
   expiry_timer_.Stop();
   ledger_.Clear();
-  scans_.clear();
 }
 
 void WatchFeed::OnDisconnected() {
   End();
+  scanning_.reset();
   starting_.clear();
 }
 
@@ -117,52 +117,68 @@ void WatchFeed::OnHeardElsewhere(const HeardNews& heard) {
 void WatchFeed::OnDataLost() {
   if (!watching()) return;
   ledger_.Clear();
-  scans_.clear();
-  rescan_after_grace_ = true;
   OnGap();
 }
 
 void WatchFeed::OnGraceOver() {
-  if (!std::exchange(rescan_after_grace_, false)) return;
-  for (size_t i = 0; i < std::min(watches_.size(), kMaxWatchesToRescan); ++i) Scan(watches_[i]);
+  for (const WatchOp& watch : watches_) Scan(watch);
+  OnGap();
 }
 
-void WatchFeed::Scan(const WatchOp& op) {
-  scans_.push_back(ListOp{op.ns, op.prefix, ""});
-  if (scans_.size() == 1) ContinueScan();
+void WatchFeed::Scan(const WatchOp& watch) {
+  // Most watches are of one key, whose hold may expire before a listing of a large database finds
+  // it. In a cluster the key may belong to another node.
+  const KeyName name{watch.ns, watch.prefix};
+  if (!layout_.in_cluster() && !name.key.empty() && layout_.Refusal(name).empty()) {
+    inspector_.Inspect({kFeedRequestId, InspectOp{name}});
+    connection_.Flush();
+  }
+  if (std::ranges::count(to_scan_, watch) == 0) to_scan_.push_back(watch);
+  StartScan();
 }
 
-void WatchFeed::ContinueScan() {
-  if (ledger_.full()) scans_.clear();
-  if (scans_.empty()) return;
-  inspector_.List({kFeedRequestId, scans_.front()});
+void WatchFeed::StartScan() {
+  if (scanning_.has_value() || to_scan_.empty() || ledger_.full()) return;
+  const WatchOp watch = std::move(to_scan_.front());
+  to_scan_.pop_front();
+  ListPageOf(watch, "");
+}
+
+void WatchFeed::ListPageOf(const WatchOp& watch, const std::string& cursor) {
+  scanning_ = watch;
+  inspector_.List({kFeedListingId, ListOp{watch.ns, watch.prefix, cursor}});
   connection_.Flush();
 }
 
-void WatchFeed::OnRead(const Result& result) {
-  if (!watching()) return;
-  const BootTime now = clock_.Now();
-  if (const auto* report = std::get_if<KeyReport>(&result)) {
-    if (Covers(report->name)) ledger_.See(*report, now);
-  } else if (const auto* page = std::get_if<ListPage>(&result)) {
-    for (const KeyReport& key : page->keys) {
-      if (Covers(key.name)) ledger_.See(key, now);
-    }
-    if (!scans_.empty()) {
-      scans_.front().cursor = page->next_cursor;
-      if (page->next_cursor.empty()) scans_.pop_front();
-    }
-    ContinueScan();
-  } else {
-    scans_.clear();  // the expiry of older holds may be missed
+void WatchFeed::OnListed(const Result& result) {
+  const std::optional<WatchOp> watch = std::exchange(scanning_, std::nullopt);
+  if (!watch.has_value() || std::ranges::count(watches_, *watch) == 0) return StartScan();
+  const auto* page = std::get_if<ListPage>(&result);
+  if (page == nullptr) {  // the next refresh tries again
+    if (std::ranges::count(to_scan_, *watch) == 0) to_scan_.push_back(*watch);
+    return;
   }
+  for (const KeyReport& key : page->keys) ledger_.See(key, clock_.Now());
+  ArmExpiryTimer();
+  if (page->next_cursor.empty() || ledger_.full()) return StartScan();
+  ListPageOf(*watch, page->next_cursor);
+}
+
+void WatchFeed::OnRead(const Result& result) {
+  const auto* report = std::get_if<KeyReport>(&result);
+  if (report == nullptr || !Covers(report->name)) return;
+  ledger_.See(*report, clock_.Now());
   ArmExpiryTimer();
 }
 
 void WatchFeed::ArmExpiryTimer() {
   const absl::Duration left = ledger_.NextDue() - clock_.Now();
   if (left == absl::InfiniteDuration()) return expiry_timer_.Stop();
-  expiry_timer_.Start(std::clamp(left, kMinExpiryPause, kMaxExpiryPause));
+  const absl::Duration pause = std::clamp(left, kMinExpiryPause, kMaxExpiryPause);
+  // A steady flow of events must not keep postponing the check.
+  if (expiry_timer_.active() && next_expiry_check_ <= clock_.Now() + pause) return;
+  next_expiry_check_ = clock_.Now() + pause;
+  expiry_timer_.Start(pause);
 }
 
 void WatchFeed::OnExpiryTimer() {

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -49,16 +50,20 @@ class WatchFeed {
   void OnHeardElsewhere(const HeardNews& heard);
   // The result of a request with kFeedRequestId.
   void OnRead(const Result& result);
-  // The known holds are void. They are read again when the grace period is over.
+  // The same for kFeedListingId.
+  void OnListed(const Result& result);
+  // The known holds are void.
   void OnDataLost();
+  // Holds may have been reclaimed, which causes no event. Reports a gap and reads them.
   void OnGraceOver();
 
  private:
   bool watching() const { return !watches_.empty(); }
   void OnRefreshTimer();
   // Lists the holds that predate a watch, one listing after the other.
-  void Scan(const WatchOp& op);
-  void ContinueScan();
+  void Scan(const WatchOp& watch);
+  void StartScan();
+  void ListPageOf(const WatchOp& watch, const std::string& cursor);
   void ArmExpiryTimer();
   void OnExpiryTimer();
   void EmitNews(KeyNews news);
@@ -75,10 +80,11 @@ class WatchFeed {
   HoldLedger ledger_;
 
   bool announced_ = false;
-  bool rescan_after_grace_ = false;
+  BootTime next_expiry_check_;
   absl::flat_hash_map<uint64_t, StoreRequest> starting_;  // not subscribed yet
   std::vector<WatchOp> watches_;
-  std::deque<ListOp> scans_;
+  std::deque<WatchOp> to_scan_;      // current watches, each at most once
+  std::optional<WatchOp> scanning_;  // its page is in flight; it may have ended
 };
 
 }  // namespace holdfast::redis

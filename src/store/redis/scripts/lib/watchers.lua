@@ -29,7 +29,7 @@ end
 local function find(state_key, key, watched_until)
   local prefix = state_key:match(PREFIX_PATTERN) or ''
   local base, name = prefix .. CHANNEL_WATCH, prefix == '' and DEFAULT_SPACE .. key or key:sub(#prefix + 1)
-  if watched_until and watched_until:sub(1, 1) == WATCH_UNCOUNTED then return {base} end
+  if watched_until and watched_until:sub(1, 1) ~= WATCH_COUNTED then return {base} end
   local colon = name:find(':', 1, true)
   local namespace = base .. WATCH_PREFIX .. name:sub(1, colon)
   local _, all, _, selective, _, of_namespace, _, of_initial = unpack(

@@ -1,0 +1,124 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A watcher learns of the end of a hold that no event announces, and of each gap, whatever else its daemon watches."""
+
+import time
+from contextlib import ExitStack, closing
+from tempfile import mkdtemp
+
+import pytest
+
+from support.daemon import Daemon
+from support.etcd_group import EtcdGroup
+from support.raw_session import RawSession
+from support.redis_cluster import RedisCluster
+from support.redis_server import RedisServer
+from support.unary_client import UnaryClient
+from support.waiting import stays, until
+from support.watcher import Watcher
+
+
+def start(stack: ExitStack, url: str, *options: str) -> tuple[Daemon, UnaryClient]:
+    daemon = stack.enter_context(Daemon(url, "--no-grace", *options))
+    return daemon, stack.enter_context(UnaryClient(daemon.address))
+
+
+def watch(stack: ExitStack, daemon: Daemon, prefix: str) -> Watcher:
+    return stack.enter_context(closing(Watcher(daemon.address, prefix)))
+
+
+def test_an_expiry_is_reported_while_other_events_flow(stack: ExitStack, folder: str) -> None:
+    server = stack.enter_context(RedisServer(folder))
+    watcher, (_, client) = watch(stack, start(stack, server.url)[0], ""), start(stack, server.url)
+    client.acquire("leader", lease=1)
+    deadline = time.monotonic() + 10
+    while not any(event.loss_reason for event in watcher.events):
+        assert time.monotonic() < deadline
+        client.release(client.acquire("busy"))
+    assert "lost leader LEASE_EXPIRED" in watcher.heard()
+
+
+def test_ended_watches_stop_scanning_the_database(stack: ExitStack, folder: str) -> None:
+    def scans() -> int:
+        return server.client.info("commandstats")["cmdstat_scan"]["calls"]
+
+    server = stack.enter_context(RedisServer(folder))
+    server.client.eval("for i = 1, 100000 do redis.call('SET', 'cached:' .. i, 1) end", 0)
+    (observer, _), (_, client) = start(stack, server.url), start(stack, server.url)
+    watch(stack, observer, "stays")
+    for number in range(100):
+        Watcher(observer.address, f"job:{number}").close()
+    before = scans()
+    client.acquire("leader", lease=4)
+    watch(stack, observer, "leader").wait_for("lost leader LEASE_EXPIRED", within=20)
+    assert scans() - before < 5 * 500, "a listing takes 500 calls"
+
+
+def test_a_listing_that_fails_is_repeated(stack: ExitStack, folder: str) -> None:
+    server = stack.enter_context(RedisServer(folder))
+    (observer, _), (_, client) = start(stack, server.url), start(stack, server.url)
+    server.client.execute_command("ACL SETUSER default -scan")
+    client.acquire("jobs/1", lease=18)
+    client.acquire("leader", lease=4)
+    of_prefix, of_key = watch(stack, observer, "jobs/"), watch(stack, observer, "leader")
+    of_key.wait_for("lost leader LEASE_EXPIRED")  # it needs no listing
+    server.client.execute_command("ACL SETUSER default +scan")
+    of_prefix.wait_for("lost jobs/1 LEASE_EXPIRED", within=30)
+
+
+@pytest.mark.parametrize("kind", [RedisServer, RedisCluster, EtcdGroup])
+def test_a_hold_that_is_reclaimed_after_the_watch_has_resumed_is_followed(kind: type, stack: ExitStack, folder: str) -> None:
+    server = stack.enter_context(closing(kind(folder)))
+    (observer, client), (holder, _) = (start(stack, server.url, "--max-lease=15s") for _ in range(2))
+    session = stack.enter_context(RawSession(holder.address, lease=15, ttl=15))
+    keys = [f"{{election}}{number}/" for number in range(20)]
+    watchers = [watch(stack, observer, key) for key in keys]
+    holds = [session.acquire(f"{key}leader") for key in keys]
+    last = watchers[-1]
+    holder.program.stop()
+    if kind is RedisCluster:
+        server.restart(server.owner_of(server.slot_of(keys[0])))
+    elif kind is EtcdGroup:
+        server.recreate()
+    else:
+        server.restart()
+    until(lambda: "gap" in last.heard(), 30, "the watch has resumed")
+    holder.program.go_on()
+    until(lambda: len(client.list("{election}")) == len(holds), 30, "the holds are reclaimed")
+    gaps = last.heard().count("gap")
+    until(lambda: last.heard().count("gap") > gaps, 30, "the end of the grace period is a gap")
+    holder.kill()
+    until(lambda: all(f"lost {hold.key} LEASE_EXPIRED" in watcher.heard() for hold, watcher in zip(holds, watchers, strict=True)),
+          40, "each expiry is reported")
+    assert last.heard().count("gap") < len(watchers), "other watches add no gaps"
+
+
+def test_a_pause_that_outlasts_the_registration_on_etcd_is_a_gap(stack: ExitStack, folder: str) -> None:
+    def is_unwatched() -> bool:
+        stays(lambda: "gap" not in watcher.heard(), 0.5, "no gap is reported yet")
+        before = server.last_event()
+        client.release(client.acquire("leader"))
+        return server.last_event() <= before
+
+    server = stack.enter_context(EtcdGroup(folder))
+    (observer, _), (_, client) = start(stack, server.url), start(stack, server.url)
+    watcher = watch(stack, observer, "leader")
+    until(lambda: not is_unwatched(), 30, "the other daemon knows of the watch")
+    observer.program.stop()
+    until(is_unwatched, 90, "the registration has expired")
+    observer.program.go_on()
+    until(lambda: "gap" in watcher.heard(), 30, "the gap is reported")
+
+
+def test_redlock_reports_the_gap_once_it_hears_from_another_server(stack: ExitStack, folder: str) -> None:
+    servers = [stack.enter_context(RedisServer(mkdtemp(dir=folder))) for _ in range(3)]
+    watcher = watch(stack, start(stack, "redlock:" + ",".join(server.url for server in servers))[0], "leader")
+    *others, watched = sorted(servers, key=lambda server: len(server.client.pubsub_channels("*#watch")))
+    until(lambda: all(server.client.exists("holdfast:#state") for server in others), 30, "all servers are in use")
+    for server in others:
+        server.client.config_set("maxclients", 1)
+    watched.kill()
+    until(lambda: any(server.client.info("stats")["rejected_connections"] for server in others), 30, "the watch tries to move")
+    stays(lambda: not watcher.heard(), 0.5, "the gap has not ended")
+    for server in others:
+        server.client.config_set("maxclients", 100)
+    until(lambda: "gap" in watcher.heard(), 30, "the gap is reported")
