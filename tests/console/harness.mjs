@@ -64,10 +64,10 @@ export class Daemon {
 }
 
 // Returns its URL. It ends with the test.
-export async function startRedis(context) {
+export async function startRedis(context, ...options) {
   const folder = mkdtempSync(path.join(tmpdir(), 'holdfast-'));
   const socket = `${folder}/redis.sock`;
-  const server = spawn('setpriv', ['--pdeathsig', 'KILL', '--', 'redis-server', '--port', '0', '--unixsocket', socket, '--save', ''], {stdio: 'ignore'});
+  const server = spawn('setpriv', ['--pdeathsig', 'KILL', '--', 'redis-server', '--port', '0', '--unixsocket', socket, '--save', '', ...options], {stdio: 'ignore'});
   context.after(() => {
     server.kill('SIGKILL');
     rmSync(folder, {recursive: true, force: true});

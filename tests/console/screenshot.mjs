@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Writes docs/console.png: the console of a daemon on Redis with a small made-up workload.
-import {spawn} from 'node:child_process';
 import {once} from 'node:events';
 import {createServer} from 'node:net';
 import {setTimeout as pause} from 'node:timers/promises';
 import {RawSession} from '../e2e/node/raw_session.mjs';
-import {Daemon, launchBrowser, openConsole} from './harness.mjs';
+import {Daemon, launchBrowser, openConsole, startRedis} from './harness.mjs';
 
 const SECONDS = 62;
 const TRACE = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01';
@@ -20,8 +19,8 @@ async function freePort() {
 }
 
 const port = await freePort();
-const redis = spawn('setpriv', ['--pdeathsig', 'KILL', '--', 'redis-server', '--bind', '127.0.0.1', '--port', port, '--save', '']);
-await pause(1000);
+let stopRedis;
+await startRedis({after: (stop) => (stopRedis = stop)}, '--bind', '127.0.0.1', '--port', port);
 const daemon = new Daemon();
 await daemon.start(`--store=redis://127.0.0.1:${port}`, '--no-grace');
 const browser = await launchBrowser();
@@ -49,4 +48,4 @@ await page.screenshot({path: 'docs/console.png'});
 await browser.close();
 await Promise.all(sessions.map((session) => session.close()));
 await daemon.close();
-redis.kill();
+stopRedis();

@@ -31,7 +31,7 @@ def test_a_default_lock_survives_a_second_crash_just_before_its_renewal(ns):
 
     def renewal_is_near():
         nonlocal longest
-        left = int(ns.redis.call("pttl", "holdfast:default:key"))
+        left = ns.redis.client.pttl("holdfast:default:key")
         longest = max(longest, left)
         return left < longest * 2 / 3 + 2000
 
@@ -83,7 +83,7 @@ def test_an_init_container_can_write_the_password_file(ns):
     values = [INJECTION, f"store.url={ns.redis.url}?password_file=/shared/password,config.startup-wait=forever",
               "extraVolumeMounts[0].name=shared,extraVolumeMounts[0].mountPath=/shared"]
     ns.install(*values)
-    ns.redis.call("config", "set", "requirepass", "secret")
+    ns.redis.client.config_set("requirepass", "secret")
     (writer,) = ns.template("echo secret >password")["spec"]["containers"]
     pod = ns.template("sleep infinity", initContainers=[writer | {"name": "login"}])
     pod["metadata"]["annotations"] = {"holdfast.example/start": "last"}

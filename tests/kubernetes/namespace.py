@@ -8,6 +8,8 @@ import subprocess
 import time
 import urllib.request
 
+from support.redis_server import RedisServer
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 NODE = "10.88.0.1"
 INJECTION = "shape=sidecar,injection.enabled=true"
@@ -33,26 +35,6 @@ def is_ready(pod):
     return conditions.get("Ready") == "True" and "deletionTimestamp" not in pod["metadata"]
 
 
-class Redis:
-    """Keeps no data across a restart."""
-
-    def __init__(self, port):
-        self._port, self.url = str(port), f"redis://{NODE}:{port}"
-        self.start()
-
-    def start(self):
-        self._process = subprocess.Popen(
-            ["redis-server", "--bind", NODE, "--port", self._port, "--protected-mode", "no", "--save", "", "--dir", "/run"],
-            stdout=subprocess.DEVNULL)
-
-    def kill(self):
-        self._process.kill()
-        self._process.wait()
-
-    def call(self, *command):
-        return run("redis-cli", "-h", NODE, "-p", self._port, *command)
-
-
 class Namespace:
     def __init__(self, number):
         # This fails outside with-cluster, before any command could reach the user's own cluster.
@@ -61,7 +43,8 @@ class Namespace:
         self.shared = pathlib.Path("/run", self.name)
         self.shared.mkdir()
         self.shared.chmod(0o777)
-        self.redis = Redis(6400 + number)
+        self.redis = RedisServer(f"/run/redis-{number}", "--bind", NODE, "--port", 6400 + number, "--protected-mode", "no")
+        self.redis.url = f"redis://{NODE}:{6400 + number}"
         self.kubectl("create", "namespace", self.name)
         eventually(lambda: self.get("serviceaccounts")["items"], "the service account exists")
 
