@@ -16,7 +16,8 @@ unit_tests(store_redlock holdfast_store_redlock holdfast_store_table)
 unit_tests(store_etcd holdfast_store_etcd)
 unit_tests(store_versioned holdfast_store_versioned test_support)
 unit_tests(store_zookeeper holdfast_store_zookeeper)
-unit_tests(server holdfast_server)
+# ThreadSanitizer leaves out the cases that run a gRPC server.
+unit_tests(server holdfast_server PARTS "grpc=ConnectionsTest.*:ReflectionServiceTest.*:UnixPeersTest.*")
 unit_tests(client holdfast_client holdfast_cli)
 
 add_test(NAME layout COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/layout_test.py)
