@@ -110,8 +110,8 @@ torture: ## break real stores and daemons, and check that no key has two holders
 	@scripts/install-deps build test
 	@scripts/build dev
 	@tests/torture/search/run sentinel cluster --seeds=1-$(SEQUENCES)
-	@tests/torture/search/run address valkey redlock redlock-5 etcd zookeeper --seeds=1-$$(($(SEQUENCES) / 6 + 1))
-	@tests/torture/search/run postgres postgres-sync pgbouncer --seeds=1-$$(($(SEQUENCES) / 6 + 1))
+	@tests/torture/search/run address valkey redlock redlock-5 --seeds=1-$$(($(SEQUENCES) / 6 + 1))
+	@tests/torture/search/run etcd zookeeper postgres postgres-sync pgbouncer --seeds=1-$$(($(SEQUENCES) / 6 + 1))
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/torture/mixed.py
 	@/usr/bin/python3 tests/torture/torture.py --failovers='$(FAILOVERS)' --replication=async --replication=acked:1 --replication=acked:2 --partitions=5 --leader-deaths=10
 

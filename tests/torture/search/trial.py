@@ -92,7 +92,7 @@ def _await_grants(load, timeline, seconds):
 
 
 def _left_locked(load, fleet, timeline):
-    """A lease after all clients have released their locks, no key has a holder."""
+    """No key keeps a holder after the clients stop. A request in flight has one lease to be granted, and another to expire."""
     def held():
         try:
             return [f"{state.key} is still held: {' '.join(str(state.holders[0]).split())}"
@@ -101,7 +101,7 @@ def _left_locked(load, fleet, timeline):
             return [f"cannot list the keys: {error}"]
 
     load.winding_down = True
-    deadline = boot_now() + load.lease + judge.PAUSE_SLACK
+    deadline = boot_now() + 2 * load.lease + judge.PAUSE_SLACK
     with UnaryClient(fleet.quiet.address) as client:
         while (remaining := held()) and boot_now() < deadline:
             timeline.run(0.5)
