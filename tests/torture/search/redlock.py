@@ -38,7 +38,7 @@ class Redlock(RedisTopology):
         return ()
 
     def is_available(self) -> bool:
-        return 2 * len(self.primaries()) > len(self._listed)
+        return 2 * sum(server.try_call("PING") == "PONG" for server in self._listed) > len(self._listed)
 
     def kill(self, choice: int) -> str:
         """The server returns after 2 s, or when the sequence ends."""
