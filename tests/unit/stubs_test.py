@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The checked-in Python and Go stubs match the .proto files. Update them with `tests/clients/LANGUAGE/task generate`.
+"""The checked-in Python, Go and C# stubs match the .proto files.
 
-The descriptors embedded in the stubs are compared, so neither Go nor a particular version of protoc is needed.
+The descriptors embedded in the Python and Go stubs are compared, so neither Go nor a particular version of protoc is needed.
 """
 
 import ast
@@ -15,6 +15,8 @@ from google.protobuf.descriptor_pb2 import FileDescriptorProto, FileDescriptorSe
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PYTHON = ROOT / "client/python/src/holdfast/_pb"
 GO = ROOT / "client/go/api/v1"
+DOTNET = ROOT / "client/dotnet"
+STALE = "the stubs are out of date: run `tests/clients/{}/task generate`"
 STEMS = sorted(path.stem for path in ROOT.glob("proto/holdfast/v1/*.proto"))
 each_file = pytest.mark.parametrize("stem", STEMS)
 
@@ -39,7 +41,7 @@ def test_each_file_has_its_stubs_and_none_is_left_over():
 @each_file
 def test_python_messages(stem, contract):
     literal = re.search(r"AddSerializedFile\((b'.*')\)", (PYTHON / f"{stem}_pb2.py").read_text())[1]
-    assert lines(FileDescriptorProto.FromString(ast.literal_eval(literal))) == lines(contract)
+    assert lines(FileDescriptorProto.FromString(ast.literal_eval(literal))) == lines(contract), STALE.format("python")
 
 
 @each_file
@@ -58,7 +60,7 @@ def test_go_messages(stem, contract):
     text = "".join(re.findall(r'"(.*)"', literals))
     text = re.sub(r"\\(?:u(\w{4})|.)", lambda escape: chr(int(escape[1], 16)) if escape[1] else escape[0], text)
     embedded = text.encode().decode("unicode_escape").encode("latin-1")
-    assert lines(FileDescriptorProto.FromString(embedded)) == lines(contract)
+    assert lines(FileDescriptorProto.FromString(embedded)) == lines(contract), STALE.format("go")
 
 
 @each_file
@@ -66,3 +68,9 @@ def test_go_services(stem, contract):
     stub = GO / f"{stem}_grpc.pb.go"
     methods = re.findall(r'_FullMethodName += "(.+)"', stub.read_text(encoding="utf-8")) if stub.exists() else []
     assert methods == [f"/{contract.package}.{service.name}/{method.name}" for service in contract.service for method in service.method]
+
+
+def test_dotnet_messages():
+    generated = subprocess.check_output([DOTNET / "generate.py"], encoding="utf-8")
+    checked_in = (DOTNET / "Holdfast/Wire/Messages.g.cs").read_text(encoding="utf-8")
+    assert checked_in.splitlines() == generated.splitlines(), STALE.format("dotnet")
