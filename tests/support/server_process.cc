@@ -30,6 +30,9 @@ ServerProcess::~ServerProcess() {
 }
 
 bool ServerProcess::Start(std::vector<std::string> command) {
+  // A test that crashes runs no destructor. The kernel sends this signal when the starting thread
+  // ends, so only the main thread can ask for it.
+  if (gettid() == getpid()) command.insert(command.begin(), {"setpriv", "--pdeathsig=KILL", "--"});
   pid_ = Spawn(std::move(command));
   return runs();
 }
