@@ -55,13 +55,13 @@ def released_tree(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def upgraded_tree(tmp_path_factory):
-    """Today's libraries and their build tasks, under the released suite and READMEs."""
+    """Today's libraries and their build tasks, under the released suite, its support modules and the released READMEs."""
     tree = tmp_path_factory.mktemp("upgraded")
     for path in git("ls-files", "--cached", "--others", "--exclude-standard").decode().splitlines():
         if (ROOT / path).is_file() and not pathlib.PurePath(path).match("tests/clients/*_test.py"):
             (tree / path).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(ROOT / path, tree / path)
-    suite = [path for path in RELEASED_FILES if path.startswith("tests/clients/") and not path.endswith("/task")]
+    suite = [path for path in RELEASED_FILES if path.startswith(("tests/clients/", "tests/e2e/support/")) and not path.endswith("/task")]
     extract_release(tree, "README.md", *(f"client/{language}/README.md" for language in RELEASED_LANGUAGES), *suite)
     # An application that upgrades changes the version in its pom.xml. Otherwise Maven would find the old jars, or none.
     subprocess.run([tree / "scripts/set-version"], check=True)
