@@ -18,6 +18,8 @@ OUTDATED = ("test_a_moved_session_has_no_grace", "test_a_black_hole_is_noticed_b
             "test_a_killed_daemon_loses_locks_and_waiters_get_a_new_session",
             # Their reconnect grace of 0 is the unset value, so the lock now survives.
             "test_a_token_file_rotates[go-0]", "test_a_token_file_rotates[cpp-0]")
+# Today's files that the released suite does not replace: the build rules, and a unit test that includes a private header.
+KEPT = ("/task", "/cpp/CMakeLists.txt", "/cpp/frozen_daemon_test.cc")
 
 
 def git(*arguments):
@@ -61,10 +63,12 @@ def upgraded_tree(tmp_path_factory):
         if (ROOT / path).is_file() and not pathlib.PurePath(path).match("tests/clients/*_test.py"):
             (tree / path).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(ROOT / path, tree / path)
-    suite = [path for path in RELEASED_FILES if path.startswith(("tests/clients/", "tests/e2e/support/")) and not path.endswith("/task")]
-    extract_release(tree, "README.md", *(f"client/{language}/README.md" for language in RELEASED_LANGUAGES), *suite)
+    suite = [path for path in RELEASED_FILES if path.startswith(("tests/clients/", "tests/e2e/support/")) and not path.endswith(KEPT)]
+    extract_release(tree, "README.md", "client/java/README.md", *suite)
     # An application that upgrades changes the version in its pom.xml. Otherwise Maven would find the old jars, or none.
     subprocess.run([tree / "scripts/set-version"], check=True)
+    # The other examples must work unchanged, including the version that CMake asks for.
+    extract_release(tree, *(f"client/{language}/README.md" for language in RELEASED_LANGUAGES if language != "java"))
     (tree / ".deps").symlink_to(ROOT / ".deps")
     yield tree
     shutil.rmtree(tree)
