@@ -74,7 +74,8 @@ def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns)
     or the recovery from another fault."""
     for use in (use for use in uses if use.loss not in ("", "DRAINED")):
         since = use.lost_at - lease - 1
-        if use.loss in ("STORE_LOST_IT", NOT_RECLAIMED) and any(since < moment < use.lost_at for moment in returns):
+        # TAKEN_OVER: the stalled primary granted a late copy of the holder's own request.
+        if use.loss in ("STORE_LOST_IT", "TAKEN_OVER", NOT_RECLAIMED) and any(since < moment < use.lost_at for moment in returns):
             continue
         moved = use.loss == NOT_RESUMED or (use.loss == NOT_RECLAIMED and use.valid_for < lease / 3)
         if moved and any(since - lease < last and first < use.lost_at for first, last in store_steps):
