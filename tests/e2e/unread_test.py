@@ -41,7 +41,7 @@ class Unread:
         self.channel = channel_to(address)
         self.given_up = threading.Event()
         self.asked = 0
-        self.last_message = None
+        self.last_message = boot_now()
         self.call = lock_pb2_grpc.LockServiceStub(self.channel).Session(self._messages())
 
     def _messages(self):
