@@ -12,6 +12,7 @@ from support.channels import channel_to
 from support.raw_session import RawSession
 from support.requests import Refused, acquire_request, refusal_of
 from support.shared_daemon import daemon, folder, session  # noqa: F401
+from support.waiting import boot_now
 
 YEAR = 365 * 86_400
 
@@ -68,11 +69,11 @@ def test_a_stream_that_does_not_begin_with_open_is_refused(daemon):
 def test_a_second_open_ends_the_session_and_frees_what_it_held_after_its_ttl(daemon, client):
     # Not before: that the status was sent does not mean that the client has read it.
     with RawSession(daemon.address, ttl=2) as session:
-        hold = session.acquire("k")
+        valid_until = session.acquire("k").valid_until
         session.send(session_pb2.SessionRequest(open=session_pb2.SessionOpen(protocol=1)))
         ends_with(session, "open")
         client.acquire("k", wait=4)
-        assert not hold.is_valid()
+        assert boot_now() >= valid_until
 
 
 def test_a_request_id_is_used_once_and_is_not_0(client, session):

@@ -94,7 +94,8 @@ REMOVED_RULES = [
     # Daemons repeat lost releases, so about one sequence in ten meets a stale permit. Even seeds have one replica.
     ("permit-reclaim", ("address", f"--seeds={','.join(map(str, range(2, 50, 2)))}", "--steps=lag:1:2,crash:0:3", "--only=permit2"), [
         ("reclaim.lua", "(lock.mode == MODE_PERMIT or lock.mode == MODE_SHARED and", "(lock.mode ~= MODE_EXCLUSIVE and")]),
-    ("second-failover", ("address", "--seeds=33"), [
+    # The successor dies too, before the other replica has its data. Odd seeds have two replicas.
+    ("second-failover", ("address", "--seeds=1,3,5,7,9,11,13,33", "--steps=crash:8:3,failover:2:3"), [
         ("grace_rule.lua", " or facts.grace > now and 'the previous primary was still in a grace period'", ""),
         ("recovery.cc", "has_replicas_ || IsSessionless(request)", "has_replicas_"),
         ANY_ORIGIN]),
