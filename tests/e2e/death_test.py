@@ -162,13 +162,13 @@ def test_tokens_grow_over_kills_also_when_everything_was_free(store, folder):
 def test_a_session_of_a_killed_daemon_does_not_believe_past_its_own_limits(memory, folder):
     with Daemon(memory, listen=f"unix://{folder}/holdfast.sock") as daemon:
         with RawSession(daemon.address, ttl=TTL, lease=1) as session:
-            hold = session.acquire("k")
+            valid_until = session.acquire("k").valid_until
             daemon.kill()
             assert session.ended.result(5) == ("UNAVAILABLE", "UNSPECIFIED")
             daemon.start(ready=False)
             with UnaryClient(daemon.address) as client:
                 client.acquire("k", wait=10)
-                assert not hold.is_valid()
+                assert boot_now() >= valid_until
 
 
 def test_a_session_whose_connection_is_cut_holds_nothing_from_then_on(memory, folder):
