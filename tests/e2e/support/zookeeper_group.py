@@ -31,7 +31,7 @@ class ZooKeeperGroup(ConsensusGroup):
     def records(self):
         """What is there for locks. A list of paths."""
         with self._client() as client:
-            return list(self._below(client, "/holdfast/records"))
+            return [path for path in self._below(client, "/holdfast/records") if not path.startswith("/holdfast/records/!")]
 
     def last_event(self):
         """A number that grows with each published watch event."""
