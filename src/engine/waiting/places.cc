@@ -73,6 +73,11 @@ void Places::NoteRefused(const Waiter& waiter, const TakeStep& attempt) {
   const std::vector<HolderState>& holders = waiter.key->in_store()->holders;
   waiter.place.mine().blocks_joiners = !holders.empty() && !RulesOf(holders.front().mode).alone &&
                                        holders.front().mode != waiter.command.mode;
+  // An exclusive holder shows that the reservation is over, so there is no claim left to check.
+  if (!holders.empty() && RulesOf(holders.front().mode).alone &&
+      !waiter.key->handed_on()->to.empty()) {
+    waiter.key->handed_on().mine().to.clear();
+  }
 }
 
 void Places::NoteGranted(const Waiter& waiter, const TakeStep& attempt, const Granted& granted) {

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+
 #include "tests/unit/engine/engine_rig.h"
 
 namespace holdfast::engine {
@@ -60,6 +62,33 @@ TEST(Line, TheNextWaitersAttemptGoesWithTheRelease) {
   EXPECT_EQ(rig.Answers(3, third), 0);
   rig.GiveUp(2, *grant);
   EXPECT_TRUE(rig.Answer<Grant>(3, third).has_value());
+}
+
+TEST(Line, AHandoffIsCheckedUnlessARefusalHasShownTheNewHolder) {
+  for (const bool claimed : {false, true}) {
+    EngineRig rig;
+    const Grant first = rig.Take(1, rig.MakeAcquire("k", kAlice));
+    AcquireOp other;
+    other.hold = {{"default", "k"}, kBob, "other-hold", ""};
+    other.lease = absl::Seconds(30);
+    other.op_id = "other-op";
+    other.attempt()->place = {"other-daemon", 0};
+    other.attempt()->queue = QueueAction::kDequeue;
+    ASSERT_TRUE(std::holds_alternative<Busy>(rig.table().Apply({1, other}, rig.now()).result));
+    rig.GiveUp(1, first);
+    if (claimed) rig.table().Apply({2, other}, rig.now());
+    Acquire waiting = rig.MakeAcquire("k");
+    waiting.wait = absl::Minutes(1);
+    const uint64_t request = rig.Ask(2, waiting);
+    rig.HoldUp();
+    rig.Pass(2 * limits::kClaimTime);
+    const auto is_check = [](const StoreRequest& sent) {
+      return std::holds_alternative<PassOnOp>(sent.op);
+    };
+    EXPECT_EQ(std::ranges::any_of(rig.held_up(), is_check), !claimed);
+    rig.LetGo();
+    EXPECT_EQ(rig.Answer<Grant>(2, request).has_value(), !claimed);
+  }
 }
 
 TEST(Line, AnInnerReleaseHandsNothingOver) {
