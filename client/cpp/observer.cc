@@ -50,6 +50,7 @@ class Observer {
     v1::WatchRequest request;
     request.set_namespace_(dialer_.options().key_namespace);
     request.set_prefix(key_);
+    request.set_exact(true);
     SilenceDetector detector(stub);
     const std::shared_ptr<void> probing = detector.Watch();
     const EitherStop abandon(stop_, detector.silent());

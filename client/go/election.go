@@ -112,7 +112,7 @@ func (o *observer) watch(ctx context.Context, service pb.LockServiceClient) erro
 }
 
 func (o *observer) receive(ctx context.Context, service pb.LockServiceClient, responses chan<- *pb.WatchResponse) error {
-	stream, err := service.Watch(ctx, &pb.WatchRequest{Namespace: o.dialer.config.Namespace, Prefix: o.key})
+	stream, err := service.Watch(ctx, &pb.WatchRequest{Namespace: o.dialer.config.Namespace, Prefix: o.key, Exact: true})
 	if err != nil {
 		return rpcError(err, nil)
 	}

@@ -34,6 +34,7 @@ void WatchCall::Begin() {
   watch.head = HeadFor(front_, *connection_, principal(), channel_);
   watch.ns = NamespaceOr(message.namespace_(), front_.default_namespace);
   watch.prefix = message.prefix();
+  watch.exact = message.exact();
   if (!front_.loop->Post({channel_, self_, {std::move(watch)}, connection_->lane}))
     end_ = QueueFull();
   Proceed();

@@ -288,8 +288,10 @@ struct UnsubscribeOp {
 struct WatchOp {
   std::string ns;
   std::string prefix;
+  bool exact = false;  // only the key that equals `prefix`
 
   bool Covers(const KeyName& name) const {
+    if (exact && name.key.size() != prefix.size()) return false;
     return name.ns == ns && absl::string_view(name.key).substr(0, prefix.size()) == prefix;
   }
   friend auto operator<=>(const WatchOp&, const WatchOp&) = default;

@@ -12,6 +12,8 @@ from holdfast.v1 import types_pb2
 from daemon_calls import await_free, await_waiter, cli, state
 from drivers import TIMEOUT, Client, Driver
 from holding_relay import HoldingRelay
+from support.daemon import Daemon
+from support.redis_server import RedisServer
 from support.waiting import stays, until
 
 LONG = 20_000
@@ -295,6 +297,15 @@ def test_no_daemon_says_how_to_start_one(connect, folder):
     response = connect(f"unix://{folder}/nothing", connect_timeout_ms=300).start("acquire", "k").result(TIMEOUT)
     assert response["error"] == "unavailable"
     assert all(word in response["message"] for word in (f"{folder}/nothing", "holdfastd", "HOLDFAST_ADDRESS"))
+
+
+def test_an_observer_does_not_scan_redis(connect, stack, folder):
+    redis = stack.enter_context(RedisServer(folder))
+    client = connect(stack.enter_context(Daemon(redis.url, "--no-grace")).address)
+    client.call("campaign", "e", value="a")
+    redis.client.config_resetstat()
+    client.call("observe", "e", until="a")
+    assert "cmdstat_scan" not in redis.client.info("commandstats")
 
 
 def test_a_deposed_leader_is_not_announced_again(connect, daemon, proxy):

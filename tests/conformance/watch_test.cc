@@ -303,5 +303,14 @@ TEST_P(WatchTest, HoldsThatWereThereBeforeAreLookedOutForToo) {
   EXPECT_THAT(ShortNewsOf("k"), ElementsAre("lost " + Id("k", "a") + " 1"));
 }
 
+TEST_P(WatchTest, AnExactWatchOutlivesAWatchOfTheSamePrefix) {
+  Expect<Subscribed>(WatchOp{"default", "k"});
+  Expect<Subscribed>(WatchOp{"default", "k", /*exact=*/true});
+  client_->Submit(UnwatchOp{WatchOp{"default", ""}});
+  client_->Submit(UnwatchOp{WatchOp{"default", "k"}});
+  Expect<Granted>(Acquire(Hold("k", "a")));
+  EXPECT_THAT(ShortNewsOf("k"), ElementsAre("granted " + Id("k", "a")));
+}
+
 }  // namespace
 }  // namespace holdfast::testing

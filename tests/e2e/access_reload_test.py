@@ -65,11 +65,12 @@ def test_waiters_watches_and_sessionless_locks_lose_their_rights(daemon, policy,
     sessionless, session = ann.acquire("sessionless"), ann.session()
     waiters = [session.begin_acquire("busy", wait=60), session.begin_acquire_all(["busy", "kept/k"], wait=60)]
     bob.wait_queue("busy", 2)
-    narrow, wide = ann.watch("busy"), ann.watch()
+    narrow, wide, exact = ann.watch("busy"), ann.watch(), ann.watch("kept", exact=True)
     policy.rules[1] = rule("ann", *ALL, prefix="kept/")
     policy.reload(daemon)
     assert [refusal(waiter.result, 10) for waiter in waiters] == [DENIED, DENIED]
     assert refusal(next, narrow) == DENIED
+    assert refusal(next, exact) == refusal(ann.watch, "kept", True) == DENIED
     assert refusal(ann.renew, sessionless) == DENIED
     assert not bob.inspect("sessionless").free
     bob.acquire("hidden")

@@ -37,8 +37,8 @@ class Fleet:
     def client(self, *options: str) -> UnaryClient:
         return self.stack.enter_context(UnaryClient(self.daemon(*options).address))
 
-    def watch(self, daemon: Daemon, prefix: str, namespace: str = "") -> Watcher:
-        return self.stack.enter_context(closing(Watcher(daemon.address, prefix, namespace)))
+    def watch(self, daemon: Daemon, prefix: str, namespace: str = "", exact: bool = False) -> Watcher:
+        return self.stack.enter_context(closing(Watcher(daemon.address, prefix, namespace, exact)))
 
     def channels(self, pattern: str = "*#watch*") -> list[bytes]:
         return [channel for server in self.servers for channel in server.pubsub_channels(pattern)]
@@ -90,6 +90,20 @@ def cost(fleet: Fleet, client: UnaryClient, key: str, lease: float = 30) -> Coun
         use(client, key, PAIRS, lease)
     assert counts["EVALSHA"] >= 2 * PAIRS
     return counts
+
+
+def test_an_exact_watch_finds_an_earlier_hold_without_a_scan(fleet: Fleet) -> None:
+    holder, observer = fleet.daemon(), fleet.daemon()
+    client = fleet.stack.enter_context(UnaryClient(holder.address))
+    use(client, "leader-2")
+    with fleet.commands_about("leader") as counts:
+        client.acquire("leader", lease=5, wait=25)
+        watcher = fleet.watch(observer, "leader", exact=True)
+        use(client, "leader-2")
+        holder.kill()
+        watcher.wait_for("lost leader LEASE_EXPIRED", within=20)
+    assert counts["SCAN"] == 0
+    assert "leader-2" not in {event.key for event in watcher.events}
 
 
 def test_an_unwatched_key_is_not_published_and_keeps_its_fast_path(fleet: Fleet) -> None:

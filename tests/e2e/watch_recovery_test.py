@@ -2,9 +2,10 @@
 """A watcher learns of the end of a hold that no event announces, and of each gap, whatever else its daemon watches."""
 
 import time
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from tempfile import mkdtemp
 
+import grpc
 import pytest
 
 from support.daemon import Daemon
@@ -22,8 +23,8 @@ def start(stack: ExitStack, url: str, *options: str) -> tuple[Daemon, UnaryClien
     return daemon, stack.enter_context(UnaryClient(daemon.address))
 
 
-def watch(stack: ExitStack, daemon: Daemon, prefix: str) -> Watcher:
-    return stack.enter_context(closing(Watcher(daemon.address, prefix)))
+def watch(stack: ExitStack, daemon: Daemon, prefix: str, exact: bool = False) -> Watcher:
+    return stack.enter_context(closing(Watcher(daemon.address, prefix, exact=exact)))
 
 
 def test_an_expiry_is_reported_while_other_events_flow(stack: ExitStack, folder: str) -> None:
@@ -35,6 +36,13 @@ def test_an_expiry_is_reported_while_other_events_flow(stack: ExitStack, folder:
         assert time.monotonic() < deadline
         client.release(client.acquire("busy"))
     assert "lost leader LEASE_EXPIRED" in watcher.heard()
+
+
+def test_an_exact_watch_reports_the_expiry_of_an_earlier_hold(shared_store: str, stack: ExitStack) -> None:
+    (observer, _), (holder, client) = start(stack, shared_store), start(stack, shared_store)
+    client.acquire("leader", lease=5, wait=25)
+    holder.kill()
+    watch(stack, observer, "leader", exact=True).wait_for("lost leader LEASE_EXPIRED", within=30)
 
 
 def test_ended_watches_stop_scanning_the_database(stack: ExitStack, folder: str) -> None:
@@ -67,11 +75,16 @@ def test_a_listing_that_fails_is_repeated(stack: ExitStack, folder: str) -> None
 
 @pytest.mark.parametrize("kind", [RedisServer, RedisCluster, EtcdGroup])
 def test_a_hold_that_is_reclaimed_after_the_watch_has_resumed_is_followed(kind: type, stack: ExitStack, folder: str) -> None:
+    def are_reclaimed() -> bool:
+        with suppress(grpc.RpcError):  # a restarted Cluster node refuses requests for 2 s
+            return len(client.list("{election}")) == len(holds)
+        return False
+
     server = stack.enter_context(closing(kind(folder)))
     (observer, client), (holder, _) = (start(stack, server.url, "--max-lease=15s") for _ in range(2))
     session = stack.enter_context(RawSession(holder.address, lease=15, ttl=15))
     keys = [f"{{election}}{number}/" for number in range(20)]
-    watchers = [watch(stack, observer, key) for key in keys]
+    watchers = [watch(stack, observer, f"{key}leader", exact=True) for key in keys[:10]] + [watch(stack, observer, key) for key in keys[10:]]
     holds = [session.acquire(f"{key}leader") for key in keys]
     last = watchers[-1]
     holder.program.stop()
@@ -83,7 +96,7 @@ def test_a_hold_that_is_reclaimed_after_the_watch_has_resumed_is_followed(kind: 
         server.restart()
     until(lambda: "gap" in last.heard(), 30, "the watch has resumed")
     holder.program.go_on()
-    until(lambda: len(client.list("{election}")) == len(holds), 30, "the holds are reclaimed")
+    until(are_reclaimed, 30, "the holds are reclaimed")
     gaps = last.heard().count("gap")
     until(lambda: last.heard().count("gap") > gaps, 30, "the end of the grace period is a gap")
     holder.kill()

@@ -40,6 +40,16 @@ def redis_daemon(redis_server):
         yield running
 
 
+def test_an_exact_watch_gets_one_key_and_needs_one(watch, client):
+    exact, prefix = watch(prefix="k", exact=True), watch(prefix="k")
+    for key in ("key", "k"):
+        client.acquire(key)
+    until(lambda: exact.events and len(prefix.events) == 2, 10, "the grants are reported")
+    assert [event.key for event in exact.events] == ["k"]
+    with pytest.raises(Refused, match="INVALID_ARGUMENT"):
+        watch(exact=True)
+
+
 def test_the_life_of_a_lock_is_told_in_its_order(watch, client, open_session):
     watcher = watch()
     holder, waiter = open_session(), open_session()

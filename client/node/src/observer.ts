@@ -55,7 +55,7 @@ export class Observer {
 
   async *#watch(connection: Connection): AsyncGenerator<Leader | undefined, void> {
     const {connector, namespace, key, signal} = this;
-    const call = connection.rpc.makeServerStreamRequest(...WATCH, {namespace, prefix: key}, connector.metadata());
+    const call = connection.rpc.makeServerStreamRequest(...WATCH, {namespace, prefix: key, exact: true}, connector.metadata());
     call.on('error', () => undefined); // The final cancel has no reader.
     const cancel = (): void => call.cancel();
     const opened = setRunningTimeout(cancel, connector.timeoutMs);

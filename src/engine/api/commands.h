@@ -248,6 +248,7 @@ struct Watch {
   CommandHead head;
   std::string ns;
   std::string prefix;
+  bool exact = false;  // only the key that equals `prefix`
 };
 
 // One page of this daemon's sessions, oldest first. Answered by SessionsAnswer; go on with its

@@ -231,6 +231,7 @@ absl::Status Validate(const List& command) {
 }
 
 absl::Status Validate(const Watch& command) {
+  if (command.exact) return CheckName({command.ns, command.prefix});
   return FirstOf({CheckNamespace(command.ns), CheckPrefix(command.prefix)});
 }
 

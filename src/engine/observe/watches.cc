@@ -4,14 +4,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "src/base/limits.h"
 
 namespace holdfast::engine {
-
-bool Watcher::Cares(const KeyName& name) const {
-  return name.ns == ns && absl::StartsWith(name.key, prefix);
-}
 
 void Watches::Add(Watcher watcher) {
   const uint64_t channel = watcher.to.channel;

@@ -10,6 +10,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "src/base/key_news.h"
+#include "src/base/store_types.h"
 #include "src/engine/api/commands.h"
 #include "src/engine/support/shares.h"
 
@@ -20,13 +21,10 @@ struct Watcher {
   uint64_t connection = 0;
   SharedText principal = {};
   SharedText credential = {};
-  std::string ns;
-  std::string prefix;
+  WatchOp keys;
   bool began = false;    // it was told that from now on it hears everything
   bool missed = false;   // the store was gone since: it is to be told when it is heard again
   uint64_t request = 0;  // the WatchOp in flight for it
-
-  bool Cares(const KeyName& name) const;
 };
 
 class Watches {

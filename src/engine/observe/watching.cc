@@ -35,8 +35,7 @@ void Watching::Handle(engine::Watch command) {
                   .connection = connection,
                   .principal = command.head.principal,
                   .credential = command.head.credential,
-                  .ns = std::move(command.ns),
-                  .prefix = std::move(command.prefix)};
+                  .keys = {std::move(command.ns), std::move(command.prefix), command.exact}};
   Ask(watcher);
   watches_.Add(std::move(watcher));
   announcer_.set_watched_here(true);
@@ -55,8 +54,10 @@ void Watching::EndRevoked() {
   for (const Watcher* watcher : watches_.All()) {
     const SharedText& principal = watcher->principal;
     if (!turn_.Restricts(principal)) continue;
-    const KeyName prefix{watcher->ns, watcher->prefix};
-    const bool allowed = turn_.policy->AllowsSome(principal, Action::kWatch, prefix);
+    const KeyName prefix{watcher->keys.ns, watcher->keys.prefix};
+    const bool allowed = watcher->keys.exact
+                             ? turn_.policy->Allows(principal, Action::kWatch, prefix)
+                             : turn_.policy->AllowsSome(principal, Action::kWatch, prefix);
     if (!turn_.policy->Accepts(principal, watcher->credential)) {
       // Clients retry on UNAVAILABLE, and then read their token file again.
       ended.emplace_back(
@@ -76,7 +77,7 @@ void Watching::EndRevoked() {
 }
 
 void Watching::Ask(Watcher& watcher) {
-  watcher.request = outbox_.Ask(WatchOp{watcher.ns, watcher.prefix}, ForWatch{watcher.to.channel});
+  watcher.request = outbox_.Ask(watcher.keys, ForWatch{watcher.to.channel});
 }
 
 void Watching::OnAnswer(uint64_t channel, const StoreReply& reply) {
@@ -103,11 +104,9 @@ void Watching::OnAnswer(uint64_t channel, const StoreReply& reply) {
 void Watching::OnChannelClosed(uint64_t channel) {
   const Watcher* const closed = watches_.Find(channel);
   if (closed == nullptr) return;
-  WatchOp watch{closed->ns, closed->prefix};
+  WatchOp watch = closed->keys;
   watches_.Remove(channel);
-  const auto is_same = [&](const Watcher* other) {
-    return other->ns == watch.ns && other->prefix == watch.prefix;
-  };
+  const auto is_same = [&](const Watcher* other) { return other->keys == watch; };
   if (watches_.size() == 0) {
     announcer_.set_watched_here(false);
     outbox_.Tell(UnwatchOp{});
@@ -121,7 +120,7 @@ void Watching::OnNews(const StoreEvent& event) {
   const std::shared_ptr<const KeyNews> news = watches_.Judge(event.news);
   if (news == nullptr) return;
   for (Watcher* watcher : watches_.All()) {
-    if (watcher->began && watcher->Cares(news->name) &&
+    if (watcher->began && watcher->keys.Covers(news->name) &&
         turn_.Allows(watcher->principal, Action::kWatch, news->name)) {
       outbox_.Send(watcher->to.channel, Watched{news});
     }

@@ -108,6 +108,7 @@ absl::Status Guard::Check(const List& command) const {
 }
 
 absl::Status Guard::Check(const Watch& command) const {
+  if (command.exact) return Require(command.head, Action::kWatch, {command.ns, command.prefix});
   return RequireSome(command.head, Action::kWatch, {command.ns, command.prefix});
 }
 

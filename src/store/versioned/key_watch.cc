@@ -94,18 +94,29 @@ void KeyWatch::KeepListening(BootTime now) {
 }
 
 void KeyWatch::LookThrough(const WatchOp& op, const std::string& cursor) {
+  if (op.exact) {
+    const KeyName name{op.ns, op.prefix};
+    return service_->Read(name, [this, op, name](const Reply& reply) {
+      if (reply.kind == Reply::Kind::kFailed || !looked_through_.contains(op)) return;
+      if (reply.now.version.exists() && desks_.can_look_after_more()) Track(name, reply.now);
+    });
+  }
   service_->List(op.ns, op.prefix, cursor, [this, op](const Page& page) {
     if (page.failed || !looked_through_.contains(op)) return;
     for (const auto& [name, snapshot] : page.records) {
       if (!desks_.can_look_after_more()) return;
-      Desk& desk = desks_.DeskOf(name);
-      desks_.LookAfter(desk);
-      if (!desk.idle()) continue;
-      worker_.Learn(desk, snapshot);
-      desks_.PutAside(desk);
+      Track(name, snapshot);
     }
     if (!page.next_cursor.empty()) LookThrough(op, page.next_cursor);
   });
+}
+
+void KeyWatch::Track(const KeyName& name, const Snapshot& snapshot) {
+  Desk& desk = desks_.DeskOf(name);
+  desks_.LookAfter(desk);
+  if (!desk.idle()) return;
+  worker_.Learn(desk, snapshot);
+  desks_.PutAside(desk);
 }
 
 void KeyWatch::LookOutFor(const KeyNews& news) {

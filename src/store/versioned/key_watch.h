@@ -37,6 +37,8 @@ class KeyWatch {
   void SendRegistration();
   void OnRegistered(BootTime sent);
   void LookThrough(const WatchOp& op, const std::string& cursor);
+  // Follows a record that predates the watch, so that the expiry of its holds is reported.
+  void Track(const KeyName& name, const Snapshot& snapshot);
   void LookOutFor(const KeyNews& news);
 
   RecordService* const service_;

@@ -92,7 +92,7 @@ class Pod:
                 self._missing_grants -= event.reply.acquire.grant.key != self._election
 
     async def _watch(self) -> None:
-        async for _ in self._stub.Watch(lock_pb2.WatchRequest(prefix=self._election)):
+        async for _ in self._stub.Watch(lock_pb2.WatchRequest(prefix=self._election, exact=True)):
             pass
 
 

@@ -83,9 +83,9 @@ class Caller(UnaryClient):
         self._sessions.append(RawSession(None, channel=self.channel, **fields))
         return self._sessions[-1]
 
-    def watch(self, prefix=""):
+    def watch(self, prefix="", exact=False):
         """The stream, once the watch has begun."""
-        stream = self.stub.Watch(lock_pb2.WatchRequest(prefix=prefix), timeout=60)
+        stream = self.stub.Watch(lock_pb2.WatchRequest(prefix=prefix, exact=exact), timeout=60)
         next(stream)
         return stream
 

@@ -22,9 +22,9 @@ def short(event: lock_pb2.WatchEvent) -> str:
 class Watcher:
     """Reads from a thread of its own; begun when it is made."""
 
-    def __init__(self, address: str, prefix: str = "", namespace: str = "") -> None:
+    def __init__(self, address: str, prefix: str = "", namespace: str = "", exact: bool = False) -> None:
         self.channel = channel_to(address)
-        request = lock_pb2.WatchRequest(prefix=prefix, namespace=namespace)
+        request = lock_pb2.WatchRequest(prefix=prefix, namespace=namespace, exact=exact)
         self.call = lock_pb2_grpc.LockServiceStub(self.channel).Watch(request)
         try:
             assert not next(self.call).events

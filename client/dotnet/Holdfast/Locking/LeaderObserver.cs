@@ -51,7 +51,7 @@ internal sealed class LeaderObserver(Dialer dialer, string key) : IDisposable
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         limit.CancelAfter(dialer.AttemptTimeout);
         _connection = await dialer.ConnectAsync(turn, limit.Token).ConfigureAwait(false);
-        var request = new WatchRequest { Namespace = dialer.Settings.Namespace, Prefix = key };
+        var request = new WatchRequest { Namespace = dialer.Settings.Namespace, Prefix = key, Exact = true };
         _watch = await _connection.StartAsync(Connection.LockService + "Watch", request, limit.Token).ConfigureAwait(false);
         await _watch.ReadAsync<WatchResponse>(limit.Token).ConfigureAwait(false); // confirms that the watch has begun
         dialer.Reached = true;

@@ -1449,14 +1449,17 @@ internal sealed partial class WatchRequest : IMessage
 {
     public string Namespace { get; set; } = "";
     public string Prefix { get; set; } = "";
+    public bool Exact { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Namespace);
         writer.Write(2, Prefix);
+        writer.Write(3, Exact);
     }
     public void ReadField(ulong tag, ref WireReader reader) {
         switch (tag) {
             case 10: Namespace = reader.String(); break;
             case 18: Prefix = reader.String(); break;
+            case 24: Exact = reader.Varint() != 0; break;
             default: reader.Skip(tag); break;
         }
     }

@@ -548,7 +548,10 @@ type WatchRequest struct {
 	// Empty: the daemon's default namespace.
 	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// Watch only keys with this prefix. Empty: all keys. At most 512 bytes.
-	Prefix        string `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	Prefix string `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	// Watch only the key that equals `prefix`, so that the daemon need not search the store for keys.
+	// Daemons before 0.3.0 ignore this field: check the key of each event.
+	Exact         bool `protobuf:"varint,3,opt,name=exact,proto3" json:"exact,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -595,6 +598,13 @@ func (x *WatchRequest) GetPrefix() string {
 		return x.Prefix
 	}
 	return ""
+}
+
+func (x *WatchRequest) GetExact() bool {
+	if x != nil {
+		return x.Exact
+	}
+	return false
 }
 
 type WatchEvent struct {
@@ -1095,10 +1105,11 @@ const file_holdfast_v1_lock_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\"9\n" +
 	"\fListResponse\x12)\n" +
-	"\x04keys\x18\x01 \x03(\v2\x15.holdfast.v1.KeyStateR\x04keys\"D\n" +
+	"\x04keys\x18\x01 \x03(\v2\x15.holdfast.v1.KeyStateR\x04keys\"Z\n" +
 	"\fWatchRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
-	"\x06prefix\x18\x02 \x01(\tR\x06prefix\"\xf4\x02\n" +
+	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x14\n" +
+	"\x05exact\x18\x03 \x01(\bR\x05exact\"\xf4\x02\n" +
 	"\n" +
 	"WatchEvent\x12/\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1b.holdfast.v1.WatchEventKindR\x04kind\x12\x10\n" +

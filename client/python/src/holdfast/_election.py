@@ -91,7 +91,8 @@ class Observer:
     def _watch(self, connection: Connection, deadline: float) -> Task[None]:
         config, begun = self._dialer.config, False
         interval = config.ttl or DEFAULT_TTL
-        watch = connection.call("Watch", pb.WatchRequest(namespace=config.namespace, prefix=self._key), half_close=True)
+        request = pb.WatchRequest(namespace=config.namespace, prefix=self._key, exact=True)
+        watch = connection.call("Watch", request, half_close=True)
         while True:
             connection.read()
             stale = False

@@ -146,7 +146,11 @@ void WatchFeed::StartScan() {
 
 void WatchFeed::ListPageOf(const WatchOp& watch, const std::string& cursor) {
   scanning_ = watch;
-  inspector_.List({kFeedListingId, ListOp{watch.ns, watch.prefix, cursor}});
+  if (watch.exact) {
+    inspector_.ListKey(kFeedListingId, {watch.ns, watch.prefix});
+  } else {
+    inspector_.List({kFeedListingId, ListOp{watch.ns, watch.prefix, cursor}});
+  }
   connection_.Flush();
 }
 

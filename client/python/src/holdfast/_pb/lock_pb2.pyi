@@ -141,12 +141,14 @@ class WatchEvent(_message.Message):
     def __init__(self, kind: _Optional[_Union[WatchEventKind, str]] = ..., key: _Optional[str] = ..., owner_fingerprint: _Optional[str] = ..., hold_id: _Optional[str] = ..., fencing_token: _Optional[int] = ..., loss_reason: _Optional[_Union[_types_pb2.LossReason, str]] = ..., note: _Optional[str] = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., queue_length: _Optional[int] = ..., traceparent: _Optional[str] = ...) -> None: ...
 
 class WatchRequest(_message.Message):
-    __slots__ = ["namespace", "prefix"]
+    __slots__ = ["exact", "namespace", "prefix"]
+    EXACT_FIELD_NUMBER: _ClassVar[int]
     NAMESPACE_FIELD_NUMBER: _ClassVar[int]
     PREFIX_FIELD_NUMBER: _ClassVar[int]
+    exact: bool
     namespace: str
     prefix: str
-    def __init__(self, namespace: _Optional[str] = ..., prefix: _Optional[str] = ...) -> None: ...
+    def __init__(self, namespace: _Optional[str] = ..., prefix: _Optional[str] = ..., exact: bool = ...) -> None: ...
 
 class WatchResponse(_message.Message):
     __slots__ = ["events"]

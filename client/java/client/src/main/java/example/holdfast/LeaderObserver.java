@@ -106,7 +106,8 @@ public class LeaderObserver implements AutoCloseable {
       }
       connection = dialer.connect();
     }
-    WatchRequest request = WatchRequest.newBuilder().setNamespace(dialer.settings.namespace()).setPrefix(key).build();
+    WatchRequest request =
+        WatchRequest.newBuilder().setNamespace(dialer.settings.namespace()).setPrefix(key).setExact(true).build();
     Responses<WatchResponse> started = new Responses<>(connection, LockServiceGrpc.getWatchMethod(), request);
     started.take(dialer.attemptTimeout());
     connection.responded();
