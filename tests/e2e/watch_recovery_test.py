@@ -13,6 +13,7 @@ from support.etcd_group import EtcdGroup
 from support.raw_session import RawSession
 from support.redis_cluster import RedisCluster
 from support.redis_server import RedisServer
+from support.requests import Refused
 from support.unary_client import UnaryClient
 from support.waiting import stays, until
 from support.watcher import Watcher
@@ -43,6 +44,32 @@ def test_an_exact_watch_reports_the_expiry_of_an_earlier_hold(shared_store: str,
     client.acquire("leader", lease=5, wait=25)
     holder.kill()
     watch(stack, observer, "leader", exact=True).wait_for("lost leader LEASE_EXPIRED", within=30)
+
+
+def test_an_exact_watch_that_begins_during_a_long_slot_move_finds_the_hold(stack: ExitStack, folder: str) -> None:
+    cluster = stack.enter_context(closing(RedisCluster(folder)))
+    (observer, reader), (holder, client) = start(stack, cluster.url), start(stack, cluster.url)
+    source, target = cluster.primaries()[:2]
+    key = cluster.key_at(source)
+    slot = cluster.slot_of(key)
+    client.acquire(key, lease=25, wait=25)
+    holder.kill()
+    cluster.begin_move(slot, target)
+    cluster.move_keys(slot, target)
+    watcher = watch(stack, observer, key, exact=True)
+    with pytest.raises(Refused):  # the watch's own read has failed too
+        reader.inspect(key)
+    cluster.end_move(slot, target)
+    until(lambda: f"lost {key} LEASE_EXPIRED" in watcher.heard(), 45, "the expiry is reported")
+
+
+def test_an_exact_watch_reports_an_expiry_after_a_cluster_failover(stack: ExitStack, folder: str) -> None:
+    cluster = stack.enter_context(closing(RedisCluster(folder)))
+    (observer, _), (_, client) = start(stack, cluster.url), start(stack, cluster.url)
+    watcher = watch(stack, observer, "leader", exact=True)
+    client.acquire("leader", lease=20, wait=25)
+    cluster.fail_over(cluster.owner_of(cluster.slot_of("leader")))
+    until(lambda: "lost leader LEASE_EXPIRED" in watcher.heard(), 45, "the expiry is reported")
 
 
 def test_ended_watches_stop_scanning_the_database(stack: ExitStack, folder: str) -> None:

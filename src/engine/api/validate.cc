@@ -231,7 +231,9 @@ absl::Status Validate(const List& command) {
 }
 
 absl::Status Validate(const Watch& command) {
-  if (command.exact) return CheckName({command.ns, command.prefix});
+  if (command.exact && command.prefix.empty()) {
+    return Fail(Reason::kInvalidField, "prefix", "prefix must name the key of an exact watch");
+  }
   return FirstOf({CheckNamespace(command.ns), CheckPrefix(command.prefix)});
 }
 

@@ -29,14 +29,14 @@ void ClusterListening::Unsubscribe(const KeyName& name) {
 }
 
 void ClusterListening::Watch(uint64_t id, const WatchOp& op) {
-  if (std::ranges::count(watches_, op) == 0) watches_.push_back(op);
+  watches_.emplace(op.exact ? layout_.SlotOf({op.ns, op.prefix}) : kNoSlot, op);
   const std::vector<ClusterNode*> nodes = host_.AllUp();
   starting_[id] = nodes.size();
   for (ClusterNode* node : nodes) SendTo(*node, op, {Purpose::Kind::kWatch, id});
 }
 
 void ClusterListening::Unwatch(const UnwatchOp& op) {
-  std::erase_if(watches_, [&](const WatchOp& watch) { return op.Ends(watch); });
+  std::erase_if(watches_, [&](const auto& watch) { return op.Ends(watch.second); });
   for (ClusterNode* node : host_.AllUp()) node->Submit({0, op});
 }
 
@@ -60,7 +60,9 @@ void ClusterListening::OnGrace(absl::Duration remaining) {
 }
 
 void ClusterListening::WatchAgain(ClusterNode& node) {
-  for (const WatchOp& op : watches_) SendTo(node, op, {Purpose::Kind::kWatchAgain, 0, {}, &node});
+  for (const auto& [slot, op] : watches_) {
+    SendTo(node, op, {Purpose::Kind::kWatchAgain, 0, {}, &node});
+  }
 }
 
 bool ClusterListening::AwaitsWatches(const ClusterNode* node) const {
@@ -70,6 +72,11 @@ bool ClusterListening::AwaitsWatches(const ClusterNode* node) const {
 }
 
 void ClusterListening::OnMoved(int slot, ClusterNode* from, ClusterNode& to) {
+  // Repeating an exact watch makes the new server read its key. Nobody waits for the response.
+  for (auto watch = watches_.lower_bound({slot, {}});
+       to.up() && watch != watches_.end() && watch->first == slot; ++watch) {
+    SendTo(to, watch->second, {Purpose::Kind::kWatch, 0});
+  }
   const auto it = names_.find(slot);
   if (it == names_.end()) return;
   for (const KeyName& name : it->second) {

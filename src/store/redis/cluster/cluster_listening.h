@@ -7,6 +7,8 @@
 
 #include <cstdint>
 #include <functional>
+#include <set>
+#include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
@@ -73,7 +75,7 @@ class ClusterListening {
   uint64_t last_id_ = kOwn;
   absl::flat_hash_map<uint64_t, Purpose> asked_;
   absl::flat_hash_map<int, absl::flat_hash_set<KeyName>> names_;  // by slot: what is waited for
-  std::vector<WatchOp> watches_;
+  std::set<std::pair<int, WatchOp>> watches_;       // with the slot of an exact one, or kNoSlot
   absl::flat_hash_map<uint64_t, size_t> starting_;  // WatchOps, and how many servers owe an answer
 };
 

@@ -245,6 +245,11 @@ void ClusterStore::List(StoreRequest request) {
   at->second->Submit(std::move(request));
 }
 
+bool ClusterStore::IsRoutedTo(int slot, const NodeStore& store) {
+  ClusterNode* const node = nodes_.route(slot).now;
+  return node != nullptr && &node->store() == &store;
+}
+
 ClusterNode* ClusterStore::ListenerOf(int slot) {
   ClusterNode* const node = nodes_.route(slot).now;
   return node != nullptr && node->up() ? node : nullptr;

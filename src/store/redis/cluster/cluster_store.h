@@ -68,6 +68,7 @@ class ClusterStore final : public Store,
     return grace_.PastOf(slot, store);
   }
   int AnySlotOf(const NodeStore& store) const override { return nodes_.FirstSlotOf(store); }
+  bool IsRoutedTo(int slot, const NodeStore& store) override;
   bool OnSlotOpened(const NodeStore& store, const NodeStore::OpenedSlot& opened,
                     BootTime sent) override;
   void OnMigrations(const NodeStore& store, const MigrationWatch::View& before) override;

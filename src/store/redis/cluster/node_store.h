@@ -48,6 +48,8 @@ class NodeStore final : private Node::Host, private SlotGate::Host {
     virtual SlotPast PastOf(int slot, const NodeStore& node) const = 0;
     // A slot that the server has; kNoSlot: none is known.
     virtual int AnySlotOf(const NodeStore& node) const = 0;
+    // Whether requests for the slot go to this server.
+    virtual bool IsRoutedTo(int slot, const NodeStore& node) = 0;
     // Comes before any answer about the slot. Answers whether its data may lack what was there.
     virtual bool OnSlotOpened(const NodeStore& node, const OpenedSlot& opened, BootTime sent) = 0;
     // The node's MigrationWatch has polled.
@@ -134,6 +136,9 @@ class NodeStore final : private Node::Host, private SlotGate::Host {
     if (registry_ != nullptr) registry_->NoteChange(request, sent, result);
   }
   void OnHeard(const HeardNews& heard) override { cluster_.OnHeard(*this, heard); }
+  bool Serves(const KeyName& name) override {
+    return cluster_.IsRoutedTo(layout_.SlotOf(name), *this);
+  }
 
   void Carry(std::unique_ptr<Command> command) override { node_.Transmit(std::move(command)); }
   void OpenSlot(int slot) override;

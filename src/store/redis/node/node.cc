@@ -53,8 +53,10 @@ Node::Node(const RedisStoreOptions& options, const Connection::Options& server, 
       reader_(&connection_, &batcher_, &encoder_, &responder_, &server_clock_, this),
       inspector_(&connection_, layout_, &batcher_, &responder_),
       publisher_(&connection_, layout_, scripts_, &batcher_, &responder_, *options.clock),
-      feed_(&connection_, layout_, &batcher_, &inspector_, &responder_, loop, *options.clock,
-            [this](const HeardNews& heard) { host_.OnHeard(heard); }),
+      feed_(
+          &connection_, layout_, &batcher_, &inspector_, &responder_, loop, *options.clock,
+          [this](const HeardNews& heard) { host_.OnHeard(heard); },
+          [this](const KeyName& name) { return host_.Serves(name); }),
       notifications_(&feed_, &responder_),
       subscriber_(server, loop, *options.clock, layout_, log_, &notifications_),
       write_timer_(loop, [this] { Write(); }) {

@@ -57,6 +57,8 @@ class Node final : private Connection::Owner,
     virtual bool OnRepeated(uint64_t /*id*/, const Result& /*result*/) { return false; }
     // See WatchFeed::Tap.
     virtual void OnHeard(const HeardNews& /*heard*/) {}
+    // Whether the key belongs to this server.
+    virtual bool Serves(const KeyName& /*name*/) { return true; }
   };
 
   // `host` outlives it, and calls Stop() before its own destruction.

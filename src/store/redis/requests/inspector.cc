@@ -40,15 +40,6 @@ void Inspector::List(StoreRequest request) {
   }
 }
 
-void Inspector::ListKey(uint64_t request_id, const KeyName& name) {
-  if (!layout_.Refusal(name).empty()) return responder_.Answer(request_id, ListPage{});
-  auto command = std::make_unique<Command>(Script::kInspect);
-  command->names.push_back(name);
-  command->requests.push_back(
-      {request_id, ListOp{std::string(name.ns), std::string(name.key), ""}});
-  batcher_.Send(std::move(command));
-}
-
 void Inspector::OnScanned(StoreRequest request, const redisReply& reply) {
   if (reply.type != REDIS_REPLY_ARRAY || reply.elements != 2) {
     return responder_.Answer(

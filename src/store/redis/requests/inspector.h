@@ -19,8 +19,6 @@ class Inspector {
 
   void Inspect(StoreRequest request);  // an InspectOp
   void List(StoreRequest request);     // a ListOp
-  // Answers with a ListPage that has the key, if it is held on this server. Needs no SCAN.
-  void ListKey(uint64_t request_id, const KeyName& name);
   // The response to a Script::kInspect call.
   void OnReply(std::unique_ptr<Command> command, const redisReply& reply);
 

@@ -20,7 +20,7 @@ constexpr absl::Duration kMaxExpiryPause = absl::Seconds(1);
 
 WatchFeed::WatchFeed(Connection* connection, const KeyLayout& layout, Batcher* batcher,
                      Inspector* inspector, Responder* responder, uv_loop_t* loop,
-                     const Clock& clock, Tap tap)
+                     const Clock& clock, Tap tap, Serves serves)
     : connection_(*connection),
       layout_(layout),
       batcher_(*batcher),
@@ -28,6 +28,7 @@ WatchFeed::WatchFeed(Connection* connection, const KeyLayout& layout, Batcher* b
       responder_(*responder),
       clock_(clock),
       tap_(std::move(tap)),
+      serves_(std::move(serves)),
       refresh_timer_(loop, [this] { OnRefreshTimer(); }),
       expiry_timer_(loop, [this] { OnExpiryTimer(); }) {}
 
@@ -66,6 +67,9 @@ void WatchFeed::Announce() {
 void WatchFeed::OnRefreshTimer() {
   refresh_timer_.Start(limits::kWatchRefresh);
   Announce();
+  if (std::exchange(read_failed_, false)) {
+    for (const WatchOp& watch : watches_) ReadKeyOf(watch);
+  }
   StartScan();
 }
 
@@ -126,15 +130,18 @@ void WatchFeed::OnGraceOver() {
 }
 
 void WatchFeed::Scan(const WatchOp& watch) {
-  // Most watches are of one key, whose hold may expire before a listing of a large database finds
-  // it. In a cluster the key may belong to another node.
-  const KeyName name{watch.ns, watch.prefix};
-  if (!layout_.in_cluster() && !name.key.empty() && layout_.Refusal(name).empty()) {
-    inspector_.Inspect({kFeedRequestId, InspectOp{name}});
-    connection_.Flush();
-  }
+  // Older clients watch one key by prefix, and its hold may expire before a listing finds it.
+  ReadKeyOf(watch);
+  if (watch.exact) return;
   if (std::ranges::count(to_scan_, watch) == 0) to_scan_.push_back(watch);
   StartScan();
+}
+
+void WatchFeed::ReadKeyOf(const WatchOp& watch) {
+  const KeyName name{watch.ns, watch.prefix};
+  if (name.key.empty() || !layout_.Refusal(name).empty() || !serves_(name)) return;
+  inspector_.Inspect({kFeedRequestId, InspectOp{name}});
+  connection_.Flush();
 }
 
 void WatchFeed::StartScan() {
@@ -146,11 +153,7 @@ void WatchFeed::StartScan() {
 
 void WatchFeed::ListPageOf(const WatchOp& watch, const std::string& cursor) {
   scanning_ = watch;
-  if (watch.exact) {
-    inspector_.ListKey(kFeedListingId, {watch.ns, watch.prefix});
-  } else {
-    inspector_.List({kFeedListingId, ListOp{watch.ns, watch.prefix, cursor}});
-  }
+  inspector_.List({kFeedListingId, ListOp{watch.ns, watch.prefix, cursor}});
   connection_.Flush();
 }
 
@@ -169,6 +172,8 @@ void WatchFeed::OnListed(const Result& result) {
 }
 
 void WatchFeed::OnRead(const Result& result) {
+  const auto* failure = std::get_if<StoreFailure>(&result);
+  if (failure != nullptr && failure->kind != StoreFailureKind::kWrongType) read_failed_ = true;
   const auto* report = std::get_if<KeyReport>(&result);
   if (report == nullptr || !Covers(report->name)) return;
   ledger_.See(*report, clock_.Now());

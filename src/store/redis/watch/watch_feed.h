@@ -23,10 +23,12 @@ class WatchFeed {
  public:
   // Sees each published event before the listener does.
   using Tap = std::function<void(const HeardNews&)>;
+  // Whether a key belongs to this server.
+  using Serves = std::function<bool(const KeyName&)>;
 
   // Everything outlives it.
   WatchFeed(Connection* connection, const KeyLayout& layout, Batcher* batcher, Inspector* inspector,
-            Responder* responder, uv_loop_t* loop, const Clock& clock, Tap tap);
+            Responder* responder, uv_loop_t* loop, const Clock& clock, Tap tap, Serves serves);
 
   const std::vector<WatchOp>& watches() const { return watches_; }
   bool Covers(const KeyName& name) const;
@@ -62,6 +64,8 @@ class WatchFeed {
   void OnRefreshTimer();
   // Lists the holds that predate a watch, one listing after the other.
   void Scan(const WatchOp& watch);
+  // Reads the key that equals the prefix.
+  void ReadKeyOf(const WatchOp& watch);
   void StartScan();
   void ListPageOf(const WatchOp& watch, const std::string& cursor);
   void ArmExpiryTimer();
@@ -75,11 +79,13 @@ class WatchFeed {
   Responder& responder_;
   const Clock& clock_;
   const Tap tap_;
+  const Serves serves_;
   UvTimer refresh_timer_;
   UvTimer expiry_timer_;
   HoldLedger ledger_;
 
   bool announced_ = false;
+  bool read_failed_ = false;  // since the last refresh
   BootTime next_expiry_check_;
   absl::flat_hash_map<uint64_t, StoreRequest> starting_;  // not subscribed yet
   std::vector<WatchOp> watches_;
