@@ -23,6 +23,8 @@ PODS_PER_ELECTION = 10
 # The pods begin each kind of work evenly over one renewal period. Redis would serve them more cheaply if they kept in step.
 RAMP_SECONDS = 10
 SETTLE_SECONDS = 10
+# Redis would have a core of its own. At equal priority, 1,000 daemons on the same machine starve it.
+LOW_PRIORITY = ("nice", "-n", "19")
 
 
 class Cost(NamedTuple):
@@ -132,7 +134,8 @@ async def measure(programs: str, size: int, seconds: float) -> dict[str, Cost]:
         empty = await sample(primary, RAMP_SECONDS)
         print(f"{'no daemons':<12}{100 * empty.cpu_seconds:>12.2f}", flush=True)
         # Starting a daemon blocks the event loop, which open streams would not survive.
-        daemons = [stack.enter_context(Daemon(group.url, "--no-grace", programs=programs, ready=False)) async for _ in ramp(size)]
+        daemons = [stack.enter_context(Daemon(group.url, "--no-grace", programs=programs, ready=False, wrapper=LOW_PRIORITY))
+                   async for _ in ramp(size)]
         pods = [Pod(stack, number, daemons[number]) async for number in ramp(size)]
         for stage, begin in STAGES.items():
             if begin:
