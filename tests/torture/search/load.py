@@ -212,14 +212,16 @@ class SessionClient:
                     use.reentry, use.valid_until = hold.count > 1, hold.valid_until
                     self._held[hold.hold_id] = use
                 else:
-                    self._release(self._session, hold)
+                    self._release(self._session, hold, hold.count)
 
     def _work(self):
         session, now = self._session, boot_now()
         while self._load.winding_down and self._releases and self._releases[0][2].done():
-            owner, hold, release = self._releases.pop(0)
-            if owner is session and hold.hold_id not in self._held and not release.exception() and release.result().remaining_count:
-                self._release(session, hold)
+            owner, hold, release, count = self._releases.pop(0)
+            # The daemon retries a release that failed in an outage, but that takes off only one count.
+            remaining = count - 1 if release.exception() else release.result().remaining_count
+            if owner is session and hold.hold_id not in self._held and remaining:
+                self._release(session, hold, remaining)
         for hold_id, use in list(self._held.items()):
             hold = session.holds[hold_id]
             # A pong does not extend a hold that is lost.
@@ -237,12 +239,12 @@ class SessionClient:
             if hold.lost:
                 session.begin(lost_ack={"hold_id": hold_id})
             else:
-                self._release(session, hold)
+                self._release(session, hold, hold.count)
 
-    def _release(self, session, hold):
+    def _release(self, session, hold, count):
         """An owner that has taken the key again after a lost response keeps a count, which it releases at the end."""
         hold.given_back = True
-        self._releases.append((session, hold, session.begin_release(hold)))
+        self._releases.append((session, hold, session.begin_release(hold), count))
 
     def _note_loss(self, use, reason):
         use.loss, use.lost_at = reason, boot_now()

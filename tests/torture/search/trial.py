@@ -95,7 +95,8 @@ def _left_locked(load, fleet, timeline):
     """No key keeps a holder after the clients stop. A request in flight has one lease to be granted, and another to expire."""
     def held():
         try:
-            return [f"{state.key} is still held: {' '.join(str(state.holders[0]).split())}"
+            return [f"{state.key} is still held: {' '.join(str(state.holders[0]).split())}; "
+                    f"granted to {[use.client + ' (re-entry)' * use.reentry for use in load.uses if use.key == state.key]}"
                     for state in (client.inspect(listed.key) for listed in client.list()) if state.holders]
         except (grpc.RpcError, Refused) as error:
             return [f"cannot list the keys: {error}"]
