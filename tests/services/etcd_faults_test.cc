@@ -136,7 +136,14 @@ TEST_F(EtcdFaults, ASilentMemberIsLeftAndWhatItHadIsNeverCarriedOut) {
     std::map<std::string, Version> seen;
     for (int i = 0; i < kChanges; ++i) {
       const std::string name = absl::StrCat(key, i);
-      seen[name] = client_->Read(name).now.version;
+      // A read fails while the other members elect a leader.
+      Reply reply = client_->Read(name);
+      for (int retry = 0; retry < 5 && reply.kind == Kind::kFailed; ++retry) {
+        ASSERT_TRUE(loop_.RunUntil([&] { return client_->up; }, kEtcdTimeout));
+        reply = client_->Read(name);
+      }
+      ASSERT_EQ(reply.kind, Kind::kDone) << reply.failure.message;
+      seen[name] = reply.now.version;
     }
     cluster_->Continue(member);
     ASSERT_TRUE(loop_.RunUntil([&] { return cluster_->IsWhole(); }, kEtcdTimeout));

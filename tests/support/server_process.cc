@@ -44,7 +44,12 @@ bool ServerProcess::RunTool(std::vector<std::string> command) const {
 }
 
 void ServerProcess::Signal(int number) const {
-  if (runs()) kill(pid_, number);
+  if (!runs()) return;
+  kill(pid_, number);
+  // On a busy machine, a server's threads can keep responding for a while after kill() returns.
+  siginfo_t info;
+  if (number == SIGSTOP)
+    waitid(P_PID, static_cast<id_t>(pid_), &info, WSTOPPED | WEXITED | WNOWAIT);
 }
 
 void ServerProcess::Kill(int signal) {
