@@ -151,6 +151,20 @@ def test_the_console_opens_through_a_published_port_only_if_that_is_set(memory):
             assert status_with(Host="example.com") == status_with(Origin="http://example.com") == 403
 
 
+@pytest.mark.parametrize("end", [RawSession.half_close, RawSession.break_off])
+def test_the_waits_of_a_session_that_ends_count_as_cancelled(daemon, client, open_session, end):
+    client.acquire_all(["a", "b"])
+    session = open_session()
+    session.begin_acquire("a", wait=30)
+    session.begin_acquire_all(["b", "c"], wait=30)
+    for key in "ab":
+        client.wait_queue(key, 1)
+    end(session)
+    for key in "ab":
+        client.wait_queue(key, 0)
+    assert Metrics(daemon).nonzero("holdfast_acquires_total", "outcome") == {"acquired": 1, "cancelled": 2}
+
+
 def test_each_acquire_is_counted_once_by_outcome(daemon, client, open_session):
     session = open_session()
     session.acquire_all(["a", "b"])

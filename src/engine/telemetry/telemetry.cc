@@ -18,6 +18,7 @@ AcquireOutcome OutcomeOf(const absl::Status& status) {
   switch (status.code()) {
     case absl::StatusCode::kCancelled:
     case absl::StatusCode::kAborted:
+    case absl::StatusCode::kNotFound:  // the session has ended
       return AcquireOutcome::kCancelled;
     case absl::StatusCode::kUnavailable:
     case absl::StatusCode::kInternal:
