@@ -7,6 +7,7 @@ import threading
 import grpc
 import pytest
 
+from support.admin_http import ADMIN, Metrics
 from support.daemon import Daemon
 from support.raw_session import RawSession
 from support.requests import Refused, outcome
@@ -96,22 +97,17 @@ def test_a_call_that_was_given_up_can_be_asked_again_and_given_back(client, give
 
 
 def test_a_grant_of_the_store_that_crosses_its_cancellation_is_undone_at_once(redis_server):
-    with Daemon(redis_server.url, "--no-grace") as daemon, UnaryClient(daemon.address) as client:
+    keys = ("call", "deadline", "command", "stream")
+    with Daemon(redis_server.url, "--no-grace", ADMIN) as daemon, UnaryClient(daemon.address) as client:
         with RawSession(daemon.address) as session, RawSession(daemon.address) as ending:
-            calls = [client.begin_acquire("call", wait=20), client.begin_acquire("deadline", wait=20, timeout=0.2)]
-            assert [outcome(call.result(5)) for call in calls] == ["ACQUIRED"] * 2
-            for call in calls:
-                client.release(call.result().grant)
+            for key in keys:
+                client.release(client.acquire(key))
             redis_server.stop()
             waiting = client.begin_acquire("call", wait=20)
-            late = client.begin_acquire("deadline", wait=20, timeout=0.2)
             command = session.begin_acquire("command", wait=20)
             ending.begin_acquire("stream", wait=20)
-            # The pong says that the daemon has worked off what was sent before it.
-            pings = len(session.arrived)
-            session.ping()
-            until(lambda: len(session.arrived) > pings, 5, "a pong")
-            boot_to(boot_now() + 0.1)  # a call of its own is on another stream: no event tells of it
+            until(lambda: Metrics(daemon)("holdfast_waiters") == 3, 5, "the requests have arrived")
+            late = client.begin_acquire("deadline", wait=20, timeout=2)
             waiting.cancel()
             session.cancel(command)
             ending.break_off()
@@ -120,9 +116,11 @@ def test_a_grant_of_the_store_that_crosses_its_cancellation_is_undone_at_once(re
             assert refused.value == ("CANCELLED", "CANCELLED")
             with pytest.raises(grpc.RpcError):
                 late.result(5)
+            # A call ends at its client first. If the daemon answered before it noticed, the hold would last its lease.
+            until(lambda: Metrics(daemon)("holdfast_acquires_total", outcome="cancelled") == 4, 5, "the daemon has noticed")
             redis_server.go_on()
-            for key in ("call", "deadline", "command", "stream"):
-                client.wait_free(key, 1)
+            for key in keys:
+                client.wait_free(key, 5)
 
 
 def test_a_cancelled_command_of_a_stream_never_ends_up_holding(client, open_session):
