@@ -153,6 +153,8 @@ async def measure(programs: str, size: int, seconds: float) -> dict[str, Cost]:
 
 async def compare(programs: str, baseline: str | None, size: int, seconds: float) -> None:
     """`programs` and `baseline` are directories with a holdfastd. Their fleets run one after the other."""
+    # Keeps gRPC from shutting down with its last channel, which can spin for good after a large fleet.
+    grpc.aio.init_grpc_aio()
     costs = await measure(programs, size, seconds)
     if baseline:
         for stage, before in (await measure(baseline, size, seconds)).items():
