@@ -16,11 +16,12 @@ endif()
 
 # The cache works across checkouts (paths below the source tree count as relative) and with
 # precompiled headers (which need the sloppiness). Depend mode saves a preprocessor run on a miss.
+# File times must count, or a file edited during its compile is cached with the old object.
 find_program(HOLDFAST_CCACHE ccache)
 if(HOLDFAST_CCACHE)
   set(CMAKE_CXX_COMPILER_LAUNCHER
       env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 CCACHE_DEPEND=1
-      CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime
+      CCACHE_SLOPPINESS=pch_defines,time_macros
       ${HOLDFAST_CCACHE_SETTINGS} ${HOLDFAST_CCACHE})
 endif()
 add_compile_options(-ffile-prefix-map=${CMAKE_SOURCE_DIR}/=)
