@@ -120,7 +120,7 @@ def test_a_grant_of_the_store_that_crosses_its_cancellation_is_undone_at_once(re
             until(lambda: Metrics(daemon)("holdfast_acquires_total", outcome="cancelled") == 4, 5, "the daemon has noticed")
             redis_server.go_on()
             for key in keys:
-                client.wait_free(key, 5)
+                client.wait_free(key, 1)
 
 
 def test_a_cancelled_command_of_a_stream_never_ends_up_holding(client, open_session):
