@@ -224,11 +224,13 @@ def test_a_goaway_keeps_locks_and_queue_positions(connect, daemon, relay):
     early = client.start("campaign", "e", value="early")
     await_waiter(daemon, "e")
     # A resume shifts a waiter's position by the time that it takes to connect.
-    until(lambda: state(daemon, "e").waiters[0].waiting_for.seconds >= 1, 20, "the first waiter has a lead")
+    until(lambda: state(daemon, "e").waiters[0].waiting_for.seconds >= 3, 20, "the first waiter has a lead")
     late = other.start("campaign", "e", lock="late", value="late")
     await_waiter(daemon, "e", 2)
+    sessions = list(relay.opened)  # the campaign can have its own
     with relay.reloading():
-        until(lambda: relay.sessions > 1, 8, "the session resumes before the old connection is closed")
+        until(lambda: set(relay.opened[len(sessions):]) >= set(sessions), 8, "every session resumes before the old connection is closed")
+    await_waiter(daemon, "e", 2)
     client.call("acquire", "new")
     assert held(client, "k") and [state(daemon, "k").fencing_token] == tokens
     other.call("release", "e")
@@ -250,7 +252,7 @@ def test_a_session_that_cannot_move_takes_no_new_locks_after_a_goaway(connect, r
     client = connect(relay.address, release_on_disconnect=True)
     client.call("acquire", "old")
     with relay.reloading():
-        until(lambda: client.call("nest", "probe") and relay.sessions > 1, 8, "new acquires use a new session")
+        until(lambda: client.call("nest", "probe") and len(set(relay.opened)) > 1, 8, "new acquires use a new session")
         client.call("acquire", "new")
         assert held(client, "old")
     assert client.call("await_loss", "old")["reason"] == "SESSION_CLOSED"

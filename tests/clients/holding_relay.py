@@ -25,7 +25,7 @@ class HoldingRelay(grpc.GenericRpcHandler):
         self.unary_methods: list[str] = []  # of the calls so far
         self.unavailable: set[str] = set()  # unary methods that fail without reaching the daemon
         self.breaks_at_close = False  # the next `close` ends its stream instead of arriving
-        self.sessions = 0  # streams so far
+        self.opened: list[str] = []  # the session id of each stream that the daemon has opened
         self.passes_unary_acquires = threading.Event()
         self.passes_unary_acquires.set()
         self._forgotten: set[str] = set()
@@ -75,13 +75,14 @@ class HoldingRelay(grpc.GenericRpcHandler):
 
     def _session(self, method: str, requests: Iterator[bytes], context: Any) -> Iterator[bytes]:
         responses: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
-        self.sessions += 1
         call = self._channel.stream_stream(method)(self._passed(requests, responses, context))
         context.add_callback(call.cancel)
 
         def read() -> None:
             with contextlib.suppress(grpc.RpcError):
                 for response in call:
+                    events = session_pb2.SessionResponse.FromString(response).events
+                    self.opened.extend(event.opened.session_id for event in events if event.HasField("opened"))
                     responses.put(response)
             responses.put(None)
 
