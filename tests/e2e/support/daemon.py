@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A holdfastd: started on an address that it chose or on a socket, ready when it serves."""
+"""A holdfastd: started on a reserved port or on given addresses, ready when it serves."""
 
 import os
 
 from support import health
+from support.ports import free_ports
 from support.process import Program
 from support.waiting import until
 
@@ -13,11 +14,13 @@ BIN = os.environ.get("HOLDFAST_BIN", "build/bin")
 class Daemon:
     """`store` is a URL. With `ready`, it is started when its health says that it grants."""
 
-    def __init__(self, store, *options, listen="127.0.0.1:0", env=None, ready=True, programs=BIN, wrapper=()):
+    def __init__(self, store, *options, listen=None, env=None, ready=True, programs=BIN, wrapper=()):
         self._wrapper = wrapper
         self.store = store
         self._programs = programs
         self._options = options
+        if listen is None:  # with port 0, another test's daemon could take the address while this one is down
+            listen = f"127.0.0.1:{free_ports(1)[0]}"
         self._listen = listen if isinstance(listen, (list, tuple)) else [listen]
         self._env = env
         self.program = None
