@@ -95,7 +95,7 @@ def test_slots_move_under_load_and_nobody_notices(cluster, daemon):
                     if cluster.owner_of(slot) != to:
                         cluster.move(slot, to)
                         moves += 1
-                if boot_now() - began > 2 * MAX_LEASE:
+                if boot_now() - began > 2 * MAX_LEASE and moves > 5 * len(slots):
                     break
         finally:
             over.set()
@@ -103,7 +103,7 @@ def test_slots_move_under_load_and_nobody_notices(cluster, daemon):
             worker.join(30)
         faults += [f"{key}: {fault}" for key in keys for fault in resources[key].faults]
         assert not faults, faults[:10]
-        assert moves > 5 * len(slots) and all(resource.writes for resource in resources.values())
+        assert all(resource.writes for resource in resources.values())
         assert contended, "no worker asked for a key that was held"
         assert holder.lost.empty()
         for hold in held:

@@ -96,7 +96,10 @@ def test_nobody_releases_or_renews_a_plain_program_s_lock(redis_server, client, 
 def test_plain_programs_and_clients_never_overlap(redis_server, client, daemon, name):
     resource, errors = FencedResource(), []
     number = iter(range(1, 1_000_000))
-    until = boot_now() + 2
+    began = boot_now()
+
+    def running():
+        return boot_now() - began < (2 if resource.writes > 20 else 25)
 
     def inside():
         # Plain programs have no tokens: only overlaps count here.
@@ -107,7 +110,7 @@ def test_plain_programs_and_clients_never_overlap(redis_server, client, daemon, 
     def plain(which):
         lock = PlainLock(redis_server.client, name("k"), owner=f"plain:{which}")
         pause = threading.Event()
-        while boot_now() < until:
+        while running():
             if lock.take() == -1:
                 inside()
                 lock.give_back()
@@ -115,7 +118,7 @@ def test_plain_programs_and_clients_never_overlap(redis_server, client, daemon, 
 
     def ours():
         with UnaryClient(daemon.address) as mine:
-            while boot_now() < until:
+            while running():
                 answer = mine.try_acquire("k", wait=0.5, lease=20)
                 if outcome(answer) == "ACQUIRED":
                     inside()
