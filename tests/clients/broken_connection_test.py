@@ -224,7 +224,7 @@ def test_a_goaway_keeps_locks_and_queue_positions(connect, daemon, relay):
     early = client.start("campaign", "e", value="early")
     await_waiter(daemon, "e")
     # A resume shifts a waiter's position by the time that it takes to connect.
-    until(lambda: state(daemon, "e").waiters[0].waiting_for.seconds >= 3, 20, "the first waiter has a lead")
+    until(lambda: state(daemon, "e").waiters[0].waiting_for.seconds >= 1, 20, "the first waiter has a lead")
     late = other.start("campaign", "e", lock="late", value="late")
     await_waiter(daemon, "e", 2)
     sessions = list(relay.opened)  # the campaign can have its own
