@@ -47,10 +47,11 @@ class AdminService final : public GuardedService<AdminMethods> {
  private:
   void ForceRelease(std::unique_ptr<UnaryTransport> call) {
     AuditResult audit;
+    const auto peer = PeerOf(*call);
+    const auto principal = call->principal;
     UnaryCall::Start<engine::ForceRelease>(
         front_, std::move(call),
-        [&, peer = PeerOf(*call), principal = call->principal](
-            engine::CommandHead head,
+        [&](engine::CommandHead head,
             const grpc::ByteBuffer& bytes) -> absl::StatusOr<engine::ForceRelease> {
           v1::ForceReleaseRequest message;
           const absl::Status status = Decode(bytes, message);
@@ -69,10 +70,11 @@ class AdminService final : public GuardedService<AdminMethods> {
 
   void CloseSession(std::unique_ptr<UnaryTransport> call) {
     AuditResult audit;
+    const auto peer = PeerOf(*call);
     UnaryCall::Start<engine::CloseSession>(
         front_, std::move(call),
-        [&audit, peer = PeerOf(*call)](engine::CommandHead head, const grpc::ByteBuffer& bytes)
-            -> absl::StatusOr<engine::CloseSession> {
+        [&](engine::CommandHead head,
+            const grpc::ByteBuffer& bytes) -> absl::StatusOr<engine::CloseSession> {
           v1::CloseSessionRequest message;
           absl::Status status = Decode(bytes, message);
           if (status.ok()) status = CheckText(message.note(), "note", limits::kMaxNoteBytes);

@@ -23,6 +23,9 @@ unit_tests(client holdfast_client holdfast_cli)
 add_test(NAME layout COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/layout_test.py)
 holdfast_test_properties(layout LABEL unit TIMEOUT 60)
 
+add_test(NAME move_order COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/move_order_test.py)
+holdfast_test_properties(move_order LABEL unit TIMEOUT 60)
+
 add_test(NAME version COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q -p no:cacheprovider ${CMAKE_CURRENT_SOURCE_DIR}/version_test.py)
 holdfast_test_properties(version LABEL unit TIMEOUT 60)
 

@@ -61,7 +61,10 @@ void KeyLayout::SortBySlot(std::vector<KeyName>& names) const {
   if (node_.empty()) return;
   std::vector<std::pair<int, KeyName>> placed;
   placed.reserve(names.size());
-  for (KeyName& name : names) placed.emplace_back(SlotOf(name), std::move(name));
+  for (KeyName& name : names) {
+    const int slot = SlotOf(name);
+    placed.emplace_back(slot, std::move(name));
+  }
   std::sort(placed.begin(), placed.end());
   for (size_t i = 0; i < names.size(); ++i) names[i] = std::move(placed[i].second);
 }
