@@ -13,11 +13,6 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 RELEASE = (ROOT / "tests/upgrade/previous-release").read_text().strip()
 PREVIOUS_BIN = os.path.abspath(os.environ["HOLDFAST_PREVIOUS_BIN"])
 TODAYS_BIN = os.path.abspath(BIN)
-# These expect a broken connection to lose locks, which now takes `release_on_disconnect`. Today's suite has them with that option.
-OUTDATED = ("test_a_moved_session_has_no_grace", "test_a_black_hole_is_noticed_by_the_clock",
-            "test_a_killed_daemon_loses_locks_and_waiters_get_a_new_session",
-            # Their reconnect grace of 0 is the unset value, so the lock now survives.
-            "test_a_token_file_rotates[go-0]", "test_a_token_file_rotates[cpp-0]")
 # Today's files that the released suite does not replace: the build rules, and a unit test that includes a private header.
 KEPT = ("/task", "/cpp/CMakeLists.txt", "/cpp/frozen_daemon_test.cc")
 
@@ -81,7 +76,7 @@ def test_released_libraries_work_with_todays_daemon(released_tree, language):
 
 @each_language
 def test_released_drivers_and_examples_run_on_todays_libraries(upgraded_tree, language):
-    run_suite(upgraded_tree, language, TODAYS_BIN, f"not (test_task or {' or '.join(OUTDATED)})")
+    run_suite(upgraded_tree, language, TODAYS_BIN, "not test_task")
     run_suite(upgraded_tree, language, TODAYS_BIN, "test_task and package", processes=0)
 
 
