@@ -6,6 +6,7 @@
 namespace holdfast {
 
 inline constexpr const char* kDetachFeature = "detach";
+inline constexpr const char* kHealthFeature = "health";
 inline constexpr const char* kResumeFeature = "resume";
 
 }  // namespace holdfast
