@@ -49,7 +49,7 @@ const Telemetry& Engine::telemetry() const { return router_->parts().turn.teleme
 std::optional<SessionPresence> Engine::FindSession(const SharedText& session_id) const {
   const Session* const session = router_->parts().sessions.LatestNamed(session_id);
   if (session == nullptr) return std::nullopt;
-  return SessionPresence{session->client, session->channel != 0 && !session->ending};
+  return SessionPresence{session->client, session->channel() != 0 && !session->ending()};
 }
 
 std::vector<KeyWaiters> Engine::LongestWaits(absl::Duration at_least, BootTime now) const {

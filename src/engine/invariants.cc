@@ -16,7 +16,7 @@ using Fault = std::optional<std::string>;
 // Whether a session, a caller or a step on its way can still name what is renewed.
 bool CanBeNamed(const Parts& parts, const Hold& hold) {
   if (hold.lost || hold.being_released() || !hold.partial) return true;
-  if (hold.session->ending) return true;
+  if (hold.session->ending()) return true;
   const SharedText& wanted = hold.hold_id;
   for (const auto& [id, set] : parts.sets.all()) {
     for (const SetMember& member : set->members) {
@@ -55,7 +55,7 @@ Fault CheckHolds(const Parts& parts) {
     if (!session->holds->contains(id)) return "a session misses one of its holds";
     if (hold->count == 0) return "a hold without a count";
     if (parts.holds.Named(hold->hold_id) != hold.get()) return "a hold is not found by its id";
-    if (hold->renewal->timer_at.is_infinite() && !hold->session->ending) {
+    if (hold->renewal->timer_at.is_infinite() && !hold->session->ending()) {
       return absl::StrCat("nobody looks after hold ", hold->hold_id);
     }
     if (hold->renewal->waits && parts.turn.store_up && parts.watchdog.under_way() == 0 &&
@@ -117,7 +117,7 @@ Fault CheckWaiters(const Parts& parts) {
     ++tries;
     ++of_session[waiter->session];
   }
-  for (const auto& [question, session] : parts.takeovers.in_flight()) {
+  for (const LocalId session : parts.resumes.TakeoversInFlight()) {
     ++tries;
     ++of_session[session];
   }
@@ -172,7 +172,7 @@ Fault CheckTenants(const Parts& parts) {
 Fault CheckRights(const Parts& parts) {
   if (parts.turn.policy == nullptr || parts.chores.Has(Chore::Kind::kRevoke)) return std::nullopt;
   for (const auto& [id, session] : parts.sessions.all()) {
-    if (session->ending) continue;
+    if (session->ending()) continue;
     for (const LocalId hold_id : *session->holds) {
       const Hold& hold = *parts.holds.Find(hold_id);
       if (hold.lost || hold.partial) continue;

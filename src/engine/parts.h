@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The parts of an engine, lowest first. Each owns its records and calls those above it in this list
-// only; tests/unit/layout_test.py reads the same order from here and checks their includes.
+// only; tests/unit/engine_parts_test.py reads the same order from here and checks their includes.
 #pragma once
 
 #include <utility>
@@ -11,7 +11,6 @@
 #include "src/engine/core/command_log.h"
 #include "src/engine/core/keys.h"
 #include "src/engine/core/outbox.h"
-#include "src/engine/core/sessions.h"
 #include "src/engine/core/steps.h"
 #include "src/engine/core/tenants.h"
 #include "src/engine/holding/holds.h"
@@ -20,11 +19,8 @@
 #include "src/engine/holding/watchdog.h"
 #include "src/engine/lifecycle/drain_state.h"
 #include "src/engine/lifecycle/operators.h"
-#include "src/engine/lifecycle/resumes.h"
 #include "src/engine/lifecycle/revocations.h"
-#include "src/engine/lifecycle/session_life.h"
 #include "src/engine/lifecycle/store_health.h"
-#include "src/engine/lifecycle/takeovers.h"
 #include "src/engine/multikey/sets.h"
 #include "src/engine/observe/inspection.h"
 #include "src/engine/observe/watching.h"
@@ -34,6 +30,9 @@
 #include "src/engine/requests/renewals.h"
 #include "src/engine/requests/retries.h"
 #include "src/engine/requests/takes.h"
+#include "src/engine/session/resumes.h"
+#include "src/engine/session/session_life.h"
+#include "src/engine/session/sessions.h"
 #include "src/engine/support/chores.h"
 #include "src/engine/support/timers.h"
 #include "src/engine/support/turn.h"
@@ -82,8 +81,9 @@ struct Parts {
   Sets sets{&turn,      &agenda, &outbox,   &timers, &log,     &sessions, &keys,
             &announcer, &holds,  &watchdog, &queue,  &retries, &takes,    &releases};
   Watching watching{&turn, &outbox, &announcer, &tenants};
-  Takeovers takeovers{&turn, &outbox, &keys, &holds, &bounds, &grants};
-  Resumes resumes{&turn, &outbox, &sessions, &chores, &holds, &watchdog, &queue, &takeovers, &sets};
+
+  Resumes resumes{&turn,     &outbox, &sessions, &keys,   &chores, &holds,
+                  &watchdog, &bounds, &queue,    &grants, &sets};
   SessionLife session_life{&turn,  &agenda, &outbox, &sessions, &chores,
                            &holds, &queue,  &sets,   &watching, &resumes};
   Operators operators{&turn,   &agenda, &outbox,   &timers, &sessions,    &keys,

@@ -88,7 +88,7 @@ void Router::OnStoreReply(StoreReply&& reply, BootTime now) {
                    [&](ForCut& f) { p.outbox.ReplyAll(f.callers, LostStatus(f.loss)); },
                    [&](ForResume& f) { p.resumes.OnRenewed(f, sent, reply); },
                    [&](ForTakeOver& f) { p.resumes.OnTakenOver(f, sent, reply); },
-                   [&](ForDetails& f) { p.takeovers.OnDetails(f, reply); },
+                   [&](ForDetails& f) { p.resumes.OnDetails(f, reply); },
                    [&](ForInspect& f) { p.inspection.OnReport(f, &reply); },
                    [&](ForList& f) { p.inspection.OnPage(f, &reply); },
                    [&](ForForce& f) {

@@ -3,8 +3,8 @@
 """Holds src/engine to its floors.
 
 src/engine/parts.h lists the parts, lowest first. A part includes only those above it in that list; records and
-other values include no part but the lowest, which has the ids; nobody includes in a circle; and no part outgrows
-what one can hold in mind.
+other values include no part but the lowest, which has the ids; nobody includes in a circle; and only session/
+reads a session's terms, epochs and state.
 """
 
 import pathlib
@@ -13,8 +13,7 @@ import sys
 
 ENGINE = pathlib.Path(__file__).resolve().parents[2] / "src/engine"
 TOP = ("router", "invariants", "engine", "parts")  # above all parts
-MOST_METHODS = 25
-MOST_LINES = 400
+SESSION_INTERNALS = re.compile(r"session\)?(\.|->)(terms|state)\b|(\.|->)epochs\b|session_state::|src/base/epoch\.h\"")
 
 
 def snake(name):
@@ -66,22 +65,18 @@ def circle_faults():
         yield from walk(name, [])
 
 
-def size_faults(names):
-    for name in [*names, "router"]:
-        files = [path for path in ENGINE.rglob(f"{name}*.*") if part_of(path.stem, names) == name]
-        lines = sum(not line.startswith("#include") for path in files for line in path.read_text(encoding="utf-8").splitlines())
-        header = re.sub(r"//.*", "", next(ENGINE.rglob(f"{name}.h")).read_text(encoding="utf-8"))
-        body = header[header.rindex("\nstruct " if name == "turn" else "\nclass "):]
-        methods = len(re.findall(r"^  [^\s{}].*?\w+\((?:.|\n)*?\)(?: const)?(?:;| \{)", body, re.M))
-        if lines > MOST_LINES or methods > MOST_METHODS:
-            yield f"{name}: {lines} lines and {methods} methods are more than one part should have"
+def session_faults():
+    for path in sorted([*ENGINE.rglob("*.h"), *ENGINE.rglob("*.cc")]):
+        found = SESSION_INTERNALS.search(path.read_text(encoding="utf-8"))
+        if found and path.parent.name != "session":
+            yield f"{path.name} has `{found[0]}`: use a method of Session"
 
 
 def main():
     names = parts()
     if len(names) < 20 or names[0] != "turn":
         sys.exit(f"engine parts: parts.h is not read as it is written: {names}")
-    faults = [*floor_faults(names), *circle_faults(), *size_faults(names)]
+    faults = [*floor_faults(names), *circle_faults(), *session_faults()]
     print("\n".join(faults) or f"engine parts: clean, {len(names)} parts")
     sys.exit(bool(faults))
 

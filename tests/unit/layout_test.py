@@ -109,11 +109,14 @@ EDGES = {
 
 # The subfolders of a component, lowest first; "." is the component's own folder. Each includes only itself and earlier ones.
 LAYERS = {
-    "src/engine": "api telemetry support records core holding waiting requests multikey observe lifecycle .",
+    "src/engine": "api telemetry support records core holding waiting requests multikey observe session lifecycle .",
     "src/store/redis": "net protocol diagnosis scripting failover requests watch node cluster . linker",
     "server": "process config access rpc codec fleet loop diagnosis net standard front http metrics admin .",
     "client/cli": "common process lease run top commands .",
 }
+# Files that lie with their topic and count as part of a lower layer.
+LOWER = {"src/engine/session/epochs": "src/engine/records", "src/engine/session/session": "src/engine/records",
+         "src/engine/session/ending": "src/engine/records", "src/engine/session/sessions": "src/engine/core"}
 GENERATED = {"src/store/redis/embedded_scripts.h", "src/store/postgres/embedded_sql.h", "server/admin/embedded_web.h",
              "server/http/embedded_openapi.h"}
 
@@ -136,17 +139,21 @@ def line_faults(path, line):
             yield why
 
 
+def layer_of(path):
+    return pathlib.PurePath(LOWER.get(path.rpartition(".")[0], pathlib.PurePath(path).parent))
+
+
 def layer_faults(path, text):
     for component, layers in LAYERS.items():
         if not path.startswith(f"{component}/"):
             continue
         order = [pathlib.PurePath(component, layer) for layer in layers.split()]
-        own = pathlib.PurePath(path).parent
+        own = layer_of(path)
         if own not in order:
             yield f"{path}: its folder is missing from LAYERS"
             continue
         for header in re.findall(rf'#include "({component}/.*)"', text):
-            if header not in GENERATED and pathlib.PurePath(header).parent not in order[:order.index(own) + 1]:
+            if header not in GENERATED and layer_of(header) not in order[:order.index(own) + 1]:
                 yield f"{path}: {header} is in a higher layer"
 
 

@@ -283,7 +283,7 @@ enum class StreamEnd {
   kTimedOut,    // the same, after a silence so long that our keepalive may have closed it
 };
 
-// The channel is gone: nothing more is sent to it. session_life.h says what happens to its
+// The channel is gone: nothing more is sent to it. session/ending.h says what happens to its
 // session.
 struct ChannelClosed {
   uint64_t channel = 0;

@@ -32,7 +32,7 @@ void Outbox::NoteTold(const Hold& hold, uint64_t channel) {
   uint64_t& told_to = hold.told_to.mine();
   told_to = std::max(told_to, channel);
   // A grant for an earlier stream never arrives.
-  if (channel >= hold.session->channel) ++hold.client_count;
+  if (channel >= hold.session->channel()) ++hold.client_count;
 }
 
 bool Outbox::Join(Callers* callers, const Caller& caller) {

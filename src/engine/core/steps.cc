@@ -115,11 +115,11 @@ void Steps::TakeOneOff(const Key& key, const Step& undo, LocalId hold) {
   step.drop_at = undo.drop_at;
 }
 
-void Steps::GiveBack(const Key& key, HoldRef ref, uint64_t epoch) {
+void Steps::GiveBack(const Key& key, HoldRef ref) {
   Step& step = *Insert(key, List(key).end());
   step.what = GiveBackStep{};
   step.ref = std::move(ref);
-  step.ref.epoch = epoch;
+
   step.op_id = turn_.NewOpId();
   step.drop_at = LeaseIsOver(turn_, nullptr);
 }

@@ -43,7 +43,7 @@ class Steps {
   // One count of a hold that does not remember any more which op it was granted by.
   void TakeOneOff(const Key& key, const Step& undo, LocalId hold);
   // The whole hold, for nobody.
-  void GiveBack(const Key& key, HoldRef ref, uint64_t epoch);
+  void GiveBack(const Key& key, HoldRef ref);
   // Takes back what the op was granted, if it was, before anything else happens to the key.
   // `hold`: where its grant was recorded; else null.
   void Undo(const Key& key, HoldRef ref, SharedText op_id, const Hold* hold, bool granted);

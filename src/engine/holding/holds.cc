@@ -182,8 +182,8 @@ void Holds::EndRelease(const Hold& hold, std::optional<uint32_t> left) {
 void Holds::NotifyLoss(const Hold& hold, LossReason reason) {
   RecordLost(hold, reason, turn_);
   const Session& session = *hold.session;
-  if (session.channel != 0) {
-    outbox_.Send(session.channel,
+  if (session.channel() != 0) {
+    outbox_.Send(session.channel(),
                  Lost{hold.key->name, hold.owner, hold.hold_id, hold.token, reason});
   }
   if (!session.resumable()) return;
@@ -207,10 +207,10 @@ void Holds::Lose(const Hold& hold, LossReason reason, bool gone) {
 void Holds::LoseMissing(const Hold& hold, const HoldGone& gone) {
   const Session& session = *hold.session;
   const bool may_have_moved =
-      session.outlives_stream() && (gone.owner_count > 0 || session.channel == 0);
+      session.outlives_stream() && (gone.owner_count > 0 || session.channel() == 0);
   if (!may_have_moved || hold.partial) return Lose(hold, LossReason::kStoreLostIt, /*gone=*/true);
   // Watchers get no event: the lock is still held, or its release was published.
-  if (session.survives_breaks && session.channel == 0) RecordAbandoned(hold, turn_);
+  if (session.IsAway()) RecordAbandoned(hold, turn_);
   NotifyLoss(hold, gone.owner_count > 0 ? LossReason::kTakenOver : LossReason::kStoreLostIt);
   Abandon(hold);
 }
@@ -220,7 +220,7 @@ void Holds::Acknowledge(const Hold& hold) {
   if (!hold.lost) Mine(hold).loss = LossReason::kLeaseExpired;
   RecordGivenUp(hold, hold.loss, turn_);
   announcer_.TellEnd(hold);
-  steps_.GiveBack(*hold.key, hold.ref(), hold.session->epoch);
+  steps_.GiveBack(*hold.key, hold.ref());
   hold.session->losses.mine().erase(hold.hold_id);
   Drop(hold);
 }
@@ -229,7 +229,9 @@ void Holds::GiveBack(const Hold& hold) {
   const Session& session = *hold.session;
   // The session may live on at another daemon. If it does not, the store publishes the end.
   if (!session.outlives_stream() || hold.lost || hold.partial) announcer_.TellEnd(hold);
-  steps_.GiveBack(*hold.key, hold.ref(), CleanupEpoch(session.epoch));
+  HoldRef ref = hold.ref();
+  ref.epoch = session.cleanup_epoch();
+  steps_.GiveBack(*hold.key, std::move(ref));
   RecordAbandoned(hold, turn_);
   session.confirmed() ? Drop(hold) : Abandon(hold);
 }
@@ -271,7 +273,7 @@ void Holds::LoseReplaced(const Key& key, absl::string_view owner, Mode granted) 
 }
 
 bool Holds::IsOver(const Hold& hold) {
-  if (hold.session->ending) return true;
+  if (hold.session->ending()) return true;
   if (hold.session->closing && !hold.lost && !hold.partial) {
     Lose(hold, LossReason::kSessionClosed, /*gone=*/false);
   }
@@ -281,9 +283,9 @@ bool Holds::IsOver(const Hold& hold) {
 void Holds::TellContended(const Key& key) {
   for (const Hold* hold : *key.holds) {
     const Session* const session = hold->session;
-    if (hold->contended || hold->partial || session->channel == 0) continue;
+    if (hold->contended || hold->partial || session->channel() == 0) continue;
     Mine(*hold).contended = true;
-    outbox_.Send(session->channel, Contended{hold->key->name, hold->hold_id});
+    outbox_.Send(session->channel(), Contended{hold->key->name, hold->hold_id});
   }
 }
 

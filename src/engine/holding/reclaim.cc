@@ -7,7 +7,7 @@ namespace holdfast::engine {
 namespace {
 
 absl::Duration LeaseToRequest(const Hold& hold, const Turn& turn) {
-  const bool for_nobody = MayHaveMovedUnseen(*hold.session, turn);
+  const bool for_nobody = hold.session->MayHaveMovedUnseen(turn);
   if (!for_nobody && hold.seen_in == turn.store_life) return hold.lease();
   const absl::Duration promised =
       std::clamp(hold.lease_end - turn.now, absl::Milliseconds(1), turn.options.max_lease);
@@ -41,17 +41,11 @@ bool HoldsForSure(const Key& key, absl::string_view owner, const Turn& turn) {
   });
 }
 
-bool MayHaveMovedUnseen(const Session& session, const Turn& turn) {
-  return session.channel == 0 && session.outlives_stream() &&
-         (!session.confirmed() || session.broke_in != turn.store_life);
-}
-
 RenewOp Renewing(const Hold& hold, const Turn& turn) {
   RenewOp op{hold.ref(), LeaseToRequest(hold, turn), hold.mode, std::nullopt, hold.renewal->note};
   // A promoted replica, or one server of a Redlock, may have missed a re-entry or its release.
-  // And an abandoned resume may have repeated a refused re-entry at another daemon.
   const bool may_differ = hold.reentered || (hold.taken_over && hold.seen_in != turn.store_life) ||
-                          hold.session->early_reentry->channel != 0;
+                          hold.session->MayHaveSurplusCounts();
   const bool knows_count = hold.session->confirmed() || hold.seen_in != turn.store_life;
   if (may_differ && knows_count && !CountIsChanging(hold)) {
     op.agreed = Agreed{.token = 0, .count = hold.count};

@@ -25,10 +25,6 @@ bool MayLackOps(const Hold& hold, const Turn& turn);
 // Whether the owner has the key by a hold that the store's present life has shown.
 bool HoldsForSure(const Key& key, absl::string_view owner, const Turn& turn);
 
-// Whether the client may have moved on without the store showing it: this daemon's resume was never
-// confirmed, or the store has lost data since the stream broke.
-bool MayHaveMovedUnseen(const Session& session, const Turn& turn);
-
 // The next renewal of a hold. After a loss of data it also restores the deadline and the count.
 RenewOp Renewing(const Hold& hold, const Turn& turn);
 

@@ -112,7 +112,7 @@ void Watchdog::Look(const Hold& hold) {
     // renewal was lost.
     if (hold.lease_end <= turn_.now) {
       // Another daemon may have promised more than this one knows.
-      return hold.session->resumed ? holds_.Drop(hold) : holds_.GiveBack(hold);
+      return hold.session->resumed() ? holds_.Drop(hold) : holds_.GiveBack(hold);
     }
     if (hold.renewal->revokes && hold.renewal->at <= turn_.now) Revoke(hold);
   } else if (ValidUntil(hold) <= turn_.now || hold.terms->feeding.end <= turn_.now) {
@@ -260,14 +260,13 @@ void Watchdog::Revoke(const Hold& hold) {
   // The feeds of a client that has moved go to its new daemon. The first one confirms that resume,
   // whose epoch fences this revocation out, unless the store has lost it.
   const Session& session = *hold.session;
-  const bool doubtful = hold.loss == LossReason::kFeedMissed && session.channel == 0 &&
-                        session.broke_in != turn_.store_life;
+  const bool doubtful = hold.loss == LossReason::kFeedMissed && session.BrokeBeforeDataLoss(turn_);
   hold.renewal.mine().revokes = hold.session->resumable() && !doubtful;
   if (!hold.renewal->revokes || hold.renewal->under_way) return;
   ForceOp revoke{hold.key->name, hold.hold_id, /*immediate=*/false};
   revoke.reason = hold.loss;
   // Closing a session also ends the holds that another daemon has taken over meanwhile.
-  if (hold.loss != LossReason::kSessionClosed) revoke.epoch = hold.session->epoch;
+  if (hold.loss != LossReason::kSessionClosed) revoke.epoch = session.epoch();
   Send(hold, std::move(revoke), /*reclaims=*/false);
 }
 

@@ -7,13 +7,6 @@ namespace {
 // After the limit: how long holders have to acknowledge their loss.
 constexpr absl::Duration kDrainAcks = absl::Seconds(1);
 
-bool CanMove(const Session& session) {
-  if (session.channel == 0 || !session.detachable || !session.confirmed()) {
-    return session.outlives_stream();
-  }
-  return session.holds->size() <= limits::kMaxHoldsToResume;
-}
-
 }  // namespace
 
 void DrainState::Handle(const Drain& command) {
@@ -58,22 +51,13 @@ void DrainState::Done(size_t left_to_lease) {
 
 bool DrainState::DrainMore(Chore& chore) {
   LocalId id = 0;
-  if (chore.phase == 0) {
+  if (chore.phase == Chore::Phase::kSessions) {
     const auto it = sessions_.in_order().upper_bound(chore.session);
-    if (it == sessions_.in_order().end()) return ++chore.phase, true;
+    if (it == sessions_.in_order().end()) return chore.Enter(Chore::Phase::kSets);
     chore.session = *it;
-    const Session& session = *sessions_.Find(*it);
-    if (session.channel != 0) {
-      outbox_.Send(session.channel, Draining{chore.limit});
-      // The drain waits only for holds, so it may be over before this client can ask to detach.
-      if (session.detachable && session.holds->empty() && !session.waiters->empty()) {
-        session_life_.LeaveToNext(session);
-      }
-    } else if (session.outlives_stream()) {
-      session_life_.OnTimer(session.id);
-    }
-  } else if (chore.phase == 1) {
-    if (!chore.TakeNext(sets_.all(), &id)) return ++chore.phase, true;
+    session_life_.OnDrain(*sessions_.Find(*it), chore.limit);
+  } else if (chore.phase == Chore::Phase::kSets) {
+    if (!chore.TakeNext(sets_.all(), &id)) return chore.Enter(Chore::Phase::kWaiters);
     const auto it = sets_.all().find(id);
     if (it != sets_.all().end() && id <= turn_.drained_to) {
       sets_.End(id, sessions_.WhyOver(it->second->session));
@@ -90,17 +74,17 @@ bool DrainState::DrainMore(Chore& chore) {
 
 bool DrainState::LoseOneHold(Chore& chore) {
   LocalId id = 0;
-  if (chore.phase == 0) {
+  if (chore.phase == Chore::Phase::kSessions) {
     const auto it = sessions_.in_order().upper_bound(chore.session);
-    if (it == sessions_.in_order().end()) return ++chore.phase, true;
+    if (it == sessions_.in_order().end()) return chore.Enter(Chore::Phase::kHolds);
     chore.session = *it;
     const Session& session = *sessions_.Find(*it);
-    if (CanMove(session)) session_life_.LeaveToNext(session);
+    if (session.CanMove()) session_life_.LeaveToNext(session);
     return true;
   }
   if (!chore.TakeNext(holds_.all(), &id)) return false;
   const Hold* hold = holds_.Find(id);
-  if (hold != nullptr && !hold->lost && !hold->session->ending) {
+  if (hold != nullptr && !hold->lost && !hold->session->ending()) {
     holds_.Lose(*hold, LossReason::kDrained, /*gone=*/false);
   }
   return true;

@@ -18,21 +18,6 @@ constexpr absl::Duration kCloseTimeout = absl::Seconds(2);
 
 }  // namespace
 
-SessionState Operators::StateOf(const Session& session) const {
-  return {.session_id = session.session_id,
-          .client_name = session.client_name,
-          .principal = session.principal,
-          .peer = session.peer,
-          .age = turn_.now - session.opened,
-          .since_last_ping = std::max(turn_.now - session.last_ping, absl::ZeroDuration()),
-          .ttl = session.ttl,
-          .holds = static_cast<uint32_t>(session.holds->size()),
-          .waiting = static_cast<uint32_t>(session.waiters->size()),
-          .connected = session.channel != 0,
-          .closing = session.closing,
-          .credential = session.credential};
-}
-
 void Operators::Handle(const ListSessions& command) {
   SessionsAnswer answer;
   const IdSet& order = sessions_.in_order();
@@ -41,7 +26,7 @@ void Operators::Handle(const ListSessions& command) {
       answer.next = *std::prev(it);
       break;
     }
-    answer.sessions.push_back(StateOf(*sessions_.Find(*it)));
+    answer.sessions.push_back(sessions_.Find(*it)->Report(turn_.now));
   }
   outbox_.Reply(command.head.reply_to, std::move(answer));
 }
@@ -74,7 +59,7 @@ void Operators::Handle(const CloseSession& command) {
 
 bool Operators::CloseMore(Chore& chore) {
   const Session* session = sessions_.Find(chore.session);
-  if (session != nullptr && !session->ending) {
+  if (session != nullptr && !session->ending()) {
     if (session_life_.FailOneOf(*session)) return true;
     const auto it = session->holds->lower_bound(chore.next);
     if (it != session->holds->end()) {
@@ -85,7 +70,7 @@ bool Operators::CloseMore(Chore& chore) {
       watchdog_.Revoke(hold);
       // Of a client that cannot be told, the session ends first.
       const BootTime over =
-          session->channel != 0 ? hold.lease_end : std::min(hold.lease_end, session->ends());
+          session->channel() != 0 ? hold.lease_end : std::min(hold.lease_end, session->ends());
       chore.over = std::max(chore.over, over);
       return true;
     }
@@ -102,7 +87,7 @@ bool Operators::CloseMore(Chore& chore) {
 
 bool Operators::IsStored(PendingClose& close) const {
   const Session* const session = sessions_.Find(close.session);
-  if (session == nullptr || session->ending || !session->resumable()) return true;
+  if (session == nullptr || session->ending() || !session->resumable()) return true;
   for (auto it = session->holds->lower_bound(close.next); it != session->holds->end(); ++it) {
     const Hold& hold = *holds_.Find(*it);
     close.next = hold.id;

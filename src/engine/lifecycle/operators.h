@@ -11,11 +11,11 @@
 #include "src/engine/core/agenda.h"
 #include "src/engine/core/keys.h"
 #include "src/engine/core/outbox.h"
-#include "src/engine/core/sessions.h"
 #include "src/engine/holding/holds.h"
 #include "src/engine/holding/watchdog.h"
-#include "src/engine/lifecycle/session_life.h"
 #include "src/engine/multikey/sets.h"
+#include "src/engine/session/session_life.h"
+#include "src/engine/session/sessions.h"
 #include "src/engine/support/chores.h"
 #include "src/engine/support/timers.h"
 #include "src/engine/support/turn.h"
@@ -63,7 +63,7 @@ class Operators {
 
   bool IsStored(PendingClose& close) const;
   void ReplyWhenStored(PendingClose close);
-  SessionState StateOf(const Session& session) const;
+
   // Holds of this engine's on the key: the one of that id, or all where it is empty.
   void TakeAway(const KeyName& name, absl::string_view hold_id, bool immediate);
 

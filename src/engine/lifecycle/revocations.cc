@@ -36,23 +36,26 @@ void Revocations::Handle(SetPolicy command) {
 // Holds come last: a waiter may be granted its key before its turn here.
 bool Revocations::RevokeMore(Chore& chore) {
   LocalId id = 0;
-  if (chore.phase == 0 && chore.TakeNext(sessions_.all(), &id)) {
+  using enum Chore::Phase;
+  if (chore.phase == kSessions) {
+    if (!chore.TakeNext(sessions_.all(), &id)) return chore.Enter(kSets);
     ReviewSession(id);
-  } else if (chore.phase == 1 && chore.TakeNext(sets_.all(), &id)) {
+  } else if (chore.phase == kSets) {
+    if (!chore.TakeNext(sets_.all(), &id)) return chore.Enter(kWaiters);
     ReviewSet(id);
-  } else if (chore.phase == 2 && chore.TakeNext(queue_.all(), &id)) {
+  } else if (chore.phase == kWaiters) {
+    if (!chore.TakeNext(queue_.all(), &id)) return chore.Enter(kHolds);
     ReviewWaiter(id);
-  } else if (chore.phase == 3 && chore.TakeNext(holds_.all(), &id)) {
-    ReviewHold(id);
   } else {
-    ++chore.phase;
+    if (!chore.TakeNext(holds_.all(), &id)) return false;
+    ReviewHold(id);
   }
-  return chore.phase < 4;
+  return true;
 }
 
 void Revocations::ReviewSession(LocalId id) {
   const Session* const session = sessions_.Find(id);
-  if (session == nullptr || session->ending || session->closing) return;
+  if (session == nullptr || session->ending() || session->closing) return;
   if (!turn_.Restricts(session->principal)) return;
   if (turn_.policy->Accepts(session->principal, session->credential)) return;
   // A stalled process must not keep its holds for longer than a lease without a credential.
@@ -63,7 +66,7 @@ void Revocations::ReviewSession(LocalId id) {
     RecordRevocation(*session, nullptr, turn_);
     sessions_.BeginClosing(*session);
     chores_.Begin({.kind = Chore::Kind::kCloseSession, .session = id});
-  } else if (const uint64_t channel = session->channel; channel != 0) {
+  } else if (const uint64_t channel = session->channel(); channel != 0) {
     outbox_.Send(channel, EndStream{absl::UnavailableError(
                               "the policy no longer accepts this stream's credential; resume the "
                               "session with a current one")});
@@ -99,7 +102,7 @@ void Revocations::ReviewWaiter(LocalId id) {
 
 void Revocations::ReviewHold(LocalId id) {
   const Hold* const hold = holds_.Find(id);
-  if (hold == nullptr || hold->lost || hold->partial || hold->session->ending) return;
+  if (hold == nullptr || hold->lost || hold->partial || hold->session->ending()) return;
   if (turn_.Allows(hold->session->principal, Action::kAcquire, hold->key->name)) return;
   if (!hold->session->closing) RecordRevocation(*hold->session, hold, turn_);
   holds_.Lose(*hold, LossReason::kForced, /*gone=*/false);

@@ -12,7 +12,7 @@ void StoreHealth::OnUp(size_t window) {
   }
   turn_.store_window = window;
   turn_.store_up = true;
-  chores_.Begin({.kind = Chore::Kind::kStoreUp});
+  chores_.Begin({.kind = Chore::Kind::kStoreUp, .phase = Chore::Phase::kKeys});
   if (reclaims_.is_listing()) chores_.Begin({.kind = Chore::Kind::kReclaim});
 }
 
@@ -37,15 +37,15 @@ void StoreHealth::OnForgot() {
 
 void StoreHealth::OnGrace(absl::Duration remaining) {
   turn_.NoteGrace(remaining);
-  if (remaining <= absl::ZeroDuration()) chores_.Begin({.kind = Chore::Kind::kWakeKeys});
+  if (remaining <= absl::ZeroDuration()) {
+    chores_.Begin({.kind = Chore::Kind::kWakeKeys, .phase = Chore::Phase::kKeys});
+  }
 }
 
 bool StoreHealth::WakeMore(Chore& chore) {
   const bool store_is_new = chore.kind == Chore::Kind::kStoreUp;
-  if (chore.phase == 0) {
-    if (WakeOneKey(chore)) return true;
-    ++chore.phase;
-    return store_is_new;
+  if (chore.phase == Chore::Phase::kKeys) {
+    return WakeOneKey(chore) || (store_is_new && chore.Enter(Chore::Phase::kHolds));
   }
   LocalId id = 0;
   if (!chore.TakeNext(holds_.all(), &id)) return false;

@@ -8,7 +8,7 @@
 #include "src/engine/api/commands.h"
 #include "src/engine/core/keys.h"
 #include "src/engine/core/outbox.h"
-#include "src/engine/core/sessions.h"
+#include "src/engine/session/sessions.h"
 #include "src/engine/support/turn.h"
 
 namespace holdfast::engine {

@@ -11,7 +11,7 @@
 #include "src/base/clock.h"
 #include "src/base/store_types.h"
 #include "src/engine/records/key.h"
-#include "src/engine/records/session.h"
+#include "src/engine/session/session.h"
 #include "src/engine/support/owned.h"
 #include "src/engine/support/rare.h"
 #include "src/engine/support/turn.h"
@@ -89,7 +89,7 @@ struct Hold {
   Owned<Renewal, Watchdog> renewal;
   Owned<uint64_t, Outbox> told_to;  // the latest channel that heard that it is held
 
-  HoldRef ref() const { return {key->name, owner, hold_id, session->session_id, session->epoch}; }
+  HoldRef ref() const { return session->Ref(key->name, owner, hold_id); }
   absl::Duration lease() const { return absl::Nanoseconds(lease_ns); }
   bool being_released() const { return releasing >= count; }
   // The store has cut its lease to max hold: renewals cannot move it any more. The two times come

@@ -201,10 +201,10 @@ bool Grants::IsSpoilt(const Waiter& waiter, const Step& step, const Granted& gra
   } else if (joined_ended || (waiter.waits() && waiter.deadline > turn_.now)) {
     // A long outage has outlasted that hold's release. Each attempt would join and extend it again.
     if (joined_ended && !IsGivenBack(key, granted.hold_id) &&
-        !sessions_.Find(waiter.session)->resumed) {
+        !sessions_.Find(waiter.session)->resumed()) {
       HoldRef ended = step.ref;
       ended.hold_id = granted.hold_id;
-      steps_.GiveBack(key, std::move(ended), step.ref.epoch);
+      steps_.GiveBack(key, std::move(ended));
     }
     steps_.AddTake(waiter, step.take()->kind);
   } else {
@@ -222,7 +222,7 @@ void Grants::Tell(const Waiter& waiter, const Step& step, const Granted& granted
     // Little may be left of a lease that another daemon began.
     const bool began_elsewhere = granted.replayed && waiter.takes_up;
     // The confirmation came before this response, so it did not move the hold to the new epoch.
-    const bool unfenced = hold->session->confirmed() && step.ref.epoch != hold->session->epoch;
+    const bool unfenced = hold->session->confirmed() && step.ref.epoch != hold->session->epoch();
     if (began_elsewhere || unfenced) watchdog_.RenewNow(*hold);
   }
   if (waiter.is_whole_request()) {

@@ -7,9 +7,9 @@
 #include "absl/status/status.h"
 #include "src/engine/api/commands.h"
 #include "src/engine/core/outbox.h"
-#include "src/engine/core/sessions.h"
 #include "src/engine/core/tenants.h"
 #include "src/engine/holding/holds.h"
+#include "src/engine/session/sessions.h"
 #include "src/engine/support/turn.h"
 
 namespace holdfast::engine {

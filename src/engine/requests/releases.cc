@@ -23,7 +23,7 @@ namespace {
 bool IsMiscounted(const Hold& hold, const Released& released, const Turn& turn) {
   if (released.unchanged) return false;
   if (hold.reentered && MayBeForgotten(hold, turn)) return true;
-  return hold.session->early_reentry->channel != 0 && released.hold_count >= hold.count;
+  return hold.session->MayHaveSurplusCounts() && released.hold_count >= hold.count;
 }
 
 // The store drops a minimum hold only if the acquire that set it is undone. After a re-entry
@@ -100,7 +100,7 @@ void Releases::Handle(Release&& command) {
   HoldRef ref{std::move(command.name), std::move(command.owner), std::move(command.hold_id), "", 1};
   if (hold != nullptr) {
     ref.session = hold->session->session_id;
-    ref.epoch = hold->session->epoch;
+    ref.epoch = hold->session->epoch();
   }
   steps_.AddRelease(key, hold, std::move(ref), std::move(release),
                     turn_.OpIdOf("r", command.command_id));
@@ -136,8 +136,7 @@ void Releases::OnReleased(const Key& key, const Step& step, const StoreReply& re
   if (hold != nullptr && hold->count > 1 && !failed) NoteReleaseOp(step.op_id, *hold);
   if (hold != nullptr && released != nullptr && IsMiscounted(*hold, *released, turn_)) {
     holds_.EndRelease(*hold);
-    if (hold->count == 1 && released->hold_count > 0)
-      steps_.GiveBack(*hold->key, hold->ref(), hold->session->epoch);
+    if (hold->count == 1 && released->hold_count > 0) steps_.GiveBack(*hold->key, hold->ref());
     Finish(*step.release(),
            ReleaseAnswer{released->owner_count - released->hold_count + hold->count - 1});
     return GiveForgotten(*hold);
@@ -203,17 +202,15 @@ void Releases::GiveForgotten(const Hold& hold) {
 }
 
 void Releases::ReleaseSurplus(const Hold& hold) {
-  const Session& session = *hold.session;
-  // Before the confirmation, another attempt may have given the client a grant.
-  const bool counted = session.survives_breaks && session.resumed && session.confirmed();
+  const bool counted = hold.session->KnowsClientCounts();
   if (!counted || hold.client_count > 0 || !hold.outermost_released || hold.releasing > 0) return;
-  steps_.GiveBack(*hold.key, hold.ref(), session.epoch);
+  steps_.GiveBack(*hold.key, hold.ref());
   holds_.Drop(hold);
 }
 
 void Releases::Handle(const ConfirmResume& command) {
   const Session* const session = sessions_.OfChannel(command.channel);
-  if (session == nullptr || session->ending) return;
+  if (session == nullptr || session->ending()) return;
   std::vector<LocalId> held;
   for (const LocalId id : *session->holds) held.push_back(id);
   for (const LocalId id : held) ReleaseSurplus(*holds_.Find(id));
@@ -291,8 +288,8 @@ void Releases::Undo(const Grant& grant) {
   const bool bare = grant.session_id.empty();
   const Hold* hold = bare ? nullptr : holds_.Named(grant.hold_id);
   // Lost meanwhile, and given back then.
-  if (!bare && (hold == nullptr || hold->lost || hold->session->ending)) return;
-  const uint64_t epoch = bare ? 1 : hold->session->epoch;
+  if (!bare && (hold == nullptr || hold->lost || hold->session->ending())) return;
+  const uint64_t epoch = bare ? 1 : hold->session->epoch();
   steps_.Undo(keys_.Of(grant.name),
               HoldRef{grant.name, grant.owner, grant.hold_id, grant.session_id, epoch}, grant.op_id,
               hold, /*granted=*/true);

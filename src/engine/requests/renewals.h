@@ -6,10 +6,10 @@
 
 #include "src/base/store_types.h"
 #include "src/engine/core/outbox.h"
-#include "src/engine/core/sessions.h"
 #include "src/engine/holding/holds.h"
 #include "src/engine/holding/watchdog.h"
 #include "src/engine/requests/retries.h"
+#include "src/engine/session/sessions.h"
 #include "src/engine/support/turn.h"
 
 namespace holdfast::engine {

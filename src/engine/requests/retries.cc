@@ -37,13 +37,7 @@ bool IsAsGoodAsOver(const Hold* hold) {
 
 SharedText Retries::ScopeOf(const CommandHead& head, const SharedText& session_id,
                             const SharedText& owner, bool on_stream) const {
-  if (on_stream) {
-    // Responses to an earlier record of the session refer to holds that this daemon has dropped,
-    // though they may live on. As at any other daemon, the store recognizes such a retry.
-    const Session& session = *sessions_.OfChannel(head.reply_to.channel);
-    if (!IsTentative(session.first_epoch)) return session_id;
-    return absl::StrCat(session_id, "\t", session.id);
-  }
+  if (on_stream) return sessions_.OfChannel(head.reply_to.channel)->CommandScope();
   // Otherwise a repeated command_id would return one tenant's grant, with its owner, to another.
   if (turn_.Restricts(head.principal))
     return absl::StrCat(session_id, "\n", owner, "\n", head.principal);
@@ -104,7 +98,7 @@ Answer Retries::CopyOf(const LoggedAnswer& logged, const Caller& caller) const {
   if (const auto* release = std::get_if<ReleaseAnswer>(&logged.answer)) return *release;
   const Hold* hold = holds_.Find(logged.hold);
   if (const auto* renewal = std::get_if<RenewAnswer>(&logged.answer)) {
-    if (logged.hold != 0 && (IsAsGoodAsOver(hold) || hold->session->ending)) {
+    if (logged.hold != 0 && (IsAsGoodAsOver(hold) || hold->session->ending())) {
       return ItsHoldIsOver("that it renewed");
     }
     return AnswerFor(caller, *renewal, logged.sent);

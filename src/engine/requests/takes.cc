@@ -18,8 +18,9 @@ Terms TermsOf(std::optional<absl::Duration> lease, std::optional<absl::Duration>
               const Session* session, const EngineOptions& options) {
   Terms terms;
   // The default without a session is fixed, because callers time their own renewals by it.
-  terms.lease = lease.value_or(
-      session != nullptr ? session->lease : std::min(limits::kDefaultLease, options.max_lease));
+  terms.lease =
+      lease.value_or(session != nullptr ? session->default_lease()
+                                        : std::min(limits::kDefaultLease, options.max_lease));
   terms.max_hold = max_hold.value_or(options.default_max_hold);
   if (terms.max_hold == absl::ZeroDuration()) terms.max_hold = absl::InfiniteDuration();
   if (terms.max_hold == absl::InfiniteDuration()) return terms;
@@ -98,9 +99,7 @@ absl::Status Takes::NoteReentry(const Session* session, const KeyName& name,
   if (session == nullptr || session->confirmed()) return absl::OkStatus();
   const Key* const key = keys_.Find(name);
   if (key == nullptr || holds_.Of(session->id, *key, owner) == nullptr) return absl::OkStatus();
-  EarlyReentry& early = session->early_reentry.mine();
-  if (early.epoch != session->epoch) early = {session->channel, session->epoch};
-  if (early.channel == session->channel) return absl::OkStatus();
+  if (sessions_.NoteEarlyReentry(*session)) return absl::OkStatus();
   return absl::UnavailableError("the session was resumed twice with one secret; ping, then retry");
 }
 
@@ -167,8 +166,8 @@ void Takes::Start(std::unique_ptr<Waiter> owned) {
   const Key& key = keys_.Of(owned->command.name);
   owned->tenant = bounds_.TenantOf(owned->command.head);
   if (const Session* const session = sessions_.Find(owned->session)) {
-    owned->epoch = session->epoch;
-    owned->takes_up = session->resumed;
+    owned->epoch = session->epoch();
+    owned->takes_up = session->resumed();
   }
   if (const absl::Status room = RoomFor(*owned, key); !room.ok()) {
     outbox_.RefuseAcquire(key.name.ns, owned->callers[0].to, room);

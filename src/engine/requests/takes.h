@@ -12,10 +12,10 @@
 #include "src/engine/core/command_log.h"
 #include "src/engine/core/keys.h"
 #include "src/engine/core/outbox.h"
-#include "src/engine/core/sessions.h"
 #include "src/engine/core/steps.h"
 #include "src/engine/holding/holds.h"
 #include "src/engine/requests/retries.h"
+#include "src/engine/session/sessions.h"
 #include "src/engine/support/turn.h"
 #include "src/engine/waiting/bounds.h"
 #include "src/engine/waiting/queue.h"
@@ -24,9 +24,9 @@ namespace holdfast::engine {
 
 class Takes {
  public:
-  Takes(Turn* turn, Agenda* agenda, Outbox* outbox, CommandLog* log, const Sessions* sessions,
-        Keys* keys, Announcer* announcer, Steps* steps, const Holds* holds, Bounds* bounds,
-        Queue* queue, Retries* retries)
+  Takes(Turn* turn, Agenda* agenda, Outbox* outbox, CommandLog* log, Sessions* sessions, Keys* keys,
+        Announcer* announcer, Steps* steps, const Holds* holds, Bounds* bounds, Queue* queue,
+        Retries* retries)
       : turn_(*turn),
         agenda_(*agenda),
         outbox_(*outbox),
@@ -63,7 +63,7 @@ class Takes {
   Agenda& agenda_;
   Outbox& outbox_;
   CommandLog& log_;
-  const Sessions& sessions_;
+  Sessions& sessions_;
   Keys& keys_;
   Announcer& announcer_;
   Steps& steps_;

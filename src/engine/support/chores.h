@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Work that is too much for one input: it is done a few steps at a time, and other clients' inputs
-// come in between. From the moment a chore is begun its outcome counts: Sessions::IsOver and
-// IsEnding say so of the records that it has not come to yet. Owns the chores; whose steps they are
+// come in between. From the moment a chore is begun its outcome counts: Sessions::IsOver
+// says so of the records that it has not come to yet. Owns the chores; whose steps they are
 // the engine knows.
 #pragma once
 
@@ -55,6 +55,9 @@ struct Chore {
     kDrainHolds,    // says `lost` of all that is held
     kRevoke,        // ends what a new policy does not allow
   };
+  // The records that it is going through, if it goes through several sorts.
+  enum class Phase { kSessions, kSets, kWaiters, kKeys, kHolds };
+
   Kind kind = Kind::kEndSession;
   LocalId session =
       0;  // kEndSession, kCloseSession, kResumed; kDrain, kDrainHolds: the last one told
@@ -62,10 +65,17 @@ struct Chore {
   uint32_t holds = 0;
   BootTime over = {};
   absl::Duration limit = {};  // kDrain, as it was asked for
-  int phase = 0;              // of the kinds that go through several sorts of records
-  bool listed = false;        // `left` is this phase's
-  OldestFirst left = {};      // not looked at yet
-  LocalId next = 0;           // kCloseSession, kResumed: the first record that was not looked at
+  Phase phase = Phase::kSessions;
+  bool listed = false;    // `left` is this phase's
+  OldestFirst left = {};  // not looked at yet
+  LocalId next = 0;       // kCloseSession, kResumed: the first record that was not looked at
+
+  // Begins the next phase. Returns true, because the chore is not done.
+  bool Enter(Phase next_phase) {
+    phase = next_phase;
+    next = 0;
+    return true;
+  }
 
   // The next of the records that were there when this phase began, which may be gone by now; false:
   // that was all.

@@ -85,9 +85,7 @@ absl::Status Bounds::RoomToHold(const Session& session, bool count_tries) const 
     return LimitReached("holds", "this session", options.max_holds_per_session,
                         "locks held or being acquired", "--max-holds-per-session");
   }
-  // A detachable session may hold more, and then stays until the drain limit.
-  if (session.reconnect_grace > absl::ZeroDuration() &&
-      session.holds->size() >= limits::kMaxHoldsToResume) {
+  if (session.MustFitInResume() && session.holds->size() >= limits::kMaxHoldsToResume) {
     return Fail(Reason::kLimitReached, "holds",
                 absl::StrCat("a session with reconnect_grace may hold at most ",
                              CountText(limits::kMaxHoldsToResume), " keys"));
@@ -143,7 +141,7 @@ absl::Status Bounds::RoomToTake(const Waiter& waiter, bool count_tenants_tries) 
   if (waiter.session == 0 || *waiter.is_trying) return absl::OkStatus();
   const Session& session = *sessions_.Find(waiter.session);
   // What an unconfirmed resume takes cannot be undone (CleanupEpoch).
-  if (session.channel == 0 && !session.confirmed()) {
+  if (session.channel() == 0 && !session.confirmed()) {
     return absl::UnavailableError("the session has no stream; resume it first");
   }
   absl::Status room = RoomToHold(session, /*count_tries=*/true);

@@ -6,12 +6,12 @@
 #pragma once
 
 #include "absl/status/status.h"
-#include "src/engine/core/sessions.h"
 #include "src/engine/core/tenants.h"
 #include "src/engine/holding/holds.h"
 #include "src/engine/holding/sessionless.h"
 #include "src/engine/records/key.h"
 #include "src/engine/records/waiter.h"
+#include "src/engine/session/sessions.h"
 #include "src/engine/support/shares.h"
 #include "src/engine/support/turn.h"
 

@@ -50,7 +50,7 @@ std::vector<WaitEdge> Deadlocks::EdgesOf(LocalId id) {
     }
   };
   for (const Hold* hold : *key.holds) {
-    const bool holds = !hold->lost && !hold->being_released() && !hold->session->ending;
+    const bool holds = !hold->lost && !hold->being_released() && !hold->session->ending();
     if (holds) add(hold->owner, hold->mode, turn_.now);
   }
   // Nobody joins those who hold the key while the first in line waits to have it alone.

@@ -135,7 +135,7 @@ void Queue::NoteGrace(const Waiter& waiter, bool in_grace) { Mine(waiter).saw_gr
 
 void Queue::RegisterCaller(const Waiter& waiter, ReplyTo caller) {
   const Session* session = sessions_.Find(waiter.session);
-  callers_.Add(caller, waiter.id, session == nullptr || session->channel != caller.channel);
+  callers_.Add(caller, waiter.id, session == nullptr || session->channel() != caller.channel);
 }
 
 void Queue::Answer(const Waiter& waiter, const engine::Answer& answer) {
@@ -201,7 +201,8 @@ void Queue::ForgetEarlierStreams(const Waiter& waiter, uint64_t channel) {
 }
 
 bool Queue::IsOrphan(const Waiter& waiter) const {
-  if (waiter.epoch == kFixedEpoch || sessions_.Find(waiter.session)->channel != 0) return false;
+  const Session* const session = sessions_.Find(waiter.session);
+  if (session == nullptr || !session->RepeatsCommandsElsewhere()) return false;
   return waiter.of_set ||
          std::none_of(waiter.callers.begin(), waiter.callers.end(), [&](const Caller& caller) {
            return callers_.EndsAlone(caller.to, waiter.id);

@@ -14,14 +14,6 @@ namespace {
 // So many steps of a key are done with at once without the store; the others after a turn.
 constexpr uint32_t kSkippedAtOnce = 256;
 
-// A resume raises the session's epoch while its steps are queued.
-uint64_t EpochToSend(const Step& step, const Sessions& sessions) {
-  const bool fixed = step.ref.epoch == kFixedEpoch;
-  if (fixed || std::holds_alternative<GiveBackStep>(step.what)) return step.ref.epoch;
-  const uint64_t epoch = sessions.LatestEpoch(step.ref.session, step.ref.epoch);
-  return std::holds_alternative<UndoStep>(step.what) ? CleanupEpoch(epoch) : epoch;
-}
-
 }  // namespace
 
 void Scheduler::Settle(const Agenda::DueKey& due) {
@@ -180,7 +172,7 @@ void Scheduler::Send(const Key& key, StepAt at) {
     request.op = PassOnOp{key.name, pass_on->place, pass_on->kind};
   } else {
     // Of a hold with a record everything else that happens to it comes after this step.
-    FillRelease(*at, EpochToSend(*at, sessions_), request.op.emplace<ReleaseOp>());
+    FillRelease(*at, sessions_.EpochToSend(*at), request.op.emplace<ReleaseOp>());
   }
   steps_.NoteSent(key, at, request.id);
 }
@@ -195,7 +187,7 @@ void Scheduler::SendTake(const Key& key, StepAt at) {
   steps_.SetTake(key, at, places_.ForAttempt(waiter, kind));
   StoreRequest& request = outbox_.AskForStep(key);
   AcquireOp& take = std::get<AcquireOp>(request.op);  // as which each begins
-  FillAcquire(*at, EpochToSend(*at, sessions_), turn_, take);
+  FillAcquire(*at, sessions_.EpochToSend(*at), turn_, take);
   steps_.NoteSent(key, at, request.id);
 }
 

@@ -15,30 +15,34 @@
 
 #include "src/base/large_map.h"
 #include "src/engine/api/commands.h"
+#include "src/engine/core/keys.h"
 #include "src/engine/core/outbox.h"
-#include "src/engine/core/sessions.h"
 #include "src/engine/holding/holds.h"
 #include "src/engine/holding/watchdog.h"
-#include "src/engine/lifecycle/takeovers.h"
 #include "src/engine/multikey/sets.h"
+#include "src/engine/requests/grants.h"
+#include "src/engine/session/sessions.h"
 #include "src/engine/support/chores.h"
 #include "src/engine/support/turn.h"
+#include "src/engine/waiting/bounds.h"
 #include "src/engine/waiting/queue.h"
 
 namespace holdfast::engine {
 
 class Resumes {
  public:
-  Resumes(Turn* turn, Outbox* outbox, Sessions* sessions, Chores* chores, Holds* holds,
-          Watchdog* watchdog, Queue* queue, Takeovers* takeovers, Sets* sets)
+  Resumes(Turn* turn, Outbox* outbox, Sessions* sessions, Keys* keys, Chores* chores, Holds* holds,
+          Watchdog* watchdog, Bounds* bounds, Queue* queue, Grants* grants, Sets* sets)
       : turn_(*turn),
         outbox_(*outbox),
         sessions_(*sessions),
+        keys_(*keys),
         chores_(*chores),
         holds_(*holds),
         watchdog_(*watchdog),
+        bounds_(*bounds),
         queue_(*queue),
-        takeovers_(*takeovers),
+        grants_(*grants),
         sets_(*sets) {}
 
   // Of a valid command with `resume`, for which there is room.
@@ -49,6 +53,11 @@ class Resumes {
   // A hold of this daemon's was renewed.
   void OnRenewed(const ForResume& asked, BootTime sent, const StoreReply& reply);
   void OnTakenOver(const ForTakeOver& asked, BootTime sent, const StoreReply& reply);
+  // The note and age of a hold that was taken over.
+  void OnDetails(const ForDetails& asked, const StoreReply& reply);
+  // The session of each takeover that is at the store.
+  std::vector<LocalId> TakeoversInFlight() const;
+
   // A step of kResumed. False: it is done.
   bool ForgetMore(Chore& chore);
 
@@ -57,7 +66,8 @@ class Resumes {
     LocalId session = 0;
     uint64_t channel = 0;  // the stream that waits for the answer
     KnownHold known;
-    bool reclaims = false;  // the takeover has found nothing
+    bool takes_over = false;  // this daemon has no record of the hold
+    bool reclaims = false;    // the takeover has found nothing
   };
 
   void AskForAll(const Session& session, std::vector<KnownHold> known, BootTime received,
@@ -66,7 +76,15 @@ class Resumes {
   void Ask(const Session& session, KnownHold known);
   // The store does not have the hold: reclaims it if possible, or notes its loss.
   void OnMissing(const Session& session, Question&& asked);
+  // With `reclaims` it restores the hold from the client's grant, which a store does only in a
+  // grace
+  // period.
   void SendTakeOver(const Session& session, Question&& question);
+  absl::Status CheckTakeOver(const Session& session, const KnownHold& known) const;
+  void RecordTakeOver(const Session& session, const KnownHold& known, const Granted& granted,
+                      BootTime sent);
+  // Of a session in the state Resuming.
+  static ResumeProgress& ProgressOf(const Session& session);
   // A renewal shows a forced release only by an earlier max hold, so not during the last lease.
   void AskIfRevoked(const Hold& hold, Question&& question);
   // Null: its stream has broken meanwhile, or it was taken up once more.
@@ -85,11 +103,13 @@ class Resumes {
   Turn& turn_;
   Outbox& outbox_;
   Sessions& sessions_;
+  Keys& keys_;
   Chores& chores_;
   Holds& holds_;
   Watchdog& watchdog_;
+  Bounds& bounds_;
   Queue& queue_;
-  Takeovers& takeovers_;
+  Grants& grants_;
   Sets& sets_;
   LargeMap<uint64_t, Question> questions_;
   uint64_t last_question_ = 0;

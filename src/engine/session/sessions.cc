@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/core/sessions.h"
+#include "src/engine/session/sessions.h"
 
 #include <algorithm>
 #include <utility>
@@ -10,8 +10,6 @@
 namespace holdfast::engine {
 namespace {
 
-// An answer to a resume may be lost, too, and so may the next one's.
-constexpr size_t kToldEpochs = 4;
 // Beyond that, a grant that crosses the end of its session stays until its lease ends.
 constexpr size_t kEndedSessionsKept = 4096;
 
@@ -22,21 +20,19 @@ absl::Status ClosedByOperator() {
 }
 
 const Session& Sessions::Open(OpenSession command) {
-  auto owned = std::make_unique<Session>();
+  auto owned = std::make_unique<Session>(SessionTerms(command, turn_.options),
+                                         command.resume
+                                             ? Epochs::Resumed(command.earlier_epoch, command.epoch)
+                                             : Epochs(command.epoch));
   Session& session = *owned;
   session.id = turn_.NewRecordId();
   session.session_id =
       command.session_id.empty() ? turn_.ids->NewShortId() : std::move(command.session_id);
-  session.epoch = command.resume ? TentativeEpoch(command.earlier_epoch) : command.epoch;
-  session.first_epoch = session.epoch;
-  session.told_epochs = {command.epoch};
-  session.resumed = command.resume;
-  session.reconnect_grace = command.reconnect_grace;
-  session.detachable = command.detachable;
-  session.survives_breaks = command.survives_breaks;
-  session.direct = std::move(command.direct);
+
   session.connection = command.head.connection;
-  session.channel = command.head.reply_to.channel;
+  const uint64_t channel = command.head.reply_to.channel;
+  session.state = session_state::Connected{channel};
+  if (command.resume) session.state = session_state::Resuming{channel};
   session.principal = std::move(command.head.principal);
   session.credential = std::move(command.head.credential);
   session.tenant = tenants_.Of(session.principal);
@@ -44,13 +40,11 @@ const Session& Sessions::Open(OpenSession command) {
   session.client_name = command.client_name;
   session.peer = std::move(command.peer);
   session.client = std::move(command.client);
-  session.ttl = command.ttl.value_or(limits::kDefaultTtl);
-  session.lease =
-      std::min(command.lease.value_or(turn_.options.default_lease), turn_.options.max_lease);
+
   session.opened = turn_.now;
   session.last_ping = command.head.received;
   by_name_[session.session_id] = session.id;
-  by_channel_[session.channel] = session.id;
+  by_channel_[channel] = session.id;
   order_.insert(session.id);
   sessions_[session.id] = std::move(owned);
   Arm(session);
@@ -78,16 +72,19 @@ const Session* Sessions::LatestNamed(const SharedText& session_id) const {
 
 const Session* Sessions::Named(const SharedText& session_id) const {
   const Session* session = LatestNamed(session_id);
-  return session == nullptr || session->ending ? nullptr : session;
+  return session == nullptr || session->ending() ? nullptr : session;
 }
 
-uint64_t Sessions::LatestEpoch(const SharedText& session_id, uint64_t epoch) const {
-  if (const Session* const session = LatestNamed(session_id)) {
-    return session->first_epoch <= epoch ? session->epoch : epoch;
+uint64_t Sessions::EpochToSend(const Step& step) const {
+  const uint64_t made = step.ref.epoch;
+  if (made == kFixedEpoch || std::holds_alternative<GiveBackStep>(step.what)) return made;
+  uint64_t epoch = made;
+  if (const Session* const session = LatestNamed(step.ref.session)) {
+    epoch = session->epochs.Latest(made);
+  } else if (const auto ended = ended_.find(step.ref.session); ended != ended_.end()) {
+    epoch = std::max(made, ended->second.Latest(made));
   }
-  const auto ended = ended_.find(session_id);
-  const bool same_record = ended != ended_.end() && ended->second.first <= epoch;
-  return same_record ? std::max(epoch, ended->second.last) : epoch;
+  return std::holds_alternative<UndoStep>(step.what) ? CleanupEpoch(epoch) : epoch;
 }
 
 absl::Status Sessions::OfStream(ReplyTo reply_to, SharedText* session_id,
@@ -105,7 +102,7 @@ absl::Status Sessions::OfStream(ReplyTo reply_to, SharedText* session_id,
 absl::Status Sessions::ForCommand(const SharedText& session_id, const Session** session) const {
   if (*session == nullptr && session_id.empty()) return absl::OkStatus();
   if (*session == nullptr) *session = Named(session_id);
-  if (*session == nullptr || (*session)->ending) {
+  if (*session == nullptr || (*session)->ending()) {
     return Fail(
         Reason::kSessionNotFound, "session_id",
         "no such session on this daemon; open one, or send the request to the session's daemon");
@@ -118,23 +115,19 @@ absl::Status Sessions::ForCommand(const SharedText& session_id, const Session** 
 bool Sessions::IsOver(LocalId id, LocalId begun) const {
   if (begun <= turn_.drained_to) return true;
   const Session* session = Find(id);
-  return session != nullptr && (session->ending || session->closing);
+  return session != nullptr && (session->ending() || session->closing);
 }
 
 absl::Status Sessions::WhyOver(LocalId id) const {
   const Session* session = Find(id);
-  if (session != nullptr && session->ending) {
-    return session->end_status.ok() ? Fail(Reason::kSessionNotFound, "session_id",
-                                           "the session ended while this command was waiting")
-                                    : session->end_status;
+  if (session != nullptr && session->ending()) {
+    const absl::Status& status = session->as<session_state::Ending>()->status;
+    return status.ok() ? Fail(Reason::kSessionNotFound, "session_id",
+                              "the session ended while this command was waiting")
+                       : status;
   }
   if (session != nullptr && session->closing) return ClosedByOperator();
   return Fail(Reason::kDraining, "", "the daemon is shutting down");
-}
-
-bool Sessions::IsEnding(LocalId id) const {
-  const Session* session = Find(id);
-  return session != nullptr && session->ending;
 }
 
 void Sessions::NotePing(const Session& session, BootTime received) {
@@ -148,59 +141,75 @@ void Sessions::NoteReliedOn(const Session& session, BootTime until) {
 }
 
 void Sessions::NoteChannelGone(const Session& session) {
-  by_channel_.erase(session.channel);
-  Session& mine = *sessions_.at(session.id);
-  mine.channel = 0;
-  mine.broke_at = turn_.now;
-  mine.broke_in = turn_.store_life;
+  by_channel_.erase(session.channel());
+  const Disconnect since{turn_.now, turn_.store_life};
+  session_state::State& state = sessions_.at(session.id)->state;
+  if (auto* const ending = std::get_if<session_state::Ending>(&state)) {
+    ending->channel = 0;
+    ending->since = since;
+  } else {
+    state = session_state::Broken{since};
+  }
+}
+
+void Sessions::NoteDetached(const Session& session) {
+  by_channel_.erase(session.channel());
+  sessions_.at(session.id)->state = session_state::Detached{{turn_.now, turn_.store_life}};
 }
 
 void Sessions::Attach(const Session& session, const OpenSession& command) {
   Session& mine = *sessions_.at(session.id);
-  if (mine.channel != 0) by_channel_.erase(mine.channel);
-  mine.channel = command.head.reply_to.channel;
+  by_channel_.erase(session.channel());
+  mine.state = session_state::Resuming{command.head.reply_to.channel};
+  mine.terms = session.terms.AfterResume(command);
+  mine.epochs.Resume(command.earlier_epoch, command.epoch);
   mine.peer = command.peer;
-  mine.survives_breaks = command.survives_breaks;
-  mine.direct = command.direct;
   mine.client = command.client;
   mine.credential = command.head.credential;
   mine.last_ping = std::max(mine.last_ping, command.head.received);
-  mine.resumed = true;
-  mine.epoch = TentativeEpoch(command.earlier_epoch);
-  mine.told_epochs.push_back(command.epoch);
-  if (mine.told_epochs.size() > kToldEpochs) mine.told_epochs.erase(mine.told_epochs.begin());
-  by_channel_[mine.channel] = session.id;
+  by_channel_[session.channel()] = session.id;
   Arm(session);
+}
+
+void Sessions::NoteOpened(const Session& session) {
+  sessions_.at(session.id)->state = session_state::Connected{session.channel()};
 }
 
 void Sessions::Confirm(const Session& session) {
   Session& mine = *sessions_.at(session.id);
-  mine.epoch = session.told_epochs.back();
+  mine.epochs.Confirm();
   mine.relied_until.reset();
+}
+
+bool Sessions::NoteEarlyReentry(const Session& session) {
+  EarlyReentry& early = sessions_.at(session.id)->early_reentry;
+  if (early.epoch != session.epoch()) early = {session.channel(), session.epoch()};
+  return early.channel == session.channel();
 }
 
 void Sessions::BeginClosing(const Session& session) { sessions_.at(session.id)->closing = true; }
 
-void Sessions::BeginEnding(const Session& session, const absl::Status& why, bool leaves_holds) {
-  Session& mine = *sessions_.at(session.id);
-  mine.ending = true;
-  mine.end_status = why;
-  mine.leaves_holds = leaves_holds;
+void Sessions::BeginEnding(const Session& session, EndCause cause) {
+  const Disconnect* const since = session.disconnect();
+  sessions_.at(session.id)->state =
+      session_state::Ending{.channel = session.channel(),
+                            .since = since != nullptr ? *since : Disconnect{},
+                            .status = EndStatus(cause),
+                            .leaves_holds = OutcomeOf(session, cause) == EndOutcome::kAbandon};
   order_.erase(session.id);
 }
 
 void Sessions::Forget(const Session& session) {
   timers_.Disarm({TimerKind::kSession, session.id, session.id}, session.timer_at);
-  if (session.channel != 0) by_channel_.erase(session.channel);
+  if (session.channel() != 0) by_channel_.erase(session.channel());
   // One that came back meanwhile, from another daemon, has the name now.
   if (const auto named = by_name_.find(session.session_id);
       named != by_name_.end() && named->second == session.id) {
     by_name_.erase(named);
   }
   order_.erase(session.id);
-  if (session.epoch != session.first_epoch &&
-      ended_.insert_or_assign(session.session_id, EpochRange{session.first_epoch, session.epoch})
-          .second) {
+  if (session.epochs.raised() &&
+      ended_.insert_or_assign(session.session_id, session.epochs).second) {
     ended_order_.push_back(session.session_id);
   }
   if (ended_order_.size() > kEndedSessionsKept) {

@@ -15,7 +15,9 @@
 #include "absl/strings/string_view.h"
 #include "src/engine/api/commands.h"
 #include "src/engine/core/tenants.h"
-#include "src/engine/records/session.h"
+#include "src/engine/records/step.h"
+#include "src/engine/session/ending.h"
+#include "src/engine/session/session.h"
 #include "src/engine/support/owned.h"
 #include "src/engine/support/shares.h"
 #include "src/engine/support/timers.h"
@@ -39,10 +41,10 @@ class Sessions {
   const Session* Named(const SharedText& session_id) const;
   // Also one that is ending.
   bool IsKnown(const SharedText& session_id) const { return by_name_.contains(session_id); }
-  // The last epoch of the session's record that once had `epoch`. It is also known for a while
-  // after the record has ended, because an undo must reach what the store granted under that last
-  // epoch.
-  uint64_t LatestEpoch(const SharedText& session_id, uint64_t epoch) const;
+  // A resume raises the session's epoch while its steps are queued. The last epoch is also known
+  // for
+  // a while after the record has ended, because an undo must reach what the store granted under it.
+  uint64_t EpochToSend(const Step& step) const;
 
   // Whose a command is. One on a session's own stream is that session's: `session` is set, and
   // `session_id` filled in. Others may name one, which the second finds. OK and null: a bare lease.
@@ -52,22 +54,26 @@ class Sessions {
   // Whether what was begun as `begun`, in that session, is not to be granted any more; and why not.
   bool IsOver(LocalId session, LocalId begun) const;
   absl::Status WhyOver(LocalId session) const;
-  // It is worked through: what it still has is about to be given back.
-  bool IsEnding(LocalId session) const;
 
   void NotePing(const Session& session, BootTime received);
   // Its stream is gone; it may live on for its ttl or reconnect_grace.
   void NoteChannelGone(const Session& session);
+  // Its client has left a draining daemon.
+  void NoteDetached(const Session& session);
   // Raises Session::relied_until.
   void NoteReliedOn(const Session& session, BootTime until);
   // Another stream stands for it from now on; nothing more is sent to the earlier one.
   void Attach(const Session& session, const OpenSession& command);
+  // Its resume is answered.
+  void NoteOpened(const Session& session);
   // The client uses the current stream: the epoch offered on it replaces the tentative one.
   void Confirm(const Session& session);
+  // A re-entry has arrived before the confirmation. False: one has also arrived on another stream
+  // with the same secret.
+  bool NoteEarlyReentry(const Session& session);
   void BeginClosing(const Session& session);
-  // `why` is what its stream is told; OK: there is none.
-  // `leaves_holds`: they are not given back, but not renewed either.
-  void BeginEnding(const Session& session, const absl::Status& why, bool leaves_holds);
+  // For a cause whose outcome is not kWait.
+  void BeginEnding(const Session& session, EndCause cause);
   void Forget(const Session& session);
   // Looks at it when its ttl is over.
   void Arm(const Session& session) { Arm(session, session.ends()); }
@@ -81,11 +87,6 @@ class Sessions {
   Owned<Shares, Holds> held;  // what all of them hold
 
  private:
-  struct EpochRange {
-    uint64_t first = 0;
-    uint64_t last = 0;
-  };
-
   Turn& turn_;
   Timers& timers_;
   Tenants& tenants_;
@@ -96,7 +97,7 @@ class Sessions {
   absl::flat_hash_map<SharedText, LocalId> by_name_;
   absl::flat_hash_map<uint64_t, LocalId> by_channel_;
   // Of the latest resumed sessions that have ended.
-  absl::flat_hash_map<SharedText, EpochRange> ended_;
+  absl::flat_hash_map<SharedText, Epochs> ended_;
   std::deque<SharedText> ended_order_;
 };
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/lifecycle/session_life.h"
+#include "src/engine/session/session_life.h"
 
 #include <algorithm>
 #include <utility>
@@ -24,11 +24,6 @@ constexpr absl::Duration kMoveCheckLead = absl::Milliseconds(500);
 // any lease.
 constexpr int kLingersPerLease = 15;
 
-absl::Status ResumeElsewhere() {
-  return Fail(Reason::kDraining, "",
-              "the daemon has shut down; resume the session at another daemon");
-}
-
 }  // namespace
 
 void SessionLife::Handle(OpenSession command) {
@@ -43,34 +38,33 @@ void SessionLife::Handle(OpenSession command) {
   if (!valid.ok()) return outbox_.Send(command.head.reply_to.channel, EndStream{valid});
   if (command.resume) return resumes_.Handle(std::move(command));
   const Session& session = sessions_.Open(std::move(command));
-  outbox_.Send(session.channel, session.Describe());
+  outbox_.Send(session.channel(), session.Describe());
 }
 
 void SessionLife::Handle(const Ping& command) {
   const Session* session = sessions_.OfChannel(command.head.reply_to.channel);
   // Ended meanwhile: its stream is being ended too.
-  if (session == nullptr || session->ending) return;
+  if (session == nullptr || session->ending()) return;
   sessions_.NotePing(*session, command.head.received);
   Pong pong{command.head.reply_to.request_id, std::nullopt};
   session->lease_ends->Report(command.head.received, &pong);
-  outbox_.Send(session->channel, std::move(pong));
+  outbox_.Send(session->channel(), std::move(pong));
 }
 
 void SessionLife::Handle(const Detach& command) {
   const ReplyTo reply_to = command.head.reply_to;
   const Session* session = sessions_.OfChannel(reply_to.channel);
-  if (session == nullptr || session->ending) return;
-  if (!session->detachable || !turn_.draining) {
+  if (session == nullptr || session->ending()) return;
+  if (!session->terms.detachable() || !turn_.draining) {
     return outbox_.Reply(reply_to,
                          Fail(Reason::kInvalidField, "detach",
                               "detach needs a draining daemon and the \"detach\" feature"));
   }
   LimitLinger(*session);
-  if (session->direct == nullptr || session->holds->empty()) return LeaveToNext(*session);
-  outbox_.Send(session->channel, Detached{});
-  outbox_.Send(session->channel, EndStream{ResumeElsewhere()});
-  session->detached.mine() = true;
-  sessions_.NoteChannelGone(*session);
+  if (session->terms.direct() == nullptr || session->holds->empty()) return LeaveToNext(*session);
+  outbox_.Send(session->channel(), Detached{});
+  outbox_.Send(session->channel(), EndStream{EndStatus(EndCause::kDrained)});
+  sessions_.NoteDetached(*session);
   NoteReliance(*session, StreamEnd::kByClient);
   ReviewDisconnected(*session);
 }
@@ -88,10 +82,11 @@ void SessionLife::LimitLinger(const Session& session) {
 }
 
 BootTime SessionLife::WatchedUntil(const Session& session) const {
-  if (session.direct == nullptr) return turn_.now;
+  if (session.terms.direct() == nullptr) return turn_.now;
   const BootTime linger_end =
       session.holds->empty() ? turn_.now : linger_until_.value_or(turn_.now);
-  return *session.detached ? linger_end : std::max(linger_end, session.broke_at + kExitDelay);
+  if (session.as<session_state::Detached>() != nullptr) return linger_end;
+  return std::max(linger_end, session.disconnect()->at + kExitDelay);
 }
 
 void SessionLife::Handle(const Cancel& command) {
@@ -105,30 +100,34 @@ void SessionLife::Handle(const ChannelClosed& command) {
     sets_.OnChannelClosed(command.channel);
     return queue_.OnChannelClosed(command.channel);
   }
-  const bool may_live =
-      command.how == StreamEnd::kFellSilent || command.how == StreamEnd::kTimedOut;
-  const bool has_ttl = session->ttl > absl::ZeroDuration();
-  // A client may also half-close an attempt that it has abandoned.
-  const bool may_return =
-      session->outlives_stream() && (command.how != StreamEnd::kFinished || !session->confirmed());
   sessions_.NoteChannelGone(*session);
-  if (session->ending) return;
-  if (may_return || (may_live && has_ttl)) {
-    if (turn_.draining) LimitLinger(*session);
-    NoteReliance(*session, command.how);
-    return ReviewDisconnected(*session);
+  if (session->ending()) return;
+  const EndCause cause = CauseOf(command.how);
+  if (OutcomeOf(*session, cause) != EndOutcome::kWait) return End(*session, cause);
+  if (turn_.draining) LimitLinger(*session);
+  NoteReliance(*session, command.how);
+  ReviewDisconnected(*session);
+}
+
+void SessionLife::OnDrain(const Session& session, absl::Duration limit) {
+  if (session.channel() == 0) {
+    if (session.outlives_stream()) ReviewDisconnected(session);
+    return;
   }
-  // Without a ttl nothing but the leases says how long it relies on what it holds.
-  End(*session, absl::OkStatus(), /*leaves_holds=*/may_live);
+  outbox_.Send(session.channel(), Draining{limit});
+  // The drain waits only for holds, so it may be over before this client can ask to detach.
+  if (session.terms.detachable() && session.holds->empty() && !session.waiters->empty()) {
+    LeaveToNext(session);
+  }
 }
 
 void SessionLife::LeaveToNext(const Session& session) {
   if (EndIfExited(session)) return;
   // A client that still waits for `opened` has nothing to learn: its attempt just fails.
-  if (session.detachable && session.channel != 0 && *session.resuming == nullptr) {
-    outbox_.Send(session.channel, Detached{});
+  if (session.terms.detachable() && session.as<session_state::Connected>() != nullptr) {
+    outbox_.Send(session.channel(), Detached{});
   }
-  End(session, ResumeElsewhere(), /*leaves_holds=*/true);
+  End(session, EndCause::kDrained);
 }
 
 void SessionLife::Handle(const SlowReader& command) {
@@ -142,90 +141,72 @@ void SessionLife::Handle(const SlowReader& command) {
 
 void SessionLife::OnTimer(LocalId id) {
   const Session* session = sessions_.Find(id);
-  if (session == nullptr || session->ending) return;
-  session->channel != 0 ? ReviewConnected(*session) : ReviewDisconnected(*session);
+  if (session == nullptr || session->ending()) return;
+  session->channel() != 0 ? ReviewConnected(*session) : ReviewDisconnected(*session);
 }
 
 void SessionLife::ReviewConnected(const Session& session) {
   if (session.ends() > turn_.now) return sessions_.Arm(session);  // it pinged since
-  if (session.direct == nullptr) return Expire(session);
+  if (session.terms.direct() == nullptr) return End(session, EndCause::kTimeout);
   if (EndIfExited(session)) return;
   // By then the client's own validity had ended; the other half of the margin covers the drift.
-  const BootTime expired = session.ends() - SafetyMargin(session.ttl) / 2;
-  if (session.direct->WasConnectedAt(expired)) return Expire(session);
+  const BootTime expired = session.ends() - SafetyMargin(session.terms.ttl()) / 2;
+  if (session.terms.direct()->WasConnectedAt(expired)) return End(session, EndCause::kTimeout);
   if (!session.relied_until.has_value()) NoteReliance(session, StreamEnd::kFellSilent);
-  if (!session.IsReliedOnAt(turn_.now)) return Expire(session);
+  if (!session.IsReliedOnAt(turn_.now)) return End(session, EndCause::kTimeout);
   sessions_.Arm(session, turn_.now + kMaxPeerPoll);
 }
 
 void SessionLife::ReviewDisconnected(const Session& session) {
   if (EndIfExited(session)) return;
-  const bool direct = session.direct != nullptr;
-  const absl::Duration away = turn_.now - session.broke_at;
+  const bool direct = session.terms.direct() != nullptr;
+  const absl::Duration away = turn_.now - session.disconnect()->at;
   const BootTime leave_at =
       turn_.draining && session.outlives_stream() ? WatchedUntil(session) : BootTime::Infinite();
   if (leave_at <= turn_.now) return LeaveToNext(session);
   BootTime next = session.ends();
   if (session.IsReliedOnAt(turn_.now)) next = std::max(next, *session.relied_until);
-  if (next <= turn_.now) return Expire(session);
+  if (next <= turn_.now) return End(session, EndCause::kTimeout);
   if (direct) {
     next = std::min(next, turn_.now + std::clamp(away, kMinPeerPoll, kMaxPeerPoll));
-  } else if (session.survives_breaks && next - turn_.now > kMoveCheckLead) {
+  } else if (session.terms.survives_breaks() && next - turn_.now > kMoveCheckLead) {
     next = next - kMoveCheckLead;
-  } else if (session.survives_breaks && session.holds->size() <= limits::kMaxHoldsToResume) {
+  } else if (session.terms.survives_breaks() &&
+             session.holds->size() <= limits::kMaxHoldsToResume) {
     resumes_.RenewAll(session);
   }
   sessions_.Arm(session, std::min(next, leave_at));
 }
 
 void SessionLife::NoteReliance(const Session& session, StreamEnd how) {
-  const bool direct = session.direct != nullptr;
-  const bool has_ttl = session.ttl > absl::ZeroDuration();
-  if (!session.survives_breaks || (has_ttl && !direct)) return;
-  // Without a ttl a stalled process keeps its holds. One without a max hold needs evidence of the
-  // stall, or a live process that has dropped its session would keep the key for good.
-  const bool may_stall = direct && !has_ttl && how != StreamEnd::kFellSilent;
+  if (!ReliesOnLeases(session)) return;
   BootTime until = turn_.now;
   for (const LocalId id : *session.holds) {
     const Hold& hold = *holds_.Find(id);
-    const BootTime max_hold_end = hold.terms->max_hold_end;
-    until = std::max(until, hold.lease_end);
-    if (may_stall && (how == StreamEnd::kTimedOut || !max_hold_end.is_infinite())) {
-      until = std::max(until, max_hold_end);
-    }
+    until = std::max(until, ReliedUntil(session, how, hold.lease_end, hold.terms->max_hold_end));
   }
   sessions_.NoteReliedOn(session, until);
 }
 
 bool SessionLife::EndIfExited(const Session& session) {
-  if (session.direct == nullptr || !session.direct->HasExited()) return false;
+  if (session.terms.direct() == nullptr || !session.terms.direct()->HasExited()) return false;
   // A process that outlived its stream may have released its holds through another daemon.
-  if (session.channel == 0 && turn_.now - session.broke_at > kExitDelay) {
+  if (session.channel() == 0 && turn_.now - session.disconnect()->at > kExitDelay) {
     for (const LocalId id : *session.holds) RecordAbandoned(*holds_.Find(id), turn_);
   }
   // None of its attempts to resume is the live one now, so this one may release.
   if (!session.confirmed()) sessions_.Confirm(session);
-  End(session, Fail(Reason::kSessionNotFound, "session_id", "the session's process has ended"));
+  End(session, EndCause::kExited);
   return true;
 }
 
-void SessionLife::Expire(const Session& session) {
-  // In these cases only the leases limit how long the client relies on its holds.
-  const bool leaves_holds =
-      session.survives_breaks ? !session.confirmed() : session.ttl == absl::ZeroDuration();
-  End(session,
-      Fail(Reason::kSessionExpired, "",
-           "the session's TTL passed without a ping; its locks are lost"),
-      leaves_holds);
-}
-
-void SessionLife::End(const Session& session, const absl::Status& why, bool leaves_holds) {
-  sessions_.BeginEnding(session, why, leaves_holds);
+void SessionLife::End(const Session& session, EndCause cause) {
+  sessions_.BeginEnding(session, cause);
   chores_.Begin({.kind = Chore::Kind::kEndSession, .session = session.id});
 }
 
 void SessionLife::Forget(const Session& session, const absl::Status& why) {
-  if (session.channel != 0 && !why.ok()) outbox_.Send(session.channel, EndStream{why});
+  if (session.channel() != 0 && !why.ok()) outbox_.Send(session.channel(), EndStream{why});
   sessions_.Forget(session);
 }
 
@@ -242,18 +223,19 @@ bool SessionLife::FailOneOf(const Session& session) {
 
 bool SessionLife::EndMore(const Chore& chore) {
   const Session& session = *sessions_.Find(chore.session);
+  const auto& ending = *session.as<session_state::Ending>();
   if (FailOneOf(session)) return true;
   if (session.holds->empty()) {
-    Forget(session, session.end_status);
+    Forget(session, ending.status);
     return false;
   }
   const Hold& hold = *holds_.Find(*session.holds->begin());
-  const bool goes_on = session.leaves_holds && session.resumable();
-  if (session.channel != 0 && !session.end_status.ok() && !goes_on && !hold.lost && !hold.partial) {
-    outbox_.Send(session.channel, Lost{hold.key->name, hold.owner, hold.hold_id, hold.token,
-                                       LossReason::kSessionClosed});
+  const bool goes_on = ending.leaves_holds && session.resumable();
+  if (session.channel() != 0 && !ending.status.ok() && !goes_on && !hold.lost && !hold.partial) {
+    outbox_.Send(session.channel(), Lost{hold.key->name, hold.owner, hold.hold_id, hold.token,
+                                         LossReason::kSessionClosed});
   }
-  if (session.leaves_holds && !hold.partial) {
+  if (ending.leaves_holds && !hold.partial) {
     holds_.Abandon(hold);
   } else {
     if (session.confirmed() && !hold.being_released()) {
@@ -268,7 +250,7 @@ void SessionLife::EndClosed() {
   if (!agenda_.has_sessions()) return;
   for (const LocalId id : agenda_.TakeSessions()) {
     const Session* session = sessions_.Find(id);
-    if (session == nullptr || session->ending) continue;
+    if (session == nullptr || session->ending()) continue;
     const bool busy =
         !session->waiters->empty() || !session->sets->empty() || !session->holds->empty();
     if (!busy) Forget(*session, ClosedByOperator());

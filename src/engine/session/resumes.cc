@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/engine/lifecycle/resumes.h"
+#include "src/engine/session/resumes.h"
 
 #include <algorithm>
-#include <memory>
+
 #include <utility>
 
+#include "src/base/limits.h"
 #include "src/base/status.h"
 #include "src/engine/api/loss.h"
 #include "src/engine/api/store_trouble.h"
@@ -12,10 +13,6 @@
 
 namespace holdfast::engine {
 namespace {
-
-absl::Status TakenOver() {
-  return Fail(Reason::kTakenOver, "", "the session was resumed on another stream");
-}
 
 // Its lease counts from `received`.
 Grant GrantOf(const Hold& hold, BootTime received) {
@@ -36,11 +33,37 @@ Grant GrantOf(const Hold& hold, BootTime received) {
   return grant;
 }
 
-// Whether the last `opened` that the client received came from this record of the session.
-bool ReturnsTo(const Session& session, const OpenSession& command) {
-  const auto& offered = session.told_epochs;
-  return TentativeEpoch(command.earlier_epoch) == session.epoch ||
-         std::find(offered.begin(), offered.end(), command.earlier_epoch) != offered.end();
+absl::Duration LeaseOf(const KnownHold& known, const Session& session, const Turn& turn) {
+  return std::min(std::max(known.lease.value_or(session.default_lease()), limits::kMinLease),
+                  turn.options.max_lease);
+}
+
+AcquireOp TakeOverOp(const Session& session, const KnownHold& known, bool reclaims,
+                     const Turn& turn) {
+  AcquireOp op;
+  op.hold = session.Ref(known.name, known.owner, known.hold_id);
+  op.operation = operation::TakeOver{};
+  op.mode = known.mode;
+  op.limit = known.limit;
+  op.lease = LeaseOf(known, session, turn);
+  if (!reclaims) return op;
+  const ValidGrant& grant = *known.valid;
+  op.operation = operation::Reclaim{grant.token, std::max(known.count, 1U)};
+  if (grant.max_hold_remaining != absl::InfiniteDuration()) {
+    op.max_hold = std::clamp(grant.max_hold_remaining, absl::Milliseconds(1), limits::kMaxMaxHold);
+  }
+  op.min_hold = std::clamp(grant.min_hold_remaining, absl::ZeroDuration(), limits::kMaxMinHold);
+  op.release_delay = turn.options.ReleaseDelayOf(known.name);
+  op.note = grant.note;
+  return op;
+}
+
+// Whether a release or an undo is pending that may end the hold. A takeover must not overtake it.
+bool IsBeingGivenBack(const Key* key, const Session& session, const KnownHold& known) {
+  return key != nullptr && std::ranges::any_of(key->steps()->list, [&](const Step& step) {
+           return GivesBack(step) && step.ref.owner == known.owner &&
+                  step.ref.session == session.session_id;
+         });
 }
 
 LossReason RememberedLoss(const Session& session, const SharedText& hold_id) {
@@ -56,22 +79,22 @@ void Resumes::Handle(OpenSession command) {
   const bool from_other_store = command.from_other_store;
   const Session* session = sessions_.LatestNamed(command.session_id);
   const uint64_t channel = command.head.reply_to.channel;
-  const uint64_t epoch = TentativeEpoch(command.earlier_epoch);
-  if (session != nullptr && epoch < session->epoch)
-    return outbox_.Send(channel, EndStream{TakenOver()});
-  const bool returns = session != nullptr && ReturnsTo(*session, command);
-  if (returns && session->ending && !session->holds->empty() && session->confirmed()) {
+  const uint64_t presented = command.earlier_epoch;
+  if (session != nullptr && session->epochs.IsStale(presented))
+    return outbox_.Send(channel, EndStream{EndStatus(EndCause::kSuperseded)});
+  const bool returns = session != nullptr && session->epochs.IsOwn(presented);
+  if (returns && session->ending() && !session->holds->empty() && session->confirmed()) {
     return outbox_.Send(channel, EndStream{Fail(Reason::kSessionExpired, "resume.session_id",
                                                 "the session has just ended, with all its holds")});
   }
-  if (returns && !session->ending) {
+  if (returns && !session->ending()) {
     // Of two attempts with one secret, the first may be the live one. Then its client tries again.
     const absl::Status why =
-        epoch > session->epoch
-            ? TakenOver()
+        !session->epochs.IsRepeated(presented)
+            ? EndStatus(EndCause::kSuperseded)
             : absl::UnavailableError(
                   "another attempt to resume this session has arrived; resume again");
-    if (session->channel != 0) outbox_.Send(session->channel, EndStream{why});
+    if (session->channel() != 0) outbox_.Send(session->channel(), EndStream{why});
     sessions_.Attach(*session, command);
   } else {
     if (session != nullptr) Leave(*session);
@@ -82,7 +105,7 @@ void Resumes::Handle(OpenSession command) {
 
 void Resumes::Handle(const ConfirmResume& command) {
   const Session* const session = sessions_.OfChannel(command.channel);
-  if (session == nullptr || session->ending || session->confirmed()) return;
+  if (session == nullptr || session->ending() || session->confirmed()) return;
   sessions_.Confirm(*session);
   RenewAll(*session);
 }
@@ -91,14 +114,17 @@ void Resumes::RenewAll(const Session& session) {
   for (const LocalId id : *session.holds) watchdog_.RenewNow(*holds_.Find(id));
 }
 
+ResumeProgress& Resumes::ProgressOf(const Session& session) {
+  return session.as<session_state::Resuming>()->progress.mine();
+}
+
 void Resumes::AskForAll(const Session& session, std::vector<KnownHold> known, BootTime received,
                         bool from_other_store) {
-  auto resuming = std::make_unique<Resuming>();
-  resuming->answer = session.Describe();
-  resuming->received = received;
-  resuming->unanswered = known.size();
-  resuming->from_other_store = from_other_store;
-  session.resuming.mine() = std::move(resuming);
+  ProgressOf(session) = {.received = received,
+                         .unanswered = known.size(),
+                         .answer = session.Describe(),
+                         .from_other_store = from_other_store,
+                         .failure = {}};
   for (const LocalId id : *session.holds) holds_.Find(id)->client_count = 0;
   for (KnownHold& one : known) Ask(session, std::move(one));
   for (const LocalId id : *session.holds) {
@@ -106,7 +132,7 @@ void Resumes::AskForAll(const Session& session, std::vector<KnownHold> known, Bo
     // A renewal in flight has the previous epoch, so its failure means nothing.
     if (hold.renewal->under_way) watchdog_.RenewNow(hold);
     // The client could not feed a hold whose grant it has not received.
-    if (*hold.told_to < session.channel) holds_.Feed(hold);
+    if (*hold.told_to < session.channel()) holds_.Feed(hold);
   }
   TellWhenKnown(session);
 }
@@ -120,7 +146,7 @@ void Resumes::Ask(const Session& session, KnownHold known) {
                         hold->key->name == known.name && !hold->partial;
     if (!is_its) return NoteLost(session, known, remembered);
     const bool was_here = *hold->told_to != 0;
-    outbox_.NoteTold(*hold, session.channel);
+    outbox_.NoteTold(*hold, session.channel());
     hold->client_count = known.count > 0 ? known.count : limits::kMaxHoldCount;
     if (!allowed && !hold->lost && !hold->being_released()) {
       holds_.Lose(*hold, LossReason::kForced, /*gone=*/false);
@@ -130,7 +156,7 @@ void Resumes::Ask(const Session& session, KnownHold known) {
     if (hold->being_released()) return NoteLost(session, known, remembered);
     // This daemon has served the hold all along, so a slow or absent store need not cost the
     // session.
-    const bool uninterrupted = session.first_epoch != session.epoch && was_here;
+    const bool uninterrupted = session.epochs.raised() && was_here;
     if (uninterrupted && known.valid.has_value() && turn_.now < ValidUntil(*hold)) {
       return NoteKept(session, *hold);
     }
@@ -139,22 +165,41 @@ void Resumes::Ask(const Session& session, KnownHold known) {
   } else if (!allowed) {
     return NoteLost(session, known, LossReason::kForced);  // it is not taken over, so it runs out
   }
-  Question question{session.id, session.channel, std::move(known)};
+  Question question{session.id, session.channel(), std::move(known)};
   if (hold == nullptr) return SendTakeOver(session, std::move(question));
   outbox_.Ask(Renewing(*hold, turn_), ForResume{++last_question_});
   questions_.try_emplace(last_question_, std::move(question));
 }
 
+absl::Status Resumes::CheckTakeOver(const Session& session, const KnownHold& known) const {
+  if (!turn_.store_up) return turn_.StoreUnreachable();
+  if (IsBeingGivenBack(keys_.Find(known.name), session, known)) {
+    return absl::UnavailableError("a release of this session is in progress; resume again");
+  }
+  return absl::OkStatus();
+}
+
 void Resumes::SendTakeOver(const Session& session, Question&& question) {
-  const absl::Status sent =
-      takeovers_.Begin(session, question.known, question.reclaims, {++last_question_});
-  if (!sent.ok()) return NoteFailure(session, sent);
+  absl::Status status = CheckTakeOver(session, question.known);
+  if (status.ok()) status = bounds_.BeginTakeOver(session);
+  if (!status.ok()) return NoteFailure(session, status);
+  outbox_.Ask(TakeOverOp(session, question.known, question.reclaims, turn_),
+              ForTakeOver{++last_question_});
+  question.takes_over = true;
   questions_.try_emplace(last_question_, std::move(question));
+}
+
+std::vector<LocalId> Resumes::TakeoversInFlight() const {
+  std::vector<LocalId> sessions;
+  for (const auto& [number, question] : questions_) {
+    if (question.takes_over) sessions.push_back(question.session);
+  }
+  return sessions;
 }
 
 void Resumes::OnMissing(const Session& session, Question&& asked) {
   const std::optional<ValidGrant>& valid = asked.known.valid;
-  if (valid.has_value() && (*session.resuming)->from_other_store) {
+  if (valid.has_value() && ProgressOf(session).from_other_store) {
     return NoteLost(session, asked.known, LossReason::kOtherStore);
   }
   if (valid.has_value() && valid->token > 0 && !std::exchange(asked.reclaims, true)) {
@@ -177,9 +222,9 @@ const Session* Resumes::TakeAnswered(uint64_t question, Question* asked) {
   *asked = std::move(found->second);
   questions_.erase(found);
   const Session* const session = sessions_.Find(asked->session);
-  const bool still_asks = session != nullptr && !session->ending && *session->resuming != nullptr &&
-                          session->channel == asked->channel;
-  return still_asks ? session : nullptr;
+  const auto* const resuming =
+      session == nullptr ? nullptr : session->as<session_state::Resuming>();
+  return resuming != nullptr && resuming->channel == asked->channel ? session : nullptr;
 }
 
 void Resumes::OnRenewed(const ForResume& question, BootTime sent, const StoreReply& reply) {
@@ -223,16 +268,41 @@ void Resumes::OnRenewed(const ForResume& question, BootTime sent, const StoreRep
 void Resumes::OnTakenOver(const ForTakeOver& question, BootTime sent, const StoreReply& reply) {
   Question asked;
   const Session* const session = TakeAnswered(question.question, &asked);
-  const auto hold = takeovers_.Finish(question, session, asked.known, sent, reply);
+  bounds_.EndTakeOver(asked.session);
+  const auto* const grace = std::get_if<InGrace>(&reply.result);
+  if (grace != nullptr) turn_.NoteGrace(grace->remaining);
+  // The hold gets no record: the next resume takes it over again, or it expires.
   if (session == nullptr) return;
-  if (!hold.ok()) {
-    NoteFailure(*session, hold.status());
-  } else if (*hold == nullptr) {
-    OnMissing(*session, std::move(asked));
+  if (grace != nullptr) {
+    NoteFailure(*session, turn_.InGrace());
+  } else if (const auto* failure = std::get_if<StoreFailure>(&reply.result)) {
+    NoteFailure(*session, StatusOf(*failure));
+  } else if (const auto* granted = std::get_if<Granted>(&reply.result)) {
+    RecordTakeOver(*session, asked.known, *granted, sent);
+    Ask(*session, std::move(asked.known));
   } else {
-    Ask(*session, std::move(asked.known));  // it is this daemon's now
+    OnMissing(*session, std::move(asked));
   }
   TellWhenKnown(*session);
+}
+
+void Resumes::RecordTakeOver(const Session& session, const KnownHold& known, const Granted& granted,
+                             BootTime sent) {
+  const Hold& hold = grants_.OnTakenOver(session, keys_.Of(known.name), known,
+                                         LeaseOf(known, session, turn_), granted, sent);
+  // A report on a crowded key is large, and busy responses then come from the store anyway.
+  if (hold.key->holds->size() <= limits::kMaxHoldersInAnswer) {
+    outbox_.Ask(InspectOp{hold.key->name}, ForDetails{hold.id});
+  }
+}
+
+void Resumes::OnDetails(const ForDetails& asked, const StoreReply& reply) {
+  const Hold* const hold = holds_.Find(asked.hold);
+  const auto* report = std::get_if<KeyReport>(&reply.result);
+  if (hold == nullptr || report == nullptr) return;
+  for (const HolderState& stored : report->holders) {
+    if (stored.hold_id == hold->hold_id) holds_.Restore(*hold, stored);
+  }
 }
 
 void Resumes::Keep(const Session& session, const Hold& hold) {
@@ -241,33 +311,34 @@ void Resumes::Keep(const Session& session, const Hold& hold) {
 }
 
 void Resumes::NoteKept(const Session& session, const Hold& hold) {
-  Resuming& resuming = *session.resuming.mine();
+  ResumeProgress& resuming = ProgressOf(session);
   resuming.answer.kept.push_back(GrantOf(hold, resuming.received));
   --resuming.unanswered;
 }
 
 void Resumes::NoteLost(const Session& session, const KnownHold& known, LossReason reason) {
-  Resuming& resuming = *session.resuming.mine();
+  ResumeProgress& resuming = ProgressOf(session);
   resuming.answer.lost.push_back(Lost{known.name, known.owner, known.hold_id, 0, reason});
   --resuming.unanswered;
 }
 
 void Resumes::NoteFailure(const Session& session, const absl::Status& why) {
-  Resuming& resuming = *session.resuming.mine();
+  ResumeProgress& resuming = ProgressOf(session);
   resuming.failure = why;
   --resuming.unanswered;
 }
 
 void Resumes::TellWhenKnown(const Session& session) {
-  if (session.resuming.mine()->unanswered > 0) return;
-  const std::unique_ptr<Resuming> resuming = std::exchange(session.resuming.mine(), nullptr);
-  if (resuming->failure.ok()) {
-    return outbox_.Send(session.channel, std::move(resuming->answer));
+  ResumeProgress& progress = ProgressOf(session);
+  if (progress.unanswered > 0) return;
+  if (progress.failure.ok()) {
+    outbox_.Send(session.channel(), std::move(progress.answer));
+    return sessions_.NoteOpened(session);
   }
   // It may come again, here or elsewhere, and has its reconnect_grace for that.
-  outbox_.Send(session.channel, EndStream{resuming->failure});
+  outbox_.Send(session.channel(), EndStream{progress.failure});
   sessions_.NoteChannelGone(session);
-  sessions_.Arm(session, session.direct != nullptr ? turn_.now : session.ends());
+  sessions_.Arm(session, session.terms.direct() != nullptr ? turn_.now : session.ends());
 }
 
 void Resumes::Leave(const Session& session) {
@@ -279,36 +350,37 @@ void Resumes::Leave(const Session& session) {
       holds_.Abandon(hold);
     }
   }
-  if (session.ending) return;
-  sessions_.BeginEnding(session, TakenOver(), /*leaves_holds=*/true);
+  if (session.ending()) return;
+  sessions_.BeginEnding(session, EndCause::kSuperseded);
   chores_.Begin({.kind = Chore::Kind::kEndSession, .session = session.id});
 }
 
 void Resumes::Handle(const Resumed& command) {
   const Session* const session = sessions_.OfChannel(command.channel);
-  if (session == nullptr || session->ending) return;
+  if (session == nullptr || session->ending()) return;
   chores_.Begin({.kind = Chore::Kind::kResumed,
                  .session = session->id,
-                 .caller = {{command.channel, 0}, turn_.now}});
+                 .caller = {{command.channel, 0}, turn_.now},
+                 .phase = Chore::Phase::kWaiters});
 }
 
 bool Resumes::ForgetMore(Chore& chore) {
   const uint64_t channel = chore.caller.to.channel;
   const Session* const session = sessions_.OfChannel(channel);
-  if (session == nullptr || session->ending) return false;
-  const IdList& records = chore.phase == 0   ? *session->waiters
-                          : chore.phase == 1 ? *session->sets
-                                             : *session->holds;
+  if (session == nullptr || session->ending()) return false;
+  using enum Chore::Phase;
+  const IdList& records = chore.phase == kWaiters ? *session->waiters
+                          : chore.phase == kSets  ? *session->sets
+                                                  : *session->holds;
   const auto it = records.lower_bound(chore.next);
   if (it == records.end()) {
-    chore.next = 0;
-    return ++chore.phase < 3;
+    return chore.phase != kHolds && chore.Enter(chore.phase == kWaiters ? kSets : kHolds);
   }
   const LocalId id = *it;
   chore.next = id + 1;
-  if (chore.phase == 0) {
+  if (chore.phase == kWaiters) {
     queue_.ForgetEarlierStreams(*queue_.Find(id), channel);
-  } else if (chore.phase == 1) {
+  } else if (chore.phase == kSets) {
     sets_.ForgetEarlierStreams(id, channel);
   } else if (const Hold& hold = *holds_.Find(id);
              *hold.told_to < channel && !hold.partial && !hold.being_released()) {

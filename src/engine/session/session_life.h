@@ -3,14 +3,7 @@
 // The life of clients' streams, from open to the last hold that is given back, and the end of unary
 // calls. Owns only the end of the linger: the sessions are in sessions.h.
 //
-// One rule ends every session. Its holds are released at once if the client closed it or is known
-// to be gone, and otherwise when the client can no longer rely on them. The settings decide what
-// "gone" means:
-//  * by default, a stream that the client's side has ended;
-//  * with a reconnect grace or `survives_breaks`, only the end of a direct client's process.
-//
-// A direct client that sees its stream break relies on its leases instead of the ttl, in order to
-// outlast a restart of the daemon. So the ttl ends its session only if the stream is proved intact.
+// It observes the causes of an end, and ending.h says what follows from each.
 //
 // A client is often killed just after its daemon is told to stop. So a drain lingers: it keeps the
 // session of a direct client that has left for a moment, to release the holds if the process ends.
@@ -21,11 +14,11 @@
 #include "src/engine/api/commands.h"
 #include "src/engine/core/agenda.h"
 #include "src/engine/core/outbox.h"
-#include "src/engine/core/sessions.h"
 #include "src/engine/holding/holds.h"
-#include "src/engine/lifecycle/resumes.h"
 #include "src/engine/multikey/sets.h"
 #include "src/engine/observe/watching.h"
+#include "src/engine/session/resumes.h"
+#include "src/engine/session/sessions.h"
 #include "src/engine/support/chores.h"
 #include "src/engine/support/turn.h"
 #include "src/engine/waiting/queue.h"
@@ -55,8 +48,11 @@ class SessionLife {
   void Handle(const SlowReader& command);
   // The daemon is shutting down: another takes it up, before its leases end.
   void LeaveToNext(const Session& session);
-  // Ends the session if the rule above says so, and otherwise sets its timer again.
+  // Ends the session if ending.h says so, and otherwise sets its timer again.
   void OnTimer(LocalId session);
+
+  // Announces the drain to its client.
+  void OnDrain(const Session& session, absl::Duration limit);
 
   // A step of kEndSession. False: it is done.
   bool EndMore(const Chore& chore);
@@ -76,10 +72,10 @@ class SessionLife {
   void NoteReliance(const Session& session, StreamEnd how);
   // Returns whether the client's process has ended, and with it the session.
   bool EndIfExited(const Session& session);
-  void Expire(const Session& session);
+
   // From now on it counts as ended; its chore gives back everything and forgets it. With a status
   // the stream (where there is one) is told of each loss and then ended.
-  void End(const Session& session, const absl::Status& why, bool leaves_holds = false);
+  void End(const Session& session, EndCause cause);
   void Forget(const Session& session, const absl::Status& why);
 
   const Turn& turn_;

@@ -1,0 +1,234 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The record of a session, which lasts for one stream or for several in turn. Sessions
+// (sessions.h) owns it and makes every transition:
+//
+//   open ------------------------> Connected
+//   resume ----------------------> Resuming     from any state but Ending
+//   Resuming, `opened` is sent --> Connected
+//   the stream ends -------------> Broken       from Connected or Resuming
+//   detach at a draining daemon -> Detached
+//   a rule of ending.h ----------> Ending       from any state; then the record is deleted
+//
+// Only this folder reads `terms`, `epochs` and `state`. Other parts use the record's methods.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <variant>
+
+#include "absl/container/btree_set.h"
+#include "absl/container/flat_hash_map.h"
+#include "absl/status/status.h"
+#include "absl/time/time.h"
+#include "src/base/clock.h"
+#include "src/engine/api/commands.h"
+#include "src/engine/records/tenant.h"
+#include "src/engine/session/epochs.h"
+#include "src/engine/support/id_list.h"
+#include "src/engine/support/lease_ends.h"
+#include "src/engine/support/owned.h"
+#include "src/engine/support/turn.h"
+
+namespace holdfast::engine {
+
+class Bounds;
+class Holds;
+class Queue;
+class Resumes;
+class Sets;
+
+using IdSet = absl::btree_set<LocalId>;
+
+// What the client was promised by `opened`. A value never changes; a resume replaces it.
+class SessionTerms {
+ public:
+  SessionTerms(const OpenSession& command, const EngineOptions& options);
+  // A resume decides anew how a break is treated. The rest stays as it was first opened.
+  SessionTerms AfterResume(const OpenSession& command) const;
+
+  // Zero: the stream alone keeps the session alive.
+  absl::Duration ttl() const { return ttl_; }
+  bool has_ttl() const { return ttl_ > absl::ZeroDuration(); }
+  absl::Duration lease() const { return lease_; }
+  // How long the session outlives its stream without `survives_breaks`.
+  absl::Duration reconnect_grace() const { return reconnect_grace_; }
+  bool has_grace() const { return reconnect_grace_ > absl::ZeroDuration(); }
+  // It can leave a draining daemon with its holds.
+  bool detachable() const { return detachable_; }
+  // A broken stream is silence, and ends nothing.
+  bool survives_breaks() const { return survives_breaks_; }
+  // The client's process; null unless the connection is direct.
+  const DirectPeer* direct() const { return direct_.get(); }
+
+ private:
+  absl::Duration ttl_;
+  absl::Duration lease_;
+  absl::Duration reconnect_grace_;
+  bool detachable_;
+  bool survives_breaks_;
+  std::shared_ptr<const DirectPeer> direct_;
+};
+
+// What a resume has learned from the store so far.
+struct ResumeProgress {
+  BootTime received;
+  size_t unanswered = 0;
+  SessionOpened answer;
+  bool from_other_store = false;
+  absl::Status failure;  // of one of the store requests
+};
+
+// When a session lost its stream.
+struct Disconnect {
+  BootTime at;
+  uint32_t store_life = 0;  // Turn::store_life at that time
+};
+
+namespace session_state {
+
+struct Connected {
+  uint64_t channel = 0;
+};
+// The client waits for `opened`, which waits for the store.
+struct Resuming {
+  uint64_t channel = 0;
+  Owned<ResumeProgress, Resumes> progress = {};
+};
+// The client may be gone, on its way back, or at another daemon.
+struct Broken {
+  Disconnect since;
+};
+// The client was sent Detached, and the drain still watches its process.
+struct Detached {
+  Disconnect since;
+};
+// It counts as ended, and a deferred task disposes of its waiters and holds.
+struct Ending {
+  uint64_t channel = 0;  // 0: it has had no stream `since`
+  Disconnect since;
+  absl::Status status;        // for its stream
+  bool leaves_holds = false;  // its client may be alive, so its holds are left to their leases
+};
+
+using State = std::variant<Connected, Resuming, Broken, Detached, Ending>;
+
+}  // namespace session_state
+
+// The stream and epoch of a re-entry that arrived before its resume was confirmed.
+struct EarlyReentry {
+  uint64_t channel = 0;  // 0: there was none
+  uint64_t epoch = 0;
+};
+
+struct Session {
+  Session(SessionTerms terms_in, Epochs epochs_in)
+      : terms(std::move(terms_in)), epochs(std::move(epochs_in)) {}
+
+  LocalId id = 0;
+  SharedText session_id;
+  uint64_t connection = 0;  // the first one: the session shares that connection's limits
+  SharedText principal;
+  SharedText credential;           // of its latest stream
+  const Tenant* tenant = nullptr;  // null: no quotas
+  SharedText client_name;
+  std::string peer;
+  ClientPtr client;  // of its latest stream
+
+  SessionTerms terms;
+  Epochs epochs;
+  session_state::State state;
+  // An operator or the policy has closed it. It keeps its state, and ends with its last hold.
+  bool closing = false;
+
+  BootTime opened;
+  BootTime last_ping;
+  // Until when a silent client may rely on its holds regardless of the ttl. Reset by a ping.
+  std::optional<BootTime> relied_until;
+  BootTime timer_at = BootTime::Infinite();
+  EarlyReentry early_reentry;
+
+  Owned<IdList, Holds> holds;
+  Owned<LeaseEnds, Holds> lease_ends;
+  // Why recent holds ended, by hold id, for a client that missed the notification and resumes.
+  Owned<absl::flat_hash_map<SharedText, LossReason>, Holds> losses;
+  Owned<SharedText, Holds> latest_owner;  // usually the only one, so its holds share the text
+  Owned<IdList, Queue> waiters;
+  Owned<IdList, Sets> sets;     // unanswered AcquireAlls
+  Owned<size_t, Bounds> tries;  // attempts at the store, each of which may become another hold
+
+  // ---- Its state
+
+  template <typename State>
+  const State* as() const {
+    return std::get_if<State>(&state);
+  }
+  // Of its stream; 0: it has none.
+  uint64_t channel() const {
+    const auto* const connected = as<session_state::Connected>();
+    return connected != nullptr ? connected->channel : ChannelOfOtherStates();
+  }
+  bool ending() const { return as<session_state::Ending>() != nullptr; }
+  // Null while it has a stream.
+  const Disconnect* disconnect() const;
+  // When it expires without another ping or resume.
+  BootTime ends() const;
+  bool IsReliedOnAt(BootTime now) const { return !holds->empty() && relied_until > now; }
+
+  // ---- Its holds in the store
+
+  // For a request that its client asked for, or a renewal.
+  HoldRef Ref(const KeyName& name, const SharedText& owner, const SharedText& hold_id) const {
+    return {name, owner, hold_id, session_id, epochs.current()};
+  }
+  uint64_t epoch() const { return epochs.current(); }
+  // For a release that its client did not ask for.
+  uint64_t cleanup_epoch() const { return epochs.cleanup(); }
+
+  // ---- What other daemons may have done for it
+
+  // Another daemon may serve it later, so the store must record what happens to its holds.
+  bool resumable() const { return terms.detachable() || terms.has_grace(); }
+  // Another daemon may have acquired or renewed holds for it.
+  bool resumed() const { return epochs.resumed(); }
+  // False while another attempt to resume it may be the one that its client uses.
+  bool confirmed() const { return epochs.confirmed(); }
+  // Its client may rely on its holds without this stream, and may be at another daemon already. A
+  // session that is only detachable does so until it confirms its resume.
+  bool outlives_stream() const {
+    return terms.survives_breaks() || terms.has_grace() || !confirmed();
+  }
+  // Its stream broke, which its client takes as a reason to resume at any daemon.
+  bool IsAway() const { return terms.survives_breaks() && channel() == 0; }
+  // Its client repeats what the broken stream left unanswered, maybe at another daemon.
+  bool RepeatsCommandsElsewhere() const { return !epochs.fixed() && channel() == 0; }
+  // The store has lost data since the stream broke, and with it any sign of a takeover.
+  bool BrokeBeforeDataLoss(const Turn& turn) const;
+  // The client may have moved on without the store showing it: this daemon's resume was never
+  // confirmed, or the store has lost data since the stream broke.
+  bool MayHaveMovedUnseen(const Turn& turn) const;
+  // Whether Hold::client_count is exact. Before the confirmation, another attempt may have given
+  // the client a grant.
+  bool KnowsClientCounts() const { return terms.survives_breaks() && resumed() && confirmed(); }
+  // An abandoned resume may have repeated a refused re-entry at another daemon.
+  bool MayHaveSurplusCounts() const { return early_reentry.channel != 0; }
+  // Whether a drain can leave it to the next daemon with its holds.
+  bool CanMove() const;
+  // Whether all its holds must fit in one resume. A detachable session may hold more, and then
+  // stays until the drain limit.
+  bool MustFitInResume() const { return terms.has_grace(); }
+
+  // ---- For clients and operators
+
+  absl::Duration default_lease() const { return terms.lease(); }
+  SessionOpened Describe() const;
+  SessionState Report(BootTime now) const;
+  // Tells its commands from those of other sessions in the command log.
+  SharedText CommandScope() const;
+
+ private:
+  uint64_t ChannelOfOtherStates() const;
+};
+
+}  // namespace holdfast::engine
