@@ -7,7 +7,7 @@ SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 # ctest's slots: see tests/schedule.txt.
-JOBS := $(shell echo $$((10 * $$(nproc))))
+JOBS := $(shell echo $$((7 * $$(nproc))))
 SEEDS ?= 10000
 FAILOVERS ?= 50
 SEQUENCES ?= 300
