@@ -7,7 +7,7 @@ namespace holdfast::testing {
 namespace {
 
 constexpr absl::Duration kShortTime = absl::Milliseconds(150);
-constexpr absl::Duration kDelay = absl::Milliseconds(400);
+constexpr absl::Duration kDelay = kShortSpan;
 
 class DelayTest : public StoreTest {
  protected:
@@ -45,7 +45,7 @@ TEST_P(DelayTest, AHoldThatEndsAbnormallyKeepsTheKeyBack) {
   EXPECT_TRUE(busy.holders.empty());
   EXPECT_LE(busy.free_in, kDelay);
   EXPECT_GT(Look().kept_for, absl::ZeroDuration());
-  AcquireWhenFree(Acquire(Hold("k", "b")), absl::Seconds(5));
+  AcquireWhenFree(Acquire(Hold("k", "b")), kDelay + absl::Seconds(5));
   EXPECT_GE(loop_.clock().Now() - before, kDelay - kClockTolerance);
 }
 
@@ -57,7 +57,7 @@ TEST_P(DelayTest, ALeaseThatRanOutKeepsTheKeyBack) {
   const absl::Duration free_in = Expect<Busy>(Acquire(Hold("k", "b"))).free_in;
   EXPECT_GT(free_in, kShortTime);
   EXPECT_LE(free_in, kShortTime + kLongDelay);
-  ASSERT_TRUE(loop_.RunUntil([&] { return Look().holders.empty(); }));
+  ASSERT_TRUE(loop_.RunUntil([&] { return Look().holders.empty(); }, kExpiryLimit));
   EXPECT_FALSE(Look().free()) << "kept back, but held by nobody";
   EXPECT_FALSE(Expect<HoldGone>(Release(op.hold)).held_by_other);
   EXPECT_TRUE(Expect<Busy>(Delayed(Hold("k", "a"))).holders.empty()) << "not even to its owner";
@@ -68,13 +68,13 @@ TEST_P(DelayTest, TheKeyIsFreeAfterTheLeaseAndTheDelay) {
   op.lease = kShortTime;
   const BootTime before = loop_.clock().Now();
   Expect<Granted>(op);
-  AcquireWhenFree(Acquire(Hold("k", "b")), absl::Seconds(5));
+  AcquireWhenFree(Acquire(Hold("k", "b")), kDelay + absl::Seconds(5));
   EXPECT_GE(loop_.clock().Now() - before, kShortTime + kDelay - kClockTolerance);
 }
 
 TEST_P(DelayTest, ARenewalMovesTheDelayOn) {
   AcquireOp op = Delayed(Hold("k", "a"));
-  op.lease = kShortTime;
+  op.lease = kShortSpan;
   Expect<Granted>(op);
   EXPECT_EQ(Expect<Renewed>(RenewOp{op.hold, absl::Seconds(20)}).lease_remaining,
             absl::Seconds(20));
@@ -105,7 +105,7 @@ TEST_P(DelayTest, ADeadReaderKeepsWritersOut) {
   read.mode = Mode::kShared;
   Expect<Granted>(read);
   EXPECT_GT(Expect<Released>(Release(read.hold)).kept_for, absl::ZeroDuration());
-  AcquireWhenFree(Acquire(Hold("k", "w")), absl::Seconds(5));
+  AcquireWhenFree(Acquire(Hold("k", "w")), kDelay + absl::Seconds(5));
 }
 
 TEST_P(DelayTest, ADeadPermitStaysTaken) {
@@ -119,15 +119,15 @@ TEST_P(DelayTest, ADeadPermitStaysTaken) {
   op.hold = Hold("k", "b");
   op.lease = absl::Seconds(20);
   Expect<Granted>(op);
-  ASSERT_TRUE(loop_.RunUntil([&] { return Look().holders.size() == 1; }));
+  ASSERT_TRUE(loop_.RunUntil([&] { return Look().holders.size() == 1; }, kExpiryLimit));
   op.hold = Hold("k", "c");
   EXPECT_LE(Expect<Busy>(op).free_in, kDelay);
-  AcquireWhenFree(op, absl::Seconds(5));
+  AcquireWhenFree(op, kDelay + absl::Seconds(5));
   EXPECT_GE(loop_.clock().Now() - before, kShortTime + kDelay - kClockTolerance);
   Expect<Released>(Release(Hold("k", "b"), ReleaseKind::kAll));
   op.hold = Hold("k", "d");
   Expect<Busy>(op);
-  AcquireWhenFree(op, absl::Seconds(5));
+  AcquireWhenFree(op, kDelay + absl::Seconds(5));
 }
 
 }  // namespace

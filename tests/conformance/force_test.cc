@@ -28,7 +28,7 @@ TEST_P(ForceTest, AFreeKeyHasNothingToEnd) {
 
 TEST_P(ForceTest, AForcedHoldLastsUntilItsDeadlineAndIsNotRenewedAnyMore) {
   AcquireOp op = Acquire(Hold("k", "a"));
-  op.lease = absl::Milliseconds(400);
+  op.lease = kShortSpan;
   op.note = "why";
   Expect<Granted>(op);
   const Forced forced = Force("", /*immediate=*/false);
@@ -37,14 +37,14 @@ TEST_P(ForceTest, AForcedHoldLastsUntilItsDeadlineAndIsNotRenewedAnyMore) {
   EXPECT_EQ(forced.holders[0].hold_id, op.hold.hold_id);
   EXPECT_EQ(forced.holders[0].note, "why");
   EXPECT_GT(forced.over_in, absl::ZeroDuration());
-  EXPECT_LE(forced.over_in, absl::Milliseconds(400));
+  EXPECT_LE(forced.over_in, kShortSpan);
   const Renewed renewed = Expect<Renewed>(RenewOp{op.hold, absl::Seconds(20)});
-  EXPECT_LE(renewed.lease_remaining, absl::Milliseconds(400));
-  EXPECT_LE(renewed.max_hold_remaining, absl::Milliseconds(400));
+  EXPECT_LE(renewed.lease_remaining, kShortSpan);
+  EXPECT_LE(renewed.max_hold_remaining, kShortSpan);
   op.lease = absl::Seconds(20);
-  EXPECT_LE(Expect<Granted>(op).lease_remaining, absl::Milliseconds(400)) << "nor by re-entry";
+  EXPECT_LE(Expect<Granted>(op).lease_remaining, kShortSpan) << "nor by re-entry";
   Expect<Busy>(Acquire(Hold("k", "b")));
-  AcquireWhenFree(Acquire(Hold("k", "b")), absl::Seconds(5));
+  AcquireWhenFree(Acquire(Hold("k", "b")), kShortSpan + absl::Seconds(5));
 }
 
 TEST_P(ForceTest, WhatARenewalHasWonIsTakenBack) {
@@ -55,11 +55,11 @@ TEST_P(ForceTest, WhatARenewalHasWonIsTakenBack) {
     Expect<Granted>(op);
     Expect<Renewed>(RenewOp{op.hold, absl::Seconds(25), mode});
     ForceOp cut{{"default", "k"}, op.hold.hold_id};
-    cut.within = absl::Milliseconds(300);
-    EXPECT_LE(Expect<Forced>(cut).over_in, absl::Milliseconds(300));
+    cut.within = kShortSpan;
+    EXPECT_LE(Expect<Forced>(cut).over_in, kShortSpan);
     EXPECT_LE(Expect<Renewed>(RenewOp{op.hold, absl::Seconds(20), mode}).lease_remaining,
-              absl::Milliseconds(300));
-    AcquireWhenFree(Acquire(Hold("k", "b")), absl::Seconds(5));
+              kShortSpan);
+    AcquireWhenFree(Acquire(Hold("k", "b")), kShortSpan + absl::Seconds(5));
     Expect<Released>(Release(Hold("k", "b")));
   }
 }

@@ -13,9 +13,11 @@ constexpr absl::Duration kShort = absl::Milliseconds(150);
 class LeaseTest : public StoreTest {
  protected:
   bool WaitUntilHolders(size_t n) {
-    return loop_.RunUntil([&] {
-      return Expect<KeyReport>(InspectOp{{"default", "k"}}).holders.size() == n;
-    });
+    return loop_.RunUntil(
+        [&] {
+          return Expect<KeyReport>(InspectOp{{"default", "k"}}).holders.size() == n;
+        },
+        kExpiryLimit);
   }
 };
 INSTANTIATE_TEST_SUITE_P(Stores, LeaseTest, ::testing::ValuesIn(AllStoreKinds()),
@@ -35,12 +37,12 @@ TEST_P(LeaseTest, AHoldThatNobodyRenewsEnds) {
 
 TEST_P(LeaseTest, ARenewedHoldLivesOn) {
   AcquireOp op = Acquire(Hold("k", "a"));
-  op.lease = kShort;
+  op.lease = kShortSpan;
   Expect<Granted>(op);
   const Renewed renewed = Expect<Renewed>(RenewOp{op.hold, absl::Seconds(20)});
   EXPECT_EQ(renewed.lease_remaining, absl::Seconds(20));
   EXPECT_EQ(renewed.max_hold_remaining, absl::InfiniteDuration());
-  const BootTime end = loop_.clock().Now() + kShort + absl::Milliseconds(50);
+  const BootTime end = loop_.clock().Now() + kShortSpan + absl::Milliseconds(50);
   loop_.RunUntil([&] { return loop_.clock().Now() > end; });
   EXPECT_EQ(Expect<Busy>(Acquire(Hold("k", "b"))).holders.size(), 1u);
 }
@@ -108,10 +110,10 @@ TEST_P(LeaseTest, OneHoldsRenewalsKeepNoOtherAlive) {
 TEST_P(LeaseTest, AShorterSecondHoldDoesNotShortenTheFirst) {
   Expect<Granted>(Acquire(Hold("k", "a", "s1")));
   AcquireOp two = Acquire(Hold("k", "a", "s2"));
-  two.lease = kShort;
+  two.lease = kShortSpan;
   Expect<Granted>(two);
   EXPECT_FALSE(Expect<Released>(Release(two.hold)).freed);
-  const BootTime end = loop_.clock().Now() + kShort + absl::Milliseconds(50);
+  const BootTime end = loop_.clock().Now() + kShortSpan + absl::Milliseconds(50);
   loop_.RunUntil([&] { return loop_.clock().Now() > end; });
   EXPECT_EQ(Expect<Busy>(Acquire(Hold("k", "b"))).holders.size(), 1u);
   EXPECT_TRUE(Expect<Released>(Release(Hold("k", "a", "s1"))).freed);

@@ -198,12 +198,14 @@ TEST_P(LineTest, AFifoAttemptInTheSameStepAsTheReleaseWaitsItsTurn) {
 TEST_P(LineTest, AFreeKeyGoesToABargingNewcomerAndNotToAFifoOne) {
   if (environment_->moves_keys()) GTEST_SKIP() << "a wake-up may come too late for a turn";
   AcquireOp brief = Acquire(Hold("k", "a"));
-  brief.lease = absl::Seconds(1);  // time enough for the next ones to come, on a busy machine
+  brief.lease = kShortSpan;
   Expect<Granted>(brief);
   Wait("b", 1);
-  ASSERT_TRUE(loop_.RunUntil([&] {
-    return As<KeyReport>(client_->Ask(InspectOp{{"default", "k"}})).free();
-  }));
+  ASSERT_TRUE(loop_.RunUntil(
+      [&] {
+        return As<KeyReport>(client_->Ask(InspectOp{{"default", "k"}})).free();
+      },
+      kExpiryLimit));
   Daemon("b").ForgetEvents();  // one store tells of the expiry
   EXPECT_EQ(Do<Busy>("c", Waiter("c", 1)).handed_to, "b");
   EXPECT_TRUE(Woken("b", "b"));

@@ -34,7 +34,7 @@ class ModesTest : public StoreTest {
   }
   KeyReport Look() { return Expect<KeyReport>(InspectOp{{"default", "k"}}); }
   bool WaitUntilHolders(size_t n) {
-    return loop_.RunUntil([&] { return Look().holders.size() == n; });
+    return loop_.RunUntil([&] { return Look().holders.size() == n; }, kExpiryLimit);
   }
 };
 INSTANTIATE_TEST_SUITE_P(Stores, ModesTest, ::testing::ValuesIn(AllStoreKinds()),
@@ -301,9 +301,9 @@ TEST_P(ModesTest, ADeadReaderDoesNotLiveOnThroughAnothersRenewals) {
 TEST_P(ModesTest, AShortLeaseDoesNotCutALongOne) {
   Expect<Granted>(Read("a"));
   AcquireOp brief = Read("b");
-  brief.lease = absl::Milliseconds(100);
+  brief.lease = kShortSpan;
   Expect<Granted>(brief);
-  Expect<Renewed>(RenewOp{brief.hold, absl::Milliseconds(120)});
+  Expect<Renewed>(RenewOp{brief.hold, kShortSpan + absl::Milliseconds(20)});
   ASSERT_TRUE(WaitUntilHolders(1));
   EXPECT_GT(Look().holders[0].expires_in, absl::Seconds(10));
   EXPECT_GT(Expect<Busy>(Write("w")).free_in, absl::Seconds(10)) << "the latest deadline counts";
@@ -312,13 +312,13 @@ TEST_P(ModesTest, AShortLeaseDoesNotCutALongOne) {
 TEST_P(ModesTest, AnExpiredPermitIsFreeAndTheOthersStay) {
   if (!environment_->has_permits()) GTEST_SKIP();
   AcquireOp brief = Permit("a", 2);
-  brief.lease = absl::Seconds(1);
+  brief.lease = kShortSpan;
   const BootTime before = loop_.clock().Now();
   Expect<Granted>(brief);
   Expect<Granted>(Permit("b", 2));
   EXPECT_LE(Expect<Busy>(Permit("c", 2)).free_in, brief.lease) << "the earliest deadline counts";
   EXPECT_GT(Expect<Busy>(Write("w")).free_in, absl::Seconds(10));
-  AcquireWhenFree(Permit("c", 2), absl::Seconds(5));
+  AcquireWhenFree(Permit("c", 2), kShortSpan + absl::Seconds(4));
   EXPECT_GE(loop_.clock().Now() - before, brief.lease - kClockTolerance);
   Expect<Busy>(Permit("d", 2));
   Expect<HoldGone>(Release(brief.hold));
@@ -340,21 +340,21 @@ TEST_P(ModesTest, AllReadersExpireTogetherAndTheKeyIsFree) {
 
 TEST_P(ModesTest, AMinHoldOfAReaderKeepsWritersOut) {
   AcquireOp op = Read("a");
-  op.min_hold = absl::Seconds(1);
+  op.min_hold = kShortSpan;
   Expect<Granted>(op);
   Expect<Granted>(Read("b"));
   EXPECT_EQ(Give(op).kept_for, absl::ZeroDuration()) << "others read on";
   EXPECT_GT(Give(Read("b")).kept_for, absl::ZeroDuration());
-  EXPECT_LE(Expect<Busy>(Write("w")).free_in, absl::Seconds(1));
+  EXPECT_LE(Expect<Busy>(Write("w")).free_in, kShortSpan);
   Expect<Granted>(Read("c"));
   EXPECT_GT(Give(Read("c")).kept_for, absl::ZeroDuration());
-  AcquireWhenFree(Write("w"), absl::Seconds(5));
+  AcquireWhenFree(Write("w"), kShortSpan + absl::Seconds(4));
 }
 
 TEST_P(ModesTest, AMinHoldOfAPermitKeepsThatPermit) {
   if (!environment_->has_permits()) GTEST_SKIP();
   AcquireOp op = Permit("a", 2);
-  op.min_hold = absl::Seconds(1);
+  op.min_hold = kShortSpan;
   Expect<Granted>(op);
   const Released released = Give(op);
   EXPECT_FALSE(released.freed);
@@ -362,8 +362,8 @@ TEST_P(ModesTest, AMinHoldOfAPermitKeepsThatPermit) {
   EXPECT_TRUE(Look().holders.empty());
   EXPECT_FALSE(Look().free());
   EXPECT_FALSE(Expect<Granted>(Permit("b", 2)).more_fit);
-  EXPECT_LE(Expect<Busy>(Permit("c", 2)).free_in, absl::Seconds(1));
-  AcquireWhenFree(Permit("c", 2), absl::Seconds(5));
+  EXPECT_LE(Expect<Busy>(Permit("c", 2)).free_in, kShortSpan);
+  AcquireWhenFree(Permit("c", 2), kShortSpan + absl::Seconds(4));
 }
 
 TEST_P(ModesTest, TheLastReadersReleaseWakes) {

@@ -295,17 +295,17 @@ TEST_P(ReleaseTest, ARepeatedReleaseThatWasNotDoneIsDone) {
 
 TEST_P(ReleaseTest, AMinHoldKeepsTheKeyBackAfterItsRelease) {
   AcquireOp op = Acquire(Hold("k", "a"));
-  op.min_hold = absl::Milliseconds(300);
+  op.min_hold = kShortSpan;
   Expect<Granted>(op);
   const Released released = Expect<Released>(Release(op.hold));
   EXPECT_FALSE(released.freed);
   EXPECT_EQ(released.owner_count, 0u);
   EXPECT_GT(released.kept_for, absl::ZeroDuration());
-  EXPECT_LE(released.kept_for, absl::Milliseconds(300));
+  EXPECT_LE(released.kept_for, kShortSpan);
 
   const Busy busy = Expect<Busy>(Acquire(Hold("k", "b")));
   EXPECT_TRUE(busy.holders.empty());
-  EXPECT_LE(busy.free_in, absl::Milliseconds(300));
+  EXPECT_LE(busy.free_in, kShortSpan);
   EXPECT_TRUE(Expect<Busy>(Acquire(Hold("k", "a"))).holders.empty()) << "not even to its owner";
   const KeyReport report = Expect<KeyReport>(InspectOp{{"default", "k"}});
   EXPECT_TRUE(report.holders.empty());
@@ -313,7 +313,7 @@ TEST_P(ReleaseTest, AMinHoldKeepsTheKeyBackAfterItsRelease) {
   EXPECT_FALSE(report.free());
   EXPECT_FALSE(Expect<HoldGone>(Release(op.hold)).held_by_other);
 
-  EXPECT_GT(AcquireWhenFree(Acquire(Hold("k", "b")), absl::Seconds(5)).token, 0);
+  EXPECT_GT(AcquireWhenFree(Acquire(Hold("k", "b")), kShortSpan + absl::Seconds(5)).token, 0);
 }
 
 TEST_P(ReleaseTest, AMinHoldKeepsTheKeyFromAnAttemptThatFollowsTheReleaseAtOnce) {
@@ -343,9 +343,11 @@ TEST_P(ReleaseTest, AMinHoldOutlivesALeaseThatRanOut) {
   op.lease = absl::Milliseconds(100);
   op.min_hold = absl::Seconds(20);
   Expect<Granted>(op);
-  ASSERT_TRUE(loop_.RunUntil([&] {
-    return Expect<KeyReport>(InspectOp{{"default", "k"}}).holders.empty();
-  }));
+  ASSERT_TRUE(loop_.RunUntil(
+      [&] {
+        return Expect<KeyReport>(InspectOp{{"default", "k"}}).holders.empty();
+      },
+      kExpiryLimit));
   const Busy busy = Expect<Busy>(Acquire(Hold("k", "b")));
   EXPECT_TRUE(busy.holders.empty());
   EXPECT_GT(busy.free_in, absl::Seconds(10));

@@ -45,7 +45,7 @@ ReleaseOp StoreTest::Release(const HoldRef& hold, ReleaseKind kind, const std::s
 
 Result StoreTest::Decision(const decltype(StoreRequest::op)& op, Result result) {
   if (!std::holds_alternative<RenewOp>(op)) return result;
-  const BootTime end = loop_.clock().Now() + absl::Seconds(10);
+  const BootTime end = loop_.clock().Now() + kTestTimeout;
   while (environment_->moves_keys() && loop_.clock().Now() < end) {
     const auto* failure = std::get_if<StoreFailure>(&result);
     if (failure == nullptr || !absl::StrContains(failure->message, "is being moved")) break;
@@ -55,19 +55,13 @@ Result StoreTest::Decision(const decltype(StoreRequest::op)& op, Result result) 
 }
 
 Granted StoreTest::AcquireWhenFree(const AcquireOp& op, absl::Duration limit) {
-  Result last;
-  uint64_t id = client_->Submit(op);
-  const bool granted = loop_.RunUntil(
-      [&] {
-        if (!client_->Answered(id)) return false;
-        last = client_->Wait(id);
-        if (std::holds_alternative<Granted>(last)) return true;
-        id = client_->Submit(op);
-        return false;
-      },
-      limit);
-  EXPECT_TRUE(granted) << "the last answer was of kind " << last.index();
-  return granted ? std::get<Granted>(last) : Granted();
+  const BootTime end = loop_.clock().Now() + limit;
+  for (;;) {
+    const bool is_last = loop_.clock().Now() >= end;
+    const Result result = client_->Ask(op);
+    if (is_last || std::holds_alternative<Granted>(result)) return As<Granted>(result);
+    loop_.RunFor(absl::Milliseconds(1));
+  }
 }
 
 }  // namespace holdfast::testing

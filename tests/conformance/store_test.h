@@ -47,6 +47,9 @@ std::vector<StoreKind> AllStoreKinds();
 // safety margin, at least 10 ms, is for that.
 inline constexpr absl::Duration kClockTolerance = absl::Milliseconds(5);
 
+// How long a short lease may take to end. The default lease of these tests is twice as long.
+inline constexpr absl::Duration kExpiryLimit = absl::Seconds(10);
+
 class StoreTest : public ::testing::TestWithParam<StoreKind> {
  protected:
   void SetUp() override;
@@ -72,7 +75,7 @@ class StoreTest : public ::testing::TestWithParam<StoreKind> {
     return As<T>(Decision(op, client_->Ask(op)));
   }
   // Returns `result`, unless `op` is a renewal that was refused because its slot is moving. It is
-  // then repeated, as the engine does, for up to 10 s. Other requests wait for their slot.
+  // then repeated, as the engine does. Other requests wait for their slot.
   Result Decision(const decltype(StoreRequest::op)& op, Result result);
   template <typename T>
   T As(const Result& result) {
@@ -82,7 +85,8 @@ class StoreTest : public ::testing::TestWithParam<StoreKind> {
     return std::holds_alternative<T>(result) ? std::get<T>(result) : T();
   }
 
-  // Asks again and again until the key is granted: for expiries.
+  // Asks again and again until the key is granted: for expiries. Fails if it refuses a request
+  // that was sent after `limit`.
   Granted AcquireWhenFree(const AcquireOp& op, absl::Duration limit);
 
   TestLoop loop_;

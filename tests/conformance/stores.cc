@@ -49,6 +49,7 @@ std::unique_ptr<Store> StoreAt(const std::string& url, const std::string& prefix
   options.url = url;
   options.prefix = prefix;
   options.no_grace = true;
+  options.reply_timeout = kTestTimeout;
   options.random = [] { return uint64_t{0}; };
   options.clock = &loop->clock();
   return *MakeRedisStore(options, loop->uv());
@@ -211,8 +212,9 @@ class ZooKeeperEnvironment final : public StoreEnvironment {
 
   std::unique_ptr<Store> MakeStore(TestLoop* loop) override {
     const auto random = [this] { return random_(); };
-    auto service =
-        *MakeZooKeeperService({.url = url_, .clock = &loop->clock(), .random = random}, loop->uv());
+    auto service = *MakeZooKeeperService(
+        {.url = url_, .clock = &loop->clock(), .random = random, .max_lease = kLongMaxLease},
+        loop->uv());
     return MakeVersionedStore(
         {.service = std::move(service), .clock = &loop->clock(), .random = random}, loop->uv());
   }
@@ -237,8 +239,9 @@ class EtcdEnvironment final : public StoreEnvironment {
 
   std::unique_ptr<Store> MakeStore(TestLoop* loop) override {
     const auto random = [this] { return random_(); };
-    auto service =
-        MakeEtcdService({.url = url_, .clock = &loop->clock(), .random = random}, loop->uv());
+    auto service = MakeEtcdService(
+        {.url = url_, .clock = &loop->clock(), .random = random, .max_lease = kLongMaxLease},
+        loop->uv());
     return MakeVersionedStore(
         {.service = *std::move(service), .clock = &loop->clock(), .random = random}, loop->uv());
   }
@@ -266,9 +269,12 @@ class PostgresEnvironment final : public StoreEnvironment {
 
   std::unique_ptr<Store> MakeStore(TestLoop* loop) override {
     const auto random = [this] { return random_(); };
-    auto service = MakePostgresService(
-        {.url = url_, .clock = &loop->clock(), .wall_clock = &wall_clock_, .random = random},
-        loop->uv());
+    auto service = MakePostgresService({.url = url_,
+                                        .clock = &loop->clock(),
+                                        .wall_clock = &wall_clock_,
+                                        .random = random,
+                                        .max_lease = kLongMaxLease},
+                                       loop->uv());
     return MakeVersionedStore({.service = *std::move(service),
                                .clock = &loop->clock(),
                                .random = random,

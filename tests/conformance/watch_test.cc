@@ -169,17 +169,18 @@ TEST_P(WatchTest, AnExpiredHoldIsLostWhereNobodyTouchesItsKey) {
     return event.kind == StoreEvent::Kind::kNews && event.news->kind == Kind::kLost;
   };
   const auto& events = client_->events();
-  EXPECT_TRUE(loop_.RunUntil([&] { return std::any_of(events.begin(), events.end(), lost); }));
+  EXPECT_TRUE(loop_.RunUntil([&] { return std::any_of(events.begin(), events.end(), lost); },
+                             kExpiryLimit));
   EXPECT_THAT(ShortNewsOf("k"),
               ElementsAre("granted " + Id("k", "a"), "lost " + Id("k", "a") + " 1"));
 }
 
 TEST_P(WatchTest, ARenewedHoldIsNotLost) {
   AcquireOp op = Acquire(Hold("k", "a"));
-  op.lease = absl::Milliseconds(300);
+  op.lease = kShortSpan;
   Expect<Granted>(op);
-  for (int i = 0; i < 4; ++i) {
-    loop_.RunFor(absl::Milliseconds(150));
+  for (int i = 0; i < 16; ++i) {
+    loop_.RunFor(kShortSpan / 8);
     Expect<Renewed>(RenewOp{op.hold, op.lease});
   }
   EXPECT_THAT(ShortNewsOf("k"), ElementsAre("granted " + Id("k", "a")));
@@ -291,15 +292,17 @@ TEST_P(WatchTest, HoldsThatWereThereBeforeAreLookedOutForToo) {
   if (environment_->moves_keys()) GTEST_SKIP() << "a listing finds them, and may miss one";
   client_->Submit(UnwatchOp{});
   AcquireOp op = Acquire(Hold("k", "a"));
-  op.lease = absl::Milliseconds(400);
+  op.lease = kShortSpan;
   Expect<Granted>(op);
   Expect<Subscribed>(WatchOp{"default", "k"});
   const auto& events = client_->events();
-  EXPECT_TRUE(loop_.RunUntil([&] {
-    return std::any_of(events.begin(), events.end(), [](const StoreEvent& event) {
-      return event.kind == StoreEvent::Kind::kNews && event.news->kind == Kind::kLost;
-    });
-  }));
+  EXPECT_TRUE(loop_.RunUntil(
+      [&] {
+        return std::any_of(events.begin(), events.end(), [](const StoreEvent& event) {
+          return event.kind == StoreEvent::Kind::kNews && event.news->kind == Kind::kLost;
+        });
+      },
+      kExpiryLimit));
   EXPECT_THAT(ShortNewsOf("k"), ElementsAre("lost " + Id("k", "a") + " 1"));
 }
 

@@ -153,12 +153,17 @@ TEST_F(ClusterTest, AFlushOpensAGraceThatCountsFromThen) {
   for (int i = 0; i < 5; ++i) {
     loop_.RunFor(absl::Milliseconds(200));
     const absl::Duration past = loop_.clock().Now() - noticed;
-    const Result result = client->Ask(Acquire(Hold(absl::StrCat("other", i), "b")));
+    const Result result =
+        client->Ask(Acquire(Hold(absl::StrCat("other", i), "b"), options.max_lease));
     if (loop_.clock().Now() - flushed >= absl::Milliseconds(1490)) break;  // the test has stalled
     EXPECT_LE(As<InGrace>(result).remaining, absl::Milliseconds(1550) - past) << i;
   }
   ASSERT_TRUE(loop_.RunUntil(
-      [&] { return std::holds_alternative<Granted>(client->Ask(Acquire(Hold("k", "b")))); }));
+      [&] {
+        return std::holds_alternative<Granted>(
+            client->Ask(Acquire(Hold("k", "b"), options.max_lease)));
+      },
+      absl::Seconds(10)));
   EXPECT_GE(loop_.clock().Now() - flushed, absl::Milliseconds(1490));
 }
 

@@ -26,7 +26,7 @@ class GraceTest : public RedisTest {
 
   RedisStoreOptions Short(bool no_grace) {
     RedisStoreOptions options = Options();
-    options.max_lease = absl::Milliseconds(500);
+    options.max_lease = kShortSpan;
     options.no_grace = no_grace;
     return options;
   }
@@ -44,27 +44,27 @@ TEST_F(GraceTest, AYoungServerWithoutMarkerIsInGraceForWhatRemains) {
 }
 
 TEST_F(GraceTest, AnOldServerThatNeverKnewHoldfastHasNone) {
-  ASSERT_TRUE(WaitForUptime(2));
+  ASSERT_TRUE(WaitForUptime(4));
   auto client = Up(Short(false));
   EXPECT_EQ(GraceOf(*client), absl::ZeroDuration());
 }
 
 TEST_F(GraceTest, AnOldServerWhoseStatisticsWereResetIsNotTrusted) {
-  ASSERT_TRUE(WaitForUptime(2));
+  ASSERT_TRUE(WaitForUptime(4));
   server_->Run({"CONFIG", "RESETSTAT"});
   auto client = Up(Short(false));
-  EXPECT_GT(GraceOf(*client), absl::Milliseconds(200));
+  EXPECT_GT(GraceOf(*client), 0.4 * kShortSpan);
 }
 
 TEST_F(GraceTest, AnOldServerThatWasFlushedIsNotTrusted) {
-  ASSERT_TRUE(WaitForUptime(2));
+  ASSERT_TRUE(WaitForUptime(4));
   server_->Run({"FLUSHDB"});
   auto client = Up(Short(false));
-  EXPECT_GT(GraceOf(*client), absl::Milliseconds(200));
+  EXPECT_GT(GraceOf(*client), 0.4 * kShortSpan);
 }
 
 TEST_F(GraceTest, ALossUnnoticedByStatisticsIsNoticedByADaemonThatKnewTheMarker) {
-  ASSERT_TRUE(WaitForUptime(2));
+  ASSERT_TRUE(WaitForUptime(4));
   auto client = Up(Short(false));
   server_->Run({"DEL", "t:#state"});
   server_->Run({"CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes"});
@@ -98,10 +98,10 @@ TEST_F(GraceTest, ARestartedServerGrantsNothingUntilEveryLeaseIsOver) {
   ASSERT_TRUE(client->WaitEvent(Kind::kUp).has_value());
   const auto grace = client->WaitEvent(Kind::kGrace);
   ASSERT_TRUE(grace.has_value());
-  EXPECT_GT(grace->remaining, absl::Milliseconds(200));
+  EXPECT_GT(grace->remaining, 0.4 * kShortSpan);
   As<InGrace>(client->Ask(Acquire(Hold("k", "b"))));
   As<HoldGone>(client->Ask(RenewOp{Hold("k", "a"), absl::Milliseconds(250)}));
-  const auto end = client->WaitEvent(Kind::kGrace);
+  const auto end = client->WaitEvent(Kind::kGrace, 5 * kShortSpan);
   ASSERT_TRUE(end.has_value());
   EXPECT_EQ(end->remaining, absl::ZeroDuration());
   const Granted after = As<Granted>(client->Ask(Acquire(Hold("k", "b"))));
@@ -118,14 +118,14 @@ TEST_F(GraceTest, AFlushOnAnOpenConnectionIsNotMissed) {
   const uint64_t acquired = client->Submit(Acquire(Hold("k", "b")));
   const uint64_t renewed = client->Submit(RenewOp{Hold("k", "a"), absl::Milliseconds(250)});
   const uint64_t released = client->Submit(Release(Hold("k", "a")));
-  EXPECT_GT(As<InGrace>(client->Wait(acquired)).remaining, absl::Milliseconds(200));
+  EXPECT_GT(As<InGrace>(client->Wait(acquired)).remaining, 0.4 * kShortSpan);
   As<HoldGone>(client->Wait(renewed));
   As<HoldGone>(client->Wait(released));
   As<InGrace>(other->Ask(Acquire(Hold("k", "c"))));
   const auto grace = client->WaitEvent(Kind::kGrace);
   ASSERT_TRUE(grace.has_value());
-  EXPECT_GT(grace->remaining, absl::Milliseconds(200));
-  const auto end = client->WaitEvent(Kind::kGrace);
+  EXPECT_GT(grace->remaining, 0.4 * kShortSpan);
+  const auto end = client->WaitEvent(Kind::kGrace, 5 * kShortSpan);
   ASSERT_TRUE(end.has_value());
   EXPECT_EQ(end->remaining, absl::ZeroDuration());
   EXPECT_GT(As<Granted>(client->Ask(Acquire(Hold("k", "b")))).token, before.token);
@@ -295,7 +295,8 @@ class MovedTest : public GraceTest {
   }
 
   void LetGraceEnd(StoreClient& client) {
-    ASSERT_TRUE(loop_.RunUntil([&] { return GraceOf(client) == absl::ZeroDuration(); }));
+    ASSERT_TRUE(
+        loop_.RunUntil([&] { return GraceOf(client) == absl::ZeroDuration(); }, 5 * kShortSpan));
     As<Released>(client.Ask(Release(Hold("probe", "a"))));
   }
 
@@ -304,11 +305,11 @@ class MovedTest : public GraceTest {
 };
 
 TEST_F(MovedTest, AnOldEmptyServerIsNotNewToWhoComesFromAnother) {
-  ASSERT_TRUE(WaitForUptime(3));
+  ASSERT_TRUE(WaitForUptime(5));
   auto client = Up(ByAddress(true));
   As<Granted>(client->Ask(Acquire(Hold("k", "a"))));
   Move(*client, other_.get());
-  EXPECT_GT(As<InGrace>(client->Ask(Acquire(Hold("k", "b")))).remaining, absl::Milliseconds(200));
+  EXPECT_GT(As<InGrace>(client->Ask(Acquire(Hold("k", "b")))).remaining, 0.4 * kShortSpan);
 }
 
 TEST_F(MovedTest, EachOfTwoKnownServersIsInGraceWhenItsTurnComes) {
@@ -319,7 +320,7 @@ TEST_F(MovedTest, EachOfTwoKnownServersIsInGraceWhenItsTurnComes) {
   for (RedisServer* next : {other_.get(), server_.get(), other_.get()}) {
     As<Granted>(client->Ask(Acquire(Hold("k", "a"))));
     Move(*client, next);
-    EXPECT_GT(As<InGrace>(client->Ask(Acquire(Hold("k", "b")))).remaining, absl::Milliseconds(200));
+    EXPECT_GT(As<InGrace>(client->Ask(Acquire(Hold("k", "b")))).remaining, 0.4 * kShortSpan);
     LetGraceEnd(*client);
   }
 }

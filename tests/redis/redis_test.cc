@@ -43,6 +43,7 @@ RedisStoreOptions RedisTest::Options() {
   options.url = server_->url();
   options.prefix = "t:";
   options.max_lease = absl::Seconds(30);
+  options.reply_timeout = kTestTimeout;
   options.random = [] { return uint64_t{0}; };
   options.clock = &loop_.clock();
   options.log = [this](redis::LogLevel level, absl::string_view text) {

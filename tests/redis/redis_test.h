@@ -52,7 +52,7 @@ class RedisTest : public ::testing::Test {
 
   static HoldRef Hold(const std::string& key, const std::string& owner,
                       const std::string& session = "s1");
-  static AcquireOp Acquire(const HoldRef& hold, absl::Duration lease = absl::Milliseconds(250),
+  static AcquireOp Acquire(const HoldRef& hold, absl::Duration lease = kShortSpan,
                            const std::string& op_id = "");
   static ReleaseOp Release(const HoldRef& hold, ReleaseKind kind = ReleaseKind::kOne,
                            const std::string& op_id = "");

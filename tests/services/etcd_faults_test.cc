@@ -20,9 +20,6 @@ using versioned::Reply;
 using versioned::Version;
 using Kind = versioned::Reply::Kind;
 
-// An answer may take 3 s, an election 2 s, and this machine is busy.
-constexpr absl::Duration kEtcdTimeout = absl::Seconds(30);
-
 class EtcdFaults : public ::testing::Test {
  protected:
   void SetUp() override {
@@ -64,16 +61,14 @@ TEST_F(EtcdFaults, NothingIsLostOrDoneTwiceWhenTheLeaderDies) {
   const auto all_reach = [&](int64_t more) {
     std::vector<int64_t> from;
     for (const auto& counter : counters) from.push_back(counter->count());
-    return loop_.RunUntil(
-        [&] {
-          bool reached = true;
-          for (size_t i = 0; i < counters.size(); ++i) {
-            if (client_->up) counters[i]->Go();
-            reached = reached && counters[i]->count() >= from[i] + more;
-          }
-          return reached;
-        },
-        kEtcdTimeout);
+    return loop_.RunUntil([&] {
+      bool reached = true;
+      for (size_t i = 0; i < counters.size(); ++i) {
+        if (client_->up) counters[i]->Go();
+        reached = reached && counters[i]->count() >= from[i] + more;
+      }
+      return reached;
+    });
   };
   ASSERT_TRUE(all_reach(10));
   for (int round = 0; round < 2; ++round) {
@@ -104,7 +99,7 @@ TEST_F(EtcdFaults, WithoutAMajorityRequestsAreAnsweredUntilItIsBack) {
   }
   EXPECT_FALSE(client_->up);
   ASSERT_TRUE(cluster_->Launch(0));
-  ASSERT_TRUE(loop_.RunUntil([&] { return client_->up; }, kEtcdTimeout));
+  ASSERT_TRUE(loop_.RunUntil([&] { return client_->up; }));
   EXPECT_NE(client_->Read("k").now.value, "");
 }
 
@@ -132,22 +127,22 @@ TEST_F(EtcdFaults, ASilentMemberIsLeftAndWhatItHadIsNeverCarriedOut) {
                                 });
     }
     ASSERT_TRUE(loop_.RunUntil([&] { return answered == kChanges; }));
-    ASSERT_TRUE(loop_.RunUntil([&] { return client_->up; }, kEtcdTimeout));
+    ASSERT_TRUE(loop_.RunUntil([&] { return client_->up; }));
     std::map<std::string, Version> seen;
     for (int i = 0; i < kChanges; ++i) {
       const std::string name = absl::StrCat(key, i);
       // A read fails while the other members elect a leader.
       Reply reply = client_->Read(name);
       for (int retry = 0; retry < 5 && reply.kind == Kind::kFailed; ++retry) {
-        ASSERT_TRUE(loop_.RunUntil([&] { return client_->up; }, kEtcdTimeout));
+        ASSERT_TRUE(loop_.RunUntil([&] { return client_->up; }));
         reply = client_->Read(name);
       }
       ASSERT_EQ(reply.kind, Kind::kDone) << reply.failure.message;
       seen[name] = reply.now.version;
     }
     cluster_->Continue(member);
-    ASSERT_TRUE(loop_.RunUntil([&] { return cluster_->IsWhole(); }, kEtcdTimeout));
-    ASSERT_TRUE(loop_.RunUntil([&] { return client_->up; }, kEtcdTimeout));
+    ASSERT_TRUE(loop_.RunUntil([&] { return cluster_->IsWhole(); }));
+    ASSERT_TRUE(loop_.RunUntil([&] { return client_->up; }));
     for (const auto& [name, version] : seen) {
       const Reply reply = client_->Read(name);
       ASSERT_EQ(reply.kind, Kind::kDone) << reply.failure.message;

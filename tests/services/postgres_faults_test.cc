@@ -22,8 +22,6 @@ namespace {
 class PostgresFaults : public ::testing::Test {
  protected:
   using Kind = versioned::Reply::Kind;
-  static constexpr absl::Duration kTimeout = absl::Seconds(30);
-
   void SetUp() override {
     server_ = PostgresServer::Start();
     ASSERT_NE(server_, nullptr) << "PostgreSQL did not start";
@@ -45,7 +43,7 @@ class PostgresFaults : public ::testing::Test {
     if (admin_ == nullptr) {
       admin_ = *postgres::Connection::Open(postgres::ParsePostgresUrl(server_->url())->parameters);
     }
-    const absl::StatusOr<postgres::Rows> rows = admin_->Run(postgres::Statement(sql), kTimeout);
+    const absl::StatusOr<postgres::Rows> rows = admin_->Run(postgres::Statement(sql), kTestTimeout);
     EXPECT_TRUE(rows.ok()) << rows.status();
     return rows.ok() ? rows->size() : -1;
   }
@@ -72,7 +70,7 @@ TEST_F(PostgresFaults, NothingIsLostOrDoneTwiceInACrash) {
       }
       return std::ranges::all_of(counters, [&](const auto& one) { return one->count() >= goal; });
     };
-    ASSERT_TRUE(loop_.RunUntil(all_reach_it, kTimeout)) << "round " << round;
+    ASSERT_TRUE(loop_.RunUntil(all_reach_it)) << "round " << round;
     server_->Crash();
     ASSERT_TRUE(server_->Launch());
   }
@@ -89,12 +87,12 @@ TEST_F(PostgresFaults, AWriteOfAnAbandonedConnectionIsNeverCarriedOut) {
   const versioned::Reply reply = client->Commit("k", {}, "late");
   ASSERT_EQ(reply.kind, Kind::kFailed);
   ASSERT_TRUE(reply.failure.maybe_applied);
-  ASSERT_TRUE(loop_.RunUntil([&] { return client->up; }, kTimeout));
+  ASSERT_TRUE(loop_.RunUntil([&] { return client->up; }));
   // The old connection was closed only now. The proxy reads its last message meanwhile.
   ASSERT_EQ(client->Read("k").kind, Kind::kDone);
   ASSERT_GT(proxy.Deliver(), 0U);
   const std::string backends = "SELECT FROM pg_stat_activity WHERE application_name = 'holdfastd'";
-  ASSERT_TRUE(loop_.RunUntil([&] { return Sql(backends) == 1; }, kTimeout));
+  ASSERT_TRUE(loop_.RunUntil([&] { return Sql(backends) == 1; }));
   EXPECT_FALSE(client->Read("k").now.version.exists());
 }
 
@@ -109,7 +107,7 @@ TEST_F(PostgresFaults, ASlowCreationGetsAGreaterRevisionThanTheRecordThatCameAnd
   Sql("SELECT pg_advisory_lock(1)");
   std::optional<versioned::Reply> created;
   slow->service().Commit(
-      {.name = {"default", "k"}, .expected = {}, .value = "slow", .keep = kTimeout},
+      {.name = {"default", "k"}, .expected = {}, .value = "slow", .keep = kTestTimeout},
       [&](const versioned::Reply& reply) { created = reply; });
   ASSERT_TRUE(loop_.RunUntil([&] { return Sql("SELECT FROM pg_locks WHERE NOT granted") == 1; }));
   const versioned::Version between = fast->Commit("k", {}, "fast").now.version;
@@ -170,8 +168,8 @@ TEST_F(PostgresFaults, OnlyTheDaemonThatGrantedAKeyIsToldOfANewWatcher) {
   const auto waiter = Connect(server_->url());
   const auto write = [](ServiceClient& client, const versioned::Version& expected) {
     versioned::Change change{
-        .name = {"default", "k"}, .expected = expected, .value = "held", .keep = kTimeout};
-    change.owners = {{.token = 1, .lease = kTimeout}};
+        .name = {"default", "k"}, .expected = expected, .value = "held", .keep = kTestTimeout};
+    change.owners = {{.token = 1, .lease = kTestTimeout}};
     change.new_owner = !expected.exists();
     return client.Ask([&](auto on_reply) { client.service().Commit(change, std::move(on_reply)); });
   };

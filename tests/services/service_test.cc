@@ -294,12 +294,9 @@ TEST_P(ServiceTest, ManyNewsComeInTheOrderOfTheirSteps) {
              .news = key},
             [&revisions, key](const Reply& reply) { revisions[key] = reply.now.version.revision; });
   }
-  ASSERT_TRUE(loop_.RunUntil(
-      [&] {
-        return revisions.size() == kChanges &&
-               (other_->news.size() == kChanges || other_->missed > 0);
-      },
-      absl::Minutes(1)));
+  ASSERT_TRUE(loop_.RunUntil([&] {
+    return revisions.size() == kChanges && (other_->news.size() == kChanges || other_->missed > 0);
+  }));
   std::map<int, int64_t> last_by_writer;
   for (const std::string& key : other_->news) {
     int64_t& last = last_by_writer[environment_->commits_one_at_a_time() ? 0 : key.back() % 2];

@@ -34,8 +34,11 @@ class ZooKeeperEnvironment final : public ServiceEnvironment {
   }
 
   std::unique_ptr<versioned::RecordService> MakeService(TestLoop* loop) override {
-    return *MakeZooKeeperService(
-        {.url = url_, .clock = &loop->clock(), .random = std::ref(random_)}, loop->uv());
+    return *MakeZooKeeperService({.url = url_,
+                                  .clock = &loop->clock(),
+                                  .random = std::ref(random_),
+                                  .max_lease = kLongMaxLease},
+                                 loop->uv());
   }
 
  private:
@@ -65,8 +68,11 @@ class EtcdEnvironment final : public ServiceEnvironment {
   }
 
   std::unique_ptr<versioned::RecordService> MakeService(TestLoop* loop) override {
-    return *MakeEtcdService(
-        {.url = url_, .clock = &loop->clock(), .random = [this] { return random_(); }}, loop->uv());
+    return *MakeEtcdService({.url = url_,
+                             .clock = &loop->clock(),
+                             .random = [this] { return random_(); },
+                             .max_lease = kLongMaxLease},
+                            loop->uv());
   }
 
  private:
@@ -88,7 +94,8 @@ class PostgresEnvironment final : public ServiceEnvironment {
     return *MakePostgresService({.url = url_,
                                  .clock = &loop->clock(),
                                  .wall_clock = &wall_clock_,
-                                 .random = std::ref(random_)},
+                                 .random = std::ref(random_),
+                                 .max_lease = kLongMaxLease},
                                 loop->uv());
   }
   bool commits_one_at_a_time() const override { return false; }

@@ -16,9 +16,6 @@ using versioned::Reply;
 using versioned::Version;
 using Kind = versioned::Reply::Kind;
 
-// An election takes some seconds where the machine is busy.
-constexpr absl::Duration kSoon = absl::Seconds(60);
-
 class ZooKeeperFaults : public ::testing::Test {
  protected:
   static void SetUpTestSuite() { servers_ = ZooKeeperServers::Start(3); }
@@ -48,7 +45,7 @@ class ZooKeeperFaults : public ::testing::Test {
   }
 
   bool WaitUntilUp() {
-    return loop_.RunUntil([&] { return client_->up; }, kSoon);
+    return loop_.RunUntil([&] { return client_->up; });
   }
 
   TestLoop loop_;
@@ -66,7 +63,7 @@ TEST_F(ZooKeeperFaults, WhatWasAnsweredIsSeenThroughEachServer) {
   const auto version_for = [&](ServiceClient& client) {
     Reply read = client.Read("k");
     for (int tries = 1; tries < 5 && read.kind == Kind::kFailed; ++tries) {
-      EXPECT_TRUE(loop_.RunUntil([&] { return client.up; }, kSoon));
+      EXPECT_TRUE(loop_.RunUntil([&] { return client.up; }));
       read = client.Read("k");
     }
     return read.now.version;
@@ -74,7 +71,7 @@ TEST_F(ZooKeeperFaults, WhatWasAnsweredIsSeenThroughEachServer) {
   Version last;
   int timeouts = 0;
   for (size_t i = 0; i < 300; ++i) {
-    ASSERT_TRUE(loop_.RunUntil([&] { return clients[i % 3]->up; }, kSoon));
+    ASSERT_TRUE(loop_.RunUntil([&] { return clients[i % 3]->up; }));
     const Reply written = clients[i % 3]->Commit("k", last, absl::StrCat(i));
     if (written.kind == Kind::kFailed && ++timeouts < 5) {
       last = version_for(*clients[i % 3]);
@@ -103,7 +100,7 @@ TEST_F(ZooKeeperFaults, NothingIsLostOrDoneTwiceWhenTheLeaderDies) {
       }
       return all;
     };
-    return loop_.RunUntil(done, kSoon);
+    return loop_.RunUntil(done);
   };
   ASSERT_TRUE(all_count(10));
   for (int round = 0; round < 2; ++round) {

@@ -36,6 +36,7 @@ class ZooKeeperRefusals : public ::testing::Test {
     auto service = MakeZooKeeperService({.url = url,
                                          .clock = clock == nullptr ? &loop_.clock() : clock,
                                          .random = [this] { return random_(); },
+                                         .max_lease = kLongMaxLease,
                                          .upkeep_interval = absl::Milliseconds(20)},
                                         loop_.uv());
     return std::make_unique<ServiceClient>(&loop_, *std::move(service));
@@ -50,8 +51,7 @@ class ZooKeeperRefusals : public ::testing::Test {
     };
     static Nobody nobody;
     return zookeeper::Session::Make(
-        {.server = server_->address(0), .login = "", .timeout = absl::Seconds(6)}, loop_.uv(),
-        &nobody);
+        {.server = server_->address(0), .login = "", .timeout = kTestTimeout}, loop_.uv(), &nobody);
   }
 
   size_t CountBelow(const std::string& path) {

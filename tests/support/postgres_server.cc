@@ -13,8 +13,6 @@
 namespace holdfast::testing {
 namespace {
 
-constexpr absl::Duration kPostgresTimeout = absl::Seconds(60);
-
 std::filesystem::path PostgresPrograms() {
   for (const absl::string_view folder :
        absl::StrSplit(absl::NullSafeStringView(getenv("PATH")), ':')) {
@@ -82,7 +80,7 @@ bool PostgresServer::Launch() {
   return process_.Start(
              PostgresCommand({"postgres", "-D", "data", port, "--listen_addresses=127.0.0.1",
                               "--unix_socket_directories=", "--fsync=off"})) &&
-         PollUntil(ready, kPostgresTimeout, 20);
+         PollUntil(ready, kTestTimeout, 20);
 }
 
 }  // namespace holdfast::testing

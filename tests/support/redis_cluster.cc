@@ -23,7 +23,13 @@ std::unique_ptr<RedisCluster> RedisCluster::Start(size_t primaries) {
   auto cluster = std::make_unique<RedisCluster>();
   const bool up = cluster->Launch(primaries) && cluster->Join() &&
                   PollUntil([&] { return cluster->IsWhole(); });
-  return up ? std::move(cluster) : nullptr;
+  if (!up) return nullptr;
+  // Nodes need a short timeout to meet quickly. From now on it could only start a false failover.
+  const std::string timeout_ms = absl::StrCat(absl::ToInt64Milliseconds(kTestTimeout));
+  for (const Node& node : cluster->nodes_) {
+    node.server->Run({"CONFIG", "SET", "cluster-node-timeout", timeout_ms});
+  }
+  return cluster;
 }
 
 bool RedisCluster::Launch(size_t primaries) {

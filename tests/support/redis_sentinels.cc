@@ -22,7 +22,9 @@ std::unique_ptr<RedisSentinels> RedisSentinels::Start() {
   for (size_t i = 0; i < kReplicas; ++i) {
     if (!group->Launch(&group->servers_, {"--replicaof", primary}, "")) return nullptr;
   }
-  const std::string watches = absl::StrCat("sentinel monitor main ", primary, " 2\n");
+  const std::string watches =
+      absl::StrCat("sentinel monitor main ", primary, " 2\nsentinel down-after-milliseconds main ",
+                   absl::ToInt64Milliseconds(kTestTimeout), "\n");
   for (size_t i = 0; i < kSentinels; ++i) {
     if (!group->Launch(&group->sentinels_, {"--sentinel"}, watches)) return nullptr;
   }

@@ -23,7 +23,8 @@ RawRedis::~RawRedis() {
 bool RawRedis::Fill() {
   pollfd ready = {fd_, POLLIN, 0};
   char chunk[65536];
-  if (fd_ < 0 || poll(&ready, 1, 10'000) != 1) return false;
+  const int timeout_ms = static_cast<int>(absl::ToInt64Milliseconds(kTestTimeout));
+  if (fd_ < 0 || poll(&ready, 1, timeout_ms) != 1) return false;
   const ssize_t n = read(fd_, chunk, sizeof chunk);
   if (n <= 0) return false;
   buffer_.append(chunk, static_cast<size_t>(n));
@@ -105,7 +106,7 @@ bool RedisServer::Launch() {
     const std::string answer = raw_->connected() ? raw_->Get({"PING"}) : "";
     return answer == "PONG" || absl::StartsWith(answer, "-NOAUTH");
   };
-  return process_.Start(std::move(args)) && PollUntil(answers, absl::Seconds(10), 2);
+  return process_.Start(std::move(args)) && PollUntil(answers, kTestTimeout, 2);
 }
 
 void RedisServer::Kill() {

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
+#include "tests/support/timeouts.h"
 
 namespace holdfast::testing {
 
@@ -41,7 +42,7 @@ class ServerProcess {
 };
 
 // False if `done` is still false after `limit`.
-bool PollUntil(const std::function<bool()>& done, absl::Duration limit = absl::Seconds(30),
+bool PollUntil(const std::function<bool()>& done, absl::Duration limit = kTestTimeout,
                int interval_ms = 10);
 
 }  // namespace holdfast::testing

@@ -16,6 +16,7 @@
 
 #include "src/base/clock.h"
 #include "src/store/store.h"
+#include "tests/support/timeouts.h"
 
 namespace holdfast::testing {
 
@@ -31,7 +32,7 @@ class TestLoop {
 
   // Runs turns until `done` answers true; false after `limit`. What `each_turn` was given is called
   // once a turn.
-  bool RunUntil(const std::function<bool()>& done, absl::Duration limit = absl::Seconds(10));
+  bool RunUntil(const std::function<bool()>& done, absl::Duration limit = kTestTimeout);
   // Runs for that long. For "nothing happens" only.
   void RunFor(absl::Duration span);
 
@@ -68,8 +69,7 @@ class StoreClient : public StoreListener {
   Result Ask(decltype(StoreRequest::op) op) { return Wait(Submit(std::move(op))); }
 
   // Waits for an event and takes it and those before it off the list.
-  std::optional<StoreEvent> WaitEvent(StoreEvent::Kind kind,
-                                      absl::Duration limit = absl::Seconds(10));
+  std::optional<StoreEvent> WaitEvent(StoreEvent::Kind kind, absl::Duration limit = kTestTimeout);
   bool HasEvent(StoreEvent::Kind kind) const;
   const std::vector<StoreEvent>& events() const { return events_; }
   void ForgetEvents() { events_.clear(); }

@@ -42,7 +42,9 @@ void ZooKeeperServers::Configure(size_t number) const {
   const Member& member = members_[number];
   std::ofstream(member.process.folder() + "/myid") << number + 1;
   std::ofstream config(member.process.folder() + "/zoo.cfg");
+  // By default, a session gets at most 20 ticks, whatever timeout its client asks for.
   config << "tickTime=200\ninitLimit=50\nsyncLimit=10\nmaxClientCnxns=0\n"
+         << "maxSessionTimeout=" << absl::ToInt64Milliseconds(kTestTimeout) << "\n"
          << "4lw.commands.whitelist=*\nclientPortAddress=127.0.0.1\n"
          << "clientPort=" << member.port << "\ndataDir=" << member.process.folder() << "\n";
   if (members_.size() == 1) return;
@@ -103,13 +105,13 @@ size_t ZooKeeperServers::Leader() const {
   return number;
 }
 
-bool ZooKeeperServers::WaitUntilServing(absl::Duration limit) const {
+bool ZooKeeperServers::WaitUntilServing() const {
   size_t next = 0;
   const auto all_serve = [&] {
     while (next < size() && (!runs(next) || !ModeOf(next).empty())) ++next;
     return next == size();
   };
-  return PollUntil(all_serve, limit, 20);
+  return PollUntil(all_serve, kTestTimeout, 20);
 }
 
 }  // namespace holdfast::testing

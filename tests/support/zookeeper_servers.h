@@ -7,7 +7,6 @@
 #include <string>
 #include <vector>
 
-#include "absl/time/time.h"
 #include "tests/support/server_process.h"
 #include "tests/support/sockets.h"
 
@@ -36,7 +35,7 @@ class ZooKeeperServers {
   // What it answers to one of ZooKeeper's four letter words.
   std::string Ask(size_t number, const std::string& word) const;
   // Until all that run serve.
-  bool WaitUntilServing(absl::Duration limit = absl::Seconds(60)) const;
+  bool WaitUntilServing() const;
 
  private:
   struct Member {
