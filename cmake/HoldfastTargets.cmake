@@ -66,7 +66,7 @@ function(holdfast_test name)
   holdfast_unity_sources(units ${name} ${ARG_SOURCES})
   add_executable(${name} ${units})
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin/tests)
-  target_link_libraries(${name} PRIVATE ${ARG_DEPS} holdfast_options GTest::gmock GTest::gtest_main)
+  target_link_libraries(${name} PRIVATE ${ARG_DEPS} holdfast_options test_main GTest::gmock)
   # Only the simulator runs long enough to repay optimisation.
   if(ARG_LABEL STREQUAL sim)
     set(launcher ${HOLDFAST_LOW_PRIORITY})

@@ -2,11 +2,13 @@
 #include "tests/support/server_process.h"
 
 #include <fcntl.h>
+#include <gtest/gtest.h>
 #include <poll.h>
 #include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <filesystem>
 #include <utility>
@@ -14,6 +16,19 @@
 #include "src/base/clock.h"
 
 namespace holdfast::testing {
+namespace {
+
+// The log is named after the running test, because many tests start servers of their own.
+std::string LogOf(const std::filesystem::path& folder) {
+  const char* logs = getenv("HOLDFAST_TEST_LOGS");
+  if (logs == nullptr) return folder / "log";
+  const ::testing::TestInfo* test = ::testing::UnitTest::GetInstance()->current_test_info();
+  std::string name = test == nullptr ? "suite" : test->name();
+  std::ranges::replace(name, '/', '-');
+  return std::filesystem::path(logs) / (name + "." + folder.filename().string() + ".log");
+}
+
+}  // namespace
 
 ServerProcess::ServerProcess(const char* parent) {
   if (parent == nullptr) parent = getenv("TMPDIR");
@@ -60,10 +75,11 @@ void ServerProcess::Kill(int signal) {
 pid_t ServerProcess::Spawn(std::vector<std::string> command) const {
   std::vector<char*> argv(command.size() + 1);
   for (size_t i = 0; i < command.size(); ++i) argv[i] = command[i].data();
+  const std::string log = LogOf(folder_);
   posix_spawn_file_actions_t files;
   posix_spawn_file_actions_init(&files);
   posix_spawn_file_actions_addchdir_np(&files, folder_.c_str());
-  posix_spawn_file_actions_addopen(&files, 1, "log", O_WRONLY | O_CREAT | O_APPEND, 0600);
+  posix_spawn_file_actions_addopen(&files, 1, log.c_str(), O_WRONLY | O_CREAT | O_APPEND, 0600);
   posix_spawn_file_actions_adddup2(&files, 1, 2);
   pid_t pid = -1;
   const int error = posix_spawnp(&pid, argv[0], &files, nullptr, argv.data(), environ);

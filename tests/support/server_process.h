@@ -26,7 +26,7 @@ class ServerProcess {
   const std::string& folder() const { return folder_; }
   bool runs() const { return pid_ > 0; }
 
-  // It runs in the folder, and its output goes to the file `log` there.
+  // It runs in the folder. Its output goes to a file in HOLDFAST_TEST_LOGS, or else to `log` there.
   bool Start(std::vector<std::string> command);
   // Runs one of the server's tools to its end. True if it succeeded.
   bool RunTool(std::vector<std::string> command) const;
