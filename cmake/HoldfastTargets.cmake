@@ -60,9 +60,6 @@ function(holdfast_test name)
   if(NOT ARG_SOURCES)
     return()
   endif()
-  if(NOT ARG_TIMEOUT)
-    set(ARG_TIMEOUT 120)
-  endif()
   holdfast_unity_sources(units ${name} ${ARG_SOURCES})
   add_executable(${name} ${units})
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin/tests)
@@ -89,11 +86,14 @@ function(holdfast_test name)
   endforeach()
 endfunction()
 
-# holdfast_test_properties(NAME LABEL label TIMEOUT seconds [ENVIRONMENT name=value...])
+# holdfast_test_properties(NAME LABEL label [TIMEOUT seconds] [ENVIRONMENT name=value...])
 #
 # What every ctest has, however it is run.
 function(holdfast_test_properties name)
   cmake_parse_arguments(ARG "" "LABEL;TIMEOUT" "ENVIRONMENT" ${ARGN})
+  if(NOT ARG_TIMEOUT)
+    set(ARG_TIMEOUT 900) # only a hang reaches it
+  endif()
   if(HOLDFAST_SANITIZE OR HOLDFAST_SANITIZE_THREADS) # instrumented programs are several times slower
     math(EXPR ARG_TIMEOUT "${ARG_TIMEOUT} * 4")
   endif()

@@ -39,4 +39,4 @@ add_dependencies(bench_programs engine_instructions_bench)
 add_custom_target(bench_smoke_programs ALL DEPENDS speed_bench echo_server relay_server)
 add_test(NAME bench_smoke COMMAND speed_bench --rounds 1 --round-ms 20 --idle-sessions 20
   --many-sessions 20 --held-grants 1000 --held-lease-ms 1500)
-holdfast_test_properties(bench_smoke LABEL bench TIMEOUT 60)
+holdfast_test_properties(bench_smoke LABEL bench)

@@ -10,11 +10,11 @@ import pytest
 from holdfast.v1 import types_pb2
 
 from daemon_calls import await_free, await_waiter, cli, state
-from drivers import TIMEOUT, Client, Driver
+from drivers import Client, Driver
 from holding_relay import HoldingRelay
 from support.daemon import Daemon
 from support.redis_server import RedisServer
-from support.waiting import stays, until
+from support.waiting import TIMEOUT, stays, until
 
 LONG = 20_000
 
@@ -107,11 +107,11 @@ def test_waiters_keep_their_order_in_a_move(connect, two_daemons):
     early = connect(first.address, second.address).start("campaign", "e", value="early")
     await_waiter(first, "e")
     # A resume shifts a waiter's place by the time that it takes to connect.
-    until(lambda: state(first, "e").waiters[0].waiting_for.seconds >= 1, 20, "the first waiter has a lead")
+    until(lambda: state(first, "e").waiters[0].waiting_for.seconds >= 1, TIMEOUT, "the first waiter has a lead")
     late = connect(second.address).start("campaign", "e", value="late")
-    until(lambda: len(state(second, "e").waiters) == 2, 20, "both wait")
+    until(lambda: len(state(second, "e").waiters) == 2, TIMEOUT, "both wait")
     stop(first)
-    until(lambda: [waiter.note for waiter in state(second, "e").waiters] == ["early", "late"], 20, "both wait at one daemon")
+    until(lambda: [waiter.note for waiter in state(second, "e").waiters] == ["early", "late"], TIMEOUT, "both wait at one daemon")
     holder.call("release", "e")
     assert "tokens" in early.result(20) and not late.done()
 

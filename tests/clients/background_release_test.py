@@ -7,8 +7,8 @@ import signal
 import pytest
 
 from daemon_calls import await_free, cli, state
-from drivers import TIMEOUT, Client, Driver
-from support.waiting import stays, until
+from drivers import Client, Driver
+from support.waiting import TIMEOUT, stays, until
 
 # No session expires while the relay holds its pings back.
 BACKGROUND = {"background_release": True, "ttl_ms": 60_000}
@@ -33,7 +33,7 @@ def test_a_background_release_returns_before_it_arrives(connect, daemon, relay, 
     client.call(op, "k")
     with relay.holding_releases():
         client.call("release", "k")
-        assert relay.holding.wait(20)
+        assert relay.holding.wait(TIMEOUT)
         assert not client.call("check", "k")["held"] and not state(daemon, "k").free
     await_free(daemon, "k")
 
@@ -156,7 +156,7 @@ def test_a_normal_exit_waits_for_the_release(driver, stack, daemon, relay):
     client.call("acquire", "k")
     with relay.holding_releases():
         client.start("exit", "k")
-        assert relay.holding.wait(20)
+        assert relay.holding.wait(TIMEOUT)
         stays(lambda: program.process.poll() is None, 1, "the process waits for the release")
     assert program.process.wait(TIMEOUT) == 0
     assert state(daemon, "k").free

@@ -12,10 +12,9 @@ import pytest
 
 from counter_test import Counter
 from daemon_calls import await_free, await_waiter, state
-from drivers import TIMEOUT
 from support.daemon import Daemon
 from support.redis_server import RedisServer
-from support.waiting import stays, until
+from support.waiting import TIMEOUT, stays, until
 
 MINUTE = 60_000
 
@@ -99,7 +98,7 @@ def test_a_cancelled_grant_of_a_killed_daemon_is_undone(connect, stack, folder, 
     proxy.lose_answers()
     proxy.lead_to(f"{folder}/nothing")
     calls = [client.start("acquire", *keys, wait_ms=MINUTE, cancel_after_us=2_000_000) for keys in (["k"], ["a", "b"])]
-    until(lambda: not any(state(daemon, key).free for key in "kab"), 20, "the keys are granted")
+    until(lambda: not any(state(daemon, key).free for key in "kab"), TIMEOUT, "the keys are granted")
     daemon.restart()
     assert [call.result(TIMEOUT).get("error") for call in calls] == ["cancelled"] * 2
     last = client.start("close") if then == "closes" else client.start("acquire", "resumed")
@@ -213,7 +212,7 @@ def test_a_close_that_is_lost_in_a_break_is_sent_again(connect, daemon, relay):
     client.call("acquire", "k")
     relay.breaks_at_close = True
     client.call("close")
-    until(lambda: not relay.breaks_at_close, 20, "the first close is lost")
+    until(lambda: not relay.breaks_at_close, TIMEOUT, "the first close is lost")
     await_free(daemon, "k")
 
 
@@ -224,7 +223,7 @@ def test_a_goaway_keeps_locks_and_queue_positions(connect, daemon, relay):
     early = client.start("campaign", "e", value="early")
     await_waiter(daemon, "e")
     # A resume shifts a waiter's position by the time that it takes to connect.
-    until(lambda: state(daemon, "e").waiters[0].waiting_for.seconds >= 1, 20, "the first waiter has a lead")
+    until(lambda: state(daemon, "e").waiters[0].waiting_for.seconds >= 1, TIMEOUT, "the first waiter has a lead")
     late = other.start("campaign", "e", lock="late", value="late")
     await_waiter(daemon, "e", 2)
     sessions = list(relay.opened)  # the campaign can have its own

@@ -7,7 +7,7 @@ import grpc
 from holdfast.v1 import lock_pb2, lock_pb2_grpc
 
 from support.daemon import BIN
-from support.waiting import until
+from support.waiting import TIMEOUT, until
 
 
 def cli(daemon, *arguments):
@@ -16,11 +16,11 @@ def cli(daemon, *arguments):
 
 def state(daemon, key):
     with grpc.insecure_channel(daemon.address) as channel:
-        return lock_pb2_grpc.LockServiceStub(channel).Inspect(lock_pb2.InspectRequest(key=key), timeout=20).state
+        return lock_pb2_grpc.LockServiceStub(channel).Inspect(lock_pb2.InspectRequest(key=key), timeout=TIMEOUT).state
 
 
 def await_waiter(daemon, key, count=1):
-    until(lambda: state(daemon, key).queue_length >= count, 20, f"{count} wait for {key}")
+    until(lambda: state(daemon, key).queue_length >= count, TIMEOUT, f"{count} wait for {key}")
 
 
 def await_free(daemon, *keys):

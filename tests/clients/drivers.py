@@ -10,11 +10,12 @@ import pathlib
 import subprocess
 import threading
 
+from support.waiting import TIMEOUT
+
 HERE = pathlib.Path(__file__).resolve().parent
 LANGUAGES = os.environ["LANGS"].split()
 # The runner's own stubs would shadow the Python library.
 TASK_ENV = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
-TIMEOUT = 60
 
 
 class Driver:

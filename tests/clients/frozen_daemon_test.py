@@ -6,12 +6,11 @@ import contextlib
 import pytest
 
 from daemon_calls import await_waiter, state
-from drivers import TIMEOUT
 from holding_relay import HoldingRelay
 from support.daemon import Daemon
 from support.redis_server import RedisServer
 from support.relay import Relay
-from support.waiting import stays, until
+from support.waiting import TIMEOUT, stays, until
 
 HOUR_MS = 3_600_000
 
@@ -75,7 +74,7 @@ def test_a_thawed_daemon_does_not_undo_a_grant_that_another_has_returned(connect
     with contextlib.ExitStack() as freeze:
         with link.delaying_answers():
             call = client.start("acquire_sessionless", "k", lease_ms=60_000)
-            (holder,) = until(lambda: state(second, "k").holders, 20, "the store has the first daemon's grant")
+            (holder,) = until(lambda: state(second, "k").holders, TIMEOUT, "the store has the first daemon's grant")
             freeze.enter_context(frozen(first))
         tokens = call.result(25)["tokens"]
     assert tokens >= [holder.fencing_token]
@@ -110,7 +109,7 @@ def test_a_grant_behind_a_silent_connection_is_fetched(connect, stack, folder, t
     client.call("acquire_sessionless", "connects", wait_ms=HOUR_MS)
     proxy.lose_answers()
     waiter = client.start("acquire_sessionless", "k", mode="permit", limit=2, lease_ms=60_000, wait_ms=HOUR_MS)
-    (holder,) = until(lambda: state(second, "k").holders, 20, "the first daemon has granted it")
+    (holder,) = until(lambda: state(second, "k").holders, TIMEOUT, "the first daemon has granted it")
     assert waiter.result(25).get("tokens") == [holder.fencing_token] and hold_counts(second, "k") == [1]
     client.call("release", "k")
     assert state(second, "k").free
@@ -132,7 +131,7 @@ def test_a_renewal_leaves_a_frozen_daemon_within_the_lease(connect, two_daemons,
 def test_a_renewal_outlasts_a_stall_of_its_only_daemon(connect, daemon):
     client = connect(daemon.address, connect_timeout_ms=1000)
     client.call("restore", "k", handle=connect(daemon.address).call("acquire_sessionless", "k", lease_ms=60_000)["handle"])
-    until(lambda: client.error("inspect", "k") is None, 20, "the client has connected")
+    until(lambda: client.error("inspect", "k") is None, TIMEOUT, "the client has connected")
     with frozen(daemon):
         renewal = client.start("renew", "k")
         stays(lambda: not renewal.done(), 3, "the renewal goes on after its first attempts")

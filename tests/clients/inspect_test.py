@@ -4,7 +4,7 @@
 from daemon_calls import await_waiter
 from support.access import PolicyFile, by_token, rule, token_of
 from support.daemon import Daemon
-from support.waiting import until
+from support.waiting import TIMEOUT, until
 
 
 def summary(client, key):
@@ -39,7 +39,7 @@ def test_it_lists_the_candidates_of_all_daemons_in_order(connect, driver, two_da
         found = second.call("inspect", "e")
         return [waiter["note"] for waiter in found["waiters"]] == ["candidate 1", "candidate 2"] and found["holders"][0]["pid"]
 
-    assert until(complete, 20, "the other daemon has published its clients") == driver.process.pid
+    assert until(complete, TIMEOUT, "the other daemon has published its clients") == driver.process.pid
 
 
 def test_it_tries_every_address_and_an_outage_is_an_error(connect, daemon, folder):

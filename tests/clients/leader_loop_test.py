@@ -6,11 +6,10 @@ import signal
 import pytest
 
 from daemon_calls import await_free, await_waiter, cli, state
-from drivers import TIMEOUT
 from support.access import PolicyFile, by_token, rule, token_of
 from support.daemon import Daemon
 from support.redis_server import RedisServer
-from support.waiting import stays, until
+from support.waiting import TIMEOUT, stays, until
 
 
 def await_term(client, number, loop="e"):

@@ -12,11 +12,10 @@ import pytest
 from holdfast.v1 import lock_pb2_grpc
 
 from daemon_calls import await_waiter, cli, state
-from drivers import TIMEOUT
 from support.certificates import Authority
 from support.daemon import Daemon
 from support.redis_server import RedisServer
-from support.waiting import until
+from support.waiting import TIMEOUT, until
 
 LONG = 20_000
 
@@ -24,10 +23,10 @@ LONG = 20_000
 def test_a_busy_error_names_the_holders_process_at_another_daemon(connect, driver, two_daemons):
     holder, rival = (connect(daemon.address) for daemon in two_daemons)
     holder.call("acquire", "k")
-    client = until(lambda: (found := state(two_daemons[1], "k").holders[0].client).host and found, 10, "the client is published")
+    client = until(lambda: (found := state(two_daemons[1], "k").holders[0].client).host and found, TIMEOUT, "the client is published")
     assert client.pid == driver.process.pid  # over TCP, only the library can have said so
     origin = f"on {socket.gethostname()}, pid {client.pid}, identity anonymous, daemon {client.daemon_id}"
-    until(lambda: origin in rival.start("acquire", "k", lock="b", wait_ms=1).result(20)["message"], 10, "the error names the holder")
+    until(lambda: origin in rival.start("acquire", "k", lock="b", wait_ms=1).result(20)["message"], TIMEOUT, "the error names the holder")
 
 
 def test_exclusion_tokens_and_double_release(connect, daemon):

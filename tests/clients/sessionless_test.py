@@ -7,8 +7,8 @@ import contextlib
 import json
 
 from daemon_calls import await_free, await_waiter, cli, state
-from drivers import HERE, LANGUAGES, TIMEOUT, Client, Driver
-from support.waiting import stays, until
+from drivers import HERE, LANGUAGES, Client, Driver
+from support.waiting import TIMEOUT, stays, until
 
 VECTORS = json.loads((HERE / "handles.json").read_text())
 
@@ -135,21 +135,21 @@ def test_a_grant_that_arrives_expired_is_not_returned(connect, daemon, proxy):
     client.call("acquire_sessionless", "connects")
     with proxy.delaying_answers():
         call = client.start("acquire_sessionless", "k", lease_ms=3000)
-        (expired,) = until(lambda: state(daemon, "k").holders, 20, "the daemon has granted it")
+        (expired,) = until(lambda: state(daemon, "k").holders, TIMEOUT, "the daemon has granted it")
         await_free(daemon, "k")
     assert call.result(TIMEOUT)["tokens"] > [expired.fencing_token]
 
 
 def test_a_hold_whose_release_may_still_arrive_is_not_returned(connect, daemon, relay):
     client = connect(relay.address, connect_timeout_ms=1000)
-    until(lambda: client.error("inspect", "k") is None, 20, "the client has connected")
+    until(lambda: client.error("inspect", "k") is None, TIMEOUT, "the client has connected")
     relay.unavailable.add("Release")
     relay.passes_unary_acquires.clear()
     call = client.start("acquire_sessionless", "k", lease_ms=3000, wait_ms=60_000)
-    until(lambda: "Acquire" in relay.unary_methods, 20, "the request has left")
+    until(lambda: "Acquire" in relay.unary_methods, TIMEOUT, "the request has left")
     stays(lambda: not call.done(), 3, "its lease passes on the client's clock")
     relay.passes_unary_acquires.set()
-    (expired,) = until(lambda: state(daemon, "k").holders, 20, "the daemon has granted it")
+    (expired,) = until(lambda: state(daemon, "k").holders, TIMEOUT, "the daemon has granted it")
     assert call.result(TIMEOUT)["tokens"] > [expired.fencing_token]
 
 

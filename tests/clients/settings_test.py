@@ -4,11 +4,11 @@
 import pathlib
 
 from daemon_calls import state
-from drivers import TIMEOUT, Client
+from drivers import Client
 from support.access import PolicyFile, by_token, rule, token_of
 from support.certificates import Authority
 from support.daemon import Daemon
-from support.waiting import stays, until
+from support.waiting import TIMEOUT, stays, until
 
 
 def test_release_on_disconnect_excludes_a_reconnect_grace(driver, daemon):
@@ -34,7 +34,7 @@ def test_a_leader_loop_and_its_term_outlast_an_empty_token_file(connect, stack, 
     loop = client.start("lead", "e", value="a")
     stays(lambda: not loop.done() and not client.call("term", "e")["started"], 2, "the loop waits for a token")
     token.write_text(token_of("ann"))
-    until(lambda: client.call("term", "e")["running"], 20, "the term begins")
+    until(lambda: client.call("term", "e")["running"], TIMEOUT, "the term begins")
     token.write_text("")
     daemon.restart()
     stays(lambda: not client.call("term", "e")["stopping"], 1, "the resume waits for a token")
@@ -55,7 +55,7 @@ def test_a_lease_above_the_default_max_hold_gets_one_warning(own_driver, stack, 
     client.call("acquire", "unlimited", lease_ms=60_000, max_hold_ms=0)
     for key in ("first-key", "second-key"):
         client.call("acquire", key, lease_ms=60_000)
-    assert "first-key" in until(lambda: max_hold_warnings(own_driver), 10, "the warning")[0]
+    assert "first-key" in until(lambda: max_hold_warnings(own_driver), TIMEOUT, "the warning")[0]
     stays(lambda: len(max_hold_warnings(own_driver)) == 1, 0.5, "there is one warning")
 
 
@@ -67,7 +67,7 @@ def test_four_fifths_of_the_default_max_hold_get_one_warning(own_driver, stack, 
     client.call("acquire", "chosen", max_hold_ms=15000)
     for key in ("surprised-1", "surprised-2"):
         client.call("acquire", key)
-    until(lambda: max_hold_warnings(own_driver), 30, "the warning")
+    until(lambda: max_hold_warnings(own_driver), TIMEOUT, "the warning")
     assert state(daemon, "surprised-1").holders[0].held_for.seconds >= 10
     for key in ("chosen", "surprised-1", "surprised-2"):
         client.call("release", key)  # there was still time

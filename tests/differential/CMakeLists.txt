@@ -3,4 +3,4 @@
 file(GLOB sources CONFIGURE_DEPENDS *.cc)
 holdfast_test(differential LABEL differential
   SOURCES ${sources}
-  DEPS test_support holdfast_store_memory holdfast_store_redis TIMEOUT 300)
+  DEPS test_support holdfast_store_memory holdfast_store_redis)

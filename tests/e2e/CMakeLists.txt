@@ -24,7 +24,7 @@ endif()
 
 function(e2e_test name)
   add_test(NAME e2e_${name} COMMAND ${HOLDFAST_PYTHON} -m pytest -q -p no:cacheprovider ${ARGN})
-  holdfast_test_properties(e2e_${name} LABEL e2e TIMEOUT 600
+  holdfast_test_properties(e2e_${name} LABEL e2e
     ENVIRONMENT PYTHONPATH=${python_stubs} PYTHONDONTWRITEBYTECODE=1)
 endfunction()
 
@@ -54,5 +54,5 @@ foreach(file IN LISTS files)
   get_filename_component(name ${file} NAME_WE)
   string(REGEX REPLACE "_test$" "" name ${name})
   add_test(NAME e2e_node_${name} COMMAND node --test ${file})
-  holdfast_test_properties(e2e_node_${name} LABEL e2e TIMEOUT 60)
+  holdfast_test_properties(e2e_node_${name} LABEL e2e)
 endforeach()

@@ -25,7 +25,7 @@ from support.access import (
 from support.cli import HOLDFAST, holdfast
 from support.daemon import BIN, Daemon
 from support.requests import outcome
-from support.waiting import until
+from support.waiting import TIMEOUT, until
 
 
 @pytest.fixture
@@ -161,7 +161,7 @@ def test_a_token_in_plaintext_is_refused_beyond_loopback(memory, policy):
 
 def test_only_an_open_listener_beyond_loopback_is_warned_of(memory):
     with Daemon(memory, listen=["127.0.0.1:0", f"{own_address()}:0"]) as daemon:
-        assert daemon.addresses[1] in daemon.log.wait_for("without authentication", 5)
+        assert daemon.addresses[1] in daemon.log.wait_for("without authentication")
         assert daemon.log.text().count("without authentication") == 1
         with Caller(daemon.address, "stranger") as caller:
             assert not caller.whoami().has_policy and caller.acquire("k")
@@ -199,7 +199,7 @@ def test_denials_are_audited_at_a_bounded_rate_and_without_secrets(daemon, ann, 
     def of(principal):
         return [line for line in audit_lines(daemon) if line["principal"] == principal]
 
-    until(lambda: sum(int(line.get("count", 1)) for line in of("bob")) == 600, 10, "every denial is counted")
+    until(lambda: sum(int(line.get("count", 1)) for line in of("bob")) == 600, TIMEOUT, "every denial is counted")
     assert len(of("bob")) < 100
     assert {"action": "acquire", "outcome": "denied", "key": "forbidden"}.items() <= of("bob")[0].items()
     until(lambda: len(of("ann")) == len(of("anonymous")) == 1, 10, "the flood hides no other caller")
@@ -233,7 +233,7 @@ def test_the_cli_takes_tokens_and_explains_denials(daemon, ann, folder):
 def test_an_invalid_policy_is_reported_with_its_line_and_stops_the_start(policy, memory):
     def run(*options):
         return subprocess.run([f"{BIN}/holdfastd", f"--store={memory}", "--listen=127.0.0.1:0", *options],
-                              capture_output=True, text=True, timeout=30, check=False)
+                              capture_output=True, text=True, timeout=TIMEOUT, check=False)
 
     assert "valid: 2 identities and 3 rules" in run(policy.option, "--check-policy").stdout
     assert run("--check-policy").returncode == 64

@@ -94,13 +94,13 @@ def test_the_cli_watches_through_a_token_rotation(daemon, policy, bob, folder):
     token = pathlib.Path(folder, "token")
     token.write_text(token_of("ann"))
     with start_holdfast(daemon.address, f"--auth-token-file={token}", "watch") as watch:
-        watch.err.wait_for("watching", 15)
+        watch.err.wait_for("watching")
         token.write_text(token_of("new"))
         policy.identities["ann"] = by_token("new")
         policy.reload(daemon)
         watch.out.wait_for("gap", 15)
         bob.acquire("after")
-        watch.out.wait_for("after", 15)
+        watch.out.wait_for("after")
         policy.identities["ann"] = by_token("one that the file lacks")
         policy.reload(daemon)
         assert watch.wait() == 77
@@ -133,7 +133,7 @@ def test_a_resumable_session_keeps_its_lock_through_a_token_rotation(daemon, pol
     token.write_text(token_of("ann"))
     with start_holdfast(daemon.address, f"--auth-token-file={token}", "run", "k", "--reconnect-grace=30s", "--",
                         "sh", "-c", "echo begun; exec sleep 60") as job:
-        job.out.wait_for("begun", 15)
+        job.out.wait_for("begun")
         before = bob.inspect("k").holders[0].hold_id
         token.write_text(token_of("new"))
         policy.identities["ann"] = by_token("new")

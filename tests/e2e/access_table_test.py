@@ -21,6 +21,7 @@ from support.access import (
 from support.certificates import Authority
 from support.daemon import Daemon
 from support.requests import duration
+from support.waiting import TIMEOUT
 
 NOBODYS = {"owner": "an-owner-that-holds-nothing", "hold_id": "none"}
 ANYONE = None
@@ -50,9 +51,9 @@ RPCS = {
 # The commands of a session's stream that name a key. The others affect only the stream's own session.
 COMMANDS = {
     "acquire": lambda s, key: s.try_acquire(key),
-    "acquire_all": lambda s, key: s.begin_acquire_all(["team/first", key]).result(30),
-    "renew": lambda s, key: s.begin(renew=requests_pb2.RenewRequest(key=key, **NOBODYS)).result(30),
-    "release": lambda s, key: s.begin(release=requests_pb2.ReleaseRequest(key=key, **NOBODYS)).result(30),
+    "acquire_all": lambda s, key: s.begin_acquire_all(["team/first", key]).result(TIMEOUT),
+    "renew": lambda s, key: s.begin(renew=requests_pb2.RenewRequest(key=key, **NOBODYS)).result(TIMEOUT),
+    "release": lambda s, key: s.begin(release=requests_pb2.ReleaseRequest(key=key, **NOBODYS)).result(TIMEOUT),
 }
 KEYLESS_COMMANDS = {"feed", "cancel", "lost_ack", "ping", "detach"}
 

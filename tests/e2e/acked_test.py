@@ -54,4 +54,4 @@ def test_a_primary_without_its_replicas_loses_its_holders_in_time(pair, replicat
 def test_a_server_that_cannot_say_what_replicas_have_is_refused(folder):
     with RedisServer(folder, "--rename-command", "WAIT", "") as server, \
             Daemon(server.url, "--replication=acked:1", ready=False) as daemon:
-        assert "async does not" in daemon.log.wait_for("--replication=acked:N needs", 10)
+        assert "async does not" in daemon.log.wait_for("--replication=acked:N needs")

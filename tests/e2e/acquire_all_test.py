@@ -13,7 +13,7 @@ from support.daemon import Daemon
 from support.raw_session import RawSession
 from support.requests import Refused, outcome
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, until
+from support.waiting import TIMEOUT, boot_now, until
 
 OWNER = "an-owner-that-nobody-guesses"
 CLIENTS = 100
@@ -133,7 +133,7 @@ def test_the_loss_of_one_lock_is_the_loss_of_all(redis_server):
     with Daemon(redis_server.url, "--no-grace") as daemon, UnaryClient(daemon.address) as client:
         command = ["run", "a", "--key=b", "--lease=2s", "--", "sh", "-c", "echo begun; sleep 60"]
         with start_holdfast(daemon.address, *command) as ran:
-            ran.out.wait_for("begun", 10)
+            ran.out.wait_for("begun")
             redis_server.client.delete("holdfast:default:b")
             assert ran.wait() == 125
             assert "lost the lock b" in ran.err.text()
@@ -239,5 +239,5 @@ def _hold_alone(address, partial, times):
         for _ in range(times):
             hold = session.acquire("b", wait=60, within=70)
             seen = partial.seen
-            until(lambda: partial.seen > seen, 20, "a set holds a and waits for b")
+            until(lambda: partial.seen > seen, TIMEOUT, "a set holds a and waits for b")
             session.release(hold)

@@ -10,7 +10,7 @@ from support.plain_lock import PlainLock
 from support.raw_session import RawSession
 from support.requests import Refused, outcome, refusal_of, seconds
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, stays, until
+from support.waiting import TIMEOUT, boot_now, stays, until
 
 
 class Operator:
@@ -86,7 +86,7 @@ def test_the_sessions_of_a_daemon_are_listed(operator, open_session):
     one, other = open_session(client_name="one"), open_session(client_name="other", ttl=0)
     one.acquire("k")
     waiting = other.begin_acquire("k", wait=20)
-    until(lambda: operator.sessions()[other.session_id].waiting == 1, 5, "the other one waits")
+    until(lambda: operator.sessions()[other.session_id].waiting == 1, TIMEOUT, "the other one waits")
     listed = operator.sessions()
     assert listed.keys() == {one.session_id, other.session_id}
     seen = listed[one.session_id]
@@ -135,7 +135,7 @@ def test_the_holder_at_another_daemon_is_told_at_once_or_by_its_next_renewal(red
     with Daemon(redis_server.url, "--no-grace") as here, Daemon(redis_server.url, "--no-grace") as there, \
             UnaryClient(here.address) as client, RawSession(there.address) as holder:
         hold = holder.acquire("k", lease=20 if listens else 3)
-        until(lambda: hears_of_operators(redis_server), 5, "its daemon listens")
+        until(lambda: hears_of_operators(redis_server), TIMEOUT, "its daemon listens")
         if not listens:
             redis_server.client.client_kill_filter(_type="pubsub")
         asked = boot_now()
@@ -150,7 +150,7 @@ def test_a_hold_of_another_daemon_can_be_ended_at_once_and_does_not_come_back(re
     with Daemon(redis_server.url, "--no-grace") as here, Daemon(redis_server.url, "--no-grace") as there, \
             UnaryClient(here.address) as client, RawSession(there.address) as holder:
         hold = holder.acquire("k", lease=20)
-        until(lambda: hears_of_operators(redis_server), 5, "its daemon listens")
+        until(lambda: hears_of_operators(redis_server), TIMEOUT, "its daemon listens")
         assert Operator(client).force("k", immediate=True).overlap_possible
         assert client.acquire("k").fencing_token > hold.token
         until(lambda: hold.lost, 3, "the holder is told, long before its next renewal")

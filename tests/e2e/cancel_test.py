@@ -12,7 +12,7 @@ from support.daemon import Daemon
 from support.raw_session import RawSession
 from support.requests import Refused, outcome
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, boot_to, until
+from support.waiting import TIMEOUT, boot_now, boot_to, until
 
 ROUNDS = 200
 SPREAD = 0.004  # seconds around the release
@@ -106,7 +106,7 @@ def test_a_grant_of_the_store_that_crosses_its_cancellation_is_undone_at_once(re
             waiting = client.begin_acquire("call", wait=20)
             command = session.begin_acquire("command", wait=20)
             ending.begin_acquire("stream", wait=20)
-            until(lambda: Metrics(daemon)("holdfast_waiters") == 3, 5, "the requests have arrived")
+            until(lambda: Metrics(daemon)("holdfast_waiters") == 3, TIMEOUT, "the requests have arrived")
             late = client.begin_acquire("deadline", wait=20, timeout=2)
             waiting.cancel()
             session.cancel(command)

@@ -45,7 +45,7 @@ def test_sessions_are_listed_and_can_be_closed(daemon, session):
 
 def test_a_forced_run_is_stopped_and_exits_with_125(daemon, client):
     with start_holdfast(daemon.address, "run", "forced", "--", "sh", "-c", "echo ready; exec sleep 60") as ran:
-        ran.out.wait_for("ready", 10)
+        ran.out.wait_for("ready")
         forced = holdfast(daemon.address, "force-release", "forced", "--note=it hangs")
         assert forced.returncode == 0 and "sleep" not in forced.stderr and "free once the holder stops" in forced.stdout
         assert ran.wait(10) == 125

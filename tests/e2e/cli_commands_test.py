@@ -13,6 +13,7 @@ from support.cli import HOLDFAST, holdfast
 from support.daemon import Daemon
 from support.redis_server import RedisServer
 from support.shared_daemon import daemon, folder, session  # noqa: F401
+from support.waiting import TIMEOUT
 
 
 def as_json(ran):
@@ -39,7 +40,7 @@ def test_what_acquire_prints_renews_for_as_long_as_was_asked_for(daemon, key):
     printed = holdfast(daemon.address, "acquire", "--lease=20s", "--", key).stdout.splitlines()
     renew = next(line for line in printed if " renew " in line)
     program, *rest = shlex.split(renew)
-    renewed = as_json(subprocess.run([program, "--json", *rest], capture_output=True, text=True, timeout=20, check=False))
+    renewed = as_json(subprocess.run([program, "--json", *rest], capture_output=True, text=True, timeout=TIMEOUT, check=False))
     assert renewed["valid_for_ms"] < 20_000
 
 
@@ -141,7 +142,7 @@ def test_nobody_is_told_to_start_a_daemon_that_is_only_silent():
 
 def test_ping_says_how_long_a_grace_period_lasts(folder):
     with RedisServer(folder) as server, Daemon(server.url, "--max-lease=20s", ready=False) as young:
-        young.log.wait_for("grace period", 5)
+        young.log.wait_for("grace period")
         ran = holdfast(young.address, "ping", "--json")
         answer = json.loads(ran.stdout)
         assert ran.returncode == 69 and answer["serving"] is False and answer["reason"] == "GRACE_PERIOD"
@@ -158,5 +159,5 @@ def test_an_error_as_json_names_code_reason_and_field(daemon):
 
 def test_the_address_comes_from_the_environment(daemon):
     ran = subprocess.run([HOLDFAST, "ping"], env={**os.environ, "HOLDFAST_ADDRESS": daemon.address},
-                         capture_output=True, text=True, timeout=20)
+                         capture_output=True, text=True, timeout=TIMEOUT)
     assert ran.returncode == 0 and daemon.address in ran.stdout

@@ -69,7 +69,7 @@ def test_a_job_that_did_not_get_the_lock_releases_nothing(jobs, client):
     client.acquire(jobs.folder.name, lease=60)
     assert [jobs.run(line)[0] for line in (f"{HOLD} --max-hold=1m --wait=0", CHECK, RELEASE)] == [124, 125, 0]
     cancelled = jobs.start(f"exec {HOLD} --max-hold=1m --wait=forever")
-    client.wait_queue(jobs.folder.name, 1, 30)
+    client.wait_queue(jobs.folder.name, 1)
     cancelled.kill()
     client.wait_queue(jobs.folder.name, 0, 30)
     assert jobs.is_locked()

@@ -99,7 +99,7 @@ def test_a_killed_guard_ends_all_that_it_guarded(daemon, client, starter):
     script = "echo command $$; " + starter.format(f'bash -c "{STUBBORN}"'.replace("$", "\\$"))
     with start_holdfast(daemon.address, "run", "k", "--", "bash", "-c", script) as ran:
         pid = pid_of(ran)
-        command = int(ran.out.wait_for("command ", 10).split()[1])
+        command = int(ran.out.wait_for("command ").split()[1])
         with open(f"/proc/{command}/stat") as file:
             guard = int(file.read().rpartition(")")[2].split()[1])
         os.kill(guard, signal.SIGKILL)

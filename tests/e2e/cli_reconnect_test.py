@@ -16,7 +16,7 @@ from support.raw_session import RawSession
 from support.relay import Relay
 from support.requests import outcome
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, process_ends, stays, until
+from support.waiting import TIMEOUT, boot_now, process_ends, stays, until
 
 # Says its pid, ends with 7 when it is told to, and says when it is stopped.
 WORK = "trap 'echo TERM' TERM; trap 'kill $!; exit 7' USR1; echo pid $$; while :; do sleep 60 & wait $!; done"
@@ -24,7 +24,7 @@ GRACE = "--reconnect-grace=15s"
 
 
 def pid_of(ran):
-    return int(ran.out.wait_for("pid ", 10).split()[1])
+    return int(ran.out.wait_for("pid ").split()[1])
 
 
 @contextmanager
@@ -56,7 +56,7 @@ def test_the_command_runs_on_and_keeps_its_lock_while_the_daemon_is_restarted(st
                 said = len(ran.err.all())
                 daemon.program.signal(number)
                 daemon.program.wait(5)
-                assert "the lock stays valid for another" in ran.err.wait_for("disconnected from the daemon", 5, said)
+                assert "the lock stays valid for another" in ran.err.wait_for("disconnected from the daemon", TIMEOUT, said)
                 daemon.start()
                 ran.err.wait_for("reconnected to a daemon", 5, said)
             with UnaryClient(daemon.address) as client:
@@ -84,7 +84,7 @@ def test_a_run_without_a_grace_that_has_moved_is_freed_at_once_when_it_is_killed
 def test_a_killed_run_keeps_its_key_until_its_guard_has_ended_the_command(memory, folder, listen, restarts):
     with Daemon(memory, listen=listen.format(folder)) as daemon, \
             start_holdfast(daemon.address, "run", "k", "--", "bash", "-c", f"echo guard $PPID; {WORK}") as ran:
-        pid, guard = pid_of(ran), int(ran.out.wait_for("guard ", 10).split()[1])
+        pid, guard = pid_of(ran), int(ran.out.wait_for("guard ").split()[1])
         for _ in range(restarts):
             said = len(ran.err.all())
             daemon.restart()
@@ -169,7 +169,7 @@ def test_two_never_run_at_once_however_often_the_daemon_is_killed(store, folder,
             client.wait_queue("k", 8)
             client.release(gate)
         for count in (1, 4, 6, 9, 13):
-            until(lambda: os.path.exists(log) and len(open(log).readlines()) >= count, 30, f"{count} lines")
+            until(lambda: os.path.exists(log) and len(open(log).readlines()) >= count, TIMEOUT, f"{count} lines")
             daemon.restart()
         assert [ran.wait(30) for ran in runs] == [0] * 8
     words = [line.split() for line in open(log)]

@@ -12,7 +12,7 @@ from support.cli import HOLDFAST, holdfast, start_holdfast
 from support.daemon import Daemon
 from support.requests import outcome
 from support.shared_daemon import daemon, folder, session  # noqa: F401
-from support.waiting import boot_now, boot_to, until
+from support.waiting import TIMEOUT, boot_now, boot_to, until
 
 PRINT = 'echo "$HOLDFAST_TOKEN|$HOLDFAST_KEY|$HOLDFAST_OWNER"'
 
@@ -71,7 +71,7 @@ def test_no_daemon_is_69_and_says_what_to_do(folder):
 def test_a_daemon_that_is_starting_is_waited_for_like_the_lock(folder):
     listen = f"unix://{folder}/late.sock"
     run = start_holdfast(listen, "run", "k", "--wait=30s", "--", "echo", "ran")
-    run.err.wait_for("no daemon responds", 10)
+    run.err.wait_for("no daemon responds")
     with Daemon(f"memory:{folder}/late", listen=listen):
         assert run.wait(20) == 0
         assert run.out.wait_end() == "ran"
@@ -85,7 +85,7 @@ def test_a_daemon_that_goes_as_it_is_asked_is_waited_for_too(folder):
         run = start_holdfast(f"unix://{path}", "run", "k", "--wait=30s", "--", "echo", "ran")
         going.accept()[0].close()
     os.unlink(path)
-    run.err.wait_for("no daemon responds", 10)
+    run.err.wait_for("no daemon responds")
     with Daemon(f"memory:{folder}/going", listen=f"unix://{path}"):
         assert run.wait(20) == 0
 
@@ -128,7 +128,7 @@ def test_signals_are_passed_on(daemon, client, number):
     name = signal.Signals(number).name[3:]
     script = f"trap 'kill $!; echo got {name}; exit 5' {name}; echo ready; while :; do sleep 60 & wait $!; done"
     with start_holdfast(daemon.address, "run", "signal", "--", "bash", "-c", script) as ran:
-        ran.out.wait_for("ready", 10)
+        ran.out.wait_for("ready")
         ran.signal(number)
         assert ran.wait(10) == 5
         assert "got" in ran.out.wait_end()
@@ -148,7 +148,7 @@ def test_a_nested_run_on_another_key_holds_both(daemon, client):
     inner = [HOLDFAST, f"--address={daemon.address}", "run", "inner", "--wait=0", "--", "sh", "-c",
              "echo inside; exec sleep 60"]
     with start_holdfast(daemon.address, "run", "outer", "--", "sh", "-c", 'exec "$@"', "sh", *inner) as ran:
-        ran.out.wait_for("inside", 10)
+        ran.out.wait_for("inside")
         assert [outcome(client.try_acquire(key)) for key in ("outer", "inner")] == ["BUSY"] * 2
         ran.signal(signal.SIGTERM)
         ran.wait(10)
@@ -175,7 +175,7 @@ def two_in_a_row(folder, name, *inner):
 
 
 def lines_of(log, count):
-    until(lambda: os.path.exists(log) and len(open(log).readlines()) == count, 20, f"{count} lines")
+    until(lambda: os.path.exists(log) and len(open(log).readlines()) == count, TIMEOUT, f"{count} lines")
     return open(log).read().split()
 
 
@@ -197,7 +197,7 @@ def test_who_waited_inside_a_run_that_ended_does_not_come_in_by_its_name(daemon,
     both, log = two_in_a_row(folder, "waited", f"--address={daemon.address}", "run", "ended", "--key=gate")
     os.mkfifo(f"{folder}/ends")
     with start_holdfast(daemon.address, "run", "ended", "--", "bash", "-c", f"{both} read _ <{folder}/ends") as ran:
-        client.wait_queue("gate", 2, 15)
+        client.wait_queue("gate", 2)
         with open(f"{folder}/ends", "w") as pipe:
             pipe.write("\n")
         assert ran.wait(10) == 0, ran.err.text()
@@ -257,7 +257,7 @@ def test_a_stop_while_it_waits_is_not_taken_for_a_daemon_that_does_not_answer(da
 
 def test_others_see_who_runs_it_but_not_its_arguments(daemon, client):
     with start_holdfast(daemon.address, "run", "note", "--", "sh", "-c", "exec sleep 60", "pass-word"):
-        until(lambda: client.inspect("note").holders, 10, "it holds")
+        until(lambda: client.inspect("note").holders, TIMEOUT, "it holds")
         (holder,) = client.inspect("note").holders
         assert "sh" in holder.note and "pass-word" not in holder.note and holder.has_session
     client.wait_free("note", 3)

@@ -29,7 +29,7 @@ def test_ctrl_c_ends_the_script_around_it(memory, keyboard):
     with Daemon(memory) as daemon:
         script = f"{HOLDFAST} --address={daemon.address} run k --retry=3 -- bash -c 'echo begun; sleep 60'; echo went on"
         with Program(["setsid", "--ctty", "bash", "-c", script], stdin=programs) as shell:
-            shell.out.wait_for("begun", 10)
+            shell.out.wait_for("begun")
             os.write(ours, CTRL_C)
             assert shell.wait(10) == -signal.SIGINT
             assert shell.out.wait_end() == "begun"
@@ -42,11 +42,11 @@ def test_a_stopped_command_does_not_keep_the_lock(memory, keyboard, order):
     with Daemon(memory) as daemon, UnaryClient(daemon.address) as client:
         with Program(["setsid", "--ctty", "bash", "--norc", "-i"], stdin=programs) as shell:
             os.write(ours, f"{HOLDFAST} --address={daemon.address} run k -- bash -c 'echo begun; sleep 1; echo went on'\n".encode())
-            shell.out.wait_for("begun", 10)
+            shell.out.wait_for("begun")
             os.write(ours, CTRL_Z)
-            shell.err.wait_for("stopped; the lock is lost unless", 5)
+            shell.err.wait_for("stopped; the lock is lost unless")
             os.write(ours, f"{order}\n".encode())
             until(lambda: client.inspect("k").free, 5, "the lock is given back")
             assert ("went on" in shell.out.text()) == (order == "bg")
             os.write(ours, b"echo still ours\n")  # the shell has kept its terminal
-            shell.out.wait_for("still ours", 5)
+            shell.out.wait_for("still ours")

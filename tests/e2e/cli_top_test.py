@@ -10,6 +10,7 @@ import pytest
 from support.cli import HOLDFAST, holdfast
 from support.daemon import Daemon
 from support.terminal import Terminal
+from support.waiting import TIMEOUT
 
 LEAVES_FULL_SCREEN = b"\x1b[?25h\x1b[?1049l"
 
@@ -63,7 +64,7 @@ def test_locks_waiters_rates_and_losses_appear_live(top, client, open_session):
 def test_scrolling_filtering_and_resizing(top, open_session):
     session = open_session()
     for call in [session.begin_acquire(f"key-{number:03}") for number in range(300)]:
-        call.result(30)
+        call.result(TIMEOUT)
     top.type("sss")
     top.wait_for("1-19 of 300")
     top.type("\x1b[6~\x1b[B")

@@ -50,7 +50,7 @@ def test_a_jump_of_the_time_of_day_changes_nothing(daemon, client, wall, open_se
     assert client.acquire("k").fencing_token > hold.token
     # That the daemon did see another time of day:
     daemon.program.signal(15)
-    line = daemon.log.wait_for("draining", 5)
+    line = daemon.log.wait_for("draining")
     assert logged_time(line) - datetime.datetime.now().timestamp() == pytest.approx(hours * HOUR, abs=60)
 
 

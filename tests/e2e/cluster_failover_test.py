@@ -11,7 +11,7 @@ from support.raw_session import RawSession
 from support.redis_cluster import RedisCluster
 from support.requests import outcome
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, until
+from support.waiting import TIMEOUT, boot_now, until
 
 # A grant within half of this shows an early end, however slow the machine is.
 LONG = 60
@@ -22,7 +22,7 @@ SHORT = 6
 def cluster(folder):
     servers = RedisCluster(folder)
     # A replica that has just started is not trusted with an early end.
-    until(lambda: servers.clients[servers.servers[-1]].info("server")["uptime_in_seconds"] >= 5, 15, "the servers have aged")
+    until(lambda: servers.clients[servers.servers[-1]].info("server")["uptime_in_seconds"] >= 5, TIMEOUT, "the servers have aged")
     yield servers
     servers.close()
 
@@ -35,7 +35,7 @@ def replicate(cluster, primary):
     """Returns once the replica has everything that was written so far."""
     offset = cluster.clients[primary].info("replication")["master_repl_offset"]
     replica = cluster.clients[cluster.replica_of(primary)]
-    until(lambda: replica.info("replication")["slave_repl_offset"] >= offset, 10, "the replica has caught up")
+    until(lambda: replica.info("replication")["slave_repl_offset"] >= offset, TIMEOUT, "the replica has caught up")
 
 
 def stop_replication(cluster, primary):
@@ -49,7 +49,7 @@ def promote(cluster, primary):
     slot = cluster.slot_of(cluster.key_at(primary))
     began = boot_now()
     cluster.kill(primary)
-    until(lambda: cluster.owner_of(slot) not in (None, primary), 30, "the replica has the slots")
+    until(lambda: cluster.owner_of(slot) not in (None, primary), TIMEOUT, "the replica has the slots")
     return began
 
 
@@ -128,7 +128,7 @@ def test_a_release_is_repeated_also_after_an_earlier_full_grace_period(cluster):
     with start(cluster, LONG, "--no-grace") as daemon, RawSession(daemon.address, lease=LONG) as session, \
             UnaryClient(daemon.address) as client:
         cluster.ask(primary, "FLUSHALL")
-        daemon.log.wait_for("the shard at", 20)
+        daemon.log.wait_for("the shard at")
         assert not client.is_granted(other)
         assert holdfast(daemon.address, "end-grace", "--note=nothing is held").returncode == 0
         hold = session.acquire(key, wait=LONG / 3)

@@ -9,7 +9,7 @@ from support.raw_session import RawSession
 from support.redis_cluster import SLOTS, RedisCluster
 from support.requests import Refused, outcome
 from support.unary_client import UnaryClient
-from support.waiting import stays, until
+from support.waiting import TIMEOUT, stays, until
 
 MAX_LEASE = 10
 
@@ -24,7 +24,7 @@ def stack():
 def cluster(folder, stack):
     """Old enough that the start of its nodes is no reason for a grace period."""
     servers = stack.enter_context(closing(RedisCluster(folder, "--cluster-allow-replica-migration", "no")))
-    until(lambda: servers.clients[servers.servers[-1]].info("server")["uptime_in_seconds"] > MAX_LEASE + 1, 30, "the nodes have aged")
+    until(lambda: servers.clients[servers.servers[-1]].info("server")["uptime_in_seconds"] > MAX_LEASE + 1, TIMEOUT, "the nodes have aged")
     return servers
 
 
@@ -90,7 +90,7 @@ def test_a_migration_counts_as_cancelled_unless_the_slot_is_seen_at_its_target(c
     cluster.end_move(slot, target)
     if moves_on:
         cluster.move(slot, third)
-        until(cluster.agrees, 10, "all nodes know of the move")
+        until(cluster.agrees, TIMEOUT, "all nodes know of the move")
     daemon.program.go_on()
     assert first_decision(client, key) == decision
 
@@ -127,9 +127,9 @@ def test_removing_an_emptied_shard_pauses_nothing(cluster, start):
     client.release(client.acquire(used, wait=MAX_LEASE / 2))
     for key in (used, unused):
         cluster.move(cluster.slot_of(key), home)
-    until(lambda: cluster.owner_of(cluster.slot_of(unused)) == home and cluster.agrees(), 10, "all nodes know of the moves")
+    until(lambda: cluster.owner_of(cluster.slot_of(unused)) == home and cluster.agrees(), TIMEOUT, "all nodes know of the moves")
     cluster.remove([small])
-    daemon.log.wait_for(f":{small}", 10)
+    daemon.log.wait_for(f":{small}")
     assert [first_decision(client, key) for key in (used, unused)] == ["ACQUIRED", "ACQUIRED"]
 
 
@@ -140,12 +140,12 @@ def test_a_request_right_after_an_emptied_shard_stops_is_not_paused(cluster, sta
     small = cluster.add_primary()
     for key in (first, last):
         cluster.move(cluster.slot_of(key), small)
-    until(lambda: cluster.agrees() and cluster.clients[small].info("server")["uptime_in_seconds"] > MAX_LEASE + 1, 30, "it has aged")
+    until(lambda: cluster.agrees() and cluster.clients[small].info("server")["uptime_in_seconds"] > MAX_LEASE + 1, TIMEOUT, "it has aged")
     daemon, client = start()
     cluster.move(cluster.slot_of(first), home)
-    until(cluster.agrees, 10, "all nodes know of the move")
+    until(cluster.agrees, TIMEOUT, "all nodes know of the move")
     stays(cluster.agrees, 2, "the daemon has time to read the slot map")
     cluster.move(cluster.slot_of(last), home)
     cluster.remove([small])
-    daemon.log.wait_for(f":{small}", 10)
+    daemon.log.wait_for(f":{small}")
     assert first_decision(client, first) == "ACQUIRED"

@@ -11,7 +11,7 @@ from support.raw_session import RawSession
 from support.redis_cluster import RedisCluster
 from support.requests import Refused
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, boot_to, until
+from support.waiting import TIMEOUT, boot_now, boot_to, until
 from support.witness import FencedResource
 
 MAX_LEASE = 6
@@ -47,7 +47,7 @@ def test_each_servers_replica_acknowledges_its_grants(cluster):
         keys = [cluster.key_at(port) for port in cluster.primaries()]
         # A new replica acknowledges nothing for about a second, which is more than a multi-key try-acquire waits.
         for port in cluster.primaries():
-            until(lambda port=port: client.is_granted(cluster.key_at(port, "first")), 30, f"the replica of {port} acknowledges")
+            until(lambda port=port: client.is_granted(cluster.key_at(port, "first")), TIMEOUT, f"the replica of {port} acknowledges")
         client.acquire_all(keys, wait=30, timeout=60)
         for port in cluster.servers[3:]:
             cluster.ask(port, "CONFIG SET", "masterauth", "no such password")
@@ -190,4 +190,4 @@ def test_a_slot_that_each_server_says_another_has_is_said_and_comes_back(cluster
 
 def test_a_cluster_that_nobody_reaches_is_said(folder):
     with Daemon("redis+cluster://127.0.0.1:1,127.0.0.1:2/", ready=False) as daemon:
-        assert "refused" in daemon.log.wait_for("no server of the cluster responds", 10)
+        assert "refused" in daemon.log.wait_for("no server of the cluster responds")

@@ -56,7 +56,7 @@ def test_a_store_that_comes_back_empty_has_a_grace_period_for_all_daemons(kind, 
         assert "error" in daemon.log.wait_for("has lost data: ", 40).lower()
         until(lambda: refusal(client, "free") == "GRACE_PERIOD" and client.inspect("k").holders, 20, "the lock is reclaimed")
         with Daemon(group.url, ready=False) as new, UnaryClient(new.address) as other:
-            new.log.wait_for("grace period", 20)
+            new.log.wait_for("grace period")
             assert refusal(other, "free") == "GRACE_PERIOD"
             assert holdfast(new.address, "end-grace", "--note=all are back").returncode == 0
             until(lambda: client.is_granted("free"), 20, "the grace period has ended for both")

@@ -16,7 +16,7 @@ from support.etcd_group import EtcdGroup
 from support.raw_session import RawSession
 from support.requests import Refused
 from support.unary_client import UnaryClient
-from support.waiting import stays, until
+from support.waiting import TIMEOUT, stays, until
 from support.zookeeper_group import ZooKeeperGroup
 
 
@@ -49,7 +49,7 @@ def test_released_keys_leave_no_watches(zookeeper):
     with Daemon(zookeeper.url) as one, Daemon(zookeeper.url) as two:
         with UnaryClient(one.address) as client, UnaryClient(two.address) as other:
             grants = [client.acquire(f"k{i}") for i in range(40)]
-            until(lambda: zookeeper.metric("watch_count") >= 40, 10, "held keys are watched")
+            until(lambda: zookeeper.metric("watch_count") >= 40, TIMEOUT, "held keys are watched")
             for i, grant in enumerate(grants):
                 (client, other)[i % 2].release(grant)
             # Each daemon keeps one on the audience and one on the grace record.

@@ -12,7 +12,7 @@ from support.etcd_group import EtcdGroup
 from support.raw_session import RawSession
 from support.requests import Refused, outcome
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, stays, until
+from support.waiting import TIMEOUT, boot_now, stays, until
 from support.workers import Workers
 from support.zookeeper_group import ZooKeeperGroup
 
@@ -56,7 +56,7 @@ def test_the_death_of_the_leader_costs_nobody_his_keys(group):
         hold = session.acquire("steady", max_hold=0)
         workers = Workers(daemon.address)
         try:
-            until(lambda: workers.witness.grants > 20, 20, "the workers work")
+            until(lambda: workers.witness.grants > 20, TIMEOUT, "the workers work")
             leader = group.leader()
             group.kill(leader)
             killed = boot_now()
@@ -125,7 +125,7 @@ def test_a_session_that_the_servers_end_costs_nobody_his_keys(group, daemon, cli
     with RawSession(daemon.address, lease=LEASE) as session:
         hold = session.acquire("k", max_hold=0)
         assert group.expire_sessions() >= 1
-        daemon.log.wait_for("is unreachable", 10)
+        daemon.log.wait_for("is unreachable")
         stays(hold.is_valid, 2 * LEASE, "the daemon takes another session and goes on")
         assert outcome(until(lambda: _try(client, "k"), 10, "it answers")) == "BUSY"
 

@@ -15,7 +15,7 @@ from support.admin_http import ADMIN, audit_record, fetch
 from support.certificates import Authority, put
 from support.daemon import Daemon
 from support.unary_client import UnaryClient
-from support.waiting import until
+from support.waiting import TIMEOUT, until
 
 JSON = {"Content-Type": "application/json"}
 PATHS = ("", "main.js", "api/status", "api/locks", "api/key?key=k", "api/sessions", "api/doctor")
@@ -171,6 +171,6 @@ def test_https_with_a_token_opens_the_console_and_follows_the_certificate(memory
         assert fetch(f"{daemon.admin}/livez").status == 200
         for source, target in zip(new.issue("daemon", f"IP:{own_address}"), files, strict=True):
             put(source, target)
-        until(lambda: status(new, bearer("root")) == 200, 20, "the new certificate is served")
+        until(lambda: status(new, bearer("root")) == 200, TIMEOUT, "the new certificate is served")
     with Daemon(memory, *options, f"--tls-client-ca={new.file}", ready=False) as daemon:
         assert status(new, bearer("root")) is None

@@ -34,7 +34,7 @@ def is_refused(connection):
 def daemon_of_few_files(memory):
     limited = Program(["bash", "-c", f"ulimit -n {FILES}; exec {BIN}/holdfastd --listen=127.0.0.1:0 --store={memory}"])
     with limited:
-        yield limited.out.wait_for("serving: ", 15)[len("serving: "):]
+        yield limited.out.wait_for("serving: ")[len("serving: "):]
 
 
 def test_a_flood_of_connections_is_refused_and_forgotten_when_it_is_gone(daemon_of_few_files):

@@ -16,19 +16,19 @@ from support.daemon import BIN, Daemon
 from support.process import Program
 from support.requests import Refused, outcome
 from support.unary_client import UnaryClient
-from support.waiting import until
+from support.waiting import TIMEOUT, until
 
 IMAGE_ENTRY = os.path.join(os.path.dirname(__file__), "../../scripts/image-entry")
 
 
 def run(*arguments, env=None):
-    return subprocess.run([f"{BIN}/holdfastd", *arguments], capture_output=True, text=True, timeout=20,
+    return subprocess.run([f"{BIN}/holdfastd", *arguments], capture_output=True, text=True, timeout=TIMEOUT,
                           env={**os.environ, **(env or {})})
 
 
 def test_it_says_where_it_serves_and_what_to_try(memory):
     with Daemon(memory) as daemon:
-        daemon.program.out.wait_for("Try:", 5)
+        daemon.program.out.wait_for("Try:")
         host, port = daemon.address.rsplit(":", 1)
         assert host == "127.0.0.1" and int(port) > 0
         said = daemon.program.out.text()
@@ -69,7 +69,7 @@ def test_few_files_are_warned_of(memory):
     limited = ["bash", "-c", f"ulimit -n 256; exec {BIN}/holdfastd --listen=127.0.0.1:0 --store={memory}"]
     program = Program(limited)
     try:
-        program.err.wait_for(lambda line: "LimitNOFILE" in line, 10)
+        program.err.wait_for(lambda line: "LimitNOFILE" in line)
     finally:
         program.kill()
 
@@ -235,7 +235,7 @@ def test_a_first_start_grants_at_once_whether_its_folder_is_there_or_not(folder,
     if there:
         os.makedirs(f"{state}/lost+found")
     with Daemon(f"memory:{state}", ready=False) as daemon, UnaryClient(daemon.address) as client:
-        daemon.log.wait_for("the state directory was empty" if there else "there was no state directory", 5)
+        daemon.log.wait_for("the state directory was empty" if there else "there was no state directory")
         assert outcome(client.try_acquire("k")) == "ACQUIRED"
 
 
@@ -243,7 +243,7 @@ def test_where_restarts_forget_the_folder_each_waits_and_says_why(folder):
     state = f"{folder}/layer"
     with Daemon(f"memory:{state}", "--empty-state=grace", "--max-lease=2s", ready=False) as daemon:
         for _ in range(2):
-            assert "--empty-state=grace" in daemon.log.wait_for("grace period", 5)
+            assert "--empty-state=grace" in daemon.log.wait_for("grace period")
             with UnaryClient(daemon.address) as client, pytest.raises(Refused) as refused:
                 client.try_acquire("k")
             assert refused.value == ("UNAVAILABLE", "GRACE_PERIOD")
@@ -262,7 +262,7 @@ def test_the_image_waits_where_its_folder_is_no_mount_unless_told_otherwise(fold
     env = {**os.environ, "PATH": f"{folder}:{os.path.abspath(BIN)}:{os.environ['PATH']}", "STATE_DIRECTORY": folder}
     if given:
         env["HOLDFAST_EMPTY_STATE"] = given
-    shown = subprocess.run([IMAGE_ENTRY, "--print-config"], capture_output=True, text=True, timeout=20, env=env)
+    shown = subprocess.run([IMAGE_ENTRY, "--print-config"], capture_output=True, text=True, timeout=TIMEOUT, env=env)
     assert said in shown.stdout, shown.stderr
 
 
@@ -275,7 +275,7 @@ def test_an_unreadable_state_is_waited_out_and_said(folder):
             file.write("not what was there")
     program = Program([f"{BIN}/holdfastd", "--listen=127.0.0.1:0", f"--store=memory:{state}", "--max-lease=1s"])
     with program:
-        line = program.err.wait_for("grace period", 5)
+        line = program.err.wait_for("grace period")
         assert "--no-grace" in line
-        address = program.out.wait_for("serving: ", 5)[len("serving: "):]
+        address = program.out.wait_for("serving: ")[len("serving: "):]
         until(lambda: health.check(address, "holdfast.v1.LockService") == "SERVING", 5, "the grace is over")

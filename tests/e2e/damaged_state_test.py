@@ -22,6 +22,6 @@ def test_damaged_pages_do_not_crash_the_daemon(memory, folder, intact_bytes):
         data[start + intact_bytes : start + page] = noise.randbytes(page - intact_bytes)
     path.write_bytes(data)
     with Daemon(memory, ready=False) as daemon, UnaryClient(daemon.address) as client:
-        daemon.log.wait_for("grace period", 10)
+        daemon.log.wait_for("grace period")
         assert not client.is_granted("k0")
     assert path.with_suffix(".lmdb.damaged").read_bytes() == data

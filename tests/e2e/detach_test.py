@@ -11,16 +11,16 @@ from support.daemon import Daemon
 from support.raw_session import RawSession
 from support.requests import Refused
 from support.unary_client import UnaryClient
-from support.waiting import stays
+from support.waiting import TIMEOUT, stays
 
 DETACH = {"features": ["detach"]}
 
 
 def leave(daemon, session):
     daemon.program.signal(signal.SIGTERM)
-    session.draining.result(10)
+    session.draining.result(TIMEOUT)
     session.detach()
-    session.detached.result(10)
+    session.detached.result(TIMEOUT)
     assert daemon.program.wait(8) == 0
 
 
@@ -70,7 +70,7 @@ def test_the_feature_changes_nothing_before_a_drain(client, open_session):
     session = open_session(ttl=60, **DETACH)
     session.acquire("k")
     with pytest.raises(Refused, match="INVALID_FIELD detach"):
-        session.begin(detach=session_pb2.Detach()).result(10)
+        session.begin(detach=session_pb2.Detach()).result(TIMEOUT)
     session.break_off()
     client.wait_free("k", 5)
 
@@ -80,9 +80,9 @@ def test_a_session_without_the_feature_cannot_detach(daemon, open_session):
     assert not session.opened.features and not session.opened.resume_secret
     session.acquire("k")
     daemon.program.signal(signal.SIGTERM)
-    session.draining.result(10)
+    session.draining.result(TIMEOUT)
     with pytest.raises(Refused, match="INVALID_FIELD detach"):
-        session.begin(detach=session_pb2.Detach()).result(10)
+        session.begin(detach=session_pb2.Detach()).result(TIMEOUT)
 
 
 def test_a_new_session_cannot_have_both_the_feature_and_a_grace(open_session):

@@ -9,11 +9,12 @@ from support.daemon import Daemon
 from support.doctor import assert_names, assert_quiet
 from support.etcd_group import EtcdGroup
 from support.ports import free_ports
+from support.waiting import TIMEOUT
 from support.zookeeper_group import ZooKeeperGroup
 
 
 def etcdctl(group, *arguments):
-    return subprocess.check_output(["etcdctl", f"--endpoints=127.0.0.1:{group.members[0]}", *arguments], text=True, timeout=30)
+    return subprocess.check_output(["etcdctl", f"--endpoints=127.0.0.1:{group.members[0]}", *arguments], text=True, timeout=TIMEOUT)
 
 
 def test_etcd_without_compaction_or_space(folder, monkeypatch):
@@ -25,7 +26,7 @@ def test_etcd_without_compaction_or_space(folder, monkeypatch):
             put = channel.unary_unary("/etcdserverpb.KV/Put")
             for _ in range(20):
                 for call in [put.future(b"\x0a\x01k") for _ in range(500)]:  # field 1: the key
-                    call.result(30)
+                    call.result(TIMEOUT)
         assert_names(daemon, "warning", "etcd-compaction", "never compacted")
         etcdctl(group, "compact", "10000")
         assert_names(daemon, "ok", "etcd-compaction", "have been compacted")
@@ -48,7 +49,7 @@ def test_etcd_members_of_two_clusters_and_a_missing_one(folder):
     with EtcdGroup(folder) as one, EtcdGroup(folder) as two:
         (missing,) = free_ports(1)
         with Daemon(f"etcd://127.0.0.1:{one.members[0]},127.0.0.1:{two.members[0]},127.0.0.1:{missing}/", ready=False) as daemon:
-            daemon.log.wait_for("has too few members", 20)
+            daemon.log.wait_for("has too few members")
             report = assert_names(daemon, "error", "etcd-split-brain", "2 different clusters")
             assert report.names("warning", "etcd-member", str(missing))
 

@@ -71,7 +71,7 @@ def test_snapshots_fail(daemon, redis_server, folder):
 def test_an_eviction_policy_is_logged_at_start(folder):
     with RedisServer(folder, "--maxmemory-policy", "allkeys-lru", "--maxmemory", "1gb") as server:
         with Daemon(server.url, ready=False) as daemon:  # also during the grace period
-            assert "noeviction" in daemon.log.wait_for("maxmemory-policy is allkeys-lru", 15)
+            assert "noeviction" in daemon.log.wait_for("maxmemory-policy is allkeys-lru")
         assert not any("config" in name for name in server.client.info("commandstats"))
 
 

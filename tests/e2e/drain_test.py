@@ -10,7 +10,7 @@ from support.daemon import Daemon
 from support.raw_session import RawSession
 from support.requests import Refused, seconds
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, stays
+from support.waiting import TIMEOUT, boot_now, stays
 
 
 def test_an_idle_daemon_goes_at_once_with_exit_code_0(daemon):
@@ -29,7 +29,7 @@ def test_a_draining_daemon_waits_for_its_holders_and_takes_nobody_new(daemon, cl
     client.wait_queue("k", 1)
     daemon.program.signal(number)
     for told in (session, other):
-        assert seconds(told.draining.result(5).limit) == 10
+        assert seconds(told.draining.result(TIMEOUT).limit) == 10
     for acquire in (lambda: waiting.result(5), lambda: client.try_acquire("new"), lambda: other.try_acquire("new")):
         with pytest.raises(Refused) as refused:
             acquire()
@@ -47,7 +47,7 @@ def test_an_operator_drains_by_a_call_with_a_limit_of_his_own(daemon, client, op
     session = open_session()
     hold = session.acquire("k")
     assert holdfast(daemon.address, "drain").returncode == 0
-    assert seconds(session.draining.result(5).limit) == 10
+    assert seconds(session.draining.result(TIMEOUT).limit) == 10
     stays(hold.is_valid, 0.3, "the holder's work")
     assert holdfast(daemon.address, "drain", "--limit=100ms").returncode == 0
     assert session.wait_lost(hold, 3) == "DRAINED"
@@ -87,7 +87,7 @@ def test_a_second_signal_ends_it_at_once(daemon, open_session):
     session = open_session()
     session.acquire("k")
     daemon.program.signal(signal.SIGTERM)
-    session.draining.result(5)
+    session.draining.result(TIMEOUT)
     asked = boot_now()
     daemon.program.signal(signal.SIGTERM)
     assert daemon.program.wait(5) == 128 + signal.SIGTERM
@@ -98,7 +98,7 @@ def test_a_new_session_is_refused_while_draining(daemon, open_session):
     holder = open_session()
     holder.acquire("k")
     daemon.program.signal(signal.SIGTERM)
-    holder.draining.result(5)  # the log speaks a moment before the engine has heard
+    holder.draining.result(TIMEOUT)  # the log speaks a moment before the engine has heard
     with pytest.raises(Refused) as refused:
         open_session()
     assert refused.value == ("UNAVAILABLE", "DRAINING")
@@ -108,7 +108,7 @@ def test_holds_are_renewed_while_draining(daemon, open_session):
     session = open_session(lease=1)
     hold = session.acquire("k")
     daemon.program.signal(signal.SIGTERM)
-    session.draining.result(5)
+    session.draining.result(TIMEOUT)
     stays(hold.is_valid, 2, "a hold that the watchdog renews")
     assert session.renew(hold).HasField("lease")
     session.release(hold)

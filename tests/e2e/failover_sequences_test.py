@@ -12,7 +12,7 @@ from support.relay import Relay
 from support.requests import Refused, outcome
 from support.sentinel_group import NAME, SentinelGroup
 from support.unary_client import UnaryClient
-from support.waiting import stays, until
+from support.waiting import TIMEOUT, stays, until
 
 MAX_LEASE = 60  # so a grant within a test shows that no full grace period ran
 PERMIT = {"mode": types_pb2.MODE_PERMIT, "limit": 1}
@@ -25,7 +25,7 @@ class Fleet:
         self.servers = self.group.servers
         self._address = stack.enter_context(closing(Relay(f"{folder}/address", ("127.0.0.1", self.servers[0]))))
         self.url = self.group.url if self.group.sentinels else f"redis+unix://{self._address.path}"
-        until(lambda: self.call(self.servers[-1], "INFO", "server")["uptime_in_seconds"] >= 5, 15, "the replicas have aged")
+        until(lambda: self.call(self.servers[-1], "INFO", "server")["uptime_in_seconds"] >= 5, TIMEOUT, "the replicas have aged")
 
     def call(self, server, *command):
         return self.group.clients[server].execute_command(*command)
@@ -77,7 +77,7 @@ def test_a_failback_to_a_primary_that_was_once_promoted_has_a_grace_period(fleet
     client.acquire("on the first", wait=20)
     fleet.call(second, "REPLICAOF", "127.0.0.1", first)
     until(lambda: fleet.call(second, "HGET", "holdfast:#replicas", "of") == fleet.call(first, "HGET", "holdfast:#replicas", "of")
-          and fleet.call(second, "HEXISTS", "holdfast:#replicas", f"127.0.0.1:{second}"), 20, "the replica is listed")
+          and fleet.call(second, "HEXISTS", "holdfast:#replicas", f"127.0.0.1:{second}"), TIMEOUT, "the replica is listed")
     fleet.promote(second)
     session = fleet.session(daemon)
     until(lambda: fleet.call(second, "HGET", "holdfast:#state", "inc") != fleet.call(first, "HGET", "holdfast:#state", "inc"), 20,
@@ -102,7 +102,7 @@ def test_a_failback_that_no_running_daemon_saw_has_a_grace_period(fleet):
         fleet.call(sentinel, "PUBLISH", "__sentinel__:hello", hello)
     assert fleet.group.clients[sentinel].sentinel_master(NAME)["config-epoch"] == 2
     later = fleet.daemon(ready=False)
-    later.log.wait_for("failed over to another server and back", 20)
+    later.log.wait_for("failed over to another server and back")
     assert_grace_period(fleet.client(later))
 
 
@@ -171,7 +171,7 @@ def test_a_new_daemon_serves_soon_after(fleet, event, earlier_daemon):
         fleet.group.kill(replica)
     else:
         fleet.group.stop(replica)
-        until(lambda: fleet.call(fleet.servers[0], "INFO", "replication")["slave0"]["lag"] >= 2, 10, "the replica lags")
+        until(lambda: fleet.call(fleet.servers[0], "INFO", "replication")["slave0"]["lag"] >= 2, TIMEOUT, "the replica lags")
     session.break_off()
     if earlier_daemon == "is restarted":
         daemon.program.signal(signal.SIGTERM)
@@ -189,7 +189,7 @@ def test_a_new_daemon_that_finds_the_promoted_replica_first_does_not_lengthen_th
     earlier.program.stop()
     fleet.promote(fleet.servers[1])
     new = fleet.daemon(ready=False)
-    new.log.wait_for("a replica was promoted", 20)
+    new.log.wait_for("a replica was promoted")
     earlier.program.go_on()
     fleet.client(new).acquire("free", wait=MAX_LEASE / 3)
 

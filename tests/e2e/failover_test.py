@@ -9,7 +9,7 @@ from support.raw_session import RawSession
 from support.requests import Refused, seconds
 from support.sentinel_group import SentinelGroup
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, boot_to, until
+from support.waiting import TIMEOUT, boot_now, boot_to, until
 
 MAX_LEASE = 6
 SOON = 2.5
@@ -34,7 +34,7 @@ def resumes_after(client, began):
 def let_all_write(group):
     """Until each daemon has said what it will hold, at a time at which the replica surely was one: it tells its age in seconds."""
     replica = group.clients[group.servers[1]]
-    until(lambda: replica.info("server")["uptime_in_seconds"] >= 4, 10, "the replica has been up for a while")
+    until(lambda: replica.info("server")["uptime_in_seconds"] >= 4, TIMEOUT, "the replica has been up for a while")
     boot_to(boot_now() + 1)
     group.wait_synced()
 
@@ -90,7 +90,7 @@ def test_a_replica_that_is_not_listed_is_minded(group):
         group.cut_replication(primary)
         first.kill()  # or it would stand in for the replica
         with started(group, ready=False) as late, UnaryClient(late.address) as client:
-            late.log.wait_for("does not know this daemon", 10)
+            late.log.wait_for("does not know this daemon")
             with pytest.raises(Refused) as refused:
                 client.try_acquire("k")
             assert refused.value.reason == "GRACE_PERIOD"
@@ -122,7 +122,7 @@ def test_a_primary_that_was_a_replica_for_a_moment_is_another_one(group, idle):
         group.mend_replication(primary)
         group.clients[replica].execute_command("REPLICAOF", "NO", "ONE")
         group.clients[primary].execute_command("REPLICAOF", "127.0.0.1", replica)
-        until(lambda: group.clients[primary].info("replication")["master_link_status"] == "up", 20, "it is a replica")
+        until(lambda: group.clients[primary].info("replication")["master_link_status"] == "up", TIMEOUT, "it is a replica")
         group.clients[primary].execute_command("REPLICAOF", "NO", "ONE")
         group.clients[replica].execute_command("REPLICAOF", "127.0.0.1", primary)
         began = boot_now()

@@ -19,7 +19,7 @@ from support.redis_server import redis_servers, store_url
 from support.store_calls import StoreCalls
 from support.stores import running_store
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, stays, until
+from support.waiting import TIMEOUT, boot_now, stays, until
 
 HOST = socket.gethostname()
 
@@ -47,7 +47,7 @@ class Sidecar(Daemon):
         return {daemon["daemon_id"]: daemon["state"] for daemon in self.json("daemons")}.get(daemon_id)
 
     def client_of(self, key):
-        return until(lambda: (client := self.client.inspect(key).holders[0].client).host and client, 10, "the client is published")
+        return until(lambda: (client := self.client.inspect(key).holders[0].client).host and client, TIMEOUT, "the client is published")
 
     def waiters_of(self, key):
         return [waiter.client.name for waiter in self.client.inspect(key).waiters]
@@ -76,18 +76,18 @@ def test_holders_waiters_daemons_and_losses_are_known_at_every_daemon(any_store,
     client = idle.client_of("k")
     assert (client.name, client.host, client.daemon_id, client.daemon_gone) == ("billing", HOST, first_id, False)
     assert idle.client.list()[0].holders[0].client == client
-    until(lambda: idle.client.try_acquire("k").holders[0].client == client, 10, "a busy answer names the client")
+    until(lambda: idle.client.try_acquire("k").holders[0].client == client, TIMEOUT, "a busy answer names the client")
 
     first.session("beside").begin_acquire("k", wait=60)
     second.session("far").begin_acquire("k", wait=60, note="report 7")
     second.session("far too").begin_acquire("k", wait=60)
-    until(lambda: sorted(idle.waiters_of("k")) == ["beside", "far", "far too"], 10, "all waiters are named")
+    until(lambda: sorted(idle.waiters_of("k")) == ["beside", "far", "far too"], TIMEOUT, "all waiters are named")
     assert idle.client.inspect("k").queue_length == idle.client.list()[0].queue_length == 3
     assert "(report 7) for" in (text := holdfast(idle.address, "inspect", "k").stdout) and f"daemon {second.id} on {HOST}" in text
     assert_names(idle, "ok", "contended-keys", "default:k: 3 waiting")
 
     listed = until(lambda: next((one for one in idle.json("daemons") if one["holds"] and one["waiters"]), None),
-                   10, "the heartbeat has the hold and the waiter")
+                   TIMEOUT, "the heartbeat has the hold and the waiter")
     assert (listed["daemon_id"], listed["pid"], f"http://{listed['admin_address']}") == (first_id, first.program.process.pid, first.admin)
     assert listed["settings"] == {"max-lease": "1m", "namespace": "default", "replication": "async"}
 
@@ -96,7 +96,7 @@ def test_holders_waiters_daemons_and_losses_are_known_at_every_daemon(any_store,
     first.program.signal(signal.SIGTERM)
     first.program.process.wait(20)
     assert idle.state_of(first_id) == "stopped"
-    events = until(lambda: len(found := {event["event"]: event for event in idle.history("k")}) >= 2 and found, 10, "both are stored")
+    events = until(lambda: len(found := {event["event"]: event for event in idle.history("k")}) >= 2 and found, TIMEOUT, "both are stored")
     assert events["force_release"]["note"] == "stuck" and events["force_release"]["client"]["daemon_id"] == second.id
     assert any(event.get("loss_reason") == "forced" and event["client"]["name"] == "billing" for event in idle.history("k"))
 
@@ -106,7 +106,7 @@ def test_a_dead_daemon_is_named_as_gone(redis_server, stack):
     dying_id = dying.id
     dying.session("billing", lease=60).acquire("k")
     assert_names(other, "ok", "key", "renewed by its session", "k")
-    until(lambda: any(daemon["holds"] for daemon in other.json("daemons")), 10, "the heartbeat has the hold")
+    until(lambda: any(daemon["holds"] for daemon in other.json("daemons")), TIMEOUT, "the heartbeat has the hold")
     dying.kill()
     until(lambda: other.state_of(dying_id) == "dead", 30, "it is dead for all of the report")
     report = assert_names(other, "warning", "key", "that daemon is gone", "k")
@@ -120,7 +120,7 @@ def test_a_hold_that_was_resumed_after_a_crash_is_not_abandoned(redis_server, st
     dying, second, idle = (Sidecar(stack, redis_server.url) for _ in range(3))
     dying_id, session = dying.id, dying.session("billing", lease=60, reconnect_grace=60)
     session.acquire("k")
-    until(lambda: any(daemon["holds"] for daemon in idle.json("daemons")), 10, "the heartbeat has the hold")
+    until(lambda: any(daemon["holds"] for daemon in idle.json("daemons")), TIMEOUT, "the heartbeat has the hold")
     dying.kill()
     second.session("billing", resumes=session)
     until(lambda: idle.state_of(dying_id) == "dead", 20, "it is dead")
@@ -130,10 +130,10 @@ def test_a_hold_that_was_resumed_after_a_crash_is_not_abandoned(redis_server, st
 def test_heartbeats_go_on_in_a_full_redis(redis_server, stack):
     daemon = Sidecar(stack, redis_server.url)
     name = daemon.id
-    until(lambda: redis_server.client.hexists("holdfast:#fleet:daemons", name), 10, "it is listed")
+    until(lambda: redis_server.client.hexists("holdfast:#fleet:daemons", name), TIMEOUT, "it is listed")
     redis_server.client.config_set("maxmemory", 1)
     last = redis_server.client.hget("holdfast:#fleet:daemons", name)
-    until(lambda: redis_server.client.hget("holdfast:#fleet:daemons", name) != last, 15, "the next heartbeat is stored")
+    until(lambda: redis_server.client.hget("holdfast:#fleet:daemons", name) != last, TIMEOUT, "the next heartbeat is stored")
 
 
 def test_a_redlock_server_that_restarts_hides_no_history(folder, stack):
@@ -142,9 +142,9 @@ def test_a_redlock_server_that_restarts_hides_no_history(folder, stack):
     for note in "before", "after":
         servers[0].client.delete("holdfast:#fleet:history")
         holdfast(writer.address, "force-release", "k", f"--note={note}")
-        until(lambda: all(server.client.exists("holdfast:#fleet:history") for server in servers), 10, "all have it")
+        until(lambda: all(server.client.exists("holdfast:#fleet:history") for server in servers), TIMEOUT, "all have it")
     servers[1].kill()
-    until(lambda: len(reader.history("k")) == 2, 10, "both are listed")
+    until(lambda: len(reader.history("k")) == 2, TIMEOUT, "both are listed")
     for _ in range(20):  # whichever copy is the younger
         assert [event["note"] for event in reader.history("k")] == ["before", "after"]
 
@@ -165,9 +165,9 @@ def test_fifo_waiters_of_several_daemons_are_listed_in_order(redis_server, stack
     daemons[0].session("holder").acquire("k")
     for number, daemon in enumerate([1, 2, 1, 0]):
         daemons[daemon].session(f"w{number}").begin_acquire("k", wait=60)
-        until(lambda last=f"w{number}", other=daemons[daemon - 1]: last in other.waiters_of("k"), 10, "it is published")
+        until(lambda last=f"w{number}", other=daemons[daemon - 1]: last in other.waiters_of("k"), TIMEOUT, "it is published")
     for daemon in daemons:
-        until(lambda daemon=daemon: daemon.waiters_of("k") == ["w0", "w1", "w2", "w3"], 10, "the order is that of arrival")
+        until(lambda daemon=daemon: daemon.waiters_of("k") == ["w0", "w1", "w2", "w3"], TIMEOUT, "the order is that of arrival")
         assert daemon.client.inspect("k").queue_length == 4
 
 
@@ -176,7 +176,7 @@ def test_the_command_line_reports_its_process_with_and_without_a_session(redis_s
     for key, command in ("job", ["run", "job", "--", "sh", "-c", "echo token; exec sleep 60"]), ("lease", ["acquire", "lease", "--lease=50s"]):
         program = start_holdfast(first.address, *command)
         stack.callback(program.kill)
-        until(lambda key=key: second.client.inspect(key).holders, 10, "it holds the key")
+        until(lambda key=key: second.client.inspect(key).holders, TIMEOUT, "it holds the key")
         client = second.client_of(key)
         assert client.name.startswith("holdfast") and (client.host, client.pid) == (HOST, program.process.pid)
         assert f"pid {client.pid}), daemon {first.id}" in holdfast(second.address, "acquire", key).stderr
@@ -206,9 +206,9 @@ def test_entries_return_after_a_flush_and_leave_with_their_sessions(redis_server
     first, second = Sidecar(stack, redis_server.url), Sidecar(stack, redis_server.url)
     session = first.session("billing", lease=3)
     session.acquire("k")
-    until(lambda: redis_server.client.hlen("holdfast:#fleet:clients") == 1, 10, "it is published")
+    until(lambda: redis_server.client.hlen("holdfast:#fleet:clients") == 1, TIMEOUT, "it is published")
     redis_server.client.flushall()
-    until(lambda: any(holder.client.name == "billing" for holder in second.client.inspect("k").holders), 20, "it is published again")
+    until(lambda: any(holder.client.name == "billing" for holder in second.client.inspect("k").holders), TIMEOUT, "it is published again")
     session.close()
     until(lambda: not redis_server.client.exists("holdfast:#fleet:clients"), 20, "the entry is removed")
     assert all(redis_server.client.pttl(key) > 0 for key in redis_server.client.keys("holdfast:#fleet:*"))
@@ -251,7 +251,7 @@ def test_doctor_denies_no_loss_of_a_daemon_that_died_with_many_locks(redis_serve
     session, keys = dying.session("billing"), [f"job{number}" for number in range(10)]
     for key in keys:
         session.acquire(key)
-    until(lambda: any(daemon["holds"] == 10 for daemon in other.json("daemons")), 30, "the heartbeat counts them")
+    until(lambda: any(daemon["holds"] == 10 for daemon in other.json("daemons")), TIMEOUT, "the heartbeat counts them")
     dying.kill()
     assert_names(other, "skipped", "losses-elsewhere", "died with locks")
     assert [key for key in keys if "key-losses" in Report(other, key).checks("ok")] == []
@@ -299,7 +299,7 @@ def test_the_policy_decides_who_sees_clients_and_daemons(redis_server, folder, s
     first, second = (Sidecar(stack, redis_server.url, policy.option) for _ in range(2))
     stack.enter_context(Caller(first.address, "app")).session(client_name="billing").acquire("k")
     viewer, blind = (stack.enter_context(Caller(second.address, name)) for name in ("viewer", "blind"))
-    until(lambda: viewer.inspect("k").holders[0].client.principal == "app", 10, "the identity is shown")
+    until(lambda: viewer.inspect("k").holders[0].client.principal == "app", TIMEOUT, "the identity is shown")
     busy = blind.try_acquire("k")
     assert busy.holders_hidden and not busy.holders
     with pytest.raises(grpc.RpcError) as refused:

@@ -13,7 +13,7 @@ from support.daemon import Daemon
 from support.raw_session import RawSession
 from support.requests import Refused, seconds
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, boot_to, until
+from support.waiting import TIMEOUT, boot_now, boot_to, until
 
 TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 
@@ -125,7 +125,7 @@ def test_a_resumed_hold_keeps_its_note_trace_and_age(store):
 
 def test_a_single_loss_is_logged_with_its_trace(daemon, open_session):
     hold = open_session(client_name="worker\x1b[2J\x9b").acquire("k", max_hold=0.3, traceparent=TRACE)
-    line = daemon.log.wait_for("a lock was lost", 10)
+    line = daemon.log.wait_for("a lock was lost")
     assert "key=default:k reason=max_hold" in line and TRACE in line and "worker" in line
     assert not {"\x1b", "\x9b"} & set(line) and hold.owner not in line
 
@@ -135,9 +135,9 @@ def test_a_mass_loss_is_one_line(daemon, open_session):
     with session.batched():
         pending = [session.begin_acquire(f"k{number}") for number in range(1000)]
     for future in pending:
-        future.result(30)
+        future.result(TIMEOUT)
     session.close()
-    assert "locks=1000" in daemon.log.wait_for("reasons=session_closed:1000", 15)
+    assert "locks=1000" in daemon.log.wait_for("reasons=session_closed:1000")
     assert daemon.log.text().count("lost") == 1
 
 

@@ -8,8 +8,8 @@ from contextlib import ExitStack
 
 from support.access import Caller, PolicyFile, audit_lines, by_token, rule, token_of
 from support.certificates import Authority, put
-from support.http_api import TIMEOUT, Api, Json
-from support.waiting import until
+from support.http_api import Api, Json
+from support.waiting import TIMEOUT, until
 
 OK = (200, None)
 DENIED = (403, "PERMISSION_DENIED")

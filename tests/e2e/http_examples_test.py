@@ -9,8 +9,9 @@ from contextlib import ExitStack
 
 import pytest
 
-from support.http_api import DOCUMENT, TIMEOUT, Api, process
+from support.http_api import DOCUMENT, Api, process
 from support.process import Program
+from support.waiting import TIMEOUT
 
 COMMANDS = {"sh": ["sh", "-c"], "php": ["php", "-r"], "ruby": ["ruby", "-e"]}
 

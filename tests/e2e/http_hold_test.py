@@ -17,18 +17,18 @@ import pytest
 
 from support.admin_http import ADMIN, Metrics, fetch
 from support.cli import holdfast
-from support.http_api import TIMEOUT, Api, Call, process
+from support.http_api import Api, Call, process
 from support.process import Program
 from support.redis_server import RedisServer
 from support.relay import Relay
-from support.waiting import boot_now, until
+from support.waiting import TIMEOUT, boot_now, until
 
 OK = (200, None)
 
 
 def read_renewal(hold: Call) -> None:
     before = hold.valid_until
-    until(lambda: hold.line() and hold.valid_until > before + 0.2, TIMEOUT, "the validity grows")
+    until(lambda: hold.line() and hold.valid_until > before + 0.2, 20, "the validity grows")
 
 
 def assert_granted_only_after(api: Api, hold: Call) -> None:
@@ -47,7 +47,7 @@ def test_a_hold_outlasts_its_lease_unread_and_ends_with_its_release(stack: ExitS
     assert hold.sent + 2.5 < hold.valid_until < boot_now() + 2
     api.post("acquire", key="k")
     assert api.release(hold) == (410, "NOT_OWNER") and not api.lock("k")["free"]
-    until(lambda: Metrics(api.daemon)("holdfast_sessions") == 0, TIMEOUT, "no session is left")
+    until(lambda: Metrics(api.daemon)("holdfast_sessions") == 0, 20, "no session is left")
     assert Metrics(api.daemon)("holdfast_losses_total") == 0
 
 
@@ -86,7 +86,7 @@ def test_an_ended_hold_leaves_no_descriptor(stack: ExitStack, memory: str, conne
             if i % 2:
                 assert api.post("release", over=releaser.socket, handle=hold.body["handle"]).outcome == OK
                 assert hold.event() == {"event": "released"} and hold.response.read() == b""
-    until(lambda: len(os.listdir(files)) <= before, TIMEOUT, "the connections are closed")
+    until(lambda: len(os.listdir(files)) <= before, 20, "the connections are closed")
 
 
 def test_a_client_that_never_reads_outlasts_the_tcp_timeout(stack: ExitStack, memory: str) -> None:
@@ -151,7 +151,7 @@ def test_a_release_at_another_daemon_is_no_loss_once_the_response_is_closed(stac
     closed = one.post("hold", key="k", lease="4s")
     closed.close()
     assert other.release(closed) == OK
-    until(lambda: Metrics(one.daemon)("holdfast_holds") == 0, TIMEOUT, "the first daemon has noticed")
+    until(lambda: Metrics(one.daemon)("holdfast_holds") == 0, 20, "the first daemon has noticed")
     assert Metrics(one.daemon)("holdfast_losses_total") == 0
     still_open = one.post("hold", key="k", lease="2s")
     assert other.release(still_open) == OK and "released through another daemon" in still_open.event()["detail"]

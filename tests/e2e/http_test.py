@@ -17,11 +17,11 @@ import pytest
 from holdfast.v1 import admin_pb2, admin_pb2_grpc
 
 from support.daemon import BIN
-from support.http_api import DOCUMENT, TIMEOUT, Api, Call
+from support.http_api import DOCUMENT, Api, Call
 from support.redis_server import RedisServer
 from support.relay import Relay
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, until
+from support.waiting import TIMEOUT, boot_now, until
 
 ROOT = DOCUMENT.parents[2]
 OK = (200, None)
@@ -87,7 +87,7 @@ def test_a_grant_that_arrives_with_the_disconnect_is_undone(stack: ExitStack, re
         api.daemon.program.go_on()
         assert api.post("acquire", key=key, wait="10s").outcome == OK
     admin = admin_pb2_grpc.AdminServiceStub(stack.enter_context(grpc.insecure_channel(api.daemon.address)))
-    until(lambda: not any(page.sessions for page in admin.ListSessions(admin_pb2.ListSessionsRequest())), TIMEOUT, "no session is left")
+    until(lambda: not any(page.sessions for page in admin.ListSessions(admin_pb2.ListSessionsRequest())), 20, "no session is left")
 
 
 def test_a_retry_gets_the_same_lock_at_any_daemon(stack: ExitStack, shared_store: str) -> None:

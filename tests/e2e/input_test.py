@@ -8,6 +8,7 @@ from holdfast.v1 import requests_pb2, types_pb2
 
 from support.requests import Refused, refusal_of
 from support.shared_daemon import daemon, folder, session  # noqa: F401
+from support.waiting import TIMEOUT
 
 YEAR = 365 * 86_400
 OWNER = "an-owner-that-nobody-guesses"
@@ -97,7 +98,7 @@ def raw_call(client, method, request, answer):
         f"/holdfast.v1.LockService/{method}", request_serializer=lambda data: data,
         response_deserializer=answer.FromString)
     with pytest.raises(grpc.RpcError) as failed:
-        call(request, timeout=10)
+        call(request, timeout=TIMEOUT)
     return refusal_of(failed.value)
 
 

@@ -8,7 +8,7 @@ import pytest
 from holdfast.v1 import lock_pb2, types_pb2
 
 from support.channels import channel_to
-from support.waiting import boot_now
+from support.waiting import TIMEOUT, boot_now
 
 READERS = 1000
 IN_FLIGHT = 64
@@ -52,7 +52,7 @@ def crowded(open_session):
         taken = [session.begin_acquire("k", mode=types_pb2.MODE_SHARED, owner=f"one of its readers {n}", note="n" * 1000)
                  for n in range(READERS)]
     for future in taken:
-        future.result(30)
+        future.result(TIMEOUT)
 
 
 def test_who_asks_for_many_large_reports_holds_up_nobody(daemon, client, crowded):

@@ -12,6 +12,7 @@ from support.raw_session import RawSession
 from support.redis_server import RedisServer
 from support.resuming import DEFAULT_FEATURES, process_dialing
 from support.unary_client import UnaryClient
+from support.waiting import TIMEOUT
 
 HOUR = 3600  # a lease whose linger no test waits out
 
@@ -31,9 +32,9 @@ class Drain:
     def detach_with_lock(self, **terms):
         hold = self.session.acquire("k", **terms)
         self.old.program.signal(signal.SIGTERM)
-        self.session.draining.result(30)
+        self.session.draining.result(TIMEOUT)
         self.session.detach()
-        self.session.detached.result(30)
+        self.session.detached.result(TIMEOUT)
         return hold
 
     def is_free_after_exit(self):

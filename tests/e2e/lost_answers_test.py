@@ -10,7 +10,7 @@ from support.raw_session import RawSession
 from support.relay import Relay
 from support.requests import Refused
 from support.unary_client import UnaryClient
-from support.waiting import until
+from support.waiting import TIMEOUT, until
 
 OWNER = "owner-of-this-test-1"
 KEY = "holdfast:default:k"
@@ -61,7 +61,7 @@ def counted(redis_server):
 def test_an_acquire_whose_answer_from_redis_was_lost_counts_once(to_redis, session, counted, mode):
     to_redis.lose_answers()
     asked = session.begin_acquire("k", owner=OWNER, wait=10, command_id="first", **mode)
-    until(lambda: counted() == 1, 5, "Redis has granted it")
+    until(lambda: counted() == 1, TIMEOUT, "Redis has granted it")
     to_redis.cut()
     grant = asked.result(10).grant
     assert grant.hold_count == 1 and counted() == 1
@@ -75,7 +75,7 @@ def test_a_re_entry_whose_answer_from_redis_was_lost_counts_once(to_redis, sessi
     hold = session.acquire("k", owner=OWNER, **mode)
     to_redis.lose_answers()
     asked = session.begin_acquire("k", owner=OWNER, wait=10, command_id="second", **mode)
-    until(lambda: counted() == 2, 5, "Redis has counted it")
+    until(lambda: counted() == 2, TIMEOUT, "Redis has counted it")
     to_redis.cut()
     assert asked.result(10).grant.hold_count == 2 and counted() == 2
     assert session.release(hold) == 1
@@ -85,7 +85,7 @@ def test_a_re_entry_whose_answer_from_redis_was_lost_counts_once(to_redis, sessi
 def test_an_acquire_that_was_given_up_while_its_answer_was_lost_leaves_nothing(to_redis, session, counted, mode):
     to_redis.lose_answers()
     asked = session.begin_acquire("k", owner=OWNER, wait=10, command_id="first", **mode)
-    until(lambda: counted() == 1, 5, "Redis has granted it")
+    until(lambda: counted() == 1, TIMEOUT, "Redis has granted it")
     session.cancel(asked)
     with pytest.raises(Refused):
         asked.result(10)
@@ -98,7 +98,7 @@ def test_a_release_whose_answer_from_redis_was_lost_gives_back_once(to_redis, se
     session.acquire("k", owner=OWNER, **mode)
     to_redis.lose_answers()
     given = session.begin_release(hold, command_id="release")
-    until(lambda: counted() == 1, 5, "Redis has taken it back")
+    until(lambda: counted() == 1, TIMEOUT, "Redis has taken it back")
     to_redis.cut()
     with pytest.raises(Refused) as unknown:
         given.result(10)
@@ -106,7 +106,7 @@ def test_a_release_whose_answer_from_redis_was_lost_gives_back_once(to_redis, se
 
     def retried():
         try:
-            return session.begin_release(hold, command_id="release").result(10)
+            return session.begin_release(hold, command_id="release").result(TIMEOUT)
         except Refused:
             return None
 
@@ -119,7 +119,7 @@ def test_an_acquire_whose_answer_to_the_client_was_lost_is_found_again(daemon, t
         client.inspect("k")
         to_daemon.lose_answers()
         asked = client.begin_acquire("k", owner=OWNER, wait=10, command_id="first", **mode)
-        until(lambda: counted() == 1, 5, "it is granted")
+        until(lambda: counted() == 1, TIMEOUT, "it is granted")
         to_daemon.cut()
         assert asked.exception(10) is not None
         grant = other.try_acquire("k", owner=OWNER, wait=10, command_id="first", **mode).grant
@@ -163,7 +163,7 @@ def test_what_another_daemon_has_told_is_not_undone(to_redis, daemon, elsewhere,
         client.inspect("k")
         to_redis.lose_answers()
         asked = client.begin_acquire("k", owner=OWNER, command_id="first", **mode)
-        until(lambda: counted() == 1, 5, "Redis has granted it")
+        until(lambda: counted() == 1, TIMEOUT, "Redis has granted it")
         asked.cancel()
         grant = elsewhere.acquire("k", owner=OWNER, command_id="first", **mode)
         to_redis.cut()
@@ -176,7 +176,7 @@ def test_a_release_that_is_repeated_late_gives_back_once(to_redis, daemon, elsew
         grant = [client.acquire("k", owner=OWNER, **mode) for _ in range(2)][0]
         to_redis.lose_answers()
         given = client.begin_release(grant, command_id="release")
-        until(lambda: counted() == 1, 5, "Redis has taken it back")
+        until(lambda: counted() == 1, TIMEOUT, "Redis has taken it back")
         for _ in range(20):  # more than the hold remembers
             elsewhere.release(elsewhere.acquire("k", owner=OWNER, **mode))
         to_redis.cut()

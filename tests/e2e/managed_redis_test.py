@@ -13,7 +13,7 @@ from support.raw_session import RawSession
 from support.redis_server import RedisServer
 from support.requests import Refused, outcome
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, boot_to, stays, until
+from support.waiting import TIMEOUT, boot_now, boot_to, stays, until
 
 NO_REPLICATION_ID = ("master_replid", "second_repl_offset")
 
@@ -28,7 +28,7 @@ def replicated(stack, folder, *options):
     (port,) = free_ports(1)
     primary = stack.enter_context(RedisServer(folder, *SERVER_OPTIONS, *options, "--port", port))
     replica = stack.enter_context(RedisServer(f"{folder}/replica", *SERVER_OPTIONS, "--replicaof", "127.0.0.1", port))
-    until(lambda: b"state=online" in primary.client.execute_command("OFNI", "replication"), 20, "the replica is attached")
+    until(lambda: b"state=online" in primary.client.execute_command("OFNI", "replication"), TIMEOUT, "the replica is attached")
     return replica, stack.enter_context(closing(ManagedRedis(f"{folder}/proxy", primary.socket, NO_REPLICATION_ID)))
 
 
@@ -59,7 +59,7 @@ def test_the_promotion_of_a_replica_that_dropped_out_starts_a_grace_period(stack
         daemon = stack.enter_context(Daemon(proxy.url, ready=False))
     else:
         proxy.cut()
-    daemon.log.wait_for("may have been promoted", 20)
+    daemon.log.wait_for("may have been promoted")
     until(lambda: not replica.client.exists("holdfast:default:job"), 10, "the replica's copy expires")
     assert not stack.enter_context(UnaryClient(daemon.address)).is_granted("job")
 
@@ -75,7 +75,7 @@ def test_a_reconnect_with_all_replicas_present_does_not_pause(stack, folder):
 def test_without_wait_the_daemon_logs_an_error_and_doctor_fails(stack, folder):
     _, proxy = replicated(stack, folder, "--rename-command", "WAIT", "")
     daemon = stack.enter_context(Daemon(proxy.url, "--no-grace"))
-    assert "error" in daemon.log.wait_for("refuses WAIT", 10).lower()
+    assert "error" in daemon.log.wait_for("refuses WAIT").lower()
     doctor = holdfast(daemon.address, "doctor")
     assert doctor.returncode != 0 and "no replication id and no WAIT" in doctor.stdout
 
@@ -88,7 +88,7 @@ def test_a_daemon_that_reconnects_notices_a_grant_that_the_same_server_has_lost(
     hold = stack.enter_context(RawSession(daemon.address)).acquire("job")
     server.client.execute_command("DEBUG", "RELOAD", "NOSAVE")  # as a stale replica under the same run id
     proxy.cut()
-    daemon.log.wait_for("has lost a grant", 20)
+    daemon.log.wait_for("has lost a grant")
     until(lambda: server.client.exists("holdfast:default:job"), 20, "the lock is reclaimed")
     assert hold.is_valid()
 
@@ -113,7 +113,7 @@ def test_a_hash_tag_in_the_prefix_puts_every_key_into_one_slot(stack, redis_serv
     client = stack.enter_context(UnaryClient(daemon.address))
     client.acquire("{own tag}job")
     waiter = client.begin_acquire("{own tag}job", wait=20)
-    until(lambda: redis_server.client.keys("*#line:*"), 10, "the waiter has a queue entry")
+    until(lambda: redis_server.client.keys("*#line:*"), TIMEOUT, "the waiter has a queue entry")
     assert {key_slot(key) for key in redis_server.client.scan_iter()} == {key_slot(b"holdfast")}
     assert outcome(client.try_acquire("{own tag}job")) == "BUSY"
     assert [state.key for state in client.list()] == ["{own tag}job"]

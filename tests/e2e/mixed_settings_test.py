@@ -28,7 +28,7 @@ def test_the_grace_period_follows_the_greatest_max_lease(redis_server, leases, l
     with Daemon(redis_server.url, "--no-grace", f"--max-lease={leases[0]}") as first, \
             Daemon(redis_server.url, f"--max-lease={leases[1]}") as second:
         long, short = (first, second) if leases[0] == "60s" else (second, first)
-        short.log.wait_for("--max-lease=1m", 10)
+        short.log.wait_for("--max-lease=1m")
         assert grants_within(long, 5)
         long.kill()
         (redis_server.restart if loss == "restart" else redis_server.client.flushall)()
@@ -39,7 +39,7 @@ def test_the_grace_period_of_a_cluster_follows_it_too(folder):
     cluster = RedisCluster(folder)
     try:
         with Daemon(cluster.url, "--no-grace", "--max-lease=1s") as short, Daemon(cluster.url, "--no-grace") as long:
-            short.log.wait_for("--max-lease=1m", 10)
+            short.log.wait_for("--max-lease=1m")
             assert grants_within(long, 5)
             long.kill()
             cluster.ask(cluster.owner_of(cluster.slot_of("k")), "FLUSHALL")
@@ -89,5 +89,5 @@ def test_a_redlock_refuses_one_server_under_two_names(folder, redis_server):
     with RedisServer(f"{folder}/other") as other:
         url = f"redlock:{redis_server.url},redis+unix://{folder}/alias.sock,{other.url}"
         with Daemon(url, "--no-grace", ready=False) as daemon:
-            daemon.log.wait_for("are the same server (run id", 10)
+            daemon.log.wait_for("are the same server (run id")
             assert not grants_within(daemon, 0)

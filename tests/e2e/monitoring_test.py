@@ -21,7 +21,7 @@ from support.raw_session import RawSession
 from support.redis_server import RedisServer
 from support.requests import Refused, outcome
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, boot_to, until
+from support.waiting import TIMEOUT, boot_now, boot_to, until
 
 PROBES = ("livez", "startupz", "readyz?exclude=store", "readyz")
 
@@ -44,7 +44,7 @@ def wait_not_ready(daemon, reason):
 
 def test_the_endpoint_is_off_unless_given(memory):
     with Daemon(memory) as daemon:
-        daemon.program.out.wait_for("inspect demo", 5)
+        daemon.program.out.wait_for("inspect demo")
         assert "admin" not in daemon.program.out.text()
 
 
@@ -231,9 +231,9 @@ def test_a_paused_daemon_reports_lag_and_late_renewals(daemon):
         daemon.program.stop()
         boot_to(boot_now() + 3.2)
         daemon.program.go_on()
-        until(lambda: Metrics(daemon)("holdfast_late_renewals_total") == 1, 10, "the renewal counts as late")
+        until(lambda: Metrics(daemon)("holdfast_late_renewals_total") == 1, TIMEOUT, "the renewal counts as late")
         assert Metrics(daemon)("holdfast_renewal_lateness_seconds_sum") > 1
-        until(lambda: Metrics(daemon)("holdfast_event_loop_lag_seconds_sum") > 2.5, 10, "the pause counts as lag")
+        until(lambda: Metrics(daemon)("holdfast_event_loop_lag_seconds_sum") > 2.5, TIMEOUT, "the pause counts as lag")
 
 
 def test_the_manual_lists_exactly_the_exported_metrics(memory, folder):

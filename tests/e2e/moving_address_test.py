@@ -9,7 +9,7 @@ from support.relay import Relay
 from support.requests import outcome
 from support.sentinel_group import SentinelGroup
 from support.unary_client import UnaryClient
-from support.waiting import until
+from support.waiting import TIMEOUT, until
 
 MAX_LEASE = 60
 
@@ -17,7 +17,7 @@ MAX_LEASE = 60
 def test_a_failover_keeps_an_unreplicated_lock_and_ends_its_grace_period_early(folder):
     with closing(SentinelGroup(folder, sentinels=0)) as group:
         primary, replica = group.servers
-        until(lambda: group.clients[replica].info("server")["uptime_in_seconds"] >= 5, 15, "the replica has aged")
+        until(lambda: group.clients[replica].info("server")["uptime_in_seconds"] >= 5, TIMEOUT, "the replica has aged")
         with closing(Relay(f"{folder}/address", ("127.0.0.1", primary))) as address, \
                 Daemon(f"redis+unix://{address.path}", "--no-grace", f"--max-lease={MAX_LEASE}s") as daemon, \
                 RawSession(daemon.address) as session, UnaryClient(daemon.address) as client:

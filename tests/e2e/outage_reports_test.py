@@ -18,7 +18,7 @@ from support.doctor import Report, assert_names
 from support.ports import free_ports
 from support.raw_session import RawSession
 from support.sentinel_group import SentinelGroup
-from support.waiting import stays, until
+from support.waiting import TIMEOUT, stays, until
 
 OPERATOR = {"identity": "anonymous", "allow": "admin"}
 EXPIRY = "holdfast_certificate_file_expiry_timestamp_seconds"
@@ -59,7 +59,7 @@ def test_an_invalid_file_is_reported_until_it_is_repaired(file, memory, folder, 
 def test_an_empty_configuration_is_logged(memory, folder):
     pathlib.Path(folder, "config.yaml").touch()
     with Daemon(memory, f"--config={folder}/config.yaml") as daemon:
-        assert memory in daemon.log.wait_for("the configuration file is empty", 10)
+        assert memory in daemon.log.wait_for("the configuration file is empty")
 
 
 def test_an_unusable_password_file_is_reported_before_the_next_connection(redis_server, folder):
@@ -93,7 +93,7 @@ def test_each_certificate_file_reports_its_earliest_expiry(folder):
         report = assert_names(daemon, "warning", "certificate", "store-cacert: /CN=old-ca expires at")
         assert report.names("ok", "certificate", "tls-cert: /CN=intermediate")
         put(authority.file, store_ca)
-        until(lambda: days_left()["store-cacert"] == 30, 10, "the new file counts")
+        until(lambda: days_left()["store-cacert"] == 30, TIMEOUT, "the new file counts")
 
 
 def test_each_denial_is_counted_once(memory, policy):
@@ -154,7 +154,7 @@ def test_a_move_that_ends_nowhere_is_a_loss_and_a_completed_one_is_not(redis_ser
         for name in ("replaced", "gone"):
             daemon = daemon_at(name)
             holder = stack.enter_context(start_holdfast(daemon.address, "run", name, "--", "sh", "-c", "echo in; exec sleep 90"))
-            holder.out.wait_for("in", 15)
+            holder.out.wait_for("in")
             daemon.program.signal(signal.SIGTERM)
             assert daemon.program.wait() == 0
             if name == "replaced":

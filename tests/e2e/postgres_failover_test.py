@@ -92,7 +92,7 @@ def test_a_crash_right_after_a_refused_write_pauses_nothing(stack, primary):
     os.kill(writer, signal.SIGSTOP)
     assert rival.verdict("k") == "BUSY"
     os.kill(writer, signal.SIGKILL)  # it must not flush; the server restarts by itself
-    rival.log.wait_for("the store is unreachable", 30)
+    rival.log.wait_for("the store is unreachable")
     assert not rival.pauses()
     assert rival.verdict("k") == "BUSY"
 
@@ -164,7 +164,7 @@ def test_a_host_that_refuses_the_login_does_not_hide_the_primary(stack, primary,
     node = Node(stack, url_of(standby, primary))
     assert_names(node, "warning", "postgres-server", "pg_hba.conf rejects")
     primary.crash()
-    node.log.wait_for(lambda line: "pg_hba.conf rejects" in line and "Connection refused" in line, 30)
+    node.log.wait_for(lambda line: "pg_hba.conf rejects" in line and "Connection refused" in line)
 
 
 def test_tokens_increase_after_a_promotion_that_no_daemon_has_survived(stack, primary, standby):
@@ -202,7 +202,7 @@ def test_with_acked_a_dead_daemon_pauses_nothing(stack, primary, standby):
     primary.crash()
     standby.promote()
     other = Node(stack, standby.url, "--replication=acked:1", ready=False)
-    other.log.wait_for("needs that many standbys in synchronous_standby_names", 30)
+    other.log.wait_for("needs that many standbys in synchronous_standby_names")
     standby.require(stack.enter_context(PostgresServer(standby_of=standby, name="third")))
     assert other.grants() and other.verdict("k") == "BUSY"
 
@@ -258,7 +258,7 @@ def test_a_commit_whose_wait_for_the_standby_is_cancelled_is_no_grant(stack, pri
     cancel = "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
     until(lambda: primary.sql(cancel) is not None and attempt.done(), 30, "the attempt ends")
     assert attempt.exception() is not None
-    node.log.wait_for("canceling wait for synchronous replication", 30)
+    node.log.wait_for("canceling wait for synchronous replication")
 
 
 def test_a_former_primary_is_passed_over(stack, primary, standby):
@@ -269,7 +269,7 @@ def test_a_former_primary_is_passed_over(stack, primary, standby):
     assert node.pauses()
     standby.crash()
     primary.start()
-    node.log.wait_for("this is a former primary", 30)
+    node.log.wait_for("this is a former primary")
     standby.start()
     assert node.pauses()
     assert_names(node, "error", "postgres-server", "2 listed servers are primaries")
@@ -277,7 +277,7 @@ def test_a_former_primary_is_passed_over(stack, primary, standby):
 
 def test_a_standby_is_not_used(stack, standby):
     node = Node(stack, standby.url, ready=False)
-    node.log.wait_for("it is a standby", 30)
+    node.log.wait_for("it is a standby")
     assert not node.client.is_granted("k")
 
 
@@ -324,7 +324,7 @@ def test_a_daemon_notices_that_its_own_writes_are_gone(stack, primary, loss):
         node.program.stop()  # its statements could deadlock with the DROP
         primary.sql("DROP SCHEMA holdfast CASCADE")
         node.program.go_on()
-    node.log.wait_for("may have lost locks", 30)
+    node.log.wait_for("may have lost locks")
     other = Node(stack, primary.url, ready=False)
     until(lambda: other.verdict("k") == "BUSY", 60, "the lock is reclaimed")
     stays(lambda: other.pauses() and hold.is_valid(), 0.5, "the grace period runs")

@@ -17,7 +17,7 @@ from support.postgres_server import PostgresServer
 from support.raw_session import RawSession
 from support.requests import outcome
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, boot_to, stays, until
+from support.waiting import TIMEOUT, boot_now, boot_to, stays, until
 
 NOT_HELD, SERIALIZATION_FAILURE = "HF001", "40001"
 MANUAL = Path(__file__).parents[2] / "docs/stores/postgresql.md"
@@ -145,7 +145,7 @@ def test_fifo_waiters_behind_an_open_transaction_keep_their_order_and_do_not_spi
     waiting = []
     for waiter in (rival, client):
         waiting.append(waiter.begin_acquire(key, wait=60, timeout=90, ordering=types_pb2.ORDERING_FIFO))
-        client.wait_queue(key, len(waiting), 30)
+        client.wait_queue(key, len(waiting))
     client.release(grant)
     before, began = writes(), boot_now()
     stays(lambda: not any(one.done() for one in waiting), 3, "both wait")
@@ -173,7 +173,7 @@ def test_a_release_inside_the_transaction_succeeds_and_hands_over_after_it(daemo
     with RawSession(daemon.address) as holder, RawSession(daemon.address) as next_one:
         hold = holder.acquire(key)
         waiting = next_one.begin_acquire(key, wait=60)
-        client.wait_queue(key, 1, 30)
+        client.wait_queue(key, 1)
         transaction = begin()
         assert transaction.assert_held(key, hold.token) is None
         assert holder.release(hold) == 0
@@ -191,7 +191,7 @@ def test_a_holder_frozen_before_the_call_fails_whatever_its_snapshot_shows(daemo
         session.renew(hold)
         if successor == "takes over the row":
             waiting = client.begin_acquire(key, wait=30)
-            client.wait_queue(key, 1, 30)
+            client.wait_queue(key, 1)
             session.release(hold)
             client.renew(waiting.result(30).grant)
         else:
@@ -222,7 +222,7 @@ def test_an_old_snapshot_fails_if_a_pin_ends_in_the_middle_of_the_next_grant(ser
     original = server.value("SELECT pg_get_functiondef('holdfast.is_pinned'::regproc)")
     server.sql(original.replace("BEGIN", "BEGIN PERFORM pg_advisory_xact_lock(1);"))
     waiting = client.begin_acquire(key, wait=30)
-    until(lambda: server.value("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"), 30, "the grant waits")
+    until(lambda: server.value("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"), TIMEOUT, "the grant waits")
     pinning.connection.commit()
     server.sql(original)
     assert outcome(waiting.result(30)) == "ACQUIRED"

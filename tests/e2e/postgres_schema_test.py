@@ -14,7 +14,7 @@ from support.postgres_server import PgBouncer, PostgresServer, url_of
 from support.relay import Relay
 from support.requests import outcome
 from support.unary_client import UnaryClient
-from support.waiting import until
+from support.waiting import TIMEOUT, until
 from support.watcher import Watcher
 
 RELEASED_SCHEMA = (Path(__file__).parent / "fixtures/9b85d2f.sql").read_text()
@@ -46,7 +46,7 @@ def printed_schema():
 def assert_hands_over(first, second):
     grant = first.acquire("handed")
     waiting = second.begin_acquire("handed", wait=30)
-    first.wait_queue("handed", 1, 30)
+    first.wait_queue("handed", 1)
     first.renew(grant)
     first.release(grant)
     assert outcome(waiting.result(30)) == "ACQUIRED"
@@ -57,7 +57,7 @@ def test_the_released_schema_is_upgraded_with_its_locks_and_rights(server, stack
     server.sql(RELEASED_SCHEMA.replace("CREATE SCHEMA", "ALTER DEFAULT PRIVILEGES REVOKE ALL ON ROUTINES FROM PUBLIC; CREATE SCHEMA"))
     server.sql("".join(line[2:] for line in RELEASED_SCHEMA.splitlines() if line.startswith("--   GRANT")))
     daemon, client = start(stack, url_of(server, user="daemon_role"))
-    daemon.log.wait_for("cannot upgrade the routines", 30)
+    daemon.log.wait_for("cannot upgrade the routines")
     assert Report(daemon).names("warning", "postgres-routines", "version 1")
     watcher = stack.enter_context(closing(Watcher(daemon.address, "k")))
     grant = client.acquire("k", lease=60)
@@ -72,7 +72,7 @@ def test_the_released_schema_is_upgraded_with_its_locks_and_rights(server, stack
     assert Report(daemon).problems == {"postgres-durability": "warning"}
     client.renew(grant)
     client.acquire("k2", lease=60)
-    watcher.wait_for("granted k", "granted k2", within=30)
+    watcher.wait_for("granted k", "granted k2", within=TIMEOUT)
     assert server.sql(GUARD, grant.fencing_token, user="application_role") == [("written",)]
     with pytest.raises(psycopg2.Error, match="does not hold"):
         server.sql(GUARD, grant.fencing_token - 16, user="application_role")
@@ -85,7 +85,7 @@ def test_an_upgrade_waits_for_another_session_and_keeps_one_owner(server, stack)
     with closing(server.connect()) as abandoned:
         abandoned.cursor().execute(printed_schema())
         daemon, _ = start(stack, server.url, ready=False)
-        daemon.log.wait_for("another session locks", 30)
+        daemon.log.wait_for("another session locks")
     daemon.wait_serving(30)
     assert server.sql("SELECT proowner::regrole::text FROM pg_proc WHERE proname = 'require_held'") == [("daemon_role",)]
 
@@ -110,7 +110,7 @@ def test_a_schema_with_other_objects_keeps_its_rights(server, stack):
 def test_nothing_is_created_that_would_harm_the_application(server, stack, theirs, cause):
     server.sql(f"CREATE SCHEMA holdfast; {theirs}")
     daemon, _ = start(stack, server.url, ready=False)
-    assert cause in daemon.log.wait_for("cannot create the schema", 30)
+    assert cause in daemon.log.wait_for("cannot create the schema")
     assert server.value("SELECT to_regclass('holdfast.records')") is None
 
 
@@ -141,7 +141,7 @@ def test_a_daemon_polls_if_listen_fails(folder, server, stack):
     stack.enter_context(closing(Relay(f"{folder}/.s.PGSQL.5432", ("127.0.0.1", server.port), lambda sent: sent.replace(b"LISTEN h", b"REFUSE h"))))
     _, first = start(stack, server.url)
     daemon, second = start(stack, f"postgresql://holdfast@/postgres?host={folder}")
-    daemon.log.wait_for("refuses LISTEN", 30)
+    daemon.log.wait_for("refuses LISTEN")
     assert_hands_over(first, second)
 
 

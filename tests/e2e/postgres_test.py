@@ -20,7 +20,7 @@ from support.postgres_server import PgBouncer, PostgresServer, give_to_server, u
 from support.raw_session import RawSession
 from support.requests import Refused, outcome
 from support.unary_client import UnaryClient
-from support.waiting import stays, until
+from support.waiting import TIMEOUT, stays, until
 
 _schemas = (f"test{number}" for number in itertools.count())
 
@@ -53,14 +53,14 @@ def start(stack, url, *options, **fields):
 
 
 def holdfastd(*arguments):
-    return subprocess.run([f"{BIN}/holdfastd", *arguments], capture_output=True, text=True, timeout=30, check=False)
+    return subprocess.run([f"{BIN}/holdfastd", *arguments], capture_output=True, text=True, timeout=TIMEOUT, check=False)
 
 
 def hands_over(first, second, when=lambda: True):
     grant = first.acquire("handed")
     assert outcome(second.try_acquire("handed")) == "BUSY"
     waiting = second.begin_acquire("handed", wait=30)
-    first.wait_queue("handed", 1, 30)
+    first.wait_queue("handed", 1)
     until(when, 30, "the lock may be released")
     first.release(grant)
     # A waiter that misses the release asks again only after 5 s.
@@ -82,10 +82,10 @@ def test_a_role_without_ddl_uses_the_printed_schema(server, stack):
     server.sql("CREATE ROLE daemon_role LOGIN; CREATE ROLE application_role")
     url = url_of(server, user="daemon_role", query="schema=user")  # a reserved word
     daemon, client = start(stack, url, ready=False)
-    assert "permission denied" in daemon.log.wait_for("--print-schema", 30)
+    assert "permission denied" in daemon.log.wait_for("--print-schema")
     script = holdfastd("--print-schema", f"--store={url}").stdout
     server.sql(f'{script}; REVOKE EXECUTE ON ALL ROUTINES IN SCHEMA "user" FROM PUBLIC')
-    daemon.log.wait_for("permission denied for table", 30)
+    daemon.log.wait_for("permission denied for table")
     server.sql("".join(line.removeprefix("--") for line in script.splitlines() if line.startswith("--   GRANT")))
     daemon.wait_serving(30)
     assert hands_over(client, start(stack, url)[1])
@@ -115,14 +115,14 @@ def test_a_newer_schema_is_refused(server, url, schema, stack):
     start(stack, url)
     server.sql(f"UPDATE {schema}.state SET version = 2")
     daemon, client = start(stack, url, ready=False)
-    daemon.log.wait_for("has version 2, and this holdfastd needs version 1", 30)
+    daemon.log.wait_for("has version 2, and this holdfastd needs version 1")
     assert not client.is_granted("k")
 
 
 def test_an_empty_state_table_is_named(server, url, schema, stack):
     daemon, _ = start(stack, url)
     server.sql(f"DELETE FROM {schema}.state")
-    daemon.log.wait_for("state is empty; finish the restore", 30)
+    daemon.log.wait_for("state is empty; finish the restore")
     assert Report(daemon).names("error", "postgres-schema", "state is empty")
 
 
@@ -168,7 +168,7 @@ def test_passwords_and_tls(folder, stack):
     password = pathlib.Path(folder, "password")
     password.write_text("wrong-s3cret\n")
     daemon, client = start(stack, f"{url}&password_file={password}", ready=False)
-    daemon.log.wait_for("password authentication failed", 30)
+    daemon.log.wait_for("password authentication failed")
     assert_names(daemon, "error", "postgres-server", "password authentication failed")
     password.write_text("s3/c@ret\n")
     daemon.wait_serving(30)
@@ -183,7 +183,7 @@ def test_passwords_and_tls(folder, stack):
     assert not [part for part in ("s3cret", ":s3", "s3/c", "s3%2F", "@ret", "%40ret") if part in output.replace(folder, "")]
 
     stranger, _ = start(stack, url.replace(authority.file, Authority(folder, "other").file), ready=False)
-    stranger.log.wait_for("certificate verify failed", 30)
+    stranger.log.wait_for("certificate verify failed")
 
 
 FULL_DISK = """
@@ -257,7 +257,7 @@ def test_a_role_without_rights_is_pointed_to_the_grants(server, url, schema, sta
     start(stack, url)
     server.sql(f"CREATE ROLE {schema} LOGIN")
     daemon = stack.enter_context(Daemon(url_of(server, user=schema, query=f"schema={schema}"), ready=False))
-    assert "permission denied" in daemon.log.wait_for("GRANT statements", 10)
+    assert "permission denied" in daemon.log.wait_for("GRANT statements")
 
 
 def test_only_a_waiter_at_another_daemon_is_notified_and_never_in_a_durable_transaction(server, url, schema, stack):
@@ -336,7 +336,7 @@ def test_a_pool_without_a_free_connection_is_named(server, schema, stack):
     daemon, _ = start(stack, url_of(pooler, query=f"schema={schema}"))
     for _ in range(PgBouncer.POOL_SIZE):
         stack.enter_context(closing(pooler.connect())).cursor().execute("SELECT")
-    daemon.log.wait_for("check that the pooler has a free connection", 30)
+    daemon.log.wait_for("check that the pooler has a free connection")
 
 
 def test_behind_pgbouncer_a_daemon_that_keeps_writing_still_polls(server, schema, stack):

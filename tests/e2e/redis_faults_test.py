@@ -7,7 +7,7 @@ from support.daemon import Daemon
 from support.raw_session import RawSession
 from support.requests import Refused, outcome
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, stays, until
+from support.waiting import TIMEOUT, boot_now, stays, until
 from support.workers import Workers
 
 MAX_LEASE = 2.0
@@ -23,7 +23,7 @@ def daemon(redis_server):
 def workers(daemon):
     crowd = Workers(daemon.address)
     try:
-        until(lambda: crowd.witness.grants > 20, 10, "the workers work")
+        until(lambda: crowd.witness.grants > 20, TIMEOUT, "the workers work")
         yield crowd
     finally:
         crowd.stop()
@@ -191,15 +191,15 @@ def test_waiters_outwait_a_grace_period(redis_server, client, bystander):
 
 def test_the_log_does_not_date_a_flush_before_the_connection(redis_server):
     with Daemon(redis_server.url, "--no-grace") as daemon, UnaryClient(daemon.address) as client:
-        daemon.log.wait_for("; grace for ", 30)
+        daemon.log.wait_for("; grace for ")
         seen = len(daemon.log.all())
         redis_server.client.flushall()
         try_once(client)
-        assert ": data may have been lost; grace for " in daemon.log.wait_for("; grace for ", 30, after=seen)
+        assert ": data may have been lost; grace for " in daemon.log.wait_for("; grace for ", after=seen)
 
 
 def test_a_log_line_names_the_store_once(redis_server):
     redis_server.client.execute_command("ACL", "SETUSER", "default", "-client|id")
     with Daemon(redis_server.url, "--no-grace") as daemon:
-        line = daemon.log.wait_for("CLIENT ID", 30)
+        line = daemon.log.wait_for("CLIENT ID")
         assert "redis store " in line and ": redis: " not in line

@@ -13,7 +13,7 @@ from support.redis_server import RedisServer
 from support.requests import outcome
 from support.sentinel_group import NAME, sentinel_config
 from support.unary_client import UnaryClient
-from support.waiting import stays, until
+from support.waiting import TIMEOUT, stays, until
 
 
 def tls_options(port, authority, names="IP:127.0.0.1"):
@@ -31,7 +31,7 @@ def one_node_cluster(folder, bus, *options):
     cluster = f"--bind 127.0.0.1 --cluster-enabled yes --cluster-port {bus} --cluster-announce-ip 127.0.0.1"
     with RedisServer(folder, *cluster.split(), *options) as server:
         server.client.execute_command("CLUSTER ADDSLOTSRANGE", 0, 16383)
-        until(lambda: server.client.cluster("INFO")["cluster_state"] == "ok", 15, "the cluster is up")
+        until(lambda: server.client.cluster("INFO")["cluster_state"] == "ok", TIMEOUT, "the cluster is up")
         yield server
 
 
@@ -66,7 +66,7 @@ def test_renewed_tls_files_are_used_without_a_restart(folder):
     cert, key = old.issue("client")
     url = f"rediss://127.0.0.1:{port}?cacert={old.file}&cert={cert}&key={key}"
     with RedisServer(folder, *tls_options(port, new)), Daemon(url, "--no-grace", ready=False) as daemon:
-        daemon.log.wait_for("certificate verify failed", 10)
+        daemon.log.wait_for("certificate verify failed")
         for source, target in zip((new.file, *new.issue("client")), (old.file, cert, key), strict=True):
             put(source, target)
         daemon.wait_serving()
@@ -76,9 +76,9 @@ def test_a_mismatch_of_tls_and_port_is_named(folder):
     plain, secure = free_ports(2)
     with RedisServer(folder, "--port", plain, *tls_options(secure, Authority(folder))):
         with Daemon(f"rediss://127.0.0.1:{plain}", ready=False) as daemon:
-            daemon.log.wait_for("the port uses TLS", 15)
+            daemon.log.wait_for("the port uses TLS")
         with Daemon(f"redis://127.0.0.1:{secure}", ready=False) as daemon:
-            daemon.log.wait_for("may need TLS", 15)
+            daemon.log.wait_for("may need TLS")
 
 
 def test_sentinel_over_tls(folder):
@@ -98,7 +98,7 @@ def test_a_cluster_certificate_must_name_the_address_or_the_announced_hostname(f
     with one_node_cluster(folder, bus, *options) as server:
         server.client.config_set("cluster-announce-hostname", "other.localhost")
         with Daemon(url, "--no-grace", ready=False) as daemon:
-            daemon.log.wait_for("certificate verify failed", 15)
+            daemon.log.wait_for("certificate verify failed")
         server.client.config_set("cluster-announce-hostname", "localhost")
         assert_grants(url)
 
@@ -107,7 +107,7 @@ def test_a_stale_sentinel_is_passed_over(folder):
     primary, dead, stale, good = free_ports(4)
     with RedisServer(folder, "--bind", "127.0.0.1", "--port", primary):
         with sentinel(folder, "a", dead, "--port", stale) as first, sentinel(folder, "b", primary, "--port", good):
-            first.program.out.wait_for("+monitor", 10)
+            first.program.out.wait_for("+monitor")
             assert_grants(f"redis+sentinel://127.0.0.1:{stale},127.0.0.1:{good}/{NAME}")
 
 

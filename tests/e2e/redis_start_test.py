@@ -22,7 +22,7 @@ def test_no_grace_grants_at_once_on_a_new_redis(redis_server):
 def test_without_it_the_wait_is_announced_with_its_length(redis_server):
     started = boot_now()
     with Daemon(redis_server.url, "--max-lease=3s", ready=False) as daemon, UnaryClient(daemon.address) as client:
-        line = daemon.log.wait_for("grace period", 5)
+        line = daemon.log.wait_for("grace period")
         assert "--no-grace" in line and "s:" in line
         assert daemon.health() == "NOT_SERVING"
         with pytest.raises(Refused) as refused:
@@ -61,7 +61,7 @@ def test_a_second_daemon_on_the_same_redis_needs_no_grace_and_excludes(redis_ser
 def test_a_redis_with_newer_data_is_refused(redis_server):
     redis_server.client.hset("holdfast:#state", "format", 999)
     with Daemon(redis_server.url, "--no-grace", ready=False) as daemon, UnaryClient(daemon.address) as client:
-        daemon.log.wait_for("too new", 5)
+        daemon.log.wait_for("too new")
         assert daemon.health() == "NOT_SERVING"
         with pytest.raises(Refused) as refused:
             client.try_acquire("k")
@@ -70,7 +70,7 @@ def test_a_redis_with_newer_data_is_refused(redis_server):
 
 def test_an_unreachable_redis_at_the_start_is_waited_for(folder):
     with Daemon(f"redis+unix://{folder}/nobody.sock", ready=False) as daemon:
-        daemon.log.wait_for("is unreachable", 5)
+        daemon.log.wait_for("is unreachable")
         assert daemon.health() == "NOT_SERVING"
 
 

@@ -11,7 +11,7 @@ from support.raw_session import RawSession
 from support.redis_server import redis_servers, store_url
 from support.requests import Refused, outcome
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, until
+from support.waiting import TIMEOUT, boot_now, until
 from support.workers import Workers
 
 MAX_LEASE = 2.0
@@ -49,7 +49,7 @@ def test_two_of_five_killed_locks_live_on_and_are_granted(servers, daemon, bysta
     session, hold = bystander
     workers = Workers(daemon.address)
     try:
-        until(lambda: workers.witness.grants > 20, 10, "the workers work")
+        until(lambda: workers.witness.grants > 20, TIMEOUT, "the workers work")
         servers[0].kill()
         servers[3].kill()
         since = boot_now()
@@ -89,7 +89,7 @@ def test_a_server_that_restarts_empty_makes_no_second_holder(servers, daemon, by
         elsewhere = Workers(other.address, witness=workers.witness)
         try:
             for server in servers:
-                until(lambda: len(workers.grants_after(0)) > 20 and len(elsewhere.grants_after(0)) > 20, 20, "both work")
+                until(lambda: len(workers.grants_after(0)) > 20 and len(elsewhere.grants_after(0)) > 20, TIMEOUT, "both work")
                 server.restart()
                 until(lambda s=server: s.client.exists(LOCK.format("bystander")), 3, "the hold is put there again")
                 restarted = boot_now()

@@ -19,13 +19,13 @@ def test_the_logs_level_follows_the_file_and_a_wrong_file_changes_nothing(memory
     with Daemon(memory, f"--config={config}") as daemon:
         write(config, "log-level: info\nmax-lease: 20s\n")
         daemon.program.signal(signal.SIGHUP)
-        daemon.log.wait_for("the configuration was reloaded", 10)
-        assert "options=max-lease" in daemon.log.wait_for("only after a restart", 10)
+        daemon.log.wait_for("the configuration was reloaded")
+        assert "options=max-lease" in daemon.log.wait_for("only after a restart")
         write(config, "log-level: error\nmax-lease: long\n")
         daemon.program.signal(signal.SIGHUP)
-        assert f"{config}:2: max-lease" in daemon.log.wait_for("the new configuration is refused", 10)
+        assert f"{config}:2: max-lease" in daemon.log.wait_for("the new configuration is refused")
         daemon.program.signal(signal.SIGTERM)
-        daemon.log.wait_for(" info  draining", 10)
+        daemon.log.wait_for(" info  draining")
 
 
 def test_the_end_of_its_terminal_ends_it(memory):
@@ -33,6 +33,6 @@ def test_the_end_of_its_terminal_ends_it(memory):
     command = ["setsid", "--ctty", f"{BIN}/holdfastd", "--listen=127.0.0.1:0", f"--store={memory}"]
     with Program(command, stdin=programs) as daemon:
         os.close(programs)
-        daemon.out.wait_for("serving: ", 10)
+        daemon.out.wait_for("serving: ")
         os.close(ours)
         assert daemon.wait(10) == 0

@@ -6,7 +6,7 @@ import pytest
 from support.daemon import Daemon
 from support.requests import Refused, outcome, seconds
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, boot_to
+from support.waiting import TIMEOUT, boot_now, boot_to
 
 OWNER = "an-owner-that-nobody-guesses"
 UNGUESSABLE = "a-command-id-that-nobody-guesses"
@@ -95,11 +95,11 @@ def test_a_repeated_release_gives_back_once(client, open_session):
     session = open_session()
     hold = session.acquire("k", owner=OWNER)
     session.acquire("k", owner=OWNER)
-    assert session.begin_release(hold, command_id="back").result(5).remaining_count == 1
-    assert session.begin_release(hold, command_id="back").result(5).remaining_count == 1
+    assert session.begin_release(hold, command_id="back").result(TIMEOUT).remaining_count == 1
+    assert session.begin_release(hold, command_id="back").result(TIMEOUT).remaining_count == 1
     assert client.inspect("k").holders[0].hold_count == 1
-    assert session.begin_release(hold, command_id="back-2").result(5).remaining_count == 0
-    assert session.begin_release(hold, command_id="back-2").result(5).remaining_count == 0
+    assert session.begin_release(hold, command_id="back-2").result(TIMEOUT).remaining_count == 0
+    assert session.begin_release(hold, command_id="back-2").result(TIMEOUT).remaining_count == 0
     assert client.inspect("k").free
 
 
@@ -109,8 +109,8 @@ def test_copies_of_a_release_in_flight_give_back_once(client, open_session):
         for _ in range(2):
             hold = session.acquire("k", owner=OWNER)
         copies = [session.begin_release(hold, command_id=f"back-{number}") for _ in range(3)]
-        assert {c.result(5).remaining_count for c in copies} == {1}
-        assert session.begin_release(hold).result(5).remaining_count == 0
+        assert {c.result(TIMEOUT).remaining_count for c in copies} == {1}
+        assert session.begin_release(hold).result(TIMEOUT).remaining_count == 0
 
 
 def test_a_late_copy_of_a_release_leaves_the_next_holder_alone(client):

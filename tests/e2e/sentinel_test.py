@@ -55,5 +55,5 @@ def test_one_sentinel_is_enough_to_find_the_primary(group):
 
 def test_a_name_that_no_sentinel_knows_is_said(group):
     with Daemon(group.url.replace(NAME, "others"), ready=False) as daemon:
-        line = daemon.log.wait_for("monitors no primary", 10)
+        line = daemon.log.wait_for("monitors no primary")
         assert "'others'" in line

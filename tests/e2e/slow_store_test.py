@@ -14,7 +14,7 @@ from support.redis_server import RedisServer
 from support.requests import Refused
 from support.store_link import StoreLink
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, boot_to, until
+from support.waiting import TIMEOUT, boot_now, boot_to, until
 from support.zookeeper_group import ZooKeeperGroup
 
 LEASE = 30
@@ -77,7 +77,7 @@ def test_a_renewal_waits_for_a_replica_that_lags(stack, folder):
     port, replica_port = free_ports(2)
     primary = stack.enter_context(RedisServer(folder, "--port", port))
     replica = stack.enter_context(RedisServer(f"{folder}/replica", "--port", replica_port, "--replicaof", "127.0.0.1", port))
-    until(lambda: primary.client.info("replication").get("slave0", {}).get("state") == "online", 20, "the replica is attached")
+    until(lambda: primary.client.info("replication").get("slave0", {}).get("state") == "online", TIMEOUT, "the replica is attached")
     daemon = stack.enter_context(Daemon(primary.url, "--no-grace", "--replication=acked:1"))
     client = stack.enter_context(UnaryClient(daemon.address))
     grant = client.acquire("job", wait=10, lease=LEASE)
@@ -104,7 +104,7 @@ def test_a_pipeline_survives_a_refused_statement_and_a_reset(stack, link):
     assert "unreachable" not in daemon.log.text()
     link.delay = 2
     waiter = client.begin_acquire("other", wait=50, timeout=60)
-    until(lambda: server.sql("SELECT FROM holdfast.records WHERE position('other' IN name) > 0"), 20, "the write has run")
+    until(lambda: server.sql("SELECT FROM holdfast.records WHERE position('other' IN name) > 0"), TIMEOUT, "the write has run")
     link.cut()
     link.delay = 0
     assert waiter.result().grant.fencing_token > grant.fencing_token
@@ -114,7 +114,7 @@ def test_postgres_keeps_a_stalled_connection_while_it_cannot_open_another(stack,
     server = stack.enter_context(PostgresServer())
     (daemon,) = start(stack, [server.url], link, "--max-lease=10s")
     link.silent = link.refusing = True
-    daemon.log.wait_for("no response within", 30)
+    daemon.log.wait_for("no response within")
     link.silent = False
     assert stack.enter_context(UnaryClient(daemon.address)).acquire("job", wait=20, lease=5).fencing_token
 
@@ -148,7 +148,7 @@ def test_renewals_on_a_slow_postgres_do_not_starve_reads_and_waiters(stack, link
 
 
 def await_commit(server, routine):
-    until(lambda: server.sql("SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query ~ %s", routine), 30, f"{routine} commits")
+    until(lambda: server.sql("SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query ~ %s", routine), TIMEOUT, f"{routine} commits")
 
 
 def test_a_daemon_joins_without_waiting_for_the_slow_commit_of_another(stack, replicated):

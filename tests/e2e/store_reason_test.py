@@ -10,6 +10,7 @@ from support.daemon import BIN, Daemon
 from support.redis_server import RedisServer
 from support.requests import Refused
 from support.unary_client import UnaryClient
+from support.waiting import TIMEOUT
 
 SECRET = "s3cret-word"
 
@@ -17,12 +18,12 @@ SECRET = "s3cret-word"
 def told(url):
     """What `Acquire` and `holdfast acquire` say while the daemon has such a store."""
     with Daemon(url, ready=False) as daemon, UnaryClient(daemon.address) as client:
-        daemon.log.wait_for("is unreachable", 10)
+        daemon.log.wait_for("is unreachable")
         with pytest.raises(Refused) as refused:
             client.try_acquire("k")
         assert refused.value == ("UNAVAILABLE", "STORE_UNREACHABLE")
         shown = subprocess.run([f"{BIN}/holdfast", f"--address={daemon.address}", "acquire", "k"], capture_output=True,
-                               text=True, timeout=20)
+                               text=True, timeout=TIMEOUT)
         assert shown.returncode == 69
         assert SECRET not in str(refused.value) + shown.stdout + shown.stderr + daemon.log.text()
         return str(refused.value), shown.stderr

@@ -12,7 +12,7 @@ from support.channels import channel_to
 from support.raw_session import RawSession
 from support.requests import Refused, acquire_request, refusal_of
 from support.shared_daemon import daemon, folder, session  # noqa: F401
-from support.waiting import boot_now
+from support.waiting import TIMEOUT, boot_now
 
 YEAR = 365 * 86_400
 
@@ -39,7 +39,7 @@ def test_a_stream_survives_a_command_that_is_no_utf8(daemon, client):
 
     replies = {}
     with channel:
-        for message in call(messages(), timeout=10):
+        for message in call(messages(), timeout=TIMEOUT):
             replies.update({e.reply.request_id: e.reply for e in message.events if e.HasField("reply")})
             if len(replies) == 2:
                 done.set()
@@ -61,7 +61,7 @@ def test_a_stream_that_does_not_begin_with_open_is_refused(daemon):
     first = session_pb2.SessionRequest(commands=[
         session_pb2.SessionCommand(request_id=1, acquire=acquire_request("early"))])
     with channel, pytest.raises(grpc.RpcError) as failed:
-        list(call(iter([first]), timeout=10))
+        list(call(iter([first]), timeout=TIMEOUT))
     refused = refusal_of(failed.value)
     assert refused == ("INVALID_ARGUMENT", "INVALID_FIELD") and refused.field == "open"
 
@@ -79,10 +79,10 @@ def test_a_second_open_ends_the_session_and_frees_what_it_held_after_its_ttl(dae
 def test_a_request_id_is_used_once_and_is_not_0(client, session):
     session.acquire("once")
     with pytest.raises(Refused) as refused:
-        session.begin(request_id=1, acquire=acquire_request("twice")).result(5)
+        session.begin(request_id=1, acquire=acquire_request("twice")).result(TIMEOUT)
     check(refused.value, "request_id", "twice")
     with pytest.raises(Refused) as refused:
-        session.begin(request_id=0, acquire=acquire_request("zero")).result(5)
+        session.begin(request_id=0, acquire=acquire_request("zero")).result(TIMEOUT)
     check(refused.value, "request_id", "0")
     assert client.inspect("twice").free and client.inspect("zero").free
     assert not session.ended.done()
@@ -105,7 +105,7 @@ def test_an_unknown_protocol_is_refused(daemon):
                                  request_serializer=session_pb2.SessionRequest.SerializeToString,
                                  response_deserializer=session_pb2.SessionResponse.FromString)
     with channel, pytest.raises(grpc.RpcError) as failed:
-        list(call(iter([session_pb2.SessionRequest(open=session_pb2.SessionOpen(protocol=2))]), timeout=10))
+        list(call(iter([session_pb2.SessionRequest(open=session_pb2.SessionOpen(protocol=2))]), timeout=TIMEOUT))
     check(refusal_of(failed.value), "protocol", "1")
 
 

@@ -66,10 +66,10 @@ def test_it_serves_on_the_sockets_that_it_is_handed_and_leaves_their_files(memor
     command = [sys.executable, "-m", "support.handing_over", path, "127.0.0.1:0", "--",
                f"{BIN}/holdfastd", f"--store={memory}"]
     with Program(command, env={"PYTHONPATH": HERE}) as daemon:
-        lines = [daemon.out.wait_for(f"serving: {begin}", 15) for begin in ("unix://", "127.0.0.1:")]
+        lines = [daemon.out.wait_for(f"serving: {begin}") for begin in ("unix://", "127.0.0.1:")]
         addresses = [line[len("serving: "):] for line in lines]
         assert addresses[0] == f"unix://{path}" and not addresses[1].endswith((":0", ":7420"))
-        daemon.err.wait_for("--listen is ignored", 5)
+        daemon.err.wait_for("--listen is ignored")
         until(lambda: health.check(addresses[1], "holdfast.v1.LockService") == "SERVING", 10, "it grants")
         clients = [UnaryClient(address) for address in addresses]
         clients[0].acquire("k")

@@ -12,6 +12,7 @@ import pytest
 from support.certificates import Authority, put
 from support.cli import holdfast, start_holdfast
 from support.daemon import BIN, Daemon
+from support.waiting import TIMEOUT
 
 LOCAL = "DNS:localhost,IP:127.0.0.1"
 HOLD = ["run", "k", "--", "sh", "-c", "echo begun; exec sleep 60"]
@@ -110,7 +111,7 @@ def test_a_clients_certificate_names_its_session(serve, authority, alternative, 
     certificate, key = authority.issue("billing", alternative)
     identity = [f"--tls-ca={authority.file}", f"--tls-cert={certificate}", f"--tls-key={key}"]
     with start_holdfast(daemon.addresses[1], *identity, *HOLD) as holder:
-        holder.out.wait_for("begun", 10)
+        holder.out.wait_for("begun")
         assert [session["principal"] for session in sessions(daemon)] == [principal]
 
 
@@ -129,12 +130,12 @@ def test_new_files_count_for_new_connections_and_no_session_notices(serve, files
     address = daemon.addresses[1]
     assert name_seen(address, authority) == "first"
     with start_holdfast(address, f"--tls-ca={authority.file}", *HOLD) as holder:
-        holder.out.wait_for("begun", 10)
+        holder.out.wait_for("begun")
         before = sessions(daemon)
         files.replace(*authority.issue("second", LOCAL))
         if by_signal:
             daemon.program.signal(signal.SIGHUP)
-        daemon.log.wait_for("the TLS files were loaded", 10)
+        daemon.log.wait_for("the TLS files were loaded")
         assert name_seen(address, authority) == "second"
         assert [s["session_id"] for s in sessions(daemon)] == [s["session_id"] for s in before]
         assert holdfast(daemon.address, "acquire", "k").returncode == 124
@@ -149,18 +150,18 @@ def test_broken_files_are_refused_with_the_reason_and_the_old_ones_stay(serve, f
     for wrong, named, reason in [((f"{folder}/broken", key), files.certificate, "no PEM certificate"),
                                  ((certificate, others_key), files.key, "does not match the certificate")]:
         files.replace(*wrong)
-        refused = daemon.log.wait_for(lambda line, reason=reason: reason in line, 10)
+        refused = daemon.log.wait_for(lambda line, reason=reason: reason in line)
         assert "the previous ones stay in effect" in refused and named in refused
         assert name_seen(daemon.addresses[1], authority) == "first"
     files.replace(*authority.issue("second", LOCAL))
-    daemon.log.wait_for("the TLS files were loaded", 10)
+    daemon.log.wait_for("the TLS files were loaded")
     assert name_seen(daemon.addresses[1], authority) == "second"
 
 
 def test_files_that_cannot_be_used_at_the_start_are_named(memory, authority, files, folder):
     def said(*options):
         ended = subprocess.run([f"{BIN}/holdfastd", "--listen=127.0.0.1:0", f"--store={memory}", *options],
-                               capture_output=True, text=True, timeout=20)
+                               capture_output=True, text=True, timeout=TIMEOUT)
         return ended.returncode, ended.stderr
 
     code, alone = said(f"--tls-cert={files.certificate}")

@@ -14,7 +14,7 @@ from support.redis_server import BESIDE_LOCKS
 from support.requests import Refused, outcome
 from support.store_calls import StoreCalls
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, until
+from support.waiting import TIMEOUT, boot_now, until
 from support.witness import Witness
 
 FIFO = types_pb2.ORDERING_FIFO
@@ -40,7 +40,7 @@ def sessions(daemons):
 
 
 def stand_in_line(redis_server, length):
-    until(lambda: redis_server.client.zcard(LINE) == length, 5, f"{length} stand in line")
+    until(lambda: redis_server.client.zcard(LINE) == length, TIMEOUT, f"{length} stand in line")
 
 
 def test_fifo_is_the_order_of_arrival_at_whichever_daemon(redis_server, sessions):
@@ -75,7 +75,7 @@ def queue_up(pair, requests):
     waiting = []
     for daemon, fields in requests:
         waiting.append(sessions[daemon].begin_acquire("k", wait=60, ordering=FIFO, **fields))
-        observer.wait_queue("k", len(waiting), 10)
+        observer.wait_queue("k", len(waiting))
     return waiting
 
 
@@ -236,9 +236,9 @@ def test_who_waits_is_shown_in_order_at_whichever_daemon(redis_server, daemons, 
     sessions[0].acquire("k")
     for n, note in ((1, "first"), (2, "second"), (1, "third")):
         sessions[n].begin_acquire("k", wait=20, ordering=FIFO, note=note)
-        until(lambda: note in [w.note for w in inspect(daemons[n]).waiters], 5, "it stands in line")
+        until(lambda: note in [w.note for w in inspect(daemons[n]).waiters], TIMEOUT, "it stands in line")
     for daemon in daemons:
-        until(lambda daemon=daemon: [w.note for w in inspect(daemon).waiters] == ["first", "second", "third"], 5, "all are named")
+        until(lambda daemon=daemon: [w.note for w in inspect(daemon).waiters] == ["first", "second", "third"], TIMEOUT, "all are named")
     waiters = inspect(daemons[1]).waiters
     assert [bool(w.daemon) for w in waiters] == [False, True, False]
     assert all(w.ordering == FIFO for w in waiters) and waiters[0].owner_fingerprint
@@ -287,7 +287,7 @@ def test_the_release_of_a_key_with_a_thousand_waiters_wakes_one_of_them(redis_se
     hold = sessions[0].acquire("k")
     waiting = [sessions[1 + n % 2].begin_acquire("k", wait=60) for n in range(1000)]
     stand_in_line(redis_server, 2)
-    until(lambda: sum(redis_server.client.pubsub_numsub("holdfast:#free:default:k")[0][1:]) == 2, 5, "both listen")
+    until(lambda: sum(redis_server.client.pubsub_numsub("holdfast:#free:default:k")[0][1:]) == 2, TIMEOUT, "both listen")
     calls = StoreCalls(redis_server, "holdfast:default:k")
     sessions[0].release(hold)
     until(lambda: any(future.done() for future in waiting), 5, "one is granted")

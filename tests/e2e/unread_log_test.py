@@ -27,8 +27,8 @@ def test_a_log_that_nobody_reads_holds_up_nobody(memory, folder):
     os.mkfifo(log)
     unread = os.open(log, os.O_RDONLY | os.O_NONBLOCK)
     with Program(["bash", "-c", f"exec {BIN}/holdfastd --listen=127.0.0.1:0 --store={memory} 2>{log}"]) as program:
-        with UnaryClient(program.out.wait_for("serving: ", 15)[len("serving: "):]) as client:
+        with UnaryClient(program.out.wait_for("serving: ")[len("serving: "):]) as client:
             write_lines(client.channel, LINES)
             client.release(client.acquire("k"))
         os.set_blocking(unread, True)
-        Lines(os.fdopen(unread, errors="replace")).wait_for("lines were dropped", 10)
+        Lines(os.fdopen(unread, errors="replace")).wait_for("lines were dropped")

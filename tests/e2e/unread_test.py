@@ -15,7 +15,7 @@ from support.measured_daemon import MeasuredDaemon
 from support.raw_session import RawSession
 from support.requests import acquire_request
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, stays, until
+from support.waiting import TIMEOUT, boot_now, stays, until
 
 READERS = 16
 COMMANDS = 262_144
@@ -75,7 +75,7 @@ def test_who_reads_nothing_costs_a_bound_and_hurts_nobody(daemon, client, crowde
     opened = boot_now()
     unread = Unread(daemon.address)
     try:
-        until(lambda: not client.inspect("mine").free, 10, "its session is open")
+        until(lambda: not client.inspect("mine").free, TIMEOUT, "its session is open")
         while not client.inspect("mine").free:  # its stream's end would be read behind the answers
             began = boot_now()
             client.release(client.acquire("other"))
@@ -102,7 +102,7 @@ def large_answers(open_session):
                  for n in range(300)]
         taken += [session.begin_acquire(f"k{n}", note=note) for n in range(300)]
     for future in taken:
-        future.result(30)
+        future.result(TIMEOUT)
 
 
 @pytest.mark.parametrize("method, asked", [
@@ -123,7 +123,7 @@ def test_unread_sessions_of_one_connection_cost_a_bound_together(memory, folder)
             taken = [holder.begin_acquire("k", mode=types_pb2.MODE_SHARED, owner=f"one of its readers {n}", note="n" * 1024)
                      for n in range(READERS)]
         for future in taken:
-            future.result(30)
+            future.result(TIMEOUT)
         before = daemon.in_use_kb()
         asks = [session_pb2.SessionCommand(request_id=n, acquire=acquire_request("k")) for n in range(1, 21)]
         for _ in range(250):  # 80 MB of refusals
@@ -138,7 +138,7 @@ def test_who_stands_still_does_not_keep_the_daemon_from_ending(memory, folder, t
         taken = [holder.begin_acquire("k", mode=types_pb2.MODE_SHARED, owner=f"one of its readers {n}", note="n" * 1024)
                  for n in range(300)]
         for future in taken:
-            future.result(30)
+            future.result(TIMEOUT)
         with DeafClient(daemon.address, wide=True) as deaf:
             for _ in range(40):
                 deaf.call("Inspect", lock_pb2.InspectRequest(key="k"))

@@ -12,7 +12,7 @@ from support.raw_session import RawSession
 from support.requests import outcome
 from support.store_calls import StoreCalls
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, boot_to, until
+from support.waiting import TIMEOUT, boot_now, boot_to, until
 
 KEY = "holdfast:default:k"
 LINE = "holdfast:#line:default:k"
@@ -41,8 +41,8 @@ def waiter(daemons):
 
 
 def stand_in_line(redis_server, length):
-    until(lambda: redis_server.client.zcard(LINE) == length, 5, f"{length} stand in line")
-    until(lambda: redis_server.client.pubsub_numsub("holdfast:#free:default:k")[0][1:] == (1,), 5, "it listens")
+    until(lambda: redis_server.client.zcard(LINE) == length, TIMEOUT, f"{length} stand in line")
+    until(lambda: redis_server.client.pubsub_numsub("holdfast:#free:default:k")[0][1:] == (1,), TIMEOUT, "it listens")
 
 
 @pytest.mark.parametrize("ordering, stands", [(types_pb2.ORDERING_BARGING, 1), (types_pb2.ORDERING_FIFO, WAITERS)])
@@ -72,7 +72,7 @@ def test_a_waiter_asks_once_at_the_holders_deadline(redis_server, holder, waiter
 def test_waits_end_on_time_while_the_daemon_is_busy(daemons, holder, waiter):
     holder.acquire("k", lease=60)
     with ModuleProcess("busy", daemons[1].address, "64") as load:
-        load.out.wait_for("000", 20)
+        load.out.wait_for("000")
         late = []
         for n in range(40):
             asked = boot_now()

@@ -10,7 +10,7 @@ from support.daemon import Daemon
 from support.etcd_group import EtcdGroup
 from support.postgres_server import PostgresServer
 from support.unary_client import UnaryClient
-from support.waiting import until
+from support.waiting import TIMEOUT, until
 from support.watcher import Watcher
 from support.zookeeper_group import ZooKeeperGroup
 
@@ -22,7 +22,7 @@ def events_of(counter: Callable[[], int], client: UnaryClient, key: str) -> int:
     before = counter()
     grant = client.acquire(key, lease=50)
     waiting = client.begin_acquire(key, wait=25)
-    client.wait_queue(key, 1, within=20)
+    client.wait_queue(key, 1)
     client.release(grant)
     client.release(waiting.result(30).grant)
     return counter() - before
@@ -38,11 +38,11 @@ def test_only_watched_keys_have_events(kind: str, folder: str, stack: ExitStack)
     client = stack.enter_context(UnaryClient(worker.address))
     long_key = "order:" + "x" * 400
     leader, _, console = (stack.enter_context(closing(Watcher(observer.address, prefix))) for prefix in ("order:leader", long_key, ""))
-    until(lambda: has_events("order:17"), 30, "the whole namespace is watched")
+    until(lambda: has_events("order:17"), TIMEOUT, "the whole namespace is watched")
     console.close()
     until(lambda: not has_events("order:17"), 30, "the wide watch has ended")
     assert has_events("order:leader") and has_events(long_key)
-    until(lambda: {"granted order:leader", "released order:leader"} <= set(leader.heard()), 30, "events arrive")
+    until(lambda: {"granted order:leader", "released order:leader"} <= set(leader.heard()), TIMEOUT, "events arrive")
 
 
 def test_postgres_sends_an_event_only_to_its_watchers_and_forgets_dead_ones(stack: ExitStack) -> None:

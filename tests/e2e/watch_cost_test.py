@@ -17,7 +17,7 @@ from support.redis_server import answers, redis_servers, store_url
 from support.requests import Refused
 from support.sentinel_group import SentinelGroup
 from support.unary_client import UnaryClient
-from support.waiting import until
+from support.waiting import TIMEOUT, until
 from support.watcher import Watcher
 
 PAIRS = 20
@@ -116,7 +116,7 @@ def test_an_unwatched_key_is_not_published_and_keeps_its_fast_path(fleet: Fleet)
     assert unwatched["HGETALL"] == 0 or fleet.url.startswith("redlock:")
     watched = cost(fleet, client, "order:leader")
     assert watched["PUBLISH"] > 0 and watched["HGETALL"] > 0
-    until(lambda: {"granted order:leader", "released order:leader"} <= set(watcher.heard()), 30, "events arrive")
+    until(lambda: {"granted order:leader", "released order:leader"} <= set(watcher.heard()), TIMEOUT, "events arrive")
     observer.kill()
     until(lambda: not fleet.channels(), 30, "a dead daemon's watches are gone")
     assert cost(fleet, client, "order:leader")["PUBLISH"] == 0

@@ -15,7 +15,7 @@ from support.redis_cluster import RedisCluster
 from support.redis_server import RedisServer
 from support.requests import Refused
 from support.unary_client import UnaryClient
-from support.waiting import stays, until
+from support.waiting import TIMEOUT, stays, until
 from support.watcher import Watcher
 
 
@@ -142,7 +142,7 @@ def test_a_pause_that_outlasts_the_registration_on_etcd_is_a_gap(stack: ExitStac
     server = stack.enter_context(EtcdGroup(folder))
     (observer, _), (_, client) = start(stack, server.url), start(stack, server.url)
     watcher = watch(stack, observer, "leader")
-    until(lambda: not is_unwatched(), 30, "the other daemon knows of the watch")
+    until(lambda: not is_unwatched(), TIMEOUT, "the other daemon knows of the watch")
     observer.program.stop()
     until(is_unwatched, 90, "the registration has expired")
     observer.program.go_on()
@@ -153,7 +153,7 @@ def test_redlock_reports_the_gap_once_it_hears_from_another_server(stack: ExitSt
     servers = [stack.enter_context(RedisServer(mkdtemp(dir=folder))) for _ in range(3)]
     watcher = watch(stack, start(stack, "redlock:" + ",".join(server.url for server in servers))[0], "leader")
     *others, watched = sorted(servers, key=lambda server: len(server.client.pubsub_channels("*#watch")))
-    until(lambda: all(server.client.exists("holdfast:#state") for server in others), 30, "all servers are in use")
+    until(lambda: all(server.client.exists("holdfast:#state") for server in others), TIMEOUT, "all servers are in use")
     for server in others:
         server.client.config_set("maxclients", 1)
     watched.kill()

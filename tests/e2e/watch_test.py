@@ -15,7 +15,7 @@ from support.daemon import Daemon
 from support.raw_session import RawSession
 from support.requests import Refused
 from support.unary_client import UnaryClient
-from support.waiting import boot_now, until
+from support.waiting import TIMEOUT, boot_now, until
 from support.watcher import Watcher, short
 
 OWNER = "an-owner-of-the-tests"
@@ -44,7 +44,7 @@ def test_an_exact_watch_gets_one_key_and_needs_one(watch, client):
     exact, prefix = watch(prefix="k", exact=True), watch(prefix="k")
     for key in ("key", "k"):
         client.acquire(key)
-    until(lambda: exact.events and len(prefix.events) == 2, 10, "the grants are reported")
+    until(lambda: exact.events and len(prefix.events) == 2, TIMEOUT, "the grants are reported")
     assert [event.key for event in exact.events] == ["k"]
     with pytest.raises(Refused, match="INVALID_ARGUMENT"):
         watch(exact=True)
@@ -121,7 +121,7 @@ def test_a_client_that_does_not_read_is_told_of_the_gap_and_harms_nobody(memory)
         keen = Watcher(daemon.address)
         for n in range(0, keys, 16):
             client.acquire_all([f"k{n + i}" for i in range(16)], note="x" * 1000)
-        until(lambda: len(keen.events) == keys, 20, "the keen one hears everything")
+        until(lambda: len(keen.events) == keys, TIMEOUT, "the keen one hears everything")
         assert "gap" not in keen.heard()
         client.acquire("end")
         heard = []
@@ -151,7 +151,7 @@ def test_two_daemons_tell_each_other_in_order(redis_server, redis_daemon):
         for thread in threads:
             thread.join()
         for watcher in watchers:
-            until(lambda: len([e for e in watcher.heard() if e != "waiting k"]) >= 4 * rounds, 10, "all are heard")
+            until(lambda: len([e for e in watcher.heard() if e != "waiting k"]) >= 4 * rounds, TIMEOUT, "all are heard")
             held, token = None, 0
             for event in watcher.events:
                 name = short(event)
@@ -257,7 +257,7 @@ def test_a_release_by_another_program_is_not_told_but_the_next_grant_tells_the_l
         client.acquire("k", lease=2)
         redis_server.client.delete("holdfast:default:k")
         client.acquire("k", lease=2)
-        until(lambda: len(watcher.events) >= 3, 5, "three are heard")
+        until(lambda: len(watcher.events) >= 3, TIMEOUT, "three are heard")
         assert watcher.heard()[:3] == ["granted k", "lost k LEASE_EXPIRED", "granted k"]
     watcher.close()
 
@@ -272,12 +272,12 @@ def test_the_command_line_shows_it_to_people_and_programs(daemon, client):
     people = start_holdfast(daemon.address, "watch", "jobs/")
     programs = start_holdfast(daemon.address, "watch", "--json")
     for program in (people, programs):
-        program.err.wait_for(lambda line: "watching" in line, 10)
+        program.err.wait_for(lambda line: "watching" in line)
     grant = client.acquire("jobs/1", note="a job")
     client.release(grant)
-    line = people.out.wait_for(lambda l: l.startswith("released"), 5)
+    line = people.out.wait_for(lambda l: l.startswith("released"))
     assert "jobs/1" in line and "(a job)" in line and f"token {grant.fencing_token}" in line
-    event = json.loads(programs.out.wait_for(lambda l: "released" in l, 5))
+    event = json.loads(programs.out.wait_for(lambda l: "released" in l))
     assert event == {"event": "released", "key": "jobs/1", "mode": "exclusive", "note": "a job",
                      "hold_id": grant.hold_id, "fencing_token": grant.fencing_token,
                      "owner_fingerprint": event["owner_fingerprint"]}

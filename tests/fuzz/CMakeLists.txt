@@ -2,7 +2,7 @@
 file(GLOB targets CONFIGURE_DEPENDS targets/*.cc)
 
 if(NOT HOLDFAST_FUZZ)
-  holdfast_test(parser_properties LABEL unit SOURCES property_test.cc ${targets} DEPS holdfast_server TIMEOUT 300)
+  holdfast_test(parser_properties LABEL unit SOURCES property_test.cc ${targets} DEPS holdfast_server)
   # Never linked. It gives clang-tidy a compile command for the entry points.
   add_library(fuzzer_entry OBJECT fuzzer.cc)
   target_link_libraries(fuzzer_entry PRIVATE holdfast_options)

@@ -2,5 +2,4 @@
 file(GLOB sources CONFIGURE_DEPENDS *.cc)
 holdfast_test(services LABEL conformance SOURCES ${sources}
   DEPS test_support holdfast_store_versioned holdfast_store_zookeeper holdfast_store_etcd holdfast_store_postgres
-  TIMEOUT 300
   PARTS zookeeper=ZooKeeper*:*/ZooKeeper etcd=Etcd*:*/Etcd postgres=Postgres*:*/Postgres)

@@ -75,7 +75,7 @@ class Mover:
         return leaves
 
     def _open(self, resumes, **options):
-        return RawSession(random.choice(self._addresses), resumes=resumes, acks=False, ttl=3, lease=self._lease,
+        return RawSession(random.choice(self._addresses), resumes=resumes, within=10, acks=False, ttl=3, lease=self._lease,
                           **self._survival(), **options)
 
     def _survival(self):
@@ -83,7 +83,7 @@ class Mover:
 
     def _lock_once(self):
         called = boot_now()
-        response = self._session.try_acquire(random.choice(self._keys), wait=1)
+        response = self._session.try_acquire(random.choice(self._keys), within=30, wait=1)
         if outcome(response) != "ACQUIRED":
             return
         hold = self._session.holds[response.grant.hold_id]
@@ -92,7 +92,7 @@ class Mover:
             last_use = self._work(hold, granted)
             self._ledger.record("release", hold, last_use, last_use)
         hold = self._session.holds.get(hold.hold_id, hold)
-        self._session.release(hold)
+        self._session.release(hold, within=30)
 
     def _work(self, hold, last_use):
         """Reads, waits and writes for a while. Returns when it last relied on the lock."""

@@ -2,7 +2,7 @@
 # One program a floor: links are slow, and a floor's tests may reach no further than the floor does.
 function(unit_tests floor)
   file(GLOB sources CONFIGURE_DEPENDS ${floor}/*_test.cc)
-  holdfast_test(unit_${floor} LABEL unit SOURCES ${sources} DEPS ${ARGN} TIMEOUT 300)
+  holdfast_test(unit_${floor} LABEL unit SOURCES ${sources} DEPS ${ARGN})
 endfunction()
 
 unit_tests(base holdfast_base)
@@ -21,25 +21,25 @@ unit_tests(server holdfast_server PARTS "grpc=ConnectionsTest.*:ReflectionServic
 unit_tests(client holdfast_client holdfast_cli)
 
 add_test(NAME layout COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/layout_test.py)
-holdfast_test_properties(layout LABEL unit TIMEOUT 60)
+holdfast_test_properties(layout LABEL unit)
 
 add_test(NAME move_order COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/move_order_test.py)
-holdfast_test_properties(move_order LABEL unit TIMEOUT 60)
+holdfast_test_properties(move_order LABEL unit)
 
 add_test(NAME version COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q -p no:cacheprovider ${CMAKE_CURRENT_SOURCE_DIR}/version_test.py)
-holdfast_test_properties(version LABEL unit TIMEOUT 60)
+holdfast_test_properties(version LABEL unit)
 
 add_test(NAME stubs COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q -p no:cacheprovider ${CMAKE_CURRENT_SOURCE_DIR}/stubs_test.py)
-holdfast_test_properties(stubs LABEL unit TIMEOUT 60)
+holdfast_test_properties(stubs LABEL unit)
 
 add_test(NAME words COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/words_test.py)
-holdfast_test_properties(words LABEL unit TIMEOUT 60)
+holdfast_test_properties(words LABEL unit)
 
 add_test(NAME engine_parts COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/engine_parts_test.py)
-holdfast_test_properties(engine_parts LABEL unit TIMEOUT 60)
+holdfast_test_properties(engine_parts LABEL unit)
 
 add_test(NAME hardening COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q -p no:cacheprovider ${CMAKE_CURRENT_SOURCE_DIR}/hardening_test.py)
-holdfast_test_properties(hardening LABEL unit TIMEOUT 120)
+holdfast_test_properties(hardening LABEL unit)
 
 add_test(NAME ecosystems COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q -p no:cacheprovider ${CMAKE_CURRENT_SOURCE_DIR}/ecosystems_test.py)
-holdfast_test_properties(ecosystems LABEL unit TIMEOUT 600)
+holdfast_test_properties(ecosystems LABEL unit)

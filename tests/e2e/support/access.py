@@ -49,7 +49,7 @@ class PolicyFile:
         seen = len(daemon.log.all())
         self.write(text)
         daemon.program.signal(signal.SIGHUP)
-        return daemon.log.wait_for(says, 10, after=seen)
+        return daemon.log.wait_for(says, after=seen)
 
 
 class _Bearer(grpc.UnaryUnaryClientInterceptor, grpc.UnaryStreamClientInterceptor, grpc.StreamStreamClientInterceptor):

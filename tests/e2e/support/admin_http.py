@@ -7,6 +7,8 @@ import re
 from collections import namedtuple
 from urllib.parse import urlsplit
 
+from support.waiting import TIMEOUT
+
 ADMIN = "--admin=127.0.0.1:0"
 Response = namedtuple("Response", "status text headers")
 
@@ -14,7 +16,7 @@ Response = namedtuple("Response", "status text headers")
 def fetch(url, method="GET", body=None, headers=None, source=None):
     """`source` is the local address to connect from."""
     parts = urlsplit(url)
-    connection = http.client.HTTPConnection(parts.netloc, timeout=20, source_address=source and (source, 0))
+    connection = http.client.HTTPConnection(parts.netloc, timeout=TIMEOUT, source_address=source and (source, 0))
     try:
         connection.request(method, f"{parts.path}?{parts.query}", body, headers or {})
         response = connection.getresponse()
@@ -46,4 +48,4 @@ class Metrics:
 
 def audit_record(daemon, action):
     """The first audit record of that action."""
-    return json.loads(daemon.log.wait_for(f'"level":"audit","action":"{action}"', 10))
+    return json.loads(daemon.log.wait_for(f'"level":"audit","action":"{action}"'))

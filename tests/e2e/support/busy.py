@@ -9,6 +9,7 @@ Takes and gives back keys of its own in one session. Says after each thousand pa
 import sys
 
 from support.raw_session import RawSession
+from support.waiting import TIMEOUT
 
 
 def main():
@@ -18,11 +19,11 @@ def main():
         while True:
             with session.batched():
                 asked = [session.begin_acquire(f"busy-{n}") for n in range(in_flight)]
-            grants = [future.result(30).grant for future in asked]
+            grants = [future.result(TIMEOUT).grant for future in asked]
             with session.batched():
                 given = [session.begin_release(session.holds.pop(grant.hold_id)) for grant in grants]
             for future in given:
-                future.result(30)
+                future.result(TIMEOUT)
             pairs += in_flight
             if pairs // 1000 > (pairs - in_flight) // 1000:
                 print(pairs, flush=True)

@@ -5,6 +5,8 @@ import os
 import shutil
 import subprocess
 
+from support.waiting import TIMEOUT
+
 
 class Authority:
     """Signs certificates in `folder`, whose files all begin with its name."""
@@ -19,7 +21,7 @@ class Authority:
         subprocess.run(
             ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
              "-keyout", f"{stem}.key", "-out", f"{stem}.crt", "-subj", subject, *options],
-            check=True, capture_output=True, timeout=30)
+            check=True, capture_output=True, timeout=TIMEOUT)
 
     def issue(self, name, alternative="", days=30):
         """The certificate and the key for a common name; `alternative` as openssl wants it: "DNS:a,IP:127.0.0.1"."""

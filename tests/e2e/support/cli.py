@@ -6,11 +6,12 @@ import subprocess
 
 from support.daemon import BIN
 from support.process import Program
+from support.waiting import TIMEOUT
 
 HOLDFAST = f"{BIN}/holdfast"
 
 
-def holdfast(address, *arguments, env=None, stdin=None, within=30):
+def holdfast(address, *arguments, env=None, stdin=None, within=TIMEOUT):
     """Runs it to its end."""
     return subprocess.run([HOLDFAST, f"--address={address}", *arguments], input=stdin, capture_output=True, text=True,
                           timeout=within, env={**os.environ, **(env or {})})

@@ -7,7 +7,7 @@ from typing import Self
 
 from support.ports import free_ports
 from support.process import Program
-from support.waiting import until
+from support.waiting import TIMEOUT, until
 
 
 class ConsensusGroup:
@@ -56,7 +56,7 @@ class ConsensusGroup:
 
     def wait_whole(self) -> None:
         try:
-            until(lambda: all(self._serves(port) for port in self.members), 90, "every member serves")
+            until(lambda: all(self._serves(port) for port in self.members), 2 * TIMEOUT, "every member serves")
         except AssertionError as error:
             states = [f"{port}: exit code {program.process.poll()}\n{program.err.text()}" for port, program in self._programs.items()]
             raise AssertionError("\n".join([str(error), *states])) from None

@@ -7,6 +7,7 @@ import grpc
 from holdfast.v1 import lock_pb2_grpc, session_pb2
 
 from support.requests import acquire_request, duration, outcome
+from support.waiting import TIMEOUT
 
 _ON_A_CHANNEL = 100
 _AT_ONCE = 50
@@ -71,6 +72,6 @@ class Crowd:
 
 
 async def _events(stream):
-    message = await asyncio.wait_for(stream.read(), 30)
+    message = await asyncio.wait_for(stream.read(), TIMEOUT)
     assert message is not grpc.aio.EOF, await stream.details()
     return message.events

@@ -6,7 +6,7 @@ import os
 from support import health
 from support.ports import free_ports
 from support.process import Program
-from support.waiting import until
+from support.waiting import START_TIMEOUT, until
 
 BIN = os.environ.get("HOLDFAST_BIN", "build/bin")
 
@@ -32,7 +32,7 @@ class Daemon:
         self.addresses = []
         for _ in self._listen:
             line = self.program.out.wait_for(
-                lambda l: l.startswith("serving: ") and l[9:] not in self.addresses, 15)
+                lambda l: l.startswith("serving: ") and l[9:] not in self.addresses)
             self.addresses.append(line[len("serving: "):])
         self.address = self.addresses[0]
         # From now on the same address: clients come back to it.
@@ -40,7 +40,7 @@ class Daemon:
         if ready:
             self.wait_serving()
 
-    def wait_serving(self, within=15):
+    def wait_serving(self, within=START_TIMEOUT):
         until(lambda: self.health() == "SERVING", within, f"{self.address} grants locks")
 
     def health(self, service="holdfast.v1.LockService"):
@@ -49,7 +49,7 @@ class Daemon:
     @property
     def admin(self):
         """The URL of its HTTP endpoint, if it was given --admin."""
-        return self.program.out.wait_for("admin: ", 15).removeprefix("admin: ")
+        return self.program.out.wait_for("admin: ").removeprefix("admin: ")
 
     @property
     def log(self):

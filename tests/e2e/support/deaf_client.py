@@ -6,6 +6,8 @@ HTTP/2 (RFC 9113) by hand: its streams' windows are closed, so that the daemon h
 
 import socket
 
+from support.waiting import TIMEOUT
+
 _DATA, _HEADERS, _RST_STREAM, _SETTINGS, _WINDOW_UPDATE = 0, 1, 3, 4, 8
 _END_STREAM, _END_HEADERS = 1, 4
 _INITIAL_WINDOW_SIZE = 4
@@ -25,7 +27,7 @@ def _header(name, value):
 def _connection(address):
     if not address.startswith("unix://"):
         host, port = address.rsplit(":", 1)
-        return socket.create_connection((host, int(port)), timeout=30)
+        return socket.create_connection((host, int(port)), timeout=TIMEOUT)
     connection = socket.socket(socket.AF_UNIX)
     connection.connect(address.removeprefix("unix://"))
     return connection

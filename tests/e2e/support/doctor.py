@@ -4,12 +4,12 @@
 import json
 
 from support.cli import holdfast
-from support.waiting import until
+from support.waiting import TIMEOUT, until
 
 
 class Report:
     def __init__(self, daemon, *arguments):
-        run = holdfast(daemon.address, "--json", "doctor", *arguments, within=60)
+        run = holdfast(daemon.address, "--json", "doctor", *arguments)
         self.text = run.stdout
         self.findings = [json.loads(line) for line in run.stdout.splitlines()]
         # Round trips depend on the load of the test machine.
@@ -46,7 +46,7 @@ def assert_names(daemon, severity, check, words, *arguments):
         return reports[-1].names(severity, check, words)
 
     try:
-        until(is_named, 30, f"{severity} {check}: {words}")
+        until(is_named, TIMEOUT, f"{severity} {check}: {words}")
     except AssertionError as error:
         raise AssertionError(f"{error}\n{reports[-1:]}") from None
     return reports[-1]

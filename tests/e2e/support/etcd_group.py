@@ -8,7 +8,7 @@ import urllib.request
 
 from support.consensus_group import ConsensusGroup
 from support.process import Program
-from support.waiting import until
+from support.waiting import TIMEOUT, until
 
 
 class EtcdGroup(ConsensusGroup):
@@ -36,7 +36,7 @@ class EtcdGroup(ConsensusGroup):
     def last_event(self):
         """A number that grows with each published watch event."""
         request = {"key": _text(b"holdfast/!news/"), "range_end": _text(b"holdfast/!news0"), "keys_only": True}
-        found = until(lambda: self._ask(self.members[0], "kv/range", request), 30, "etcd answers")
+        found = until(lambda: self._ask(self.members[0], "kv/range", request), TIMEOUT, "etcd answers")
         return max((int(kv["mod_revision"]) for kv in found.get("kvs", [])), default=0)
 
     def put(self, values):

@@ -4,6 +4,7 @@
 import json
 
 from support.module_process import ModuleProcess
+from support.waiting import TIMEOUT
 
 
 class HolderProcess(ModuleProcess):
@@ -13,7 +14,7 @@ class HolderProcess(ModuleProcess):
     def said(self):
         return [json.loads(line) for line in self.out.all()]
 
-    def wait_said(self, what, within=15, after=0, **fields):
+    def wait_said(self, what, within=TIMEOUT, after=0, **fields):
         """The first thing it says from number `after` on that is `what`."""
 
         def wanted(line):

@@ -14,10 +14,9 @@ from urllib.parse import urlencode, urlsplit
 import jsonschema
 
 from support.daemon import Daemon
-from support.waiting import boot_now, until
+from support.waiting import TIMEOUT, boot_now, until
 
 HTTP = "--http=127.0.0.1:0"
-TIMEOUT = 20
 DOCUMENT = pathlib.Path(__file__).resolve().parents[3] / "server/http/openapi.json"
 Json = dict[str, Any]
 # Responses may gain fields, but the daemon must send none that the document lacks.
@@ -61,7 +60,7 @@ class Call:
 
     def event(self) -> Json:
         """The next line that is not `valid`."""
-        found: Json = until(lambda: (line := self.line())["event"] != "valid" and line, TIMEOUT, "an event")
+        found: Json = until(lambda: (line := self.line())["event"] != "valid" and line, 20, "an event")
         return found
 
     def close(self) -> None:
@@ -88,12 +87,12 @@ class Api:
 
     @property
     def url(self) -> str:
-        return str(self.daemon.program.out.wait_for(lambda line: line.startswith("http: "), TIMEOUT)).removeprefix("http: ")
+        return str(self.daemon.program.out.wait_for(lambda line: line.startswith("http: "))).removeprefix("http: ")
 
     def connect(self) -> socket.socket:
         url = urlsplit(self.url)
         connection = socket.socket(socket.AF_INET if url.port else socket.AF_UNIX)
-        connection.settimeout(TIMEOUT)
+        connection.settimeout(20)  # before a default lease would free a key
         connection.connect((url.hostname, url.port) if url.port else url.path)
         return self._stack.enter_context(self._tls.wrap_socket(connection, server_hostname="localhost") if self._tls else connection)
 

@@ -9,7 +9,7 @@ from contextlib import ExitStack, suppress
 from support.daemon import BIN
 from support.process import Program
 from support.terminal import Terminal
-from support.waiting import until
+from support.waiting import TIMEOUT, until
 
 # Logs each signal that it does not ignore, and ends with its first argument once the file `finish` exists.
 WORKER = f"""#!{sys.executable} -S
@@ -58,7 +58,7 @@ class Jobs(ExitStack):
 
     def run(self, line):
         program = self.start(line)
-        return program.wait(60), program.out.wait_end(60), program.err.wait_end(60)
+        return program.wait(), program.out.wait_end(TIMEOUT), program.err.wait_end(TIMEOUT)
 
     def terminal(self, line, interactive=True):
         """Without `interactive`, there is no job control, as under `ssh -t`."""
@@ -74,7 +74,7 @@ class Jobs(ExitStack):
 
     def worker(self):
         """Waits for it, and returns its pid."""
-        return int(until(self._log, 60, "the worker starts")[0])
+        return int(until(self._log, TIMEOUT, "the worker starts")[0])
 
     def signals(self):
         return self._log()[1:]

@@ -14,7 +14,7 @@ import psycopg2
 
 from support.ports import free_ports
 from support.process import Program
-from support.waiting import until
+from support.waiting import TIMEOUT, until
 
 # Both programs refuse to run as root.
 _AS_USER = ["setpriv", "--pdeathsig=QUIT", *(["--reuid=nobody", "--regid=nogroup", "--clear-groups"] if os.geteuid() == 0 else [])]
@@ -102,11 +102,11 @@ class PostgresServer(_Endpoint):
         self.start()
         if standby_of:
             until(lambda: standby_of.value("SELECT count(*) FROM pg_stat_replication WHERE application_name = %s AND state = 'streaming'",
-                                           name), 30, "the standby streams")
+                                           name), TIMEOUT, "the standby streams")
 
     def start(self):
         self.program = Program([*_AS_USER, program("postgres"), "-D", self.data, f"--port={self.port}"], dies_with_us=False)
-        until(lambda: self.program.process.poll() is not None or self.answers(), 60, "PostgreSQL answers")
+        until(lambda: self.program.process.poll() is not None or self.answers(), TIMEOUT, "PostgreSQL answers")
         assert self.program.process.poll() is None, self.program.err.wait_end()
 
     def crash(self):
@@ -125,23 +125,23 @@ class PostgresServer(_Endpoint):
     def set(self, name, value):
         self.sql(f"ALTER SYSTEM SET {name} = %s", value)
         self.sql("SELECT pg_reload_conf()")
-        until(lambda: self.value("SELECT current_setting(%s)", name) == value, 30, f"{name} is {value}")
+        until(lambda: self.value("SELECT current_setting(%s)", name) == value, TIMEOUT, f"{name} is {value}")
 
     def require(self, *standbys):
         """From now on a commit waits for all of these."""
         self.set("synchronous_standby_names", f"FIRST {len(standbys)} ({', '.join(one.name for one in standbys)})" if standbys else "")
-        until(lambda: self.value("SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync'") == len(standbys), 30,
+        until(lambda: self.value("SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync'") == len(standbys), TIMEOUT,
               "the standbys are synchronous")
 
     def follow(self, primary):
         """With None, this standby gets nothing more."""
         self.set("primary_conninfo", self._conninfo(primary) if primary else "")
         if not primary:
-            until(lambda: not self.sql("SELECT FROM pg_stat_wal_receiver"), 30, "replication has stopped")
+            until(lambda: not self.sql("SELECT FROM pg_stat_wal_receiver"), TIMEOUT, "replication has stopped")
 
     def catch_up(self, primary):
         position = primary.value("SELECT pg_current_wal_flush_lsn()")
-        until(lambda: self.value("SELECT pg_last_wal_replay_lsn() >= %s", position), 30, "the standby has caught up")
+        until(lambda: self.value("SELECT pg_last_wal_replay_lsn() >= %s", position), TIMEOUT, "the standby has caught up")
 
     def promote(self):
         assert self.value("SELECT pg_promote()")
@@ -160,7 +160,7 @@ class PostgresServer(_Endpoint):
         if self.program and self.program.process.poll() is None:
             self.program.signal(number)
             self.go_on()
-            self.program.wait(60)
+            self.program.wait()
 
     def _signal_all(self, number):
         self.program.signal(number)
@@ -183,7 +183,7 @@ class PgBouncer(_Endpoint):
     def start(self):
         self.program = Program([*_AS_USER, "setpriv", "--pdeathsig=KILL", shutil.which("pgbouncer") or "/usr/sbin/pgbouncer",
                                 self.folder / "pgbouncer.ini"], dies_with_us=False)  # it ignores SIGQUIT
-        self.program.err.wait_for("process up", 30)
+        self.program.err.wait_for("process up")
 
     def crash(self):
         if self.program:

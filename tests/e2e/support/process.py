@@ -6,7 +6,7 @@ import signal
 import subprocess
 import threading
 
-from support.waiting import boot_now
+from support.waiting import TIMEOUT, boot_now
 
 # Name prefix of a thread that may start programs, because it outlives their use.
 LASTING_THREAD = "lasting"
@@ -55,7 +55,7 @@ class Lines:
             assert self._changed.wait_for(lambda: self._over, within), "the pipe stays open"
             return "\n".join(self._lines)
 
-    def wait_for(self, wanted, within, after=0):
+    def wait_for(self, wanted, within=TIMEOUT, after=0):
         """The first line from number `after` on for which `wanted` (a part of it, or a function) is true."""
         matches = wanted if callable(wanted) else lambda line: wanted in line
         limit = boot_now() + within
@@ -111,7 +111,7 @@ class Program:
     def go_on(self):
         self.signal(signal.SIGCONT)
 
-    def wait(self, within=15):
+    def wait(self, within=TIMEOUT):
         """The exit code; -N for a signal N."""
         try:
             return self.process.wait(within)

@@ -20,7 +20,7 @@ from support.holders_clock import Hold, SessionClock
 from support.requests import (Refused, acquire_all_request, acquire_request, loss_name, outcome, refusal_of, seconds,
                               with_durations)
 from support.resuming import again, process_dialing, resume_of
-from support.waiting import boot_now, until
+from support.waiting import TIMEOUT, boot_now, until
 
 _END = object()
 _LOOK = object()  # when the next ping is due has changed
@@ -30,7 +30,7 @@ class RawSession:
     """`pings=False`: a client that falls silent. `acks=False`: one that never says lost_ack. `resumes`: an earlier
     RawSession whose stream is over; what had no answer there is asked again, see `again`."""
 
-    def __init__(self, address, pings=True, acks=True, channel=None, resumes=None, **open_fields):
+    def __init__(self, address, pings=True, acks=True, channel=None, resumes=None, within=TIMEOUT, **open_fields):
         self._own_channel = channel is None
         self.channel = channel or channel_to(address)
         self._outgoing = queue.SimpleQueue()
@@ -62,7 +62,7 @@ class RawSession:
         self.call = lock_pb2_grpc.LockServiceStub(self.channel).Session(self._requests())
         self._reader = threading.Thread(target=self._read, daemon=True)
         self._reader.start()
-        self.opened = self._opened.result(10)
+        self.opened = self._opened.result(within)
         self.session_id = self.opened.session_id
 
     # ---- Out
@@ -151,11 +151,11 @@ class RawSession:
     def begin_acquire(self, key, **fields):
         return self.begin(acquire=acquire_request(key, **fields))
 
-    def try_acquire(self, key, within=30, **fields):
+    def try_acquire(self, key, within=TIMEOUT, **fields):
         """The answer."""
         return self.begin_acquire(key, **fields).result(within)
 
-    def acquire(self, key, within=30, **fields):
+    def acquire(self, key, within=TIMEOUT, **fields):
         """The hold."""
         response = self.try_acquire(key, within, **fields)
         assert outcome(response) == "ACQUIRED", response
@@ -164,7 +164,7 @@ class RawSession:
     def begin_acquire_all(self, keys, **fields):
         return self.begin(acquire_all=acquire_all_request(keys, **fields))
 
-    def acquire_all(self, keys, within=30, **fields):
+    def acquire_all(self, keys, within=TIMEOUT, **fields):
         """The holds, in the order of the keys."""
         response = self.begin_acquire_all(keys, **fields).result(within)
         assert outcome(response) == "ACQUIRED", response
@@ -174,7 +174,7 @@ class RawSession:
         claim = {"namespace": hold.namespace, "key": hold.key, "owner": hold.owner, "hold_id": hold.hold_id}
         return self.begin(release=requests_pb2.ReleaseRequest(**{**claim, **fields}))
 
-    def release(self, hold, within=30, **fields):
+    def release(self, hold, within=TIMEOUT, **fields):
         """Gives one acquire back; how often the owner still holds the key."""
         if hold.count <= 1:
             hold.given_back = True  # before the daemon can grant it on
@@ -182,15 +182,15 @@ class RawSession:
         hold.count -= 1
         return remaining
 
-    def renew(self, hold, within=30, **fields):
+    def renew(self, hold, within=TIMEOUT, **fields):
         claim = {"namespace": hold.namespace, "key": hold.key, "owner": hold.owner, "hold_id": hold.hold_id}
         request = requests_pb2.RenewRequest(**{**claim, **with_durations(fields)})
         return self.begin(renew=request).result(within)
 
-    def feed(self, hold, within=30):
+    def feed(self, hold, within=TIMEOUT):
         return self.begin(feed=session_pb2.Feed(hold_id=hold.hold_id)).result(within)
 
-    def lost_ack(self, hold_id, within=30):
+    def lost_ack(self, hold_id, within=TIMEOUT):
         return self.begin(lost_ack=session_pb2.LostAck(hold_id=hold_id)).result(within)
 
     def cancel(self, future):
@@ -209,7 +209,7 @@ class RawSession:
 
     def unanswered(self):
         """The commands whose answer never came, now that the stream is over."""
-        self.ended.result(10)
+        self.ended.result(TIMEOUT)
         return self._unanswered
 
     # ---- In

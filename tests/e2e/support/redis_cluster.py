@@ -7,7 +7,7 @@ import redis
 
 from support.ports import free_ports
 from support.redis_server import RedisNode
-from support.waiting import until
+from support.waiting import TIMEOUT, until
 
 SLOTS = 16384
 
@@ -19,7 +19,7 @@ class RedisCluster:
         self.nodes, self.clients, self.ids, self.buses = {}, {}, {}, {}  # by port
         self.servers = [self.start_node() for _ in range(2 * primaries)]
         self._join(primaries)
-        until(lambda: all(self._is_whole(port) for port in self.servers), 30, "the cluster is whole")
+        until(lambda: all(self._is_whole(port) for port in self.servers), TIMEOUT, "the cluster is whole")
 
     @property
     def url(self):
@@ -64,7 +64,7 @@ class RedisCluster:
         for other in others:
             self.ask(other, "CLUSTER MEET", "127.0.0.1", port, self.buses[port])
         until(lambda: self.ask(port, "CLUSTER INFO")["cluster_state"] == "ok" and self.agrees() and all(
-            self.ids[port] in str(self.ask(other, "CLUSTER NODES")) for other in others), 30, "the new node has joined")
+            self.ids[port] in str(self.ask(other, "CLUSTER NODES")) for other in others), TIMEOUT, "the new node has joined")
         return port
 
     def remove(self, ports):
@@ -78,7 +78,7 @@ class RedisCluster:
         """Moves the slot with its keys, as an operator's tools do."""
         # One that has not heard of the last move would tell the others what is over, and a slot might end up with
         # nobody.
-        until(self.agrees, 10, "all know of the last move")
+        until(self.agrees, TIMEOUT, "all know of the last move")
         self.begin_move(slot, to)
         self.move_keys(slot, to)
         self.end_move(slot, to)
@@ -135,7 +135,7 @@ class RedisCluster:
             if i > 0:
                 self.ask(first, "CLUSTER MEET", "127.0.0.1", port, self.buses[port])
         for port, primary in zip(self.servers[primaries:], self.servers):
-            until(lambda port=port, primary=primary: self._follows(port, primary), 20, f"{port} knows {primary}")
+            until(lambda port=port, primary=primary: self._follows(port, primary), TIMEOUT, f"{port} knows {primary}")
 
     def _follows(self, port, primary):
         try:

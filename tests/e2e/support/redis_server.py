@@ -7,7 +7,7 @@ import redis
 
 from support.ports import free_ports
 from support.process import Program
-from support.waiting import until
+from support.waiting import TIMEOUT, until
 
 
 # What is there as long as there are daemons.
@@ -38,7 +38,7 @@ class _Redis:
     def start(self, *options):
         """`options` apply to this start only."""
         self.program = Program([*self.command, *self._arguments, *options])
-        until(lambda: answers(self.client), 60, f"the Redis in {self.folder} answers")
+        until(lambda: answers(self.client), TIMEOUT, f"the Redis in {self.folder} answers")
         return self
 
     def kill(self):

@@ -8,7 +8,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from support.redis_server import RedisNode
-from support.waiting import boot_now, until
+from support.waiting import TIMEOUT, boot_now, until
 
 NAME = "orders"
 
@@ -38,7 +38,7 @@ class SentinelGroup:
         self._wait_in_sync()
         config = sentinel_config(first, sentinels // 2 + 1, down_after_ms, failover_timeout_ms)
         self.sentinels = [add("--sentinel", config=config).start().port for _ in range(sentinels)]
-        until(lambda: all(self._knows_others(port) for port in self.sentinels), 30, "the sentinels know one another")
+        until(lambda: all(self._knows_others(port) for port in self.sentinels), TIMEOUT, "the sentinels know one another")
 
     @property
     def url(self):
@@ -130,7 +130,7 @@ class SentinelGroup:
 
     def wait_whole(self):
         self._wait_in_sync()
-        until(lambda: all(self._knows_others(sentinel) for sentinel in self.sentinels), 20, "the sentinels know it again")
+        until(lambda: all(self._knows_others(sentinel) for sentinel in self.sentinels), TIMEOUT, "the sentinels know it again")
 
     def close(self):
         for node in self.nodes.values():
@@ -146,7 +146,7 @@ class SentinelGroup:
 
     def _wait_in_sync(self):
         """The sentinels may make yet another server the primary meanwhile."""
-        until(self._in_sync, 40, "the replicas are there, and in sync")
+        until(self._in_sync, TIMEOUT, "the replicas are there, and in sync")
         self.wait_synced()  # a new one may say what it has only after a second
 
     def _in_sync(self):

@@ -5,7 +5,7 @@ import threading
 
 from redis.client import Monitor
 
-from support.waiting import boot_now
+from support.waiting import TIMEOUT, boot_now
 
 
 def next_command(monitor: Monitor) -> tuple[float, bool, str]:
@@ -40,5 +40,5 @@ class StoreCalls:
     def close(self):
         """Returns when all that was asked before is counted."""
         self._redis.echo(self._end)
-        assert self._ended.wait(10)
+        assert self._ended.wait(TIMEOUT)
         self._monitor.__exit__(None, None, None)

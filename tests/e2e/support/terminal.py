@@ -10,7 +10,7 @@ import termios
 
 import pyte
 
-from support.waiting import boot_now
+from support.waiting import TIMEOUT, boot_now
 
 
 class Terminal:
@@ -35,7 +35,7 @@ class Terminal:
     def type(self, keys):
         os.write(self._master, keys.encode())
 
-    def wait_until(self, is_there, within=30):
+    def wait_until(self, is_there, within=TIMEOUT):
         """Reads until `is_there` accepts the text of the screen, and returns that."""
         deadline = boot_now() + within
         while not is_there(text := "\n".join(line.rstrip() for line in self._screen.display)):

@@ -6,6 +6,11 @@ import select
 import threading
 import time
 
+# Seconds to wait for something that should happen. Only a hang reaches it, and no load does.
+TIMEOUT = 60
+# For a daemon's start, which must not wait for a grace period of the default length.
+START_TIMEOUT = 45
+
 _POLL = 0.005
 _never = threading.Event()
 
@@ -22,13 +27,14 @@ def boot_to(moment):
 
 
 def until(condition, within, what):
-    """Polls until the condition's result is true, and returns that; fails when `within` seconds are over."""
+    """Polls until the condition's result is true, and returns that; fails if it is false after `within` seconds."""
     limit = boot_now() + within
     while True:
+        is_last = boot_now() >= limit  # read first: a slow poll may report a state from before the limit
         result = condition()
         if result:
             return result
-        if boot_now() >= limit:
+        if is_last:
             raise AssertionError(f"not within {within} s: {what}")
         _never.wait(_POLL)
 

@@ -170,7 +170,7 @@ class SessionClient:
         address = daemon.address
         if self._name == "remote":
             address, settings["process"] = f"unix://{daemon.link.path}", None
-        self._session = RawSession(address, resumes=resumes, acks=False, ttl=lease, lease=lease, **settings)
+        self._session = RawSession(address, resumes=resumes, within=10, acks=False, ttl=lease, lease=lease, **settings)
         self._session.ping()
         self._daemon = daemon
         for hold_id, use in list(self._held.items()):
