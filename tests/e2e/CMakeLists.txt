@@ -23,7 +23,7 @@ if(protos)
 endif()
 
 function(e2e_test name)
-  add_test(NAME e2e_${name} COMMAND ${HOLDFAST_PYTHON} -m pytest -q -p no:cacheprovider ${ARGN})
+  add_test(NAME e2e_${name} COMMAND ${HOLDFAST_PYTHON} -m pytest -q --maxfail=3 -p no:cacheprovider ${ARGN})
   holdfast_test_properties(e2e_${name} LABEL e2e
     ENVIRONMENT PYTHONPATH=${python_stubs} PYTHONDONTWRITEBYTECODE=1)
 endfunction()

@@ -13,6 +13,8 @@ from support.redis_server import RedisServer
 from support.stores import running_store
 from support.unary_client import UnaryClient
 
+pytest_plugins = ["support.failure_report"]
+
 
 @pytest.fixture
 def folder():

@@ -6,6 +6,8 @@ import tempfile
 
 import pytest
 
+pytest_plugins = ["support.failure_report"]
+
 
 @pytest.fixture
 def stack():

@@ -69,13 +69,15 @@ class Lines:
                 if self._over or not self._changed.wait(max(0, limit - boot_now())):
                     if seen == len(self._lines):
                         break
-            said = "\n".join(self._lines[-20:])
+            said = "\n".join(self._lines[-5:])
             how = "before the pipe was closed" if self._over else f"within {within} s"
         raise AssertionError(f"no line {wanted!r} {how}; the last ones:\n{said}\n{self._explain()}")
 
 
 class Program:
     """A child with pipes. Ends with the test's process, even when that is killed."""
+
+    started = None  # under pytest, the programs of the current test; see failure_report.py
 
     def __init__(self, arguments, env=None, stdin=subprocess.DEVNULL, dies_with_us=True):
         # Only for children of the main thread: the kernel looks at the thread that made them.
@@ -87,13 +89,15 @@ class Program:
             stderr=subprocess.PIPE, text=True, errors="replace", env={**os.environ, **(env or {})})
         self.out = Lines(self.process.stdout, self._how_it_is)
         self.err = Lines(self.process.stderr, self._how_it_is)
+        if Program.started is not None:
+            Program.started.append(self)
 
     def _how_it_is(self):
         try:
             state = f"exit code {self.process.wait(1)}"  # a pipe closes a little before its process is gone
         except subprocess.TimeoutExpired:
             state = "still running"
-        errors = "\n".join(self.err.all()[-20:])
+        errors = "\n".join(self.err.all()[-5:])
         return f"{self.process.args}: {state}; on standard error:\n{errors}"
 
     @property
