@@ -36,13 +36,17 @@ foreach(file IN LISTS files)
   get_filename_component(name ${file} NAME_WE)
   string(REGEX REPLACE "_test$" "" name ${name})
   if(serial_${name})
-    e2e_test(${name} ${file} -k "not (${serial_${name}})")
+    e2e_test(${name} ${file} -m "not timed" -k "not (${serial_${name}})")
     e2e_test(${name}_serial ${file} -k ${serial_${name}})
     set_tests_properties(e2e_${name}_serial PROPERTIES RUN_SERIAL ON)
   else()
-    e2e_test(${name} ${file})
+    e2e_test(${name} ${file} -m "not timed")
   endif()
 endforeach()
+
+# The cases marked `timed` mostly wait, so they can run beside each other, but beside nothing else.
+e2e_test(timed ${CMAKE_CURRENT_SOURCE_DIR} -m timed --numprocesses=4)
+set_tests_properties(e2e_timed PROPERTIES RUN_SERIAL ON)
 
 # These measure milliseconds throughout.
 set_tests_properties(e2e_waiting e2e_large_answers PROPERTIES RUN_SERIAL ON)

@@ -24,6 +24,7 @@ def daemon_on(port, *options):
     return Daemon(f"redis://127.0.0.1:{port}", f"--max-lease={MAX_LEASE}s", *options)
 
 
+@pytest.mark.timed
 def test_what_no_replica_has_is_no_grant_and_leaves_nothing(pair):
     primary = pair.servers[0]
     with daemon_on(primary, "--no-grace", "--replication=acked:1") as daemon, UnaryClient(daemon.address) as client:

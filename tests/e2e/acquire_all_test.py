@@ -35,6 +35,7 @@ def test_all_keys_are_held_until_each_is_released(client, open_session):
         client.wait_free(key, 5)
 
 
+@pytest.mark.timed
 def test_a_busy_key_is_named_and_nothing_is_kept(client):
     held = client.acquire("b", note="the one in the way")
     answer = client.try_acquire_all(["a", "b", "c"])
@@ -49,6 +50,7 @@ def test_a_busy_key_is_named_and_nothing_is_kept(client):
     client.release(held)
 
 
+@pytest.mark.timed
 def test_a_set_waits_holding_nothing(client, open_session):
     held = client.acquire("b")
     session = open_session()

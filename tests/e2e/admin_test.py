@@ -130,6 +130,7 @@ def hears_of_operators(redis_server):
     return redis_server.client.pubsub_numsub("holdfast:#forced")[0][1] == 1
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("listens", [True, False])
 def test_the_holder_at_another_daemon_is_told_at_once_or_by_its_next_renewal(redis_server, listens):
     with Daemon(redis_server.url, "--no-grace") as here, Daemon(redis_server.url, "--no-grace") as there, \
@@ -146,6 +147,7 @@ def test_the_holder_at_another_daemon_is_told_at_once_or_by_its_next_renewal(red
         client.wait_free("k", 3)
 
 
+@pytest.mark.timed
 def test_a_hold_of_another_daemon_can_be_ended_at_once_and_does_not_come_back(redis_server):
     with Daemon(redis_server.url, "--no-grace") as here, Daemon(redis_server.url, "--no-grace") as there, \
             UnaryClient(here.address) as client, RawSession(there.address) as holder:

@@ -67,6 +67,7 @@ def give_up_by_deadline(client, key, held, offset, **fields):
 GIVE_UPS = pytest.mark.parametrize("give_up", [give_up_by_cancel, give_up_by_deadline])
 
 
+@pytest.mark.timed
 @GIVE_UPS
 def test_a_call_that_is_given_up_leaves_at_most_what_its_lease_allows(client, give_up):
     # An answer that has left the daemon cannot be called back; all else is undone at once.
@@ -96,6 +97,7 @@ def test_a_call_that_was_given_up_can_be_asked_again_and_given_back(client, give
         assert client.inspect(key).free
 
 
+@pytest.mark.timed
 def test_a_grant_of_the_store_that_crosses_its_cancellation_is_undone_at_once(redis_server):
     keys = ("call", "deadline", "command", "stream")
     with Daemon(redis_server.url, "--no-grace", ADMIN) as daemon, UnaryClient(daemon.address) as client:
@@ -123,6 +125,7 @@ def test_a_grant_of_the_store_that_crosses_its_cancellation_is_undone_at_once(re
                 client.wait_free(key, 1)
 
 
+@pytest.mark.timed
 def test_a_cancelled_command_of_a_stream_never_ends_up_holding(client, open_session):
     session = open_session()
     won = 0
@@ -143,6 +146,7 @@ def test_a_cancelled_command_of_a_stream_never_ends_up_holding(client, open_sess
     assert 0 < won < ROUNDS, "the offsets miss the moment of the grant"
 
 
+@pytest.mark.timed
 def test_a_stream_that_ends_around_its_grant_never_ends_up_holding(client, open_session):
     for number, offset in enumerate(offsets()[:50]):
         key = f"k{number}"

@@ -3,6 +3,8 @@
 
 import json
 
+import pytest
+
 from support.cli import holdfast, start_holdfast
 from support.shared_daemon import daemon, folder, session  # noqa: F401
 from support.waiting import until
@@ -43,6 +45,7 @@ def test_sessions_are_listed_and_can_be_closed(daemon, session):
     assert again.returncode == 125 and "holdfast sessions" in again.stderr
 
 
+@pytest.mark.timed
 def test_a_forced_run_is_stopped_and_exits_with_125(daemon, client):
     with start_holdfast(daemon.address, "run", "forced", "--", "sh", "-c", "echo ready; exec sleep 60") as ran:
         ran.out.wait_for("ready")

@@ -38,6 +38,7 @@ def pid_of(ran):
     return int(ran.out.wait_for("pid ", 60).split()[1])
 
 
+@pytest.mark.timed
 def test_kill_9_of_the_command_line_ends_the_command_and_frees_the_key(daemon, client, open_session):
     with start_holdfast(daemon.address, "run", "k", "--", "bash", "-c", STUBBORN) as ran:
         pid = pid_of(ran)
@@ -116,6 +117,7 @@ def test_a_guard_that_dies_before_it_has_said_that_the_command_runs_leaves_nothi
             assert not is_there(pid_of(ran)) and client.inspect("k").free
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("script, says", [(STUBBORN, "survives TERM"), (OBEDIENT, "ends at TERM")])
 def test_a_killed_daemon_ends_the_command_before_its_validity_ends(memory, folder, script, says):
     with Daemon(memory, listen=f"unix://{folder}/holdfast.sock") as daemon:
@@ -131,6 +133,7 @@ def test_a_killed_daemon_ends_the_command_before_its_validity_ends(memory, folde
             assert "lost" in ran.err.wait_end()
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("flag", ["--release-on-disconnect", "--reconnect-grace=0"])
 def test_a_connection_that_is_cut_ends_the_command_at_once(memory, folder, flag):
     """The daemon lives, takes that for the end of its client, and frees the key."""
@@ -147,6 +150,7 @@ def test_a_connection_that_is_cut_ends_the_command_at_once(memory, folder, flag)
             client.acquire("k", wait=5)
 
 
+@pytest.mark.timed
 def test_a_max_hold_ends_the_command_with_125(daemon, client):
     asked = boot_now()
     with start_holdfast(daemon.address, "run", "k", "--max-hold=2s", "--", "bash", "-c", STUBBORN) as ran:
@@ -201,6 +205,7 @@ def test_a_command_outlives_a_restart_of_redis(redis_server):
             assert is_there(pid) and client.inspect("k").fencing_token == token
 
 
+@pytest.mark.timed
 def test_a_redis_that_stays_away_ends_the_command(redis_server):
     with Daemon(redis_server.url, "--no-grace", "--max-lease=2s") as daemon:
         with start_holdfast(daemon.address, "run", "k", "--lease=2s", "--", "bash", "-c", STUBBORN) as ran:
@@ -212,6 +217,7 @@ def test_a_redis_that_stays_away_ends_the_command(redis_server):
             assert ran.wait(5) == 125
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("on_lost", ["term", "kill"])
 def test_a_command_outlives_many_leases_while_the_daemon_lives(daemon, client, on_lost):
     with start_holdfast(daemon.address, "run", "k", "--lease=1s", f"--on-lost={on_lost}", "--", "bash", "-c", STUBBORN) as ran:

@@ -79,6 +79,7 @@ def test_a_run_without_a_grace_that_has_moved_is_freed_at_once_when_it_is_killed
             client.wait_free("k", 5)
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("listen", ["unix://{}/direct", "127.0.0.1:0"])
 @pytest.mark.parametrize("restarts", [0, 2])
 def test_a_killed_run_keeps_its_key_until_its_guard_has_ended_the_command(memory, folder, listen, restarts):
@@ -147,6 +148,7 @@ def test_a_host_name_leads_past_its_frozen_daemon(redis_server, folder):
             assert holdfast(f"localhost:{port}", "inspect", "k", env=env).returncode == 0
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM])
 def test_a_run_without_a_grace_stops_its_command_in_time_if_no_daemon_returns(memory, number):
     with Daemon(memory) as daemon, start_holdfast(daemon.address, "run", "k", "--lease=4s", "--", "bash", "-c", WORK) as ran:
@@ -177,6 +179,7 @@ def test_two_never_run_at_once_however_often_the_daemon_is_killed(store, folder,
     assert [word for word, _ in words] == ["in", "out"] * 8 and tokens == sorted(set(tokens))
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("mode", ["--shared", "--permits=2"])
 def test_each_mode_and_several_keys_are_kept_and_waited_for(redis_server, mode):
     with Daemon(redis_server.url, "--no-grace") as daemon, UnaryClient(daemon.address) as client:
@@ -215,6 +218,7 @@ def test_the_command_goes_on_at_another_daemon_while_its_own_still_drains(redis_
                 assert client.inspect("k").free
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("on_lost", ["term", "kill"])
 def test_a_daemon_that_stays_away_ends_the_command_before_its_lock_ends(memory, folder, on_lost):
     with Daemon(memory, listen=f"unix://{folder}/holdfast.sock") as daemon:
@@ -231,6 +235,7 @@ def test_a_daemon_that_stays_away_ends_the_command_before_its_lock_ends(memory, 
             assert "lost the lock k" in ran.err.wait_end()
 
 
+@pytest.mark.timed
 def test_a_lock_ends_with_its_session_where_the_lease_is_longer(memory, folder):
     with Daemon(memory, listen=f"unix://{folder}/holdfast.sock") as daemon:
         with start_holdfast(daemon.address, "run", "k", "--reconnect-grace=2s", "--on-lost=continue", "--", "bash", "-c",
@@ -301,6 +306,7 @@ def test_who_waits_asks_the_next_daemon_behind_a_port_that_is_always_open(memory
                 assert waiter.wait(5) == 0 and waiter.out.wait_end() == "my turn"
 
 
+@pytest.mark.timed
 def test_a_wait_does_not_begin_anew_with_the_daemon(memory):
     with Daemon(memory, "--no-grace") as daemon:
         with start_holdfast(daemon.address, "run", "k", GRACE, "--", "bash", "-c", WORK) as holder:
@@ -375,6 +381,7 @@ def test_many_waiters_that_are_interrupted_together_all_end(memory):
         client.wait_queue("k", 0, 30)
 
 
+@pytest.mark.timed
 def test_a_killed_run_leaves_its_lock_for_the_grace_and_no_process(memory):
     with Daemon(memory) as daemon, RawSession(daemon.address) as other:
         with start_holdfast(daemon.address, "run", "k", "--reconnect-grace=11s", "--", "bash", "-c", WORK) as ran:

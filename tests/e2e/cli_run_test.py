@@ -32,6 +32,7 @@ def test_the_command_is_given_token_key_and_owner(daemon, client):
     assert int(again.stdout.split("|")[0]) > int(token)
 
 
+@pytest.mark.timed
 def test_a_busy_lock_is_124_or_what_was_asked_for(daemon, client):
     held = client.acquire("busy", note="job 7")
     for options, code in (([], 124), (["--conflict-exit-code=9"], 9), (["--conflict-exit-code=0"], 0)):
@@ -144,6 +145,7 @@ def test_a_nested_run_on_the_same_key_does_not_wait_for_itself(daemon, client):
     assert client.inspect("nest").free
 
 
+@pytest.mark.timed
 def test_a_nested_run_on_another_key_holds_both(daemon, client):
     inner = [HOLDFAST, f"--address={daemon.address}", "run", "inner", "--wait=0", "--", "sh", "-c",
              "echo inside; exec sleep 60"]
@@ -214,6 +216,7 @@ def test_a_key_of_the_same_name_elsewhere_is_not_the_one_around(daemon, folder, 
         assert ran.returncode == 0 and lines_of(log, 4) == ["in", "out"] * 2
 
 
+@pytest.mark.timed
 def test_at_least_keeps_the_key_after_a_quick_command(daemon, client):
     asked = boot_now()
     assert holdfast(daemon.address, "run", "quick", "--at-least=1500ms", "--", "true").returncode == 0
@@ -255,6 +258,7 @@ def test_a_stop_while_it_waits_is_not_taken_for_a_daemon_that_does_not_answer(da
     client.release(held)
 
 
+@pytest.mark.timed
 def test_others_see_who_runs_it_but_not_its_arguments(daemon, client):
     with start_holdfast(daemon.address, "run", "note", "--", "sh", "-c", "exec sleep 60", "pass-word"):
         until(lambda: client.inspect("note").holders, TIMEOUT, "it holds")

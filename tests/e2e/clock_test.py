@@ -30,6 +30,7 @@ def logged_time(line):
     return datetime.datetime.fromisoformat(line.split()[0].replace("Z", "+00:00")).timestamp()
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("hours", [1, -1])
 def test_a_jump_of_the_time_of_day_changes_nothing(daemon, client, wall, open_session, hours):
     session = open_session(ttl=2, lease=1)

@@ -16,6 +16,10 @@ from support.unary_client import UnaryClient
 pytest_plugins = ["support.failure_report"]
 
 
+def pytest_configure(config):
+    config.addinivalue_line("markers", "timed: asserts a limit of under 5 s, so ctest runs it when the cores are free")
+
+
 @pytest.fixture
 def folder():
     # Short, because the path of a Unix socket is.

@@ -16,6 +16,7 @@ from support.waiting import boot_now, stays
 TTL = 2.0
 
 
+@pytest.mark.timed
 def test_a_killed_holder_frees_its_key_at_once(daemon, open_session):
     with HolderProcess(daemon.address, "k", lease=30) as holder:
         holder.wait_said("believes")
@@ -26,6 +27,7 @@ def test_a_killed_holder_frees_its_key_at_once(daemon, open_session):
         assert boot_now() - killed < 1
 
 
+@pytest.mark.timed
 def test_behind_a_proxy_a_closed_connection_proves_nothing(memory):
     with Daemon(memory, "--behind-proxy") as daemon, UnaryClient(daemon.address) as client:
         with HolderProcess(daemon.address, "k", ttl=TTL, lease=30) as holder:
@@ -90,6 +92,7 @@ def test_a_stopped_waiter_does_not_believe_the_grant_that_it_slept_through(daemo
         assert [s for s in waiter.said() if s["what"] == "believes"] == []
 
 
+@pytest.mark.timed
 def test_a_session_that_stops_pinging_ends_after_its_ttl_and_not_before(client, open_session):
     session = open_session(ttl=TTL, pings=False, lease=30)
     hold = session.acquire("k")
@@ -103,6 +106,7 @@ def test_a_session_that_stops_pinging_ends_after_its_ttl_and_not_before(client, 
     assert hold.valid_until < before + TTL
 
 
+@pytest.mark.timed
 def test_a_silent_session_is_told_lost_before_its_key_is_granted_on(client, open_session):
     session = open_session(ttl=TTL, pings=False)
     hold = session.acquire("k")
@@ -112,6 +116,7 @@ def test_a_silent_session_is_told_lost_before_its_key_is_granted_on(client, open
     assert other.fencing_token > hold.token
 
 
+@pytest.mark.timed
 def test_a_half_closed_or_cancelled_stream_gives_back_at_once(client, open_session):
     for end in (RawSession.half_close, RawSession.break_off):
         session = open_session(lease=30)
@@ -120,6 +125,7 @@ def test_a_half_closed_or_cancelled_stream_gives_back_at_once(client, open_sessi
         client.wait_free("k", 1)
 
 
+@pytest.mark.timed
 def test_a_session_without_ttl_lives_as_long_as_its_stream(client, open_session):
     session = open_session(ttl=0, pings=False)
     assert any("ttl" in warning for warning in session.opened.warnings)
@@ -129,6 +135,7 @@ def test_a_session_without_ttl_lives_as_long_as_its_stream(client, open_session)
     client.wait_free("k", 1)
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("kind", ["session", "bare lease"])
 def test_a_killed_daemon_leaves_nothing_locked_for_longer_than_a_lease(store, folder, kind):
     lease = 1.5

@@ -13,6 +13,7 @@ from support.unary_client import UnaryClient
 from support.waiting import TIMEOUT, boot_now, stays
 
 
+@pytest.mark.timed
 def test_an_idle_daemon_goes_at_once_with_exit_code_0(daemon):
     assert daemon.health("") == "SERVING"
     asked = boot_now()
@@ -43,6 +44,7 @@ def test_a_draining_daemon_waits_for_its_holders_and_takes_nobody_new(daemon, cl
         assert told.ended.result(5) == ("UNAVAILABLE", "DRAINING")
 
 
+@pytest.mark.timed
 def test_an_operator_drains_by_a_call_with_a_limit_of_his_own(daemon, client, open_session):
     session = open_session()
     hold = session.acquire("k")
@@ -54,6 +56,7 @@ def test_an_operator_drains_by_a_call_with_a_limit_of_his_own(daemon, client, op
     assert daemon.program.wait(5) == 0
 
 
+@pytest.mark.timed
 def test_what_is_still_held_at_the_limit_is_lost_and_told(memory, folder):
     with Daemon(memory, "--drain-limit=1s") as daemon, UnaryClient(daemon.address) as client:
         with RawSession(daemon.address) as session:
@@ -71,6 +74,7 @@ def test_what_is_still_held_at_the_limit_is_lost_and_told(memory, folder):
             assert again.release(bare) == 0
 
 
+@pytest.mark.timed
 def test_what_nobody_acknowledged_as_lost_is_kept_to_the_end_of_its_lease(memory):
     with Daemon(memory, "--drain-limit=500ms") as daemon:
         with RawSession(daemon.address, acks=False) as session:
@@ -83,6 +87,7 @@ def test_what_nobody_acknowledged_as_lost_is_kept_to_the_end_of_its_lease(memory
             assert not again.inspect("k").free, "its holder may still work"
 
 
+@pytest.mark.timed
 def test_a_second_signal_ends_it_at_once(daemon, open_session):
     session = open_session()
     session.acquire("k")

@@ -82,6 +82,7 @@ def test_a_daemon_that_died_is_waited_for(group):
             assert resumes_after(other, began) > MAX_LEASE - 1
 
 
+@pytest.mark.timed
 def test_a_replica_that_is_not_listed_is_minded(group):
     """It may be promoted with data that knows nothing of a daemon that came meanwhile."""
     primary, replica = group.servers

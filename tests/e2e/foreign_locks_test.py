@@ -33,6 +33,7 @@ def test_a_redis_py_lock_and_ours_exclude_each_other(redis_server, client, mode)
     assert theirs.acquire(blocking=False)
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("fields", [{b"a:1": b"1"}, {b"mode": b"read", b"a:1": b"1", b"b:1": b"2"}])
 def test_a_foreign_hash_is_polled_and_not_changed(redis_server, client, fields):
     redis = redis_server.client

@@ -18,6 +18,7 @@ def test_renewals_keep_a_hold_alive_far_beyond_its_lease(client, open_session):
     assert session.release(hold) == 0
 
 
+@pytest.mark.timed
 def test_max_hold_ends_a_hold_however_often_it_is_renewed(client, open_session):
     session = open_session(ttl=2)
     asked = boot_now()
@@ -33,6 +34,7 @@ def test_max_hold_ends_a_hold_however_often_it_is_renewed(client, open_session):
     assert refused.value == ("FAILED_PRECONDITION", "LEASE_EXPIRED")
 
 
+@pytest.mark.timed
 def test_no_renewal_takes_a_hold_past_its_max_hold(client):
     assert client.inspect("k").free  # connects, which must not count towards the times below
     asked = boot_now()
@@ -44,6 +46,7 @@ def test_no_renewal_takes_a_hold_past_its_max_hold(client):
     client.wait_free("k", asked + 1.2 - boot_now())
 
 
+@pytest.mark.timed
 def test_the_daemon_s_default_max_hold_is_announced_and_kept(memory):
     with Daemon(memory, "--default-max-hold=800ms") as daemon, RawSession(daemon.address) as session:
         assert seconds(session.opened.default_max_hold) == 0.8
@@ -59,6 +62,7 @@ def test_the_session_lease_is_the_default_only_in_sessions(memory, options, leas
         assert seconds(client.acquire("sessionless").lease) == 30
 
 
+@pytest.mark.timed
 def test_a_lost_key_is_granted_on_only_after_the_acknowledgement_or_the_end_of_validity(client, open_session):
     # A missed feed is known long before the lease ends: what matters is the acknowledgement.
     session = open_session(acks=False)
@@ -72,6 +76,7 @@ def test_a_lost_key_is_granted_on_only_after_the_acknowledgement_or_the_end_of_v
     assert boot_now() - told < 0.5
 
 
+@pytest.mark.timed
 def test_without_an_acknowledgement_a_lost_key_is_granted_on_when_validity_is_over(client, open_session):
     session = open_session(acks=False)
     asked = boot_now()
@@ -82,6 +87,7 @@ def test_without_an_acknowledgement_a_lost_key_is_granted_on_when_validity_is_ov
     assert granted >= hold.valid_until and granted < asked + 1.5 + 1
 
 
+@pytest.mark.timed
 def test_a_fed_hold_lives_and_a_starved_one_is_lost(client, open_session):
     session = open_session()
     fed, starved = session.acquire("fed", feed=2), session.acquire("starved", feed=2)
@@ -97,6 +103,7 @@ def test_a_fed_hold_lives_and_a_starved_one_is_lost(client, open_session):
     assert refused.value == ("FAILED_PRECONDITION", "LEASE_EXPIRED")
 
 
+@pytest.mark.timed
 def test_one_hold_s_loss_leaves_its_session_s_others_alone(client, open_session):
     session = open_session(ttl=4)
     short, long = session.acquire("short", lease=3, max_hold=0.6), session.acquire("long", lease=3)
@@ -104,6 +111,7 @@ def test_one_hold_s_loss_leaves_its_session_s_others_alone(client, open_session)
     stays(lambda: long.is_valid() and not client.inspect("long").free, 4, "the other hold")
 
 
+@pytest.mark.timed
 def test_min_hold_keeps_the_key_when_it_is_released_early(client, open_session):
     session = open_session()
     asked = boot_now()
@@ -116,6 +124,7 @@ def test_min_hold_keeps_the_key_when_it_is_released_early(client, open_session):
     assert outcome(answer) == "ACQUIRED" and 1 <= boot_now() - asked < 1.5
 
 
+@pytest.mark.timed
 def test_min_hold_outlives_the_session(client, open_session):
     session = open_session()
     asked = boot_now()
@@ -125,6 +134,7 @@ def test_min_hold_outlives_the_session(client, open_session):
     assert 1 <= boot_now() - asked < 1.6
 
 
+@pytest.mark.timed
 def test_an_acquire_for_a_lost_owner_is_refused_until_the_loss_is_acknowledged(client, open_session):
     session = open_session(acks=False)
     owner = "an-owner-that-nobody-guesses"

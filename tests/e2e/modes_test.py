@@ -86,6 +86,7 @@ def test_a_read_inside_a_write_keeps_the_write(client, open_session):
     assert client.inspect("k").mode == types_pb2.MODE_EXCLUSIVE
 
 
+@pytest.mark.timed
 def test_a_dead_reader_does_not_live_on_through_another(client, open_session):
     client.acquire("k", lease=0.3, **SHARED)
     session = open_session(lease=0.6)

@@ -43,6 +43,7 @@ def test_an_unknown_session_is_not_found(client, open_session):
     until(not_found, 5, "the closed session is gone")
 
 
+@pytest.mark.timed
 def test_a_unary_acquire_may_name_a_session_and_dies_with_it(client, open_session):
     session = open_session()
     grant = client.acquire("k", session_id=session.session_id, lease=0.5)

@@ -73,6 +73,7 @@ def test_two_sessions_of_one_owner_each_give_back_only_their_own(client, open_se
     assert client.inspect("k").free
 
 
+@pytest.mark.timed
 def test_the_end_of_a_nested_session_frees_all_that_it_took(client, open_session):
     session = open_session()
     for _ in range(3):

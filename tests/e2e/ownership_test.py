@@ -69,6 +69,7 @@ def test_a_session_s_hold_is_released_by_whoever_knows_owner_and_hold(client, op
     assert client.inspect("k").free
 
 
+@pytest.mark.timed
 def test_an_expired_lease_is_not_renewed_or_released_back_to_life(client):
     held = client.acquire("k", lease=0.2)
     client.wait_free("k", 1)
@@ -91,6 +92,7 @@ def test_renewals_carry_a_bare_lease_on_and_never_shorten_it(client):
     stays(lambda: not client.inspect("k").free, 0.4, "the longer lease")
 
 
+@pytest.mark.timed
 def test_a_bare_lease_ends_with_its_lease_and_not_before(client):
     asked = boot_now()
     held = client.acquire("k", lease=0.5)

@@ -53,6 +53,7 @@ def delete_all_but_the_marker(server):
     server.client.delete(*keys)
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("forget", [flush, restart])
 def test_who_holds_keeps_it_when_redis_forgets_and_others_wait_out_a_grace(
         redis_server, daemon, client, workers, bystander, forget):
@@ -77,6 +78,7 @@ def test_who_holds_keeps_it_when_redis_forgets_and_others_wait_out_a_grace(
     assert client.acquire("bystander").fencing_token > hold.token
 
 
+@pytest.mark.timed
 def test_who_holds_takes_it_once_more_in_the_grace(redis_server, daemon, client, bystander):
     _, hold = bystander
     redis_server.client.flushall()
@@ -97,6 +99,7 @@ def try_once(client):
     return None
 
 
+@pytest.mark.timed
 def test_keys_deleted_from_outside_are_told_lost(redis_server, client, workers, bystander):
     session, hold = bystander
     redis_server.client.delete("holdfast:default:bystander")
@@ -142,6 +145,7 @@ def stopped(server):
     assert boot_now() - since < 1.5
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("stand_still", [debug_sleep, stopped])
 def test_a_redis_that_stands_still_never_leads_to_two_holders(redis_server, client, workers, bystander, stand_still):
     for _ in range(2):
@@ -152,6 +156,7 @@ def test_a_redis_that_stands_still_never_leads_to_two_holders(redis_server, clie
     client.wait_free("a", 3)
 
 
+@pytest.mark.timed
 def test_a_redis_that_stands_still_for_longer_than_a_lease_loses_holds_by_their_own_clock_first(
         redis_server, client, bystander):
     session, hold = bystander
@@ -162,6 +167,7 @@ def test_a_redis_that_stands_still_for_longer_than_a_lease_loses_holds_by_their_
     assert client.acquire("bystander", wait=10).fencing_token > hold.token
 
 
+@pytest.mark.timed
 def test_an_unreachable_redis_is_said_and_comes_back(redis_server, daemon, client):
     redis_server.kill()
     asked = boot_now()
@@ -176,6 +182,7 @@ def test_an_unreachable_redis_is_said_and_comes_back(redis_server, daemon, clien
     client.acquire("k")
 
 
+@pytest.mark.timed
 def test_waiters_outwait_a_grace_period(redis_server, client, bystander):
     session, _ = bystander
     waiting = [session.begin_acquire(f"k{n}", wait=20) for n in range(5)]

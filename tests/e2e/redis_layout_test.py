@@ -74,6 +74,7 @@ def test_a_plain_program_and_a_client_exclude_each_other(redis_server, client, n
     assert again.fencing_token > held.fencing_token
 
 
+@pytest.mark.timed
 def test_a_plain_program_s_expiry_lets_waiters_in(redis_server, client, name):
     asked = boot_now()
     assert PlainLock(redis_server.client, name("k"), lease_ms=700).take() == -1

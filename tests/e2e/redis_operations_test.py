@@ -40,6 +40,7 @@ def assert_grants(url):
         assert client.acquire("k", wait=10).fencing_token
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("scheme", ["redis", "redis+cluster"])
 def test_a_user_without_channels_polls_and_is_warned_once(folder, scheme):
     port, bus = free_ports(2)

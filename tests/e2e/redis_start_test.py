@@ -12,6 +12,7 @@ from support.unary_client import UnaryClient
 from support.waiting import boot_now, boot_to, until
 
 
+@pytest.mark.timed
 def test_no_grace_grants_at_once_on_a_new_redis(redis_server):
     started = boot_now()
     with Daemon(redis_server.url, "--no-grace") as daemon, UnaryClient(daemon.address) as client:
@@ -19,6 +20,7 @@ def test_no_grace_grants_at_once_on_a_new_redis(redis_server):
         assert boot_now() - started < 5
 
 
+@pytest.mark.timed
 def test_without_it_the_wait_is_announced_with_its_length(redis_server):
     started = boot_now()
     with Daemon(redis_server.url, "--max-lease=3s", ready=False) as daemon, UnaryClient(daemon.address) as client:
@@ -34,6 +36,7 @@ def test_without_it_the_wait_is_announced_with_its_length(redis_server):
         daemon.wait_serving(2)
 
 
+@pytest.mark.timed
 def test_a_grace_on_a_young_redis_counts_from_its_start_however_its_seconds_fall(folder):
     # Redis counts its uptime in ticks of its clock's second: one that started just before a tick claims a second.
     boot_to(boot_now() + (1.75 - time.time() % 1) % 1)
@@ -45,6 +48,7 @@ def test_a_grace_on_a_young_redis_counts_from_its_start_however_its_seconds_fall
             assert boot_now() - started > 3
 
 
+@pytest.mark.timed
 def test_a_second_daemon_on_the_same_redis_needs_no_grace_and_excludes(redis_server):
     with Daemon(redis_server.url, "--no-grace") as one, UnaryClient(one.address) as first:
         held = first.acquire("k")

@@ -64,6 +64,7 @@ def test_two_of_five_killed_locks_live_on_and_are_granted(servers, daemon, bysta
     assert session.acquire("bystander").token > hold.token
 
 
+@pytest.mark.timed
 def test_three_of_five_killed_is_said_and_over_when_one_is_back(servers, daemon, client, bystander):
     session, hold = bystander
     for server in servers[:3]:
@@ -82,6 +83,7 @@ def test_three_of_five_killed_is_said_and_over_when_one_is_back(servers, daemon,
     assert having([servers[0], *servers[3:]], "k") == 0, "what was refused left nothing"
 
 
+@pytest.mark.timed
 def test_a_server_that_restarts_empty_makes_no_second_holder(servers, daemon, bystander):
     session, hold = bystander
     workers = Workers(daemon.address)
@@ -134,6 +136,7 @@ def test_each_server_has_a_metric(servers):
         until(lambda: states() == [1] * 5, 10, "the server is reported as up")
 
 
+@pytest.mark.timed
 def test_waiters_of_two_daemons_are_woken(servers, daemon, client):
     with daemon_on(servers, "--no-grace") as other, UnaryClient(other.address) as second:
         grant = client.acquire("k")

@@ -16,6 +16,7 @@ def daemon(store):
         yield running
 
 
+@pytest.mark.timed
 def test_a_session_that_ends_without_a_release_keeps_its_key_back(client, open_session):
     session = open_session()
     session.acquire("printer/1")

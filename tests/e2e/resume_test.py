@@ -47,6 +47,7 @@ def sessions():
         session.close()
 
 
+@pytest.mark.timed
 def test_a_broken_stream_costs_nothing(daemon, client, sessions):
     session = sessions(daemon)
     holds = [session.acquire(name, **fields) for name, fields in MODES.items()]
@@ -65,6 +66,7 @@ def test_a_broken_stream_costs_nothing(daemon, client, sessions):
     client.wait_free("exclusive", 2)
 
 
+@pytest.mark.timed
 def test_who_does_not_come_back_loses_all_after_the_grace(daemon, client, sessions):
     session = sessions(daemon, ttl=2, reconnect_grace=3)
     hold = session.acquire("k")
@@ -193,6 +195,7 @@ def test_a_waiter_keeps_waiting(daemon, sessions):
     assert outcome(again.result(5)) == "ACQUIRED"
 
 
+@pytest.mark.timed
 def test_what_is_not_named_is_given_back(daemon, client, sessions):
     session = sessions(daemon)
     named, unnamed = session.acquire("named"), session.acquire("unnamed")

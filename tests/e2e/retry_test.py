@@ -23,6 +23,7 @@ def test_a_repeated_acquire_gets_the_same_grant_and_counts_once(client, open_ses
     assert client.inspect("k").free
 
 
+@pytest.mark.timed
 def test_a_repeated_acquire_does_not_extend_the_lease(client):
     asked = boot_now()
     first = client.acquire("k", owner=OWNER, command_id="one", lease=1)
@@ -133,6 +134,7 @@ def test_a_late_copy_of_an_acquire_does_not_take_the_key_again(client):
     assert other.fencing_token > first.fencing_token
 
 
+@pytest.mark.timed
 def test_a_repeated_renew_extends_once(client):
     held = client.acquire("k", lease=1)
     asked = boot_now()

@@ -22,6 +22,7 @@ def check(refused, field, bound):
     assert refused.field == field and bound in refused.message, refused
 
 
+@pytest.mark.timed
 def test_a_stream_survives_a_command_that_is_no_utf8(daemon, client):
     channel = channel_to(daemon.address)
     call = channel.stream_stream("/holdfast.v1.LockService/Session", request_serializer=lambda data: data,

@@ -180,6 +180,7 @@ def test_workers_of_one_daemon_that_nest_leave_the_others_their_turns(daemons, n
     assert errors == []
 
 
+@pytest.mark.timed
 def test_a_hundred_waiters_of_a_dead_daemon_cost_less_than_a_second(redis_server, daemons, sessions):
     hold = sessions[0].acquire("k")
     for n in range(100):
@@ -194,6 +195,7 @@ def test_a_hundred_waiters_of_a_dead_daemon_cost_less_than_a_second(redis_server
     assert boot_now() - released < 1
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("ordering", [types_pb2.ORDERING_BARGING, FIFO])
 def test_a_key_handed_to_a_waiter_that_gave_up_goes_on_at_once(redis_server, sessions, ordering):
     for _ in range(50):
@@ -217,6 +219,7 @@ def test_a_key_handed_to_a_waiter_that_gave_up_goes_on_at_once(redis_server, ses
         sessions[2].release(sessions[2].holds[grant.hold_id])
 
 
+@pytest.mark.timed
 def test_a_session_that_ends_leaves_no_place_behind(redis_server, daemons, sessions):
     hold = sessions[0].acquire("k")
     with RawSession(daemons[1].address) as leaves:
@@ -264,6 +267,7 @@ def test_a_waiting_writer_is_not_starved_by_readers_of_other_daemons(redis_serve
     assert outcome(late.result(5)) == "ACQUIRED"
 
 
+@pytest.mark.timed
 def test_a_writer_that_gives_up_lets_the_readers_of_other_daemons_in(redis_server, sessions):
     sessions[0].acquire("k", mode=types_pb2.MODE_SHARED)
     writer = sessions[1].begin_acquire("k", wait=20)
@@ -274,6 +278,7 @@ def test_a_writer_that_gives_up_lets_the_readers_of_other_daemons_in(redis_serve
     assert outcome(late.result(1)) == "ACQUIRED"
 
 
+@pytest.mark.timed
 def test_readers_of_all_daemons_begin_together(redis_server, sessions):
     hold = sessions[0].acquire("k")
     readers = [session.begin_acquire("k", wait=20, mode=types_pb2.MODE_SHARED) for session in sessions for _ in range(5)]

@@ -85,6 +85,7 @@ def test_what_is_wrong_with_a_watch_is_said(watch):
         assert refused.value == ("INVALID_ARGUMENT", "INVALID_FIELD") and refused.value.field == field
 
 
+@pytest.mark.timed
 def test_the_end_of_a_bare_lease_is_told(watch, client):
     before = client.acquire("k", lease=1)
     watcher = watch(prefix="k")
