@@ -96,13 +96,12 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Dialer::DialFirstReady(size_t& tu
 void Dialer::Route(size_t turn, SessionOptions& session) const {
   session.address = address(turn);
   session.open_timeout = AttemptTimeout();
-  session.reconnect = [dialer = std::make_shared<Dialer>(options_), turn](
-                          const ResumeAttempt& attempt) mutable -> absl::StatusOr<DialedChannel> {
+  session.reconnect = [dialer = std::make_shared<Dialer>(options_),
+                       turn](const ResumeAttempt& attempt) -> absl::StatusOr<DialedChannel> {
     if (attempt.failures == 0) dialer->NoteConnected();
-    if (!attempt.same_address) ++turn;
-    auto next = dialer->Dial(turn);
+    auto next = dialer->Dial(turn + attempt.turn);
     if (!next.ok()) return next.status();
-    return DialedChannel{*std::move(next), dialer->address(turn)};
+    return DialedChannel{*std::move(next), dialer->address(turn + attempt.turn)};
   };
 }
 

@@ -7,10 +7,11 @@
 
 namespace holdfast::client {
 
-Backoff::Backoff()
-    : Backoff([engine = std::mt19937_64(std::random_device()())]() mutable {
-        return std::uniform_real_distribution<double>(0, 1)(engine);
-      }) {}
+Backoff::Random Backoff::SeededRandom() {
+  return [engine = std::mt19937_64(std::random_device()())]() mutable {
+    return std::uniform_real_distribution<double>(0, 1)(engine);
+  };
+}
 
 absl::Duration Backoff::Next() {
   const absl::Duration longest = std::exchange(longest_, std::min(2 * longest_, kLongest));

@@ -22,7 +22,10 @@ class Backoff {
   // Short enough that little of a hold's validity is spent after a daemon has returned.
   static constexpr absl::Duration kLongest = absl::Milliseconds(500);
 
-  Backoff();
+  // Seeded by the operating system.
+  static Random SeededRandom();
+
+  Backoff() : Backoff(SeededRandom()) {}
   explicit Backoff(Random random) : random_(std::move(random)) {}
 
   absl::Duration Next();

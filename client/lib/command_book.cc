@@ -12,10 +12,6 @@
 namespace holdfast::client {
 namespace {
 
-bool IsAcquire(const v1::SessionCommand& command) {
-  return command.has_acquire() || command.has_acquire_all();
-}
-
 // Null: the command has none, and may be done twice.
 std::string* CommandIdOf(v1::SessionCommand& command) {
   switch (command.command_case()) {
@@ -50,6 +46,15 @@ v1::SessionCommand CommandAt(BootTime now, const CommandBook::Entry& entry) {
 }
 
 }  // namespace
+
+bool IsAcquire(const v1::SessionCommand& command) {
+  return command.has_acquire() || command.has_acquire_all();
+}
+
+absl::Duration WaitOf(const v1::SessionCommand& command) {
+  return FromMessage(command.has_acquire() ? command.acquire().wait()
+                                           : command.acquire_all().wait());
+}
 
 void ShortenWait(absl::Duration over, v1::SessionCommand& command) {
   if (command.acquire().has_wait()) {

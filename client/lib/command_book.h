@@ -24,6 +24,9 @@
 
 namespace holdfast::client {
 
+bool IsAcquire(const v1::SessionCommand& command);
+// 0 unless it is an acquire.
+absl::Duration WaitOf(const v1::SessionCommand& command);
 // Takes time that has passed off the wait of an acquire. Other commands stay as they are.
 void ShortenWait(absl::Duration over, v1::SessionCommand& command);
 // Whether it is an acquire with a minimum hold.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/lib/link.h"
 
-#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -10,8 +9,11 @@
 
 namespace holdfast::client {
 
-Link::Link(const std::shared_ptr<grpc::Channel>& channel, Listener* listener)
-    : listener_(listener), channel_(channel), stub_(v1::LockService::NewStub(channel)) {}
+Link::Link(const std::shared_ptr<grpc::Channel>& channel, StreamId stream, Listener* listener)
+    : listener_(listener),
+      stream_(stream),
+      channel_(channel),
+      stub_(v1::LockService::NewStub(channel)) {}
 
 // Waits for OnDone to return.
 Link::~Link() { const std::lock_guard<std::mutex> lock(listener_mutex_); }
@@ -26,9 +28,12 @@ void Link::Abandon(const std::shared_ptr<Link>& link) {
   kKept->push_back(link);
 }
 
-void Link::Start(v1::SessionRequest first) {
-  outgoing_ = std::move(first);
-  writing_ = true;
+void Link::Start() {
+  {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    outgoing_.Swap(&next_);
+    has_next_ = false;
+  }
   AddProcessMetadata(context_);
   stub_->async()->Session(&context_, this);
   AddHold();
@@ -37,34 +42,33 @@ void Link::Start(v1::SessionRequest first) {
   StartCall();
 }
 
-void Link::Admit(uint32_t commands_per_message) {
+void Link::Add(v1::SessionRequest message, uint32_t max_commands) {
   const std::lock_guard<std::mutex> lock(mutex_);
-  room_ = static_cast<int>(std::max<uint32_t>(commands_per_message, 1));
-}
-
-void Link::Add(v1::SessionCommand command) {
-  const std::lock_guard<std::mutex> lock(mutex_);
-  *next_.add_commands() = std::move(command);
-}
-
-void Link::CloseSession() {
-  const std::lock_guard<std::mutex> lock(mutex_);
-  if (!std::exchange(closing_, true)) next_.set_close(true);
+  if (closing_) return;
+  // The commands of a resume count only in the message that has `open`.
+  room_ = message.has_open() ? message.commands_size() : static_cast<int>(max_commands);
+  closing_ = message.close();
+  if (!std::exchange(has_next_, true)) return next_.Swap(&message);
+  for (v1::SessionCommand& command : *message.mutable_commands()) {
+    next_.add_commands()->Swap(&command);
+  }
+  next_.set_close(closing_);
 }
 
 void Link::Flush() {
   std::unique_lock<std::mutex> lock(mutex_);
-  if (writing_ || !reading_ || half_closed_ || room_ == 0) return;
-  if (closing_ && !next_.close()) {  // it has been sent
+  if (writing_ || !reading_ || half_closed_) return;
+  if (!has_next_) {
+    if (!closing_) return;
     writing_ = half_closed_ = true;
     lock.unlock();
     StartWritesDone();
     return;
   }
-  if (next_.commands().empty() && !closing_) return;
   outgoing_.Clear();
   if (next_.commands_size() <= room_) {
     outgoing_.Swap(&next_);
+    has_next_ = false;
   } else {
     for (int i = 0; i < room_; ++i) outgoing_.add_commands()->Swap(next_.mutable_commands(i));
     next_.mutable_commands()->DeleteSubrange(0, room_);
@@ -82,7 +86,7 @@ void Link::OnReadDone(bool ok) {
   }
   {
     const std::lock_guard<std::mutex> lock(listener_mutex_);
-    if (listener_ != nullptr) listener_->OnMessage(incoming_);
+    if (listener_ != nullptr) listener_->OnMessage(stream_, incoming_);
   }
   Flush();
   StartRead(&incoming_);
@@ -106,7 +110,7 @@ void Link::LetGoIfIdle() {
 void Link::OnDone(const grpc::Status& status) {
   const std::lock_guard<std::mutex> lock(listener_mutex_);
   if (listener_ != nullptr)
-    std::exchange(listener_, nullptr)->OnLinkEnd(StatusOf(status, context_));
+    std::exchange(listener_, nullptr)->OnLinkEnd(stream_, StatusOf(status, context_));
 }
 
 }  // namespace holdfast::client

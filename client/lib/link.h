@@ -16,6 +16,7 @@
 #include <mutex>
 
 #include "absl/status/status.h"
+#include "client/lib/stream_effects.h"
 #include "holdfast/v1/lock.grpc.pb.h"
 
 namespace holdfast::client {
@@ -27,29 +28,25 @@ class Link final : public grpc::ClientBidiReactor<v1::SessionRequest, v1::Sessio
    public:
     virtual ~Listener() = default;
     // What it adds to the link goes out without a Flush.
-    virtual void OnMessage(v1::SessionResponse& message) = 0;
+    virtual void OnMessage(StreamId stream, v1::SessionResponse& message) = 0;
     // The last call. From here on the link may be destroyed, by another thread.
-    virtual void OnLinkEnd(const absl::Status& end) = 0;
+    virtual void OnLinkEnd(StreamId stream, const absl::Status& end) = 0;
   };
 
-  Link(const std::shared_ptr<grpc::Channel>& channel, Listener* listener);
+  Link(const std::shared_ptr<grpc::Channel>& channel, StreamId stream, Listener* listener);
   ~Link() override;
 
-  // Begins the stream. Nothing else is sent before Admit.
-  void Start(v1::SessionRequest first);
-  // The daemon has let us in, and takes so many commands in a message.
-  void Admit(uint32_t commands_per_message);
-
-  // Puts a command into the next message, which goes out with Flush.
-  void Add(v1::SessionCommand command);
+  // Merges the message into the next one, which goes out with Start or Flush, in parts of at most
+  // `max_commands`. After `close` the stream is half-closed.
+  void Add(v1::SessionRequest message, uint32_t max_commands);
+  // Begins the stream with what was added.
+  void Start();
   void Flush();
-  // Flush then also sends `close`, and half-closes the stream.
-  void CloseSession();
   // Ends the stream without a word.
   void BreakOff() { context_.TryCancel(); }
   // Ends all calls to the listener. If gRPC has not finished the stream, the link is never freed.
   static void Abandon(const std::shared_ptr<Link>& link);
-  // After Admit: whether the connection got a GOAWAY or has just broken.
+  // After a response: whether the connection got a GOAWAY or has just broken.
   bool IsGoingAway() const { return channel_->GetState(false) != GRPC_CHANNEL_READY; }
 
  private:
@@ -65,6 +62,7 @@ class Link final : public grpc::ClientBidiReactor<v1::SessionRequest, v1::Sessio
   // Guarded by listener_mutex_.
   Listener* listener_;  // null once the stream is finished or abandoned
 
+  const StreamId stream_;
   const std::shared_ptr<grpc::Channel> channel_;
   const std::unique_ptr<v1::LockService::Stub> stub_;
   grpc::ClientContext context_;
@@ -74,9 +72,10 @@ class Link final : public grpc::ClientBidiReactor<v1::SessionRequest, v1::Sessio
   std::mutex mutex_;
   // Guarded by mutex_.
   v1::SessionRequest next_;  // what the next write takes along
-  int room_ = 0;             // commands in a message; 0: not admitted yet
-  bool writing_ = false;     // a write, or the half-close, is under way
-  bool closing_ = false;     // half-close when everything is written
+  int room_ = 0;             // commands in a message
+  bool has_next_ = false;
+  bool writing_ = true;   // Start, a write or the half-close is under way
+  bool closing_ = false;  // half-close when everything is written
   bool half_closed_ = false;
   bool reading_ = true;  // until a read fails: then gRPC is about to finish the stream
   bool holding_ = true;  // AddHold is in force

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "client/lib/convert.h"
-#include "client/lib/session_core.h"
+#include "client/lib/session_driver.h"
 #include "src/base/status.h"
 
 namespace holdfast::client {
@@ -18,7 +18,7 @@ absl::StatusOr<v1::SessionReply> Checked(absl::StatusOr<v1::SessionReply> reply)
 
 }  // namespace
 
-Session::Session(std::unique_ptr<SessionCore> core) : core_(std::move(core)) {}
+Session::Session(std::unique_ptr<SessionDriver> driver) : driver_(std::move(driver)) {}
 Session::~Session() = default;
 
 absl::StatusOr<std::unique_ptr<Session>> Session::Open(std::shared_ptr<grpc::Channel> channel,
@@ -32,42 +32,45 @@ absl::StatusOr<std::unique_ptr<Session>> Session::Open(std::shared_ptr<grpc::Cha
     return Fail(Reason::kInvalidField, "reconnect_grace",
                 "reconnect_grace and release_on_disconnect exclude each other");
   }
-  auto core = std::make_unique<SessionCore>(std::move(options));
-  if (absl::Status status = core->Open(channel); !status.ok()) return status;
-  if (core->has_grace() && core->opened().resume_secret().empty()) {
+  const bool has_grace = options.reconnect_grace > absl::ZeroDuration();
+  auto driver = std::make_unique<SessionDriver>(std::move(options));
+  if (absl::Status status = driver->Open(channel); !status.ok()) return status;
+  if (has_grace && driver->opened().resume_secret().empty()) {
     return Fail(Reason::kUnsupported, "reconnect_grace",
                 "this daemon is too old to support reconnect_grace");
   }
-  return std::unique_ptr<Session>(new Session(std::move(core)));
+  return std::unique_ptr<Session>(new Session(std::move(driver)));
 }
 
 absl::StatusOr<v1::AcquireResponse> Session::Acquire(v1::AcquireRequest request,
                                                      const std::stop_token& stop) {
-  const absl::Duration span = FromMessage(request.wait()) + core_->options().patience;
+  const absl::Duration span = FromMessage(request.wait()) + driver_->options().patience;
   v1::SessionCommand command;
   *command.mutable_acquire() = std::move(request);
-  auto reply = Checked(core_->Call(std::move(command), span, stop));
+  auto reply = Checked(driver_->Call(std::move(command), span, stop));
   if (!reply.ok()) return reply.status();
   return std::move(*reply->mutable_acquire());
 }
 
 absl::StatusOr<v1::AcquireAllResponse> Session::AcquireAll(v1::AcquireAllRequest request,
                                                            const std::stop_token& stop) {
-  const absl::Duration span = FromMessage(request.wait()) + core_->options().patience;
+  const absl::Duration span = FromMessage(request.wait()) + driver_->options().patience;
   v1::SessionCommand command;
   *command.mutable_acquire_all() = std::move(request);
-  auto reply = Checked(core_->Call(std::move(command), span, stop));
+  auto reply = Checked(driver_->Call(std::move(command), span, stop));
   if (!reply.ok()) return reply.status();
   return std::move(*reply->mutable_acquire_all());
 }
 
 absl::StatusOr<v1::ReleaseResponse> Session::Release(const std::string& hold_id) {
-  const std::optional<v1::KnownHold> known = core_->KnownAs(hold_id);
-  if (!known.has_value()) {
+  std::optional<v1::SessionCommand> command = driver_->Read([&](SessionMachine& machine, BootTime) {
+    const v1::KnownHold* const known = machine.holds().KnownAs(hold_id);
+    return known == nullptr ? std::nullopt : std::optional(ReleaseOf(*known));
+  });
+  if (!command.has_value()) {
     return Fail(Reason::kNotOwner, "hold_id", "this session has no such hold");
   }
-  v1::SessionCommand command = ReleaseOf(*known);
-  auto reply = Checked(core_->Call(std::move(command), core_->options().patience));
+  auto reply = Checked(driver_->Call(*std::move(command), driver_->options().patience));
   if (!reply.ok()) return reply.status();
   return std::move(*reply->mutable_release());
 }
@@ -75,35 +78,69 @@ absl::StatusOr<v1::ReleaseResponse> Session::Release(const std::string& hold_id)
 absl::Status Session::Feed(const std::string& hold_id) {
   v1::SessionCommand command;
   command.mutable_feed()->set_hold_id(hold_id);
-  return Checked(core_->Call(std::move(command), core_->options().patience)).status();
+  return Checked(driver_->Call(std::move(command), driver_->options().patience)).status();
 }
 
 absl::Status Session::LostAck(const std::string& hold_id) {
   v1::SessionCommand command;
   command.mutable_lost_ack()->set_hold_id(hold_id);
-  return Checked(core_->Call(std::move(command), core_->options().patience)).status();
+  return Checked(driver_->Call(std::move(command), driver_->options().patience)).status();
 }
 
 void Session::PostRelease(const std::string& hold_id, bool undo,
                           std::function<void(const absl::Status&)> done) {
-  core_->PostRelease(hold_id, undo, std::move(done));
+  driver_->Post([&](SessionMachine& machine, BootTime now) {
+    machine.PostRelease(hold_id, undo, std::move(done), now);
+  });
 }
 
-void Session::PostLostAck(const std::string& hold_id) { core_->PostLostAck(hold_id); }
+void Session::PostLostAck(const std::string& hold_id) {
+  driver_->Post([&](SessionMachine& machine, BootTime now) { machine.PostLostAck(hold_id, now); });
+}
 
-void Session::Close() { core_->Close(); }
+void Session::Close() { driver_->Close(); }
 
-bool Session::IsHeld(const std::string& hold_id) { return core_->IsHeld(hold_id); }
-BootTime Session::ValidUntil(const std::string& hold_id) { return core_->ValidUntil(hold_id); }
-std::optional<Loss> Session::LossOf(const std::string& hold_id) { return core_->LossOf(hold_id); }
-bool Session::IsExpired(const std::string& hold_id) { return core_->IsExpired(hold_id); }
-bool Session::IsMoving() { return core_->IsMoving(); }
-bool Session::NeedsCloseAtExit() { return core_->NeedsCloseAtExit(); }
+bool Session::IsHeld(const std::string& hold_id) {
+  return driver_->Read(
+      [&](SessionMachine& machine, BootTime now) { return machine.holds().IsHeld(hold_id, now); });
+}
+
+BootTime Session::ValidUntil(const std::string& hold_id) {
+  return driver_->Read([&](SessionMachine& machine, BootTime now) {
+    return machine.holds().ValidUntil(hold_id, now);
+  });
+}
+
+std::optional<Loss> Session::LossOf(const std::string& hold_id) {
+  return driver_->Read(
+      [&](SessionMachine& machine, BootTime now) { return machine.holds().LossOf(hold_id, now); });
+}
+
+bool Session::IsExpired(const std::string& hold_id) {
+  return driver_->Read([&](SessionMachine& machine, BootTime now) {
+    return machine.holds().IsExpired(hold_id, now);
+  });
+}
+
+bool Session::IsMoving() {
+  return driver_->Read([](SessionMachine& machine, BootTime) { return machine.moving(); });
+}
+
+bool Session::NeedsCloseAtExit() {
+  return driver_->Read(
+      [](SessionMachine& machine, BootTime) { return machine.NeedsCloseAtExit(); });
+}
 
 bool Session::HasAbandoned(const std::string& owner, const std::string& key) {
-  return core_->HasAbandoned(owner, key);
+  return driver_->Read([&](SessionMachine& machine, BootTime) {
+    return machine.commands().HasAbandoned(owner, key);
+  });
 }
-const v1::SessionOpened& Session::opened() const { return core_->opened(); }
-absl::Status Session::end_status() const { return core_->end_status(); }
+
+const v1::SessionOpened& Session::opened() const { return driver_->opened(); }
+
+absl::Status Session::end_status() const {
+  return driver_->Read([](SessionMachine& machine, BootTime) { return machine.end_status(); });
+}
 
 }  // namespace holdfast::client

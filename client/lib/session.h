@@ -84,6 +84,7 @@ struct DialedChannel {
 struct ResumeAttempt {
   size_t failures = 0;        // since the last `opened`
   bool same_address = false;  // a direct connection broke, and its daemon may still be there
+  size_t turn = 0;            // the candidate, counted in a cycle from the session's first
 };
 
 struct SessionOptions {
@@ -114,7 +115,7 @@ struct SessionOptions {
   std::optional<absl::Duration> away_timeout;
 };
 
-class SessionCore;
+class SessionDriver;
 
 class Session {
  public:
@@ -173,8 +174,8 @@ class Session {
   absl::Status end_status() const;
 
  private:
-  explicit Session(std::unique_ptr<SessionCore> core);
-  std::unique_ptr<SessionCore> core_;
+  explicit Session(std::unique_ptr<SessionDriver> driver);
+  std::unique_ptr<SessionDriver> driver_;
 };
 
 }  // namespace holdfast::client

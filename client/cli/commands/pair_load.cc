@@ -22,7 +22,7 @@ constexpr absl::Duration kPairTimeout = absl::Seconds(10);
 PairLoad::PairLoad(const std::shared_ptr<grpc::Channel>& channel, std::string ns)
     : ns_(std::move(ns)),
       prefix_(absl::StrCat("holdfast-bench/", getpid(), "-", clock_.Now().nanos(), "/")),
-      link_(channel, this) {}
+      link_(channel, client::kFirstStream, this) {}
 
 absl::StatusOr<PairFigures> PairLoad::Run(absl::Duration span) {
   span_ = span / 2;
@@ -31,7 +31,8 @@ absl::StatusOr<PairFigures> PairLoad::Run(absl::Duration span) {
   open.set_protocol(1);
   open.set_client_name("holdfast bench");
   open.mutable_ttl();  // 0: nothing but the stream stands for it, so there are no pings
-  link_.Start(std::move(first));
+  link_.Add(std::move(first), 1);
+  link_.Start();
 
   std::unique_lock<std::mutex> lock(mutex_);
   const auto wait = [&](absl::Duration limit, const bool& until) {
@@ -42,7 +43,9 @@ absl::StatusOr<PairFigures> PairLoad::Run(absl::Duration span) {
     failure_ = client::NoResponseError("the daemon stopped responding");
   }
   lock.unlock();
-  link_.CloseSession();
+  v1::SessionRequest close;
+  close.set_close(true);
+  link_.Add(std::move(close), limits::kMaxCommandsPerMessage);
   link_.Flush();
   lock.lock();
   if (!wait(absl::Seconds(1), link_ended_)) {
@@ -56,18 +59,19 @@ absl::StatusOr<PairFigures> PairLoad::Run(absl::Duration span) {
   return std::move(figures_);
 }
 
-void PairLoad::OnMessage(v1::SessionResponse& message) {
+void PairLoad::OnMessage(client::StreamId /*stream*/, v1::SessionResponse& message) {
   for (const v1::SessionEvent& event : message.events()) {
     if (event.has_opened()) {
-      link_.Admit(event.opened().max_commands_per_message());
+      max_commands_ = std::max<uint32_t>(event.opened().max_commands_per_message(), 1);
       Begin(1);
     } else if (event.has_reply()) {
       OnReply(event.reply());
     }
   }
+  if (!next_.commands().empty()) link_.Add(std::exchange(next_, {}), max_commands_);
 }
 
-void PairLoad::OnLinkEnd(const absl::Status& end) {
+void PairLoad::OnLinkEnd(client::StreamId /*stream*/, const absl::Status& end) {
   const std::lock_guard<std::mutex> lock(mutex_);
   if (!over_ && failure_.ok()) {
     failure_ = end.ok() ? absl::UnavailableError("the daemon ended the session") : end;
@@ -90,7 +94,7 @@ void PairLoad::OnReply(const v1::SessionReply& reply) {
   command.mutable_release()->set_key(grant.key());
   command.mutable_release()->set_owner(grant.owner());
   command.mutable_release()->set_hold_id(grant.hold_id());
-  link_.Add(std::move(command));
+  *next_.add_commands() = std::move(command);
 }
 
 void PairLoad::OnPair(size_t number) {
@@ -132,7 +136,7 @@ void PairLoad::Acquire(size_t number) {
   command.mutable_acquire()->set_namespace_(ns_);
   command.mutable_acquire()->set_key(absl::StrCat(prefix_, number));
   sent_ = clock_.Now();
-  link_.Add(std::move(command));
+  *next_.add_commands() = std::move(command);
 }
 
 void PairLoad::End(const absl::Status& failure) {

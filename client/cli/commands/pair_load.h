@@ -35,8 +35,8 @@ class PairLoad final : public client::Link::Listener {
   absl::StatusOr<PairFigures> Run(absl::Duration span);
 
  private:
-  void OnMessage(v1::SessionResponse& message) override;
-  void OnLinkEnd(const absl::Status& end) override;
+  void OnMessage(client::StreamId stream, v1::SessionResponse& message) override;
+  void OnLinkEnd(client::StreamId stream, const absl::Status& end) override;
   void OnReply(const v1::SessionReply& reply);
   void OnPair(size_t number);
   void Begin(size_t pairs);
@@ -51,6 +51,8 @@ class PairLoad final : public client::Link::Listener {
   absl::Duration span_;  // of each half
 
   // gRPC's threads'.
+  v1::SessionRequest next_;
+  uint32_t max_commands_ = 1;
   uint64_t last_id_ = 0;
   std::map<uint64_t, size_t> numbers_;  // which pair a request under way belongs to
   size_t under_way_ = 0;
