@@ -80,6 +80,14 @@ internal enum ErrorReason
     PermissionDenied = 26,
 }
 
+internal enum HealthStatus
+{
+    Unspecified = 0,
+    Serving = 1,
+    Pending = 2,
+    Impaired = 3,
+}
+
 internal enum HistoryEventKind
 {
     Unspecified = 0,
@@ -636,6 +644,23 @@ internal sealed partial class Grant : IMessage
     }
 }
 
+internal sealed partial class Health : IMessage
+{
+    public HealthStatus Status { get; set; }
+    public string DaemonId { get; set; } = "";
+    public void WriteTo(WireWriter writer) {
+        writer.Write(1, (ulong)Status);
+        writer.Write(2, DaemonId);
+    }
+    public void ReadField(ulong tag, ref WireReader reader) {
+        switch (tag) {
+            case 8: Status = (HealthStatus)reader.Varint(); break;
+            case 18: DaemonId = reader.String(); break;
+            default: reader.Skip(tag); break;
+        }
+    }
+}
+
 internal sealed partial class HistoryEvent : IMessage
 {
     public HistoryEventKind Kind { get; set; }
@@ -983,6 +1008,23 @@ internal sealed partial class Pong : IMessage
     }
 }
 
+internal sealed partial class Probe : IMessage
+{
+    public string Namespace { get; set; } = "";
+    public string Key { get; set; } = "";
+    public void WriteTo(WireWriter writer) {
+        writer.Write(1, Namespace);
+        writer.Write(2, Key);
+    }
+    public void ReadField(ulong tag, ref WireReader reader) {
+        switch (tag) {
+            case 10: Namespace = reader.String(); break;
+            case 18: Key = reader.String(); break;
+            default: reader.Skip(tag); break;
+        }
+    }
+}
+
 internal sealed partial class ReleaseRequest : IMessage
 {
     public string Namespace { get; set; } = "";
@@ -1131,6 +1173,7 @@ internal sealed partial class SessionEvent : IMessage
     public Contended? Contended { get; set; }
     public Draining? Draining { get; set; }
     public Detached? Detached { get; set; }
+    public Health? Health { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Opened);
         writer.Write(2, Reply);
@@ -1139,6 +1182,7 @@ internal sealed partial class SessionEvent : IMessage
         writer.Write(5, Contended);
         writer.Write(6, Draining);
         writer.Write(7, Detached);
+        writer.Write(8, Health);
     }
     public void ReadField(ulong tag, ref WireReader reader) {
         switch (tag) {
@@ -1149,6 +1193,7 @@ internal sealed partial class SessionEvent : IMessage
             case 42: Contended = WireReader.Parse<Contended>(reader.Bytes()); break;
             case 50: Draining = WireReader.Parse<Draining>(reader.Bytes()); break;
             case 58: Detached = WireReader.Parse<Detached>(reader.Bytes()); break;
+            case 66: Health = WireReader.Parse<Health>(reader.Bytes()); break;
             default: reader.Skip(tag); break;
         }
     }
@@ -1291,16 +1336,19 @@ internal sealed partial class SessionRequest : IMessage
     public SessionOpen? Open { get; set; }
     public List<SessionCommand> Commands { get; set; } = [];
     public bool Close { get; set; }
+    public Probe? Probe { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Open);
         writer.Write(2, Commands);
         writer.Write(3, Close);
+        writer.Write(4, Probe);
     }
     public void ReadField(ulong tag, ref WireReader reader) {
         switch (tag) {
             case 10: Open = WireReader.Parse<SessionOpen>(reader.Bytes()); break;
             case 18: Commands.Add(WireReader.Parse<SessionCommand>(reader.Bytes())); break;
             case 24: Close = reader.Varint() != 0; break;
+            case 34: Probe = WireReader.Parse<Probe>(reader.Bytes()); break;
             default: reader.Skip(tag); break;
         }
     }

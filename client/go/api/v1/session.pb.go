@@ -44,15 +44,76 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type HealthStatus int32
+
+const (
+	HealthStatus_HEALTH_STATUS_UNSPECIFIED HealthStatus = 0
+	HealthStatus_HEALTH_STATUS_SERVING     HealthStatus = 1
+	// The daemon is waiting for the store, and will send another event.
+	HealthStatus_HEALTH_STATUS_PENDING HealthStatus = 2
+	// The daemon has lost its store, the store has responded to nothing for 5 s, or a renewal for this
+	// session is more than a sixth of its lease late. A probe also gets this from a daemon that is
+	// overloaded, and for 2 s after it has regained its store or failed to renew a lock.
+	HealthStatus_HEALTH_STATUS_IMPAIRED HealthStatus = 3
+)
+
+// Enum value maps for HealthStatus.
+var (
+	HealthStatus_name = map[int32]string{
+		0: "HEALTH_STATUS_UNSPECIFIED",
+		1: "HEALTH_STATUS_SERVING",
+		2: "HEALTH_STATUS_PENDING",
+		3: "HEALTH_STATUS_IMPAIRED",
+	}
+	HealthStatus_value = map[string]int32{
+		"HEALTH_STATUS_UNSPECIFIED": 0,
+		"HEALTH_STATUS_SERVING":     1,
+		"HEALTH_STATUS_PENDING":     2,
+		"HEALTH_STATUS_IMPAIRED":    3,
+	}
+)
+
+func (x HealthStatus) Enum() *HealthStatus {
+	p := new(HealthStatus)
+	*p = x
+	return p
+}
+
+func (x HealthStatus) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (HealthStatus) Descriptor() protoreflect.EnumDescriptor {
+	return file_holdfast_v1_session_proto_enumTypes[0].Descriptor()
+}
+
+func (HealthStatus) Type() protoreflect.EnumType {
+	return &file_holdfast_v1_session_proto_enumTypes[0]
+}
+
+func (x HealthStatus) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use HealthStatus.Descriptor instead.
+func (HealthStatus) EnumDescriptor() ([]byte, []int) {
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{0}
+}
+
 type SessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Required in the first message of a stream, and not allowed in later ones.
+	// Required in the first message of a stream, or in the second if the first was a `probe`. Not
+	// allowed in later ones.
 	Open *SessionOpen `protobuf:"bytes,1,opt,name=open,proto3" json:"open,omitempty"`
 	// At most 4,096 in a message.
 	Commands []*SessionCommand `protobuf:"bytes,2,rep,name=commands,proto3" json:"commands,omitempty"`
 	// Ends the session after `commands`, and releases its locks. Not allowed together with `open`.
 	// Half-close the stream afterwards, because a daemon older than 0.3.0 ignores this field.
-	Close         bool `protobuf:"varint,3,opt,name=close,proto3" json:"close,omitempty"`
+	Close bool `protobuf:"varint,3,opt,name=close,proto3" json:"close,omitempty"`
+	// Allowed only in the first message of a stream, without `open` or `close`. Its `commands` get no
+	// response. Add a ping with request_id 0, because a relay that decodes messages with an older
+	// version of this file may drop one that looks empty.
+	Probe         *Probe `protobuf:"bytes,4,opt,name=probe,proto3" json:"probe,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -108,6 +169,75 @@ func (x *SessionRequest) GetClose() bool {
 	return false
 }
 
+func (x *SessionRequest) GetProbe() *Probe {
+	if x != nil {
+		return x.Probe
+	}
+	return nil
+}
+
+// Asks whether this daemon could serve a session, before the client leaves its current stream. It
+// changes nothing. The daemon responds at once with `health`: IMPAIRED if it has no store, and
+// otherwise PENDING. PENDING is followed by SERVING when the store has responded to a read, or else
+// by IMPAIRED.
+//
+// After the first response the client can send `open` on this stream, or drop the stream. A daemon
+// that is shutting down ends the stream with DRAINING instead, and one older than 0.4.0 with
+// INVALID_FIELD.
+type Probe struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A key that the session holds or waits for, so that the read goes to the part of the store that
+	// has it. Empty: any part. The response reveals nothing about the key, and needs no right to it.
+	Namespace     string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Key           string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Probe) Reset() {
+	*x = Probe{}
+	mi := &file_holdfast_v1_session_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Probe) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Probe) ProtoMessage() {}
+
+func (x *Probe) ProtoReflect() protoreflect.Message {
+	mi := &file_holdfast_v1_session_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Probe.ProtoReflect.Descriptor instead.
+func (*Probe) Descriptor() ([]byte, []int) {
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Probe) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *Probe) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
 type SessionOpen struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The client's protocol version. Must be 1.
@@ -119,6 +249,7 @@ type SessionOpen struct {
 	//     is then only the fallback for a daemon that does not know the feature.
 	//   - "resume": the session also survives a broken stream, and only `close` ends it. It includes
 	//     "detach"; list both, for a daemon that knows only that one.
+	//   - "health": the daemon sends `health` events (see Health).
 	Features []string `protobuf:"bytes,2,rep,name=features,proto3" json:"features,omitempty"`
 	// The program and its version, for display. At most 128 bytes.
 	ClientName string `protobuf:"bytes,3,opt,name=client_name,json=clientName,proto3" json:"client_name,omitempty"`
@@ -150,7 +281,7 @@ type SessionOpen struct {
 
 func (x *SessionOpen) Reset() {
 	*x = SessionOpen{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[1]
+	mi := &file_holdfast_v1_session_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -162,7 +293,7 @@ func (x *SessionOpen) String() string {
 func (*SessionOpen) ProtoMessage() {}
 
 func (x *SessionOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[1]
+	mi := &file_holdfast_v1_session_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -175,7 +306,7 @@ func (x *SessionOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionOpen.ProtoReflect.Descriptor instead.
 func (*SessionOpen) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{1}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *SessionOpen) GetProtocol() uint32 {
@@ -255,7 +386,7 @@ type ClientProcess struct {
 
 func (x *ClientProcess) Reset() {
 	*x = ClientProcess{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[2]
+	mi := &file_holdfast_v1_session_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -267,7 +398,7 @@ func (x *ClientProcess) String() string {
 func (*ClientProcess) ProtoMessage() {}
 
 func (x *ClientProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[2]
+	mi := &file_holdfast_v1_session_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -280,7 +411,7 @@ func (x *ClientProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientProcess.ProtoReflect.Descriptor instead.
 func (*ClientProcess) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{2}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ClientProcess) GetBootId() string {
@@ -352,7 +483,7 @@ type SessionResume struct {
 
 func (x *SessionResume) Reset() {
 	*x = SessionResume{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[3]
+	mi := &file_holdfast_v1_session_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -364,7 +495,7 @@ func (x *SessionResume) String() string {
 func (*SessionResume) ProtoMessage() {}
 
 func (x *SessionResume) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[3]
+	mi := &file_holdfast_v1_session_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -377,7 +508,7 @@ func (x *SessionResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionResume.ProtoReflect.Descriptor instead.
 func (*SessionResume) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{3}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SessionResume) GetSessionId() string {
@@ -433,7 +564,7 @@ type KnownHold struct {
 
 func (x *KnownHold) Reset() {
 	*x = KnownHold{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[4]
+	mi := &file_holdfast_v1_session_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -445,7 +576,7 @@ func (x *KnownHold) String() string {
 func (*KnownHold) ProtoMessage() {}
 
 func (x *KnownHold) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[4]
+	mi := &file_holdfast_v1_session_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -458,7 +589,7 @@ func (x *KnownHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownHold.ProtoReflect.Descriptor instead.
 func (*KnownHold) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{4}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *KnownHold) GetNamespace() string {
@@ -546,7 +677,7 @@ type ValidGrant struct {
 
 func (x *ValidGrant) Reset() {
 	*x = ValidGrant{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[5]
+	mi := &file_holdfast_v1_session_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -558,7 +689,7 @@ func (x *ValidGrant) String() string {
 func (*ValidGrant) ProtoMessage() {}
 
 func (x *ValidGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[5]
+	mi := &file_holdfast_v1_session_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -571,7 +702,7 @@ func (x *ValidGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidGrant.ProtoReflect.Descriptor instead.
 func (*ValidGrant) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{5}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ValidGrant) GetFencingToken() int64 {
@@ -624,7 +755,7 @@ type SessionCommand struct {
 
 func (x *SessionCommand) Reset() {
 	*x = SessionCommand{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[6]
+	mi := &file_holdfast_v1_session_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -636,7 +767,7 @@ func (x *SessionCommand) String() string {
 func (*SessionCommand) ProtoMessage() {}
 
 func (x *SessionCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[6]
+	mi := &file_holdfast_v1_session_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -649,7 +780,7 @@ func (x *SessionCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionCommand.ProtoReflect.Descriptor instead.
 func (*SessionCommand) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{6}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SessionCommand) GetRequestId() uint64 {
@@ -816,7 +947,7 @@ type Feed struct {
 
 func (x *Feed) Reset() {
 	*x = Feed{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[7]
+	mi := &file_holdfast_v1_session_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -828,7 +959,7 @@ func (x *Feed) String() string {
 func (*Feed) ProtoMessage() {}
 
 func (x *Feed) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[7]
+	mi := &file_holdfast_v1_session_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -841,7 +972,7 @@ func (x *Feed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Feed.ProtoReflect.Descriptor instead.
 func (*Feed) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{7}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Feed) GetHoldId() string {
@@ -862,7 +993,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[8]
+	mi := &file_holdfast_v1_session_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -874,7 +1005,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[8]
+	mi := &file_holdfast_v1_session_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -887,7 +1018,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{8}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Cancel) GetCancelledRequestId() uint64 {
@@ -908,7 +1039,7 @@ type LostAck struct {
 
 func (x *LostAck) Reset() {
 	*x = LostAck{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[9]
+	mi := &file_holdfast_v1_session_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -920,7 +1051,7 @@ func (x *LostAck) String() string {
 func (*LostAck) ProtoMessage() {}
 
 func (x *LostAck) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[9]
+	mi := &file_holdfast_v1_session_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -933,7 +1064,7 @@ func (x *LostAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostAck.ProtoReflect.Descriptor instead.
 func (*LostAck) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{9}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LostAck) GetHoldId() string {
@@ -952,7 +1083,7 @@ type Ping struct {
 
 func (x *Ping) Reset() {
 	*x = Ping{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[10]
+	mi := &file_holdfast_v1_session_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -964,7 +1095,7 @@ func (x *Ping) String() string {
 func (*Ping) ProtoMessage() {}
 
 func (x *Ping) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[10]
+	mi := &file_holdfast_v1_session_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -977,7 +1108,7 @@ func (x *Ping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ping.ProtoReflect.Descriptor instead.
 func (*Ping) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{10}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{11}
 }
 
 // Asks a draining daemon to stop serving the session without releasing its holds, so that the
@@ -993,7 +1124,7 @@ type Detach struct {
 
 func (x *Detach) Reset() {
 	*x = Detach{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[11]
+	mi := &file_holdfast_v1_session_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1005,7 +1136,7 @@ func (x *Detach) String() string {
 func (*Detach) ProtoMessage() {}
 
 func (x *Detach) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[11]
+	mi := &file_holdfast_v1_session_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1018,7 +1149,7 @@ func (x *Detach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Detach.ProtoReflect.Descriptor instead.
 func (*Detach) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{11}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{12}
 }
 
 type SessionResponse struct {
@@ -1030,7 +1161,7 @@ type SessionResponse struct {
 
 func (x *SessionResponse) Reset() {
 	*x = SessionResponse{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[12]
+	mi := &file_holdfast_v1_session_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1042,7 +1173,7 @@ func (x *SessionResponse) String() string {
 func (*SessionResponse) ProtoMessage() {}
 
 func (x *SessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[12]
+	mi := &file_holdfast_v1_session_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1055,7 +1186,7 @@ func (x *SessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionResponse.ProtoReflect.Descriptor instead.
 func (*SessionResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{12}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SessionResponse) GetEvents() []*SessionEvent {
@@ -1076,6 +1207,7 @@ type SessionEvent struct {
 	//	*SessionEvent_Contended
 	//	*SessionEvent_Draining
 	//	*SessionEvent_Detached
+	//	*SessionEvent_Health
 	Event         isSessionEvent_Event `protobuf_oneof:"event"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1083,7 +1215,7 @@ type SessionEvent struct {
 
 func (x *SessionEvent) Reset() {
 	*x = SessionEvent{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[13]
+	mi := &file_holdfast_v1_session_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1095,7 +1227,7 @@ func (x *SessionEvent) String() string {
 func (*SessionEvent) ProtoMessage() {}
 
 func (x *SessionEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[13]
+	mi := &file_holdfast_v1_session_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1108,7 +1240,7 @@ func (x *SessionEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionEvent.ProtoReflect.Descriptor instead.
 func (*SessionEvent) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{13}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SessionEvent) GetEvent() isSessionEvent_Event {
@@ -1181,6 +1313,15 @@ func (x *SessionEvent) GetDetached() *Detached {
 	return nil
 }
 
+func (x *SessionEvent) GetHealth() *Health {
+	if x != nil {
+		if x, ok := x.Event.(*SessionEvent_Health); ok {
+			return x.Health
+		}
+	}
+	return nil
+}
+
 type isSessionEvent_Event interface {
 	isSessionEvent_Event()
 }
@@ -1213,6 +1354,10 @@ type SessionEvent_Detached struct {
 	Detached *Detached `protobuf:"bytes,7,opt,name=detached,proto3,oneof"`
 }
 
+type SessionEvent_Health struct {
+	Health *Health `protobuf:"bytes,8,opt,name=health,proto3,oneof"`
+}
+
 func (*SessionEvent_Opened) isSessionEvent_Event() {}
 
 func (*SessionEvent_Reply) isSessionEvent_Event() {}
@@ -1226,6 +1371,8 @@ func (*SessionEvent_Contended) isSessionEvent_Event() {}
 func (*SessionEvent_Draining) isSessionEvent_Event() {}
 
 func (*SessionEvent_Detached) isSessionEvent_Event() {}
+
+func (*SessionEvent_Health) isSessionEvent_Event() {}
 
 type SessionOpened struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -1268,7 +1415,7 @@ type SessionOpened struct {
 
 func (x *SessionOpened) Reset() {
 	*x = SessionOpened{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[14]
+	mi := &file_holdfast_v1_session_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1280,7 +1427,7 @@ func (x *SessionOpened) String() string {
 func (*SessionOpened) ProtoMessage() {}
 
 func (x *SessionOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[14]
+	mi := &file_holdfast_v1_session_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1293,7 +1440,7 @@ func (x *SessionOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionOpened.ProtoReflect.Descriptor instead.
 func (*SessionOpened) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{14}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SessionOpened) GetSessionId() string {
@@ -1435,7 +1582,7 @@ type SessionReply struct {
 
 func (x *SessionReply) Reset() {
 	*x = SessionReply{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[15]
+	mi := &file_holdfast_v1_session_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1447,7 +1594,7 @@ func (x *SessionReply) String() string {
 func (*SessionReply) ProtoMessage() {}
 
 func (x *SessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[15]
+	mi := &file_holdfast_v1_session_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1460,7 +1607,7 @@ func (x *SessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionReply.ProtoReflect.Descriptor instead.
 func (*SessionReply) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{15}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SessionReply) GetRequestId() uint64 {
@@ -1594,7 +1741,7 @@ type FeedReply struct {
 
 func (x *FeedReply) Reset() {
 	*x = FeedReply{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[16]
+	mi := &file_holdfast_v1_session_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1606,7 +1753,7 @@ func (x *FeedReply) String() string {
 func (*FeedReply) ProtoMessage() {}
 
 func (x *FeedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[16]
+	mi := &file_holdfast_v1_session_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1619,7 +1766,7 @@ func (x *FeedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedReply.ProtoReflect.Descriptor instead.
 func (*FeedReply) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{16}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{17}
 }
 
 type LostAckReply struct {
@@ -1630,7 +1777,7 @@ type LostAckReply struct {
 
 func (x *LostAckReply) Reset() {
 	*x = LostAckReply{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[17]
+	mi := &file_holdfast_v1_session_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1642,7 +1789,7 @@ func (x *LostAckReply) String() string {
 func (*LostAckReply) ProtoMessage() {}
 
 func (x *LostAckReply) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[17]
+	mi := &file_holdfast_v1_session_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1655,7 +1802,7 @@ func (x *LostAckReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostAckReply.ProtoReflect.Descriptor instead.
 func (*LostAckReply) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{17}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{18}
 }
 
 type Pong struct {
@@ -1678,7 +1825,7 @@ type Pong struct {
 
 func (x *Pong) Reset() {
 	*x = Pong{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[18]
+	mi := &file_holdfast_v1_session_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1690,7 +1837,7 @@ func (x *Pong) String() string {
 func (*Pong) ProtoMessage() {}
 
 func (x *Pong) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[18]
+	mi := &file_holdfast_v1_session_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1703,7 +1850,7 @@ func (x *Pong) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pong.ProtoReflect.Descriptor instead.
 func (*Pong) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{18}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Pong) GetRequestId() uint64 {
@@ -1739,7 +1886,7 @@ type LeaseClassValidity struct {
 
 func (x *LeaseClassValidity) Reset() {
 	*x = LeaseClassValidity{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[19]
+	mi := &file_holdfast_v1_session_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1751,7 +1898,7 @@ func (x *LeaseClassValidity) String() string {
 func (*LeaseClassValidity) ProtoMessage() {}
 
 func (x *LeaseClassValidity) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[19]
+	mi := &file_holdfast_v1_session_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1764,7 +1911,7 @@ func (x *LeaseClassValidity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseClassValidity.ProtoReflect.Descriptor instead.
 func (*LeaseClassValidity) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{19}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LeaseClassValidity) GetLeaseClass() uint32 {
@@ -1803,7 +1950,7 @@ type Lost struct {
 
 func (x *Lost) Reset() {
 	*x = Lost{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[20]
+	mi := &file_holdfast_v1_session_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1815,7 +1962,7 @@ func (x *Lost) String() string {
 func (*Lost) ProtoMessage() {}
 
 func (x *Lost) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[20]
+	mi := &file_holdfast_v1_session_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1828,7 +1975,7 @@ func (x *Lost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lost.ProtoReflect.Descriptor instead.
 func (*Lost) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{20}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Lost) GetKey() string {
@@ -1885,7 +2032,7 @@ type Contended struct {
 
 func (x *Contended) Reset() {
 	*x = Contended{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[21]
+	mi := &file_holdfast_v1_session_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1897,7 +2044,7 @@ func (x *Contended) String() string {
 func (*Contended) ProtoMessage() {}
 
 func (x *Contended) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[21]
+	mi := &file_holdfast_v1_session_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1910,7 +2057,7 @@ func (x *Contended) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Contended.ProtoReflect.Descriptor instead.
 func (*Contended) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{21}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Contended) GetKey() string {
@@ -1947,7 +2094,7 @@ type Draining struct {
 
 func (x *Draining) Reset() {
 	*x = Draining{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[22]
+	mi := &file_holdfast_v1_session_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1959,7 +2106,7 @@ func (x *Draining) String() string {
 func (*Draining) ProtoMessage() {}
 
 func (x *Draining) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[22]
+	mi := &file_holdfast_v1_session_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1972,7 +2119,7 @@ func (x *Draining) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Draining.ProtoReflect.Descriptor instead.
 func (*Draining) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{22}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Draining) GetLimit() *durationpb.Duration {
@@ -1994,7 +2141,7 @@ type Detached struct {
 
 func (x *Detached) Reset() {
 	*x = Detached{}
-	mi := &file_holdfast_v1_session_proto_msgTypes[23]
+	mi := &file_holdfast_v1_session_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2006,7 +2153,7 @@ func (x *Detached) String() string {
 func (*Detached) ProtoMessage() {}
 
 func (x *Detached) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_session_proto_msgTypes[23]
+	mi := &file_holdfast_v1_session_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2019,18 +2166,83 @@ func (x *Detached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Detached.ProtoReflect.Descriptor instead.
 func (*Detached) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{23}
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{24}
+}
+
+// Whether the daemon can serve the stream's session. It is sent in response to a `probe`, and to a
+// session with the "health" feature:
+//   - Before `opened`, while a resume waits for the store: at once, and then every 500 ms. The
+//     status is PENDING, or IMPAIRED if the store has not responded to anything for a second.
+//   - After `opened`, when the status has changed, at the latest before the next pong. A session
+//     starts as SERVING.
+//
+// It is advice on where to go, and changes no validity.
+type Health struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Status HealthStatus           `protobuf:"varint,1,opt,name=status,proto3,enum=holdfast.v1.HealthStatus" json:"status,omitempty"`
+	// As in SessionOpened.
+	DaemonId      string `protobuf:"bytes,2,opt,name=daemon_id,json=daemonId,proto3" json:"daemon_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Health) Reset() {
+	*x = Health{}
+	mi := &file_holdfast_v1_session_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Health) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Health) ProtoMessage() {}
+
+func (x *Health) ProtoReflect() protoreflect.Message {
+	mi := &file_holdfast_v1_session_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Health.ProtoReflect.Descriptor instead.
+func (*Health) Descriptor() ([]byte, []int) {
+	return file_holdfast_v1_session_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *Health) GetStatus() HealthStatus {
+	if x != nil {
+		return x.Status
+	}
+	return HealthStatus_HEALTH_STATUS_UNSPECIFIED
+}
+
+func (x *Health) GetDaemonId() string {
+	if x != nil {
+		return x.DaemonId
+	}
+	return ""
 }
 
 var File_holdfast_v1_session_proto protoreflect.FileDescriptor
 
 const file_holdfast_v1_session_proto_rawDesc = "" +
 	"\n" +
-	"\x19holdfast/v1/session.proto\x12\vholdfast.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1aholdfast/v1/requests.proto\x1a\x17holdfast/v1/types.proto\"\x8d\x01\n" +
+	"\x19holdfast/v1/session.proto\x12\vholdfast.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1aholdfast/v1/requests.proto\x1a\x17holdfast/v1/types.proto\"\xb7\x01\n" +
 	"\x0eSessionRequest\x12,\n" +
 	"\x04open\x18\x01 \x01(\v2\x18.holdfast.v1.SessionOpenR\x04open\x127\n" +
 	"\bcommands\x18\x02 \x03(\v2\x1b.holdfast.v1.SessionCommandR\bcommands\x12\x14\n" +
-	"\x05close\x18\x03 \x01(\bR\x05close\"\xf2\x02\n" +
+	"\x05close\x18\x03 \x01(\bR\x05close\x12(\n" +
+	"\x05probe\x18\x04 \x01(\v2\x12.holdfast.v1.ProbeR\x05probe\"7\n" +
+	"\x05Probe\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\"\xf2\x02\n" +
 	"\vSessionOpen\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x1a\n" +
 	"\bfeatures\x18\x02 \x03(\tR\bfeatures\x12\x1f\n" +
@@ -2096,7 +2308,7 @@ const file_holdfast_v1_session_proto_rawDesc = "" +
 	"\x04Ping\"\b\n" +
 	"\x06Detach\"D\n" +
 	"\x0fSessionResponse\x121\n" +
-	"\x06events\x18\x01 \x03(\v2\x19.holdfast.v1.SessionEventR\x06events\"\xf4\x02\n" +
+	"\x06events\x18\x01 \x03(\v2\x19.holdfast.v1.SessionEventR\x06events\"\xa3\x03\n" +
 	"\fSessionEvent\x124\n" +
 	"\x06opened\x18\x01 \x01(\v2\x1a.holdfast.v1.SessionOpenedH\x00R\x06opened\x121\n" +
 	"\x05reply\x18\x02 \x01(\v2\x19.holdfast.v1.SessionReplyH\x00R\x05reply\x12'\n" +
@@ -2104,7 +2316,8 @@ const file_holdfast_v1_session_proto_rawDesc = "" +
 	"\x04lost\x18\x04 \x01(\v2\x11.holdfast.v1.LostH\x00R\x04lost\x126\n" +
 	"\tcontended\x18\x05 \x01(\v2\x16.holdfast.v1.ContendedH\x00R\tcontended\x123\n" +
 	"\bdraining\x18\x06 \x01(\v2\x15.holdfast.v1.DrainingH\x00R\bdraining\x123\n" +
-	"\bdetached\x18\a \x01(\v2\x15.holdfast.v1.DetachedH\x00R\bdetachedB\a\n" +
+	"\bdetached\x18\a \x01(\v2\x15.holdfast.v1.DetachedH\x00R\bdetached\x12-\n" +
+	"\x06health\x18\b \x01(\v2\x13.holdfast.v1.HealthH\x00R\x06healthB\a\n" +
 	"\x05event\"\xec\x05\n" +
 	"\rSessionOpened\x12\x1d\n" +
 	"\n" +
@@ -2164,7 +2377,15 @@ const file_holdfast_v1_session_proto_rawDesc = "" +
 	"\bDraining\x12/\n" +
 	"\x05limit\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05limit\"\n" +
 	"\n" +
-	"\bDetachedB-Z+holdfast.example/holdfast/api/v1;holdfastv1b\x06proto3"
+	"\bDetached\"X\n" +
+	"\x06Health\x121\n" +
+	"\x06status\x18\x01 \x01(\x0e2\x19.holdfast.v1.HealthStatusR\x06status\x12\x1b\n" +
+	"\tdaemon_id\x18\x02 \x01(\tR\bdaemonId*\x7f\n" +
+	"\fHealthStatus\x12\x1d\n" +
+	"\x19HEALTH_STATUS_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15HEALTH_STATUS_SERVING\x10\x01\x12\x19\n" +
+	"\x15HEALTH_STATUS_PENDING\x10\x02\x12\x1a\n" +
+	"\x16HEALTH_STATUS_IMPAIRED\x10\x03B-Z+holdfast.example/holdfast/api/v1;holdfastv1b\x06proto3"
 
 var (
 	file_holdfast_v1_session_proto_rawDescOnce sync.Once
@@ -2178,105 +2399,112 @@ func file_holdfast_v1_session_proto_rawDescGZIP() []byte {
 	return file_holdfast_v1_session_proto_rawDescData
 }
 
-var file_holdfast_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_holdfast_v1_session_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_holdfast_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_holdfast_v1_session_proto_goTypes = []any{
-	(*SessionRequest)(nil),      // 0: holdfast.v1.SessionRequest
-	(*SessionOpen)(nil),         // 1: holdfast.v1.SessionOpen
-	(*ClientProcess)(nil),       // 2: holdfast.v1.ClientProcess
-	(*SessionResume)(nil),       // 3: holdfast.v1.SessionResume
-	(*KnownHold)(nil),           // 4: holdfast.v1.KnownHold
-	(*ValidGrant)(nil),          // 5: holdfast.v1.ValidGrant
-	(*SessionCommand)(nil),      // 6: holdfast.v1.SessionCommand
-	(*Feed)(nil),                // 7: holdfast.v1.Feed
-	(*Cancel)(nil),              // 8: holdfast.v1.Cancel
-	(*LostAck)(nil),             // 9: holdfast.v1.LostAck
-	(*Ping)(nil),                // 10: holdfast.v1.Ping
-	(*Detach)(nil),              // 11: holdfast.v1.Detach
-	(*SessionResponse)(nil),     // 12: holdfast.v1.SessionResponse
-	(*SessionEvent)(nil),        // 13: holdfast.v1.SessionEvent
-	(*SessionOpened)(nil),       // 14: holdfast.v1.SessionOpened
-	(*SessionReply)(nil),        // 15: holdfast.v1.SessionReply
-	(*FeedReply)(nil),           // 16: holdfast.v1.FeedReply
-	(*LostAckReply)(nil),        // 17: holdfast.v1.LostAckReply
-	(*Pong)(nil),                // 18: holdfast.v1.Pong
-	(*LeaseClassValidity)(nil),  // 19: holdfast.v1.LeaseClassValidity
-	(*Lost)(nil),                // 20: holdfast.v1.Lost
-	(*Contended)(nil),           // 21: holdfast.v1.Contended
-	(*Draining)(nil),            // 22: holdfast.v1.Draining
-	(*Detached)(nil),            // 23: holdfast.v1.Detached
-	(*durationpb.Duration)(nil), // 24: google.protobuf.Duration
-	(Mode)(0),                   // 25: holdfast.v1.Mode
-	(*AcquireRequest)(nil),      // 26: holdfast.v1.AcquireRequest
-	(*AcquireAllRequest)(nil),   // 27: holdfast.v1.AcquireAllRequest
-	(*RenewRequest)(nil),        // 28: holdfast.v1.RenewRequest
-	(*ReleaseRequest)(nil),      // 29: holdfast.v1.ReleaseRequest
-	(*Grant)(nil),               // 30: holdfast.v1.Grant
-	(*AcquireResponse)(nil),     // 31: holdfast.v1.AcquireResponse
-	(*AcquireAllResponse)(nil),  // 32: holdfast.v1.AcquireAllResponse
-	(*RenewResponse)(nil),       // 33: holdfast.v1.RenewResponse
-	(*ReleaseResponse)(nil),     // 34: holdfast.v1.ReleaseResponse
-	(*Error)(nil),               // 35: holdfast.v1.Error
-	(LossReason)(0),             // 36: holdfast.v1.LossReason
+	(HealthStatus)(0),           // 0: holdfast.v1.HealthStatus
+	(*SessionRequest)(nil),      // 1: holdfast.v1.SessionRequest
+	(*Probe)(nil),               // 2: holdfast.v1.Probe
+	(*SessionOpen)(nil),         // 3: holdfast.v1.SessionOpen
+	(*ClientProcess)(nil),       // 4: holdfast.v1.ClientProcess
+	(*SessionResume)(nil),       // 5: holdfast.v1.SessionResume
+	(*KnownHold)(nil),           // 6: holdfast.v1.KnownHold
+	(*ValidGrant)(nil),          // 7: holdfast.v1.ValidGrant
+	(*SessionCommand)(nil),      // 8: holdfast.v1.SessionCommand
+	(*Feed)(nil),                // 9: holdfast.v1.Feed
+	(*Cancel)(nil),              // 10: holdfast.v1.Cancel
+	(*LostAck)(nil),             // 11: holdfast.v1.LostAck
+	(*Ping)(nil),                // 12: holdfast.v1.Ping
+	(*Detach)(nil),              // 13: holdfast.v1.Detach
+	(*SessionResponse)(nil),     // 14: holdfast.v1.SessionResponse
+	(*SessionEvent)(nil),        // 15: holdfast.v1.SessionEvent
+	(*SessionOpened)(nil),       // 16: holdfast.v1.SessionOpened
+	(*SessionReply)(nil),        // 17: holdfast.v1.SessionReply
+	(*FeedReply)(nil),           // 18: holdfast.v1.FeedReply
+	(*LostAckReply)(nil),        // 19: holdfast.v1.LostAckReply
+	(*Pong)(nil),                // 20: holdfast.v1.Pong
+	(*LeaseClassValidity)(nil),  // 21: holdfast.v1.LeaseClassValidity
+	(*Lost)(nil),                // 22: holdfast.v1.Lost
+	(*Contended)(nil),           // 23: holdfast.v1.Contended
+	(*Draining)(nil),            // 24: holdfast.v1.Draining
+	(*Detached)(nil),            // 25: holdfast.v1.Detached
+	(*Health)(nil),              // 26: holdfast.v1.Health
+	(*durationpb.Duration)(nil), // 27: google.protobuf.Duration
+	(Mode)(0),                   // 28: holdfast.v1.Mode
+	(*AcquireRequest)(nil),      // 29: holdfast.v1.AcquireRequest
+	(*AcquireAllRequest)(nil),   // 30: holdfast.v1.AcquireAllRequest
+	(*RenewRequest)(nil),        // 31: holdfast.v1.RenewRequest
+	(*ReleaseRequest)(nil),      // 32: holdfast.v1.ReleaseRequest
+	(*Grant)(nil),               // 33: holdfast.v1.Grant
+	(*AcquireResponse)(nil),     // 34: holdfast.v1.AcquireResponse
+	(*AcquireAllResponse)(nil),  // 35: holdfast.v1.AcquireAllResponse
+	(*RenewResponse)(nil),       // 36: holdfast.v1.RenewResponse
+	(*ReleaseResponse)(nil),     // 37: holdfast.v1.ReleaseResponse
+	(*Error)(nil),               // 38: holdfast.v1.Error
+	(LossReason)(0),             // 39: holdfast.v1.LossReason
 }
 var file_holdfast_v1_session_proto_depIdxs = []int32{
-	1,  // 0: holdfast.v1.SessionRequest.open:type_name -> holdfast.v1.SessionOpen
-	6,  // 1: holdfast.v1.SessionRequest.commands:type_name -> holdfast.v1.SessionCommand
-	24, // 2: holdfast.v1.SessionOpen.ttl:type_name -> google.protobuf.Duration
-	24, // 3: holdfast.v1.SessionOpen.lease:type_name -> google.protobuf.Duration
-	24, // 4: holdfast.v1.SessionOpen.reconnect_grace:type_name -> google.protobuf.Duration
-	3,  // 5: holdfast.v1.SessionOpen.resume:type_name -> holdfast.v1.SessionResume
-	2,  // 6: holdfast.v1.SessionOpen.process:type_name -> holdfast.v1.ClientProcess
-	4,  // 7: holdfast.v1.SessionResume.holds:type_name -> holdfast.v1.KnownHold
-	25, // 8: holdfast.v1.KnownHold.mode:type_name -> holdfast.v1.Mode
-	24, // 9: holdfast.v1.KnownHold.feed:type_name -> google.protobuf.Duration
-	24, // 10: holdfast.v1.KnownHold.lease:type_name -> google.protobuf.Duration
-	5,  // 11: holdfast.v1.KnownHold.valid:type_name -> holdfast.v1.ValidGrant
-	24, // 12: holdfast.v1.ValidGrant.max_hold_remaining:type_name -> google.protobuf.Duration
-	24, // 13: holdfast.v1.ValidGrant.min_hold_remaining:type_name -> google.protobuf.Duration
-	26, // 14: holdfast.v1.SessionCommand.acquire:type_name -> holdfast.v1.AcquireRequest
-	27, // 15: holdfast.v1.SessionCommand.acquire_all:type_name -> holdfast.v1.AcquireAllRequest
-	28, // 16: holdfast.v1.SessionCommand.renew:type_name -> holdfast.v1.RenewRequest
-	29, // 17: holdfast.v1.SessionCommand.release:type_name -> holdfast.v1.ReleaseRequest
-	7,  // 18: holdfast.v1.SessionCommand.feed:type_name -> holdfast.v1.Feed
-	8,  // 19: holdfast.v1.SessionCommand.cancel:type_name -> holdfast.v1.Cancel
-	9,  // 20: holdfast.v1.SessionCommand.lost_ack:type_name -> holdfast.v1.LostAck
-	10, // 21: holdfast.v1.SessionCommand.ping:type_name -> holdfast.v1.Ping
-	11, // 22: holdfast.v1.SessionCommand.detach:type_name -> holdfast.v1.Detach
-	13, // 23: holdfast.v1.SessionResponse.events:type_name -> holdfast.v1.SessionEvent
-	14, // 24: holdfast.v1.SessionEvent.opened:type_name -> holdfast.v1.SessionOpened
-	15, // 25: holdfast.v1.SessionEvent.reply:type_name -> holdfast.v1.SessionReply
-	18, // 26: holdfast.v1.SessionEvent.pong:type_name -> holdfast.v1.Pong
-	20, // 27: holdfast.v1.SessionEvent.lost:type_name -> holdfast.v1.Lost
-	21, // 28: holdfast.v1.SessionEvent.contended:type_name -> holdfast.v1.Contended
-	22, // 29: holdfast.v1.SessionEvent.draining:type_name -> holdfast.v1.Draining
-	23, // 30: holdfast.v1.SessionEvent.detached:type_name -> holdfast.v1.Detached
-	24, // 31: holdfast.v1.SessionOpened.ttl:type_name -> google.protobuf.Duration
-	24, // 32: holdfast.v1.SessionOpened.lease:type_name -> google.protobuf.Duration
-	24, // 33: holdfast.v1.SessionOpened.safety_margin:type_name -> google.protobuf.Duration
-	24, // 34: holdfast.v1.SessionOpened.min_lease:type_name -> google.protobuf.Duration
-	24, // 35: holdfast.v1.SessionOpened.max_lease:type_name -> google.protobuf.Duration
-	24, // 36: holdfast.v1.SessionOpened.max_wait:type_name -> google.protobuf.Duration
-	24, // 37: holdfast.v1.SessionOpened.default_max_hold:type_name -> google.protobuf.Duration
-	30, // 38: holdfast.v1.SessionOpened.kept:type_name -> holdfast.v1.Grant
-	20, // 39: holdfast.v1.SessionOpened.lost:type_name -> holdfast.v1.Lost
-	31, // 40: holdfast.v1.SessionReply.acquire:type_name -> holdfast.v1.AcquireResponse
-	32, // 41: holdfast.v1.SessionReply.acquire_all:type_name -> holdfast.v1.AcquireAllResponse
-	33, // 42: holdfast.v1.SessionReply.renew:type_name -> holdfast.v1.RenewResponse
-	34, // 43: holdfast.v1.SessionReply.release:type_name -> holdfast.v1.ReleaseResponse
-	16, // 44: holdfast.v1.SessionReply.feed:type_name -> holdfast.v1.FeedReply
-	17, // 45: holdfast.v1.SessionReply.lost_ack:type_name -> holdfast.v1.LostAckReply
-	35, // 46: holdfast.v1.SessionReply.error:type_name -> holdfast.v1.Error
-	24, // 47: holdfast.v1.Pong.valid_for:type_name -> google.protobuf.Duration
-	19, // 48: holdfast.v1.Pong.classes:type_name -> holdfast.v1.LeaseClassValidity
-	24, // 49: holdfast.v1.LeaseClassValidity.valid_for:type_name -> google.protobuf.Duration
-	24, // 50: holdfast.v1.LeaseClassValidity.safety_margin:type_name -> google.protobuf.Duration
-	36, // 51: holdfast.v1.Lost.reason:type_name -> holdfast.v1.LossReason
-	24, // 52: holdfast.v1.Draining.limit:type_name -> google.protobuf.Duration
-	53, // [53:53] is the sub-list for method output_type
-	53, // [53:53] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	3,  // 0: holdfast.v1.SessionRequest.open:type_name -> holdfast.v1.SessionOpen
+	8,  // 1: holdfast.v1.SessionRequest.commands:type_name -> holdfast.v1.SessionCommand
+	2,  // 2: holdfast.v1.SessionRequest.probe:type_name -> holdfast.v1.Probe
+	27, // 3: holdfast.v1.SessionOpen.ttl:type_name -> google.protobuf.Duration
+	27, // 4: holdfast.v1.SessionOpen.lease:type_name -> google.protobuf.Duration
+	27, // 5: holdfast.v1.SessionOpen.reconnect_grace:type_name -> google.protobuf.Duration
+	5,  // 6: holdfast.v1.SessionOpen.resume:type_name -> holdfast.v1.SessionResume
+	4,  // 7: holdfast.v1.SessionOpen.process:type_name -> holdfast.v1.ClientProcess
+	6,  // 8: holdfast.v1.SessionResume.holds:type_name -> holdfast.v1.KnownHold
+	28, // 9: holdfast.v1.KnownHold.mode:type_name -> holdfast.v1.Mode
+	27, // 10: holdfast.v1.KnownHold.feed:type_name -> google.protobuf.Duration
+	27, // 11: holdfast.v1.KnownHold.lease:type_name -> google.protobuf.Duration
+	7,  // 12: holdfast.v1.KnownHold.valid:type_name -> holdfast.v1.ValidGrant
+	27, // 13: holdfast.v1.ValidGrant.max_hold_remaining:type_name -> google.protobuf.Duration
+	27, // 14: holdfast.v1.ValidGrant.min_hold_remaining:type_name -> google.protobuf.Duration
+	29, // 15: holdfast.v1.SessionCommand.acquire:type_name -> holdfast.v1.AcquireRequest
+	30, // 16: holdfast.v1.SessionCommand.acquire_all:type_name -> holdfast.v1.AcquireAllRequest
+	31, // 17: holdfast.v1.SessionCommand.renew:type_name -> holdfast.v1.RenewRequest
+	32, // 18: holdfast.v1.SessionCommand.release:type_name -> holdfast.v1.ReleaseRequest
+	9,  // 19: holdfast.v1.SessionCommand.feed:type_name -> holdfast.v1.Feed
+	10, // 20: holdfast.v1.SessionCommand.cancel:type_name -> holdfast.v1.Cancel
+	11, // 21: holdfast.v1.SessionCommand.lost_ack:type_name -> holdfast.v1.LostAck
+	12, // 22: holdfast.v1.SessionCommand.ping:type_name -> holdfast.v1.Ping
+	13, // 23: holdfast.v1.SessionCommand.detach:type_name -> holdfast.v1.Detach
+	15, // 24: holdfast.v1.SessionResponse.events:type_name -> holdfast.v1.SessionEvent
+	16, // 25: holdfast.v1.SessionEvent.opened:type_name -> holdfast.v1.SessionOpened
+	17, // 26: holdfast.v1.SessionEvent.reply:type_name -> holdfast.v1.SessionReply
+	20, // 27: holdfast.v1.SessionEvent.pong:type_name -> holdfast.v1.Pong
+	22, // 28: holdfast.v1.SessionEvent.lost:type_name -> holdfast.v1.Lost
+	23, // 29: holdfast.v1.SessionEvent.contended:type_name -> holdfast.v1.Contended
+	24, // 30: holdfast.v1.SessionEvent.draining:type_name -> holdfast.v1.Draining
+	25, // 31: holdfast.v1.SessionEvent.detached:type_name -> holdfast.v1.Detached
+	26, // 32: holdfast.v1.SessionEvent.health:type_name -> holdfast.v1.Health
+	27, // 33: holdfast.v1.SessionOpened.ttl:type_name -> google.protobuf.Duration
+	27, // 34: holdfast.v1.SessionOpened.lease:type_name -> google.protobuf.Duration
+	27, // 35: holdfast.v1.SessionOpened.safety_margin:type_name -> google.protobuf.Duration
+	27, // 36: holdfast.v1.SessionOpened.min_lease:type_name -> google.protobuf.Duration
+	27, // 37: holdfast.v1.SessionOpened.max_lease:type_name -> google.protobuf.Duration
+	27, // 38: holdfast.v1.SessionOpened.max_wait:type_name -> google.protobuf.Duration
+	27, // 39: holdfast.v1.SessionOpened.default_max_hold:type_name -> google.protobuf.Duration
+	33, // 40: holdfast.v1.SessionOpened.kept:type_name -> holdfast.v1.Grant
+	22, // 41: holdfast.v1.SessionOpened.lost:type_name -> holdfast.v1.Lost
+	34, // 42: holdfast.v1.SessionReply.acquire:type_name -> holdfast.v1.AcquireResponse
+	35, // 43: holdfast.v1.SessionReply.acquire_all:type_name -> holdfast.v1.AcquireAllResponse
+	36, // 44: holdfast.v1.SessionReply.renew:type_name -> holdfast.v1.RenewResponse
+	37, // 45: holdfast.v1.SessionReply.release:type_name -> holdfast.v1.ReleaseResponse
+	18, // 46: holdfast.v1.SessionReply.feed:type_name -> holdfast.v1.FeedReply
+	19, // 47: holdfast.v1.SessionReply.lost_ack:type_name -> holdfast.v1.LostAckReply
+	38, // 48: holdfast.v1.SessionReply.error:type_name -> holdfast.v1.Error
+	27, // 49: holdfast.v1.Pong.valid_for:type_name -> google.protobuf.Duration
+	21, // 50: holdfast.v1.Pong.classes:type_name -> holdfast.v1.LeaseClassValidity
+	27, // 51: holdfast.v1.LeaseClassValidity.valid_for:type_name -> google.protobuf.Duration
+	27, // 52: holdfast.v1.LeaseClassValidity.safety_margin:type_name -> google.protobuf.Duration
+	39, // 53: holdfast.v1.Lost.reason:type_name -> holdfast.v1.LossReason
+	27, // 54: holdfast.v1.Draining.limit:type_name -> google.protobuf.Duration
+	0,  // 55: holdfast.v1.Health.status:type_name -> holdfast.v1.HealthStatus
+	56, // [56:56] is the sub-list for method output_type
+	56, // [56:56] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_holdfast_v1_session_proto_init() }
@@ -2286,7 +2514,7 @@ func file_holdfast_v1_session_proto_init() {
 	}
 	file_holdfast_v1_requests_proto_init()
 	file_holdfast_v1_types_proto_init()
-	file_holdfast_v1_session_proto_msgTypes[6].OneofWrappers = []any{
+	file_holdfast_v1_session_proto_msgTypes[7].OneofWrappers = []any{
 		(*SessionCommand_Acquire)(nil),
 		(*SessionCommand_AcquireAll)(nil),
 		(*SessionCommand_Renew)(nil),
@@ -2297,7 +2525,7 @@ func file_holdfast_v1_session_proto_init() {
 		(*SessionCommand_Ping)(nil),
 		(*SessionCommand_Detach)(nil),
 	}
-	file_holdfast_v1_session_proto_msgTypes[13].OneofWrappers = []any{
+	file_holdfast_v1_session_proto_msgTypes[14].OneofWrappers = []any{
 		(*SessionEvent_Opened)(nil),
 		(*SessionEvent_Reply)(nil),
 		(*SessionEvent_Pong)(nil),
@@ -2305,8 +2533,9 @@ func file_holdfast_v1_session_proto_init() {
 		(*SessionEvent_Contended)(nil),
 		(*SessionEvent_Draining)(nil),
 		(*SessionEvent_Detached)(nil),
+		(*SessionEvent_Health)(nil),
 	}
-	file_holdfast_v1_session_proto_msgTypes[15].OneofWrappers = []any{
+	file_holdfast_v1_session_proto_msgTypes[16].OneofWrappers = []any{
 		(*SessionReply_Acquire)(nil),
 		(*SessionReply_AcquireAll)(nil),
 		(*SessionReply_Renew)(nil),
@@ -2320,13 +2549,14 @@ func file_holdfast_v1_session_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_holdfast_v1_session_proto_rawDesc), len(file_holdfast_v1_session_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   24,
+			NumEnums:      1,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_holdfast_v1_session_proto_goTypes,
 		DependencyIndexes: file_holdfast_v1_session_proto_depIdxs,
+		EnumInfos:         file_holdfast_v1_session_proto_enumTypes,
 		MessageInfos:      file_holdfast_v1_session_proto_msgTypes,
 	}.Build()
 	File_holdfast_v1_session_proto = out.File

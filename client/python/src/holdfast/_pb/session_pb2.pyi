@@ -3,11 +3,16 @@ from google.protobuf import duration_pb2 as _duration_pb2
 from . import requests_pb2 as _requests_pb2
 from . import types_pb2 as _types_pb2
 from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
+HEALTH_STATUS_IMPAIRED: HealthStatus
+HEALTH_STATUS_PENDING: HealthStatus
+HEALTH_STATUS_SERVING: HealthStatus
+HEALTH_STATUS_UNSPECIFIED: HealthStatus
 
 class Cancel(_message.Message):
     __slots__ = ["cancelled_request_id"]
@@ -64,6 +69,14 @@ class Feed(_message.Message):
 class FeedReply(_message.Message):
     __slots__ = []
     def __init__(self) -> None: ...
+
+class Health(_message.Message):
+    __slots__ = ["daemon_id", "status"]
+    DAEMON_ID_FIELD_NUMBER: _ClassVar[int]
+    STATUS_FIELD_NUMBER: _ClassVar[int]
+    daemon_id: str
+    status: HealthStatus
+    def __init__(self, status: _Optional[_Union[HealthStatus, str]] = ..., daemon_id: _Optional[str] = ...) -> None: ...
 
 class KnownHold(_message.Message):
     __slots__ = ["count", "feed", "hold_id", "key", "lease", "limit", "mode", "namespace", "owner", "valid"]
@@ -139,6 +152,14 @@ class Pong(_message.Message):
     valid_for: _duration_pb2.Duration
     def __init__(self, request_id: _Optional[int] = ..., valid_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., classes: _Optional[_Iterable[_Union[LeaseClassValidity, _Mapping]]] = ...) -> None: ...
 
+class Probe(_message.Message):
+    __slots__ = ["key", "namespace"]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    NAMESPACE_FIELD_NUMBER: _ClassVar[int]
+    key: str
+    namespace: str
+    def __init__(self, namespace: _Optional[str] = ..., key: _Optional[str] = ...) -> None: ...
+
 class SessionCommand(_message.Message):
     __slots__ = ["acquire", "acquire_all", "cancel", "detach", "feed", "lost_ack", "ping", "release", "renew", "request_id"]
     ACQUIRE_ALL_FIELD_NUMBER: _ClassVar[int]
@@ -164,10 +185,11 @@ class SessionCommand(_message.Message):
     def __init__(self, request_id: _Optional[int] = ..., acquire: _Optional[_Union[_requests_pb2.AcquireRequest, _Mapping]] = ..., acquire_all: _Optional[_Union[_requests_pb2.AcquireAllRequest, _Mapping]] = ..., renew: _Optional[_Union[_requests_pb2.RenewRequest, _Mapping]] = ..., release: _Optional[_Union[_requests_pb2.ReleaseRequest, _Mapping]] = ..., feed: _Optional[_Union[Feed, _Mapping]] = ..., cancel: _Optional[_Union[Cancel, _Mapping]] = ..., lost_ack: _Optional[_Union[LostAck, _Mapping]] = ..., ping: _Optional[_Union[Ping, _Mapping]] = ..., detach: _Optional[_Union[Detach, _Mapping]] = ...) -> None: ...
 
 class SessionEvent(_message.Message):
-    __slots__ = ["contended", "detached", "draining", "lost", "opened", "pong", "reply"]
+    __slots__ = ["contended", "detached", "draining", "health", "lost", "opened", "pong", "reply"]
     CONTENDED_FIELD_NUMBER: _ClassVar[int]
     DETACHED_FIELD_NUMBER: _ClassVar[int]
     DRAINING_FIELD_NUMBER: _ClassVar[int]
+    HEALTH_FIELD_NUMBER: _ClassVar[int]
     LOST_FIELD_NUMBER: _ClassVar[int]
     OPENED_FIELD_NUMBER: _ClassVar[int]
     PONG_FIELD_NUMBER: _ClassVar[int]
@@ -175,11 +197,12 @@ class SessionEvent(_message.Message):
     contended: Contended
     detached: Detached
     draining: Draining
+    health: Health
     lost: Lost
     opened: SessionOpened
     pong: Pong
     reply: SessionReply
-    def __init__(self, opened: _Optional[_Union[SessionOpened, _Mapping]] = ..., reply: _Optional[_Union[SessionReply, _Mapping]] = ..., pong: _Optional[_Union[Pong, _Mapping]] = ..., lost: _Optional[_Union[Lost, _Mapping]] = ..., contended: _Optional[_Union[Contended, _Mapping]] = ..., draining: _Optional[_Union[Draining, _Mapping]] = ..., detached: _Optional[_Union[Detached, _Mapping]] = ...) -> None: ...
+    def __init__(self, opened: _Optional[_Union[SessionOpened, _Mapping]] = ..., reply: _Optional[_Union[SessionReply, _Mapping]] = ..., pong: _Optional[_Union[Pong, _Mapping]] = ..., lost: _Optional[_Union[Lost, _Mapping]] = ..., contended: _Optional[_Union[Contended, _Mapping]] = ..., draining: _Optional[_Union[Draining, _Mapping]] = ..., detached: _Optional[_Union[Detached, _Mapping]] = ..., health: _Optional[_Union[Health, _Mapping]] = ...) -> None: ...
 
 class SessionOpen(_message.Message):
     __slots__ = ["client_name", "features", "lease", "process", "protocol", "reconnect_grace", "resume", "ttl"]
@@ -260,14 +283,16 @@ class SessionReply(_message.Message):
     def __init__(self, request_id: _Optional[int] = ..., acquire: _Optional[_Union[_requests_pb2.AcquireResponse, _Mapping]] = ..., acquire_all: _Optional[_Union[_requests_pb2.AcquireAllResponse, _Mapping]] = ..., renew: _Optional[_Union[_requests_pb2.RenewResponse, _Mapping]] = ..., release: _Optional[_Union[_requests_pb2.ReleaseResponse, _Mapping]] = ..., feed: _Optional[_Union[FeedReply, _Mapping]] = ..., lost_ack: _Optional[_Union[LostAckReply, _Mapping]] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ...) -> None: ...
 
 class SessionRequest(_message.Message):
-    __slots__ = ["close", "commands", "open"]
+    __slots__ = ["close", "commands", "open", "probe"]
     CLOSE_FIELD_NUMBER: _ClassVar[int]
     COMMANDS_FIELD_NUMBER: _ClassVar[int]
     OPEN_FIELD_NUMBER: _ClassVar[int]
+    PROBE_FIELD_NUMBER: _ClassVar[int]
     close: bool
     commands: _containers.RepeatedCompositeFieldContainer[SessionCommand]
     open: SessionOpen
-    def __init__(self, open: _Optional[_Union[SessionOpen, _Mapping]] = ..., commands: _Optional[_Iterable[_Union[SessionCommand, _Mapping]]] = ..., close: bool = ...) -> None: ...
+    probe: Probe
+    def __init__(self, open: _Optional[_Union[SessionOpen, _Mapping]] = ..., commands: _Optional[_Iterable[_Union[SessionCommand, _Mapping]]] = ..., close: bool = ..., probe: _Optional[_Union[Probe, _Mapping]] = ...) -> None: ...
 
 class SessionResponse(_message.Message):
     __slots__ = ["events"]
@@ -298,3 +323,6 @@ class ValidGrant(_message.Message):
     min_hold_remaining: _duration_pb2.Duration
     note: str
     def __init__(self, fencing_token: _Optional[int] = ..., max_hold_remaining: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., min_hold_remaining: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., note: _Optional[str] = ...) -> None: ...
+
+class HealthStatus(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []
