@@ -48,7 +48,8 @@ ClientOptions WithEnvironment(ClientOptions options) {
   return options;
 }
 
-Dialer::Dialer(ClientOptions options) : options_(std::move(options)) {}
+Dialer::Dialer(ClientOptions options, HostResolver resolver)
+    : options_(std::move(options)), resolver_(std::move(resolver)) {}
 
 absl::Status Dialer::Validate() const {
   if (options_.ttl.count() < 0 || options_.connect_timeout.count() <= 0 ||
@@ -78,9 +79,13 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Dialer::Dial(size_t turn) {
 }
 
 absl::StatusOr<std::shared_ptr<grpc::Channel>> Dialer::Channel(size_t turn, size_t failures) const {
-  return Connect(address(turn),
-                 {options_.tls_ca, options_.tls_cert, options_.tls_key, options_.tls_server_name},
-                 {options_.token, options_.token_file}, HandshakeTimeout(failures));
+  const size_t round = turn / options_.addresses.size();
+  std::vector<std::string> ips;
+  if (round > 0 && HasHostName(address(turn))) ips = resolver_.Rotated(address(turn), round);
+  return ConnectVia(
+      ips, address(turn),
+      {options_.tls_ca, options_.tls_cert, options_.tls_key, options_.tls_server_name},
+      {options_.token, options_.token_file}, HandshakeTimeout(failures));
 }
 
 absl::StatusOr<std::shared_ptr<grpc::Channel>> Dialer::DialFirstReady(size_t& turn) const {
@@ -96,7 +101,7 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Dialer::DialFirstReady(size_t& tu
 void Dialer::Route(size_t turn, SessionOptions& session) const {
   session.address = address(turn);
   session.open_timeout = AttemptTimeout();
-  session.reconnect = [dialer = std::make_shared<Dialer>(options_),
+  session.reconnect = [dialer = std::make_shared<Dialer>(options_, resolver_),
                        turn](const ResumeAttempt& attempt) -> absl::StatusOr<DialedChannel> {
     if (attempt.failures == 0) dialer->NoteConnected();
     auto next = dialer->Dial(turn + attempt.turn);

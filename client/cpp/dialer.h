@@ -7,6 +7,7 @@
 #include <string>
 
 #include "client/lib/endpoint.h"
+#include "client/lib/host_resolver.h"
 #include "client/lib/session.h"
 #include "holdfast/options.h"
 
@@ -22,11 +23,12 @@ ClientOptions WithEnvironment(ClientOptions options);
 class Dialer {
  public:
   // The options must have an address.
-  explicit Dialer(ClientOptions options);
+  explicit Dialer(ClientOptions options, HostResolver resolver = {});
   absl::Status Validate() const;
 
   const ClientOptions& options() const { return options_; }
-  // Successive turns cycle through the addresses.
+  // Successive turns cycle through the addresses. From the second cycle on, each cycle begins
+  // with another IP address of a host name.
   const std::string& address(size_t turn) const;
   absl::StatusOr<std::shared_ptr<grpc::Channel>> Dial(size_t turn);
   // For a caller that may not retry. Advances `turn` to the first address that connects. The last
@@ -51,6 +53,7 @@ class Dialer {
   absl::StatusOr<std::shared_ptr<grpc::Channel>> Channel(size_t turn, size_t failures) const;
 
   ClientOptions options_;
+  HostResolver resolver_;
   std::atomic<size_t> dials_ = 0;  // since the last connection
   std::atomic<bool> ever_connected_ = false;
 };

@@ -12,6 +12,8 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "client/lib/bearer_token.h"
 #include "src/base/clock.h"
@@ -39,9 +41,18 @@ bool IsUnixPath(absl::string_view address) {
          address[kUnixScheme.size()] == '/';
 }
 
-bool HasHostName(absl::string_view address) {
-  return !IsUnixPath(address) && address.front() != '[' &&
-         address.find_first_not_of("0123456789.:") != absl::string_view::npos;
+// A target has one address family, so beside IPv6 addresses those of IPv4 take their mapped form.
+std::string TargetOf(const std::vector<std::string>& ips, absl::string_view address) {
+  if (ips.empty()) return std::string(address);
+  const absl::string_view port = address.substr(address.rfind(':'));
+  const auto is_ipv6 = [](const std::string& ip) { return absl::StrContains(ip, ':'); };
+  const bool has_ipv6 = std::ranges::any_of(ips, is_ipv6);
+  const auto append = [&](std::string* out, const std::string& ip) {
+    if (!has_ipv6) return absl::StrAppend(out, ip, port);
+    absl::StrAppend(out, is_ipv6(ip) ? "[" : "[::ffff:", absl::StrReplaceAll(ip, {{"%", "%25"}}),
+                    "]", port);
+  };
+  return absl::StrCat(has_ipv6 ? "ipv6:" : "ipv4:", absl::StrJoin(ips, ",", append));
 }
 
 bool IsLoopback(absl::string_view address) {
@@ -98,6 +109,19 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(absl::string_view address
                                                        const TlsOptions& tls,
                                                        const AuthOptions& auth,
                                                        absl::Duration handshake_timeout) {
+  return ConnectVia({}, address, tls, auth, handshake_timeout);
+}
+
+bool HasHostName(absl::string_view address) {
+  return IsHostAndPort(address) && address.front() != '[' &&
+         address.find_first_not_of("0123456789.:") != absl::string_view::npos;
+}
+
+absl::StatusOr<std::shared_ptr<grpc::Channel>> ConnectVia(const std::vector<std::string>& ips,
+                                                          absl::string_view address,
+                                                          const TlsOptions& tls,
+                                                          const AuthOptions& auth,
+                                                          absl::Duration handshake_timeout) {
   if (!IsUnixPath(address) && !IsHostAndPort(address)) {
     return Fail(Reason::kInvalidField, "address",
                 absl::StrCat("'", address, "' is not a valid address; use HOST:PORT, such as ",
@@ -117,7 +141,11 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(absl::string_view address
     arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS,
                      static_cast<int>(absl::ToInt64Milliseconds(handshake_timeout)));
   }
-  if (!tls.server_name.empty()) arguments.SetSslTargetNameOverride(tls.server_name);
+  if (!tls.server_name.empty()) {
+    arguments.SetSslTargetNameOverride(tls.server_name);
+  } else if (!ips.empty()) {
+    arguments.SetString(GRPC_ARG_DEFAULT_AUTHORITY, std::string(address));
+  }
   const absl::StatusOr<std::shared_ptr<grpc::ChannelCredentials>> credentials =
       Credentials(IsUnixPath(address) ? TlsOptions() : tls);
   if (!credentials.ok()) return credentials.status();
@@ -132,7 +160,7 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(absl::string_view address
     interceptors.push_back(*std::move(bearer));
   }
   return grpc::experimental::CreateCustomChannelWithInterceptors(
-      std::string(address), *credentials, arguments, std::move(interceptors));
+      TargetOf(ips, address), *credentials, arguments, std::move(interceptors));
 }
 
 absl::Duration HandshakeTimeout(size_t failures) { return absl::Seconds(1 << (failures % 4)); }

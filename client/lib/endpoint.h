@@ -8,6 +8,7 @@
 #include <memory>
 #include <stop_token>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
@@ -38,6 +39,17 @@ struct AuthOptions {
 absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(
     absl::string_view address, const TlsOptions& tls = {}, const AuthOptions& auth = {},
     absl::Duration handshake_timeout = absl::Seconds(4));
+
+// As Connect, but it tries these IP addresses in order instead of resolving the host name, which
+// TLS still verifies. Empty: it resolves the name.
+absl::StatusOr<std::shared_ptr<grpc::Channel>> ConnectVia(const std::vector<std::string>& ips,
+                                                          absl::string_view address,
+                                                          const TlsOptions& tls,
+                                                          const AuthOptions& auth,
+                                                          absl::Duration handshake_timeout);
+
+// Whether the address is HOST:PORT with a host that is not an IP address.
+bool HasHostName(absl::string_view address);
 
 // For a caller that retries. It is short at first, to get past a frozen daemon while holds are
 // valid, and then cycles through longer values for slow networks.
