@@ -13,8 +13,9 @@ Backoff::Random Backoff::SeededRandom() {
   };
 }
 
-absl::Duration Backoff::Next() {
-  const absl::Duration longest = std::exchange(longest_, std::min(2 * longest_, kLongest));
+absl::Duration Backoff::Next(absl::Duration longest) {
+  longest = std::min(longest, longest_);
+  longest_ = 2 * longest;
   return longest * random_();
 }
 

@@ -28,7 +28,8 @@ class Backoff {
   Backoff() : Backoff(SeededRandom()) {}
   explicit Backoff(Random random) : random_(std::move(random)) {}
 
-  absl::Duration Next();
+  // No pause exceeds `longest`.
+  absl::Duration Next(absl::Duration longest = kLongest);
   // It worked.
   void Reset() { longest_ = kFirst; }
 

@@ -146,7 +146,23 @@ void CommandBook::FitIntoResume() {
   }
 }
 
+std::vector<std::string> CommandBook::DropRetained() {
+  std::vector<std::string> hold_ids;
+  for (const v1::SessionCommand& command : std::exchange(retained_, {})) {
+    hold_ids.push_back(command.release().hold_id());
+  }
+  return hold_ids;
+}
+
 std::vector<v1::SessionCommand> CommandBook::SendAgain(BootTime now) {
+  for (v1::SessionCommand& command : std::exchange(retained_, {})) {
+    // Its old id keeps it ahead of later acquires, unless its first reply is still unread.
+    if (entries_.contains(command.request_id())) command.set_request_id(NewRequestId());
+    Entry& entry = entries_[command.request_id()];
+    entry.command = std::move(command);
+    entry.sent = entry.begun = now;
+    entry.awaited = false;
+  }
   if (full()) FitIntoResume();
   std::vector<v1::SessionCommand> commands;
   for (auto& [id, entry] : entries_) {
@@ -162,6 +178,7 @@ std::vector<v1::SessionCommand> CommandBook::SendNew(BootTime now, bool late) {
   std::vector<v1::SessionCommand> commands;
   for (auto it = entries_.lower_bound(first_new_); it != entries_.end(); ++it) {
     Entry& entry = it->second;
+    if (entry.sent.has_value()) continue;
     entry.sent = now;
     entry.delayed = late;
     commands.push_back(late ? CommandAt(now, entry) : entry.command);
@@ -179,6 +196,13 @@ bool CommandBook::HasAbandoned(const std::string& owner, const std::string& key)
     return (one.owner() == owner && one.key() == key) ||
            (all.owner() == owner && std::ranges::any_of(all.keys(), is_key));
   });
+}
+
+const v1::SessionCommand* CommandBook::FirstAcquire() const {
+  for (const auto& [id, entry] : entries_) {
+    if (IsAcquire(entry.command) && !entry.reply.has_value()) return &entry.command;
+  }
+  return nullptr;
 }
 
 void CommandBook::ForgetAbandonedAcquires() {

@@ -71,6 +71,11 @@ class CommandBook {
   // cancelled.
   bool GiveUp(uint64_t request_id);
 
+  // Keeps an answered release, which the next SendAgain repeats as one that nobody waits for.
+  void Retain(const v1::SessionCommand& release) { retained_.push_back(release); }
+  // Forgets them, and returns the ids of their holds.
+  std::vector<std::string> DropRetained();
+
   // What the message with the next `open` takes along, if it is sent now. Waits are shorter by the
   // time that is over, and acquires that nobody waits for have no wait. What does not
   // fit is left for SendNew. Request ids can change, but entries keep their addresses.
@@ -88,6 +93,8 @@ class CommandBook {
   bool full() const { return entries_.size() >= kMost; }
   // Whether an acquire of the key by this owner was given up, and is still unanswered.
   bool HasAbandoned(const std::string& owner, const std::string& key) const;
+  // The oldest unanswered acquire. Null: there is none.
+  const v1::SessionCommand* FirstAcquire() const;
   // Whether an acquire may still be granted with a minimum hold, which a close must undo.
   bool OwesUndo() const;
   // Whether an abandoned acquire has been repeated to find a grant whose reply was lost.
@@ -102,6 +109,7 @@ class CommandBook {
   uint64_t last_request_id_ = 0;
   uint64_t first_new_ = 1;             // none before it is new
   std::map<uint64_t, Entry> entries_;  // by request id, so in their order
+  std::vector<v1::SessionCommand> retained_;
 };
 
 }  // namespace holdfast::client

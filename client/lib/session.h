@@ -66,10 +66,10 @@ struct SessionEvent {
     kNearMaxHold,  // `hold_id` has used four fifths of the default max hold, which is `limit`
     kDraining,     // the daemon shuts down within `limit`, and the holds are lost then, of which
                    // `hold_id` is one; empty: there is none. Not told if the session moves
-    kAway,         // the stream is over, and the session tries to come back. `limit`: for so long
-                   // `hold_id` stays valid, the first to end; the session where it is empty
-    kBack,         // it has been taken up again
-    kEnded,        // the session is over; see end_status(). What it held is lost
+    kAway,   // the stream is over or silent, and the session looks for a daemon. `limit`: for so
+             // long `hold_id` stays valid, the first to end; the session where it is empty
+    kBack,   // it has been taken up again
+    kEnded,  // the session is over; see end_status(). What it held is lost
   };
   Kind kind = Kind::kLost;
   std::string hold_id;
@@ -83,7 +83,7 @@ struct DialedChannel {
 
 struct ResumeAttempt {
   size_t failures = 0;        // since the last `opened`
-  bool same_address = false;  // a direct connection broke, and its daemon may still be there
+  bool same_address = false;  // the same candidate as in the last call
   size_t turn = 0;            // the candidate, counted in a cycle from the session's first
 };
 
@@ -106,13 +106,16 @@ struct SessionOptions {
   // A broken stream releases the holds at once. The session still moves on drain.
   bool release_on_disconnect = false;
   // Makes a connection of its own each time (endpoint.h: Connect does), so that it leads to whoever
-  // serves now. Called on a thread of the session's own, one call at a time.
+  // serves now. Called on a thread of the session's own, one call at a time, also to probe other
+  // daemons while the session still has one.
   std::function<absl::StatusOr<DialedChannel>(const ResumeAttempt&)> reconnect;
   std::function<void(const SessionEvent&)> on_event;
   // While the session has no daemon: how long a command waits for one, if its own wait is shorter,
   // and how long Close does in order to release. Unset: 1 s for Close, and for an acquire without
   // a reconnect grace; `patience` limits the rest.
   std::optional<absl::Duration> away_timeout;
+  // Replaces `away_timeout` for Close. Infinite: for as long as the session and a hold are valid.
+  std::optional<absl::Duration> close_timeout;
 };
 
 class SessionDriver;

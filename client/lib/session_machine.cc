@@ -26,8 +26,12 @@ constexpr uint64_t kHealthyStreamMessages = 100;
 // How long the daemon may take to confirm a `close`.
 constexpr absl::Duration kCloseTimeout = absl::Seconds(1);
 constexpr absl::Duration kCloseCheckInterval = absl::Milliseconds(50);
+// A shorter delay of a pong starts probes, but is not worth a message to the application.
+constexpr absl::Duration kMinReportedSilence = absl::Seconds(1);
 // Enough to resume at a daemon that is running.
 constexpr absl::Duration kQuickResume = absl::Seconds(1);
+// Enough to leave an impaired daemon for one that is running.
+constexpr absl::Duration kQuickMove = absl::Seconds(2);
 
 absl::Status BeingClosed() { return Fail(Reason::kCancelled, "", "the session is being closed"); }
 
@@ -120,9 +124,9 @@ v1::SessionCommand ReleaseOf(const v1::KnownHold& hold) {
   return command;
 }
 
-SessionMachine::SessionMachine(Options options, Backoff::Random random)
+SessionMachine::SessionMachine(Options options, const Backoff::Random& random)
     : options_(std::move(options)),
-      selector_(std::move(random), &effects_),
+      selector_(random, &effects_),
       commands_(options_.command_id_prefix) {}
 
 // ---- Commands
@@ -234,10 +238,10 @@ v1::SessionRequest& SessionMachine::Outgoing() {
   return std::get<SendMessage>(effects_.emplace_back(SendMessage{stream(), {}})).message;
 }
 
-void SessionMachine::SendOpen(std::optional<v1::ClientProcess> process, BootTime now) {
+void SessionMachine::SendOpen(BootTime now) {
   state_ = State::kOpening;
   stream_ = {};
-  stream_.open_sent = stream_.last_ping = now;
+  stream_.open_sent = stream_.last_progress = stream_.last_ping = now;
   v1::SessionRequest& message = Outgoing();
   v1::SessionOpen& open = *message.mutable_open();
   open.set_protocol(kProtocol);
@@ -249,9 +253,10 @@ void SessionMachine::SendOpen(std::optional<v1::ClientProcess> process, BootTime
     open.add_features(kDetachFeature);
     if (!options_.release_on_disconnect) {
       open.add_features(kResumeFeature);
-      if (process.has_value()) *open.mutable_process() = *std::move(process);
+      if (const auto& process = selector_.process()) *open.mutable_process() = *process;
     }
   }
+  if (!options_.command_id_prefix.empty()) open.add_features(kHealthFeature);
   if (!has_opened()) return;
   // Only a daemon that does not know the feature uses this, and it needs one to resume.
   if (!has_grace()) *open.mutable_reconnect_grace() = ToMessage(limits::kMinTtl);
@@ -267,7 +272,21 @@ void SessionMachine::SendOpen(std::optional<v1::ClientProcess> process, BootTime
   for (v1::SessionCommand& command : commands_.SendAgain(now)) {
     message.add_commands()->Swap(&command);
   }
-  TickBy(SilentAt(), now);
+  TickBy(SilentAt(now), now);
+}
+
+void SessionMachine::SendProbe(StreamId stream) {
+  v1::SessionRequest message;
+  message.add_commands()->mutable_ping();  // for old relays: see SessionRequest.probe
+  v1::Probe& probe = *message.mutable_probe();
+  if (const v1::KnownHold* const hold = holds_->KnownAs(holds_->FirstToEnd())) {
+    probe.set_namespace_(hold->namespace_());
+    probe.set_key(hold->key());
+  } else if (const v1::SessionCommand* const command = commands_.FirstAcquire()) {
+    probe.set_namespace_(command->acquire().namespace_());
+    probe.set_key(command->acquire().key());
+  }
+  effects_.emplace_back(SendMessage{stream, std::move(message)});
 }
 
 void SessionMachine::SendCommands(BootTime now, bool late) {
@@ -295,11 +314,20 @@ void SessionMachine::SendClose(BootTime now) {
 
 void SessionMachine::OnConnected(StreamId stream, std::optional<v1::ClientProcess> process,
                                  BootTime now) {
-  if (stream == this->stream()) SendOpen(std::move(process), now);
+  if (!selector_.OnConnected(stream, std::move(process))) return;
+  stream == this->stream() ? SendOpen(now) : SendProbe(stream);
 }
 
 void SessionMachine::OnMessage(StreamId stream, v1::SessionResponse& message, BootTime now) {
-  if (stream != this->stream()) return;
+  if (stream != this->stream()) {
+    for (const v1::SessionEvent& event : message.events()) {
+      if (!event.has_health() || over()) continue;
+      if (selector_.OnProbeResponse(stream, event.health(), Assess(now), now)) {
+        return SwitchTo(stream, now);
+      }
+    }
+    return TickBy(selector_.next_tick(), now);
+  }
   ++stream_.messages;
   for (v1::SessionEvent& event : *message.mutable_events()) {
     OnEvent(event, now);
@@ -310,6 +338,7 @@ void SessionMachine::OnMessage(StreamId stream, v1::SessionResponse& message, Bo
 }
 
 void SessionMachine::OnEvent(v1::SessionEvent& event, BootTime now) {
+  if (event.has_health()) return OnHealth(event.health(), now);
   if (!connected()) {
     if (event.has_opened()) OnOpened(*event.mutable_opened(), now);
     return;
@@ -336,7 +365,8 @@ void SessionMachine::OnEvent(v1::SessionEvent& event, BootTime now) {
 
 void SessionMachine::OnOpened(v1::SessionOpened& opened, BootTime now) {
   state_ = State::kOpen;
-  selector_.OnOpened();
+  stream_.impaired = false;
+  selector_.OnOpened(opened.daemon_id());
   TickBy(now, now);
   const bool resumed = has_opened();
   const bool can_detach = absl::c_linear_search(opened.features(), kDetachFeature);
@@ -354,7 +384,10 @@ void SessionMachine::OnOpened(v1::SessionOpened& opened, BootTime now) {
   const absl::Duration margin = FromMessage(opened.safety_margin());
   if (!resumed) holds_.emplace(SessionValidity(stream_.open_sent, span, margin));
   if (terms_.direct && span == absl::ZeroDuration()) holds_->KeepExpiredHolds();
-  if (!resumed) return opened_.Swap(&opened);
+  if (!resumed) {
+    first_opened_ = now;
+    return opened_.Swap(&opened);
+  }
 
   holds_->SetSpan(span, margin);
   holds_->OnResumed(stream_.open_sent, opened, now);
@@ -377,7 +410,13 @@ void SessionMachine::OnReply(v1::SessionReply& reply, BootTime now) {
   }
   const v1::SessionCommand& command = entry->command;
   if (command.has_release()) {
-    holds_->OnGivenBack(command.release().hold_id());
+    // This daemon goes on trying, but the session may reach a better one first.
+    if (reply.error().reason() == v1::ERROR_REASON_STORE_UNREACHABLE &&
+        !command.release().nested()) {
+      commands_.Retain(command);
+    } else {
+      holds_->OnGivenBack(command.release().hold_id());
+    }
     if (entry->again || entry->delayed) AllowForLostReply(reply);
     if (entry->done) OnPostedRelease(*entry, reply, now);
   }
@@ -429,6 +468,24 @@ void SessionMachine::OnPong(const v1::Pong& pong, BootTime now) {
   holds_->OnPong(ping->second, times, now);
   stream_.pings.erase(stream_.pings.begin(), std::next(ping));  // older pongs would say less
   TickBy(NextPing(), now);
+  // A daemon sends a change of its health before the pong, so this one has its store again.
+  if (!stream_.impaired) {
+    for (const std::string& hold_id : commands_.DropRetained()) holds_->OnGivenBack(hold_id);
+  }
+  if (stream_.silent && now < SilentAt(now, kMinReportedSilence)) {
+    stream_.silent = false;
+    Notify(EventKind::kBack);
+  }
+}
+
+void SessionMachine::OnHealth(const v1::Health& health, BootTime now) {
+  // A resume on a probe's stream can still get the probe's own SERVING or IMPAIRED.
+  if (state_ == State::kOpening) {
+    stream_.last_progress = now;
+    selector_.OnResumeProgress(now);
+  }
+  stream_.impaired = health.status() == v1::HEALTH_STATUS_IMPAIRED;
+  if (has_opened()) TickBy(now, now);
 }
 
 void SessionMachine::OnDraining(const v1::Draining& draining, BootTime now) {
@@ -444,7 +501,7 @@ void SessionMachine::OnDraining(const v1::Draining& draining, BootTime now) {
   v1::SessionCommand& detach = *Outgoing().add_commands();
   detach.set_request_id(commands_.NewRequestId());
   detach.mutable_detach();
-  TickBy(SilentAt(), now);
+  TickBy(SilentAt(now), now);
 }
 
 void SessionMachine::OnDetached(BootTime now) {
@@ -463,7 +520,11 @@ void SessionMachine::OnGoaway(StreamId stream, BootTime now) {
 }
 
 void SessionMachine::OnStreamEnd(StreamId stream, const absl::Status& status, BootTime now) {
-  if (stream != this->stream()) return;
+  if (over()) return;
+  if (stream != this->stream()) {
+    if (selector_.OnProbeEnded(stream, status, Assess(now))) return SwitchTo(stream, now);
+    return TickBy(selector_.next_tick(), now);
+  }
   const bool was_closed = closing_ == Closing::kDelivering && status.ok();
   if (EndsSession(status) || was_closed || !CanResume(now)) return End(status, now);
   const bool daemon_may_live = connected() && terms_.direct && IsTransportError(status);
@@ -476,11 +537,21 @@ void SessionMachine::Leave(BootTime now) {
   selector_.Drop(BecomeAway(now), now);
 }
 
+void SessionMachine::SwitchTo(StreamId probe, BootTime now) {
+  if (!CanResume(now) && holds_->KnownCount(now) > 0) {
+    stream_.going_away = true;  // its holds stay, and new acquires use a new session
+    return selector_.EndSearch();
+  }
+  terms_.survives_break = true;  // if it did not, it has nothing that the break could release
+  BecomeAway(now);
+  if (selector_.SwitchTo(probe)) SendOpen(now);
+}
+
 bool SessionMachine::BecomeAway(BootTime now) {
   const bool was_connected = connected();
   state_ = State::kAway;
   holds_->Advance(now);
-  if (was_connected && !holds_->session_over() && !IsIdle(now)) {
+  if (was_connected && !stream_.silent && !holds_->session_over() && !IsIdle(now)) {
     Notify(EventKind::kAway, holds_->FirstToEnd(), holds_->NextDeadline() - now);
   }
   TickBy(now, now);
@@ -493,14 +564,14 @@ void SessionMachine::Close(BootTime now) {
   if (!has_opened()) return End(absl::OkStatus(), now);
   closing_ = Closing::kSettling;
   close_begun_ = now;
-  close_limit_ = now + std::max(options_.patience, options_.away_timeout.value_or(kQuickResume));
+  close_limit_ = now + std::max(options_.patience, CloseTimeout());
   ContinueClose(now);
   TickBy(now + kCloseCheckInterval, now);
 }
 
 void SessionMachine::ContinueClose(BootTime now) {
   if (closing_ == Closing::kNo || over()) return;
-  const absl::Duration away_timeout = options_.away_timeout.value_or(kQuickResume);
+  const absl::Duration away_timeout = CloseTimeout();
   // A mere waiter has a grant only if its reply was lost.
   const bool has_holds = holds_->KnownCount(now) > 0 || commands_.OwesUndo();
   const bool awaits_daemon =
@@ -509,13 +580,21 @@ void SessionMachine::ContinueClose(BootTime now) {
   if (closing_ == Closing::kSettling) {
     const bool awaits_undo =
         !holds_->session_over() && (commands_.OwesUndo() || commands_.IsRecovering());
-    if ((state_ == State::kOpen ? awaits_undo : awaits_daemon) && now < close_limit_) return;
+    const bool flows = state_ == State::kOpen && !stream_.silent;
+    const bool awaits_move = stream_.impaired && has_holds && CanResume(now) &&
+                             now - close_begun_ < std::min(away_timeout, kQuickMove);
+    if ((flows ? awaits_undo || awaits_move : awaits_daemon) && now < close_limit_) return;
     closing_ = Closing::kDelivering;
     close_limit_ = now + away_timeout + kCloseTimeout;
     if (connected()) SendClose(now);
   }
-  const bool waits = connected() ? now - stream_.close_sent < kCloseTimeout : awaits_daemon;
+  const bool waits =
+      connected() && !stream_.silent ? now - stream_.close_sent < kCloseTimeout : awaits_daemon;
   if (!waits || now >= close_limit_) End(absl::OkStatus(), now);
+}
+
+absl::Duration SessionMachine::CloseTimeout() const {
+  return options_.close_timeout.value_or(options_.away_timeout.value_or(kQuickResume));
 }
 
 void SessionMachine::End(const absl::Status& why, BootTime now) {
@@ -539,35 +618,54 @@ void SessionMachine::Tick(BootTime now) {
   for (std::string& hold_id : holds_->TakeNearMaxHold(now)) {
     Notify(EventKind::kNearMaxHold, std::move(hold_id), terms_.default_max_hold);
   }
-  if (ShouldLeave(now)) Leave(now);
-  if (state_ == State::kAway && holds_->session_over()) {
+  if (connected() && !stream_.silent && !holds_->session_over() && CanResume(now) &&
+      SilentAt(now, kMinReportedSilence) <= now) {
+    stream_.silent = true;
+    if (!IsIdle(now)) Notify(EventKind::kAway, holds_->FirstToEnd(), holds_->NextDeadline() - now);
+  }
+  // Otherwise the stream stays, because it still delivers `lost_ack` and `close`.
+  const bool has_no_daemon = !connected() || stream_.silent;
+  const bool is_leaving = stream() == 0 || (connected() && stream_.silent) ||
+                          (state_ == State::kOpen && stream_.going_away && CanResume(now));
+  if (has_no_daemon && holds_->session_over()) {
     End(absl::UnavailableError("no daemon resumed the session in time"), now);
-  } else if (stream() == 0 && !has_grace() && IsIdle(now)) {
+  } else if (is_leaving && !has_grace() && IsIdle(now)) {
     End(absl::UnavailableError("the connection to the daemon ended"), now);
   }
   ContinueClose(now);
   if (over()) return;
-  selector_.Tick(now);
+  if (const StreamId probe = selector_.Tick(Assess(now), now); probe != 0) SwitchTo(probe, now);
   if (NextPing() <= now) SendPing(now);
   next_tick_ = NextTick(now);
 }
 
-bool SessionMachine::ShouldLeave(BootTime now) const {
-  // An open stream still delivers `lost_ack` and `close`.
-  if (holds_->session_over()) return state_ == State::kOpening;
-  return (SilentAt() <= now || (watches_for_goaway() && stream_.going_away)) && CanResume(now);
+DaemonSelector::Situation SessionMachine::Assess(BootTime now) const {
+  using Problem = DaemonSelector::Problem;
+  const auto problem = [&] {
+    if (state_ == State::kAway || holds_->session_over()) return Problem::kNone;
+    if (SilentAt(now) <= now && CanResume(now)) return Problem::kSilent;
+    if (stream_.going_away) return CanResume(now) ? Problem::kGoingAway : Problem::kNone;
+    return stream_.impaired && state_ != State::kDetaching ? Problem::kImpaired : Problem::kNone;
+  };
+  return {.problem = problem(),
+          .time_left = holds_->NextDeadline() - now,
+          .age = now - (state_ == State::kOpening ? stream_.open_sent : first_opened_),
+          .resuming = state_ == State::kOpening};
 }
 
-BootTime SessionMachine::SilentAt() const {
+BootTime SessionMachine::SilentAt(BootTime now, absl::Duration least) const {
   if (state_ == State::kOpening) {
-    return std::max(stream_.open_sent, stall_end_) + options_.open_timeout;
+    return std::max(stream_.last_progress, stall_end_) +
+           selector_.ResumeTimeout(holds_->NextDeadline() - now, options_.open_timeout);
   }
-  if (!connected() || stream_.pings.empty()) return BootTime::Infinite();
+  if (!connected()) return BootTime::Infinite();
+  const BootTime close_overdue = stream_.close_sent + kCloseTimeout;
+  if (stream_.pings.empty()) return close_overdue;
   // When a ping is sent, two thirds of the TTL and at least a third of each lease remain.
   const absl::Duration lease = holds_->ShortestLease().value_or(limits::kDefaultLease);
-  absl::Duration timeout = std::max(lease / 6, absl::Seconds(1));
+  absl::Duration timeout = std::max(lease / 6, least);
   if (terms_.ttl > absl::ZeroDuration()) timeout = std::min(timeout, terms_.ttl / 4);
-  return std::max(stream_.pings.begin()->second, stall_end_) + timeout;
+  return std::min(std::max(stream_.pings.begin()->second, stall_end_) + timeout, close_overdue);
 }
 
 BootTime SessionMachine::NextPing() const {
@@ -580,7 +678,9 @@ BootTime SessionMachine::NextPing() const {
 BootTime SessionMachine::NextTick(BootTime now) const {
   BootTime next = std::min(
       {holds_->NextDeadline(), holds_->NextMaxHoldWarning(), NextPing(), selector_.next_tick()});
-  if (!holds_->session_over() && CanResume(now)) next = std::min(next, SilentAt());
+  for (const BootTime silent_at : {SilentAt(now), SilentAt(now, kMinReportedSilence)}) {
+    if (silent_at > now) next = std::min(next, silent_at);
+  }
   if (closing_ != Closing::kNo) next = std::min(next, now + kCloseCheckInterval);
   return next;
 }
@@ -600,15 +700,14 @@ bool SessionMachine::IsIdle(BootTime now) const {
 }
 
 bool SessionMachine::moving() const {
-  return state_ != State::kOpen && !over() && !holds_->session_over();
+  return (state_ != State::kOpen || stream_.silent) && !over() && !holds_->session_over();
 }
 
 bool SessionMachine::full() const {
   return commands_.full() && (has_grace() || state_ != State::kOpen);
 }
 
-// A break looks the same at first, and dropping a direct stream would forfeit the extension of its
-// validity. Such a stream has no proxy, and its daemon announces a shutdown with `draining`.
+// A direct stream has no proxy, and its daemon announces a shutdown with `draining`.
 bool SessionMachine::watches_for_goaway() const {
   return state_ == State::kOpen && terms_.survives_break && !terms_.direct &&
          closing_ != Closing::kDelivering;

@@ -43,6 +43,7 @@ class SessionMachine {
     absl::Duration reconnect_grace;
     bool release_on_disconnect = false;
     std::optional<absl::Duration> away_timeout;
+    std::optional<absl::Duration> close_timeout;
     // Begins each command_id, and must differ from that of every other session. Empty: the driver
     // cannot start further streams, so the session ends with its first.
     std::string command_id_prefix;
@@ -52,7 +53,7 @@ class SessionMachine {
   // Abandon.
   using Pending = CommandBook::Entry;
 
-  SessionMachine(Options options, Backoff::Random random);
+  SessionMachine(Options options, const Backoff::Random& random);
   SessionMachine(const SessionMachine&) = delete;
   SessionMachine& operator=(const SessionMachine&) = delete;
 
@@ -107,7 +108,7 @@ class SessionMachine {
   bool over() const { return state_ == State::kOver; }
   // Why it is over. OK while it lives, and after a `close`.
   const absl::Status& end_status() const { return end_status_; }
-  // Whether it is valid, but no daemon takes its commands.
+  // Whether it is valid, but has no daemon that responds.
   bool moving() const;
   // The replies that await TakeReply.
   size_t unread_replies() const { return unread_replies_; }
@@ -151,10 +152,13 @@ class SessionMachine {
   struct Stream {
     BootTime open_sent;
     uint64_t messages = 0;
-    bool going_away = false;
+    BootTime last_progress;   // before `opened`: the last `health`, or else `open`
+    bool going_away = false;  // also if it cannot move and a better daemon was found
+    bool impaired = false;
+    bool silent = false;                 // the application was told so
     std::map<uint64_t, BootTime> pings;  // unanswered, by request id
     BootTime last_ping;
-    BootTime close_sent;
+    BootTime close_sent = BootTime::Infinite();
     std::vector<v1::SessionCommand> early_cancels;  // they wait for `opened`
   };
 
@@ -163,7 +167,8 @@ class SessionMachine {
   bool CanResume(BootTime now) const;
   bool IsIdle(BootTime now) const;
 
-  void SendOpen(std::optional<v1::ClientProcess> process, BootTime now);
+  void SendOpen(BootTime now);
+  void SendProbe(StreamId stream);
   // The message that the next TakeEffects sends on the current stream.
   v1::SessionRequest& Outgoing();
   void SendCommands(BootTime now, bool late = false);
@@ -180,20 +185,24 @@ class SessionMachine {
   void OnPostedRelease(const CommandBook::Entry& entry, const v1::SessionReply& reply,
                        BootTime now);
   void OnPong(const v1::Pong& pong, BootTime now);
+  void OnHealth(const v1::Health& health, BootTime now);
   void OnDraining(const v1::Draining& draining, BootTime now);
   void OnDetached(BootTime now);
 
   // Drops the current stream, in order to resume on another.
   void Leave(BootTime now);
+  // Moves to the daemon that has answered this probe, if the session can move.
+  void SwitchTo(StreamId probe, BootTime now);
   // The session has lost its stream. Returns whether that stream had worked.
   bool BecomeAway(BootTime now);
   void ContinueClose(BootTime now);
   void End(const absl::Status& why, BootTime now);
   void Notify(SessionEvent::Kind kind, std::string hold_id = {}, absl::Duration limit = {});
 
-  bool ShouldLeave(BootTime now) const;
-  // When the daemon counts as silent.
-  BootTime SilentAt() const;
+  DaemonSelector::Situation Assess(BootTime now) const;
+  // When the current stream counts as silent. `least` is the shortest time that a pong may take.
+  BootTime SilentAt(BootTime now, absl::Duration least = absl::ZeroDuration()) const;
+  absl::Duration CloseTimeout() const;
   BootTime NextPing() const;
   BootTime NextTick(BootTime now) const;
   void TickBy(BootTime time, BootTime now);
@@ -205,6 +214,7 @@ class SessionMachine {
   CommandBook commands_;
   std::optional<HoldBook> holds_;  // from the first `opened` on
   v1::SessionOpened opened_;
+  BootTime first_opened_;
   Terms terms_;
   Stream stream_;
   State state_ = State::kAway;
