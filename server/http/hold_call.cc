@@ -32,6 +32,7 @@ engine::OpenSession HoldSession(const engine::CommandHead& head, const ResumeSec
   open.epoch = secret.epoch;
   open.detachable = true;
   open.survives_breaks = true;
+  open.stationary = true;
   return open;
 }
 

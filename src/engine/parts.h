@@ -14,6 +14,7 @@
 #include "src/engine/core/steps.h"
 #include "src/engine/core/tenants.h"
 #include "src/engine/holding/holds.h"
+#include "src/engine/holding/loss_reports.h"
 #include "src/engine/holding/reclaims.h"
 #include "src/engine/holding/sessionless.h"
 #include "src/engine/holding/watchdog.h"
@@ -59,7 +60,8 @@ struct Parts {
   Sessions sessions{&turn, &timers, &tenants};
   Announcer announcer{&outbox};
   Steps steps{&turn, &agenda, &outbox, &log};
-  Holds holds{&turn, &agenda, &outbox, &timers, &log, &sessions, &announcer, &steps};
+  LossReports loss_reports{&turn, &outbox, &sessions, &announcer};
+  Holds holds{&turn, &agenda, &outbox, &timers, &log, &sessions, &announcer, &steps, &loss_reports};
   Watchdog watchdog{&turn, &outbox, &timers, &holds};
   Sessionless sessionless{&turn, &outbox, &timers};
   Guard guard{&turn, &outbox, &tenants, &sessions, &holds};
@@ -82,8 +84,8 @@ struct Parts {
             &announcer, &holds,  &watchdog, &queue,  &retries, &takes,    &releases};
   Watching watching{&turn, &outbox, &announcer, &tenants};
 
-  Resumes resumes{&turn,     &outbox, &sessions, &keys,   &chores, &holds,
-                  &watchdog, &bounds, &queue,    &grants, &sets};
+  Resumes resumes{&turn,  &outbox,   &sessions, &keys,  &chores, &loss_reports,
+                  &holds, &watchdog, &bounds,   &queue, &grants, &sets};
   SessionLife session_life{&turn,  &agenda, &outbox, &sessions, &chores,
                            &holds, &queue,  &sets,   &watching, &resumes};
   Operators operators{&turn,   &agenda, &outbox,   &timers, &sessions,    &keys,

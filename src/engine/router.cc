@@ -33,20 +33,32 @@ void Router::Handle(Command&& command, BootTime now) {
   std::visit(Match{[&](Acquire&& c) { p.takes.Handle(std::move(c)); },
                    [&](AcquireAll&& c) { p.sets.Handle(std::move(c)); },
                    [&](Renew&& c) { p.renewals.Handle(c); },
-                   [&](Release&& c) { p.releases.Handle(std::move(c)); },
+                   [&](Release&& c) {
+                     p.loss_reports.Observe(c);
+                     p.releases.Handle(std::move(c));
+                   },
                    [&](Undo&& c) { p.releases.Handle(c); },
                    [&](Feed&& c) { p.renewals.Handle(c); },
-                   [&](LostAck&& c) { p.renewals.Handle(c); },
+                   [&](LostAck&& c) {
+                     p.loss_reports.Observe(c);
+                     p.renewals.Handle(c);
+                   },
                    [&](OpenSession&& c) { p.session_life.Handle(std::move(c)); },
                    [&](Resumed&& c) { p.resumes.Handle(c); },
                    [&](ConfirmResume&& c) {
                      p.resumes.Handle(c);
                      p.releases.Handle(c);
                    },
-                   [&](Ping&& c) { p.session_life.Handle(c); },
+                   [&](Ping&& c) {
+                     p.loss_reports.Observe(c);
+                     p.session_life.Handle(c);
+                   },
                    [&](Detach&& c) { p.session_life.Handle(c); },
                    [&](Cancel&& c) { p.session_life.Handle(c); },
-                   [&](ChannelClosed&& c) { p.session_life.Handle(c); },
+                   [&](ChannelClosed&& c) {
+                     p.loss_reports.Observe(c);
+                     p.session_life.Handle(c);
+                   },
                    [&](SlowReader&& c) { p.session_life.Handle(c); },
                    [&](Inspect&& c) { p.inspection.Handle(std::move(c)); },
                    [&](List&& c) { p.inspection.Handle(std::move(c)); },
@@ -89,6 +101,7 @@ void Router::OnStoreReply(StoreReply&& reply, BootTime now) {
                    [&](ForResume& f) { p.resumes.OnRenewed(f, sent, reply); },
                    [&](ForTakeOver& f) { p.resumes.OnTakenOver(f, sent, reply); },
                    [&](ForDetails& f) { p.resumes.OnDetails(f, reply); },
+                   [&](ForLossProof& f) { p.loss_reports.OnChecked(f, reply); },
                    [&](ForInspect& f) { p.inspection.OnReport(f, &reply); },
                    [&](ForList& f) { p.inspection.OnPage(f, &reply); },
                    [&](ForForce& f) {
@@ -109,7 +122,10 @@ void Router::OnStepAnswered(const Key& key, StoreReply& reply) {
   if (step.ref.session.empty()) parts_.sessionless.OnStep(step, reply);
   std::visit(Match{[&](const TakeStep&) { parts_.grants.OnAnswer(key, step, &reply); },
                    [&](const ReleaseStep&) { parts_.releases.OnReleased(key, step, reply); },
-                   [&](const GiveBackStep&) { parts_.releases.OnGivenBack(key, step, reply); },
+                   [&](const GiveBackStep&) {
+                     parts_.loss_reports.OnGivenBack(step, reply);
+                     parts_.releases.OnGivenBack(key, step, reply);
+                   },
                    [&](const UndoStep&) { parts_.releases.OnGivenBack(key, step, reply); },
                    [&](const PassOnStep& passed) { parts_.places.OnPassedOn(key, passed, reply); }},
              step.what);

@@ -8,6 +8,7 @@ SIM = ("sim", "*Promise*")
 ENGINE = ("unit_engine", "Resume.*")
 ELSEWHERE = ("unit_engine", "ResumeElsewhere.*")
 STREAM = ("unit_engine", "BrokenStream.*")
+OTHERS = ("unit_engine", "OtherDaemons.*")
 TABLE = ("conformance", "*/Memory")
 REDIS = ("conformance", "*/Redis")
 GRACE = ("redis", "*Grace*")
@@ -51,6 +52,7 @@ MUTANTS = [
     ("lost-reentry-stays", BREAKS, "releases.cc", "if (!counted || ", "if (true || "),
     ("undo-has-stale-epoch", STREAM, "sessions.cc", "std::max(made, ended->second.Latest(made))", "made"),
     ("move-counts-as-loss", STREAM, "session_life.cc", "disconnect()->at > kExitDelay", "disconnect()->at > absl::Hours(1)"),
+    ("former-daemon-reports", OTHERS, "loss_reports.cc", "return session.outlives_stream() &&", "return false &&"),
     ("nested-release-frees", ENGINE, "releases.cc", "command.nested && hold->count ==", "false && hold->count =="),
     ("takeover-overtakes-release", ELSEWHERE, "resumes.cc", "if (IsBeingGivenBack(", "if (false && IsBeingGivenBack("),
     ("late-reentry-granted", ENGINE, "sessions.cc", "early.channel == session.channel()", "true"),

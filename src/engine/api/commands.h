@@ -108,6 +108,9 @@ struct OpenSession {
   bool survives_breaks = false;                        // the "resume" feature; needs `detachable`
   std::shared_ptr<const DirectPeer> direct = nullptr;  // only with `survives_breaks`
   bool from_other_store = false;  // resume: its last daemon is configured with another store
+  // The server pings in the client's place, and the session never moves. Another daemon may still
+  // resume it to release its hold. Only with `survives_breaks`.
+  bool stationary = false;
 
   bool resumable() const { return detachable || reconnect_grace > absl::ZeroDuration(); }
 };

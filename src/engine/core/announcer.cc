@@ -30,6 +30,21 @@ void Announcer::TellLost(const Hold& hold, LossReason reason) {
   outbox_.Tell(TellOp{std::move(news)});
 }
 
+void Announcer::TellLost(const HistoryEvent& loss, Mode mode) {
+  if (!is_heard()) return;
+  KeyNews news;
+  news.kind = KeyNews::Kind::kLost;
+  news.name = loss.name;
+  news.owner = loss.owner;
+  news.hold_id = loss.hold_id;
+  news.session = loss.session;
+  news.mode = mode;
+  news.token = loss.token;
+  news.note = loss.note;
+  news.reason = loss.reason;
+  outbox_.Tell(TellOp{std::move(news)});
+}
+
 void Announcer::TellEnd(const Hold& hold) {
   if (!is_heard()) return;
   if (!hold.partial) return TellLost(hold, hold.loss);

@@ -21,6 +21,7 @@ class Announcer {
   void set_watched_elsewhere(bool watched) { watched_elsewhere_ = watched; }
 
   void TellLost(const Hold& hold, LossReason reason);
+  void TellLost(const HistoryEvent& loss, Mode mode);
   // Before the store is told to end a hold that its owner did not release.
   void TellEnd(const Hold& hold);
   // Once for each waiter.

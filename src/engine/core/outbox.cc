@@ -10,6 +10,14 @@
 
 namespace holdfast::engine {
 
+AcquireOp ReadHoldOp(HoldRef hold) {
+  AcquireOp op;
+  op.hold = std::move(hold);
+  op.operation = operation::Replay{};
+  op.lease = limits::kDefaultLease;
+  return op;
+}
+
 engine::Reply& Outbox::NewReply(ReplyTo to) {
   engine::Reply* reply = nullptr;
   if (to.channel == kSetChannel) {

@@ -51,6 +51,9 @@ struct ForTakeOver {  // of a hold that a resumed session brings
 struct ForDetails {  // the note and age of a hold that a resume brought
   LocalId hold = 0;
 };
+struct ForLossProof {  // whether this daemon still serves a hold that it has lost
+  SharedText hold_id;
+};
 struct ForInspect {
   ReplyTo to;
   bool history = false;
@@ -76,7 +79,7 @@ struct ForSessionless {  // whether the lock is still held
 
 struct InFlight {
   std::variant<ForSubscription, ForHolders, ForRenewalByHand, ForCut, ForResume, ForTakeOver,
-               ForDetails, ForInspect, ForList, ForForce, ForWatch, ForSessionless>
+               ForDetails, ForLossProof, ForInspect, ForList, ForForce, ForWatch, ForSessionless>
       purpose;
   BootTime sent;
 };
@@ -98,6 +101,9 @@ struct ForRenewal {
   static constexpr uint64_t kHolds = (uint64_t{1} << kHoldBits) - 1;
   static constexpr uint64_t kMark = uint64_t{1} << 62;
 };
+
+// Asks whether the store has the hold, and changes no count or lease: Granted or HoldGone.
+AcquireOp ReadHoldOp(HoldRef hold);
 
 class Outbox {
  public:

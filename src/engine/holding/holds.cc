@@ -180,7 +180,6 @@ void Holds::EndRelease(const Hold& hold, std::optional<uint32_t> left) {
 }
 
 void Holds::NotifyLoss(const Hold& hold, LossReason reason) {
-  RecordLost(hold, reason, turn_);
   const Session& session = *hold.session;
   if (session.channel() != 0) {
     outbox_.Send(session.channel(),
@@ -198,28 +197,22 @@ void Holds::Lose(const Hold& hold, LossReason reason, bool gone) {
   NotifyLoss(hold, reason);
   Hold& mine = Mine(hold);
   mine.loss = reason;
-  announcer_.TellLost(hold, reason);
+  reports_.Report(hold, reason, gone);
   if (gone) return hold.session->outlives_stream() ? Abandon(hold) : Drop(hold);
   const Reindex reindex(hold, hold.session->lease_ends.mine());
   mine.lost = true;
 }
 
 void Holds::LoseMissing(const Hold& hold, const HoldGone& gone) {
-  const Session& session = *hold.session;
-  const bool may_have_moved =
-      session.outlives_stream() && (gone.owner_count > 0 || session.channel() == 0);
-  if (!may_have_moved || hold.partial) return Lose(hold, LossReason::kStoreLostIt, /*gone=*/true);
-  // Watchers get no event: the lock is still held, or its release was published.
-  if (session.IsAway()) RecordAbandoned(hold, turn_);
-  NotifyLoss(hold, gone.owner_count > 0 ? LossReason::kTakenOver : LossReason::kStoreLostIt);
-  Abandon(hold);
+  const bool taken_over = hold.session->outlives_stream() && gone.owner_count > 0;
+  Lose(hold, taken_over ? LossReason::kTakenOver : LossReason::kStoreLostIt, /*gone=*/true);
 }
 
 void Holds::Acknowledge(const Hold& hold) {
   // The client's own clock may have ended it.
   if (!hold.lost) Mine(hold).loss = LossReason::kLeaseExpired;
-  RecordGivenUp(hold, hold.loss, turn_);
-  announcer_.TellEnd(hold);
+  RecordLost(hold, ReasonForGivingUp(hold, hold.loss, turn_), turn_);
+  if (!reports_.IsPending(hold)) announcer_.TellEnd(hold);
   steps_.GiveBack(*hold.key, hold.ref());
   hold.session->losses.mine().erase(hold.hold_id);
   Drop(hold);
@@ -228,12 +221,20 @@ void Holds::Acknowledge(const Hold& hold) {
 void Holds::GiveBack(const Hold& hold) {
   const Session& session = *hold.session;
   // The session may live on at another daemon. If it does not, the store publishes the end.
-  if (!session.outlives_stream() || hold.lost || hold.partial) announcer_.TellEnd(hold);
+  const bool has_ended = !session.outlives_stream() || hold.lost || hold.partial;
+  if (has_ended && !reports_.IsPending(hold)) announcer_.TellEnd(hold);
   HoldRef ref = hold.ref();
   ref.epoch = session.cleanup_epoch();
   steps_.GiveBack(*hold.key, std::move(ref));
   RecordAbandoned(hold, turn_);
   session.confirmed() ? Drop(hold) : Abandon(hold);
+}
+
+void Holds::GiveBackUnreleased(const Hold& hold, bool closed_by_client) {
+  if (hold.session->confirmed() && !hold.being_released()) {
+    reports_.ReportUnreleased(hold, closed_by_client);
+  }
+  GiveBack(hold);
 }
 
 void Holds::Abandon(const Hold& hold) {
@@ -244,6 +245,7 @@ void Holds::Abandon(const Hold& hold) {
 
 void Holds::Drop(const Hold& hold) {
   RecordDropped(hold, turn_);
+  reports_.OnDropped(hold);
   const Key& key = *hold.key;
   const Session& session = *hold.session;
   if (IsReported(hold)) session.lease_ends.mine().Remove(LeaseEndOf(hold));

@@ -20,6 +20,7 @@
 #include "src/engine/core/outbox.h"
 #include "src/engine/core/steps.h"
 #include "src/engine/holding/hold_terms.h"
+#include "src/engine/holding/loss_reports.h"
 #include "src/engine/records/hold.h"
 #include "src/engine/records/key.h"
 #include "src/engine/records/waiter.h"
@@ -40,7 +41,7 @@ class Holds {
   using All = IdMap<std::unique_ptr<Hold>, /*kKnowIds=*/true>;
 
   Holds(Turn* turn, Agenda* agenda, Outbox* outbox, Timers* timers, CommandLog* log,
-        const Sessions* sessions, Announcer* announcer, Steps* steps)
+        const Sessions* sessions, Announcer* announcer, Steps* steps, LossReports* reports)
       : turn_(*turn),
         agenda_(*agenda),
         outbox_(*outbox),
@@ -48,7 +49,8 @@ class Holds {
         log_(*log),
         sessions_(*sessions),
         announcer_(*announcer),
-        steps_(*steps) {}
+        steps_(*steps),
+        reports_(*reports) {}
 
   // ---- Finding one; null: there is none
   const Hold* Find(LocalId id) const;
@@ -86,6 +88,8 @@ class Holds {
   // Releases it without a request by its client. After an unconfirmed resume that has no effect in
   // the store (CleanupEpoch).
   void GiveBack(const Hold& hold);
+  // The same at the end of its session, which counts as a loss unless it was being released.
+  void GiveBackUnreleased(const Hold& hold, bool closed_by_client);
   // Stops serving it and leaves it to its lease. Its client may still rely on it.
   void Abandon(const Hold& hold);
   // The store did not find it. In a resumable session another daemon may have taken it over.
@@ -113,6 +117,7 @@ class Holds {
   const Sessions& sessions_;
   Announcer& announcer_;
   Steps& steps_;
+  LossReports& reports_;
   LocalId last_id_ = 0;  // without gaps, so that those of one time lie side by side in holds_
   All holds_;
   LargeIndex<Hold*, NameOf> by_name_;

@@ -35,21 +35,29 @@ bool IsFirstEnd(const Hold& hold) {
 
 }  // namespace
 
-void RecordLost(const Hold& hold, LossReason reason, const Turn& turn) {
-  if (!IsFirstEnd(hold)) return;
-  ++turn.telemetry.Of(hold.key->name.ns).stats.losses.of(reason);
-  HistoryEvent& event = turn.telemetry.history.incidents.Next();
-  FillEvent(hold, HistoryEvent::Kind::kLost, turn.now, event);
+HistoryEvent LossEventOf(const Hold& hold, LossReason reason, BootTime at) {
+  HistoryEvent event;
+  FillEvent(hold, HistoryEvent::Kind::kLost, at, event);
   event.reason = reason;
   event.session = hold.session->session_id;
   event.client = hold.session->client;
+  return event;
 }
 
-void RecordGivenUp(const Hold& hold, LossReason otherwise, const Turn& turn) {
+void RecordLost(const HistoryEvent& loss, const Turn& turn) {
+  ++turn.telemetry.Of(loss.name.ns).stats.losses.of(loss.reason);
+  turn.telemetry.history.incidents.Next() = loss;
+}
+
+void RecordLost(const Hold& hold, LossReason reason, const Turn& turn) {
+  if (IsFirstEnd(hold)) RecordLost(LossEventOf(hold, reason, turn.now), turn);
+}
+
+LossReason ReasonForGivingUp(const Hold& hold, LossReason otherwise, const Turn& turn) {
   const absl::Duration term = std::min(hold.lease(), hold.lease_end - hold.granted);
   const absl::Duration ahead = std::min(term / 4, kMaxEarlyStop) + 2 * SafetyMargin(hold.lease());
-  if (hold.lease_end - turn.now > ahead) return RecordLost(hold, otherwise, turn);
-  RecordLost(hold, hold.at_max_hold() ? LossReason::kMaxHold : LossReason::kLeaseExpired, turn);
+  if (hold.lease_end - turn.now > ahead) return otherwise;
+  return hold.at_max_hold() ? LossReason::kMaxHold : LossReason::kLeaseExpired;
 }
 
 void RecordAbandoned(const Hold& hold, const Turn& turn) {

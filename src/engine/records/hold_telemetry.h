@@ -24,10 +24,14 @@ inline void RecordRenewed(const Hold& hold, const Turn& turn) {
 }
 
 void RecordLost(const Hold& hold, LossReason reason, const Turn& turn);
+// The same in two halves, for a report that has to wait.
+HistoryEvent LossEventOf(const Hold& hold, LossReason reason, BootTime at);
+void RecordLost(const HistoryEvent& loss, const Turn& turn);
+
 // Its client has acknowledged a loss, or ended the session. Clients stop by their own clock shortly
 // before a hold runs out, so such a hold counts as having run out, and any other one as
 // `otherwise`.
-void RecordGivenUp(const Hold& hold, LossReason otherwise, const Turn& turn);
+LossReason ReasonForGivingUp(const Hold& hold, LossReason otherwise, const Turn& turn);
 // This daemon stops serving it, though it was neither released nor lost.
 void RecordAbandoned(const Hold& hold, const Turn& turn);
 // Its record is about to be deleted. Unless another end was recorded, it was released.

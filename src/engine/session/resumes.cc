@@ -107,11 +107,7 @@ void Resumes::Handle(const ConfirmResume& command) {
   const Session* const session = sessions_.OfChannel(command.channel);
   if (session == nullptr || session->ending() || session->confirmed()) return;
   sessions_.Confirm(*session);
-  RenewAll(*session);
-}
-
-void Resumes::RenewAll(const Session& session) {
-  for (const LocalId id : *session.holds) watchdog_.RenewNow(*holds_.Find(id));
+  for (const LocalId id : *session->holds) watchdog_.RenewNow(*holds_.Find(id));
 }
 
 ResumeProgress& Resumes::ProgressOf(const Session& session) {
@@ -204,6 +200,9 @@ void Resumes::OnMissing(const Session& session, Question&& asked) {
   }
   if (valid.has_value() && valid->token > 0 && !std::exchange(asked.reclaims, true)) {
     return SendTakeOver(session, std::move(asked));
+  }
+  if (valid.has_value() && !session.losses->contains(asked.known.hold_id)) {
+    reports_.ReportMissing(session, asked.known);
   }
   NoteLost(session, asked.known, RememberedLoss(session, asked.known.hold_id));
 }

@@ -18,6 +18,7 @@
 #include "src/engine/core/keys.h"
 #include "src/engine/core/outbox.h"
 #include "src/engine/holding/holds.h"
+#include "src/engine/holding/loss_reports.h"
 #include "src/engine/holding/watchdog.h"
 #include "src/engine/multikey/sets.h"
 #include "src/engine/requests/grants.h"
@@ -31,13 +32,15 @@ namespace holdfast::engine {
 
 class Resumes {
  public:
-  Resumes(Turn* turn, Outbox* outbox, Sessions* sessions, Keys* keys, Chores* chores, Holds* holds,
-          Watchdog* watchdog, Bounds* bounds, Queue* queue, Grants* grants, Sets* sets)
+  Resumes(Turn* turn, Outbox* outbox, Sessions* sessions, Keys* keys, Chores* chores,
+          LossReports* reports, Holds* holds, Watchdog* watchdog, Bounds* bounds, Queue* queue,
+          Grants* grants, Sets* sets)
       : turn_(*turn),
         outbox_(*outbox),
         sessions_(*sessions),
         keys_(*keys),
         chores_(*chores),
+        reports_(*reports),
         holds_(*holds),
         watchdog_(*watchdog),
         bounds_(*bounds),
@@ -49,7 +52,7 @@ class Resumes {
   void Handle(OpenSession command);
   void Handle(const Resumed& command);
   void Handle(const ConfirmResume& command);
-  void RenewAll(const Session& session);
+
   // A hold of this daemon's was renewed.
   void OnRenewed(const ForResume& asked, BootTime sent, const StoreReply& reply);
   void OnTakenOver(const ForTakeOver& asked, BootTime sent, const StoreReply& reply);
@@ -105,6 +108,7 @@ class Resumes {
   Sessions& sessions_;
   Keys& keys_;
   Chores& chores_;
+  LossReports& reports_;
   Holds& holds_;
   Watchdog& watchdog_;
   Bounds& bounds_;

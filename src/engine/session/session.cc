@@ -14,6 +14,7 @@ SessionTerms::SessionTerms(const OpenSession& command, const EngineOptions& opti
       reconnect_grace_(command.reconnect_grace),
       detachable_(command.detachable),
       survives_breaks_(command.survives_breaks),
+      stationary_(command.stationary),
       direct_(command.direct) {}
 
 SessionTerms SessionTerms::AfterResume(const OpenSession& command) const {

@@ -59,6 +59,7 @@ class SessionTerms {
   bool detachable() const { return detachable_; }
   // A broken stream is silence, and ends nothing.
   bool survives_breaks() const { return survives_breaks_; }
+  bool stationary() const { return stationary_; }
   // The client's process; null unless the connection is direct.
   const DirectPeer* direct() const { return direct_.get(); }
 
@@ -68,6 +69,7 @@ class SessionTerms {
   absl::Duration reconnect_grace_;
   bool detachable_;
   bool survives_breaks_;
+  bool stationary_;
   std::shared_ptr<const DirectPeer> direct_;
 };
 
@@ -110,6 +112,7 @@ struct Ending {
   Disconnect since;
   absl::Status status;        // for its stream
   bool leaves_holds = false;  // its client may be alive, so its holds are left to their leases
+  bool closed_by_client = false;
 };
 
 using State = std::variant<Connected, Resuming, Broken, Detached, Ending>;
@@ -199,8 +202,8 @@ struct Session {
   bool outlives_stream() const {
     return terms.survives_breaks() || terms.has_grace() || !confirmed();
   }
-  // Its stream broke, which its client takes as a reason to resume at any daemon.
-  bool IsAway() const { return terms.survives_breaks() && channel() == 0; }
+  // No other daemon renews its hold, though any may release it (OpenSession::stationary).
+  bool stationary() const { return terms.stationary(); }
   // Its client repeats what the broken stream left unanswered, maybe at another daemon.
   bool RepeatsCommandsElsewhere() const { return !epochs.fixed() && channel() == 0; }
   // The store has lost data since the stream broke, and with it any sign of a takeover.

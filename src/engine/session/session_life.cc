@@ -17,9 +17,7 @@ constexpr absl::Duration kMinPeerPoll = absl::Milliseconds(1);
 constexpr absl::Duration kMaxPeerPoll = absl::Milliseconds(25);
 // A dying process closes its sockets a moment before it has ended. A drain waits that long.
 constexpr absl::Duration kExitDelay = absl::Milliseconds(250);
-// This long before a disconnected session expires, a renewal finds the holds that have moved to
-// another daemon, so that they are not counted as lost.
-constexpr absl::Duration kMoveCheckLead = absl::Milliseconds(500);
+
 // The next daemon may start only when this one has exited, so the linger takes at most this part of
 // any lease.
 constexpr int kLingersPerLease = 15;
@@ -167,14 +165,7 @@ void SessionLife::ReviewDisconnected(const Session& session) {
   BootTime next = session.ends();
   if (session.IsReliedOnAt(turn_.now)) next = std::max(next, *session.relied_until);
   if (next <= turn_.now) return End(session, EndCause::kTimeout);
-  if (direct) {
-    next = std::min(next, turn_.now + std::clamp(away, kMinPeerPoll, kMaxPeerPoll));
-  } else if (session.terms.survives_breaks() && next - turn_.now > kMoveCheckLead) {
-    next = next - kMoveCheckLead;
-  } else if (session.terms.survives_breaks() &&
-             session.holds->size() <= limits::kMaxHoldsToResume) {
-    resumes_.RenewAll(session);
-  }
+  if (direct) next = std::min(next, turn_.now + std::clamp(away, kMinPeerPoll, kMaxPeerPoll));
   sessions_.Arm(session, std::min(next, leave_at));
 }
 
@@ -238,10 +229,7 @@ bool SessionLife::EndMore(const Chore& chore) {
   if (ending.leaves_holds && !hold.partial) {
     holds_.Abandon(hold);
   } else {
-    if (session.confirmed() && !hold.being_released()) {
-      RecordGivenUp(hold, LossReason::kSessionClosed, turn_);
-    }
-    holds_.GiveBack(hold);
+    holds_.GiveBackUnreleased(hold, ending.closed_by_client);
   }
   return true;
 }

@@ -195,7 +195,8 @@ void Sessions::BeginEnding(const Session& session, EndCause cause) {
       session_state::Ending{.channel = session.channel(),
                             .since = since != nullptr ? *since : Disconnect{},
                             .status = EndStatus(cause),
-                            .leaves_holds = OutcomeOf(session, cause) == EndOutcome::kAbandon};
+                            .leaves_holds = OutcomeOf(session, cause) == EndOutcome::kAbandon,
+                            .closed_by_client = cause == EndCause::kClosed};
   order_.erase(session.id);
 }
 

@@ -17,10 +17,18 @@ void AddWithGrant(const HistoryEvent& event, std::vector<HistoryEvent>& to) {
   to.push_back(event);
 }
 
+// A hold counts as abandoned until its loss is confirmed.
+bool IsSuperseded(const HistoryEvent& event, const std::vector<HistoryEvent>& others) {
+  return event.kind == HistoryEvent::Kind::kAbandoned &&
+         std::ranges::any_of(others, [&](const HistoryEvent& other) {
+           return other.kind == HistoryEvent::Kind::kLost && other.hold_id == event.hold_id;
+         });
+}
+
 void AddLatestOf(const KeyName& name, const EventRing& ring, std::vector<HistoryEvent>& to) {
   std::vector<uint64_t> newest_first;
   for (uint64_t number = ring.end(); number > ring.begin(); --number) {
-    if (ring[number - 1].name != name) continue;
+    if (ring[number - 1].name != name || IsSuperseded(ring[number - 1], to)) continue;
     newest_first.push_back(number - 1);
     if (newest_first.size() == History::kMaxEventsOfKey) break;
   }

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Reports lost holds to watchers and to the telemetry, which feeds the log, the history, the
+// metrics and `doctor`. The holder itself is notified by Holds, always at once.
+//
+// A hold of a session that outlives its stream may have been taken over or released at another
+// daemon, even while its stream looks intact here. From this daemon that looks like a missing
+// record, a missed heartbeat or an expired session. So the report is pending until there is proof
+// that this daemon still served the hold:
+//
+//  * the store still has the hold under this daemon's epoch, or releases it for this daemon;
+//  * the client acknowledges the loss, or later pings or closes the stream that was notified;
+//  * the client of a stationary session, which can do neither, was notified and then releases.
+//
+// Without proof, the history shows the hold as abandoned and nothing else reports it.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <utility>
+
+#include "absl/container/btree_map.h"
+#include "absl/container/flat_hash_map.h"
+#include "src/engine/api/commands.h"
+#include "src/engine/core/announcer.h"
+#include "src/engine/core/outbox.h"
+#include "src/engine/records/hold.h"
+#include "src/engine/records/step.h"
+#include "src/engine/session/sessions.h"
+#include "src/engine/support/turn.h"
+
+namespace holdfast::engine {
+
+class LossReports {
+ public:
+  LossReports(const Turn* turn, Outbox* outbox, const Sessions* sessions, Announcer* announcer)
+      : turn_(*turn), outbox_(*outbox), sessions_(*sessions), announcer_(*announcer) {}
+
+  // `gone`: the store does not have the hold.
+  void Report(const Hold& hold, LossReason reason, bool gone);
+  // Its session has ended, and it is about to be released. The store notifies the watchers.
+  void ReportUnreleased(const Hold& hold, bool closed_by_client);
+  // A resume names it as valid, and the store does not have it. Its former daemon gets no proof, so
+  // this one reports it. The description is the client's, so watchers get no event.
+  void ReportMissing(const Session& session, const KnownHold& known);
+  bool IsPending(const Hold& hold) const { return by_hold_.contains(hold.hold_id); }
+  // Its record is about to be deleted.
+  void OnDropped(const Hold& hold);
+
+  // Possible proofs. None of these answers its command.
+  void OnChecked(const ForLossProof& asked, const StoreReply& reply);
+  void OnGivenBack(const Step& step, const StoreReply& reply);
+  void Observe(const LostAck& command);
+  void Observe(const Ping& command);
+  void Observe(const ChannelClosed& command);
+  void Observe(const Release& command);
+
+ private:
+  // The stream whose pings are proof, or 0, and a serial number.
+  using Id = std::pair<uint64_t, uint64_t>;
+  struct Pending {
+    HistoryEvent event;
+    Mode mode = Mode::kExclusive;
+    bool for_watchers = false;
+    bool release_is_proof = false;
+    bool in_history = false;  // as abandoned
+    bool awaits_release = false;
+  };
+
+  Pending& Defer(const Hold& hold, LossReason reason);
+  Pending& Defer(const Session& session, Pending pending);
+  Pending* Find(const SharedText& hold_id);
+  void Confirm(const SharedText& hold_id);
+  // Those that the stream was notified of up to that time.
+  void ConfirmAll(uint64_t channel, BootTime until);
+  void NoteAbandoned(Pending& pending);
+  void DropOldest();
+
+  const Turn& turn_;
+  Outbox& outbox_;
+  const Sessions& sessions_;
+  Announcer& announcer_;
+  absl::btree_map<Id, Pending> pending_;
+  absl::flat_hash_map<SharedText, Id> by_hold_;
+  std::deque<Id> order_;  // oldest first; may name reports that are no longer pending
+  uint64_t last_serial_ = 0;
+};
+
+}  // namespace holdfast::engine

@@ -1,0 +1,42 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Any hold can be released, retried or taken over at another daemon, on every store."""
+
+from contextlib import ExitStack
+
+import pytest
+
+from support.admin_http import ADMIN, Metrics
+from support.http_api import TIMEOUT, Api
+from support.raw_session import RawSession
+from support.resuming import DEFAULT_FEATURES
+from support.waiting import until
+
+OK = (200, None)
+
+
+@pytest.fixture(name="daemons")
+def two_daemons(shared_store: str, stack: ExitStack) -> tuple[Api, Api]:
+    return Api.start(stack, shared_store, ADMIN), Api.start(stack, shared_store, ADMIN)
+
+
+def assert_ends_without_a_loss(api: Api) -> None:
+    until(lambda: Metrics(api.daemon)("holdfast_sessions") == 0, TIMEOUT, "the former daemon has ended the session")
+    assert Metrics(api.daemon)("holdfast_losses_total") == 0
+
+
+def test_the_daemon_that_a_session_has_left_reports_no_loss(daemons: tuple[Api, Api]) -> None:
+    former, other = daemons
+    with RawSession(former.daemon.address, features=DEFAULT_FEATURES, ttl=5, lease=9) as first:
+        hold = first.acquire("k", feed=2.5)
+        first.break_off()
+        first.ended.result(TIMEOUT)
+    with RawSession(other.daemon.address, resumes=first) as second:
+        second.ping()
+        assert_ends_without_a_loss(former)
+        assert other.lock("k")["holders"] and second.release(second.holds[hold.hold_id]) == 0
+
+
+def test_an_http_hold_that_is_released_elsewhere_is_no_loss(daemons: tuple[Api, Api]) -> None:
+    former, other = daemons
+    assert other.release(former.post("hold", key="k", lease="6s")) == OK
+    assert_ends_without_a_loss(former)

@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Any hold can be released, retried or taken over at another daemon, at any moment.
+#include "src/engine/telemetry/telemetry.h"
+#include "tests/unit/engine/resume_rig.h"
+
+namespace holdfast::engine {
+namespace {
+
+class OtherDaemons : public ::testing::Test {
+ protected:
+  static constexpr uint64_t kEpoch = 6;
+  static constexpr uint64_t kWatcher = 99;
+
+  void SetUp() override { rig_.Tell(kWatcher, Watch{{}, "default", ""}); }
+
+  static OpenSession Resumable(const std::string& id = kSession) {
+    OpenSession open;
+    open.ttl = absl::Seconds(20);
+    open.session_id = id;
+    open.epoch = kEpoch;
+    open.detachable = open.survives_breaks = true;
+    return open;
+  }
+  static OpenSession Stationary(const std::string& id = kSession) {
+    OpenSession open = Resumable(id);
+    open.ttl = absl::ZeroDuration();
+    open.stationary = true;
+    return open;
+  }
+  Grant Lock(OpenSession open, absl::Duration feed = absl::ZeroDuration()) {
+    rig_.OpenAs(1, std::move(open));
+    Acquire acquire = rig_.MakeAcquire("k", kAlice);
+    acquire.feed = feed;
+    return rig_.Take(1, acquire);
+  }
+
+  static KnownHold ResumeKnown(const std::string& key) {
+    return {{"default", key}, kAlice, "hold-of-" + key, Mode::kExclusive, 0, absl::ZeroDuration()};
+  }
+  static HoldRef RefElsewhere(const Grant& grant) {
+    const uint64_t epoch = grant.session_id.empty() ? kFixedEpoch : TentativeEpoch(kEpoch);
+    return {grant.name, grant.owner, grant.hold_id, grant.session_id, epoch};
+  }
+  void TakeOverElsewhere(const Grant& grant) {
+    const RenewOp op{RefElsewhere(grant), absl::Seconds(60)};
+    ASSERT_TRUE(std::holds_alternative<Renewed>(rig_.table().Apply({1, op}, rig_.now()).result));
+  }
+  void ReleaseElsewhere(const Grant& grant) {
+    const ReleaseOp op{RefElsewhere(grant), ReleaseKind::kOne, "elsewhere"};
+    ASSERT_TRUE(std::holds_alternative<Released>(rig_.table().Apply({1, op}, rig_.now()).result));
+  }
+
+  // The reasons in the telemetry, and in the watcher's events.
+  std::vector<LossReason> Recorded() {
+    const EventRing& ring = rig_.engine().telemetry().history.incidents;
+    std::vector<LossReason> reasons;
+    for (uint64_t i = ring.begin(); i < ring.end(); ++i) reasons.push_back(ring[i].reason);
+    return reasons;
+  }
+  std::vector<LossReason> Announced() {
+    std::vector<LossReason> reasons;
+    for (const Watched& event : rig_.All<Watched>(kWatcher)) {
+      const bool lost = event.news != nullptr && event.news->kind == KeyNews::Kind::kLost;
+      if (lost) reasons.push_back(event.news->reason);
+    }
+    return reasons;
+  }
+  void ExpectReported(const std::vector<LossReason>& reasons) {
+    EXPECT_EQ(Recorded(), reasons);
+    EXPECT_EQ(Announced(), reasons);
+  }
+  std::vector<HistoryEvent::Kind> HistoryOfKey() {
+    std::vector<HistoryEvent::Kind> kinds;
+    for (const HistoryEvent& event : rig_.engine().telemetry().history.Of({"default", "k"}, {})) {
+      kinds.push_back(event.kind);
+    }
+    return kinds;
+  }
+
+  EngineRig rig_;
+};
+
+TEST_F(OtherDaemons, AHeartbeatThatGoesToAnotherDaemonIsNoLoss) {
+  const Grant grant = Lock(Resumable(), /*feed=*/absl::Seconds(2));
+  rig_.Do(ChannelClosed{1, StreamEnd::kFellSilent});
+  TakeOverElsewhere(grant);
+  rig_.Pass(absl::Seconds(40));
+  ExpectReported({});
+  EXPECT_EQ(rig_.OwnerOf("k"), kAlice);
+  EXPECT_EQ(HistoryOfKey(),
+            (std::vector{HistoryEvent::Kind::kGranted, HistoryEvent::Kind::kAbandoned}));
+}
+
+TEST_F(OtherDaemons, AHeartbeatThatIsMissedWhileDisconnectedIsALoss) {
+  Lock(Resumable(), /*feed=*/absl::Seconds(2));
+  rig_.Do(ChannelClosed{1, StreamEnd::kFellSilent});
+  rig_.Pass(absl::Seconds(3));
+  ExpectReported({LossReason::kFeedMissed});
+}
+
+TEST_F(OtherDaemons, ASessionThatMovedBehindASilentStreamLosesNothing) {
+  const Grant grant = Lock(Resumable());
+  rig_.Pass(absl::Milliseconds(19'900));
+  TakeOverElsewhere(grant);
+  rig_.Pass(absl::Seconds(20));
+  EXPECT_EQ(rig_.engine().status().sessions, 0);
+  ExpectReported({});
+}
+
+TEST_F(OtherDaemons, ASessionThatExpiresWithItsHoldIsALoss) {
+  Lock(Resumable());
+  rig_.Pass(absl::Seconds(21));
+  ExpectReported({LossReason::kSessionClosed});
+  EXPECT_EQ(HistoryOfKey(), (std::vector{HistoryEvent::Kind::kGranted, HistoryEvent::Kind::kLost}));
+}
+
+TEST_F(OtherDaemons, ADaemonWithoutItsStoreDoesNotReportAClientThatLeft) {
+  OpenSession open = Resumable();
+  open.ttl = absl::Minutes(1);
+  const Grant grant = Lock(open);
+  rig_.Down(/*carry_out=*/false);
+  TakeOverElsewhere(grant);
+  rig_.Pass(absl::Seconds(40));
+  rig_.Up();
+  EXPECT_EQ(rig_.Count<Lost>(1), 1);
+  EXPECT_TRUE(Recorded().empty());
+}
+
+TEST_F(OtherDaemons, AMissingRecordIsALossOnceTheClientShowsThatItStayed) {
+  Lock(Resumable());
+  rig_.Flush();
+  rig_.Pass(absl::Seconds(10));
+  ASSERT_EQ(rig_.Count<Lost>(1), 1);
+  rig_.Tell(1, Ping{});  // it may have been sent before a pause of the daemon
+  ExpectReported({});
+  rig_.Pass(absl::Seconds(2));
+  rig_.Tell(1, Ping{});
+  ExpectReported({LossReason::kStoreLostIt});
+  EXPECT_EQ(HistoryOfKey(), (std::vector{HistoryEvent::Kind::kGranted, HistoryEvent::Kind::kLost}));
+}
+
+TEST_F(OtherDaemons, AHoldThatAResumeFindsMissingIsReportedByTheNewDaemon) {
+  OpenSession open = Resumable();
+  open.resume = true;
+  open.earlier_epoch = kEpoch;
+  open.epoch = OfferedEpoch(kEpoch, 1);
+  open.known = {ResumeKnown("valid"), ResumeKnown("released")};
+  open.known[0].valid = ValidGrant{.token = 7};
+  rig_.OpenAs(1, open);
+  EXPECT_TRUE(Recorded().empty()) << "the client may have abandoned this attempt";
+  rig_.Do(ConfirmResume{1});
+  rig_.Pass(absl::Seconds(2));
+  rig_.Tell(1, Ping{});
+  EXPECT_EQ(Recorded(), std::vector{LossReason::kLeaseExpired});
+}
+
+TEST_F(OtherDaemons, ClosingASessionWhoseHoldWasReleasedElsewhereIsNoLoss) {
+  ReleaseElsewhere(Lock(Stationary()));
+  rig_.Tell(2, CloseSession{{}, kSession});
+  rig_.Pass(absl::Seconds(40));
+  EXPECT_EQ(rig_.Count<Lost>(1), 1);
+  ExpectReported({});
+}
+
+TEST_F(OtherDaemons, AStationaryHoldThatCannotBeRenewedIsALoss) {
+  Lock(Stationary());
+  rig_.Down(/*carry_out=*/false);
+  rig_.Pass(absl::Seconds(30));
+  EXPECT_EQ(Recorded(), std::vector{LossReason::kLeaseExpired});
+}
+
+TEST_F(OtherDaemons, AHoldThatIsReleasedElsewhereDuringAPauseIsNoLoss) {
+  ReleaseElsewhere(Lock(Stationary()));
+  rig_.engine().Advance(rig_.now() + absl::Minutes(1));
+  EXPECT_EQ(rig_.engine().TakeOutput().events.size(), 1) << "its holder is notified";
+  EXPECT_TRUE(Recorded().empty());
+}
+
+TEST_F(OtherDaemons, OnlyItsOwnSessionAcknowledgesALossAndOnlyOnce) {
+  const Grant grant = Lock(Resumable());
+  rig_.Flush();
+  rig_.Pass(absl::Seconds(10));
+  rig_.Open(2);
+  rig_.Tell(2, LostAck{{}, grant.hold_id});
+  ExpectReported({});
+  rig_.Tell(1, LostAck{{}, grant.hold_id});
+  rig_.Tell(1, LostAck{{}, grant.hold_id});
+  ExpectReported({LossReason::kStoreLostIt});
+}
+
+TEST_F(OtherDaemons, AStationaryHoldIsLostOnlyIfItsClientReleasesAfterwards) {
+  const Grant grant = Lock(Stationary());
+  rig_.Flush();
+  rig_.Pass(absl::Seconds(15));
+  rig_.Tell(1, Ping{});
+  rig_.Do(ChannelClosed{1, StreamEnd::kFellSilent});
+  ExpectReported({});
+  rig_.GiveUp(2, grant);
+  ExpectReported({LossReason::kStoreLostIt});
+}
+
+}  // namespace
+}  // namespace holdfast::engine
