@@ -9,7 +9,7 @@ from support.admin_http import ADMIN, Metrics
 from support.http_api import TIMEOUT, Api
 from support.raw_session import RawSession
 from support.resuming import DEFAULT_FEATURES
-from support.waiting import until
+from support.waiting import boot_now, until
 
 OK = (200, None)
 
@@ -40,3 +40,18 @@ def test_an_http_hold_that_is_released_elsewhere_is_no_loss(daemons: tuple[Api, 
     former, other = daemons
     assert other.release(former.post("hold", key="k", lease="6s")) == OK
     assert_ends_without_a_loss(former)
+
+
+def test_a_release_at_another_daemon_wakes_each_waiter_in_turn(daemons: tuple[Api, Api]) -> None:
+    home, other = daemons
+    holder = home.post("hold", key="k", lease="60s")
+    waiters = []
+    for length in range(1, 6):
+        waiters.append(home.begin("hold", key="k", lease="60s", wait="60s"))
+        home.wait_queue("k", length)
+    began = boot_now()
+    for waiter in waiters:
+        assert other.release(holder) == OK
+        holder = waiter.wait()
+        assert holder.outcome == OK
+    assert boot_now() - began < 15  # without a notification, each waits for the retry after 5 s

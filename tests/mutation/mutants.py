@@ -53,6 +53,7 @@ MUTANTS = [
     ("undo-has-stale-epoch", STREAM, "sessions.cc", "std::max(made, ended->second.Latest(made))", "made"),
     ("move-counts-as-loss", STREAM, "session_life.cc", "disconnect()->at > kExitDelay", "disconnect()->at > absl::Hours(1)"),
     ("former-daemon-reports", OTHERS, "loss_reports.cc", "return session.outlives_stream() &&", "return false &&"),
+    ("release-elsewhere-wakes-nobody", OTHERS, "holds.cc", "hold.session->resumable() ? hold.granted", "false ? hold.granted"),
     ("nested-release-frees", ENGINE, "releases.cc", "command.nested && hold->count ==", "false && hold->count =="),
     ("takeover-overtakes-release", ELSEWHERE, "resumes.cc", "if (IsBeingGivenBack(", "if (false && IsBeingGivenBack("),
     ("late-reentry-granted", ENGINE, "sessions.cc", "early.channel == session.channel()", "true"),

@@ -56,6 +56,12 @@ bool HeldAlone(const Key& key) {
   return !key.holds->empty() && RulesOf(key.holds->front()->mode).alone;
 }
 
+BootTime ExpectsLocalReleaseUntil(const Key& key) {
+  if (!HeldAlone(key)) return BootTime();
+  const Hold& hold = *key.holds->front();
+  return hold.session->resumable() ? hold.granted + kLocalReleaseWindow : BootTime::Infinite();
+}
+
 BootTime ValidUntil(const Hold& hold) {
   const BootTime end = std::min(hold.lease_end, hold.terms->max_hold_end);
   return BootTime::FromNanos(std::max<int64_t>(end.nanos() - SafetyMarginNs(hold.lease_ns), 0));

@@ -125,6 +125,14 @@ class Holds {
 
 // Whether a hold of this engine's excludes everybody else, wherever they ask.
 bool HeldAlone(const Key& key);
+// Any daemon may release the hold of a resumable session, so its waiters need a subscription and an
+// entry in the shared queue. For this long after a grant they do without, which keeps the local
+// handoffs of a hot key on the store's fast path.
+inline constexpr absl::Duration kLocalReleaseWindow = absl::Milliseconds(20);
+
+// Until when the key's waiters may count on a release at this daemon. In the past unless HeldAlone.
+BootTime ExpectsLocalReleaseUntil(const Key& key);
+
 // Until when its client may rely on it.
 BootTime ValidUntil(const Hold& hold);
 

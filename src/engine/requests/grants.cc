@@ -174,7 +174,10 @@ void Grants::AttendWaiters(const Key& key, const SharedText& owner, const Grante
   const bool fits = granted.more_fit && CanJoin(granted.mode, next->command.mode);
   if (fits) return agenda_.NoteMayBeFree(key);
   const absl::Duration until_free = granted.lease_remaining + kAfterExpiry;
-  wakeups_.RetryAt(key, turn_.now + std::min(until_free, limits::kWakeRetry));
+  // The next attempt enters the shared queue, and has a release at another daemon announced.
+  const bool released_here = ExpectsLocalReleaseUntil(key).is_infinite();
+  wakeups_.RetryAt(key, turn_.now + std::min(until_free, released_here ? limits::kWakeRetry
+                                                                       : kLocalReleaseWindow));
   wakeups_.Subscribe(key);
   holds_.TellContended(key);
 }
@@ -247,10 +250,18 @@ void Grants::Tell(const Waiter& waiter, const Step& step, const Granted& granted
   }
 }
 
+void Grants::CheckDisplaced(const Key& key, const Busy& busy) {
+  if (!HeldAlone(key) || busy.holders.empty()) return;
+  const Hold& ours = *key.holds->front();
+  if (ours.session->resumable() && busy.holders.front().owner != ours.owner)
+    watchdog_.RenewNow(ours);
+}
+
 void Grants::OnBusy(const Key& key, const Step& step, Busy busy) {
   const TakeStep& take = *step.take();
   const bool by_first = take.kind == TakeKind::kTry;
   const bool foreign = std::ranges::any_of(busy.holders, &HolderState::foreign);
+  CheckDisplaced(key, busy);
   if (by_first || !busy.holders.empty()) {
     KeyHolders::NoteInStore(key, std::move(busy.holders), step.sent);
   }
@@ -269,8 +280,12 @@ void Grants::OnBusy(const Key& key, const Step& step, Busy busy) {
   if (!by_first) return;
   if (busy.handed_to.empty() || busy.handed_to == turn_.daemon) {
     const absl::Duration until_free = busy.free_in + kAfterExpiry;
-    wakeups_.RetryAt(
-        key, turn_.now + std::min(until_free, foreign ? wakeups_.NextPoll() : limits::kWakeRetry));
+    BootTime retry_at =
+        turn_.now + std::min(until_free, foreign ? wakeups_.NextPoll() : limits::kWakeRetry);
+    // The attempt counted on a release at this daemon, so it has no entry in the shared queue.
+    const BootTime local_until = ExpectsLocalReleaseUntil(key);
+    if (step.sent < local_until) retry_at = std::min(retry_at, std::max(local_until, turn_.now));
+    wakeups_.RetryAt(key, retry_at);
   } else {
     places_.NoteHandedTo(key, busy.handed_to, busy.free_in);
     wakeups_.RetryAt(key, turn_.now + limits::kWakeRetry);

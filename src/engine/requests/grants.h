@@ -57,6 +57,8 @@ class Grants {
   void Tell(const Waiter& waiter, const Step& step, const Granted& granted);
   // Decides when the key's other waiters try next.
   void AttendWaiters(const Key& key, const SharedText& owner, const Granted& granted);
+  // Another owner in place of a hold of this daemon suggests a release elsewhere. A renewal tells.
+  void CheckDisplaced(const Key& key, const Busy& busy);
   void OnBusy(const Key& key, const Step& step, Busy busy);
   void OnGrace(const Key& key, const Step& step, absl::Duration remaining);
   void OnFailure(const Key& key, const Step& step, const StoreFailure& failure);

@@ -17,7 +17,7 @@ bool InStoreLine(const Waiter& waiter) {
   return waiter.number > 0 ? waiter.place->in_store_line : waiter.key->places()->in_store_line;
 }
 
-QueueAction QueueActionOf(const Waiter& waiter) {
+QueueAction QueueActionOf(const Waiter& waiter, BootTime now) {
   const Key& key = *waiter.key;
   if (!waiter.waits()) {
     return key.queue()->waiters.size() > 1 ? QueueAction::kWait : QueueAction::kNone;
@@ -27,7 +27,7 @@ QueueAction QueueActionOf(const Waiter& waiter) {
     return !fifo && key.places()->barging > 1 ? QueueAction::kRequeue : QueueAction::kDequeue;
   }
   // Barging waiters behind an exclusive hold of this daemon get the key by a local handoff.
-  return fifo || !HeldAlone(key) ? QueueAction::kEnqueue : QueueAction::kWait;
+  return fifo || ExpectsLocalReleaseUntil(key) <= now ? QueueAction::kEnqueue : QueueAction::kWait;
 }
 
 }  // namespace
@@ -53,7 +53,7 @@ TakeStep Places::ForAttempt(const Waiter& waiter, TakeKind kind) const {
   TakeStep attempt{.kind = kind, .waiter = &waiter};
   if (kind == TakeKind::kReplay) return attempt;
   if (waiter.waits() || waiter.number > 0) attempt.place = {turn_.daemon, waiter.number};
-  attempt.queue = QueueActionOf(waiter);
+  attempt.queue = QueueActionOf(waiter, turn_.now);
   return attempt;
 }
 
@@ -151,7 +151,8 @@ void Places::OnWake(const StoreEvent& event) {
   const Key& key = keys_.Of(event.name);
   if (for_us && key.queue()->waiters.empty()) {
     steps_.PassOn(key, {turn_.daemon, 0}, PassOnOp::Kind::kLeaveAll);
-  } else if (!HeldAlone(key)) {  // else the news is of an earlier release
+  } else if (ExpectsLocalReleaseUntil(key) <=
+             turn_.now) {  // else the news is of an earlier release
     agenda_.NoteMayBeFree(key);
   }
 }

@@ -20,7 +20,8 @@ void Scheduler::Settle(const Agenda::DueKey& due) {
   const Key& key = *due.key;
   // Whoever is first since the one before has gone may never have tried. Behind a hold that nobody
   // can join that can wait for its release, if there is at least a retry to come.
-  const bool can_wait = HeldAlone(key) && !key.wakeups()->retry_at.is_infinite();
+  const bool can_wait =
+      turn_.now < ExpectsLocalReleaseUntil(key) && !key.wakeups()->retry_at.is_infinite();
   const bool other_head = queue_.PutEarliestFirst(key) || due.head_gone;
   if (due.may_be_free || (other_head && !can_wait)) TryNext(key);
   SendNext(key);

@@ -39,9 +39,8 @@ bool Wakeups::IsSubscribed(const Key& key) const {
 }
 
 void Wakeups::Subscribe(const Key& key) {
-  // What this engine alone holds it also releases: no need to hear of it.
-  if (IsSubscribed(key) || key.queue()->waiters.empty() || HeldAlone(key) || !turn_.store_up)
-    return;
+  if (IsSubscribed(key) || key.queue()->waiters.empty() || !turn_.store_up) return;
+  if (turn_.now < ExpectsLocalReleaseUntil(key)) return;
   key.wakeups().mine().subscribed_on = turn_.connection;
   outbox_.Ask(SubscribeOp{key.name}, ForSubscription{key.id});
 }

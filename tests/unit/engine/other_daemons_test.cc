@@ -200,5 +200,32 @@ TEST_F(OtherDaemons, AStationaryHoldIsLostOnlyIfItsClientReleasesAfterwards) {
   ExpectReported({LossReason::kStoreLostIt});
 }
 
+TEST_F(OtherDaemons, AReleaseElsewhereWakesAWaiterHere) {
+  const Grant grant = Lock(Resumable());
+  Acquire acquire = rig_.MakeAcquire("k", kBob);
+  acquire.wait = absl::Seconds(20);
+  const uint64_t request = rig_.Ask(2, acquire);
+  rig_.Pass(absl::Seconds(1));
+  ReleaseElsewhere(grant);
+  const std::vector<table::LockTable::Freed> freed = rig_.table().TakeFreed();
+  ASSERT_EQ(freed.size(), 1);
+  EXPECT_FALSE(freed[0].daemon.empty()) << "the waiter has no entry in the shared queue";
+  rig_.engine().OnStoreEvent({StoreEvent::Kind::kWake, freed[0].name, {}, "", freed[0].daemon},
+                             rig_.now());
+  rig_.Pass(absl::ZeroDuration());
+  EXPECT_TRUE(rig_.Answer<Grant>(2, request).has_value());
+  ExpectReported({});
+}
+
+TEST_F(OtherDaemons, AReleaseElsewhereJustAfterTheGrantDelaysAWaiterOnlyBriefly) {
+  const Grant grant = Lock(Stationary());
+  Acquire acquire = rig_.MakeAcquire("k", kBob);
+  acquire.wait = absl::Seconds(20);
+  const uint64_t request = rig_.Ask(2, acquire);
+  ReleaseElsewhere(grant);
+  rig_.Pass(absl::Milliseconds(20));
+  EXPECT_TRUE(rig_.Answer<Grant>(2, request).has_value());
+}
+
 }  // namespace
 }  // namespace holdfast::engine
