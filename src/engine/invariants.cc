@@ -151,7 +151,7 @@ Fault CheckTenants(const Parts& parts) {
     size_t sessions = 0, holds = 0, tries = 0, waiters = 0;
     for (const auto& [id, session] : parts.sessions.all()) {
       if (session->tenant != tenant.get()) continue;
-      ++sessions;
+      sessions += session->charged ? 1 : 0;
       holds += session->holds->size();
     }
     for (const auto& [id, waiter] : parts.queue.all()) {

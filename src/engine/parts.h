@@ -15,6 +15,7 @@
 #include "src/engine/core/tenants.h"
 #include "src/engine/holding/holds.h"
 #include "src/engine/holding/loss_reports.h"
+#include "src/engine/holding/quota_checks.h"
 #include "src/engine/holding/reclaims.h"
 #include "src/engine/holding/sessionless.h"
 #include "src/engine/holding/watchdog.h"
@@ -64,10 +65,11 @@ struct Parts {
   Holds holds{&turn, &agenda, &outbox, &timers, &log, &sessions, &announcer, &steps, &loss_reports};
   Watchdog watchdog{&turn, &outbox, &timers, &holds};
   Sessionless sessionless{&turn, &outbox, &timers};
-  Guard guard{&turn, &outbox, &tenants, &sessions, &holds};
+  QuotaChecks quota_checks{&turn, &agenda, &outbox, &keys, &sessions, &holds, &sessionless};
+  Guard guard{&turn, &outbox, &tenants, &sessions, &holds, &quota_checks};
   Wakeups wakeups{&turn, &agenda, &outbox, &timers, &keys, &steps};
   Places places{&turn, &agenda, &timers, &keys, &steps};
-  Bounds bounds{&turn, &sessions, &holds, &tenants, &sessionless};
+  Bounds bounds{&turn, &sessions, &holds, &tenants, &sessionless, &quota_checks};
   Queue queue{&turn, &agenda, &outbox, &timers, &log, &sessions, &steps, &holds, &bounds, &places};
   Scheduler scheduler{&turn,  &agenda, &outbox, &timers, &sessions, &keys,   &announcer,
                       &steps, &holds,  &bounds, &places, &queue,    &wakeups};

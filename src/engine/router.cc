@@ -29,7 +29,7 @@ StoreOperation OperationOf(const Step& step) {
 void Router::Handle(Command&& command, BootTime now) {
   Begin(now);
   Parts& p = parts_;
-  if (!p.guard.Admits(command)) return Finish();
+  if (p.guard.Defers(command) || !p.guard.Admits(command)) return Finish();
   std::visit(Match{[&](Acquire&& c) { p.takes.Handle(std::move(c)); },
                    [&](AcquireAll&& c) { p.sets.Handle(std::move(c)); },
                    [&](Renew&& c) { p.renewals.Handle(c); },
@@ -56,6 +56,7 @@ void Router::Handle(Command&& command, BootTime now) {
                    [&](Detach&& c) { p.session_life.Handle(c); },
                    [&](Cancel&& c) { p.session_life.Handle(c); },
                    [&](ChannelClosed&& c) {
+                     p.quota_checks.OnChannelClosed(c.channel);
                      p.loss_reports.Observe(c);
                      p.session_life.Handle(c);
                    },
@@ -109,6 +110,7 @@ void Router::OnStoreReply(StoreReply&& reply, BootTime now) {
                      p.operators.OnForced(f, &reply);
                    },
                    [&](ForSessionless& f) { p.sessionless.OnChecked(f.hold, reply); },
+                   [&](ForQuotaCheck& f) { p.quota_checks.OnChecked(f, reply); },
                    [&](ForWatch& f) { p.watching.OnAnswer(f.channel, reply); }},
              asked->purpose);
   Finish();
@@ -209,8 +211,17 @@ void Router::Finish() {
   SettleAgenda();
   DoChores();
   parts_.reclaims.Check();
-  parts_.session_life.EndClosed();
+  parts_.session_life.AfterHoldsEnded();
+  OpenDeferred();
   parts_.drain.Check();
+}
+
+void Router::OpenDeferred() {
+  while (std::optional<OpenSession> open = parts_.quota_checks.TakeReady()) {
+    Command command = *std::move(open);
+    if (!parts_.guard.Admits(command)) continue;
+    parts_.session_life.Handle(std::get<OpenSession>(std::move(command)));
+  }
 }
 
 void Router::SettleAgenda() {

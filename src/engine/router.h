@@ -34,6 +34,8 @@ class Router {
   void Finish();
   void SettleAgenda();
   void DoChores();
+  // Opens or refuses the sessions whose quota check is over.
+  void OpenDeferred();
   // False: the chore is done.
   bool DoStep(Chore& chore);
   void GoOff(const Timer& timer);

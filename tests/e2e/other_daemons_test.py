@@ -5,6 +5,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from support.access import PolicyFile, by_token, rule, token_of
 from support.admin_http import ADMIN, Metrics
 from support.http_api import TIMEOUT, Api
 from support.raw_session import RawSession
@@ -55,3 +56,18 @@ def test_a_release_at_another_daemon_wakes_each_waiter_in_turn(daemons: tuple[Ap
         holder = waiter.wait()
         assert holder.outcome == OK
     assert boot_now() - began < 15  # without a notification, each waits for the retry after 5 s
+
+
+@pytest.mark.parametrize("path", ["hold", "acquire"])
+def test_locks_that_are_released_elsewhere_fill_no_quota(shared_store: str, stack: ExitStack, folder: str, path: str) -> None:
+    policy = PolicyFile(folder, {"worker": by_token("worker", sessions=1, holds=1)}, [rule("worker", "acquire")])
+    home, other = (Api.start(stack, shared_store, policy.option) for _ in range(2))
+    token = {"Authorization": f"Bearer {token_of('worker')}"}
+    for job in range(8):
+        lock = home.post(path, token, key=f"job{job}")
+        assert lock.outcome == OK
+        if job % 2:
+            lock.close()
+        assert (home if job % 4 == 3 else other).release(lock, token) == OK
+    assert home.post(path, token, key="held").outcome == OK
+    assert home.post(path, token, key="one too many").outcome == (429, "LIMIT_REACHED")

@@ -54,6 +54,8 @@ MUTANTS = [
     ("move-counts-as-loss", STREAM, "session_life.cc", "disconnect()->at > kExitDelay", "disconnect()->at > absl::Hours(1)"),
     ("former-daemon-reports", OTHERS, "loss_reports.cc", "return session.outlives_stream() &&", "return false &&"),
     ("release-elsewhere-wakes-nobody", OTHERS, "holds.cc", "hold.session->resumable() ? hold.granted", "false ? hold.granted"),
+    ("released-holds-fill-quota", OTHERS, "quota_checks.cc", "if (locks.empty()) return nullptr;", "if (true) return nullptr;"),
+    ("empty-session-lingers", OTHERS, "session_life.cc", "} else if (session->channel() == 0) {", "} else if (false) {"),
     ("nested-release-frees", ENGINE, "releases.cc", "command.nested && hold->count ==", "false && hold->count =="),
     ("takeover-overtakes-release", ELSEWHERE, "resumes.cc", "if (IsBeingGivenBack(", "if (false && IsBeingGivenBack("),
     ("late-reentry-granted", ENGINE, "sessions.cc", "early.channel == session.channel()", "true"),

@@ -42,7 +42,7 @@ class Agenda {
     return {key, due.may_be_free, due.head_gone};
   }
 
-  // One of a closing session's holds is over: it may have been the last.
+  // A hold of a closing, disconnected or stationary session is over: it may have been the last.
   void NoteSessionMayEnd(LocalId session) { sessions_.push_back(session); }
   bool has_sessions() const { return !sessions_.empty(); }
   std::vector<LocalId> TakeSessions() { return std::exchange(sessions_, {}); }

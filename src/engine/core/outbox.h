@@ -23,6 +23,7 @@ namespace holdfast::engine {
 
 struct Hold;
 struct Key;
+struct Tenant;
 
 // What a request to the store is for, unless it is a step of a key.
 struct ForSubscription {
@@ -77,9 +78,15 @@ struct ForSessionless {  // whether the lock is still held
   HoldRef hold;
 };
 
+struct ForQuotaCheck {  // the same, of a lock that counts against a quota
+  const Tenant* tenant = nullptr;
+  HoldRef hold;
+};
+
 struct InFlight {
   std::variant<ForSubscription, ForHolders, ForRenewalByHand, ForCut, ForResume, ForTakeOver,
-               ForDetails, ForLossProof, ForInspect, ForList, ForForce, ForWatch, ForSessionless>
+               ForDetails, ForLossProof, ForInspect, ForList, ForForce, ForWatch, ForSessionless,
+               ForQuotaCheck>
       purpose;
   BootTime sent;
 };

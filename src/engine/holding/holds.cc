@@ -259,7 +259,9 @@ void Holds::Drop(const Hold& hold) {
   session.holds.mine().erase(hold.id);
   sessions_.held.mine().Remove(session.connection);
   if (session.tenant != nullptr) --session.tenant->session_holds.mine();
-  if (session.closing) agenda_.NoteSessionMayEnd(session.id);
+  if (session.closing || session.channel() == 0 || session.stationary()) {
+    agenda_.NoteSessionMayEnd(session.id);
+  }
   for (const SharedText& log_key : hold.terms->commands) log_.Unpin(log_key, turn_.now);
   timers_.Disarm({TimerKind::kHold, hold.id, hold.session->id}, hold.renewal->timer_at);
   by_name_.erase(hold.hold_id);

@@ -3,7 +3,6 @@
 
 #include <algorithm>
 
-#include "src/base/limits.h"
 #include "src/engine/records/waiter.h"
 
 namespace holdfast::engine {
@@ -11,9 +10,6 @@ namespace {
 
 constexpr Timer kExpiryTimer = {TimerKind::kSessionless, 0, 0};
 constexpr size_t kExpiriesPerTimer = 16;
-// A tenant that keeps hitting its bound costs the store at most 640 reads a second.
-constexpr size_t kLocksPerRecheck = 64;
-constexpr absl::Duration kRecheckPause = absl::Milliseconds(100);
 
 }  // namespace
 
@@ -26,12 +22,12 @@ Sessionless::Lock* Sessionless::Find(const KeyName& name, const SharedText& owne
 void Sessionless::Add(const Tenant* tenant, const HoldRef& asked, const Granted& granted) {
   std::unique_ptr<Lock>& lock = locks_[Id{asked.name, asked.owner}];
   if (lock == nullptr) {
-    std::unique_ptr<Group>& group = groups_[tenant];
-    if (group == nullptr) group = std::make_unique<Group>();
+    auto& group = groups_[tenant];
+    if (group == nullptr) group = std::make_unique<std::list<Lock*>>();
     lock = std::make_unique<Lock>();
     lock->id = {asked.name, asked.owner};
     lock->tenant = tenant;
-    lock->in_group = group->locks.insert(group->locks.end(), lock.get());
+    lock->in_group = group->insert(group->begin(), lock.get());
     if (tenant != nullptr) ++tenant->sessionless_holds.mine();
   }
   if (lock->hold_id != granted.hold_id) lock->being_checked = false;  // the earlier hold is over
@@ -49,7 +45,7 @@ void Sessionless::Extend(Lock& lock, absl::Duration remaining) {
 void Sessionless::Remove(const Lock* lock) {
   if (lock == nullptr) return;
   by_end_.erase(lock->end);
-  groups_.at(lock->tenant)->locks.erase(lock->in_group);
+  groups_.at(lock->tenant)->erase(lock->in_group);
   if (lock->tenant != nullptr) --lock->tenant->sessionless_holds.mine();
   locks_.erase(locks_.find(lock->id));
   if (locks_.empty()) timers_.Disarm(kExpiryTimer, std::exchange(timer_at_, BootTime::Infinite()));
@@ -90,12 +86,7 @@ void Sessionless::OnForced(const ForForce& asked, const StoreReply& reply) {
 void Sessionless::Check(Lock& lock) {
   if (std::exchange(lock.being_checked, true)) return;
   const HoldRef hold{lock.id.first, lock.id.second, lock.hold_id, "", 1};
-  AcquireOp look;
-  look.hold = hold;
-  look.operation = operation::Replay{};
-  look.lease = limits::kDefaultLease;
-  look.op_id = turn_.NewOpId();
-  outbox_.Ask(std::move(look), ForSessionless{hold});
+  outbox_.Ask(ReadHoldOp(hold), ForSessionless{hold});
 }
 
 void Sessionless::OnChecked(const HoldRef& hold, const StoreReply& reply) {
@@ -109,16 +100,17 @@ void Sessionless::OnChecked(const HoldRef& hold, const StoreReply& reply) {
   }
 }
 
-void Sessionless::Recheck(const Tenant* tenant) {
+std::vector<HoldRef> Sessionless::NextToCheck(const Tenant* tenant, size_t count) {
+  std::vector<HoldRef> next;
   const auto found = groups_.find(tenant);
-  if (found == groups_.end() || !turn_.store_up) return;
-  Group& group = *found->second;
-  if (turn_.now < group.next_recheck) return;
-  group.next_recheck = turn_.now + kRecheckPause;
-  for (size_t left = std::min(group.locks.size(), kLocksPerRecheck); left > 0; --left) {
-    Check(*group.locks.front());
-    group.locks.splice(group.locks.end(), group.locks, group.locks.begin());
+  if (found == groups_.end()) return next;
+  std::list<Lock*>& group = *found->second;
+  while (next.size() < std::min(group.size(), count)) {
+    const Lock& lock = *group.front();
+    next.push_back({lock.id.first, lock.id.second, lock.hold_id, "", 1});
+    group.splice(group.end(), group, group.begin());
   }
+  return next;
 }
 
 void Sessionless::OnTimer() {

@@ -4,13 +4,14 @@
 // locks themselves live in the store only; nothing here changes who holds one.
 //
 // A lock counts until it is released or its lease ends. Its holder may renew or release it through
-// another daemon, so the store is asked about a few locks when a bound is reached, and about a lock
-// that counts against a quota when its lease seems to be over.
+// another daemon, so the store is asked about a few locks at a bound (quota_checks.h), and about a
+// lock that counts against a quota when its lease seems to be over.
 #pragma once
 
 #include <list>
 #include <memory>
 #include <utility>
+#include <vector>
 
 #include "absl/container/btree_map.h"
 #include "absl/container/flat_hash_map.h"
@@ -42,8 +43,9 @@ class Sessionless {
   void OnChecked(const HoldRef& hold, const StoreReply& reply);
   void OnTimer();
 
-  // A request of this tenant, which may be null, was refused for lack of room.
-  void Recheck(const Tenant* tenant);
+  // Up to `count` locks of this tenant, which may be null: new ones first, then those that were
+  // returned longest ago.
+  std::vector<HoldRef> NextToCheck(const Tenant* tenant, size_t count);
 
  private:
   using Id = std::pair<KeyName, SharedText>;  // an owner has one sessionless hold on a key
@@ -55,11 +57,6 @@ class Sessionless {
     End end = {BootTime::Infinite(), 0};  // infinite: passed, and the store is being asked
     std::list<Lock*>::iterator in_group;
     bool being_checked = false;
-  };
-  // The locks of one tenant, the least recently checked first.
-  struct Group {
-    std::list<Lock*> locks;
-    BootTime next_recheck;
   };
 
   Lock* Find(const KeyName& name, const SharedText& owner, const SharedText& hold_id);
@@ -73,7 +70,7 @@ class Sessionless {
   Timers& timers_;
   LargeMap<Id, std::unique_ptr<Lock>> locks_;
   absl::btree_map<End, Lock*> by_end_;
-  absl::flat_hash_map<const Tenant*, std::unique_ptr<Group>> groups_;
+  absl::flat_hash_map<const Tenant*, std::unique_ptr<std::list<Lock*>>> groups_;  // as NextToCheck
   uint64_t last_end_ = 0;
   BootTime timer_at_ = BootTime::Infinite();
 };

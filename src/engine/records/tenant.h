@@ -5,6 +5,7 @@
 
 #include <cstddef>
 
+#include "absl/container/btree_set.h"
 #include "absl/status/status.h"
 #include "src/base/clock.h"
 #include "src/engine/api/access.h"
@@ -22,6 +23,7 @@ struct Tenant {
   Quotas quotas;
 
   Owned<size_t, Sessions> sessions;
+  Owned<absl::btree_set<uint64_t>, Sessions> stationary_sessions;  // the ids of those among them
   Owned<size_t, Holds> session_holds;
   Owned<size_t, Sessionless> sessionless_holds;
   Owned<size_t, Bounds> tries;  // at the store; each may become a hold

@@ -21,6 +21,7 @@ namespace holdfast::engine {
 class Announcer;
 class Bounds;
 class Places;
+class QuotaChecks;
 class Steps;
 struct Key;
 
@@ -70,7 +71,8 @@ struct Waiter {
   Owned<bool, Bounds> is_trying;         // at the store, for what may become another hold
   Owned<bool, Bounds> counts_as_hold;    // the same, for quotas and the bound on sessionless locks
   Owned<bool, Bounds> counts_as_waiter;  // it has found its key busy
-  Owned<bool, Announcer> is_told;        // those who watch know that it waits
+  Owned<uint64_t, QuotaChecks> quota_check;  // that it has waited for; 0: none
+  Owned<bool, Announcer> is_told;            // those who watch know that it waits
 
   // A client's acquire, as opposed to a part of a set or a replay.
   bool is_whole_request() const { return !of_set && !replay_only; }

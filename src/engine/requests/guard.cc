@@ -22,6 +22,14 @@ absl::Status RequireOwn(const CommandHead& head, const Session* session, const c
 
 }  // namespace
 
+bool Guard::Defers(Command& command) {
+  auto* const open = std::get_if<OpenSession>(&command);
+  const Tenant* const tenant =
+      open == nullptr || open->resume ? nullptr : tenants_.Of(open->head.principal);
+  return tenant != nullptr && *tenant->sessions >= tenant->quotas.sessions &&
+         checks_.Defers(*tenant, *open);
+}
+
 bool Guard::Authorize(const Command& command) {
   const auto authorize = [this]<typename Kind>(const Kind& body) {
     if constexpr (requires { body.head; }) {

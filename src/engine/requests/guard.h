@@ -9,6 +9,7 @@
 #include "src/engine/core/outbox.h"
 #include "src/engine/core/tenants.h"
 #include "src/engine/holding/holds.h"
+#include "src/engine/holding/quota_checks.h"
 #include "src/engine/session/sessions.h"
 #include "src/engine/support/turn.h"
 
@@ -17,11 +18,19 @@ namespace holdfast::engine {
 class Guard {
  public:
   Guard(const Turn* turn, Outbox* outbox, Tenants* tenants, const Sessions* sessions,
-        const Holds* holds)
-      : turn_(*turn), outbox_(*outbox), tenants_(*tenants), sessions_(*sessions), holds_(*holds) {}
+        const Holds* holds, QuotaChecks* checks)
+      : turn_(*turn),
+        outbox_(*outbox),
+        tenants_(*tenants),
+        sessions_(*sessions),
+        holds_(*holds),
+        checks_(*checks) {}
 
   // False: the command was refused, and its caller has the response.
   bool Admits(const Command& command) { return turn_.policy == nullptr || Authorize(command); }
+
+  // Whether it is a new session over its quota, and was moved away to wait for a check.
+  bool Defers(Command& command);
 
  private:
   bool Authorize(const Command& command);
@@ -53,6 +62,7 @@ class Guard {
   Tenants& tenants_;
   const Sessions& sessions_;
   const Holds& holds_;
+  QuotaChecks& checks_;
 };
 
 }  // namespace holdfast::engine

@@ -135,6 +135,7 @@ struct Session {
   SharedText principal;
   SharedText credential;           // of its latest stream
   const Tenant* tenant = nullptr;  // null: no quotas
+  bool charged = false;            // it counts against its tenant's sessions
   SharedText client_name;
   std::string peer;
   ClientPtr client;  // of its latest stream

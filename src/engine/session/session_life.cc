@@ -234,14 +234,19 @@ bool SessionLife::EndMore(const Chore& chore) {
   return true;
 }
 
-void SessionLife::EndClosed() {
+void SessionLife::AfterHoldsEnded() {
   if (!agenda_.has_sessions()) return;
   for (const LocalId id : agenda_.TakeSessions()) {
     const Session* session = sessions_.Find(id);
     if (session == nullptr || session->ending()) continue;
-    const bool busy =
-        !session->waiters->empty() || !session->sets->empty() || !session->holds->empty();
-    if (!busy) Forget(*session, ClosedByOperator());
+    if (!session->holds->empty()) continue;
+    // Its one hold is over, and the server is about to close its stream.
+    if (session->stationary()) sessions_.Discharge(*session);
+    if (session->closing) {
+      if (session->waiters->empty() && session->sets->empty()) Forget(*session, ClosedByOperator());
+    } else if (session->channel() == 0) {
+      ReviewDisconnected(*session);
+    }
   }
 }
 

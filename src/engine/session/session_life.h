@@ -58,8 +58,8 @@ class SessionLife {
   bool EndMore(const Chore& chore);
   // Answers one acquire of the session's. False: there is none.
   bool FailOneOf(const Session& session);
-  // Ends those that an operator closed and whose holds are over.
-  void EndClosed();
+  // Reviews the sessions on the agenda, which may have had no other reason to stay.
+  void AfterHoldsEnded();
 
  private:
   // Starts the linger, or shortens it so that this session still has time to reach the next daemon.

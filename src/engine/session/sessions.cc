@@ -36,7 +36,11 @@ const Session& Sessions::Open(OpenSession command) {
   session.principal = std::move(command.head.principal);
   session.credential = std::move(command.head.credential);
   session.tenant = tenants_.Of(session.principal);
-  if (session.tenant != nullptr) ++session.tenant->sessions.mine();
+  if (session.tenant != nullptr) {
+    session.charged = true;
+    ++session.tenant->sessions.mine();
+    if (session.stationary()) session.tenant->stationary_sessions.mine().insert(session.id);
+  }
   session.client_name = command.client_name;
   session.peer = std::move(command.peer);
   session.client = std::move(command.client);
@@ -200,6 +204,12 @@ void Sessions::BeginEnding(const Session& session, EndCause cause) {
   order_.erase(session.id);
 }
 
+void Sessions::Discharge(const Session& session) {
+  if (!std::exchange(sessions_.at(session.id)->charged, false)) return;
+  --session.tenant->sessions.mine();
+  session.tenant->stationary_sessions.mine().erase(session.id);
+}
+
 void Sessions::Forget(const Session& session) {
   timers_.Disarm({TimerKind::kSession, session.id, session.id}, session.timer_at);
   if (session.channel() != 0) by_channel_.erase(session.channel());
@@ -217,7 +227,7 @@ void Sessions::Forget(const Session& session) {
     ended_.erase(ended_order_.front());
     ended_order_.pop_front();
   }
-  if (session.tenant != nullptr) --session.tenant->sessions.mine();
+  Discharge(session);
   last_found_ = nullptr;
   sessions_.erase(session.id);
 }

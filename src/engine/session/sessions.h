@@ -74,6 +74,8 @@ class Sessions {
   void BeginClosing(const Session& session);
   // For a cause whose outcome is not kWait.
   void BeginEnding(const Session& session, EndCause cause);
+  // It no longer counts against its tenant's sessions.
+  void Discharge(const Session& session);
   void Forget(const Session& session);
   // Looks at it when its ttl is over.
   void Arm(const Session& session) { Arm(session, session.ends()); }

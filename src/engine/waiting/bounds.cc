@@ -128,7 +128,7 @@ absl::Status Bounds::QuotaToHold(const Waiter& waiter, bool count_tries) const {
   // A replay asks for a hold that exists already.
   if (*waiter.counts_as_hold || waiter.replay_only || Reenters(waiter)) return absl::OkStatus();
   if (!over_bound && ReentersAnotherSession(waiter)) return absl::OkStatus();
-  sessionless_.Recheck(tenant);
+
   if (over_quota) return tenant->Exceeded(kHoldsQuota);
   return LimitReached("holds", "this daemon", bound, "sessionless locks",
                       "--max-sessionless-holds");
@@ -158,7 +158,13 @@ absl::Status Bounds::RoomToTake(const Waiter& waiter, bool count_tenants_tries) 
   return reenters ? absl::OkStatus() : room;
 }
 
+bool Bounds::AwaitsQuotaCheck(const Waiter& waiter) {
+  if (waiter.tenant == nullptr && waiter.session != 0) return false;
+  return !QuotaToHold(waiter, /*count_tries=*/true).ok() && checks_.Defers(waiter);
+}
+
 void Bounds::BeginTry(const Waiter& waiter) {
+  QuotaChecks::Reset(waiter);
   const bool bounded = waiter.tenant != nullptr || waiter.session == 0;
   if (bounded && !*waiter.counts_as_hold && !waiter.replay_only && !Reenters(waiter)) {
     waiter.counts_as_hold.mine() = true;

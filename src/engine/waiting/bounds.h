@@ -8,6 +8,7 @@
 #include "absl/status/status.h"
 #include "src/engine/core/tenants.h"
 #include "src/engine/holding/holds.h"
+#include "src/engine/holding/quota_checks.h"
 #include "src/engine/holding/sessionless.h"
 #include "src/engine/records/key.h"
 #include "src/engine/records/waiter.h"
@@ -20,12 +21,13 @@ namespace holdfast::engine {
 class Bounds {
  public:
   Bounds(const Turn* turn, const Sessions* sessions, const Holds* holds, Tenants* tenants,
-         Sessionless* sessionless)
+         const Sessionless* sessionless, QuotaChecks* checks)
       : turn_(*turn),
         sessions_(*sessions),
         holds_(*holds),
         tenants_(*tenants),
-        sessionless_(*sessionless) {}
+        sessionless_(*sessionless),
+        checks_(*checks) {}
 
   const Tenant* TenantOf(const CommandHead& head) { return tenants_.Of(head.principal); }
   // Counts a new request for so many keys against the caller's rate, unless that is exceeded.
@@ -40,6 +42,8 @@ class Bounds {
   // Whether it could, if its tenant's tries at the store all found their keys busy.
   bool HasRoomButForTries(const Waiter& waiter) const { return RoomToTake(waiter, false).ok(); }
 
+  // Whether it is over a quota, and its try waits until the store has confirmed the count.
+  bool AwaitsQuotaCheck(const Waiter& waiter);
   // Its try goes to the store, and is over.
   void BeginTry(const Waiter& waiter);
   void EndTry(const Waiter& waiter);
@@ -66,7 +70,8 @@ class Bounds {
   const Sessions& sessions_;
   const Holds& holds_;
   Tenants& tenants_;
-  Sessionless& sessionless_;
+  const Sessionless& sessionless_;
+  QuotaChecks& checks_;
   size_t tries_ = 0;  // of all sessions
   size_t sessionless_tries_ = 0;
 };

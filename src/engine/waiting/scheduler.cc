@@ -80,6 +80,9 @@ void Scheduler::SendNext(const Key& key) {
   const StepList& list = key.steps()->list;
   while (steps_.HasNext(key) && !list.front().in_flight()) {
     if (key.tries()->skipped == kSkippedAtOnce) return wakeups_.RetryAt(key, turn_.now);
+    const TakeStep* const take = list.front().take();
+    if (take != nullptr && take->waiter != nullptr && bounds_.AwaitsQuotaCheck(*take->waiter))
+      return;
     if (!SkipFirst(key)) break;
     ++key.tries().mine().skipped;
   }

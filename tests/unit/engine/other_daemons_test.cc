@@ -7,6 +7,26 @@
 namespace holdfast::engine {
 namespace {
 
+class OnlyQuotas final : public AccessPolicy {
+ public:
+  explicit OnlyQuotas(Quotas quotas) : quotas_(quotas) {}
+  bool Allows(const SharedText& /*principal*/, Action /*action*/,
+              const KeyName& /*name*/) const override {
+    return true;
+  }
+  bool AllowsSome(const SharedText& /*principal*/, Action /*action*/,
+                  const KeyName& /*prefix*/) const override {
+    return true;
+  }
+  bool Accepts(const SharedText& /*principal*/, const SharedText& /*credential*/) const override {
+    return true;
+  }
+  Quotas QuotasOf(const SharedText& /*principal*/) const override { return quotas_; }
+
+ private:
+  Quotas quotas_;
+};
+
 class OtherDaemons : public ::testing::Test {
  protected:
   static constexpr uint64_t kEpoch = 6;
@@ -225,6 +245,50 @@ TEST_F(OtherDaemons, AReleaseElsewhereJustAfterTheGrantDelaysAWaiterOnlyBriefly)
   ReleaseElsewhere(grant);
   rig_.Pass(absl::Milliseconds(20));
   EXPECT_TRUE(rig_.Answer<Grant>(2, request).has_value());
+}
+
+TEST_F(OtherDaemons, AStationarySessionEndsWithAReleaseThatFollowsItsBreak) {
+  const Grant grant = Lock(Stationary());
+  rig_.Do(ChannelClosed{1, StreamEnd::kFellSilent});
+  rig_.GiveUp(2, grant);
+  rig_.Pass(absl::ZeroDuration());
+  EXPECT_EQ(rig_.engine().status().sessions, 0);
+}
+
+TEST_F(OtherDaemons, SessionsThatAreReleasedElsewhereFillNoQuota) {
+  rig_.Do(SetPolicy{std::make_shared<OnlyQuotas>(Quotas{.sessions = 1, .holds = 1})});
+  for (uint64_t channel = 1; channel <= 5; ++channel) {
+    rig_.OpenAs(channel, Stationary(absl::StrCat(kSession, channel)));
+    ASSERT_EQ(rig_.Count<SessionOpened>(channel), 1) << channel;
+    ReleaseElsewhere(rig_.Take(channel, rig_.MakeAcquire(absl::StrCat("k", channel))));
+    if (channel % 2 == 0) rig_.Do(ChannelClosed{channel, StreamEnd::kFellSilent});
+  }
+  ExpectReported({});
+}
+
+TEST_F(OtherDaemons, SessionlessLocksThatAreReleasedElsewhereFillNoQuota) {
+  rig_.Do(SetPolicy{std::make_shared<OnlyQuotas>(Quotas{.holds = 1})});
+  for (uint64_t call = 1; call <= 5; ++call) {
+    ASSERT_NO_FATAL_FAILURE(
+        ReleaseElsewhere(rig_.Take(call, rig_.MakeAcquire(absl::StrCat("k", call)))));
+  }
+}
+
+TEST_F(OtherDaemons, AQuotaThatIsReallyFullRefusesAfterOneCheck) {
+  rig_.Do(SetPolicy{std::make_shared<OnlyQuotas>(Quotas{.sessions = 1, .holds = 1})});
+  Lock(Stationary());
+  rig_.HoldUp();
+  rig_.OpenAs(2, Stationary("waits"));
+  rig_.OpenAs(3, Stationary("leaves"));
+  rig_.Do(ChannelClosed{3, StreamEnd::kFinished});
+  const uint64_t request = rig_.Ask(4, rig_.MakeAcquire("a"));
+  EXPECT_EQ(rig_.held_up().size(), 1);
+  rig_.LetGo();
+  EXPECT_EQ(rig_.Count<EndStream>(2), 1);
+  EXPECT_EQ(rig_.Count<EndStream>(3) + rig_.Count<SessionOpened>(3), 0);
+  EXPECT_EQ(rig_.Refused(4, request), Reason::kLimitReached);
+  rig_.HoldUp();
+  EXPECT_EQ(rig_.Refused(5, rig_.Ask(5, rig_.MakeAcquire("a"))), Reason::kLimitReached);
 }
 
 }  // namespace
