@@ -71,3 +71,13 @@ def test_locks_that_are_released_elsewhere_fill_no_quota(shared_store: str, stac
         assert (home if job % 4 == 3 else other).release(lock, token) == OK
     assert home.post(path, token, key="held").outcome == OK
     assert home.post(path, token, key="one too many").outcome == (429, "LIMIT_REACHED")
+
+
+def test_a_retry_with_other_terms_is_refused_at_another_daemon(daemons: tuple[Api, Api]) -> None:
+    home, other = daemons
+    retry = {"Idempotency-Key": "one value for all attempts"}
+    lock = home.post("acquire", retry, key="k", mode="shared", lease="40s")
+    assert other.post("acquire", retry, key="k", mode="exclusive", lease="40s").outcome == (422, "COMMAND_MISMATCH")
+    assert other.post("acquire", retry, key="k", mode="shared", lease="50s").outcome == (422, "COMMAND_MISMATCH")
+    assert other.post("acquire", retry, key="k", mode="shared", lease="40s").body["handle"] == lock.body["handle"]
+    assert other.release(lock) == OK and other.lock("k")["free"]

@@ -5,8 +5,10 @@
 #include <iterator>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "src/engine/api/hold_id.h"
 #include "src/engine/api/store_trouble.h"
+#include "src/engine/core/command_tag.h"
 
 namespace holdfast::engine {
 namespace {
@@ -24,6 +26,10 @@ void MakeTake(Step& step, const Turn& turn, const Waiter& waiter, TakeKind kind)
   step.ref.owner = waiter.command.owner;
   step.ref.hold_id = waiter.replayed_hold.empty() ? turn.ids->NewShortId() : waiter.replayed_hold;
   if (waiter.session == 0 && waiter.replayed_hold.empty()) {
+    // Another daemon recognizes a retry only by both.
+    if (!waiter.owner_is_new && Turn::IsOpOfCommand(waiter.op_id)) {
+      step.ref.hold_id = absl::StrCat(step.ref.hold_id, CommandTag(waiter.op_id, waiter.command));
+    }
     step.ref.hold_id = SessionlessHoldId(step.ref.hold_id, waiter.command.client, waiter.lease);
   }
   step.ref.session = waiter.command.session_id;

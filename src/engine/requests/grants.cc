@@ -9,6 +9,7 @@
 #include "src/base/lock_modes.h"
 #include "src/base/status.h"
 #include "src/engine/api/store_trouble.h"
+#include "src/engine/core/command_tag.h"
 #include "src/engine/records/hold_telemetry.h"
 #include "src/engine/records/key_holders.h"
 #include "src/engine/support/answer_times.h"
@@ -67,6 +68,14 @@ bool IsGivenBack(const Key& key, absl::string_view hold_id) {
 // Else another daemon, or an earlier life of this one, ran the command, and may have told so.
 bool MayBeOurs(const Step& step, const Granted& granted) {
   return !granted.replayed || step.maybe_applied;
+}
+
+// Whether the store has replayed the grant of another command with the same id. The mode is checked
+// too, because sessions, re-entries and older releases leave no tag.
+bool IsOfOtherCommand(const Granted& granted, const Waiter& waiter) {
+  return granted.replayed &&
+         (!CanReenter(granted.mode, waiter.command.mode) ||
+          WasBegunWithOtherTerms(granted.hold_id, waiter.op_id, waiter.command));
 }
 
 HoldRequest RequestOf(const Waiter& waiter, const Session& session) {
@@ -132,6 +141,7 @@ void Grants::OnGranted(const Key& key, const Step& step, const Granted& granted)
     return;
   }
   const Waiter& waiter = *take.waiter;
+  if (IsOfOtherCommand(granted, waiter)) return queue_.Answer(waiter, CommandMismatch());
   if (take.kind != TakeKind::kReplay && IsSpoilt(waiter, step, granted)) return;
   holds_.LoseReplaced(key, step.ref.owner, granted.mode);
   Tell(waiter, step, granted);

@@ -18,11 +18,6 @@ absl::Status Forgotten() {
       "this command has already run, and its response is no longer stored; it was not run again");
 }
 
-absl::Status Mismatch() {
-  return Fail(Reason::kCommandMismatch, "command_id",
-              "command_id was used before for a different command; use a new one for each");
-}
-
 absl::Status ItsHoldIsOver(absl::string_view which) {
   return Fail(Reason::kLeaseExpired, "command_id",
               absl::StrCat("this command has already run, and the hold ", which, " has ended"));
@@ -42,6 +37,11 @@ SharedText Retries::ScopeOf(const CommandHead& head, const SharedText& session_i
   if (turn_.Restricts(head.principal))
     return absl::StrCat(session_id, "\n", owner, "\n", head.principal);
   return absl::StrCat(session_id, "\n", owner);
+}
+
+absl::Status CommandMismatch() {
+  return Fail(Reason::kCommandMismatch, "command_id",
+              "command_id was used before for a different command; use a new one for each");
 }
 
 uint64_t DigestOf(const Acquire& command) {
@@ -67,7 +67,7 @@ Retries::Earlier Retries::OfAcquire(const SharedText& log_key, uint64_t digest,
   if (std::holds_alternative<CommandLog::New>(found)) return {};
   if (const auto* under_way = std::get_if<UnderWay>(&found)) return {Kind::kUnderWay, *under_way};
   if (std::holds_alternative<CommandLog::Mismatch>(found)) {
-    outbox_.Reply(caller.to, Mismatch());
+    outbox_.Reply(caller.to, CommandMismatch());
   } else if (auto* logged = std::get_if<LoggedAnswer>(&found)) {
     log_.NoteRetold(log_key);
     if (in_store) return {Kind::kInStore, {}, std::move(*logged)};

@@ -64,6 +64,8 @@ class Retries {
   Holds& holds_;
 };
 
+absl::Status CommandMismatch();
+
 // What tells a command from another one under the same id: all that it asks for.
 uint64_t DigestOf(const Acquire& command);
 uint64_t DigestOf(const AcquireAll& command);

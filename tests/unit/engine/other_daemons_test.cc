@@ -291,5 +291,48 @@ TEST_F(OtherDaemons, AQuotaThatIsReallyFullRefusesAfterOneCheck) {
   EXPECT_EQ(rig_.Refused(5, rig_.Ask(5, rig_.MakeAcquire("a"))), Reason::kLimitReached);
 }
 
+// Another engine gets the same store, and nothing else.
+void CopyKey(EngineRig& from, EngineRig& to) {
+  const KeyName name{"default", "k"};
+  to.table().Restore(name, *from.table().Find(name));
+}
+
+TEST_F(OtherDaemons, ARetryWithOtherTermsIsRefused) {
+  Acquire first = rig_.MakeAcquire("k", kAlice);
+  first.command_id = "the-command-of-the-test";
+  first.mode = Mode::kPermit;
+  first.limit = 3;
+  const Grant grant = rig_.Take(1, first);
+  std::vector<Acquire> retries(4, first);
+  retries[0].mode = Mode::kExclusive;
+  retries[0].limit = 0;
+  retries[1].limit = 1;
+  retries[2].lease = absl::Seconds(20);
+  retries[3].max_hold = absl::Seconds(20);
+  EngineRig other;
+  CopyKey(rig_, other);
+  for (const Acquire& retry : retries) {
+    EXPECT_EQ(other.Refused(1, other.Ask(1, retry)), Reason::kCommandMismatch);
+  }
+  first.wait = absl::Seconds(1);
+  const Grant again = other.Take(1, first);
+  EXPECT_EQ(again.hold_id, grant.hold_id);
+  EXPECT_EQ(again.hold_count, 1);
+}
+
+TEST_F(OtherDaemons, ASharedHoldWithoutATagIsNotReplayedAsExclusive) {
+  AcquireOp op;
+  op.hold = {{"default", "k"}, kAlice, "from-an-older-release", "", kFixedEpoch};
+  op.mode = Mode::kShared;
+  op.lease = absl::Seconds(30);
+  op.op_id = "athe-command-of-the-test";
+  rig_.table().Apply({1, op}, rig_.now());
+  Acquire retry = rig_.MakeAcquire("k", kAlice);
+  retry.command_id = "the-command-of-the-test";
+  EXPECT_EQ(rig_.Refused(1, rig_.Ask(1, retry)), Reason::kCommandMismatch);
+  retry.mode = Mode::kShared;
+  EXPECT_EQ(rig_.Take(1, retry).hold_id, "from-an-older-release");
+}
+
 }  // namespace
 }  // namespace holdfast::engine
