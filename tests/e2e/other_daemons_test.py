@@ -81,3 +81,13 @@ def test_a_retry_with_other_terms_is_refused_at_another_daemon(daemons: tuple[Ap
     assert other.post("acquire", retry, key="k", mode="shared", lease="50s").outcome == (422, "COMMAND_MISMATCH")
     assert other.post("acquire", retry, key="k", mode="shared", lease="40s").body["handle"] == lock.body["handle"]
     assert other.release(lock) == OK and other.lock("k")["free"]
+
+
+def test_a_daemon_that_wakes_up_does_not_keep_a_lock_for_a_client_that_left(daemons: tuple[Api, Api]) -> None:
+    """The daemon sees the same as after a pause: a grant, and then at once the end of a live process's stream."""
+    home, other = daemons
+    with RawSession(home.daemon.address, features=DEFAULT_FEATURES, ttl=0, lease=3) as session:
+        assert session.opened.direct
+        session.acquire("k", max_hold=600)
+        session.break_off()
+    assert other.post("acquire", key="k", wait="15s").outcome == OK

@@ -57,6 +57,7 @@ MUTANTS = [
     ("released-holds-fill-quota", OTHERS, "quota_checks.cc", "if (locks.empty()) return nullptr;", "if (true) return nullptr;"),
     ("empty-session-lingers", OTHERS, "session_life.cc", "} else if (session->channel() == 0) {", "} else if (false) {"),
     ("other-terms-replayed", OTHERS, "grants.cc", "if (IsOfOtherCommand(", "if (false && IsOfOtherCommand("),
+    ("crossing-grant-outlasts-lease", OTHERS, "ending.cc", "return since != nullptr &&", "return false &&"),
     ("nested-release-frees", ENGINE, "releases.cc", "command.nested && hold->count ==", "false && hold->count =="),
     ("takeover-overtakes-release", ELSEWHERE, "resumes.cc", "if (IsBeingGivenBack(", "if (false && IsBeingGivenBack("),
     ("late-reentry-granted", ENGINE, "sessions.cc", "early.channel == session.channel()", "true"),

@@ -54,6 +54,13 @@ absl::Status EndStatus(EndCause cause) {
   return absl::OkStatus();
 }
 
+bool MayBeUnreceived(const Session& session, BootTime granted) {
+  // Far more than a daemon needs to notice an end that has arrived, and far less than a keepalive.
+  constexpr absl::Duration kCrossingTime = absl::Seconds(1);
+  const Disconnect* const since = session.disconnect();
+  return since != nullptr && since->at - granted < kCrossingTime;
+}
+
 bool ReliesOnLeases(const Session& session) {
   const SessionTerms& terms = session.terms;
   return terms.survives_breaks() && (!terms.has_ttl() || terms.direct() != nullptr);

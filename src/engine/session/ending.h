@@ -63,4 +63,9 @@ bool ReliesOnLeases(const Session& session);
 BootTime ReliedUntil(const Session& session, StreamEnd how, BootTime lease_end,
                      BootTime max_hold_end);
 
+// Whether the grant may have crossed the end of its stream. A daemon that wakes from a pause grants
+// what its client has given up on, and only then notices that the client has left. Nobody would
+// release such a hold, so it does not outlast its lease as that of a stalled process does.
+bool MayBeUnreceived(const Session& session, BootTime granted);
+
 }  // namespace holdfast::engine

@@ -150,6 +150,7 @@ struct Session {
   BootTime last_ping;
   // Until when a silent client may rely on its holds regardless of the ttl. Reset by a ping.
   std::optional<BootTime> relied_until;
+  BootTime leases_relied_until;  // the same, without the allowance for a stall
   BootTime timer_at = BootTime::Infinite();
   EarlyReentry early_reentry;
 

@@ -22,6 +22,10 @@ constexpr absl::Duration kExitDelay = absl::Milliseconds(250);
 // any lease.
 constexpr int kLingersPerLease = 15;
 
+bool IsKnownToClient(const Hold& hold) {
+  return hold.taken_over || !MayBeUnreceived(*hold.session, hold.granted);
+}
+
 }  // namespace
 
 void SessionLife::Handle(OpenSession command) {
@@ -171,12 +175,15 @@ void SessionLife::ReviewDisconnected(const Session& session) {
 
 void SessionLife::NoteReliance(const Session& session, StreamEnd how) {
   if (!ReliesOnLeases(session)) return;
+  BootTime on_leases = turn_.now;
   BootTime until = turn_.now;
   for (const LocalId id : *session.holds) {
     const Hold& hold = *holds_.Find(id);
+    on_leases = std::max(on_leases, hold.lease_end);
+    if (!IsKnownToClient(hold)) continue;
     until = std::max(until, ReliedUntil(session, how, hold.lease_end, hold.terms->max_hold_end));
   }
-  sessions_.NoteReliedOn(session, until);
+  sessions_.NoteReliedOn(session, on_leases, until);
 }
 
 bool SessionLife::EndIfExited(const Session& session) {
@@ -239,7 +246,12 @@ void SessionLife::AfterHoldsEnded() {
   for (const LocalId id : agenda_.TakeSessions()) {
     const Session* session = sessions_.Find(id);
     if (session == nullptr || session->ending()) continue;
-    if (!session->holds->empty()) continue;
+    if (!session->holds->empty()) {
+      // The holds that its client knew have moved or ended, and the oldest of the rest tells.
+      if (!IsKnownToClient(*holds_.Find(*session->holds->begin())))
+        sessions_.EndStallAllowance(*session);
+      continue;
+    }
     // Its one hold is over, and the server is about to close its stream.
     if (session->stationary()) sessions_.Discharge(*session);
     if (session->closing) {

@@ -140,8 +140,15 @@ void Sessions::NotePing(const Session& session, BootTime received) {
   if (session.confirmed()) mine.relied_until.reset();
 }
 
-void Sessions::NoteReliedOn(const Session& session, BootTime until) {
-  sessions_.at(session.id)->relied_until = std::max(session.relied_until.value_or(until), until);
+void Sessions::NoteReliedOn(const Session& session, BootTime on_leases, BootTime until) {
+  Session& mine = *sessions_.at(session.id);
+  mine.leases_relied_until = std::max(mine.leases_relied_until, on_leases);
+  mine.relied_until = std::max({session.relied_until.value_or(until), on_leases, until});
+}
+
+void Sessions::EndStallAllowance(const Session& session) {
+  Session& mine = *sessions_.at(session.id);
+  if (mine.relied_until > mine.leases_relied_until) mine.relied_until = mine.leases_relied_until;
 }
 
 void Sessions::NoteChannelGone(const Session& session) {

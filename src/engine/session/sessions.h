@@ -60,8 +60,10 @@ class Sessions {
   void NoteChannelGone(const Session& session);
   // Its client has left a draining daemon.
   void NoteDetached(const Session& session);
-  // Raises Session::relied_until.
-  void NoteReliedOn(const Session& session, BootTime until);
+  // Raises Session::leases_relied_until and Session::relied_until.
+  void NoteReliedOn(const Session& session, BootTime on_leases, BootTime until);
+  // Lowers the second to the first.
+  void EndStallAllowance(const Session& session);
   // Another stream stands for it from now on; nothing more is sent to the earlier one.
   void Attach(const Session& session, const OpenSession& command);
   // Its resume is answered.

@@ -160,13 +160,15 @@ TEST_F(BrokenStream, AnUnconfirmedResumeDoesNotShortenTheLease) {
 TEST_F(BrokenStream, WithoutATtlALiveProcessKeepsItsKeyUntilTheMaxHold) {
   ttl_ = absl::ZeroDuration();
   OpenAndLock(absl::Minutes(3));
+  rig_.Pass(absl::Seconds(1));
   Break(1);
-  ExpectFreeAfter(absl::Minutes(3));
+  ExpectFreeAfter(absl::Minutes(3) - absl::Seconds(1));
 }
 
 TEST_F(BrokenStream, WithoutATtlOrAMaxHoldAStalledProcessKeepsItsKeyUntilItEnds) {
   ttl_ = absl::ZeroDuration();
   OpenAndLock();
+  rig_.Pass(absl::Seconds(1));
   rig_.Do(ChannelClosed{1, StreamEnd::kTimedOut});
   rig_.Pass(absl::Minutes(10));
   EXPECT_EQ(rig_.OwnerOf("k"), kAlice);

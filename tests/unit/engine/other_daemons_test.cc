@@ -334,5 +334,38 @@ TEST_F(OtherDaemons, ASharedHoldWithoutATagIsNotReplayedAsExclusive) {
   EXPECT_EQ(rig_.Take(1, retry).hold_id, "from-an-older-release");
 }
 
+OpenSession WithoutTtl(OpenSession open) {
+  struct LiveProcess final : DirectPeer {
+    bool HasExited() const override { return false; }
+    bool WasConnectedAt(BootTime /*time*/) const override { return false; }
+  };
+  open.ttl = absl::ZeroDuration();
+  open.direct = std::make_shared<LiveProcess>();
+  return open;
+}
+
+TEST_F(OtherDaemons, AGrantThatCrossesTheEndOfItsStreamHasOnlyItsLease) {
+  rig_.OpenAs(1, WithoutTtl(Resumable()));
+  Acquire acquire = rig_.MakeAcquire("k", kAlice);
+  acquire.max_hold = absl::Hours(1);
+  rig_.Take(1, acquire);
+  rig_.Do(ChannelClosed{1, StreamEnd::kByClient});
+  rig_.Pass(absl::Seconds(29));
+  EXPECT_EQ(rig_.OwnerOf("k"), kAlice);
+  rig_.Pass(absl::Seconds(2));
+  EXPECT_EQ(rig_.OwnerOf("k"), "");
+}
+
+TEST_F(OtherDaemons, AHoldThatHasMovedDoesNotProlongACrossingGrant) {
+  const Grant known = Lock(WithoutTtl(Resumable()));
+  rig_.Pass(absl::Seconds(7));
+  TakeOverElsewhere(known);
+  rig_.Take(1, rig_.MakeAcquire("a", kAlice));
+  rig_.Do(ChannelClosed{1, StreamEnd::kTimedOut});
+  rig_.Pass(absl::Seconds(31));
+  EXPECT_EQ(rig_.OwnerOf("a"), "");
+  EXPECT_EQ(rig_.OwnerOf("k"), kAlice);
+}
+
 }  // namespace
 }  // namespace holdfast::engine
