@@ -10,9 +10,13 @@ if(NOT HOLDFAST_WITH_HTTP)
   endif()
   list(APPEND left_out ${http_sources})
 endif()
-# Everything but main, so that tests can run a daemon inside their own process.
+add_subdirectory(codec)
+add_subdirectory(session)
+file(GLOB own_libraries RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS codec/*.cc session/*.cc)
+list(APPEND left_out ${own_libraries})
+# Everything else but main, so that tests can run a daemon inside their own process.
 holdfast_library(holdfast_server RECURSE EXCLUDE main.cc ${left_out}
-  DEPS holdfast_engine holdfast_store holdfast_store_memory holdfast_store_redis holdfast_store_redlock
+  DEPS holdfast_session holdfast_codec holdfast_engine holdfast_store holdfast_store_memory holdfast_store_redis holdfast_store_redlock
        holdfast_store_versioned holdfast_store_zookeeper holdfast_store_etcd holdfast_store_postgres
        holdfast_proto holdfast_base holdfast_version gRPC::grpc++ spdlog::spdlog CLI11::CLI11
        yaml-cpp::yaml-cpp nlohmann_json::nlohmann_json PkgConfig::libuv admin_libraries http_libraries)

@@ -58,7 +58,7 @@ void ToMessage(const engine::Watched& watched, v1::WatchEvent& to);
 void ToMessage(const absl::Status& status, v1::Error& to);
 
 // The event of a stream, except SessionOpened (which carries the daemon's limits:
-// session_stream.cc), EndStream and DrainDone, which are no messages.
+// handshake.cc), EndStream and DrainDone, which are no messages.
 void ToMessage(const engine::Event& event, v1::SessionEvent& to);
 
 // ---- Durations

@@ -6,24 +6,18 @@
 
 #include <grpcpp/support/byte_buffer.h>
 
-#include <cstdint>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "google/protobuf/message.h"
 #include "holdfast/v1/session.pb.h"
+#include "server/codec/bad_command.h"
 
 namespace holdfast::server {
 
 // INVALID_ARGUMENT: "key must be valid UTF-8" with the field's name, or "not a valid
 // AcquireRequest".
 absl::Status Decode(const grpc::ByteBuffer& bytes, google::protobuf::Message& message);
-
-// A command of a stream that could not be parsed.
-struct BadCommand {
-  uint64_t request_id = 0;  // 0 where it could not be read either
-  absl::Status status;
-};
 
 // As Decode, but a command that is wrong is put aside, so that it costs its client one answer and
 // not the session. `bad` gets what is left out of `message`.

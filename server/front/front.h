@@ -18,6 +18,7 @@
 #include "server/front/bulk_thread.h"
 #include "server/front/connection.h"
 #include "server/loop/engine_loop.h"
+#include "server/session/handshake.h"
 #include "src/base/clock.h"
 #include "src/base/limits.h"
 
@@ -27,17 +28,13 @@ class Doctor;
 class StoreIdentity;
 
 // Outlives the calls; unchanged while they run.
-struct Front {
+struct Front : HandshakeOptions {
   EngineLoop* loop;
   const Clock* clock;
   Connections* connections;
   BulkThread* bulk;
   NewsBytes* news;
-  std::string daemon_id;  // one life of the daemon
-  SharedText default_namespace;
-  absl::Duration max_lease;
-  absl::Duration default_max_hold;  // infinite: none
-  bool behind_proxy = false;
+  IdSource* ids;                                             // thread-safe
   size_t max_unsent_bytes = limits::kDefaultMaxUnsentBytes;  // of one stream
   size_t max_calls_per_connection = limits::kDefaultMaxCallsPerConnection;
   // Begins the shutdown that SIGTERM begins; may be called again, by any thread. nullopt: with the

@@ -4,22 +4,19 @@
 #include <google/protobuf/arena.h>
 
 #include "absl/strings/str_cat.h"
-#include "server/codec/convert.h"
+#include "server/codec/decode.h"
 #include "server/codec/event_size.h"
+#include "server/front/caller_info.h"
 #include "server/front/store_identity.h"
 #include "server/process/log.h"
-#include "src/base/features.h"
 #include "src/base/limits.h"
 #include "src/base/status.h"
 
 namespace holdfast::server {
 namespace {
 
-// A message is noticed a little after it came in, never before.
-constexpr absl::Duration kNoticeDelay = absl::Seconds(1);
-
 // One line for all that a session loses at once.
-void LogLosses(absl::Span<const engine::Event> events, const std::string& session) {
+void LogLosses(absl::Span<const engine::Event> events, absl::string_view session) {
   const engine::Lost* first = nullptr;
   size_t count = 0;
   for (const engine::Event& event : events) {
@@ -30,7 +27,7 @@ void LogLosses(absl::Span<const engine::Event> events, const std::string& sessio
   }
   if (first == nullptr) return;
   LogWarn("a session lost holds",
-          {{"session", session},
+          {{"session", std::string(session)},
            {"holds", absl::StrCat(count)},
            {"key", first->name.ToString()},
            {"owner", OwnerFingerprint(first->owner)},
@@ -52,54 +49,149 @@ SessionStream::SessionStream(const Front& front, std::unique_ptr<SessionTranspor
       channel_(front.loop->NewChannel()),
       connection_(front.connections->Of(context())),
       principal_(principal().name.empty() ? connection_->principal : principal().name),
-      last_heard_ns_(front.clock->Now().nanos()),
-      request_ids_(limits::kMaxRequestIdRanges) {}
+      handshake_(
+          &front, this,
+          {channel_, connection_->lane, principal_, principal().name, principal().credential},
+          front.clock->Now()) {}
 
-bool SessionStream::Deliver(absl::Span<engine::Event> events) {
-  LogLosses(events, session_id_);
-  if (front_.access->has_policy()) AuditRefusals(events);
-  std::unique_lock<std::mutex> lock(mutex_);
-  bool opened = false;
+std::string SessionStream::StoreId() const { return front_.store->Encode(); }
+
+bool SessionStream::IsSameStore(absl::string_view store_id) const {
+  return front_.store->Matches(store_id);
+}
+
+std::shared_ptr<const engine::DirectPeer> SessionStream::WatchProcess(
+    const v1::ClientProcess& process) {
+  if (std::shared_ptr<const LocalProcess> local = connection_->DirectProcess(ClaimOf(process))) {
+    direct_ = std::make_shared<DirectStream>(std::move(local), front_.clock);
+  }
+  return direct_;
+}
+
+void SessionStream::DescribeClient(engine::OpenSession& open) {
+  open.peer = connection_->peer.address;
+  open.client =
+      SessionClientOf(front_, *connection_, HeadersOf(context()), principal_, open.client_name);
+}
+
+bool SessionStream::Apply(Handshake::Effects&& effects, HeldBytes held, bool tell_taken) {
+  QueueEvents(absl::MakeSpan(effects.events));
+  QueueEvents(effects.forwarded);
+  if (direct_ != nullptr && handshake_.channel_closed()) direct_->MarkEnded();
+  PostUnrefusable(effects.before);
+  bool posted = false;
+  if (!effects.commands.empty()) {
+    posted = front_.loop->Post({channel_, has_sink_ ? nullptr : self_, std::move(effects.commands),
+                                connection_->lane, std::move(held), tell_taken});
+    has_sink_ = has_sink_ || posted;
+    if (!posted) Apply(handshake_.OnQueueFull(effects.awaited, QueueFull()));
+  }
+  PostUnrefusable(effects.after);
+  return posted && tell_taken;
+}
+
+void SessionStream::QueueEvents(absl::Span<engine::Event> events) {
+  if (events.empty() || finished_) return;
   const bool connection_full = connection_->events->full();
   if (pending_.empty()) pending_.reserve(events.size());
   for (engine::Event& event : events) {
-    if (const auto* end = std::get_if<engine::EndStream>(&event.body)) {
-      if (!end_.has_value()) end_ = end->status;
-      if (ReasonOf(end->status) == Reason::kSlowReader || unsent_bytes_ > front_.max_unsent_bytes)
-        Cut(lock);
-      break;
-    }
-    const bool answers = std::holds_alternative<engine::Reply>(event.body) ||
-                         std::holds_alternative<engine::Pong>(event.body);
-    if (answers && in_flight_ > 0) --in_flight_;
-    if (finished_) continue;
-    ++unsent_;
     if (connection_full || unsent_bytes_ > front_.max_unsent_bytes) LeaveOutDetails(event);
     unsent_bytes_ += EstimatedBytes(event);
-    if (const auto* open = std::get_if<engine::SessionOpened>(&event.body)) {
-      session_id_ = open->session_id;
-      opened = true;
-      pending_.insert(pending_.begin(),
-                      std::move(event));  // before refusals of what came with `open`
-    } else {
-      pending_.push_back(std::move(event));
-    }
+    pending_.push_back(std::move(event));
   }
-  if (!finished_) unsent_held_ = {connection_->events, unsent_bytes_};
+  unsent_ += events.size();
+  unsent_held_ = {connection_->events, unsent_bytes_};
   GiveUpOnSlowReader();
-  if (opened) {
-    lock.unlock();
-    PostCommands(std::exchange(early_, Batch()));
-    if (secret_.has_value()) {
-      front_.loop->PostUnrefusable(
-          {channel_, nullptr, {engine::Resumed{channel_}}, connection_->lane});
-    }
+}
+
+void SessionStream::PostUnrefusable(std::vector<engine::Command>& commands) {
+  for (engine::Command& command : commands) {
+    front_.loop->PostUnrefusable({channel_, nullptr, {std::move(command)}, connection_->lane});
+  }
+}
+
+void SessionStream::OnReadDone(bool ok) {
+  const BootTime now = front_.clock->Now();
+  std::unique_lock<std::mutex> lock(mutex_);
+  if (handshake_.end().has_value()) return;
+  if (!ok) {
+    Apply(handshake_.OnReadEnd(now));
+    return Proceed(std::move(lock));
+  }
+  handshake_.NoteHeard(now);
+  lock.unlock();
+  connection_->NoteRequest(incoming_);
+  incoming_bytes_ = incoming_.Length();
+  received_ = now;
+  if (connection_->events->Enter([self = self_] { self->QueueMessage(); })) QueueMessage();
+}
+
+void SessionStream::QueueMessage() {
+  const auto take = [self = shared_from_this()] { self->TakeWhereItBelongs(); };
+  if (connection_->queued->Enter(take)) TakeWhereItBelongs();
+}
+
+void SessionStream::TakeWhereItBelongs() {
+  if (incoming_bytes_ <= kLargeRequestBytes) return TakeMessage();
+  front_.bulk->Post(connection_->lane, [self = shared_from_this()] { self->TakeMessage(); });
+}
+
+void SessionStream::TakeMessage() {
+  grpc::ByteBuffer received;
+  std::unique_lock<std::mutex> lock(mutex_);
+  if (handshake_.end().has_value()) return;
+  received.Swap(&incoming_);
+  lock.unlock();
+
+  google::protobuf::Arena arena;
+  v1::SessionRequest& message = *v1::SessionRequest::default_instance().New(&arena);
+  std::vector<BadCommand> bad;
+  const absl::Status parsed = DecodeSession(received, message, bad);
+  received.Clear();
+  if (!parsed.ok()) {
     lock.lock();
+    Apply(handshake_.End(parsed));
+    return Proceed(std::move(lock));
+  }
+  Handshake::Request request = handshake_.Decode(message, bad, received_);
+  HeldBytes held(connection_->queued,
+                 incoming_bytes_ + request.decoded.commands.size() * sizeof(engine::Command));
+
+  lock.lock();
+  Handshake::Effects effects = handshake_.OnRequest(std::move(request));
+  if (handshake_.is_opening()) {
+    // Deliver() reads on when the session is open.
+    early_held_ = std::move(held);
+    Apply(std::move(effects));
+  } else if (!Apply(std::move(effects), std::move(held), /*tell_taken=*/true) &&
+             !handshake_.end().has_value()) {
     ReadOn();
   }
-  const bool more = !end_.has_value();
-  // News of a session that is being taken up follow `opened`.
-  if (!session_id_.empty() || !more) Proceed(std::move(lock));
+  Proceed(std::move(lock));
+}
+
+void SessionStream::ReadOn() {
+  if (finished_) return;
+  read_pending_ = unsent_bytes_ > front_.max_unsent_bytes;
+  if (!read_pending_) StartRead(&incoming_);
+}
+
+bool SessionStream::Deliver(absl::Span<engine::Event> events) {
+  LogLosses(events, handshake_.session_id());  // which only this thread sets
+  if (front_.access->has_policy()) AuditRefusals(events);
+  std::unique_lock<std::mutex> lock(mutex_);
+  const bool was_opening = handshake_.is_opening();
+  Handshake::Effects effects = handshake_.OnEvents(events);
+  const bool opened = was_opening && !handshake_.is_opening();
+  const std::optional<absl::Status> end = effects.engine_end;
+  Apply(std::move(effects), opened ? std::move(early_held_) : HeldBytes());
+  if (end.has_value() &&
+      (ReasonOf(*end) == Reason::kSlowReader || unsent_bytes_ > front_.max_unsent_bytes)) {
+    Cut(lock);
+  }
+  if (opened) ReadOn();
+  const bool more = !handshake_.end().has_value();
+  Proceed(std::move(lock));
   return more;
 }
 
@@ -121,9 +213,9 @@ void SessionStream::OnTaken() {
 void SessionStream::Cut(std::unique_lock<std::mutex>& lock) {
   unsent_ -= pending_.size();
   pending_ = {};
-  if (finished_ || cut_) return;
+  if (finished_ || handshake_.was_cut()) return;
   cutting_ = true;
-  cut_ = true;
+  handshake_.NoteCut();
   if (direct_ != nullptr) direct_->MarkEnded();
   lock.unlock();  // gRPC may call back from within
   context().TryCancel();
@@ -135,24 +227,9 @@ void SessionStream::GiveUpOnSlowReader() {
   if (unsent_ <= limits::kMaxPendingEventsPerSession || slow_) return;
   slow_ = true;
   LogWarn("a session was ended because its client does not read its events",
-          {{"session", session_id_}});
+          {{"session", std::string(handshake_.session_id())}});
   front_.loop->PostUnrefusable(
       {channel_, nullptr, {engine::SlowReader{channel_}}, connection_->lane});
-}
-
-void SessionStream::Refuse(uint64_t request_id, const absl::Status& status) {
-  std::unique_lock<std::mutex> lock(mutex_);
-  if (finished_) return;
-  // In two steps: GCC 12 takes the unused space of the variant for an uninitialised read otherwise.
-  engine::Event& event = pending_.emplace_back();
-  event.channel = channel_;
-  event.body = engine::Reply{request_id, status};
-  ++unsent_;
-  unsent_bytes_ += EstimatedBytes(event);
-  unsent_held_ = {connection_->events, unsent_bytes_};
-  GiveUpOnSlowReader();
-  // Answers to what came with `open` follow `opened`.
-  if (!session_id_.empty()) Proceed(std::move(lock));
 }
 
 void SessionStream::Proceed(std::unique_lock<std::mutex> lock) {
@@ -164,12 +241,13 @@ void SessionStream::Proceed(std::unique_lock<std::mutex> lock) {
     lock.unlock();
     if (!large) return Write();
     front_.bulk->Post(connection_->lane, [self = shared_from_this()] { self->Write(); });
-  } else if (end_.has_value()) {
+  } else if (handshake_.end().has_value()) {
+    const absl::Status end = *handshake_.end();
     finished_ = true;
     if (direct_ != nullptr) direct_->MarkEnded();
     lock.unlock();
-    front_.access->Audit(principal(), connection_->peer.address, *end_);
-    Finish(ToGrpcStatus(*end_, context()));
+    front_.access->Audit(principal(), connection_->peer.address, end);
+    Finish(ToGrpcStatus(end, context()));
   }
 }
 
@@ -184,16 +262,7 @@ grpc::ByteBuffer SessionStream::NextMessage() {
   while (sent_ < sending_.size() && writing_bytes_ < kMaxAnswerBytes) {
     engine::Event& event = sending_[sent_++];
     writing_bytes_ += EstimatedBytes(event);
-    v1::SessionEvent& to = *message.add_events();
-    if (const auto* opened = std::get_if<engine::SessionOpened>(&event.body)) {
-      to.mutable_opened()->set_direct(direct_ != nullptr);
-      OpenedToMessage(front_, *opened, *to.mutable_opened());
-      if (secret_.has_value()) to.mutable_opened()->set_resume_secret(secret_->Encode());
-      if (detachable_) to.mutable_opened()->add_features(kDetachFeature);
-      if (survives_breaks_) to.mutable_opened()->add_features(kResumeFeature);
-    } else {
-      ToMessage(event, to);
-    }
+    handshake_.Encode(event, *message.add_events());
     event.body = engine::Pong();  // what is in the message need not be kept twice
   }
   return Encode(message);
@@ -205,7 +274,7 @@ void SessionStream::OnWriteDone(bool ok) {
   outgoing_.Clear();
   if (!ok) {
     // The stream is broken: nothing can be written any more.
-    if (!end_.has_value()) end_ = absl::CancelledError();
+    Apply(handshake_.End(absl::CancelledError()));
     sent_ = sending_.size();
     pending_.clear();
   }
@@ -223,80 +292,25 @@ void SessionStream::OnWriteDone(bool ok) {
 
 void SessionStream::ReadOnIfDue() {
   const bool enough_taken = unsent_bytes_ <= front_.max_unsent_bytes / 2;
-  if (read_pending_ && enough_taken && !end_.has_value()) ReadOn();
-}
-
-void SessionStream::EndWith(const absl::Status& status) {
-  std::unique_lock<std::mutex> lock(mutex_);
-  if (!end_.has_value()) end_ = status;
-  Proceed(std::move(lock));
+  if (read_pending_ && enough_taken && !handshake_.end().has_value()) ReadOn();
 }
 
 void SessionStream::OnCancel() {
-  PostClosed(HowItBroke());
-  EndWith(absl::CancelledError());
+  std::unique_lock<std::mutex> lock(mutex_);
+  Apply(handshake_.OnCancel(front_.clock->Now()));
+  Proceed(std::move(lock));
 }
 
 void SessionStream::OnDone() {
-  if (context().IsCancelled()) {
-    connection_->NoteCancelled();
-    PostClosed(HowItBroke());
-  } else if (end_->ok()) {
-    PostClosed(survives_breaks_ ? HowItBroke() : engine::StreamEnd::kFinished);
-  } else if (ReasonOf(*end_) != Reason::kDraining) {
-    // Our side ended it: that the status was sent does not mean that the client has read it. (Of a
-    // drained daemon nothing more is given back: what its holders did not acknowledge has its
-    // lease.)
-    PostClosed(engine::StreamEnd::kFellSilent);
-  }
+  const bool cancelled = context().IsCancelled();
+  if (cancelled) connection_->NoteCancelled();
   {
     const std::lock_guard<std::mutex> lock(mutex_);
+    Apply(handshake_.OnDone(cancelled, front_.clock->Now()));
     unsent_held_.GiveBack();
     incoming_.Clear();  // the stream may still stand in a line with it
   }
   self_.reset();  // may be the end of this
-}
-
-engine::StreamEnd SessionStream::HowItBroke() const {
-  const absl::Duration silence = front_.clock->Now() - BootTime::FromNanos(last_heard_ns_);
-  if (cut_ || front_.behind_proxy) return engine::StreamEnd::kFellSilent;
-  return silence < kKeepaliveTimeout - kNoticeDelay ? engine::StreamEnd::kByClient
-                                                    : engine::StreamEnd::kTimedOut;
-}
-
-void SessionStream::PostClosed(engine::StreamEnd how) {
-  {
-    const std::lock_guard<std::mutex> lock(mutex_);
-    if (closed_) return;
-    closed_ = true;
-    if (direct_ != nullptr) direct_->MarkEnded();
-  }
-  front_.loop->PostUnrefusable(
-      {channel_, nullptr, {engine::ChannelClosed{channel_, how}}, connection_->lane});
-}
-
-void OpenedToMessage(const Front& front, const engine::SessionOpened& opened,
-                     v1::SessionOpened& to) {
-  to.set_session_id(std::string(opened.session_id));
-  to.set_daemon_id(front.daemon_id);
-  to.set_store_id(front.store->Encode());
-  ToMessage(opened.ttl, *to.mutable_ttl());
-  ToMessage(opened.lease, *to.mutable_lease());
-  ToMessage(opened.safety_margin, *to.mutable_safety_margin());
-  ToMessage(limits::kMinLease, *to.mutable_min_lease());
-  ToMessage(front.max_lease, *to.mutable_max_lease());
-  ToMessage(limits::kMaxWait, *to.mutable_max_wait());
-  if (front.default_max_hold != absl::InfiniteDuration()) {
-    ToMessage(front.default_max_hold, *to.mutable_default_max_hold());
-  }
-  to.set_max_commands_per_message(limits::kMaxCommandsPerMessage);
-  for (const engine::Grant& grant : opened.kept) ToMessage(grant, *to.add_kept());
-  for (const engine::Lost& lost : opened.lost) ToMessage(lost, *to.add_lost());
-  if (opened.ttl == absl::ZeroDuration() && !to.direct()) {
-    to.add_warnings(
-        "ttl is 0, so this session lives as long as its stream; a frozen or partitioned client "
-        "keeps its locks until its connection breaks");
-  }
 }
 
 }  // namespace holdfast::server

@@ -10,7 +10,7 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "server/front/resume_secret.h"
+#include "server/session/resume_secret.h"
 #include "src/base/hold_name.h"
 #include "src/base/lock_modes.h"
 

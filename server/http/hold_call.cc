@@ -41,7 +41,7 @@ HoldCall::HoldCall(const HttpCaller& caller, HoldsByOwner* holds, engine::Acquir
     : HttpCall(caller),
       holds_(*holds),
       acquire_(std::move(acquire)),
-      session_{NewResumeSecret(caller.principal.name), acquire_.mode, acquire_.limit},
+      session_{NewResumeSecret(*front_.ids, caller.principal.name), acquire_.mode, acquire_.limit},
       direct_(process == nullptr
                   ? nullptr
                   : std::make_shared<DirectStream>(std::move(process), front_.clock)) {}

@@ -3,7 +3,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "server/front/resume_secret.h"
+#include "server/session/resume_secret.h"
 
 namespace holdfast::server {
 namespace {

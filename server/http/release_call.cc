@@ -56,7 +56,7 @@ class ReleaseCall final : public HttpCall {
   void Resume() {
     resumed_ = true;
     const LockHandle::Session& session = *handle_.session;
-    engine::OpenSession open = HoldSession(NextChannel(), session.secret.Next(), info_);
+    engine::OpenSession open = HoldSession(NextChannel(), session.secret.Next(*front_.ids), info_);
     open.resume = true;
     open.earlier_epoch = session.secret.epoch;
     open.known.push_back({.name = key(),

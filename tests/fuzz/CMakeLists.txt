@@ -24,7 +24,7 @@ set(patterns
   server/access/{policy,policy_fields,policy_parser,prefix_set}.cc
   server/codec/{convert,decode,field_count}.cc
   server/config/{byte_size,option*,store_*,yaml_document}.cc
-  server/front/resume_secret.cc
+  server/session/resume_secret.cc
   server/http/{handle,requests}.cc
   server/process/random_ids.cc)
 list(JOIN patterns " " patterns)

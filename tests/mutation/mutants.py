@@ -25,9 +25,9 @@ DRAIN = ("e2e", "drain_test.py")
 MUTANTS = [
     ("admin-rpc-unchecked", RIGHTS, "guarded_service.cc", "rule == RpcRule::kAdmin", "false"),
     ("plaintext-token-accepted", ACCESS, "access_control.cc", "!peer.confidential", "false"),
-    ("proxy-close-frees", DEATH, "session_stream.cc", "cut_ || front_.behind_proxy", "cut_"),
-    ("own-stream-end-frees", INPUT, "session_stream.cc", "PostClosed(engine::StreamEnd::kFellSilent)",
-     "PostClosed(engine::StreamEnd::kFinished)"),
+    ("proxy-close-frees", DEATH, "handshake.cc", "cut_ || options_.behind_proxy", "cut_"),
+    ("own-stream-end-frees", INPUT, "handshake.cc", "CloseChannel(engine::StreamEnd::kFellSilent,",
+     "CloseChannel(engine::StreamEnd::kFinished,"),
     ("drain-does-not-wait", DRAIN, "daemon.cc", "Drain{clock_.Now(), limit}", "Drain{clock_.Now(), absl::ZeroDuration()}"),
     ("drain-ignores-limit", DRAIN, "daemon.cc", "limit.value_or(options_.drain_limit)", "options_.drain_limit"),
     ("upper-bound-promised", FLEET, "step.cc", "if (!view.moments.empty()) BackPromise", "if (false) BackPromise"),

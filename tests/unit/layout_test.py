@@ -58,6 +58,11 @@ INCLUDES = [
     (r"src/store/zookeeper/", None, r'"src/store/(?!versioned/(record_service|audience)\.h|zookeeper/|\w+\.h)',
      "a service knows no store, and of the one above it the interface only",
      'src/store/zookeeper/a.cc: #include "src/store/versioned/versioned_store.h"'),
+    (r"server/session/", None,
+     r"<(grpc|thread|mutex|atomic|random)|absl/(synchronization|random|hash)/"
+     r'|"server/(?!session/|codec/(convert|bad_command)\.h|config/connection_limits\.h)',
+     "the handshake has no gRPC, threads, locks or random source, so that the simulator can run it",
+     'server/session/a.cc: #include "server/process/random_ids.h"'),
     (r"server/", None, r'"client/', "the server knows no client",
      'server/main.cc: #include "client/lib/client.h"'),
     (r"server/", r"server/config/store_factory\.cc", r'"src/store/\w+/',
@@ -96,7 +101,9 @@ EDGES = {
     "holdfast_store_etcd": "holdfast_store_versioned holdfast_store holdfast_base gRPC::grpc++ protobuf::libprotobuf"
                            " PkgConfig::libuv",
     "holdfast_store_postgres": "holdfast_store_versioned holdfast_store holdfast_base PkgConfig::libpq PkgConfig::libuv",
-    "holdfast_server": "holdfast_engine holdfast_store holdfast_store_memory holdfast_store_redis"
+    "holdfast_codec": "holdfast_engine holdfast_proto holdfast_base gRPC::grpc++",
+    "holdfast_session": "holdfast_codec holdfast_engine holdfast_proto holdfast_base",
+    "holdfast_server": "holdfast_session holdfast_codec holdfast_engine holdfast_store holdfast_store_memory holdfast_store_redis"
                        " holdfast_store_redlock holdfast_store_versioned holdfast_store_zookeeper holdfast_store_etcd"
                        " holdfast_store_postgres holdfast_proto holdfast_base gRPC::grpc++"
                        " spdlog::spdlog CLI11::CLI11 yaml-cpp::yaml-cpp nlohmann_json::nlohmann_json"
@@ -111,7 +118,7 @@ EDGES = {
 LAYERS = {
     "src/engine": "api telemetry support records core holding waiting requests multikey observe session lifecycle .",
     "src/store/redis": "net protocol diagnosis scripting failover requests watch node cluster . linker",
-    "server": "process config access rpc codec fleet loop diagnosis net standard front http metrics admin .",
+    "server": "process config access rpc codec session fleet loop diagnosis net standard front http metrics admin .",
     "client/cli": "common process lease run top commands .",
 }
 # Files that lie with their topic and count as part of a lower layer.

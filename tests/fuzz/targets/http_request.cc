@@ -3,6 +3,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/codec/convert.h"
 #include "server/http/requests.h"
+#include "server/process/random_ids.h"
 #include "src/base/status.h"
 #include "tests/fuzz/target.h"
 
@@ -54,7 +55,9 @@ bool RunHttpRequest(absl::string_view body) {
 }
 
 std::vector<std::string> HttpRequestSeeds() {
-  const server::ResumeSecret secret{"abcdefghijklmnopqrstuvwxyz", server::NewResumeSecret().epoch};
+  server::RandomIds ids;
+  const server::ResumeSecret secret{"abcdefghijklmnopqrstuvwxyz",
+                                    server::NewResumeSecret(ids).epoch};
   const server::LockHandle hold{SeedHoldName(), {{secret, Mode::kPermit, 3}}};
   return {
       R"({"key":"order:\u00fc","namespace":"n","wait":"1m30s","lease":"250ms","max_hold":"1d"})",

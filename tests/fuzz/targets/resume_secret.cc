@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/front/resume_secret.h"
+#include "server/session/resume_secret.h"
 
+#include "server/process/random_ids.h"
 #include "src/base/limits.h"
 #include "tests/fuzz/target.h"
 
@@ -8,7 +9,8 @@ namespace holdfast::fuzz {
 namespace {
 
 bool RunResumeSecret(absl::string_view input) {
-  static const server::ResumeSecret issued = server::NewResumeSecret("ann");
+  server::RandomIds ids;
+  static const server::ResumeSecret issued = server::NewResumeSecret(ids, "ann");
   // The input as bit errors in a real secret.
   std::string altered = issued.Encode();
   for (size_t i = 0; i < input.size(); ++i) altered[i % altered.size()] ^= input[i];
@@ -24,7 +26,7 @@ bool RunResumeSecret(absl::string_view input) {
   if (!read.has_value()) return false;
   read->MayBeUsedBy("ann");
   Require(read->Encode() == input, "a secret has one encoding");
-  const uint64_t next = read->Next().epoch;
+  const uint64_t next = read->Next(ids).epoch;
   Require(next > read->epoch && next < limits::kMaxEpoch,
           "the next epoch is greater, and fits a store");
   return true;

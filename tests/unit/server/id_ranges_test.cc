@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/front/id_ranges.h"
+#include "server/session/id_ranges.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/front/resume_secret.h"
+#include "server/session/resume_secret.h"
 
 #include <openssl/evp.h>
 #include <openssl/sha.h>
@@ -8,21 +8,19 @@
 #include <array>
 #include <cstdlib>
 
-#include "absl/hash/hash.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
-#include "server/process/random_ids.h"
 #include "src/base/epoch.h"
 #include "src/base/limits.h"
 
 namespace holdfast::server {
 namespace {
 
-constexpr size_t kRandomBytes = 26;  // of RandomIds::NewId(): 128 bits
+constexpr size_t kRandomBytes = 26;  // of IdSource::NewId(): 128 bits
 constexpr size_t kEpochBytes = 8;
 constexpr size_t kDigestBytes = 18;  // 24 characters
 
-constexpr uint32_t kEpochSpread = uint32_t{1} << 24;
+constexpr size_t kEpochSpreadBytes = 3;
 
 std::string Sha256Of(absl::string_view text) {
   // Each acquire needs a digest, and SHA256() would look the algorithm up each time.
@@ -69,17 +67,20 @@ std::string ResumeSecret::Encode() const {
   return encoded;
 }
 
-ResumeSecret ResumeSecret::Next() const {
-  const auto spread = static_cast<uint32_t>(absl::HashOf(RandomIds().NewShortId()) % kEpochSpread);
+ResumeSecret ResumeSecret::Next(IdSource& ids) const {
+  uint32_t spread = 0;
+  for (const char c : Sha256Of(ids.NewShortId()).substr(0, kEpochSpreadBytes)) {
+    spread = spread << 8 | static_cast<unsigned char>(c);
+  }
   return {random, OfferedEpoch(epoch, spread)};
 }
 
-ResumeSecret NewResumeSecret(absl::string_view principal) {
+ResumeSecret NewResumeSecret(IdSource& ids, absl::string_view principal) {
   ResumeSecret secret{"", OfferedEpoch(0, 0)};
   // `holdfast close-session` would read an id with a leading hyphen as an option. The encoding has
   // to stay, because daemons of other releases check the id too.
   do {
-    const std::string id = RandomIds().NewId();
+    const std::string id = ids.NewId();
     secret.random =
         principal.empty() ? id : BoundTo(Sha256Of(id).substr(0, kNonceBytes), principal);
   } while (secret.SessionId().starts_with('-'));

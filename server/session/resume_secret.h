@@ -13,6 +13,7 @@
 #include <string>
 
 #include "absl/strings/string_view.h"
+#include "src/base/ids.h"
 
 namespace holdfast::server {
 
@@ -28,11 +29,11 @@ struct ResumeSecret {
   bool MayBeUsedBy(absl::string_view principal) const;
   std::string Encode() const;
   // The secret to offer in response to a resume with this one (src/base/epoch.h).
-  ResumeSecret Next() const;
+  ResumeSecret Next(IdSource& ids) const;
 };
 
 // `principal` is empty without a policy.
-ResumeSecret NewResumeSecret(absl::string_view principal = {});
+ResumeSecret NewResumeSecret(IdSource& ids, absl::string_view principal = {});
 // Nothing: it is not one of that session's.
 std::optional<ResumeSecret> ReadResumeSecret(absl::string_view encoded,
                                              absl::string_view session_id);
