@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/cpp/exit_list.h"
 #include "client/cpp/failures.h"
+#include "client/lib/unary_calls.h"
 
 namespace holdfast::client {
 namespace {

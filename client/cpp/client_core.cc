@@ -12,12 +12,11 @@
 #include "client/cpp/lock_handle.h"
 #include "client/cpp/observer.h"
 #include "client/cpp/request.h"
-#include "client/cpp/sessionless_acquire.h"
 #include "client/cpp/sessionless_handle.h"
-#include "client/cpp/stop.h"
 #include "client/lib/backoff.h"
 #include "client/lib/command_book.h"
 #include "client/lib/convert.h"
+#include "client/lib/stop.h"
 
 namespace holdfast::client {
 namespace {
@@ -70,15 +69,16 @@ struct ClientCore::Call {
 };
 
 ClientCore::ClientCore(ClientOptions options)
-    : dialer_(std::move(options)), queues_(MaxExtraWaiters(dialer_.options())) {}
+    : options_(std::move(options)), queues_(MaxExtraWaiters(options_)) {}
 
 absl::StatusOr<std::shared_ptr<ClientCore>> ClientCore::Create(ClientOptions options) {
   if (GrpcUse::WasInherited()) return ForkError();
   std::shared_ptr<ClientCore> core(new ClientCore(std::move(options)), [](ClientCore* unused) {
     if (!unused->inherited()) delete unused;
   });
+  if (absl::Status status = CheckOptions(core->options_); !status.ok()) return status;
   if (absl::Status status = core->dialer_.Validate(); !status.ok()) return status;
-  if (core->dialer_.options().background_release) core->releases_->Enable();
+  if (core->options_.background_release) core->releases_->Enable();
   return core;
 }
 
@@ -102,7 +102,7 @@ absl::StatusOr<Lock> ClientCore::AcquireLock(const std::vector<std::string>& key
 ClientCore::StateOr ClientCore::AcquireState(const std::vector<std::string>& keys,
                                              LockOptions options, Use use) {
   if (inherited()) return ForkError();
-  auto request = MakeRequest(dialer_.options(), keys, options);
+  auto request = MakeRequest(options_, keys, options);
   if (!request.ok()) return request.status();
   const EitherStop stop(options.stop, closed_.get_token());
   if (stop.token().stop_requested()) return StoppedError();
@@ -127,7 +127,7 @@ ClientCore::StateOr ClientCore::AcquireState(const std::vector<std::string>& key
   const bool holds_all = call.reenters && call.borrowed.empty();
   StateOr state = holds_all ? held_->Reenter(call.request, call.scoped) : nullptr;
   if (*state == nullptr) state = AcquireInTurn(call);
-  if (!state.ok()) return dialer_.WithAdvice(state.status());
+  if (!state.ok()) return WithAdvice(dialer_, state.status());
   if (options.reentrant) (*state)->claim().thread = std::this_thread::get_id();
   held_->Add(*state, options.reentrant, owner->lends);
   return state;
@@ -211,7 +211,7 @@ absl::Status ClientCore::Observe(const std::string& election, const LeaderCallba
   if (inherited()) return ForkError();
   const EitherStop either(stop, closed_.get_token());
   releases_->Await(election, nullptr, either.token());
-  return ObserveElection(dialer_, election, on_change, either.token());
+  return ObserveElection(dialer_, options_.key_namespace, election, on_change, either.token());
 }
 
 absl::Status ClientCore::Lead(const std::string& election, const std::string& value,
@@ -228,7 +228,7 @@ absl::StatusOr<KeyState> ClientCore::Inspect(const std::string& key, const std::
   if (inherited()) return ForkError();
   const EitherStop either(stop, closed_.get_token());
   releases_->Await(key, nullptr, either.token());
-  return InspectKey(unary_, key, either.token());
+  return InspectKey(unary_, options_.key_namespace, key, either.token());
 }
 
 absl::StatusOr<SessionlessLock> ClientCore::AcquireSessionless(const std::string& key,
@@ -237,15 +237,15 @@ absl::StatusOr<SessionlessLock> ClientCore::AcquireSessionless(const std::string
   if (!options.owner.empty() || options.min_hold || options.heartbeat) {
     return absl::InvalidArgumentError("a sessionless lock takes no owner, min_hold or heartbeat");
   }
-  const auto request = MakeRequest(dialer_.options(), {key}, options);
+  const auto request = MakeRequest(options_, {key}, options);
   if (!request.ok()) return request.status();
   if (WaitOf(options) > absl::ZeroDuration()) {
     if (absl::Status status = loops_.CheckNotLeading({key}, ""); !status.ok()) return status;
   }
   const EitherStop stop(options.stop, closed_.get_token());
   releases_->Await(key, nullptr, stop.token());
-  return AcquireWithoutSession(SharedUnary(), SingleKeyRequest(*request), WaitOf(options),
-                               stop.token());
+  return AcquireWithoutSession(SharedUnary(), SingleKeyRequest(*request), options_.name,
+                               WaitOf(options), stop.token());
 }
 
 absl::StatusOr<SessionlessLock> ClientCore::Restore(const std::string& serialized) {

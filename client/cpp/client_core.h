@@ -8,13 +8,14 @@
 #include <vector>
 
 #include "client/cpp/background_releases.h"
-#include "client/cpp/dialer.h"
-#include "client/cpp/fork_guard.h"
+#include "client/cpp/client_options.h"
 #include "client/cpp/held_locks.h"
 #include "client/cpp/key_queues.h"
 #include "client/cpp/leader_loops.h"
 #include "client/cpp/session_pool.h"
-#include "client/cpp/unary_calls.h"
+#include "client/lib/dialer.h"
+#include "client/lib/fork_guard.h"
+#include "client/lib/unary_calls.h"
 #include "holdfast/lock_client.h"
 
 namespace holdfast::client {
@@ -68,9 +69,10 @@ class ClientCore final : public LockClientInterface,
   void WarnOfPermitReentry(const std::string& key);
 
   const ForkGuard fork_guard_;
-  Dialer dialer_;
+  const ClientOptions options_;
+  Dialer dialer_{DialOptionsOf(options_)};
   const std::shared_ptr<BackgroundReleases> releases_ = std::make_shared<BackgroundReleases>();
-  SessionPool pool_{dialer_, releases_};
+  SessionPool pool_{options_, dialer_, releases_};
   KeyQueues queues_;
   const std::shared_ptr<HeldLocks> held_ = std::make_shared<HeldLocks>();
   std::stop_source closed_;

@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "client/cpp/fork_guard.h"
+#include "client/lib/fork_guard.h"
 
 namespace holdfast::client {
 

@@ -7,7 +7,9 @@
 
 #include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/strip.h"
+#include "client/lib/unary_calls.h"
 #include "src/base/status.h"
 
 namespace holdfast {
@@ -88,17 +90,9 @@ absl::Status LostError(const std::string& key, const Loss& loss) {
   return Tagged(absl::AbortedError(message), kLostTag, name);
 }
 
-absl::Status StoppedError() {
-  return absl::CancelledError("stop was requested, or the client was closed");
-}
-
 void Warn(const std::string& message) { std::cerr << absl::StrCat("holdfast: ", message, "\n"); }
 
 void WarnInBackground(std::string message) { std::thread(Warn, std::move(message)).detach(); }
-
-bool HoldIsGone(const absl::Status& status) {
-  return ReasonOf(status) == Reason::kLeaseExpired || ReasonOf(status) == Reason::kNotOwner;
-}
 
 bool IsDeadlock(const absl::Status& status) { return TagValue(status, kBusyTag) == kDeadlock; }
 
@@ -135,6 +129,21 @@ absl::Status PublicError(const absl::Status& status) {
     default:
       return RetiresSession(status) ? absl::UnavailableError(status.message()) : status;
   }
+}
+
+absl::Status WithAdvice(const Dialer& dialer, const absl::Status& status) {
+  if (dialer.ever_connected() || !absl::IsUnavailable(status)) return status;
+  return absl::UnavailableError(absl::StrCat(
+      "no daemon at ", absl::StrJoin(dialer.options().addresses, ", "), " (", status.message(),
+      "); start one with `holdfastd`, or set HOLDFAST_ADDRESS or ClientOptions::addresses"));
+}
+
+absl::Status PublicCallError(const Dialer& dialer, const absl::Status& status) {
+  if (absl::IsCancelled(status)) return status;
+  const std::string address = AddressOf(status);
+  if (address.empty()) return WithAdvice(dialer, PublicError(status));
+  return WithAdvice(
+      dialer, absl::UnavailableError(absl::StrCat("daemon ", address, ": ", status.message())));
 }
 
 }  // namespace client

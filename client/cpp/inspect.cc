@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "client/cpp/failures.h"
 #include "client/lib/convert.h"
 #include "src/base/names.h"
 
@@ -48,20 +49,17 @@ KeyState StateOf(const v1::KeyState& message) {
 
 }  // namespace
 
-absl::StatusOr<KeyState> InspectKey(UnaryCalls& unary, const std::string& key,
-                                    const std::stop_token& stop) {
+absl::StatusOr<KeyState> InspectKey(UnaryCalls& unary, const std::string& key_namespace,
+                                    const std::string& key, const std::stop_token& stop) {
   if (absl::Status status = CheckKey(key); !status.ok()) return status;
   v1::InspectRequest request;
-  request.set_namespace_(unary.options().key_namespace);
+  request.set_namespace_(key_namespace);
   request.set_key(key);
-  v1::InspectResponse response;
-  const auto rpc = [&](auto& stub, auto& context) {
-    return stub.Inspect(&context, request, &response);
-  };
   const UnaryCalls::Operation operation = unary.Begin();
-  absl::Status status = unary.Retry([&] { return unary.Once(rpc, {}, stop).status; }, {}, stop);
-  if (!status.ok()) return status;
-  return StateOf(response.state());
+  const auto response =
+      unary.Call(&v1::LockService::Stub::Inspect, request, unary.dialer().DefaultPolicy(), stop);
+  if (!response.ok()) return PublicCallError(unary.dialer(), response.status());
+  return StateOf(response->state());
 }
 
 }  // namespace holdfast::client

@@ -6,11 +6,10 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
-#include "client/cpp/dialer.h"
 #include "client/cpp/failures.h"
 #include "client/cpp/lock_handle.h"
-#include "client/cpp/stop.h"
 #include "client/lib/backoff.h"
+#include "client/lib/stop.h"
 
 namespace holdfast::client {
 namespace {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/cpp/client_core.h"
+#include "client/cpp/client_options.h"
 #include "client/cpp/request.h"
 
 namespace holdfast {

@@ -4,11 +4,11 @@
 #include <algorithm>
 
 #include "client/cpp/failures.h"
-#include "client/cpp/fork_guard.h"
-#include "client/cpp/silence_detector.h"
-#include "client/cpp/stop.h"
 #include "client/lib/backoff.h"
 #include "client/lib/convert.h"
+#include "client/lib/fork_guard.h"
+#include "client/lib/silence_detector.h"
+#include "client/lib/stop.h"
 #include "holdfast/v1/lock.grpc.pb.h"
 #include "src/base/names.h"
 
@@ -21,9 +21,9 @@ constexpr absl::Duration kWatchLifetime = absl::Seconds(30);
 // Turns a key's state and watch events into changes of leader.
 class Observer {
  public:
-  Observer(Dialer& dialer, const std::string& key, const LeaderCallback& on_change,
-           const std::stop_token& stop)
-      : dialer_(dialer), key_(key), on_change_(on_change), stop_(stop) {}
+  Observer(Dialer& dialer, const std::string& key_namespace, const std::string& key,
+           const LeaderCallback& on_change, const std::stop_token& stop)
+      : dialer_(dialer), namespace_(key_namespace), key_(key), on_change_(on_change), stop_(stop) {}
 
   absl::Status Run() {
     const MachineClock clock;
@@ -36,7 +36,7 @@ class Observer {
       if (stop_.stop_requested()) return StoppedError();
       const bool in_time = clock.Now() - start < dialer_.RetryPeriod(absl::InfiniteDuration());
       if (!status.ok() && !(absl::IsUnavailable(status) && in_time))
-        return dialer_.WithAdvice(status);
+        return WithAdvice(dialer_, status);
       Pause(backoff_.Next(), stop_);
     }
   }
@@ -48,7 +48,7 @@ class Observer {
     if (!status.ok()) return status;
     dialer_.NoteConnected();
     v1::WatchRequest request;
-    request.set_namespace_(dialer_.options().key_namespace);
+    request.set_namespace_(namespace_);
     request.set_prefix(key_);
     request.set_exact(true);
     SilenceDetector detector(stub);
@@ -69,7 +69,7 @@ class Observer {
 
   absl::StatusOr<v1::KeyState> Inspect(v1::LockService::Stub& stub) {
     v1::InspectRequest request;
-    request.set_namespace_(dialer_.options().key_namespace);
+    request.set_namespace_(namespace_);
     request.set_key(key_);
     v1::InspectResponse response;
     StoppableCall call(dialer_.AttemptTimeout(), stop_);
@@ -110,6 +110,7 @@ class Observer {
 
   const GrpcUse grpc_use_;
   Dialer& dialer_;
+  const std::string& namespace_;
   const std::string& key_;
   const LeaderCallback& on_change_;
   const std::stop_token& stop_;
@@ -123,10 +124,11 @@ class Observer {
 
 }  // namespace
 
-absl::Status ObserveElection(Dialer& dialer, const std::string& key,
-                             const LeaderCallback& on_change, const std::stop_token& stop) {
+absl::Status ObserveElection(Dialer& dialer, const std::string& key_namespace,
+                             const std::string& key, const LeaderCallback& on_change,
+                             const std::stop_token& stop) {
   if (absl::Status status = CheckKey(key, "election"); !status.ok()) return status;
-  return Observer(dialer, key, on_change, stop).Run();
+  return Observer(dialer, key_namespace, key, on_change, stop).Run();
 }
 
 }  // namespace holdfast::client

@@ -18,8 +18,10 @@ namespace {
 
 }  // namespace
 
-SessionPool::SessionPool(Dialer& dialer, std::shared_ptr<BackgroundReleases> releases)
-    : dialer_(dialer),
+SessionPool::SessionPool(const ClientOptions& options, Dialer& dialer,
+                         std::shared_ptr<BackgroundReleases> releases)
+    : options_(options),
+      dialer_(dialer),
       releases_(std::move(releases)),
       thread_([this](const std::stop_token& stop) { Run(stop); }) {}
 
@@ -79,8 +81,7 @@ void SessionPool::Run(const std::stop_token& stop) {
 
 absl::StatusOr<std::shared_ptr<SharedSession>> SessionPool::OpenAny(const std::stop_token& stop) {
   absl::Status status = StoppedError();
-  for (size_t left = dialer_.options().addresses.size(); left > 0 && !stop.stop_requested();
-       --left) {
+  for (size_t left = options_.addresses.size(); left > 0 && !stop.stop_requested(); --left) {
     auto session = std::make_shared<SharedSession>(releases_, warnings_, [monitor = monitor_] {
       const std::lock_guard lock(monitor->mutex);
       monitor->changed.notify_all();
@@ -105,13 +106,13 @@ absl::Status SessionPool::Open(SharedSession& session, size_t turn) const {
   // The options were valid at first: the files may be in the middle of a rotation.
   if (!channel.ok()) return absl::UnavailableError(channel.status().message());
   SessionOptions options;
-  options.client_name = dialer_.options().name;
-  options.ttl = absl::FromChrono(dialer_.options().ttl);
+  options.client_name = options_.name;
+  options.ttl = absl::FromChrono(options_.ttl);
   // Without a TTL, pings still detect a silent daemon.
   if (options.ttl == absl::ZeroDuration()) options.max_ping_interval = limits::kDefaultTtl / 3;
-  options.release_on_disconnect = dialer_.options().release_on_disconnect;
-  options.reconnect_grace = absl::FromChrono(dialer_.options().reconnect_grace);
-  options.away_timeout = absl::FromChrono(dialer_.options().connect_timeout);
+  options.release_on_disconnect = options_.release_on_disconnect;
+  options.reconnect_grace = absl::FromChrono(options_.reconnect_grace);
+  options.away_timeout = absl::FromChrono(options_.connect_timeout);
   dialer_.Route(turn, options);
   return session.Open(*std::move(channel), std::move(options));
 }

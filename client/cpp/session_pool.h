@@ -8,8 +8,9 @@
 #include <thread>
 #include <vector>
 
-#include "client/cpp/dialer.h"
 #include "client/cpp/shared_session.h"
+#include "client/lib/dialer.h"
+#include "holdfast/options.h"
 
 namespace holdfast::client {
 
@@ -17,7 +18,8 @@ namespace holdfast::client {
 // waiting, and drops a retired one, so that an idle client does not delay a drain. Thread-safe.
 class SessionPool {
  public:
-  SessionPool(Dialer& dialer, std::shared_ptr<BackgroundReleases> releases);
+  SessionPool(const ClientOptions& options, Dialer& dialer,
+              std::shared_ptr<BackgroundReleases> releases);
 
   // If there is no usable session, waits for one attempt at each address.
   absl::StatusOr<std::shared_ptr<SharedSession>> Get(const std::stop_token& stop);
@@ -38,6 +40,7 @@ class SessionPool {
   absl::Status Open(SharedSession& session, size_t turn) const;
   std::vector<std::weak_ptr<SharedSession>> Sessions();
 
+  const ClientOptions& options_;
   Dialer& dialer_;
   const std::shared_ptr<BackgroundReleases> releases_;
   const std::shared_ptr<MaxHoldWarnings> warnings_ = std::make_shared<MaxHoldWarnings>();

@@ -2,12 +2,12 @@
 #include "client/cpp/sessionless_handle.h"
 
 #include <algorithm>
-#include <random>
+#include <thread>
 
-#include "absl/strings/str_format.h"
 #include "client/cpp/failures.h"
 #include "client/lib/convert.h"
-#include "src/base/status.h"
+#include "client/lib/sessionless_acquire.h"
+#include "client/lib/sessionless_hold.h"
 
 namespace holdfast::client {
 namespace {
@@ -20,24 +20,6 @@ Request RequestFor(const HoldName& name) {
   request.set_owner(name.owner);
   request.set_hold_id(name.hold_id);
   return request;
-}
-
-BootTime RenewedUntil(BootTime sent, const v1::RenewResponse& renewal) {
-  GrantTimes times{.waited = FromMessage(renewal.waited()),
-                   .lease = FromMessage(renewal.lease()),
-                   .max_hold_remaining = std::nullopt,
-                   .safety_margin = FromMessage(renewal.safety_margin())};
-  if (renewal.has_max_hold_remaining()) {
-    times.max_hold_remaining = FromMessage(renewal.max_hold_remaining());
-  }
-  return HoldValidity(sent, times).until();
-}
-
-// The time for a renewal's first attempts, which leaves the rest of the validity to other daemons.
-absl::Duration FirstRenewalLimit(BootTime valid_until) {
-  const BootTime now = MachineClock().Now();
-  if (valid_until <= now) return absl::Seconds(1);
-  return std::clamp((valid_until - now) / 3, absl::Milliseconds(250), kResponseTimeout);
 }
 
 }  // namespace
@@ -59,38 +41,24 @@ absl::Status SessionlessHandle::Renew(std::optional<std::chrono::milliseconds> l
   }
   std::unique_lock lock(mutex_);
   if (absl::Status ended = Ended(); !ended.ok()) return ended;
-  absl::Duration limit = FirstRenewalLimit(valid_until_);
+  const BootTime valid_until = valid_until_;
   lock.unlock();
 
-  v1::RenewResponse response;
-  const auto rpc = [&](auto& stub, auto& context) {
-    return stub.Renew(&context, request, &response);
-  };
-  UnaryCalls::Outcome last;
   const UnaryCalls::Operation operation = unary_->Begin();
-  size_t attempts = 0;
-  absl::Duration least_period;
-  const auto attempt = [&] {
-    const BootTime start = MachineClock().Now();
-    last = unary_->Once(rpc, {}, unary_->closed(), limit);
-    // A daemon that is only slow gets as long as for any other call.
-    if (MachineClock().Now() - start >= limit) least_period = kResponseTimeout;
-    if (++attempts % unary_->options().addresses.size() == 0) {
-      limit = std::min(2 * limit, kResponseTimeout);
-    }
-    return last.status;
-  };
-  const absl::Status status = unary_->Retry(attempt, {}, unary_->closed(), least_period);
+  const Dialer& dialer = unary_->dialer();
+  const auto renewal =
+      RenewHold(*unary_, request, valid_until, dialer.DefaultPolicy(), unary_->closed());
+  const absl::Status status = PublicCallError(dialer, renewal.status());
 
   lock.lock();
-  if (status.ok()) valid_until_ = std::max(valid_until_, RenewedUntil(last.sent, response));
+  if (renewal.ok()) valid_until_ = std::max(valid_until_, renewal->valid_until);
   if (HoldIsGone(status)) loss_ = Lost(status.message());
   absl::Status result = Ended();
   result.Update(status);
   return result;
 }
 
-absl::Status SessionlessHandle::ReleaseUnless(const std::stop_token& stop) {
+absl::Status SessionlessHandle::Release() {
   if (unary_->inherited()) return ForkError();
   auto request = RequestFor<v1::ReleaseRequest>(name_);
   {
@@ -102,31 +70,19 @@ absl::Status SessionlessHandle::ReleaseUnless(const std::stop_token& stop) {
       released_ = !loss_.ok();
       if (released_) return loss_;
     }
-  }
-  v1::ReleaseResponse response;
-  const auto rpc = [&](auto& stub, auto& context) {
-    std::unique_lock lock(mutex_);
     request.set_command_id(release_id_);
-    lock.unlock();
-    return stub.Release(&context, request, &response);
-  };
-  const UnaryCalls::Operation operation = unary_->Begin();
-  return unary_->Retry([&] { return OnReleaseOutcome(unary_->Once(rpc, {}, stop)); }, {}, stop);
-}
-
-absl::Status SessionlessHandle::OnReleaseOutcome(const UnaryCalls::Outcome& outcome) {
-  const std::lock_guard lock(mutex_);
-  if (!outcome.status.ok() && !HoldIsGone(outcome.status)) {
-    release_may_have_run_ |= outcome.reached;
-    if (ReasonOf(outcome.status) != Reason::kCommandForgotten) return outcome.status;
-    // The release may not have run. If it has, the next finds the hold gone.
-    release_id_ = NewCommandId();
-    return absl::UnavailableError(outcome.status.message());
   }
+  const UnaryCalls::Operation operation = unary_->Begin();
+  const Dialer& dialer = unary_->dialer();
+  const absl::Status status = ReleaseHold(*unary_, request, dialer.DefaultPolicy(),
+                                          unary_->closed(), &release_may_have_run_)
+                                  .status();
+  if (!status.ok() && !HoldIsGone(status)) return PublicCallError(dialer, status);
+  const std::lock_guard lock(mutex_);
   released_ = true;
   // An earlier attempt may have ended the hold. If it was valid then, nothing else had.
   const bool ended_by_us = release_may_have_run_ && held_at_release_;
-  return outcome.status.ok() || ended_by_us ? absl::OkStatus() : Lost(outcome.status.message());
+  return status.ok() || ended_by_us ? absl::OkStatus() : Lost(status.message());
 }
 
 absl::Status SessionlessHandle::Ended() const {
@@ -138,9 +94,31 @@ absl::Status SessionlessHandle::Lost(absl::string_view detail) const {
                    {.reason = v1::LOSS_REASON_LEASE_EXPIRED, .message = std::string(detail)});
 }
 
-std::string NewCommandId() {
-  std::random_device random;
-  return absl::StrFormat("%08x%08x%08x%08x", random(), random(), random(), random());
+absl::StatusOr<SessionlessLock> AcquireWithoutSession(const std::shared_ptr<UnaryCalls>& unary,
+                                                      const v1::AcquireRequest& request,
+                                                      const std::string& client_name,
+                                                      absl::Duration wait,
+                                                      const std::stop_token& stop) {
+  UnaryCalls::Operation operation = unary->Begin();
+  auto acquire = std::make_unique<SessionlessAcquire>(*unary, request, client_name);
+  const auto result = acquire->Run(wait, unary->dialer().DefaultPolicy(wait), stop);
+  const auto* const response = result.ok() ? &std::get<v1::AcquireResponse>(*result) : nullptr;
+  if (response != nullptr && response->has_grant()) {
+    const v1::Grant& grant = response->grant();
+    HoldName name{grant.fencing_token(), grant.namespace_(), grant.key(), grant.owner(),
+                  grant.hold_id()};
+    return SessionlessLock(
+        std::make_shared<SessionlessHandle>(unary, std::move(name), acquire->valid_until()));
+  }
+  if (acquire->may_hold()) {
+    // The client lives while its Close waits for the operation, so this thread needs no reference.
+    std::thread([acquire = std::move(acquire), policy = unary->dialer().DefaultPolicy(),
+                 operation = std::move(operation)] {
+      acquire->Undo(policy);
+    }).detach();
+  }
+  if (response == nullptr) return PublicCallError(unary->dialer(), result.status());
+  return BusyError(request.key(), response->reason(), response->holders());
 }
 
 }  // namespace holdfast::client

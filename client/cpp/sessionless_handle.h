@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <mutex>
 #include <stop_token>
 #include <string>
 #include <utility>
 
-#include "client/cpp/unary_calls.h"
+#include "client/lib/unary_calls.h"
 #include "holdfast/sessionless_lock.h"
 #include "src/base/hold_name.h"
 
@@ -24,16 +25,15 @@ class SessionlessHandle final : public SessionlessLockInterface {
   std::string Serialize() const override { return name_.Serialize(); }
   absl::Status Check() const override;
   absl::Status Renew(std::optional<std::chrono::milliseconds> lease) override;
-  absl::Status Release() override { return ReleaseUnless(unary_->closed()); }
-  absl::Status ReleaseUnless(const std::stop_token& stop);
+  absl::Status Release() override;
 
  private:
   absl::Status Ended() const;  // with mutex_ held
-  absl::Status OnReleaseOutcome(const UnaryCalls::Outcome& outcome);
   absl::Status Lost(absl::string_view detail) const;
 
   const std::shared_ptr<UnaryCalls> unary_;
   const HoldName name_;
+  std::atomic<bool> release_may_have_run_ = false;
 
   mutable std::mutex mutex_;
   // Guarded by mutex_.
@@ -41,11 +41,15 @@ class SessionlessHandle final : public SessionlessLockInterface {
   absl::Status loss_;       // reported by the daemon, and final
   std::string release_id_;  // set when the first release begins
   bool held_at_release_ = false;
-  bool release_may_have_run_ = false;
   bool released_ = false;
 };
 
-// An id that nobody can guess. As a command id or an owner, it gives access to a hold.
-std::string NewCommandId();
+// Implements LockClient::AcquireSessionless for a valid request. `stop` must also stop when the
+// client is closed.
+absl::StatusOr<SessionlessLock> AcquireWithoutSession(const std::shared_ptr<UnaryCalls>& unary,
+                                                      const v1::AcquireRequest& request,
+                                                      const std::string& client_name,
+                                                      absl::Duration wait,
+                                                      const std::stop_token& stop);
 
 }  // namespace holdfast::client

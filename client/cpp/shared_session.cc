@@ -7,6 +7,7 @@
 #include "client/cpp/failures.h"
 #include "client/cpp/request.h"
 #include "client/lib/convert.h"
+#include "client/lib/sessionless_hold.h"
 #include "src/base/status.h"
 
 namespace holdfast::client {

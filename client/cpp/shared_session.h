@@ -13,9 +13,9 @@
 
 #include "client/cpp/background_releases.h"
 #include "client/cpp/claim.h"
-#include "client/cpp/fork_guard.h"
 #include "client/cpp/loss_notifier.h"
 #include "client/cpp/max_hold_warnings.h"
+#include "client/lib/fork_guard.h"
 #include "client/lib/session.h"
 
 namespace holdfast::client {

@@ -71,6 +71,9 @@ INCLUDES = [
     (r"client/", None, r'"(server|src/(engine|store))/',
      "a client sees the contract and src/base/ only",
      'client/cli/main.cc: #include "src/engine/engine.h"'),
+    (r"client/(cli|lib)/", None, r'"(client/cpp/|holdfast/(?!v1/))',
+     "what the CLI shares with the C++ library lies in client/lib/",
+     'client/cli/main.cc: #include "client/cpp/failures.h"'),
 ]
 
 CALLS = [
@@ -111,7 +114,7 @@ EDGES = {
     "holdfast_client": "holdfast_proto holdfast_base gRPC::grpc++",
     "holdfast_lock": "holdfast_client",
     "holdfast_testing": "holdfast_lock holdfast_client",
-    "holdfast_cli": "holdfast_lock holdfast_client holdfast_base holdfast_version CLI11::CLI11 nlohmann_json::nlohmann_json",
+    "holdfast_cli": "holdfast_client holdfast_base holdfast_version CLI11::CLI11 nlohmann_json::nlohmann_json",
 }
 
 # The subfolders of a component, lowest first; "." is the component's own folder. Each includes only itself and earlier ones.

@@ -48,8 +48,8 @@ int HoldAndRenew(const GlobalOptions& global, const HoldOptions& options, const 
     return kExitConflict;
   }
   // A silent daemon must leave time to renew at another one.
-  dialer_options->connect_timeout = absl::ToChronoMilliseconds(
-      std::max(client::FromMessage(grants.front().lease()) / 6, absl::Seconds(1)));
+  dialer_options->connect_timeout =
+      std::max(client::FromMessage(grants.front().lease()) / 6, absl::Seconds(1));
   LeaseClient client(*dialer_options);
   BootTime end = BootTime::Infinite();
   for (const v1::Grant& grant : grants) {

@@ -9,14 +9,9 @@
 
 namespace holdfast::cli {
 
-absl::StatusOr<ClientOptions> DialerOptions(const GlobalOptions& global) {
-  ClientOptions options{.addresses = client::SplitAddresses(global.address),
-                        .tls_ca = global.tls.ca,
-                        .tls_cert = global.tls.cert,
-                        .tls_key = global.tls.key,
-                        .tls_server_name = global.tls.server_name,
-                        .token = global.auth.token,
-                        .token_file = global.auth.token_file};
+absl::StatusOr<client::DialOptions> DialerOptions(const GlobalOptions& global) {
+  client::DialOptions options{
+      .addresses = client::SplitAddresses(global.address), .tls = global.tls, .auth = global.auth};
   absl::string_view path = global.address;
   std::error_code error;
   if (absl::ConsumePrefix(&path, "unix://") && std::filesystem::exists(std::string(path), error)) {

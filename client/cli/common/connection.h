@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Connects the global options to the C++ library's dialer.
+// Connects the global options to the dialer.
 #pragma once
 
 #include "client/cli/common/options.h"
-#include "client/cpp/dialer.h"
+#include "client/lib/dialer.h"
 
 namespace holdfast::cli {
 
 // For a client::Dialer. A mistake in a list is an error, even if the first daemon would respond.
-absl::StatusOr<ClientOptions> DialerOptions(const GlobalOptions& global);
+absl::StatusOr<client::DialOptions> DialerOptions(const GlobalOptions& global);
 
 // A channel to the first daemon that responds, whose address goes to `address`. If none does, calls
 // on the channel return the cause.

@@ -5,6 +5,7 @@
 
 #include "client/lib/backoff.h"
 #include "client/lib/convert.h"
+#include "client/lib/stop.h"
 #include "src/base/status.h"
 
 namespace holdfast::cli {

@@ -6,14 +6,14 @@
 #include <functional>
 #include <vector>
 
-#include "client/cpp/dialer.h"
 #include "client/lib/client.h"
+#include "client/lib/dialer.h"
 
 namespace holdfast::cli {
 
 class LeaseClient {
  public:
-  explicit LeaseClient(ClientOptions options) : dialer_(std::move(options)) {}
+  explicit LeaseClient(client::DialOptions options) : dialer_(std::move(options)) {}
 
   // Each retries through an outage for the connect timeout.
   absl::StatusOr<v1::RenewResponse> Renew(const v1::Grant& grant);

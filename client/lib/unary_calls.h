@@ -6,15 +6,22 @@
 #include <memory>
 #include <mutex>
 #include <stop_token>
+#include <string>
 #include <utility>
 
-#include "client/cpp/dialer.h"
-#include "client/cpp/fork_guard.h"
-#include "client/cpp/silence_detector.h"
+#include "client/lib/dialer.h"
+#include "client/lib/fork_guard.h"
+#include "client/lib/silence_detector.h"
 #include "holdfast/v1/lock.grpc.pb.h"
 #include "src/base/clock.h"
 
 namespace holdfast::client {
+
+// How long a response may take beyond an acquire's wait.
+inline constexpr absl::Duration kResponseTimeout = absl::Seconds(10);
+
+// The address at which a call of UnaryCalls met this outage, or empty.
+std::string AddressOf(const absl::Status& status);
 
 // Makes the calls that need no session, over one connection that it replaces if it fails.
 // Thread-safe.
@@ -23,7 +30,7 @@ class UnaryCalls {
   using Rpc = std::function<grpc::Status(v1::LockService::Stub&, grpc::ClientContext&)>;
 
   struct Outcome {
-    absl::Status status;    // of a documented kind
+    absl::Status status;    // StoppedError() after a stop
     bool reached = false;   // the request may have left this process
     bool answered = false;  // the status is a daemon's
     BootTime sent{};
@@ -32,12 +39,12 @@ class UnaryCalls {
   // Delays Close while it exists.
   using Operation = std::shared_ptr<void>;
 
-  UnaryCalls(Dialer& dialer, std::stop_token closed)
+  explicit UnaryCalls(Dialer& dialer, std::stop_token closed = {})
       : dialer_(dialer), closed_(std::move(closed)) {}
 
   // Whether this is a forked child's copy. Then nothing else may be called.
   bool inherited() const { return fork_guard_.inherited(); }
-  const ClientOptions& options() const { return dialer_.options(); }
+  const Dialer& dialer() const { return dialer_; }
   // Stops when the client is closed.
   const std::stop_token& closed() const { return closed_; }
 
@@ -45,10 +52,21 @@ class UnaryCalls {
   // call ends early if the daemon falls silent. `limit` bounds the whole, including connecting.
   Outcome Once(const Rpc& rpc, absl::Duration wait, const std::stop_token& stop,
                absl::Duration limit = absl::InfiniteDuration());
-  // Repeats the attempt during an outage, until each address has been tried and the retry period
-  // for this wait has passed. So must `least`, which the attempt may raise.
-  absl::Status Retry(const std::function<absl::Status()>& attempt, absl::Duration wait,
-                     const std::stop_token& stop, const absl::Duration& least = {});
+  // Makes a call that is safe to repeat, at one daemon after another; see Dialer::Retry.
+  template <typename Request, typename Response>
+  absl::StatusOr<Response> Call(grpc::Status (v1::LockService::Stub::*method)(grpc::ClientContext*,
+                                                                              const Request&,
+                                                                              Response*),
+                                const Request& request, const RetryPolicy& policy = {},
+                                const std::stop_token& stop = {}) {
+    Response response;
+    const Rpc rpc = [&](auto& stub, auto& context) {
+      return (stub.*method)(&context, request, &response);
+    };
+    absl::Status status = dialer_.Retry([&] { return Once(rpc, {}, stop).status; }, policy, stop);
+    if (!status.ok()) return status;
+    return response;
+  }
 
   Operation Begin();
   // Waits for all operations, and disconnects. Request the stop of `closed` first.

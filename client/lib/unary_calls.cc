@@ -1,18 +1,33 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cpp/unary_calls.h"
+#include "client/lib/unary_calls.h"
 
 #include <algorithm>
-#include <optional>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
-#include "client/cpp/failures.h"
-#include "client/cpp/stop.h"
-#include "client/lib/backoff.h"
+#include "absl/strings/cord.h"
 #include "client/lib/convert.h"
+#include "client/lib/stop.h"
+#include "client/lib/transport_failure.h"
 #include "src/base/status.h"
 
 namespace holdfast::client {
+namespace {
+
+constexpr absl::string_view kAddressPayload = "holdfast/address";
+
+// gRPC has several codes for a broken connection or a proxy's error.
+absl::Status Normalized(const absl::Status& status) {
+  const bool broke =
+      ReasonOf(status) == Reason::kUnspecified &&
+      (absl::IsInternal(status) || absl::IsUnknown(status) || absl::IsCancelled(status));
+  return broke ? absl::UnavailableError(status.message()) : status;
+}
+
+}  // namespace
+
+std::string AddressOf(const absl::Status& status) {
+  return std::string(status.GetPayload(kAddressPayload).value_or(absl::Cord()));
+}
 
 UnaryCalls::Outcome UnaryCalls::Once(const Rpc& rpc, absl::Duration wait,
                                      const std::stop_token& stop, absl::Duration limit) {
@@ -21,13 +36,12 @@ UnaryCalls::Outcome UnaryCalls::Once(const Rpc& rpc, absl::Duration wait,
   // The options were valid at first: the files may be in the middle of a rotation.
   if (!connection.ok()) return {.status = absl::UnavailableError(connection.status().message())};
   Outcome outcome = Send(**connection, rpc, wait, stop, limit);
-  if (!absl::IsUnavailable(outcome.status)) return outcome;
+  if (!IsOutage(outcome.status)) return outcome;
   if (stop.stop_requested()) {
     outcome.status = StoppedError();
     return outcome;
   }
-  outcome.status = absl::UnavailableError(absl::StrCat(
-      "daemon ", dialer_.address((*connection)->turn), ": ", outcome.status.message()));
+  outcome.status.SetPayload(kAddressPayload, absl::Cord(dialer_.address((*connection)->turn)));
   const std::lock_guard lock(mutex_);
   if (current_ == *connection) current_ = nullptr;
   return outcome;
@@ -43,10 +57,10 @@ UnaryCalls::Outcome UnaryCalls::Send(Connection& connection, const Rpc& rpc, abs
   if (ready) dialer_.NoteConnected();
   // After a failure the call returns at once, with the cause.
   if (!ready && state != GRPC_CHANNEL_TRANSIENT_FAILURE) {
-    return {.status = absl::UnavailableError("no response")};
+    return {.status = NoResponseError("no response")};
   }
   // With nowhere else to go, a call without a wait gives a stalled daemon its whole timeout.
-  const bool watched = wait > absl::ZeroDuration() || options().addresses.size() > 1;
+  const bool watched = wait > absl::ZeroDuration() || dialer_.options().addresses.size() > 1;
   const std::shared_ptr<void> watch = watched ? connection.detector.Watch() : nullptr;
   const std::stop_token silent = watched ? connection.detector.silent() : std::stop_token();
   const EitherStop abandon(stop, silent);
@@ -54,28 +68,12 @@ UnaryCalls::Outcome UnaryCalls::Send(Connection& connection, const Rpc& rpc, abs
   StoppableCall call(std::min(wait + kResponseTimeout, limit - (sent - start)), abandon.token());
   absl::Status status = StatusOf(rpc(connection.stub, call.context), call.context);
   if (absl::IsCancelled(status) && silent.stop_requested()) {
-    status = absl::UnavailableError("no response");
+    status = NoResponseError("no response");
   }
-  return {.status = PublicError(status),
+  return {.status = Normalized(status),
           .reached = ready,
           .answered = status.ok() || ReasonOf(status) != Reason::kUnspecified,
           .sent = sent};
-}
-
-absl::Status UnaryCalls::Retry(const std::function<absl::Status()>& attempt, absl::Duration wait,
-                               const std::stop_token& stop, const absl::Duration& least) {
-  const BootTime start = MachineClock().Now();
-  std::optional<Backoff> backoff;  // seeding it is too slow for every call
-  for (size_t tries = 1;; ++tries) {
-    absl::Status status = attempt();
-    if (!absl::IsUnavailable(status)) return status;
-    if (tries < options().addresses.size()) continue;
-    const absl::Duration remaining =
-        std::max(dialer_.RetryPeriod(wait), least) - (MachineClock().Now() - start);
-    if (remaining <= absl::ZeroDuration()) return dialer_.WithAdvice(status);
-    if (!backoff.has_value()) backoff.emplace();
-    Pause(std::min(backoff->Next(), remaining), stop);
-  }
 }
 
 UnaryCalls::Operation UnaryCalls::Begin() {

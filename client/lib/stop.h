@@ -1,16 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Connects stop tokens to each other and to gRPC calls.
+// Connects stop tokens to each other, to pauses and to gRPC calls.
 #pragma once
 
 #include <grpcpp/client_context.h>
 
+#include <condition_variable>
 #include <functional>
+#include <mutex>
 #include <stop_token>
 
+#include "absl/status/status.h"
 #include "absl/time/time.h"
 
 namespace holdfast::client {
+
+inline absl::Status StoppedError() {
+  return absl::CancelledError("stop was requested, or the client was closed");
+}
+
+// Waits between two attempts, unless stop is requested.
+inline void Pause(absl::Duration span, const std::stop_token& stop) {
+  std::mutex mutex;
+  std::unique_lock lock(mutex);
+  std::condition_variable_any().wait_for(lock, stop, absl::ToChronoNanoseconds(span),
+                                         [] { return false; });
+}
 
 // Stops when either of two tokens does.
 class EitherStop {

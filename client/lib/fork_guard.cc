@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cpp/fork_guard.h"
+#include "client/lib/fork_guard.h"
 
 #include <pthread.h>
 

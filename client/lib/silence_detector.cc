@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cpp/silence_detector.h"
+#include "client/lib/silence_detector.h"
 
-#include "client/cpp/dialer.h"
-#include "client/cpp/stop.h"
+#include "client/lib/stop.h"
 
 namespace holdfast::client {
 namespace {

@@ -2,31 +2,42 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <stop_token>
 #include <string>
+#include <vector>
 
 #include "client/lib/endpoint.h"
 #include "client/lib/host_resolver.h"
 #include "client/lib/session.h"
-#include "holdfast/options.h"
 
 namespace holdfast::client {
 
 // Splits a comma-separated list.
 std::vector<std::string> SplitAddresses(absl::string_view list);
 
-// Fills empty options from the HOLDFAST_* variables, and sets the default address.
-ClientOptions WithEnvironment(ClientOptions options);
+struct DialOptions {
+  std::vector<std::string> addresses;  // at least one
+  TlsOptions tls;
+  AuthOptions auth;
+  absl::Duration connect_timeout = absl::Seconds(5);  // shared by the addresses
+};
+
+// Whether another daemon, or the same one later, may serve a call that failed this way.
+bool IsOutage(const absl::Status& status);
+
+// For how long after its start a call is retried, given its latest failure. Null: not at all.
+using RetryPolicy = std::function<absl::Duration(const absl::Status&)>;
 
 // Connects to the configured daemons. Thread-safe.
 class Dialer {
  public:
-  // The options must have an address.
-  explicit Dialer(ClientOptions options, HostResolver resolver = {});
+  explicit Dialer(DialOptions options, HostResolver resolver = {});
+  // Checks the addresses, the TLS files and the token, without connecting.
   absl::Status Validate() const;
 
-  const ClientOptions& options() const { return options_; }
+  const DialOptions& options() const { return options_; }
   // Successive turns cycle through the addresses. From the second cycle on, each cycle begins
   // with another IP address of a host name.
   const std::string& address(size_t turn) const;
@@ -42,8 +53,14 @@ class Dialer {
   absl::Duration AttemptTimeout() const;
   // Short for a client that has never connected, whose address is probably wrong.
   absl::Duration RetryPeriod(absl::Duration wait) const;
-  // Adds advice to an UNAVAILABLE status if no daemon was ever reached.
-  absl::Status WithAdvice(const absl::Status& status) const;
+  // Retries any outage for the retry period. It must not outlive the dialer.
+  RetryPolicy DefaultPolicy(absl::Duration wait = absl::ZeroDuration()) const;
+  // Repeats the attempt during an outage, until each address has been tried and the policy's time
+  // has passed. The attempt must dial the next turn after a failure, and fail once `stop` stops.
+  absl::Status Retry(const std::function<absl::Status()>& attempt, const RetryPolicy& policy = {},
+                     const std::stop_token& stop = {}) const;
+
+  bool ever_connected() const { return ever_connected_; }
   void NoteConnected() {
     ever_connected_ = true;
     dials_ = 0;
@@ -52,13 +69,10 @@ class Dialer {
  private:
   absl::StatusOr<std::shared_ptr<grpc::Channel>> Channel(size_t turn, size_t failures) const;
 
-  ClientOptions options_;
+  DialOptions options_;
   HostResolver resolver_;
   std::atomic<size_t> dials_ = 0;  // since the last connection
   std::atomic<bool> ever_connected_ = false;
 };
-
-// Waits between two attempts, unless stop is requested.
-void Pause(absl::Duration span, const std::stop_token& stop);
 
 }  // namespace holdfast::client
