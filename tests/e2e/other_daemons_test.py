@@ -1,18 +1,26 @@
 # SPDX-License-Identifier: Apache-2.0
 """Any hold can be released, retried or taken over at another daemon, on every store."""
 
+from collections.abc import Iterator
 from contextlib import ExitStack
 
 import pytest
 
 from support.access import PolicyFile, by_token, rule, token_of
 from support.admin_http import ADMIN, Metrics
-from support.http_api import TIMEOUT, Api
+from support.http_api import Api
 from support.raw_session import RawSession
 from support.resuming import DEFAULT_FEATURES
-from support.waiting import boot_now, until
+from support.stores import running_store
+from support.waiting import TIMEOUT, boot_now, until
 
 OK = (200, None)
+
+
+@pytest.fixture(name="shared_store", params=["redis", "cluster", "redlock", "zookeeper", "etcd", "postgres"])
+def every_shared_store(request: pytest.FixtureRequest, folder: str) -> Iterator[str]:
+    with running_store(request.param, folder) as url:
+        yield url
 
 
 @pytest.fixture(name="daemons")

@@ -42,7 +42,7 @@ MUTANTS = [
     ("close-succeeds-unrecorded", FLEET, "operators.cc", "if (IsStored(close)) {", "if (true) {"),
     ("inner-release-repeated", FLEET, "recent_changes.cc", "!restoring_ || ", "true || "),
     ("break-frees", BREAKS, "ending.cc", "session.outlives_stream() ? kWait : kRelease", "kRelease"),
-    ("direct-client-has-only-ttl", BREAKS, "ending.cc", "max_hold_end) : lease_end;", "max_hold_end) : BootTime();"),
+    ("direct-client-has-only-ttl", BREAKS, "session_life.cc", "if (!ReliesOnLeases(session)) return;", "if (true) return;"),
     ("unseen-break-frees", BREAKS, "session_life.cc", "session.terms.direct()->WasConnectedAt(expired)", "true"),
     ("exit-not-noticed", BREAKS, "session_life.cc", "!session.terms.direct()->HasExited()", "true"),
     ("drain-does-not-linger", BREAKS, "session_life.cc", "= turn_.options.drain_linger;", "= absl::ZeroDuration();"),
