@@ -2,6 +2,7 @@
 //
 // The id of a sessionless hold is RANDOM[.CLIENT][_LEASE]. No daemon keeps a record of such a hold,
 // and this lets any of them renew it for the same lease and name its client, on any store.
+// RANDOM may end with the tag of its command (core/command_tag.h).
 #pragma once
 
 #include <cstdint>
