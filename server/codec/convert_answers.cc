@@ -196,6 +196,9 @@ struct EventToMessage {
     ToMessage(draining.limit, *to.mutable_draining()->mutable_limit());
   }
   void operator()(const engine::Detached&) { to.mutable_detached(); }
+  void operator()(const engine::Health& health) {
+    to.mutable_health()->set_status(static_cast<v1::HealthStatus>(health.status));
+  }
   void operator()(const engine::SessionOpened&) {}
   void operator()(const engine::EndStream&) {}
   void operator()(const engine::DrainDone&) {}

@@ -73,7 +73,7 @@ Handshake::Request Handshake::Decode(v1::SessionRequest& message, absl::Span<con
     request.status =
         InvalidField("commands", absl::StrCat("must have at most ", limits::kMaxCommandsPerMessage,
                                               " entries in one message"));
-  } else {
+  } else if (!message.has_probe()) {
     decoder_.Decode(message, bad, received, request.decoded);
   }
   return request;
@@ -88,9 +88,17 @@ Handshake::Effects Handshake::OnRequest(Request&& request) {
     EndWith(std::move(request.status), effects);
     return effects;
   }
+  if (request.message->has_probe()) {
+    state_ = State::kProbed;
+    const v1::Probe& probe = request.message->probe();
+    const SharedText ns =
+        probe.namespace_().empty() ? options_.default_namespace : SharedText(probe.namespace_());
+    effects.commands.emplace_back(engine::Probe{caller_.channel, {ns, probe.key()}});
+    return effects;
+  }
   DecodedCommands& decoded = request.decoded;
   LimitInFlight(decoded);
-  if (state_ == State::kNew) {
+  if (request.message->has_open()) {
     state_ = State::kOpening;
     early_ = std::make_unique<Early>(Early{std::move(decoded.commands), std::move(decoded.awaited),
                                            std::move(decoded.refusals)});
@@ -113,7 +121,11 @@ Handshake::Effects Handshake::OnRequest(Request&& request) {
 }
 
 absl::Status Handshake::CheckPosition(const v1::SessionRequest& message) const {
-  const bool first = state_ == State::kNew;
+  if (message.has_probe()) {
+    if (state_ == State::kNew && !message.has_open() && !message.close()) return absl::OkStatus();
+    return InvalidField("probe", "must be in the first message of a stream, without open or close");
+  }
+  const bool first = state_ == State::kNew || state_ == State::kProbed;
   if (first != message.has_open()) {
     return InvalidField("open", first ? "must be set in the first message of a stream"
                                       : "must be set only in the first message of a stream");
@@ -174,6 +186,7 @@ absl::Status Handshake::Open(v1::SessionOpen& message, BootTime received, Effect
   host_.DescribeClient(*open);
   detachable_ = open->detachable;
   survives_breaks_ = open->survives_breaks;
+  reports_health_ = open->reports_health;
   direct_ = open->direct != nullptr;
   effects.commands.emplace_back(*std::move(open));
   return absl::OkStatus();
@@ -224,6 +237,8 @@ Handshake::Effects Handshake::OnEvents(absl::Span<engine::Event> events) {
     begin = end + 1;
     if (std::holds_alternative<engine::SessionOpened>(event.body)) {
       OnOpened(std::move(event), effects);
+    } else if (std::holds_alternative<engine::Health>(event.body)) {
+      effects.events.push_back(std::move(event));
     } else {
       early_->events.push_back(std::move(event));
     }
@@ -245,7 +260,7 @@ void Handshake::OnOpened(engine::Event&& opened, Effects& effects) {
 }
 
 Handshake::Effects Handshake::OnQueueFull(const RequestIds& awaited, const absl::Status& status) {
-  if (state_ == State::kOpening) return End(status);
+  if (state_ == State::kOpening || state_ == State::kProbed) return End(status);
   Effects effects;
   in_flight_ -= awaited.size();
   for (const uint64_t id : awaited) effects.events.push_back(Refusal(caller_.channel, id, status));
@@ -315,6 +330,7 @@ void Handshake::Encode(const engine::Event& event, v1::SessionEvent& to) const {
     EncodeOpened(*opened, *to.mutable_opened());
   } else {
     ToMessage(event, to);
+    if (to.has_health()) to.mutable_health()->set_daemon_id(options_.daemon_id);
   }
 }
 
@@ -326,6 +342,7 @@ void Handshake::EncodeOpened(const engine::SessionOpened& opened, v1::SessionOpe
   if (secret_.has_value()) to.set_resume_secret(secret_->Encode());
   if (detachable_) to.add_features(kDetachFeature);
   if (survives_breaks_) to.add_features(kResumeFeature);
+  if (reports_health_) to.add_features(kHealthFeature);
   ToMessage(opened.ttl, *to.mutable_ttl());
   ToMessage(opened.lease, *to.mutable_lease());
   ToMessage(opened.safety_margin, *to.mutable_safety_margin());

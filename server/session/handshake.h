@@ -145,7 +145,8 @@ class Handshake {
 
  private:
   enum class State : uint8_t {
-    kNew,          // waits for `open`
+    kNew,          // waits for `open` or `probe`
+    kProbed,       // waits for `open`
     kOpening,      // waits for the engine's SessionOpened
     kUnconfirmed,  // resumed, and no message has followed `opened`
     kOpen,
@@ -179,11 +180,12 @@ class Handshake {
   bool resumes_ = false;
   bool detachable_ = false;
   bool survives_breaks_ = false;
+  bool reports_health_ = false;
   bool direct_ = false;
   SharedText session_id_;
 
   // The commands that came with `open` need the session's id, and `opened` must be the client's
-  // first event of the session. Both wait here until then.
+  // first event of the session, apart from `health`. Both wait here until then.
   struct Early {
     Commands commands;
     RequestIds awaited;

@@ -32,6 +32,7 @@
 #include "src/engine/requests/renewals.h"
 #include "src/engine/requests/retries.h"
 #include "src/engine/requests/takes.h"
+#include "src/engine/session/health_reports.h"
 #include "src/engine/session/resumes.h"
 #include "src/engine/session/session_life.h"
 #include "src/engine/session/sessions.h"
@@ -90,6 +91,7 @@ struct Parts {
                   &holds, &watchdog, &bounds,   &queue, &grants, &sets};
   SessionLife session_life{&turn,  &agenda, &outbox, &sessions, &chores,
                            &holds, &queue,  &sets,   &watching, &resumes};
+  HealthReports health{&turn, &outbox, &timers, &chores, &sessions, &watchdog};
   Operators operators{&turn,   &agenda, &outbox,   &timers, &sessions,    &keys,
                       &chores, &holds,  &watchdog, &sets,   &session_life};
   Revocations revocations{&turn,     &outbox, &tenants, &sessions, &chores,      &holds,

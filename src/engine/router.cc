@@ -43,14 +43,19 @@ void Router::Handle(Command&& command, BootTime now) {
                      p.loss_reports.Observe(c);
                      p.renewals.Handle(c);
                    },
-                   [&](OpenSession&& c) { p.session_life.Handle(std::move(c)); },
-                   [&](Resumed&& c) { p.resumes.Handle(c); },
+                   [&](OpenSession&& c) { Open(std::move(c)); },
+                   [&](Probe&& c) { p.health.Handle(std::move(c)); },
+                   [&](Resumed&& c) {
+                     p.resumes.Handle(c);
+                     p.health.Report(c.channel);
+                   },
                    [&](ConfirmResume&& c) {
                      p.resumes.Handle(c);
                      p.releases.Handle(c);
                    },
                    [&](Ping&& c) {
                      p.loss_reports.Observe(c);
+                     p.health.Report(c.head.reply_to.channel);
                      p.session_life.Handle(c);
                    },
                    [&](Detach&& c) { p.session_life.Handle(c); },
@@ -58,6 +63,7 @@ void Router::Handle(Command&& command, BootTime now) {
                    [&](ChannelClosed&& c) {
                      p.quota_checks.OnChannelClosed(c.channel);
                      p.loss_reports.Observe(c);
+                     p.health.Unsubscribe(c.channel);
                      p.session_life.Handle(c);
                    },
                    [&](SlowReader&& c) { p.session_life.Handle(c); },
@@ -77,7 +83,9 @@ void Router::OnStoreReply(StoreReply&& reply, BootTime now) {
   Begin(now);
   Parts& p = parts_;
   if (std::holds_alternative<StoreFailure>(reply.result)) ++p.turn.telemetry.store.errors;
+  p.health.OnStoreReply();
   if (const std::optional<ForRenewal> renewal = ForRenewal::Of(reply.id)) {
+    p.health.OnLeaseReply(reply);
     p.watchdog.OnRenewed(*renewal, reply);
     return Finish();
   }
@@ -100,7 +108,11 @@ void Router::OnStoreReply(StoreReply&& reply, BootTime now) {
                    },
                    [&](ForCut& f) { p.outbox.ReplyAll(f.callers, LostStatus(f.loss)); },
                    [&](ForResume& f) { p.resumes.OnRenewed(f, sent, reply); },
-                   [&](ForTakeOver& f) { p.resumes.OnTakenOver(f, sent, reply); },
+                   [&](ForTakeOver& f) {
+                     p.health.OnLeaseReply(reply);
+                     p.resumes.OnTakenOver(f, sent, reply);
+                   },
+                   [&](ForProbe& f) { p.health.OnProbed(f, reply); },
                    [&](ForDetails& f) { p.resumes.OnDetails(f, reply); },
                    [&](ForLossProof& f) { p.loss_reports.OnChecked(f, reply); },
                    [&](ForInspect& f) { p.inspection.OnReport(f, &reply); },
@@ -138,10 +150,12 @@ void Router::OnStoreEvent(const StoreEvent& event, BootTime now) {
   Begin(now);
   switch (event.kind) {
     case StoreEvent::Kind::kUp:
+      parts_.health.OnStoreChange(/*up=*/true);
       parts_.store_health.OnUp(event.window);
       parts_.watching.Resume();
       break;
     case StoreEvent::Kind::kDown:
+      parts_.health.OnStoreChange(/*up=*/false);
       parts_.store_health.OnDown(event.detail);
       parts_.watching.Suspend();
       break;
@@ -202,6 +216,8 @@ void Router::GoOff(const Timer& timer) {
       return parts_.sessionless.OnTimer();
     case TimerKind::kDeadlock:
       return parts_.deadlocks.OnTimer();
+    case TimerKind::kHealth:
+      return parts_.health.OnTimer(timer.id);
     case TimerKind::kClose:
       return parts_.operators.OnTimer();
   }
@@ -214,13 +230,21 @@ void Router::Finish() {
   parts_.session_life.AfterHoldsEnded();
   OpenDeferred();
   parts_.drain.Check();
+  parts_.health.NoteStoreRequests();
+}
+
+void Router::Open(OpenSession&& command) {
+  const uint64_t channel = command.head.reply_to.channel;
+  const bool reports_health = command.reports_health;
+  parts_.session_life.Handle(std::move(command));
+  if (reports_health) parts_.health.Subscribe(channel);
 }
 
 void Router::OpenDeferred() {
   while (std::optional<OpenSession> open = parts_.quota_checks.TakeReady()) {
     Command command = *std::move(open);
     if (!parts_.guard.Admits(command)) continue;
-    parts_.session_life.Handle(std::get<OpenSession>(std::move(command)));
+    Open(std::get<OpenSession>(std::move(command)));
   }
 }
 
@@ -267,6 +291,8 @@ bool Router::DoStep(Chore& chore) {
       return parts_.store_health.ReclaimOneHold(chore);
     case Chore::Kind::kStoreDown:
       return parts_.store_health.FailOneKey(chore);
+    case Chore::Kind::kReportHealth:
+      return parts_.health.ReportMore(chore);
     case Chore::Kind::kRevoke:
       return parts_.revocations.RevokeMore(chore);
     case Chore::Kind::kDrain:

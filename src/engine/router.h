@@ -29,6 +29,7 @@ class Router {
   const Parts& parts() const { return parts_; }
 
  private:
+  void Open(OpenSession&& command);
   void Begin(BootTime now) { parts_.turn.now = now; }
   // Works on what has come to pass until nothing is left of it.
   void Finish();

@@ -108,6 +108,7 @@ struct OpenSession {
   bool survives_breaks = false;                        // the "resume" feature; needs `detachable`
   std::shared_ptr<const DirectPeer> direct = nullptr;  // only with `survives_breaks`
   bool from_other_store = false;  // resume: its last daemon is configured with another store
+  bool reports_health = false;    // the "health" feature
   // The server pings in the client's place, and the session never moves. Another daemon may still
   // resume it to release its hold. Only with `survives_breaks`.
   bool stationary = false;
@@ -124,6 +125,13 @@ struct Resumed {
 // The client has sent a message after it received `opened`, so it uses this stream. No response.
 struct ConfirmResume {
   uint64_t channel = 0;
+};
+
+// Whether this daemon could serve a session that holds or waits for this key; any other name means
+// any key. Answered by one or two Health events, or by EndStream. It needs no right.
+struct Probe {
+  uint64_t channel = 0;
+  KeyName name;
 };
 
 enum class Reentry { kAllow, kRefuse };
@@ -311,8 +319,8 @@ struct SetPolicy {
 };
 
 using Command =
-    std::variant<OpenSession, Resumed, ConfirmResume, Acquire, AcquireAll, Renew, Release, Undo,
-                 Feed, Cancel, LostAck, Ping, Detach, Inspect, List, Watch, ListSessions,
+    std::variant<OpenSession, Resumed, ConfirmResume, Probe, Acquire, AcquireAll, Renew, Release,
+                 Undo, Feed, Cancel, LostAck, Ping, Detach, Inspect, List, Watch, ListSessions,
                  CloseSession, ForceRelease, ChannelClosed, SlowReader, Drain, SetPolicy>;
 
 // ---- Events ---------------------------------------------------------------
@@ -507,6 +515,12 @@ struct Draining {
 // From now on this daemon neither renews nor releases the session's holds.
 struct Detached {};
 
+// As v1::Health.
+enum class HealthStatus { kServing = 1, kPending = 2, kImpaired = 3 };
+struct Health {
+  HealthStatus status = HealthStatus::kServing;
+};
+
 // End this stream, after everything that was sent to it before, with this status.
 struct EndStream {
   absl::Status status;
@@ -520,8 +534,8 @@ struct DrainDone {
 
 struct Event {
   uint64_t channel = 0;
-  std::variant<Reply, SessionOpened, Pong, Lost, Contended, Watched, Draining, Detached, EndStream,
-               DrainDone>
+  std::variant<Reply, SessionOpened, Pong, Lost, Contended, Watched, Draining, Detached, Health,
+               EndStream, DrainDone>
       body;
 };
 

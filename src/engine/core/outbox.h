@@ -70,6 +70,9 @@ struct ForForce {
   bool immediate = false;
   SharedText principal = {};
 };
+struct ForProbe {
+  uint64_t channel = 0;
+};
 struct ForWatch {
   uint64_t channel = 0;
 };
@@ -85,8 +88,8 @@ struct ForQuotaCheck {  // the same, of a lock that counts against a quota
 
 struct InFlight {
   std::variant<ForSubscription, ForHolders, ForRenewalByHand, ForCut, ForResume, ForTakeOver,
-               ForDetails, ForLossProof, ForInspect, ForList, ForForce, ForWatch, ForSessionless,
-               ForQuotaCheck>
+               ForDetails, ForLossProof, ForInspect, ForList, ForForce, ForProbe, ForWatch,
+               ForSessionless, ForQuotaCheck>
       purpose;
   BootTime sent;
 };
@@ -164,6 +167,8 @@ class Outbox {
   }
   // What it was for else; nothing: it was answered before.
   std::optional<InFlight> TakeInFlight(uint64_t request);
+  // Whether any request is unanswered, other than the watchdog's renewals.
+  bool awaits_store() const { return steps_.size() + in_flight_.size() > 0; }
   // One that is under way.
   Callers* CallersOfRenewal(uint64_t request);
 

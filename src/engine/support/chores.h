@@ -53,6 +53,7 @@ struct Chore {
     kStoreDown,     // fails those who do not wait
     kDrain,         // tells the sessions, fails whoever waited when it began
     kDrainHolds,    // says `lost` of all that is held
+    kReportHealth,  // tells the sessions that the store has gone or come
     kRevoke,        // ends what a new policy does not allow
   };
   // The records that it is going through, if it goes through several sorts.

@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <bit>
 
+#include "src/base/limits.h"
+
 namespace holdfast::engine {
 namespace {
 
@@ -52,6 +54,17 @@ void LeaseEnds::Add(const Entry& entry) {
 void LeaseEnds::Remove(const Entry& entry) {
   const auto bucket = FirstBucketFrom(buckets_, BucketKey(entry));
   if (--bucket->holds == 0) buckets_.erase(bucket);
+}
+
+bool LeaseEnds::HasLateRenewal(BootTime now) const {
+  for (auto first = buckets_.begin(); first != buckets_.end();
+       first = FirstBucketFrom(buckets_, (first->key | kFinalBucket) + 1)) {
+    const bool is_final = (first->key & kFinalBucket) == kFinalBucket;
+    // The margin grows with the lease, so it stands in for it.
+    const bool is_late = SafetyMargin(2 * (first->end - now)) < absl::Nanoseconds(first->margin_ns);
+    if (is_late && !is_final) return true;
+  }
+  return false;
 }
 
 void LeaseEnds::Report(BootTime received, Pong* pong) const {

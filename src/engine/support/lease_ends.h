@@ -31,6 +31,9 @@ class LeaseEnds {
   void Remove(const Entry& entry);
   // Sets the validity in the response to a ping that was received at `received`.
   void Report(BootTime received, Pong* pong) const;
+  // Whether a lease that is still renewed has less than half left. Its renewal was due at two
+  // thirds.
+  bool HasLateRenewal(BootTime now) const;
 
  private:
   struct Bucket {

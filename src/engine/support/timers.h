@@ -31,6 +31,7 @@ enum class TimerKind : uint8_t {
   kSet,
   kDeadlock,
   kSessionless,
+  kHealth,
   kClose
 };
 

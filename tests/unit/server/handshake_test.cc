@@ -99,6 +99,30 @@ TEST_F(HandshakeTest, OpenComesFirstAndOnlyOnce) {
   EXPECT_EQ(FieldOf(Status()), "close");
 }
 
+TEST_F(HandshakeTest, OneProbeMayPrecedeOpenAndItsCommandsAreIgnored) {
+  const Handshake::Effects probing = Receive("probe { key: 'k' } commands { ping {} }");
+  ASSERT_EQ(probing.commands.size(), 1);
+  EXPECT_EQ(std::get<engine::Probe>(probing.commands[0]).name, (KeyName{"ns", "k"}));
+  EXPECT_THAT(probing.events, IsEmpty());
+  EXPECT_TRUE(OpenOf(SendOpen("features: 'health'")).reports_health);
+  for (const char* next : {"probe {}", "commands { request_id: 1 ping {} }"}) {
+    NewStream();
+    Receive("probe {}");
+    EXPECT_THAT(Receive(next).commands, IsEmpty());
+    EXPECT_EQ(ReasonOf(Status()), Reason::kInvalidField);
+  }
+}
+
+TEST_F(HandshakeTest, HealthDoesNotWaitForOpened) {
+  SendOpen(ResumeFields());
+  const Handshake::Effects effects = FromEngine(engine::Health{engine::HealthStatus::kPending});
+  ASSERT_EQ(effects.events.size(), 1);
+  v1::SessionEvent event;
+  handshake_->Encode(effects.events[0], event);
+  EXPECT_EQ(event.health().status(), v1::HEALTH_STATUS_PENDING);
+  EXPECT_EQ(event.health().daemon_id(), "daemon");
+}
+
 TEST_F(HandshakeTest, EarlyCommandsAndEventsFollowOpened) {
   const Handshake::Effects opening = SendOpen(
       kResumable, "commands { request_id: 1 acquire { key: 'k' command_id: 'c' } } commands {}");

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Tells clients whether this daemon can serve them, so that they go where they can be served
+// (Probe and Health in session.proto). It is only advice: no hold or session depends on it.
+//
+// A session's daemon is impaired if its store is down or has stopped responding, or if one of the
+// session's renewals is late. Another daemon offers itself only after its store has responded to a
+// read, so clients stay where they are when the store has failed for all daemons.
+#pragma once
+
+#include "absl/container/btree_map.h"
+#include "src/base/store_types.h"
+#include "src/engine/api/commands.h"
+#include "src/engine/core/outbox.h"
+#include "src/engine/holding/watchdog.h"
+#include "src/engine/session/sessions.h"
+#include "src/engine/support/chores.h"
+#include "src/engine/support/timers.h"
+#include "src/engine/support/turn.h"
+
+namespace holdfast::engine {
+
+class HealthReports {
+ public:
+  HealthReports(const Turn* turn, Outbox* outbox, Timers* timers, Chores* chores,
+                const Sessions* sessions, const Watchdog* watchdog)
+      : turn_(*turn),
+        outbox_(*outbox),
+        timers_(*timers),
+        chores_(*chores),
+        sessions_(*sessions),
+        watchdog_(*watchdog) {}
+
+  void Handle(Probe command);
+  void OnProbed(const ForProbe& probe, const StoreReply& reply);
+
+  // The stream has just opened a session, or tried to, and asks for reports.
+  void Subscribe(uint64_t channel);
+  void Unsubscribe(uint64_t channel);
+  // Sends the stream's status if it has changed, and the progress of its resume if that is due.
+  void Report(uint64_t channel);
+  void OnTimer(uint64_t channel);
+
+  // Before the turn notes that the store is up or down.
+  void OnStoreChange(bool up);
+  // For every response of the store.
+  void OnStoreReply() { awaiting_store_since_ = BootTime::Infinite(); }
+  // For the response to a renewal or a takeover.
+  void OnLeaseReply(const StoreReply& reply);
+  // After each input.
+  void NoteStoreRequests();
+  // A step of kReportHealth. False: it is done.
+  bool ReportMore(Chore& chore);
+
+ private:
+  struct Subscriber {
+    HealthStatus reported = HealthStatus::kServing;
+    BootTime next_progress;  // of a resume
+    BootTime timer_at = BootTime::Infinite();
+  };
+
+  // Whether requests are in flight and the store has responded to none for this long.
+  bool IsStoreSilentFor(absl::Duration time) const;
+  bool CanTakeSessions() const;
+
+  const Turn& turn_;
+  Outbox& outbox_;
+  Timers& timers_;
+  Chores& chores_;
+  const Sessions& sessions_;
+  const Watchdog& watchdog_;
+  absl::btree_map<uint64_t, Subscriber> subscribers_;  // by channel
+  BootTime awaiting_store_since_ = BootTime::Infinite();
+  BootTime recovering_until_;
+  bool has_lost_store_ = false;
+};
+
+}  // namespace holdfast::engine
