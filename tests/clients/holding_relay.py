@@ -51,6 +51,15 @@ class HoldingRelay(grpc.GenericRpcHandler):
             old.stop(None)
 
     @contextlib.contextmanager
+    def shutting_down(self) -> Iterator[None]:
+        """The same, but nothing accepts new connections."""
+        self._server.stop(600)
+        try:
+            yield
+        finally:
+            self._server.stop(None)
+
+    @contextlib.contextmanager
     def holding_releases(self) -> Iterator[None]:
         """A stream's next release, and all that follows it there, arrives only after the block."""
         self._passes.clear()
