@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Any hold can be released, retried or taken over at another daemon, on every store."""
 
+import queue
 from collections.abc import Iterator
 from contextlib import ExitStack
 
 import pytest
+from holdfast.v1 import lock_pb2, lock_pb2_grpc, session_pb2
 
 from support.access import PolicyFile, by_token, rule, token_of
 from support.admin_http import ADMIN, Metrics
@@ -12,7 +14,7 @@ from support.http_api import Api
 from support.raw_session import RawSession
 from support.resuming import DEFAULT_FEATURES
 from support.stores import running_store
-from support.waiting import TIMEOUT, boot_now, until
+from support.waiting import TIMEOUT, boot_now, stays, until
 
 OK = (200, None)
 
@@ -99,3 +101,21 @@ def test_a_daemon_that_wakes_up_does_not_keep_a_lock_for_a_client_that_left(daem
         session.acquire("k", max_hold=600)
         session.break_off()
     assert other.post("acquire", key="k", wait="15s").outcome == OK
+
+
+def test_a_daemon_whose_clients_only_wait_and_watch_is_healthy(daemons: tuple[Api, Api]) -> None:
+    """Nothing that a store leaves unanswered by design may look like its silence."""
+    home, other = daemons
+    assert other.post("acquire", key="k", lease="60s").outcome == OK
+    with RawSession(home.daemon.address, features=[*DEFAULT_FEATURES, "health"], ttl=3) as session:
+        stub = lock_pb2_grpc.LockServiceStub(session.channel)
+        watch = stub.Watch(lock_pb2.WatchRequest())
+        next(watch)
+        home.begin("acquire", key="k", wait="60s")
+        stays(lambda: not any(event.HasField("health") for event in session.arrived), 7, "the session gets no health event")
+        requests = queue.SimpleQueue()
+        requests.put(session_pb2.SessionRequest(probe={"key": "k"}))
+        events = (event for response in stub.Session(iter(requests.get, None), timeout=TIMEOUT) for event in response.events)
+        statuses = [next(events).health.status for _ in range(2)]
+        requests.put(None)
+        assert statuses == [session_pb2.HEALTH_STATUS_PENDING, session_pb2.HEALTH_STATUS_SERVING]
