@@ -6,8 +6,8 @@
 #include "client/cpp/failures.h"
 #include "client/lib/backoff.h"
 #include "client/lib/convert.h"
+#include "client/lib/failure_detector.h"
 #include "client/lib/fork_guard.h"
-#include "client/lib/silence_detector.h"
 #include "client/lib/stop.h"
 #include "holdfast/v1/lock.grpc.pb.h"
 #include "src/base/names.h"
@@ -30,7 +30,7 @@ class Observer {
     const BootTime start = clock.Now();
     for (size_t turn = 0;; ++turn) {
       const auto channel = dialer_.Dial(turn);
-      absl::Status status = channel.ok() ? Follow(*v1::LockService::NewStub(*channel))
+      absl::Status status = channel.ok() ? Follow(*channel, turn)
                                          : absl::UnavailableError(channel.status().message());
       if (done_) return absl::OkStatus();
       if (stop_.stop_requested()) return StoppedError();
@@ -42,7 +42,8 @@ class Observer {
   }
 
  private:
-  absl::Status Follow(v1::LockService::Stub& stub) {
+  absl::Status Follow(const std::shared_ptr<grpc::Channel>& channel, size_t turn) {
+    v1::LockService::Stub stub(channel);
     // Finds a silent address sooner than the watch's deadline would.
     absl::Status status = Inspect(stub).status();
     if (!status.ok()) return status;
@@ -51,9 +52,9 @@ class Observer {
     request.set_namespace_(namespace_);
     request.set_prefix(key_);
     request.set_exact(true);
-    SilenceDetector detector(stub);
+    FailureDetector detector(dialer_, channel, turn);
     const std::shared_ptr<void> probing = detector.Watch();
-    const EitherStop abandon(stop_, detector.silent());
+    const EitherStop abandon(stop_, detector.failed());
     StoppableCall call(kWatchLifetime, abandon.token());
     const auto reader = stub.Watch(&call.context, request);
     stale_ = true;

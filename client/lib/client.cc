@@ -12,6 +12,7 @@
 
 #include "client/lib/convert.h"
 #include "client/lib/process_metadata.h"
+#include "client/lib/stop.h"
 
 namespace holdfast::client {
 namespace {
@@ -191,9 +192,11 @@ absl::Status Client::Watch(const v1::WatchRequest& request, const std::function<
                      : StatusOf(status, context);
 }
 
-absl::StatusOr<bool> Client::IsServing() {
-  grpc::ClientContext context;
-  context.set_deadline(Span(patience_));
+absl::StatusOr<bool> Client::IsServing() { return IsServing({}); }
+
+absl::StatusOr<bool> Client::IsServing(const std::stop_token& stop) {
+  StoppableCall stoppable(patience_, stop);
+  grpc::ClientContext& context = stoppable.context;
   grpc::CompletionQueue queue;
   grpc::GenericStub stub(channel_);
   const auto call = stub.PrepareUnaryCall(

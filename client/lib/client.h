@@ -14,6 +14,7 @@
 
 #include <functional>
 #include <memory>
+#include <stop_token>
 #include <string>
 
 #include "absl/status/statusor.h"
@@ -59,6 +60,7 @@ class Client {
 
   // What the daemon's health service says of the lock service: whether it can grant locks now.
   absl::StatusOr<bool> IsServing();
+  absl::StatusOr<bool> IsServing(const std::stop_token& stop);
 
  private:
   const std::shared_ptr<grpc::Channel> channel_;

@@ -4,6 +4,7 @@
 #include <atomic>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <stop_token>
 #include <string>
 #include <vector>
@@ -22,6 +23,8 @@ struct DialOptions {
   TlsOptions tls;
   AuthOptions auth;
   absl::Duration connect_timeout = absl::Seconds(5);  // shared by the addresses
+  // For a caller that tries each candidate once; see HandshakeTimeout. Resumes ignore it.
+  absl::Duration min_handshake_timeout{};
 };
 
 // Whether another daemon, or the same one later, may serve a call that failed this way.
@@ -41,7 +44,15 @@ class Dialer {
   // Successive turns cycle through the addresses. From the second cycle on, each cycle begins
   // with another IP address of a host name.
   const std::string& address(size_t turn) const;
+  // How many successive turns reach every candidate: each address, and each IP address of a host
+  // name. It may wait for a name lookup.
+  size_t PassLength() const;
+  // False if there is certainly only one candidate. It looks nothing up.
+  bool MayHaveAlternatives() const;
   absl::StatusOr<std::shared_ptr<grpc::Channel>> Dial(size_t turn);
+  // The first candidate from this turn on whose health service says that it grants locks. Empty:
+  // none does, or there is only one.
+  std::optional<DialedChannel> FindServing(size_t turn, const std::stop_token& stop = {}) const;
   // For a caller that may not retry. Advances `turn` to the first address that connects. The last
   // one is returned untested, so that the call on it reports the cause.
   absl::StatusOr<std::shared_ptr<grpc::Channel>> DialFirstReady(size_t& turn) const;
@@ -55,12 +66,15 @@ class Dialer {
   absl::Duration RetryPeriod(absl::Duration wait) const;
   // Retries any outage for the retry period. It must not outlive the dialer.
   RetryPolicy DefaultPolicy(absl::Duration wait = absl::ZeroDuration()) const;
-  // Repeats the attempt during an outage, until each address has been tried and the policy's time
+  // Repeats the attempt during an outage, until each candidate has been tried and the policy's time
   // has passed. The attempt must dial the next turn after a failure, and fail once `stop` stops.
+  // A recent response of a daemon is returned in preference to a failure to reach another.
   absl::Status Retry(const std::function<absl::Status()>& attempt, const RetryPolicy& policy = {},
                      const std::stop_token& stop = {}) const;
 
   bool ever_connected() const { return ever_connected_; }
+  // Whether a channel has been made, so that the options were valid at that time.
+  bool ever_dialed() const { return ever_dialed_; }
   void NoteConnected() {
     ever_connected_ = true;
     dials_ = 0;
@@ -72,6 +86,7 @@ class Dialer {
   DialOptions options_;
   HostResolver resolver_;
   std::atomic<size_t> dials_ = 0;  // since the last connection
+  mutable std::atomic<bool> ever_dialed_ = false;
   std::atomic<bool> ever_connected_ = false;
 };
 

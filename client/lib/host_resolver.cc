@@ -19,7 +19,10 @@ namespace {
 
 // The other addresses of a client wait meanwhile.
 constexpr std::chrono::milliseconds kLookupWait(100);
+constexpr std::chrono::seconds kFirstResultWait(1);
 constexpr size_t kMaxAddresses = 64;
+
+std::string HostOf(const std::string& address) { return address.substr(0, address.rfind(':')); }
 
 // Sorted, because name servers rotate their responses.
 std::vector<std::string> LookUp(const std::string& host) {
@@ -52,14 +55,14 @@ struct HostResolver::State {
   };
 
   std::mutex mutex;
-  std::condition_variable looked_up;  // awaited by Rotated
+  std::condition_variable looked_up;  // awaited by Rotated and Count
   std::map<std::string, Host> hosts;  // guarded by mutex
 };
 
 HostResolver::HostResolver() : state_(std::make_shared<State>()) {}
 
 std::vector<std::string> HostResolver::Rotated(const std::string& address, size_t round) const {
-  const std::string name = address.substr(0, address.rfind(':'));
+  const std::string name = HostOf(address);
   std::unique_lock lock(state_->mutex);
   State::Host& host = state_->hosts[name];
   if (!std::exchange(host.looking, true)) {
@@ -79,6 +82,15 @@ std::vector<std::string> HostResolver::Rotated(const std::string& address, size_
   const auto first = static_cast<std::ptrdiff_t>((host.offset + round) % ips.size());
   std::rotate(ips.begin(), ips.begin() + first, ips.end());
   return ips;
+}
+
+size_t HostResolver::Count(const std::string& address) const {
+  Rotated(address, 0);  // starts a lookup
+  std::unique_lock lock(state_->mutex);
+  const State::Host& host = state_->hosts[HostOf(address)];
+  state_->looked_up.wait_for(lock, kFirstResultWait,
+                             [&] { return !host.looking || !host.ips.empty(); });
+  return host.ips.size();
 }
 
 }  // namespace holdfast::client

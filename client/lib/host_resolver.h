@@ -19,6 +19,8 @@ class HostResolver {
   // Each call looks the name up again, but waits only a moment for that, and otherwise returns the
   // last result. Empty: there is none yet.
   std::vector<std::string> Rotated(const std::string& address, size_t round) const;
+  // How many there are. If there is no result yet, it waits up to a second for one.
+  size_t Count(const std::string& address) const;
 
  private:
   struct State;

@@ -31,11 +31,25 @@ std::string AddressOf(const absl::Status& status) {
 
 UnaryCalls::Outcome UnaryCalls::Once(const Rpc& rpc, absl::Duration wait,
                                      const std::stop_token& stop, absl::Duration limit) {
+  return Attempt(rpc,
+                 {.response = wait + kResponseTimeout,
+                  .total = limit,
+                  .has_wait = wait > absl::ZeroDuration()},
+                 stop);
+}
+
+UnaryCalls::Outcome UnaryCalls::Stream(const Rpc& rpc, absl::Duration timeout) {
+  return Attempt(rpc, {.response = timeout}, closed_);
+}
+
+UnaryCalls::Outcome UnaryCalls::Attempt(const Rpc& rpc, const Timeouts& timeouts,
+                                        const std::stop_token& stop) {
   if (stop.stop_requested()) return {.status = StoppedError()};
   const auto connection = Current();
+  if (!connection.ok() && !dialer_.ever_dialed()) return {.status = connection.status()};
   // The options were valid at first: the files may be in the middle of a rotation.
   if (!connection.ok()) return {.status = absl::UnavailableError(connection.status().message())};
-  Outcome outcome = Send(**connection, rpc, wait, stop, limit);
+  Outcome outcome = Send(**connection, rpc, timeouts, stop);
   if (!IsOutage(outcome.status)) return outcome;
   if (stop.stop_requested()) {
     outcome.status = StoppedError();
@@ -47,29 +61,30 @@ UnaryCalls::Outcome UnaryCalls::Once(const Rpc& rpc, absl::Duration wait,
   return outcome;
 }
 
-UnaryCalls::Outcome UnaryCalls::Send(Connection& connection, const Rpc& rpc, absl::Duration wait,
-                                     const std::stop_token& stop, absl::Duration limit) {
+UnaryCalls::Outcome UnaryCalls::Send(Connection& connection, const Rpc& rpc,
+                                     const Timeouts& timeouts, const std::stop_token& stop) {
   const BootTime start = MachineClock().Now();
   // An address that is silent must not use up a long wait.
-  const auto state =
-      AwaitConnection(*connection.channel, std::min(dialer_.AttemptTimeout(), limit), stop);
+  const auto state = AwaitConnection(*connection.channel,
+                                     std::min(dialer_.AttemptTimeout(), timeouts.total), stop);
   const bool ready = state == GRPC_CHANNEL_READY;
   if (ready) dialer_.NoteConnected();
   // After a failure the call returns at once, with the cause.
   if (!ready && state != GRPC_CHANNEL_TRANSIENT_FAILURE) {
     return {.status = NoResponseError("no response")};
   }
-  // With nowhere else to go, a call without a wait gives a stalled daemon its whole timeout.
-  const bool watched = wait > absl::ZeroDuration() || dialer_.options().addresses.size() > 1;
+  const bool watched = timeouts.has_wait || dialer_.MayHaveAlternatives();
   const std::shared_ptr<void> watch = watched ? connection.detector.Watch() : nullptr;
-  const std::stop_token silent = watched ? connection.detector.silent() : std::stop_token();
-  const EitherStop abandon(stop, silent);
+  std::stop_source failed;
+  const std::stop_callback on_failure(connection.detector.failed(), [&] {
+    // With nowhere else to go, a call without a wait gives a stalled daemon its whole timeout.
+    if (timeouts.has_wait || dialer_.PassLength() > 1) failed.request_stop();
+  });
+  const EitherStop abandon(stop, failed.get_token());
   const BootTime sent = MachineClock().Now();
-  StoppableCall call(std::min(wait + kResponseTimeout, limit - (sent - start)), abandon.token());
+  StoppableCall call(std::min(timeouts.response, timeouts.total - (sent - start)), abandon.token());
   absl::Status status = StatusOf(rpc(connection.stub, call.context), call.context);
-  if (absl::IsCancelled(status) && silent.stop_requested()) {
-    status = NoResponseError("no response");
-  }
+  if (absl::IsCancelled(status) && failed.stop_requested()) status = NoResponseError("no response");
   return {.status = Normalized(status),
           .reached = ready,
           .answered = status.ok() || ReasonOf(status) != Reason::kUnspecified,
@@ -93,11 +108,11 @@ void UnaryCalls::Close() {
 
 absl::StatusOr<std::shared_ptr<UnaryCalls::Connection>> UnaryCalls::Current() {
   const std::lock_guard lock(mutex_);
-  if (current_ != nullptr && !current_->detector.silent().stop_requested()) return current_;
+  if (current_ != nullptr && !current_->detector.failed().stop_requested()) return current_;
   const size_t turn = turn_++;
   auto channel = dialer_.Dial(turn);
   if (!channel.ok()) return channel.status();
-  current_ = std::make_shared<Connection>(*std::move(channel), turn);
+  current_ = std::make_shared<Connection>(dialer_, *std::move(channel), turn);
   return current_;
 }
 

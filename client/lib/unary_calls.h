@@ -10,8 +10,8 @@
 #include <utility>
 
 #include "client/lib/dialer.h"
+#include "client/lib/failure_detector.h"
 #include "client/lib/fork_guard.h"
-#include "client/lib/silence_detector.h"
 #include "holdfast/v1/lock.grpc.pb.h"
 #include "src/base/clock.h"
 
@@ -39,8 +39,8 @@ class UnaryCalls {
   // Delays Close while it exists.
   using Operation = std::shared_ptr<void>;
 
-  explicit UnaryCalls(Dialer& dialer, std::stop_token closed = {})
-      : dialer_(dialer), closed_(std::move(closed)) {}
+  explicit UnaryCalls(Dialer& dialer, std::stop_token closed = {}, size_t first_turn = 0)
+      : dialer_(dialer), closed_(std::move(closed)), turn_(first_turn) {}
 
   // Whether this is a forked child's copy. Then nothing else may be called.
   bool inherited() const { return fork_guard_.inherited(); }
@@ -49,9 +49,12 @@ class UnaryCalls {
   const std::stop_token& closed() const { return closed_; }
 
   // Makes the call at the current daemon, which may take `wait` and then the response timeout. The
-  // call ends early if the daemon falls silent. `limit` bounds the whole, including connecting.
+  // call ends early if the daemon fails; see FailureDetector. `limit` bounds the whole, including
+  // connecting.
   Outcome Once(const Rpc& rpc, absl::Duration wait, const std::stop_token& stop,
                absl::Duration limit = absl::InfiniteDuration());
+  // The same for a streaming call, which may take `timeout`.
+  Outcome Stream(const Rpc& rpc, absl::Duration timeout);
   // Makes a call that is safe to repeat, at one daemon after another; see Dialer::Retry.
   template <typename Request, typename Response>
   absl::StatusOr<Response> Call(grpc::Status (v1::LockService::Stub::*method)(grpc::ClientContext*,
@@ -74,19 +77,26 @@ class UnaryCalls {
 
  private:
   struct Connection {
-    Connection(std::shared_ptr<grpc::Channel> dialed, size_t dialed_turn)
-        : channel(std::move(dialed)), turn(dialed_turn) {}
+    Connection(const Dialer& dialer, std::shared_ptr<grpc::Channel> dialed, size_t dialed_turn)
+        : channel(std::move(dialed)), turn(dialed_turn), detector(dialer, channel, turn) {}
 
     const GrpcUse grpc_use;
     const std::shared_ptr<grpc::Channel> channel;
     const size_t turn;
     v1::LockService::Stub stub{channel};
-    SilenceDetector detector{stub};
+    FailureDetector detector;
+  };
+
+  struct Timeouts {
+    absl::Duration response;
+    absl::Duration total = absl::InfiniteDuration();  // including connecting
+    bool has_wait = false;
   };
 
   absl::StatusOr<std::shared_ptr<Connection>> Current();
-  Outcome Send(Connection& connection, const Rpc& rpc, absl::Duration wait,
-               const std::stop_token& stop, absl::Duration limit);
+  Outcome Attempt(const Rpc& rpc, const Timeouts& timeouts, const std::stop_token& stop);
+  Outcome Send(Connection& connection, const Rpc& rpc, const Timeouts& timeouts,
+               const std::stop_token& stop);
 
   const ForkGuard fork_guard_;
   Dialer& dialer_;
@@ -96,7 +106,7 @@ class UnaryCalls {
   std::condition_variable operations_ended_;  // awaited by Close
   // Guarded by mutex_.
   std::shared_ptr<Connection> current_;
-  size_t turn_ = 0;
+  size_t turn_;
   int operations_ = 0;
 };
 
