@@ -38,8 +38,6 @@ int HoldAndRenew(const GlobalOptions& global, const HoldOptions& options, const 
   const Report report(global);
   const auto file = StateFile::Create(options.state_file);
   if (!file.ok()) return report.Failure(file.status());
-  auto dialer_options = DialerOptions(global);
-  if (!dialer_options.ok()) return report.Failure(dialer_options.status());
   const auto lease = TakeLease(global, options.lock, /*outlasts_outages=*/true);
   if (!lease.ok()) return report.Failure(lease.status());
   const std::vector<v1::Grant>& grants = lease->taken.grants;
@@ -48,9 +46,10 @@ int HoldAndRenew(const GlobalOptions& global, const HoldOptions& options, const 
     return kExitConflict;
   }
   // A silent daemon must leave time to renew at another one.
-  dialer_options->connect_timeout =
+  client::DialOptions dialer_options = lease->daemons->dialer.options();
+  dialer_options.connect_timeout =
       std::max(client::FromMessage(grants.front().lease()) / 6, absl::Seconds(1));
-  LeaseClient client(*dialer_options);
+  LeaseClient client(dialer_options);
   BootTime end = BootTime::Infinite();
   for (const v1::Grant& grant : grants) {
     end = std::min(end, lease->sent + client::FromMessage(grant.waited()) +

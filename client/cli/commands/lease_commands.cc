@@ -99,8 +99,7 @@ void AnswerGrants(const Report& report, const GlobalOptions& global,
 
 int Execute(const GlobalOptions& global, const AcquireOptions& options) {
   const Report report(global);
-  // With the caller's owner, a repeated request could count twice.
-  const bool outlasts_outages = options.wait == absl::InfiniteDuration() && options.owner.empty();
+  const bool outlasts_outages = options.wait == absl::InfiniteDuration();
   const auto lease = TakeLease(global, options, outlasts_outages);
   if (!lease.ok()) {
     const int exit_code = report.Failure(lease.status());

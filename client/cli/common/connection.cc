@@ -10,8 +10,10 @@
 namespace holdfast::cli {
 
 absl::StatusOr<client::DialOptions> DialerOptions(const GlobalOptions& global) {
-  client::DialOptions options{
-      .addresses = client::SplitAddresses(global.address), .tls = global.tls, .auth = global.auth};
+  client::DialOptions options{.addresses = client::SplitAddresses(global.address),
+                              .tls = global.tls,
+                              .auth = global.auth,
+                              .min_handshake_timeout = absl::Seconds(4)};
   absl::string_view path = global.address;
   std::error_code error;
   if (absl::ConsumePrefix(&path, "unix://") && std::filesystem::exists(std::string(path), error)) {
@@ -21,6 +23,12 @@ absl::StatusOr<client::DialOptions> DialerOptions(const GlobalOptions& global) {
     if (absl::Status valid = client::Dialer(options).Validate(); !valid.ok()) return valid;
   }
   return options;
+}
+
+absl::StatusOr<std::unique_ptr<Daemons>> DaemonsOf(const GlobalOptions& global) {
+  auto options = DialerOptions(global);
+  if (!options.ok()) return options.status();
+  return std::make_unique<Daemons>(*std::move(options));
 }
 
 absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(const GlobalOptions& global,

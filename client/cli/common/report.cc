@@ -13,6 +13,7 @@
 #include "client/cli/common/quote.h"
 #include "client/lib/convert.h"
 #include "client/lib/transport_failure.h"
+#include "client/lib/unary_calls.h"
 #include "src/base/durations.h"
 #include "src/base/status.h"
 
@@ -151,7 +152,8 @@ void Report::Busy(const std::string& key, const v1::AcquireResponse& answer) con
 }
 
 std::string Explain(const absl::Status& status, const GlobalOptions& global) {
-  const std::string& address = global.address;
+  const std::string responder = client::AddressOf(status);
+  const std::string& address = responder.empty() ? global.address : responder;
   std::string words = MessageWithFlags(status);
   const auto retry = RetryAfterOf(status);
   const std::string later =
@@ -163,7 +165,7 @@ std::string Explain(const absl::Status& status, const GlobalOptions& global) {
       if (const size_t cause = words.rfind(": "); cause != std::string::npos) {
         words.erase(0, cause + 2);
       }
-      return absl::StrCat("cannot reach a daemon at ", address, " (", words, "). ",
+      return absl::StrCat("cannot reach a daemon at ", global.address, " (", words, "). ",
                           HowToReach(client::TransportFailureOf(status), !global.tls.ca.empty(),
                                      !global.tls.cert.empty()));
     case Reason::kStoreUnreachable:

@@ -32,7 +32,7 @@ v1::AcquireAllRequest ForAll(const v1::AcquireRequest& one, const ModeOptions& m
 absl::Duration WaitOfRequest(absl::Duration remaining);
 bool WaitGoesOn(const Taken& taken, absl::Duration wait);
 
-// `taker`: a Session or a Client.
+// `taker`: a Session.
 template <typename Taker>
 absl::StatusOr<Taken> Take(Taker& taker, const v1::AcquireRequest& request, const ModeOptions& mode,
                            const std::vector<std::string>& more_keys) {

@@ -1,21 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/cli/lease/take_lease.h"
 
-#include <algorithm>
+#include <utility>
+#include <variant>
 
-#include "client/cli/common/connection.h"
 #include "client/cli/common/trace_context.h"
-#include "client/lib/backoff.h"
-#include "client/lib/client.h"
+#include "client/cli/process/background_task.h"
 #include "client/lib/convert.h"
-#include "client/lib/stop.h"
+#include "client/lib/sessionless_acquire.h"
+#include "client/lib/transport_failure.h"
 #include "src/base/status.h"
 
 namespace holdfast::cli {
 namespace {
 
-v1::AcquireRequest LeaseRequest(const GlobalOptions& global, const AcquireOptions& options,
-                                absl::Duration wait) {
+using client::SessionlessAcquire;
+
+// How long a signal waits for the undo.
+constexpr absl::Duration kUndoTimeout = absl::Seconds(3);
+
+SessionlessAcquire::Request LeaseRequest(const GlobalOptions& global,
+                                         const AcquireOptions& options) {
   v1::AcquireRequest request;
   request.set_namespace_(global.ns);
   request.set_key(options.key);
@@ -23,46 +28,60 @@ v1::AcquireRequest LeaseRequest(const GlobalOptions& global, const AcquireOption
   request.set_owner(options.owner);
   request.set_note(options.note);
   request.set_traceparent(TraceparentFromEnvironment());
-  *request.mutable_wait() = client::ToMessage(WaitOfRequest(wait));
   if (options.lease.has_value()) *request.mutable_lease() = client::ToMessage(*options.lease);
   *request.mutable_max_hold() = client::ToMessage(options.max_hold);
-  return request;
+  if (options.more_keys.empty()) return request;
+  return ForAll(request, options.mode, options.more_keys);
+}
+
+// Whether the wait goes on after each daemon has been tried.
+bool WaitsOut(const absl::Status& failure, const client::Dialer& dialer, bool outlasts_outages) {
+  if (!dialer.ever_connected()) return outlasts_outages && MayBeStarting(failure);
+  const bool is_gone = ReasonOf(failure) == Reason::kDraining ||
+                       client::TransportFailureOf(failure) == client::TransportFailure::kNoListener;
+  return outlasts_outages || !is_gone || dialer.options().addresses.size() > 1;
+}
+
+Taken TakenOf(SessionlessAcquire::Response response, const std::string& key) {
+  if (auto* const one = std::get_if<v1::AcquireResponse>(&response)) {
+    return ToTaken(std::move(*one), key);
+  }
+  return ToTaken(std::get<v1::AcquireAllResponse>(std::move(response)));
 }
 
 }  // namespace
 
 absl::StatusOr<TakenLease> TakeLease(const GlobalOptions& global, const AcquireOptions& options,
                                      bool outlasts_outages) {
-  const auto dialer_options = DialerOptions(global);
-  if (!dialer_options.ok()) return dialer_options.status();
-  const client::Dialer dialer(*dialer_options);
-  const MachineClock clock;
-  const BootTime begun = clock.Now();
-  const auto remaining = [&] { return options.wait - (clock.Now() - begun); };
-  client::Backoff backoff;
-  bool has_connected = false;
-  for (size_t turn = 0;; ++turn) {
-    const auto channel = dialer.DialFirstReady(turn);
-    if (!channel.ok()) return channel.status();
-    if (outlasts_outages && !has_connected) {
-      has_connected =
-          client::AwaitConnection(**channel, dialer.AttemptTimeout()) == GRPC_CHANNEL_READY;
+  Signals signals;
+  auto daemons = DaemonsOf(global);
+  if (!daemons.ok()) return daemons.status();
+  client::UnaryCalls& calls = (*daemons)->calls;
+  SessionlessAcquire acquire(calls, LeaseRequest(global, options));
+  const auto policy = [&](const absl::Status& failure) {
+    return WaitsOut(failure, calls.dialer(), outlasts_outages) ? options.wait
+                                                               : absl::ZeroDuration();
+  };
+  absl::StatusOr<SessionlessAcquire::Response> response;
+  int signal = BackgroundTask([&](const std::stop_token& stop) {
+                 response = acquire.Run(options.wait, policy, stop);
+               }).Wait(&signals);
+
+  const bool is_granted = response.ok() && !TakenOf(*response, options.key).grants.empty();
+  if (acquire.may_hold() && (signal != 0 || !is_granted)) {
+    calls.Close();  // this connection may be what lost the response
+    BackgroundTask undo([&](const std::stop_token&) { acquire.Undo({}); });
+    if (signal == 0) signal = undo.Wait(&signals);
+    if (signal != 0) {
+      undo.Wait(&signals, MachineClock().Now() + kUndoTimeout);
+      DieOf(signal);
     }
-    client::Client client(*channel);
-    const BootTime sent = clock.Now();
-    auto taken = Take(client, LeaseRequest(global, options, turn == 0 ? options.wait : remaining()),
-                      options.mode, options.more_keys);
-    if (taken.ok()) {
-      if (WaitGoesOn(*taken, options.wait)) continue;
-      return TakenLease{*std::move(taken), sent};
-    }
-    const absl::Status& status = taken.status();
-    const bool has_untried = turn + 1 < dialer_options->addresses.size();
-    if (has_untried && ReasonOf(status) == Reason::kDraining) continue;
-    const bool is_outage = MayBeStarting(status) || (has_connected && absl::IsUnavailable(status));
-    if (!outlasts_outages || !is_outage || remaining() <= absl::ZeroDuration()) return status;
-    client::Pause(std::min(backoff.Next(), remaining()), {});
   }
+  if (signal != 0) DieOf(signal);
+  signals.Restore();
+  if (!response.ok()) return response.status();
+  return TakenLease{TakenOf(*std::move(response), options.key), acquire.sent(),
+                    *std::move(daemons)};
 }
 
 }  // namespace holdfast::cli

@@ -42,7 +42,9 @@ absl::StatusOr<int> RunDetachable(const std::function<int(const Detach&)>& body)
   close(detached[pid == 0 ? 0 : 1]);
   char byte = 0;
   if (pid == 0) {
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    // Not KILL, so that the body can undo what it has begun.
+    signal(SIGUSR2, SIG_DFL);
+    prctl(PR_SET_PDEATHSIG, SIGUSR2);
     if (getppid() != parent) _exit(kExitUnavailable);
     signal(SIGPIPE, SIG_IGN);  // a reader such as `head -1` must not end it unnoticed
     _exit(body([&] {
