@@ -98,6 +98,23 @@ def test_a_killed_run_keeps_its_key_until_its_guard_has_ended_the_command(memory
             assert not is_there(pid)
 
 
+def test_a_run_that_has_moved_by_a_probe_keeps_its_key_until_its_guard_has_ended_the_command(stack, redis_server, folder):
+    link = stack.enter_context(closing(Relay(f"{folder}/link.sock", redis_server.socket)))
+    first, second = (stack.enter_context(Daemon(url, "--no-grace")) for url in (f"redis+unix://{link.path}", redis_server.url))
+    ran = stack.enter_context(
+        start_holdfast(f"{first.address},{second.address}", "run", "k", "--", "bash", "-c", f"echo guard $PPID; {WORK}"))
+    pid, guard = pid_of(ran), int(ran.out.wait_for("guard ").split()[1])
+    link.refusing = True
+    link.cut()
+    ran.err.wait_for("reconnected to a daemon")
+    with UnaryClient(second.address) as client:
+        with delaying(guard):
+            ran.signal(signal.SIGKILL)
+            stays(lambda: is_there(pid) and not client.inspect("k").free, 1, "the command runs under its lock")
+        client.wait_free("k", 5)
+        assert not is_there(pid)
+
+
 def test_the_command_outlasts_twelve_seconds_without_a_daemon(memory):
     """The worst phase for rare pings: the first is just before a renewal, and the crash just before the second."""
     with Daemon(memory) as daemon, UnaryClient(daemon.address) as client:

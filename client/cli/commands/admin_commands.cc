@@ -101,13 +101,11 @@ std::string TextOf(const std::string& key, const v1::ForceReleaseResponse& answe
 
 int Execute(const GlobalOptions& global, const CheckTokenOptions& options) {
   const Report report(global);
-  const auto channel = Connect(global);
-  if (!channel.ok()) return report.Failure(channel.status());
   v1::CheckTokenRequest request;
   request.set_namespace_(global.ns);
   request.set_key(options.key);
   request.set_fencing_token(options.token);
-  const auto answer = client::Client(*channel).CheckToken(request);
+  const auto answer = CallAny(global, &v1::LockService::Stub::CheckToken, request);
   if (!answer.ok()) return report.Failure(answer.status());
   std::string text = absl::StrCat(options.key, "  token ", options.token, " is current\n");
   if (!answer->current()) {
@@ -180,7 +178,8 @@ int Execute(const GlobalOptions& global, const DrainOptions& options) {
 
 int Execute(const GlobalOptions& global, const ForceReleaseOptions& options) {
   const Report report(global);
-  const auto channel = Connect(global);
+  // A repeat could end the next holder's lock.
+  const auto channel = ConnectToServing(global);
   if (!channel.ok()) return report.Failure(channel.status());
   v1::ForceReleaseRequest request;
   request.set_namespace_(global.ns);

@@ -16,7 +16,7 @@ namespace holdfast::cli {
 int Execute(const GlobalOptions& global, const BenchOptions& options) {
   const Report report(global);
   std::string address;
-  const auto channel = Connect(global, &address);
+  const auto channel = ConnectToServing(global, &address);
   if (!channel.ok()) return report.Failure(channel.status());
   const auto figures = PairLoad(*channel, global.ns).Run(absl::Seconds(options.seconds));
   if (!figures.ok()) return report.Failure(figures.status());

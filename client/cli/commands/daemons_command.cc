@@ -68,7 +68,7 @@ std::vector<std::string> DaemonCells(const v1::DaemonInfo& daemon, bool is_asked
 
 int Execute(const GlobalOptions& global, const DaemonsOptions& /*options*/) {
   const Report report(global);
-  const auto channel = Connect(global);
+  const auto channel = ConnectToServing(global);
   if (!channel.ok()) return report.Failure(channel.status());
   const absl::StatusOr<v1::ListDaemonsResponse> list = client::Client(*channel).ListDaemons();
   if (absl::IsUnimplemented(list.status())) {

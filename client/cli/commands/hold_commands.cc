@@ -17,6 +17,7 @@
 #include "client/cli/lease/take_lease.h"
 #include "client/cli/process/background.h"
 #include "client/lib/convert.h"
+#include "client/lib/sessionless_hold.h"
 #include "src/base/durations.h"
 
 namespace holdfast::cli {
@@ -45,25 +46,21 @@ int HoldAndRenew(const GlobalOptions& global, const HoldOptions& options, const 
     report.Busy(lease->taken.busy_key, lease->taken.refusal);
     return kExitConflict;
   }
-  // A silent daemon must leave time to renew at another one.
-  client::DialOptions dialer_options = lease->daemons->dialer.options();
-  dialer_options.connect_timeout =
-      std::max(client::FromMessage(grants.front().lease()) / 6, absl::Seconds(1));
-  LeaseClient client(dialer_options);
+  client::UnaryCalls& calls = lease->daemons->calls;
   BootTime end = BootTime::Infinite();
   for (const v1::Grant& grant : grants) {
     end = std::min(end, lease->sent + client::FromMessage(grant.waited()) +
                             client::FromMessage(grant.max_hold_remaining()));
   }
   if (const absl::Status written = file->Write({global.address, grants, end}); !written.ok()) {
-    for (const v1::Grant& grant : grants) client.Release(grant).IgnoreError();
+    for (const v1::Grant& grant : grants) ReleaseLease(calls, grant).IgnoreError();
     return report.Failure(written);
   }
   for (const v1::Grant& grant : grants) {
     AnswerHeld(report, grant, grant.max_hold_remaining(), {{"acquired", true}, {"pid", getpid()}});
   }
   detach();
-  client.KeepAlive(grants, [&] { return file->IsStopRequested(); });
+  KeepAlive(calls, grants, lease->sent, [&] { return file->IsStopRequested(); });
   return kExitOk;
 }
 
@@ -73,7 +70,7 @@ struct SavedHold {
   const StateFile& file;
   const std::vector<v1::Grant>& grants;
   BootTime max_hold_end;
-  LeaseClient& client;
+  client::UnaryCalls& calls;
 };
 
 int WithSavedHold(GlobalOptions global, const std::string& path, int (*action)(const SavedHold&)) {
@@ -83,10 +80,9 @@ int WithSavedHold(GlobalOptions global, const std::string& path, int (*action)(c
   const auto locks = file->Read();
   if (!locks.ok()) return report.Failure(locks.status());
   if (!global.has_address) global.address = locks->address;
-  const auto dialer_options = DialerOptions(global);
-  if (!dialer_options.ok()) return report.Failure(dialer_options.status());
-  LeaseClient client(*dialer_options);
-  return action({report, *file, locks->grants, locks->max_hold_end, client});
+  const auto daemons = DaemonsOf(global);
+  if (!daemons.ok()) return report.Failure(daemons.status());
+  return action({report, *file, locks->grants, locks->max_hold_end, (*daemons)->calls});
 }
 
 int ReportFailureOf(const Report& report, const v1::Grant& grant, const absl::Status& status) {
@@ -116,13 +112,15 @@ int CheckSaved(const SavedHold& hold) {
     return kExitLost;
   }
   for (const v1::Grant& grant : hold.grants) {
-    const auto renewed = hold.client.Renew(grant);
+    const auto renewed =
+        client::RenewHold(hold.calls, client::RequestAbout<v1::RenewRequest>(grant), BootTime(),
+                          hold.calls.dialer().DefaultPolicy());
     if (!renewed.ok()) return ReportFailureOf(hold.report, grant, renewed.status());
-    if (WasForceReleased(*renewed, hold.max_hold_end)) {
+    if (WasForceReleased(renewed->response, hold.max_hold_end)) {
       hold.report.Note("lost", absl::StrCat("an operator force-released the lock ", grant.key()));
       return kExitLost;
     }
-    AnswerHeld(hold.report, grant, renewed->max_hold_remaining(), {{"held", true}});
+    AnswerHeld(hold.report, grant, renewed->response.max_hold_remaining(), {{"held", true}});
   }
   return kExitOk;
 }
@@ -139,7 +137,7 @@ int ReleaseSaved(const SavedHold& hold) {
   hold.file.RequestStop().IgnoreError();
   int exit_code = kExitOk;
   for (const v1::Grant& grant : hold.grants) {
-    if (const absl::Status status = hold.client.Release(grant); !status.ok()) {
+    if (const absl::Status status = ReleaseLease(hold.calls, grant); !status.ok()) {
       exit_code = ReportFailureOf(hold.report, grant, status);
       if (exit_code != kExitLost) return exit_code;  // the file stays for another attempt
     } else {

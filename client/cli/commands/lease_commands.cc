@@ -12,22 +12,19 @@
 #include "client/cli/common/report.h"
 #include "client/cli/common/several.h"
 #include "client/cli/lease/take_lease.h"
-#include "client/lib/client.h"
 #include "client/lib/convert.h"
+#include "client/lib/sessionless_hold.h"
 #include "src/base/durations.h"
 #include "src/base/status.h"
 
 namespace holdfast::cli {
 namespace {
 
-using client::FromMessage;
 using client::ToMessage;
 using nlohmann::json;
 
-// What remains of a lease that was granted for a request sent at `sent`.
-absl::Duration Remaining(BootTime sent, const client::GrantTimes& times) {
-  const absl::Duration left = client::HoldValidity(sent, times).until() - MachineClock().Now();
-  return std::max(left, absl::ZeroDuration());
+absl::Duration Remaining(BootTime valid_until) {
+  return std::max(valid_until - MachineClock().Now(), absl::ZeroDuration());
 }
 
 std::string CommandLineOf(const std::string& command, const GlobalOptions& global,
@@ -87,7 +84,9 @@ void AnswerGrants(const Report& report, const GlobalOptions& global,
   json locks = json::array();
   std::string text;
   for (const v1::Grant& grant : grants) {
-    Described one = DescribeGrant(global, grant, lease, Remaining(sent, client::TimesOf(grant)));
+    Described one =
+        DescribeGrant(global, grant, lease,
+                      Remaining(client::HoldValidity(sent, client::TimesOf(grant)).until()));
     absl::StrAppend(&text, one.text);
     locks.push_back(std::move(one.object));
   }
@@ -119,25 +118,17 @@ int Execute(const GlobalOptions& global, const AcquireOptions& options) {
 
 int Execute(const GlobalOptions& global, const RenewOptions& options) {
   const Report report(global);
-  const auto channel = Connect(global);
-  if (!channel.ok()) return report.Failure(channel.status());
+  const auto daemons = DaemonsOf(global);
+  if (!daemons.ok()) return report.Failure(daemons.status());
   v1::RenewRequest request;
   request.set_namespace_(global.ns);
   request.set_key(options.key);
   request.set_owner(options.owner);
   request.set_hold_id(options.hold_id);
   if (options.lease.has_value()) *request.mutable_lease() = ToMessage(*options.lease);
-  const BootTime sent = MachineClock().Now();
-  const auto answer = client::Client(*channel).Renew(request);
-  if (!answer.ok()) return report.Failure(answer.status());
-  client::GrantTimes times{.waited = FromMessage(answer->waited()),
-                           .lease = FromMessage(answer->lease()),
-                           .max_hold_remaining = std::nullopt,
-                           .safety_margin = FromMessage(answer->safety_margin())};
-  if (answer->has_max_hold_remaining()) {
-    times.max_hold_remaining = FromMessage(answer->max_hold_remaining());
-  }
-  const absl::Duration remaining = Remaining(sent, times);
+  const auto renewal = client::RenewHold((*daemons)->calls, request, BootTime(), {});
+  if (!renewal.ok()) return report.Failure(renewal.status());
+  const absl::Duration remaining = Remaining(renewal->valid_until);
   report.Answer(
       {{"renewed", true},
        {"key", options.key},
@@ -148,14 +139,20 @@ int Execute(const GlobalOptions& global, const RenewOptions& options) {
 
 int Execute(const GlobalOptions& global, const ReleaseOptions& options) {
   const Report report(global);
-  const auto channel = Connect(global);
-  if (!channel.ok()) return report.Failure(channel.status());
+  const auto daemons = DaemonsOf(global);
+  if (!daemons.ok()) return report.Failure(daemons.status());
   v1::ReleaseRequest request;
   request.set_namespace_(global.ns);
   request.set_key(options.key);
   request.set_owner(options.owner);
   request.set_hold_id(options.hold_id);
-  const auto answer = client::Client(*channel).Release(request);
+  std::atomic<bool> may_have_run = false;
+  const auto answer = client::ReleaseHold((*daemons)->calls, request, {}, {}, &may_have_run);
+  if (may_have_run && client::HoldIsGone(answer.status())) {
+    return report.Failure(absl::UnknownError(
+        "the lock is no longer held, but the first daemon failed, so it is unknown whether this "
+        "release ended it or it was lost earlier"));
+  }
   if (!answer.ok()) return report.Failure(answer.status());
   const uint32_t left = answer->remaining_count();
   report.Answer({{"released", true}, {"key", options.key}, {"remaining_count", left}},

@@ -25,6 +25,8 @@ using nlohmann::json;
 // A key that nobody uses, to ask the store something.
 constexpr char kProbeKey[] = "holdfast-ping";
 
+constexpr absl::Duration kListTimeout = absl::Minutes(1);
+
 std::string TextOf(const v1::KeyState& state) {
   std::string text = state.key();
   if (state.pinned()) absl::StrAppend(&text, "  pinned by an open transaction (assert_held)");
@@ -101,13 +103,11 @@ absl::Status WhyNotServing(client::Client& client) {
 
 int Execute(const GlobalOptions& global, const InspectOptions& options) {
   const Report report(global);
-  const auto channel = Connect(global);
-  if (!channel.ok()) return report.Failure(channel.status());
   v1::InspectRequest request;
   request.set_namespace_(global.ns);
   request.set_key(options.key);
   request.set_history(true);
-  const auto answer = client::Client(*channel).Inspect(request);
+  const auto answer = CallAny(global, &v1::LockService::Stub::Inspect, request);
   if (!answer.ok()) return report.Failure(answer.status());
   json object = ToJson(answer->state());
   std::string text = TextOf(answer->state());
@@ -118,13 +118,26 @@ int Execute(const GlobalOptions& global, const InspectOptions& options) {
 
 int Execute(const GlobalOptions& global, const ListOptions& options) {
   const Report report(global);
-  const auto channel = Connect(global);
-  if (!channel.ok()) return report.Failure(channel.status());
+  const auto daemons = DaemonsOf(global);
+  if (!daemons.ok()) return report.Failure(daemons.status());
   v1::ListRequest request;
   request.set_namespace_(global.ns);
   request.set_prefix(options.prefix);
-  const absl::Status status = client::Client(*channel).List(
-      request, [&](const v1::KeyState& state) { report.Answer(ToJson(state), TextOf(state)); });
+  bool has_printed = false;
+  const auto list = [&](v1::LockService::Stub& stub, grpc::ClientContext& context) {
+    const auto reader = stub.List(&context, request);
+    for (v1::ListResponse page; reader->Read(&page);) {
+      for (const v1::KeyState& state : page.keys()) report.Answer(ToJson(state), TextOf(state));
+      has_printed |= !page.keys().empty();
+    }
+    return reader->Finish();
+  };
+  absl::Status status;
+  const auto attempt = [&] {
+    status = (*daemons)->calls.Stream(list, kListTimeout).status;
+    return has_printed ? absl::OkStatus() : status;  // another daemon would repeat those keys
+  };
+  if (absl::Status refused = (*daemons)->dialer.Retry(attempt); !refused.ok()) status = refused;
   return status.ok() ? kExitOk : report.Failure(status);
 }
 

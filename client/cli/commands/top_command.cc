@@ -39,7 +39,7 @@ bool HasTerminal() {
 // Prints the second sample, because rates need an interval.
 int PrintOneSample(const GlobalOptions& global, const TopOptions& options) {
   const Report report(global);
-  const auto channel = Connect(global);
+  const auto channel = ConnectToServing(global);
   if (!channel.ok()) return report.Failure(channel.status());
   std::promise<absl::StatusOr<Sample>> result;
   int samples = 0;
@@ -70,7 +70,7 @@ int PrintOneSample(const GlobalOptions& global, const TopOptions& options) {
 // Returns the exit code once the terminal is restored.
 absl::StatusOr<int> RunFullScreen(const GlobalOptions& global, const TopOptions& options) {
   Screen screen;
-  const auto channel = Connect(global);
+  const auto channel = ConnectToServing(global);
   if (!channel.ok()) return channel.status();
   std::mutex mutex;
   View view(TopTitle(global, options));  // guarded by mutex

@@ -11,8 +11,9 @@
 #include "client/cli/common/mode.h"
 #include "client/cli/common/quote.h"
 #include "client/cli/common/report.h"
-#include "client/lib/client.h"
+#include "client/lib/backoff.h"
 #include "client/lib/convert.h"
+#include "client/lib/stop.h"
 
 namespace holdfast::cli {
 namespace {
@@ -75,33 +76,43 @@ std::string TextOf(const v1::WatchEvent& event) {
 
 int Execute(const GlobalOptions& global, const WatchOptions& options) {
   const Report report(global);
-  const auto channel = Connect(global);
-  if (!channel.ok()) return report.Failure(channel.status());
+  const auto daemons = DaemonsOf(global);
+  if (!daemons.ok()) return report.Failure(daemons.status());
   v1::WatchRequest request;
   request.set_namespace_(global.ns);
   request.set_prefix(options.prefix);
   const auto print = [&](const v1::WatchEvent& event) {
     report.Answer(EventJson(event), TextOf(event));
-    return true;
   };
   v1::WatchEvent gap;
   gap.set_kind(v1::WATCH_EVENT_KIND_GAP);
-  bool began = false;
-  client::Client client(*channel);
-  absl::Status status = client.Watch(
-      request,
-      [&] {
-        began = true;
-        report.Note("watching", "watching; press Ctrl-C to stop");
-      },
-      print);
+  bool began = false;  // the current call
+  bool ever_began = false;
+  const auto follow = [&](v1::LockService::Stub& stub, grpc::ClientContext& context) {
+    const auto reader = stub.Watch(&context, request);
+    for (v1::WatchResponse response; reader->Read(&response); began = ever_began = true) {
+      if (!ever_began) report.Note("watching", "watching; press Ctrl-C to stop");
+      if (ever_began && !began) print(gap);
+      for (const v1::WatchEvent& event : response.events()) print(event);
+    }
+    const grpc::Status status = reader->Finish();
+    return status.ok() ? grpc::Status(grpc::UNAVAILABLE, "the daemon ended the watch") : status;
+  };
+  absl::Status end;
+  const auto attempt = [&] {
+    began = false;
+    end = (*daemons)->calls.Stream(follow, absl::InfiniteDuration()).status;
+    return began ? absl::OkStatus() : end;
+  };
   // The daemon ends a watch whose token was rotated. A new call presents the current token.
   const bool has_token = !global.auth.token.empty() || !global.auth.token_file.empty();
-  while (has_token && client::IsUnreachable(status) && std::exchange(began, false)) {
-    status = client.Watch(
-        request, [&] { began = print(gap); }, print);
+  for (const client::Dialer& dialer = (*daemons)->dialer;;
+       client::Pause(client::Backoff::kFirst, {})) {
+    if (const absl::Status refused = dialer.Retry(attempt); !refused.ok())
+      return report.Failure(refused);
+    const bool goes_on = client::IsOutage(end) && (has_token || dialer.PassLength() > 1);
+    if (!goes_on) return report.Failure(end);
   }
-  return status.ok() ? kExitOk : report.Failure(status);
 }
 
 }  // namespace holdfast::cli

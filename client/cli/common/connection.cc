@@ -42,6 +42,16 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(const GlobalOptions& glob
   return channel;
 }
 
+absl::StatusOr<std::shared_ptr<grpc::Channel>> ConnectToServing(const GlobalOptions& global,
+                                                                std::string* address) {
+  const auto options = DialerOptions(global);
+  if (!options.ok()) return options.status();
+  const auto serving = client::Dialer(*options).FindServing(0);
+  if (!serving.has_value()) return Connect(global, address);
+  if (address != nullptr) *address = serving->address;
+  return serving->channel;
+}
+
 bool MayBeStarting(const absl::Status& status) {
   const client::TransportFailure failure = client::TransportFailureOf(status);
   return ReasonOf(status) == Reason::kDraining ||

@@ -23,10 +23,23 @@ struct Daemons {
 };
 absl::StatusOr<std::unique_ptr<Daemons>> DaemonsOf(const GlobalOptions& global);
 
-// A channel to the first daemon that responds, whose address goes to `address`. If none does, calls
-// on the channel return the cause.
+// Makes a call that is safe to repeat at the first daemon that can serve it.
+template <typename Method, typename Request>
+auto CallAny(const GlobalOptions& global, Method method, const Request& request)
+    -> decltype(std::declval<client::UnaryCalls&>().Call(method, request)) {
+  const auto daemons = DaemonsOf(global);
+  if (!daemons.ok()) return daemons.status();
+  return (*daemons)->calls.Call(method, request);
+}
+
+// For a command about one daemon: a channel to the first that responds, whose address goes to
+// `address`. If none does, calls on the channel return the cause.
 absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(const GlobalOptions& global,
                                                        std::string* address = nullptr);
+
+// The same, but it prefers a daemon that grants locks. For calls that must not be repeated.
+absl::StatusOr<std::shared_ptr<grpc::Channel>> ConnectToServing(const GlobalOptions& global,
+                                                                std::string* address = nullptr);
 
 // Whether a daemon is absent, silent or shutting down, as opposed to misconfigured.
 bool MayBeStarting(const absl::Status& status);

@@ -3,93 +3,69 @@
 
 #include <algorithm>
 
-#include "client/lib/backoff.h"
 #include "client/lib/convert.h"
+#include "client/lib/sessionless_hold.h"
 #include "client/lib/stop.h"
-#include "src/base/status.h"
 
 namespace holdfast::cli {
 namespace {
 
+using client::HoldIsGone;
+using client::RequestAbout;
+
 constexpr absl::Duration kStopPollInterval = absl::Milliseconds(250);
 
-template <typename Request>
-Request RequestAbout(const v1::Grant& grant) {
-  Request request;
-  request.set_namespace_(grant.namespace_());
-  request.set_key(grant.key());
-  request.set_owner(grant.owner());
-  request.set_hold_id(grant.hold_id());
-  return request;
-}
-
-bool HasEnded(const absl::Status& status) {
-  return ReasonOf(status) == Reason::kNotOwner || ReasonOf(status) == Reason::kLeaseExpired;
-}
+struct Lease {
+  v1::RenewRequest request;
+  BootTime valid_until;
+};
 
 }  // namespace
 
-absl::Status LeaseClient::Retry(const std::function<absl::Status(client::Client&)>& call) {
-  const MachineClock clock;
-  const absl::Duration timeout = dialer_.RetryPeriod(absl::ZeroDuration());
-  const BootTime limit = clock.Now() + timeout;
-  for (client::Backoff backoff;; client::Pause(backoff.Next(), {})) {
-    if (channel_ == nullptr) {
-      auto channel = dialer_.DialFirstReady(turn_);
-      if (!channel.ok()) return channel.status();
-      channel_ = *std::move(channel);
-    }
-    client::Client client(channel_, timeout);
-    absl::Status status = call(client);
-    if (!absl::IsUnavailable(status) && !client::IsUnreachable(status)) return status;
-    channel_ = nullptr;
-    ++turn_;
-    if (clock.Now() >= limit) return status;
+void KeepAlive(client::UnaryCalls& calls, const std::vector<v1::Grant>& grants, BootTime sent,
+               const std::function<bool()>& should_stop) {
+  std::vector<Lease> leases;
+  leases.reserve(grants.size());
+  for (const v1::Grant& grant : grants) {
+    leases.push_back({RequestAbout<v1::RenewRequest>(grant),
+                      client::HoldValidity(sent, client::TimesOf(grant)).until()});
   }
-}
-
-absl::StatusOr<v1::RenewResponse> LeaseClient::Renew(const v1::Grant& grant) {
-  absl::StatusOr<v1::RenewResponse> response;
-  absl::Status status = Retry([&](client::Client& client) {
-    response = client.Renew(RequestAbout<v1::RenewRequest>(grant));
-    return response.status();
-  });
-  if (!status.ok()) return status;
-  return response;
-}
-
-absl::Status LeaseClient::Release(const v1::Grant& grant) {
-  // The renewal shows that the lock lasted until now. A repeated release could not.
-  const auto renewed = Renew(grant);
-  if (!renewed.ok() && !HasEnded(renewed.status())) return renewed.status();
-  // A force-released lock still needs this to be free before its lease ends.
-  const absl::Status status = Retry([&](client::Client& client) {
-    return client.Release(RequestAbout<v1::ReleaseRequest>(grant)).status();
-  });
-  return status.ok() || HasEnded(status) ? renewed.status() : status;
-}
-
-void LeaseClient::KeepAlive(std::vector<v1::Grant> grants,
-                            const std::function<bool()>& should_stop) {
   const MachineClock clock;
-  const absl::Duration lease = client::FromMessage(grants.front().lease());
+  const absl::Duration length = client::FromMessage(grants.front().lease());
+  const absl::Duration interval = length / 6;
+  const auto until_next_round = [&](const absl::Status&) { return interval; };
   BootTime renewed = clock.Now();
-  BootTime next = renewed + lease / 6;
+  BootTime next = renewed + interval;
   // A lock cannot be relied on after a whole lease without a renewal, but the store may know
   // better.
-  while (!grants.empty() && clock.Now() < renewed + 2 * lease && !should_stop()) {
+  while (!leases.empty() && clock.Now() < renewed + 2 * length && !should_stop()) {
     if (const absl::Duration left = next - clock.Now(); left > absl::ZeroDuration()) {
       client::Pause(std::min(left, kStopPollInterval), {});
       continue;
     }
-    next = clock.Now() + lease / 6;
-    // The other keys stay locked after one is lost, because the work may still be running.
-    std::erase_if(grants, [&](const v1::Grant& grant) {
-      const absl::Status status = Renew(grant).status();
-      if (status.ok()) renewed = clock.Now();
-      return HasEnded(status);
-    });
+    next = clock.Now() + interval;
+    for (auto it = leases.begin(); it != leases.end();) {
+      const auto renewal = client::RenewHold(calls, it->request, it->valid_until, until_next_round);
+      if (renewal.ok()) {
+        renewed = clock.Now();
+        it->valid_until = renewal->valid_until;
+      }
+      // The other keys stay locked after one is lost, because the work may still be running.
+      it = HoldIsGone(renewal.status()) ? leases.erase(it) : it + 1;
+    }
   }
+}
+
+absl::Status ReleaseLease(client::UnaryCalls& calls, const v1::Grant& grant) {
+  const auto policy = [&] { return calls.dialer().DefaultPolicy(); };
+  // The renewal shows that the lock lasted until now. A repeated release could not.
+  const auto renewal =
+      client::RenewHold(calls, RequestAbout<v1::RenewRequest>(grant), BootTime(), policy());
+  if (!renewal.ok() && !HoldIsGone(renewal.status())) return renewal.status();
+  // A force-released lock still needs this to be free before its lease ends.
+  const absl::Status status =
+      client::ReleaseHold(calls, RequestAbout<v1::ReleaseRequest>(grant), policy()).status();
+  return status.ok() || HoldIsGone(status) ? renewal.status() : status;
 }
 
 }  // namespace holdfast::cli

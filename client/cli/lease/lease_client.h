@@ -1,33 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Renews and releases sessionless locks at whichever daemon responds. For one thread.
+// Keeps and releases the sessionless locks of `hold`.
 #pragma once
 
 #include <functional>
 #include <vector>
 
-#include "client/lib/client.h"
-#include "client/lib/dialer.h"
+#include "client/lib/unary_calls.h"
 
 namespace holdfast::cli {
 
-class LeaseClient {
- public:
-  explicit LeaseClient(client::DialOptions options) : dialer_(std::move(options)) {}
+// Renews each lock until it has ended, or until `should_stop`, which is polled. `sent`: when the
+// request for the grants was.
+void KeepAlive(client::UnaryCalls& calls, const std::vector<v1::Grant>& grants, BootTime sent,
+               const std::function<bool()>& should_stop);
 
-  // Each retries through an outage for the connect timeout.
-  absl::StatusOr<v1::RenewResponse> Renew(const v1::Grant& grant);
-  absl::Status Release(const v1::Grant& grant);
-
-  // Renews each lock until it has ended, or until `should_stop`, which is polled.
-  void KeepAlive(std::vector<v1::Grant> grants, const std::function<bool()>& should_stop);
-
- private:
-  absl::Status Retry(const std::function<absl::Status(client::Client&)>& call);
-
-  client::Dialer dialer_;
-  size_t turn_ = 0;
-  std::shared_ptr<grpc::Channel> channel_;
-};
+// Fails with the loss if the lock did not last until now.
+absl::Status ReleaseLease(client::UnaryCalls& calls, const v1::Grant& grant);
 
 }  // namespace holdfast::cli

@@ -1,25 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/cli/run/take_lock.h"
 
-#include <poll.h>
 #include <pwd.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <atomic>
 #include <climits>
 #include <mutex>
-#include <thread>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "client/cli/common/connection.h"
 #include "client/cli/common/report.h"
 #include "client/cli/common/trace_context.h"
+#include "client/cli/process/background_task.h"
 #include "client/cli/process/connection_keeper.h"
 #include "client/cli/run/nesting.h"
-#include "client/lib/backoff.h"
-#include "client/lib/client.h"
 #include "client/lib/convert.h"
 #include "src/base/durations.h"
 #include "src/base/limits.h"
@@ -29,9 +25,9 @@
 namespace holdfast::cli {
 namespace {
 
-using client::Client;
 using client::Session;
 using client::ToMessage;
+using client::UnaryCalls;
 
 // How long a daemon may take for an answer.
 constexpr absl::Duration kPatience = absl::Seconds(5);
@@ -55,11 +51,11 @@ struct Around {
   std::vector<std::pair<std::string, HoldAround>> holds;  // by key
 };
 
-absl::StatusOr<bool> Lives(Client& client, const KeyName& name, const HoldAround& hold) {
+absl::StatusOr<bool> Lives(UnaryCalls& calls, const KeyName& name, const HoldAround& hold) {
   v1::InspectRequest request;
   request.set_namespace_(std::string(name.ns));
   request.set_key(std::string(name.key));
-  const auto answer = client.Inspect(request);
+  const auto answer = calls.Call(&v1::LockService::Stub::Inspect, request);
   if (!answer.ok()) return answer.status();
   const auto& holders = answer->state().holders();
   return std::any_of(holders.begin(), holders.end(), [&](const v1::Holder& holder) {
@@ -68,7 +64,7 @@ absl::StatusOr<bool> Lives(Client& client, const KeyName& name, const HoldAround
   });
 }
 
-absl::StatusOr<Around> FindAround(Client& client, const GlobalOptions& global,
+absl::StatusOr<Around> FindAround(UnaryCalls& calls, const GlobalOptions& global,
                                   const RunOptions& options) {
   const Environment environment = CurrentEnvironment();
   std::vector<std::string> keys = options.more_keys;
@@ -76,7 +72,7 @@ absl::StatusOr<Around> FindAround(Client& client, const GlobalOptions& global,
   Around around;
   for (const std::string& key : keys) {
     for (HoldAround& hold : HoldsAround(environment, key)) {
-      const auto lives = Lives(client, {global.ns, key}, hold);
+      const auto lives = Lives(calls, {global.ns, key}, hold);
       if (!lives.ok()) return lives.status();
       if (!*lives) continue;
       if (!around.holds.empty() && around.owner != hold.owner) {
@@ -93,9 +89,9 @@ absl::StatusOr<Around> FindAround(Client& client, const GlobalOptions& global,
   return around;
 }
 
-absl::StatusOr<bool> AllLive(Client& client, const GlobalOptions& global, const Around& around) {
+absl::StatusOr<bool> AllLive(UnaryCalls& calls, const GlobalOptions& global, const Around& around) {
   for (const auto& [key, hold] : around.holds) {
-    auto lives = Lives(client, {global.ns, key}, hold);
+    auto lives = Lives(calls, {global.ns, key}, hold);
     if (!lives.ok() || !*lives) return lives;
   }
   return true;
@@ -117,19 +113,19 @@ v1::AcquireRequest RequestFor(const GlobalOptions& global, const RunOptions& opt
   return request;
 }
 
-absl::StatusOr<Taken> TakeAsWhoeverIsDue(Client& client, Session& session,
+absl::StatusOr<Taken> TakeAsWhoeverIsDue(UnaryCalls& calls, Session& session,
                                          const GlobalOptions& global, const RunOptions& options,
                                          BootTime limit) {
   const MachineClock clock;
   for (;;) {
     const absl::Duration wait = WaitOfRequest(limit - clock.Now());
-    const absl::StatusOr<Around> around = FindAround(client, global, options);
+    const absl::StatusOr<Around> around = FindAround(calls, global, options);
     if (!around.ok()) return around.status();
     auto taken = Take(session, RequestFor(global, options, around->owner, wait), options.mode,
                       options.more_keys);
     if (taken.ok() && WaitGoesOn(*taken, options.wait)) continue;
     if (!taken.ok() || taken->grants.empty()) return taken;
-    const absl::StatusOr<bool> nested = AllLive(client, global, *around);
+    const absl::StatusOr<bool> nested = AllLive(calls, global, *around);
     if (!nested.ok()) return nested.status();
     if (*nested) return taken;
     // It ended meanwhile, and others may have come in by its name as well: all of them start anew.
@@ -191,7 +187,8 @@ client::SessionOptions SessionOptionsFor(const client::Dialer& dialer, size_t tu
                        keeper](const client::ResumeAttempt& attempt) {
     auto dialed = dial(attempt);
     if (!dialed.ok()) return dialed;
-    // A local connection is kept before the session moves to it, and a slower one at kBack.
+    // A local connection is kept before the session moves to it, and a slower one at kBack. During
+    // a probe, so is the connection that the session still uses.
     client::AwaitConnection(*dialed->channel, absl::Milliseconds(250));
     keeper->KeepCurrent();
     return dialed;
@@ -204,125 +201,110 @@ client::SessionOptions SessionOptionsFor(const client::Dialer& dialer, size_t tu
   return session;
 }
 
-// The connection did; no daemon said so.
-bool HasBroken(const absl::Status& status) {
-  return absl::IsUnavailable(status) && ReasonOf(status) == Reason::kUnspecified;
-}
-
-// The daemon went while we waited: there is nothing that could be lost.
-bool WentAway(const Session& session, const absl::Status& answer) {
-  return ReasonOf(answer) == Reason::kDraining || ReasonOf(answer) == Reason::kSessionExpired ||
-         HasBroken(answer) || (absl::IsUnavailable(answer) && !session.end_status().ok());
-}
-
-struct Contact {
-  std::shared_ptr<grpc::Channel> channel;
-  std::unique_ptr<Session> session;
-};
-
-// Tries each address once.
-absl::StatusOr<Contact> OpenAny(const client::Dialer& dialer, const RunOptions& options,
-                                const Report& report, client::BootTimer* wake) {
-  absl::Status status;
-  for (size_t turn = 0; turn < dialer.options().addresses.size(); ++turn) {
-    auto channel = dialer.DialFirstReady(turn);
-    if (!channel.ok()) return channel.status();
-    auto session = Session::Open(*channel, SessionOptionsFor(dialer, turn, options, report, wake));
-    if (session.ok()) return Contact{*std::move(channel), *std::move(session)};
-    status = session.status();
-    if (!absl::IsUnavailable(status)) break;
-  }
-  return status;
-}
-
 // Where no daemon was seen yet: it may have gone just then, but whoever listens may also be none.
 constexpr int kMostBroken = 3;
 
-// Until `limit`. `again`: one was there.
-absl::StatusOr<Contact> Reach(const GlobalOptions& global, const RunOptions& options,
-                              const Report& report, client::BootTimer* wake, BootTime limit,
-                              bool again, client::Backoff* backoff) {
-  const MachineClock clock;
-  const auto dialer_options = DialerOptions(global);
-  if (!dialer_options.ok()) return dialer_options.status();
-  const client::Dialer dialer(*dialer_options);
-  client::BootTimer pause;
-  bool told = false;
-  int broken = 0;
-  for (bool first = !again;; first = false) {
-    if (!first) pause.WaitUntil(std::min(clock.Now() + backoff->Next(), limit));
-    auto contact = OpenAny(dialer, options, report, wake);
-    if (contact.ok()) return contact;
-    const absl::Duration left = limit - clock.Now();
-    const bool has_broken = HasBroken(contact.status());
-    const bool away = MayBeStarting(contact.status()) || (again && has_broken);
-    const bool may_come = away || (has_broken && ++broken <= kMostBroken);
-    if (left <= absl::ZeroDuration() || !may_come) return contact;
-    if (away && !std::exchange(told, true)) {
-      const std::string span =
-          limit.is_infinite() ? "" : " for " + DurationText(absl::Ceil(left, absl::Seconds(1)));
-      report.Progress("away",
-                      absl::StrCat("no daemon responds at ", global.address, "; retrying", span));
-    }
-  }
-}
+// Acquires in a new session at one daemon after another, until one can serve it.
+class LockTaker {
+ public:
+  LockTaker(const GlobalOptions& global, const RunOptions& options, const Report& report,
+            client::BootTimer* wake, client::DialOptions dial_options)
+      : global_(global),
+        options_(options),
+        report_(report),
+        wake_(wake),
+        dialer_(std::move(dial_options)) {}
 
-// `interruption` guards `attempt->session`. A signal locks it for good, so that no new session can
-// enter the wait queue while the process ends.
-void TakeLock(const GlobalOptions& global, const RunOptions& options, const Report& report,
-              client::BootTimer* wake, Attempt* attempt, std::mutex& interruption) {
-  // A daemon that is starting, as after a reboot, is waited for like the lock.
-  const MachineClock clock;
-  const BootTime limit = clock.Now() + options.wait;
-  client::Backoff backoff;
-  for (;;) {
-    const bool again = attempt->session != nullptr;
-    absl::StatusOr<Contact> contact = Reach(global, options, report, wake, limit, again, &backoff);
-    if (!contact.ok()) {
-      attempt->answer = contact.status();
-      return;
-    }
-    {
-      const std::lock_guard lock(interruption);
-      attempt->session.swap(contact->session);
-    }
-    Client client(contact->channel, kPatience);
-    attempt->answer = TakeAsWhoeverIsDue(client, *attempt->session, global, options, limit);
-    const bool lost_it = !attempt->answer.ok() && clock.Now() < limit &&
-                         WentAway(*attempt->session, attempt->answer.status());
-    if (!lost_it) return;
-    attempt->session->Close();
+  absl::StatusOr<Taken> Run() {
+    const auto policy = [&](const absl::Status& failure) {
+      return WaitsOut(failure) ? options_.wait : absl::ZeroDuration();
+    };
+    absl::Status status = dialer_.Retry([&] { return TryNextDaemon(); }, policy);
+    if (!status.ok()) return status;
+    return std::move(taken_);
   }
-}
+
+  // Any thread. It keeps the mutex, so that no new session can enter the wait queue meanwhile.
+  [[noreturn]] void CloseAndDie(int signal) {
+    const std::lock_guard lock(mutex_);
+    if (session_ != nullptr) session_->Close();
+    DieOf(signal);
+  }
+
+  // After Run.
+  std::unique_ptr<Session> TakeSession() { return std::move(session_); }
+
+ private:
+  absl::Status TryNextDaemon() {
+    const size_t turn = turn_++;
+    had_session_ = false;
+    const auto channel = dialer_.Dial(turn);
+    if (!channel.ok()) return channel.status();
+    auto opened =
+        Session::Open(*channel, SessionOptionsFor(dialer_, turn, options_, report_, wake_));
+    if (!opened.ok()) return opened.status();
+    had_session_ = true;
+    dialer_.NoteConnected();
+    {
+      const std::lock_guard lock(mutex_);
+      session_.swap(*opened);
+    }
+    UnaryCalls calls(dialer_, {}, turn);
+    auto taken = TakeAsWhoeverIsDue(calls, *session_, global_, options_, limit_);
+    if (taken.ok()) {
+      taken_ = *std::move(taken);
+      return absl::OkStatus();
+    }
+    session_->Close();
+    // A session that expired while it waited has lost nothing.
+    const bool expired = ReasonOf(taken.status()) == Reason::kSessionExpired;
+    return expired && clock_.Now() < limit_ ? absl::UnavailableError(taken.status().message())
+                                            : taken.status();
+  }
+
+  // A daemon that is starting, as after a reboot, is waited for like the lock.
+  bool WaitsOut(const absl::Status& failure) {
+    const bool has_broken = client::IsUnreachable(failure);
+    const bool away = MayBeStarting(failure) || (has_broken && dialer_.ever_connected());
+    if (!away) return has_broken ? ++broken_ <= kMostBroken : dialer_.PassLength() > 1;
+    const absl::Duration left = limit_ - clock_.Now();
+    if (!had_session_ && left > absl::ZeroDuration() && !std::exchange(told_, true)) {
+      const std::string span =
+          limit_.is_infinite() ? "" : " for " + DurationText(absl::Ceil(left, absl::Seconds(1)));
+      report_.Progress("away",
+                       absl::StrCat("no daemon responds at ", global_.address, "; retrying", span));
+    }
+    return true;
+  }
+
+  const GlobalOptions& global_;
+  const RunOptions& options_;
+  const Report& report_;
+  client::BootTimer* const wake_;
+  client::Dialer dialer_;
+  const MachineClock clock_;
+  const BootTime limit_ = clock_.Now() + options_.wait;
+  size_t turn_ = 0;
+  int broken_ = 0;
+  bool had_session_ = false;  // in the last attempt
+  bool told_ = false;
+  Taken taken_;
+
+  std::mutex mutex_;
+  std::unique_ptr<Session> session_;  // replaced under mutex_
+};
 
 }  // namespace
 
-// The taking has a thread of its own, so that signals can end the wait.
 Attempt TakeLockOrDie(const GlobalOptions& global, const RunOptions& options, const Report& report,
                       Signals& signals, client::BootTimer* wake) {
+  auto dial_options = DialerOptions(global);
+  if (!dial_options.ok()) return {.session = nullptr, .answer = dial_options.status()};
+  LockTaker taker(global, options, report, wake, *std::move(dial_options));
   Attempt attempt;
-  std::atomic<bool> done = false;
-  std::mutex interruption;
-  std::thread taker([&] {
-    TakeLock(global, options, report, wake, &attempt, interruption);
-    done = true;
-    wake->Wake();
-  });
-  while (!done) {
-    pollfd fds[] = {{.fd = signals.suspend_fd(), .events = POLLIN, .revents = 0},
-                    {.fd = signals.fd(), .events = POLLIN, .revents = 0},
-                    {.fd = wake->wake_fd(), .events = POLLIN, .revents = 0}};
-    poll(fds, std::size(fds), -1);
-    if (fds[0].revents != 0) Signals::Suspend();
-    wake->Drain();
-    while (const std::optional<ReceivedSignal> signal = signals.Take()) {
-      if (signal->ignored) continue;
-      const std::lock_guard lock(interruption);
-      if (attempt.session != nullptr) attempt.session->Close();
-      DieOf(signal->number);
-    }
-  }
-  taker.join();
+  BackgroundTask task([&](const std::stop_token&) { attempt.answer = taker.Run(); });
+  if (const int signal = task.Wait(&signals); signal != 0) taker.CloseAndDie(signal);
+  attempt.session = taker.TakeSession();
   return attempt;
 }
 
