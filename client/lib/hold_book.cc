@@ -189,6 +189,12 @@ BootTime HoldBook::ValidUntil(const std::string& hold_id, BootTime now) {
   return std::min(session_.until(), hold->validity.until());
 }
 
+std::optional<BootTime> HoldBook::ReleasePendingUntil(const std::string& hold_id) const {
+  const auto it = holds_.find(hold_id);
+  if (it == holds_.end() || it->second.unanswered_releases == 0) return std::nullopt;
+  return session_over_ ? BootTime() : std::min(session_.until(), it->second.validity.until());
+}
+
 std::optional<Loss> HoldBook::LossOf(const std::string& hold_id, BootTime now) {
   const Hold* const hold = Find(hold_id, now);
   return hold != nullptr ? hold->loss : std::nullopt;

@@ -111,6 +111,12 @@ BootTime Session::ValidUntil(const std::string& hold_id) {
   });
 }
 
+std::optional<BootTime> Session::ReleasePendingUntil(const std::string& hold_id) {
+  return driver_->Read([&](SessionMachine& machine, BootTime) {
+    return machine.holds().ReleasePendingUntil(hold_id);
+  });
+}
+
 std::optional<Loss> Session::LossOf(const std::string& hold_id) {
   return driver_->Read(
       [&](SessionMachine& machine, BootTime now) { return machine.holds().LossOf(hold_id, now); });

@@ -156,6 +156,8 @@ class Session {
   bool IsHeld(const std::string& hold_id);
   // Until when, as known now: answered pings move it on. In the past: it is not held.
   BootTime ValidUntil(const std::string& hold_id);
+  // While no daemon has confirmed the hold's release: until when the session repeats it.
+  std::optional<BootTime> ReleasePendingUntil(const std::string& hold_id);
   // nullopt: held, or not known (never granted, released, or acknowledged as lost).
   std::optional<Loss> LossOf(const std::string& hold_id);
   // Whether the hold is past its own validity or its session is over. A hold can be lost earlier.

@@ -60,7 +60,11 @@ def test_renewals_go_on_if_nobody_reads_the_output(jobs):
 def test_a_release_in_an_outage_stops_the_renewals_and_can_be_repeated(jobs, daemon):
     renewer = hold(jobs, "--max-hold=2m --lease=60s")
     daemon.kill()
-    assert jobs.run(CHECK)[0] == jobs.run(RELEASE)[0] == 69 and process_ends(renewer, 30)
+    assert jobs.run(CHECK)[0] == 69
+    interrupted = jobs.start(f"exec {RELEASE}")
+    interrupted.err.wait_for("waiting up to")
+    interrupted.signal(signal.SIGTERM)
+    assert interrupted.wait(5) == -signal.SIGTERM and process_ends(renewer, 30)
     daemon.start()
     assert jobs.run(RELEASE)[0] == 0 and not jobs.is_locked()
 

@@ -35,6 +35,11 @@ void AnswerHeld(const Report& report, const v1::Grant& grant,
                                      DurationText(absl::Ceil(remaining, absl::Seconds(1))), "\n"));
 }
 
+// The state file does not record renewals, so the last one may have been just now.
+BootTime LatestExpiry(const v1::Grant& grant, BootTime max_hold_end) {
+  return std::min(MachineClock().Now() + client::FromMessage(grant.lease()), max_hold_end);
+}
+
 int HoldAndRenew(const GlobalOptions& global, const HoldOptions& options, const Detach& detach) {
   const Report report(global);
   const auto file = StateFile::Create(options.state_file);
@@ -53,7 +58,8 @@ int HoldAndRenew(const GlobalOptions& global, const HoldOptions& options, const 
                             client::FromMessage(grant.max_hold_remaining()));
   }
   if (const absl::Status written = file->Write({global.address, grants, end}); !written.ok()) {
-    for (const v1::Grant& grant : grants) ReleaseLease(calls, grant).IgnoreError();
+    const BootTime expiry = LatestExpiry(grants.front(), end);
+    for (const v1::Grant& grant : grants) ReleaseLease(calls, grant, expiry, report).IgnoreError();
     return report.Failure(written);
   }
   for (const v1::Grant& grant : grants) {
@@ -137,7 +143,9 @@ int ReleaseSaved(const SavedHold& hold) {
   hold.file.RequestStop().IgnoreError();
   int exit_code = kExitOk;
   for (const v1::Grant& grant : hold.grants) {
-    if (const absl::Status status = ReleaseLease(hold.calls, grant); !status.ok()) {
+    if (const absl::Status status =
+            ReleaseLease(hold.calls, grant, LatestExpiry(grant, hold.max_hold_end), hold.report);
+        !status.ok()) {
       exit_code = ReportFailureOf(hold.report, grant, status);
       if (exit_code != kExitLost) return exit_code;  // the file stays for another attempt
     } else {

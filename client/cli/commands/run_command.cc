@@ -2,6 +2,7 @@
 //
 // run: take the lock, run the command under it, give the lock back.
 #include <sys/prctl.h>
+#include <unistd.h>
 
 #include <csignal>
 #include <memory>
@@ -12,18 +13,22 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/report.h"
+#include "client/cli/process/background_task.h"
 #include "client/cli/process/child.h"
 #include "client/cli/process/signals.h"
 #include "client/cli/run/nesting.h"
+#include "client/cli/run/release_locks.h"
 #include "client/cli/run/supervisor.h"
 #include "client/cli/run/take_lock.h"
 #include "client/lib/session.h"
-#include "src/base/status.h"
+#include "src/base/durations.h"
 
 namespace holdfast::cli {
 namespace {
 
-using client::Session;
+// A release is not reported or interrupted before this. A signal that was meant for the command can
+// arrive just after its end.
+constexpr absl::Duration kQuietRelease = absl::Milliseconds(500);
 
 // Runs the command as often as it may be run. Answers the exit code, and whether the lock was lost.
 Supervisor::Outcome RunUnderLock(const Supervisor::Parts& parts,
@@ -51,22 +56,35 @@ Supervisor::Outcome RunUnderLock(const Supervisor::Parts& parts,
   }
 }
 
-// Gives the hold back. Answers whether it was still there.
-bool GiveBack(Session& session, const std::string& hold_id, bool lost, const Report& report) {
-  const auto loss = session.LossOf(hold_id);
-  if (loss.has_value() && loss->told) session.LostAck(hold_id).IgnoreError();
-  // Where the daemon fell silent there is nobody to give it back to but by ending the session; that
-  // also gives back the others of several.
-  if (loss.has_value() || lost) return false;
-  const auto released = session.Release(hold_id);
-  if (released.ok()) return true;
-  const Reason reason = ReasonOf(released.status());
-  if (reason == Reason::kCommandForgotten) return true;  // the daemon was away, and had done it
-  if (reason == Reason::kNotOwner || reason == Reason::kLeaseExpired) return false;
-  report.Note("not_released",
-              absl::StrCat("could not release the lock (", released.status().message(),
-                           "); it expires with its lease"));
-  return true;
+// Returns false if a signal ended the wait.
+bool AwaitRelease(const LockRelease& release, Signals& signals, const Report& report) {
+  const MachineClock clock;
+  BackgroundTask task([&](const std::stop_token& stop) { release.Await(stop); });
+  task.Wait(nullptr, clock.Now() + kQuietRelease);
+  if (const absl::Duration left = release.deadline() - clock.Now(); left > absl::ZeroDuration()) {
+    report.Progress("releasing", absl::StrCat("the command has ended; waiting up to ",
+                                              DurationText(absl::Ceil(left, absl::Seconds(1))),
+                                              " for a daemon to release the lock"));
+  }
+  return task.Wait(&signals) == 0;
+}
+
+// Reports what became of each lock. Returns whether all lasted until their release.
+bool ReportRelease(const LockRelease& release, const std::vector<v1::Grant>& grants,
+                   const RunOptions& options, const Report& report) {
+  bool all_there = true;
+  for (size_t i = 0; i < grants.size(); ++i) {
+    if (release.WasLost(i)) {
+      all_there = false;
+      if (options.on_lost == OnLost::kContinue) continue;
+      report.Note("lost",
+                  absl::StrCat("the lock ", grants[i].key(), " was lost before the command ended"));
+    } else if (const absl::Status why = release.WhyNotReleased(i); !why.ok()) {
+      report.Note("not_released", absl::StrCat("could not release the lock ", grants[i].key(), " (",
+                                               why.message(), "); it expires with its lease"));
+    }
+  }
+  return all_there;
 }
 
 // Returns the exit code, or minus the signal of which this process should die.
@@ -89,18 +107,18 @@ int LockAndRun(const GlobalOptions& global, const RunOptions& options, Signals& 
                                                     .session = attempt.session.get(),
                                                     .wake = &wake},
                                                    grants);
-  bool all_there = true;
-  for (const v1::Grant& grant : grants) {
-    if (GiveBack(*attempt.session, grant.hold_id(), outcome.lost, report)) continue;
-    all_there = false;
-    if (outcome.lost || options.on_lost == OnLost::kContinue) continue;
-    report.Note("lost",
-                absl::StrCat("the lock ", grant.key(), " was lost before the command ended"));
-  }
-  const bool lost = options.on_lost != OnLost::kContinue && (outcome.lost || !all_there);
-  if (lost) return kExitLost;
+  const LockRelease release(*attempt.session, grants);
+  const bool waited = AwaitRelease(release, signals, report);
+  if (waited) attempt.session->Close();
+  const bool lasted = !outcome.lost && ReportRelease(release, grants, options, report);
   // After Ctrl-C, bash ends a script only if its current command has died of the signal.
-  return outcome.by_ctrl_c ? -SIGINT : outcome.exit_code;
+  int result = outcome.by_ctrl_c ? -SIGINT : outcome.exit_code;
+  if (!lasted && options.on_lost != OnLost::kContinue) result = kExitLost;
+  if (waited) return result;
+  // Destroying the session would wait for a daemon again.
+  report.Flush(kQuietRelease);
+  if (result < 0) DieOf(-result);
+  _exit(result);
 }
 
 }  // namespace

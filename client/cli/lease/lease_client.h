@@ -6,6 +6,7 @@
 #include <functional>
 #include <vector>
 
+#include "client/cli/common/report.h"
 #include "client/lib/unary_calls.h"
 
 namespace holdfast::cli {
@@ -15,7 +16,10 @@ namespace holdfast::cli {
 void KeepAlive(client::UnaryCalls& calls, const std::vector<v1::Grant>& grants, BootTime sent,
                const std::function<bool()>& should_stop);
 
-// Fails with the loss if the lock did not last until now.
-absl::Status ReleaseLease(client::UnaryCalls& calls, const v1::Grant& grant);
+// Retries through an outage for the connect timeout, and beyond it while the lock may be valid: up
+// to `valid_until`, or later if it is renewed here. Fails with the loss if the lock did not last
+// until now.
+absl::Status ReleaseLease(client::UnaryCalls& calls, const v1::Grant& grant, BootTime valid_until,
+                          const Report& report);
 
 }  // namespace holdfast::cli

@@ -13,6 +13,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/cli/common/report.h"
+#include "client/lib/convert.h"
 #include "src/base/status.h"
 
 namespace holdfast::cli {
@@ -85,6 +86,8 @@ absl::StatusOr<HeldLocks> StateFile::Read() const {
       grant.set_owner(lock.at("owner").get<std::string>());
       grant.set_hold_id(lock.at("hold_id").get<std::string>());
       grant.set_fencing_token(lock.at("fencing_token").get<int64_t>());
+      *grant.mutable_lease() =
+          client::ToMessage(absl::Milliseconds(lock.value("lease_ms", int64_t{0})));
     }
   } catch (const nlohmann::json::exception&) {
     return Error("it was not written by `holdfast hold`");

@@ -16,6 +16,7 @@
 #include "client/cli/process/background_task.h"
 #include "client/cli/process/connection_keeper.h"
 #include "client/cli/run/nesting.h"
+#include "client/cli/run/release_locks.h"
 #include "client/lib/convert.h"
 #include "src/base/durations.h"
 #include "src/base/limits.h"
@@ -126,14 +127,10 @@ absl::StatusOr<Taken> TakeAsWhoeverIsDue(UnaryCalls& calls, Session& session,
     if (taken.ok() && WaitGoesOn(*taken, options.wait)) continue;
     if (!taken.ok() || taken->grants.empty()) return taken;
     const absl::StatusOr<bool> nested = AllLive(calls, global, *around);
-    if (!nested.ok()) return nested.status();
-    if (*nested) return taken;
+    if (nested.value_or(false)) return taken;
     // It ended meanwhile, and others may have come in by its name as well: all of them start anew.
-    for (const v1::Grant& grant : taken->grants) {
-      if (const auto released = session.Release(grant.hold_id()); !released.ok()) {
-        return released.status();
-      }
-    }
+    LockRelease(session, taken->grants).Await();
+    if (!nested.ok()) return nested.status();
   }
 }
 
