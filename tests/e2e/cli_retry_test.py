@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""`holdfast acquire` and `hold` when the response to their request is lost."""
+"""`holdfast acquire`, `hold` and `release` when the response to their request is lost."""
 
 import signal
 from contextlib import closing
@@ -15,6 +15,7 @@ from support.waiting import TIMEOUT, until
 KEY = "contended"
 HOLD = f"holdfast hold {KEY} --state-file=state --max-hold=2m --lease=60s"
 ACQUIRE = f"holdfast acquire {KEY} --lease=60s"
+SOON = 30  # seconds, so that the end of a lease cannot pass for a retry or an undo
 
 
 @pytest.fixture
@@ -50,7 +51,7 @@ def test_a_retry_at_another_daemon_gets_the_first_hold(tmp_path, lossy, daemon, 
         keys = [KEY, "other"] if "other" in command else [KEY]
         until(lambda: all(hold_counts(client, key) for key in keys), TIMEOUT, "the first request is granted")
         lossy.cut()
-        assert job.wait() == 0, job.err.text()
+        assert job.wait(SOON) == 0, job.err.text()
         assert [hold_counts(client, key) for key in keys] == [[1]] * len(keys)
         if "hold" in command.split():
             assert jobs.run("holdfast release --state-file=state")[0] == 0 and client.inspect(KEY).free
@@ -63,7 +64,7 @@ def test_an_interrupted_acquire_is_undone(tmp_path, lossy, client, command):
         until(lambda: hold_counts(client), TIMEOUT, "the request is granted")
         job.signal(signal.SIGTERM)
         assert job.wait() == -signal.SIGTERM
-        until(lambda: client.inspect(KEY).free and client.inspect("other").free, TIMEOUT, "the grant is released")
+        until(lambda: client.inspect(KEY).free and client.inspect("other").free, SOON, "the grant is released")
 
 
 def test_a_failed_acquire_is_undone(tmp_path, lossy, client):
@@ -72,3 +73,12 @@ def test_a_failed_acquire_is_undone(tmp_path, lossy, client):
         until(lambda: hold_counts(client), TIMEOUT, "the request is granted")
         lossy.cut()
         assert job.wait() == 69 and client.inspect(KEY).free
+
+
+def test_a_repeated_release_that_finds_the_lock_gone_reports_no_loss(tmp_path, lossy, daemon, client):
+    grant = client.acquire(KEY, lease=60)
+    with Jobs(tmp_path, f"unix://{lossy.path},{daemon.address}") as jobs:
+        job = jobs.start(f"holdfast release {KEY} --owner={grant.owner} --hold-id={grant.hold_id}")
+        client.wait_free(KEY, SOON)
+        lossy.cut()
+        assert job.wait() == 69 and "unknown whether" in job.err.wait_end()
