@@ -28,6 +28,7 @@ constexpr absl::Duration kCloseTimeout = absl::Seconds(1);
 constexpr absl::Duration kCloseCheckInterval = absl::Milliseconds(50);
 // A shorter delay of a pong starts probes, but is not worth a message to the application.
 constexpr absl::Duration kMinReportedSilence = absl::Seconds(1);
+constexpr absl::Duration kCommandPingInterval = absl::Seconds(10);
 // Enough to resume at a daemon that is running.
 constexpr absl::Duration kQuickResume = absl::Seconds(1);
 // Enough to leave an impaired daemon for one that is running.
@@ -218,6 +219,7 @@ CommandBook::Entry* SessionMachine::BeginRelease(const std::string& hold_id, boo
 
 std::vector<StreamEffect> SessionMachine::TakeEffects(BootTime now) {
   SendCommands(now);
+  if (PingsForCommands()) TickBy(now + kCommandPingInterval, now);
   return std::exchange(effects_, {});
 }
 
@@ -670,9 +672,14 @@ BootTime SessionMachine::SilentAt(BootTime now, absl::Duration least) const {
 
 BootTime SessionMachine::NextPing() const {
   if (!connected() || holds_->session_over()) return BootTime::Infinite();
-  return stream_.last_ping +
-         std::min(options_.max_ping_interval,
-                  PingInterval(terms_.ttl, holds_->ShortestLease(), valid_for_));
+  absl::Duration interval = PingInterval(terms_.ttl, holds_->ShortestLease(), valid_for_);
+  if (PingsForCommands()) interval = std::min(interval, kCommandPingInterval);
+  return stream_.last_ping + std::min(options_.max_ping_interval, interval);
+}
+
+// With TTL 0 and no holds, nothing else would show that a waiter's or a release's daemon is silent.
+bool SessionMachine::PingsForCommands() const {
+  return terms_.survives_break && terms_.ttl == absl::ZeroDuration() && !commands_.empty();
 }
 
 BootTime SessionMachine::NextTick(BootTime now) const {

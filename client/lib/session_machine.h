@@ -204,6 +204,7 @@ class SessionMachine {
   BootTime SilentAt(BootTime now, absl::Duration least = absl::ZeroDuration()) const;
   absl::Duration CloseTimeout() const;
   BootTime NextPing() const;
+  bool PingsForCommands() const;
   BootTime NextTick(BootTime now) const;
   void TickBy(BootTime time, BootTime now);
 

@@ -174,7 +174,7 @@ class ChoiceOfDaemon : public ::testing::Test {
     v1::SessionOpened& opened = *event.mutable_opened();
     opened.set_daemon_id(absl::StrCat(daemon));
     *opened.mutable_features() = open.features();
-    *opened.mutable_ttl() = ToMessage(kTtl);
+    *opened.mutable_ttl() = open.ttl();
     *opened.mutable_safety_margin() = ToMessage(Milliseconds(210));
     if (!open.resume().holds().empty()) *opened.add_kept() = TheGrant();
     Send(stream, event, delay);
@@ -290,6 +290,18 @@ TEST_F(ChoiceOfDaemon, SixSecondsOfSilenceLoseNothingWheneverTheyBegin) {
       ASSERT_TRUE(IsHeld()) << phase << is_old;
     }
   }
+}
+
+TEST_F(ChoiceOfDaemon, AWaiterWithoutATtlLeavesASilentDaemon) {
+  SessionMachine::Options options;
+  options.ttl = absl::ZeroDuration();
+  Open(2, options);
+  Pass(Seconds(60));
+  FallSilent(0);
+  const auto& pending = machine_->Submit(AcquireCommand(), now_);
+  Pass(Seconds(16));
+  EXPECT_EQ(current_daemon(), 1);
+  EXPECT_TRUE(pending.reply.has_value());
 }
 
 TEST_F(ChoiceOfDaemon, ASlowLinkIsNotLeft) {
