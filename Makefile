@@ -60,9 +60,8 @@ test-threads: ## the event loop, the engine and the stores with ThreadSanitizer
 	@ctest --preset tsan -j $$(($(JOBS) / 2))
 
 sim: ## the simulator, over SEEDS random schedules
-	@scripts/build dev sim sim_fleet
+	@scripts/build dev sim
 	@HOLDFAST_SIM_SEEDS='$(SEEDS)' build/bin/tests/sim
-	@HOLDFAST_SIM_SEEDS='$(SEEDS)' build/bin/tests/sim_fleet
 
 test-upgrade: ## the previous release's CLI, data and daemon against today's
 	@scripts/install-deps build test

@@ -2,9 +2,11 @@
 """Small faults, each of which breaks a guarantee: (name, suite, file, original text, replacement)."""
 
 # A test program and its filter.
-FLEET = ("sim_fleet", "*Promises*")
-BREAKS = ("sim_fleet", "*Break")
-SIM = ("sim", "*Promise*")
+SIM = ("sim", "Search.Contention")
+FLEET = ("sim", "Search.Moves*")
+BREAKS = ("sim", "Search.MovesOfDefaultSessions")
+OUTAGES = ("sim", "Search.Outages")
+BALANCING = ("sim", "Search.Balancing")
 ENGINE = ("unit_engine", "Resume.*")
 ELSEWHERE = ("unit_engine", "ResumeElsewhere.*")
 STREAM = ("unit_engine", "BrokenStream.*")
@@ -52,12 +54,12 @@ MUTANTS = [
     ("lost-reentry-stays", BREAKS, "releases.cc", "if (!counted || ", "if (true || "),
     ("undo-has-stale-epoch", STREAM, "sessions.cc", "std::max(made, ended->second.Latest(made))", "made"),
     ("move-counts-as-loss", STREAM, "session_life.cc", "disconnect()->at > kExitDelay", "disconnect()->at > absl::Hours(1)"),
-    ("former-daemon-reports", OTHERS, "loss_reports.cc", "return session.outlives_stream() &&", "return false &&"),
-    ("release-elsewhere-wakes-nobody", OTHERS, "holds.cc", "hold.session->resumable() ? hold.granted", "false ? hold.granted"),
-    ("released-holds-fill-quota", OTHERS, "quota_checks.cc", "if (locks.empty()) return nullptr;", "if (true) return nullptr;"),
+    ("former-daemon-reports", BALANCING, "loss_reports.cc", "return session.outlives_stream() &&", "return false &&"),
+    ("release-elsewhere-wakes-nobody", BALANCING, "holds.cc", "hold.session->resumable() ? hold.granted", "false ? hold.granted"),
+    ("released-holds-fill-quota", BALANCING, "quota_checks.cc", "if (locks.empty()) return nullptr;", "if (true) return nullptr;"),
     ("empty-session-lingers", OTHERS, "session_life.cc", "} else if (session->channel() == 0) {", "} else if (false) {"),
-    ("other-terms-replayed", OTHERS, "grants.cc", "if (IsOfOtherCommand(", "if (false && IsOfOtherCommand("),
-    ("crossing-grant-outlasts-lease", OTHERS, "ending.cc", "return since != nullptr &&", "return false &&"),
+    ("other-terms-replayed", BALANCING, "grants.cc", "if (IsOfOtherCommand(", "if (false && IsOfOtherCommand("),
+    ("crossing-grant-outlasts-lease", OUTAGES, "ending.cc", "return since != nullptr &&", "return false &&"),
     ("nested-release-frees", ENGINE, "releases.cc", "command.nested && hold->count ==", "false && hold->count =="),
     ("takeover-overtakes-release", ELSEWHERE, "resumes.cc", "if (IsBeingGivenBack(", "if (false && IsBeingGivenBack("),
     ("late-reentry-granted", ENGINE, "sessions.cc", "early.channel == session.channel()", "true"),
@@ -65,6 +67,38 @@ MUTANTS = [
     ("pong-overpromises", FLEET, "lease_ends.cc", "first->end - received", "first->end - received + absl::Seconds(1)"),
     ("redlock-token-shrinks", FLEET, "votes.cc", "return OfQuorum(granted, 1, &Granted::token);", "return granted[0]->token;"),
     ("grant-in-grace", SIM, "lock_table.cc", "if (now < grace_until_) return InGrace", "if (false) return InGrace"),
+    # The rules for choosing a daemon.
+    ("stays-without-store", OUTAGES, "session_machine.cc", "return stream_.impaired && state_ !=", "return false && state_ !="),
+    ("slow-store-not-reported", OUTAGES, "health_reports.cc", "!turn_.store_up || is_slow ?", "!turn_.store_up ?"),
+    ("leaves-for-no-better", OUTAGES, "daemon_selector.cc", "replaces = is_ready && situation.resuming;", "replaces = true;"),
+    ("probes-without-pause", OUTAGES, "daemon_selector.cc", "next_probe_if_refused_ = now + pause;",
+     "next_probe_if_refused_ = now + pause / 50;"),
+    ("goaway-drops-stream", OUTAGES, "session_machine.cc", "stream_.going_away, true)) TickBy(now, now);",
+     "stream_.going_away, true)) Leave(now);"),
+    ("waits-for-dead-connection", OUTAGES, "daemon_selector.cc",
+     "std::clamp(time_left / 4, absl::Milliseconds(100), absl::Seconds(1))", "std::max(time_left / 4, absl::Seconds(5))"),
+    ("slow-resume-abandoned", OUTAGES, "session_machine.cc", "    stream_.last_progress = now;",
+     "    if (now - stream_.open_sent > options_.open_timeout) return Leave(now);\n    stream_.last_progress = now;"),
+    ("close-abandons-release", OUTAGES, "session_machine.cc", "return options_.close_timeout.value_or(",
+     "return std::optional(absl::Seconds(5)).value_or("),
+    ("ttl-0-waiter-never-pings", OUTAGES, "session_machine.cc", "if (PingsForCommands()) interval =", "if (false) interval ="),
+    # The handshake.
+    ("resume-never-confirmed", FLEET, "handshake.cc", "resumes_ ? State::kUnconfirmed", "false ? State::kUnconfirmed"),
+    ("resume-confirmed-unasked", FLEET, "handshake.cc", "  session_id_ = std::get<",
+     "  effects.before.emplace_back(engine::ConfirmResume{caller_.channel});\n  session_id_ = std::get<"),
+    ("resume-keeps-epoch", FLEET, "handshake.cc", "? presented->Next(host_.Ids())", "? *presented"),
+    ("early-commands-dropped", BREAKS, "handshake.cc", "effects.commands = std::move(early->commands);", ""),
+    ("close-is-a-break", OUTAGES, "handshake.cc", "CloseChannel(engine::StreamEnd::kFinished, effects);",
+     "CloseChannel(engine::StreamEnd::kByClient, effects);"),
+    ("own-store-not-recognized", BREAKS, "handshake.cc", "(!same_store || hold.valid", "(same_store || hold.valid"),
+    # The client's machine.
+    ("remote-break-extends", BREAKS, "session_machine.cc", "connected() && terms_.direct && IsTransportError",
+     "connected() && IsTransportError"),
+    ("resume-omits-holds", BREAKS, "session_machine.cc", "resume.add_holds()->Swap(&known);", ""),
+    ("resume-ignores-losses", BREAKS, "hold_book.cc", "opened.lost()) OnLost(lost.hold_id(), lost.reason());",
+     "opened.lost()) (void)lost;"),
+    ("abandoned-grant-kept", SIM, "session_machine.cc", "BeginRelease(each.grant->hold_id(), /*undo=*/true, now);",
+     "(void)each;"),
     ("renewal-passes-max-hold", TABLE, "record_rules.cc", "std::min(now + lease, hold.max_hold_end)", "now + lease"),
     ("lua-stale-epoch-writes", REDIS, "lock.lua", "if lead and lead >= 0 then", "if lead then"),
     ("lua-stale-epoch-renews", REDIS, "renew.lua", "hold) or -1) < 0 then", "hold) or -1) < -math.huge then"),

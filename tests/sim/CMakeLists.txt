@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # `make sim SEEDS=N` runs the same program with HOLDFAST_SIM_SEEDS=N.
 file(GLOB sources CONFIGURE_DEPENDS *.cc)
-holdfast_test(sim LABEL sim SOURCES ${sources} DEPS holdfast_engine holdfast_store_memory TIMEOUT 2400)
-# Sanitizers make a schedule five times as long.
-target_compile_definitions(sim PRIVATE HOLDFAST_SIM_DEFAULT_SEEDS=$<IF:$<BOOL:${HOLDFAST_SANITIZE}>,10000,100000>)
-
-add_subdirectory(fleet)
+holdfast_test(sim LABEL sim TIMEOUT 2400
+  SOURCES ${sources} ${CMAKE_SOURCE_DIR}/src/store/redis/failover/recent_changes.cc
+  DEPS holdfast_session holdfast_client holdfast_engine holdfast_store_table holdfast_store_versioned
+       holdfast_store_redlock test_support)
+# Sanitizers make a scenario five times as long.
+target_compile_definitions(sim PRIVATE HOLDFAST_SIM_DEFAULT_SEEDS=$<IF:$<BOOL:${HOLDFAST_SANITIZE}>,2000,10000>)

@@ -4,414 +4,402 @@
 #include <algorithm>
 #include <utility>
 
-#include "src/base/epoch.h"
+#include "client/lib/command_book.h"
+#include "client/lib/convert.h"
 #include "src/base/limits.h"
 #include "src/base/lock_modes.h"
-#include "src/base/status.h"
 
 namespace holdfast::sim {
 namespace {
 
-// An answer may be late by the way there and back and the daemon's timer.
-constexpr absl::Duration kSlack = absl::Milliseconds(40);
-// Of two clocks, as limits.h has it.
-constexpr double kReckonedDrift = 0.001;
+using client::FromMessage;
+using client::ToMessage;
+
+constexpr size_t kMaxRequests = 5;
+// A steady client misses a progress heartbeat only if it is away for longer.
+constexpr absl::Duration kSteadyFeed = absl::Seconds(1);
+
+Mode ModeOf(v1::Mode mode) {
+  return mode == v1::MODE_UNSPECIFIED ? Mode::kExclusive : static_cast<Mode>(mode);
+}
+
+template <typename Message>
+void Name(const Hold& hold, Message& message) {
+  message.set_key(std::string(hold.name.key));
+  message.set_owner(hold.owner);
+  message.set_hold_id(hold.hold_id);
+}
 
 }  // namespace
 
-SimClient::SimClient(World* world, std::vector<SimDaemon*> daemons, ClientPlan plan,
-                     int64_t* acts_left, Tally* tally, ClientWatcher* watcher)
-    : world_(world),
-      daemons_(std::move(daemons)),
-      plan_(std::move(plan)),
-      acts_left_(acts_left),
-      tally_(tally),
-      watcher_(watcher),
-      clock_(world, plan_.clock_rate, 600 * kSecond * (1 + plan_.number)) {}
-
-void SimClient::Start() {
-  if (!plan_.bare) Open();
-  Later();
+Client::Client(World* world, const Workload* workload, Fleet* fleet, Checker* checker,
+               std::string name, bool has_session)
+    : world_(*world),
+      workload_(*workload),
+      fleet_(*fleet),
+      checker_(*checker),
+      name_(std::move(name)),
+      has_session_(has_session),
+      owners_{"", "the-owner-of-" + name_} {
+  if (world_.Chance(0.3)) owners_.emplace_back("an-owner-of-several");
+  while (links_.size() < fleet_.size()) links_.emplace_back(world, workload_.link_delay);
+  checker_.Add(this);
+  Restart();
 }
 
-void SimClient::Drain() {
-  draining_ = true;
-  silent_ = false;
-  present_since_ = Now();
-  if (!acting_) Later();
+void Client::Restart() {
+  process_ = &processes_.emplace_back(&world_, workload_.drift, [this] { AfterEvent(); });
+  ActLater();
 }
 
-bool SimClient::Waits() const {
-  return std::any_of(asked_.begin(), asked_.end(),
-                     [](const Asked& asked) { return asked.kind == Asked::Kind::kAcquire; });
+void Client::Exit(bool noticed) {
+  world_.Note(name_, noticed ? " exits" : " vanishes");
+  process_->Kill();
+  Reset();
 }
 
-bool SimClient::drained() const {
-  if (!alive_) return true;
-  const bool owes = std::any_of(asked_.begin(), asked_.end(), [](const Asked& asked) {
-    return asked.kind != Asked::Kind::kPing;
-  });
-  return draining_ && !stopped_ && !owes && beliefs_.empty();
+void Client::Reset() {
+  holds_.clear();
+  unacknowledged_.clear();
+  requests_.clear();
 }
 
-void SimClient::Die(engine::StreamEnd how) {
-  if (!alive_) return;
-  world_->Note("client ", plan_.number, how == engine::StreamEnd::kByClient ? " ends" : " is gone");
-  alive_ = false;
-  beliefs_.clear();
-  if (channel_ != 0) daemon_->CloseChannel(channel_, how);
-  for (const Asked& asked : asked_) {
-    if (plan_.bare) asked.daemon->CloseChannel(asked.channel, how);
-  }
+void Client::Freeze(Nanos time) {
+  world_.Note(name_, " is frozen for ms ", time / kMillisecond);
+  checker_.Count("client freezes");
+  process_->Freeze(time);
 }
 
-BootTime SimClient::SessionEnd() const {
-  if (plan_.bare) return BootTime::Infinite();
-  const absl::Duration ttl = ToDuration(plan_.ttl);
-  return last_answered_ping_ + (ttl - SafetyMargin(ttl));
-}
-
-bool SimClient::Relies(const Belief& belief) const {
-  if (!alive_ || belief.count == 0) return false;
-  return Now() < std::min({belief.valid_until, belief.hard_until, SessionEnd()});
-}
-
-SimDaemon* SimClient::AnyDaemon() {
-  SimDaemon* home = daemons_[static_cast<size_t>(plan_.number) % daemons_.size()];
-  if (home->alive() && world_->Chance(0.8)) return home;
-  SimDaemon* other = world_->OneOf(daemons_);
-  return other->alive() ? other : home->alive() ? home : nullptr;
-}
-
-void SimClient::OpenLater(Nanos delay) {
-  world_->After(delay, [this] {
-    if (alive_ && channel_ == 0) Open();
+bool Client::WaitsFor(const KeyName& name, Nanos then) const {
+  return std::ranges::any_of(requests_, [&](const Request& request) {
+    return request.command.acquire().key() == name.key && request.sent_at <= then;
   });
 }
 
-void SimClient::Open() {
-  life_++;
-  opened_ = false;
-  beliefs_.clear();
-  asked_.clear();
-  daemon_ = AnyDaemon();
-  if (daemon_ == nullptr) return OpenLater(world_->Millis(20, 60));
-  channel_ = daemon_->OpenChannel(this, life_);
-  last_answered_ping_ = Now();  // the sending of `open`
-  engine::OpenSession open;
-  open.ttl = ToDuration(plan_.ttl);
-  // Until a drain, the feature must change none of the promises.
-  open.detachable = plan_.number % 2 == 1;
-  if (open.detachable) {
-    open.session_id = absl::StrCat("session-", plan_.number, ".", life_);
-    open.epoch = OfferedEpoch(0, 0);
-  }
-  daemon_->Send(channel_, 0, std::move(open));
+Hold* Client::Find(const std::string& hold_id) {
+  const auto hold = std::ranges::find(holds_, hold_id, &Hold::hold_id);
+  return hold == holds_.end() ? nullptr : &*hold;
 }
 
-void SimClient::OnClosed() {
-  life_++;  // what still comes of the old stream is nobody's
-  opened_ = false;
-  beliefs_.clear();
-  asked_.clear();
-  channel_ = 0;
-  OpenLater(world_->Millis(1, 50));
-}
+// ---- Acts
 
-void SimClient::CutStream() {
-  world_->Note("client ", plan_.number, " ends its stream");
-  // Where the connection broke, the client cannot know whether the daemon noticed.
-  const bool broke = world_->Chance(0.3);
-  daemon_->CloseChannel(channel_,
-                        broke ? engine::StreamEnd::kFellSilent : engine::StreamEnd::kByClient);
-  if (!broke) beliefs_.clear();
-  life_++;
-  channel_ = 0;
-  opened_ = false;
-  asked_.clear();
-  OpenLater(world_->Millis(1, 300));
-}
-
-void SimClient::ArmPing() {
-  if (!opened_) return;
-  absl::Duration every = ToDuration(plan_.ttl);
-  for (const Belief& belief : beliefs_) every = std::min(every, belief.lease);
-  const Nanos at = world_->now() + clock_.TrueDelay(ToNanos(every) / 3);
-  if (at >= ping_at_) return;
-  ping_at_ = at;
-  world_->After(at - world_->now(), [this, at] {
-    if (ping_at_ != at) return;
-    ping_at_ = INT64_MAX;
-    if (alive_) Ping();
+void Client::ActLater() {
+  const Nanos gap = settling_ && !idle() ? std::min(workload_.gap, 20 * kMillisecond)
+                    : settling_          ? std::max(workload_.gap, 250 * kMillisecond)
+                                         : workload_.gap;
+  process_->After(world_.Between(gap / 5, gap * 9 / 5), [this] {
+    if (Prepare()) Act();
+    ActLater();
   });
 }
 
-void SimClient::Ping() {
-  if (opened_ && !stopped_ && !silent_) {
-    Asked asked;
-    asked.kind = Asked::Kind::kPing;
-    Ask(std::move(asked), engine::Ping{});
-    watcher_->OnSessionSpeaks(session_, plan_.ttl);
-  }
-  ArmPing();
-}
-
-void SimClient::Stop() {
-  stopped_ = true;
-  for (Asked& asked : asked_) asked.was_stopped = true;
-  world_->Note("client ", plan_.number, " is stopped");
-  world_->After(world_->Millis(10, 1500), [this] {
-    if (!alive_) return;
-    stopped_ = false;
-    present_since_ = Now();
-    world_->Note("client ", plan_.number, " goes on");
-    for (Missed& missed : std::exchange(missed_, {})) {
-      if (!plan_.bare && missed.life != life_) continue;
-      missed.event.has_value() ? Hear(*missed.event) : HearBroken(missed.channel);
-    }
-  });
-}
-
-void SimClient::OnEvent(uint64_t life, engine::Event event) {
-  if (!alive_ || (!plan_.bare && life != life_)) return;
-  if (stopped_) return missed_.push_back(Missed{life, std::move(event), 0});
-  Hear(event);
-}
-
-void SimClient::OnBroken(uint64_t life, uint64_t channel) {
-  if (!alive_ || (!plan_.bare && life != life_)) return;
-  if (stopped_) return missed_.push_back(Missed{life, std::nullopt, channel});
-  HearBroken(channel);
-}
-
-void SimClient::HearBroken(uint64_t channel) {
-  if (!plan_.bare) return OnClosed();
-  std::erase_if(asked_, [&](const Asked& asked) { return asked.channel == channel; });
-}
-
-void SimClient::Hear(engine::Event& event) {
-  if (const auto* reply = std::get_if<engine::Reply>(&event.body)) {
-    OnReply(*reply);
-  } else if (const auto* pong = std::get_if<engine::Pong>(&event.body)) {
-    OnPong(*pong);
-  } else if (const auto* lost = std::get_if<engine::Lost>(&event.body)) {
-    OnLost(*lost);
-  } else if (const auto* opened = std::get_if<engine::SessionOpened>(&event.body)) {
-    opened_ = true;
-    silent_ = false;
-    present_since_ = Now();
-    session_ = opened->session_id;
-    watcher_->OnSessionSpeaks(session_, plan_.ttl);
-    Ping();
-  } else if (std::holds_alternative<engine::EndStream>(event.body)) {
-    OnClosed();
-  }
-}
-
-void SimClient::OnPong(const engine::Pong& pong) {
-  const std::optional<Asked> ping = TakeAsked(pong.request_id);
-  if (!ping.has_value()) return Complain("a pong for no ping");
-  last_answered_ping_ = std::max(last_answered_ping_, ping->sent);
-  watcher_->OnBeliefGrown();
-  if (!pong.valid_for.has_value()) return;
-  for (Belief& belief : beliefs_) {
-    belief.valid_until =
-        std::max(belief.valid_until, ping->sent + (*pong.valid_for - SafetyMargin(belief.lease)));
-  }
-}
-
-void SimClient::OnLost(const engine::Lost& lost) {
-  tally_->losses++;
-  told_lost_.insert(lost.hold_id);
-  Forget(lost.hold_id);
-  if (!draining_ && world_->Chance(0.3)) {
-    acknowledged_all_ = false;
-    return;
-  }
-  Asked asked;
-  asked.kind = Asked::Kind::kLostAck;
-  Ask(std::move(asked), engine::LostAck{{}, lost.hold_id});
-}
-
-std::optional<SimClient::Asked> SimClient::TakeAsked(uint64_t request) {
-  const auto it = std::find_if(asked_.begin(), asked_.end(),
-                               [&](const Asked& asked) { return asked.request == request; });
-  if (it == asked_.end()) return std::nullopt;
-  Asked asked = std::move(*it);
-  asked_.erase(it);
-  return asked;
-}
-
-void SimClient::OnReply(const engine::Reply& reply) {
-  const std::optional<Asked> found = TakeAsked(reply.request_id);
-  if (!found.has_value()) {
-    if (!plan_.bare) Complain("an answer without a question: ", reply.request_id);
-    return;
-  }
-  const Asked& asked = *found;
-  if (plan_.bare) asked.daemon->CloseChannel(asked.channel, engine::StreamEnd::kByClient);
-  const absl::Duration took = Now() - asked.sent;
-  const bool timely = !asked.was_stopped && !asked.daemon->StoppedSince(asked.sent_at);
-  if (asked.kind == Asked::Kind::kAcquire && asked.wait > absl::ZeroDuration() && timely &&
-      took > asked.wait * 1.02 + kSlack) {
-    Complain("an answer after ", absl::FormatDuration(took), " to a wait of ",
-             absl::FormatDuration(asked.wait));
-  }
-  if (const auto* grant = std::get_if<engine::Grant>(&reply.result)) {
-    OnGrant(asked, *grant);
-  } else if (const auto* all = std::get_if<engine::AllGranted>(&reply.result)) {
-    OnAllGranted(asked, *all);
-  } else if (const auto* refused = std::get_if<engine::NotAcquired>(&reply.result)) {
-    tally_->deadlocks += refused->reason == engine::NotAcquiredReason::kDeadlock;
-    refused->reason == engine::NotAcquiredReason::kBusy ? tally_->busy++ : tally_->expired_waits++;
-  } else if (std::holds_alternative<engine::NoneGranted>(reply.result)) {
-    tally_->sets_refused++;
-  } else if (const auto* renewed = std::get_if<engine::RenewAnswer>(&reply.result)) {
-    if (told_lost_.contains(asked.hold_id)) Complain("renewed ", asked.hold_id, " after its loss");
-    if (Belief* belief = Find(asked.hold_id)) {
-      belief->lease = std::max(belief->lease, renewed->lease);  // and the margin with it
-      belief->valid_until =
-          std::max(belief->valid_until,
-                   asked.sent + (renewed->waited + renewed->lease - SafetyMargin(belief->lease)));
-      watcher_->OnBeliefGrown();
-    }
-  } else if (const auto* status = std::get_if<absl::Status>(&reply.result)) {
-    OnError(asked, *status);
-  }
-}
-
-void SimClient::OnError(const Asked& asked, const absl::Status& status) {
-  tally_->errors++;
-  switch (ReasonOf(status)) {
-    case Reason::kUnspecified:
-    case Reason::kStoreError:
-    case Reason::kInvalidField:
-    case Reason::kCommandMismatch:
-    case Reason::kUnsupported:
-      Complain("unexpected error: ", std::string(status.message()));
-      break;
-    case Reason::kUpgradeRefused:
-    case Reason::kModeMismatch:
-    case Reason::kLimitMismatch:
-      tally_->mode_refusals++;
-      break;
-    case Reason::kPermissionDenied:
-      tally_->denials++;
-      break;
-    case Reason::kLimitReached:
-      tally_->over_quota += FieldOf(status).starts_with("quota.");
-      break;
-    default:
-      break;
-  }
-  const bool is_over =
-      ReasonOf(status) == Reason::kLeaseExpired || ReasonOf(status) == Reason::kNotOwner;
-  if (asked.kind == Asked::Kind::kRenew && (plan_.bare || is_over)) Forget(asked.hold_id);
-}
-
-void SimClient::OnAllGranted(const Asked& asked, const engine::AllGranted& all) {
-  if (all.grants.size() != asked.keys.size()) return Complain("not a grant for each key");
-  tally_->sets++;
-  for (size_t i = 0; i < all.grants.size(); ++i) {
-    if (all.grants[i].name.key != asked.keys[i].key) Complain("grants out of order");
-    Asked one = asked;
-    one.mode = asked.keys[i].mode;
-    one.limit = asked.keys[i].limit;
-    OnGrant(one, all.grants[i]);
-  }
-}
-
-bool SimClient::IsFirstAnswer(const Asked& asked, const engine::Grant& grant) {
-  if (asked.command == 0) return true;
-  const auto first = std::find_if(first_grants_.begin(), first_grants_.end(), [&](const auto& f) {
-    return f.command == asked.command && f.name == grant.name;
-  });
-  if (first == first_grants_.end()) {
-    first_grants_.push_back(FirstGrant{asked.command, grant.name, grant.hold_id, asked.life});
-    return true;
-  }
-  if (first->hold_id != grant.hold_id && first->life == asked.life) {
-    Complain("a command was run twice: ", first->hold_id, " and ", grant.hold_id);
-  }
-  return false;
-}
-
-void SimClient::OnGrant(const Asked& asked, const engine::Grant& grant) {
-  // A clock that drifts by more than daemons reckon with knows that.
-  const double drift = std::max(0.0, 2 * plan_.drift - kReckonedDrift);
-  const BootTime anchor = asked.sent + grant.waited * (1 - drift);
-  // Of a hold that is re-entered with a shorter lease more may remain.
-  const absl::Duration margin = SafetyMargin(std::max(asked.lease, grant.lease));
-  const BootTime valid_until = anchor + (grant.lease - margin);
-  Belief* belief = Find(grant.hold_id);
-  watcher_->OnBeliefGrown();
-  if (!IsFirstAnswer(asked, grant)) {
-    world_->Note("client ", plan_.number, " hears again of ", grant.hold_id);
-    if (belief != nullptr) belief->valid_until = std::max(belief->valid_until, valid_until);
-    return;
-  }
-  tally_->grants++;
-  tally_->long_waits += grant.waited > limits::kWakeRetry;
-  tally_->reads += ShareToken(grant.mode);
-  tally_->permits += RulesOf(grant.mode).limited;
-  // It joined a hold of the same owner, which may be over by the time of the answer.
-  if (!CanReenter(grant.mode, asked.mode)) Complain("a grant in another mode");
-  if (belief == nullptr) {
-    Belief& made = beliefs_.emplace_back();
-    made.name = grant.name;
-    made.owner = grant.owner;
-    made.hold_id = grant.hold_id;
-    made.session = grant.session_id;
-    made.mode = grant.mode;
-    made.limit = asked.limit;
-    made.token = grant.token;
-    made.lease = asked.lease;
-    made.feed = asked.feed;
-    made.asked_at = asked.sent_at;
-    belief = &made;
+void Client::Act() {
+  if (settling_) {
+    AcknowledgeLosses();
+    if (!holds_.empty()) Release(holds_.back());
+  } else if (workload_.erratic) {
+    ActErratically();
   } else {
-    tally_->reentries++;
-    belief->lease = std::max(belief->lease, asked.lease);
-    if (belief->token != grant.token) Complain("a re-entry with another token");
-    if (belief->mode != grant.mode) Complain("a re-entry in another mode");
+    AcknowledgeLosses();
+    FeedAll();
+    for (int64_t key = 0; key < workload_.keys; ++key) ActSteadily(KeyAt(key));
   }
-  belief->count++;
-  belief->valid_until = std::max(belief->valid_until, valid_until);
-  if (grant.max_hold_remaining.has_value()) {
-    belief->hard_until = std::min(belief->hard_until,
-                                  anchor + (*grant.max_hold_remaining - SafetyMargin(asked.lease)));
+}
+
+void Client::ActSteadily(const KeyName& key) {
+  const bool busy = std::ranges::any_of(requests_, [&](const Request& request) {
+    const v1::SessionCommand& command = request.command;
+    return command.acquire().key() == key.key || command.release().key() == key.key ||
+           command.renew().key() == key.key;
+  });
+  if (busy) return;
+  const auto hold = std::ranges::find(holds_, key, &Hold::name);
+  if (hold == holds_.end()) {
+    const bool has_room = has_session_ || (holds_.empty() && requests_.empty());
+    if (has_room && world_.Chance(0.3)) Acquire(key, nullptr);
+  } else if (world_.now() >= hold->work_until) {
+    Release(*hold);
+  } else if (!has_session_) {
+    if (world_.Chance(0.3)) Renew(*hold);
+  } else if (hold->count == 1 && world_.Chance(0.05)) {
+    Acquire(key, &*hold);
   }
-  if (!plan_.bare) ArmPing();
-  if (draining_ && !acting_) Later();
 }
 
-Belief* SimClient::Find(const std::string& hold_id) {
-  const auto it = std::find_if(beliefs_.begin(), beliefs_.end(),
-                               [&](const Belief& belief) { return belief.hold_id == hold_id; });
-  return it == beliefs_.end() ? nullptr : &*it;
+void Client::ActErratically() {
+  const int64_t dice = world_.Between(0, 99);
+  Hold* const hold = holds_.empty()
+                         ? nullptr
+                         : &holds_[static_cast<size_t>(world_.Between(0, std::ssize(holds_) - 1))];
+  if (dice < 45) {
+    if (requests_.size() >= kMaxRequests) return;
+    if (workload_.multi_key && dice < 15) return AcquireAll();
+    if (hold != nullptr && world_.Chance(0.4)) return Acquire(hold->name, hold);
+    Acquire(KeyAt(world_.Between(0, workload_.keys - 1)), nullptr);
+  } else if (dice < 81) {
+    if (hold != nullptr) Release(*hold);
+  } else if (dice < 91) {
+    if (hold != nullptr) has_session_&& world_.Chance(0.5) ? FeedAll() : Renew(*hold);
+  } else if (dice < 98) {
+    const auto acquire = std::ranges::find_if(requests_, client::IsAcquire, &Request::command);
+    if (acquire != requests_.end()) GiveUp(acquire->id);
+  } else {
+    Freeze(world_.Millis(10, 1500));
+  }
 }
 
-void SimClient::Forget(const std::string& hold_id) {
-  std::erase_if(beliefs_, [&](const Belief& belief) { return belief.hold_id == hold_id; });
+template <typename Target>
+void Client::DrawMode(Target& target) {
+  if (!workload_.erratic)
+    return target.set_mode(world_.Chance(0.2) ? v1::MODE_SHARED : v1::MODE_EXCLUSIVE);
+  if (!workload_.all_modes || world_.Chance(0.3)) return;
+  const LockMode& drawn =
+      kLockModes[static_cast<size_t>(world_.Between(1, std::ssize(kLockModes) - 1))];
+  target.set_mode(static_cast<v1::Mode>(drawn.mode));
+  if (drawn.limited) target.set_limit(world_.Chance(0.95) ? 2 : 3);
 }
 
-// A session's client that is there hears of a loss not much later than it could compute it.
-void SimClient::CheckTold() {
-  if (plan_.bare || !opened_ || silent_ || stopped_) return;
-  const BootTime now = Now();
-  for (const Belief& belief : beliefs_) {
-    const BootTime end = std::min({belief.valid_until, belief.hard_until, SessionEnd()});
-    const BootTime since = std::max(end, present_since_);
-    const absl::Duration patience = 2 * belief.lease + absl::Milliseconds(500);
-    // A daemon that was stopped counts what a request waited from when it went on, and tells its
-    // client of less.
-    const Nanos then = std::min(belief.asked_at, world_->now() - 2 * ToNanos(patience));
-    if (now - since <= patience || daemon_->StoppedSince(then)) continue;
-    Complain("was not told that ", belief.hold_id, " is lost since ",
-             absl::FormatDuration(now - since), ": valid ",
-             absl::FormatDuration(belief.valid_until - now), ", max hold ",
-             absl::FormatDuration(belief.hard_until - now), ", session ",
-             absl::FormatDuration(SessionEnd() - now));
+template <typename Terms>
+void Client::DrawTerms(Terms& acquire) {
+  const absl::Duration lease = world_.OneOf(workload_.leases);
+  const auto leases = [&](int64_t low, int64_t high) {
+    return ToMessage(lease * world_.Between(low, high) / 10);
+  };
+  *acquire.mutable_lease() = ToMessage(lease);
+  Nanos wait = world_.Chance(0.3) ? 0 : world_.Between(kMillisecond, workload_.longest_wait);
+  if (workload_.long_waits && world_.Chance(0.3)) wait = world_.Millis(30'000, 120'000);
+  *acquire.mutable_wait() = ToMessage(ToDuration(wait));
+  // An explicit 0 is no limit.
+  *acquire.mutable_max_hold() = world_.Chance(0.75)   ? leases(0, 0)
+                                : workload_.revocable ? leases(10, 30)
+                                                      : leases(1000, 1000);
+  const bool has_feed = has_session_ && workload_.revocable && world_.Chance(0.15);
+  if (!workload_.erratic) {
+    acquire.set_owner(absl::StrCat("the-owner-of-", name_, ".", last_id_));
+    if (has_feed) *acquire.mutable_feed() = ToMessage(kSteadyFeed);
+    return;
+  }
+  // A re-entry can add these to a hold, even one that is given up.
+  if (has_feed) checker_.AllowLosses(LossReason::kFeedMissed);
+  if (acquire.max_hold().ByteSizeLong() > 0) checker_.AllowLosses(LossReason::kMaxHold);
+  acquire.set_owner(world_.OneOf(owners_));
+  if (has_feed) *acquire.mutable_feed() = ToMessage(world_.OneOf(workload_.leases));
+  if (workload_.fifo && world_.Chance(0.7)) acquire.set_ordering(v1::ORDERING_FIFO);
+  if (world_.Chance(0.05)) acquire.set_reentry(v1::REENTRY_REFUSE);
+  if (world_.Chance(0.05) && FromMessage(acquire.max_hold()) == absl::ZeroDuration()) {
+    *acquire.mutable_min_hold() = leases(1, 12);
+  }
+}
+
+void Client::Acquire(const KeyName& key, const Hold* reentered) {
+  v1::SessionCommand command;
+  v1::AcquireRequest& acquire = *command.mutable_acquire();
+  acquire.set_key(std::string(key.key));
+  DrawMode(acquire);
+  DrawTerms(acquire);
+  if (reentered != nullptr) acquire.set_owner(reentered->owner);
+  if (reentered != nullptr && !workload_.erratic) {
+    acquire.set_mode(static_cast<v1::Mode>(reentered->mode));
+    *acquire.mutable_lease() = ToMessage(reentered->lease);
+    *acquire.mutable_feed() = ToMessage(reentered->feed);
+    *acquire.mutable_max_hold() = ToMessage(absl::ZeroDuration());
+  }
+  Begin(std::move(command));
+}
+
+void Client::AcquireAll() {
+  v1::SessionCommand command;
+  v1::AcquireAllRequest& all = *command.mutable_acquire_all();
+  const int64_t first = world_.Between(0, workload_.keys - 1);
+  const int64_t stride = world_.Chance(0.5) ? 1 : workload_.keys - 1;
+  for (int64_t i = world_.Between(1, workload_.keys); i > 0; --i) {
+    v1::KeyAndMode& key = *all.add_keys();
+    key.set_key(std::string(KeyAt((first + i * stride) % workload_.keys).key));
+    DrawMode(key);
+  }
+  DrawTerms(all);
+  Begin(std::move(command));
+}
+
+void Client::Release(Hold& hold) {
+  checker_.Count("releases");
+  v1::SessionCommand command;
+  Name(hold, *command.mutable_release());
+  command.mutable_release()->set_nested(hold.count > 1);
+  const BootTime valid_until = process_->Now() + TimeLeft(hold);
+  Begin(std::move(command));
+  if (--hold.count > 0) return;
+  if (checker_.strict()) checker_.OnLetGo(hold);
+  requests_.back().released = hold;
+  requests_.back().valid_until = valid_until;
+  holds_.erase(holds_.begin() + (&hold - holds_.data()));
+}
+
+void Client::Renew(const Hold& hold) {
+  v1::SessionCommand command;
+  Name(hold, *command.mutable_renew());
+  if (world_.Chance(0.7)) {
+    const Nanos lease = world_.Between(ToNanos(limits::kMinLease), ToNanos(hold.lease));
+    *command.mutable_renew()->mutable_lease() =
+        ToMessage(world_.Chance(0.5) ? ToDuration(lease) : world_.OneOf(workload_.leases));
+  }
+  Begin(std::move(command));
+}
+
+void Client::FeedAll() {
+  for (const Hold& hold : holds_) {
+    if (hold.feed == absl::ZeroDuration()) continue;
+    v1::SessionCommand command;
+    command.mutable_feed()->set_hold_id(hold.hold_id);
+    Begin(std::move(command));
+  }
+}
+
+void Client::AcknowledgeLosses() {
+  for (const Hold& hold : std::exchange(unacknowledged_, {})) {
+    v1::SessionCommand command;
+    command.mutable_lost_ack()->set_hold_id(hold.hold_id);
+    Begin(std::move(command));
+  }
+}
+
+void Client::Begin(v1::SessionCommand command) {
+  if (world_.telling()) world_.Note(name_, " asks: ", command.ShortDebugString());
+  requests_.push_back({++last_id_, std::move(command), world_.now()});
+  Send(requests_.back());
+}
+
+void Client::GiveUp(uint64_t request_id) {
+  world_.Note(name_, " gives up request ", request_id);
+  checker_.Count("requests given up");
+  std::erase_if(requests_, [&](const Request& request) { return request.id == request_id; });
+  Cancel(request_id);
+}
+
+// ---- Responses
+
+void Client::OnLost(const std::string& hold_id, const client::Loss& loss) {
+  const auto hold = std::ranges::find(holds_, hold_id, &Hold::hold_id);
+  if (hold == holds_.end()) return;
+  if (has_session_) {
+    lost_[hold_id] = loss.told;
+    checker_.OnLost(*hold, loss);
+    unacknowledged_.push_back(*hold);
+  }
+  holds_.erase(hold);
+  if (has_session_ && workload_.erratic && world_.Chance(0.7) && Prepare()) AcknowledgeLosses();
+}
+
+void Client::OnReply(uint64_t request_id, const v1::SessionReply& reply) {
+  const auto found = std::ranges::find(requests_, request_id, &Request::id);
+  if (found == requests_.end()) return;
+  const Request request = std::move(*found);
+  requests_.erase(found);
+  if (world_.telling()) world_.Note(name_, " gets: ", reply.ShortDebugString());
+  const v1::SessionCommand& command = request.command;
+  if (reply.has_error()) return OnError(request, reply.error());
+  if (reply.acquire().has_grant()) {
+    OnGrant(request, command.acquire(), command.acquire(), reply.acquire().grant());
+  } else if (reply.has_acquire()) {
+    const v1::NotAcquiredReason reason = reply.acquire().reason();
+    checker_.Count(reason == v1::NOT_ACQUIRED_REASON_BUSY       ? "busy keys"
+                   : reason == v1::NOT_ACQUIRED_REASON_DEADLOCK ? "deadlocks"
+                                                                : "waits that timed out");
+  } else if (reply.has_acquire_all()) {
+    const v1::AcquireAllRequest& all = command.acquire_all();
+    const int granted = reply.acquire_all().grants_size();
+    checker_.Count(granted > 0 ? "multi-key grants" : "multi-key refusals");
+    if (granted > 0 && granted != all.keys_size()) return Fail("not one grant for each key");
+    for (int i = 0; i < granted; ++i) {
+      OnGrant(request, all, all.keys(i), reply.acquire_all().grants(i));
+    }
+  } else if (reply.has_renew()) {
+    const std::string& hold_id = command.renew().hold_id();
+    if (lost_.contains(hold_id) && lost_.at(hold_id)) Fail(hold_id, " is renewed after its loss");
+    Hold* const hold = Find(hold_id);
+    if (hold == nullptr || !Relies(*hold)) return;
+    checker_.Count("renewals");
+    const v1::RenewResponse& renewed = reply.renew();
+    client::GrantTimes times{FromMessage(renewed.waited()), FromMessage(renewed.lease()),
+                             std::nullopt, FromMessage(renewed.safety_margin())};
+    if (renewed.has_max_hold_remaining()) {
+      times.max_hold_remaining = FromMessage(renewed.max_hold_remaining());
+    }
+    OnValidity(*hold, times);
+  } else if (reply.has_release() && request.released.has_value() && has_session_) {
+    const bool in_time = process_->Now() < request.valid_until;
+    if (in_time && reply.release().remaining_count() == 0) checker_.OnReleased(*request.released);
+  }
+}
+
+template <typename Terms, typename Key>
+void Client::OnGrant(const Request& request, const Terms& acquire, const Key& key,
+                     const v1::Grant& grant) {
+  const Mode mode = ModeOf(grant.mode());
+  if (grant.key() != key.key()) Fail("a grant of another key: ", grant.hold_id());
+  // It may have joined a hold of the same owner.
+  if (!CanReenter(mode, ModeOf(key.mode()))) Fail("a grant in another mode: ", grant.hold_id());
+  if (FromMessage(grant.waited()) > limits::kWakeRetry) checker_.Count("long waits");
+  checker_.NoteChange();
+  Hold* hold = Find(grant.hold_id());
+  if (hold != nullptr) {
+    checker_.Count("re-entries");
+    if (hold->token != grant.fencing_token() || hold->mode != mode) {
+      Fail("a re-entry with another token or mode: ", grant.hold_id());
+    }
+    ++hold->count;
+    hold->lease = std::max(hold->lease, FromMessage(acquire.lease()));
+  } else {
+    hold = &holds_.emplace_back(
+        Hold{.name = {"default", grant.key()},
+             .owner = grant.owner(),
+             .hold_id = grant.hold_id(),
+             .mode = mode,
+             .limit = key.limit(),
+             .token = grant.fencing_token(),
+             .lease = FromMessage(acquire.lease()),
+             .feed = FromMessage(acquire.feed()),
+             .asked_at = request.sent_at,
+             .work_until = world_.now() + world_.Between(0, workload_.longest_work),
+             .validity = std::nullopt});
+  }
+  // As in the libraries, a re-entry that was in flight shares the loss of its hold.
+  if (lost_.contains(hold->hold_id)) {
+    unacknowledged_.push_back(*hold);
+    return holds_.pop_back();
+  }
+  if (grant.has_max_hold_remaining()) {
+    const Nanos end = world_.now() + ToNanos(FromMessage(grant.max_hold_remaining()));
+    hold->max_hold_near = std::min(hold->max_hold_near, end - 200 * kMillisecond);
+  }
+  OnValidity(*hold, client::TimesOf(grant));
+  if (hold->count == 1 && Relies(*hold)) checker_.OnNewHold(*hold);
+}
+
+void Client::OnError(const Request& request, const v1::Error& error) {
+  switch (error.reason()) {
+    case v1::ERROR_REASON_UNSPECIFIED:
+      if (error.code() == static_cast<int>(absl::StatusCode::kUnavailable)) return;
+      [[fallthrough]];
+    case v1::ERROR_REASON_STORE_ERROR:
+    case v1::ERROR_REASON_INVALID_FIELD:
+    case v1::ERROR_REASON_COMMAND_MISMATCH:
+    case v1::ERROR_REASON_UNSUPPORTED:
+      return Fail("unexpected error: ", error.message());
+    case v1::ERROR_REASON_UPGRADE_REFUSED:
+    case v1::ERROR_REASON_MODE_MISMATCH:
+    case v1::ERROR_REASON_LIMIT_MISMATCH:
+      return checker_.Count("refusals of a mode");
+    case v1::ERROR_REASON_PERMISSION_DENIED:
+      return checker_.Count("denials");
+    case v1::ERROR_REASON_LIMIT_REACHED:
+      if (checker_.strict()) Fail("refused within its limits: ", error.message());
+      return checker_.Count(error.field().starts_with("quota.") ? "quotas reached"
+                                                                : "limits reached");
+    default:
+      if (request.command.has_renew() && !has_session_) {
+        OnLost(request.command.renew().hold_id(), {});
+      }
   }
 }
 

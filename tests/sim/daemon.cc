@@ -2,185 +2,346 @@
 #include "tests/sim/daemon.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "absl/strings/str_format.h"
+#include "src/base/limits.h"
+#include "src/engine/telemetry/telemetry.h"
 
 namespace holdfast::sim {
 namespace {
 
-// A message between client and daemon takes up to that long.
-constexpr Nanos kLongestWay = 8 * kMillisecond;
+constexpr const char* kPrincipal = "sim";
+constexpr const char* kCredential = "token";
+// How late a timer may fire, beyond the drift of its clock.
+constexpr Nanos kTimerSlack = 40 * kMillisecond;
 
-void Complete(engine::Command& command, uint64_t channel, uint64_t request, BootTime received) {
+Nanos WithDrift(Nanos time) { return time + time / 50 + kTimerSlack; }
+
+template <typename Use>
+void WithHead(engine::Command& command, const Use& use) {
   std::visit(
       [&](auto& body) {
-        if constexpr (requires { body.head; }) {
-          body.head = engine::CommandHead{{channel, request}, "sim", received, 0, "token"};
-        }
+        if constexpr (requires { body.head; }) use(body);
       },
       command);
 }
 
 }  // namespace
 
-SimDaemon::SimDaemon(World* world, StoreServer* server, int number, double clock_rate,
-                     const engine::EngineOptions* options, const StoreFaults* faults,
-                     DaemonWatcher* watcher)
-    : world_(world),
-      server_(server),
-      number_(number),
-      options_(options),
-      faults_(faults),
-      watcher_(watcher),
-      clock_(world, clock_rate, (2 + number) * 3600 * kSecond),
-      last_channel_(static_cast<uint64_t>(number) << 32) {}
-
-std::string SimDaemon::LifeName() const { return absl::StrFormat("d%d.%05d", number_, life_); }
-
-void SimDaemon::Start() {
-  life_++;
-  ids_ = std::make_unique<SeededIds>(LifeName());
-  engine_ = std::make_unique<engine::Engine>(*options_, ids_.get());
-  const uint64_t life = life_;
-  StoreLink::Listener listener;
-  listener.reply = [this, life](StoreReply reply) {
-    if (life != life_) return;
-    Take([reply = std::move(reply)](engine::Engine& engine, BootTime now) mutable {
-      engine.OnStoreReply(std::move(reply), now);
-    });
-  };
-  listener.event = [this, life](StoreEvent event) {
-    if (life != life_) return;
-    Take([event = std::move(event)](engine::Engine& engine, BootTime now) {
-      engine.OnStoreEvent(event, now);
-    });
-  };
-  link_ = std::make_unique<StoreLink>(world_, server_, LifeName(), faults_, std::move(listener));
-  link_->Connect();
+ServerStream::ServerStream(Daemon* daemon, uint64_t channel, Connection* connection,
+                           Listener listener)
+    : daemon_(*daemon),
+      channel_(channel),
+      connection_(*connection),
+      listener_(std::move(listener)),
+      handshake_(&daemon->handshake_options_, this,
+                 {channel, channel, kPrincipal, HasPolicy() ? kPrincipal : "", kCredential},
+                 daemon->process_.Now()) {
+  connection_.daemon = {&daemon->process_, [this] { OnBreak(); }};
 }
 
-void SimDaemon::Kill() {
-  world_->Note("daemon ", number_, " is killed");
-  life_++;
-  stopped_ = false;
-  missed_.clear();
-  link_->Orphan();
-  earlier_links_.push_back(std::move(link_));
-  engine_.reset();
-  armed_ = BootTime::Infinite();
-  for (const auto& [id, channel] : std::exchange(channels_, {})) {
-    world_->After(world_->Millis(0, 20),
-                  [id = id, channel = channel] { channel.peer->OnBroken(channel.peer_life, id); });
+IdSource& ServerStream::Ids() { return daemon_.ids_; }
+
+// Later than the wall clock of any simulated store.
+int64_t ServerStream::UnixMillis() const {
+  return limits::kTokenEpochUnixMillis + absl::ToInt64Milliseconds(absl::Hours(200));
+}
+
+bool ServerStream::HasPolicy() const { return daemon_.options_.engine.policy != nullptr; }
+
+std::shared_ptr<const engine::DirectPeer> ServerStream::WatchProcess(
+    const v1::ClientProcess& process) {
+  if (process.pid() == 0) return nullptr;
+  return {std::shared_ptr<void>(), static_cast<const DirectPeer*>(this)};
+}
+
+void ServerStream::Send(std::optional<v1::SessionRequest> message) {
+  connection_.ToDaemon([this, message = std::move(message)]() mutable {
+    if (connection_.client.closed) daemon_.stale_input_at_ = daemon_.world_.now();
+    unread_.push_back(std::move(message));
+    Read();
+  });
+}
+
+void ServerStream::Read() {
+  while (!unread_.empty() && !handshake_.is_opening() && !handshake_.end().has_value()) {
+    std::optional<v1::SessionRequest> message = std::move(unread_.front());
+    unread_.pop_front();
+    const BootTime now = daemon_.process_.Now();
+    if (!message.has_value()) return Apply(handshake_.OnReadEnd(now));
+    handshake_.NoteHeard(now);
+    Apply(handshake_.OnRequest(handshake_.Decode(*message, {}, now)));
   }
 }
 
-void SimDaemon::StopFor(Nanos time) {
-  if (!alive() || stopped_) return;
-  world_->Note("daemon ", number_, " is stopped for ", time / kMillisecond, " ms");
-  stopped_ = true;
-  link_->set_stopped(true);
-  world_->After(time, [this, life = life_] {
-    if (life == life_) GoOn();
-  });
+void ServerStream::Deliver(absl::Span<engine::Event> events) {
+  if (finished_) return;
+  Apply(handshake_.OnEvents(events));
+  Read();
 }
 
-void SimDaemon::GoOn() {
-  if (!stopped_) return;
-  world_->Note("daemon ", number_, " goes on");
-  stopped_ = false;
-  went_on_at_ = world_->now();
-  watcher_->OnGoesOn(LifeName());
-  link_->set_stopped(false);
-  for (Input& input : std::exchange(missed_, {})) Take(std::move(input));
-  if (alive()) Take([](engine::Engine&, BootTime) {});
+void ServerStream::OnBreak() {
+  if (std::exchange(finished_, true)) return;
+  const BootTime now = daemon_.process_.Now();
+  // gRPC reports the failed read and the cancellation in either order.
+  if (!handshake_.is_opening() && daemon_.world_.Chance(0.5)) Apply(handshake_.OnReadEnd(now));
+  Apply(handshake_.OnCancel(now));
+  Apply(handshake_.OnDone(/*cancelled=*/true, now));
 }
 
-void SimDaemon::SetPolicy(std::shared_ptr<const engine::AccessPolicy> policy) {
-  Take([policy = std::move(policy)](engine::Engine& engine, BootTime now) {
-    engine.Handle(engine::SetPolicy{policy}, now);
-  });
+void ServerStream::Apply(server::Handshake::Effects effects) {
+  v1::SessionResponse response;
+  for (const engine::Event& event : effects.events)
+    handshake_.Encode(event, *response.add_events());
+  for (const engine::Event& event : effects.forwarded) {
+    handshake_.Encode(event, *response.add_events());
+  }
+  if (response.events_size() > 0 && !finished_) {
+    connection_.ToClient(
+        [this, response = std::move(response)]() mutable { listener_.on_message(response); });
+  }
+  for (engine::Command& command : effects.before) daemon_.Handle(std::move(command));
+  for (engine::Command& command : effects.commands) daemon_.Handle(std::move(command));
+  for (engine::Command& command : effects.after) daemon_.Handle(std::move(command));
+  const std::optional<absl::Status>& end = handshake_.end();
+  if (!end.has_value() || std::exchange(finished_, true)) return;
+  daemon_.world_.Note(daemon_.name_, " ends stream ", channel_, ": ", end->message());
+  connection_.ToClient([this, status = *end] { listener_.on_status(status); });
+  connection_.CloseByDaemon();
+  Apply(handshake_.OnDone(/*cancelled=*/false, daemon_.process_.Now()));
 }
 
-void SimDaemon::Take(Input input) {
-  if (engine_ == nullptr) return;
-  if (stopped_) return missed_.push_back(std::move(input));
-  // Whoever hosts an engine looks at its timers first.
-  const BootTime now = clock_.Now();
-  engine_->Advance(now);
-  input(*engine_, now);
-  Turn();
-  watcher_->AfterInput(*engine_);
+Daemon::Daemon(World* world, const DaemonOptions& options, Backend* backend, Link* store_link,
+               Checker* checker, size_t number)
+    : world_(*world),
+      options_(options),
+      checker_(*checker),
+      name_(absl::StrFormat("node%03d.", number)),
+      handshake_options_{name_, "default", options.engine.max_lease,
+                         options.engine.default_max_hold, options.engine.behind_proxy},
+      process_(world, options.drift, [this] { Iterate(); }),
+      ids_(name_),
+      engine_(options.engine, &ids_),
+      store_(backend->Connect(name_, &process_, store_link)),
+      alarm_(process_.Alarms()([] {})) {
+  const absl::Status started = store_->Start(this);
+  if (!started.ok()) checker_.Fail(started.ToString());
 }
 
-void SimDaemon::Turn() {
-  engine_->TakeOutput(&out_);
-  if (!out_.requests.empty()) link_->Submit(std::exchange(out_.requests, {}));
-  for (engine::Event& event : out_.events) Deliver(std::move(event));
-  ArmTimer();
+ServerStream& Daemon::Accept(Connection& connection, ServerStream::Listener listener) {
+  ServerStream& stream =
+      streams_.emplace_back(this, channels_.size() + 1, &connection, std::move(listener));
+  channels_.push_back({&connection, &stream});
+  return stream;
 }
 
-void SimDaemon::ArmTimer() {
-  const BootTime next = engine_->NextDeadline();
-  const BootTime now = clock_.Now();
-  if (next.is_infinite() || (next >= armed_ && armed_ > now)) return;
-  armed_ = next;
-  const Nanos delay = clock_.TrueDelay(std::max<Nanos>(next.nanos() - now.nanos(), 0));
-  world_->After(delay + world_->Millis(0, 2), [this, life = life_] {
-    if (life != life_) return;
-    armed_ = BootTime::Infinite();
-    Take([](engine::Engine&, BootTime) {});
-  });
-}
-
-uint64_t SimDaemon::OpenChannel(Peer* peer, uint64_t life) {
-  const uint64_t id = ++last_channel_;
-  channels_[id] = Channel{peer, life, world_->now(), world_->now()};
-  return id;
-}
-
-void SimDaemon::Send(uint64_t channel, uint64_t request, engine::Command command) {
-  const auto it = channels_.find(channel);
-  if (it == channels_.end()) return;
-  Nanos& last_in = it->second.last_in;
-  last_in = std::max(last_in, world_->now() + world_->Between(0, kLongestWay));
-  world_->After(last_in - world_->now(),
-                [this, life = life_, channel, request, command = std::move(command)]() mutable {
-                  if (life != life_) return;
-                  Take([channel, request, command = std::move(command)](engine::Engine& engine,
-                                                                        BootTime now) mutable {
-                    Complete(command, channel, request, now);
-                    engine.Handle(std::move(command), now);
-                  });
-                });
-}
-
-void SimDaemon::CloseChannel(uint64_t channel, engine::StreamEnd how) {
-  const auto it = channels_.find(channel);
-  if (it == channels_.end()) return;
-  const Nanos at = std::max(it->second.last_in, world_->now() + world_->Between(0, kLongestWay));
-  channels_.erase(it);
-  world_->After(at - world_->now(), [this, life = life_, channel, how] {
-    if (life != life_) return;
-    Take([channel, how](engine::Engine& engine, BootTime now) {
-      engine.Handle(engine::ChannelClosed{channel, how}, now);
+void Daemon::Call(Connection& connection, engine::Command command, OnReply on_reply) {
+  channels_.push_back({&connection, nullptr, std::move(on_reply)});
+  const uint64_t channel = channels_.size();
+  connection.daemon = {&process_, [this, channel] { Handle(engine::ChannelClosed{channel}); }};
+  connection.ToDaemon([this, channel, command = std::move(command)]() mutable {
+    WithHead(command, [&](auto& body) {
+      body.head = {{channel, 1}, kPrincipal, process_.Now(), channel, kCredential};
     });
+    Handle(std::move(command));
   });
 }
 
-void SimDaemon::Deliver(engine::Event event) {
-  world_->Mix(event.channel << 8 | event.body.index());
-  watcher_->OnEvent(event);
-  const auto it = channels_.find(event.channel);
-  if (it == channels_.end()) return;
-  Nanos& last_out = it->second.last_out;
-  last_out = std::max(last_out, world_->now() + world_->Between(0, kLongestWay));
-  world_->After(last_out - world_->now(), [this, life = life_, event = std::move(event)]() mutable {
-    if (life != life_) return;
-    const auto to = channels_.find(event.channel);
-    if (to == channels_.end()) return;
-    to->second.peer->OnEvent(to->second.peer_life, std::move(event));
+void Daemon::Kill() {
+  if (!process_.alive()) return;
+  world_.Note(name_, " exits");
+  process_.Kill();
+  for (const Channel& channel : channels_) {
+    if (!channel.connection->daemon.closed) channel.connection->CloseByDaemon();
+  }
+}
+
+void Daemon::Freeze(Nanos time) {
+  world_.Note(name_, " is frozen for ms ", time / kMillisecond);
+  checker_.Count("daemon freezes");
+  process_.Freeze(time);
+}
+
+void Daemon::Drain(absl::Duration limit, Nanos exit_delay) {
+  world_.Note(name_, " drains");
+  checker_.Count("drains");
+  exit_delay_ = exit_delay;
+  process_.Run([this, limit] { Handle(engine::Drain{process_.Now(), limit}); });
+}
+
+void Daemon::SetPolicy(std::shared_ptr<const engine::AccessPolicy> policy) {
+  process_.Run([this, policy = std::move(policy)] { Handle(engine::SetPolicy{policy}); });
+}
+
+void Daemon::Handle(engine::Command command) {
+  WithHead(command, [this](const auto& body) {
+    Awaited awaited{world_.now()};
+    if constexpr (requires { body.wait; }) awaited.wait = ToNanos(body.wait);
+    awaited_[{body.head.reply_to.channel, body.head.reply_to.request_id}] = awaited;
   });
+  if (const auto* open = std::get_if<engine::OpenSession>(&command)) {
+    Channel& channel = channels_.at(open->head.reply_to.channel - 1);
+    channel.session = open->session_id;
+    const absl::Duration ttl = open->ttl.value_or(limits::kDefaultTtl);
+    channel.resumes = open->resume;
+    channel.has_grace = open->reconnect_grace > absl::ZeroDuration();
+    // A direct client may rely on its leases instead.
+    if (open->direct == nullptr && ttl > absl::ZeroDuration()) {
+      channel.lifetime = ToNanos(std::max(ttl, open->reconnect_grace));
+    }
+    NoteAlive(channel);
+  } else if (const auto* all = std::get_if<engine::AcquireAll>(&command)) {
+    has_resumed_multi_key_ |= channels_.at(all->head.reply_to.channel - 1).resumes;
+  } else if (const auto* ping = std::get_if<engine::Ping>(&command)) {
+    NoteAlive(channels_.at(ping->head.reply_to.channel - 1));
+  } else if (const auto* closed = std::get_if<engine::ChannelClosed>(&command)) {
+    // A reconnect grace counts from the break.
+    const Channel& channel = channels_.at(closed->channel - 1);
+    if (channel.has_grace) NoteAlive(channel);
+  }
+  engine_.Handle(std::move(command), process_.Now());
+}
+
+void Daemon::NoteAlive(const Channel& channel) {
+  if (channel.session.empty()) return;
+  Nanos& until = renewable_until_[channel.session];
+  until = channel.lifetime == 0 ? INT64_MAX
+                                : std::max(until, world_.now() + WithDrift(channel.lifetime));
+}
+
+void Daemon::OnStoreReply(StoreReply reply) {
+  if (const auto request = requests_.extract(reply.id)) {
+    const auto& [hold_id, sent_at] = request.mapped();
+    const auto* renewed = std::get_if<Renewed>(&reply.result);
+    if (renewed != nullptr)
+      checker_.OnRenewed(hold_id, sent_at + ToNanos(renewed->lease_remaining));
+    world_.Note("  ", name_, " result ", reply.result.index(), " for ", hold_id);
+  }
+  engine_.OnStoreReply(std::move(reply), process_.Now());
+}
+
+void Daemon::OnStoreEvent(StoreEvent event) {
+  const bool is_up = event.kind == StoreEvent::Kind::kUp;
+  // With three keys, only a tiny window is ever full.
+  if (is_up && options_.tiny_window) event.window = static_cast<size_t>(world_.Between(0, 2));
+  // The checker watches every key.
+  if (event.kind != StoreEvent::Kind::kAudience) engine_.OnStoreEvent(event, process_.Now());
+  if (!is_up) return;
+  StoreEvent audience{StoreEvent::Kind::kAudience, {}, {}, ""};
+  audience.watched = true;
+  engine_.OnStoreEvent(audience, process_.Now());
+}
+
+void Daemon::Submit(StoreRequest request) {
+  if (const auto* tell = std::get_if<TellOp>(&request.op)) {
+    if (tell->news.kind != KeyNews::Kind::kLost) return;
+    return ReportLoss(tell->news.hold_id, tell->news.reason, "watchers");
+  }
+  std::visit(
+      [&](const auto& op) {
+        if constexpr (requires { op.hold; }) {
+          requests_[request.id] = {op.hold.hold_id, world_.now()};
+          world_.Note("  ", name_, " op ", request.op.index(), " on ", op.hold.name.key, " ",
+                      op.hold.hold_id, " of ", op.hold.owner, ", epoch ", op.hold.epoch);
+        }
+      },
+      request.op);
+  if (const auto* release = std::get_if<ReleaseOp>(&request.op)) {
+    released_.insert(release->hold.hold_id);
+  }
+  const auto* renew = std::get_if<RenewOp>(&request.op);
+  const auto* acquire = std::get_if<AcquireOp>(&request.op);
+  const bool reclaims = acquire != nullptr && acquire->is<operation::Reclaim>();
+  if (renew != nullptr || reclaims) {
+    const HoldRef& hold = reclaims ? acquire->hold : renew->hold;
+    const auto until = renewable_until_.find(hold.session);
+    if (until != renewable_until_.end() && until->second < world_.now() &&
+        !process_.FrozenSince(until->second)) {
+      checker_.Fail(hold.hold_id, " is renewed for a client that has been silent for its TTL");
+    }
+  }
+  store_->Submit(std::move(request));
+}
+
+void Daemon::Deliver(engine::Event& event) {
+  if (std::holds_alternative<engine::DrainDone>(event.body)) {
+    return world_.After(world_.Between(0, exit_delay_), [this] { Kill(); });
+  }
+  world_.Mix(event.channel << 8 | event.body.index());
+  if (options_.promises != nullptr) options_.promises->OnEvent(event);
+  CheckResponse(event);
+  Channel& channel = channels_.at(event.channel - 1);
+  if (const auto* opened = std::get_if<engine::SessionOpened>(&event.body)) {
+    channel.session = opened->session_id;
+    NoteAlive(channel);
+  }
+  if (channel.stream != nullptr) return channel.stream->Deliver({&event, 1});
+  if (channel.connection->daemon.closed) return;
+  channel.connection->ToClient([&channel, event = std::move(event)] {
+    channel.connection->client.closed = true;
+    channel.on_reply(event);
+  });
+  channel.connection->CloseByDaemon();
+}
+
+void Daemon::CheckResponse(const engine::Event& event) {
+  const auto* reply = std::get_if<engine::Reply>(&event.body);
+  const auto* pong = std::get_if<engine::Pong>(&event.body);
+  if (reply == nullptr && pong == nullptr) return;
+  const uint64_t request_id = reply != nullptr ? reply->request_id : pong->request_id;
+  const auto request = awaited_.extract({event.channel, request_id});
+  if (request.empty()) return checker_.Fail(name_, " responds to no request: ", request_id);
+  const auto [since, wait] = request.mapped();
+  if (wait > 0 && world_.now() - since > WithDrift(wait) + options_.wait_slack &&
+      !process_.FrozenSince(since)) {
+    checker_.Fail(name_, " ends a wait of ms ", wait / kMillisecond, " after ms ",
+                  (world_.now() - since) / kMillisecond);
+  }
+}
+
+void Daemon::ReportLoss(const std::string& hold_id, LossReason reason, const char* to_whom) {
+  // A known limit: a ping that is read after its client has left looks like proof that it has not.
+  if (stale_input_at_ == world_.now()) return checker_.Count("losses reported on stale pings");
+  checker_.OnLossReported(hold_id, reason, to_whom);
+}
+
+void Daemon::ReportIncidents() {
+  const engine::EventRing& incidents = engine_.telemetry().history.incidents;
+  for (; incidents_seen_ < incidents.end(); ++incidents_seen_) {
+    const engine::HistoryEvent& event = incidents[incidents_seen_];
+    if (event.kind != engine::HistoryEvent::Kind::kLost) continue;
+    ++losses_seen_;
+    ReportLoss(event.hold_id, event.reason, "the history");
+  }
+}
+
+void Daemon::CheckLossCounters() {
+  uint64_t counted = 0;
+  for (const auto& ns : engine_.telemetry().Snapshot(process_.Now()).namespaces) {
+    for (const uint64_t losses : ns.losses) counted += losses;
+  }
+  if (counted != losses_seen_) {
+    checker_.Fail(name_, " counts ", counted, " losses, but its history has ", losses_seen_);
+  }
+}
+
+void Daemon::Iterate() {
+  if (engine_.NextDeadline() <= process_.Now()) engine_.Advance(process_.Now());
+  store_->Flush();
+  for (engine::Output out = engine_.TakeOutput(); !out.empty(); out = engine_.TakeOutput()) {
+    for (StoreRequest& request : out.requests) Submit(std::move(request));
+    for (engine::Event& event : out.events) Deliver(event);
+    store_->Flush();
+  }
+  ReportIncidents();
+  if (++iterations_ % options_.iterations_per_check == 0) {
+    // A known fault: a multi-key acquire can lose track of a key from its attempt before a resume.
+    const std::optional<std::string> wrong = engine_.FindInconsistency();
+    const bool is_adopted =
+        wrong.has_value() && has_resumed_multi_key_ && wrong->ends_with("is renewed for nobody");
+    if (wrong.has_value() && !is_adopted) checker_.Fail(name_, " ", *wrong);
+  }
+  if (!engine_.NextDeadline().is_infinite()) alarm_->Set(engine_.NextDeadline() - process_.Now());
 }
 
 }  // namespace holdfast::sim

@@ -2,16 +2,12 @@
 #include "tests/sim/promises.h"
 
 #include <algorithm>
-#include <optional>
 
 #include "absl/strings/match.h"
 #include "src/base/lock_modes.h"
 
 namespace holdfast::sim {
 namespace {
-
-// A renewal that was sent in time may still be on its way; clocks drift.
-constexpr Nanos kOnItsWay = 250 * kMillisecond;
 
 size_t HashOfId(const std::string& id) { return std::hash<std::string>()(id); }
 
@@ -44,43 +40,7 @@ bool Names(const StoreRequest& request, const table::HoldRecord& hold) {
   if (std::holds_alternative<AcquireOp>(request.op)) return true;
   const auto* release = std::get_if<ReleaseOp>(&request.op);
   if (release != nullptr && release->kind == ReleaseKind::kUndo) return true;
-  return ref->hold_id == hold.hold_id && ref->epoch == hold.epoch;
-}
-
-const table::HoldRecord* FindIn(const table::KeyRecord* record, const std::string& hold_id) {
-  if (record == nullptr) return nullptr;
-  const auto it =
-      std::find_if(record->holds.begin(), record->holds.end(),
-                   [&](const table::HoldRecord& hold) { return hold.hold_id == hold_id; });
-  return it == record->holds.end() ? nullptr : &*it;
-}
-
-std::string Tell(const StoreRequest& request, const StoreReply& reply) {
-  static constexpr const char* kRequests[] = {"take", "release", "pass on", "renew", "force"};
-  static constexpr const char* kReplies[] = {"granted",  "busy", "refused", "of another mode",
-                                             "released", "gone", "renewed", "forced"};
-  const size_t asked = request.op.index();
-  const size_t answered = reply.result.index();
-  std::string told = absl::StrCat("store: ", asked < std::size(kRequests) ? kRequests[asked] : "?",
-                                  " ", KeyOf(request)->key, ": ",
-                                  answered < std::size(kReplies) ? kReplies[answered] : "no");
-  if (const HoldRef* ref = NamedBy(request)) {
-    absl::StrAppend(&told, ", owner ", ref->owner, ", hold ", ref->hold_id);
-  }
-  if (const auto* op = std::get_if<AcquireOp>(&request.op)) absl::StrAppend(&told, ", ", op->op_id);
-  if (const auto* op = std::get_if<ReleaseOp>(&request.op)) {
-    absl::StrAppend(&told, ", ", op->op_id, " kind ", static_cast<int>(op->kind));
-  }
-  if (const auto* granted = std::get_if<Granted>(&reply.result)) {
-    absl::StrAppend(&told, ", count ", granted->hold_count, granted->replayed ? " again" : "");
-  }
-  if (const auto* released = std::get_if<Released>(&reply.result)) {
-    absl::StrAppend(&told, ", count ", released->hold_count);
-  }
-  if (const auto* busy = std::get_if<Busy>(&reply.result)) {
-    absl::StrAppend(&told, ", free in ", absl::FormatDuration(busy->free_in));
-  }
-  return told;
+  return ref->hold_id == hold.hold_id && ref->epoch >= hold.epoch;
 }
 
 bool IsCommand(const std::string& op_id) { return absl::StartsWith(op_id, "ac"); }
@@ -93,64 +53,6 @@ Promises::KeyPast& Promises::PastOf(const KeyName& name) {
   }
   past_.emplace_back().name = name;
   return past_.back();
-}
-
-// ---- What clients believe
-
-void Promises::CompareBeliefs() {
-  grown_ = false;
-  believed_.clear();
-  for (const SimClient* client : clients_) {
-    for (const Belief& belief : client->beliefs()) {
-      if (!client->Relies(belief)) continue;
-      CompareWithStore(belief);
-      if (CompareWithOthers(belief)) believed_.push_back(&belief);
-    }
-  }
-}
-
-// Answers whether it is one owner more.
-bool Promises::CompareWithOthers(const Belief& belief) {
-  bool is_new = true;
-  size_t owners = 1;
-  for (const Belief* other : believed_) {
-    if (other->name != belief.name) continue;
-    const bool same_owner = other->owner == belief.owner;
-    const bool same_way = belief.mode == other->mode && belief.limit == other->limit;
-    is_new = is_new && !same_owner;
-    owners += same_owner ? 0 : 1;
-    if (same_way && (same_owner || !RulesOf(belief.mode).alone)) continue;
-    Break("two holders of ", belief.name.key, ": ", other->owner, " (", other->hold_id, ", mode ",
-          static_cast<int>(other->mode), ") and ", belief.owner, " (", belief.hold_id, ", mode ",
-          static_cast<int>(belief.mode), ")");
-  }
-  tally_->together += is_new && owners > 1;
-  if (RulesOf(belief.mode).limited && owners > belief.limit) {
-    Break(owners, " permits of ", belief.name.key, ", limit ", belief.limit);
-  }
-  return is_new;
-}
-
-void Promises::CompareWithStore(const Belief& belief) {
-  // What a restart made the store forget is put back, or over, before its grace period is.
-  if (belief.asked_at <= server_->restarted_at() || server_->IsInGrace()) return;
-  const table::KeyRecord* record = server_->table().Find(belief.name);
-  const table::HoldRecord* hold = FindIn(record, belief.hold_id);
-  if (hold == nullptr || hold->deadline <= server_->Now()) {
-    return Break("the store has no hold ", belief.hold_id, " of ", belief.name.key,
-                 ", whose holder relies on it");
-  }
-  const int64_t token = RulesOf(record->mode).limited ? hold->number : record->token;
-  if (token != belief.token) {
-    Break("hold ", belief.hold_id, " has token ", token, ", its holder was told ", belief.token);
-  }
-  if (hold->count < belief.count) {
-    Break("hold ", belief.hold_id, " counts ", hold->count, ", its holder ", belief.count);
-  }
-}
-
-void Promises::OnSessionSpeaks(const std::string& session, Nanos ttl) {
-  spoken_[session] = Spoken{world_->now(), ttl};
 }
 
 // ---- What the store does
@@ -183,13 +85,11 @@ void Promises::AfterRequest(const StoreRequest& request, const StoreReply& reply
   const KeyName* name = KeyOf(request);
   if (name == nullptr) return;
   const table::KeyRecord* record = server_->table().Find(*name);
-  if (world_->telling()) world_->Note(Tell(request, reply));
   CheckBystanders(record);
   if (record != nullptr) CheckRecord(*name, *record);
   if (const auto* op = std::get_if<AcquireOp>(&request.op)) {
-    if (op->is<operation::Reclaim>()) {
-      CheckRenewal(op->hold);
-      tally_->put_back += std::holds_alternative<Granted>(reply.result);
+    if (op->is<operation::Reclaim>() && std::holds_alternative<Granted>(reply.result)) {
+      checker_->Count("reclaims");
     }
     if (const auto* granted = std::get_if<Granted>(&reply.result); granted && !granted->replayed) {
       CheckNewToken(*op, *granted);
@@ -198,9 +98,7 @@ void Promises::AfterRequest(const StoreRequest& request, const StoreReply& reply
     }
   } else if (const auto* op = std::get_if<ReleaseOp>(&request.op)) {
     if (op->kind == ReleaseKind::kUndo) UncountCommand(*op);
-    grown_ = true;  // nobody believes more now, but the store has less
-  } else if (const auto* op = std::get_if<RenewOp>(&request.op)) {
-    CheckRenewal(op->hold);
+    checker_->NoteChange();
   }
 }
 
@@ -264,7 +162,7 @@ void Promises::CountCommand(const AcquireOp& op, const Granted& granted) {
   const std::string life(op.hold.hold_id.view().substr(0, 8));
   const bool stands = counted.times > 0 && counted.hold_id == granted.hold_id && named_before_ > 0;
   // Of what a restart made the store forget, only what was answered is put back.
-  const bool forgotten = counted.at <= server_->restarted_at();
+  const bool forgotten = counted.at <= server_->lost_data_at();
   if (stands && (remembered_ || (life == counted.life && !forgotten))) {
     Break("the command ", op.op_id, " was counted twice for ", granted.hold_id);
   }
@@ -287,30 +185,9 @@ void Promises::UncountCommand(const ReleaseOp& op) {
   counted.times = 0;
 }
 
-void Promises::CheckRenewal(const HoldRef& hold) {
-  if (hold.session.empty()) return;
-  const auto it = spoken_.find(hold.session);
-  if (it == spoken_.end()) return;
-  // A daemon that was stopped hears only then what it was told meanwhile.
-  const auto went_on = went_on_.find(std::string(hold.hold_id.view().substr(0, 8)));
-  const Nanos heard = std::max(it->second.at, went_on == went_on_.end() ? 0 : went_on->second);
-  if (world_->now() <= heard + it->second.ttl + it->second.ttl / 50 + kOnItsWay) return;
-  Break("hold ", hold.hold_id, " is renewed for a client that is silent for longer than its ttl");
-}
-
 // ---- What daemons say
 
-void Promises::OnGoesOn(const std::string& life) { went_on_[life] = world_->now(); }
-
-void Promises::AfterInput(const engine::Engine& engine) {
-  if (const std::optional<std::string> wrong = engine.FindInconsistency()) Break("books: ", *wrong);
-}
-
 void Promises::OnEvent(const engine::Event& event) {
-  if (const auto* lost = std::get_if<engine::Lost>(&event.body)) {
-    world_->Note("lost ", lost->name.key, " hold ", lost->hold_id, " reason ",
-                 static_cast<int>(lost->reason));
-  }
   const auto* reply = std::get_if<engine::Reply>(&event.body);
   if (reply == nullptr) return;
   if (const auto* grant = std::get_if<engine::Grant>(&reply->result)) CheckTold(*grant, false);
@@ -322,8 +199,6 @@ void Promises::OnEvent(const engine::Event& event) {
 // A set is told when it is complete: another permit may have been given out since, and its owner
 // may have taken its key once more.
 void Promises::CheckTold(const engine::Grant& grant, bool of_set) {
-  world_->Note("grant ", grant.name.key, " to ", grant.owner, " hold ", grant.hold_id, " token ",
-               grant.token, " count ", grant.hold_count, " mode ", static_cast<int>(grant.mode));
   world_->Mix(static_cast<uint64_t>(grant.token));
   KeyPast& past = PastOf(grant.name);
   const bool shares = ShareToken(grant.mode) && past.told_mode == grant.mode;
@@ -347,7 +222,9 @@ void Promises::CheckTold(const engine::Grant& grant, bool of_set) {
   }
   if (grant.token < past.told_token) return;
   const std::string by(grant.hold_id.view().substr(0, 8));
-  tally_->moved_on += grant.token > past.told_token && !past.told_by.empty() && by != past.told_by;
+  if (grant.token > past.told_token && !past.told_by.empty() && by != past.told_by) {
+    checker_->Count("keys that moved to another daemon");
+  }
   past.told_token = grant.token;
   past.told_owner = grant.owner;
   past.told_mode = grant.mode;

@@ -11,7 +11,7 @@
 #include "src/store/redis/failover/recent_changes.h"
 #include "src/store/table/lock_table.h"
 
-namespace holdfast::sim::fleet {
+namespace holdfast::sim {
 namespace {
 
 class CountingTokens final : public table::TokenSource {
@@ -23,7 +23,7 @@ class CountingTokens final : public table::TokenSource {
   int64_t last_ = 0;
 };
 
-class LostRelease : public testing::Test {
+class LostRelease : public ::testing::Test {
  protected:
   LostRelease() {
     first_token_ = Acquire("first-attempt").token;
@@ -99,4 +99,4 @@ TEST_F(LostRelease, AnUndoOfAnotherDaemonsAttemptIsRepeated) {
 }
 
 }  // namespace
-}  // namespace holdfast::sim::fleet
+}  // namespace holdfast::sim

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "tests/sim/fleet/process.h"
+#include "tests/sim/process.h"
 
-namespace holdfast::sim::fleet {
+#include <algorithm>
+#include <memory>
+
+namespace holdfast::sim {
 
 // Stores set their alarm in every loop iteration, so only an earlier time schedules an event.
 class Process::Timer final : public Alarm {
@@ -36,15 +39,20 @@ class Process::Timer final : public Alarm {
 
 void Process::Run(World::Action event) {
   if (!alive_) return;
-  if (paused_) return deferred_.push_back(std::move(event));
+  if (frozen_) return deferred_.push_back(std::move(event));
   event();
   after_event_();
 }
 
-void Process::Pause(Nanos time) {
-  if (std::exchange(paused_, true)) return;
+void Process::After(Nanos delay, World::Action event) {
+  world_->After(delay, [this, event = std::move(event)]() mutable { Run(std::move(event)); });
+}
+
+void Process::Freeze(Nanos time) {
+  if (std::exchange(frozen_, true)) return;
+  thaws_at_ = world_->now() + time;
   world_->After(time, [this] {
-    paused_ = false;
+    frozen_ = false;
     for (World::Action& event : std::exchange(deferred_, {})) Run(std::move(event));
   });
 }
@@ -54,4 +62,4 @@ MakeAlarm Process::Alarms() {
       [this](std::function<void()> ring) { return std::make_unique<Timer>(this, std::move(ring)); };
 }
 
-}  // namespace holdfast::sim::fleet
+}  // namespace holdfast::sim
