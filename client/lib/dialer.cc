@@ -108,6 +108,11 @@ absl::Duration Dialer::AttemptTimeout() const {
   return std::max(total / std::ssize(options_.addresses), std::min(total, absl::Seconds(1)));
 }
 
+absl::Duration Dialer::CallConnectTimeout(size_t turn) const {
+  const bool is_last = turn + 1 == options_.addresses.size();
+  return std::max(AttemptTimeout(), is_last ? options_.last_address_timeout : absl::ZeroDuration());
+}
+
 absl::Duration Dialer::RetryPeriod(absl::Duration wait) const {
   return std::max(ever_connected_ ? wait : absl::ZeroDuration(), options_.connect_timeout);
 }

@@ -25,6 +25,8 @@ struct DialOptions {
   absl::Duration connect_timeout = absl::Seconds(5);  // shared by the addresses
   // For a caller that tries each candidate once; see HandshakeTimeout. Resumes ignore it.
   absl::Duration min_handshake_timeout{};
+  // For such a caller too: how long a call without a session waits for the last address to connect.
+  absl::Duration last_address_timeout{};
 };
 
 // Whether another daemon, or the same one later, may serve a call that failed this way.
@@ -62,6 +64,8 @@ class Dialer {
 
   // Leaves time for the other addresses if one is silent.
   absl::Duration AttemptTimeout() const;
+  // The same for a call without a session on this turn.
+  absl::Duration CallConnectTimeout(size_t turn) const;
   // Short for a client that has never connected, whose address is probably wrong.
   absl::Duration RetryPeriod(absl::Duration wait) const;
   // Retries any outage for the retry period. It must not outlive the dialer.

@@ -7,7 +7,6 @@
 #include "absl/strings/cord.h"
 #include "client/lib/convert.h"
 #include "client/lib/stop.h"
-#include "client/lib/transport_failure.h"
 #include "src/base/status.h"
 
 namespace holdfast::client {
@@ -65,13 +64,14 @@ UnaryCalls::Outcome UnaryCalls::Send(Connection& connection, const Rpc& rpc,
                                      const Timeouts& timeouts, const std::stop_token& stop) {
   const BootTime start = MachineClock().Now();
   // An address that is silent must not use up a long wait.
-  const auto state = AwaitConnection(*connection.channel,
-                                     std::min(dialer_.AttemptTimeout(), timeouts.total), stop);
+  const auto state =
+      AwaitConnection(*connection.channel,
+                      std::min(dialer_.CallConnectTimeout(connection.turn), timeouts.total), stop);
   const bool ready = state == GRPC_CHANNEL_READY;
   if (ready) dialer_.NoteConnected();
   // After a failure the call returns at once, with the cause.
   if (!ready && state != GRPC_CHANNEL_TRANSIENT_FAILURE) {
-    return {.status = NoResponseError("no response")};
+    return {.status = absl::DeadlineExceededError("no response")};
   }
   const bool watched = timeouts.has_wait || dialer_.MayHaveAlternatives();
   const std::shared_ptr<void> watch = watched ? connection.detector.Watch() : nullptr;
@@ -84,7 +84,8 @@ UnaryCalls::Outcome UnaryCalls::Send(Connection& connection, const Rpc& rpc,
   const BootTime sent = MachineClock().Now();
   StoppableCall call(std::min(timeouts.response, timeouts.total - (sent - start)), abandon.token());
   absl::Status status = StatusOf(rpc(connection.stub, call.context), call.context);
-  if (absl::IsCancelled(status) && failed.stop_requested()) status = NoResponseError("no response");
+  if (absl::IsCancelled(status) && failed.stop_requested())
+    status = absl::DeadlineExceededError("no response");
   return {.status = Normalized(status),
           .reached = ready,
           .answered = status.ok() || ReasonOf(status) != Reason::kUnspecified,

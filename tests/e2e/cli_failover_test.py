@@ -13,7 +13,7 @@ from support.preload import preload
 from support.raw_session import RawSession
 from support.relay import Relay
 from support.unary_client import UnaryClient
-from support.waiting import TIMEOUT, until
+from support.waiting import TIMEOUT, boot_now, until
 
 
 class Fleet:
@@ -130,3 +130,13 @@ def test_a_refusal_is_reported_in_preference_to_a_daemon_that_is_down(fleet):
     fleet.second.kill()
     inspect = fleet.start("inspect", "k", "--json")
     assert inspect.wait() == 69 and json.loads(inspect.err.wait_end())["error"]["reason"] == "STORE_UNREACHABLE"
+
+
+def test_the_only_daemon_gets_ten_seconds_to_respond(stack, folder):
+    daemon = stack.enter_context(Daemon(f"memory:{folder}/state"))
+    daemon.program.stop()
+    began = boot_now()
+    ran = holdfast(daemon.address, "--json", "inspect", "k")
+    daemon.program.go_on()
+    assert boot_now() - began >= 10
+    assert ran.returncode == 69 and json.loads(ran.stderr)["error"]["code"] == "DEADLINE_EXCEEDED"

@@ -13,7 +13,8 @@ absl::StatusOr<client::DialOptions> DialerOptions(const GlobalOptions& global) {
   client::DialOptions options{.addresses = client::SplitAddresses(global.address),
                               .tls = global.tls,
                               .auth = global.auth,
-                              .min_handshake_timeout = absl::Seconds(4)};
+                              .min_handshake_timeout = absl::Seconds(4),
+                              .last_address_timeout = absl::Seconds(10)};
   absl::string_view path = global.address;
   std::error_code error;
   if (absl::ConsumePrefix(&path, "unix://") && std::filesystem::exists(std::string(path), error)) {
