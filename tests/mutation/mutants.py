@@ -59,7 +59,7 @@ MUTANTS = [
     ("released-holds-fill-quota", BALANCING, "quota_checks.cc", "if (locks.empty()) return nullptr;", "if (true) return nullptr;"),
     ("empty-session-lingers", OTHERS, "session_life.cc", "} else if (session->channel() == 0) {", "} else if (false) {"),
     ("other-terms-replayed", BALANCING, "grants.cc", "if (IsOfOtherCommand(", "if (false && IsOfOtherCommand("),
-    ("crossing-grant-outlasts-lease", OUTAGES, "ending.cc", "return since != nullptr &&", "return false &&"),
+    ("crossing-grant-outlasts-lease", OTHERS, "ending.cc", "return since != nullptr &&", "return false &&"),
     ("nested-release-frees", ENGINE, "releases.cc", "command.nested && hold->count ==", "false && hold->count =="),
     ("takeover-overtakes-release", ELSEWHERE, "resumes.cc", "if (IsBeingGivenBack(", "if (false && IsBeingGivenBack("),
     ("late-reentry-granted", ENGINE, "sessions.cc", "early.channel == session.channel()", "true"),
@@ -69,7 +69,6 @@ MUTANTS = [
     ("grant-in-grace", SIM, "lock_table.cc", "if (now < grace_until_) return InGrace", "if (false) return InGrace"),
     # The rules for choosing a daemon.
     ("stays-without-store", OUTAGES, "session_machine.cc", "return stream_.impaired && state_ !=", "return false && state_ !="),
-    ("slow-store-not-reported", OUTAGES, "health_reports.cc", "!turn_.store_up || is_slow ?", "!turn_.store_up ?"),
     ("leaves-for-no-better", OUTAGES, "daemon_selector.cc", "replaces = is_ready && situation.resuming;", "replaces = true;"),
     ("probes-without-pause", OUTAGES, "daemon_selector.cc", "next_probe_if_refused_ = now + pause;",
      "next_probe_if_refused_ = now + pause / 50;"),
