@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the tests share."""
 
+import contextlib
 import os
 import pathlib
 import queue
@@ -12,6 +13,17 @@ import time
 import holdfast
 
 ROOT = pathlib.Path(__file__).parents[3]
+
+
+@contextlib.contextmanager
+def daemon(folder, *options, store=None):
+    """Yields its address."""
+    command = [f"{os.environ['HOLDFAST_BIN']}/holdfastd", f"--store={store or f'memory:{folder}/state'}", *options]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            yield process.stdout.readline().removeprefix("serving: ").strip()
+        finally:
+            process.kill()
 
 
 def force(key):

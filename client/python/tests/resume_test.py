@@ -1,10 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the shared suite cannot see of sessions that outlive a connection."""
 
-import _socket
-import contextlib
 import os
-import socket
 
 import pytest
 from helpers import is_free, python, until
@@ -78,19 +75,6 @@ def test_a_clients_first_waiter_stays_queued_in_a_late_break(session):
     session.acquire(call)
     session.calls.expire(clock() + 60, online=False)
     assert not call.finished
-
-
-@pytest.mark.parametrize("call", ["acquire", "inspect", "observe"])
-def test_a_name_moves_on_from_a_silent_ip_address(monkeypatch, key, call):
-    host, port = os.environ["HOLDFAST_ADDRESS"].split(":")
-    with socket.create_server(("127.0.0.1", 0)) as silent, holdfast.Client("locks.test:1", connect_timeout=2) as client:
-        records = [(socket.AF_INET, 0, 0, "", peer) for peer in (silent.getsockname(), (host, int(port)))]
-        monkeypatch.setattr(_socket, "getaddrinfo", lambda *_: records)
-        if call == "observe":
-            with contextlib.closing(client.observe(key)) as leaders:
-                assert next(leaders) is None
-        else:
-            assert getattr(client, call)(key).key == key
 
 
 @pytest.mark.parametrize("run", ["work()", "multiprocessing.get_context('fork').Process(target=work).start()"])

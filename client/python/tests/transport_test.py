@@ -15,22 +15,12 @@ from h2.config import H2Configuration
 from h2.connection import H2Connection
 from h2.events import DataReceived, PingAckReceived, RemoteSettingsChanged, RequestReceived, StreamEnded
 from h2.settings import SettingCodes
-from helpers import python
+from helpers import daemon, python
 from hyperframe.frame import GoAwayFrame
 
 import holdfast
 from holdfast._pb.lock_pb2 import InspectRequest, InspectResponse
 from holdfast._pb.session_pb2 import SessionRequest, SessionResponse
-
-
-@contextlib.contextmanager
-def daemon(folder, *options):
-    command = [f"{os.environ['HOLDFAST_BIN']}/holdfastd", f"--store=memory:{folder}/state", *options]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
-        try:
-            yield process.stdout.readline().removeprefix("serving: ").strip()
-        finally:
-            process.kill()
 
 
 @contextlib.contextmanager

@@ -2,6 +2,7 @@
 """Connects to the configured daemons, staying with one until it fails."""
 
 import _socket
+import contextlib
 import ipaddress
 import os
 import random
@@ -9,13 +10,14 @@ import re
 import ssl
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
+from typing import Generic, TypeVar
 from urllib.parse import unquote, unquote_to_bytes
 
 from . import _host
+from ._candidates import Candidate, Candidates
 from ._config import Config
 from ._grpc import Connection
-from ._link import Link, Peer, Route, TlsLink, connect
+from ._link import Link, Route, TlsLink, connect
 from ._loop import Loop, Task
 from ._validity import clock
 from .errors import HoldfastError, InvalidArgumentError, UnavailableError
@@ -26,6 +28,7 @@ _HOST_PORT = re.compile(r"([^\s/:]+|\[\S+\]):([0-9]{1,5})")
 _UNIX = re.compile("unix://(/.+)")
 _TOKEN = re.compile("[!-~]+")
 _PRINTABLE = re.compile("[ -~]+")
+_LOOKUP_WAIT = 0.1  # for a name whose earlier addresses are known
 _jitter = random.SystemRandom()
 
 
@@ -57,25 +60,29 @@ def _host_name(name: str) -> bytes:
     return name.encode("ascii" if name.isascii() else "idna")
 
 
-def _in_thread(loop: Loop, function: Callable[[], T], deadline: float) -> Task[T]:
-    """Keeps a slow name server or file system away from the heartbeats of other sessions."""
-    outcome: list[T | Exception] = []
+class _Background(Generic[T]):
+    """Runs a function on a thread, which keeps a slow name server or file system away from the heartbeats."""
 
-    def run() -> None:
-        try:
-            outcome.append(function())
-        except Exception as error:  # noqa: BLE001
-            outcome.append(error)
-        loop.wake()
+    def __init__(self, loop: Loop, function: Callable[[], T]) -> None:
+        self.outcome: list[T | Exception] = []  # empty while it runs
 
-    _host.start_thread(run, ())
-    while not outcome:
-        if clock() >= deadline:
-            raise TimeoutError("the name lookup timed out")
-        yield deadline - clock()
-    if isinstance(outcome[0], Exception):
-        raise outcome[0]
-    return outcome[0]
+        def run() -> None:
+            try:
+                self.outcome.append(function())
+            except Exception as error:  # noqa: BLE001
+                self.outcome.append(error)
+            loop.wake()
+
+        _host.start_thread(run, ())
+
+    def result(self, deadline: float) -> Task[T]:
+        while not self.outcome:
+            if clock() >= deadline:
+                raise TimeoutError("a name lookup or a file read timed out")
+            yield deadline - clock()
+        if isinstance(self.outcome[0], Exception):
+            raise self.outcome[0]
+        return self.outcome[0]
 
 
 class Dialer:
@@ -84,26 +91,16 @@ class Dialer:
     def __init__(self, config: Config) -> None:
         self.config = config
         self.connected = False  # whether any daemon has ever responded
-        self._turn = 0  # selects the address
-        self._peers: dict[str, dict[Peer, float]] = {}  # what each address resolved to, and when that last failed
+        self.candidates = Candidates(config.addresses)
+        self._lookups: dict[tuple[object, str], _Background[None]] = {}  # the latest, by process and address
         self._metadata()
         for address in config.addresses:
             self._check(address)
 
     @property
-    def address(self) -> str:
-        """Where the next connection goes."""
-        return self.config.addresses[self._turn]
-
-    @property
-    def round(self) -> int:
-        """How many attempts it takes to try every IP address of every name."""
-        return len(self.config.addresses) * max([1, *map(len, self._peers.values())])
-
-    @property
     def attempt_timeout(self) -> float:
         """Leaves time for the other addresses if one is silent. It can shrink when a name is resolved."""
-        return max(self.config.connect_timeout / self.round, min(self.config.connect_timeout, 1))
+        return max(self.config.connect_timeout / len(self.candidates), min(self.config.connect_timeout, 1))
 
     def retry_period(self, wait: float) -> float:
         """Short for a client that has never connected, whose address is probably wrong."""
@@ -118,23 +115,27 @@ class Dialer:
             f"start one with `holdfastd`, or set HOLDFAST_ADDRESS ({error})"
         )
 
-    def connect(self, loop: Loop, deadline: float, like: Connection | None = None) -> Task[Connection]:
-        """Makes a new connection, so that a load balancer can pick another daemon. It goes where `like` went."""
-        address = like.address if like else self.address
+    def connect(self, loop: Loop, deadline: float, candidate: Candidate | None = None) -> Task[Connection]:
+        """Makes a new connection, so that a load balancer can pick another daemon.
+
+        It goes to the candidate, by default the preferred one, or else to a later IP address of the same name.
+        """
+        candidate = candidate or self.candidates.preferred
+        address = candidate.address
         try:
-            route, metadata = yield from _in_thread(loop, lambda: (self._route(address), self._metadata()), deadline)
-            known, first = self._peers.get(address, {}), like and like.peer
-            failed = self._peers[address] = {peer: known.get(peer, 0) for _, peer in route.targets}
-            targets = sorted(route.targets, key=lambda target: (target[1] != first, failed[target[1]]))
-            sock, peer = yield from connect(loop, targets, deadline)
+            yield from self._resolve(loop, candidate, deadline)
+            files = _Background(loop, lambda: (self._route(address), self._metadata()))
+            route, metadata = yield from files.result(deadline)
+            sock, peer = yield from connect(loop, self.candidates.peers_from(candidate), deadline)
             try:
                 link = TlsLink(loop, sock, route.tls, route.server_name) if route.tls else Link(loop, sock)
             except BaseException:
                 loop.close_socket(sock)
                 raise
         except (OSError, ValueError, RuntimeError) as error:  # the files were valid at first, and may be in rotation
-            self.avoid(address)
+            self.candidates.avoid(candidate)
             raise UnavailableError(f"daemon {address}: {error}") from None
+        self.candidates.reached(candidate, peer)
         return Connection(link, route, address, peer, metadata)
 
     def fresh_metadata(self, loop: Loop) -> Task[list[tuple[str, str]] | None]:
@@ -142,16 +143,27 @@ class Dialer:
         if not self.config.token_file:
             return None
         try:
-            return (yield from _in_thread(loop, self._metadata, clock() + self.config.connect_timeout))
+            return (yield from _Background(loop, self._metadata).result(clock() + self.config.connect_timeout))
         except (OSError, ValueError, RuntimeError) as error:
             raise UnavailableError(f"the token file cannot be used: {error}") from None
 
-    def avoid(self, address: str, peer: Peer | None = None) -> None:
-        """Moves on to the next address, unless another connection's failure already has. `peer` is then tried last."""
-        if peer and peer in self._peers[address]:
-            self._peers[address][peer] = clock()
-        if self.address == address:
-            self._turn = (self._turn + 1) % len(self.config.addresses)
+    def _resolve(self, loop: Loop, candidate: Candidate, deadline: float) -> Task[None]:
+        """A lookup cannot be cancelled, so attempts share one. If it is slow or fails, they use the last result."""
+        key = _host.process_id(), candidate.address
+        if not (lookup := self._lookups.get(key)) or lookup.outcome:
+            lookup = self._lookups[key] = _Background(loop, lambda: self._look_up(candidate.address))
+        if self.candidates.peers_from(candidate):
+            with contextlib.suppress(OSError):
+                yield from lookup.result(min(deadline, clock() + _LOOKUP_WAIT))
+        else:
+            yield from lookup.result(deadline)
+
+    def _look_up(self, address: str) -> None:
+        if unix := _UNIX.fullmatch(address):
+            self.candidates.resolved(address, [unquote_to_bytes(os.fsencode(unix[1]))])
+        else:
+            found = _socket.getaddrinfo(_host_name(address), int(address.rpartition(":")[2]), 0, _socket.SOCK_STREAM)
+            self.candidates.resolved(address, (peer for *_, peer in found))
 
     def _metadata(self) -> list[tuple[str, str]]:
         process = [("holdfast-client-pid", str(os.getpid()))]
@@ -168,13 +180,11 @@ class Dialer:
         return [*process, ("authorization", f"Bearer {token}")]
 
     def _route(self, address: str) -> Route:
-        if unix := _UNIX.fullmatch(address):
-            return Route([(_socket.AF_UNIX, unquote_to_bytes(os.fsencode(unix[1])))], "localhost")
-        config, port = self.config, int(address.rpartition(":")[2])
-        found = _socket.getaddrinfo(_host_name(address), port, 0, _socket.SOCK_STREAM)
-        targets: list[tuple[int, Peer]] = [(family, target) for family, _, _, _, target in found]
+        config = self.config
+        if _UNIX.fullmatch(address):
+            return Route("localhost")
         if not config.tls_ca:
-            return Route(targets, address)
+            return Route(address)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         context.set_alpn_protocols(["h2"])
@@ -182,7 +192,7 @@ class Dialer:
         if config.tls_cert:
             context.load_cert_chain(config.tls_cert, config.tls_key, password="")  # never prompts
         name = config.tls_server_name or address
-        return Route(targets, name, context, _host_name(name).partition(b"%")[0].removesuffix(b"."))
+        return Route(name, context, _host_name(name).partition(b"%")[0].removesuffix(b"."))
 
     def _check(self, address: str) -> None:
         config = self.config

@@ -80,11 +80,11 @@ class Observer:
                     try:
                         yield from self._watch(connection, begun + self._dialer.attempt_timeout)
                     except HoldfastError:
-                        self._dialer.avoid(connection.address, connection.peer)
+                        self._dialer.candidates.avoid(connection.candidate)
                         raise
             except UnavailableError:
                 late = clock() - self._loop.stalled - start > self._dialer.retry_period(math.inf)
-                if late and attempt >= self._dialer.round:
+                if late and attempt >= len(self._dialer.candidates):
                     raise
             yield from sleep(backoff(attempt - 1))
 

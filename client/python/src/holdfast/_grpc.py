@@ -16,8 +16,9 @@ from h2.settings import SettingCodes
 
 from . import _host
 from ._calls import RESPONSE_TIMEOUT
+from ._candidates import Candidate, Peer
 from ._flow import DATA, HEADER, RESERVED_BIT, WINDOW, WINDOW_UPDATE, Flow, frame
-from ._link import Link, Peer, Route
+from ._link import Link, Route
 from ._loop import Task
 from ._status import call_error
 from ._validity import clock
@@ -74,7 +75,7 @@ class Connection:
     """Call `read` and `flush` in each loop iteration. A failure of the connection ends its streams."""
 
     def __init__(self, link: Link, route: Route, address: str, peer: Peer, metadata: list[tuple[str, str]]) -> None:
-        self.address, self.peer = address, peer
+        self.address, self.peer, self.candidate = address, peer, Candidate(address, peer)
         self._link = link
         self._metadata = metadata
         self._headers = [

@@ -6,9 +6,10 @@ import contextlib
 import errno
 import os
 import ssl
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
 
+from ._candidates import Peer
 from ._loop import Loop, Task
 from ._validity import clock
 
@@ -16,30 +17,26 @@ _CHUNK = 65536
 _HEAD_START = 0.25  # of one IP address over the next, as in Happy Eyeballs
 _NO_SIGPIPE = getattr(_socket, "MSG_NOSIGNAL", 0)
 
-#: A socket address: the path of a Unix socket, or an IP address and a port.
-Peer = bytes | tuple[Any, ...]
-
 
 @dataclass(frozen=True)
 class Route:
-    """A resolved address."""
+    """How to address and verify a daemon, whichever IP address it is reached at."""
 
-    targets: list[tuple[int, Peer]]  # with their address families
     authority: str
     tls: ssl.SSLContext | None = None
     server_name: bytes = b""
 
 
-def connect(loop: Loop, targets: list[tuple[int, Peer]], deadline: float) -> Task[tuple[_socket.socket, Peer]]:
-    """Returns a socket to whichever target accepts first."""
-    untried, pending = targets[::-1], dict[_socket.socket, Peer]()
+def connect(loop: Loop, peers: Sequence[Peer], deadline: float) -> Task[tuple[_socket.socket, Peer]]:
+    """Returns a socket to whichever peer accepts first."""
+    untried, pending = list(reversed(peers)), dict[_socket.socket, Peer]()
     failure, next_start = OSError("no address"), 0.0
     try:
         while untried or pending:
             if untried and (not pending or clock() >= next_start):
-                family, peer = untried.pop()
+                peer = untried.pop()
                 try:
-                    pending[_begin(loop, family, peer)] = peer
+                    pending[_begin(loop, peer)] = peer
                 except OSError as error:
                     failure = error
                     continue
@@ -59,7 +56,8 @@ def connect(loop: Loop, targets: list[tuple[int, Peer]], deadline: float) -> Tas
             loop.close_socket(sock)
 
 
-def _begin(loop: Loop, family: int, address: Peer) -> _socket.socket:
+def _begin(loop: Loop, address: Peer) -> _socket.socket:
+    family = _socket.AF_UNIX if isinstance(address, bytes) else _socket.AF_INET6 if address[2:] else _socket.AF_INET
     sock = loop.open_socket(family)
     try:
         if family in (_socket.AF_INET, _socket.AF_INET6):

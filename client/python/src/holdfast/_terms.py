@@ -5,8 +5,8 @@ import os
 from dataclasses import dataclass
 from typing import Self
 
+from ._candidates import Peer
 from ._config import Config
-from ._link import Peer
 from ._pb.session_pb2 import ClientProcess, SessionOpen, SessionOpened
 from ._validity import seconds, set_seconds
 

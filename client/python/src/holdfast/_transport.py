@@ -6,6 +6,7 @@ import itertools
 import math
 from typing import TypeVar
 
+from ._candidates import Candidate
 from ._dialer import Dialer, backoff
 from ._grpc import Connection, Stream
 from ._loop import Loop, Task, sleep
@@ -54,13 +55,13 @@ class Transport:
             session.disconnected(cut=bool(cut))
             self._attempts = 1 if was_online and clock() - begun > _STABLE else self._attempts + 1
             # Only that daemon watches this process, and has kept its holds through a stall.
-            like = cut if was_online and session.terms.direct else None
+            like = cut.candidate if cut and was_online and session.terms.direct else None
             if not error:
                 continue
             if not session.opened:
                 if not isinstance(error, UnavailableError):
                     return error
-                if self._attempts >= self._dialer.round:
+                if self._attempts >= len(self._dialer.candidates):
                     yield from self._pause(0)  # limits the dial rate however many callers retry
                     return error
             elif not allows_resume(error, opened=was_online) or not session.resumable or session.idle:
@@ -93,7 +94,7 @@ class Transport:
         """Of an attempt. One that meets a silent daemon leaves time for another."""
         return begun + min(self._dialer.attempt_timeout, max((self._session.validity.until - begun) / 2, _MIN_ATTEMPT))
 
-    def _stream(self, like: Connection | None) -> Task[None]:
+    def _stream(self, like: Candidate | None) -> Task[None]:
         """Raises unless the session has ended or a successor is ready."""
         session, begun, stream = self._session, clock(), None
         connection, self._successor = self._successor, None
@@ -105,11 +106,11 @@ class Transport:
                 stream = connection.call("Session", session.open_request(terms), half_close=False)
                 yield from self._serve(connection, stream, self._deadline(begun))
                 if clock() >= session.validity.until:
-                    self._dialer.avoid(connection.address, connection.peer)
+                    self._dialer.candidates.avoid(connection.candidate)
                 if session.online and (session.ended or session.closing):
                     yield from self._close(connection, stream)
             except HoldfastError as error:
-                self._dialer.avoid(connection.address, connection.peer)
+                self._dialer.candidates.avoid(connection.candidate)
                 if stream and stream.cut and error is stream.end:
                     self._cut = connection
                 raise
@@ -147,7 +148,7 @@ class Transport:
                     self._successor = connection
                     unused.pop_all()
                     return
-                self._dialer.avoid(connection.address, connection.peer)
+                self._dialer.candidates.avoid(connection.candidate)
 
     def _exchange(self, connection: Connection, stream: Stream) -> float:
         session = self._session
@@ -157,7 +158,7 @@ class Transport:
             was_retired = session.retired
             session.receive(response)
             if session.retired and not was_retired:
-                self._dialer.avoid(connection.address, connection.peer)
+                self._dialer.candidates.avoid(connection.candidate)
         pause = session.tick()
         connection.flush()
         while session.calls.has_unsent and not connection.congested and not stream.end and (message := session.batch()):

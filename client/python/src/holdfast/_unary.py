@@ -11,9 +11,9 @@ from typing import Generic, TypeVar
 from google.protobuf.message import Message
 
 from ._calls import RESPONSE_TIMEOUT
+from ._candidates import Candidate
 from ._dialer import Dialer, backoff
 from ._grpc import Connection
-from ._link import Peer
 from ._loop import MAX_SLEEP, Loop, Task, sleep
 from ._pb.lock_pb2 import WhoAmIRequest, WhoAmIResponse
 from ._validity import clock
@@ -39,15 +39,18 @@ class Unary(Generic[M]):
 class _Slot:
     """A connection, from before it is dialed."""
 
-    def __init__(self, address: str) -> None:
-        self.address = address
-        self.peer: Peer | None = None  # once it has accepted
+    def __init__(self, candidate: Candidate) -> None:
+        self.candidate = candidate
         self.connection: Connection | None = None  # once the daemon has greeted
         self.failure: HoldfastError | None = None
         self.retired = False  # takes no new calls
         self.users = 0
         self.watched = 0  # of the users, those for which it is probed
         self.last_use = clock()
+
+    @property
+    def address(self) -> str:
+        return self.candidate.address
 
     @property
     def has_room(self) -> bool:
@@ -73,9 +76,9 @@ class Channel:
             except UnavailableError as error:
                 if self._now() >= deadline:
                     least = RESPONSE_TIMEOUT  # a daemon that is only slow gets as long as for any other call
-                if attempt % dialer.round == 0:
+                if attempt % len(dialer.candidates) == 0:
                     timeout *= 2
-                if attempt < dialer.round:
+                if attempt < len(dialer.candidates):
                     continue
                 if (left := start + max(dialer.retry_period(wait), least) - self._now()) <= 0:
                     raise dialer.explain(error) from None
@@ -112,8 +115,8 @@ class Channel:
                 slot.users, slot.last_use = slot.users - 1, clock()
 
     def _avoid(self, failed: _Slot) -> None:
-        """Sends later attempts to the next address, and not to another connection with this one."""
-        self._dialer.avoid(failed.address, failed.peer)
+        """Sends later attempts to the next candidate, and not to another connection with this address."""
+        self._dialer.candidates.avoid(failed.candidate)
         if not failed.retired:
             for slot in self._slots:
                 slot.retired |= slot.address == failed.address
@@ -132,7 +135,7 @@ class Channel:
         unary.attempts += 1
         unary.unanswered += 1
         # With nowhere else to go, a call without a wait gives a stalled daemon its whole timeout.
-        watched = wait > 0 or self._dialer.round > 1
+        watched = wait > 0 or len(self._dialer.candidates) > 1
         slot.watched += watched
         try:
             connection.flush()
@@ -153,16 +156,16 @@ class Channel:
         return response
 
     def _open(self) -> _Slot:
-        self._slots.append(slot := _Slot(self._dialer.address))
+        self._slots.append(slot := _Slot(self._dialer.candidates.preferred))
         self._loop.spawn(self._carry(slot))
         return slot
 
     def _carry(self, slot: _Slot) -> Task[None]:
         failure: HoldfastError = UnavailableError("the connection was closed")
         try:
-            slot.address, start = self._dialer.address, clock()
+            slot.candidate, start = self._dialer.candidates.preferred, clock()
             connection = yield from self._dialer.connect(self._loop, start + self._dialer.attempt_timeout)
-            slot.peer, deadline = connection.peer, start + self._dialer.attempt_timeout
+            slot.candidate, deadline = connection.candidate, start + self._dialer.attempt_timeout
             with contextlib.closing(connection):
                 probes = self._probe(slot, connection)
                 while slot.users or not self._is_spent(slot):
@@ -174,7 +177,7 @@ class Channel:
                         slot.connection, calls = connection, -1
                     elif connection.failure or (not slot.connection and clock() > deadline):
                         if not slot.connection:
-                            self._dialer.avoid(connection.address, connection.peer)
+                            self._dialer.candidates.avoid(connection.candidate)
                         raise UnavailableError(f"daemon {connection.address}: {connection.failure or 'no response'}")
                     yield MAX_SLEEP if calls == connection.calls else 0
         except HoldfastError as error:
@@ -189,7 +192,8 @@ class Channel:
             yield from sleep(_PROBE_INTERVAL)
             if not slot.watched:
                 continue
-            if connection.going_away and slot.address == self._dialer.address and (yield from self._responds()):
+            is_preferred = slot.address == self._dialer.candidates.preferred.address
+            if connection.going_away and is_preferred and (yield from self._responds()):
                 continue  # a proxy has reloaded, and a retry would lose its queue position
             try:
                 metadata = yield from self._dialer.fresh_metadata(self._loop)
