@@ -17,7 +17,7 @@ MINUTE = 60_000
 
 @pytest.fixture(autouse=True)
 def library_with_probes(driver):
-    if driver.language != "cpp":
+    if driver.language not in ("cpp", "python"):
         pytest.skip("this library sends no probes")
 
 

@@ -39,13 +39,8 @@ def test_two_failures_at_one_candidate_skip_no_other() -> None:
     assert candidates.preferred == Candidate("name:1", C)
 
 
-@pytest.mark.parametrize(
-    ("first", "call"),
-    [
-        *(("silent", call) for call in ("acquire", "acquire_sessionless", "inspect", "observe")),
-        *(("without a store", call) for call in ("acquire_sessionless", "inspect", "observe")),
-    ],
-)
+@pytest.mark.parametrize("call", ["acquire", "acquire_sessionless", "inspect", "observe"])
+@pytest.mark.parametrize("first", ["silent", "without a store"])
 def test_a_name_moves_on_from_an_ip_address(monkeypatch, tmp_path, key: str, first: str, call: str) -> None:
     with contextlib.ExitStack() as stack:
         if first == "silent":

@@ -16,14 +16,20 @@ ROOT = pathlib.Path(__file__).parents[3]
 
 
 @contextlib.contextmanager
-def daemon(folder, *options, store=None):
-    """Yields its address."""
+def daemon_process(folder, *options, store=None):
+    """Yields the process and its address."""
     command = [f"{os.environ['HOLDFAST_BIN']}/holdfastd", f"--store={store or f'memory:{folder}/state'}", *options]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
         try:
-            yield process.stdout.readline().removeprefix("serving: ").strip()
+            yield process, process.stdout.readline().removeprefix("serving: ").strip()
         finally:
             process.kill()
+
+
+@contextlib.contextmanager
+def daemon(folder, *options, store=None):
+    with daemon_process(folder, *options, store=store) as (_, address):
+        yield address
 
 
 def force(key):

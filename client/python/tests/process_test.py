@@ -12,7 +12,7 @@ import sys
 import traceback
 
 import pytest
-from helpers import is_free, python
+from helpers import daemon_process, is_free, python
 
 import holdfast
 
@@ -237,3 +237,38 @@ def test_green_threads_wait_cooperatively_and_cannot_delay_heartbeats(key, libra
                 pass
         """,
     )
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="counts threads and descriptors in /proc")
+@pytest.mark.parametrize(
+    "patch", ["", "import gevent.monkey; gevent.monkey.patch_all()", "import eventlet; eventlet.monkey_patch()"]
+)
+def test_probes_reach_no_forked_child_and_leave_nothing_behind(tmp_path, patch: str) -> None:
+    program = """
+        import os, signal, socket, time, holdfast
+        from holdfast import _host
+
+        def until(condition):
+            while not condition():
+                time.sleep(0.01)
+
+        def resources():
+            return len(os.listdir("/proc/self/task")), len(os.listdir("/proc/self/fd"))
+
+        silent = socket.create_server(("127.0.0.1", 0))
+        client = holdfast.Client([address, f"127.0.0.1:{silent.getsockname()[1]}"], ttl=600, connect_timeout=60)
+        lock = client.acquire("k", lease=6)
+        time.sleep(0)  # a green hub opens its descriptors on first use
+        threads, descriptors = resources()
+        os.kill(daemon, signal.SIGSTOP)
+        until(lambda: len(_host.connections) >= 3)
+        if not (child := os.fork()):
+            os._exit(len(_host.connections))
+        os.kill(daemon, signal.SIGCONT)
+        assert os.waitpid(child, 0)[1] == 0
+        until(lambda: resources()[0] <= threads and resources()[1] <= descriptors)
+        client.close()
+        until(lambda: not _host.connections and not _host.io_threads)
+    """
+    with daemon_process(tmp_path, "--listen=127.0.0.1:0") as (process, address):
+        python(patch, f"daemon, address = {process.pid}, {address!r}", program)

@@ -292,7 +292,7 @@ class Broker:
         if self._sessions:
             self._sessions[-1].advance()
         if not self._sessions or self._sessions[-1].retired:
-            session = Session(self.dialer.config, self._chains, self.warnings)
+            session = Session(self.dialer.config, self._chains, self.warnings, lambda: self.loop.uptime)
             self._sessions.append(session)
             active.add(self)
             self.loop.spawn(self._carry(session))

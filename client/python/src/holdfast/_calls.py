@@ -114,6 +114,7 @@ class CallTable:
         self._control: deque[SessionCommand] = deque()  # pings and cancels, which go first
         self._queued: OrderedDict[Command, None] = OrderedDict()
         self._in_flight: dict[int, Command] = {}
+        self._retained: list[HoldCall] = []  # releases that missed the store, for the next resume
         self._parked: dict[str, OrderedDict[AcquireCall, None]] = {}
         self._waiters: Counter[str] = Counter()  # by key, queued or in flight
         self._owned: Counter[tuple[str, str]] = Counter()  # the acquires that name an owner, by owner and key
@@ -147,8 +148,19 @@ class CallTable:
         return any(isinstance(call, AcquireCall) and call.finished and call.repeated for call in self.all())
 
     def releases(self) -> list[HoldCall]:
-        """The unanswered ones, even if they are overdue."""
-        return [call for call in self.all() if isinstance(call, HoldCall) and call.kind == "release"]
+        """Those that a resume repeats, even if their callers no longer wait."""
+        unanswered = (call for call in self.all() if isinstance(call, HoldCall) and call.kind == "release")
+        return [*self._retained, *unanswered]
+
+    def retain(self, release: HoldCall) -> None:
+        """Keeps an answered release for the next resume."""
+        self._retained.append(release)
+
+    def drop_retained(self, keep: Callable[[Hold], bool] = lambda _: False) -> list[Hold]:
+        """Returns the holds whose releases will not be repeated after all."""
+        dropped = [release.hold for release in self._retained if not keep(release.hold)]
+        self._retained = [release for release in self._retained if keep(release.hold)]
+        return dropped
 
     def add(self, call: Command, *, waits: bool = False) -> None:
         call.command_id = f"{self._prefix}{next(self._command_ids)}"
@@ -219,7 +231,9 @@ class CallTable:
     def repeat(self, message: SessionRequest, now: float) -> None:
         """Adds the unanswered commands to a resume, releases first. Those that do not fit follow it."""
         self._control.clear()
-        unanswered = sorted(self._in_flight.values(), key=lambda call: isinstance(call, AcquireCall))
+        unanswered = [*self._retained, *self._in_flight.values()]
+        unanswered.sort(key=lambda call: isinstance(call, AcquireCall))
+        self._retained = []
         self._in_flight, size, later = {}, message.ByteSize(), OrderedDict[Command, None]()
         for call in unanswered:
             call.repeated = True

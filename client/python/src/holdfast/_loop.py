@@ -53,6 +53,7 @@ class Loop:
         self.log = _host.BackgroundLog()
         self.running = False
         self.stalled = 0.0  # seconds for which the thread could not run, as when C code kept the GIL
+        self.uptime = clock()  # at the start of this iteration, on a clock that leaves out those stalls
         self.watched: dict[int, bool] = {}  # descriptors, and whether each waits to write
         self.ready: set[int] = set()
         self._process = _host.process_id()
@@ -128,6 +129,7 @@ class Loop:
             self._woken = False  # also without a write, which a signal handler may have prevented
             now = clock()
             self.stalled, last = self.stalled + max(now - last - 2 * MAX_SLEEP, 0), now
+            self.uptime = now - self.stalled
             for _ in range(len(self._inbox)):
                 try:
                     self._inbox.popleft()()

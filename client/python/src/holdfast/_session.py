@@ -3,15 +3,17 @@
 
 import math
 from collections import Counter
-from collections.abc import Iterable
-from typing import Literal
+from collections.abc import Callable, Iterable
+from typing import Literal, NamedTuple
 
 from ._calls import MAX_RESUMED, RESPONSE_TIMEOUT, AcquireCall, CallTable, Command, HoldCall
 from ._config import Config
 from ._holds import NO_HEARTBEAT, Chains, Claim, Hold, HoldTable
 from ._loop import MAX_SLEEP
 from ._pb.session_pb2 import (
+    HEALTH_STATUS_IMPAIRED,
     Pong,
+    Probe,
     SessionCommand,
     SessionOpen,
     SessionOpened,
@@ -19,6 +21,7 @@ from ._pb.session_pb2 import (
     SessionRequest,
     SessionResponse,
 )
+from ._selector import Problem
 from ._status import HOLD_ENDED, MAX_NEW_IDS, SESSION_ENDED, daemon_error
 from ._terms import Terms
 from ._validity import SessionValidity, clock, ping_interval, seconds, silence_limit
@@ -30,12 +33,19 @@ _CLOSED = "the client was closed"
 # The owner holds the key in another mode, or by a hold that is lost and not over yet.
 _OWNER_HAS_KEY = ("UPGRADE_REFUSED", "MODE_MISMATCH", "LEASE_EXPIRED")
 CLOSE_TIMEOUT = 1  # for the daemon to confirm `close`
+_MOVE_TIMEOUT = 2  # for a closing session to leave an impaired daemon
 _MIN_TICK = 0.01  # a tick visits every hold and call
 
 
+class _Ping(NamedTuple):
+    sent: float
+    uptime: float
+
+
 class Session:
-    def __init__(self, config: Config, chains: Chains, warnings: Warnings) -> None:
-        self.config, self._chains, self._warnings = config, chains, warnings
+    def __init__(self, config: Config, chains: Chains, warnings: Warnings, uptime: Callable[[], float] = clock) -> None:
+        """`uptime` is a clock that stops while this process is stalled."""
+        self.config, self._chains, self._warnings, self._uptime = config, chains, warnings, uptime
         # With a grace, the daemon takes back what a resume does not repeat, so all of it must fit.
         self.calls, self.holds = CallTable(2048 if config.reconnect_grace else 65536), HoldTable(warnings)
         self.validity, self.terms = SessionValidity(), Terms()
@@ -43,14 +53,17 @@ class Session:
         self.online = False  # the current stream has been opened
         self.leaving = False  # `detach` was sent on it
         self.closing = False  # only `close` remains to be sent on it
-        self._detached = False  # since the latest `opened`
+        self.going_away = False  # its connection got a GOAWAY
+        self.silent = False  # a ping or `close` on it is overdue
+        self._impaired = False  # as its daemon last said
+        self._detached = False  # it was left with nothing to lose, since the latest `opened`
         self.retired = False  # takes no new acquires, and ends when idle
         self.ended = False
         self._close_by: float | None = None
-        self._pings: dict[int, float] = {}  # send times of the unanswered ones
+        self._pings: dict[int, _Ping] = {}  # the unanswered ones, oldest first
         self._open_sent = self._last_ping = self._next_tick = 0.0
-        self._valid_for = self._silence_limit = math.inf
-        self._silence = self._silence_counted = 0.0  # how long a ping has gone unanswered, and as of when
+        self._valid_for = self._first_expiry = math.inf
+        self._close_overdue = math.inf  # on the uptime clock
 
     @property
     def resumable(self) -> bool:
@@ -60,6 +73,32 @@ class Session:
     @property
     def idle(self) -> bool:
         return not self.holds.by_id and not self.calls and not self.working()
+
+    @property
+    def time_left(self) -> float:
+        """Until the session or its first hold expires."""
+        return min(self.validity.until, self._first_expiry) - clock()
+
+    @property
+    def problem(self) -> Problem | None:
+        """Why the open stream should have a successor."""
+        if self.silent and self.resumable:
+            return Problem.SILENT
+        if not self.online or self.leaving:
+            return None
+        if self.going_away and self.resumable:
+            return Problem.GOING_AWAY
+        # A session that cannot move still searches once, so that its replacement begins at a better daemon.
+        return Problem.IMPAIRED if self._impaired and (self._can_leave or not self.retired) else None
+
+    @property
+    def _can_leave(self) -> bool:
+        return self.resumable or not self.holds.by_id
+
+    @property
+    def _served(self) -> bool:
+        """False while the session has no daemon that responds, and looks for one."""
+        return self.online and not (self.silent and self.resumable)
 
     def owns(self, claim: Claim) -> bool:
         return claim.session_validity is self.validity
@@ -160,22 +199,38 @@ class Session:
             self.calls.repeat(message, self._open_sent)
         return message
 
+    def probe_request(self) -> SessionRequest:
+        """Names a key, so that the daemon asks the part of its store that this session needs."""
+        keys = [hold.key for hold in sorted(self.holds.by_id.values(), key=lambda hold: hold.validity.until)[:1]]
+        keys = keys or [call.request.keys[0] for call in self.calls.all() if isinstance(call, AcquireCall)]
+        probe = Probe(namespace=self.config.namespace, key=keys[0] if keys else "")
+        return SessionRequest(probe=probe, commands=[SessionCommand(ping={})])  # an old relay drops what looks empty
+
     def batch(self) -> SessionRequest | None:
         """The next message to send, if any."""
         now = self.advance()
         return self.calls.batch(now, only_control=self.leaving or self.closing or self.ended) if self.online else None
 
+    def leave(self) -> bool:
+        """Gives up the stream for a successor. If that would lose holds, it retires instead and returns False."""
+        if not self._can_leave:
+            self.retired = True
+            return False
+        self._detached = True
+        self.disconnected(cut=False)
+        return True
+
     def disconnected(self, *, cut: bool) -> None:
         """`cut` says that the other side ended the connection. A direct daemon then knows of the break, or is gone."""
         if cut and self.online and self.terms.direct:
             self.validity.extend(clock(), self.holds.last_lease_end())
-        self.online = self.leaving = self.closing = False
+        self.online = self.leaving = self.closing = self.going_away = self.silent = False
+        self._close_overdue = math.inf
         self._pings.clear()
 
     def receive(self, response: SessionResponse) -> None:
         """Applies a message. If it raises, the stream must be dropped."""
         now = self.advance()
-        self._silence, self._silence_counted = 0, now
         for event in () if self.ended else response.events:
             match event.WhichOneof("event"):
                 case "reply":
@@ -186,6 +241,8 @@ class Session:
                     self._opened(event.opened, now)
                 case "lost":
                     self.holds.lose(self.holds.by_id.get(event.lost.hold_id), LossReason(event.lost.reason))
+                case "health":
+                    self._impaired = event.health.status == HEALTH_STATUS_IMPAIRED
                 case "draining":
                     self._draining(now)
                 case "detached":
@@ -196,19 +253,24 @@ class Session:
     def tick(self) -> float:
         """Does what is due, and returns the time until the next tick."""
         now = self.advance()
-        if (self.retired or (self.opened and not self.online)) and self.idle:
+        if self.going_away and self.online and not self.leaving and not self.resumable:
+            self.retired = True
+        if (self.retired or self.silent or self.going_away or (self.opened and not self.online)) and self.idle:
             self.end(ClientClosedError(_CLOSED) if self._close_by else UnavailableError(_DRAINING))
         if now < self._next_tick or self.ended:
             return self._next_tick - now
         self._expire(now)
-        if self._close_by and self._may_close(now, self._close_by):
-            self._finish_closing()
+        self._first_expiry, shortest_lease = self.holds.tick(now)
+        silence_left = self._silence_left(shortest_lease)
+        self.silent = silence_left <= 0
+        if self._close_by:
+            self._continue_closing(now, self._close_by)
         if self.terms.survives_break and not self.terms.grace:
-            self.calls.finish_interrupted(now, self._open_sent if self.online else now)
-        parked = self.calls.expire(now, online=not self.opened or (self.online and not self.leaving))
-        expiry, shortest_lease = self.holds.tick(now)
-        self._silence_limit = silence_limit(self.config.ttl, shortest_lease)
-        due = min(expiry, parked, self.validity.until, now + MAX_SLEEP)
+            self.calls.finish_interrupted(now, self._open_sent if self._served else now)
+        parked = self.calls.expire(now, online=not self.opened or (self._served and not self.leaving))
+        due = min(self._first_expiry, parked, self.validity.until, now + MAX_SLEEP)
+        if not self.silent:
+            due = min(due, now + silence_left)
         if self.online:
             interval = ping_interval(self.config.ttl, shortest_lease, self._valid_for)
             if now >= self._last_ping + interval:
@@ -217,35 +279,49 @@ class Session:
         self._next_tick = max(due, now + _MIN_TICK)
         return self._next_tick - now
 
-    def silence_left(self) -> float:
-        """How much longer to wait for the daemon before trying another. Call it in each loop iteration."""
-        if not self._pings or not self.resumable:
-            return math.inf
-        now = clock()
-        self._silence += min(now - self._silence_counted, MAX_SLEEP)  # any more was a stall of this process
-        self._silence_counted = now
-        return self._silence_limit - self._silence
+    def _silence_left(self, shortest_lease: float) -> float:
+        overdue = self._close_overdue
+        if oldest := next(iter(self._pings.values()), None):
+            overdue = min(overdue, oldest.uptime + silence_limit(self.config.ttl, shortest_lease))
+        return overdue - self._uptime()
+
+    def _continue_closing(self, now: float, close_by: float) -> None:
+        """Keeps the list of holds until the daemon confirms, so that `close` can follow a resume."""
+        waited = now - close_by + self.config.connect_timeout
+        if self.closing:
+            if self.silent and not (self.resumable and self._awaits_daemon(waited)):
+                self.end(ClientClosedError(_CLOSED))
+        elif self._may_close(waited):
+            self._finish_closing()
 
     def _finish_closing(self) -> None:
-        """Keeps the list of holds until the daemon confirms, so that `close` can follow a resume."""
-        if not self.online:
+        if self.online:
+            self.closing, self._close_overdue = True, self._uptime() + CLOSE_TIMEOUT
+            for hold in self.holds.by_id.values():
+                self.holds.lose(hold, LossReason.SESSION_CLOSED, _CLOSED, quiet=True)
+        else:
             self.end(ClientClosedError(_CLOSED))
-            return
-        self.closing = True
-        for hold in self.holds.by_id.values():
-            self.holds.lose(hold, LossReason.SESSION_CLOSED, _CLOSED, quiet=True)
 
-    def _may_close(self, now: float, close_by: float) -> bool:
+    def _may_close(self, waited: float) -> bool:
         if self.working():
             return False
         if self.config.background_release and not all(call.finished for call in self.calls.releases()):
             return False
-        waited = now - close_by + self.config.connect_timeout
-        if self.online and not self.leaving:
-            return not (self.calls.undoing() or self.calls.recovering()) or waited > RESPONSE_TIMEOUT
-        if self.holds.by_id or self.calls.undoing():
-            return now > close_by
-        return not self.calls or waited > CLOSE_TIMEOUT  # an unanswered acquire may have been granted
+        if not self._served or self.leaving:
+            return not self._awaits_daemon(waited)
+        may_move = self._impaired and self.resumable and waited < min(self.config.connect_timeout, _MOVE_TIMEOUT)
+        if may_move and self._owes_release():
+            return False
+        return not (self.calls.undoing() or self.calls.recovering()) or waited > RESPONSE_TIMEOUT
+
+    def _awaits_daemon(self, waited: float) -> bool:
+        """Whether a closing session goes on looking for a daemon."""
+        if self._owes_release():
+            return waited <= self.config.connect_timeout
+        return bool(self.calls) and waited <= CLOSE_TIMEOUT  # an unanswered acquire may have been granted
+
+    def _owes_release(self) -> bool:
+        return bool(self.holds.by_id) or self.calls.undoing()
 
     def _return(self, hold: Hold) -> list[HoldCall]:
         """Releases the grants that the remaining claims do not need."""
@@ -275,6 +351,7 @@ class Session:
             self.holds.forget(hold)
             if hold.claims and hold.loss and hold.loss.reason is LossReason.LEASE_EXPIRED:
                 self.holds.overdue[hold.id] = hold
+        self.calls.drop_retained(keep=lambda hold: hold.id in self.holds.by_id)
         for claim in {claim for hold in expired for claim in hold.claims if claim.delivered and not claim.scoped}:
             claim.leave_chain()
             for hold in claim.holds:
@@ -287,6 +364,8 @@ class Session:
                 self._acknowledge(hold)
 
     def _draining(self, now: float) -> None:
+        if self.closing:
+            return
         if self.resumable and not self.terms.can_detach:
             raise UnavailableError(_DRAINING)  # what follows refuses the waiters, which move instead
         if self.leaving:
@@ -312,7 +391,8 @@ class Session:
             self._ping(now)  # confirms the resume
         if not self.terms.ttl and not self.terms.direct:
             self._warnings.indirect()
-        self.opened, self.online, self._detached, self._next_tick = opened, True, False, 0
+        self.opened, self.online, self._next_tick = opened, True, 0
+        self._detached = self._impaired = False
 
     def _reply(self, reply: SessionReply, now: float) -> None:
         error = daemon_error(reply.error) if reply.HasField("error") else None
@@ -333,7 +413,9 @@ class Session:
             call.finish(error or self._grant(call, reply, now))
         elif isinstance(call, HoldCall):
             call.finish(self._refused(call, error) if error else None)
-            if call.kind != "feed":
+            if call.kind == "release" and error and error.code == "STORE_UNREACHABLE" and not call.hold.claims:
+                self.calls.retain(call)  # this daemon goes on trying, but the session may reach a better one first
+            elif call.kind != "feed":
                 self.holds.returned(call.hold)
             if self._close_by:
                 self._next_tick = 0
@@ -374,17 +456,20 @@ class Session:
         return error
 
     def _ping(self, now: float) -> None:
-        if not self._pings:
-            self._silence, self._silence_counted = 0, now
-        self._pings[self.calls.add_control(SessionCommand(ping={}))] = self._last_ping = now
+        self._pings[self.calls.add_control(SessionCommand(ping={}))] = _Ping(now, self._uptime())
+        self._last_ping = now
 
     def _pong(self, pong: Pong, now: float) -> None:
-        if (sent := self._pings.get(pong.request_id)) is None:
+        if pong.request_id not in self._pings:
             return
-        self._pings = {number: time for number, time in self._pings.items() if number > pong.request_id}
+        sent = self._pings[pong.request_id].sent
+        self._pings = {number: ping for number, ping in self._pings.items() if number > pong.request_id}
+        if not self._impaired:  # a change of health precedes the pong, so the daemon has its store again
+            for hold in self.calls.drop_retained():
+                self.holds.returned(hold)
         self.validity.pong(sent, now)
         for hold in self.holds.by_id.values():
             if not hold.loss:
                 hold.validity.pong(sent, now, pong)
         self._valid_for = seconds(pong.valid_for) if pong.HasField("valid_for") else math.inf
-        self._next_tick = 0
+        self.silent, self._next_tick = False, 0

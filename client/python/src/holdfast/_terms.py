@@ -10,7 +10,7 @@ from ._config import Config
 from ._pb.session_pb2 import ClientProcess, SessionOpen, SessionOpened
 from ._validity import seconds, set_seconds
 
-_RESUME, _DETACH = "resume", "detach"
+_RESUME, _DETACH, _HEALTH = "resume", "detach", "health"
 _FALLBACK_GRACE = 2  # for a move to a daemon that knows neither feature
 
 
@@ -39,7 +39,7 @@ class Terms:
 
 
 def request_terms(config: Config, peer: Peer, *, resumed: bool) -> SessionOpen:
-    message = SessionOpen(protocol=1, client_name=config.name)
+    message = SessionOpen(protocol=1, client_name=config.name, features=[_HEALTH])
     set_seconds(message.ttl, config.ttl)
     set_seconds(message.reconnect_grace, _grace(config, resumed))
     if config.release_on_disconnect:

@@ -1,183 +1,232 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Carries one session over successive gRPC streams, as a task of the I/O thread."""
+"""Carries one session over the gRPC streams that its selector chooses, as a task of the I/O thread."""
 
 import contextlib
-import itertools
 import math
-from typing import TypeVar
+import random
+from collections.abc import Iterator
 
-from ._candidates import Candidate
 from ._dialer import Dialer, backoff
 from ._grpc import Connection, Stream
 from ._loop import Loop, Task, sleep
 from ._pb.session_pb2 import SessionRequest, SessionResponse
+from ._selector import Attempt, Problem, Selector, Situation
 from ._session import CLOSE_TIMEOUT, Session
 from ._status import allows_resume
 from ._terms import request_terms
 from ._validity import clock
 from .errors import ClientClosedError, HoldfastError, UnavailableError
 
-T = TypeVar("T")
 
-_STABLE = 1  # a stream that ends sooner counts as a failed attempt
-_MIN_ATTEMPT = 1
+class _Wire:
+    """The connection and the `Session` call of one attempt."""
+
+    def __init__(self, attempt: Attempt, dialer: Dialer, loop: Loop) -> None:
+        self.connection: Connection | None = None
+        self.stream: Stream | None = None
+        self.open_sent = False
+        self.close_sent: float | None = None
+        self.pause = 0.0  # until `receive` is due again
+        self._attempt = attempt
+        self._dialing = dialer.connect(loop, math.inf, attempt.candidate)
+
+    def receive(self) -> Iterator[SessionResponse]:
+        """Connects, and then yields the messages that have arrived. Raises once the attempt has failed."""
+        if not self.connection:
+            try:
+                self.pause = next(self._dialing)
+                return
+            except StopIteration as connected:
+                self.connection, self.pause = connected.value, math.inf
+                self._attempt.candidate = connected.value.candidate
+        assert self.connection
+        self.connection.read()
+        self._attempt.going_away = self.connection.going_away
+        if self.stream:
+            yield from self.stream.receive(SessionResponse)
+
+    def send(self, message: SessionRequest) -> None:
+        assert self.connection
+        if self.stream:
+            self.stream.send(message)
+        else:
+            self.stream = self.connection.call("Session", message, half_close=False)
+        self.flush()
+
+    def flush(self) -> None:
+        if self.connection:
+            self.connection.flush()
+        if self.stream and self.stream.end:
+            self.pause = 0
+
+    @property
+    def has_room(self) -> bool:
+        return bool(self.connection and self.stream and not self.connection.congested and not self.stream.end)
+
+    @property
+    def confirmed_close(self) -> bool:
+        return bool(self.close_sent and self.stream and self.stream.headers.get(b"grpc-status") == b"0")
+
+    def close(self) -> None:
+        self._dialing.close()
+        if self.connection:
+            self.connection.close()
 
 
 class Transport:
     def __init__(self, session: Session, dialer: Dialer, loop: Loop) -> None:
-        self._session, self._dialer, self._loop = session, dialer, loop
-        self._attempts = 0  # since the last stable stream
-        self._cut: Connection | None = None  # the latest, if the other side ended it
-        self._successor: Connection | None = None  # ready to replace one that got a GOAWAY
+        self._session, self._dialer, self._loop, self._candidates = session, dialer, loop, dialer.candidates
+        first, after = self._candidates.preferred, self._candidates.after
+        self._selector = Selector(first, after, random.SystemRandom().random, loop.uptime)
+        self._wires: dict[Attempt, _Wire] = {}
+        self._failures = 0  # before the session first opened
 
     def run(self) -> Task[None]:
         """Returns once the session has ended."""
         cause = HoldfastError("the session failed; see the log")
         try:
-            cause = yield from self._reconnect()
+            cause = yield from self._carry()
         finally:
             if not self._loop.inherited:
                 self._session.end(cause)
-            if self._successor:
-                self._successor.close()
+            self._keep_wires([])
 
-    def _reconnect(self) -> Task[HoldfastError]:
-        session, like = self._session, None
-        while True:
-            begun, error = clock(), None
+    def _carry(self) -> Task[HoldfastError]:
+        session = self._session
+        while not session.ended:
             try:
-                yield from self._stream(like)
-            except HoldfastError as failure:
-                error = failure.with_traceback(None)
-            if session.ended:
-                return UnavailableError("the session has ended")
-            was_online, cut, self._cut = session.online, self._cut, None
-            session.disconnected(cut=bool(cut))
-            self._attempts = 1 if was_online and clock() - begun > _STABLE else self._attempts + 1
-            # Only that daemon watches this process, and has kept its holds through a stall.
-            like = cut.candidate if cut and was_online and session.terms.direct else None
-            if not error:
-                continue
-            if not session.opened:
-                if not isinstance(error, UnavailableError):
-                    return error
-                if self._attempts >= len(self._dialer.candidates):
-                    yield from self._pause(0)  # limits the dial rate however many callers retry
-                    return error
-            elif not allows_resume(error, opened=was_online) or not session.resumable or session.idle:
-                return error
-            else:
-                if was_online:
-                    self._loop.log.warning(f"connection ended, resuming the session: {error}")
-                if self._attempts > 1:
-                    yield from self._pause(self._attempts - 2)
-
-    def _pause(self, failures: int) -> Task[None]:
-        with contextlib.suppress(UnavailableError):
-            yield from self._ticking(sleep(backoff(failures)))
-
-    def _ticking(self, task: Task[T]) -> Task[T]:
-        """Runs a task while there is no stream, and gives it up if the session ends."""
-        with contextlib.closing(task):
-            while True:
-                pause = self._session.tick()
-                if self._session.ended:
-                    raise UnavailableError("the session has ended")
-                try:
-                    pause = min(pause, next(task))
-                except StopIteration as stop:
-                    result: T = stop.value
-                    return result
-                yield pause
-
-    def _deadline(self, begun: float) -> float:
-        """Of an attempt. One that meets a silent daemon leaves time for another."""
-        return begun + min(self._dialer.attempt_timeout, max((self._session.validity.until - begun) / 2, _MIN_ATTEMPT))
-
-    def _stream(self, like: Candidate | None) -> Task[None]:
-        """Raises unless the session has ended or a successor is ready."""
-        session, begun, stream = self._session, clock(), None
-        connection, self._successor = self._successor, None
-        if not connection:
-            connection = yield from self._ticking(self._dialer.connect(self._loop, self._deadline(begun), like))
-        with contextlib.closing(connection):
-            try:
-                terms = request_terms(session.config, connection.peer, resumed=bool(session.opened))
-                stream = connection.call("Session", session.open_request(terms), half_close=False)
-                yield from self._serve(connection, stream, self._deadline(begun))
-                if clock() >= session.validity.until:
-                    self._dialer.candidates.avoid(connection.candidate)
-                if session.online and (session.ended or session.closing):
-                    yield from self._close(connection, stream)
+                pause = self._step()
             except HoldfastError as error:
-                self._dialer.candidates.avoid(connection.candidate)
-                if stream and stream.cut and error is stream.end:
-                    self._cut = connection
-                raise
+                if not self._recover(error):
+                    if not session.opened:
+                        yield from sleep(backoff(0))  # limits the dial rate however many callers retry
+                    return error.with_traceback(None)
+                pause = 0
+            if not session.ended:
+                yield pause
+        if session.online and (current := self._selector.current):
+            if session.silent:
+                self._candidates.avoid(current.candidate)
+            self._keep_wires([current])
+            yield from self._say_goodbye(self._wires[current])
+        return UnavailableError("the session has ended")
 
-    def _serve(self, connection: Connection, stream: Stream, open_by: float) -> Task[None]:
-        session = self._session
-        with contextlib.closing(self._dial_successor()) as dialing:
-            while not (session.ended or session.closing):
-                pause = self._exchange(connection, stream)
-                if (left := session.silence_left() if session.online else open_by - clock()) <= 0:
-                    raise UnavailableError(f"daemon {connection.address}: no response")
-                if connection.going_away and session.online:
-                    if session.leaving or session.idle or not session.resumable:
-                        session.retired |= not session.leaving
-                        dialing.close()
-                    pause = min(pause, next(dialing, math.inf))
-                    if self._successor:
-                        return
-                yield 0 if stream.end or session.ended or session.closing else min(pause, left)
-
-    def _dial_successor(self) -> Task[None]:
-        """The old stream serves meanwhile, because a proxy that is shutting down may have no replacement yet."""
-        for attempt in itertools.count(self._attempts):
-            if attempt:
-                yield from sleep(backoff(attempt - 1))
-            deadline = self._deadline(clock())
-            with contextlib.suppress(UnavailableError), contextlib.ExitStack() as unused:
-                connection = yield from self._dialer.connect(self._loop, deadline)
-                unused.callback(connection.close)
-                while not (connection.greeted or connection.failure) and clock() < deadline:
-                    connection.flush()
-                    yield deadline - clock()
-                    connection.read()
-                if connection.greeted and connection.accepts_calls:
-                    self._successor = connection
-                    unused.pop_all()
-                    return
-                self._dialer.candidates.avoid(connection.candidate)
-
-    def _exchange(self, connection: Connection, stream: Stream) -> float:
-        session = self._session
-        connection.read()
-        for response in stream.receive(SessionResponse):
-            self._dialer.connected = True
-            was_retired = session.retired
-            session.receive(response)
-            if session.retired and not was_retired:
-                self._dialer.candidates.avoid(connection.candidate)
+    def _step(self) -> float:
+        """Returns the time until the next step. Raises if the session's stream, or the attempt at one, has failed."""
+        session, selector = self._session, self._selector
+        if (current := selector.current) and current in self._wires:
+            self._receive(current)
         pause = session.tick()
-        connection.flush()
-        while session.calls.has_unsent and not connection.congested and not stream.end and (message := session.batch()):
-            stream.send(message)
-            connection.flush()
-        return pause
+        if session.ended:
+            return 0
+        for probe in selector.probes.copy():
+            self._probe(probe)
+        pause = min(pause, selector.tick(self._situation(), self._loop.uptime))
+        if current and selector.successor:
+            self._move(current, selector.successor)
+        elif current and current in self._wires:
+            self._send(self._wires[current])
+        self._keep_wires(selector.attempts)
+        return min([pause, *(wire.pause for wire in self._wires.values())])
 
-    def _close(self, connection: Connection, stream: Stream) -> Task[None]:
-        """Releases all locks, provided that the ping which confirms a resume goes first. Raises after a break."""
-        while message := self._session.batch():
-            stream.send(message)
-        stream.send(SessionRequest(close=True))
-        stream.half_closing, deadline = True, clock() + CLOSE_TIMEOUT
-        while True:
-            connection.read()
-            connection.flush()
-            if stream.end and stream.headers.get(b"grpc-status") != b"0":
-                raise stream.end
-            if stream.end or clock() >= deadline:
-                self._session.end(ClientClosedError("the client was closed"))
-                return
-            yield deadline - clock()
+    def _situation(self) -> Situation:
+        return Situation(self._session.time_left, self._session.problem, self._dialer.attempt_timeout)
+
+    def _keep_wires(self, attempts: list[Attempt]) -> None:
+        """Closes the connections of all other attempts, and dials the missing ones."""
+        for dropped in self._wires.keys() - attempts:
+            self._wires.pop(dropped).close()
+        for attempt in attempts:
+            if attempt not in self._wires:
+                self._wires[attempt] = _Wire(attempt, self._dialer, self._loop)
+
+    def _receive(self, current: Attempt) -> None:
+        session, now, was_retired = self._session, self._loop.uptime, self._session.retired
+        for response in self._wires[current].receive():
+            self._dialer.connected = True
+            self._selector.receive(current, response, now)
+            session.receive(response)
+        session.going_away = current.going_away
+        if session.retired and not was_retired:
+            self._candidates.avoid(current.candidate)
+        if not session.opened and now - current.started > self._dialer.attempt_timeout:
+            raise UnavailableError(f"daemon {current.candidate.address}: no response")
+
+    def _send(self, wire: _Wire) -> None:
+        session = self._session
+        wire.flush()
+        if wire.connection and not wire.open_sent:
+            terms = request_terms(session.config, wire.connection.peer, resumed=bool(session.opened))
+            wire.open_sent = True
+            wire.send(session.open_request(terms))
+        elif session.closing:
+            self._send_close(wire)
+        else:
+            while session.calls.has_unsent and wire.has_room and (message := session.batch()):
+                wire.send(message)
+
+    def _probe(self, probe: Attempt) -> None:
+        wire = self._wires[probe]
+        try:
+            for response in wire.receive():
+                self._selector.receive(probe, response, self._loop.uptime)
+            if wire.connection and not wire.stream:
+                wire.send(self._session.probe_request())
+            wire.flush()
+        except HoldfastError as error:
+            self._selector.probe_ended(probe, legacy=error.code == "INVALID_FIELD")
+
+    def _move(self, current: Attempt, successor: Attempt) -> None:
+        session, problem, was_online = self._session, self._selector.problem, self._session.online
+        if problem is not Problem.GOING_AWAY:
+            self._candidates.preferred = successor.candidate
+        if not session.leave():
+            return
+        self._selector.switch(self._loop.uptime)
+        if problem and problem is not Problem.GOING_AWAY and was_online and not session.idle:
+            old, new = current.candidate.address, successor.candidate.address
+            self._loop.log.warning(f"daemon {old} {problem.value}, resuming the session at {new}")
+
+    def _recover(self, error: HoldfastError) -> bool:
+        """Drops the stream that has failed so. Returns whether the session goes on."""
+        session, current = self._session, self._selector.current
+        assert current
+        wire, was_online = self._wires[current], session.online
+        self._keep_wires([])
+        cut = bool(wire.stream and wire.stream.cut and error is wire.stream.end)
+        session.disconnected(cut=cut)
+        # Only that daemon watches this process, and has kept its holds through a stall.
+        try_again = cut and was_online and session.terms.direct
+        self._selector.stream_ended(self._situation(), self._loop.uptime, try_again=try_again)
+        if wire.confirmed_close:
+            session.end(ClientClosedError("the client was closed"))
+            return False
+        self._candidates.avoid(current.candidate)
+        if not session.opened:
+            self._failures += 1
+            return isinstance(error, UnavailableError) and self._failures < len(self._candidates)
+        if not allows_resume(error, opened=was_online) or not session.resumable or session.idle:
+            return False
+        if was_online:
+            self._loop.log.warning(f"connection ended, resuming the session: {error}")
+        return True
+
+    def _send_close(self, wire: _Wire) -> float:
+        """Releases all locks, provided that the ping which confirms a resume goes first. Returns when it left."""
+        if wire.close_sent is None:
+            assert wire.stream
+            while message := self._session.batch():
+                wire.stream.send(message)
+            wire.stream.half_closing, wire.close_sent = True, clock()
+            wire.send(SessionRequest(close=True))
+        return wire.close_sent
+
+    def _say_goodbye(self, wire: _Wire) -> Task[None]:
+        """Tells the daemon that the session has ended, and gives it a moment to confirm."""
+        deadline = self._send_close(wire) + CLOSE_TIMEOUT
+        with contextlib.suppress(HoldfastError):
+            while clock() < deadline:
+                for _ in wire.receive():
+                    pass
+                wire.flush()
+                yield deadline - clock()

@@ -13,7 +13,7 @@ from ._pb.session_pb2 import Pong
 from ._pb.types_pb2 import Grant
 
 DEFAULT_TTL = 10  # also paces the heartbeats of a session without a TTL
-_MIN_SILENCE = 0.5
+_DEFAULT_LEASE = 30
 
 # time.monotonic stops during a suspend on Linux and macOS.
 clock: Callable[[], float] = time.monotonic
@@ -103,5 +103,5 @@ def ping_interval(ttl: float, shortest_lease: float, valid_for: float) -> float:
 
 
 def silence_limit(ttl: float, shortest_lease: float) -> float:
-    """How long a ping may go unanswered: half of the least validity that is left when it is sent."""
-    return max(min((ttl or DEFAULT_TTL) / 3, shortest_lease / 6), _MIN_SILENCE)
+    """How long a ping may go unanswered. When it is sent, two thirds of the TTL and a third of each lease remain."""
+    return min((ttl or math.inf) / 4, (shortest_lease if shortest_lease < math.inf else _DEFAULT_LEASE) / 6)
