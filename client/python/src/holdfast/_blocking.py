@@ -99,7 +99,7 @@ class Lock(Handle):
     def release(self) -> None:
         """Releases the lock, and raises `LockLostError` if it was lost before. Further calls do nothing.
 
-        If the daemon is silent it raises `UnavailableError` after 10 s, and the release continues in the background.
+        If the daemon or its store is silent it returns after 10 s, and the release continues in the background.
         Any thread, signal handler or finalizer may call it.
         """
         run_blocking(await_release(self._begin_release()))

@@ -176,7 +176,8 @@ class Handle:
 
 
 def await_release(done: Call | None) -> Steps[None]:
+    """An unanswered release goes on in the background. As an outage, it would make callers repeat finished work."""
     if done and not done.finished and _host.can_wait():
         yield done
-    if done and done.error:
+    if done and done.error and not isinstance(done.error, UnavailableError):
         raise copy.copy(done.error)
