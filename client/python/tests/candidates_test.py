@@ -5,6 +5,7 @@ import _socket
 import contextlib
 import os
 import socket
+import subprocess
 import threading
 
 import pytest
@@ -74,3 +75,17 @@ def test_attempts_share_a_lookup_that_hangs_and_use_the_last_result(monkeypatch,
         for _ in range(3):  # each has a connection of its own
             assert next(stack.enter_context(contextlib.closing(client.observe(key)))) is None
         assert lookups == [1]
+
+
+def test_tls_verifies_the_name_at_each_of_its_ip_addresses(monkeypatch, tmp_path) -> None:
+    cert, key = tmp_path / "cert", tmp_path / "key"
+    request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=test"
+    names = "subjectAltName=DNS:locks.test,IP:127.0.0.1"
+    subprocess.run([*request.split(), "-addext", names, "-keyout", key, "-out", cert], check=True)
+    with daemon(tmp_path, "--listen=127.0.0.1:0", f"--tls-cert={cert}", f"--tls-key={key}") as address:
+        resolve_to(monkeypatch, os.environ["HOLDFAST_ADDRESS"], address)  # the first has no TLS
+        with holdfast.Client("locks.test:1", tls_ca=cert, connect_timeout=30) as client:
+            assert client.acquire("k").held
+        resolve_to(monkeypatch, address)
+        with pytest.raises(holdfast.UnavailableError, match="not valid for 'other.test'"):
+            holdfast.Client("other.test:1", tls_ca=cert, connect_timeout=4).acquire("k")
