@@ -89,3 +89,12 @@ def test_tls_verifies_the_name_at_each_of_its_ip_addresses(monkeypatch, tmp_path
         resolve_to(monkeypatch, address)
         with pytest.raises(holdfast.UnavailableError, match="not valid for 'other.test'"):
             holdfast.Client("other.test:1", tls_ca=cert, connect_timeout=4).acquire("k")
+
+
+def test_a_refusal_is_reported_in_preference_to_an_absence(tmp_path) -> None:
+    with daemon(tmp_path, "--listen=127.0.0.1:0", store=f"redis+unix://{tmp_path}/missing") as address:
+        absent = [f"unix://{tmp_path}/absent{number}" for number in range(2)]
+        client = holdfast.Client([address, *absent], connect_timeout=60)
+        client._dialer.retry_period = lambda _: 0  # one round, which ends at an absent daemon
+        with client, pytest.raises(holdfast.UnavailableError, match="the store is unreachable"):
+            client.inspect("k")

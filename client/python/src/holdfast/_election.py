@@ -72,6 +72,7 @@ class Observer:
     def _reconnect(self) -> Task[None]:
         yield from self._broker.await_releases([self._key])
         start = clock() - self._loop.stalled
+        refusal: UnavailableError | None = None  # says more than another daemon's absence
         for attempt in itertools.count(1):
             try:
                 begun = clock()
@@ -82,10 +83,11 @@ class Observer:
                     except HoldfastError:
                         self._dialer.candidates.avoid(connection.candidate)
                         raise
-            except UnavailableError:
+            except UnavailableError as error:
+                refusal = error.with_traceback(None) if error.code else refusal
                 late = clock() - self._loop.stalled - start > self._dialer.retry_period(math.inf)
                 if late and attempt >= len(self._dialer.candidates):
-                    raise
+                    raise refusal or error from None
             yield from sleep(backoff(attempt - 1))
 
     def _watch(self, connection: Connection, deadline: float) -> Task[None]:

@@ -69,11 +69,13 @@ class Channel:
         `timeout` bounds each attempt, with its connecting, and doubles after each round of the addresses.
         """
         dialer, start, least = self._dialer, self._now(), 0.0
+        refusal: UnavailableError | None = None  # says more than another daemon's absence
         for attempt in itertools.count(1):
             deadline = self._now() + timeout
             try:
                 return (yield from self._attempt(unary, deadline))
             except UnavailableError as error:
+                refusal = error.with_traceback(None) if error.code else refusal
                 if self._now() >= deadline:
                     least = RESPONSE_TIMEOUT  # a daemon that is only slow gets as long as for any other call
                 if attempt % len(dialer.candidates) == 0:
@@ -81,7 +83,7 @@ class Channel:
                 if attempt < len(dialer.candidates):
                     continue
                 if (left := start + max(dialer.retry_period(wait), least) - self._now()) <= 0:
-                    raise dialer.explain(error) from None
+                    raise dialer.explain(refusal or error) from None
             yield from sleep(min(backoff(attempt - 1), left))
         raise AssertionError
 
