@@ -72,6 +72,7 @@ void HttpCall::CloseChannel(engine::StreamEnd how) const {
 }
 
 void HttpCall::Dispatch(const engine::Event& event) {
+  if (event.channel != head_.reply_to.channel) return;  // the call has moved on
   if (const auto* const end = std::get_if<engine::EndStream>(&event.body))
     return OnError(end->status);
   if (const auto* const error = ResultOf<absl::Status>(event)) return OnError(*error);

@@ -172,8 +172,11 @@ void HoldCall::OnReleased(HoldsByOwner& holds, const HoldName& released) {
     }
     entry = holds.erase(entry);
     call->entry_.reset();
-    if (grant.hold_id != released.hold_id)
-      call->Send(engine::Release{call->head_, grant.name, grant.owner, grant.hold_id, {}});
+    // The store's report on a crowded key may have left it out.
+    if (grant.hold_id != released.hold_id) {
+      call->Send(engine::Release{call->head_, grant.name, grant.owner, grant.hold_id,
+                                 kOtherAttemptCommandId});
+    }
     if (call->client_ != nullptr) call->EndWith(ReleasedLine());
   }
 }

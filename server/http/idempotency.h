@@ -13,6 +13,10 @@
 
 namespace holdfast::server {
 
+// For the release of another attempt's hold. A release without an id would be proof of a loss
+// (src/engine/holding/loss_reports.h).
+inline constexpr char kOtherAttemptCommandId[] = "other-attempt";
+
 // Both return an empty string for an empty `idempotency_key`.
 std::string IdempotentOwner(absl::string_view idempotency_key, absl::string_view path,
                             absl::string_view principal, const KeyName& name);

@@ -11,6 +11,8 @@ namespace holdfast::server {
 
 // POST /v1/release. If the handle is that of a hold at another daemon, or from before a restart,
 // its session is first resumed here, as `client`. A disconnect does not cancel a release.
+//
+// The attempts of a retried hold are one lock, so their holds are released too, wherever they are.
 void StartReleaseCall(const HttpCaller& caller, HoldsByOwner* holds, LockHandle handle,
                       std::string command_id, engine::ClientPtr client);
 

@@ -62,7 +62,7 @@ struct Parts {
   Sessions sessions{&turn, &timers, &tenants};
   Announcer announcer{&outbox};
   Steps steps{&turn, &agenda, &outbox, &log};
-  LossReports loss_reports{&turn, &outbox, &sessions, &announcer};
+  LossReports loss_reports{&turn, &outbox, &sessions, &announcer, &keys, &steps};
   Holds holds{&turn, &agenda, &outbox, &timers, &log, &sessions, &announcer, &steps, &loss_reports};
   Watchdog watchdog{&turn, &outbox, &timers, &holds};
   Sessionless sessionless{&turn, &outbox, &timers};

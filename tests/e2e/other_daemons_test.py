@@ -3,7 +3,7 @@
 
 import queue
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 
 import pytest
 from holdfast.v1 import lock_pb2, lock_pb2_grpc, session_pb2
@@ -15,8 +15,10 @@ from support.raw_session import RawSession
 from support.resuming import DEFAULT_FEATURES
 from support.stores import running_store
 from support.waiting import TIMEOUT, boot_now, stays, until
+from support.watcher import Watcher
 
 OK = (200, None)
+RETRY = {"Idempotency-Key": "one value for all attempts"}
 
 
 @pytest.fixture(name="shared_store", params=["redis", "cluster", "redlock", "zookeeper", "etcd", "postgres"])
@@ -53,6 +55,47 @@ def test_an_http_hold_that_is_released_elsewhere_is_no_loss(daemons: tuple[Api, 
     assert_ends_without_a_loss(former)
 
 
+def test_a_release_ends_the_attempts_of_a_hold_at_every_daemon(daemons: tuple[Api, Api], shared_store: str) -> None:
+    former, other = daemons
+    semaphores = {} if shared_store.startswith("redlock") else {"permit": 3}
+    for mode, limit in {"exclusive": 0, "shared": 0, **semaphores}.items():
+        attempts = [api.post("hold", RETRY, key=mode, mode=mode, limit=limit) for api in (former, former, other, other)]
+        assert len(other.lock(mode)["holders"]) == 4
+        assert other.release(attempts[-1]) == OK and other.lock(mode)["free"]
+    assert_ends_without_a_loss(other)
+
+
+def test_a_release_of_an_ended_attempt_ends_only_the_same_lock(daemons: tuple[Api, Api]) -> None:
+    former, other = daemons
+    stranger = former.post("hold", key="k", mode="shared")
+    former.post("hold", RETRY, key="k", mode="shared")
+    ended = other.post("hold", RETRY, key="k", mode="shared", max_hold="3s")
+    until(lambda: len(other.lock("k")["holders"]) == 2, TIMEOUT, "the retry has reached its max hold")
+    assert other.release(ended)[0] == 410 and len(other.lock("k")["holders"]) == 1
+    assert former.release(stranger) == OK
+    later = former.post("hold", RETRY, key="k", mode="shared")
+    assert other.release(ended)[0] == 410 and former.release(later) == OK
+
+
+def test_a_retried_hold_is_lost_only_with_its_last_attempt(daemons: tuple[Api, Api], stack: ExitStack) -> None:
+    former, other = daemons
+    watcher = stack.enter_context(closing(Watcher(former.daemon.address)))
+    first, retry = (api.post("hold", RETRY, key="k", lease="6s") for api in daemons)
+    first.close()
+    watcher.wait_for("granted k", "granted k", "released k", within=TIMEOUT)
+    assert_ends_without_a_loss(former)
+    retry.close()
+    until(lambda: Metrics(other.daemon)("holdfast_losses_total") == 1, TIMEOUT, "the end of the last attempt is a loss")
+
+
+def test_a_release_that_is_retried_at_the_former_daemon_is_no_loss(daemons: tuple[Api, Api]) -> None:
+    former, other = daemons
+    hold = former.post("hold", key="k", lease="6s")
+    assert other.release(hold, RETRY) == OK and hold.event()["event"] == "lost"
+    assert former.release(hold, RETRY)[0] == 410
+    assert_ends_without_a_loss(former)
+
+
 def test_a_release_at_another_daemon_wakes_each_waiter_in_turn(daemons: tuple[Api, Api]) -> None:
     home, other = daemons
     holder = home.post("hold", key="k", lease="60s")
@@ -85,11 +128,10 @@ def test_locks_that_are_released_elsewhere_fill_no_quota(shared_store: str, stac
 
 def test_a_retry_with_other_terms_is_refused_at_another_daemon(daemons: tuple[Api, Api]) -> None:
     home, other = daemons
-    retry = {"Idempotency-Key": "one value for all attempts"}
-    lock = home.post("acquire", retry, key="k", mode="shared", lease="40s")
-    assert other.post("acquire", retry, key="k", mode="exclusive", lease="40s").outcome == (422, "COMMAND_MISMATCH")
-    assert other.post("acquire", retry, key="k", mode="shared", lease="50s").outcome == (422, "COMMAND_MISMATCH")
-    assert other.post("acquire", retry, key="k", mode="shared", lease="40s").body["handle"] == lock.body["handle"]
+    lock = home.post("acquire", RETRY, key="k", mode="shared", lease="40s")
+    assert other.post("acquire", RETRY, key="k", mode="exclusive", lease="40s").outcome == (422, "COMMAND_MISMATCH")
+    assert other.post("acquire", RETRY, key="k", mode="shared", lease="50s").outcome == (422, "COMMAND_MISMATCH")
+    assert other.post("acquire", RETRY, key="k", mode="shared", lease="40s").body["handle"] == lock.body["handle"]
     assert other.release(lock) == OK and other.lock("k")["free"]
 
 

@@ -23,6 +23,7 @@ ACCESS = ("e2e", "access_paths_test.py")
 DEATH = ("e2e", "death_test.py")
 INPUT = ("e2e", "stream_input_test.py")
 DRAIN = ("e2e", "drain_test.py")
+DAEMONS = ("e2e", "other_daemons_test.py")
 
 MUTANTS = [
     ("admin-rpc-unchecked", RIGHTS, "guarded_service.cc", "rule == RpcRule::kAdmin", "false"),
@@ -57,6 +58,12 @@ MUTANTS = [
     ("former-daemon-reports", BALANCING, "loss_reports.cc", "return session.outlives_stream() &&", "return false &&"),
     ("release-elsewhere-wakes-nobody", BALANCING, "holds.cc", "hold.session->resumable() ? hold.granted", "false ? hold.granted"),
     ("released-holds-fill-quota", BALANCING, "quota_checks.cc", "if (locks.empty()) return nullptr;", "if (true) return nullptr;"),
+    ("retried-release-is-loss", OTHERS, "loss_reports.cc", " || !command.command_id.empty()", ""),
+    ("retried-hold-is-loss", OTHERS, "loss_reports.cc", "released->owner_count > 0", "false"),
+    ("watchers-see-retry-as-loss", OTHERS, "loss_reports.cc", "stored->owner_count > stored->hold_count", "false"),
+    ("other-attempts-stay", DAEMONS, "release_call.cc", "answer->remaining_count > 0", "false"),
+    ("ended-attempt-releases-nothing", DAEMONS, "release_call.cc", "/*owner_may_hold=*/true", "false"),
+    ("late-release-ends-later-lock", DAEMONS, "release_call.cc", " || token != handle_.name.token", " || token == 0"),
     ("empty-session-lingers", OTHERS, "session_life.cc", "} else if (session->channel() == 0) {", "} else if (false) {"),
     ("other-terms-replayed", BALANCING, "grants.cc", "if (IsOfOtherCommand(", "if (false && IsOfOtherCommand("),
     ("crossing-grant-outlasts-lease", OTHERS, "ending.cc", "return since != nullptr &&", "return false &&"),

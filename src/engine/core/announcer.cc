@@ -21,6 +21,19 @@ KeyNews NewsOf(KeyNews::Kind kind, const Hold& hold) {
   return news;
 }
 
+KeyNews NewsOf(KeyNews::Kind kind, const HistoryEvent& event, Mode mode) {
+  KeyNews news;
+  news.kind = kind;
+  news.name = event.name;
+  news.owner = event.owner;
+  news.hold_id = event.hold_id;
+  news.session = event.session;
+  news.mode = mode;
+  news.token = event.token;
+  news.note = event.note;
+  return news;
+}
+
 }  // namespace
 
 void Announcer::TellLost(const Hold& hold, LossReason reason) {
@@ -32,17 +45,13 @@ void Announcer::TellLost(const Hold& hold, LossReason reason) {
 
 void Announcer::TellLost(const HistoryEvent& loss, Mode mode) {
   if (!is_heard()) return;
-  KeyNews news;
-  news.kind = KeyNews::Kind::kLost;
-  news.name = loss.name;
-  news.owner = loss.owner;
-  news.hold_id = loss.hold_id;
-  news.session = loss.session;
-  news.mode = mode;
-  news.token = loss.token;
-  news.note = loss.note;
+  KeyNews news = NewsOf(KeyNews::Kind::kLost, loss, mode);
   news.reason = loss.reason;
   outbox_.Tell(TellOp{std::move(news)});
+}
+
+void Announcer::TellReplaced(const HistoryEvent& end, Mode mode) {
+  if (is_heard()) outbox_.Tell(TellOp{NewsOf(KeyNews::Kind::kUndone, end, mode)});
 }
 
 void Announcer::TellEnd(const Hold& hold) {

@@ -22,6 +22,8 @@ class Announcer {
 
   void TellLost(const Hold& hold, LossReason reason);
   void TellLost(const HistoryEvent& loss, Mode mode);
+  // A retry has the lock, so watchers see the end of this hold as a release.
+  void TellReplaced(const HistoryEvent& end, Mode mode);
   // Before the store is told to end a hold that its owner did not release.
   void TellEnd(const Hold& hold);
   // Once for each waiter.

@@ -243,6 +243,10 @@ void Holds::GiveBackUnreleased(const Hold& hold, bool closed_by_client) {
   GiveBack(hold);
 }
 
+void Holds::GiveBackExpired(const Hold& hold) {
+  reports_.ReportExpired(hold) ? Drop(hold) : GiveBackUnreleased(hold, /*closed_by_client=*/false);
+}
+
 void Holds::Abandon(const Hold& hold) {
   RecordAbandoned(hold, turn_);
   turn_.abandoned_until = std::max(turn_.abandoned_until, hold.lease_end);

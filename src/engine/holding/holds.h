@@ -90,6 +90,8 @@ class Holds {
   void GiveBack(const Hold& hold);
   // The same at the end of its session, which counts as a loss unless it was being released.
   void GiveBackUnreleased(const Hold& hold, bool closed_by_client);
+  // The same when the session has expired.
+  void GiveBackExpired(const Hold& hold);
   // Stops serving it and leaves it to its lease. Its client may still rely on it.
   void Abandon(const Hold& hold);
   // The store did not find it. In a resumable session another daemon may have taken it over.

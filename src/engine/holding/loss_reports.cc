@@ -52,7 +52,21 @@ void LossReports::ReportUnreleased(const Hold& hold, bool closed_by_client) {
   const LossReason reason = ReasonForGivingUp(hold, LossReason::kSessionClosed, turn_);
   if (closed_by_client || !MayBeServedElsewhere(*hold.session))
     return RecordLost(hold, reason, turn_);
-  Defer(hold, reason).awaits_release = true;
+  Pending& pending = Defer(hold, reason);
+  pending.awaits_release = true;
+  pending.may_have_retry = hold.session->stationary();
+}
+
+bool LossReports::ReportExpired(const Hold& hold) {
+  const Session& session = *hold.session;
+  if (!session.stationary() || !session.confirmed() || !turn_.store_up) return false;
+  if (hold.end_recorded || hold.being_released()) return false;
+  ReportUnreleased(hold, /*closed_by_client=*/false);
+  Pending* const pending = Find(hold.hold_id);
+  if (pending == nullptr) return false;
+  pending->to_release = hold.ref();
+  outbox_.Ask(ReadHoldOp(hold.ref()), ForLossProof{hold.hold_id});
+  return true;
 }
 
 void LossReports::ReportMissing(const Session& session, const KnownHold& known) {
@@ -135,12 +149,26 @@ void LossReports::OnDropped(const Hold& hold) {
 }
 
 void LossReports::OnChecked(const ForLossProof& asked, const StoreReply& reply) {
-  if (std::holds_alternative<Granted>(reply.result)) Confirm(asked.hold_id);
+  const auto* const stored = std::get_if<Granted>(&reply.result);
+  Pending* const pending = Find(asked.hold_id);
+  if (pending == nullptr || !pending->to_release.has_value()) {
+    if (stored != nullptr) Confirm(asked.hold_id);
+    return;
+  }
+  HoldRef hold = *std::exchange(pending->to_release, std::nullopt);
+  if (stored != nullptr && stored->owner_count > stored->hold_count)
+    announcer_.TellReplaced(pending->event, pending->mode);
+  const Key& key = keys_.Of(hold.name);
+  steps_.GiveBack(key, std::move(hold));
 }
 
 void LossReports::OnGivenBack(const Step& step, const StoreReply& reply) {
-  if (std::holds_alternative<Released>(reply.result)) return Confirm(step.ref.hold_id);
-  if (Pending* const pending = Find(step.ref.hold_id)) NoteAbandoned(*pending);
+  Pending* const pending = Find(step.ref.hold_id);
+  if (pending == nullptr) return;
+  const auto* const released = std::get_if<Released>(&reply.result);
+  if (released == nullptr) return NoteAbandoned(*pending);
+  const bool has_retry = pending->may_have_retry && released->owner_count > 0;
+  has_retry ? NoteAbandoned(*pending) : Confirm(step.ref.hold_id);
 }
 
 void LossReports::Observe(const LostAck& command) {
@@ -162,7 +190,7 @@ void LossReports::Observe(const ChannelClosed& command) {
 
 void LossReports::Observe(const Release& command) {
   const Pending* const pending = Find(command.hold_id);
-  if (pending == nullptr || !pending->release_is_proof) return;
+  if (pending == nullptr || !pending->release_is_proof || !command.command_id.empty()) return;
   if (pending->event.owner == command.owner) Confirm(command.hold_id);
 }
 

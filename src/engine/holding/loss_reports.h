@@ -10,20 +10,27 @@
 //
 //  * the store still has the hold under this daemon's epoch, or releases it for this daemon;
 //  * the client acknowledges the loss, or later pings or closes the stream that was notified;
-//  * the client of a stationary session, which can do neither, was notified and then releases.
+//  * the client of a stationary session, which can do neither, was notified and then releases. A
+//    release with a command id is no proof: it may repeat one that another daemon has carried out.
+//
+// The other holds of a stationary session's owner are retries of its request. While one of them
+// lasts, the end of the session is no loss.
 //
 // Without proof, the history shows the hold as abandoned and nothing else reports it.
 #pragma once
 
 #include <cstdint>
 #include <deque>
+#include <optional>
 #include <utility>
 
 #include "absl/container/btree_map.h"
 #include "absl/container/flat_hash_map.h"
 #include "src/engine/api/commands.h"
 #include "src/engine/core/announcer.h"
+#include "src/engine/core/keys.h"
 #include "src/engine/core/outbox.h"
+#include "src/engine/core/steps.h"
 #include "src/engine/records/hold.h"
 #include "src/engine/records/step.h"
 #include "src/engine/session/sessions.h"
@@ -33,13 +40,22 @@ namespace holdfast::engine {
 
 class LossReports {
  public:
-  LossReports(const Turn* turn, Outbox* outbox, const Sessions* sessions, Announcer* announcer)
-      : turn_(*turn), outbox_(*outbox), sessions_(*sessions), announcer_(*announcer) {}
+  LossReports(const Turn* turn, Outbox* outbox, const Sessions* sessions, Announcer* announcer,
+              Keys* keys, Steps* steps)
+      : turn_(*turn),
+        outbox_(*outbox),
+        sessions_(*sessions),
+        announcer_(*announcer),
+        keys_(*keys),
+        steps_(*steps) {}
 
   // `gone`: the store does not have the hold.
   void Report(const Hold& hold, LossReason reason, bool gone);
   // Its session has ended, and it is about to be released. The store notifies the watchers.
   void ReportUnreleased(const Hold& hold, bool closed_by_client);
+  // The same for a session that has expired. True if the release is left to this class, which first
+  // looks for a retry, because the store would tell the watchers of a loss.
+  bool ReportExpired(const Hold& hold);
   // A resume names it as valid, and the store does not have it. Its former daemon gets no proof, so
   // this one reports it. The description is the client's, so watchers get no event.
   void ReportMissing(const Session& session, const KnownHold& known);
@@ -65,6 +81,8 @@ class LossReports {
     bool release_is_proof = false;
     bool in_history = false;  // as abandoned
     bool awaits_release = false;
+    bool may_have_retry = false;
+    std::optional<HoldRef> to_release = std::nullopt;  // when the store has been read
   };
 
   Pending& Defer(const Hold& hold, LossReason reason);
@@ -80,6 +98,8 @@ class LossReports {
   Outbox& outbox_;
   const Sessions& sessions_;
   Announcer& announcer_;
+  Keys& keys_;
+  Steps& steps_;
   absl::btree_map<Id, Pending> pending_;
   absl::flat_hash_map<SharedText, Id> by_hold_;
   std::deque<Id> order_;  // oldest first; may name reports that are no longer pending

@@ -235,6 +235,8 @@ bool SessionLife::EndMore(const Chore& chore) {
   }
   if (ending.leaves_holds && !hold.partial) {
     holds_.Abandon(hold);
+  } else if (ReasonOf(ending.status) == Reason::kSessionExpired) {
+    holds_.GiveBackExpired(hold);
   } else {
     holds_.GiveBackUnreleased(hold, ending.closed_by_client);
   }

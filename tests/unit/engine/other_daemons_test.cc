@@ -220,6 +220,29 @@ TEST_F(OtherDaemons, AStationaryHoldIsLostOnlyIfItsClientReleasesAfterwards) {
   ExpectReported({LossReason::kStoreLostIt});
 }
 
+TEST_F(OtherDaemons, AReleaseThatIsRetriedHereIsNoLoss) {
+  const Grant grant = Lock(Stationary());
+  ReleaseElsewhere(grant);
+  rig_.Pass(absl::Seconds(15));
+  ASSERT_EQ(rig_.Count<Lost>(1), 1);
+  rig_.GiveUp(2, grant, "elsewhere");
+  ExpectReported({});
+}
+
+TEST_F(OtherDaemons, ARetriedStationaryHoldIsLostOnlyWithItsLastAttempt) {
+  Lock(Stationary());
+  rig_.Do(ChannelClosed{1, StreamEnd::kFellSilent});
+  rig_.OpenAs(2, Stationary("retry"));
+  rig_.Take(2, rig_.MakeAcquire("k", kAlice));
+  rig_.Pass(absl::Seconds(40));
+  ASSERT_EQ(rig_.engine().status().sessions, 1);
+  ExpectReported({});
+  rig_.Do(ChannelClosed{2, StreamEnd::kFellSilent});
+  rig_.Pass(absl::Seconds(40));
+  ExpectReported({LossReason::kSessionClosed});
+  EXPECT_EQ(rig_.OwnerOf("k"), "");
+}
+
 TEST_F(OtherDaemons, AReleaseElsewhereWakesAWaiterHere) {
   const Grant grant = Lock(Resumable());
   Acquire acquire = rig_.MakeAcquire("k", kBob);
