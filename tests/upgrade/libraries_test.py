@@ -59,11 +59,11 @@ def upgraded_tree(tmp_path_factory):
             (tree / path).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(ROOT / path, tree / path)
     suite = [path for path in RELEASED_FILES if path.startswith(("tests/clients/", "tests/e2e/support/")) and not path.endswith(KEPT)]
-    extract_release(tree, "README.md", "client/java/README.md", *suite)
-    # An application that upgrades changes the version in its pom.xml. Otherwise Maven would find the old jars, or none.
+    extract_release(tree, "README.md", "client/java/README.md", "client/dotnet/README.md", *suite)
+    # An application that upgrades changes the version in its pom.xml or project file. Otherwise it would find the old packages, or none.
     subprocess.run([tree / "scripts/set-version"], check=True)
     # The other examples must work unchanged, including the version that CMake asks for.
-    extract_release(tree, *(f"client/{language}/README.md" for language in RELEASED_LANGUAGES if language != "java"))
+    extract_release(tree, *(f"client/{language}/README.md" for language in RELEASED_LANGUAGES if language not in ("java", "dotnet")))
     (tree / ".deps").symlink_to(ROOT / ".deps")
     yield tree
     shutil.rmtree(tree)
