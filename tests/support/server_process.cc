@@ -2,7 +2,6 @@
 #include "tests/support/server_process.h"
 
 #include <fcntl.h>
-#include <gtest/gtest.h>
 #include <poll.h>
 #include <spawn.h>
 #include <sys/wait.h>
@@ -15,6 +14,8 @@
 
 #include "src/base/clock.h"
 
+#include "tests/support/current_test.h"
+
 namespace holdfast::testing {
 namespace {
 
@@ -22,8 +23,7 @@ namespace {
 std::string LogOf(const std::filesystem::path& folder) {
   const char* logs = getenv("HOLDFAST_TEST_LOGS");
   if (logs == nullptr) return folder / "log";
-  const ::testing::TestInfo* test = ::testing::UnitTest::GetInstance()->current_test_info();
-  std::string name = test == nullptr ? "suite" : test->name();
+  std::string name = current_test_name.load();
   std::ranges::replace(name, '/', '-');
   return std::filesystem::path(logs) / (name + "." + folder.filename().string() + ".log");
 }

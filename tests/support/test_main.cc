@@ -11,6 +11,8 @@
 #include <memory>
 #include <string>
 
+#include "tests/support/current_test.h"
+
 namespace {
 
 namespace fs = std::filesystem;
@@ -32,6 +34,7 @@ class ShortReport final : public testing::EmptyTestEventListener {
 
   void OnTestStart(const testing::TestInfo& test) override {
     name_ = std::string(test.test_suite_name()) + "." + test.name();
+    holdfast::testing::current_test_name = test.name();
     printer_->OnTestStart(test);
   }
 
