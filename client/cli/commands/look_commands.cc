@@ -164,7 +164,9 @@ int Execute(const GlobalOptions& global, const PingOptions& /*options*/) {
       why = absl::UnknownError("the policy does not let you see the cause; see the daemon's log");
     }
   }
-  const std::string trouble = why.ok() ? "" : Explain(why, global);
+  GlobalOptions of_responder = global;
+  of_responder.address = address;
+  const std::string trouble = why.ok() ? "" : Explain(why, of_responder);
   json object = {{"address", address},
                  {"round_trip_us", absl::ToInt64Microseconds(round_trip)},
                  {"serving", *serving},
