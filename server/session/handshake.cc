@@ -93,7 +93,9 @@ Handshake::Effects Handshake::OnRequest(Request&& request) {
     const v1::Probe& probe = request.message->probe();
     const SharedText ns =
         probe.namespace_().empty() ? options_.default_namespace : SharedText(probe.namespace_());
-    effects.commands.emplace_back(engine::Probe{caller_.channel, {ns, probe.key()}});
+    const bool other_store = !probe.store_id().empty() && !host_.IsSameStore(probe.store_id());
+    effects.commands.emplace_back(
+        engine::Probe{caller_.channel, {ns, probe.key()}, caller_.principal, other_store});
     return effects;
   }
   DecodedCommands& decoded = request.decoded;

@@ -91,7 +91,7 @@ struct Parts {
                   &holds, &watchdog, &bounds,   &queue, &grants, &sets};
   SessionLife session_life{&turn,  &agenda, &outbox, &sessions, &chores,
                            &holds, &queue,  &sets,   &watching, &resumes};
-  HealthReports health{&turn, &outbox, &timers, &chores, &sessions, &watchdog};
+  HealthReports health{&turn, &outbox, &timers, &chores, &sessions, &watchdog, &keys, &queue};
   Operators operators{&turn,   &agenda, &outbox,   &timers, &sessions,    &keys,
                       &chores, &holds,  &watchdog, &sets,   &session_life};
   Revocations revocations{&turn,     &outbox, &tenants, &sessions, &chores,      &holds,

@@ -90,6 +90,7 @@ void Router::OnStoreReply(StoreReply&& reply, BootTime now) {
     return Finish();
   }
   if (const Key* const key = p.outbox.TakeStep(reply.id)) {
+    p.health.OnStepReply(*key, reply);
     OnStepAnswered(*key, reply);
     p.scheduler.SendQueued();
     return Finish();

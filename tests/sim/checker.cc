@@ -118,11 +118,12 @@ void Checker::OnRenewed(const std::string& hold_id, Nanos until) {
   }
 }
 
-void Checker::OnLossReported(const std::string& hold_id, LossReason reason, const char* to_whom) {
+void Checker::OnLossReported(const std::string& hold_id, int64_t token, LossReason reason,
+                             const char* to_whom) {
   world_.Note(hold_id, " is reported to ", to_whom, " as ", NameOf(reason));
   Count("losses reported by daemons");
   History& history = histories_[hold_id];
-  history.reports.emplace(reason, to_whom);
+  history.reports.emplace(std::pair(token, reason), to_whom);
   CheckReports(history);
 }
 
@@ -130,7 +131,10 @@ void Checker::CheckReports(const History& history) {
   // A store keeps no record of a release, so after a data loss a former daemon can reclaim the
   // hold.
   if (!history.released.has_value() || history.released->asked_at <= lost_data_at_) return;
-  for (const auto& [reason, to_whom] : history.reports) {
+  for (const auto& [report, to_whom] : history.reports) {
+    const auto [token, reason] = report;
+    // A late copy of the acquire has made a new grant under the same hold id.
+    if (token > history.released->token) continue;
     if (IsRevocation(*history.released, reason)) continue;
     Fail(history.released->hold_id, " was held until its release, but is reported to ", to_whom,
          " as ", NameOf(reason));

@@ -90,7 +90,8 @@ class Checker {
   // ---- What daemons do
   // `until` is in true time.
   void OnRenewed(const std::string& hold_id, Nanos until);
-  void OnLossReported(const std::string& hold_id, LossReason reason, const char* to_whom);
+  void OnLossReported(const std::string& hold_id, int64_t token, LossReason reason,
+                      const char* to_whom);
 
   // ---- What the scenario does
   // Something has happened that can end any hold for this reason.
@@ -113,8 +114,8 @@ class Checker {
   struct History {
     std::optional<LossReason> revoked;
     std::optional<Hold> released;
-    Nanos extensible_until = 0;  // after its release
-    std::map<LossReason, const char*> reports;
+    Nanos extensible_until = 0;                                     // after its release
+    std::map<std::pair<int64_t, LossReason>, const char*> reports;  // by token and reason
   };
   struct Ownership {
     int64_t token = 0;

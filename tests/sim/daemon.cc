@@ -235,7 +235,7 @@ void Daemon::OnStoreEvent(StoreEvent event) {
 void Daemon::Submit(StoreRequest request) {
   if (const auto* tell = std::get_if<TellOp>(&request.op)) {
     if (tell->news.kind != KeyNews::Kind::kLost) return;
-    return ReportLoss(tell->news.hold_id, tell->news.reason, "watchers");
+    return ReportLoss(tell->news.hold_id, tell->news.token, tell->news.reason, "watchers");
   }
   std::visit(
       [&](const auto& op) {
@@ -299,10 +299,11 @@ void Daemon::CheckResponse(const engine::Event& event) {
   }
 }
 
-void Daemon::ReportLoss(const std::string& hold_id, LossReason reason, const char* to_whom) {
+void Daemon::ReportLoss(const std::string& hold_id, int64_t token, LossReason reason,
+                        const char* to_whom) {
   // A known limit: a ping that is read after its client has left looks like proof that it has not.
   if (stale_input_at_ == world_.now()) return checker_.Count("losses reported on stale pings");
-  checker_.OnLossReported(hold_id, reason, to_whom);
+  checker_.OnLossReported(hold_id, token, reason, to_whom);
 }
 
 void Daemon::ReportIncidents() {
@@ -311,7 +312,7 @@ void Daemon::ReportIncidents() {
     const engine::HistoryEvent& event = incidents[incidents_seen_];
     if (event.kind != engine::HistoryEvent::Kind::kLost) continue;
     ++losses_seen_;
-    ReportLoss(event.hold_id, event.reason, "the history");
+    ReportLoss(event.hold_id, event.token, event.reason, "the history");
   }
 }
 

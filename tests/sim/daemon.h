@@ -134,7 +134,8 @@ class Daemon final : private StoreListener {
   void Deliver(engine::Event& event);
   void NoteAlive(const Channel& channel);
   void CheckResponse(const engine::Event& event);
-  void ReportLoss(const std::string& hold_id, LossReason reason, const char* to_whom);
+  void ReportLoss(const std::string& hold_id, int64_t token, LossReason reason,
+                  const char* to_whom);
   void ReportIncidents();
 
   World& world_;

@@ -314,11 +314,6 @@ void SessionClient::OnOpened(Stream& stream, const v1::SessionOpened& opened) {
   }
   for (const v1::Lost& lost : opened.lost()) session_->notified.insert(lost.hold_id());
   if (!session_->machine.has_opened()) return;
-  // A known limit: such a session leaves an impaired daemon if it holds nothing. That daemon does
-  // not expect a move, and reports a grant that crossed it as lost.
-  if (style_.kind == Kind::kDetachable && opened.kept().empty()) {
-    checker_.AllowLosses(LossReason::kStoreLostIt);
-  }
   if (style_.old_version) {
     stream.connection->requests().Stall(world_.Millis(0, checker_.strict() ? 100 : 450));
   }

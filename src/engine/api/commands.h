@@ -128,10 +128,12 @@ struct ConfirmResume {
 };
 
 // Whether this daemon could serve a session that holds or waits for this key; any other name means
-// any key. Answered by one or two Health events, or by EndStream. It needs no right.
+// any key. Answered by one or two Health events, or by EndStream.
 struct Probe {
   uint64_t channel = 0;
   KeyName name;
+  SharedText principal = {};
+  bool from_other_store = false;  // as in OpenSession, and the session holds the key
 };
 
 enum class Reentry { kAllow, kRefuse };

@@ -72,6 +72,7 @@ struct ForForce {
 };
 struct ForProbe {
   uint64_t channel = 0;
+  bool from_other_store = false;
 };
 struct ForWatch {
   uint64_t channel = 0;

@@ -18,7 +18,7 @@ constexpr size_t kPinnedCommands = 64;
 bool IsReported(const Hold& hold) { return !hold.partial && !hold.lost && !hold.being_released(); }
 
 LeaseEnds::Entry LeaseEndOf(const Hold& hold) {
-  return {hold.lease_class, hold.lease_end, SafetyMarginNs(hold.lease_ns), hold.at_max_hold()};
+  return {hold.lease_class, hold.lease_end, hold.lease_ns, hold.at_max_hold()};
 }
 
 // Keeps the session's LeaseEnds right while a hold changes.
@@ -227,7 +227,7 @@ void Holds::Acknowledge(const Hold& hold) {
 void Holds::GiveBack(const Hold& hold) {
   const Session& session = *hold.session;
   // The session may live on at another daemon. If it does not, the store publishes the end.
-  const bool has_ended = !session.outlives_stream() || hold.lost || hold.partial;
+  const bool has_ended = !session.MayHaveMoved() || hold.lost || hold.partial;
   if (has_ended && !reports_.IsPending(hold)) announcer_.TellEnd(hold);
   HoldRef ref = hold.ref();
   ref.epoch = session.cleanup_epoch();

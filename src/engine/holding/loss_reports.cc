@@ -16,7 +16,7 @@ constexpr absl::Duration kMaxPendingTime = absl::Minutes(10);
 constexpr absl::Duration kStaleInput = absl::Seconds(1);
 
 bool MayBeServedElsewhere(const Session& session) {
-  return session.outlives_stream() && session.holds->size() <= limits::kMaxHoldsToResume;
+  return session.MayHaveMoved() && session.holds->size() <= limits::kMaxHoldsToResume;
 }
 
 bool NeedsProof(const Hold& hold, LossReason reason, BootTime now) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/engine/session/health_reports.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "src/base/features.h"
@@ -16,6 +17,25 @@ constexpr absl::Duration kRecoveryTime = absl::Seconds(2);
 // Well within the time for which a client waits before it leaves.
 constexpr absl::Duration kRecheckInterval = absl::Milliseconds(250);
 
+// Longer than a client's pause between two tries, and shorter than its wait before it leaves.
+constexpr absl::Duration kUnreachableKeyTime = absl::Milliseconds(600);
+// The oldest, which include those that are stuck. It bounds the cost of a ping.
+constexpr size_t kMaxWaitersChecked = 32;
+
+// A store with several parts refuses the keys of a part that it cannot reach.
+bool IsUnreachable(const StoreFailure* failure) {
+  return failure != nullptr && (failure->kind == StoreFailureKind::kUnreachable ||
+                                failure->kind == StoreFailureKind::kRefused);
+}
+
+// Null: the key is gone.
+bool IsStuck(const Key* key, BootTime now) {
+  if (key == nullptr || key->steps()->list.empty()) return false;
+  const Step& first = key->steps()->list.front();
+  return IsUnreachable(key->steps()->trouble.get()) ||
+         (first.in_flight() && now - first.sent >= kSilentStoreTime);
+}
+
 bool ShowsTrouble(const StoreReply& reply) {
   const auto* const failure = std::get_if<StoreFailure>(&reply.result);
   return failure != nullptr && MayPass(failure->kind);
@@ -28,17 +48,23 @@ void HealthReports::Handle(Probe command) {
   // To a client that has no daemon, PENDING is reason enough to try this one.
   const bool has_store = turn_.store_up && !IsStoreSilentFor(kSilentStoreTime);
   if (has_store) outbox_.Send(command.channel, Health{HealthStatus::kPending});
-  if (!has_store || !CanTakeSessions()) {
+  Inspect read{.head = {}, .name = std::move(command.name)};
+  const bool names_key = Validate(read).ok();
+  // A resume would lose a lock that this daemon's policy does not allow.
+  const bool allowed = !names_key || turn_.Allows(command.principal, Action::kAcquire, read.name);
+  if (!has_store || !allowed || !CanTakeSessions()) {
     return outbox_.Send(command.channel, Health{HealthStatus::kImpaired});
   }
-  Inspect read{.head = {}, .name = std::move(command.name)};
-  if (!Validate(read).ok()) read.name = {turn_.options.default_namespace, "probe"};
-  outbox_.Ask(InspectOp{std::move(read.name)}, ForProbe{command.channel});
+  if (!names_key) read.name = {turn_.options.default_namespace, "probe"};
+  outbox_.Ask(InspectOp{std::move(read.name)}, ForProbe{command.channel, command.from_other_store});
 }
 
 void HealthReports::OnProbed(const ForProbe& probe, const StoreReply& reply) {
   if (sessions_.OfChannel(probe.channel) != nullptr) return;  // its client did not wait
-  const bool serves = !ShowsTrouble(reply) && CanTakeSessions() && !turn_.draining;
+  // Equal stores can have different ids, so only the missing lock shows that this is another.
+  const auto* const report = std::get_if<KeyReport>(&reply.result);
+  const bool lacks_lock = probe.from_other_store && (report == nullptr || report->holders.empty());
+  const bool serves = !ShowsTrouble(reply) && !lacks_lock && CanTakeSessions() && !turn_.draining;
   outbox_.Send(probe.channel, Health{serves ? HealthStatus::kServing : HealthStatus::kImpaired});
 }
 
@@ -74,17 +100,37 @@ void HealthReports::Report(uint64_t channel) {
     }
     return timers_.Arm(timer, subscriber.next_progress, &subscriber.timer_at);
   }
-  const bool is_slow =
-      IsStoreSilentFor(kSilentStoreTime) || session->lease_ends->HasLateRenewal(turn_.now);
+  const BootTime late_at = session->lease_ends->FirstLateRenewal();
+  const bool is_slow = IsStoreSilentFor(kSilentStoreTime) || late_at < turn_.now ||
+                       turn_.now < subscriber.unreachable_until ||
+                       IsStuck(keys_.Find(subscriber.failed_key), turn_.now) ||
+                       HasStuckWaiter(*session);
   const HealthStatus status =
       !turn_.store_up || is_slow ? HealthStatus::kImpaired : HealthStatus::kServing;
   if (std::exchange(subscriber.reported, status) != status) outbox_.Send(channel, Health{status});
-  if (turn_.store_up && is_slow) {
-    timers_.Arm(timer, turn_.now + kRecheckInterval, &subscriber.timer_at);
+  if (status == HealthStatus::kImpaired) session->told_impaired.mine() = true;
+  if (!turn_.store_up) return;
+  // With a short lease, the next ping would come too late for a move.
+  const BootTime next = is_slow ? turn_.now + kRecheckInterval : late_at + absl::Milliseconds(1);
+  if (!next.is_infinite()) timers_.Arm(timer, next, &subscriber.timer_at);
+}
+
+bool HealthReports::HasStuckWaiter(const Session& session) const {
+  size_t looked = 0;
+  for (const LocalId id : *session.waiters) {
+    if (++looked > kMaxWaitersChecked) break;
+    if (IsStuck(queue_.Find(id)->key, turn_.now)) return true;
   }
+  return false;
 }
 
 void HealthReports::OnTimer(uint64_t channel) {
+  if (channel == 0) {
+    silence_timer_at_ = BootTime::Infinite();
+    if (IsStoreSilentFor(kSilentStoreTime))
+      return chores_.Begin({.kind = Chore::Kind::kReportHealth});
+    return WatchForSilence();
+  }
   const auto it = subscribers_.find(channel);
   if (it != subscribers_.end()) it->second.timer_at = BootTime::Infinite();
   Report(channel);
@@ -103,11 +149,33 @@ void HealthReports::OnLeaseReply(const StoreReply& reply) {
   if (ShowsTrouble(reply)) recovering_until_ = turn_.now + kRecoveryTime;
 }
 
+void HealthReports::OnStepReply(const Key& key, const StoreReply& reply) {
+  if (!IsUnreachable(std::get_if<StoreFailure>(&reply.result))) return;
+  // If that part of the store is down for all daemons, a probe of another key must not draw
+  // clients.
+  recovering_until_ = turn_.now + kRecoveryTime;
+  const StepList& steps = key.steps()->list;
+  const auto step = std::ranges::find(steps, reply.id, &Step::request);
+  const Session* const session = step == steps.end() ? nullptr : sessions_.Named(step->ref.session);
+  const auto it = session == nullptr ? subscribers_.end() : subscribers_.find(session->channel());
+  if (it == subscribers_.end()) return;
+  it->second.failed_key = key.id;
+  it->second.unreachable_until = turn_.now + kUnreachableKeyTime;
+  Report(it->first);
+}
+
 void HealthReports::NoteStoreRequests() {
   if (awaiting_store_since_.is_infinite() &&
       (outbox_.awaits_store() || watchdog_.under_way() > 0)) {
     awaiting_store_since_ = turn_.now;
+    WatchForSilence();
   }
+}
+
+void HealthReports::WatchForSilence() {
+  if (subscribers_.empty() || awaiting_store_since_.is_infinite()) return;
+  timers_.Arm({TimerKind::kHealth, 0}, awaiting_store_since_ + kSilentStoreTime,
+              &silence_timer_at_);
 }
 
 bool HealthReports::IsStoreSilentFor(absl::Duration time) const {

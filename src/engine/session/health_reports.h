@@ -3,33 +3,39 @@
 // Tells clients whether this daemon can serve them, so that they go where they can be served
 // (Probe and Health in session.proto). It is only advice: no hold or session depends on it.
 //
-// A session's daemon is impaired if its store is down or has stopped responding, or if one of the
-// session's renewals is late. Another daemon offers itself only after its store has responded to a
-// read, so clients stay where they are when the store has failed for all daemons.
+// A session's daemon is impaired if its store is down or has stopped responding, as a whole or for
+// one of the session's keys, or if one of the session's renewals is late. Another daemon offers
+// itself only after its store has responded to a read, so clients stay where they are when the
+// store has failed for all daemons.
 #pragma once
 
 #include "absl/container/btree_map.h"
 #include "src/base/store_types.h"
 #include "src/engine/api/commands.h"
+#include "src/engine/core/keys.h"
 #include "src/engine/core/outbox.h"
 #include "src/engine/holding/watchdog.h"
 #include "src/engine/session/sessions.h"
 #include "src/engine/support/chores.h"
 #include "src/engine/support/timers.h"
 #include "src/engine/support/turn.h"
+#include "src/engine/waiting/queue.h"
 
 namespace holdfast::engine {
 
 class HealthReports {
  public:
   HealthReports(const Turn* turn, Outbox* outbox, Timers* timers, Chores* chores,
-                const Sessions* sessions, const Watchdog* watchdog)
+                const Sessions* sessions, const Watchdog* watchdog, const Keys* keys,
+                const Queue* queue)
       : turn_(*turn),
         outbox_(*outbox),
         timers_(*timers),
         chores_(*chores),
         sessions_(*sessions),
-        watchdog_(*watchdog) {}
+        watchdog_(*watchdog),
+        keys_(*keys),
+        queue_(*queue) {}
 
   void Handle(Probe command);
   void OnProbed(const ForProbe& probe, const StoreReply& reply);
@@ -39,6 +45,7 @@ class HealthReports {
   void Unsubscribe(uint64_t channel);
   // Sends the stream's status if it has changed, and the progress of its resume if that is due.
   void Report(uint64_t channel);
+  // Channel 0 is the timer for the store's silence.
   void OnTimer(uint64_t channel);
 
   // Before the turn notes that the store is up or down.
@@ -47,6 +54,8 @@ class HealthReports {
   void OnStoreReply() { awaiting_store_since_ = BootTime::Infinite(); }
   // For the response to a renewal or a takeover.
   void OnLeaseReply(const StoreReply& reply);
+  // For the response to one of the key's steps, before anything else handles it.
+  void OnStepReply(const Key& key, const StoreReply& reply);
   // After each input.
   void NoteStoreRequests();
   // A step of kReportHealth. False: it is done.
@@ -55,13 +64,18 @@ class HealthReports {
  private:
   struct Subscriber {
     HealthStatus reported = HealthStatus::kServing;
-    BootTime next_progress;  // of a resume
+    BootTime next_progress;      // of a resume
+    LocalId failed_key = 0;      // the last one that the store could not serve
+    BootTime unreachable_until;  // it counts as such until then, even if nothing waits for it
     BootTime timer_at = BootTime::Infinite();
   };
 
   // Whether requests are in flight and the store has responded to none for this long.
   bool IsStoreSilentFor(absl::Duration time) const;
+  // Whether the session waits for a key whose part of the store is unreachable or silent.
+  bool HasStuckWaiter(const Session& session) const;
   bool CanTakeSessions() const;
+  void WatchForSilence();
 
   const Turn& turn_;
   Outbox& outbox_;
@@ -69,8 +83,11 @@ class HealthReports {
   Chores& chores_;
   const Sessions& sessions_;
   const Watchdog& watchdog_;
+  const Keys& keys_;
+  const Queue& queue_;
   absl::btree_map<uint64_t, Subscriber> subscribers_;  // by channel
   BootTime awaiting_store_since_ = BootTime::Infinite();
+  BootTime silence_timer_at_ = BootTime::Infinite();
   BootTime recovering_until_;
   bool has_lost_store_ = false;
 };

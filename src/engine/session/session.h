@@ -34,6 +34,7 @@
 namespace holdfast::engine {
 
 class Bounds;
+class HealthReports;
 class Holds;
 class Queue;
 class Resumes;
@@ -159,6 +160,7 @@ struct Session {
   // Why recent holds ended, by hold id, for a client that missed the notification and resumes.
   Owned<absl::flat_hash_map<SharedText, LossReason>, Holds> losses;
   Owned<SharedText, Holds> latest_owner;  // usually the only one, so its holds share the text
+  Owned<bool, HealthReports> told_impaired;
   Owned<IdList, Queue> waiters;
   Owned<IdList, Sets> sets;     // unanswered AcquireAlls
   Owned<size_t, Bounds> tries;  // attempts at the store, each of which may become another hold
@@ -204,6 +206,9 @@ struct Session {
   bool outlives_stream() const {
     return terms.survives_breaks() || terms.has_grace() || !confirmed();
   }
+  // Its holds may be at another daemon. A session that is only detachable leaves an impaired daemon
+  // when it has nothing in use, and takes its unanswered acquires and releases along.
+  bool MayHaveMoved() const { return outlives_stream() || *told_impaired; }
   // No other daemon renews its hold, though any may release it (OpenSession::stationary).
   bool stationary() const { return terms.stationary(); }
   // Its client repeats what the broken stream left unanswered, maybe at another daemon.

@@ -42,13 +42,13 @@ void LeaseEnds::Add(const Entry& entry) {
   const uint64_t key = BucketKey(entry);
   const auto bucket = FirstBucketFrom(buckets_, key);
   if (bucket == buckets_.end() || bucket->key != key) {
-    buckets_.insert(bucket, {key, 1, entry.end, entry.margin_ns});
+    buckets_.insert(bucket, {key, 1, entry.end, entry.lease_ns});
     return;
   }
   ++bucket->holds;
   bucket->end =
       entry.is_final ? std::max(bucket->end, entry.end) : std::min(bucket->end, entry.end);
-  bucket->margin_ns = std::max(bucket->margin_ns, entry.margin_ns);
+  bucket->lease_ns = std::max(bucket->lease_ns, entry.lease_ns);
 }
 
 void LeaseEnds::Remove(const Entry& entry) {
@@ -56,15 +56,14 @@ void LeaseEnds::Remove(const Entry& entry) {
   if (--bucket->holds == 0) buckets_.erase(bucket);
 }
 
-bool LeaseEnds::HasLateRenewal(BootTime now) const {
+BootTime LeaseEnds::FirstLateRenewal() const {
+  BootTime late = BootTime::Infinite();
   for (auto first = buckets_.begin(); first != buckets_.end();
        first = FirstBucketFrom(buckets_, (first->key | kFinalBucket) + 1)) {
-    const bool is_final = (first->key & kFinalBucket) == kFinalBucket;
-    // The margin grows with the lease, so it stands in for it.
-    const bool is_late = SafetyMargin(2 * (first->end - now)) < absl::Nanoseconds(first->margin_ns);
-    if (is_late && !is_final) return true;
+    if ((first->key & kFinalBucket) == kFinalBucket) continue;
+    late = std::min(late, first->end - absl::Nanoseconds(first->lease_ns / 2));
   }
-  return false;
+  return late;
 }
 
 void LeaseEnds::Report(BootTime received, Pong* pong) const {
@@ -73,7 +72,7 @@ void LeaseEnds::Report(BootTime received, Pong* pong) const {
        first = FirstBucketFrom(buckets_, (first->key | kFinalBucket) + 1)) {
     const absl::Duration left = std::max(first->end - received, absl::ZeroDuration());
     pong->classes.push_back({static_cast<uint32_t>(first->key >> kClassShift), left,
-                             absl::Nanoseconds(first->margin_ns)});
+                             absl::Nanoseconds(SafetyMarginNs(first->lease_ns))});
     if ((first->key & kFinalBucket) == kFinalBucket) {
       of_final = std::max(of_final.value_or(left), left);
     } else {

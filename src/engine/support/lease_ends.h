@@ -21,7 +21,7 @@ class LeaseEnds {
   struct Entry {
     uint8_t lease_class = 0;
     BootTime end;
-    int64_t margin_ns = 0;
+    int64_t lease_ns = 0;
     // The lease reaches the max hold, which the client applies itself: it limits no other hold.
     bool is_final = false;
   };
@@ -31,16 +31,16 @@ class LeaseEnds {
   void Remove(const Entry& entry);
   // Sets the validity in the response to a ping that was received at `received`.
   void Report(BootTime received, Pong* pong) const;
-  // Whether a lease that is still renewed has less than half left. Its renewal was due at two
+  // When the first lease that is still renewed has only half left. Its renewal is due at two
   // thirds.
-  bool HasLateRenewal(BootTime now) const;
+  BootTime FirstLateRenewal() const;
 
  private:
   struct Bucket {
     uint64_t key = 0;  // the class, then the time; final leases come last in their class
     size_t holds = 0;
-    BootTime end;  // the earliest; of final leases, the latest
-    int64_t margin_ns = 0;
+    BootTime end;          // the earliest; of final leases, the latest
+    int64_t lease_ns = 0;  // the longest
   };
 
   std::vector<Bucket> buckets_;  // sorted by key

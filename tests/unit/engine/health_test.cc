@@ -75,6 +75,45 @@ TEST_F(HealthReport, ARenewalIsLateAfterASixthOfItsLease) {
   EXPECT_THAT(Reports(1), ElementsAre(kImpaired, kServing));
 }
 
+TEST_F(HealthReport, ALateRenewalIsReportedWithoutWaitingForAPing) {
+  rig_.OpenAs(1, Subscribed());
+  rig_.Take(1, rig_.MakeAcquire("k"));
+  PingAfter(absl::Seconds(1));
+  rig_.RefuseAll();
+  rig_.Pass(absl::Milliseconds(14'010));
+  EXPECT_THAT(Reports(1), ElementsAre(kImpaired));
+}
+
+TEST_F(HealthReport, AnUnreachablePartOfTheStoreImpairsOnlyTheSessionsThatNeedIt) {
+  for (const uint64_t channel : {1U, 2U, 3U}) rig_.OpenAs(channel, Subscribed());
+  rig_.Refuse([](const StoreRequest& r) { return std::holds_alternative<AcquireOp>(r.op); });
+  rig_.Ask(2, rig_.MakeAcquire("a"));
+  rig_.Pass(absl::Seconds(1));
+  EXPECT_THAT(Reports(2), ElementsAre(kImpaired, kServing));
+
+  Acquire acquire = rig_.MakeAcquire("k");
+  acquire.wait = absl::Minutes(1);
+  rig_.Ask(3, acquire);
+  rig_.Ask(1, acquire);  // behind the other, so no request of its own fails
+  PingAfter(absl::Seconds(3));
+  EXPECT_THAT(Reports(1), ElementsAre(kImpaired));
+  EXPECT_THAT(Reports(3), ElementsAre(kImpaired));
+  EXPECT_EQ(Reports(2).size(), 2);
+  EXPECT_THAT(Probed(), ElementsAre(kPending, kImpaired));
+}
+
+TEST_F(HealthReport, ASessionIsImpairedForAsLongAsItsReleaseIsRefused) {
+  rig_.OpenAs(1, Subscribed());
+  const Grant grant = rig_.Take(1, rig_.MakeAcquire("k"));
+  rig_.RefuseAll();
+  rig_.GiveUp(1, grant);
+  PingAfter(absl::Seconds(9));
+  EXPECT_THAT(Reports(1), ElementsAre(kImpaired));
+  rig_.AcceptAll();
+  rig_.Pass(absl::Seconds(3));
+  EXPECT_THAT(Reports(1), ElementsAre(kImpaired, kServing));
+}
+
 TEST_F(HealthReport, ALeaseThatEndsAtItsMaxHoldIsNotLate) {
   rig_.OpenAs(1, Subscribed());
   Acquire acquire = rig_.MakeAcquire("k");
@@ -93,7 +132,7 @@ TEST_F(HealthReport, AWaiterLearnsOfASilentStoreBeforeItCountsAsDown) {
   rig_.Ask(1, acquire);
   PingAfter(absl::Seconds(4));
   EXPECT_THAT(Reports(1), IsEmpty());
-  PingAfter(absl::Seconds(1));
+  rig_.Pass(absl::Seconds(1));
   EXPECT_THAT(Reports(1), ElementsAre(kImpaired));
   EXPECT_THAT(Probed(), ElementsAre(kImpaired));
 }
@@ -116,6 +155,14 @@ TEST_F(HealthReport, AProbeIsServedOnlyAfterTheStoreHasResponded) {
   EXPECT_THAT(Reports(probe_), ElementsAre(kPending, kServing));
   rig_.RefuseAll();
   EXPECT_THAT(Probed(), ElementsAre(kPending, kImpaired));
+}
+
+TEST_F(HealthReport, ADaemonOnAnotherStoreDrawsNoHolders) {
+  rig_.Do(Probe{.channel = 1, .name = {"default", "k"}, .from_other_store = true});
+  EXPECT_THAT(Reports(1), ElementsAre(kPending, kImpaired));
+  rig_.Take(9, rig_.MakeAcquire("k"));  // it is the same store under another id
+  rig_.Do(Probe{.channel = 2, .name = {"default", "k"}, .from_other_store = true});
+  EXPECT_THAT(Reports(2), ElementsAre(kPending, kServing));
 }
 
 TEST_F(HealthReport, AProbeWithoutAValidKeyReadsAnother) {

@@ -100,9 +100,11 @@ TEST_F(HandshakeTest, OpenComesFirstAndOnlyOnce) {
 }
 
 TEST_F(HandshakeTest, OneProbeMayPrecedeOpenAndItsCommandsAreIgnored) {
-  const Handshake::Effects probing = Receive("probe { key: 'k' } commands { ping {} }");
+  const Handshake::Effects probing =
+      Receive("probe { key: 'k' store_id: 'other' } commands { ping {} }");
   ASSERT_EQ(probing.commands.size(), 1);
   EXPECT_EQ(std::get<engine::Probe>(probing.commands[0]).name, (KeyName{"ns", "k"}));
+  EXPECT_TRUE(std::get<engine::Probe>(probing.commands[0]).from_other_store);
   EXPECT_THAT(probing.events, IsEmpty());
   EXPECT_TRUE(OpenOf(SendOpen("features: 'health'")).reports_health);
   for (const char* next : {"probe {}", "commands { request_id: 1 ping {} }"}) {

@@ -1012,14 +1012,17 @@ internal sealed partial class Probe : IMessage
 {
     public string Namespace { get; set; } = "";
     public string Key { get; set; } = "";
+    public byte[] StoreId { get; set; } = [];
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Namespace);
         writer.Write(2, Key);
+        writer.Write(3, StoreId);
     }
     public void ReadField(ulong tag, ref WireReader reader) {
         switch (tag) {
             case 10: Namespace = reader.String(); break;
             case 18: Key = reader.String(); break;
+            case 26: StoreId = reader.Bytes().ToArray(); break;
             default: reader.Skip(tag); break;
         }
     }

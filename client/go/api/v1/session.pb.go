@@ -51,9 +51,10 @@ const (
 	HealthStatus_HEALTH_STATUS_SERVING     HealthStatus = 1
 	// The daemon is waiting for the store, and will send another event.
 	HealthStatus_HEALTH_STATUS_PENDING HealthStatus = 2
-	// The daemon has lost its store, the store has responded to nothing for 5 s, or a renewal for this
-	// session is more than a sixth of its lease late. A probe also gets this from a daemon that is
-	// overloaded, and for 2 s after it has regained its store or failed to renew a lock.
+	// The store, or its part with a key that the session asks for, is unreachable or has been silent
+	// for 5 s. Or a renewal for this session is more than a sixth of its lease late. A probe also
+	// gets this from a daemon that is overloaded, and for 2 s after it has regained its store, failed
+	// to renew a lock, or could not reach a key.
 	HealthStatus_HEALTH_STATUS_IMPAIRED HealthStatus = 3
 )
 
@@ -187,9 +188,12 @@ func (x *SessionRequest) GetProbe() *Probe {
 type Probe struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A key that the session holds or waits for, so that the read goes to the part of the store that
-	// has it. Empty: any part. The response reveals nothing about the key, and needs no right to it.
-	Namespace     string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Key           string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	// has it. Empty: any part. A caller that may not acquire the key gets IMPAIRED.
+	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Key       string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	// From the last `opened`, if the session holds the key. A daemon on another store then responds
+	// with IMPAIRED, because a resume there would lose the lock.
+	StoreId       []byte `protobuf:"bytes,3,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -236,6 +240,13 @@ func (x *Probe) GetKey() string {
 		return x.Key
 	}
 	return ""
+}
+
+func (x *Probe) GetStoreId() []byte {
+	if x != nil {
+		return x.StoreId
+	}
+	return nil
 }
 
 type SessionOpen struct {
@@ -2239,10 +2250,11 @@ const file_holdfast_v1_session_proto_rawDesc = "" +
 	"\x04open\x18\x01 \x01(\v2\x18.holdfast.v1.SessionOpenR\x04open\x127\n" +
 	"\bcommands\x18\x02 \x03(\v2\x1b.holdfast.v1.SessionCommandR\bcommands\x12\x14\n" +
 	"\x05close\x18\x03 \x01(\bR\x05close\x12(\n" +
-	"\x05probe\x18\x04 \x01(\v2\x12.holdfast.v1.ProbeR\x05probe\"7\n" +
+	"\x05probe\x18\x04 \x01(\v2\x12.holdfast.v1.ProbeR\x05probe\"R\n" +
 	"\x05Probe\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
-	"\x03key\x18\x02 \x01(\tR\x03key\"\xf2\x02\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\x12\x19\n" +
+	"\bstore_id\x18\x03 \x01(\fR\astoreId\"\xf2\x02\n" +
 	"\vSessionOpen\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x1a\n" +
 	"\bfeatures\x18\x02 \x03(\tR\bfeatures\x12\x1f\n" +

@@ -153,12 +153,14 @@ class Pong(_message.Message):
     def __init__(self, request_id: _Optional[int] = ..., valid_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., classes: _Optional[_Iterable[_Union[LeaseClassValidity, _Mapping]]] = ...) -> None: ...
 
 class Probe(_message.Message):
-    __slots__ = ["key", "namespace"]
+    __slots__ = ["key", "namespace", "store_id"]
     KEY_FIELD_NUMBER: _ClassVar[int]
     NAMESPACE_FIELD_NUMBER: _ClassVar[int]
+    STORE_ID_FIELD_NUMBER: _ClassVar[int]
     key: str
     namespace: str
-    def __init__(self, namespace: _Optional[str] = ..., key: _Optional[str] = ...) -> None: ...
+    store_id: bytes
+    def __init__(self, namespace: _Optional[str] = ..., key: _Optional[str] = ..., store_id: _Optional[bytes] = ...) -> None: ...
 
 class SessionCommand(_message.Message):
     __slots__ = ["acquire", "acquire_all", "cancel", "detach", "feed", "lost_ack", "ping", "release", "renew", "request_id"]
