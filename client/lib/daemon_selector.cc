@@ -117,10 +117,11 @@ bool DaemonSelector::OnProbeEnded(StreamId stream, const absl::Status& status,
                                   const Situation& situation) {
   Candidate* const probe = FindProbe(stream);
   if (probe == nullptr) return false;
-  // An old daemon is alive, but cannot say whether it has its store.
+  // An old daemon is alive, but cannot say whether it has its store. If it has none, the session
+  // comes back, and must not go there again and again.
   probe->is_old = ReasonOf(status) == Reason::kInvalidField;
-  if (probe->is_old &&
-      (situation.problem == Problem::kSilent || situation.problem == Problem::kGoingAway)) {
+  if (probe->is_old && situation.problem != Problem::kNone &&
+      (situation.problem != Problem::kImpaired || !std::exchange(tried_old_daemon_, true))) {
     return true;
   }
   DropProbe(stream);

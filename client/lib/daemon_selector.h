@@ -33,7 +33,8 @@ class DaemonSelector {
     kNone,
     kSilent,     // any that is not IMPAIRED, or any from the session's own daemon
     kGoingAway,  // SERVING in time, any from the session's own daemon, or that of an old daemon
-    kImpaired,   // SERVING in time, from another daemon, if the problem lasts a moment longer
+    kImpaired,   // SERVING in time, from another daemon, if the problem lasts a moment longer;
+                 // or, once, that of an old daemon
   };
   struct Situation {
     Problem problem = Problem::kNone;
@@ -57,6 +58,8 @@ class DaemonSelector {
   // Its daemon has said that it works on the resume.
   void OnResumeProgress(BootTime now) { current_.responded = now; }
   void OnOpened(const std::string& daemon_id);
+  // Its daemon has shown that it is not impaired.
+  void OnHealthy() { tried_old_daemon_ = false; }
   // `worked`: it served long enough to reset the backoff. `same_address`: its daemon is the first
   // candidate.
   void OnEnded(bool worked, bool same_address, BootTime now);
@@ -113,6 +116,7 @@ class DaemonSelector {
   size_t dials_ = 0;
   int replaced_resumes_ = 0;
 
+  bool tried_old_daemon_ = false;                           // since OnHealthy
   absl::Duration dial_timeout_ = absl::InfiniteDuration();  // as of the last tick
   BootTime next_dial_;
   Problem searching_for_ = Problem::kNone;

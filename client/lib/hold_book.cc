@@ -219,6 +219,12 @@ size_t HoldBook::KnownCount(BootTime now) const {
       std::ranges::count_if(holds_, [&](const auto& item) { return IsListed(item.second, now); }));
 }
 
+bool HoldBook::IsAnyInUse(BootTime now) const {
+  return std::ranges::any_of(holds_, [&](const auto& item) {
+    return item.second.count > 0 && IsListed(item.second, now);
+  });
+}
+
 std::vector<v1::KnownHold> HoldBook::Known(BootTime now) const {
   std::vector<v1::KnownHold> known;
   known.reserve(holds_.size());

@@ -85,6 +85,8 @@ class HoldBook {
   // All under which somebody may still work, for a resume: also what is lost, until it expires.
   std::vector<v1::KnownHold> Known(BootTime now) const;
   size_t KnownCount(BootTime now) const;
+  // Whether work may still run under one of them: it is not being released.
+  bool IsAnyInUse(BootTime now) const;
   // The hold whose validity ends first; empty: nothing is held.
   std::string FirstToEnd() const;
   std::optional<absl::Duration> ShortestLease() const;

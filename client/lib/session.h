@@ -74,6 +74,7 @@ struct SessionEvent {
   Kind kind = Kind::kLost;
   std::string hold_id;
   absl::Duration limit;
+  bool is_waiting = false;  // of kAway: an acquire is unanswered
 };
 
 struct DialedChannel {

@@ -231,7 +231,11 @@ std::vector<SessionEvent> SessionMachine::TakeEvents() {
 }
 
 void SessionMachine::Notify(EventKind kind, std::string hold_id, absl::Duration limit) {
-  events_.push_back({.kind = kind, .hold_id = std::move(hold_id), .limit = limit});
+  events_.push_back(
+      {.kind = kind,
+       .hold_id = std::move(hold_id),
+       .limit = limit,
+       .is_waiting = kind == EventKind::kAway && commands_.FirstAcquire() != nullptr});
 }
 
 v1::SessionRequest& SessionMachine::Outgoing() {
@@ -284,6 +288,7 @@ void SessionMachine::SendProbe(StreamId stream) {
   if (const v1::KnownHold* const hold = holds_->KnownAs(holds_->FirstToEnd())) {
     probe.set_namespace_(hold->namespace_());
     probe.set_key(hold->key());
+    probe.set_store_id(terms_.store_id);
   } else if (const v1::SessionCommand* const command = commands_.FirstAcquire()) {
     probe.set_namespace_(command->acquire().namespace_());
     probe.set_key(command->acquire().key());
@@ -413,9 +418,12 @@ void SessionMachine::OnReply(v1::SessionReply& reply, BootTime now) {
   const v1::SessionCommand& command = entry->command;
   if (command.has_release()) {
     // This daemon goes on trying, but the session may reach a better one first.
-    if (reply.error().reason() == v1::ERROR_REASON_STORE_UNREACHABLE &&
-        !command.release().nested()) {
+    const v1::ErrorReason reason = reply.error().reason();
+    const bool missed_store =
+        reason == v1::ERROR_REASON_STORE_UNREACHABLE || reason == v1::ERROR_REASON_STORE_REFUSED;
+    if (missed_store && !command.release().nested()) {
       commands_.Retain(command);
+      TickBy(now, now);  // the session may be free to move now
     } else {
       holds_->OnGivenBack(command.release().hold_id());
     }
@@ -472,6 +480,7 @@ void SessionMachine::OnPong(const v1::Pong& pong, BootTime now) {
   TickBy(NextPing(), now);
   // A daemon sends a change of its health before the pong, so this one has its store again.
   if (!stream_.impaired) {
+    selector_.OnHealthy();
     for (const std::string& hold_id : commands_.DropRetained()) holds_->OnGivenBack(hold_id);
   }
   if (stream_.silent && now < SilentAt(now, kMinReportedSilence)) {
@@ -540,11 +549,11 @@ void SessionMachine::Leave(BootTime now) {
 }
 
 void SessionMachine::SwitchTo(StreamId probe, BootTime now) {
-  if (!CanResume(now) && holds_->KnownCount(now) > 0) {
+  if (!CanMove(now)) {
     stream_.going_away = true;  // its holds stay, and new acquires use a new session
     return selector_.EndSearch();
   }
-  terms_.survives_break = true;  // if it did not, it has nothing that the break could release
+  terms_.survives_break = true;  // if it did not, it has nothing in use
   BecomeAway(now);
   if (selector_.SwitchTo(probe)) SendOpen(now);
 }
@@ -583,7 +592,7 @@ void SessionMachine::ContinueClose(BootTime now) {
     const bool awaits_undo =
         !holds_->session_over() && (commands_.OwesUndo() || commands_.IsRecovering());
     const bool flows = state_ == State::kOpen && !stream_.silent;
-    const bool awaits_move = stream_.impaired && has_holds && CanResume(now) &&
+    const bool awaits_move = stream_.impaired && has_holds && CanMove(now) &&
                              now - close_begun_ < std::min(away_timeout, kQuickMove);
     if ((flows ? awaits_undo || awaits_move : awaits_daemon) && now < close_limit_) return;
     closing_ = Closing::kDelivering;
@@ -646,7 +655,8 @@ DaemonSelector::Situation SessionMachine::Assess(BootTime now) const {
   const auto problem = [&] {
     if (state_ == State::kAway || holds_->session_over()) return Problem::kNone;
     if (SilentAt(now) <= now && CanResume(now)) return Problem::kSilent;
-    if (stream_.going_away) return CanResume(now) ? Problem::kGoingAway : Problem::kNone;
+    if (stream_.going_away && CanResume(now)) return Problem::kGoingAway;
+    if (stream_.going_away && !CanMove(now)) return Problem::kNone;
     return stream_.impaired && state_ != State::kDetaching ? Problem::kImpaired : Problem::kNone;
   };
   return {.problem = problem(),
@@ -700,6 +710,11 @@ void SessionMachine::TickBy(BootTime time, BootTime now) {
 
 bool SessionMachine::CanResume(BootTime now) const {
   return terms_.survives_break && holds_->KnownCount(now) <= limits::kMaxHoldsToResume;
+}
+
+bool SessionMachine::CanMove(BootTime now) const {
+  return holds_->KnownCount(now) <= limits::kMaxHoldsToResume &&
+         (terms_.survives_break || !holds_->IsAnyInUse(now));
 }
 
 bool SessionMachine::IsIdle(BootTime now) const {

@@ -165,6 +165,8 @@ class SessionMachine {
   bool has_grace() const { return options_.reconnect_grace > absl::ZeroDuration(); }
   bool connected() const { return state_ == State::kOpen || state_ == State::kDetaching; }
   bool CanResume(BootTime now) const;
+  // Whether it can leave a working stream: it can resume, or a break would release nothing in use.
+  bool CanMove(BootTime now) const;
   bool IsIdle(BootTime now) const;
 
   void SendOpen(BootTime now);

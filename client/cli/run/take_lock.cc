@@ -147,6 +147,8 @@ void Tell(const Report& report, const client::SessionEvent& event) {
                         ? "the daemon is shutting down"
                         : absl::StrCat("the daemon is shutting down; the lock will be lost in ",
                                        DurationText(event.limit)));
+  } else if (event.kind == Kind::kAway && event.hold_id.empty() && !event.is_waiting) {
+    report.Progress("away", "disconnected from the daemon; reconnecting");
   } else if (event.kind == Kind::kAway) {
     const char* const what =
         event.hold_id.empty() ? "the position in the wait queue is kept " : "the lock stays valid ";

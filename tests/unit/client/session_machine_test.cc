@@ -155,9 +155,12 @@ class ChoiceOfDaemon : public ::testing::Test {
     if (message.has_open()) {
       if (!daemon.listens) return;
       if (message.open().has_resume()) ++daemon.resumes;
-      if (!daemon.has_store) return End(stream, Fail(Reason::kStoreUnreachable, "", "down"));
+      if (!daemon.has_store && streams_.at(stream).daemon != 0) {
+        return End(stream, Fail(Reason::kStoreUnreachable, "", "down"));
+      }
       if (message.open().has_resume()) delay = 2 * daemon.store_time;
       ServeOpen(stream, message.open(), delay);
+      if (!daemon.has_store) SendHealth(stream, v1::HEALTH_STATUS_IMPAIRED, delay);
     }
     for (const v1::SessionCommand& command : message.commands()) {
       Send(stream, ResponseTo(command, daemon), delay);
@@ -239,6 +242,17 @@ TEST_F(ChoiceOfDaemon, AClientStaysAndProbesRarelyIfNoDaemonHasAStore) {
   EXPECT_EQ(machine_->stream(), kFirstStream);
   EXPECT_TRUE(IsHeld());
   EXPECT_LE(daemons_[0].probes + daemons_[1].probes, 15);
+}
+
+TEST_F(ChoiceOfDaemon, AnOldDaemonIsTriedOnceInAnOutage) {
+  for (const bool has_store : {true, false}) {
+    OpenAndHold(2);
+    daemons_[1] = {.has_store = has_store, .is_old = true};
+    SetStore(0, false);
+    Pass(Seconds(15));
+    EXPECT_EQ(current_daemon(), has_store ? 1 : 0);
+    EXPECT_EQ(daemons_[1].resumes, 1);
+  }
 }
 
 TEST_F(ChoiceOfDaemon, ADaemonThatRegainsItsStoreAtOnceKeepsItsClients) {
@@ -388,6 +402,9 @@ TEST_F(ChoiceOfDaemon, ASessionThatCannotMoveKeepsItsHoldsAndRefusesNewAcquires)
   EXPECT_EQ(machine_->stream(), kFirstStream);
   EXPECT_TRUE(IsHeld());
   EXPECT_EQ(ReasonOf(machine_->Admit(AcquireCommand(), now_)), Reason::kDraining);
+  machine_->PostRelease("h", /*undo=*/false, nullptr, now_);
+  Pass(Seconds(3));
+  EXPECT_EQ(daemons_[1].releases, 1);
 
   Open(2, options);
   SetStore(0, false);
