@@ -69,6 +69,7 @@ MUTANTS = [
     ("crossing-grant-outlasts-lease", OTHERS, "ending.cc", "return since != nullptr &&", "return false &&"),
     ("nested-release-frees", ENGINE, "releases.cc", "command.nested && hold->count ==", "false && hold->count =="),
     ("takeover-overtakes-release", ELSEWHERE, "resumes.cc", "if (IsBeingGivenBack(", "if (false && IsBeingGivenBack("),
+    ("failed-set-keeps-key", ELSEWHERE, "sets_members.cc", "if (grant->op_id.empty() &&", "if (false &&"),
     ("late-reentry-granted", ENGINE, "sessions.cc", "early.channel == session.channel()", "true"),
     ("short-lease-limits-long", FLEET, "validity.cc", "lease_class_ == 0 && ", ""),
     ("pong-overpromises", FLEET, "lease_ends.cc", "first->end - received", "first->end - received + absl::Seconds(1)"),

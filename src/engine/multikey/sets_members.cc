@@ -166,7 +166,16 @@ void Sets::GiveBackMembers(AcquireSet& set) {
   for (SetMember& member : set.members) {
     member.request = 0;
     const std::optional<Grant> grant = std::exchange(member.grant, std::nullopt);
-    if (grant.has_value() && !set.replay_only) releases_.Undo(*grant);
+    if (!grant.has_value() || set.replay_only) continue;
+    // The grant of an attempt at another daemon cannot be undone. If the resume has not named it
+    // either, its client does not know it, and nothing else would stop its renewals.
+    const Hold* const hold = set.session == 0 ? nullptr : holds_.Named(grant->hold_id);
+    if (grant->op_id.empty() && hold != nullptr && hold->partial &&
+        hold->count == hold->releasing + 1) {
+      holds_.GiveBack(*hold);
+    } else {
+      releases_.Undo(*grant);
+    }
   }
 }
 

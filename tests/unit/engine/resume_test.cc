@@ -209,6 +209,20 @@ TEST_F(ResumeElsewhere, AnUnansweredCommandFindsWhatItGot) {
   EXPECT_EQ(rig_.OwnerOf("k"), "");
 }
 
+TEST_F(ResumeElsewhere, AFailedMultiKeyAcquireKeepsNoKeyOfItsFirstAttempt) {
+  TakeElsewhere("a", 6, "sc1");
+  rig_.Take(9, rig_.MakeAcquire("b", kCarol));
+  TakeUp(1, 6, {}, /*sends_again=*/false);
+  rig_.Do(ConfirmResume{1});
+  AcquireAll all;
+  all.ns = "default";
+  all.keys = {{"a"}, {"b"}};
+  all.owner = kAlice;
+  all.command_id = "c1";
+  EXPECT_TRUE(rig_.Answer<NoneGranted>(1, rig_.Tell(1, all)).has_value());
+  EXPECT_EQ(rig_.OwnerOf("a"), "");
+}
+
 TEST_F(ResumeElsewhere, WaitersStandWhereTheyStood) {
   uint64_t last_channel = 20;
   for (const Ordering ordering : {Ordering::kFifo, Ordering::kBarging}) {
