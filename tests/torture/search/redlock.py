@@ -2,9 +2,9 @@
 """Independent Redis servers under a Redlock, and changes to the daemons' lists of them."""
 from typing import ClassVar
 
+from fleet import Fleet
 from schedule import NotApplicable, Timeline, pick
 
-from fleet import Fleet
 from servers import RedisTopology, Server
 from support.redis_server import store_url
 

@@ -10,13 +10,13 @@ import judge
 import network
 import redis
 from consensus import Etcd, ZooKeeper
+from fleet import OPERATIONS, WEIGHTS, Fleet
 from load import TAGS, Load, tag_of
 from redlock import Redlock, RedlockOfFive
 from replicated import MovingAddress, Sentinel
 from schedule import NotApplicable, Timeline
 
 from cluster import Cluster, ValkeyCluster
-from fleet import OPERATIONS, WEIGHTS, Fleet
 from postgres import PooledPostgres, Postgres, SynchronousPostgres
 from support.requests import Refused
 from support.unary_client import UnaryClient
