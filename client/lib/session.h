@@ -115,8 +115,6 @@ struct SessionOptions {
   // and how long Close does in order to release. Unset: 1 s for Close, and for an acquire without
   // a reconnect grace; `patience` limits the rest.
   std::optional<absl::Duration> away_timeout;
-  // Replaces `away_timeout` for Close. Infinite: for as long as the session and a hold are valid.
-  std::optional<absl::Duration> close_timeout;
 };
 
 class SessionDriver;

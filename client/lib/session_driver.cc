@@ -45,7 +45,6 @@ SessionMachine::Options MachineOptions(const SessionOptions& options) {
           .reconnect_grace = options.reconnect_grace,
           .release_on_disconnect = options.release_on_disconnect,
           .away_timeout = options.away_timeout,
-          .close_timeout = options.close_timeout,
           .command_id_prefix = options.reconnect ? RandomPrefix() : ""};
 }
 

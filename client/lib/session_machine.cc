@@ -575,14 +575,14 @@ void SessionMachine::Close(BootTime now) {
   if (!has_opened()) return End(absl::OkStatus(), now);
   closing_ = Closing::kSettling;
   close_begun_ = now;
-  close_limit_ = now + std::max(options_.patience, CloseTimeout());
+  close_limit_ = now + std::max(options_.patience, options_.away_timeout.value_or(kQuickResume));
   ContinueClose(now);
   TickBy(now + kCloseCheckInterval, now);
 }
 
 void SessionMachine::ContinueClose(BootTime now) {
   if (closing_ == Closing::kNo || over()) return;
-  const absl::Duration away_timeout = CloseTimeout();
+  const absl::Duration away_timeout = options_.away_timeout.value_or(kQuickResume);
   // A mere waiter has a grant only if its reply was lost.
   const bool has_holds = holds_->KnownCount(now) > 0 || commands_.OwesUndo();
   const bool awaits_daemon =
@@ -602,10 +602,6 @@ void SessionMachine::ContinueClose(BootTime now) {
   const bool waits =
       connected() && !stream_.silent ? now - stream_.close_sent < kCloseTimeout : awaits_daemon;
   if (!waits || now >= close_limit_) End(absl::OkStatus(), now);
-}
-
-absl::Duration SessionMachine::CloseTimeout() const {
-  return options_.close_timeout.value_or(options_.away_timeout.value_or(kQuickResume));
 }
 
 void SessionMachine::End(const absl::Status& why, BootTime now) {

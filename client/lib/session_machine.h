@@ -43,7 +43,6 @@ class SessionMachine {
     absl::Duration reconnect_grace;
     bool release_on_disconnect = false;
     std::optional<absl::Duration> away_timeout;
-    std::optional<absl::Duration> close_timeout;
     // Begins each command_id, and must differ from that of every other session. Empty: the driver
     // cannot start further streams, so the session ends with its first.
     std::string command_id_prefix;
@@ -204,7 +203,6 @@ class SessionMachine {
   DaemonSelector::Situation Assess(BootTime now) const;
   // When the current stream counts as silent. `least` is the shortest time that a pong may take.
   BootTime SilentAt(BootTime now, absl::Duration least = absl::ZeroDuration()) const;
-  absl::Duration CloseTimeout() const;
   BootTime NextPing() const;
   bool PingsForCommands() const;
   BootTime NextTick(BootTime now) const;

@@ -61,7 +61,6 @@ void SessionClient::OpenSession() {
   options.ttl = style_.ttl;
   options.release_on_disconnect = style_.kind == Kind::kDetachable;
   if (style_.kind == Kind::kWithGrace) options.reconnect_grace = style_.ttl * 1.25;
-  if (style_.patient_close) options.close_timeout = absl::InfiniteDuration();
   ++sessions_;
   if (style_.kind != Kind::kPlain) {
     options.command_id_prefix = absl::StrCat("a-command-of-", name(), ".", sessions_, ".");
@@ -124,9 +123,30 @@ void SessionClient::Close() {
     for (const auto& [id, pending] : std::map(session_->pending)) {
       if (!pending->reply.has_value()) GiveUp(id);
     }
-    for (const Hold& hold : holds()) checker_.OnLetGo(hold);
+    for (const Hold& hold : holds()) {
+      checker_.OnLetGo(hold);
+      for (uint32_t i = 0; i < hold.count && style_.patient_close; ++i) {
+        session_->machine.PostRelease(hold.hold_id, /*undo=*/false, nullptr, process().Now());
+      }
+    }
     Reset();
-    session_->machine.Close(process().Now());
+    style_.patient_close ? CloseAfterReleases() : session_->machine.Close(process().Now());
+  });
+}
+
+void SessionClient::CloseAfterReleases() {
+  client::SessionMachine& machine = session_->machine;
+  const BootTime now = process().Now();
+  const auto is_pending = [&](const v1::KnownHold& hold) {
+    return machine.holds().ReleasePendingUntil(hold.hold_id()) > now;
+  };
+  if (!machine.has_opened() || std::ranges::none_of(machine.holds().Known(now), is_pending)) {
+    return machine.Close(now);
+  }
+  world_.After(100 * kMillisecond, [this, session = sessions_] {
+    process().Run([this, session] {
+      if (session_.has_value() && session == sessions_) CloseAfterReleases();
+    });
   });
 }
 

@@ -36,7 +36,7 @@ struct SessionStyle {
   // resume.
   Nanos longest_restart = 0;
   bool fragile = false;
-  // Like `holdfast run`, it tries to deliver a `close` for as long as its locks would be valid.
+  // Like `holdfast run`, it releases its locks first, and waits for that while they would be valid.
   bool patient_close = false;
 };
 
@@ -119,6 +119,7 @@ class SessionClient final : public Client {
   void OnDetached(const Stream& stream);
   void OnEnd(client::StreamId id, const absl::Status& status);
 
+  void CloseAfterReleases();
   void EditResume(Stream& stream, v1::SessionRequest& message);
   void AbandonAttempt(Stream& stream, const v1::SessionResume& resume, Nanos late);
   void RepeatLater(const v1::SessionCommand& command, const v1::SessionReply& reply);

@@ -375,20 +375,17 @@ TEST_F(ChoiceOfDaemon, AReleaseIsLeftToADaemonThatHasRegainedItsStore) {
   EXPECT_EQ(machine_->holds().KnownCount(now_), 0);
 }
 
-TEST_F(ChoiceOfDaemon, CloseCanWaitForAsLongAsTheLockIsValid) {
-  SessionMachine::Options options;
-  options.close_timeout = absl::InfiniteDuration();
+TEST_F(ChoiceOfDaemon, AReleaseIsRetriedForAsLongAsTheLockWouldBeValid) {
   for (const bool returns : {true, false}) {
-    OpenAndHold(1, options);
+    OpenAndHold(1);
     daemons_[0].listens = false;
     Break();
     machine_->PostRelease("h", /*undo=*/false, nullptr, now_);
-    machine_->Close(now_);
     Pass(Seconds(6));
-    ASSERT_FALSE(machine_->over());
+    ASSERT_GT(machine_->holds().ReleasePendingUntil("h"), now_);
     daemons_[0].listens = returns;
     Pass(Seconds(2));
-    EXPECT_TRUE(machine_->over());
+    EXPECT_EQ(machine_->over(), !returns);
     EXPECT_EQ(daemons_[0].releases, returns ? 1 : 0);
   }
 }
