@@ -142,7 +142,7 @@ def test_probes_end_with_the_problem(driver: Driver, problem: Problem) -> None:
         (IMPAIRED, "b", "PENDING SERVING", True),
         (IMPAIRED, "b", "PENDING IMPAIRED", False),
         (IMPAIRED, "a", "PENDING SERVING", False),
-        (IMPAIRED, "b", "legacy", False),
+        (IMPAIRED, "b", "legacy", True),
     ],
 )
 def test_who_succeeds_a_stream(driver: Driver, problem: Problem, daemon: str, responses: str, moves: bool) -> None:
@@ -152,6 +152,15 @@ def test_who_succeeds_a_stream(driver: Driver, problem: Problem, daemon: str, re
     driver.wait(10)
     assert driver.selector.successor is (probe if moves else None)
     assert (probe in driver.selector.probes) == moves
+
+
+def test_an_impaired_session_tries_an_old_daemon_only_once(driver: Driver) -> None:
+    driver.refuse(driver.suffer(IMPAIRED), legacy=True)
+    driver.switch()
+    driver.cut()
+    driver.open()
+    driver.refuse(driver.suffer(IMPAIRED), legacy=True)
+    assert not driver.selector.successor
 
 
 def test_a_connection_that_is_going_away_does_not_succeed_another(driver: Driver) -> None:

@@ -28,7 +28,7 @@ class Daemon:
     def open(self, features: list[str] = RESUMABLE, ttl: int = 12) -> Session:
         self.session = Session(Config(None, {"ttl": ttl}), {}, Warnings(print), lambda: self.now - self.stalled)
         self.session.open_request(SessionOpen())
-        self.say(opened={"ttl": {"seconds": ttl}, "features": features})
+        self.say(opened={"ttl": {"seconds": ttl}, "features": features, "store_id": b"store"})
         return self.session
 
     def say(self, **event: object) -> None:
@@ -46,12 +46,10 @@ class Daemon:
         call.claim.delivered = True
         return call.claim
 
-    def fail_release(self, claim: Claim) -> None:
+    def fail_release(self, claim: Claim, reason: str = "STORE_UNREACHABLE") -> None:
         (call,) = self.session.release(claim, undo=False)
         self.session.batch()
-        self.say(
-            reply={"request_id": call.request_id, "error": {"code": 14, "reason": "ERROR_REASON_STORE_UNREACHABLE"}}
-        )
+        self.say(reply={"request_id": call.request_id, "error": {"code": 14, "reason": f"ERROR_REASON_{reason}"}})
         assert call.finished and not call.error
 
     def wait(self, seconds: float) -> None:
@@ -109,6 +107,7 @@ def test_time_left_and_the_probe_follow_the_first_hold_to_expire(daemon: Daemon)
     daemon.wait(1)
     probe = session.probe_request()
     assert session.time_left == 5 and probe.probe.key == "short" and probe.commands[0].HasField("ping")
+    assert probe.probe.store_id == b"store"
 
 
 @pytest.mark.parametrize("problem", [Problem.SILENT, Problem.GOING_AWAY])
@@ -145,6 +144,12 @@ def test_a_release_that_missed_the_store_is_repeated(daemon: Daemon, recovers: b
         daemon.say(health={"status": "HEALTH_STATUS_SERVING"})
     daemon.wait(seconds)
     assert daemon.repeated_releases() == repeated
+
+
+def test_a_release_that_a_shard_refused_is_repeated(daemon: Daemon) -> None:
+    daemon.open()
+    daemon.fail_release(daemon.grant(), "STORE_REFUSED")
+    assert daemon.repeated_releases()
 
 
 def test_close_waits_two_seconds_to_leave_an_impaired_daemon(daemon: Daemon) -> None:

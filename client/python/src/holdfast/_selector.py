@@ -87,6 +87,7 @@ class Selector:
         self._session_start = math.inf
         self._own_daemon: str | None = None  # of the latest `opened`
         self._replaced = 0  # resumes, since then
+        self._tried_legacy = False  # in this outage; if it has no store either, the session comes back and stays
 
     @property
     def attempts(self) -> list[Attempt]:
@@ -124,6 +125,7 @@ class Selector:
         assert self.current and self.successor
         self._replaced += not self.current.opened
         if self.successor.legacy:
+            self._tried_legacy = True
             self.current = Attempt(self.successor.candidate, now, legacy=True)
         else:
             self.current = self.successor
@@ -137,6 +139,8 @@ class Selector:
                 return self._due - now
             self.current = self._dial(now)
         problem, silent_at = self._diagnose(self.current, situation, now)
+        if not problem and self.current.opened and now - self.current.started >= _STABLE:
+            self._tried_legacy = False
         if problem is not self.problem:
             self.problem, self.successor = problem, None
             # An earlier response may have come from the very daemon that is now silent.
@@ -186,7 +190,8 @@ class Selector:
     def _ready_at(self, probe: Attempt, current: Attempt, situation: Situation, store_time: float) -> float:
         """When the probe can replace the current stream, going by what it has been told so far."""
         if probe.responded is None:
-            return -math.inf if probe.legacy and self.problem is not Problem.IMPAIRED else math.inf
+            is_spent = self._tried_legacy and self.problem is Problem.IMPAIRED
+            return -math.inf if probe.legacy and not is_spent else math.inf
         is_own = probe.daemon_id == self._own_daemon  # which resumes the session without the store
         in_time = probe.status == HEALTH_STATUS_SERVING and probe.heard - probe.responded <= store_time
         match self.problem:

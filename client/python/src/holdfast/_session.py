@@ -33,6 +33,7 @@ _CLOSED = "the client was closed"
 # The owner holds the key in another mode, or by a hold that is lost and not over yet.
 _OWNER_HAS_KEY = ("UPGRADE_REFUSED", "MODE_MISMATCH", "LEASE_EXPIRED")
 CLOSE_TIMEOUT = 1  # for the daemon to confirm `close`
+_MISSED_STORE = ("STORE_UNREACHABLE", "STORE_REFUSED")  # a cluster refuses the keys of a shard that it cannot reach
 _MOVE_TIMEOUT = 2  # for a closing session to leave an impaired daemon
 _MIN_TICK = 0.01  # a tick visits every hold and call
 
@@ -202,8 +203,9 @@ class Session:
     def probe_request(self) -> SessionRequest:
         """Names a key, so that the daemon asks the part of its store that this session needs."""
         keys = [hold.key for hold in sorted(self.holds.by_id.values(), key=lambda hold: hold.validity.until)[:1]]
+        store_id = self.opened.store_id if keys and self.opened else b""
         keys = keys or [call.request.keys[0] for call in self.calls.all() if isinstance(call, AcquireCall)]
-        probe = Probe(namespace=self.config.namespace, key=keys[0] if keys else "")
+        probe = Probe(namespace=self.config.namespace, key=keys[0] if keys else "", store_id=store_id)
         return SessionRequest(probe=probe, commands=[SessionCommand(ping={})])  # an old relay drops what looks empty
 
     def batch(self) -> SessionRequest | None:
@@ -413,7 +415,7 @@ class Session:
             call.finish(error or self._grant(call, reply, now))
         elif isinstance(call, HoldCall):
             call.finish(self._refused(call, error) if error else None)
-            if call.kind == "release" and error and error.code == "STORE_UNREACHABLE" and not call.hold.claims:
+            if call.kind == "release" and error and error.code in _MISSED_STORE and not call.hold.claims:
                 self.calls.retain(call)  # this daemon goes on trying, but the session may reach a better one first
             elif call.kind != "feed":
                 self.holds.returned(call.hold)
