@@ -15,12 +15,6 @@ from support.waiting import TIMEOUT, stays, until
 MINUTE = 60_000
 
 
-@pytest.fixture(autouse=True)
-def library_with_probes(driver):
-    if driver.language not in ("cpp", "python"):
-        pytest.skip("this library sends no probes")
-
-
 @pytest.fixture
 def linked_daemon(stack, folder):
     """Starts a daemon on a shared Redis. Its `link` to that Redis can fail."""

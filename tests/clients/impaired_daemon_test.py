@@ -15,10 +15,8 @@ HOUR_MS = 3_600_000
 
 
 @pytest.fixture
-def fleet(driver, stack, folder):
+def fleet(stack, folder):
     """Two daemons, and the link between the first and their store."""
-    if driver.language != "cpp":
-        pytest.skip("this library stays at a daemon that has lost its store")
     redis = stack.enter_context(RedisServer(folder))
     link = stack.enter_context(contextlib.closing(Relay(f"{folder}/link", redis.socket)))
     first, second = (stack.enter_context(Daemon(url, "--no-grace")) for url in (f"redis+unix://{link.path}", redis.url))
