@@ -304,7 +304,7 @@ func TestADeposedLeaderIsNotAnnouncedAgain(t *testing.T) {
 		terms = append(terms, l.Token)
 		return true
 	}}
-	conn, err := client.dialer.dial(nil)
+	conn, err := client.dialer.dial(client.dialer.sockets.Preferred())
 	expect(t, err, nil)
 	defer conn.Close()
 	service := pb.NewLockServiceClient(conn)

@@ -87,6 +87,14 @@ func (c *call) finish(err error) {
 	}
 }
 
+// resultAtEnd returns the call's result if its session ends. A hold ends with it, so only an acquire fails.
+func (c *call) resultAtEnd(cause error) error {
+	if c.kind == acquireCall {
+		return cause
+	}
+	return nil
+}
+
 func (c *call) await(ctx context.Context) error {
 	select {
 	case <-c.done:
@@ -138,6 +146,7 @@ type callTable struct {
 	queued      []*call
 	control     []*pb.SessionCommand // pings and cancels, which go first
 	inFlight    map[uint64]*call
+	retained    []*call // answered releases that missed the store, for the next resume
 }
 
 func (t *callTable) empty() bool { return len(t.queued) == 0 && len(t.inFlight) == 0 }
@@ -225,21 +234,29 @@ func (t *callTable) releases() []*call {
 	return slices.DeleteFunc(t.all(), func(c *call) bool { return c.kind != releaseCall })
 }
 
-// finishInterrupted ends the wait for the overdue releases and progress heartbeats that began before
-// breakEnd. They have not failed, because the resume delivers them.
-func (t *callTable) finishInterrupted(now, breakEnd time.Duration) {
-	for _, c := range t.all() {
-		if c.kind != acquireCall && c.begun <= breakEnd && now > c.begun+responseTimeout {
-			c.finish(nil)
-		}
+// restoreRetained makes the releases that missed the store unanswered again.
+func (t *callTable) restoreRetained() {
+	for _, c := range t.retained {
+		t.inFlight[c.requestID] = c
 	}
+	t.retained = nil
 }
 
-func (t *callTable) expire(now time.Duration, resuming bool) {
+// expire ends the wait for the overdue calls. A release has not failed: its work is done, and the daemon,
+// a resume or the lease frees the key. Nor has a progress heartbeat that began before breakEnd.
+func (t *callTable) expire(now, breakEnd time.Duration, resuming bool, log *warnings) {
 	for _, c := range t.all() {
-		if now > c.begun+c.wait+responseTimeout {
+		overdue := now > c.begun+c.wait+responseTimeout
+		switch {
+		case c.finished:
+		case overdue && c.kind == releaseCall:
+			log.unconfirmedRelease(c.hold.known.Key, c.onFinish != nil)
+			c.finish(nil)
+		case overdue && c.kind != acquireCall && c.begun <= breakEnd:
+			c.finish(nil)
+		case overdue:
 			t.abandon(c, errNoResponse)
-		} else if resuming && c.kind == acquireCall && now > c.begun+c.outageLimit {
+		case resuming && c.kind == acquireCall && now > c.begun+c.outageLimit:
 			t.abandon(c, errNoDaemon)
 		}
 	}

@@ -149,11 +149,12 @@ func (s *session) expireLocked(now time.Duration) {
 		if s.terms.outlastsStalls() && !h.expired {
 			end = h.validity.MaxHoldEnd() // the daemon keeps the key for work that may still run
 		}
-		if now >= end {
+		if now >= end || s.expiredAt != 0 {
 			h.expired = true
 			expired = append(expired, h)
 		}
 	}
+	s.dropRetainedLocked(func(h *hold) bool { return h.expired })
 	for _, h := range expired {
 		for _, c := range slices.Clone(h.claims) {
 			if len(c.locks) == 0 || c.scoped() {
@@ -172,11 +173,23 @@ func (s *session) expireLocked(now time.Duration) {
 	}
 }
 
+// dropRetainedLocked stops repeating the releases of these holds that had missed the store.
+func (s *session) dropRetainedLocked(drop func(*hold) bool) {
+	s.calls.retained = slices.DeleteFunc(s.calls.retained, func(c *call) bool {
+		dropped := drop(c.hold)
+		if dropped {
+			s.holds.returned(c.hold)
+		}
+		return dropped
+	})
+}
+
 // forgetExpiredLocked keeps a hold for one more lease if the daemon's copy matters: the daemon may still
 // be renewing it, or would let the next borrower of its owner reenter it.
 func (s *session) forgetExpiredLocked(h *hold, now time.Duration) {
 	maybeRenewed := h.loss != nil && h.loss.Reason == LossLeaseExpired
 	switch {
+	case s.expiredAt != 0: // the session is about to end
 	case (maybeRenewed || h.borrowed) && now < h.validity.Until()+h.validity.FirstLease():
 	case maybeRenewed:
 		s.acknowledgeLocked(h, now)
@@ -214,12 +227,31 @@ func (s *session) close() (releases []*call, lingers bool) {
 	return releases, s.blocks > 0
 }
 
-// endIfDoneLocked ends a retired or disconnected session that has nothing left to do.
+// endIfDoneLocked ends a session that has nothing left to do on its stream, or has lost it and need not resume.
 func (s *session) endIfDoneLocked(now time.Duration) {
+	if s.goingAway && !s.leaving && !s.resumable() {
+		s.retired = true
+	}
 	switch {
-	case s.ctx.Err() != nil || s.closeBy != 0:
+	case s.ctx.Err() != nil:
+	case s.expiredAt != 0:
+		// Without pings, the daemon ends the session too. Until then `lost_ack` frees a key early.
+		over := s.uptime(now)-s.expiredAt > max(s.terms.ttl, s.terms.grace)
+		if s.blocks > 0 {
+			s.closingSince = now
+		}
+		if over || !s.online || s.silent || len(s.holds.byID) == 0 || s.closed && now-s.closingSince > closeTimeout {
+			s.endLocked(errSessionExpired)
+		}
+	case s.closeBy != 0:
+		if s.uptime(now) >= s.closeBy && !(s.resumable() && s.closeNeedsDaemon(now-s.closingSince)) {
+			s.silent = true
+			s.endLocked(ErrClosed)
+		}
 	case s.opened != nil && !s.online && s.idle():
 		s.endLocked(errNoDaemon)
+	case (s.silent || s.goingAway) && !s.closed && s.unused():
+		s.endLocked(errNoResponse)
 	case !s.retired:
 	case s.blocks > 0:
 		s.closingSince = now
@@ -227,7 +259,7 @@ func (s *session) endIfDoneLocked(now time.Duration) {
 		if s.mayCloseLocked(now - s.closingSince) {
 			s.finishClosingLocked(now)
 		}
-	case s.idle():
+	case s.unused():
 		s.endLocked(errDraining)
 	}
 }
@@ -238,7 +270,7 @@ func (s *session) finishClosingLocked(now time.Duration) {
 		s.endLocked(ErrClosed)
 		return
 	}
-	s.closeBy = now + closeTimeout
+	s.closeBy = s.uptime(now) + closeTimeout
 	s.calls.ready.notify()
 }
 
@@ -256,12 +288,25 @@ func (s *session) mayCloseLocked(elapsed time.Duration) bool {
 	if s.calls.flushing() {
 		return false // each is given up after the response timeout
 	}
-	// The process may exit as soon as the last block returns, so its release is awaited.
-	pending := s.calls.undoing() || s.lingered && !s.calls.empty()
-	if s.serving() {
-		return !pending && !s.unconfirmed && !s.calls.recovering() || elapsed > max(responseTimeout, s.config.ConnectTimeout)
+	if !s.serving() {
+		return !s.closeNeedsDaemon(elapsed)
 	}
+	if s.impaired && elapsed < min(moveTimeout, s.config.ConnectTimeout) && s.holds.unexpired() > 0 && s.canMove() {
+		return false
+	}
+	if s.silent && !s.closeNeedsDaemon(elapsed) {
+		return true
+	}
+	return !s.owesRelease() && !s.unconfirmed && !s.calls.recovering() || elapsed > max(responseTimeout, s.config.ConnectTimeout)
+}
+
+// owesRelease reports whether `close` must wait for a reply. The process may exit as soon as the last
+// block returns, so its release is awaited. It requires mu.
+func (s *session) owesRelease() bool { return s.calls.undoing() || s.lingered && !s.calls.empty() }
+
+// closeNeedsDaemon reports whether a closing session goes on looking for a daemon. It requires mu.
+func (s *session) closeNeedsDaemon(elapsed time.Duration) bool {
 	// An unanswered acquire may have been granted.
-	pending = pending || !s.calls.empty() && elapsed < closeTimeout
-	return !pending && s.holds.unexpired() == 0 || elapsed > s.config.ConnectTimeout
+	pending := s.owesRelease() || s.holds.unexpired() > 0 || !s.calls.empty() && elapsed < closeTimeout
+	return pending && elapsed <= s.config.ConnectTimeout
 }

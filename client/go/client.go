@@ -164,7 +164,8 @@ func (c *Client) AcquireAll(ctx context.Context, keys []string, options ...Optio
 }
 
 // WithLock runs work under the lock and releases it, even after a panic. The context of work ends
-// with ctx or with the lock. If the lock was lost, the result matches [ErrLost].
+// with ctx or with the lock. If the lock was lost, the result matches [ErrLost]. An outage at the release
+// is no error, so [ErrUnavailable] means that work did not run, unless work returns it.
 func (c *Client) WithLock(ctx context.Context, key string, work func(context.Context, *Lock) error, options ...Option) (err error) {
 	if work == nil {
 		return fmt.Errorf("%w: the function to run under the lock is nil", ErrInvalidArgument)
@@ -292,7 +293,7 @@ func (c *Client) startAcquire(pending *call) (*session, []*call, error) {
 	s.startAcquire(pending)
 	go func() {
 		defer close(disconnected)
-		(&transport{session: s, dialer: c.dialer}).run()
+		newTransport(s, c.dialer).run()
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.sessions, s)

@@ -37,8 +37,26 @@ const (
 type connection struct {
 	*grpc.ClientConn
 	address string
-	turn    uint64
+	dialed  socket.Candidate
 	socket  atomic.Pointer[socket.Conn] // the latest; nil until it has connected
+}
+
+func (c *connection) candidate() socket.Candidate {
+	if s := c.socket.Load(); s != nil {
+		return s.Candidate()
+	}
+	return c.dialed
+}
+
+// goingAway reports whether a connection that carries a stream has got a GOAWAY. gRPC shows that
+// only as a change of state.
+func (c *connection) goingAway() bool {
+	return c.GetState() == connectivity.Idle && !c.socket.Load().Cut()
+}
+
+// awaitGoAway is goingAway after the next change of state. A stream can work before the state is Ready.
+func (c *connection) awaitGoAway(ctx context.Context) bool {
+	return c.WaitForStateChange(ctx, connectivity.Connecting) && c.WaitForStateChange(ctx, connectivity.Ready) && c.goingAway()
 }
 
 // connect returns the connection's state once it is ready or has failed, or after the timeout.
@@ -47,7 +65,7 @@ func (c *connection) connect(ctx context.Context, timeout time.Duration) connect
 	if state == connectivity.Ready {
 		return state
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := withRunningTimeout(ctx, timeout)
 	defer cancel()
 	for ; state == connectivity.Idle || state == connectivity.Connecting; state = c.GetState() {
 		if c.Connect(); !c.WaitForStateChange(ctx, state) {
@@ -62,12 +80,11 @@ type dialer struct {
 	config    Config
 	token     bearerToken
 	sockets   *socket.Dialer
-	failures  atomic.Uint64 // selects the address
-	connected atomic.Bool   // whether any daemon has ever responded
+	connected atomic.Bool // whether any daemon has ever responded
 }
 
 func newDialer(config Config) (*dialer, error) {
-	d := &dialer{config: config, token: bearerToken{config.Token, config.TokenFile}, sockets: socket.NewDialer()}
+	d := &dialer{config: config, token: bearerToken{config.Token, config.TokenFile}, sockets: socket.NewDialer(config.Addresses)}
 	for _, address := range config.Addresses {
 		if _, err := d.transport(address); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrInvalidArgument, err)
@@ -82,29 +99,21 @@ func newDialer(config Config) (*dialer, error) {
 }
 
 // with runs use on a new connection, so that a load balancer can pick another daemon each time.
-func (d *dialer) with(use func(*grpc.ClientConn) error) error {
-	conn, err := d.dial(nil)
+func (d *dialer) with(use func(*connection) error) error {
+	conn, err := d.dial(d.sockets.Preferred())
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	if err := use(conn.ClientConn); err != nil {
-		d.avoid(conn)
+	if err := use(conn); err != nil {
+		d.sockets.Avoid(conn.candidate())
 		return fmt.Errorf("%w (daemon %s)", err, conn.address)
 	}
 	return nil
 }
 
-// avoid moves on to the next address, unless the failure of another connection already has.
-func (d *dialer) avoid(conn *connection) {
-	if s := conn.socket.Load(); s != nil {
-		d.sockets.Avoid(s)
-	}
-	d.failures.CompareAndSwap(conn.turn, conn.turn+1)
-}
-
-// round returns how many attempts it takes to try every IP address of every name.
-func (d *dialer) round() int { return len(d.config.Addresses) * d.sockets.MaxPeers() }
+// round returns how many attempts it takes to try every candidate.
+func (d *dialer) round() int { return d.sockets.Len() }
 
 // attemptTimeout leaves time for the other addresses if one is silent.
 func (d *dialer) attemptTimeout() time.Duration {
@@ -129,17 +138,11 @@ func (d *dialer) retryPeriod(wait time.Duration) time.Duration {
 	return d.config.ConnectTimeout
 }
 
-// dial returns a connection that connects on first use: to where like went, or if that is nil, to the
-// current address.
-func (d *dialer) dial(like *connection) (_ *connection, err error) {
-	conn := &connection{turn: d.failures.Load()}
-	var preferred *socket.Conn
-	if like != nil {
-		conn.turn, preferred = like.turn, like.socket.Load()
-	}
-	conn.address = d.config.Addresses[conn.turn%uint64(len(d.config.Addresses))]
-	conn.ClientConn, err = d.channel(conn.address, func(ctx context.Context, target string) (net.Conn, error) {
-		s, err := d.sockets.Dial(ctx, target, preferred)
+// dial returns a connection that connects on first use. TLS verifies the address's name, whatever the IP address.
+func (d *dialer) dial(candidate socket.Candidate) (_ *connection, err error) {
+	conn := &connection{dialed: candidate, address: d.sockets.Address(candidate)}
+	conn.ClientConn, err = d.channel(conn.address, func(ctx context.Context, _ string) (net.Conn, error) {
+		s, err := d.sockets.Dial(ctx, candidate)
 		if err != nil {
 			return nil, err
 		}
@@ -147,7 +150,7 @@ func (d *dialer) dial(like *connection) (_ *connection, err error) {
 		return s, nil
 	})
 	if err != nil {
-		d.avoid(conn)
+		d.sockets.Avoid(candidate)
 		// The settings were valid at first: the files may be in the middle of a rotation.
 		return nil, fmt.Errorf("%w: %w (daemon %s)", ErrUnavailable, err, conn.address)
 	}

@@ -58,7 +58,7 @@ func (c *Client) Observe(ctx context.Context, election string) iter.Seq2[Leader,
 		settle(ctx, c.releases.on([]string{election}, nil))
 		o := observer{dialer: c.dialer, key: election, yield: yield}
 		for attempt, start := 0, time.Now(); ; attempt++ {
-			err := c.dialer.with(func(conn *grpc.ClientConn) error { return o.watch(ctx, pb.NewLockServiceClient(conn)) })
+			err := c.dialer.with(func(conn *connection) error { return o.watch(ctx, conn) })
 			if o.stopped {
 				return
 			}
@@ -82,19 +82,20 @@ type observer struct {
 	endedTerm        int64 // Inspect lists a deposed leader until it acknowledges
 }
 
-func (o *observer) watch(ctx context.Context, service pb.LockServiceClient) error {
+func (o *observer) watch(ctx context.Context, conn *connection) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	responses := make(chan *pb.WatchResponse)
+	service, responses := pb.NewLockServiceClient(conn), make(chan *pb.WatchResponse)
 	go func() { cancel(o.receive(ctx, service, responses)) }()
+	stopTimer := afterRunning(ctx, o.dialer.attemptTimeout(), func() { cancel(errNoResponse) })
 	select {
 	case <-responses: // the watch has begun
+		stopTimer()
 		o.dialer.connected.Store(true)
-	case <-time.After(o.dialer.attemptTimeout()):
-		return errNoResponse
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+	go func() { cancel(o.dialer.monitor(ctx, conn)) }()
 	err := o.inspect(ctx, service)
 	for err == nil && !o.stopped {
 		select {
@@ -103,7 +104,7 @@ func (o *observer) watch(ctx context.Context, service pb.LockServiceClient) erro
 				err = o.inspect(ctx, service)
 			}
 		case <-time.After(o.dialer.config.finiteTTL()):
-			err = o.inspect(ctx, service) // tells a quiet election from a dead connection
+			err = o.inspect(ctx, service) // behind one address, only this shows a daemon without its store
 		case <-ctx.Done():
 			err = context.Cause(ctx)
 		}

@@ -120,6 +120,22 @@ func (e *Error) ownerHoldsKey() bool {
 	return false
 }
 
+func missedStore(e *pb.Error) bool {
+	return e.GetReason() == pb.ErrorReason_ERROR_REASON_STORE_UNREACHABLE || e.GetReason() == pb.ErrorReason_ERROR_REASON_STORE_REFUSED
+}
+
+// preferRefusal returns the latest failure, unless only the earlier one came from a daemon, which says more.
+func preferRefusal(earlier, latest error) error {
+	refusal := func(err error) bool {
+		e, ok := errors.AsType[*Error](err)
+		return ok && e.Reason != pb.ErrorReason_ERROR_REASON_UNSPECIFIED
+	}
+	if refusal(earlier) && !refusal(latest) {
+		return earlier
+	}
+	return latest
+}
+
 func daemonError(e *pb.Error) *Error {
 	return &Error{codes.Code(e.GetCode()), e.GetReason(), e.GetField(), e.GetMessage(), e.GetRetryAfter().AsDuration()}
 }

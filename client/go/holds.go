@@ -101,6 +101,11 @@ func (t *holdTable) grant(c *call, grants []*pb.Grant, opened *pb.SessionOpened,
 
 func (h *hold) ownerKey() ownerKey { return ownerKey{h.known.Owner, h.known.Key} }
 
+// granted reports whether the daemon counts a grant that is neither released nor acknowledged.
+func (h *hold) granted() bool { return h.grants > 0 }
+
+func (h *hold) inUse() bool { return h.granted() && !h.expired }
+
 // covers reports whether a reentry asks for nothing that the hold lacks.
 func (h *hold) covers(r *request) bool {
 	sameMode := r.mode == h.known.Mode && r.limit == h.known.Limit
@@ -172,6 +177,25 @@ func (t *holdTable) limits() (next, shortestLease time.Duration) {
 		}
 	}
 	return next, shortestLease
+}
+
+func (t *holdTable) any(is func(*hold) bool) bool {
+	for _, h := range t.byID {
+		if is(h) {
+			return true
+		}
+	}
+	return false
+}
+
+// firstToEnd returns the hold that is neither lost nor expired and has the least validity, or nil.
+func (t *holdTable) firstToEnd() (first *hold) {
+	for _, h := range t.byID {
+		if h.loss == nil && !h.expired && (first == nil || h.validity.Until() < first.validity.Until()) {
+			first = h
+		}
+	}
+	return first
 }
 
 func (t *holdTable) unexpired() (count int) {

@@ -132,8 +132,8 @@ func (l *Lock) Heartbeat(ctx context.Context) error {
 }
 
 // Release releases the lock, and returns a [*LostError] if it was lost before. Further calls
-// return nil. It takes no context because it must also run after a cancellation. If the daemon is
-// silent it returns [ErrUnavailable] after 10 s, and the release continues in the background.
+// return nil. It takes no context because it must also run after a cancellation. If the daemon or
+// its store is silent, it returns nil after at most 10 s, and the release continues in the background.
 // With [Config.BackgroundRelease] it does not wait for the daemon.
 func (l *Lock) Release() error {
 	calls, loss := l.startRelease()

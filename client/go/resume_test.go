@@ -11,6 +11,7 @@ import (
 
 	pb "holdfast.example/holdfast/api/v1"
 	"holdfast.example/holdfast/internal/clock"
+	"holdfast.example/holdfast/internal/selector"
 	"holdfast.example/holdfast/internal/validity"
 )
 
@@ -23,7 +24,8 @@ func (f fixture) resume(opened *pb.SessionOpened) {
 }
 
 func TestOptionsChooseTheTerms(t *testing.T) {
-	both, detach := []string{resumeFeature, detachFeature}, []string{detachFeature}
+	both, detach := []string{resumeFeature, detachFeature, healthFeature}, []string{detachFeature, healthFeature}
+	health := []string{healthFeature}
 	noGrace, minute := []Option{WithReconnectGrace(0)}, []Option{WithReconnectGrace(time.Minute)}
 	for name, c := range map[string]struct {
 		config     Config
@@ -35,8 +37,8 @@ func TestOptionsChooseTheTerms(t *testing.T) {
 		"no TTL":                  {Config{TTL: NoTTL}, nil, both, 0, 0},
 		"release on disconnect":   {Config{ReleaseOnDisconnect: true}, nil, detach, defaultTTL, 0},
 		"explicit grace of 0":     {Config{}, noGrace, detach, defaultTTL, 0},
-		"the client's grace wins": {Config{ReconnectGrace: time.Minute}, noGrace, nil, defaultTTL, time.Minute},
-		"the lock's grace wins":   {Config{TTL: NoTTL, ReleaseOnDisconnect: true}, minute, nil, defaultTTL, time.Minute},
+		"the client's grace wins": {Config{ReconnectGrace: time.Minute}, noGrace, health, defaultTTL, time.Minute},
+		"the lock's grace wins":   {Config{TTL: NoTTL, ReleaseOnDisconnect: true}, minute, health, defaultTTL, time.Minute},
 	} {
 		client, err := New(c.config)
 		expect(t, err, nil)
@@ -103,11 +105,12 @@ func TestAReleaseDuringABreakSucceedsIfTheHoldIsGone(t *testing.T) {
 func TestAStallOfTheClientIsNotSilence(t *testing.T) {
 	for _, stall := range []time.Duration{0, fixtureTTL} {
 		f := newFixture(t, resumeFeature)
+		f.acquire("k")
 		now := clock.Now()
 		f.pingLocked(now - fixtureTTL)
 		f.nextTick = now - stall
-		if _, silent := f.tick(); silent != (stall == 0) {
-			t.Errorf("after a stall of %v, silent is %v", stall, silent)
+		if f.tick(); (f.situation().Problem == selector.Silent) != (stall == 0) {
+			t.Errorf("after a stall of %v, the problem is %v", stall, f.situation().Problem)
 		}
 	}
 }

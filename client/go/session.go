@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "holdfast.example/holdfast/api/v1"
@@ -19,13 +20,17 @@ import (
 // Timers stop during a suspend, so the clock is read at least this often.
 const maxTick = 250 * time.Millisecond
 
-// How long a session waits for the daemon to confirm `close`.
-const closeTimeout = time.Second
+// With TTL 0, a stream can be silent for any time.
+const maxUnansweredPings = 1024
+
+const (
+	closeTimeout = time.Second     // for the daemon to confirm `close`
+	moveTimeout  = 2 * time.Second // for a closing session to leave an impaired daemon
+)
 
 var (
 	errSessionExpired = fmt.Errorf("%w: no heartbeat was confirmed within the session's TTL", ErrUnavailable)
 	errDraining       = fmt.Errorf("%w: the daemon is shutting down", ErrUnavailable)
-	errGoAway         = fmt.Errorf("%w: the connection is being shut down", ErrUnavailable)
 )
 
 // session is the protocol state of one session. It does no I/O: a transport feeds it.
@@ -35,32 +40,49 @@ type session struct {
 	log        *warnings
 	ctx        context.Context // ends with the session
 	cancel     context.CancelCauseFunc
-	reschedule signal // tick is due earlier than planned
+	reschedule signal      // tick is due earlier than planned
+	healthy    atomic.Bool // see takeHealthy
 
-	mu       sync.Mutex
-	calls    callTable
-	holds    holdTable
-	opened   *pb.SessionOpened // the latest; nil before the first
-	terms    terms
-	validity *validity.Session
-	openSent time.Duration
-	pings    map[uint64]time.Duration // send times of the unanswered ones
-	lastPing time.Duration
-	validFor time.Duration // from the last pong
-	heard    time.Duration // when the silence began, plus the stalls of this process since
-	nextTick time.Duration
-	blocks   int // running WithLock functions
+	mu          sync.Mutex
+	calls       callTable
+	holds       holdTable
+	opened      *pb.SessionOpened // the latest; nil before the first
+	terms       terms
+	validity    *validity.Session
+	openSent    time.Duration
+	firstOpened time.Duration
+	lastPing    time.Duration
+	validFor    time.Duration // from the last pong
+	nextTick    time.Duration
+	stalled     time.Duration // the sum of the ticks' delays
+	blocks      int           // running WithLock functions
 
-	online      bool // the current stream has been opened
-	unconfirmed bool // it resumed the session, and no ping has been answered
-	leaving     bool // its daemon is draining, and the session is moving
-	detached    bool // that daemon has let it go
-	retired     bool // takes no new acquires, and ends when idle
+	streamState
+	detached   bool          // it has left a stream without losing anything, since the latest `opened`
+	retired    bool          // takes no new acquires, and ends when idle
+	expiredAt  time.Duration // the uptime at which its validity ended; from then on it only acknowledges losses
+	finalClose bool          // it has ended, and may still send `close`
 
 	closed       bool          // by the client
 	lingered     bool          // blocks were running then
 	closingSince time.Duration // the close, or the end of the last block
-	closeBy      time.Duration // set once the current stream has only `close` left to send
+}
+
+// streamState is what a session knows about its current stream.
+type streamState struct {
+	online      bool // it has been opened
+	unconfirmed bool // it resumed the session, and no ping has been answered
+	leaving     bool // its daemon is draining, and the session is moving
+	silent      bool // as of the last tick
+	goingAway   bool
+	impaired    bool
+	pings       []ping        // the unanswered ones, oldest first
+	closeBy     time.Duration // an uptime, set once the stream has only `close` left to send
+}
+
+type ping struct {
+	requestID    uint64
+	sent, uptime time.Duration
 }
 
 func newSession(config Config, log *warnings) *session {
@@ -73,7 +95,7 @@ func newSession(config Config, log *warnings) *session {
 			inFlight: map[uint64]*call{}, wanted: map[ownerKey]int{},
 		},
 		holds:    holdTable{byID: map[string]*hold{}, byOwner: map[ownerKey]*hold{}, log: log},
-		pings:    map[uint64]time.Duration{},
+		nextTick: clock.Now(),
 		validFor: validity.Never,
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
@@ -83,6 +105,9 @@ func newSession(config Config, log *warnings) *session {
 // serving reports whether a command would reach a daemon that runs it. It requires mu.
 func (s *session) serving() bool { return s.online && !s.leaving }
 
+// awaitsDaemon reports whether the session is looking for a daemon that responds. It requires mu.
+func (s *session) awaitsDaemon() bool { return !s.online || s.silent && s.resumable() }
+
 // resumable reports whether the holds would survive the end of the stream. It requires mu.
 func (s *session) resumable() bool {
 	return (s.terms.survivesBreak || s.detached) && s.holds.unexpired() <= maxResumed
@@ -91,6 +116,9 @@ func (s *session) resumable() bool {
 // idle reports whether a resume would have nothing to carry. It requires mu.
 func (s *session) idle() bool { return s.calls.empty() && s.holds.unexpired() == 0 }
 
+// unused reports whether `close` would free no key, not even one whose work outlasts its validity. It requires mu.
+func (s *session) unused() bool { return s.idle() && !s.holds.any((*hold).granted) }
+
 // direct reports whether the daemon of the current stream watches this process.
 func (s *session) direct() bool {
 	s.mu.Lock()
@@ -98,22 +126,21 @@ func (s *session) direct() bool {
 	return s.online && s.terms.direct
 }
 
-// remaining returns for how much longer the session is valid.
-func (s *session) remaining() time.Duration {
-	now := s.enter()
-	defer s.mu.Unlock()
-	return s.validity.Until() - now
-}
-
-// enter locks the session, ends it if it has expired, and returns the time.
+// enter locks the session, notes whether it has expired, and returns the time.
 func (s *session) enter() time.Duration {
 	s.mu.Lock()
 	now := clock.Now()
-	if until := s.validity.Until(); now >= until && s.ctx.Err() == nil {
+	if until := s.validity.Until(); now >= until && s.expiredAt == 0 && s.ctx.Err() == nil {
+		s.expiredAt, s.retired = s.uptime(now), true
 		for _, h := range s.holds.byID {
 			s.holds.check(h, until)
+			s.holds.lose(h, LossSessionClosed, errSessionExpired.Error())
 		}
-		s.endLocked(errSessionExpired)
+		s.expireLocked(now)
+		for _, c := range s.calls.all() {
+			s.calls.abandon(c, c.resultAtEnd(errSessionExpired))
+		}
+		s.endIfDoneLocked(now)
 	}
 	return now
 }
@@ -125,6 +152,11 @@ func (s *session) end(cause error) {
 }
 
 func (s *session) endLocked(cause error) {
+	if s.ctx.Err() != nil {
+		return
+	}
+	// Unless the application has closed the client, work may still run under a lost lock.
+	s.finalClose = s.expiredAt == 0 && !s.silent && (errors.Is(cause, ErrClosed) || s.unused())
 	reason := LossSessionClosed
 	if e, ok := errors.AsType[*Error](cause); ok && e.Reason == pb.ErrorReason_ERROR_REASON_TAKEN_OVER {
 		reason = LossTakenOver
@@ -133,22 +165,28 @@ func (s *session) endLocked(cause error) {
 		s.holds.lose(h, reason, cause.Error())
 	}
 	for _, c := range s.calls.all() {
-		if c.kind == acquireCall {
-			c.finish(cause)
-		} else {
-			c.finish(nil) // the hold ends with the session
-		}
+		c.finish(c.resultAtEnd(cause))
 	}
-	s.holds.byID, s.holds.byOwner, s.calls.queued = nil, nil, nil
+	s.holds.byID, s.holds.byOwner, s.calls.queued, s.calls.retained = nil, nil, nil, nil
 	clear(s.calls.inFlight)
 	s.retired = true
 	s.cancel(cause)
 }
 
-// openRequest returns the first message of a stream.
+// endsWithClose reports whether a session that has ended sends `close` on its last stream.
+func (s *session) endsWithClose() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.finalClose
+}
+
+// openRequest returns the message that opens a stream, or nil if the session has ended.
 func (s *session) openRequest(process *pb.ClientProcess) *pb.SessionRequest {
 	now := s.enter()
 	defer s.mu.Unlock()
+	if s.ctx.Err() != nil {
+		return nil
+	}
 	s.openSent = now
 	open := requestTerms(s.config, process, s.opened != nil)
 	if s.opened != nil {
@@ -165,7 +203,10 @@ func (s *session) openRequest(process *pb.ClientProcess) *pb.SessionRequest {
 func (s *session) nextMessage() *pb.SessionRequest {
 	now := s.enter()
 	defer s.mu.Unlock()
-	if s.closeBy != 0 || s.ctx.Err() != nil {
+	if s.ctx.Err() != nil && !s.finalClose {
+		return nil
+	}
+	if s.closeBy != 0 || s.finalClose {
 		return &pb.SessionRequest{Close: true}
 	}
 	if s.online {
@@ -176,38 +217,6 @@ func (s *session) nextMessage() *pb.SessionRequest {
 	return nil
 }
 
-// disconnected notes the end of a stream, and reports whether it had been opened and the holds survive it.
-// If the other side cut a direct connection, its daemon knows of the break or is gone, and applies no TTL.
-func (s *session) disconnected(cut bool) (wasOnline, resumable bool) {
-	now := s.enter()
-	defer s.mu.Unlock()
-	if cut && s.online && s.terms.direct {
-		s.extendLocked()
-	}
-	wasOnline = s.online
-	s.online, s.leaving, s.closeBy = false, false, 0
-	clear(s.pings)
-	s.expireLocked(now)
-	s.endIfDoneLocked(now)
-	return wasOnline, s.resumable()
-}
-
-// goingAway notes a GOAWAY, and reports whether the session should resume on a new connection.
-// It retires a session that cannot move or need not.
-func (s *session) goingAway() bool {
-	now := s.enter()
-	defer s.mu.Unlock()
-	if s.leaving || s.closeBy != 0 {
-		return false
-	}
-	if s.resumable() && !s.idle() {
-		return true
-	}
-	s.retired = true
-	s.endIfDoneLocked(now)
-	return false
-}
-
 // receive applies a message. After an error the stream must be dropped.
 func (s *session) receive(response *pb.SessionResponse) error {
 	now := s.enter()
@@ -215,7 +224,6 @@ func (s *session) receive(response *pb.SessionResponse) error {
 	if s.ctx.Err() != nil {
 		return nil
 	}
-	s.heard = now
 	for _, event := range response.GetEvents() {
 		switch e := event.GetEvent().(type) {
 		case *pb.SessionEvent_Opened:
@@ -232,6 +240,9 @@ func (s *session) receive(response *pb.SessionResponse) error {
 			s.pongLocked(e.Pong, now)
 		case *pb.SessionEvent_Lost:
 			s.holds.lose(s.holds.byID[e.Lost.GetHoldId()], lossReason(e.Lost.GetReason()), "")
+		case *pb.SessionEvent_Health:
+			s.impaired = s.online && e.Health.GetStatus() == pb.HealthStatus_HEALTH_STATUS_IMPAIRED
+			s.reschedule.notify()
 		case *pb.SessionEvent_Draining:
 			s.drainingLocked(now)
 		case *pb.SessionEvent_Detached:
@@ -248,7 +259,7 @@ func (s *session) receive(response *pb.SessionResponse) error {
 
 // drainingLocked starts to move the session, or retires it if it cannot move or need not.
 func (s *session) drainingLocked(now time.Duration) {
-	if s.leaving || s.closeBy != 0 {
+	if s.leaving || s.closeBy != 0 || s.expiredAt != 0 {
 		return
 	}
 	s.expireLocked(now)
@@ -289,6 +300,8 @@ func (s *session) openedLocked(opened *pb.SessionOpened, now time.Duration) {
 			}
 		}
 		s.pingLocked(now)
+	} else {
+		s.firstOpened = now
 	}
 	s.opened, s.online, s.detached = opened, true, false
 	s.calls.ready.notify()
@@ -306,7 +319,10 @@ func (s *session) replyLocked(reply *pb.SessionReply, now time.Duration) {
 	} else if c.kind == acquireCall {
 		err = s.grantLocked(c, reply, now)
 	}
-	if c.kind == releaseCall || c.kind == lostAckCall {
+	if c.kind == releaseCall && len(c.hold.claims) == 0 && missedStore(reply.GetError()) {
+		s.calls.retained = append(s.calls.retained, c) // this daemon keeps trying, but the session may reach a better one first
+		s.reschedule.notify()                          // it may be free to move now
+	} else if c.kind == releaseCall || c.kind == lostAckCall {
 		s.holds.returned(c.hold)
 	}
 	c.finish(err)
@@ -368,24 +384,21 @@ func (s *session) refusedLocked(c *call, e *Error, now time.Duration) error {
 }
 
 func (s *session) pingLocked(now time.Duration) {
-	if len(s.pings) == 0 {
-		s.heard = now
-	}
-	s.pings[s.calls.addControl(&pb.SessionCommand{Command: &pb.SessionCommand_Ping{Ping: &pb.Ping{}}})] = now
-	s.lastPing = now
+	id := s.calls.addControl(&pb.SessionCommand{Command: &pb.SessionCommand_Ping{Ping: &pb.Ping{}}})
+	s.pings, s.lastPing = append(s.pings, ping{id, now, s.uptime(now)}), now
 }
 
 func (s *session) pongLocked(pong *pb.Pong, now time.Duration) {
-	sent, ok := s.pings[pong.GetRequestId()]
-	if !ok {
+	i := slices.IndexFunc(s.pings, func(p ping) bool { return p.requestID == pong.GetRequestId() })
+	if i < 0 {
 		return
 	}
-	for id := range s.pings {
-		if id <= pong.GetRequestId() {
-			delete(s.pings, id)
-		}
+	sent := s.pings[i].sent
+	s.pings, s.unconfirmed, s.silent = slices.Delete(s.pings, 0, i+1), false, false
+	if !s.impaired { // a change of health precedes the pong, so the daemon has its store
+		s.healthy.Store(true)
+		s.dropRetainedLocked(func(*hold) bool { return true })
 	}
-	s.unconfirmed = false
 	s.validity.Pong(sent, now)
 	for _, h := range s.holds.byID {
 		if h.loss == nil {
@@ -399,36 +412,38 @@ func (s *session) pongLocked(pong *pb.Pong, now time.Duration) {
 	s.reschedule.notify()
 }
 
-// tick does what is due. It returns the time until the next tick, and whether the stream is so
-// silent that it should be dropped.
-func (s *session) tick() (pause time.Duration, silent bool) {
+// tick does what is due, and returns the time until the next tick.
+func (s *session) tick() time.Duration {
 	now := s.enter()
 	defer s.mu.Unlock()
-	if s.closeBy != 0 && now >= s.closeBy {
-		s.endLocked(ErrClosed)
-		return maxTick, true
-	}
-	s.heard = min(s.heard+max(now-s.nextTick, 0), now) // a late tick is a stall of this process
-	if s.terms.survivesBreak && s.terms.grace == 0 {
-		breakEnd := now
-		if s.online {
-			breakEnd = s.openSent
-		}
-		s.calls.finishInterrupted(now, breakEnd)
-	}
-	s.calls.expire(now, s.opened != nil && !s.serving())
+	s.stalled += max(now-s.nextTick, 0)
+	s.nextTick = now + maxTick
 	s.expireLocked(now)
-	s.endIfDoneLocked(now)
 	s.holds.warnOfMaxHold(now)
 	nextExpiry, shortestLease := s.holds.limits()
-	s.nextTick = min(nextExpiry, s.validity.Until(), now+maxTick)
-	if s.online {
+	untilSilent := s.silentAt(shortestLease) - s.uptime(now)
+	if s.silent = untilSilent <= 0; !s.silent {
+		s.nextTick = now + min(untilSilent, maxTick)
+	}
+	breakEnd := time.Duration(0) // only a default session promises to deliver a progress heartbeat after a break
+	if s.terms.survivesBreak && s.terms.grace == 0 {
+		if breakEnd = s.openSent; s.awaitsDaemon() {
+			breakEnd = now
+		}
+	}
+	s.calls.expire(now, breakEnd, s.opened != nil && (s.leaving || s.awaitsDaemon()), s.log)
+	s.endIfDoneLocked(now)
+	if s.expiredAt == 0 {
+		s.nextTick = min(s.nextTick, nextExpiry, s.validity.Until())
+	}
+	if s.online && s.expiredAt == 0 && s.closeBy == 0 && len(s.pings) < maxUnansweredPings {
 		interval := validity.PingInterval(s.config.finiteTTL(), shortestLease, s.validFor)
 		if now >= s.lastPing+interval {
 			s.pingLocked(now)
+			s.reschedule.notify() // to plan for its silence
 		}
 		s.nextTick = min(s.nextTick, s.lastPing+interval)
 	}
-	silent = len(s.pings) > 0 && now-s.heard > validity.SilenceLimit(s.config.finiteTTL(), shortestLease) && s.resumable()
-	return max(s.nextTick-now, time.Millisecond), silent
+	s.nextTick = max(s.nextTick, now+time.Millisecond)
+	return s.nextTick - now
 }

@@ -14,6 +14,7 @@ import (
 const (
 	resumeFeature = "resume"
 	detachFeature = "detach"
+	healthFeature = "health"
 	// A daemon with neither feature accepts a moving session only with a grace. This is the shortest.
 	fallbackGrace = 2 * time.Second
 )
@@ -37,6 +38,7 @@ func requestTerms(config Config, process *pb.ClientProcess, resuming bool) *pb.S
 	} else if config.ReconnectGrace == 0 {
 		open.Features, open.Process = []string{resumeFeature, detachFeature}, process
 	}
+	open.Features = append(open.Features, healthFeature)
 	return open
 }
 

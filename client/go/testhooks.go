@@ -51,7 +51,7 @@ func (c *Client) forceRelease(ctx context.Context, key string) (held bool, err e
 		return false, err
 	}
 	request := &pb.ForceReleaseRequest{Namespace: c.config.Namespace, Key: key, Immediate: true, Note: "holdfasttest"}
-	err = c.dialer.with(func(conn *grpc.ClientConn) error {
+	err = c.dialer.with(func(conn *connection) error {
 		var trailer metadata.MD
 		response, err := pb.NewAdminServiceClient(conn).ForceRelease(ctx, request, grpc.Trailer(&trailer))
 		if err != nil {

@@ -11,21 +11,15 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
-	"google.golang.org/grpc/status"
 
 	pb "holdfast.example/holdfast/api/v1"
 )
 
-const (
-	probeInterval = 2 * time.Second
-	probeTimeout  = 3 * time.Second
-	// Well below the daemon's default limit, beyond which a probe would queue behind the waiters.
-	maxCallsPerConn = 1000
-)
+// Well below the daemon's default limit, beyond which a probe would queue behind the waiters.
+const maxCallsPerConn = 1000
 
 // unaryCalls makes the calls that need no session, over one connection that it replaces if it fails.
 type unaryCalls struct {
@@ -42,7 +36,7 @@ type sharedConn struct {
 	users   int
 	watched int // of the users, those for which it is probed
 	probing bool
-	silent  atomic.Bool // it was closed because a probe got no response
+	left    atomic.Pointer[error] // why a probe has closed it
 }
 
 // rpc calls one method. Its options receive the trailer.
@@ -56,6 +50,7 @@ func (u *unaryCalls) retry(ctx context.Context, wait time.Duration, attempt func
 
 func (u *unaryCalls) retryFor(ctx context.Context, period func() time.Duration, attempt func() error) error {
 	start := time.Now()
+	var outage error
 	for failures := 1; ; failures++ {
 		err := attempt()
 		switch {
@@ -66,10 +61,11 @@ func (u *unaryCalls) retryFor(ctx context.Context, period func() time.Duration, 
 		case !errors.Is(err, ErrUnavailable):
 			return err
 		}
+		outage = preferRefusal(outage, err)
 		if rounds := failures / u.dialer.round(); rounds > 0 {
 			remaining := period() - time.Since(start)
 			if remaining <= 0 {
-				return u.dialer.explain(err)
+				return u.dialer.explain(outage)
 			}
 			if !backoff(ctx, rounds-1, remaining) {
 				return context.Cause(ctx)
@@ -113,8 +109,8 @@ func (u *unaryCalls) onceWithin(ctx context.Context, wait, timeout time.Duration
 			return true, nil
 		}
 		sent, err = remote.Addr != nil || state == connectivity.Ready, rpcError(err, trailer)
-		if conn.silent.Load() {
-			err = errNoResponse
+		if cause := conn.left.Load(); cause != nil && errors.Is(err, ErrUnavailable) {
+			err = *cause
 		}
 	}
 	if state == connectivity.Ready {
@@ -156,7 +152,7 @@ func (u *unaryCalls) watch(conn *sharedConn) (stop func()) {
 	defer u.mu.Unlock()
 	if conn.watched++; !conn.probing {
 		conn.probing = true
-		time.AfterFunc(probeInterval, func() { u.probe(conn) })
+		time.AfterFunc(checkInterval, func() { u.probe(conn) })
 	}
 	return func() {
 		u.mu.Lock()
@@ -165,7 +161,7 @@ func (u *unaryCalls) watch(conn *sharedConn) (stop func()) {
 	}
 }
 
-// probe tells a busy key or a slow store from a silent daemon, and closes the connection to a silent one.
+// probe closes the connection if its calls should go to another daemon.
 func (u *unaryCalls) probe(conn *sharedConn) {
 	u.mu.Lock()
 	needed := conn.watched > 0
@@ -174,14 +170,13 @@ func (u *unaryCalls) probe(conn *sharedConn) {
 	if !needed {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
-	defer cancel()
-	if _, err := pb.NewLockServiceClient(conn).WhoAmI(ctx, &pb.WhoAmIRequest{}); status.Code(err) == codes.DeadlineExceeded {
-		conn.silent.Store(true)
+	if err := u.dialer.check(context.Background(), conn.connection); err != nil {
+		conn.left.Store(&err)
+		u.dialer.sockets.Avoid(conn.candidate())
 		conn.Close()
 		return
 	}
-	time.AfterFunc(probeInterval, func() { u.probe(conn) })
+	time.AfterFunc(checkInterval, func() { u.probe(conn) })
 }
 
 func (u *unaryCalls) borrow() (*sharedConn, error) {
@@ -190,8 +185,8 @@ func (u *unaryCalls) borrow() (*sharedConn, error) {
 	if u.closed {
 		return nil, ErrClosed
 	}
-	if u.current == nil || u.current.users >= maxCallsPerConn {
-		conn, err := u.dialer.dial(nil)
+	if u.current == nil || u.current.users >= maxCallsPerConn || u.current.left.Load() != nil {
+		conn, err := u.dialer.dial(u.dialer.sockets.Preferred())
 		if err != nil {
 			return nil, err
 		}
@@ -204,9 +199,9 @@ func (u *unaryCalls) borrow() (*sharedConn, error) {
 func (u *unaryCalls) giveBack(conn *sharedConn, failed bool) {
 	u.mu.Lock()
 	if failed {
-		u.dialer.avoid(conn.connection)
+		u.dialer.sockets.Avoid(conn.candidate())
 		// The current connection can be a later one to the same daemon.
-		if current := u.current; current != nil && current.turn == conn.turn {
+		if current := u.current; current != nil && u.dialer.sockets.Same(current.candidate(), conn.candidate()) {
 			if u.current = nil; current.users == 0 {
 				defer current.Close()
 			}

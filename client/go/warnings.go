@@ -62,6 +62,14 @@ func (w *warnings) nearMaxHold(key string) {
 	w.once("holdfast: the lock has used four fifths of the default max hold, which ends it"+maxHoldAdvice, "key", key)
 }
 
+func (w *warnings) unconfirmedRelease(key string, background bool) {
+	what := "release"
+	if background {
+		what = "background release"
+	}
+	w.warn("holdfast: no daemon has confirmed the "+what+", so the key may stay locked until its lease ends", "key", key)
+}
+
 func (w *warnings) indirect() {
 	w.once("holdfast: NoTTL keeps locks through a long stall only on a direct connection, and this one is not direct")
 }

@@ -25,7 +25,7 @@ func (c *Conn) Process() *pb.ClientProcess {
 		process.Port = uint32(remote.Port)
 		return process
 	}
-	if unix.Stat(c.peer, &file) != nil {
+	if unix.Stat(c.candidate.peer, &file) != nil {
 		return nil
 	}
 	process.SocketDevice, process.SocketInode = uint64(file.Dev), file.Ino

@@ -21,12 +21,13 @@ import (
 // How long one IP address has to connect before the next is tried too, as in RFC 8305.
 const headStart = 250 * time.Millisecond
 
+const maxPeers = 64 // of one host name
+
 // Conn is a connection to a daemon or a proxy.
 type Conn struct {
 	net.Conn
-	target string // as given to Dial
-	peer   string // IP:PORT, or the path of a Unix socket
-	cut    atomic.Bool
+	candidate Candidate
+	cut       atomic.Bool
 }
 
 func (c *Conn) Read(p []byte) (int, error) {
@@ -51,28 +52,117 @@ func (c *Conn) note(err error) {
 // Cut reports whether the other side or the kernel ended the connection.
 func (c *Conn) Cut() bool { return c.cut.Load() }
 
-// Dialer prefers the IP addresses of a name that have not failed, and then those that failed longest
-// ago. A frozen daemon still accepts connections, so [net.Dialer] would choose it every time.
-// It is safe for concurrent use.
+// Candidate returns the candidate that accepted the connection.
+func (c *Conn) Candidate() Candidate { return c.candidate }
+
+// Candidate is a place to look for a daemon: an address, and for a host name one of its IP addresses.
+// The zero value is the first.
+type Candidate struct {
+	address int
+	peer    string // IP:PORT, or the path of a Unix socket; empty for the first
+}
+
+// Dialer keeps the candidates in a cycle. A frozen daemon still accepts connections, so [net.Dialer]
+// would choose the same IP address every time. It is safe for concurrent use.
 type Dialer struct {
 	// Lookup resolves a host name or an IP address.
 	Lookup func(ctx context.Context, host string) ([]net.IPAddr, error)
 
-	mu     sync.Mutex
-	failed map[string]map[string]time.Time // by target, and by each peer of its last lookup
+	addresses []string
+
+	mu        sync.Mutex
+	peers     [][]string // of each address, as of its last lookup
+	preferred Candidate
 }
 
-// NewDialer returns a dialer that uses the default resolver.
-func NewDialer() *Dialer {
-	return &Dialer{Lookup: net.DefaultResolver.LookupIPAddr, failed: map[string]map[string]time.Time{}}
+// NewDialer returns a dialer for addresses of the form HOST:PORT or unix:///path. It uses the default resolver.
+func NewDialer(addresses []string) *Dialer {
+	return &Dialer{Lookup: net.DefaultResolver.LookupIPAddr, addresses: addresses, peers: make([][]string, len(addresses))}
 }
 
-// Dial connects to HOST:PORT or unix:///path. It tries the peer of like first, unless like is nil.
-func (d *Dialer) Dial(ctx context.Context, target string, like *Conn) (*Conn, error) {
-	if path, ok := strings.CutPrefix(target, "unix://"); ok {
-		return race(ctx, "unix", target, []string{path})
+// Address returns the candidate's address as it was given.
+func (d *Dialer) Address(c Candidate) string { return d.addresses[c.address] }
+
+// Len returns the number of candidates. A name counts once until it is resolved.
+func (d *Dialer) Len() (count int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, peers := range d.peers {
+		count += max(len(peers), 1)
 	}
-	host, port, err := net.SplitHostPort(target)
+	return count
+}
+
+// After returns the next candidate of the cycle.
+func (d *Dialer) After(c Candidate) Candidate {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.after(c)
+}
+
+// Preferred returns where a new session or call should go.
+func (d *Dialer) Preferred() Candidate {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.preferred
+}
+
+// Prefer makes c the preferred candidate.
+func (d *Dialer) Prefer(c Candidate) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.preferred = c
+}
+
+// Avoid prefers the candidate after c, unless another failure has already moved the preference.
+func (d *Dialer) Avoid(c Candidate) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.same(c, d.preferred) {
+		d.preferred = d.after(c)
+	}
+}
+
+// Same reports whether two candidates are the same place.
+func (d *Dialer) Same(a, b Candidate) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.same(a, b)
+}
+
+// index returns the position of the candidate's peer, or 0 if its name no longer has it.
+func (d *Dialer) index(c Candidate) int { return max(slices.Index(d.peers[c.address], c.peer), 0) }
+
+func (d *Dialer) same(a, b Candidate) bool { return a.address == b.address && d.index(a) == d.index(b) }
+
+func (d *Dialer) after(c Candidate) Candidate {
+	if peers, next := d.peers[c.address], d.index(c)+1; next < len(peers) {
+		return Candidate{c.address, peers[next]}
+	}
+	return Candidate{address: (c.address + 1) % len(d.addresses)}
+}
+
+// Dial connects to the candidate, or to a later IP address of its name if it does not accept in time.
+func (d *Dialer) Dial(ctx context.Context, c Candidate) (*Conn, error) {
+	if path, ok := strings.CutPrefix(d.Address(c), "unix://"); ok {
+		return race(ctx, "unix", c.address, []string{path})
+	}
+	peers, err := d.resolve(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := race(ctx, "tcp", c.address, peers)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if err == nil && d.same(c, d.preferred) {
+		d.preferred = conn.candidate
+	}
+	return conn, err
+}
+
+// resolve returns the candidate's peer and the later ones of its name.
+func (d *Dialer) resolve(ctx context.Context, c Candidate) ([]string, error) {
+	host, port, err := net.SplitHostPort(d.Address(c))
 	if err != nil {
 		return nil, err
 	}
@@ -80,52 +170,25 @@ func (d *Dialer) Dial(ctx context.Context, target string, like *Conn) (*Conn, er
 	if err != nil {
 		return nil, err
 	}
-	peers := make([]string, len(ips))
+	found := make([]string, len(ips))
 	for i, ip := range ips {
-		peers[i] = net.JoinHostPort(ip.String(), port)
+		found[i] = net.JoinHostPort(ip.String(), port)
 	}
-	d.sort(target, peers)
-	if like != nil {
-		if i := slices.Index(peers, like.peer); i > 0 {
-			peers[0], peers[i] = peers[i], peers[0]
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	// Known peers keep their order, because name servers rotate their responses.
+	var peers []string
+	for _, peer := range slices.Concat(d.peers[c.address], found) {
+		if len(peers) < maxPeers && slices.Contains(found, peer) && !slices.Contains(peers, peer) {
+			peers = append(peers, peer)
 		}
 	}
-	return race(ctx, "tcp", target, peers)
-}
-
-func (d *Dialer) sort(target string, peers []string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	failed := map[string]time.Time{}
-	for _, peer := range peers {
-		failed[peer] = d.failed[target][peer]
-	}
-	d.failed[target] = failed
-	slices.SortStableFunc(peers, func(a, b string) int { return failed[a].Compare(failed[b]) })
-}
-
-// Avoid makes later connections try the peer of c last.
-func (d *Dialer) Avoid(c *Conn) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if failed := d.failed[c.target]; failed != nil {
-		failed[c.peer] = time.Now()
-	}
-}
-
-// MaxPeers returns the most IP addresses that any target is known to have, and at least 1.
-func (d *Dialer) MaxPeers() int {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	most := 1
-	for _, peers := range d.failed {
-		most = max(most, len(peers))
-	}
-	return most
+	d.peers[c.address] = peers
+	return peers[d.index(c):], nil
 }
 
 // race returns the first connection that succeeds, or else the first error.
-func race(ctx context.Context, network, target string, peers []string) (*Conn, error) {
+func race(ctx context.Context, network string, address int, peers []string) (*Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	connected, failed := make(chan *Conn), make(chan error, len(peers))
@@ -136,7 +199,7 @@ func race(ctx context.Context, network, target string, peers []string) (*Conn, e
 			return
 		}
 		select {
-		case connected <- &Conn{Conn: conn, target: target, peer: peer}:
+		case connected <- &Conn{Conn: conn, candidate: Candidate{address, peer}}:
 		case <-ctx.Done():
 			conn.Close()
 			failed <- ctx.Err()

@@ -3,9 +3,11 @@
 package socket
 
 import (
+	"context"
 	"io"
 	"net"
 	"os"
+	"slices"
 	"syscall"
 	"testing"
 )
@@ -17,6 +19,31 @@ type failing struct {
 
 func (f failing) Read([]byte) (int, error)  { return 0, f.err }
 func (f failing) Write([]byte) (int, error) { return 0, f.err }
+
+func TestEachIPAddressKeepsItsPlaceInTheCycle(t *testing.T) {
+	d := NewDialer([]string{"locks.test:1", "unix:///s"})
+	ips := []net.IPAddr{{IP: net.IPv4(127, 0, 0, 2)}, {IP: net.IPv4(127, 0, 0, 3)}, {IP: net.IPv4(127, 0, 0, 4)}}
+	d.Lookup = func(context.Context, string) ([]net.IPAddr, error) {
+		found := ips
+		ips = slices.Concat(ips[1:], ips[:1]) // as a name server rotates them
+		return found, nil
+	}
+	var got []string
+	for range 5 {
+		c := d.Preferred()
+		place := d.Address(c)
+		if c.address == 0 {
+			peers, _ := d.resolve(t.Context(), c)
+			place = peers[0]
+		}
+		got = append(got, place)
+		d.Avoid(c)
+		d.Avoid(c) // a second failure at the same place
+	}
+	if want := []string{"127.0.0.2:1", "127.0.0.3:1", "127.0.0.4:1", "unix:///s", "127.0.0.2:1"}; !slices.Equal(got, want) || d.Len() != 4 {
+		t.Errorf("tried %v of %d", got, d.Len())
+	}
+}
 
 func TestOnlyErrorsThatThisProcessDidNotCauseAreCuts(t *testing.T) {
 	cases := map[error]bool{

@@ -18,7 +18,7 @@ const Never = time.Duration(math.MaxInt64)
 
 const (
 	minPingInterval = 20 * time.Millisecond
-	minSilenceLimit = 500 * time.Millisecond
+	defaultLease    = 30 * time.Second
 )
 
 // Hold is the validity of one hold.
@@ -152,8 +152,14 @@ func PingInterval(ttl, shortestLease, validFor time.Duration) time.Duration {
 	return max(interval, minPingInterval)
 }
 
-// SilenceLimit returns how long a ping may go unanswered: half of the least validity that is left
-// when it is sent. The other half is for the resume.
+// SilenceLimit returns how long a ping may go unanswered before the session looks for another stream.
+// When a ping is sent, two thirds of the TTL and at least a third of each lease remain.
 func SilenceLimit(ttl, shortestLease time.Duration) time.Duration {
-	return max(min(ttl/3, shortestLease/6), minSilenceLimit)
+	if shortestLease == Never {
+		shortestLease = defaultLease
+	}
+	if ttl == 0 {
+		return shortestLease / 6
+	}
+	return min(ttl/4, shortestLease/6)
 }
