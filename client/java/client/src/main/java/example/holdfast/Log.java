@@ -9,10 +9,15 @@ import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import org.slf4j.helpers.NOPLogger;
 
 /** Logs on a thread of its own, so that a slow appender cannot delay a heartbeat. A long backlog is dropped. */
 final class Log {
+  private static final String NOP_PROVIDER = "org/slf4j/nop/NOPServiceProvider.class";
   private static final Logger LOGGER = LoggerFactory.getLogger(HoldfastClient.class);
+  // Without a provider SLF4J discards everything, which only an application with slf4j-nop has asked for.
+  private static final boolean HAS_PROVIDER =
+      !(LOGGER instanceof NOPLogger) || Logger.class.getClassLoader().getResource(NOP_PROVIDER) != null;
   private static final Executor WRITER = new ThreadPoolExecutor(
       0, 1, 10, TimeUnit.SECONDS, new ArrayBlockingQueue<>(1024),
       new DefaultThreadFactory("holdfast-log", true), new ThreadPoolExecutor.DiscardPolicy());
@@ -23,10 +28,16 @@ final class Log {
   static void init() {}
 
   static void warn(String message) {
-    WRITER.execute(() -> LOGGER.warn("{}", message));
+    warn(message, null);
   }
 
   static void warn(String message, Throwable cause) {
-    WRITER.execute(() -> LOGGER.warn("{}", message, cause));
+    WRITER.execute(() -> {
+      if (HAS_PROVIDER) {
+        LOGGER.warn(message, cause);
+      } else {
+        System.getLogger(HoldfastClient.class.getName()).log(System.Logger.Level.WARNING, message, cause);
+      }
+    });
   }
 }

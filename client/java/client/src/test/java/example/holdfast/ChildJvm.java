@@ -17,8 +17,12 @@ final class ChildJvm {
   private ChildJvm() {}
 
   static void run(Path folder, String... arguments) throws IOException, InterruptedException {
+    runWith(System.getProperty("java.class.path"), folder, arguments);
+  }
+
+  static void runWith(String classPath, Path folder, String... arguments) throws IOException, InterruptedException {
     List<String> command = new ArrayList<>(List.of(System.getProperty("java.home") + "/bin/java",
-        "-XX:TieredStopAtLevel=1", "-cp", System.getProperty("java.class.path")));
+        "-XX:TieredStopAtLevel=1", "-cp", classPath));
     command.addAll(List.of(arguments));
     Path log = folder.resolve("child.log");
     Process child = new ProcessBuilder(command).redirectErrorStream(true).redirectOutput(log.toFile()).start();

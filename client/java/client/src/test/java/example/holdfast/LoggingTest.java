@@ -5,7 +5,12 @@ package example.holdfast;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.ByteArrayOutputStream;
+import java.io.File;
+import java.io.PrintStream;
+import java.nio.file.Path;
 import java.time.Duration;
+import java.util.Arrays;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.LinkedBlockingQueue;
@@ -14,10 +19,25 @@ import java.util.function.Consumer;
 import java.util.logging.Handler;
 import java.util.logging.LogRecord;
 import java.util.logging.Logger;
+import java.util.stream.Collectors;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 
 class LoggingTest extends DaemonTestBase {
   private static final Logger LOGGER = Logger.getLogger(HoldfastClient.class.getName());
+
+  static class Program {
+    public static void main(String[] args) throws InterruptedException {
+      ByteArrayOutputStream errors = new ByteArrayOutputStream();
+      System.setErr(new PrintStream(errors, true));
+      new Warnings().nearMaxHold("k");
+      for (int i = 0; i < 3000 && !errors.toString().contains("max hold"); i++) {
+        Thread.sleep(10);
+      }
+      System.out.println(errors);
+      assertTrue(errors.toString().contains("No SLF4J providers") && errors.toString().contains("withMaxHold"));
+    }
+  }
 
   private static AutoCloseable handler(Consumer<String> publish) {
     Handler handler = new Handler() {
@@ -48,6 +68,14 @@ class LoggingTest extends DaemonTestBase {
     } finally {
       unblock.complete(null);
     }
+  }
+
+  @Test
+  void warningsReachStandardErrorWithoutAProvider(@TempDir Path folder) throws Exception {
+    String classPath = Arrays.stream(System.getProperty("java.class.path").split(File.pathSeparator))
+        .filter(entry -> !entry.contains("slf4j-jdk14"))
+        .collect(Collectors.joining(File.pathSeparator));
+    ChildJvm.runWith(classPath, folder, Program.class.getName());
   }
 
   @Test
