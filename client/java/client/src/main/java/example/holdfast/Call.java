@@ -24,6 +24,7 @@ final class Call {
   String commandId = "";
   long requestId; // zero until sent
   long begun;
+  long begunRunning; // the same moment by the clock of timeouts
   long sent;
   boolean repeated;
   int reissues;

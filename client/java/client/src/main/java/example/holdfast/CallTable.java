@@ -17,6 +17,8 @@ import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Predicate;
+import java.util.stream.Stream;
 
 /**
  * A session's unanswered commands. Request ids are assigned on sending, because the daemon tolerates only so many
@@ -36,18 +38,22 @@ final class CallTable {
   private final Set<Call> queued = new LinkedHashSet<>();
   private final Deque<SessionCommand> control = new ArrayDeque<>(); // commands without a call, which go first
   private final Map<Long, Call> inFlight = new LinkedHashMap<>();
+  private final List<Call> retained = new ArrayList<>(); // releases that were answered, but missed the store
   private final WaitQueues waiters = new WaitQueues(this::enqueue);
+  private final RunningClock clock;
   private final Runnable onReady;
   private final String idPrefix = UUID.randomUUID() + "-";
   private long lastCommand;
   private long lastRequest;
 
-  CallTable(Runnable onReady) {
+  CallTable(RunningClock clock, Runnable onReady) {
+    this.clock = clock;
     this.onReady = onReady;
   }
 
   Call add(Call call, long now) {
     call.begun = now;
+    call.begunRunning = clock.now();
     if (call.wait > 0) {
       waiters.add(call);
     } else {
@@ -104,26 +110,31 @@ final class CallTable {
     }
   }
 
-  /**
-   * Ends the wait for the overdue releases and progress heartbeats that began before {@code breakEnd}. They have not
-   * failed, because the resume delivers them.
-   */
-  void completeInterrupted(long now, long breakEnd) {
-    for (Call call : all()) {
-      if (!call.isAcquire() && call.begun <= breakEnd && now > call.begun + RESPONSE_TIMEOUT) {
-        call.result.complete(null);
-      }
-    }
+  /** Keeps an answered release for the next resume. Its daemon goes on trying, but another may be quicker. */
+  void retain(Call release) {
+    retained.add(release);
   }
 
-  /** Handles the calls that are overdue, and returns when the next wait in the client ends. */
-  long expire(long now, boolean offline) {
+  /** Removes and returns the retained releases that need no repeat. */
+  List<Call> dropRetained(Predicate<Call> needless) {
+    List<Call> dropped = retained.stream().filter(needless).toList();
+    retained.removeIf(needless);
+    return dropped;
+  }
+
+  /**
+   * Handles the calls that are overdue, and returns when the next wait in the client ends. A progress heartbeat that
+   * began before {@code breakEnd} does not fail, because the resume delivers it.
+   */
+  long expire(long now, boolean offline, long breakEnd) {
     long next = BootClock.FOREVER;
+    long running = clock.now();
     for (Call call : all()) {
       long deadline = call.begun + call.wait;
-      if (!call.result.isDone() && now > deadline + RESPONSE_TIMEOUT) {
-        abandon(call, new UnavailableException("the daemon did not respond"));
-      } else if (!call.result.isDone() && offline && now - call.begun > call.outageLimit) {
+      long age = running - call.begunRunning;
+      if (!call.result.isDone() && age > call.wait + RESPONSE_TIMEOUT) {
+        onOverdue(call, breakEnd);
+      } else if (!call.result.isDone() && offline && age > call.outageLimit) {
         abandon(call, new UnavailableException("the connection ended, and no daemon is available"));
       } else if (call.parked && now >= deadline) {
         waiters.expire(call);
@@ -143,7 +154,7 @@ final class CallTable {
   }
 
   List<Call> releases() {
-    return all().stream().filter(call -> call.kind == Call.Kind.RELEASE).toList();
+    return Stream.concat(retained.stream(), all().stream()).filter(call -> call.kind == Call.Kind.RELEASE).toList();
   }
 
   /** Whether an acquire at the daemon, even an abandoned one, has the request's owner and one of its keys. */
@@ -173,7 +184,9 @@ final class CallTable {
 
   /** The commands that accompany a resume, in their original order. */
   List<SessionCommand> repeat(long now) {
-    List<Call> unanswered = List.copyOf(inFlight.values());
+    List<Call> unanswered = new ArrayList<>(retained);
+    unanswered.addAll(inFlight.values());
+    retained.clear();
     inFlight.clear();
     control.clear();
     List<SessionCommand> commands = new ArrayList<>();
@@ -202,6 +215,16 @@ final class CallTable {
       waiters.remove(call);
     }
     return call;
+  }
+
+  /** A release never fails for its delay: the caller would take its finished work for work that never began. */
+  private void onOverdue(Call call, long breakEnd) {
+    if (call.isAcquire() || (call.kind == Call.Kind.FEED && call.begun > breakEnd)) {
+      abandon(call, new UnavailableException("the daemon did not respond"));
+    } else if (call.result.complete(null) && call.kind == Call.Kind.RELEASE) {
+      Log.warn("The release of '" + call.hold.grant.getKey() + "' has had no response. "
+          + "The key stays locked until a daemon gets the release or the lease ends.");
+    }
   }
 
   private void enqueue(Call call) {

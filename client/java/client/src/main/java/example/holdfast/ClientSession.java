@@ -2,9 +2,13 @@
 
 package example.holdfast;
 
+import example.holdfast.DaemonSelector.Problem;
 import holdfast.v1.Session.ClientProcess;
+import holdfast.v1.Session.HealthStatus;
 import holdfast.v1.Session.KnownHold;
+import holdfast.v1.Session.Ping;
 import holdfast.v1.Session.Pong;
+import holdfast.v1.Session.Probe;
 import holdfast.v1.Session.SessionCommand;
 import holdfast.v1.Session.SessionEvent;
 import holdfast.v1.Session.SessionOpen;
@@ -17,13 +21,13 @@ import holdfast.v1.Types;
 import holdfast.v1.Types.ErrorReason;
 import holdfast.v1.Types.Grant;
 import java.util.ArrayList;
+import java.util.Comparator;
 import java.util.List;
-import java.util.NavigableMap;
 import java.util.Optional;
-import java.util.TreeMap;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
+import java.util.function.LongSupplier;
 
 /** The protocol state of one session. Thread-safe. It does no I/O: a {@link Transport} feeds it. */
 final class ClientSession {
@@ -33,30 +37,37 @@ final class ClientSession {
 
     void onTickDue();
 
-    void onEnded();
+    /** The daemon has shown that it is not impaired. Called on the I/O thread. */
+    void onHealthy();
   }
 
-  /** How long a closing session waits for a daemon that may be silent. */
-  static final long CLOSE_TIMEOUT = TimeUnit.SECONDS.toNanos(1);
+  /** How long a closing session tries to leave an impaired daemon. */
+  private static final long MOVE_TIMEOUT = TimeUnit.SECONDS.toNanos(2);
   private static final int MAX_RESUMED_HOLDS = 4096;
   // Timers stop during a suspend, so the clock is read at least this often.
   private static final long MAX_TICK = TimeUnit.MILLISECONDS.toNanos(250);
+  private static final long CLOSING_TICK = TimeUnit.MILLISECONDS.toNanos(50);
 
   private final Settings settings;
+  private final LongSupplier bootClock;
+  private final RunningClock clock;
   private final Listener listener;
   private final CallTable calls;
   private final HoldTable holds;
-  private final NavigableMap<Long, Long> pings = new TreeMap<>(); // send times of the unanswered ones
   private final List<Runnable> completions = new ArrayList<>(); // used by the I/O thread only
   private SessionOpened opened; // the latest; null before the first
   private SessionValidity validity;
   private SessionTerms terms = SessionTerms.UNOPENED;
   private CompletableFuture<Void> settled; // once the client is closed; completes when no call is unanswered
-  private boolean online; // the current stream has been opened
+  private StreamHealth stream; // null unless the current stream has been opened
   private boolean leaving; // detach was sent on it, and new commands are held back
-  private boolean detached; // from a draining daemon, since the latest opened
+  private boolean detached; // it left its stream with nothing to lose, since the latest opened
   private boolean retired; // takes no new acquires, and ends when idle
+  private boolean expired; // its validity has ended, and it lives on only to deliver lost_ack
+  private long acknowledgeBy; // until when that is of use
   private boolean ended;
+  private boolean closing; // it has ended, and tells the daemon so
+  private long closeBegun;
   private List<KnownHold> heldAtEnd = List.of(); // for a resume that repeats the close
   private long closeBy; // until when that is worth trying
   private long openSent;
@@ -64,14 +75,14 @@ final class ClientSession {
   private long lastPing;
   private long validFor = BootClock.FOREVER; // from the last pong
   private long nextTick;
-  private long silence; // since an unanswered ping or a later message, without the stalls of this process
-  private long silenceCounted;
-  private long silenceLimit = BootClock.FOREVER;
+  private long firstExpiry = BootClock.FOREVER; // of a hold, as of the last tick
 
-  ClientSession(Settings settings, Listener listener) {
+  ClientSession(Settings settings, LongSupplier bootClock, RunningClock clock, Listener listener) {
     this.settings = settings;
+    this.bootClock = bootClock;
+    this.clock = clock;
     this.listener = listener;
-    calls = new CallTable(listener::onCommandsReady);
+    calls = new CallTable(clock, listener::onCommandsReady);
     holds = new HoldTable(calls, settings.warnings());
   }
 
@@ -167,18 +178,19 @@ final class ClientSession {
       return settled; // a second caller must not end the session before the first one's releases are delivered
     }
     settled = new CompletableFuture<>();
+    closeBegun = now;
     retired = true;
     calls.all().stream().filter(Call::isAcquire).forEach(call -> calls.abandon(call, cause));
     holds.revokeAll(now);
     endIfIdle();
-    long timeout = moving ? closePeriod() : CallTable.RESPONSE_TIMEOUT;
+    long timeout = moving || isUnserved() ? closePeriod() : CallTable.RESPONSE_TIMEOUT;
     return settled.completeOnTimeout(null, timeout, TimeUnit.NANOSECONDS);
   }
 
   /** Returns false if scoped work is running. The session then ends after its last release. */
   synchronized boolean endUnlessWorking(RuntimeException cause) {
     if (!holds.hasScopedLock()) {
-      end(LossReason.SESSION_CLOSED, cause);
+      endAndRelease(cause);
     }
     return ended;
   }
@@ -193,35 +205,52 @@ final class ClientSession {
         .toArray(CompletableFuture[]::new));
   }
 
+  /** Ends the session with {@code close}, which releases everything. That is for locks whose work has stopped. */
+  synchronized void endAndRelease(RuntimeException cause) {
+    if (!ended && !expired && opened != null) {
+      long now = bootClock.getAsLong();
+      closing = true;
+      closeBegun = settled == null ? now : closeBegun;
+      if (!isIdle() && (canResume() || (stream != null && stream.impaired && canMove()))) {
+        long validUntil = Math.max(validity.until(), terms.direct() ? holds.lastLeaseEnd() : 0);
+        closeBy = Math.min(closeBegun + closePeriod(), validUntil);
+        holds.all().forEach(hold -> hold.lose(LossReason.SESSION_CLOSED, cause.getMessage()));
+        heldAtEnd = holds.known(now);
+      }
+    }
+    end(LossReason.SESSION_CLOSED, cause);
+  }
+
+  /** Ends the session without a message to the daemon, because work may still run. */
   synchronized void end(LossReason reason, RuntimeException cause) {
     if (ended) {
       return;
     }
     ended = true;
-    retired = true;
-    long lastLeaseEnd = holds.lastLeaseEnd();
-    holds.all().forEach(hold -> hold.lose(reason, cause.getMessage()));
-    if (online && canResume() && !isIdle()) {
-      long now = BootClock.SYSTEM.now();
-      heldAtEnd = holds.known(now);
-      closeBy = Math.min(now + closePeriod(), Math.max(validity.until(), terms.direct() ? lastLeaseEnd : 0));
+    giveUp(reason, cause);
+    if (settled != null) {
+      settled.complete(null);
     }
+  }
+
+  /** Loses all holds, and lets all callers return. */
+  private void giveUp(LossReason reason, RuntimeException cause) {
+    retired = true;
+    holds.all().forEach(hold -> hold.lose(reason, cause.getMessage()));
     holds.forgetAll();
     for (Call call : calls.all()) {
       if (call.isAcquire()) {
-        call.result.completeExceptionally(cause);
+        calls.abandon(call, cause);
       } else {
         call.result.complete(null); // the hold ends with the session
       }
     }
-    if (settled != null) {
-      settled.complete(null);
-    }
-    listener.onEnded();
+    listener.onTickDue();
   }
 
-  synchronized boolean hasEnded() {
-    return ended;
+  /** Whether the session has ended and needs no stream any more. */
+  synchronized boolean isOver() {
+    return ended && (!closing || ((stream == null || stream.isSilent()) && bootClock.getAsLong() >= closeBy));
   }
 
   synchronized SessionTerms terms() {
@@ -230,9 +259,9 @@ final class ClientSession {
 
   /** The first message of a stream. */
   synchronized SessionRequest openRequest(Optional<ClientProcess> process) {
-    openSent = advance();
-    holds.checkAll(openSent);
     SessionOpen.Builder open = SessionTerms.request(settings, process, opened != null);
+    openSent = advance();
+    expireHolds(openSent);
     if (opened != null) {
       open.setResume(SessionResume.newBuilder()
           .setSessionId(opened.getSessionId())
@@ -243,15 +272,40 @@ final class ClientSession {
     return SessionRequest.newBuilder().setOpen(open).addAllCommands(calls.repeat(openSent)).build();
   }
 
-  synchronized List<SessionCommand> nextBatch() {
-    long now = advance();
-    return online && !ended ? calls.batch(now, leaving) : List.of();
+  /** Names a key, so that the daemon asks the part of its store that this session needs. */
+  synchronized SessionRequest probeRequest() {
+    Probe.Builder probe = Probe.newBuilder().setNamespace(settings.namespace());
+    holds.all().stream()
+        .min(Comparator.comparingLong(hold -> hold.validity.until()))
+        .map(hold -> hold.grant.getKey())
+        .or(() -> heldAtEnd.stream().findFirst().map(KnownHold::getKey))
+        .ifPresentOrElse(
+            key -> probe.setKey(key).setStoreId(opened.getStoreId()),
+            () -> calls.all().stream().filter(Call::isAcquire).findFirst()
+                .ifPresent(call -> probe.setKey(call.request.keys().get(0))));
+    // A relay with an older schema may drop a message that looks empty.
+    SessionCommand.Builder ping = SessionCommand.newBuilder().setPing(Ping.getDefaultInstance());
+    return SessionRequest.newBuilder().setProbe(probe).addCommands(ping).build();
   }
 
-  /** The last message of an ended session. Its ping confirms a resume, before which a daemon releases nothing. */
+  synchronized List<SessionCommand> nextBatch() {
+    long now = advance();
+    return stream != null && !ended ? calls.batch(now, leaving) : List.of();
+  }
+
+  /** The last message of the stream, or null unless it is due. */
   synchronized SessionRequest closeRequest() {
-    calls.ping();
+    if (!closing || stream == null || stream.isCloseSent()
+        || (stream.impaired && advance() < Math.min(closeBegun + MOVE_TIMEOUT, closeBy))) {
+      return null;
+    }
+    stream.onCloseSent();
+    calls.ping(); // confirms a resume, before which a daemon releases nothing
     return SessionRequest.newBuilder().addAllCommands(calls.batch(advance(), true)).setClose(true).build();
+  }
+
+  synchronized boolean isCloseSent() {
+    return stream != null && stream.isCloseSent();
   }
 
   /** Whether the holds outlive the current stream. */
@@ -259,29 +313,36 @@ final class ClientSession {
     return (terms.survivesBreak() || detached) && holds.all().size() <= MAX_RESUMED_HOLDS;
   }
 
-  /** For how long a new stream is of use: to go on, or to repeat the close of an ended session. */
-  synchronized long timeLeft() {
+  synchronized DaemonSelector.Situation situation() {
     long now = advance();
-    return validity == null && !ended ? BootClock.FOREVER : (ended ? closeBy : validity.until()) - now;
+    return new DaemonSelector.Situation(problem(), (ended ? closeBy : Math.min(validity.until(), firstExpiry)) - now);
+  }
+
+  /** Gives up the stream for a successor. If that would lose locks, it retires the session and returns false. */
+  synchronized boolean leave() {
+    if (!canMove()) {
+      retired = true;
+      return false;
+    }
+    detached = true;
+    disconnected(false);
+    return true;
   }
 
   /** With {@code cut}, the other side ended the connection, so a direct daemon is gone or knows of the break. */
   synchronized void disconnected(boolean cut) {
     advance();
-    if (cut && online && terms.direct() && !ended) {
+    if (cut && stream != null && terms.direct() && !ended) {
       validity.extend(holds.lastLeaseEnd());
     }
-    online = false;
+    stream = null;
     leaving = false;
-    pings.clear();
     endIfIdle();
   }
 
-  /** Handles a GOAWAY, and returns whether to resume on another connection. A move on drain takes its own course. */
-  synchronized boolean onGoAway() {
-    retired |= !leaving && (!canResume() || isIdle());
+  synchronized void onGoAway() {
+    stream.goingAway = true;
     endIfIdle();
-    return !leaving && !ended && canResume();
   }
 
   /** Applies a message. Returns false if the session must move to another stream. */
@@ -295,22 +356,24 @@ final class ClientSession {
 
   private synchronized boolean apply(SessionResponse response) {
     long now = advance();
-    endSilence(now);
     for (SessionEvent event : response.getEventsList()) {
-      if (ended) {
-        opened = event.hasOpened() ? event.getOpened() : opened; // a repeated close needs the latest secret
-        break;
+      if (event.hasOpened()) {
+        onOpened(event.getOpened(), now);
+      } else if (stream != null && event.hasHealth()) {
+        stream.impaired = event.getHealth().getStatus() == HealthStatus.HEALTH_STATUS_IMPAIRED;
+        listener.onTickDue();
+      } else if (stream != null && event.hasPong()) {
+        onPong(event.getPong(), now);
+      } else if (stream != null && !ended) {
+        switch (event.getEventCase()) {
+          case REPLY -> onReply(event.getReply(), now);
+          case LOST -> holds.onLost(event.getLost());
+          case DRAINING -> onDraining(now);
+          case DETACHED -> onDetached();
+          default -> { }
+        }
       }
-      switch (event.getEventCase()) {
-        case OPENED -> onOpened(event.getOpened(), now);
-        case REPLY -> onReply(event.getReply(), now);
-        case PONG -> onPong(event.getPong(), now);
-        case LOST -> holds.onLost(event.getLost());
-        case DRAINING -> onDraining(now);
-        case DETACHED -> onDetached();
-        default -> { }
-      }
-      if (detached) {
+      if (stream != null && detached) {
         return false; // what follows refuses the waiters, which move with the session instead
       }
     }
@@ -322,38 +385,32 @@ final class ClientSession {
   synchronized long tick() {
     long now = advance();
     if (ended) {
-      return MAX_TICK;
+      return CLOSING_TICK;
     }
-    nextTick = Math.min(now + MAX_TICK, validity == null ? BootClock.FOREVER : validity.until());
-    if (terms.survivesBreak() && terms.grace() == 0) {
-      calls.completeInterrupted(now, online ? openedAt : now);
-    }
-    nextTick = Math.min(nextTick, calls.expire(now, isResuming() && terms.grace() == 0));
+    nextTick = Math.min(now + MAX_TICK, validity == null || expired ? BootClock.FOREVER : validity.until());
+    long breakEnd = isUnserved() ? now : openedAt;
+    boolean hasGrace = terms.grace() > 0;
+    long nextWaitEnd = calls.expire(now, isUnserved() && !hasGrace, terms.survivesBreak() && !hasGrace ? breakEnd : -1);
+    expireHolds(now);
     long shortestLease = BootClock.FOREVER;
-    holds.checkAll(now);
-    for (Hold hold : holds.all()) {
-      if (!hold.isLost() && !hold.locks.isEmpty()) {
-        nextTick = Math.min(nextTick, hold.validity.until());
-        shortestLease = Math.min(shortestLease, hold.validity.firstLease());
-      }
+    firstExpiry = BootClock.FOREVER;
+    for (Hold hold : holds.valid(now)) {
+      firstExpiry = Math.min(firstExpiry, hold.validity.until());
+      shortestLease = Math.min(shortestLease, hold.validity.firstLease());
     }
-    endIfIdle();
-    if (online) {
-      silence += Math.min(now - silenceCounted, MAX_TICK);
-      silenceCounted = now;
-      silenceLimit = SessionValidity.silenceLimit(settings.ttlOrDefault(), shortestLease);
+    nextTick = Math.min(nextTick, Math.min(nextWaitEnd, firstExpiry));
+    if (stream != null && !expired) {
+      stream.setLimits(terms.ttl(), shortestLease);
       long interval = SessionValidity.pingInterval(settings.ttlOrDefault(), shortestLease, validFor);
       if (now >= lastPing + interval) {
         ping(now);
       }
       nextTick = Math.min(nextTick, lastPing + interval);
+      long untilSilent = stream.untilSilent();
+      nextTick = untilSilent > 0 ? Math.min(nextTick, now + untilSilent) : nextTick;
     }
+    endIfIdle();
     return nextTick - now;
-  }
-
-  /** Whether the stream is so silent that the session should resume on another. */
-  synchronized boolean isSilent() {
-    return !ended && canResume() && !pings.isEmpty() && silence >= silenceLimit;
   }
 
   synchronized boolean isIdle() {
@@ -361,30 +418,81 @@ final class ClientSession {
   }
 
   private boolean isResuming() {
-    return opened != null && !online;
+    return opened != null && stream == null;
+  }
+
+  /** Whether the session looks for a daemon because it has none that responds. */
+  private boolean isUnserved() {
+    return isResuming() || problem() == Problem.SILENT;
+  }
+
+  private boolean canMove() {
+    return canResume() || (holds.all().size() <= MAX_RESUMED_HOLDS && holds.locks().isEmpty());
+  }
+
+  private Problem problem() {
+    if (stream == null || expired) {
+      return Problem.NONE;
+    }
+    if (stream.isSilent() && canResume()) {
+      return Problem.SILENT;
+    }
+    if (leaving || stream.isCloseSent()) {
+      return Problem.NONE;
+    }
+    if (stream.goingAway && canResume()) {
+      return Problem.GOING_AWAY;
+    }
+    // A session that cannot move searches until it retires, so that its replacement begins at a better daemon.
+    return stream.impaired && (!retired || canMove()) ? Problem.IMPAIRED : Problem.NONE;
+  }
+
+  private void expireHolds(long now) {
+    holds.checkAll(now);
+    calls.dropRetained(release -> now >= release.hold.validity.until()).forEach(holds::answered);
   }
 
   /** How long a close looks for a daemon. Even without a hold, an unanswered acquire may have been granted. */
   private long closePeriod() {
     boolean mustRelease = !holds.all().isEmpty() || calls.all().stream().anyMatch(Call::risksMinHold);
-    return mustRelease ? settings.connectTimeout() : CLOSE_TIMEOUT;
+    return mustRelease ? settings.connectTimeout() : StreamHealth.CLOSE_TIMEOUT;
   }
 
-  /** Ends the session if it has expired, and returns the time. */
+  /** Notices the end of the session's validity, and returns the time. */
   private long advance() {
-    long now = BootClock.SYSTEM.now();
-    if (!ended && validity != null && now >= validity.until()) {
+    long now = bootClock.getAsLong();
+    if (!ended && !expired && validity != null && now >= validity.until()) {
+      expired = true;
+      acknowledgeBy = Math.max(holds.lastLeaseEnd(), now + Math.max(terms.ttl(), terms.grace()));
       holds.all().forEach(hold -> hold.check(validity.until()));
-      end(LossReason.SESSION_CLOSED, new UnavailableException("no heartbeat was confirmed within the session's TTL"));
+      giveUp(LossReason.SESSION_CLOSED, expiry());
+      endIfIdle();
     }
     return now;
+  }
+
+  private static UnavailableException expiry() {
+    return new UnavailableException("no heartbeat was confirmed within the session's TTL");
   }
 
   private void endIfIdle() {
     if (settled != null && calls.isEmpty()) {
       settled.complete(null);
     }
-    if ((retired || isResuming()) && isIdle()) {
+    if (ended || (opened == null && !retired)) {
+      return;
+    }
+    boolean served = stream != null && !stream.isSilent();
+    if (expired) {
+      if (!served || (isIdle() && !holds.hasOverdue()) || bootClock.getAsLong() >= acknowledgeBy) {
+        end(LossReason.SESSION_CLOSED, expiry());
+      }
+      return;
+    }
+    // A move on drain takes its own course.
+    retired |= stream != null && stream.goingAway && !leaving && (!canResume() || isIdle());
+    if ((retired || !served) && isIdle()) {
+      closing = served && !holds.hasOverdue();
       end(LossReason.DRAINED, new UnavailableException("the daemon is shutting down"));
     }
   }
@@ -396,20 +504,18 @@ final class ClientSession {
     }
   }
 
-  private void endSilence(long now) {
-    silence = 0;
-    silenceCounted = now;
-  }
-
   private void ping(long now) {
-    if (pings.isEmpty()) {
-      endSilence(now);
-    }
-    pings.put(calls.ping(), now);
+    stream.onPing(calls.ping(), now);
     lastPing = now;
   }
 
   private void onOpened(SessionOpened message, long now) {
+    stream = new StreamHealth(clock);
+    detached = false;
+    if (ended) {
+      opened = message; // a repeated close needs the latest secret
+      return;
+    }
     if (opened == null) {
       lastPing = openSent;
     } else {
@@ -427,10 +533,8 @@ final class ClientSession {
     if (terms.ttl() == 0 && !terms.direct()) {
       settings.warnings().indirectWithoutTtl();
     }
-    detached = false;
     opened = message;
     openedAt = now;
-    online = true;
     listener.onCommandsReady();
     listener.onTickDue();
   }
@@ -438,7 +542,7 @@ final class ClientSession {
   private void onDraining(long now) {
     if (canResume() && !terms.canDetach()) {
       detached = true;
-    } else if (isIdle() || !terms.canDetach() || holds.all().size() > MAX_RESUMED_HOLDS) {
+    } else if (expired || isIdle() || !terms.canDetach() || holds.all().size() > MAX_RESUMED_HOLDS) {
       retired = true;
     } else if (!leaving) {
       leaving = true;
@@ -457,14 +561,16 @@ final class ClientSession {
   }
 
   private void onPong(Pong pong, long now) {
-    Long sent = pings.get(pong.getRequestId());
-    if (sent != null) {
-      pings.headMap(pong.getRequestId(), true).clear();
+    stream.onPong(pong.getRequestId()).ifPresent(sent -> {
+      if (!stream.impaired) { // a change of health precedes the pong, so the daemon has its store again
+        calls.dropRetained(release -> true).forEach(holds::answered);
+        listener.onHealthy();
+      }
       validity.pong(sent, now);
       holds.all().stream().filter(hold -> !hold.isLost()).forEach(hold -> hold.validity.pong(sent, now, pong));
       validFor = pong.hasValidFor() ? Wire.nanos(pong.getValidFor()) : BootClock.FOREVER;
       listener.onTickDue();
-    }
+    });
   }
 
   private void onReply(SessionReply reply, long now) {
@@ -495,7 +601,11 @@ final class ClientSession {
     } else {
       call.result.completeExceptionally(call.request.busy(reply));
     }
-    holds.answered(call);
+    if (call.kind == Call.Kind.RELEASE && Wire.missedStore(reply.getError()) && call.hold.locks.isEmpty()) {
+      calls.retain(call);
+    } else {
+      holds.answered(call);
+    }
   }
 
   private void onGranted(Call call, List<Grant> grants, long now) {
@@ -533,7 +643,7 @@ final class ClientSession {
       return endedMeanwhile ? new UnavailableException("the grant expired during a reconnect") : failure;
     }
     if (call.kind == Call.Kind.RELEASE) {
-      if (failure instanceof UnavailableException) {
+      if (failure instanceof UnavailableException || Wire.missedStore(error)) {
         return null; // the daemon retries it
       }
       holds.acknowledge(call.hold, now); // drops whatever count the daemon still has

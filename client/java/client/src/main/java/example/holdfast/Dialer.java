@@ -2,6 +2,7 @@
 
 package example.holdfast;
 
+import example.holdfast.Candidates.Candidate;
 import io.grpc.CallOptions;
 import io.grpc.ClientCall;
 import io.grpc.ConnectivityState;
@@ -24,28 +25,30 @@ import java.util.concurrent.Future;
 import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.LongSupplier;
 import java.util.function.Supplier;
 
-/** Owns the client's I/O thread and connects to the daemons, staying with one until it fails. Thread-safe. */
+/** Owns the client's I/O thread and connects to the daemons. Thread-safe. */
 final class Dialer {
   private static final int MAX_RESPONSE_BYTES = 64 << 20;
 
   final Settings settings;
+  final Candidates candidates;
+  final RunningClock clock = new RunningClock(System::nanoTime);
   @SuppressWarnings("deprecation") // its replacement is missing from the Netty of older gRPC versions
   private final EventLoopGroup loop = new NioEventLoopGroup(1, new DefaultThreadFactory("holdfast-io", true));
-  private final List<Endpoint> endpoints;
-  private final AtomicInteger current = new AtomicInteger();
   private volatile boolean everConnected;
 
   Dialer(Settings settings) {
     this.settings = settings;
     Log.init();
     try {
-      endpoints = settings.addresses().stream().map(Endpoint::new).toList();
+      List<Endpoint> endpoints = settings.addresses().stream().map(Endpoint::new).toList();
+      candidates = new Candidates(endpoints);
       settings.credentials().headers();
       // Validates the settings, and loads gRPC before any timeout runs. An unused channel does not connect.
-      endpoints.forEach(endpoint -> channel(endpoint, endpoint.new Route(settings.executor())).shutdownNow());
+      endpoints.forEach(endpoint -> channel(new Candidate(endpoint, 0)).shutdownNow());
+      loop.scheduleWithFixedDelay(clock::beat, 0, RunningClock.BEAT_INTERVAL, TimeUnit.NANOSECONDS);
     } catch (RuntimeException e) {
       close();
       throw e;
@@ -54,21 +57,15 @@ final class Dialer {
 
   /** A new connection each time, so that a load balancer can pick another daemon. */
   final class Connection {
-    final Endpoint endpoint;
+    final Candidate candidate;
     final String address;
-    private final Endpoint.Route route;
+    final RunningClock clock = Dialer.this.clock;
     private final ManagedChannel channel;
 
-    private Connection(Endpoint endpoint, Endpoint.Route route) {
-      this.endpoint = endpoint;
-      this.route = route;
-      address = endpoint.address;
-      channel = reread(() -> channel(endpoint, route));
-    }
-
-    /** A new connection to the same peer. */
-    Connection redial() {
-      return new Connection(endpoint, route);
+    private Connection(Candidate candidate) {
+      this.candidate = candidate;
+      address = candidate.endpoint().address;
+      channel = reread(() -> channel(candidate));
     }
 
     <Q, R> ClientCall<Q, R> start(MethodDescriptor<Q, R> method, Q first, ClientCall.Listener<R> listener) {
@@ -86,6 +83,10 @@ final class Dialer {
       return channel.getState(true);
     }
 
+    boolean isReady() {
+      return channel.getState(false) == ConnectivityState.READY;
+    }
+
     void whenStateChanges(ConnectivityState from, Runnable callback) {
       channel.notifyWhenStateChanged(from, callback);
     }
@@ -98,44 +99,34 @@ final class Dialer {
       channel.shutdownNow();
     }
 
-    void fail() {
-      close();
-      skip();
-    }
-
     /** Like {@link #close}, but lets the calls in progress finish. */
     void closeWhenIdle() {
       channel.shutdown();
     }
-
-    /** Sends later connections to the next address. */
-    void skip() {
-      if (route.skip()) {
-        int index = endpoints.indexOf(endpoint);
-        current.compareAndSet(index, (index + 1) % endpoints.size());
-      }
-    }
   }
 
   Connection connect() {
-    Endpoint endpoint = endpoints.get(current.get());
-    return new Connection(endpoint, endpoint.new Route(settings.executor()));
+    return connect(candidates.preferred());
   }
 
-  /** Each known address of a host name counts. */
-  int addressCount() {
-    return endpoints.stream().mapToInt(Endpoint::peerCount).sum();
+  Connection connect(Candidate candidate) {
+    return new Connection(candidate);
   }
 
   /** Leaves time for the other addresses if one is silent. */
   long attemptTimeout() {
     long total = settings.connectTimeout();
-    return Math.max(total / addressCount(), Math.min(total, TimeUnit.SECONDS.toNanos(1)));
+    return Math.max(total / candidates.count(), Math.min(total, TimeUnit.SECONDS.toNanos(1)));
   }
 
-  /** Short for a client that has never connected, whose address is probably wrong. */
-  long retryPeriod(long wait) {
-    return Math.max(everConnected ? wait : 0, settings.connectTimeout());
+  /**
+   * Returns the time that is left to retry an operation that begins now: its wait or the connect timeout, whichever
+   * ends later. The wait does not count for a client that has never connected, whose address is probably wrong.
+   */
+  LongSupplier retryPeriod(long wait) {
+    long waitEnd = System.nanoTime() + wait;
+    long connectEnd = clock.now() + settings.connectTimeout();
+    return () -> Math.max(everConnected ? waitEnd - System.nanoTime() : 0, connectEnd - clock.now());
   }
 
   /** Adds what to do if no daemon has ever responded. */
@@ -168,6 +159,7 @@ final class Dialer {
   }
 
   void close() {
+    clock.detach();
     loop.shutdownGracefully(100, 1000, TimeUnit.MILLISECONDS);
   }
 
@@ -180,9 +172,10 @@ final class Dialer {
     }
   }
 
-  private ManagedChannel channel(Endpoint endpoint, Endpoint.Route route) {
+  private ManagedChannel channel(Candidate candidate) {
+    Endpoint endpoint = candidate.endpoint();
     try {
-      return (endpoint.isUnix() ? unix(endpoint) : tcp(endpoint, route))
+      return (endpoint.isUnix() ? unix(endpoint) : tcp(endpoint, candidate.peer()))
           .eventLoopGroup(loop)
           .directExecutor()
           .disableRetry()
@@ -205,12 +198,12 @@ final class Dialer {
   }
 
   @SuppressWarnings("deprecation") // the replacement of nameResolverFactory is a process-wide registry
-  private NettyChannelBuilder tcp(Endpoint endpoint, Endpoint.Route route) throws IOException {
+  private NettyChannelBuilder tcp(Endpoint endpoint, int peer) throws IOException {
     Credentials credentials = settings.credentials();
     String authority = Objects.requireNonNullElse(credentials.serverName(), endpoint.address);
     return NettyChannelBuilder.forAddress(endpoint.host, endpoint.port, credentials.transport(endpoint.host))
         .channelType(NioSocketChannel.class)
-        .nameResolverFactory(route)
+        .nameResolverFactory(endpoint.new Route(settings.executor(), peer))
         .overrideAuthority(authority.replaceFirst("\\.(:\\d+)?$", "$1")); // TLS names have no trailing dot
   }
 }

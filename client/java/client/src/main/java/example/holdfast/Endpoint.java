@@ -11,22 +11,21 @@ import java.net.URI;
 import java.net.UnknownHostException;
 import java.nio.file.Path;
 import java.util.ArrayList;
-import java.util.Collections;
 import java.util.List;
 import java.util.concurrent.Executor;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** One of the client's addresses. The IP addresses of a host name, its peers, are tried in turn. Thread-safe. */
+/** One of the client's addresses. The IP addresses of a host name, its peers, are separate candidates. Thread-safe. */
 final class Endpoint {
   private static final Pattern HOST_AND_PORT = Pattern.compile("(\\[[0-9a-fA-F:.]+]|[^:/\\[\\]\\s]+):([1-9]\\d{0,4})");
   private static final String UNIX = "unix://";
+  private static final int MAX_PEERS = 64;
 
   final String address;
   final String host; // null for a Unix socket
   final int port;
-  private final List<InetAddress> peers = new ArrayList<>(); // the first is in use
-  private int skipped;
+  private final List<InetAddress> peers = new ArrayList<>();
 
   Endpoint(String address) {
     Matcher parts = HOST_AND_PORT.matcher(address);
@@ -53,33 +52,20 @@ final class Endpoint {
   }
 
   /** Keeps its own order, because a DNS server may shuffle each response. */
-  private synchronized InetAddress choose(List<InetAddress> resolved) {
+  private synchronized InetAddress choose(List<InetAddress> resolved, int position) {
     peers.retainAll(resolved);
-    resolved.stream().filter(peer -> !peers.contains(peer)).forEachOrdered(peers::add);
-    return peers.get(0);
-  }
-
-  private synchronized boolean leave(InetAddress peer) {
-    if (peers.indexOf(peer) != 0) {
-      return peer == null; // otherwise another connection has left it already
-    }
-    Collections.rotate(peers, -1);
-    skipped = (skipped + 1) % peers.size();
-    return skipped == 0;
+    resolved.stream().filter(peer -> peers.size() < MAX_PEERS && !peers.contains(peer)).forEachOrdered(peers::add);
+    return peers.get(position % peers.size());
   }
 
   /** Gives a channel one peer. Given all, gRPC would stay with the first that accepts, as a frozen daemon does. */
   final class Route extends NameResolver.Factory {
     private final Executor lookups;
-    private volatile InetAddress peer;
+    private final int position;
 
-    Route(Executor lookups) {
+    Route(Executor lookups, int position) {
       this.lookups = lookups;
-    }
-
-    /** Sends later routes to the next peer. Returns whether all have been tried. */
-    boolean skip() {
-      return leave(peer);
+      this.position = position;
     }
 
     @Override
@@ -116,10 +102,7 @@ final class Endpoint {
     @SuppressWarnings("deprecation") // the replacement of setAddresses is missing from older gRPC versions
     private void resolve(NameResolver.Listener2 listener) {
       try {
-        List<InetAddress> resolved = List.of(InetAddress.getAllByName(host));
-        if (peer == null || !resolved.contains(peer)) {
-          peer = choose(resolved);
-        }
+        InetAddress peer = choose(List.of(InetAddress.getAllByName(host)), position);
         listener.onResult(NameResolver.ResolutionResult.newBuilder()
             .setAddresses(List.of(new EquivalentAddressGroup(new InetSocketAddress(peer, port))))
             .build());

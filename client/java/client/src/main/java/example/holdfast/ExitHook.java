@@ -46,8 +46,8 @@ final class ExitHook {
   private void run() {
     for (int poll = 0; poll < POLLS && !session.isIdle(); poll++) {
       if (applicationHasStopped()) {
-        session.end(LossReason.SESSION_CLOSED, new IllegalStateException("the JVM is exiting"));
-        closed.copy().completeOnTimeout(null, ClientSession.CLOSE_TIMEOUT, TimeUnit.NANOSECONDS).join();
+        session.endAndRelease(new IllegalStateException("the JVM is exiting"));
+        closed.copy().completeOnTimeout(null, StreamHealth.CLOSE_TIMEOUT, TimeUnit.NANOSECONDS).join();
         return;
       }
       LockSupport.parkNanos(POLL_INTERVAL);

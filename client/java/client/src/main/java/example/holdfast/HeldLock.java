@@ -93,11 +93,10 @@ public class HeldLock implements AutoCloseable {
   }
 
   /**
-   * Releases the lock, also in an interrupted thread. Further calls do nothing.
+   * Releases the lock, also in an interrupted thread. Further calls do nothing. An outage does not fail it: after at
+   * most 10 s it returns, and the release continues in the background.
    *
    * @throws LockLostException if it was lost before
-   * @throws UnavailableException if the daemon is silent for 10 s; the release continues in the background. A default
-   *     session that has had to reconnect returns normally at that time.
    */
   @Override
   public void close() {

@@ -23,6 +23,7 @@ final class Hold {
   long minHoldEnd;
   long warnAt = BootClock.FOREVER; // of the default max hold
   boolean lostAtDaemon; // otherwise the daemon may still renew a hold that has expired on this clock
+  boolean overdue; // it was dropped from the table, and one of its locks is still unreleased
   private final AcquireRequest terms;
   private LossReason lossReason;
   private String lossDetail;

@@ -28,6 +28,7 @@ final class HoldTable {
   private long defaultLease;
   private long defaultMaxHold;
   private boolean outlastsStalls;
+  private long overdue;
 
   HoldTable(CallTable calls, Warnings warnings) {
     this.calls = calls;
@@ -133,6 +134,10 @@ final class HoldTable {
         continue;
       }
       hold.used |= !unused;
+      if (hold.overdue && hold.locks.isEmpty()) {
+        hold.overdue = false;
+        overdue--;
+      }
       if (hold.isLost() && hold.used) {
         acknowledge(hold, now); // not awaited: the lock may be lost because the daemon is unreachable
         continue;
@@ -185,6 +190,16 @@ final class HoldTable {
     return all().stream().flatMap(hold -> hold.locks.stream()).distinct().toList();
   }
 
+  /** Whether work may still run under a hold that has expired. */
+  boolean hasOverdue() {
+    return overdue > 0;
+  }
+
+  /** The holds that are valid, including those that are being released. */
+  List<Hold> valid(long now) {
+    return all().stream().filter(hold -> !hold.isLost() && now < hold.validity.until()).toList();
+  }
+
   boolean hasScopedLock() {
     return locks().stream().anyMatch(lock -> lock.request.scoped());
   }
@@ -215,7 +230,10 @@ final class HoldTable {
   }
 
   private void forget(Hold hold) {
-    byId.remove(hold.grant.getHoldId(), hold);
+    if (byId.remove(hold.grant.getHoldId(), hold) && !hold.locks.isEmpty()) {
+      hold.overdue = true;
+      overdue++;
+    }
     byName.remove(new Name(hold.grant), hold);
     hold.locks.forEach(lock -> lock.expired.complete(null));
   }

@@ -11,6 +11,8 @@ public class HoldfastException extends RuntimeException {
   transient String modeConflictField;
   /** Whether an acquire was refused because its owner's hold of some key is lost but not over yet. */
   transient boolean ownerHasLostHold;
+  /** Whether a daemon gave the reason, as opposed to being absent. */
+  transient boolean refusal;
   /** What the daemon or gRPC reported. It is empty for a failure that the library found. */
   transient Types.Error error = Types.Error.getDefaultInstance();
 

@@ -15,6 +15,7 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
+import java.util.function.LongSupplier;
 
 /**
  * Follows an election. It reconnects after an outage, and can miss terms that ended meanwhile.
@@ -27,6 +28,7 @@ public class LeaderObserver implements AutoCloseable {
   private final Deque<Optional<Leader>> changes = new ArrayDeque<>();
   private final CompletableFuture<Void> closed = new CompletableFuture<>();
   private Dialer.Connection connection; // set under the monitor
+  private FailureDetector detector; // of that connection
   private Responses<WatchResponse> watch;
   private boolean stale;
   private long currentTerm = -1; // zero during a vacancy
@@ -45,8 +47,8 @@ public class LeaderObserver implements AutoCloseable {
    * @throws IllegalStateException if the observer or its client is closed
    */
   public Optional<Leader> next() throws InterruptedException {
-    long start = System.nanoTime();
-    int failures = 0;
+    LongSupplier timeLeft = dialer.retryPeriod(BootClock.FOREVER);
+    Outage outage = new Outage(dialer);
     ensureOpen();
     while (changes.isEmpty()) {
       try {
@@ -54,13 +56,14 @@ public class LeaderObserver implements AutoCloseable {
       } catch (UnavailableException e) {
         ensureOpen();
         if (connection != null) {
-          connection.fail();
+          connection.close();
+          dialer.candidates.avoid(connection.candidate);
         }
-        boolean triedAll = failures + 1 >= dialer.addressCount();
-        if (triedAll && System.nanoTime() - start > dialer.retryPeriod(BootClock.FOREVER)) {
-          throw dialer.explain(e);
+        int rounds = outage.add(e);
+        if (rounds > 0 && timeLeft.getAsLong() <= 0) {
+          throw dialer.explain(outage.cause());
         }
-        TimeUnit.NANOSECONDS.sleep(Dialer.backoff(failures++));
+        TimeUnit.NANOSECONDS.sleep(Dialer.backoff(rounds));
       }
     }
     return changes.remove();
@@ -87,14 +90,24 @@ public class LeaderObserver implements AutoCloseable {
     if (stale) {
       inspect();
     } else {
-      WatchResponse response = active.poll(dialer.settings.ttlOrDefault());
+      WatchResponse response = await(active, dialer.settings.ttlOrDefault());
       if (response == null) {
-        stale = true; // an inspection tells a quiet election from a dead connection
+        stale = true; // an inspection also finds a term that ended without an event
       } else {
         response.getEventsList().forEach(this::apply);
       }
     }
     watch = active;
+  }
+
+  /** Returns null after the timeout. */
+  private <R> R await(Responses<R> responses, long timeout) throws InterruptedException {
+    detector.watch(responses);
+    try {
+      return responses.poll(timeout);
+    } finally {
+      detector.unwatch(responses);
+    }
   }
 
   private Responses<WatchResponse> startWatch() throws InterruptedException {
@@ -105,6 +118,7 @@ public class LeaderObserver implements AutoCloseable {
         connection.close();
       }
       connection = dialer.connect();
+      detector = new FailureDetector(dialer, connection);
     }
     WatchRequest request =
         WatchRequest.newBuilder().setNamespace(dialer.settings.namespace()).setPrefix(key).setExact(true).build();

@@ -15,17 +15,23 @@ import java.util.function.Supplier;
 final class Responses<R> extends ClientCall.Listener<R> {
   private final BlockingQueue<Supplier<R>> queue = new LinkedBlockingQueue<>();
   private final String address;
+  private final RunningClock clock;
   private final ClientCall<?, R> call;
 
   <Q> Responses(Dialer.Connection connection, MethodDescriptor<Q, R> method, Q request) {
     address = connection.address;
+    clock = connection.clock;
     call = connection.start(method, request, this);
     call.halfClose();
   }
 
   /** Returns null after the timeout, and throws if the call has ended. */
   R poll(long timeoutNanos) throws InterruptedException {
-    Supplier<R> next = queue.poll(timeoutNanos, TimeUnit.NANOSECONDS);
+    long deadline = clock.now() + timeoutNanos;
+    Supplier<R> next;
+    do {
+      next = queue.poll(deadline - clock.now(), TimeUnit.NANOSECONDS);
+    } while (next == null && clock.now() < deadline);
     return next == null ? null : next.get();
   }
 

@@ -9,6 +9,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.LongSupplier;
 
 /** Runs acquires on the current session, replaces a session that ends, and retries outages. Thread-safe. */
 final class SessionPool {
@@ -121,6 +122,7 @@ final class SessionPool {
     private final long grace;
     private final boolean retriesOutages;
     private final long start = System.nanoTime();
+    private final LongSupplier retryTimeLeft;
     private LockRequest request; // guarded by this
     private List<String> borrowedKeys; // guarded by this
     private Runnable withdraw = () -> { };
@@ -133,6 +135,7 @@ final class SessionPool {
       this.borrowedKeys = borrowedKeys;
       this.grace = grace;
       this.wait = wait;
+      retryTimeLeft = dialer.retryPeriod(wait);
     }
 
     HeldLock await() throws InterruptedException {
@@ -170,7 +173,7 @@ final class SessionPool {
         return;
       }
       Call call = new Call(request, Math.min(Math.max(wait - elapsed(), 0), LockRequest.MAX_WAIT));
-      call.outageLimit = Math.max(wait, dialer.settings.connectTimeout()) - elapsed();
+      call.outageLimit = Math.max(wait - elapsed(), retryTimeLeft.getAsLong());
       call.result.whenComplete((lock, failure) -> {
         // The daemon does not name the key of a lost hold, so it could be one of the thread's own.
         boolean borrowedHoldIsLost = failure instanceof HoldfastException e && e.ownerHasLostHold
@@ -243,7 +246,7 @@ final class SessionPool {
       boolean retryable = (failure instanceof UnavailableException && retriesOutages)
           || (failure instanceof LockLostException && call.request.terms().getOwner().isEmpty())
           || (failure instanceof LockBusyException busy && !busy.isDeadlock() && call.wait == LockRequest.MAX_WAIT);
-      long remaining = dialer.retryPeriod(wait) - elapsed();
+      long remaining = retryTimeLeft.getAsLong();
       if (retryable && remaining > 0) {
         attemptLater(remaining);
       } else {

@@ -13,6 +13,7 @@ record SessionTerms(boolean survivesBreak, boolean canDetach, boolean direct, lo
   static final SessionTerms UNOPENED = new SessionTerms(false, false, false, 0, 0);
   private static final String RESUME = "resume";
   private static final String DETACH = "detach";
+  private static final String HEALTH = "health";
   // A daemon that knows neither feature resumes only sessions with a grace.
   private static final long FALLBACK_GRACE = TimeUnit.SECONDS.toNanos(2);
 
@@ -20,6 +21,7 @@ record SessionTerms(boolean survivesBreak, boolean canDetach, boolean direct, lo
     boolean hasGrace = settings.reconnectGrace() > 0;
     SessionOpen.Builder open = SessionOpen.newBuilder()
         .setProtocol(1)
+        .addFeatures(HEALTH)
         .setClientName(settings.name())
         .setTtl(Wire.duration(hasGrace ? settings.ttlOrDefault() : settings.ttl()))
         .setReconnectGrace(Wire.duration(requestedGrace(settings, resumed)));

@@ -7,7 +7,6 @@ import java.util.concurrent.TimeUnit;
 /** Until when a session may be relied on, in readings of {@link BootClock}. */
 final class SessionValidity {
   private static final long MIN_PING_INTERVAL = TimeUnit.MILLISECONDS.toNanos(20);
-  private static final long MIN_SILENCE = TimeUnit.MILLISECONDS.toNanos(500);
 
   private final long span;
   private long until;
@@ -36,10 +35,5 @@ final class SessionValidity {
   static long pingInterval(long ttl, long shortestLease, long validFor) {
     long forLease = shortestLease / (validFor < shortestLease / 2 ? 10 : 3);
     return Math.max(Math.min(ttl / 3, forLease), MIN_PING_INTERVAL);
-  }
-
-  /** How long a ping may go unanswered, so that about as much time is left to resume elsewhere. */
-  static long silenceLimit(long ttl, long shortestLease) {
-    return Math.max(Math.min(ttl / 3, shortestLease / 6), MIN_SILENCE);
   }
 }

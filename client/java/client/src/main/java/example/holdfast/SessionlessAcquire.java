@@ -95,7 +95,7 @@ final class SessionlessAcquire {
     try {
       response = exchange.onceWaiting(LockServiceGrpc.getAcquireMethod(), command, remaining);
     } catch (InterruptedException | RuntimeException e) {
-      boolean refused = e instanceof HoldfastException failure && failure.error.getReasonValue() != 0;
+      boolean refused = e instanceof HoldfastException failure && failure.refusal;
       unanswered |= exchange.sent && !refused;
       throw e;
     }

@@ -2,8 +2,12 @@
 
 package example.holdfast;
 
+import example.holdfast.Candidates.Candidate;
+import example.holdfast.DaemonSelector.Problem;
 import holdfast.v1.LockServiceGrpc;
+import holdfast.v1.Session.ClientProcess;
 import holdfast.v1.Session.SessionCommand;
+import holdfast.v1.Session.SessionEvent;
 import holdfast.v1.Session.SessionRequest;
 import holdfast.v1.Session.SessionResponse;
 import holdfast.v1.Types;
@@ -13,40 +17,41 @@ import io.grpc.ConnectivityState;
 import io.grpc.Metadata;
 import io.grpc.Status;
 import java.util.List;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
+import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
-import java.util.function.Supplier;
 
-/** Carries one session over successive gRPC streams. Its private methods run on the I/O thread. */
+/**
+ * Carries one session over successive gRPC streams. It tries each candidate once to open the session, and from then on
+ * follows a {@link DaemonSelector}. Its private methods run on the I/O thread.
+ */
 final class Transport implements ClientSession.Listener {
-  // A stream that ends sooner counts as a failed attempt.
-  private static final long STABLE = TimeUnit.SECONDS.toNanos(1);
-  private static final long MIN_ATTEMPT = TimeUnit.SECONDS.toNanos(1);
-  private static final int MAX_BACKOFF_STEP = 3; // 200 to 400 ms
+  // A stream that reaches neither of these counts as a failed attempt.
+  private static final long STABLE_AGE = TimeUnit.SECONDS.toNanos(1);
+  private static final int STABLE_MESSAGES = 100;
 
   final ClientSession session;
   /** Completes when the session has ended and its connection is closed. */
   final CompletableFuture<Void> closed = new CompletableFuture<>();
   private final Dialer dialer;
   private final ExitHook exitHook;
+  private final Outage outage; // of the first open
   private volatile boolean flushScheduled;
-  private Attempt stream; // null between streams
-  private Attempt dialing; // after a GOAWAY the old stream serves meanwhile, because there may be no replacement yet
-  private Future<?> nextDial = CompletableFuture.completedFuture(null);
+  private Stream first; // tries to open the session
+  private DaemonSelector<Stream> selector; // null until then
   private Future<?> timer;
-  private boolean established;
-  private int failures;
 
   Transport(Dialer dialer, Settings settings) {
     this.dialer = dialer;
-    session = new ClientSession(settings, this);
+    session = new ClientSession(settings, BootClock.SYSTEM::now, dialer.clock, this);
     exitHook = new ExitHook(session, closed);
+    outage = new Outage(dialer);
   }
 
   void start() {
-    dialer.execute(() -> dial(dialer::connect));
-    onTickDue();
+    dialer.execute(this::dialFirst);
   }
 
   @Override
@@ -63,39 +68,25 @@ final class Transport implements ClientSession.Listener {
   }
 
   @Override
-  public void onEnded() {
-    onTickDue();
+  public void onHealthy() {
+    selector.onHealthy();
   }
 
-  private void dial(Supplier<Dialer.Connection> connect) {
-    try {
-      if (!closed.isDone()) {
-        dialing = new Attempt(connect.get());
-        dialing.awaitConnection();
-      }
-    } catch (UnavailableException e) {
-      onFailure(unavailable(e.getMessage()), false, dialer::connect);
-    }
+  private Stream current() {
+    return selector == null ? first : selector.current();
   }
 
-  private void redial(Supplier<Dialer.Connection> connect) {
-    stopDialing();
-    long pause = failures == 0 ? 0 : Dialer.backoff(Math.min(failures - 1, MAX_BACKOFF_STEP));
-    failures++;
-    nextDial = dialer.schedule(() -> dial(connect), pause);
-  }
-
-  private void stopDialing() {
-    nextDial.cancel(false);
-    if (dialing != null) {
-      dialing.drop(false);
+  private void dialFirst() {
+    if (!closed.isDone()) {
+      first = new Stream(dialer.candidates.preferred());
+      onTickDue();
     }
   }
 
   private void flush() {
     flushScheduled = false;
     for (List<SessionCommand> batch = session.nextBatch(); !batch.isEmpty(); batch = session.nextBatch()) {
-      stream.call.sendMessage(SessionRequest.newBuilder().addAllCommands(batch).build());
+      current().call.sendMessage(SessionRequest.newBuilder().addAllCommands(batch).build());
     }
   }
 
@@ -106,180 +97,268 @@ final class Transport implements ClientSession.Listener {
     if (closed.isDone()) {
       return;
     }
-    timer = dialer.schedule(this::tick, session.tick());
-    if (dialing != null && dialing.isOverdue()) {
-      dialing.abandon("no response");
+    long delay = session.tick();
+    SessionRequest close = session.closeRequest();
+    if (close != null) {
+      current().call.sendMessage(close);
+      current().call.halfClose();
     }
-    if (stream != null && (stream.isOverdue() || session.isSilent())) {
-      stream.abandon("no response");
-    }
-    if (session.hasEnded() && stream != null && stream.opened) {
-      stream.sendClose();
-    } else if (session.hasEnded() && session.timeLeft() <= 0) {
+    if (session.isOver()) {
       finish();
+      return;
+    }
+    long now = dialer.clock.now();
+    if (selector != null) {
+      Stream successor = selector.tick(session.situation(), now);
+      if (successor != null) {
+        switchTo(successor);
+      }
+      delay = Math.min(delay, selector.nextTick() - now);
+    } else if (first != null && now - first.begun >= dialer.attemptTimeout()) {
+      first.fail("no response");
+    }
+    timer = dialer.schedule(this::tick, delay);
+  }
+
+  private void switchTo(Stream successor) {
+    Stream left = current();
+    Problem problem = session.situation().problem();
+    dialer.candidates.prefer(successor.candidate); // also for the session that replaces one that cannot move
+    if (!session.leave()) {
+      selector.endSearch();
+      return;
+    }
+    if (left.opened && !session.isOver()) {
+      Log.warn("Resuming the session: daemon " + left.address() + switch (problem) {
+        case GOING_AWAY -> " is closing the connection";
+        case IMPAIRED -> " cannot use its store";
+        default -> " does not respond";
+      });
+    }
+    if (selector.switchTo(successor, dialer.clock.now()) && !session.isOver()) {
+      successor.call.sendMessage(session.openRequest(successor.process));
     }
   }
 
   private void finish() {
-    stopDialing();
-    if (stream != null) {
-      stream.connection.skip(); // its daemon may be draining or silent
-      stream.drop(false);
+    Stream last = current();
+    if (last != null && last.opened) {
+      dialer.candidates.avoid(last.candidate); // its daemon may be draining or silent
+    }
+    if (selector != null) {
+      selector.dropAll();
+    } else if (last != null) {
+      last.drop();
     }
     exitHook.setEnabled(false);
     closed.complete(null);
   }
 
-  private void onFailure(Types.Error error, boolean wasOpen, Supplier<Dialer.Connection> next) {
+  private void onOpenFailed(Types.Error error) {
+    first.drop();
+    dialer.candidates.avoid(first.candidate);
+    first = null;
     HoldfastException cause = Wire.exception(error);
-    boolean retryable = established
-        ? stream != null || (session.canResume() && Wire.isBreak(error, wasOpen))
-        : cause instanceof UnavailableException;
-    if (!retryable || session.timeLeft() <= 0) {
-      boolean takenOver = error.getReason() == ErrorReason.ERROR_REASON_TAKEN_OVER;
-      session.end(takenOver ? LossReason.TAKEN_OVER : LossReason.SESSION_CLOSED, cause);
-      finish();
-    } else if (established) {
-      if (wasOpen) {
-        Log.warn("Resuming the session: " + error.getMessage());
-      }
-      redial(next);
-    } else if (++failures < dialer.addressCount()) {
-      dial(next);
+    if (!(cause instanceof UnavailableException failure)) {
+      session.end(LossReason.SESSION_CLOSED, cause);
+    } else if (outage.add(failure) == 0) {
+      dialFirst();
     } else {
       // The pause limits the dial rate, however many callers retry.
-      dialer.schedule(() -> session.end(LossReason.SESSION_CLOSED, cause), Dialer.backoff(0));
+      dialer.schedule(() -> session.end(LossReason.SESSION_CLOSED, outage.cause()), Dialer.backoff(0));
     }
   }
 
-  private static Types.Error unavailable(String message) {
-    return Types.Error.newBuilder().setCode(Status.Code.UNAVAILABLE.value()).setMessage(message).build();
+  /** With {@code cut}, the transport failed. */
+  private void onBreak(Stream stream, Types.Error error, boolean cut) {
+    // A direct daemon comes first: only it watches this process, and has kept its holds through a stall.
+    boolean returns = cut && stream.opened && session.terms().direct();
+    if (!returns) {
+      dialer.candidates.avoid(stream.candidate);
+    }
+    long now = dialer.clock.now();
+    boolean worked = stream.opened && (now - stream.openedAt >= STABLE_AGE || stream.messages >= STABLE_MESSAGES);
+    selector.onEnded(worked, returns, now);
+    session.disconnected(cut);
+    if (!session.canResume() || !Wire.isBreak(error, stream.opened)) {
+      boolean takenOver = error.getReason() == ErrorReason.ERROR_REASON_TAKEN_OVER;
+      session.end(takenOver ? LossReason.TAKEN_OVER : LossReason.SESSION_CLOSED, Wire.exception(error));
+      finish();
+    } else if (stream.opened && !session.isOver()) {
+      Log.warn("Resuming the session: " + error.getMessage());
+    }
   }
 
-  /** One connection and its stream. Once it has been dropped, its events are ignored. */
-  private final class Attempt extends ClientCall.Listener<SessionResponse> {
-    private final Dialer.Connection connection;
-    private final long begun = System.nanoTime();
-    private final long limit = Math.max(session.timeLeft() / 2, MIN_ATTEMPT); // leaves time for another attempt
+  private final class Streams implements DaemonSelector.Streams<Stream> {
+    @Override
+    public Stream redial(Stream previous) {
+      return new Stream(previous.candidate);
+    }
+
+    @Override
+    public Stream dialNext(Stream previous) {
+      return new Stream(dialer.candidates.after(previous.candidate));
+    }
+
+    @Override
+    public void drop(Stream stream) {
+      stream.drop();
+    }
+
+    @Override
+    public long openTimeout() {
+      return dialer.attemptTimeout();
+    }
+  }
+
+  /** One connection and its stream, which is a probe unless it is current. Once dropped, it ignores its events. */
+  private final class Stream extends ClientCall.Listener<SessionResponse> {
+    private final Candidate candidate;
+    private final long begun = dialer.clock.now();
+    private Dialer.Connection connection;
+    private Optional<ClientProcess> process; // as of the connect
     private ClientCall<SessionRequest, SessionResponse> call;
     private boolean opened;
-    private boolean closing;
+    private long openedAt;
+    private long messages;
+    private boolean dropped;
 
-    Attempt(Dialer.Connection connection) {
-      this.connection = connection;
+    Stream(Candidate candidate) {
+      this.candidate = candidate;
+      dialer.execute(this::connect);
     }
 
     @Override
     public void onMessage(SessionResponse response) {
-      if (stream != this) {
+      if (dropped) {
         return;
       }
+      call.request(1);
+      messages++;
+      if (this != current()) {
+        onProbeResponse(response);
+        return;
+      }
+      boolean opening = !opened;
+      if (opening) {
+        response.getEventsList().forEach(this::onOpeningEvent);
+      }
       boolean stays = session.receive(response);
-      if (!opened) {
-        opened = true;
-        established = true;
-        connection.responded();
+      if (opening) {
         exitHook.setEnabled(session.terms().lingersAfterExit());
-        connection.whenStateChanges(ConnectivityState.READY, () -> dialer.execute(this::onGoAway));
-        dialer.schedule(() -> failures = stream == this ? 0 : failures, STABLE);
         onTickDue();
       }
-      if (stays) {
-        call.request(1);
-      } else {
-        abandon("shutting down");
+      if (!stays) {
+        fail("shutting down");
       }
     }
 
     @Override
     public void onClose(Status status, Metadata trailers) {
-      if (stream == this && closing && status.isOk()) {
-        finish();
-      } else if (stream == this) {
-        // A status from the daemon has trailers, and gRPC reports its own failures with other codes.
-        boolean cut = status.getCode() == Status.Code.UNAVAILABLE && trailers.keys().isEmpty();
-        fail(Wire.error(connection.address, status, trailers), cut);
-      }
-    }
-
-    boolean isOverdue() {
-      return !opened && System.nanoTime() - begun >= Math.min(limit, dialer.attemptTimeout());
-    }
-
-    void awaitConnection() {
-      if (dialing != this) {
+      if (dropped) {
         return;
       }
-      ConnectivityState state = connection.state();
-      if (state == ConnectivityState.IDLE || state == ConnectivityState.CONNECTING) {
-        connection.whenStateChanges(state, () -> dialer.execute(this::awaitConnection));
-      } else if (stream == null) {
-        open(); // without a connection, the call fails at once with the cause
-      } else if (!session.onGoAway()) {
-        drop(false);
-      } else if (state == ConnectivityState.READY) {
-        stream.drop(false);
-        open();
+      if (this == current() && status.isOk() && session.isCloseSent()) {
+        finish();
       } else {
-        abandon("cannot connect");
+        // A status from the daemon has trailers, and gRPC reports its own failures with other codes.
+        boolean cut = status.getCode() == Status.Code.UNAVAILABLE && trailers.keys().isEmpty();
+        onEnd(Wire.error(address(), status, trailers), cut);
       }
     }
 
-    void sendClose() {
-      if (!closing) {
-        closing = true;
-        stopDialing();
-        call.sendMessage(session.closeRequest());
-        call.halfClose();
-        dialer.schedule(() -> {
-          if (stream == this) {
-            finish();
-          }
-        }, ClientSession.CLOSE_TIMEOUT);
-      }
+    String address() {
+      return candidate.endpoint().address;
     }
 
-    void abandon(String why) {
-      fail(unavailable("daemon " + connection.address + ": " + why), false);
+    void fail(String why) {
+      String message = "daemon " + address() + ": " + why;
+      onEnd(Types.Error.newBuilder().setCode(Status.Code.UNAVAILABLE.value()).setMessage(message).build(), false);
     }
 
     /** It never half-closes the stream, which would release the locks of some sessions. */
-    void drop(boolean cut) {
-      if (stream == this) {
-        stream = null;
-        session.disconnected(cut);
-      } else {
-        dialing = null;
+    void drop() {
+      dropped = true;
+      if (connection != null) {
+        connection.close();
       }
-      connection.close();
     }
 
-    private void open() {
-      dialing = null;
-      stream = this;
+    private void connect() {
+      if (dropped) {
+        return;
+      }
       try {
-        SessionRequest request = session.openRequest(ProcessMetadata.connectedTo(connection.endpoint));
+        connection = connection == null ? dialer.connect(candidate) : connection;
+        ConnectivityState state = connection.state();
+        if (state == ConnectivityState.IDLE || state == ConnectivityState.CONNECTING) {
+          connection.whenStateChanges(state, () -> dialer.execute(this::connect));
+          return;
+        }
+        // Without a connection, the call fails at once with the cause.
+        process = ProcessMetadata.connectedTo(candidate.endpoint());
+        SessionRequest request = this == current() ? session.openRequest(process) : session.probeRequest();
         call = connection.start(LockServiceGrpc.getSessionMethod(), request, this);
       } catch (UnavailableException e) {
-        abandon(e.getMessage());
+        fail(e.getMessage());
       }
     }
 
-    /** gRPC shows a GOAWAY only as a channel that is no longer ready while its stream goes on. */
+    private void onProbeResponse(SessionResponse response) {
+      DaemonSelector.Situation situation = session.situation();
+      if (situation.problem() == Problem.GOING_AWAY && !connection.isReady()) {
+        fail("the connection is being closed"); // so it is no better than the current one
+        return;
+      }
+      for (SessionEvent event : response.getEventsList()) {
+        if (event.hasHealth() && !dropped && this != current()
+            && selector.onProbeResponse(this, event.getHealth(), situation, dialer.clock.now())) {
+          switchTo(this);
+        }
+      }
+      onTickDue();
+    }
+
+    private void onOpeningEvent(SessionEvent event) {
+      long now = dialer.clock.now();
+      if (event.hasHealth() && !opened && selector != null) {
+        selector.onResumeProgress(event.getHealth(), now);
+      } else if (event.hasOpened()) {
+        opened = true;
+        openedAt = now;
+        String daemonId = event.getOpened().getDaemonId();
+        if (selector == null) {
+          selector =
+              new DaemonSelector<>(new Streams(), () -> ThreadLocalRandom.current().nextDouble(), this, daemonId, now);
+        } else {
+          selector.onOpened(daemonId);
+          dialer.candidates.prefer(candidate);
+        }
+        connection.responded();
+        // gRPC shows a GOAWAY only as a channel that is no longer ready while its stream goes on.
+        connection.whenStateChanges(ConnectivityState.READY, () -> dialer.execute(this::onGoAway));
+      }
+    }
+
     private void onGoAway() {
-      if (stream == this && session.onGoAway()) {
-        redial(dialer::connect);
+      if (!dropped) {
+        session.onGoAway();
+        onTickDue();
       }
     }
 
-    private void fail(Types.Error error, boolean cut) {
-      // A direct daemon comes first: only it watches this process, and has kept its holds through a stall.
-      boolean returns = cut && opened && session.terms().direct();
-      drop(cut);
-      if (!returns) {
-        connection.skip();
+    private void onEnd(Types.Error error, boolean cut) {
+      if (selector == null) {
+        onOpenFailed(error);
+      } else if (this == current()) {
+        onBreak(this, error, cut);
+      } else {
+        boolean tooOld = error.getReason() == ErrorReason.ERROR_REASON_INVALID_FIELD;
+        if (selector.onProbeEnded(this, tooOld, session.situation(), dialer.clock.now())) {
+          switchTo(this);
+        }
       }
-      onFailure(error, opened, returns ? connection::redial : dialer::connect);
+      onTickDue();
     }
   }
 }

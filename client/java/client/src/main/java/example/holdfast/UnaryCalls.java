@@ -22,7 +22,7 @@ final class UnaryCalls {
   private final CompletableFuture<Void> drained = new CompletableFuture<>();
   // Guarded by this.
   private final Set<Exchange> exchanges = new HashSet<>();
-  private SilenceDetector shared;
+  private FailureDetector shared;
   private boolean closed;
 
   UnaryCalls(Dialer dialer) {
@@ -62,7 +62,7 @@ final class UnaryCalls {
   }
 
   private void finishIfDrained() {
-    SilenceDetector last;
+    FailureDetector last;
     synchronized (this) {
       if (!closed || !exchanges.isEmpty()) {
         return;
@@ -75,15 +75,15 @@ final class UnaryCalls {
     drained.complete(null);
   }
 
-  private synchronized SilenceDetector sharedConnection() {
-    shared = shared == null ? new SilenceDetector(dialer, dialer.connect()) : shared;
+  private synchronized FailureDetector sharedConnection() {
+    shared = shared == null ? new FailureDetector(dialer, dialer.connect()) : shared;
     return shared;
   }
 
-  private synchronized void retire(SilenceDetector failed) {
+  private synchronized void retire(FailureDetector failed) {
     if (failed != null && shared == failed) {
       shared = null;
-      failed.connection.skip();
+      dialer.candidates.avoid(failed.connection.candidate);
       failed.retire();
     }
   }
@@ -95,7 +95,7 @@ final class UnaryCalls {
     /** When it did. */
     long sentAt;
     private final boolean cleansUp;
-    private SilenceDetector detector;
+    private FailureDetector detector;
     private Dialer.Connection connection;
     private Responses<?> pending; // guarded by this
     private boolean aborted; // guarded by this
@@ -119,22 +119,22 @@ final class UnaryCalls {
 
     /** Repeats the attempt during an outage, as an acquire with this wait would. */
     <R> R retry(long wait, Attempt<R> attempt) throws InterruptedException {
-      return retry(() -> dialer.retryPeriod(wait), attempt);
+      return retry(dialer.retryPeriod(wait), attempt);
     }
 
-    /** Repeats the attempt until each address has been tried and the period has passed. */
-    <R> R retry(LongSupplier period, Attempt<R> attempt) throws InterruptedException {
-      long start = System.nanoTime();
-      for (int failures = 1; ; failures++) {
+    /** Repeats the attempt until each candidate has been tried and no time is left. */
+    <R> R retry(LongSupplier timeLeft, Attempt<R> attempt) throws InterruptedException {
+      Outage outage = new Outage(dialer);
+      while (true) {
         try {
           return attempt.run();
         } catch (UnavailableException e) {
           ensureRunning();
           retire(detector);
-          int rounds = failures / dialer.addressCount();
-          long remaining = period.getAsLong() - (System.nanoTime() - start);
+          int rounds = outage.add(e);
+          long remaining = timeLeft.getAsLong();
           if (rounds > 0 && remaining <= 0) {
-            throw dialer.explain(e);
+            throw dialer.explain(outage.cause());
           }
           pause(rounds == 0 ? 0 : Math.min(Dialer.backoff(rounds - 1), remaining));
         }
@@ -146,6 +146,7 @@ final class UnaryCalls {
      * doubles with each round of the addresses. A daemon that is only slow gets as long as for any other call.
      */
     <Q, R> R retryEagerly(MethodDescriptor<Q, R> method, Q request, long firstLimit) throws InterruptedException {
+      long start = dialer.clock.now();
       var attempt = new Attempt<R>() {
         private long limit = Math.min(firstLimit, CallTable.RESPONSE_TIMEOUT);
         private long leastPeriod;
@@ -153,21 +154,22 @@ final class UnaryCalls {
 
         @Override
         public R run() throws InterruptedException {
-          long deadline = System.nanoTime() + limit;
+          long deadline = dialer.clock.now() + limit;
           try {
             select(Math.min(limit, dialer.attemptTimeout()));
-            return send(method, request, deadline - System.nanoTime(), false);
+            return send(method, request, deadline - dialer.clock.now(), false);
           } finally {
-            if (System.nanoTime() - deadline >= 0) {
+            if (dialer.clock.now() - deadline >= 0) {
               leastPeriod = CallTable.RESPONSE_TIMEOUT;
             }
-            if (++attempts % dialer.addressCount() == 0) {
+            if (++attempts % dialer.candidates.count() == 0) {
               limit = Math.min(2 * limit, CallTable.RESPONSE_TIMEOUT);
             }
           }
         }
       };
-      return retry(() -> Math.max(dialer.retryPeriod(0), attempt.leastPeriod), attempt);
+      return retry(
+          () -> start + Math.max(dialer.settings.connectTimeout(), attempt.leastPeriod) - dialer.clock.now(), attempt);
     }
 
     /** Makes one call at the current daemon, and cancels it after the timeout or an interrupt. */
@@ -192,7 +194,7 @@ final class UnaryCalls {
     private <Q, R> R send(MethodDescriptor<Q, R> method, Q request, long timeout, boolean waits)
         throws InterruptedException {
       // With nowhere else to go, a call without a wait gives a stalled daemon its whole timeout.
-      boolean probed = waits || dialer.addressCount() > 1;
+      boolean probed = waits || dialer.candidates.count() > 1;
       sentAt = BootClock.SYSTEM.now();
       Responses<R> responses = new Responses<>(connection, method, request);
       try {
@@ -200,10 +202,15 @@ final class UnaryCalls {
           pending = responses;
           ensureRunning();
         }
-        return probed ? detector.take(responses, timeout) : responses.take(timeout);
+        if (probed) {
+          detector.watch(responses);
+        }
+        return responses.take(timeout);
       } catch (InterruptedException | RuntimeException e) {
         responses.cancel();
         throw e;
+      } finally {
+        detector.unwatch(responses);
       }
     }
 
@@ -221,7 +228,7 @@ final class UnaryCalls {
 
     /** Keeps a silent address from using up a long wait. After false, a call fails at once with the cause. */
     private boolean connect(long timeout) throws InterruptedException {
-      long deadline = System.nanoTime() + timeout;
+      long deadline = dialer.clock.now() + timeout;
       while (true) {
         ensureRunning();
         if (Thread.interrupted()) {
@@ -235,10 +242,10 @@ final class UnaryCalls {
         if (state == ConnectivityState.TRANSIENT_FAILURE || state == ConnectivityState.SHUTDOWN) {
           return false;
         }
-        if (System.nanoTime() - deadline >= 0) {
+        if (dialer.clock.now() - deadline >= 0) {
           throw new UnavailableException("daemon " + connection.address + ": no response");
         }
-        awaitChange(state, deadline - System.nanoTime());
+        awaitChange(state, deadline - dialer.clock.now());
       }
     }
 

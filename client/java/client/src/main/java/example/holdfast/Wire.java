@@ -106,9 +106,16 @@ final class Wire {
         || error.getReason() == ErrorReason.ERROR_REASON_NOT_OWNER;
   }
 
+  /** A cluster refuses the keys of a shard that it cannot reach. */
+  static boolean missedStore(Types.Error error) {
+    return error.getReason() == ErrorReason.ERROR_REASON_STORE_UNREACHABLE
+        || error.getReason() == ErrorReason.ERROR_REASON_STORE_REFUSED;
+  }
+
   static HoldfastException exception(Types.Error error) {
     HoldfastException failure = classify(error);
     failure.error = error;
+    failure.refusal = error.getReasonValue() != 0;
     return failure;
   }
 

@@ -11,13 +11,16 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeoutException;
+import java.util.concurrent.locks.Lock;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -91,6 +94,61 @@ class FrozenDaemonTest extends DaemonTestBase {
     assertThrows(TimeoutException.class, () -> closed.get(2, SECONDS));
     relay.thaw();
     closed.get();
+  }
+
+  @Test
+  void finishedWorkSucceedsInEveryFormAndKindOfSession() throws Exception {
+    List<HoldfastClient> clients = List.of(
+        daemon.client(HoldfastClient.builder().ttl(Duration.ofMinutes(1))),
+        daemon.client(HoldfastClient.builder().ttl(Duration.ZERO)),
+        daemon.client(HoldfastClient.builder().ttl(Duration.ofMinutes(1)).releaseOnDisconnect(true)),
+        daemon.client(HoldfastClient.builder().reconnectGrace(Duration.ofMinutes(1))));
+    CountDownLatch working = new CountDownLatch(4 * clients.size());
+    CompletableFuture<String> frozen = new CompletableFuture<>();
+    LockedWork<String, RuntimeException> work = lock -> {
+      working.countDown();
+      return frozen.join();
+    };
+    List<Future<String>> results = new ArrayList<>();
+    for (HoldfastClient each : clients) {
+      String prefix = clients.indexOf(each) + "/";
+      results.add(threads.submit(() -> each.withLock(prefix + "scoped", work)));
+      results.add(threads.submit(() -> each.semaphore(prefix + "permit", 1).withPermit(work)));
+      results.add(each.withLockAsync(
+          prefix + "async", DEFAULTS, lock -> CompletableFuture.supplyAsync(() -> work.run(lock), threads)));
+      results.add(threads.submit(() -> {
+        Lock view = each.asLock(prefix + "view");
+        view.lock();
+        String result = work.run(null);
+        view.unlock();
+        return result;
+      }));
+    }
+    working.await();
+    daemon.freeze();
+    try {
+      frozen.complete("done");
+      for (Future<String> result : results) {
+        assertEquals("done", result.get());
+      }
+    } finally {
+      daemon.thaw();
+    }
+  }
+
+  @Test
+  void aBusyIoThreadDoesNotUseUpTheConnectTimeout() throws Exception {
+    tested = HoldfastClient.builder().addresses(relay.address).connectTimeout(Duration.ofSeconds(5)).build();
+    relay.freeze();
+    // As in a slow start, that thread gets to the daemon's first response only after the timeout.
+    tested.dialer.schedule(() -> {
+      new CompletableFuture<>().completeOnTimeout(null, 6, SECONDS).join();
+      tested.dialer.schedule(relay::thaw, SECONDS.toNanos(1) / 2);
+    }, SECONDS.toNanos(1) / 2);
+    Future<Boolean> acquired = threads.submit(() -> tested.tryAcquire("k").isPresent());
+    Future<Boolean> inspected = threads.submit(() -> !tested.inspect("other").locked());
+    Future<Boolean> observed = threads.submit(() -> tested.observe("other").next().isEmpty());
+    assertTrue(acquired.get() && inspected.get() && observed.get());
   }
 
   @Test

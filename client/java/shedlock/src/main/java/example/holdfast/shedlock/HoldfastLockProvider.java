@@ -8,7 +8,6 @@ import example.holdfast.LockBusyException;
 import example.holdfast.LockLostException;
 import example.holdfast.LockOptions;
 import example.holdfast.LossReason;
-import example.holdfast.UnavailableException;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.Objects;
@@ -134,9 +133,6 @@ public final class HoldfastLockProvider implements ExtensibleLockProvider {
         if (!e.isKeyKept()) {
           LOG.error(OVERLAP, lockConfiguration.getName(), e);
         }
-      } catch (UnavailableException e) {
-        LOG.warn("The lock of task {} stays held until a daemon responds or its lease ends",
-            lockConfiguration.getName(), e);
       } finally {
         scope.complete(null);
       }
