@@ -16,12 +16,13 @@ public sealed class HoldfastOptions
 
     /// <summary>
     /// How long the daemon keeps the locks of a silent client: 2 s to 10 min, or <see cref="Timeout.InfiniteTimeSpan"/> or zero
-    /// for no limit. By default, locks on a direct connection have no limit, and all other locks and elections have 10 s.
+    /// for no limit. By default elections have 10 s, and locks have no limit unless <see cref="ReleaseOnDisconnect"/> or
+    /// <see cref="ReconnectGrace"/> is set. A killed remote client's keys then wait for their lease.
     /// </summary>
     public TimeSpan? Ttl { get; set; }
 
     /// <summary>
-    /// Ends the locks with their connection, so that a killed remote client's keys do not wait for its TTL. A broken connection
+    /// Ends the locks with their connection, so that a killed remote client's keys are free at once. A broken connection
     /// then loses the locks, and the next holder can start before this one has stopped.
     /// </summary>
     public bool ReleaseOnDisconnect { get; set; }

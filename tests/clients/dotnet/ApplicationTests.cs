@@ -19,23 +19,29 @@ internal sealed class ApplicationTests : TestBase
         held.Lost.Register(() => onPool.SetResult(Thread.CurrentThread.IsThreadPoolThread));
         string Rival(string key, string wait) => Output(Binary("holdfast"), $"--address={Server.Address}", "run", $"--wait={wait}", key, "--", "echo", "entered");
 
-        var over = new ManualResetEvent(false);
-        ThreadPool.GetMaxThreads(out var workers, out var ports);
-        Check(ThreadPool.SetMaxThreads(Environment.ProcessorCount, ports));
-        for (var i = 0; i < 2 * Environment.ProcessorCount; i++) ThreadPool.QueueUserWorkItem(_ => over.WaitOne());
-        try
+        using (new StarvedPool())
         {
             Check(onPool.Task.Wait(Long) && !onPool.Task.Result && !held.IsHeld);
             Check(Rival("e", "60s").Contains("entered") && !term.IsHeld);
             Check(Rival("k", "1s") == "");
         }
-        finally
-        {
-            over.Set();
-            ThreadPool.SetMaxThreads(workers, ports);
-        }
         held.Dispose();
         Check(Rival("k", "60s").Contains("entered"));
+    }
+
+    public static async Task AStarvedPoolGivesNoSecondHolderAtARemoteDaemon()
+    {
+        await using var server = await HoldfastTestServer.StartAsync(binary: Binary("holdfastd"), flags: ["--behind-proxy"]);
+        var client = server.CreateClient();
+        await using var held = await client.AcquireAsync("k");
+        await using var term = await client.CampaignAsync("e", "v");
+        string Rival(string key, string wait) => Output(Binary("holdfast"), $"--address={server.Address}", "run", $"--wait={wait}", key, "--", "echo", "entered");
+        await OnOwnThread(() =>
+        {
+            using var starved = new StarvedPool();
+            Check(Rival("e", "60s").Contains("entered")); // so the default TTL has passed
+            Check(Rival("k", "4s") == "");
+        });
     }
 
     public async Task NeitherCollectionNorDisposingTheClientFreesAKey()

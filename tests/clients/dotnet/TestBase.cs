@@ -57,5 +57,27 @@ internal abstract class TestBase : IAsyncDisposable
         return process.StandardOutput.ReadToEnd();
     }
 
+    protected static Task OnOwnThread(Action action) => Task.Factory.StartNew(action, TaskCreationOptions.LongRunning);
+
     protected async Task<bool> IsLocked(string key) => (await Server.CreateClient().InspectAsync(key)).IsLocked;
+
+    /// <summary>Blocks every thread of the pool until it is disposed.</summary>
+    protected sealed class StarvedPool : IDisposable
+    {
+        private readonly ManualResetEvent _over = new(false);
+        private readonly int _workers, _ports;
+
+        public StarvedPool()
+        {
+            ThreadPool.GetMaxThreads(out _workers, out _ports);
+            Check(ThreadPool.SetMaxThreads(Environment.ProcessorCount, _ports));
+            for (var i = 0; i < ThreadPool.ThreadCount + 2 * Environment.ProcessorCount; i++) ThreadPool.QueueUserWorkItem(_ => _over.WaitOne());
+        }
+
+        public void Dispose()
+        {
+            _over.Set();
+            ThreadPool.SetMaxThreads(_workers, _ports);
+        }
+    }
 }

@@ -15,9 +15,6 @@ internal interface ISessionTransport
     void WakeTimer();
 
     void DropStream(Error cause);
-
-    /// <summary>Whether this TTL is the right one for new locks on such a connection.</summary>
-    bool Suits(Terms terms);
 }
 
 /// <summary>
@@ -26,9 +23,6 @@ internal interface ISessionTransport
 /// </summary>
 internal sealed partial class Session
 {
-    /// <summary>The session ended before it sent a command, because its connection needs another TTL.</summary>
-    public static readonly Error WrongTtl = Error.Unavailable("the connection changes between direct and indirect");
-
     public static readonly Error Draining = Error.Unavailable("the daemon or a proxy is shutting down");
 
     private const int MaxUnansweredPings = 64;
@@ -142,7 +136,7 @@ internal sealed partial class Session
     public void Disconnected(Error cause, bool cut, bool statusOk)
     {
         var now = Advance();
-        if (_finishing is not null && (statusOk || _finishing == WrongTtl)) End(_finishing);
+        if (_finishing is not null && statusOk) End(_finishing);
         if (cut && Direct) ExtendToLeases();
         _holds.Sweep(now, _terms.OutlastsStalls);
         if (Established ? !Resumable || !cause.AllowsResume(Online) : !cause.IsUnavailable) End(cause);
@@ -243,12 +237,7 @@ internal sealed partial class Session
             _openedAt = _active.Now;
             Ping(now);
         }
-        if (!_transport.Suits(_terms))
-        {
-            if (resumed) Retired = true;
-            else Finish(WrongTtl);
-        }
-        if (_terms.Ttl == TimeSpan.Zero && !_terms.Direct && _finishing is null) _log.NotDirect();
+        if (_settings.Ttl == TimeSpan.Zero && !_terms.Direct) _log.NotDirect();
         _transport.WakeWriter();
         _transport.WakeTimer();
     }

@@ -19,7 +19,6 @@ internal sealed class SessionTransport : ISessionTransport
     private readonly Lock _gate;
     private readonly Dialer _dialer;
     private readonly Warnings _log;
-    private readonly Func<Terms, bool> _suits;
     private readonly ManualResetEventSlim _timer = new(false, spinCount: 0);
     private RequestStream? _stream;
 
@@ -27,9 +26,9 @@ internal sealed class SessionTransport : ISessionTransport
     private Connection? _successor;
     private int? _sameTurn;
 
-    public SessionTransport(Lock gate, Dialer dialer, Warnings log, TimeSpan ttl, Func<Terms, bool> suits)
+    public SessionTransport(Lock gate, Dialer dialer, Warnings log, TimeSpan ttl)
     {
-        (_gate, _dialer, _log, _suits) = (gate, dialer, log, suits);
+        (_gate, _dialer, _log) = (gate, dialer, log);
         Session = new Session(dialer.Settings, ttl, log, this);
     }
 
@@ -38,8 +37,6 @@ internal sealed class SessionTransport : ISessionTransport
     public void WakeWriter() => _stream?.Ready.Writer.TryWrite(true);
 
     public void WakeTimer() => _timer.Set();
-
-    public bool Suits(Terms terms) => _suits(terms);
 
     public void DropStream(Error cause)
     {

@@ -77,6 +77,6 @@ internal sealed class Settings
     /// <summary>The TTL that paces heartbeats, also of a session that has none.</summary>
     public TimeSpan FiniteTtl => Ttl > TimeSpan.Zero ? Ttl.Value : DefaultTtl;
 
-    /// <summary>Locks use TTL 0 if the connection is direct.</summary>
+    /// <summary>Locks use TTL 0, because a starved thread pool stops the pings while their work runs on.</summary>
     public bool AutomaticTtl => Ttl is null && Grace is null && !ReleaseOnDisconnect;
 }
