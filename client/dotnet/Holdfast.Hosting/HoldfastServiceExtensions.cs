@@ -54,14 +54,19 @@ public static partial class HoldfastServiceExtensions
     [LoggerMessage(EventId = 1, Level = LogLevel.Warning, Message = "{Warning}")]
     private static partial void Warn(ILogger logger, string warning, Exception? exception);
 
-    private sealed class Setup(ILoggerFactory loggers, IConfiguration? configuration = null)
+    private sealed class Setup(ILoggerFactory loggers, IEnumerable<ILoggerProvider> providers, IConfiguration? configuration = null)
         : IConfigureOptions<HoldfastOptions>, IValidateOptions<HoldfastOptions>
     {
         public void Configure(HoldfastOptions options)
         {
             if (configuration is not null) Bind(configuration.GetSection(Name), options);
             var logger = loggers.CreateLogger(Name);
-            options.OnWarning ??= (message, exception) => Warn(logger, message, exception);
+            options.OnWarning ??= (message, exception) =>
+            {
+                // A logging library can replace the factory and register no provider.
+                if (providers.Any() || logger.IsEnabled(LogLevel.Warning)) Warn(logger, message, exception);
+                else Console.Error.WriteLine($"holdfast: {message} {exception}".TrimEnd());
+            };
         }
 
         public ValidateOptionsResult Validate(string? name, HoldfastOptions options)

@@ -11,6 +11,7 @@ internal sealed class LeaderObserver(Dialer dialer, string key) : IDisposable
 {
     private readonly Queue<Leader?> _changes = new(); // from one response
     private Connection? _connection;
+    private CancellationTokenSource? _detecting;
     private ResponseReader? _watch;
     private Task<WatchResponse?>? _next;
     private long? _current; // the last token reported; 0 is a vacancy
@@ -41,6 +42,7 @@ internal sealed class LeaderObserver(Dialer dialer, string key) : IDisposable
     {
         // The pending read is about to fail, which must not count as an unobserved exception.
         _next?.ContinueWith(read => read.Exception, TaskScheduler.Default);
+        _detecting?.Cancel();
         _connection?.Dispose();
         _watch?.Dispose();
         (_connection, _watch, _next) = (null, null, null);
@@ -48,14 +50,21 @@ internal sealed class LeaderObserver(Dialer dialer, string key) : IDisposable
 
     private async Task StartAsync(int turn, CancellationToken cancellation)
     {
-        using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        limit.CancelAfter(dialer.AttemptTimeout);
+        using var limit = new ActiveTimeout(dialer.AttemptTimeout, default, cancellation);
         _connection = await dialer.ConnectAsync(turn, limit.Token).ConfigureAwait(false);
         var request = new WatchRequest { Namespace = dialer.Settings.Namespace, Prefix = key, Exact = true };
         _watch = await _connection.StartAsync(Connection.LockService + "Watch", request, limit.Token).ConfigureAwait(false);
         await _watch.ReadAsync<WatchResponse>(limit.Token).ConfigureAwait(false); // confirms that the watch has begun
         dialer.Reached = true;
+        _ = DisconnectOnFailureAsync(_connection, (_detecting = new()).Token);
         await InspectAsync(cancellation).ConfigureAwait(false);
+    }
+
+    private async Task DisconnectOnFailureAsync(Connection connection, CancellationToken cancellation)
+    {
+        var failure = new FailureDetector(dialer, connection, () => true).WaitForFailureAsync(cancellation);
+        await failure.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        connection.Dispose();
     }
 
     private async Task ReadAsync(ResponseReader watch, CancellationToken cancellation)
@@ -69,13 +78,12 @@ internal sealed class LeaderObserver(Dialer dialer, string key) : IDisposable
             foreach (var change in response.Events.Where(change => change.Key == key)) Apply(change);
             if (!response.Events.Exists(change => change.Kind == WatchEventKind.Gap)) return;
         }
-        await InspectAsync(cancellation).ConfigureAwait(false); // also tells a quiet election from a dead connection
+        await InspectAsync(cancellation).ConfigureAwait(false); // after a gap, or to confirm a quiet election
     }
 
     private async Task InspectAsync(CancellationToken cancellation)
     {
-        using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        limit.CancelAfter(Settings.ResponseTimeout);
+        using var limit = new ActiveTimeout(Settings.ResponseTimeout, default, cancellation);
         var request = new InspectRequest { Namespace = dialer.Settings.Namespace, Key = key };
         var response = await _connection!.CallAsync<InspectResponse>(Connection.LockService + "Inspect", request, limit.Token).ConfigureAwait(false);
         Report(response.State is { Holders: [var holder, ..], FencingToken: var token } && token != _endedTerm ? new(holder.Note, token) : null);

@@ -104,6 +104,7 @@ internal sealed class LockHandle(SessionPool pool, Session session, Claim claim)
         {
             await call.Done.ConfigureAwait(false);
             if (call.Failure is { } failure) pool.Log.Warn($"the release of \"{Key}\" failed: {failure.Message}");
+            if (call.Deferred) pool.Log.Warn($"the release of \"{Key}\" is still waiting for a daemon or its store");
         }
     }
 

@@ -62,7 +62,7 @@ internal sealed class HoldCall(HoldAction action, Hold hold) : Call
     public readonly Hold Hold = hold;
     public readonly bool Undo = !hold.Used;
 
-    /// <summary>The caller stopped waiting during a break, and a resume will deliver it.</summary>
+    /// <summary>The caller has stopped waiting, and the stream or a resume will deliver it.</summary>
     public bool Deferred;
 
     public Exception? Failure => Error is { HoldIsGone: true } ? Hold.Loss!.ToException() : Error?.ToException();

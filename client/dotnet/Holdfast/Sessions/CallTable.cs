@@ -9,7 +9,7 @@ namespace Holdfast.Sessions;
 /// A session's unanswered commands. Request ids are assigned on sending, because the daemon tolerates only so many gaps
 /// between them. <c>wake</c> tells the stream that there is something to send.
 /// </summary>
-internal sealed class CallTable(ActiveClock clock, Action wake)
+internal sealed class CallTable(ISessionClock clock, Action wake)
 {
     /// <summary>The most holds, and the most commands, in a resume.</summary>
     public const int MaxResumed = 4096;
@@ -22,9 +22,12 @@ internal sealed class CallTable(ActiveClock clock, Action wake)
     private readonly Dictionary<(string Owner, string Key), int> _wanted = [];
     private readonly Queue<SessionCommand> _control = new(); // pings, cancels and detach, which go first
     private readonly List<Call> _queued = [];
+    private readonly List<HoldCall> _retained = [];
     private ulong _lastCommand, _lastRequest;
 
     public bool IsEmpty => _queued.Count + _inFlight.Count == 0;
+
+    public bool HasRetained => _retained.Count > 0;
 
     public Call[] Snapshot() => [.. _queued, .. _inFlight.Values];
 
@@ -33,7 +36,7 @@ internal sealed class CallTable(ActiveClock clock, Action wake)
 
     public T Add<T>(T call) where T : Call
     {
-        (call.CommandId, call.RequestId, call.Begun) = ($"{_idPrefix}{++_lastCommand}", 0, clock.Now);
+        (call.CommandId, call.RequestId, call.Begun) = ($"{_idPrefix}{++_lastCommand}", 0, clock.Active);
         CountWanted(call, 1);
         _queued.Add(call);
         wake();
@@ -73,6 +76,16 @@ internal sealed class CallTable(ActiveClock clock, Action wake)
         return call;
     }
 
+    /// <summary>Keeps an answered release for the next resume. Its hold stays in the session meanwhile, which bounds their number.</summary>
+    public void Retain(HoldCall release) => _retained.Add(release);
+
+    public HoldCall[] TakeRetained()
+    {
+        HoldCall[] releases = [.. _retained];
+        _retained.Clear();
+        return releases;
+    }
+
     public SessionRequest? NextBatch(TimeSpan now, bool onlyControl)
     {
         var count = onlyControl ? 0 : Math.Min(_queued.Count, MaxBatch);
@@ -87,7 +100,7 @@ internal sealed class CallTable(ActiveClock clock, Action wake)
     /// <summary>The commands of a resume: acquires last, otherwise in their order. Those that do not fit are queued again.</summary>
     public List<SessionCommand> Repeat(TimeSpan now)
     {
-        var calls = _inFlight.Values.OrderBy(call => (call is AcquireCall, call.RequestId)).ToList();
+        var calls = _inFlight.Values.Concat(TakeRetained()).OrderBy(call => (call is AcquireCall, call.RequestId)).ToList();
         _inFlight.Clear();
         _control.Clear();
         var (commands, writer, bytes) = (new List<SessionCommand>(), new WireWriter(), 0);
@@ -105,6 +118,7 @@ internal sealed class CallTable(ActiveClock clock, Action wake)
     public void Clear()
     {
         _queued.Clear();
+        _retained.Clear();
         _inFlight.Clear();
     }
 

@@ -19,6 +19,7 @@ internal sealed class Hold(Grant grant, LockRequest request, HoldValidity validi
     public int Grants; // the daemon's count, less the releases under way; a local re-entry adds none
     public int Releases; // unanswered
     public bool Used; // the application has received it
+    public bool Outlived; // it has left the session's table, and a handle is not released yet
     public Loss? Loss;
     public TimeSpan Lease, MinHoldEnd, WarnAt = Clock.Never;
     public TimeSpan? Feed;

@@ -5,11 +5,16 @@ using Holdfast.Wire;
 
 namespace Holdfast.Sessions;
 
+/// <summary>The next expiry and the shortest lease of the live holds.</summary>
+internal readonly record struct HoldTimes(TimeSpan NextExpiry, TimeSpan ShortestLease);
+
 /// <summary>The unexpired holds of a session, including lost ones under which work may still run.</summary>
 internal sealed class HoldTable(Warnings log)
 {
     private readonly Dictionary<string, Hold> _byId = [];
     private readonly Dictionary<(string Owner, string Key), Hold> _byOwner = [];
+    private int _outlived;
+    private TimeSpan _outlivedUntil;
 
     /// <summary>Holds can be removed during an enumeration.</summary>
     public Dictionary<string, Hold>.ValueCollection All => _byId.Values;
@@ -17,6 +22,16 @@ internal sealed class HoldTable(Warnings log)
     public Hold? Find(string holdId) => _byId.GetValueOrDefault(holdId);
 
     public Hold? Find(string owner, string key) => _byOwner.GetValueOrDefault((owner, key));
+
+    /// <summary>Whether work may still run under an expired hold that the daemon may still have.</summary>
+    public bool WorkOutlivesHolds(TimeSpan now) => _outlived > 0 && now < _outlivedUntil;
+
+    /// <summary>Notes that a handle of the hold was released.</summary>
+    public void Unclaim(Hold hold, Claim claim)
+    {
+        hold.Claims.Remove(claim);
+        if (hold is { Outlived: true, Claims.Count: 0 }) (hold.Outlived, _outlived) = (false, _outlived - 1);
+    }
 
     public Hold Add(Grant grant, LockRequest request, SessionOpened opened, TimeSpan sent, TimeSpan now)
     {
@@ -42,6 +57,10 @@ internal sealed class HoldTable(Warnings log)
         var grant = hold.Grant;
         if (Find(grant.HoldId) == hold) _byId.Remove(grant.HoldId);
         if (Find(grant.Owner, grant.Key) == hold) _byOwner.Remove((grant.Owner, grant.Key));
+        if (hold is not { Outlived: false, Claims.Count: > 0 }) return;
+        // The daemon's max hold ends later than the client's, but by less than a lease.
+        _outlivedUntil = Clock.Max(_outlived == 0 ? TimeSpan.Zero : _outlivedUntil, hold.Validity.MaxHoldEnd + hold.Validity.FirstLease);
+        (hold.Outlived, _outlived) = (true, _outlived + 1);
     }
 
     public void Lose(Hold? hold, LockLossReason reason, string? detail = null)
@@ -70,8 +89,8 @@ internal sealed class HoldTable(Warnings log)
         if (now >= (renewed ? hold.Validity.MaxHoldEnd : hold.Validity.Until)) Remove(hold);
     }
 
-    /// <summary>Expires all holds and gives their warnings. Returns the next expiry and the shortest lease of the live ones.</summary>
-    public (TimeSpan NextExpiry, TimeSpan ShortestLease) Sweep(TimeSpan now, bool outlastsStalls)
+    /// <summary>Expires all holds and gives their warnings.</summary>
+    public HoldTimes Sweep(TimeSpan now, bool outlastsStalls)
     {
         var (next, shortest) = (Clock.Never, Clock.Never);
         foreach (var hold in All)
@@ -83,6 +102,6 @@ internal sealed class HoldTable(Warnings log)
             hold.WarnAt = Clock.Never;
             log.NearMaxHold(hold.Grant.Key);
         }
-        return (next, shortest);
+        return new(next, shortest);
     }
 }

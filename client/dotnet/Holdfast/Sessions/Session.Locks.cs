@@ -73,7 +73,7 @@ internal sealed partial class Session
         claim.Parent = null;
         foreach (var hold in claim.Holds)
         {
-            hold.Claims.Remove(claim);
+            _holds.Unclaim(hold, claim);
             if (Ended || (_holds.Find(hold.Grant.HoldId) ?? hold) != hold) continue;
             // A lost hold is acknowledged instead, unless it was never used: only a release drops its minimum hold.
             while (hold.Grants > hold.Claims.Count && (hold.Loss is null || hold is { Used: false, Claims.Count: 0 }))
@@ -148,14 +148,26 @@ internal sealed partial class Session
         var hold = call.Hold;
         if (call.Action == HoldAction.Release)
         {
-            hold.Releases--;
-            if (error is { IsUnavailable: true }) error = null; // the daemon retries it
+            // The daemon retries it, but the session may reach a better one first.
+            if (error?.Reason is ErrorReason.StoreUnreachable or ErrorReason.StoreRefused && hold.Claims.Count == 0)
+            {
+                _calls.Retain(call);
+                _transport.WakeTimer(); // the session may be free to move now
+                return null;
+            }
+            if (error is { IsUnavailable: true }) error = null;
             if (error is not null && hold.Claims.Count == 0) Acknowledge(hold); // drops whatever count the daemon still has
             // The first attempt released it.
             if (error?.Reason == ErrorReason.CommandForgotten || (call.Repeated && error is { HoldIsGone: true })) error = null;
+            OnReleased(hold);
         }
         if (error is { HoldIsGone: true }) _holds.Lose(hold, LockLossReason.StoreLostIt, error.Message);
-        if (call.Action != HoldAction.Feed && hold is { Releases: 0, Claims.Count: 0 }) _holds.Remove(hold);
+        if (call.Action == HoldAction.Acknowledge && hold is { Releases: 0, Claims.Count: 0 }) _holds.Remove(hold);
         return error;
+    }
+
+    private void OnReleased(Hold hold)
+    {
+        if (--hold.Releases == 0 && hold.Claims.Count == 0) _holds.Remove(hold);
     }
 }

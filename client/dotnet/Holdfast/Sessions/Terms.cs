@@ -8,7 +8,7 @@ namespace Holdfast.Sessions;
 /// <summary>How a session behaves until its next <c>opened</c>.</summary>
 internal readonly record struct Terms(bool SurvivesBreak, bool CanDetach, bool Direct, TimeSpan Ttl, TimeSpan Grace)
 {
-    private const string Resume = "resume", Detach = "detach";
+    private const string Resume = "resume", Detach = "detach", Health = "health";
 
     // A daemon with neither feature accepts a moving session only with a grace. This is the shortest.
     private static readonly TimeSpan FallbackGrace = TimeSpan.FromSeconds(2);
@@ -21,6 +21,7 @@ internal readonly record struct Terms(bool SurvivesBreak, bool CanDetach, bool D
         var open = new SessionOpen { Protocol = 1, ClientName = settings.Name, Ttl = ttl, ReconnectGrace = GraceOf(settings, resuming) };
         if (settings.ReleaseOnDisconnect) open.Features = [Detach];
         else if (settings.Grace is null) (open.Features, open.Process) = ([Resume, Detach], process);
+        open.Features.Add(Health);
         return open;
     }
 

@@ -70,8 +70,4 @@ internal sealed class SessionValidity(TimeSpan opened, TimeSpan ttl, TimeSpan gr
     /// <summary>Lets two pings fail, and shrinks while the last pong shows a late renewal.</summary>
     public static TimeSpan PingInterval(TimeSpan ttl, TimeSpan shortestLease, TimeSpan validFor) =>
         Max(Min(ttl / 3, shortestLease / (validFor < shortestLease / 2 ? 10 : 3)), TimeSpan.FromMilliseconds(20));
-
-    /// <summary>How long a ping may go unanswered: half of the least validity that is left. The rest is for the resume.</summary>
-    public static TimeSpan SilenceLimit(TimeSpan ttl, TimeSpan shortestLease) =>
-        Max(Min(ttl / 3, shortestLease / 6), TimeSpan.FromMilliseconds(500));
 }

@@ -2,6 +2,7 @@
 
 using System.Net;
 using System.Net.Sockets;
+using Holdfast.Runtime;
 using Holdfast.Wire;
 
 namespace Holdfast.Transport;
@@ -9,16 +10,16 @@ namespace Holdfast.Transport;
 /// <summary>One HTTP/2 connection, which never reconnects. Disposing it fails its calls.</summary>
 internal sealed class Connection : IDisposable
 {
-    public const string LockService = "/holdfast.v1.LockService/";
+    public const string LockService = "/holdfast.v1.LockService/", HealthCheck = "/grpc.health.v1.Health/Check";
+    public static readonly HealthCheckRequest HealthRequest = new() { Service = LockService.Trim('/') };
 
-    private readonly TaskCompletionSource _goAway = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Settings _settings;
     private readonly Socket _socket;
     private readonly HttpMessageInvoker _http;
     private readonly string _origin;
     private readonly string? _authority;
     private bool _socketTaken;
-    private volatile bool _cut, _disposed;
+    private volatile bool _cut, _disposed, _goingAway;
 
     public Connection(Settings settings, Address address, int turn, Socket socket)
     {
@@ -36,11 +37,13 @@ internal sealed class Connection : IDisposable
             PooledConnectionIdleTimeout = Timeout.InfiniteTimeSpan,
             InitialHttp2StreamWindowSize = 1 << 20,
             SslOptions = tls,
-            ConnectCallback = (_, _) => Interlocked.Exchange(ref _socketTaken, true)
-                ? throw new IOException("the connection has ended")
-                : new(new NetworkStream(socket, ownsSocket: true)),
-            PlaintextStreamFilter = (context, _) =>
-                new(new ObservedStream(context.PlaintextStream, () => _goAway.TrySetResult(), () => _cut |= !_disposed)),
+            ConnectCallback = (_, _) =>
+            {
+                if (Interlocked.Exchange(ref _socketTaken, true)) throw new IOException("the connection has ended");
+                if (tls is not null) Startup.End(); // the handshake waits for the daemon
+                return new(new NetworkStream(socket, ownsSocket: true));
+            },
+            PlaintextStreamFilter = (context, _) => new(new ObservedStream(context.PlaintextStream, NoteGoAway, () => _cut |= !_disposed)),
         });
     }
 
@@ -49,12 +52,13 @@ internal sealed class Connection : IDisposable
     /// <summary>Its place in the dialer's rotation.</summary>
     public int Turn { get; }
 
-    public Task GoAway => _goAway.Task;
+    /// <summary>Called by the connection's reader.</summary>
+    public Action? OnGoAway { get; set; }
 
     /// <summary>The other side ended the connection.</summary>
     public bool Cut => _cut;
 
-    public bool TakesCalls => !_cut && !_disposed && !GoAway.IsCompleted;
+    public bool TakesCalls => !_cut && !_disposed && !_goingAway;
 
     /// <summary>Returns when the response headers have arrived. <see cref="RpcException.ErrorOf"/> explains a failure.</summary>
     public async Task<ResponseReader> StartAsync(string method, HttpContent content, CancellationToken cancellation)
@@ -98,5 +102,11 @@ internal sealed class Connection : IDisposable
         _disposed = true;
         _socket.Dispose();
         _http.Dispose();
+    }
+
+    private void NoteGoAway()
+    {
+        _goingAway = true;
+        OnGoAway?.Invoke();
     }
 }

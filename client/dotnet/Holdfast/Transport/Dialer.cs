@@ -36,6 +36,9 @@ internal sealed class Dialer(Settings settings, Func<string, CancellationToken, 
     /// <summary>Moves on, unless the failure of another connection already has.</summary>
     public void Avoid(int turn) => Interlocked.CompareExchange(ref _turn, (turn + 1) % (1 << 30), turn);
 
+    /// <summary>New connections go to a daemon that was found to serve.</summary>
+    public void Prefer(int turn) => Volatile.Write(ref _turn, turn % (1 << 30));
+
     public Exception Explain(Error error)
     {
         if (!error.IsUnavailable) return error.ToException();
@@ -54,7 +57,7 @@ internal sealed class Dialer(Settings settings, Func<string, CancellationToken, 
         try
         {
             if (!address.IsUnix) socket.NoDelay = true;
-            await socket.ConnectAsync(peer, cancellation).ConfigureAwait(false);
+            await Startup.WaitForNetworkAsync(socket.ConnectAsync(peer, cancellation).AsTask()).ConfigureAwait(false);
             return new Connection(settings, address, turn, socket);
         }
         catch
@@ -71,9 +74,10 @@ internal sealed class Dialer(Settings settings, Func<string, CancellationToken, 
             // The socket's own error for this is "Cannot assign requested address".
             return File.Exists(address.Host) ? new UnixDomainSocketEndPoint(address.Host) : throw new IOException($"cannot find {address.Host}");
         }
-        var peers = IPAddress.TryParse(address.Host, out var literal)
-            ? [literal]
-            : await resolve(address.Host, cancellation).WaitAsync(cancellation).ConfigureAwait(false);
+        if (IPAddress.TryParse(address.Host, out var literal)) return new IPEndPoint(literal, address.Port);
+        var lookup = resolve(address.Host, cancellation);
+        await Startup.WaitForNetworkAsync(lookup.WaitAsync(cancellation)).ConfigureAwait(false);
+        var peers = lookup.Result;
         if (peers.Length == 0) throw new IOException($"{address.Host} has no IP address");
         _mostPeers = Math.Max(_mostPeers, peers.Length);
         // Sorted, because a name server can rotate its answers in step with the attempts.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 using System.Runtime.CompilerServices;
+using Holdfast.Runtime;
 
 namespace Holdfast.Transport;
 
@@ -44,6 +45,7 @@ internal sealed class ObservedStream(Stream inner, Action onGoAway, Action onEnd
         try
         {
             await inner.WriteAsync(buffer, cancellationToken).ConfigureAwait(false);
+            Startup.End();
         }
         catch (IOException)
         {

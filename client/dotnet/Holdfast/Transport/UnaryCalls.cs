@@ -13,7 +13,6 @@ internal sealed class UnaryCalls(Dialer dialer)
 {
     // Below the stream limit of common proxies, beyond which a probe would queue behind the waiters.
     private const int MaxCallsPerConnection = 90;
-    private static readonly TimeSpan ProbeInterval = TimeSpan.FromSeconds(2), ProbeTimeout = TimeSpan.FromSeconds(3);
 
     private readonly Lock _gate = new();
     private Shared? _current;
@@ -36,8 +35,7 @@ internal sealed class UnaryCalls(Dialer dialer)
     {
         if (cancellation.IsCancellationRequested) return new(null, Error.NoResponse, null);
         var shared = Borrow(waits: wait > TimeSpan.Zero);
-        using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation, shared.Ended.Token);
-        limit.CancelAfter(wait + timeout);
+        using var limit = new ActiveTimeout(timeout, wait, cancellation, shared.Ended.Token);
         TimeSpan? sent = null;
         Error? error = null;
         try
@@ -63,12 +61,11 @@ internal sealed class UnaryCalls(Dialer dialer)
     /// <summary>Throws unless one of the daemons is ready.</summary>
     public async Task CheckHealthAsync(CancellationToken cancellation)
     {
-        var request = new HealthCheckRequest { Service = Connection.LockService.Trim('/') };
         for (var attempts = 1; ; attempts++)
         {
             var turn = dialer.Turn;
             var (response, error, _) = await AttemptAsync<HealthCheckResponse>(
-                "/grpc.health.v1.Health/Check", request, TimeSpan.Zero, dialer.AttemptTimeout, cancellation).ConfigureAwait(false);
+                Connection.HealthCheck, Connection.HealthRequest, TimeSpan.Zero, dialer.AttemptTimeout, cancellation).ConfigureAwait(false);
             if (response?.Status == ServingStatus.Serving) return;
             cancellation.ThrowIfCancellationRequested();
             dialer.Avoid(turn);
@@ -122,20 +119,17 @@ internal sealed class UnaryCalls(Dialer dialer)
         _current = next;
     }
 
-    /// <summary>Connects, and probes to tell a busy key or a slow store from a silent daemon.</summary>
+    /// <summary>Connects, and ends the connection's calls if its daemon fails.</summary>
     private async Task ServeAsync(Shared shared)
     {
         try
         {
-            using var connecting = new CancellationTokenSource(dialer.AttemptTimeout);
+            using var connecting = new ActiveTimeout(dialer.AttemptTimeout);
             using var connection = await dialer.ConnectAsync(shared.Turn, connecting.Token).ConfigureAwait(false);
             shared.Connection.SetResult(connection);
             // With nowhere else to go, a call without a wait gives a stalled daemon its whole timeout.
-            do
-            {
-                await Task.Delay(ProbeInterval, shared.Ended.Token).ConfigureAwait(false);
-            }
-            while ((dialer.Round > 1 ? shared.Calls : shared.Waiters) == 0 || !await IsSilentAsync(connection).ConfigureAwait(false));
+            var detector = new FailureDetector(dialer, connection, () => (dialer.Round > 1 ? shared.Calls : shared.Waiters) > 0);
+            await detector.WaitForFailureAsync(shared.Ended.Token).ConfigureAwait(false);
             await shared.Ended.CancelAsync().ConfigureAwait(false);
         }
         catch (Exception e)
@@ -143,15 +137,6 @@ internal sealed class UnaryCalls(Dialer dialer)
             shared.Error = RpcException.ErrorOf(e);
             shared.Connection.TrySetResult(null);
         }
-    }
-
-    private async Task<bool> IsSilentAsync(Connection connection)
-    {
-        using var limit = new CancellationTokenSource(ProbeTimeout);
-        Task probe = connection.CallAsync<WhoAmIRequest>(Connection.LockService + "WhoAmI", new WhoAmIRequest(), limit.Token);
-        await probe.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (probe.IsCompletedSuccessfully) dialer.Reached = true;
-        return probe.IsCanceled;
     }
 
     private sealed class Shared(int turn)
@@ -162,7 +147,8 @@ internal sealed class UnaryCalls(Dialer dialer)
         public Error? Error; // why the connection is null
         public int Calls, Waiters;
 
-        public bool TakesCalls => Calls < MaxCallsPerConnection && (!Connection.Task.IsCompleted || Connection.Task.Result is { TakesCalls: true });
+        public bool TakesCalls => Calls < MaxCallsPerConnection && !Ended.IsCancellationRequested
+            && (!Connection.Task.IsCompleted || Connection.Task.Result is { TakesCalls: true });
     }
 }
 
@@ -170,7 +156,8 @@ internal sealed class UnaryCalls(Dialer dialer)
 internal sealed class Retries(Dialer dialer, TimeSpan wait)
 {
     private readonly TimeSpan _start = Clock.Now;
-    private int _failures;
+    private int _failures, _refusedAt;
+    private Error? _outage;
 
     public TimeSpan LeastPeriod { get; set; }
 
@@ -181,7 +168,10 @@ internal sealed class Retries(Dialer dialer, TimeSpan wait)
         cancellation.ThrowIfCancellationRequested();
         _failures++;
         var left = Clock.Remaining(_start + Clock.Max(dialer.RetryPeriod(wait), LeastPeriod));
-        if (!error.IsUnavailable || (Rounds > 0 && left == TimeSpan.Zero)) throw dialer.Explain(error);
+        if (!error.IsUnavailable) throw error.ToException();
+        if (error.Reason != ErrorReason.Unspecified) _refusedAt = _failures;
+        _outage = _failures - _refusedAt < dialer.Round ? error.Or(_outage) : error;
+        if (Rounds > 0 && left == TimeSpan.Zero) throw dialer.Explain(_outage);
         return Rounds == 0 ? Task.CompletedTask : Task.Delay(Clock.Min(Clock.Backoff(Rounds - 1), left), cancellation);
     }
 }

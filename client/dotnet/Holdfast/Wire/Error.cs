@@ -28,6 +28,9 @@ internal sealed partial class Error
 
     public static Error Unavailable(string message) => new() { Code = (int)StatusCode.Unavailable, Message = message };
 
+    /// <summary>The one of two outages to report: a daemon's refusal says more than another's absence.</summary>
+    public Error Or(Error? earlier) => Reason == ErrorReason.Unspecified && earlier is { Reason: not ErrorReason.Unspecified } ? earlier : this;
+
     /// <summary>Whether a session outlives a stream that ended with this error, after or before its <c>opened</c>.</summary>
     public bool AllowsResume(bool opened) => Reason is ErrorReason.Unspecified or ErrorReason.SlowReader or ErrorReason.LimitReached
         || (!EndsSession && Status != StatusCode.InvalidArgument && (!opened || IsUnavailable || Status == StatusCode.Unauthenticated));
