@@ -81,7 +81,8 @@ public sealed class HoldfastClient : IHoldfastClient, IAsyncDisposable, IDisposa
         ArgumentOutOfRangeException.ThrowIfLessThan(permits, 1);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(permits, 1000);
         Request([key], null, options, permits); // validates
-        return new DistributedSemaphore(_acquirer, _sessionless, timeout => Request([key], timeout, options, permits));
+        return new DistributedSemaphore(
+            _acquirer, _sessionless, timeout => Request([key], timeout, options, permits), permits, Pool.Dialer.Settings.ConnectTimeout);
     }
 
     /// <inheritdoc/>
@@ -159,7 +160,7 @@ public sealed class HoldfastClient : IHoldfastClient, IAsyncDisposable, IDisposa
     }
 
     private LockRequest Request(string[] keys, TimeSpan? timeout, LockOptions? options, int permits = 0) =>
-        new(Pool.Dialer.Settings.Namespace, keys, timeout, options, permits);
+        new(Pool.Dialer.Settings, keys, timeout, options, permits);
 
     private LockRequest Candidacy(string election, string value, LockOptions? options, bool callerRetries)
     {
@@ -169,6 +170,6 @@ public sealed class HoldfastClient : IHoldfastClient, IAsyncDisposable, IDisposa
             throw new ArgumentException("An election sets Shared, Owner, Note, MaxHold and Fifo itself.", nameof(options));
         }
         options = (options ?? new()) with { Fifo = true, MaxHold = TimeSpan.Zero, Note = Arguments.Text(value, 1024) };
-        return new(Pool.Dialer.Settings.Namespace, [election], null, options) { IsElection = true, CallerRetries = callerRetries };
+        return new(Pool.Dialer.Settings, [election], null, options) { IsElection = true, CallerRetries = callerRetries };
     }
 }

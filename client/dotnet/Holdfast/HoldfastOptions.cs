@@ -33,8 +33,17 @@ public sealed class HoldfastOptions
     /// <summary>How long to try to reach a daemon. Once connected, an acquire tries for its whole timeout if that is longer.</summary>
     public TimeSpan ConnectTimeout { get; set; } = TimeSpan.FromSeconds(5);
 
+    /// <summary>The default of <see cref="LockOptions.Lease"/> for all locks, permits and elections of this client.</summary>
+    public TimeSpan? Lease { get; set; }
+
+    /// <summary>The default of <see cref="LockOptions.MaxHold"/> for all locks and permits of this client.</summary>
+    public TimeSpan? MaxHold { get; set; }
+
     /// <summary>Releases without waiting for the daemon. Another process can find the key busy for one more round trip.</summary>
     public bool BackgroundRelease { get; set; }
+
+    /// <summary>Enables TLS for TCP addresses. Without <see cref="TlsCa"/>, the system's trust store verifies the daemon.</summary>
+    public bool UseTls { get; set; }
 
     /// <summary>A PEM file that enables TLS for TCP addresses and verifies the daemon. HOLDFAST_TLS_CA.</summary>
     public string? TlsCa { get; set; }

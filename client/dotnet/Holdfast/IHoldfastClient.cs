@@ -83,19 +83,3 @@ public interface IHoldfastClient
     /// <summary>Asks each daemon at most once, and throws <see cref="HoldfastUnavailableException"/> if none is ready to grant locks.</summary>
     Task CheckHealthAsync(CancellationToken cancellationToken = default);
 }
-
-/// <summary>Overloads for a cancellation token without options.</summary>
-public static class HoldfastClientExtensions
-{
-    /// <inheritdoc cref="IHoldfastClient.AcquireAsync"/>
-    public static Task<ILockHandle> AcquireAsync(this IHoldfastClient client, string key, CancellationToken cancellationToken) =>
-        client.AcquireAsync(key, null, null, cancellationToken);
-
-    /// <inheritdoc cref="IHoldfastClient.AcquireAsync"/>
-    public static Task<ILockHandle> AcquireAsync(this IHoldfastClient client, string key, TimeSpan? timeout, CancellationToken cancellationToken) =>
-        client.AcquireAsync(key, timeout, null, cancellationToken);
-
-    /// <inheritdoc cref="IHoldfastClient.TryAcquireAsync"/>
-    public static Task<ILockHandle?> TryAcquireAsync(this IHoldfastClient client, string key, TimeSpan timeout, CancellationToken cancellationToken) =>
-        client.TryAcquireAsync(key, timeout, null, cancellationToken);
-}

@@ -5,6 +5,10 @@ namespace Holdfast;
 /// <summary>A distributed semaphore. Each acquire takes one permit and never re-enters. Timeouts and errors are those of a lock.</summary>
 public interface ISemaphore
 {
+    /// <summary>The number of permits, free or taken.</summary>
+    /// <exception cref="NotSupportedException">An application's own implementation does not provide it.</exception>
+    int Limit => throw new NotSupportedException($"{GetType()} does not implement {nameof(Limit)}.");
+
     /// <summary>Waits for a permit, by default without limit.</summary>
     /// <exception cref="LockBusyException">No permit was free until the timeout.</exception>
     Task<ILockHandle> AcquireAsync(TimeSpan? timeout = null, CancellationToken cancellationToken = default);

@@ -2,7 +2,7 @@
 
 namespace Holdfast;
 
-/// <summary>The options of an acquire. A null property takes the daemon's default.</summary>
+/// <summary>The options of an acquire. A null property takes the client's or the daemon's default.</summary>
 public sealed record LockOptions
 {
     /// <summary>Takes a read lock, which other readers can hold too.</summary>

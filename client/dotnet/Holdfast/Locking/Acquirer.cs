@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+using System.Runtime.CompilerServices;
 using Holdfast.Runtime;
 using Holdfast.Sessions;
 
@@ -10,9 +11,9 @@ internal sealed class Acquirer(SessionPool pool)
 {
     private readonly Admission _admission = new();
 
-    public Task<ILockHandle> AcquireAsync(LockRequest request, CancellationToken cancellation) => RunAsync(request, throwIfBusy: true, cancellation)!;
+    public Task<ILockHandle> AcquireAsync(LockRequest request, CancellationToken cancellation) => Start(request, throwIfBusy: true, cancellation)!;
 
-    public Task<ILockHandle?> TryAcquireAsync(LockRequest request, CancellationToken cancellation) => RunAsync(request, throwIfBusy: false, cancellation);
+    public Task<ILockHandle?> TryAcquireAsync(LockRequest request, CancellationToken cancellation) => Start(request, throwIfBusy: false, cancellation);
 
     public async Task<T> WithLockAsync<T>(LockRequest request, Func<ILockHandle, CancellationToken, Task<T>> work, CancellationToken cancellation)
     {
@@ -22,7 +23,15 @@ internal sealed class Acquirer(SessionPool pool)
         return await handle.RunAndReleaseAsync(work, cancellation).ConfigureAwait(false);
     }
 
-    private async Task<ILockHandle?> RunAsync(LockRequest request, bool throwIfBusy, CancellationToken cancellation)
+    private Task<ILockHandle?> Start(LockRequest request, bool throwIfBusy, CancellationToken cancellation)
+    {
+        var borrowed = new StrongBox<Turn?>();
+        var acquire = RunAsync(request, throwIfBusy, borrowed, cancellation);
+        borrowed.Value?.Remember();
+        return acquire;
+    }
+
+    private async Task<ILockHandle?> RunAsync(LockRequest request, bool throwIfBusy, StrongBox<Turn?> borrowed, CancellationToken cancellation)
     {
         using var activity = Tracing.Start("holdfast.acquire", request);
         Outcome outcome;
@@ -30,6 +39,7 @@ internal sealed class Acquirer(SessionPool pool)
         {
             pool.ThrowIfClosed();
             var (parent, turn) = Scope.Resolve(pool, request);
+            borrowed.Value = turn;
             using var ticket = turn is null && request.Wait > TimeSpan.Zero ? new Admission.Ticket(_admission, request.Keys) : null;
             var pending = turn is not null ? BorrowAsync(request, turn, cancellation)
                 : ticket is { Admitted: false } ? QueueAsync(request, parent, ticket, cancellation)
@@ -50,7 +60,7 @@ internal sealed class Acquirer(SessionPool pool)
         Outcome outcome = default;
         try
         {
-            return outcome = await turn.WaitAsync(request.Deadline, cancellation).ConfigureAwait(false)
+            return outcome = await turn.WaitAsync(request, cancellation).ConfigureAwait(false)
                 ? await SendAsync(request, null, request.Deadline, cancellation).ConfigureAwait(false)
                 : new(null, turn.Busy());
         }

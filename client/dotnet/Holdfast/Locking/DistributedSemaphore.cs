@@ -4,8 +4,13 @@ using Holdfast.Sessions;
 
 namespace Holdfast.Locking;
 
-internal sealed class DistributedSemaphore(Acquirer acquirer, SessionlessLocks sessionless, Func<TimeSpan?, LockRequest> request) : ISemaphore
+internal sealed class DistributedSemaphore(
+    Acquirer acquirer, SessionlessLocks sessionless, Func<TimeSpan?, LockRequest> request, int limit, TimeSpan connectTimeout) : ISemaphore
 {
+    public int Limit => limit;
+
+    internal TimeSpan ConnectTimeout => connectTimeout;
+
     public Task<ILockHandle> AcquireAsync(TimeSpan? timeout, CancellationToken cancellationToken) =>
         acquirer.AcquireAsync(request(timeout), cancellationToken);
 

@@ -2,6 +2,7 @@
 
 using System.Diagnostics;
 using System.Text.Json.Serialization;
+using Holdfast.Runtime;
 using Holdfast.Sessions;
 
 namespace Holdfast.Locking;
@@ -156,6 +157,29 @@ internal sealed class LockHandle(SessionPool pool, Session session, Claim claim)
         }
         await ReleaseAsync(CancellationToken.None).ConfigureAwait(false);
         return claim.Loss is { } unreported ? throw unreported.ToException() : result; // the work may have disposed the handle
+    }
+
+    /// <summary>Like <see cref="RunAndReleaseAsync"/>, on this thread. A release that a starved pool delays goes on in the background.</summary>
+    internal T RunAndRelease<T>(Func<ILockHandle, CancellationToken, T> work, CancellationToken cancellation)
+    {
+        var run = RunAsync((handle, token) => Task.FromResult(work(handle, token)), cancellation); // has completed
+        var calls = StartRelease(canWait: true).Calls;
+        var answered = calls.TrueForAll(call => Blocking.Wait(call.Done, Clock.Now, CancellationToken.None));
+        lock (pool.Gate)
+        {
+            foreach (var call in calls.Where(call => !call.Finished)) pool.Releases.Add(session, call);
+        }
+        T result;
+        try
+        {
+            result = run.GetAwaiter().GetResult();
+        }
+        catch (Exception e) when (claim.Loss is { } loss && e is not LockLostException)
+        {
+            throw loss.ToException(e);
+        }
+        var failure = claim.Loss?.ToException() ?? (answered ? calls.Find(call => call.Error is not null)?.Failure : null);
+        return failure is null ? result : throw failure;
     }
 
     private static async ValueTask<Exception?> FirstFailureAsync(List<HoldCall> calls, CancellationToken cancellation)

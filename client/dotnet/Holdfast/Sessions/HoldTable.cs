@@ -45,7 +45,7 @@ internal sealed class HoldTable(Warnings log)
         {
             hold.Validity.Regrant(sent, now, grant);
         }
-        hold.Lease = Clock.Max(hold.Lease, request.Options.Lease ?? opened.Lease.GetValueOrDefault());
+        hold.Lease = Clock.Max(hold.Lease, request.Lease ?? opened.Lease.GetValueOrDefault());
         hold.Feed ??= request.Options.HeartbeatTimeout;
         hold.MinHoldEnd = Clock.Max(hold.MinHoldEnd, now + request.Options.MinHold.GetValueOrDefault());
         hold.Grants++;

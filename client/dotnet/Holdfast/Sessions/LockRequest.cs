@@ -2,6 +2,7 @@
 
 using System.Diagnostics;
 using Holdfast.Runtime;
+using Holdfast.Transport;
 using Holdfast.Wire;
 
 namespace Holdfast.Sessions;
@@ -16,7 +17,7 @@ internal sealed class LockRequest
     private readonly string _namespace;
     private readonly string _traceparent = Activity.Current is { IdFormat: ActivityIdFormat.W3C, Id: { } id } ? id : "";
 
-    public LockRequest(string @namespace, string[] keys, TimeSpan? timeout, LockOptions? options, int permits = 0)
+    public LockRequest(Settings settings, string[] keys, TimeSpan? timeout, LockOptions? options, int permits = 0)
     {
         options ??= Defaults;
         if (keys.Length is 0 or > 16 || (keys.Length > 1 && keys.Distinct().Count() < keys.Length))
@@ -29,18 +30,19 @@ internal sealed class LockRequest
             throw new ArgumentException("Each permit of a semaphore has a new owner: remove Shared and Owner.", nameof(options));
         }
         if (options.Owner is "") throw new ArgumentException("Owner is empty. Leave it null for a new owner.", nameof(options));
-        Arguments.Range(options.Lease, Arguments.MinLease, Clock.Never);
+        Lease = Arguments.Range(options.Lease, Arguments.MinLease, Clock.Never) ?? settings.Lease;
         Arguments.Range(options.MinHold, TimeSpan.Zero, MaxWait);
         Arguments.Range(options.HeartbeatTimeout, Arguments.MinLease, Clock.Never);
-        MaxHold = Arguments.Limit(options.MaxHold, TimeSpan.Zero, Clock.Never);
+        MaxHold = Arguments.Limit(options.MaxHold, TimeSpan.Zero, Clock.Never) ?? settings.MaxHold;
         (Owner, Note) = (Arguments.Text(options.Owner, 256), Arguments.Text(options.Note, 1024));
-        (_namespace, Keys, Wait, Options, Limit) = (@namespace, keys, Arguments.Wait(timeout), options, (uint)permits);
+        (_namespace, Keys, Wait, Options, Limit) = (settings.Namespace, keys, Arguments.Wait(timeout), options, (uint)permits);
     }
 
     public string[] Keys { get; }
     public LockOptions Options { get; }
     public uint Limit { get; }
     public string Note { get; }
+    public TimeSpan? Lease { get; }
     public TimeSpan? MaxHold { get; }
     public TimeSpan Wait { get; }
     public TimeSpan Start { get; } = Clock.Now;
@@ -70,7 +72,7 @@ internal sealed class LockRequest
     public TimeSpan CheckMaxHold(Warnings log, TimeSpan? defaultMaxHold, TimeSpan maxHoldEnd)
     {
         if (MaxHold is not null || defaultMaxHold is not { Ticks: > 0 } limit) return Clock.Never;
-        if (Options.Lease > limit) log.LeaseAboveMaxHold(Keys[0]);
+        if (Lease > limit) log.LeaseAboveMaxHold(Keys[0]);
         return maxHoldEnd - limit / 5;
     }
 
@@ -96,7 +98,7 @@ internal sealed class LockRequest
         message.Owner = owner;
         message.CommandId = commandId;
         message.Wait = wait;
-        message.Lease = Options.Lease;
+        message.Lease = Lease;
         message.MaxHold = MaxHold;
         message.MinHold = Options.MinHold;
         message.Feed = Options.HeartbeatTimeout;

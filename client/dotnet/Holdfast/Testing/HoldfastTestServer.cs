@@ -56,7 +56,7 @@ public sealed class HoldfastTestServer : IAsyncDisposable
     public void Configure(HoldfastOptions options)
     {
         ArgumentNullException.ThrowIfNull(options);
-        (options.Address, options.Namespace, options.ConnectTimeout) = (Address, Namespace, Limit);
+        (options.Address, options.Namespace, options.ConnectTimeout, options.UseTls) = (Address, Namespace, Limit, false);
         options.TlsCa = options.TlsCert = options.TlsKey = options.Token = options.TokenFile = "";
     }
 

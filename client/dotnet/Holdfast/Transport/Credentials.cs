@@ -7,20 +7,20 @@ using System.Security.Cryptography.X509Certificates;
 namespace Holdfast.Transport;
 
 /// <summary>TLS and token settings. The files are read at each use, so that they can rotate.</summary>
-internal sealed class Credentials(string? ca, string? cert, string? key, string? serverName, string? token, string? tokenFile)
+internal sealed class Credentials(bool useTls, string? ca, string? cert, string? key, string? serverName, string? token, string? tokenFile)
 {
     public void Validate(Address address)
     {
-        if ((cert is null) != (key is null) || (cert is not null && ca is null))
+        if ((cert is null) != (key is null) || (cert is not null && ca is null && !useTls))
         {
-            throw new ArgumentException("TlsCert and TlsKey require each other and TlsCa.");
+            throw new ArgumentException("TlsCert and TlsKey require each other, and TlsCa or UseTls.");
         }
         try
         {
             var encrypted = ReadTls(address) is not null;
             if (ReadToken() is not null && !encrypted && !address.IsLocal)
             {
-                throw new ArgumentException($"A bearer token for {address.Text} requires TLS: set TlsCa.");
+                throw new ArgumentException($"A bearer token for {address.Text} requires TLS: set TlsCa or UseTls.");
             }
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException)
@@ -40,15 +40,15 @@ internal sealed class Credentials(string? ca, string? cert, string? key, string?
     /// <summary>Returns null for plaintext.</summary>
     public SslClientAuthenticationOptions? ReadTls(Address address)
     {
-        if (ca is null || address.IsUnix) return null;
+        if ((ca is null && !useTls) || address.IsUnix) return null;
         var policy = new X509ChainPolicy
         {
-            TrustMode = X509ChainTrustMode.CustomRootTrust,
+            TrustMode = ca is null ? X509ChainTrustMode.System : X509ChainTrustMode.CustomRootTrust,
             RevocationMode = X509RevocationMode.NoCheck,
             DisableCertificateDownloads = true,
         };
-        policy.CustomTrustStore.ImportFromPemFile(ca);
-        if (policy.CustomTrustStore.Count == 0) throw new IOException($"{ca} has no PEM certificate");
+        if (ca is not null) policy.CustomTrustStore.ImportFromPemFile(ca);
+        if (ca is not null && policy.CustomTrustStore.Count == 0) throw new IOException($"{ca} has no PEM certificate");
         return new SslClientAuthenticationOptions
         {
             TargetHost = (serverName ?? address.Host).TrimEnd('.'),

@@ -55,10 +55,12 @@ internal sealed class Settings
         }
         ConnectTimeout = Arguments.Range(options.ConnectTimeout, TimeSpan.FromMilliseconds(1), TimeSpan.FromDays(1))!.Value;
         BackgroundRelease = options.BackgroundRelease;
+        Lease = Arguments.Range(options.Lease, Arguments.MinLease, Clock.Never);
+        MaxHold = Arguments.Limit(options.MaxHold, TimeSpan.Zero, Clock.Never);
 
         var otherSource = (options.Token ?? options.TokenFile) is null ? null : ""; // either option overrides both variables
         Credentials = new Credentials(
-            Choose(options.TlsCa, "TLS_CA"), Choose(options.TlsCert, "TLS_CERT"), Choose(options.TlsKey, "TLS_KEY"),
+            options.UseTls, Choose(options.TlsCa, "TLS_CA"), Choose(options.TlsCert, "TLS_CERT"), Choose(options.TlsKey, "TLS_KEY"),
             Choose(options.TlsServerName, "TLS_SERVER_NAME"),
             Choose(options.Token ?? otherSource, "AUTH_TOKEN"), Choose(options.TokenFile ?? otherSource, "AUTH_TOKEN_FILE"));
         foreach (var each in Addresses) Credentials.Validate(each);
@@ -72,6 +74,8 @@ internal sealed class Settings
     public bool ReleaseOnDisconnect { get; }
     public TimeSpan ConnectTimeout { get; }
     public bool BackgroundRelease { get; }
+    public TimeSpan? Lease { get; }
+    public TimeSpan? MaxHold { get; }
     public Credentials Credentials { get; }
 
     /// <summary>The TTL that paces heartbeats, also of a session that has none.</summary>

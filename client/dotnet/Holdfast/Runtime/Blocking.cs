@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+
+namespace Holdfast.Runtime;
+
+/// <summary>Blocks on the library's tasks. Their own timeouts need the thread pool, which the blocked callers may have taken.</summary>
+internal static class Blocking
+{
+    private static readonly TimeSpan Starved = TimeSpan.FromSeconds(1); // how long the pool may take to run a work item
+
+    /// <summary>Returns false if it is cancelled, or finds the pool starved at or after the deadline.</summary>
+    public static bool Wait(Task task, TimeSpan deadline, CancellationToken cancellation)
+    {
+        for (Task? probe = null; !task.IsCompleted;)
+        {
+            if (cancellation.IsCancellationRequested || probe is { IsCompleted: false }) return false;
+            var early = Clock.Remaining(deadline - Starved);
+            if (early == TimeSpan.Zero) probe = Task.Factory.StartNew(() => { }, default, TaskCreationOptions.PreferFairness, TaskScheduler.Default);
+            try
+            {
+                // Unlike a wait handle, this makes the pool add a thread in place of this one.
+                task.Wait(probe is null ? Clock.Min(early, TimeSpan.FromDays(1)) : Starved, cancellation);
+            }
+            catch (Exception e) when (e is AggregateException or OperationCanceledException)
+            {
+                // The caller reads both from the task and the token.
+            }
+        }
+        return true;
+    }
+
+    /// <summary>Runs an acquire. If it gives up, the acquire is withdrawn or released when the pool recovers.</summary>
+    public static T Acquire<T>(Func<CancellationToken, Task<T>> start, TimeSpan? timeout, TimeSpan connectTimeout, CancellationToken cancellation)
+        where T : ILockHandle?
+    {
+        var deadline = Clock.Now + Clock.Max(Arguments.Wait(timeout), connectTimeout);
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        var acquire = WithoutContext(() => start(stop.Token));
+        if (Wait(acquire, deadline, cancellation)) return acquire.GetAwaiter().GetResult();
+        stop.Cancel();
+        acquire.ContinueWith(Discard, default, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+        cancellation.ThrowIfCancellationRequested();
+        throw new HoldfastUnavailableException(
+            "the timeout passed while this process's thread pool was starved, so no response of the daemon could be read: "
+            + "use the asynchronous calls, or block fewer pool threads");
+
+        static void Discard(Task<T> late)
+        {
+            if (late.Exception is null && !late.IsCanceled) late.Result?.Dispose();
+        }
+    }
+
+    // An application's own IHoldfastClient may resume on the context that is about to block.
+    private static T WithoutContext<T>(Func<T> start)
+    {
+        var context = SynchronizationContext.Current;
+        SynchronizationContext.SetSynchronizationContext(null);
+        try
+        {
+            return start();
+        }
+        finally
+        {
+            SynchronizationContext.SetSynchronizationContext(context);
+        }
+    }
+}
