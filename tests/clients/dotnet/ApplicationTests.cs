@@ -150,6 +150,17 @@ internal sealed class ApplicationTests : TestBase
         }));
     }
 
+    public void ASlowStartDoesNotUseUpTheConnectTimeout()
+    {
+        foreach (var scenario in new[] { "slow-session", "slow-sessionless" }) Check(ChildProcess.Run(scenario, Server.Address) == "acquired", scenario);
+    }
+
+    public static async Task TheMaxHoldWarningReachesAProgramWithoutLogging()
+    {
+        await using var server = await HoldfastTestServer.StartAsync(binary: Binary("holdfastd"), flags: ["--default-max-hold=10s"]);
+        foreach (var scenario in new[] { "long-hold", "long-hold-in-host" }) Check(ChildProcess.Run(scenario, server.Address).Contains("four fifths"), scenario);
+    }
+
     public async Task TestServersAreIsolatedAndExplainTheirFailures()
     {
         await using var guest = await HoldfastTestServer.StartAsync(Server.Address);

@@ -4,6 +4,7 @@ using System.Reflection;
 using Holdfast.Tests;
 
 // The driver and the library's own tests are one program, which saves a compilation. xunit would need NuGet.
+if (args is ["child", var scenario, var address]) return await ChildProcess.MainAsync(scenario, address);
 if (args is not ["test", var filter]) return new Driver().Run();
 
 var (passed, failed) = (0, 0);

@@ -65,13 +65,32 @@ internal sealed class ReentryTests : TestBase
             Throws<SelfWaitException>(() => outer.LendAsync(() => Client.TryAcquireAsync("k")))));
     }
 
+    public async Task ABorrowerThatLocksTheKeyAgainGetsTheSelfWaitError()
+    {
+        await using var outer = await Client.AcquireAsync("k");
+        async Task Layer(int below, TimeSpan? timeout)
+        {
+            await using var handle = await Client.AcquireAsync("k", timeout);
+            if (below > 0) await Layer(below - 1, timeout);
+        }
+        await Throws<SelfWaitException>(() => outer.LendAsync(() => Layer(1, TimeSpan.FromMilliseconds(50))));
+        await Throws<SelfWaitException>(() => outer.LendAsync(() => Layer(1, null)));
+        await outer.LendAsync(async () =>
+        {
+            // Neither an earlier borrower that has left nor a sibling is this call's own.
+            await (await Client.AcquireAsync("k")).ReleaseAsync();
+            await using var sibling = await Task.Run(() => Client.AcquireAsync("k"));
+            await Throws<LockBusyException>(() => Layer(0, TimeSpan.FromMilliseconds(50)));
+        });
+    }
+
     public async Task ALossFailsTheWaitingBorrowers()
     {
         await using var outer = await Client.AcquireAsync("k");
         await outer.LendAsync(async () =>
         {
             await using var first = await Client.AcquireAsync("k");
-            var second = Client.AcquireAsync("k");
+            var second = Client.AcquireAsync("k", Long);
             await Server.LoseAsync("k");
             await Throws<LockLostException>(() => second);
             await Throws<LockLostException>(() => Client.AcquireAsync("k"));
