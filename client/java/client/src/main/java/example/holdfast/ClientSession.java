@@ -13,13 +13,9 @@ import holdfast.v1.Session.SessionCommand;
 import holdfast.v1.Session.SessionEvent;
 import holdfast.v1.Session.SessionOpen;
 import holdfast.v1.Session.SessionOpened;
-import holdfast.v1.Session.SessionReply;
 import holdfast.v1.Session.SessionRequest;
 import holdfast.v1.Session.SessionResponse;
 import holdfast.v1.Session.SessionResume;
-import holdfast.v1.Types;
-import holdfast.v1.Types.ErrorReason;
-import holdfast.v1.Types.Grant;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
@@ -54,7 +50,7 @@ final class ClientSession {
   private final Listener listener;
   private final CallTable calls;
   private final HoldTable holds;
-  private final List<Runnable> completions = new ArrayList<>(); // used by the I/O thread only
+  private final Replies replies;
   private SessionOpened opened; // the latest; null before the first
   private SessionValidity validity;
   private SessionTerms terms = SessionTerms.UNOPENED;
@@ -84,6 +80,7 @@ final class ClientSession {
     this.listener = listener;
     calls = new CallTable(clock, listener::onCommandsReady);
     holds = new HoldTable(calls, settings.warnings());
+    replies = new Replies(this, calls, holds, settings.executor());
   }
 
   /** Returns false if the session is retired. */
@@ -348,9 +345,7 @@ final class ClientSession {
   /** Applies a message. Returns false if the session must move to another stream. */
   boolean receive(SessionResponse response) {
     boolean stays = apply(response);
-    // Callers woken under the monitor would queue up on it, and then send their next commands one by one.
-    completions.forEach(Runnable::run);
-    completions.clear();
+    replies.wakeCallers();
     return stays;
   }
 
@@ -366,7 +361,7 @@ final class ClientSession {
         onPong(event.getPong(), now);
       } else if (stream != null && !ended) {
         switch (event.getEventCase()) {
-          case REPLY -> onReply(event.getReply(), now);
+          case REPLY -> replies.apply(event.getReply(), leaving, now);
           case LOST -> holds.onLost(event.getLost());
           case DRAINING -> onDraining(now);
           case DETACHED -> onDetached();
@@ -497,7 +492,16 @@ final class ClientSession {
     }
   }
 
-  private void tickBy(long time, long now) {
+  synchronized void retire() {
+    retired = true;
+  }
+
+  /** Plans the ticks that a new grant needs. */
+  synchronized void onGranted(Hold hold, long now) {
+    tickBy(Math.min(hold.validity.until(), lastPing + hold.validity.firstLease() / 3), now);
+  }
+
+  synchronized void tickBy(long time, long now) {
     if (time < nextTick) {
       nextTick = now;
       listener.onTickDue();
@@ -525,11 +529,7 @@ final class ClientSession {
     // This can end earlier than an extended validity: the new daemon counts the TTL again.
     validity = new SessionValidity(openSent, terms.ttl(), terms.grace(), Wire.nanos(message.getSafetyMargin()));
     holds.onOpened(message, terms, openSent, now);
-    for (Call release : calls.releases()) {
-      if (release.hold.isLost()) {
-        completions.add(() -> release.result.complete(null)); // it began while the hold was valid
-      }
-    }
+    replies.onOpened();
     if (terms.ttl() == 0 && !terms.direct()) {
       settings.warnings().indirectWithoutTtl();
     }
@@ -571,90 +571,5 @@ final class ClientSession {
       validFor = pong.hasValidFor() ? Wire.nanos(pong.getValidFor()) : BootClock.FOREVER;
       listener.onTickDue();
     });
-  }
-
-  private void onReply(SessionReply reply, long now) {
-    if (leaving && reply.getError().getReason() == ErrorReason.ERROR_REASON_DRAINING) {
-      return; // the resume repeats the command
-    }
-    boolean forgotten = reply.getError().getReason() == ErrorReason.ERROR_REASON_COMMAND_FORGOTTEN;
-    if (forgotten && calls.reissue(reply.getRequestId())) {
-      return;
-    }
-    Call call = calls.take(reply.getRequestId());
-    if (call == null) {
-      return;
-    }
-    HoldfastException failure = reply.hasError() ? onRefused(call, reply.getError(), now) : null;
-    if (failure != null) {
-      // Not under the monitor: a refused acquire may be repeated at once, which takes the pool's monitors.
-      completions.add(() -> call.result.completeExceptionally(failure));
-    } else if (!call.isAcquire()) {
-      completions.add(() -> call.result.complete(null));
-    } else if (reply.getAcquire().hasGrant()) {
-      onGranted(call, List.of(reply.getAcquire().getGrant()), now);
-    } else if (reply.getAcquireAll().getGrantsCount() > 0) {
-      onGranted(call, reply.getAcquireAll().getGrantsList(), now);
-    } else if (call.probing && !call.result.isDone()) {
-      calls.park(call);
-      tickBy(call.begun + call.wait, now);
-    } else {
-      call.result.completeExceptionally(call.request.busy(reply));
-    }
-    if (call.kind == Call.Kind.RELEASE && Wire.missedStore(reply.getError()) && call.hold.locks.isEmpty()) {
-      calls.retain(call);
-    } else {
-      holds.answered(call);
-    }
-  }
-
-  private void onGranted(Call call, List<Grant> grants, long now) {
-    HeldLock lock = new HeldLock(this, call.request, settings.executor());
-    for (Grant grant : grants) {
-      Hold hold = holds.add(grant, call.request.terms(), call.sent, now);
-      hold.locks.add(lock);
-      lock.holds.add(hold);
-      if (grant.getHoldCount() > 1) {
-        lock.reentered.add(grant.getKey());
-      }
-      tickBy(Math.min(hold.validity.until(), lastPing + hold.validity.firstLease() / 3), now);
-    }
-    LockLostException loss = holds.lossOf(lock, now);
-    if (loss != null) {
-      call.result.completeExceptionally(loss);
-    }
-    if (call.result.isDone()) {
-      lock.discard(); // it arrived expired, or crossed the cancel
-      return;
-    }
-    completions.add(() -> {
-      if (!call.result.complete(lock)) {
-        lock.discard();
-      }
-    });
-  }
-
-  /** Returns what an error reply means to the caller, which may be nothing. */
-  private HoldfastException onRefused(Call call, Types.Error error, long now) {
-    retired |= Wire.endsSession(error) || error.getReason() == ErrorReason.ERROR_REASON_DRAINING;
-    HoldfastException failure = Wire.exception(error);
-    boolean endedMeanwhile = call.repeated && Wire.holdIsGone(error);
-    if (call.isAcquire()) {
-      return endedMeanwhile ? new UnavailableException("the grant expired during a reconnect") : failure;
-    }
-    if (call.kind == Call.Kind.RELEASE) {
-      if (failure instanceof UnavailableException || Wire.missedStore(error)) {
-        return null; // the daemon retries it
-      }
-      holds.acknowledge(call.hold, now); // drops whatever count the daemon still has
-      if (endedMeanwhile || error.getReason() == ErrorReason.ERROR_REASON_COMMAND_FORGOTTEN) {
-        return null; // the first attempt released it
-      }
-    }
-    if (Wire.holdIsGone(error)) {
-      call.hold.lose(LossReason.STORE_LOST_IT, error.getMessage());
-      return call.hold.loss();
-    }
-    return failure;
   }
 }
