@@ -64,6 +64,7 @@ void Checker::CompareWithStore(const Hold& hold) {
 
 void Checker::OnNewHold(const Hold& hold) {
   Count("grants");
+  granted_.insert(hold.hold_id);
   if (hold.mode != Mode::kExclusive) return Count(hold.limit > 0 ? "permits" : "shared grants");
   Ownership& latest = latest_[hold.name];
   if (hold.token < latest.token || (hold.token == latest.token && hold.owner != latest.owner)) {

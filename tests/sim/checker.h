@@ -81,6 +81,7 @@ class Checker {
   // an unbroken stream, only its next renewal shows a force-release at another daemon.
   void OnKept(const std::string& hold_id, bool unchecked);
   void OnLost(const Hold& hold, const client::Loss& loss);
+  bool WasGranted(const std::string& hold_id) const { return granted_.contains(hold_id); }
   // The holder has sent its last release, or closed its session.
   void OnLetGo(const Hold& hold) { let_go_.push_back(hold); }
   std::vector<Hold> TakeHoldsLetGo() { return std::exchange(let_go_, {}); }
@@ -138,6 +139,7 @@ class Checker {
   std::vector<const Hold*> valid_;  // one for each owner and key; a member to save allocations
   std::map<KeyName, Ownership> latest_;
   std::map<std::string, History> histories_;  // by hold id
+  std::set<std::string> granted_;
   std::set<LossReason> causes_;
   std::vector<Hold> let_go_;
   std::string violation_;

@@ -328,7 +328,9 @@ void Client::OnReply(uint64_t request_id, const v1::SessionReply& reply) {
     OnValidity(*hold, times);
   } else if (reply.has_release() && request.released.has_value() && has_session_) {
     const bool in_time = process_->Now() < request.valid_until;
-    if (in_time && reply.release().remaining_count() == 0) checker_.OnReleased(*request.released);
+    // An erratic client may have a re-entry in flight.
+    const bool is_last = !workload_.erratic || reply.release().remaining_count() == 0;
+    if (in_time && is_last) checker_.OnReleased(*request.released);
   }
 }
 

@@ -160,6 +160,11 @@ void Daemon::Freeze(Nanos time) {
   world_.Note(name_, " is frozen for ms ", time / kMillisecond);
   checker_.Count("daemon freezes");
   process_.Freeze(time);
+  // When it wakes, it may get responses from the store before it reads from its clients.
+  for (const Channel& channel : channels_) {
+    if (!channel.connection->daemon.closed)
+      channel.connection->requests().Stall(time + world_.Millis(0, 20));
+  }
 }
 
 void Daemon::Drain(absl::Duration limit, Nanos exit_delay) {

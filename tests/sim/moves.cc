@@ -120,9 +120,9 @@ void Moves::InjectLongFault(SessionClient& client, size_t address) {
               " or address ", address);
   switch (dice) {
     case 0:
-      return client.Move(time);
+      return client.Move(world_.Chance(0.3) ? 2 * time : time);
     case 1:
-      return client.Move(0, /*unnoticed=*/2 * time);
+      return client.Move(world_.Chance(0.5) ? 2 * time : 0, /*unnoticed=*/2 * time);
     case 2:
       return client.MoveAfterAbandonedAttempt(time);
     case 3:

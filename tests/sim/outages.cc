@@ -11,6 +11,9 @@
 //  * All daemons are down for under 13 s in a planned restart, while clients release or close.
 //
 // Each release must have reached the store soon after the episode.
+//
+// At the end all daemons may freeze until the clients have given up. That costs locks, but a grant
+// that no client has received must not outlast its lease.
 #include <algorithm>
 
 #include "tests/sim/scenario.h"
@@ -44,6 +47,7 @@ class Outages {
   void ShutDownProxies();
   void LoseTheStore();
   void RestartAll();
+  void FreezeAll();
 
   Scenario& s_;
   World& world_;
@@ -78,7 +82,7 @@ void Outages::InjectFault(size_t address, Nanos time) {
   const int64_t dice = world_.Between(0, 7);
   world_.Note("address ", address, " has fault ", dice, " for ms ", time / kMillisecond);
   if (dice <= 1) return s_.PartitionFromStore(address, time);
-  if (dice == 2) return s_.fleet.store_link(address).Slow(world_.Millis(2000, 6000), time);
+  if (dice == 2) return s_.fleet.store_link(address).Slow(world_.Millis(2000, 10'000), time);
   if (dice == 3 && daemon != nullptr) return daemon->Freeze(time);
   if (dice == 4) return s_.fleet.Crash(address, time);
   if (dice == 5) return Restart(address, time);
@@ -100,7 +104,7 @@ void Outages::SpareOneDaemon() {
     s_.RunFor(world_.Millis(0, 6000));
   }
   // Slow messages are still on their way after that.
-  s_.RunFor(std::max<Nanos>(end - world_.now(), 0) + 12 * kSecond);
+  s_.RunFor(std::max<Nanos>(end - world_.now(), 0) + 20 * kSecond);
 }
 
 void Outages::RestartOnASlowStore() {
@@ -158,6 +162,26 @@ void Outages::RestartAll() {
   s_.RunFor(time);
 }
 
+void Outages::FreezeAll() {
+  s_.checker.Count("long freezes of all daemons");
+  s_.checker.set_strict(false);
+  const Nanos time = world_.Millis(30'000, 70'000);
+  for (size_t address = 0; address < s_.fleet.size(); ++address) {
+    if (Daemon* const daemon = s_.fleet.At(address)) daemon->Freeze(time);
+  }
+  const absl::Duration limit = limits::kDefaultLease + limits::kDefaultTtl;
+  s_.RunFor(time + ToNanos(limit) + kDeliveryTime);
+  for (int64_t key = 0; key < s_.workload.keys; ++key) {
+    const table::KeyRecord* const record = s_.table->table().Find(KeyAt(key));
+    if (record == nullptr) continue;
+    for (const table::HoldRecord& hold : record->holds) {
+      if (s_.checker.WasGranted(std::string(hold.hold_id))) continue;
+      if (hold.deadline <= s_.table->Now() || s_.table->Now() - hold.granted_at < limit) continue;
+      s_.checker.Fail(hold.hold_id, " is kept for a client that never got it");
+    }
+  }
+}
+
 void Outages::Run() {
   s_.checker.set_strict(true);
   s_.workload.leases = {limits::kDefaultLease};
@@ -166,7 +190,7 @@ void Outages::Run() {
   s_.workload.longest_work = world_.Chance(0.5) ? 15 * kSecond : 120 * kSecond;
   s_.workload.revocable = false;
   s_.options.engine.drain_linger = absl::Milliseconds(250);
-  s_.options.wait_slack = 12 * kSecond;
+  s_.options.wait_slack = 40 * kSecond;
   s_.UseTable(TableServer::Kind::kPlain);
   s_.StartDaemons(world_.Between(1, 3));
   for (int i = 0; i < 2; ++i) {
@@ -188,6 +212,7 @@ void Outages::Run() {
       s_.checker.Fail("the release of ", hold.hold_id, " was not delivered");
     }
   }
+  if (s_.ok() && world_.Chance(0.3)) FreezeAll();
   s_.Settle(90 * kSecond);
   s_.Finish(90 * kSecond);
 }

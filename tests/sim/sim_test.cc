@@ -124,7 +124,7 @@ TEST(Search, Outages) {
   Explore(RunOutages, 25,
           {"short silences", "episodes with one healthy daemon", "rolling restarts on a slow store",
            "proxies that shut down", "outages of the store", "restarts of all daemons",
-           "holds kept by a resume", "sessions closed", "releases"});
+           "long freezes of all daemons", "holds kept by a resume", "sessions closed", "releases"});
 }
 
 TEST(Search, Balancing) {
