@@ -39,6 +39,9 @@ void HoldBook::OnGrant(BootTime sent, const v1::Grant& grant, BootTime now,
                      grant.has_max_hold_remaining() && grant.hold_count() <= 1;
   // A re-entry can overtake the release of what was the last grant.
   const auto earlier = holds_.find(grant.hold_id());
+  // No resume counts the release of an expired hold, so the daemon may apply it to this grant.
+  const bool is_doomed =
+      earlier != holds_.end() && earlier->second.count == 0 && !IsListed(earlier->second, now);
   holds_.insert_or_assign(
       grant.hold_id(),
       Hold{.known = KnownBy(grant, terms),
@@ -51,7 +54,10 @@ void HoldBook::OnGrant(BootTime sent, const v1::Grant& grant, BootTime now,
            .min_hold_end = now + terms.min_hold,
            .warn_at = warns ? validity.max_hold_end() - terms.default_max_hold / 5
                             : BootTime::Infinite()});
-  Find(grant.hold_id(), now);  // it may have been on its way for longer than its lease
+  Hold& hold =
+      *Find(grant.hold_id(), now);  // it may have been on its way for longer than its lease
+  if (is_doomed)
+    Lose(grant.hold_id(), hold, {.reason = v1::LOSS_REASON_LEASE_EXPIRED, .message = {}});
 }
 
 void HoldBook::OnPong(BootTime sent, const PongTimes& pong, BootTime now) {

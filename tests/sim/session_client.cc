@@ -416,12 +416,11 @@ void SessionClient::MoveWhileRevoked(LossReason reason) {
 
 void SessionClient::EditResume(Stream& stream, v1::SessionRequest& message) {
   v1::SessionOpen& open = *message.mutable_open();
-  // Two known limits leave a hold that only the session's end releases. Without the "resume"
-  // feature, a daemon does not correct the count of a hold whose re-entry or inner release was
-  // lost. And a multi-key acquire that fails after a resume can keep a key from its earlier
-  // attempt.
+  // Two known limits leave a hold that only the session's end releases. An old client sends no
+  // counts, by which a daemon would notice a lost re-entry or inner release. And a multi-key
+  // acquire that fails after a resume can keep a key from its earlier attempt.
   session_->may_have_stray_holds |=
-      style_.kind != Kind::kDefault ||
+      style_.old_version ||
       std::ranges::any_of(message.commands(), &v1::SessionCommand::has_acquire_all);
   if (style_.old_version) {
     open.mutable_resume()->clear_store_id();

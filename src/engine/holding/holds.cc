@@ -106,6 +106,7 @@ Hold& Holds::Add(const HoldRequest& request, const Granted& granted, BootTime se
   if (hold.lost) hold.loss = *granted.revoked;
   SetTerms(request, sent, granted.max_hold_remaining, &hold);
   RecordAdded(hold, turn_);
+  reports_.OnAdded(hold);
   by_name_.insert(&hold);
   session.holds.mine().Append(hold.id);
   sessions_.held.mine().Add(session.connection);

@@ -143,6 +143,11 @@ void LossReports::NoteAbandoned(Pending& pending) {
   event.kind = HistoryEvent::Kind::kAbandoned;
 }
 
+void LossReports::OnAdded(const Hold& hold) {
+  if (!hold.taken_over || hold.lost) return;
+  if (const auto earlier = by_hold_.extract(hold.hold_id)) pending_.erase(earlier.mapped());
+}
+
 void LossReports::OnDropped(const Hold& hold) {
   Pending* const pending = Find(hold.hold_id);
   if (pending != nullptr && !pending->awaits_release) NoteAbandoned(*pending);

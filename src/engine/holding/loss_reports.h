@@ -60,6 +60,8 @@ class LossReports {
   // this one reports it. The description is the client's, so watchers get no event.
   void ReportMissing(const Session& session, const KnownHold& known);
   bool IsPending(const Hold& hold) const { return by_hold_.contains(hold.hold_id); }
+  // The hold is back at this daemon, so what was pending from its last stay was no loss.
+  void OnAdded(const Hold& hold);
   // Its record is about to be deleted.
   void OnDropped(const Hold& hold);
 

@@ -220,7 +220,7 @@ struct Session {
   bool MayHaveMovedUnseen(const Turn& turn) const;
   // Whether Hold::client_count is exact. Before the confirmation, another attempt may have given
   // the client a grant.
-  bool KnowsClientCounts() const { return terms.survives_breaks() && resumed() && confirmed(); }
+  bool KnowsClientCounts() const { return resumed() && confirmed(); }
   // An abandoned resume may have repeated a refused re-entry at another daemon.
   bool MayHaveSurplusCounts() const { return early_reentry.channel != 0; }
   // Whether a drain can leave it to the next daemon with its holds.

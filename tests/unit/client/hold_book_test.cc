@@ -45,6 +45,16 @@ TEST_F(HoldBookTest, NoHoldOutlivesTheSession) {
   EXPECT_THAT(book_.TakeLost(), ElementsAre("h"));
 }
 
+TEST_F(HoldBookTest, AReentryThatCrossesTheReleaseOfAnExpiredHoldIsLost) {
+  const BootTime granted = AfterBoot(absl::Seconds(101));
+  book_.OnGrant(granted, GrantOf("h", absl::Seconds(1)), granted);
+  book_.OnRelease("h");
+  const BootTime later = granted + absl::Seconds(2);
+  book_.OnGrant(later, GrantOf("h"), later);
+  EXPECT_FALSE(book_.IsHeld("h", later));
+  EXPECT_THAT(book_.TakeLost(), ElementsAre("h"));
+}
+
 TEST_F(HoldBookTest, PongsKeepSessionAndHoldsAlive) {
   book_.OnGrant(AfterBoot(absl::Seconds(101)), GrantOf("h"), AfterBoot(absl::Seconds(101)));
   for (int s = 103; s <= 190; s += 3) {
