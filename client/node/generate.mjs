@@ -6,4 +6,4 @@ import protobuf from 'protobufjs';
 
 const root = new protobuf.Root();
 root.resolvePath = (_, file) => fileURLToPath(new URL(`../../proto/${file}`, import.meta.url));
-writeFileSync(new URL('src/schema.json', import.meta.url), JSON.stringify(root.loadSync(['holdfast/v1/lock.proto', 'holdfast/v1/admin.proto'])));
+writeFileSync(new URL('src/schema.json', import.meta.url), JSON.stringify(root.loadSync(['holdfast/v1/lock.proto', 'holdfast/v1/admin.proto', 'grpc/health/v1/health.proto'])));

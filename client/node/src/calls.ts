@@ -13,6 +13,8 @@ export class Calls {
   #queued = new Set<Call>();
   readonly #inFlight = new Table<number, Call>();
   readonly #waiters: WaitQueues;
+  /** Answered releases that a resume repeats. */
+  readonly #retained = new Set<Call>();
   /** The acquires that name an owner, by `ownership`. */
   readonly #owned = new Counter();
   #cancels: number[] = [];
@@ -24,7 +26,7 @@ export class Calls {
   }
 
   get size(): number {
-    return this.#queued.size + this.#inFlight.size + this.#waiters.parked;
+    return this.#queued.size + this.#inFlight.size + this.#waiters.parked + this.#retained.size;
   }
 
   get hasUnsent(): boolean {
@@ -65,6 +67,21 @@ export class Calls {
     return call;
   }
 
+  /** Keeps a release that has missed the store, for the next resume. */
+  retain(call: Call): void {
+    call.abandoned = true;
+    this.#retained.add(call);
+  }
+
+  /** Completes the retained releases that need no repeat any more. */
+  settleRetained(isSettled: (holdId: string) => boolean): void {
+    for (const call of this.#retained) {
+      if (!isSettled(call.command.release?.holdId ?? '')) continue;
+      this.#retained.delete(call);
+      call.onReply({requestId: 0, acquire: null, acquireAll: null, error: null}, call);
+    }
+  }
+
   /** Fails the call. An acquire is cancelled; any other command still runs. */
   abandon(call: Call, error: unknown): void {
     if (call.abandoned) return;
@@ -93,7 +110,8 @@ export class Calls {
   /** The unanswered commands, releases first, for the first message of a new stream. Those that do not fit follow it. */
   replay(at: number): Command[] {
     const rank = (call: Call): number => (termsOf(call.command) ? 1 : 0);
-    const calls = [...this.#inFlight.values()].sort((a, b) => rank(a) - rank(b));
+    const calls = [...this.#retained, ...this.#inFlight.values()].sort((a, b) => rank(a) - rank(b));
+    this.#retained.clear();
     this.#inFlight.clear();
     this.#cancels = [];
     for (const call of calls) call.repeated = true;

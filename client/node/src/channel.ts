@@ -53,6 +53,7 @@ export class Channel {
     const {connector} = this;
     const start = now();
     let retryMs = connector.timeoutMs;
+    let refusal: {error: HoldfastError; attempt: number} | undefined;
     for (let attempt = 1; ; attempt++) {
       signal?.throwIfAborted();
       const begun = now();
@@ -61,12 +62,14 @@ export class Channel {
       } catch (error) {
         signal?.throwIfAborted();
         if (!connector.isTransient(error)) throw error;
+        if (isFromDaemon(error)) refusal = {error, attempt};
         // A daemon that is only slow gets as long as for any other call.
         if (now() >= begun + timeoutMs) retryMs = Math.max(retryMs, RESPONSE_TIMEOUT_MS);
         if (attempt % connector.addresses.length === 0) timeoutMs *= 2;
         if (attempt < connector.round) continue;
         const left = Math.max(start + retryMs, connector.reached ? unary.waitEnd : 0) - now();
-        if (left <= 0) throw connector.explain(error);
+        // One daemon's refusal says more than another's absence.
+        if (left <= 0) throw connector.explain(refusal && attempt - refusal.attempt < connector.round ? refusal.error : error);
         await pause(Math.min(backoffMs(attempt), left), signal);
       }
     }
@@ -91,7 +94,7 @@ export class Channel {
     const slot = this.#slot(waitMs > 0);
     // With nowhere else to go, a call without a wait gives a stalled daemon its whole timeout.
     const watched = slot.waits || this.connector.round > 1;
-    if (!slot.users++ && watched) slot.stopProbing = probe(this.connector, slot.connection, () => slot.attempts.forEach((giveUp) => giveUp()));
+    if (!slot.users++ && watched) slot.stopProbing = probe(this.connector, slot.connection, (turn) => this.#leave(slot, turn));
     try {
       return await this.#exchange(slot, unary, waitMs, timeoutMs, signal);
     } catch (error) {
@@ -104,13 +107,16 @@ export class Channel {
     }
   }
 
-  /** Sends later attempts to the next address, and not to another connection with this one. */
-  #avoid(failed: Slot): void {
-    const {addresses} = this.connector;
-    const {address} = failed.connection;
-    if (addresses[this.#turn] === address) this.#turn = (this.#turn + 1) % addresses.length;
-    if (!this.#slots.has(failed)) return;
-    for (const slot of this.#slots) if (slot.connection.address === address) this.#retire(slot);
+  #leave(slot: Slot, successor: number): void {
+    this.#avoid(slot, successor);
+    for (const giveUp of slot.attempts) giveUp();
+  }
+
+  /** Sends later attempts to the next candidate, and not to another connection with this one. */
+  #avoid({connection: {turn}}: Slot, successor = turn + 1): void {
+    if (turn !== this.#turn) return;
+    this.#turn = successor;
+    for (const slot of this.#slots) this.#retire(slot);
   }
 
   #exchange<Response>({connection, attempts}: Slot, unary: Unary<Response>, waitMs: number, timeoutMs: number, signal?: AbortSignal): Promise<Response> {
@@ -156,7 +162,7 @@ export class Channel {
       if (!slot.users && now() > slot.lastUse + MAX_IDLE_MS) this.#retire(slot);
       else if (slot.waits === waits && slot.users < CALLS_PER_CONNECTION) return slot;
     }
-    const slot: Slot = {connection: this.connector.dial(this.connector.addresses[this.#turn]), waits, attempts: new Set(), users: 0, lastUse: 0};
+    const slot: Slot = {connection: this.connector.dial(this.#turn), waits, attempts: new Set(), users: 0, lastUse: 0};
     this.#slots.add(slot);
     return slot;
   }
@@ -164,9 +170,7 @@ export class Channel {
   /** Starts no more calls on it, and closes it after the last. */
   #retire(slot: Slot): void {
     this.#slots.delete(slot);
-    if (slot.users) return;
-    slot.connection.rpc.close();
-    for (const socket of slot.connection.sockets) socket.destroy();
+    if (!slot.users) slot.connection.close();
   }
 }
 

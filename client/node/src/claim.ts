@@ -18,6 +18,8 @@ export interface LockSession {
   newCommandId(): string;
   submit(command: Command, timeoutMs: number, onReply: Call['onReply'], onFailure: Call['onFailure'], options?: {waits?: boolean; offlineDeadline?: number}): Call;
   abandon(call: Call, error: unknown): void;
+  /** Repeats an answered release in each resume, until a daemon that has its store has taken it over. */
+  retain(call: Call): void;
   track(hold: Hold): void;
   expire(at: number): void;
 }

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 import {readFileSync} from 'node:fs';
-import {isIP, type Socket} from 'node:net';
+import type {Socket} from 'node:net';
 import {hostname} from 'node:os';
 import * as grpc from '@grpc/grpc-js';
 import {checkNumber, checkOptions, expect, TLS_OPTIONS} from './arguments';
+import {Candidates} from './candidates';
 import {nextTick} from './clock';
 import {type HoldfastError, InvalidArgumentError, UnauthenticatedError, UnavailableError} from './errors';
 import type {ClientOptions, TlsOptions} from './options';
@@ -16,18 +17,23 @@ const LOOPBACK = /^(localhost|127(\.(25[0-5]|2[0-4]\d|1?\d?\d)){3}|\[::1\]):/i;
 
 export interface Connection {
   address: string;
+  /** Its candidate's place in the cycle. */
+  turn: number;
   rpc: Rpc;
-  sockets: Set<{destroy(): void}>;
   /** Whether a daemon has completed the handshake. `connect` starts one if there is none. */
   isReady(connect?: boolean): boolean;
-  /** Reports each change of `isReady`, which a GOAWAY makes false. Returns a function that ends the reports. */
+  /** Reports each change of `isReady`, which a GOAWAY makes false, and a failure to connect. Returns a function that ends the reports. */
   watch(listener: (ready: boolean) => void): () => void;
   /** Whether it has ever had a socket, so that a request may have left. */
   hasConnected(): boolean;
+  /** Lets the process exit although calls are running. */
+  unref(): void;
+  /** Breaks it, and with it any running call. */
+  close(): void;
 }
 
 /** How to connect to the addresses of this process's test servers. */
-export const testTransports = new Map<string, () => Connection>();
+export const testTransports = new Map<string, (turn: number) => Connection>();
 
 const tokenFileErrors = new WeakSet<Error>();
 
@@ -41,7 +47,7 @@ export function env(name: string): string | undefined {
   return process.env[`HOLDFAST_${name}`] || undefined;
 }
 
-/** Holds the credentials and one connection, and moves to the next address when that one fails. */
+/** Holds the credentials, dials the candidates, and knows where the next session begins. */
 export class Connector {
   readonly addresses: readonly string[];
   readonly timeoutMs: number;
@@ -50,8 +56,11 @@ export class Connector {
   readonly #tls?: TlsOptions;
   readonly #token?: string;
   readonly #tokenFile?: string;
-  #current?: Connection;
-  #next = 0;
+  readonly #candidates: Candidates;
+  #turn = 0;
+  /** The connection of the last session, for the next. */
+  #spare?: Connection;
+  #closed = false;
 
   constructor(options: ClientOptions) {
     checkTypes(options);
@@ -64,14 +73,22 @@ export class Connector {
       options.tls ?? {};
     if (options.tls || ca || cert || key) this.#tls = {ca, cert, key, serverName};
     for (const each of this.addresses) this.#checkAddress(each);
+    this.#candidates = new Candidates(this.addresses);
   }
 
-  /**
-   * How many attempts it takes to try every daemon. A new connection to a host name goes to the first of its IP addresses
-   * that completes the handshake, so a name whose daemon has fallen silent is worth a second attempt.
-   */
+  /** How many attempts it takes to try every daemon. While none responds, gRPC itself tries all IP addresses of a name. */
   get round(): number {
-    return this.addresses.length + (this.reached && this.addresses.some(isHostName) ? 1 : 0);
+    return this.reached ? this.#candidates.count : this.addresses.length;
+  }
+
+  /** One address's share of the connect timeout. */
+  get attemptMs(): number {
+    return Math.max(this.timeoutMs / this.addresses.length, Math.min(this.timeoutMs, 1000));
+  }
+
+  /** Where the next session or observer begins. */
+  get turn(): number {
+    return this.#turn;
   }
 
   /** Whether a call that failed so is tried again. */
@@ -79,31 +96,53 @@ export class Connector {
     return error instanceof UnavailableError || (this.reached && isTokenFileError(error));
   }
 
-  /** Makes the next `connect` go to this address. */
-  prefer(address: string): void {
-    if (this.#current?.address === address) return;
-    this.discard();
-    this.#next = this.addresses.indexOf(address);
+  prefer(turn: number): void {
+    if (turn !== this.#turn) this.#dropSpare();
+    this.#turn = turn;
   }
 
+  /** Makes the next session begin after this connection's candidate, unless it begins elsewhere already. */
+  avoid({turn}: Connection): void {
+    if (turn === this.#turn) this.prefer(turn + 1);
+  }
+
+  /** The connection for a new session, which the caller closes or gives to `keep`. */
   connect(): Connection {
-    return (this.#current ??= this.dial(this.addresses[this.#next++ % this.addresses.length]));
+    if (!this.#spare?.isReady()) this.#dropSpare();
+    const connection = this.#spare ?? this.dial(this.#turn);
+    this.#spare = undefined;
+    return connection;
+  }
+
+  /** Takes a connection without calls, so that a client whose sessions are short need not connect for each. */
+  keep(connection: Connection): void {
+    if (this.#closed || this.#spare || connection.turn !== this.#turn) connection.close();
+    else this.#spare = connection;
+  }
+
+  /** Keeps no more connections. */
+  close(): void {
+    this.#closed = true;
+    this.#dropSpare();
   }
 
   /** A new connection, which the caller closes. */
-  dial(address: string): Connection {
+  dial(turn: number): Connection {
+    const {address, target, host} = this.#candidates.at(turn);
     const testTransport = testTransports.get(address);
-    if (testTransport) return testTransport();
-    const isUnix = UNIX.test(address);
-    const tls = isUnix ? undefined : this.#tls;
-    const sockets = new Set<{destroy(): void}>();
+    if (testTransport) return testTransport(turn);
+    const tls = UNIX.test(address) ? undefined : this.#tls;
+    const serverName = tls && (tls.serverName || host);
+    const sockets = new Set<Socket>();
     let connected = false;
+    let closed = false;
     const tracked = trackSockets(credentials(tls), (socket) => {
+      if (closed) return void socket.destroy(); // gRPC cannot cancel a TCP handshake.
       connected = true;
       socket.unref(); // A TLS handshake with a frozen daemon would keep the process alive.
       sockets.add(socket.once('close', () => sockets.delete(socket)));
     });
-    const rpc = new grpc.Client(isUnix ? address : `dns:${address}`, tracked, {
+    const rpc = new grpc.Client(target, tracked, {
       'grpc.enable_http_proxy': 0,
       'grpc.enable_retries': 0,
       'grpc.enable_channelz': 0,
@@ -111,20 +150,22 @@ export class Connector {
       'grpc.max_receive_message_length': 64 << 20,
       // A shared subchannel would hand back the connection that has just failed.
       'grpc.use_local_subchannel_pool': 1,
-      ...(tls?.serverName && {'grpc.ssl_target_name_override': tls.serverName}),
+      ...(host && {'grpc.default_authority': address}),
+      ...(serverName && {'grpc.ssl_target_name_override': serverName}),
     });
-    return {address, rpc, sockets, ...readiness(rpc.getChannel()), hasConnected: () => connected};
-  }
-
-  isCurrent(connection: Connection): boolean {
-    return connection === this.#current;
-  }
-
-  /** Starts no more calls on the connection. Running calls continue. */
-  discard(connection = this.#current): void {
-    if (connection !== this.#current) return;
-    this.#current = undefined;
-    connection?.rpc.close();
+    return {
+      address,
+      turn,
+      rpc,
+      ...readiness(rpc.getChannel()),
+      hasConnected: () => connected,
+      unref: () => sockets.forEach((socket) => socket.unref()),
+      close(): void {
+        closed = true;
+        for (const socket of sockets) socket.destroy();
+        rpc.close();
+      },
+    };
   }
 
   /** Adds advice to the error with which a call gives up, if no daemon has ever responded. */
@@ -153,6 +194,11 @@ export class Connector {
     return metadata;
   }
 
+  #dropSpare(): void {
+    this.#spare?.close();
+    this.#spare = undefined;
+  }
+
   #tokenError(message: string): UnauthenticatedError {
     const error = new UnauthenticatedError(message);
     if (this.#tokenFile) tokenFileErrors.add(error);
@@ -171,19 +217,15 @@ export class Connector {
   }
 }
 
-function isHostName(address: string): boolean {
-  return !UNIX.test(address) && !address.startsWith('[') && !isIP(address.split(':')[0]);
-}
-
 function readiness(channel: grpc.ChannelInterface): Pick<Connection, 'isReady' | 'watch'> {
-  const {READY, SHUTDOWN} = grpc.connectivityState;
+  const {READY, SHUTDOWN, TRANSIENT_FAILURE} = grpc.connectivityState;
   const listeners = new Set<(ready: boolean) => void>();
   const follow = (before?: grpc.connectivityState): void => {
     const state = channel.getConnectivityState(false);
     if (state === SHUTDOWN) return;
     channel.watchConnectivityState(state, Infinity, () => follow(state));
     // Deferred, because a listener may close the channel, which is in the middle of a change.
-    if (state === READY || before === READY) for (const listener of listeners) nextTick(listener, state === READY);
+    if (state === READY || before === READY || state === TRANSIENT_FAILURE) for (const listener of listeners) nextTick(listener, state === READY);
   };
   follow();
   return {

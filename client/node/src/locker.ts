@@ -53,8 +53,8 @@ export class Locker {
 
   async close(error: HoldfastError): Promise<void> {
     this.#closed = error;
+    this.connector.close();
     await Promise.all([...this.#sessions].map((session) => session.close(error)));
-    this.connector.discard();
   }
 
   async acquire(request: Request): Promise<Lock> {
@@ -175,10 +175,7 @@ export class Locker {
   #session(): Session {
     this.#current?.expire(now());
     if (this.#current && !this.#current.error && !this.#current.retired) return this.#current;
-    const session: Session = new Session(this.connector, this.options, () => {
-      this.#sessions.delete(session);
-      if (this.#closed) this.connector.discard();
-    });
+    const session: Session = new Session(this.connector, this.options, () => this.#sessions.delete(session));
     this.#sessions.add(session);
     return (this.#current = session);
   }

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 import type {ServiceError} from '@grpc/grpc-js';
-import {backoffMs, clearInterval, now, pause, setInterval, setRunningTimeout} from './clock';
+import {backoffMs, now, pause, setRunningTimeout} from './clock';
 import type {Connection, Connector} from './connector';
 import {HoldfastError, UnavailableError} from './errors';
+import {probe} from './probe';
 import {fromStatus} from './status';
 import {eventKind, INSPECT, type InspectResponse, toNumber, WATCH, type WatchResponse} from './wire';
 
-/** A watch has no heartbeat. Inspecting the key this often detects a dead connection. */
-const PROBE_MS = 10_000;
 const MAX_ENDED = 100;
 
 export interface Leader {
@@ -21,6 +20,8 @@ export interface Leader {
 export class Observer {
   /** The ids of the latest holds that were seen to end. A leader that has shared its owner has several. */
   #ended: string[] = [];
+  /** The candidate of the next watch. */
+  #turn = 0;
 
   constructor(
     private readonly connector: Connector,
@@ -33,8 +34,9 @@ export class Observer {
     const {connector, signal} = this;
     const deadline = now() + connector.timeoutMs;
     let token: number | undefined = -1;
+    this.#turn = connector.turn;
     for (let attempt = 1; !signal.aborted; attempt++) {
-      const connection = connector.connect();
+      const connection = connector.dial(this.#turn++);
       try {
         for await (const leader of this.#watch(connection)) {
           attempt = 0;
@@ -46,8 +48,9 @@ export class Observer {
         const error = cause instanceof HoldfastError ? cause : fromStatus(cause as ServiceError, connection.address);
         const retried: boolean = connector.isTransient(error);
         if (!retried) throw error;
-        connector.discard(connection);
         if (!connector.reached && now() >= deadline && attempt >= connector.addresses.length) throw connector.explain(error);
+      } finally {
+        connection.close();
       }
       await pause(backoffMs(attempt), signal);
     }
@@ -57,12 +60,19 @@ export class Observer {
     const {connector, namespace, key, signal} = this;
     const call = connection.rpc.makeServerStreamRequest(...WATCH, {namespace, prefix: key, exact: true}, connector.metadata());
     call.on('error', () => undefined); // The final cancel has no reader.
-    const cancel = (): void => call.cancel();
+    let cancelled = false;
+    const cancel = (): void => {
+      cancelled = true;
+      call.cancel();
+      connection.close(); // Also ends an `Inspect` that waits for the store.
+    };
     const opened = setRunningTimeout(cancel, connector.timeoutMs);
-    const probe = setInterval(() => void this.#inspect(connection).catch(cancel), PROBE_MS);
     signal.addEventListener('abort', cancel);
-    const stop = (): void => clearInterval(probe);
-    call.on('status', stop);
+    // A watch has no heartbeat.
+    call.on('status', probe(connector, connection, (successor) => {
+      this.#turn = successor;
+      cancel();
+    }));
     try {
       for await (const {events} of call as AsyncIterable<WatchResponse>) {
         opened();
@@ -74,6 +84,7 @@ export class Observer {
           if (event.key === key && (kind === 'LOST' || kind === 'RELEASED')) this.#ended = [event.holdId, ...this.#ended].slice(0, MAX_ENDED);
           changed ||= kind === 'GAP' || (event.key === key && kind !== 'WAITING');
         }
+        if (cancelled) throw new UnavailableError(`${connection.address} does not respond`);
         if (changed) yield await this.#inspect(connection);
       }
     } finally {
@@ -85,7 +96,6 @@ export class Observer {
 
   async #inspect(connection: Connection): Promise<Leader | undefined> {
     const {connector, namespace, key} = this;
-    if (!connector.isCurrent(connection)) throw new UnavailableError('the connection was replaced');
     const response = await new Promise<InspectResponse | undefined>((resolve, reject) => {
       const options = {deadline: Date.now() + connector.timeoutMs};
       connection.rpc.makeUnaryRequest(...INSPECT, {namespace, key}, connector.metadata(), options, (error, value) =>

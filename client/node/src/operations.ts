@@ -12,6 +12,10 @@ export const RESPONSE_TIMEOUT_MS = 10_000;
 /** A busy daemon of 0.1.0 can take a new command id for one that it has forgotten. This many other ids are then tried. */
 export const MAX_NEW_IDS = 4;
 const MAX_RELEASE_ATTEMPTS = 600;
+const MISSED_STORE = ['STORE_UNREACHABLE', 'STORE_REFUSED'];
+
+/** `delayedBy`: why it was still undelivered when its caller stopped waiting. */
+export type Release = Promise<{delayedBy?: Error}>;
 
 function ignore(): void {}
 
@@ -132,8 +136,8 @@ function heldBy(holder: Holder | undefined): string {
 }
 
 /** Takes the claim off the holds, and releases the grants that no other claim needs. Returns what to wait for. */
-export function release(session: LockSession, claim: Claimant, holds = claim.holds): Promise<void>[] {
-  const releases: Promise<void>[] = [];
+export function release(session: LockSession, claim: Claimant, holds = claim.holds): Release[] {
+  const releases: Release[] = [];
   for (const hold of holds) {
     if (!hold.claims.delete(claim)) continue;
     hold.used ||= claim.delivered;
@@ -153,8 +157,8 @@ export function giveUp(session: LockSession, claim: Claimant, holds = claim.hold
   for (const pending of release(session, claim, holds)) pending.catch(ignore);
 }
 
-/** Retries continue after the caller's timeout, because the daemon renews a hold until it is released. */
-function sendRelease(session: LockSession, hold: Hold): Promise<void> {
+/** An outage never fails it: the work is done, and the daemon, a resume or the lease frees the key. */
+function sendRelease(session: LockSession, hold: Hold): Release {
   const isLast = --hold.grants === 0;
   hold.releasing.count++;
   const {opened} = session;
@@ -164,15 +168,17 @@ function sendRelease(session: LockSession, hold: Hold): Promise<void> {
   return new Promise((resolve, reject) => {
     let retries = 0;
     let newIds = 0;
-    // The lock was valid until its release, and a session's end or its resume frees it.
-    const onFailure = (error: unknown): void => (session.error || session.interruptedSince(opened) ? resolve() : reject(error));
     const onReply = (reply: Reply, call: Call): void => {
       const error = reply.error && fromFailure(reply.error);
-      const transient = error instanceof UnavailableError || error instanceof ResourceExhaustedError;
-      if (transient && retries < MAX_RELEASE_ATTEMPTS) {
-        if (now() >= deadline) reject(error);
+      // Retries continue after the caller's timeout, because the daemon renews a hold until it is released.
+      if (error instanceof ResourceExhaustedError && retries < MAX_RELEASE_ATTEMPTS) {
+        if (now() >= deadline) resolve({delayedBy: error});
         setTimeout(send, backoffMs(retries++));
         return;
+      }
+      if (isLast && error && MISSED_STORE.includes(error.reason)) {
+        session.retain(call); // This daemon goes on trying, but the session may reach a better one first.
+        return resolve({});
       }
       if (isForgotten(error) && !call.repeated && !retries && newIds++ < MAX_NEW_IDS) {
         commandId = session.newCommandId();
@@ -181,14 +187,14 @@ function sendRelease(session: LockSession, hold: Hold): Promise<void> {
       }
       hold.releasing.count--;
       if (isLast) session.holds.delete(hold);
-      if (!error || isForgotten(error)) resolve();
+      if (!error || error instanceof UnavailableError || isForgotten(error)) resolve({});
       else if (!isGone(error)) reject(error);
-      else if (call.repeated || retries || newIds || session.opened !== opened) resolve();
+      else if (call.repeated || retries || newIds || session.opened !== opened) resolve({});
       else reject(lostError(key, 'STORE_LOST_IT', error.message));
     };
     const send = (): Call => {
       const release = {namespace, key, owner, holdId, commandId, undo, nested: hold.grants > 0};
-      return session.submit({requestId: 0, release}, RESPONSE_TIMEOUT_MS, onReply, onFailure);
+      return session.submit({requestId: 0, release}, RESPONSE_TIMEOUT_MS, onReply, (error) => resolve(session.error ? {} : {delayedBy: error as Error}));
     };
     const {deadline} = send();
   });

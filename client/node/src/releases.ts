@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import {warn} from './arguments';
 import type {Claim} from './claim';
+import type {Release} from './operations';
 import type {Session} from './session';
 
 const MAX_UNANSWERED = 1024;
@@ -16,12 +17,13 @@ export class BackgroundReleases {
   }
 
   /** Returns false if the caller has to wait for the releases itself. */
-  adopt(claim: Claim, releases: Promise<void>[]): boolean {
+  adopt(claim: Claim, releases: Release[]): boolean {
     if (!this.enabled || !releases.length || this.size >= MAX_UNANSWERED) return false;
     this.#unanswered.set(claim, Promise.allSettled(releases).then((outcomes) => {
       this.#unanswered.delete(claim);
       for (const outcome of outcomes) {
-        if (outcome.status === 'rejected') warn(`the background release of ${JSON.stringify(claim.holds[0].grant.key)} failed: ${outcome.reason}`);
+        const problem = outcome.status === 'rejected' ? `failed: ${outcome.reason}` : outcome.value.delayedBy && `is delayed: ${outcome.value.delayedBy.message}`;
+        if (problem) warn(`the background release of ${JSON.stringify(claim.holds[0].grant.key)} ${problem}`);
       }
     }));
     return true;

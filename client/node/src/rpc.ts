@@ -20,6 +20,4 @@ export interface Rpc {
   makeBidiStreamRequest<Response>(...args: [...Method<Response>, Metadata]): DuplexCall;
   makeServerStreamRequest<Response>(...args: [...Method<Response>, object, Metadata]): ReadableCall;
   makeUnaryRequest<Response>(...args: [...Method<Response>, object, Metadata, {deadline?: number}, Callback<Response>]): {cancel(): void};
-  /** Running calls continue. */
-  close(): void;
 }

@@ -4,14 +4,16 @@ import type {Advice} from './advice';
 import type {Call} from './call';
 import {Calls} from './calls';
 import type {LockSession} from './claim';
-import {backoffMs, clearTimeout, nextTick, now, setImmediate, setTimeout} from './clock';
+import {clearTimeout, nextTick, now, setImmediate, setTimeout} from './clock';
 import type {Connector} from './connector';
 import {type HoldfastError, UnavailableError} from './errors';
 import {type Hold, Holds} from './hold';
+import {Link} from './link';
 import {giveUp, RESPONSE_TIMEOUT_MS} from './operations';
+import type {Problem, Situation} from './selector';
 import {grantedSettings, openRequest, type SessionOptions, UNOPENED} from './settings';
 import {finalError, lostError, SESSION_ENDED} from './status';
-import {CLOSE_TIMEOUT_MS, Stream} from './stream';
+import {CLOSE_TIMEOUT_MS, type Ending, type Stream} from './stream';
 import {pingInterval, SessionValidity, silenceLimit} from './validity';
 import * as wire from './wire';
 
@@ -22,17 +24,16 @@ const IDLE_MS = 250;
 /** With a reconnect grace, the daemon takes back the commands that do not fit into a resume. */
 const RESUMABLE_WINDOW = 2048;
 const WINDOW = 60_000;
-const MAX_BACKOFF_MS = 500;
 /** A stream that ends sooner counts as a failed attempt. */
 const STABLE_MS = 1000;
-const MIN_ATTEMPT_MS = 1000;
-/** How often to look for the connection that replaces one with a GOAWAY. */
-const SUCCESSOR_POLL_MS = 20;
+/** How long `close` waits to leave an impaired daemon. */
+const QUICK_MOVE_MS = 2000;
 
 interface Closing {
   readonly error: HoldfastError;
-  /** Since when no `withLock` callback has needed the session. */
+  /** Since when no `withLock` callback has needed the session, and when `close` was last sent, in `#runningTime`. */
   since?: number;
+  sent?: number;
   readonly done: Promise<void>;
   readonly resolve: () => void;
 }
@@ -47,31 +48,37 @@ export class Session implements LockSession {
   opened?: wire.Opened;
   /** Why the session ended. */
   error?: HoldfastError;
-  /** It takes no new acquires, because the daemon has closed it, or its daemon or connection is going away and it cannot move. */
+  /** It takes no new acquires, because it has expired or the daemon has closed it, or it should leave its daemon and cannot move. */
   retired = false;
 
   readonly #connector: Connector;
   readonly #options: SessionOptions;
   readonly #onEnd: () => void;
   readonly #idPrefix = randomBytes(12).toString('base64url');
-  readonly #pings = new Map<number, number>();
+  readonly #link: Link;
+  /** The unanswered pings, oldest first. */
+  readonly #pings = new Map<number, {sent: number; runningTime: number}>();
+  /** When the first stream is given up, in `#runningTime`. */
+  readonly #connectBy: number;
   #commandCount = 0;
-  /** `leaving`: `detach` was sent, and new commands wait for the next daemon. `closing`: `close` was sent. */
-  #state: 'opening' | 'open' | 'leaving' | 'closing' | 'disconnected' | 'ended' = 'disconnected';
+  /** `away`: no stream has its `opened`. `leaving`: `detach` was sent, and new commands wait for the next daemon. `closing`: `close` was sent. */
+  #state: 'away' | 'open' | 'leaving' | 'closing' | 'ended' = 'away';
+  /** Its validity is over. It keeps its stream only to acknowledge the losses. */
+  #expiry?: HoldfastError;
+  /** The daemon of the current stream has said so. */
+  #impaired = false;
+  /** It has found a better daemon, but its locks would not survive the move. */
+  #stranded = false;
   #settings = UNOPENED;
   #closing?: Closing;
-  #stream?: Stream;
   #validity?: SessionValidity;
   #openSent = 0;
   #stalledMs = 0;
-  /** When the current attempt to connect is given up. This and `#silentSince` are in `#runningTime`. */
-  #connectBy = Infinity;
-  #silentSince = 0;
+  #firstOpened = 0;
+  #shortestLease = Infinity;
   #lastPing = 0;
   #lastUse = 0;
   #validFor = Infinity;
-  #attempts = 0;
-  #retryAt = 0;
   #flushScheduled = false;
   #timer?: NodeJS.Timeout;
   #timerAt = Infinity;
@@ -81,7 +88,19 @@ export class Session implements LockSession {
     this.#options = options;
     this.#onEnd = onEnd;
     this.calls = new Calls(options.reconnectGraceMs ? RESUMABLE_WINDOW : WINDOW);
-    this.#connect(now());
+    this.#link = new Link(connector, {
+      time: () => this.#runningTime,
+      assess: () => this.#assess(now()),
+      open: (address) => this.#open(address),
+      probe: () => this.#probe(),
+      onMessage: (message) => this.#receive(message),
+      onGoAway: (stream) => this.#onGoAway(stream),
+      onEnd: (error, ending) => this.#onStreamEnd(error, ending),
+      onSuccessor: (stream) => this.#onSuccessor(stream),
+      wake: () => this.#wakeBy(now()),
+    });
+    this.#connectBy = this.#runningTime + connector.timeoutMs;
+    this.#wakeBy(now() + IDLE_MS);
     Session.active.add(this);
   }
 
@@ -99,7 +118,7 @@ export class Session implements LockSession {
   }
 
   interruptedSince(opened?: wire.Opened): boolean {
-    return this.#settings.resumes && !this.error && (!this.#online || this.opened !== opened);
+    return this.#settings.resumes && !this.error && (!this.#online || this.#silent || this.opened !== opened);
   }
 
   newCommandId(): string {
@@ -130,20 +149,30 @@ export class Session implements LockSession {
     this.#flushSoon();
   }
 
+  retain(call: Call): void {
+    this.calls.retain(call);
+    this.#wakeBy(now()); // The session may be free to move now.
+  }
+
   track(hold: Hold): void {
     this.holds.add(hold);
     this.#wakeBy(Math.min(hold.validity.until, this.#lastPing + pingInterval(this.#options.ttlMs, hold.firstLeaseMs)));
   }
 
-  /** Ends the session if its validity is over. */
+  /** Loses all locks if the session's validity is over. It sends nothing, because their work may still run. */
   expire(at: number): void {
-    if (this.error || !this.#validity || at < this.#validity.until) return;
-    this.abort(new UnavailableError('no heartbeat was answered within the session ttl', 'SESSION_EXPIRED'));
+    if (this.error || this.#expiry || !this.#validity || at < this.#validity.until) return;
+    const error = (this.#expiry = new UnavailableError('no heartbeat was answered within the session ttl', 'SESSION_EXPIRED'));
+    if (this.#state !== 'open' || this.#silent || !this.holds.inUse) return this.abort(error);
+    this.retired = true;
+    for (const hold of this.holds) hold.lose('SESSION_CLOSED', error.message);
+    for (const call of this.calls.all()) this.calls.abandon(call, error);
+    this.#wakeBy(at);
   }
 
   /** Ends the session without notifying the daemon. */
   abort(error: HoldfastError): void {
-    this.#stream?.abort();
+    if (this.#stream) this.#connector.avoid(this.#stream.connection);
     this.#end(error);
   }
 
@@ -155,14 +184,18 @@ export class Session implements LockSession {
     this.#closing = {error, done, resolve};
     this.#timer?.ref();
     for (const call of this.calls.all()) if (wire.termsOf(call.command)) this.abandon(call, error);
-    const working = this.#working();
+    const oneByOne = this.#working() || this.#expiry;
     for (const claim of new Set([...this.holds].flatMap((hold) => [...hold.claims]))) {
       claim.lose(lostError(claim.holds[0].grant.key, 'SESSION_CLOSED', error.message));
-      // If no callback is running, `close` releases everything at once.
-      if (!claim.delivered || (working && !claim.scoped)) giveUp(this, claim);
+      // Otherwise `close` releases everything at once.
+      if (!claim.delivered || (oneByOne && !claim.scoped)) giveUp(this, claim);
     }
     this.#continueClosing(now());
     return done;
+  }
+
+  get #stream(): Stream | undefined {
+    return this.#link.selector.current;
   }
 
   get #idle(): boolean {
@@ -179,6 +212,46 @@ export class Session implements LockSession {
     return now() - this.stalledMs;
   }
 
+  /** When the current stream counts as silent, in `#runningTime`. */
+  get #silentAt(): number {
+    if (!this.#online) return this.#link.selector.attemptSilentAt(this.#timeLeft(now()), this.#connector.attemptMs);
+    const [oldest] = this.#pings.values();
+    const closeSent = this.#state === 'closing' ? this.#closing?.sent : undefined;
+    const pingSent = this.#pings.size ? oldest.runningTime : Infinity;
+    return Math.min(pingSent + silenceLimit(this.#settings.ttlMs, this.#shortestLease), (closeSent ?? Infinity) + CLOSE_TIMEOUT_MS);
+  }
+
+  get #silent(): boolean {
+    return this.#runningTime >= this.#silentAt;
+  }
+
+  /** Whether a command can be expected to get its reply. A session that cannot resume has no better stream to wait for. */
+  #flows(at: number): boolean {
+    return this.#state === 'open' && !(this.#silent && this.#resumable(at));
+  }
+
+  #timeLeft(at: number): number {
+    return Math.min(this.#validity?.until ?? Infinity, this.holds.firstToEnd?.validity.until ?? Infinity) - at;
+  }
+
+  #assess(at: number): Situation {
+    return {problem: this.#problem(at), timeLeftMs: this.#timeLeft(at), ageMs: this.#runningTime - this.#firstOpened};
+  }
+
+  #problem(at: number): Problem | undefined {
+    if (this.#expiry) return undefined;
+    if (!this.#online) return this.#silent ? 'silent' : this.#impaired ? 'impaired' : undefined;
+    const goingAway = this.#state === 'open' && this.#stream?.goingAway;
+    // An idle session is about to end.
+    if ((this.#silent || goingAway) && !this.#idle && this.#resumable(at)) return this.#silent ? 'silent' : 'goingAway';
+    return this.#impaired && this.#state === 'open' && (!this.#stranded || this.#movable(at)) ? 'impaired' : undefined;
+  }
+
+  /** Whether it can leave its stream without losing a lock that is in use. */
+  #movable(at: number): boolean {
+    return (this.#settings.survivesBreak || !this.holds.inUse) && this.holds.unexpired(at).length <= wire.MAX_RESUMED;
+  }
+
   /** Whether the holds would survive the end of the stream. */
   #resumable(at: number): boolean {
     return this.#settings.survivesBreak && this.holds.unexpired(at).length <= wire.MAX_RESUMED;
@@ -190,54 +263,47 @@ export class Session implements LockSession {
 
   #continueClosing(at: number): void {
     const closing = this.#closing;
-    if (!closing || this.error || this.#state === 'closing') return;
+    if (!closing || this.error) return;
     // `close` would leave the minimum hold of a grant that has yet to be undone.
     const pending = this.calls.all().filter(({command}) => command.release ?? wire.toMs(wire.termsOf(command)?.minHold));
     if (this.#working()) {
       if (pending.every((call) => at >= call.begun + RESPONSE_TIMEOUT_MS)) closing.resolve();
       return;
     }
-    closing.since ??= at;
-    const open = this.#state === 'open';
+    const waitedMs = this.#runningTime - (closing.since ??= this.#runningTime);
     // An unanswered acquire may have been granted, which is worth a short wait.
     const offlineMs = pending.length + this.holds.size ? this.#connector.timeoutMs : this.calls.size ? CLOSE_TIMEOUT_MS : 0;
+    if (this.#state === 'closing') {
+      const overdue = this.#runningTime >= (closing.sent ?? 0) + CLOSE_TIMEOUT_MS;
+      if (overdue && (waitedMs >= offlineMs || !this.#resumable(at))) this.abort(closing.error);
+      return;
+    }
     // A restarted daemon learns of a grant whose reply was lost only from the repeated acquire.
     const recovering = this.calls.all().some((call) => call.repeated && wire.termsOf(call.command));
-    if (at < closing.since + (open ? (pending.length || recovering ? RESPONSE_TIMEOUT_MS : 0) : offlineMs)) return;
-    const closed = this.#stream?.close();
-    this.#stream = undefined;
-    if (!open || this.#idle) return this.#end(closing.error, closed);
+    const moveMs = this.holds.size && this.#problem(at) === 'impaired' ? Math.min(QUICK_MOVE_MS, offlineMs) : 0;
+    const flows = this.#flows(at);
+    if (waitedMs < (flows ? (pending.length || recovering ? RESPONSE_TIMEOUT_MS : moveMs) : offlineMs)) return;
+    const stream = this.#stream;
+    if (!stream || this.#expiry) return this.abort(closing.error);
+    if (!flows || this.#impaired) this.#connector.avoid(stream.connection);
+    stream.close();
+    if (!flows || this.#idle) return this.#end(closing.error, stream.detach());
     // The holds stay listed until the daemon confirms, so that `close` can follow a resume.
     this.#state = 'closing';
+    closing.sent = this.#runningTime;
     for (const hold of this.holds) hold.lose('SESSION_CLOSED', closing.error.message);
-    void closed?.then((broken) => {
-      if (this.error) return;
-      if (broken) this.#disconnect(broken);
-      else this.#end(closing.error);
-    });
   }
 
-  #connect(at: number): void {
-    this.#stream = new Stream(this.#connector, {
-      open: (address) => this.#open(address),
-      onMessage: (message) => this.#receive(message),
-      onGoAway: (stream) => this.#onGoAway(stream),
-      onEnd: (error, cut) => this.#onStreamEnd(error, cut),
-    });
-    this.#state = 'opening';
-    this.#connectBy = this.#runningTime + this.#attemptMs(at);
-    this.#wakeBy(at + IDLE_MS);
-  }
-
-  /** A resume that meets a silent daemon leaves time for another attempt. */
-  #attemptMs(at: number): number {
-    const {timeoutMs, addresses} = this.#connector;
-    if (!this.#validity) return timeoutMs;
-    return Math.min(timeoutMs, Math.max(Math.min(timeoutMs / addresses.length, (this.#validity.until - at) / 2), MIN_ATTEMPT_MS));
+  #probe(): object {
+    const held = this.holds.firstToEnd?.grant;
+    if (held) return {namespace: held.namespace, key: held.key, storeId: this.opened?.storeId};
+    const wanted = this.calls.all().find(({command}) => wire.termsOf(command))?.command;
+    return wanted ? {namespace: wire.termsOf(wanted)?.namespace, key: wire.keysOf(wanted)[0].key} : {};
   }
 
   #open(address: string): object {
     const at = (this.#openSent = now());
+    this.holds.dropOverdue(at);
     const resume = this.opened && {
       sessionId: this.opened.sessionId,
       resumeSecret: this.opened.resumeSecret,
@@ -250,36 +316,50 @@ export class Session implements LockSession {
   #onGoAway({connection}: Stream): void {
     if (this.#state !== 'open') return;
     const at = now();
-    if (this.#settings.direct) this.#connector.prefer(connection.address);
+    if (!this.#settings.direct) this.#connector.avoid(connection);
     this.retired ||= this.#idle || !this.#resumable(at);
-    this.#connectBy = this.#runningTime + MIN_ATTEMPT_MS;
-    this.#wakeBy(at + SUCCESSOR_POLL_MS);
+    this.#wakeBy(at);
   }
 
-  #onStreamEnd(error: HoldfastError, cut: boolean): void {
-    if (cut && this.#stream && this.#online && this.#settings.direct) {
-      this.#extendToLeases(now()); // The daemon knows of the break, or is gone.
-      this.#connector.prefer(this.#stream.connection.address); // Only that one has kept the holds through a stall.
-    }
-    this.#disconnect(error);
+  #onStreamEnd(error: HoldfastError, ending: Ending): void {
+    if (ending === 'closed') return this.#end(this.#closing?.error ?? error);
+    // The daemon knows of the break, or is gone. Only that one has kept the holds through a stall.
+    const sameDaemon = ending === 'cut' && this.#online && this.#settings.direct;
+    if (sameDaemon) this.#extendToLeases(now());
+    this.#disconnect(error, sameDaemon);
+  }
+
+  #onSuccessor({connection}: Stream): boolean {
+    const at = now();
+    this.expire(at);
+    if (this.#expiry) return false;
+    this.#connector.prefer(connection.turn);
+    this.#stranded = !this.#movable(at);
+    this.retired ||= this.#stranded;
+    if (this.#stranded) return false;
+    if (this.opened) this.#settings = {...this.#settings, survivesBreak: true}; // If it did not, it has nothing in use.
+    this.#becomeAway(at);
+    return true;
   }
 
   #extendToLeases(at: number): void {
     this.#validity?.extend(this.holds.lastLeaseEnd(at), at);
   }
 
-  #disconnect(error: HoldfastError): void {
+  #disconnect(error: HoldfastError, sameDaemon = false): void {
     const at = now();
-    this.#stream?.abort();
-    this.#stream = undefined;
-    const final = this.#resumable(at) && !this.#idle ? finalError(error, this.#online) : error;
+    if (this.#stream && !sameDaemon) this.#connector.avoid(this.#stream.connection);
+    const final = this.#expiry ?? (this.#resumable(at) && !this.#idle ? finalError(error, this.#online) : error);
     if (final) return this.#end(final);
-    if (this.#online && at >= this.#openSent + STABLE_MS) this.#attempts = 0;
-    this.#state = 'disconnected';
+    this.#link.selector.drop(this.#runningTime, {worked: this.#online && at >= this.#openSent + STABLE_MS, sameDaemon});
+    this.#becomeAway(at);
+  }
+
+  #becomeAway(at: number): void {
+    this.#state = 'away';
+    this.#impaired = false;
     this.#pings.clear();
-    this.#retryAt = at + (this.#attempts && backoffMs(this.#attempts, MAX_BACKOFF_MS));
-    this.#attempts++;
-    this.#wakeBy(this.#retryAt);
+    this.#wakeBy(at);
   }
 
   /** `flushed` settles when the daemon has seen the end. */
@@ -287,6 +367,7 @@ export class Session implements LockSession {
     this.#state = 'ended';
     this.error = error;
     Session.active.delete(this);
+    this.#link.selector.drop(this.#runningTime);
     this.#stopTimer();
     for (const hold of this.holds) {
       hold.lose('SESSION_CLOSED', error.message);
@@ -300,15 +381,16 @@ export class Session implements LockSession {
   #receive({events}: wire.SessionResponse): void {
     const at = now();
     this.expire(at);
-    if (this.#pings.size) this.#silentSince = this.#runningTime;
-    for (const {reply, pong, lost, opened, draining, detached} of events) {
-      if (this.error || !this.#stream) return;
-      if (reply) this.#onReply(reply, this.#stream, at);
-      else if (pong) this.#onPong(pong, at);
+    for (const {reply, pong, lost, opened, draining, detached, health} of events) {
+      if (!this.#stream) return;
+      if (pong) this.#onPong(pong, at);
+      else if (this.#state === 'closing') continue;
+      else if (reply) this.#onReply(reply, this.#stream, at);
       else if (lost) this.#onLost(lost);
       else if (opened) this.#onOpened(opened, this.#stream, at);
       else if (draining) this.#onDraining(this.#stream, at);
       else if (detached) this.#onDetached(at);
+      else if (health) this.#onHealth(wire.healthStatus(health.status), at);
     }
     this.expire(now()); // A blocked event loop can deliver `opened` too late.
     this.#continueClosing(at);
@@ -332,7 +414,11 @@ export class Session implements LockSession {
     const {ttlMs, graceMs, direct} = (this.#settings = grantedSettings(this.#options, opened, resumed));
     this.opened = opened;
     this.#state = 'open';
+    this.#impaired = false;
+    this.#link.selector.onOpened(opened.daemonId);
     this.#connector.reached = true;
+    this.#connector.prefer(stream.connection.turn);
+    if (!resumed) this.#firstOpened = this.#runningTime;
     this.#validity = new SessionValidity(sent, ttlMs, graceMs, wire.toMs(opened.safetyMargin));
     this.holds.outlastStalls = direct && !ttlMs;
     if (!direct && !ttlMs) this.advice.indirect(stream.connection.address);
@@ -343,11 +429,18 @@ export class Session implements LockSession {
     this.#ping(at); // Confirms the resume.
   }
 
+  #onHealth(status: string, at: number): void {
+    if (!this.#online) this.#link.selector.onProgress(this.#runningTime);
+    this.#impaired = status === 'IMPAIRED';
+    this.#wakeBy(at);
+  }
+
   #onLost({holdId, reason}: wire.Lost): void {
     this.holds.get(holdId)?.lose(wire.lossReason(reason));
   }
 
   #onDraining(stream: Stream, at: number): void {
+    if (this.#expiry) return;
     const {canDetach} = this.#settings;
     if (!canDetach && this.#resumable(at)) return this.#disconnect(new UnavailableError('the daemon is shutting down', 'DRAINING'));
     if (this.#state === 'leaving') return;
@@ -363,7 +456,7 @@ export class Session implements LockSession {
 
   #retire(stream: Stream): void {
     this.retired = true;
-    this.#connector.discard(stream.connection);
+    this.#connector.avoid(stream.connection);
   }
 
   #onDetached(at: number): void {
@@ -374,19 +467,23 @@ export class Session implements LockSession {
 
   #onPong(pong: wire.Pong, at: number): void {
     const id = wire.toNumber(pong.requestId);
-    const sent = this.#pings.get(id);
+    const sent = this.#pings.get(id)?.sent;
     if (sent === undefined) return;
     for (const earlier of this.#pings.keys()) if (earlier <= id) this.#pings.delete(earlier);
     this.#validity?.pong(sent, at);
     for (const hold of this.holds) if (!hold.loss) hold.validity.pong(pong, sent, at);
     this.#validFor = pong.validFor ? wire.toMs(pong.validFor) : Infinity;
+    // A daemon reports a change of its health before the pong, so this one has its store.
+    if (!this.#impaired) {
+      this.#link.selector.onHealthy();
+      this.calls.settleRetained(() => true);
+    }
     this.#wakeBy(at);
   }
 
   #ping(at: number): void {
     const requestId = this.calls.nextId();
-    if (!this.#pings.size) this.#silentSince = this.#runningTime;
-    this.#pings.set(requestId, (this.#lastPing = at));
+    this.#pings.set(requestId, {sent: (this.#lastPing = at), runningTime: this.#runningTime});
     this.#stream?.write({commands: [{requestId, ping: {}}]});
   }
 
@@ -422,39 +519,48 @@ export class Session implements LockSession {
     this.expire(at);
     if (this.error) return;
     const nextParked = this.#expireCalls(at);
-    this.#expireHolds(at);
+    if (!this.#stream?.connected) this.holds.dropOverdue(at);
+    this.holds.expire(at);
+    this.calls.settleRetained((holdId) => !this.holds.get(holdId));
+    if (this.#expiry && (this.#idle || this.#silent)) return this.abort(this.#expiry);
+    if (!this.opened && this.#runningTime >= this.#connectBy) {
+      return this.abort(new UnavailableError(`${this.#stream?.connection.address ?? 'the daemon'} does not respond`));
+    }
     if (this.#idle && at >= this.#lastUse + IDLE_MS && this.opened) {
       void this.close(new UnavailableError('the session was idle'));
     }
     this.#continueClosing(at);
     if (this.error) return;
-    let next = Math.min(at + IDLE_MS, nextParked, this.#validity?.until ?? Infinity);
-    let shortestLease = Infinity;
+    let next = Math.min(at + IDLE_MS, nextParked, this.#expiry ? Infinity : (this.#validity?.until ?? Infinity));
+    this.#shortestLease = Infinity;
     for (const hold of this.holds) {
-      if (hold.loss || !hold.claims.size) continue;
+      if (hold.loss) continue;
       next = Math.min(next, hold.validity.until);
-      shortestLease = Math.min(shortestLease, hold.firstLeaseMs);
-      if (at >= hold.warnAt) this.advice.nearMaxHold(hold.grant.key);
+      this.#shortestLease = Math.min(this.#shortestLease, hold.firstLeaseMs);
+      if (at >= hold.warnAt && hold.claims.size) this.advice.nearMaxHold(hold.grant.key);
     }
-    next = Math.min(next, at + this.#checkStream(at, shortestLease));
-    if (this.#state === 'open' || this.#state === 'leaving') {
-      const interval = pingInterval(this.#options.ttlMs, shortestLease, this.#validFor);
+    this.#link.tick();
+    if (!this.#expiry && (this.#state === 'open' || this.#state === 'leaving')) {
+      const interval = pingInterval(this.#options.ttlMs, this.#shortestLease, this.#validFor);
       if (at >= this.#lastPing + interval) this.#ping(at);
       next = Math.min(next, this.#lastPing + interval);
     }
-    this.#wakeBy(this.#state === 'disconnected' ? Math.min(next, this.#retryAt) : next);
-    if (this.#onlyCleansUp(at)) this.#timer?.unref();
+    const due = Math.min(this.#link.selector.nextTick, this.#silent ? Infinity : this.#silentAt, this.opened ? Infinity : this.#connectBy);
+    this.#wakeBy(Math.min(next, now() + due - this.#runningTime));
+    if (!this.#onlyCleansUp(at)) return;
+    this.#timer?.unref();
+    this.#link.unref();
   }
 
-  /** Whether it has no daemon, and only commands that nobody waits for any more. They must not delay the process's exit. */
+  /** Whether it has only commands that nobody waits for any more. They must not delay the process's exit. */
   #onlyCleansUp(at: number): boolean {
-    if (this.#state !== 'disconnected' || this.#closing || at < this.#lastUse + RESPONSE_TIMEOUT_MS) return false;
-    return this.calls.all().every(({abandoned}) => abandoned) && [...this.holds].every(({claims}) => !claims.size);
+    if (this.#closing || at < this.#lastUse + RESPONSE_TIMEOUT_MS) return false;
+    return !this.holds.inUse && this.calls.all().every(({abandoned}) => abandoned);
   }
 
   /** Returns when the next wait ends in the client. */
   #expireCalls(at: number): number {
-    const offline = this.opened && this.#state !== 'open';
+    const offline = this.opened && !this.#flows(at);
     for (const call of this.calls.all()) {
       if (!call.abandoned && (at >= call.deadline || (offline && at >= call.offlineDeadline))) {
         this.calls.abandon(call, new UnavailableError('the daemon did not respond in time'));
@@ -463,55 +569,5 @@ export class Session implements LockSession {
     const next = this.calls.expireParked(at);
     this.#flushSoon();
     return next;
-  }
-
-  /** Forgets expired holds and their plain handles, whether or not the application ever releases them. */
-  #expireHolds(at: number): void {
-    for (const hold of this.holds) {
-      hold.expire(at);
-      if (at < hold.keepUntil || !this.holds.isOver(hold, at) || hold.working) continue;
-      this.holds.delete(hold);
-      for (const claim of hold.claims) {
-        for (const each of claim.holds) each.expire(at);
-        // Only what the daemon may still be renewing needs a release.
-        giveUp(this, claim, claim.holds.filter((each) => !each.loss || each.overdue));
-      }
-    }
-  }
-
-  /** Replaces a stream that is broken, silent or going away. Returns how soon to check again. */
-  #checkStream(at: number, shortestLease: number): number {
-    const stream = this.#stream;
-    if (!stream) {
-      try {
-        if (this.#state === 'disconnected' && at >= this.#retryAt) this.#connect(at);
-      } catch (error) {
-        this.#disconnect(error as HoldfastError); // A credential file may be in the middle of a rotation.
-      }
-      return Infinity;
-    }
-    const silentAt = this.#pings.size && this.#resumable(at) ? this.#silentSince + silenceLimit(this.#options.ttlMs, shortestLease) : Infinity;
-    const leftMs = (this.#state === 'opening' ? this.#connectBy : silentAt) - this.#runningTime;
-    if (leftMs <= 0) {
-      this.#disconnect(new UnavailableError(`${stream.connection.address} does not respond`));
-    } else if (stream.goingAway && this.#state === 'open' && this.#resumable(at)) {
-      if (this.#hasSuccessor(at)) this.#disconnect(new UnavailableError(`${stream.connection.address} is closing the connection`));
-      return SUCCESSOR_POLL_MS;
-    }
-    return leftMs;
-  }
-
-  /** The old stream serves until a new connection is ready, because a proxy that is shutting down may have no replacement yet. */
-  #hasSuccessor(at: number): boolean {
-    try {
-      if (this.#connector.connect().isReady(true)) return true;
-    } catch {
-      return false; // A TLS file may be in the middle of a rotation.
-    }
-    if (this.#runningTime >= this.#connectBy) {
-      this.#connector.discard();
-      this.#connectBy = this.#runningTime + this.#attemptMs(at);
-    }
-    return false;
   }
 }

@@ -9,6 +9,7 @@ import {type Opened, toDuration, toMs} from './wire';
 
 const RESUME = 'resume';
 const DETACH = 'detach';
+const HEALTH = 'health';
 /** For a move to a daemon that knows neither feature. */
 const FALLBACK_GRACE_MS = 2000;
 
@@ -43,7 +44,7 @@ export function sessionOptions(options: ClientOptions): SessionOptions {
   expect(!(reconnectGraceMs && releases), 'set either releaseOnDisconnect or reconnectGraceMs');
   expect(!reconnectGraceMs || ttlMs > 0, 'reconnectGraceMs needs a ttlMs other than 0');
   const name = checkText('name', options.name ?? `holdfast-node pid ${process.pid}`, 128);
-  const features = reconnectGraceMs ? [] : releases ? [DETACH] : [RESUME, DETACH];
+  const features = reconnectGraceMs ? [HEALTH] : releases ? [DETACH, HEALTH] : [RESUME, DETACH, HEALTH];
   return {name, ttlMs, reconnectGraceMs, features, advice: new Advice()};
 }
 

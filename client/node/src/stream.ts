@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-import {status as codes, type StatusObject} from '@grpc/grpc-js';
-import {clearTimeout, setTimeout} from './clock';
+import {type Metadata, status as codes, type StatusObject} from '@grpc/grpc-js';
+import {clearTimeout, nextTick, setTimeout} from './clock';
 import type {Connection, Connector} from './connector';
 import type {HoldfastError} from './errors';
 import type {DuplexCall} from './rpc';
@@ -9,96 +9,101 @@ import {SESSION, type SessionResponse} from './wire';
 
 export const CLOSE_TIMEOUT_MS = 1000;
 
-/** The connections that this library broke, which also ends the other streams on them. */
-const aborted = new WeakSet<Connection>();
+/** `closed`: the daemon ended the stream without an error. `cut`: the other side broke the transport. */
+export type Ending = 'closed' | 'cut' | 'failed';
 
-interface Listener {
-  /** Returns the first message. It is called once the daemon is connected, so that the message is up to date. */
-  open(address: string): object;
-  onMessage(message: SessionResponse): void;
+export interface StreamListener {
+  /** The first message is written now, so that it is up to date. */
+  onConnected(stream: Stream): void;
+  onMessage(stream: Stream, message: SessionResponse): void;
   /** The connection takes no new calls. If it is broken, `onEnd` follows. */
   onGoAway(stream: Stream): void;
-  /** `cut`: the other side broke the transport. */
-  onEnd(error: HoldfastError, cut: boolean): void;
+  onEnd(stream: Stream, error: HoldfastError, ending: Ending): void;
 }
 
-/** One `Session` call. Its listener is not called after `abort` or `close`. */
+/** One `Session` call, on a connection of its own. Its listener is not called after `abort` or `detach`. */
 export class Stream {
-  readonly connection: Connection;
+  connected = false;
   goingAway = false;
   readonly #connector: Connector;
-  readonly #call: DuplexCall;
-  readonly #ended: Promise<StatusObject>;
-  #active = true;
-  #begun = false;
+  #listener?: StreamListener;
+  #call?: DuplexCall;
+  #closeSent = false;
+  /** The connection has been closed, or given back to the connector. */
+  #done = false;
+  #onDone?: () => void;
 
-  constructor(connector: Connector, listener: Listener) {
+  constructor(connector: Connector, metadata: Metadata, readonly connection: Connection, listener: StreamListener) {
     this.#connector = connector;
-    const connection = (this.connection = connector.connect());
-    this.#call = connection.rpc.makeBidiStreamRequest(...SESSION, connector.metadata());
-    this.#call.on('data', (message: SessionResponse) => {
-      if (this.#active) listener.onMessage(message);
-    });
-    this.#call.on('error', () => undefined); // The status follows.
+    this.#listener = listener;
+    // The call starts late, because one that waits for its connection keeps the process alive.
     const follow = (ready: boolean): void => {
-      if (!this.#active) return;
-      if (ready && !this.#begun) {
-        this.#begun = true;
-        this.write(listener.open(connection.address));
-      } else if (!ready && this.#begun) {
+      if (this.#done) return;
+      this.#call ??= this.#follow(connection.rpc.makeBidiStreamRequest(...SESSION, metadata), unwatch);
+      if (ready && !this.connected) {
+        this.connected = true;
+        this.#listener?.onConnected(this);
+      } else if (!ready && this.connected) {
         this.goingAway = true;
-        connector.discard(connection);
-        listener.onGoAway(this);
+        this.#listener?.onGoAway(this);
       }
     };
     const unwatch = connection.watch(follow);
-    this.#ended = new Promise((resolve) => {
-      this.#call.on('status', (status: StatusObject) => {
-        unwatch();
-        resolve(status);
-        if (!this.#active) return;
-        this.#active = false;
-        connector.discard(connection);
-        listener.onEnd(fromStatus(status, connection.address), isCut(status) && !aborted.has(connection));
-      });
-    });
-    follow(connection.isReady());
+    if (connection.isReady(true)) nextTick(follow, true);
   }
 
   write(message: object): void {
-    this.#call.write(message);
+    this.#call?.write(message);
+  }
+
+  /** Ends the session, which releases its locks. */
+  close(): void {
+    if (!this.connected || this.#closeSent) return;
+    this.#closeSent = true;
+    this.write({close: true});
+    this.#call?.end();
+  }
+
+  /** Leaves the daemon a moment to confirm `close`, during which `abort` does nothing. Resolves when the stream is gone. */
+  async detach(): Promise<void> {
+    if (!this.#closeSent || this.#done) return this.abort();
+    this.#listener = undefined;
+    const timer = setTimeout(() => this.#break(), CLOSE_TIMEOUT_MS);
+    await new Promise<void>((resolve) => (this.#onDone = resolve));
+    clearTimeout(timer);
   }
 
   /** Breaks the connection, which leaves a resumable session's locks held. */
   abort(): void {
-    if (!this.#active) return;
-    this.#active = false;
-    aborted.add(this.connection);
-    // Node half-closes a stream before it resets it, which releases the locks of a session without the resume feature.
-    for (const socket of this.connection.sockets) socket.destroy();
-    this.#call.cancel();
-    this.#connector.discard(this.connection);
+    if (this.#listener) this.#break();
   }
 
-  /** Ends the session, which releases its locks. Resolves to an error if the stream broke before the daemon confirmed that. */
-  async close(): Promise<HoldfastError | undefined> {
-    this.#active = false;
-    let cancelled = false;
-    const cancel = (): void => {
-      cancelled = true;
-      this.#call.cancel();
-    };
-    if (this.#begun) {
-      this.write({close: true});
-      this.#call.end();
-    } else {
-      cancel();
-    }
-    const timer = setTimeout(cancel, CLOSE_TIMEOUT_MS);
-    const status = await this.#ended;
-    clearTimeout(timer);
-    if (status.code === codes.OK) return undefined;
-    this.#connector.discard(this.connection);
-    return cancelled ? undefined : fromStatus(status, this.connection.address);
+  #break(): void {
+    if (this.#done) return;
+    this.#finish();
+    // First, because Node half-closes a stream before it resets it, which releases the locks of a session without the resume feature.
+    this.connection.close();
+    this.#call?.cancel();
+  }
+
+  #finish(): void {
+    this.#done = true;
+    this.#listener = undefined;
+    this.#onDone?.();
+  }
+
+  #follow(call: DuplexCall, unwatch: () => void): DuplexCall {
+    call.on('data', (message: SessionResponse) => this.#listener?.onMessage(this, message));
+    call.on('error', () => undefined); // The status follows.
+    return call.on('status', (status: StatusObject) => {
+      unwatch();
+      if (this.#done) return;
+      const listener = this.#listener;
+      const closed = status.code === codes.OK && this.#closeSent;
+      this.#finish();
+      if (closed) this.#connector.keep(this.connection);
+      else this.connection.close();
+      listener?.onEnd(this, fromStatus(status, this.connection.address), closed ? 'closed' : isCut(status) ? 'cut' : 'failed');
+    });
   }
 }

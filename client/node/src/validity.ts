@@ -5,6 +5,7 @@ import {type Grant, type Pong, toMs} from './wire';
 
 /** It also paces the heartbeats of a session without a TTL. */
 export const DEFAULT_TTL_MS = 10_000;
+const DEFAULT_LEASE_MS = 30_000;
 
 export class HoldValidity {
   #leaseEnd = -Infinity;
@@ -91,7 +92,7 @@ export function pingInterval(ttl: number, shortestLease = Infinity, validFor = I
   return Math.max(20, Math.min((ttl || DEFAULT_TTL_MS) / 3, shortestLease / (renewalIsLate ? 10 : 3)));
 }
 
-/** How long a ping may go unanswered: half of the least validity that is left when it is sent. */
+/** How long a ping may go unanswered. When it is sent, two thirds of the TTL and at least a third of each lease remain. */
 export function silenceLimit(ttl: number, shortestLease: number): number {
-  return Math.max(500, Math.min((ttl || DEFAULT_TTL_MS) / 3, shortestLease / 6));
+  return Math.min((ttl || Infinity) / 4, (shortestLease < Infinity ? shortestLease : DEFAULT_LEASE_MS) / 6);
 }

@@ -113,6 +113,7 @@ export interface Lost {
 
 export interface Opened {
   sessionId: string;
+  daemonId: string;
   resumeSecret: Uint8Array;
   ttl: Duration | null;
   lease: Duration | null;
@@ -133,6 +134,7 @@ export interface SessionResponse {
     lost: Lost | null;
     draining: object | null;
     detached: object | null;
+    health: {status: number; daemonId: string} | null;
   }[];
 }
 
@@ -148,11 +150,11 @@ const root = Root.fromJSON(schema as unknown as INamespace);
 
 export type Method<Response> = [path: string, encode: (request: object) => Buffer, decode: (bytes: Buffer) => Response];
 
-export function method<Response>(name: string, service = 'LockService'): Method<Response> {
+export function method<Response>(name: string, service = 'LockService', path = `/holdfast.v1.${service}/${name}`): Method<Response> {
   const request = root.lookupType(`${name}Request`);
   const response = root.lookupType(`${name}Response`);
   return [
-    `/holdfast.v1.${service}/${name}`,
+    path,
     (message) => request.encode(message).finish() as Buffer,
     (bytes) => response.decode(bytes) as Response,
   ];
@@ -171,6 +173,10 @@ export const ACQUIRE = method<AcquireResponse>('Acquire');
 export const RENEW = method<LeaseTerms>('Renew');
 export const RELEASE = method<unknown>('Release');
 export const WHO_AM_I = method<unknown>('WhoAmI');
+export const HEALTH_CHECK = method<{status: number}>('HealthCheck', 'Health', '/grpc.health.v1.Health/Check');
+export const HEALTH_REQUEST = {service: 'holdfast.v1.LockService'};
+export const servingStatus = names('HealthCheckResponse.ServingStatus', '');
+export const healthStatus = names('HealthStatus', 'HEALTH_STATUS_');
 export const lossReason = names('LossReason', 'LOSS_REASON_');
 export const errorReason = names('ErrorReason', 'ERROR_REASON_');
 export const busyReason = names('NotAcquiredReason', 'NOT_ACQUIRED_REASON_');

@@ -97,13 +97,14 @@ check('an expired lock that is never released can be collected', async (t) => {
   await until(() => (collect(), !signal.deref()));
 });
 
-check('a lock that expired in a stall is freed without a release', async (t) => {
+check('a lock that expired in a stall keeps its key until it is released', async (t) => {
   const client = connect(t);
   const lock = await client.acquire('stalled', {leaseMs: 1000, maxHoldMs: 0});
   block(1100);
   assert.equal(lock.held, false);
-  assert.ok(await client.tryAcquire('stalled', {waitMs: 10_000}));
+  assert.equal(await client.tryAcquire('stalled', {waitMs: 2500}), undefined);
   await assert.rejects(lock.release(), {reason: 'LEASE_EXPIRED'});
+  assert.ok(await client.tryAcquire('stalled', {waitMs: 10_000}));
 });
 
 check('re-entry by owner is local, and the last handle releases', async (t) => {

@@ -1,17 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // Broken and silent connections, as far as the shared suite cannot express them. Needs HOLDFAST_BIN.
 import assert from 'node:assert/strict';
-import {execFile, spawn} from 'node:child_process';
+import {execFile, execFileSync, spawn} from 'node:child_process';
 import dns from 'node:dns';
-import {once} from 'node:events';
-import {mkdtempSync, rmSync, writeFileSync} from 'node:fs';
+import {EventEmitter, once} from 'node:events';
+import {existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync} from 'node:fs';
 import net from 'node:net';
 import {describe, test} from 'node:test';
 import {setTimeout} from 'node:timers/promises';
+import tls from 'node:tls';
 import {fileURLToPath} from 'node:url';
 import {promisify} from 'node:util';
+import {Connector, testTransports} from '../dist/connector.js';
 import {Client} from '../dist/index.js';
 import {startServer} from '../dist/testing/index.js';
+import {toDuration, WHO_AM_I} from '../dist/wire.js';
 
 const binary = `${process.env.HOLDFAST_BIN}/holdfastd`;
 const check = (name, body) => test(name, {timeout: 60_000}, body);
@@ -22,10 +25,10 @@ function connect(t, options) {
   return client;
 }
 
-async function startDaemon(t) {
+async function startDaemon(t, store) {
   const folder = mkdtempSync('/tmp/holdfast-node-');
   const path = `${folder}/socket`;
-  const args = [`--listen=unix://${path}`, `--store=memory:${folder}/state`, '--no-grace', '--exit-on-stdin-close'];
+  const args = [`--listen=unix://${path}`, `--store=${store ?? `memory:${folder}/state`}`, '--no-grace', '--exit-on-stdin-close'];
   const child = spawn(binary, args, {env: {}, stdio: ['pipe', 'pipe', 'ignore']});
   const exited = once(child, 'exit');
   t.after(async () => {
@@ -34,13 +37,22 @@ async function startDaemon(t) {
     rmSync(folder, {recursive: true});
   });
   await once(child.stdout, 'data');
-  return {folder, path, address: `unix://${path}`};
+  return {folder, path, address: `unix://${path}`, child};
 }
 
-async function startProxy(t, {path}, host = '127.0.0.1', port = 0) {
+async function startRedis(t) {
+  const folder = mkdtempSync('/tmp/holdfast-node-');
+  const path = `${folder}/socket`;
+  const child = spawn('redis-server', ['--port', '0', '--unixsocket', path, '--save', '', '--dir', folder], {stdio: 'ignore'});
+  t.after(() => (child.kill('SIGKILL'), rmSync(folder, {recursive: true})));
+  while (!existsSync(path)) await setTimeout(10);
+  return {path};
+}
+
+async function startProxy(t, {path}, host = '127.0.0.1', port = 0, secure = undefined) {
   const sockets = [];
   let frozen = false;
-  const server = net.createServer((front) => {
+  const server = (secure ? tls : net).createServer({...secure}, (front) => {
     const back = net.connect(path);
     for (const socket of [front, back]) sockets.push(socket.on('error', () => undefined));
     if (!frozen) front.pipe(back).pipe(front);
@@ -77,6 +89,59 @@ describe('connections', {concurrency: true}, () => {
     assert.equal(leader.value.value, 'a');
     await lock.release();
     await client.close();
+  });
+
+  for (const [kind, options] of Object.entries({default: {}, releaseOnDisconnect: {releaseOnDisconnect: true}, grace: {reconnectGraceMs: 60_000}})) {
+    check(`finished work succeeds if the daemon freezes at its release: ${kind}`, async (t) => {
+      const {address, child} = await startDaemon(t);
+      const client = connect(t, {address, ttlMs: 60_000, ...options});
+      assert.equal(await client.withLock('k', () => (child.kill('SIGSTOP'), 'done')), 'done');
+      child.kill('SIGCONT');
+      assert.ok(await client.tryAcquire('k', {waitMs: 20_000}));
+      await client.close();
+    });
+
+    check(`finished work succeeds if the store stalls or dies at its release: ${kind}`, async (t) => {
+      const redis = await startRedis(t);
+      await Promise.all([false, true].map(async (dies) => {
+        const link = await startProxy(t, redis);
+        const client = connect(t, {address: (await startDaemon(t, `redis://${link.address}`)).address, ttlMs: 60_000, ...options});
+        assert.equal(await client.withLock(`k${dies}`, () => (link.freeze(), dies && link.cut(), 'done')), 'done');
+        await client.close();
+      }));
+    });
+  }
+
+  check('a sessionless waiter and an observer leave a daemon that has lost its store', async (t) => {
+    const redis = await startRedis(t);
+    const [link, sound] = [await startProxy(t, redis), await startProxy(t, redis)];
+    const [first, second] = await Promise.all([link, sound].map(({address}) => startDaemon(t, `redis://${address}`)));
+    const [client, other] = [connect(t, {address: [first.address, second.address]}), connect(t, {address: second.address})];
+    const lock = await other.acquire('k');
+    const waiter = client.acquireSessionless('k', {waitMs: 600_000});
+    const leaders = client.observe('e');
+    await leaders.next();
+    while (!(await other.inspect('k')).waiterCount) await setTimeout(10);
+    link.freeze();
+    await Promise.all([lock.release(), other.campaign('e', 'a')]);
+    assert.ok((await waiter).held);
+    assert.equal((await leaders.next()).value.value, 'a');
+    await Promise.all([client.close(), other.close()]);
+  });
+
+  check('a release at a frozen daemon does not keep the process alive', async (t) => {
+    const {address, child} = await startDaemon(t);
+    const source = `const {Client} = require(${JSON.stringify(fileURLToPath(new URL('../dist', import.meta.url)))});
+      new Client({address: '${address}', ttlMs: 0}).withLock('k', () => process.kill(${child.pid}, 'SIGSTOP')).then(console.log)`;
+    assert.equal((await promisify(execFile)(process.execPath, ['-e', source], {timeout: 50_000})).stdout, 'true\n');
+  });
+
+  check('a first acquire passes a frozen daemon before the connect timeout', async (t) => {
+    const daemon = await startDaemon(t);
+    const {address, freeze} = await startProxy(t, daemon);
+    freeze();
+    const client = connect(t, {address: [address, daemon.address], connectTimeoutMs: 600_000});
+    assert.ok(await client.withLock('k', ({held}) => held));
   });
 
   check('an explicit reconnect grace of 0 loses a lock that the default keeps', async (t) => {
@@ -157,6 +222,51 @@ describe('connections', {concurrency: true}, () => {
     await server.stop();
     assert.equal(lock.held, false);
   });
+});
+
+check('TLS verifies the host name at each of its IP addresses', async (t) => {
+  const daemon = await startDaemon(t);
+  const [key, cert] = [`${daemon.folder}/key`, `${daemon.folder}/cert`];
+  execFileSync('openssl', ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-keyout', key, '-out', cert, '-subj', '/CN=locks.test'], {stdio: 'ignore'});
+  const secure = {key: readFileSync(key), cert: readFileSync(cert), ALPNProtocols: ['h2']};
+  const first = await startProxy(t, daemon, '127.0.0.1', 0, secure);
+  t.mock.method(dns.promises, 'lookup', async () => ['127.0.0.1', '127.0.0.2'].map((address) => ({address, family: 4})));
+  const [right, wrong] = ['locks.test', 'other.test'].map((host) => new Connector({address: `${host}:${first.port}`, tls: {ca: cert}}));
+  const ask = async (connector) => {
+    connector.dial(0).close();
+    await setTimeout(0);
+    const connection = connector.dial(2);
+    t.after(() => connection.close());
+    return new Promise((resolve) => connection.rpc.makeUnaryRequest(...WHO_AM_I, {}, connector.metadata(), {}, resolve));
+  };
+  assert.equal(await ask(right), null);
+  assert.match((await ask(wrong)).message, /other\.test/);
+});
+
+check('an expired session sends nothing until its lock is released, and never `close`', async (t) => {
+  const sent = [];
+  const call = Object.assign(new EventEmitter(), {end: () => sent.push('end'), cancel: () => undefined});
+  const emit = (event) => process.nextTick(() => call.emit('data', {events: [event]}));
+  call.write = ({open, close, commands = []}) => {
+    if (open) emit({opened: {features: [], ttl: toDuration(2000)}});
+    if (close) sent.push('close');
+    for (const {requestId, ...command} of commands) {
+      sent.push(...Object.keys(command));
+      const grant = {key: 'k', owner: 'o', holdId: 'h', fencingToken: 1, lease: toDuration(60_000)};
+      emit(command.ping ? {pong: {requestId, classes: []}} : {reply: {requestId, acquire: command.acquire && {grant}}});
+    }
+  };
+  const connection = {address: 'unix:///scripted', turn: 0, rpc: {makeBidiStreamRequest: () => call}, isReady: () => true, watch: () => () => undefined};
+  testTransports.set(connection.address, () => ({...connection, close: () => sent.push('break')}));
+  const client = connect(t, {address: connection.address, ttlMs: 2000});
+  const lock = await client.acquire('k');
+  sent.length = 0;
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2100);
+  await setTimeout(1000);
+  assert.deepEqual([lock.held, sent], [false, []]);
+  await assert.rejects(lock.release(), {reason: 'SESSION_CLOSED'});
+  await client.close();
+  assert.deepEqual(sent, ['release', 'lostAck', 'break']);
 });
 
 check('with TTL 0, a key stays locked after a blocked event loop, also if its owner acquires it again', async (t) => {

@@ -63,7 +63,7 @@ class TestServer implements Server {
 
   constructor(readonly address: string, readonly namespace: string, private readonly daemon?: Daemon) {
     this.#rival = this.client({name: 'holdfast-client/testing'});
-    testTransports.set(address, () => relay(address));
+    testTransports.set(address, (turn) => relay(address, turn));
   }
 
   get env(): Server['env'] {
@@ -129,7 +129,7 @@ class TestServer implements Server {
     const request = {namespace: this.namespace, key, immediate: true, note: 'holdfast-client/testing'};
     const options = {deadline: Date.now() + RESPONSE_TIMEOUT_MS};
     return new Promise((resolve, reject) => {
-      relay(this.address).rpc.makeUnaryRequest(...FORCE_RELEASE, request, new Metadata(), options, (error, response) =>
+      relay(this.address, 0).rpc.makeUnaryRequest(...FORCE_RELEASE, request, new Metadata(), options, (error, response) =>
         error ? reject(fromStatus(error, this.address)) : resolve(response as ForceReleaseResponse));
     });
   }

@@ -62,11 +62,11 @@ class RelayedCall extends EventEmitter implements DuplexCall {
   }
 }
 
-export function relay(address: string): Connection {
-  const sockets = new Set<RelayedCall>();
+export function relay(address: string, turn: number): Connection {
+  const calls = new Set<RelayedCall>();
   const start = (method: Method<unknown>, metadata: Metadata, request?: object, timeoutMs?: number): RelayedCall => {
     const call = new RelayedCall(address, method, metadata, timeoutMs);
-    sockets.add(call.once('status', () => sockets.delete(call)));
+    calls.add(call.once('status', () => calls.delete(call)));
     if (request) {
       call.write(request);
       call.end();
@@ -75,10 +75,12 @@ export function relay(address: string): Connection {
   };
   return {
     address,
-    sockets,
+    turn,
     isReady: () => true,
     watch: () => () => undefined,
     hasConnected: () => true,
+    unref: () => undefined,
+    close: () => calls.forEach((call) => call.destroy()),
     rpc: {
       makeBidiStreamRequest: (path, encode, decode, metadata) => start([path, encode, decode], metadata),
       makeServerStreamRequest: (path, encode, decode, request, metadata) => start([path, encode, decode], metadata, request),
@@ -89,7 +91,6 @@ export function relay(address: string): Connection {
           .once('error', (error: ServiceError) => callback(error))
           .once('status', ({code}: CallStatus) => code || callback(null, response));
       },
-      close: () => undefined, // Each call has its own connection, which ends with it.
     },
   };
 }

@@ -39,17 +39,17 @@ function runDaemon({binary, args, env}: DaemonJob, port: MessagePort): void {
 async function runCall({address, path, metadata, timeoutMs}: CallJob, port: MessagePort): Promise<void> {
   const {Connector} = await import('../connector.js'); // Loaded late, so that the first daemon starts sooner.
   const connector = new Connector({address});
-  const {rpc, sockets} = connector.connect();
+  const connection = connector.connect();
   const headers = connector.metadata();
   for (const [name, value] of Object.entries(metadata)) headers.set(name, value);
-  const call = rpc.makeBidiStreamRequest(path, (bytes) => Buffer.from(bytes as Uint8Array), (bytes) => bytes, headers);
+  const call = connection.rpc.makeBidiStreamRequest(path, (bytes) => Buffer.from(bytes as Uint8Array), (bytes) => bytes, headers);
   const timer = timeoutMs === undefined ? undefined : setTimeout(() => call.cancel(), timeoutMs);
   const post = (event: CallEvent): void => port.postMessage(event);
   call.on('data', (data: Buffer) => post({data: new Uint8Array(data)})); // A copy leaves the rest of the pool behind.
   call.on('error', () => undefined); // The status follows.
   call.on('status', ({code, details, metadata}: StatusObject) => {
     clearTimeout(timer);
-    rpc.close();
+    connection.close();
     // The stream may not have emitted its last response yet.
     setImmediate(() => {
       post({status: {code, details, metadata: metadata.getMap()}});
@@ -59,7 +59,7 @@ async function runCall({address, path, metadata, timeoutMs}: CallJob, port: Mess
   port.on('message', (command: CallCommand) => {
     if (command === 'end') call.end();
     else if (command === 'cancel') call.cancel();
-    else if (command === 'destroy') for (const socket of sockets) socket.destroy();
+    else if (command === 'destroy') connection.close();
     else call.write(command);
   });
 }
