@@ -3,6 +3,7 @@
 package example.holdfast;
 
 import java.io.IOException;
+import java.net.SocketAddress;
 import java.net.StandardProtocolFamily;
 import java.net.UnixDomainSocketAddress;
 import java.nio.ByteBuffer;
@@ -18,17 +19,24 @@ import java.util.concurrent.Executors;
 final class Relay implements AutoCloseable {
   final String address;
   private final ExecutorService threads = Executors.newCachedThreadPool();
-  private final StringBuffer requests = new StringBuffer();
+  private final StringBuffer forwarded = new StringBuffer();
   private volatile CompletableFuture<Void> thawed = CompletableFuture.completedFuture(null);
 
   Relay(Path socket, String daemonAddress) throws IOException {
+    this(socket, socketOf(daemonAddress));
+  }
+
+  Relay(Path socket, SocketAddress target) throws IOException {
     this(ServerSocketChannel.open(StandardProtocolFamily.UNIX).bind(UnixDomainSocketAddress.of(socket)),
-        "unix://" + socket, daemonAddress);
+        "unix://" + socket, target);
   }
 
   Relay(ServerSocketChannel listener, String address, String daemonAddress) {
+    this(listener, address, socketOf(daemonAddress));
+  }
+
+  private Relay(ServerSocketChannel listener, String address, SocketAddress target) {
     this.address = address;
-    var target = UnixDomainSocketAddress.of(daemonAddress.substring("unix://".length()));
     threads.submit(() -> {
       try (listener) {
         while (true) {
@@ -50,7 +58,7 @@ final class Relay implements AutoCloseable {
   }
 
   boolean hasForwarded(String text) {
-    return requests.indexOf(text) >= 0;
+    return forwarded.indexOf(text) >= 0;
   }
 
   @Override
@@ -59,14 +67,17 @@ final class Relay implements AutoCloseable {
     threads.shutdownNow();
   }
 
+  private static SocketAddress socketOf(String address) {
+    return UnixDomainSocketAddress.of(address.substring("unix://".length()));
+  }
+
   private Void copy(SocketChannel from, SocketChannel to, boolean responses) throws IOException {
     try (from; to) {
       for (ByteBuffer bytes = ByteBuffer.allocate(4096); from.read(bytes) >= 0; bytes.clear()) {
         if (responses) {
           thawed.join();
-        } else {
-          requests.append(new String(bytes.array(), 0, bytes.position(), StandardCharsets.ISO_8859_1));
         }
+        forwarded.append(new String(bytes.array(), 0, bytes.position(), StandardCharsets.ISO_8859_1));
         to.write(bytes.flip());
       }
     }
