@@ -1,17 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 import {randomBytes} from 'node:crypto';
 import type {Advice} from './advice';
+import {Alarm} from './alarm';
 import type {Call} from './call';
 import {Calls} from './calls';
 import type {LockSession} from './claim';
-import {clearTimeout, nextTick, now, setImmediate, setTimeout} from './clock';
+import {nextTick, now} from './clock';
 import type {Connector} from './connector';
 import {type HoldfastError, UnavailableError} from './errors';
 import {type Hold, Holds} from './hold';
 import {Link} from './link';
 import {giveUp, RESPONSE_TIMEOUT_MS} from './operations';
 import type {Problem, Situation} from './selector';
-import {grantedSettings, openRequest, type SessionOptions, UNOPENED} from './settings';
+import {grantedSettings, openRequest, probeRequest, resumeRequest, type SessionOptions, UNOPENED} from './settings';
 import {finalError, lostError, SESSION_ENDED} from './status';
 import {CLOSE_TIMEOUT_MS, type Ending, type Stream} from './stream';
 import {pingInterval, SessionValidity, silenceLimit} from './validity';
@@ -31,7 +32,7 @@ const QUICK_MOVE_MS = 2000;
 
 interface Closing {
   readonly error: HoldfastError;
-  /** Since when no `withLock` callback has needed the session, and when `close` was last sent, in `#runningTime`. */
+  /** Since when no `withLock` callback has needed the session, and when `close` was last sent, in running time. */
   since?: number;
   sent?: number;
   readonly done: Promise<void>;
@@ -56,9 +57,10 @@ export class Session implements LockSession {
   readonly #onEnd: () => void;
   readonly #idPrefix = randomBytes(12).toString('base64url');
   readonly #link: Link;
+  readonly #alarm = new Alarm(() => this.#tick());
   /** The unanswered pings, oldest first. */
   readonly #pings = new Map<number, {sent: number; runningTime: number}>();
-  /** When the first stream is given up, in `#runningTime`. */
+  /** When the first stream is given up, in running time. */
   readonly #connectBy: number;
   #commandCount = 0;
   /** `away`: no stream has its `opened`. `leaving`: `detach` was sent, and new commands wait for the next daemon. `closing`: `close` was sent. */
@@ -73,15 +75,12 @@ export class Session implements LockSession {
   #closing?: Closing;
   #validity?: SessionValidity;
   #openSent = 0;
-  #stalledMs = 0;
   #firstOpened = 0;
   #shortestLease = Infinity;
   #lastPing = 0;
   #lastUse = 0;
   #validFor = Infinity;
   #flushScheduled = false;
-  #timer?: NodeJS.Timeout;
-  #timerAt = Infinity;
 
   constructor(connector: Connector, options: SessionOptions, onEnd: () => void) {
     this.#connector = connector;
@@ -89,17 +88,17 @@ export class Session implements LockSession {
     this.#onEnd = onEnd;
     this.calls = new Calls(options.reconnectGraceMs ? RESUMABLE_WINDOW : WINDOW);
     this.#link = new Link(connector, {
-      time: () => this.#runningTime,
+      time: () => this.#alarm.runningTime,
       assess: () => this.#assess(now()),
       open: (address) => this.#open(address),
-      probe: () => this.#probe(),
+      probe: () => probeRequest(this.opened, this.holds, this.calls),
       onMessage: (message) => this.#receive(message),
       onGoAway: (stream) => this.#onGoAway(stream),
       onEnd: (error, ending) => this.#onStreamEnd(error, ending),
       onSuccessor: (stream) => this.#onSuccessor(stream),
       wake: () => this.#wakeBy(now()),
     });
-    this.#connectBy = this.#runningTime + connector.timeoutMs;
+    this.#connectBy = this.#alarm.runningTime + connector.timeoutMs;
     this.#wakeBy(now() + IDLE_MS);
     Session.active.add(this);
   }
@@ -114,7 +113,7 @@ export class Session implements LockSession {
 
   /** For how long a blocked event loop has kept the session from running. */
   get stalledMs(): number {
-    return this.#stalledMs + Math.max(now() - this.#timerAt, 0);
+    return this.#alarm.stalledMs;
   }
 
   interruptedSince(opened?: wire.Opened): boolean {
@@ -138,7 +137,7 @@ export class Session implements LockSession {
     const call = {command, begun, waitMs, deadline, offlineDeadline, onReply, onFailure, sent: 0, repeated: false, abandoned: false, admitted: false};
     if (this.error) onFailure(this.error);
     else this.#wakeBy(this.calls.add(call, waits));
-    this.#timer?.ref();
+    this.#alarm.ref();
     this.#flushSoon();
     return call;
   }
@@ -182,7 +181,7 @@ export class Session implements LockSession {
     let resolve = (): void => undefined;
     const done = new Promise<void>((settle) => (resolve = settle));
     this.#closing = {error, done, resolve};
-    this.#timer?.ref();
+    this.#alarm.ref();
     for (const call of this.calls.all()) if (wire.termsOf(call.command)) this.abandon(call, error);
     const oneByOne = this.#working() || this.#expiry;
     for (const claim of new Set([...this.holds].flatMap((hold) => [...hold.claims]))) {
@@ -207,12 +206,7 @@ export class Session implements LockSession {
     return this.#state === 'open' || this.#state === 'leaving' || this.#state === 'closing';
   }
 
-  /** A clock that stops while the event loop is blocked, which is no silence of the daemon. */
-  get #runningTime(): number {
-    return now() - this.stalledMs;
-  }
-
-  /** When the current stream counts as silent, in `#runningTime`. */
+  /** When the current stream counts as silent, in running time. */
   get #silentAt(): number {
     if (!this.#online) return this.#link.selector.attemptSilentAt(this.#timeLeft(now()), this.#connector.attemptMs);
     const [oldest] = this.#pings.values();
@@ -222,7 +216,7 @@ export class Session implements LockSession {
   }
 
   get #silent(): boolean {
-    return this.#runningTime >= this.#silentAt;
+    return this.#alarm.runningTime >= this.#silentAt;
   }
 
   /** Whether a command can be expected to get its reply. A session that cannot resume has no better stream to wait for. */
@@ -235,7 +229,7 @@ export class Session implements LockSession {
   }
 
   #assess(at: number): Situation {
-    return {problem: this.#problem(at), timeLeftMs: this.#timeLeft(at), ageMs: this.#runningTime - this.#firstOpened};
+    return {problem: this.#problem(at), timeLeftMs: this.#timeLeft(at), ageMs: this.#alarm.runningTime - this.#firstOpened};
   }
 
   #problem(at: number): Problem | undefined {
@@ -270,11 +264,11 @@ export class Session implements LockSession {
       if (pending.every((call) => at >= call.begun + RESPONSE_TIMEOUT_MS)) closing.resolve();
       return;
     }
-    const waitedMs = this.#runningTime - (closing.since ??= this.#runningTime);
+    const waitedMs = this.#alarm.runningTime - (closing.since ??= this.#alarm.runningTime);
     // An unanswered acquire may have been granted, which is worth a short wait.
     const offlineMs = pending.length + this.holds.size ? this.#connector.timeoutMs : this.calls.size ? CLOSE_TIMEOUT_MS : 0;
     if (this.#state === 'closing') {
-      const overdue = this.#runningTime >= (closing.sent ?? 0) + CLOSE_TIMEOUT_MS;
+      const overdue = this.#alarm.runningTime >= (closing.sent ?? 0) + CLOSE_TIMEOUT_MS;
       if (overdue && (waitedMs >= offlineMs || !this.#resumable(at))) this.abort(closing.error);
       return;
     }
@@ -290,26 +284,14 @@ export class Session implements LockSession {
     if (!flows || this.#idle) return this.#end(closing.error, stream.detach());
     // The holds stay listed until the daemon confirms, so that `close` can follow a resume.
     this.#state = 'closing';
-    closing.sent = this.#runningTime;
+    closing.sent = this.#alarm.runningTime;
     for (const hold of this.holds) hold.lose('SESSION_CLOSED', closing.error.message);
-  }
-
-  #probe(): object {
-    const held = this.holds.firstToEnd?.grant;
-    if (held) return {namespace: held.namespace, key: held.key, storeId: this.opened?.storeId};
-    const wanted = this.calls.all().find(({command}) => wire.termsOf(command))?.command;
-    return wanted ? {namespace: wire.termsOf(wanted)?.namespace, key: wire.keysOf(wanted)[0].key} : {};
   }
 
   #open(address: string): object {
     const at = (this.#openSent = now());
     this.holds.dropOverdue(at);
-    const resume = this.opened && {
-      sessionId: this.opened.sessionId,
-      resumeSecret: this.opened.resumeSecret,
-      storeId: this.opened.storeId,
-      holds: this.holds.unexpired(at).map((hold) => hold.describe(at)),
-    };
+    const resume = this.opened && resumeRequest(this.opened, this.holds, at);
     return {open: openRequest(this.#options, address, resume), commands: this.calls.replay(at)};
   }
 
@@ -351,7 +333,7 @@ export class Session implements LockSession {
     if (this.#stream && !sameDaemon) this.#connector.avoid(this.#stream.connection);
     const final = this.#expiry ?? (this.#resumable(at) && !this.#idle ? finalError(error, this.#online) : error);
     if (final) return this.#end(final);
-    this.#link.selector.drop(this.#runningTime, {worked: this.#online && at >= this.#openSent + STABLE_MS, sameDaemon});
+    this.#link.selector.drop(this.#alarm.runningTime, {worked: this.#online && at >= this.#openSent + STABLE_MS, sameDaemon});
     this.#becomeAway(at);
   }
 
@@ -367,8 +349,8 @@ export class Session implements LockSession {
     this.#state = 'ended';
     this.error = error;
     Session.active.delete(this);
-    this.#link.selector.drop(this.#runningTime);
-    this.#stopTimer();
+    this.#link.selector.drop(this.#alarm.runningTime);
+    this.#alarm.stop();
     for (const hold of this.holds) {
       hold.lose('SESSION_CLOSED', error.message);
       this.holds.delete(hold);
@@ -418,7 +400,7 @@ export class Session implements LockSession {
     this.#link.selector.onOpened(opened.daemonId);
     this.#connector.reached = true;
     this.#connector.prefer(stream.connection.turn);
-    if (!resumed) this.#firstOpened = this.#runningTime;
+    if (!resumed) this.#firstOpened = this.#alarm.runningTime;
     this.#validity = new SessionValidity(sent, ttlMs, graceMs, wire.toMs(opened.safetyMargin));
     this.holds.outlastStalls = direct && !ttlMs;
     if (!direct && !ttlMs) this.advice.indirect(stream.connection.address);
@@ -430,7 +412,7 @@ export class Session implements LockSession {
   }
 
   #onHealth(status: string, at: number): void {
-    if (!this.#online) this.#link.selector.onProgress(this.#runningTime);
+    if (!this.#online) this.#link.selector.onProgress(this.#alarm.runningTime);
     this.#impaired = status === 'IMPAIRED';
     this.#wakeBy(at);
   }
@@ -483,7 +465,7 @@ export class Session implements LockSession {
 
   #ping(at: number): void {
     const requestId = this.calls.nextId();
-    this.#pings.set(requestId, {sent: (this.#lastPing = at), runningTime: this.#runningTime});
+    this.#pings.set(requestId, {sent: (this.#lastPing = at), runningTime: this.#alarm.runningTime});
     this.#stream?.write({commands: [{requestId, ping: {}}]});
   }
 
@@ -500,22 +482,12 @@ export class Session implements LockSession {
   }
 
   #wakeBy(time: number): void {
-    if (this.error || time >= this.#timerAt) return;
-    this.#stopTimer();
-    this.#timerAt = Math.max(time, now());
-    // The immediate runs after pending input, so a blocked event loop does not time out an answered command.
-    this.#timer = setTimeout(() => setImmediate(() => this.#tick()), Math.max(time - now(), 1));
-  }
-
-  #stopTimer(): void {
-    clearTimeout(this.#timer);
-    this.#stalledMs = this.stalledMs;
-    this.#timerAt = Infinity;
+    if (!this.error) this.#alarm.setBy(time);
   }
 
   #tick(): void {
     const at = now();
-    this.#stopTimer();
+    this.#alarm.stop();
     this.expire(at);
     if (this.error) return;
     const nextParked = this.#expireCalls(at);
@@ -523,7 +495,7 @@ export class Session implements LockSession {
     this.holds.expire(at);
     this.calls.settleRetained((holdId) => !this.holds.get(holdId));
     if (this.#expiry && (this.#idle || this.#silent)) return this.abort(this.#expiry);
-    if (!this.opened && this.#runningTime >= this.#connectBy) {
+    if (!this.opened && this.#alarm.runningTime >= this.#connectBy) {
       return this.abort(new UnavailableError(`${this.#stream?.connection.address ?? 'the daemon'} does not respond`));
     }
     if (this.#idle && at >= this.#lastUse + IDLE_MS && this.opened) {
@@ -546,9 +518,9 @@ export class Session implements LockSession {
       next = Math.min(next, this.#lastPing + interval);
     }
     const due = Math.min(this.#link.selector.nextTick, this.#silent ? Infinity : this.#silentAt, this.opened ? Infinity : this.#connectBy);
-    this.#wakeBy(Math.min(next, now() + due - this.#runningTime));
+    this.#wakeBy(Math.min(next, now() + due - this.#alarm.runningTime));
     if (!this.#onlyCleansUp(at)) return;
-    this.#timer?.unref();
+    this.#alarm.unref();
     this.#link.unref();
   }
 

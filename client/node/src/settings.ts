@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a session asks for in `open`, and what each `opened` grants.
+// What a session asks for in `open` and in a probe, and what each `opened` grants.
 import {readFileSync, statSync} from 'node:fs';
 import {Advice} from './advice';
 import {checkNumber, checkText, expect} from './arguments';
+import type {Calls} from './calls';
+import type {Holds} from './hold';
 import type {ClientOptions} from './options';
 import {DEFAULT_TTL_MS} from './validity';
-import {type Opened, toDuration, toMs} from './wire';
+import {keysOf, type Opened, termsOf, toDuration, toMs} from './wire';
 
 const RESUME = 'resume';
 const DETACH = 'detach';
@@ -59,6 +61,18 @@ export function openRequest(options: SessionOptions, address: string, resume?: o
     process: features.includes(RESUME) ? describeProcess(address) : undefined,
     resume,
   };
+}
+
+export function resumeRequest({sessionId, resumeSecret, storeId}: Opened, holds: Holds, at: number): object {
+  return {sessionId, resumeSecret, storeId, holds: holds.unexpired(at).map((hold) => hold.describe(at))};
+}
+
+/** It names a key of the session, so that the daemon checks the part of its store that has it. */
+export function probeRequest(opened: Opened | undefined, holds: Holds, calls: Calls): object {
+  const held = holds.firstToEnd?.grant;
+  if (held) return {namespace: held.namespace, key: held.key, storeId: opened?.storeId};
+  const wanted = calls.all().find(({command}) => termsOf(command))?.command;
+  return wanted ? {namespace: termsOf(wanted)?.namespace, key: keysOf(wanted)[0].key} : {};
 }
 
 export function grantedSettings(options: SessionOptions, opened: Opened, resumed: boolean): Settings {
