@@ -22,9 +22,13 @@ import * as wire from './wire';
 const BATCH_SIZE = 32;
 /** An open stream keeps the process alive, so a session closes after this long without use. */
 const IDLE_MS = 250;
+/** Until the first `opened`. A blocked event loop uses up at most this much of the connect timeout. */
+const CONNECT_TICK_MS = 25;
 /** With a reconnect grace, the daemon takes back the commands that do not fit into a resume. */
 const RESUMABLE_WINDOW = 2048;
 const WINDOW = 60_000;
+/** With TTL 0, a silent stream can stay forever. */
+const MAX_UNANSWERED_PINGS = 1000;
 /** A stream that ends sooner counts as a failed attempt. */
 const STABLE_MS = 1000;
 /** How long `close` waits to leave an impaired daemon. */
@@ -99,7 +103,7 @@ export class Session implements LockSession {
       wake: () => this.#wakeBy(now()),
     });
     this.#connectBy = this.#alarm.runningTime + connector.timeoutMs;
-    this.#wakeBy(now() + IDLE_MS);
+    this.#wakeBy(now() + CONNECT_TICK_MS);
     Session.active.add(this);
   }
 
@@ -464,8 +468,10 @@ export class Session implements LockSession {
   }
 
   #ping(at: number): void {
+    this.#lastPing = at;
+    if (this.#pings.size >= MAX_UNANSWERED_PINGS) return;
     const requestId = this.calls.nextId();
-    this.#pings.set(requestId, {sent: (this.#lastPing = at), runningTime: this.#alarm.runningTime});
+    this.#pings.set(requestId, {sent: at, runningTime: this.#alarm.runningTime});
     this.#stream?.write({commands: [{requestId, ping: {}}]});
   }
 
@@ -503,7 +509,7 @@ export class Session implements LockSession {
     }
     this.#continueClosing(at);
     if (this.error) return;
-    let next = Math.min(at + IDLE_MS, nextParked, this.#expiry ? Infinity : (this.#validity?.until ?? Infinity));
+    let next = Math.min(at + (this.opened ? IDLE_MS : CONNECT_TICK_MS), nextParked, this.#expiry ? Infinity : (this.#validity?.until ?? Infinity));
     this.#shortestLease = Infinity;
     for (const hold of this.holds) {
       if (hold.loss) continue;
@@ -517,7 +523,7 @@ export class Session implements LockSession {
       if (at >= this.#lastPing + interval) this.#ping(at);
       next = Math.min(next, this.#lastPing + interval);
     }
-    const due = Math.min(this.#link.selector.nextTick, this.#silent ? Infinity : this.#silentAt, this.opened ? Infinity : this.#connectBy);
+    const due = Math.min(this.#link.selector.nextTick, this.#silent ? Infinity : this.#silentAt);
     this.#wakeBy(Math.min(next, now() + due - this.#alarm.runningTime));
     if (!this.#onlyCleansUp(at)) return;
     this.#alarm.unref();

@@ -243,12 +243,13 @@ check('TLS verifies the host name at each of its IP addresses', async (t) => {
   assert.match((await ask(wrong)).message, /other\.test/);
 });
 
-check('an expired session sends nothing until its lock is released, and never `close`', async (t) => {
+/** A daemon that grants everything and never expires a session. `sent` lists what it gets. */
+function scriptDaemon(address, openMs = 0) {
   const sent = [];
   const call = Object.assign(new EventEmitter(), {end: () => sent.push('end'), cancel: () => undefined});
   const emit = (event) => process.nextTick(() => call.emit('data', {events: [event]}));
   call.write = ({open, close, commands = []}) => {
-    if (open) emit({opened: {features: [], ttl: toDuration(2000)}});
+    if (open) setTimeout(openMs).then(() => emit({opened: {features: [], ttl: toDuration(2000)}}));
     if (close) sent.push('close');
     for (const {requestId, ...command} of commands) {
       sent.push(...Object.keys(command));
@@ -256,9 +257,23 @@ check('an expired session sends nothing until its lock is released, and never `c
       emit(command.ping ? {pong: {requestId, classes: []}} : {reply: {requestId, acquire: command.acquire && {grant}}});
     }
   };
-  const connection = {address: 'unix:///scripted', turn: 0, rpc: {makeBidiStreamRequest: () => call}, isReady: () => true, watch: () => () => undefined};
-  testTransports.set(connection.address, () => ({...connection, close: () => sent.push('break')}));
-  const client = connect(t, {address: connection.address, ttlMs: 2000});
+  const connection = {address, turn: 0, rpc: {makeBidiStreamRequest: () => call}, isReady: () => true, watch: () => () => undefined};
+  testTransports.set(address, () => ({...connection, close: () => sent.push('break')}));
+  return {address, sent};
+}
+
+check('a busy start does not use up a short connect timeout', async (t) => {
+  const {address} = scriptDaemon('unix:///busy-start', 100);
+  const acquiring = connect(t, {address, connectTimeoutMs: 200}).acquire('k');
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500);
+  const lock = await acquiring;
+  assert.ok(lock.held);
+  await lock.release();
+});
+
+check('an expired session sends nothing until its lock is released, and never `close`', async (t) => {
+  const {address, sent} = scriptDaemon('unix:///expiry');
+  const client = connect(t, {address, ttlMs: 2000});
   const lock = await client.acquire('k');
   sent.length = 0;
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2100);
