@@ -80,6 +80,8 @@ export class Session implements LockSession {
   #validity?: SessionValidity;
   #openSent = 0;
   #firstOpened = 0;
+  /** When the last reply arrived, in running time. A pong can be far behind the replies that a busy client has yet to read. */
+  #lastReply = 0;
   #shortestLease = Infinity;
   #lastPing = 0;
   #lastUse = 0;
@@ -215,7 +217,7 @@ export class Session implements LockSession {
     if (!this.#online) return this.#link.selector.attemptSilentAt(this.#timeLeft(now()), this.#connector.attemptMs);
     const [oldest] = this.#pings.values();
     const closeSent = this.#state === 'closing' ? this.#closing?.sent : undefined;
-    const pingSent = this.#pings.size ? oldest.runningTime : Infinity;
+    const pingSent = this.#pings.size ? Math.max(oldest.runningTime, this.#lastReply) : Infinity;
     return Math.min(pingSent + silenceLimit(this.#settings.ttlMs, this.#shortestLease), (closeSent ?? Infinity) + CLOSE_TIMEOUT_MS);
   }
 
@@ -367,6 +369,7 @@ export class Session implements LockSession {
   #receive({events}: wire.SessionResponse): void {
     const at = now();
     this.expire(at);
+    if (this.#pings.size && events.some(({reply}) => reply)) this.#lastReply = this.#alarm.runningTime;
     for (const {reply, pong, lost, opened, draining, detached, health} of events) {
       if (!this.#stream) return;
       if (pong) this.#onPong(pong, at);

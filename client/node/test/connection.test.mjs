@@ -259,7 +259,7 @@ function scriptDaemon(address, openMs = 0) {
   };
   const connection = {address, turn: 0, rpc: {makeBidiStreamRequest: () => call}, isReady: () => true, watch: () => () => undefined};
   testTransports.set(address, () => ({...connection, close: () => sent.push('break')}));
-  return {address, sent};
+  return {address, sent, emit, call};
 }
 
 check('a busy start does not use up a short connect timeout', async (t) => {
@@ -269,6 +269,20 @@ check('a busy start does not use up a short connect timeout', async (t) => {
   const lock = await acquiring;
   assert.ok(lock.held);
   await lock.release();
+});
+
+check('a stream that delivers replies is not silent, although its pong is late', async (t) => {
+  const {address, emit, call} = scriptDaemon('unix:///backlog');
+  const client = connect(t, {address, ttlMs: 2000});
+  await client.acquire('k');
+  const write = t.mock.method(call, 'write', () => undefined);
+  const written = (field) => write.mock.calls.some(({arguments: [message]}) => message[field]);
+  for (let replies = 0; replies < 15; replies += written('commands') ? 1 : 0) {
+    emit({reply: {requestId: 0}});
+    await setTimeout(50);
+  }
+  assert.ok(!written('probe'));
+  write.mock.restore();
 });
 
 check('an expired session sends nothing until its lock is released, and never `close`', async (t) => {
