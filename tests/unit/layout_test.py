@@ -122,7 +122,7 @@ LAYERS = {
     "src/engine": "api telemetry support records core holding waiting requests multikey observe session lifecycle .",
     "src/store/redis": "net protocol diagnosis scripting failover requests watch node cluster . linker",
     "server": "process config access rpc codec session fleet loop diagnosis net standard front http metrics admin .",
-    "client/cli": "common process lease run top commands .",
+    "client/cli": "common process lease run hold top commands .",
 }
 # Files that lie with their topic and count as part of a lower layer.
 LOWER = {"src/engine/session/epochs": "src/engine/records", "src/engine/session/session": "src/engine/records",

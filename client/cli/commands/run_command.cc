@@ -93,7 +93,8 @@ int LockAndRun(const GlobalOptions& global, const RunOptions& options, Signals& 
   ErrorStream errors;
   const Report report(global, &errors, options.quiet);
   client::BootTimer wake;
-  Attempt attempt = TakeLockOrDie(global, options, report, signals, &wake);
+  const Holder holder{.program = options.command[0], .environment = CurrentEnvironment()};
+  Attempt attempt = TakeLockOrDie(global, options, holder, report, signals, &wake);
   if (!attempt.answer.ok()) return report.Failure(attempt.answer.status());
   const std::vector<v1::Grant>& grants = attempt.answer->grants;
   if (grants.empty()) {

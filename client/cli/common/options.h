@@ -35,7 +35,8 @@ enum class OnLost {
   kContinue,  // nothing but saying so
 };
 
-struct RunOptions {
+// Of a lock that is held in a session.
+struct LockOptions {
   std::string key;
   std::vector<std::string> more_keys;  // to be held together with it
   ModeOptions mode;
@@ -46,11 +47,14 @@ struct RunOptions {
   std::optional<absl::Duration> reconnect_grace;  // 0: like release_on_disconnect
   bool release_on_disconnect = false;
   OnLost on_lost = OnLost::kTerm;
-  absl::Duration kill_after = absl::InfiniteDuration();
   bool quiet = false;
+  std::optional<std::string> note;  // nullopt: user@host, pid and program
+};
+
+struct RunOptions : LockOptions {
+  absl::Duration kill_after = absl::InfiniteDuration();
   int retry = 0;
   int conflict_exit_code = 124;
-  std::optional<std::string> note;  // nullopt: user@host, pid and program
   std::vector<std::string> command;
 };
 

@@ -15,8 +15,7 @@
 #include "client/cli/common/trace_context.h"
 #include "client/cli/process/background_task.h"
 #include "client/cli/process/connection_keeper.h"
-#include "client/cli/run/nesting.h"
-#include "client/cli/run/release_locks.h"
+#include "client/cli/run/take_nested.h"
 #include "client/lib/convert.h"
 #include "src/base/durations.h"
 #include "src/base/limits.h"
@@ -35,103 +34,29 @@ constexpr absl::Duration kPatience = absl::Seconds(5);
 
 // Of the command's words only the program: its arguments may be secrets, and notes are for
 // everybody.
-std::string DefaultNote(const std::vector<std::string>& command) {
+std::string DefaultNote(const std::string& path) {
   char host[HOST_NAME_MAX + 1] = "";
   gethostname(host, sizeof host - 1);
   const passwd* const user = getpwuid(geteuid());
-  const std::string program = command[0].substr(command[0].rfind('/') + 1);
+  const std::string program = path.substr(path.rfind('/') + 1);
   const std::string note =
       absl::StrCat(user != nullptr ? user->pw_name : absl::StrCat(geteuid()).c_str(), "@", host,
                    " pid ", getpid(), " ", program);
   return IsUtf8(note) ? note.substr(0, limits::kMaxNoteBytes) : absl::StrCat("pid ", getpid());
 }
 
-// What runs around this one hold of the keys that are wanted: one owner, if anything.
-struct Around {
-  std::string owner;
-  std::vector<std::pair<std::string, HoldAround>> holds;  // by key
-};
-
-absl::StatusOr<bool> Lives(UnaryCalls& calls, const KeyName& name, const HoldAround& hold) {
-  v1::InspectRequest request;
-  request.set_namespace_(std::string(name.ns));
-  request.set_key(std::string(name.key));
-  const auto answer = calls.Call(&v1::LockService::Stub::Inspect, request);
-  if (!answer.ok()) return answer.status();
-  const auto& holders = answer->state().holders();
-  return std::any_of(holders.begin(), holders.end(), [&](const v1::Holder& holder) {
-    return holder.owner_fingerprint() == OwnerFingerprint(hold.owner) &&
-           (hold.hold_id.empty() || holder.hold_id() == hold.hold_id);
-  });
-}
-
-absl::StatusOr<Around> FindAround(UnaryCalls& calls, const GlobalOptions& global,
-                                  const RunOptions& options) {
-  const Environment environment = CurrentEnvironment();
-  std::vector<std::string> keys = options.more_keys;
-  keys.insert(keys.begin(), options.key);
-  Around around;
-  for (const std::string& key : keys) {
-    for (HoldAround& hold : HoldsAround(environment, key)) {
-      const auto lives = Lives(calls, {global.ns, key}, hold);
-      if (!lives.ok()) return lives.status();
-      if (!*lives) continue;
-      if (!around.holds.empty() && around.owner != hold.owner) {
-        return absl::FailedPreconditionError(
-            absl::StrCat("different outer runs hold ", key,
-                         " and another of these keys, so this run would deadlock; acquire them "
-                         "together in one outer run"));
-      }
-      around.owner = hold.owner;
-      around.holds.emplace_back(key, std::move(hold));
-      break;
-    }
-  }
-  return around;
-}
-
-absl::StatusOr<bool> AllLive(UnaryCalls& calls, const GlobalOptions& global, const Around& around) {
-  for (const auto& [key, hold] : around.holds) {
-    auto lives = Lives(calls, {global.ns, key}, hold);
-    if (!lives.ok() || !*lives) return lives;
-  }
-  return true;
-}
-
-v1::AcquireRequest RequestFor(const GlobalOptions& global, const RunOptions& options,
-                              const std::string& owner, absl::Duration wait) {
+v1::AcquireRequest RequestFor(const GlobalOptions& global, const LockOptions& options,
+                              const Holder& holder) {
   v1::AcquireRequest request;
   request.set_namespace_(global.ns);
   request.set_key(options.key);
   SetMode(options.mode, request);
-  request.set_owner(owner);
-  request.set_note(options.note.value_or(DefaultNote(options.command)));
+  request.set_note(options.note.value_or(DefaultNote(holder.program)));
   request.set_traceparent(TraceparentFromEnvironment());
-  *request.mutable_wait() = ToMessage(wait);
   if (options.lease.has_value()) *request.mutable_lease() = ToMessage(*options.lease);
   *request.mutable_max_hold() = ToMessage(options.max_hold);
   *request.mutable_min_hold() = ToMessage(options.at_least);
   return request;
-}
-
-absl::StatusOr<Taken> TakeAsWhoeverIsDue(UnaryCalls& calls, Session& session,
-                                         const GlobalOptions& global, const RunOptions& options,
-                                         BootTime limit) {
-  const MachineClock clock;
-  for (;;) {
-    const absl::Duration wait = WaitOfRequest(limit - clock.Now());
-    const absl::StatusOr<Around> around = FindAround(calls, global, options);
-    if (!around.ok()) return around.status();
-    auto taken = Take(session, RequestFor(global, options, around->owner, wait), options.mode,
-                      options.more_keys);
-    if (taken.ok() && WaitGoesOn(*taken, options.wait)) continue;
-    if (!taken.ok() || taken->grants.empty()) return taken;
-    const absl::StatusOr<bool> nested = AllLive(calls, global, *around);
-    if (nested.value_or(false)) return taken;
-    // It ended meanwhile, and others may have come in by its name as well: all of them start anew.
-    LockRelease(session, taken->grants).Await();
-    if (!nested.ok()) return nested.status();
-  }
 }
 
 // For another so long, in a number that can be read.
@@ -161,14 +86,14 @@ void Tell(const Report& report, const client::SessionEvent& event) {
 
 // How long either side may be silent. It is also how long a killed run keeps its lock, if the
 // daemon has no proof of its end.
-absl::Duration TtlFor(const RunOptions& options) {
+absl::Duration TtlFor(const LockOptions& options) {
   if (options.reconnect_grace > absl::ZeroDuration()) return limits::kDefaultTtl;
   return std::clamp(options.lease.value_or(limits::kDefaultLease), limits::kDefaultTtl,
                     limits::kMaxTtl);
 }
 
 client::SessionOptions SessionOptionsFor(const client::Dialer& dialer, size_t turn,
-                                         const RunOptions& options, const Report& report,
+                                         const LockOptions& options, const Report& report,
                                          client::BootTimer* wake) {
   client::SessionOptions session;
   session.client_name = "holdfast run";
@@ -206,10 +131,11 @@ constexpr int kMostBroken = 3;
 // Acquires in a new session at one daemon after another, until one can serve it.
 class LockTaker {
  public:
-  LockTaker(const GlobalOptions& global, const RunOptions& options, const Report& report,
-            client::BootTimer* wake, client::DialOptions dial_options)
+  LockTaker(const GlobalOptions& global, const LockOptions& options, const Holder& holder,
+            const Report& report, client::BootTimer* wake, client::DialOptions dial_options)
       : global_(global),
         options_(options),
+        holder_(holder),
         report_(report),
         wake_(wake),
         dialer_(std::move(dial_options)) {}
@@ -249,7 +175,8 @@ class LockTaker {
       session_.swap(*opened);
     }
     UnaryCalls calls(dialer_, {}, turn);
-    auto taken = TakeAsWhoeverIsDue(calls, *session_, global_, options_, limit_);
+    auto taken = TakeInside(holder_.environment, calls, *session_,
+                            RequestFor(global_, options_, holder_), options_, limit_);
     if (taken.ok()) {
       taken_ = *std::move(taken);
       return absl::OkStatus();
@@ -277,7 +204,8 @@ class LockTaker {
   }
 
   const GlobalOptions& global_;
-  const RunOptions& options_;
+  const LockOptions& options_;
+  const Holder& holder_;
   const Report& report_;
   client::BootTimer* const wake_;
   client::Dialer dialer_;
@@ -295,11 +223,11 @@ class LockTaker {
 
 }  // namespace
 
-Attempt TakeLockOrDie(const GlobalOptions& global, const RunOptions& options, const Report& report,
-                      Signals& signals, client::BootTimer* wake) {
+Attempt TakeLockOrDie(const GlobalOptions& global, const LockOptions& options, const Holder& holder,
+                      const Report& report, Signals& signals, client::BootTimer* wake) {
   auto dial_options = DialerOptions(global);
   if (!dial_options.ok()) return {.session = nullptr, .answer = dial_options.status()};
-  LockTaker taker(global, options, report, wake, *std::move(dial_options));
+  LockTaker taker(global, options, holder, report, wake, *std::move(dial_options));
   Attempt attempt;
   BackgroundTask task([&](const std::stop_token&) { attempt.answer = taker.Run(); });
   if (const int signal = task.Wait(&signals); signal != 0) taker.CloseAndDie(signal);

@@ -1,11 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Takes what `run` holds while its command works, also inside another run.
-//
-// A key that a run around this one holds is taken as its owner, and only as
-// long as that hold lives at this daemon's store: asked before the acquire, and
-// again after it. For what a run leaves behind keeps its environment, and all
-// who found a lock by the name of an owner long gone would find it together.
+// Opens a session at a daemon that can serve it, and acquires a command's locks in it.
 #pragma once
 
 #include <memory>
@@ -15,10 +10,17 @@
 #include "client/cli/common/report.h"
 #include "client/cli/common/several.h"
 #include "client/cli/process/signals.h"
+#include "client/cli/run/nesting.h"
 #include "client/lib/boot_timer.h"
 #include "client/lib/session.h"
 
 namespace holdfast::cli {
+
+// Who takes the lock.
+struct Holder {
+  std::string program;      // for the default note
+  Environment environment;  // names the outer runs, whose locks it may re-enter
+};
 
 struct Attempt {
   std::unique_ptr<client::Session> session;  // null: `answer` is why
@@ -28,7 +30,7 @@ struct Attempt {
 // Main thread. `wake` is woken by what happens to the session, also later on. A signal that would
 // end this process does so: the session is closed, and the daemon takes the waiter out of the line,
 // or the grant back.
-Attempt TakeLockOrDie(const GlobalOptions& global, const RunOptions& options, const Report& report,
-                      Signals& signals, client::BootTimer* wake);
+Attempt TakeLockOrDie(const GlobalOptions& global, const LockOptions& options, const Holder& holder,
+                      const Report& report, Signals& signals, client::BootTimer* wake);
 
 }  // namespace holdfast::cli

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/lease/state_file.h"
+#include "client/cli/hold/state_file.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
