@@ -107,8 +107,8 @@ StoreOptions StoreOptionsOf(const Options& options, const std::string& daemon_id
 // Where it serves, and what to try next. Parsed by nobody but for the `serving:`, `admin:` and
 // `http:` lines.
 void PrintHello(const std::vector<std::string>& addresses, const std::string& store,
-                const std::string& program, bool has_tls, const AdminEndpoint* admin,
-                const HttpApi* http) {
+                const std::optional<std::string>& store_error, const std::string& program,
+                bool has_tls, const AdminEndpoint* admin, const HttpApi* http) {
   const size_t slash = program.rfind('/');
   std::string command =
       slash == std::string::npos ? "holdfast" : absl::StrCat(program.substr(0, slash), "/holdfast");
@@ -122,10 +122,15 @@ void PrintHello(const std::vector<std::string>& addresses, const std::string& st
   for (const std::string& address : addresses) absl::StrAppend(&text, "serving: ", address, "\n");
   if (admin != nullptr) absl::StrAppend(&text, "admin: http://", admin->address(), "\n");
   if (http != nullptr) absl::StrAppend(&text, "http: ", http->url(), "\n");
-  absl::StrAppend(&text, "holdfastd ", Version(), " serves on ", absl::StrJoin(addresses, " and "),
-                  ", store ", store, "\n", "Try:  ", command,
-                  " run demo -- sh -c 'echo token $HOLDFAST_TOKEN'\n", "      ", command,
-                  " inspect demo\n");
+  absl::StrAppend(&text, "holdfastd ", Version(), store_error ? " listens on " : " serves on ",
+                  absl::StrJoin(addresses, " and "), ", store ", store, "\n");
+  if (store_error.has_value()) {
+    absl::StrAppend(&text, "It grants no locks until it can use the store",
+                    store_error->empty() ? "" : ": ", *store_error, "\n");
+  } else {
+    absl::StrAppend(&text, "Try:  ", command, " run demo -- sh -c 'echo token $HOLDFAST_TOKEN'\n",
+                    "      ", command, " inspect demo\n");
+  }
   std::fputs(text.c_str(), stdout);
   std::fflush(stdout);
 }
@@ -169,6 +174,7 @@ class Daemon {
   // signals.
   std::optional<Connections> connections_;
   std::promise<engine::DrainDone> drained_;
+  std::promise<std::optional<std::string>> store_error_;  // at the end of Start()
   EngineLoop loop_;
   std::optional<GrpcThread> grpc_;
   Front front_;
@@ -305,6 +311,7 @@ absl::Status Daemon::Start() {
   // A store in its grace period can be checked too. One that is down is checked once it serves.
   loop_.Snapshot([this](const LoopSnapshot& now) {
     if (now.status.store_up) doctor_->LogUnsafeSettings();
+    store_error_.set_value(now.status.store_up ? std::nullopt : std::optional(now.store_error));
   });
   return absl::OkStatus();
 }
@@ -410,8 +417,8 @@ int Daemon::Run(const std::string& program) {
   LogInfo("the daemon has started", {{"daemon", id_}});
   TellReady();
   started_ = true;
-  PrintHello(server_->addresses(), loop_.store_description(), program, tls_ != nullptr,
-             admin_.get(), http_.get());
+  PrintHello(server_->addresses(), loop_.store_description(), store_error_.get_future().get(),
+             program, tls_ != nullptr, admin_.get(), http_.get());
 
   const engine::DrainDone done = drained_.get_future().get();
   policy_poll_.reset();

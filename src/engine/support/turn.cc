@@ -41,16 +41,18 @@ SharedText Turn::OpIdOf(absl::string_view letter, absl::string_view command_id) 
 
 bool Turn::IsOpOfCommand(absl::string_view op_id) { return !absl::StartsWith(op_id, kOwnOpLetter); }
 
-absl::Status Turn::StoreUnreachable() const { return StatusOf(store_down); }
+absl::Status Turn::StoreUnreachable() const { return StatusOf(store_down, ""); }
 
 absl::Status Turn::InGrace() const {
   const absl::Duration remaining = std::max(grace_until - now, absl::ZeroDuration());
   return FailRetryable(
       Reason::kGracePeriod,
-      absl::StrCat("the store is in its grace period for another ",
-                   DurationText(absl::Ceil(remaining, absl::Seconds(1))),
-                   ": it is new, has restarted or has lost data, and grants nothing until all "
-                   "earlier locks are reclaimed or have expired"),
+      absl::StrCat(
+          "the store is in its grace period for another ",
+          DurationText(absl::Ceil(remaining, absl::Seconds(1))),
+          ": it is new, has restarted or has lost data, and grants nothing until all "
+          "earlier locks are reclaimed or have expired. If no lock is held yet, as on a new "
+          "store, `holdfast end-grace` ends it now"),
       remaining);
 }
 
