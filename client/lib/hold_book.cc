@@ -195,6 +195,12 @@ BootTime HoldBook::ValidUntil(const std::string& hold_id, BootTime now) {
   return std::min(session_.until(), hold->validity.until());
 }
 
+bool HoldBook::EndsAtMaxHold(const std::string& hold_id) const {
+  const auto it = holds_.find(hold_id);
+  return it != holds_.end() && it->second.validity.at_max_hold() &&
+         it->second.validity.until() <= session_.until();
+}
+
 std::optional<BootTime> HoldBook::ReleasePendingUntil(const std::string& hold_id) const {
   const auto it = holds_.find(hold_id);
   if (it == holds_.end() || it->second.unanswered_releases == 0) return std::nullopt;

@@ -76,6 +76,7 @@ class HoldBook {
   bool IsHeld(const std::string& hold_id, BootTime now);
   // 0: it is not held.
   BootTime ValidUntil(const std::string& hold_id, BootTime now);
+  bool EndsAtMaxHold(const std::string& hold_id) const;
   std::optional<BootTime> ReleasePendingUntil(const std::string& hold_id) const;
   std::optional<Loss> LossOf(const std::string& hold_id, BootTime now);
   // Whether the hold is past its own validity, its session is over, or it is not known.

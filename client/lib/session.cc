@@ -5,6 +5,7 @@
 
 #include "client/lib/convert.h"
 #include "client/lib/session_driver.h"
+#include "client/lib/sessionless_hold.h"
 #include "src/base/status.h"
 
 namespace holdfast::client {
@@ -75,6 +76,20 @@ absl::StatusOr<v1::ReleaseResponse> Session::Release(const std::string& hold_id)
   return std::move(*reply->mutable_release());
 }
 
+absl::StatusOr<v1::RenewResponse> Session::Renew(const std::string& hold_id) {
+  v1::SessionCommand command;
+  driver_->Read([&](SessionMachine& machine, BootTime) {
+    const v1::KnownHold* const known = machine.holds().KnownAs(hold_id);
+    if (known != nullptr) *command.mutable_renew() = RequestAbout<v1::RenewRequest>(*known);
+    return known != nullptr;
+  });
+  if (!command.has_renew())
+    return Fail(Reason::kNotOwner, "hold_id", "this session has no such hold");
+  auto reply = Checked(driver_->Call(std::move(command), driver_->options().patience));
+  if (!reply.ok()) return reply.status();
+  return std::move(*reply->mutable_renew());
+}
+
 absl::Status Session::Feed(const std::string& hold_id) {
   v1::SessionCommand command;
   command.mutable_feed()->set_hold_id(hold_id);
@@ -109,6 +124,11 @@ BootTime Session::ValidUntil(const std::string& hold_id) {
   return driver_->Read([&](SessionMachine& machine, BootTime now) {
     return machine.holds().ValidUntil(hold_id, now);
   });
+}
+
+bool Session::EndsAtMaxHold(const std::string& hold_id) {
+  return driver_->Read(
+      [&](SessionMachine& machine, BootTime) { return machine.holds().EndsAtMaxHold(hold_id); });
 }
 
 std::optional<BootTime> Session::ReleasePendingUntil(const std::string& hold_id) {

@@ -143,6 +143,8 @@ class Session {
   // release is answered or the session ends. It must be quick and must not call this session.
   void PostRelease(const std::string& hold_id, bool undo,
                    std::function<void(const absl::Status&)> done = nullptr);
+  // Renews the hold now, which proves that the store has it. Validity does not change.
+  absl::StatusOr<v1::RenewResponse> Renew(const std::string& hold_id);
   // The worker lives: for holds that were acquired with `feed`.
   absl::Status Feed(const std::string& hold_id);
   // Work under a lost hold has stopped: lets the daemon grant the key before the hold's time is
@@ -155,6 +157,8 @@ class Session {
   bool IsHeld(const std::string& hold_id);
   // Until when, as known now: answered pings move it on. In the past: it is not held.
   BootTime ValidUntil(const std::string& hold_id);
+  // Whether that time is its max hold, which no renewal moves.
+  bool EndsAtMaxHold(const std::string& hold_id);
   // While no daemon has confirmed the hold's release: until when the session repeats it.
   std::optional<BootTime> ReleasePendingUntil(const std::string& hold_id);
   // nullopt: held, or not known (never granted, released, or acknowledged as lost).

@@ -19,8 +19,8 @@ std::string NewCommandId();
 bool HoldIsGone(const absl::Status& status);
 
 // A RenewRequest or ReleaseRequest for the hold.
-template <typename Request>
-Request RequestAbout(const v1::Grant& grant) {
+template <typename Request, typename Hold>
+Request RequestAbout(const Hold& grant) {
   Request request;
   request.set_namespace_(grant.namespace_());
   request.set_key(grant.key());

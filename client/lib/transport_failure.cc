@@ -20,6 +20,8 @@ TransportFailure ParseGrpcError(absl::string_view text) {
   if (has("before receiving SETTINGS") || has("Handshake timed out")) {
     return TransportFailure::kNoResponse;
   }
+  if (has("connect an http1.x server")) return TransportFailure::kHttpServer;
+  if (has("Failed parsing HTTP/2")) return TransportFailure::kOtherProtocol;
   if (has("wrong version number")) return TransportFailure::kServerWithoutTls;
   if (has("certificate verify failed")) return TransportFailure::kUntrustedCertificate;
   if (has("is not in peer certificate")) return TransportFailure::kWrongServerName;

@@ -12,6 +12,8 @@ enum class TransportFailure {
   kOther,                 // also any status that a daemon returned
   kNoListener,            // the connection was refused, or the socket does not exist
   kNoResponse,            // a deadline passed
+  kHttpServer,            // HTTP/1, as on the ports of the console and the HTTP API
+  kOtherProtocol,         // such as a store's
   kClosedAtConnect,       // as by a daemon that requires TLS or another client certificate
   kServerWithoutTls,      // the client used TLS
   kUntrustedCertificate,  // the daemon's certificate has another CA, or has expired

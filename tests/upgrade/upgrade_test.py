@@ -58,6 +58,20 @@ def test_the_previous_cli_works_with_todays_daemon(url):
         assert run("run", "k", "--", "sh", "-c", "exit 7").returncode == 7
 
 
+@pytest.mark.parametrize("writer", [PREVIOUS, BIN], ids=["previous file", "today's file"])
+@pytest.mark.parametrize("daemon_programs", [PREVIOUS, BIN], ids=["previous daemon", "today's daemon"])
+def test_a_state_file_can_be_checked_and_released(folder, writer, daemon_programs):
+    with Daemon(f"memory:{folder}/state", programs=daemon_programs) as daemon:
+        def run(programs, *arguments):
+            return subprocess.run([f"{programs}/holdfast", f"--address={daemon.address}", *arguments], timeout=30, check=False).returncode
+
+        state = f"--state-file={folder}/deploy.lock"
+        assert run(writer, "hold", "k", "--key=second", "--max-hold=5m", state) == 0
+        assert run(BIN, "hold", "k", "--max-hold=5m", f"{state}2", "--wait=0") == 124
+        assert [run(BIN, "check", state), run(BIN, "release", state)] == [0, 0]
+        assert run(BIN, "run", "k", "--key=second", "--wait=0", "--", "true") == 0 and not os.path.exists(f"{folder}/deploy.lock")
+
+
 @both_ways
 def test_locks_and_a_running_job_survive_a_change_of_release(url, folder, releases):
     listen = f"unix://{folder}/daemon.sock"

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/common/connection.h"
 #include "client/cli/common/exit_codes.h"
@@ -66,6 +67,13 @@ int Execute(const GlobalOptions& global, const DoctorOptions& options) {
   auto response = client::Client(*channel, kDoctorTimeout).Diagnose(request);
   if (absl::IsInvalidArgument(response.status())) return report.Failure(response.status());
   if (!response.ok()) response = WithoutDaemon(response.status(), global);
+
+  v1::Finding& settings = *response->add_findings();
+  settings.set_severity(v1::SEVERITY_OK);
+  settings.set_check("cli-settings");
+  settings.set_message(absl::StrJoin(
+      global.settings, "; ",
+      [](std::string* text, const Setting& one) { absl::StrAppend(text, Describe(one)); }));
 
   std::map<v1::Severity, int> counts;
   for (const v1::Finding& finding : response->findings()) {

@@ -6,33 +6,43 @@
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
+#include <optional>
 
 #include "absl/strings/str_cat.h"
 #include "client/cli/commands/commands.h"
+#include "client/cli/common/advice.h"
 #include "client/cli/common/connection.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/report.h"
-#include "client/cli/hold/state_file.h"
+#include "client/cli/hold/failed_holds.h"
+#include "client/cli/hold/keeper.h"
 #include "client/cli/lease/lease_client.h"
-#include "client/cli/lease/take_lease.h"
 #include "client/cli/process/background.h"
+#include "client/cli/run/take_lock.h"
 #include "client/lib/convert.h"
 #include "client/lib/sessionless_hold.h"
+#include "client/lib/stop.h"
 #include "src/base/durations.h"
 
 namespace holdfast::cli {
 namespace {
 
-// Without the owner, because CI logs are widely readable.
-void AnswerHeld(const Report& report, const v1::Grant& grant,
-                const google::protobuf::Duration& max_hold_remaining, nlohmann::json object) {
-  const absl::Duration remaining = client::FromMessage(max_hold_remaining);
-  object.update({{"key", grant.key()},
-                 {"fencing_token", grant.fencing_token()},
-                 {"max_hold_remaining_ms", absl::ToInt64Milliseconds(remaining)}});
-  report.Answer(object, absl::StrCat("holding ", grant.key(), " with token ", grant.fencing_token(),
-                                     " for at most ",
-                                     DurationText(absl::Ceil(remaining, absl::Seconds(1))), "\n"));
+// For the background process's own timeouts, and for a busy machine.
+constexpr absl::Duration kKeeperTimeout = absl::Seconds(20);
+// A release that takes longer is reported.
+constexpr absl::Duration kQuickRelease = absl::Milliseconds(500);
+constexpr absl::Duration kExitCheckInterval = absl::Milliseconds(2);
+
+// Without the owner, because CI logs are widely readable. `remaining` of 0: no max hold.
+void AnswerHeld(const Report& report, const v1::Grant& grant, absl::Duration remaining,
+                nlohmann::json object) {
+  object.update({{"key", grant.key()}, {"fencing_token", grant.fencing_token()}});
+  std::string text = absl::StrCat("holding ", grant.key(), " with token ", grant.fencing_token());
+  if (remaining > absl::ZeroDuration()) {
+    object["max_hold_remaining_ms"] = absl::ToInt64Milliseconds(remaining);
+    absl::StrAppend(&text, " for at most ", DurationText(absl::Ceil(remaining, absl::Seconds(1))));
+  }
+  report.Answer(object, text + "\n");
 }
 
 // The state file does not record renewals, so the last one may have been just now.
@@ -40,60 +50,127 @@ BootTime LatestExpiry(const v1::Grant& grant, BootTime max_hold_end) {
   return std::min(MachineClock().Now() + client::FromMessage(grant.lease()), max_hold_end);
 }
 
-int HoldAndRenew(const GlobalOptions& global, const HoldOptions& options, const Detach& detach) {
-  const Report report(global);
-  const auto file = StateFile::Create(options.state_file);
-  if (!file.ok()) return report.Failure(file.status());
-  const auto lease = TakeLease(global, options.lock, /*outlasts_outages=*/true);
-  if (!lease.ok()) return report.Failure(lease.status());
-  const std::vector<v1::Grant>& grants = lease->taken.grants;
+// Acquires, and becomes the background process. Returns only if that fails.
+int Hold(const GlobalOptions& global, const HoldOptions& options, FailedHolds& failed,
+         const Detach& detach) {
+  const Report report(global, nullptr, options.quiet);
+  std::unique_ptr<Descriptor> descriptor;
+  if (options.fd >= 0) {
+    auto marked = Descriptor::Mark(options.fd);
+    if (!marked.ok()) return report.Failure(marked.status());
+    descriptor = *std::move(marked);
+  }
+  std::optional<StateFile> file;
+  std::optional<KeeperSocket> listener;
+  if (!options.state_file.empty()) {
+    failed.Begin(options.key);
+    auto created = StateFile::Create(options.state_file);
+    if (!created.ok()) return report.Failure(created.status());
+    file.emplace(*std::move(created));
+    auto listening = KeeperSocket::Listen();
+    if (!listening.ok()) return report.Failure(listening.status());
+    listener.emplace(*std::move(listening));
+  }
+  const BootTime since = MachineClock().Now();
+
+  Signals signals;
+  client::BootTimer wake;
+  const Holder holder{.client_name = "holdfast hold",
+                      .program = "hold",
+                      .environment = {},
+                      .works_elsewhere = true};
+  const Attempt attempt = TakeLockOrDie(global, options, holder, report, signals, &wake);
+  if (!attempt.answer.ok()) return report.Failure(attempt.answer.status());
+  const std::vector<v1::Grant>& grants = attempt.answer->grants;
   if (grants.empty()) {
-    report.Busy(lease->taken.busy_key, lease->taken.refusal);
+    report.Busy(attempt.answer->busy_key, attempt.answer->refusal);
     return kExitConflict;
   }
-  client::UnaryCalls& calls = lease->daemons->calls;
   BootTime end = BootTime::Infinite();
   for (const v1::Grant& grant : grants) {
-    end = std::min(end, lease->sent + client::FromMessage(grant.waited()) +
-                            client::FromMessage(grant.max_hold_remaining()));
+    if (!grant.has_max_hold_remaining()) continue;
+    end = std::min(end, MachineClock().Now() + client::FromMessage(grant.max_hold_remaining()));
   }
-  if (const absl::Status written = file->Write({global.address, grants, end}); !written.ok()) {
-    const BootTime expiry = LatestExpiry(grants.front(), end);
-    for (const v1::Grant& grant : grants) ReleaseLease(calls, grant, expiry, report).IgnoreError();
-    return report.Failure(written);
+  if (file.has_value()) {
+    const absl::Status written =
+        file->Write({global.address, grants, end, listener->name(), failed.callers(), since});
+    if (!written.ok()) return report.Failure(written);  // the end of the session releases
+    failed.Succeed();
   }
+  signals.Restore();
   for (const v1::Grant& grant : grants) {
-    AnswerHeld(report, grant, grant.max_hold_remaining(), {{"acquired", true}, {"pid", getpid()}});
+    AnswerHeld(report, grant, client::FromMessage(grant.max_hold_remaining()),
+               {{"acquired", true}, {"pid", getpid()}});
   }
   detach();
-  KeepAlive(calls, grants, lease->sent, [&] { return file->IsStopRequested(); });
-  return kExitOk;
+  KeepLocks({.global = &global,
+             .options = &options,
+             .session = attempt.session.get(),
+             .wake = &wake,
+             .grants = grants,
+             .file = file.has_value() ? &*file : nullptr,
+             .listener = listener.has_value() ? &*listener : nullptr,
+             .descriptor = descriptor.get()});
 }
 
 // What a later command works with.
 struct SavedHold {
   const Report& report;
   const StateFile& file;
-  const std::vector<v1::Grant>& grants;
-  BootTime max_hold_end;
-  client::UnaryCalls& calls;
+  const HeldLocks& locks;
+  const FailedHolds& failed;
+  Daemons& daemons;
 };
 
-int WithSavedHold(GlobalOptions global, const std::string& path, int (*action)(const SavedHold&)) {
+struct LaterCommand {
+  int (*with_locks)(const SavedHold&);
+  int (*after_failed_hold)(const Report&);
+  bool is_release;
+};
+
+int WithSavedHold(GlobalOptions global, const std::string& path, const LaterCommand& command) {
   const Report report(global);
+  const FailedHolds failed(path);
   const auto file = StateFile::Open(path);
-  if (!file.ok()) return report.Failure(file.status());
-  const auto locks = file->Read();
+  const auto locks = file.ok() ? file->Read() : file.status();
+  const bool has_locks = locks.ok() && !locks->grants.empty();
+  if ((has_locks || !file.ok()) &&
+      failed.HasCaller(locks.value_or(HeldLocks()), command.is_release)) {
+    return command.after_failed_hold(report);
+  }
   if (!locks.ok()) return report.Failure(locks.status());
-  if (!global.has_address) global.address = locks->address;
+  if (!global.has_address && has_locks) global.address = locks->address;
   const auto daemons = DaemonsOf(global);
   if (!daemons.ok()) return report.Failure(daemons.status());
-  return action({report, *file, locks->grants, locks->max_hold_end, (*daemons)->calls});
+  return command.with_locks({report, *file, *locks, failed, **daemons});
+}
+
+int ReportLost(const Report& report, const std::string& key, absl::string_view why) {
+  report.Note("lost", absl::StrCat("lost the lock ", key, ": ", why));
+  return kExitLost;
 }
 
 int ReportFailureOf(const Report& report, const v1::Grant& grant, const absl::Status& status) {
   if (ExitCodeOf(status) != kExitLost) return report.Failure(status);
-  report.Note("lost", absl::StrCat("lost the lock ", grant.key(), ": ", status.message()));
+  return ReportLost(report, grant.key(), status.message());
+}
+
+// Makes a call without the session. Only the daemon that serves a session knows its holds.
+absl::Status AtServingDaemon(const SavedHold& hold,
+                             const std::function<absl::Status(client::UnaryCalls&)>& call) {
+  absl::Status status = call(hold.daemons.calls);
+  const size_t candidates = hold.locks.socket.empty() ? 1 : hold.daemons.dialer.PassLength();
+  for (size_t turn = 1; turn < candidates && client::HoldIsGone(status); ++turn) {
+    client::UnaryCalls calls(hold.daemons.dialer, {}, turn);
+    status = call(calls);
+  }
+  return status;
+}
+
+// ---- check
+
+int CheckFailedHold(const Report& report) {
+  report.Note("lost", "`holdfast hold` has not acquired the lock");
   return kExitLost;
 }
 
@@ -105,72 +182,155 @@ bool WasForceReleased(const v1::RenewResponse& renewed, BootTime max_hold_end) {
          MachineClock().Now() + remaining + kClockTolerance < max_hold_end;
 }
 
-int CheckSaved(const SavedHold& hold) {
-  if (hold.grants.empty()) {
-    hold.report.Note("lost", "`holdfast hold` has not acquired the lock");
-    return kExitLost;
-  }
-  if (!hold.file.IsInUse() || hold.file.IsStopRequested()) {
-    hold.report.Note("lost",
-                     absl::StrCat("the lock ", hold.grants.front().key(),
-                                  " is no longer renewed: it reached its max hold, was "
-                                  "lost or released, or its background process was killed"));
-    return kExitLost;
-  }
-  for (const v1::Grant& grant : hold.grants) {
-    const auto renewed =
-        client::RenewHold(hold.calls, client::RequestAbout<v1::RenewRequest>(grant), BootTime(),
-                          hold.calls.dialer().DefaultPolicy());
-    if (!renewed.ok()) return ReportFailureOf(hold.report, grant, renewed.status());
-    if (WasForceReleased(renewed->response, hold.max_hold_end)) {
-      hold.report.Note("lost", absl::StrCat("an operator force-released the lock ", grant.key()));
-      return kExitLost;
+int CheckAtDaemon(const SavedHold& hold) {
+  for (const v1::Grant& grant : hold.locks.grants) {
+    v1::RenewResponse renewed;
+    const absl::Status status = AtServingDaemon(hold, [&](client::UnaryCalls& calls) {
+      auto renewal = client::RenewHold(calls, client::RequestAbout<v1::RenewRequest>(grant),
+                                       BootTime(), calls.dialer().DefaultPolicy());
+      if (renewal.ok()) renewed = std::move(renewal->response);
+      return renewal.status();
+    });
+    if (!status.ok()) return ReportFailureOf(hold.report, grant, status);
+    if (hold.locks.socket.empty() && WasForceReleased(renewed, hold.locks.max_hold_end)) {
+      return ReportLost(hold.report, grant.key(), LossWords(v1::LOSS_REASON_FORCED));
     }
-    AnswerHeld(hold.report, grant, renewed->response.max_hold_remaining(), {{"held", true}});
+    AnswerHeld(hold.report, grant, client::FromMessage(renewed.max_hold_remaining()),
+               {{"held", true}});
   }
   return kExitOk;
 }
 
-int ReleaseSaved(const SavedHold& hold) {
-  if (hold.grants.empty()) {
-    if (hold.file.IsInUse()) {
-      hold.report.Note("not_released", "`holdfast hold` is still waiting for the lock; stop it");
-      return kExitUsage;
-    }
-    hold.report.Answer({{"released", false}}, "nothing to release: the lock was not acquired\n");
+// Reports why the locks are no longer kept, if that is so.
+bool HasEnded(const SavedHold& hold) {
+  const bool is_kept = hold.file.IsInUse();  // first, because the process records and then ends
+  for (const v1::Grant& grant : hold.locks.grants) {
+    const std::optional<LockStatus> status = hold.file.StatusOf(grant.key());
+    if (!status.has_value() || status->kind != LockStatus::Kind::kLost) continue;
+    ReportLost(hold.report, grant.key(), status->why);
+    return true;
   }
-  // Lets the locks expire if no daemon responds. Otherwise the next renewal finds them released.
-  hold.file.RequestStop().IgnoreError();
+  const bool is_released = hold.file.IsStopRequested() ||
+                           hold.file.StatusOf(hold.locks.grants.front().key()).has_value();
+  if (is_kept && !is_released) return false;
+  std::string why = "its background process has ended";
+  if (MachineClock().Now() >= hold.locks.max_hold_end) why = LossWords(v1::LOSS_REASON_MAX_HOLD);
+  ReportLost(hold.report, hold.locks.grants.front().key(), is_released ? "it was released" : why);
+  return true;
+}
+
+int CheckSaved(const SavedHold& hold) {
+  if (hold.locks.grants.empty()) return CheckFailedHold(hold.report);
+  const auto keeper = KeeperSocket::Connect(hold.locks.socket);
+  if (HasEnded(hold)) return kExitLost;
+  if (!keeper.ok()) return CheckAtDaemon(hold);
+  const std::vector<LockStatus> all =
+      ParseStatusLines(keeper->Receive(kKeeperTimeout).value_or(""));
+  for (size_t i = 0; i < hold.locks.grants.size(); ++i) {
+    if (i == all.size()) return HasEnded(hold) ? kExitLost : CheckAtDaemon(hold);
+    if (all[i].kind == LockStatus::Kind::kLost)
+      return ReportLost(hold.report, all[i].key, all[i].why);
+    if (all[i].kind != LockStatus::Kind::kHeld) {
+      return hold.report.Failure(absl::UnknownError(
+          absl::StrCat("it is unknown whether ", all[i].key, " is still held: ", all[i].why)));
+    }
+    AnswerHeld(hold.report, hold.locks.grants[i], all[i].max_hold_remaining, {{"held", true}});
+  }
+  return kExitOk;
+}
+
+// ---- release
+
+int ReleaseFailedHold(const Report& report) {
+  report.Answer({{"released", false}}, "nothing to release: the lock was not acquired\n");
+  return kExitOk;
+}
+
+// The background process goes on with the release if this command is interrupted.
+void AwaitKeeper(const SavedHold& hold) {
+  const MachineClock clock;
+  const v1::Grant& first = hold.locks.grants.front();
+  const BootTime expiry = LatestExpiry(first, hold.locks.max_hold_end);
+  const BootTime report_at = clock.Now() + kQuickRelease;
+  const auto keeper = KeeperSocket::Connect(hold.locks.socket);
+  const auto ends_by = [&](BootTime limit) {
+    if (keeper.ok()) keeper->Receive(limit - clock.Now()).IgnoreError();
+    while (hold.file.IsInUse() && clock.Now() < limit) client::Pause(kExitCheckInterval, {});
+    return !hold.file.IsInUse();
+  };
+  if (ends_by(report_at)) return;
+  const absl::Duration left = std::max(expiry - clock.Now(), absl::Seconds(1));
+  hold.report.Progress(
+      "releasing", absl::StrCat("waiting up to ", DurationText(absl::Ceil(left, absl::Seconds(1))),
+                                " for a daemon to release the lock ", first.key()));
+  ends_by(expiry + kKeeperTimeout);
+}
+
+int ReleaseOne(const SavedHold& hold, const v1::Grant& grant, bool keeper_has_tried) {
+  const std::optional<LockStatus> recorded = hold.file.StatusOf(grant.key());
+  const LockStatus::Kind kind = recorded.has_value() ? recorded->kind : LockStatus::Kind::kHeld;
+  if (kind == LockStatus::Kind::kLost) return ReportLost(hold.report, grant.key(), recorded->why);
+  if (kind == LockStatus::Kind::kUnknown && keeper_has_tried) {
+    return hold.report.Failure(
+        absl::UnknownError(absl::StrCat("could not release the lock ", grant.key(), " (",
+                                        recorded->why, "); it expires with its lease")));
+  }
+  if (kind != LockStatus::Kind::kReleased) {
+    const absl::Status status = AtServingDaemon(hold, [&](client::UnaryCalls& calls) {
+      return ReleaseLease(calls, grant, LatestExpiry(grant, hold.locks.max_hold_end), hold.report);
+    });
+    if (!status.ok()) return ReportFailureOf(hold.report, grant, status);
+  }
+  hold.report.Answer({{"released", true}, {"key", grant.key()}},
+                     absl::StrCat("released ", grant.key(), "\n"));
+  return kExitOk;
+}
+
+int ReleaseSaved(const SavedHold& hold) {
   int exit_code = kExitOk;
-  for (const v1::Grant& grant : hold.grants) {
-    if (const absl::Status status =
-            ReleaseLease(hold.calls, grant, LatestExpiry(grant, hold.max_hold_end), hold.report);
-        !status.ok()) {
-      exit_code = ReportFailureOf(hold.report, grant, status);
-      if (exit_code != kExitLost) return exit_code;  // the file stays for another attempt
-    } else {
-      hold.report.Answer({{"released", true}, {"key", grant.key()}},
-                         absl::StrCat("released ", grant.key(), "\n"));
+  if (hold.locks.grants.empty() && hold.file.IsInUse()) {
+    hold.report.Note("not_released", "`holdfast hold` is still waiting for the lock; stop it");
+    return kExitUsage;
+  }
+  if (hold.locks.grants.empty()) {
+    ReleaseFailedHold(hold.report);
+  } else if (hold.file.IsInUse() && hold.failed.ClaimsRelease(hold.locks)) {
+    hold.report.Answer(
+        {{"released", false}},
+        "nothing released: a second `holdfast hold` with this state file has failed, "
+        "and this release counts as its own; the next one frees the lock\n");
+    return kExitOk;
+  } else {
+    const bool has_keeper = !hold.locks.socket.empty() && hold.file.IsInUse();
+    if (hold.file.RequestStop().ok() && has_keeper) AwaitKeeper(hold);
+    for (const v1::Grant& grant : hold.locks.grants) {
+      const int code = ReleaseOne(hold, grant, has_keeper);
+      if (code != kExitOk && code != kExitLost) return code;  // the file stays for another attempt
+      exit_code = std::max(exit_code, code);
     }
   }
   hold.file.Remove();
+  hold.failed.Prune();
   return exit_code;
 }
 
 }  // namespace
 
 int Execute(const GlobalOptions& global, const HoldOptions& options) {
+  FailedHolds failed(options.state_file);  // before the fork, for this command's ancestors
   const absl::StatusOr<int> exit_code =
-      RunDetachable([&](const Detach& detach) { return HoldAndRenew(global, options, detach); });
+      RunDetachable([&](const Detach& detach) { return Hold(global, options, failed, detach); });
   return exit_code.ok() ? *exit_code : Report(global).Failure(exit_code.status());
 }
 
 int Execute(const GlobalOptions& global, const CheckOptions& options) {
-  return WithSavedHold(global, options.state_file, CheckSaved);
+  return WithSavedHold(global, options.state_file,
+                       {CheckSaved, CheckFailedHold, /*is_release=*/false});
 }
 
 int Execute(const GlobalOptions& global, const ReleaseHeldOptions& options) {
-  return WithSavedHold(global, options.state_file, ReleaseSaved);
+  return WithSavedHold(global, options.state_file,
+                       {ReleaseSaved, ReleaseFailedHold, /*is_release=*/true});
 }
 
 }  // namespace holdfast::cli

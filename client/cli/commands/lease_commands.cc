@@ -98,8 +98,7 @@ void AnswerGrants(const Report& report, const GlobalOptions& global,
 
 int Execute(const GlobalOptions& global, const AcquireOptions& options) {
   const Report report(global);
-  const bool outlasts_outages = options.wait == absl::InfiniteDuration();
-  const auto lease = TakeLease(global, options, outlasts_outages);
+  const auto lease = TakeLease(global, options);
   if (!lease.ok()) {
     const int exit_code = report.Failure(lease.status());
     if (!global.json && FieldOf(lease.status()) == "lease" && options.lease > absl::Seconds(1)) {

@@ -144,7 +144,7 @@ int Execute(const GlobalOptions& global, const ListOptions& options) {
 int Execute(const GlobalOptions& global, const PingOptions& /*options*/) {
   const Report report(global);
   std::string address;
-  const auto channel = Connect(global, &address);
+  const auto channel = ConnectToServing(global, &address);
   if (!channel.ok()) return report.Failure(channel.status());
   client::Client client(*channel);
   const MachineClock clock;

@@ -38,7 +38,8 @@ Supervisor::Outcome RunUnderLock(const Supervisor::Parts& parts,
   std::vector<LockAround> locks;
   locks.reserve(grants.size());
   for (const v1::Grant& grant : grants) {
-    locks.push_back({grant.key(), grant.owner(), grant.hold_id(), grant.fencing_token()});
+    locks.push_back({grant.key(), grant.owner(), grant.hold_id(), grant.fencing_token(),
+                     grant.mode() == v1::MODE_PERMIT});
   }
   for (int retries = 0;; ++retries) {
     auto guard = Guard::Start({.command = options.command,
@@ -93,7 +94,9 @@ int LockAndRun(const GlobalOptions& global, const RunOptions& options, Signals& 
   ErrorStream errors;
   const Report report(global, &errors, options.quiet);
   client::BootTimer wake;
-  const Holder holder{.program = options.command[0], .environment = CurrentEnvironment()};
+  const Holder holder{.client_name = "holdfast run",
+                      .program = options.command[0],
+                      .environment = CurrentEnvironment()};
   Attempt attempt = TakeLockOrDie(global, options, holder, report, signals, &wake);
   if (!attempt.answer.ok()) return report.Failure(attempt.answer.status());
   const std::vector<v1::Grant>& grants = attempt.answer->grants;

@@ -57,7 +57,13 @@ int Execute(const GlobalOptions& global, const WhoAmIOptions& /*options*/) {
   if (!channel.ok()) return report.Failure(channel.status());
   const absl::StatusOr<v1::WhoAmIResponse> caller = client::Client(*channel).WhoAmI();
   if (!caller.ok()) return report.Failure(caller.status());
-  report.Answer(CallerJson(*caller), CallerText(*caller));
+  nlohmann::json object = CallerJson(*caller);
+  std::string text = CallerText(*caller);
+  for (const Setting& setting : global.settings) {
+    object["settings"][setting.name] = {{"value", setting.value}, {"source", setting.source}};
+    absl::StrAppend(&text, "  ", Describe(setting), "\n");
+  }
+  report.Answer(object, text);
   return kExitOk;
 }
 

@@ -2,8 +2,14 @@
 #include "client/cli/common/advice.h"
 
 #include <algorithm>
+#include <array>
+#include <iterator>
+#include <utility>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "client/cli/common/quote.h"
 #include "src/base/edit_distance.h"
 
@@ -14,17 +20,50 @@ constexpr size_t kLongestWord = 64;  // what is longer was meant to be none of o
 
 bool LooksLikeOption(absl::string_view word) { return word.size() > 1 && word.front() == '-'; }
 
+// One wrong letter, two in a long word, or two neighbours swapped.
+bool IsTypoOf(absl::string_view typed, absl::string_view word) {
+  const size_t letters = absl::StripPrefix(word, "--").size();
+  const size_t distance = EditDistance(absl::AsciiStrToLower(typed), word);
+  const size_t allowed = letters <= 3 ? 0 : letters <= 6 ? 1 : 2;
+  return distance <= allowed || (distance == 2 && std::ranges::is_permutation(typed, word));
+}
+
+// What the users of other tools type.
+using Habit = std::pair<absl::string_view, absl::string_view>;
+constexpr std::array<Habit, 5> kCommandHabits = {
+    {{"lock", "Use `holdfast run KEY -- COMMAND`, or `holdfast hold` across several commands."},
+     {"unlock", "Use `holdfast release` for your own lock, or `holdfast force-release KEY`."},
+     {"list", "Did you mean ls?"},
+     {"status", "Use `holdfast inspect KEY` for a lock, or `holdfast doctor` for the daemon."},
+     {"version", "Did you mean --version?"}}};
+constexpr std::array<Habit, 6> kFlockHabits = {{{"-n", "--wait=0"},
+                                                {"-w", "--wait=DURATION"},
+                                                {"-s", "--shared"},
+                                                {"-E", "--conflict-exit-code=N"},
+                                                {"-c", "-- sh -c 'COMMAND'"},
+                                                {"--timeout", "--wait=DURATION"}}};
+
+std::string UnknownOption(const std::string& command, absl::Span<const std::string> options,
+                          absl::string_view word) {
+  const absl::string_view name = word.substr(0, word.find('='));  // the value may be a secret
+  const std::string unknown = absl::StrCat(Quote(name), " is not an option of ", command, ".");
+  const auto* const habit = std::ranges::find(kFlockHabits, name, &Habit::first);
+  if (command == "run" && habit != kFlockHabits.end()) {
+    return absl::StrCat(unknown, " For flock's ", name, ", use ", habit->second);
+  }
+  const std::string nearest = NearestWord(
+      absl::StartsWith(name, "--") ? std::string(name) : absl::StrCat("-", name), options);
+  return nearest.empty() ? unknown : absl::StrCat(unknown, " Did you mean ", nearest, "?");
+}
+
 }  // namespace
 
 std::string NearestWord(absl::string_view typed, absl::Span<const std::string> words) {
-  if (typed.empty() || typed.size() > kLongestWord) return "";
-  const auto nearest =
-      std::min_element(words.begin(), words.end(), [&](const auto& a, const auto& b) {
-        return EditDistance(typed, a) < EditDistance(typed, b);
-      });
-  // Where as much is wrong as is right, nothing is near.
-  if (nearest == words.end()) return "";
-  return EditDistance(typed, *nearest) < std::max(typed.size(), nearest->size()) ? *nearest : "";
+  if (typed.size() > kLongestWord) return "";
+  std::vector<std::string> near;
+  std::ranges::copy_if(words, std::back_inserter(near),
+                       [&](const std::string& word) { return IsTypoOf(typed, word); });
+  return near.size() == 1 ? near.front() : "";
 }
 
 std::string FirstWord(absl::Span<const std::string> arguments,
@@ -40,27 +79,37 @@ std::string FirstWord(absl::Span<const std::string> arguments,
 }
 
 std::string UnknownCommand(absl::string_view typed, absl::Span<const std::string> commands) {
+  const auto* const habit = std::ranges::find(kCommandHabits, typed, &Habit::first);
+  if (habit != kCommandHabits.end()) {
+    return absl::StrCat(Quote(typed), " is not a command. ", habit->second);
+  }
   const std::string nearest = NearestWord(typed, commands);
   return absl::StrCat(Quote(typed), " is not a command.",
                       nearest.empty() ? "" : absl::StrCat(" Did you mean ", nearest, "?"));
 }
 
-std::string WhatToType(const std::string& command, absl::Span<const std::string> unexpected,
-                       bool marked) {
+std::string WhatToType(const std::string& command, absl::Span<const std::string> options,
+                       absl::Span<const std::string> arguments,
+                       absl::Span<const std::string> unexpected, bool marked) {
   const auto dashed = std::find_if(unexpected.begin(), unexpected.end(), LooksLikeOption);
-  if (command == "run" && marked) {
-    return dashed == unexpected.end() ? ""
-                                      : absl::StrCat(Quote(*dashed), " is not an option of run.");
-  }
-  if (command == "run") {
+  if (command == "run" && !marked && (dashed != unexpected.begin() || unexpected.empty())) {
+    // Otherwise some of the command's arguments were taken for options of run.
+    const auto* const first =
+        unexpected.empty() ? arguments.end() : std::ranges::find(arguments, unexpected.front());
+    const bool is_plain = std::equal(first, arguments.end(), unexpected.begin(), unexpected.end());
     std::string line = "holdfast run KEY --";
-    for (const std::string& word : unexpected) absl::StrAppend(&line, " ", Quote(word));
-    if (unexpected.empty()) absl::StrAppend(&line, " COMMAND...");
+    if (is_plain) {
+      for (const std::string& word : unexpected) absl::StrAppend(&line, " ", Quote(word));
+    }
+    if (!is_plain || unexpected.empty()) absl::StrAppend(&line, " COMMAND...");
     return absl::StrCat("Put -- before the command: ", line);
   }
-  if (marked || dashed == unexpected.end()) return "";
-  return absl::StrCat("If ", Quote(*dashed),
-                      " is a name and not an option, put -- before it: holdfast ", command, " -- ",
+  if (dashed == unexpected.end() || command.empty()) return "";
+  const std::string unknown = UnknownOption(command, options, *dashed);
+  const bool may_be_name = command != "run" && !marked && !absl::StartsWith(*dashed, "--") &&
+                           !absl::EndsWith(unknown, "?");
+  if (!may_be_name) return unknown;
+  return absl::StrCat(unknown, " If it is a name, put -- before it: holdfast ", command, " -- ",
                       Quote(*dashed));
 }
 
@@ -84,6 +133,12 @@ std::string HowToReach(client::TransportFailure failure, bool tls, bool has_cert
     case kNoResponse:
       return "holdfastd or its store may be stopped or overloaded, or the network may be dropping "
              "packets. See the daemon's log, and check --address (or HOLDFAST_ADDRESS).";
+    case kHttpServer:
+      return "This is an HTTP port, such as the console's (--admin) or the HTTP API's (--http). "
+             "Use the daemon's --listen address, by default port 7420.";
+    case kOtherProtocol:
+      return "Another kind of server listens there, perhaps the store. Use the daemon's --listen "
+             "address, by default port 7420.";
     case kClosedAtConnect:
       if (!tls) return "If the daemon uses TLS, set --tls-ca=FILE to the CA of its certificate.";
       if (has_certificate) return "The daemon may not trust the CA of --tls-cert.";
@@ -121,6 +176,19 @@ std::string LossWords(v1::LossReason reason) {
     default:
       return "unknown reason";
   }
+}
+
+std::string WhyLost(client::Session& session, const std::string& hold_id) {
+  const std::optional<client::Loss> loss = session.LossOf(hold_id);
+  if (loss.has_value() && loss->told && loss->message.empty()) return LossWords(loss->reason);
+  if (loss.has_value() ? loss->at_max_hold : session.EndsAtMaxHold(hold_id)) {
+    return loss.has_value() ? LossWords(v1::LOSS_REASON_MAX_HOLD)
+                            : "its --max-hold is about to end";
+  }
+  if (loss.has_value() && !loss->message.empty()) return loss->message;
+  if (session.IsMoving()) return "no daemon responds";
+  return loss.has_value() ? "it expired and was not renewed"
+                          : "the daemon has not renewed it in time; see the daemon's log";
 }
 
 }  // namespace holdfast::cli

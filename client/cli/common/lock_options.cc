@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/cli/common/lock_options.h"
 
+#include <limits>
 #include <map>
 #include <memory>
 
@@ -24,6 +25,10 @@ constexpr char kRunFooter[] =
     "deletion in the store. Work started through at, systemd-run, containers, ssh or sudo is\n"
     "not terminated.\n"
     "\n"
+    "The job must have ended when --max-hold is over, so it gets TERM earlier: by a quarter of\n"
+    "the lease, which --max-hold shortens, and at most by 5s. With --max-hold=10s it gets TERM\n"
+    "after about 7s.\n"
+    "\n"
     "The command survives a broken connection and a daemon's restart or crash, if a daemon\n"
     "responds in time: within 12s with the default lease. If holdfast is killed with KILL, the\n"
     "lock is free at once on a direct local connection. On other connections that takes up to\n"
@@ -37,6 +42,28 @@ class RunFormatter final : public CLI::Formatter {
     return "Usage: holdfast run KEY [OPTIONS] -- COMMAND [ARGUMENTS...]\n";
   }
 };
+
+CLI::Option* DefineOnLost(CLI::App* app, LockOptions* to) {
+  const auto on_lost = [to](const std::string& text) {
+    static const std::map<std::string, OnLost> kChoices = {
+        {"term", OnLost::kTerm}, {"kill", OnLost::kKill}, {"continue", OnLost::kContinue}};
+    const auto chosen = kChoices.find(text);
+    if (chosen == kChoices.end()) {
+      throw CLI::ValidationError("--on-lost must be term, kill or continue, not " + text);
+    }
+    to->on_lost = chosen->second;
+  };
+  return app
+      ->add_option_function<std::string>(
+          "--on-lost", on_lost,
+          "action when the lock is lost: term (TERM, then KILL; default), kill or continue")
+      ->type_name("term|kill|continue");
+}
+
+void DefineQuiet(CLI::App* app, LockOptions* to) {
+  app->add_flag("--quiet", to->quiet,
+                "do not report a busy lock or progress; errors and a lost lock are still reported");
+}
 
 }  // namespace
 
@@ -58,23 +85,10 @@ void DefineRun(CLI::App* app, RunOptions* to) {
       "keep the lock this long (at least 10s) after a disconnect, even if killed; 0: release");
   app->add_flag("--release-on-disconnect", to->release_on_disconnect,
                 "lose the lock as soon as the connection breaks");
-  const auto on_lost = [to](const std::string& text) {
-    static const std::map<std::string, OnLost> kChoices = {
-        {"term", OnLost::kTerm}, {"kill", OnLost::kKill}, {"continue", OnLost::kContinue}};
-    const auto chosen = kChoices.find(text);
-    if (chosen == kChoices.end()) {
-      throw CLI::ValidationError("--on-lost must be term, kill or continue, not " + text);
-    }
-    to->on_lost = chosen->second;
-  };
-  app->add_option_function<std::string>(
-         "--on-lost", on_lost,
-         "action when the lock is lost: term (TERM, then KILL; default), kill or continue")
-      ->type_name("term|kill|continue");
+  DefineOnLost(app, to);
   define.Duration("--kill-after", &to->kill_after,
                   "send KILL if the job still runs this long after TERM or INT (default: never)");
-  app->add_flag("--quiet", to->quiet,
-                "do not report a busy lock or progress; errors and a lost lock are still reported");
+  DefineQuiet(app, to);
   app->add_option("--retry", to->retry, "retry a failed command up to N times")
       ->type_name("N")
       ->check(WholeNumber(0, kMaxRetries));
@@ -90,31 +104,47 @@ void DefineRun(CLI::App* app, RunOptions* to) {
 
 void DefineHold(CLI::App* app, HoldOptions* to) {
   Definer define(app);
-  AcquireOptions& lock = to->lock;
-  lock.wait = RunOptions().wait;
-  define.Key(&lock.key);
-  define.Text("--state-file", &to->state_file, "file to write for check and release", "FILE")
-      ->required();
-  define.Duration("--max-hold", &lock.max_hold, "when the lock ends if it is never released")
-      ->required()
-      ->check(Definer::Check([](const std::string& text) {
-        const auto limit = ParseDuration(text, "--max-hold");
-        return limit.ok() && *limit == absl::ZeroDuration()
-                   ? absl::InvalidArgumentError("must not be 0")
-                   : absl::OkStatus();
-      }));
-  define.MoreKeys(&lock.more_keys);
-  define.Mode(&lock.mode);
+  define.Key(&to->key);
+  define.Text("--state-file", &to->state_file, "file to write for check and release", "FILE");
+  CLI::Option* const fd =
+      app->add_option("--fd", to->fd, "release when this descriptor is closed in all processes")
+          ->type_name("N")
+          ->check(WholeNumber(3, std::numeric_limits<int>::max()));
+  CLI::Option* const max_hold =
+      define
+          .Duration("--max-hold", &to->max_hold,
+                    "when the lock ends if it is never released; required without --fd")
+          ->check(Definer::Check([](const std::string& text) {
+            const auto limit = ParseDuration(text, "--max-hold");
+            return limit.ok() && *limit == absl::ZeroDuration()
+                       ? absl::InvalidArgumentError("must not be 0")
+                       : absl::OkStatus();
+          }));
+  define.MoreKeys(&to->more_keys);
+  define.Mode(&to->mode);
   define.Wait(
-      &lock.wait,
+      &to->wait,
       "timeout for reaching the daemon and acquiring, or forever (default 5s; 0: try once)");
-  define.Duration("--lease", &lock.lease,
+  define.Duration("--lease", &to->lease,
                   "how long the lock outlives the background process (usually 30s)");
-  define.Note([&lock](std::string text) { lock.note = std::move(text); },
-              "description of the holder");
+  DefineOnLost(app, to)->needs(fd);
+  DefineQuiet(app, to);
+  define.Note([to](std::string text) { to->note = std::move(text); },
+              "description of the holder (default: user@host and process)");
+  app->callback([to, max_hold] {
+    if (to->fd >= 0) return;
+    if (to->state_file.empty()) throw CLI::RequiredError("--state-file or --fd");
+    if (max_hold->count() == 0) throw CLI::RequiredError("--max-hold");
+  });
   app->footer(
-      "Returns once the lock is held, or with 124 if it is busy. Nothing stops your work if the\n"
-      "lock is lost, so run `holdfast check` before each critical step.");
+      "Returns once the lock is held, or with 124 if it is busy.\n"
+      "\n"
+      "With --state-file, the lock lasts until `holdfast release`. Nothing stops your work if it\n"
+      "is lost, so run `holdfast check` before each critical step.\n"
+      "\n"
+      "With --fd, it lasts as that of `flock 9` does: until the script, and the commands that it\n"
+      "has started, have ended or closed the descriptor. They are stopped if it is lost.\n"
+      "Example: exec 9>/dev/null; holdfast hold deploy --fd=9 || exit");
 }
 
 void DefineCheck(CLI::App* app, CheckOptions* to) {
@@ -127,7 +157,8 @@ void DefineAcquire(CLI::App* app, AcquireOptions* to) {
   define.Key(&to->key);
   define.MoreKeys(&to->more_keys);
   define.Mode(&to->mode);
-  define.Wait(&to->wait, "timeout for acquiring, or forever (default: try once)");
+  define.Wait(&to->wait,
+              "timeout for reaching the daemon and acquiring, or forever (default: try once)");
   define.Duration("--lease", &to->lease,
                   "time until the lock expires unless renewed (default 30s)");
   define.Duration("--max-hold", &to->max_hold, "maximum hold time (default: no limit)");

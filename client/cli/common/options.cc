@@ -7,8 +7,10 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/cli/common/advice.h"
+#include "client/cli/common/config_file.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/lock_options.h"
 #include "client/cli/common/option_definer.h"
@@ -38,6 +40,13 @@ constexpr char kFooter[] =
     "out; 125 lock lost; 126 command not executable; 127 command not found; 69 daemon\n"
     "unavailable; 77 denied by the policy; 64 usage error.";
 
+// HOLDFAST_TLS_CA for --tls-ca.
+std::string VariableOf(absl::string_view flag) {
+  std::string variable = absl::StrCat("HOLDFAST_", absl::AsciiStrToUpper(flag.substr(2)));
+  std::ranges::replace(variable, '-', '_');
+  return variable;
+}
+
 void DefineGlobal(CLI::App* app, GlobalOptions* to) {
   to->address = client::kDefaultAddress;
   app->add_option("--address", to->address,
@@ -46,9 +55,7 @@ void DefineGlobal(CLI::App* app, GlobalOptions* to) {
       ->type_name("ADDR")
       ->envname("HOLDFAST_ADDRESS");
   const auto tls = [app](const char* option, std::string* file, const char* help) {
-    std::string variable = absl::StrCat("HOLDFAST_", absl::AsciiStrToUpper(option + 2));
-    std::replace(variable.begin(), variable.end(), '-', '_');
-    return app->add_option(option, *file, help)->type_name("FILE")->envname(variable);
+    return app->add_option(option, *file, help)->type_name("FILE")->envname(VariableOf(option));
   };
   tls("--tls-ca", &to->tls.ca, "CA bundle used to verify the daemon; enables TLS");
   tls("--tls-cert", &to->tls.cert, "client certificate for mutual TLS");
@@ -69,6 +76,10 @@ void DefineGlobal(CLI::App* app, GlobalOptions* to) {
       ->type_name("NAME")
       ->envname("HOLDFAST_NAMESPACE")
       ->check(Definer::Check([](const std::string& text) { return CheckNamespace(text); }));
+  app->add_option("--config",
+                  "file with defaults for these variables (default /etc/holdfast/cli.conf)")
+      ->type_name("FILE")
+      ->envname("HOLDFAST_CLI_CONFIG");
   app->add_flag("--json", to->json, "print results and errors as JSON Lines");
 }
 
@@ -177,6 +188,61 @@ std::vector<std::string> CommandNames(const CLI::App& app) {
   return names;
 }
 
+// Those of the program and of the command that was chosen.
+std::vector<std::string> OptionNames(const CLI::App& app) {
+  std::vector<std::string> names;
+  for (const CLI::Option* const option : app.get_options()) names.push_back(option->get_name());
+  for (const CLI::App* const command : app.get_subcommands()) {
+    for (const CLI::Option* const option : command->get_options()) {
+      if (option->get_name() != "--help") names.push_back(option->get_name());
+    }
+  }
+  return names;
+}
+
+// Gives the global options that have neither a flag nor a variable their value from the file, and
+// notes the source of each.
+absl::Status ApplyConfigFile(CLI::App& app, const std::vector<std::string>& arguments,
+                             GlobalOptions& global) {
+  const CLI::Option* const config = app.get_option("--config");
+  const CLI::Option* const token = app.get_option("--auth-token");
+  const std::string path = config->count() > 0 ? config->as<std::string>() : kDefaultConfigFile;
+  const std::vector<CLI::Option*> options = app.get_options([&](const CLI::Option* option) {
+    return option != config && option->get_items_expected_max() > 0;
+  });
+  std::vector<ConfigVariable> variables;
+  for (const CLI::Option* const option : options) {
+    variables.push_back({.name = VariableOf(option->get_name()),
+                         .is_path = absl::StartsWith(option->get_type_name(), "FILE"),
+                         .is_secret = option == token});
+  }
+  const auto values = ReadConfigFile(path, /*required=*/config->count() > 0, variables);
+  if (!values.ok()) return values.status();
+  for (CLI::Option* const option : options) {
+    const std::string flag = option->get_name();
+    const auto value = values->find(VariableOf(flag));
+    std::string source = HasOption(arguments, flag) ? flag : VariableOf(flag);
+    // A token file would override the token, which ranks higher here.
+    const bool is_outranked = flag == "--auth-token-file" && token->count() > 0;
+    if (option->count() == 0 && value != values->end() && !is_outranked) {
+      source = path;
+      try {
+        option->add_result(value->second)->run_callback();
+      } catch (const CLI::ParseError& error) {
+        return absl::InvalidArgumentError(absl::StrCat(path, ": ", error.what()));
+      }
+    }
+    if (option->count() > 0) {
+      global.settings.push_back(
+          {flag.substr(2), option == token ? "(hidden)" : option->results().back(), source});
+    } else if (flag == "--address" || flag == "--namespace") {
+      global.settings.push_back(
+          {flag.substr(2), flag == "--address" ? global.address : "", "default"});
+    }
+  }
+  return absl::OkStatus();
+}
+
 // Everything behind the first `--`; `arguments` keeps what is before it. nullopt: there is none.
 std::optional<std::vector<std::string>> TakeCommand(std::vector<std::string>& arguments) {
   const auto mark = std::find(arguments.begin(), arguments.end(), "--");
@@ -233,7 +299,7 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   CLI::App* const run_app = command("run", "run a command under a lock");
   DefineRun(run_app, &run);
   CLI::App* const hold_app =
-      command("hold", "acquire a lock and renew it in the background, as across CI steps");
+      command("hold", "acquire a lock and keep it in the background, for a script or CI job");
   DefineHold(hold_app, &hold);
   CLI::App* const check_app = command("check", "check that a lock from hold is still held");
   DefineCheck(check_app, &check);
@@ -281,7 +347,12 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   const std::vector<std::string> names = CommandNames(app);
   const std::string chosen =
       FirstWord(arguments, {"--address", "--namespace", "--tls-ca", "--tls-cert", "--tls-key",
-                            "--tls-server-name", "--auth-token", "--auth-token-file"});
+                            "--tls-server-name", "--auth-token", "--auth-token-file", "--config"});
+  if (chosen == "help") {
+    arguments.erase(std::ranges::find(arguments, chosen));
+    arguments.emplace_back("--help");
+    return ParseCommandLine(std::move(arguments), out, err);
+  }
   if (!chosen.empty() && chosen != "--" &&
       std::find(names.begin(), names.end(), chosen) == names.end()) {
     return Complain(err, UnknownCommand(chosen, names), "");
@@ -292,21 +363,24 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
   if (chosen == "run") behind_mark = TakeCommand(arguments);
   arguments = SplitEmptyValues(arguments);
   if (HasOption(arguments, "--auth-token")) app.get_option("--auth-token-file")->envname("");
-  std::reverse(arguments.begin(), arguments.end());  // as CLI11 wants it
   try {
-    app.parse(std::move(arguments));
+    app.parse(std::vector(arguments.rbegin(), arguments.rend()));  // as CLI11 wants it
   } catch (const CLI::Success& help) {
     return app.exit(help, out, err);
   } catch (const CLI::ParseError& error) {
     const bool is_missing =
         error.get_exit_code() == static_cast<int>(CLI::ExitCodes::RequiredError);
-    std::string advice = WhatToType(chosen, app.remaining(true), marked);
+    std::string advice =
+        WhatToType(chosen, OptionNames(app), arguments, app.remaining(true), marked);
     const bool lacks_hold = (renew_app->parsed() && LacksHold(*renew_app)) ||
                             (release_app->parsed() && !has_state_file && LacksHold(*release_app));
     if (advice.empty() && is_missing && lacks_hold) advice = WhereToFindTheHold(chosen);
     return Complain(err, absl::StrCat(error.what(), advice.empty() ? "" : "\n", advice), chosen);
   }
   line.global.has_address = app.count("--address") > 0;
+  if (const absl::Status read = ApplyConfigFile(app, arguments, line.global); !read.ok()) {
+    return Complain(err, std::string(read.message()), "");
+  }
   if (run_app->parsed()) {
     if (!behind_mark.has_value() || behind_mark->empty()) {
       return Complain(err, "run needs a command: holdfast run KEY -- COMMAND...", "run");

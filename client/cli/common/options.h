@@ -17,15 +17,23 @@
 
 namespace holdfast::cli {
 
+// A global option, and where its value came from.
+struct Setting {
+  std::string name;    // "address"
+  std::string value;   // never a secret
+  std::string source;  // "--address", "HOLDFAST_ADDRESS", a file's path, or "default"
+};
+
 // Before or after the command's name.
 struct GlobalOptions {
   std::string program = "holdfast";  // as it was called, for lines that people copy
   std::string address;               // one daemon, or a comma-separated list
-  bool has_address = false;          // otherwise it is the default
+  bool has_address = false;          // by a flag or a variable
   client::TlsOptions tls;
   client::AuthOptions auth;
   std::string ns;  // empty: the daemon's default namespace
   bool json = false;
+  std::vector<Setting> settings;  // the address, the namespace, and all others that are set
 };
 
 // What `run` does to the command when the lock is lost.
@@ -82,9 +90,10 @@ struct ReleaseOptions {
   std::string hold_id;
 };
 
-struct HoldOptions {
-  AcquireOptions lock;
+// It has a state file, a descriptor or both.
+struct HoldOptions : LockOptions {
   std::string state_file;
+  int fd = -1;
 };
 
 struct CheckOptions {
@@ -175,7 +184,7 @@ struct CommandLine {
 // `arguments` without the program's name. Where there is nothing to do but to
 // exit (help, wrong usage), says why and answers the exit code. Reads
 // HOLDFAST_ADDRESS, HOLDFAST_NAMESPACE, HOLDFAST_OWNER and HOLDFAST_HOLD_ID
-// where their options are not given.
+// where their options are not given, and then the configuration file.
 std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> arguments,
                                                 std::ostream& out, std::ostream& err);
 

@@ -126,29 +126,35 @@ void Report::Busy(const std::string& key, const v1::AcquireResponse& answer) con
   if (answer.reason() == v1::NOT_ACQUIRED_REASON_WAIT_EXPIRED) {
     text = absl::StrCat("timed out waiting for ", key);
   }
-  for (const v1::Holder& holder : answer.holders()) {
-    absl::StrAppend(&text, object["holders"].empty() ? ": " : "; ", Describe(holder));
-    object["holders"].push_back(ToJson(holder));
-  }
+  absl::StrAppend(&text, DescribeRefusal(answer));
+  for (const v1::Holder& holder : answer.holders()) object["holders"].push_back(ToJson(holder));
   if (answer.reason() == v1::NOT_ACQUIRED_REASON_DEADLOCK) {
     object["cycle"] = CycleOf(answer);
     text = DescribeCycle(key, answer);
   } else if (answer.holders_hidden()) {
     object["holders_hidden"] = true;
-    absl::StrAppend(&text, "; the policy does not let you see who holds it");
-  } else if (answer.holders().empty()) {
-    absl::StrAppend(&text,
-                    ": it has no holder, but is kept locked by a minimum hold (--at-least), a "
-                    "release delay, or a PostgreSQL transaction that called assert_held");
-  }
-  if (answer.queue_length() > 0) {
-    absl::StrAppend(&text, "; ", answer.queue_length(), " waiting");
   }
   if (global_.json) {
     std::cout << Line(object) << std::flush;
   } else {
     WriteError(absl::StrCat("holdfast: ", text, "\n"));
   }
+}
+
+std::string DescribeRefusal(const v1::AcquireResponse& answer) {
+  std::string text;
+  for (const v1::Holder& holder : answer.holders()) {
+    absl::StrAppend(&text, text.empty() ? ": " : "; ", Describe(holder));
+  }
+  if (answer.holders_hidden()) {
+    absl::StrAppend(&text, "; the policy does not let you see who holds it");
+  } else if (answer.holders().empty()) {
+    absl::StrAppend(&text,
+                    ": it has no holder, but is kept locked by a minimum hold (--at-least), a "
+                    "release delay, or a PostgreSQL transaction that called assert_held");
+  }
+  if (answer.queue_length() > 0) absl::StrAppend(&text, "; ", answer.queue_length(), " waiting");
+  return text;
 }
 
 std::string Explain(const absl::Status& status, const GlobalOptions& global) {
@@ -173,7 +179,7 @@ std::string Explain(const absl::Status& status, const GlobalOptions& global) {
       return absl::StrCat("the daemon at ", address, " reports: ", words,
                           ". See its log for details.", later);
     case Reason::kGracePeriod:
-      return absl::StrCat("the daemon at ", address, " grants no locks yet: ", words, ".", later);
+      return absl::StrCat("the daemon at ", address, " grants no locks yet: ", words, ".");
     case Reason::kDraining:
       return absl::StrCat("the daemon at ", address, " reports: ", words, ".", later);
     case Reason::kUnauthenticated:
@@ -274,6 +280,12 @@ json ToJson(const v1::Grant& grant) {
     object["max_hold_remaining_ms"] = Millis(grant.max_hold_remaining());
   }
   return object;
+}
+
+std::string Describe(const Setting& setting) {
+  return absl::StrCat(setting.name, ": ",
+                      setting.value.empty() ? "the daemon's" : Plain(setting.value),
+                      setting.source == "default" ? " (" : " (from ", Plain(setting.source), ")");
 }
 
 std::string Describe(const v1::WaiterInLine& waiter) {

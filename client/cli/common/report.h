@@ -53,6 +53,10 @@ nlohmann::json ToJson(const v1::Holder& holder);
 nlohmann::json ToJson(const v1::WaiterInLine& waiter);
 nlohmann::json ToJson(const v1::Grant& grant);
 
+// "namespace: prod (from HOLDFAST_NAMESPACE)".
+std::string Describe(const Setting& setting);
+// What follows the key in a busy message: ": held by ...; 2 waiting".
+std::string DescribeRefusal(const v1::AcquireResponse& answer);
 // "held by 1a2b (backup, pid 7) for 3s, expires in 27s".
 std::string Describe(const v1::Holder& holder);
 // "5e6f waits (report, pid 8) for 2s, times out in 3s".

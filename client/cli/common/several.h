@@ -4,6 +4,7 @@
 // the answers of both kinds one kind.
 #pragma once
 
+#include <stop_token>
 #include <string>
 #include <vector>
 
@@ -35,13 +36,13 @@ bool WaitGoesOn(const Taken& taken, absl::Duration wait);
 // `taker`: a Session.
 template <typename Taker>
 absl::StatusOr<Taken> Take(Taker& taker, const v1::AcquireRequest& request, const ModeOptions& mode,
-                           const std::vector<std::string>& more_keys) {
+                           const std::vector<std::string>& more_keys, const std::stop_token& stop) {
   if (more_keys.empty()) {
-    auto answer = taker.Acquire(request);
+    auto answer = taker.Acquire(request, stop);
     if (!answer.ok()) return answer.status();
     return ToTaken(*std::move(answer), request.key());
   }
-  auto answer = taker.AcquireAll(ForAll(request, mode, more_keys));
+  auto answer = taker.AcquireAll(ForAll(request, mode, more_keys), stop);
   if (!answer.ok()) return answer.status();
   return ToTaken(*std::move(answer));
 }

@@ -5,9 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "client/lib/convert.h"
 #include "client/lib/sessionless_hold.h"
-#include "client/lib/stop.h"
 #include "src/base/durations.h"
 
 namespace holdfast::cli {
@@ -16,48 +14,7 @@ namespace {
 using client::HoldIsGone;
 using client::RequestAbout;
 
-constexpr absl::Duration kStopPollInterval = absl::Milliseconds(250);
-
-struct Lease {
-  v1::RenewRequest request;
-  BootTime valid_until;
-};
-
 }  // namespace
-
-void KeepAlive(client::UnaryCalls& calls, const std::vector<v1::Grant>& grants, BootTime sent,
-               const std::function<bool()>& should_stop) {
-  std::vector<Lease> leases;
-  leases.reserve(grants.size());
-  for (const v1::Grant& grant : grants) {
-    leases.push_back({RequestAbout<v1::RenewRequest>(grant),
-                      client::HoldValidity(sent, client::TimesOf(grant)).until()});
-  }
-  const MachineClock clock;
-  const absl::Duration length = client::FromMessage(grants.front().lease());
-  const absl::Duration interval = length / 6;
-  const auto until_next_round = [&](const absl::Status&) { return interval; };
-  BootTime renewed = clock.Now();
-  BootTime next = renewed + interval;
-  // A lock cannot be relied on after a whole lease without a renewal, but the store may know
-  // better.
-  while (!leases.empty() && clock.Now() < renewed + 2 * length && !should_stop()) {
-    if (const absl::Duration left = next - clock.Now(); left > absl::ZeroDuration()) {
-      client::Pause(std::min(left, kStopPollInterval), {});
-      continue;
-    }
-    next = clock.Now() + interval;
-    for (auto it = leases.begin(); it != leases.end();) {
-      const auto renewal = client::RenewHold(calls, it->request, it->valid_until, until_next_round);
-      if (renewal.ok()) {
-        renewed = clock.Now();
-        it->valid_until = renewal->valid_until;
-      }
-      // The other keys stay locked after one is lost, because the work may still be running.
-      it = HoldIsGone(renewal.status()) ? leases.erase(it) : it + 1;
-    }
-  }
-}
 
 absl::Status ReleaseLease(client::UnaryCalls& calls, const v1::Grant& grant, BootTime valid_until,
                           const Report& report) {

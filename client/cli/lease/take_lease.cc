@@ -8,8 +8,6 @@
 #include "client/cli/process/background_task.h"
 #include "client/lib/convert.h"
 #include "client/lib/sessionless_acquire.h"
-#include "client/lib/transport_failure.h"
-#include "src/base/status.h"
 
 namespace holdfast::cli {
 namespace {
@@ -34,14 +32,6 @@ SessionlessAcquire::Request LeaseRequest(const GlobalOptions& global,
   return ForAll(request, options.mode, options.more_keys);
 }
 
-// Whether the wait goes on after each daemon has been tried.
-bool WaitsOut(const absl::Status& failure, const client::Dialer& dialer, bool outlasts_outages) {
-  if (!dialer.ever_connected()) return outlasts_outages && MayBeStarting(failure);
-  const bool is_gone = ReasonOf(failure) == Reason::kDraining ||
-                       client::TransportFailureOf(failure) == client::TransportFailure::kNoListener;
-  return outlasts_outages || !is_gone || dialer.options().addresses.size() > 1;
-}
-
 Taken TakenOf(SessionlessAcquire::Response response, const std::string& key) {
   if (auto* const one = std::get_if<v1::AcquireResponse>(&response)) {
     return ToTaken(std::move(*one), key);
@@ -51,16 +41,15 @@ Taken TakenOf(SessionlessAcquire::Response response, const std::string& key) {
 
 }  // namespace
 
-absl::StatusOr<TakenLease> TakeLease(const GlobalOptions& global, const AcquireOptions& options,
-                                     bool outlasts_outages) {
+absl::StatusOr<TakenLease> TakeLease(const GlobalOptions& global, const AcquireOptions& options) {
   Signals signals;
   auto daemons = DaemonsOf(global);
   if (!daemons.ok()) return daemons.status();
   client::UnaryCalls& calls = (*daemons)->calls;
   SessionlessAcquire acquire(calls, LeaseRequest(global, options));
   const auto policy = [&](const absl::Status& failure) {
-    return WaitsOut(failure, calls.dialer(), outlasts_outages) ? options.wait
-                                                               : absl::ZeroDuration();
+    const bool waits = calls.dialer().ever_connected() || MayBeStarting(failure);
+    return waits ? options.wait : absl::ZeroDuration();
   };
   absl::StatusOr<SessionlessAcquire::Response> response;
   int signal = BackgroundTask([&](const std::stop_token& stop) {
@@ -80,8 +69,7 @@ absl::StatusOr<TakenLease> TakeLease(const GlobalOptions& global, const AcquireO
   if (signal != 0) DieOf(signal);
   signals.Restore();
   if (!response.ok()) return response.status();
-  return TakenLease{TakenOf(*std::move(response), options.key), acquire.sent(),
-                    *std::move(daemons)};
+  return TakenLease{TakenOf(*std::move(response), options.key), acquire.sent()};
 }
 
 }  // namespace holdfast::cli

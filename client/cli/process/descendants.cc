@@ -92,6 +92,24 @@ void VisitDescendants(pid_t root, Visitor visit) {
 
 Process OwnProcess() { return Look(AT_FDCWD, "/proc/self"); }
 
+std::vector<ProcessId> ListAncestors() {
+  std::vector<ProcessId> ancestors;
+  const int proc = open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  for (Process process = Look(proc, getppid()); process.pid > 0;
+       process = Look(proc, process.parent)) {
+    ancestors.emplace_back(process.pid, process.started);
+  }
+  close(proc);
+  return ancestors;
+}
+
+bool IsRunning(const ProcessId& id) {
+  const int proc = open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  const Process process = Look(proc, id.first);
+  close(proc);
+  return process.runs && process.started == id.second;
+}
+
 std::vector<Process> ListDescendants(pid_t root) {
   std::multimap<int, Process> by_depth;
   VisitDescendants(root, [&](const Process& one, int depth) { by_depth.emplace(depth, one); });

@@ -8,12 +8,14 @@
 // Not found: what others start on request (at, cron, systemd-run, a container's
 // daemon, ssh). Found but not killed: processes of another user (sudo).
 //
-// All but ListDescendants are safe after a fork of a process with threads. SIGCHLD must be blocked.
+// Those that return no vector are safe after a fork of a process with threads. SIGCHLD must be
+// blocked.
 #pragma once
 
 #include <sys/types.h>
 
 #include <cstdint>
+#include <utility>
 #include <vector>
 #include "src/base/clock.h"
 
@@ -33,6 +35,12 @@ struct Process {
 };
 
 Process OwnProcess();
+
+// A pid and Process::started, which together are never reused.
+using ProcessId = std::pair<pid_t, long long>;
+// This process's parent, its parent, and so on.
+std::vector<ProcessId> ListAncestors();
+bool IsRunning(const ProcessId& id);
 
 // All that live below `root`, each after its parent.
 std::vector<Process> ListDescendants(pid_t root);

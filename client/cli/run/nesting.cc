@@ -72,6 +72,7 @@ Environment EnvironmentInside(const Environment& environment,
   inside.push_back(absl::StrCat(kToken, first.token));
   inside.push_back(absl::StrCat(kKey, first.key));
   inside.push_back(absl::StrCat(kOwner, first.owner));
+  const absl::string_view outer = Value(environment, kChain);
   std::string tokens = kTokens;
   std::string chain = kChain;
   for (const LockAround& lock : locks) {
@@ -79,8 +80,12 @@ Environment EnvironmentInside(const Environment& environment,
     absl::StrAppend(&tokens, is_first ? "" : "\n", lock.token, " ", lock.key);
     absl::StrAppend(&chain, is_first ? "" : ",", ChainName(lock.key), lock.hold_id, "=",
                     lock.owner);
+    // Nested runs count the acquires of a permit, so they must know of one that no run has made.
+    if (lock.is_permit && Value(environment, kOwner) == lock.owner &&
+        !absl::StrContains(outer, lock.owner) && Value(environment, kKey) == lock.key) {
+      absl::StrAppend(&chain, ",", ChainName(lock.key), "=", lock.owner);
+    }
   }
-  const absl::string_view outer = Value(environment, kChain);
   inside.push_back(std::move(tokens));
   inside.push_back(absl::StrCat(chain, outer.empty() ? "" : ",", outer));
   return inside;

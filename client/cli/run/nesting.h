@@ -42,6 +42,7 @@ struct LockAround {
   std::string owner;
   std::string hold_id;
   int64_t token = 0;
+  bool is_permit = false;
 };
 
 // What the command is given. `locks` has at least one.

@@ -13,8 +13,8 @@ namespace holdfast::cli {
 class LockRelease {
  public:
   // Releases the locks that are held and acknowledges those that are lost, without waiting. The
-  // session and the grants must outlive this object.
-  LockRelease(client::Session& session, const std::vector<v1::Grant>& grants);
+  // session and the grants must outlive this object. `undo`: they were never used.
+  LockRelease(client::Session& session, const std::vector<v1::Grant>& grants, bool undo = false);
 
   // Waits until a daemon has confirmed each release, or its lock would have expired.
   void Await(const std::stop_token& stop = {}) const;

@@ -150,9 +150,9 @@ void Supervisor::NoteValidity() {
 void Supervisor::MindHold(BootTime now) {
   if (stopping_) return KillIfDue(now);
   if (outcome_.lost) return;
-  const std::optional<client::Loss> loss = p_.session->LossOf(Weakest().hold_id());
-  if (loss.has_value()) {
-    BeginToStop(now, PlanStopNow(now, valid_until_, span_), WhyLost(loss));
+  if (p_.session->LossOf(Weakest().hold_id()).has_value()) {
+    BeginToStop(now, PlanStopNow(now, valid_until_, span_),
+                WhyLost(*p_.session, Weakest().hold_id()));
     return;
   }
   // A renewal that this process learns of only now has come too late for the job.
@@ -160,7 +160,7 @@ void Supervisor::MindHold(BootTime now) {
     return BeginToStop(now, plan_, "holdfast was stopped or stalled for too long");
   }
   NoteValidity();
-  if (now >= StopAt()) BeginToStop(now, plan_, WhyLost(loss));
+  if (now >= StopAt()) BeginToStop(now, plan_, WhyLost(*p_.session, Weakest().hold_id()));
 }
 
 void Supervisor::BeginToStop(BootTime now, const StopTimes& plan, const std::string& why) {
@@ -193,12 +193,6 @@ void Supervisor::ReportUnkillable() const {
                                                ", so a part of the job is still running"));
     return;
   }
-}
-
-std::string Supervisor::WhyLost(const std::optional<client::Loss>& loss) const {
-  if (!loss.has_value()) return "its lease or its --max-hold is about to end";
-  if (!loss->message.empty()) return loss->message;
-  return loss->told ? LossWords(loss->reason) : "it expired and was not renewed";
 }
 
 BootTime Supervisor::NextWake(BootTime now) const {

@@ -65,7 +65,6 @@ class Supervisor {
   void ReportUnkillable() const;
   // The first hold that is lost, or whose time is over first.
   const v1::Grant& Weakest() const;
-  std::string WhyLost(const std::optional<client::Loss>& loss) const;
   // Of what cannot be ended: to say any earlier that all has stopped would give the key on.
   BootTime GiveUpAt() const;
   // When a hold that nobody declares lost has to be given up.

@@ -6,9 +6,11 @@
 
 #include <algorithm>
 #include <climits>
+#include <cstdlib>
 #include <mutex>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "client/cli/common/connection.h"
 #include "client/cli/common/report.h"
@@ -18,6 +20,7 @@
 #include "client/cli/run/take_nested.h"
 #include "client/lib/convert.h"
 #include "src/base/durations.h"
+#include "src/base/features.h"
 #include "src/base/limits.h"
 #include "src/base/names.h"
 #include "src/base/status.h"
@@ -86,19 +89,20 @@ void Tell(const Report& report, const client::SessionEvent& event) {
 
 // How long either side may be silent. It is also how long a killed run keeps its lock, if the
 // daemon has no proof of its end.
-absl::Duration TtlFor(const LockOptions& options) {
+absl::Duration TtlFor(const LockOptions& options, const Holder& holder) {
   if (options.reconnect_grace > absl::ZeroDuration()) return limits::kDefaultTtl;
-  return std::clamp(options.lease.value_or(limits::kDefaultLease), limits::kDefaultTtl,
+  return std::clamp(options.lease.value_or(limits::kDefaultLease),
+                    holder.works_elsewhere ? limits::kMinTtl : limits::kDefaultTtl,
                     limits::kMaxTtl);
 }
 
 client::SessionOptions SessionOptionsFor(const client::Dialer& dialer, size_t turn,
-                                         const LockOptions& options, const Report& report,
-                                         client::BootTimer* wake) {
+                                         const LockOptions& options, const Holder& holder,
+                                         const Report& report, client::BootTimer* wake) {
   client::SessionOptions session;
-  session.client_name = "holdfast run";
+  session.client_name = holder.client_name;
   dialer.Route(turn, session);
-  session.ttl = TtlFor(options);
+  session.ttl = TtlFor(options, holder);
   // Of a 30 s lease, 20 s remain before a renewal. Stopping the command takes 5 s, so a 12 s outage
   // fits only if the last pong is recent.
   session.max_ping_interval = std::max(session.ttl / 30, absl::Seconds(1));
@@ -106,11 +110,14 @@ client::SessionOptions SessionOptionsFor(const client::Dialer& dialer, size_t tu
   session.reconnect_grace = options.reconnect_grace.value_or(absl::ZeroDuration());
   session.release_on_disconnect =
       options.release_on_disconnect || options.reconnect_grace == absl::ZeroDuration();
+  // Without its address a connection is never direct, and proves nothing about this process.
+  if (holder.works_elsewhere) session.address.clear();
   const auto keeper = std::make_shared<ConnectionKeeper>();
-  session.reconnect = [dial = std::move(session.reconnect),
-                       keeper](const client::ResumeAttempt& attempt) {
+  session.reconnect = [dial = std::move(session.reconnect), keeper,
+                       direct = !holder.works_elsewhere](const client::ResumeAttempt& attempt) {
     auto dialed = dial(attempt);
-    if (!dialed.ok()) return dialed;
+    if (dialed.ok() && !direct) dialed->address.clear();
+    if (!dialed.ok() || !direct) return dialed;
     // A local connection is kept before the session moves to it, and a slower one at kBack. During
     // a probe, so is the connection that the session still uses.
     client::AwaitConnection(*dialed->channel, absl::Milliseconds(250));
@@ -123,6 +130,13 @@ client::SessionOptions SessionOptionsFor(const client::Dialer& dialer, size_t tu
     wake->Wake();
   };
   return session;
+}
+
+// cron mails whatever a job prints, so a wait is reported only where somebody reads along.
+bool HasAudience() {
+  const char* const variable = std::getenv("CI");
+  const absl::string_view ci = variable == nullptr ? "" : variable;
+  return isatty(STDERR_FILENO) == 1 || (!ci.empty() && ci != "false" && ci != "0");
 }
 
 // Where no daemon was seen yet: it may have gone just then, but whoever listens may also be none.
@@ -165,8 +179,14 @@ class LockTaker {
     had_session_ = false;
     const auto channel = dialer_.Dial(turn);
     if (!channel.ok()) return channel.status();
-    auto opened =
-        Session::Open(*channel, SessionOptionsFor(dialer_, turn, options_, report_, wake_));
+    auto session_options = SessionOptionsFor(dialer_, turn, options_, holder_, report_, wake_);
+    auto opened = Session::Open(*channel, session_options);
+    // A daemon before 0.3.0 releases at the end of the stream, unless there is a grace.
+    if (opened.ok() && holder_.works_elsewhere &&
+        !absl::c_linear_search((*opened)->opened().features(), kResumeFeature)) {
+      session_options.reconnect_grace = session_options.ttl;
+      opened = Session::Open(*channel, std::move(session_options));
+    }
     if (!opened.ok()) return opened.status();
     had_session_ = true;
     dialer_.NoteConnected();
@@ -175,8 +195,7 @@ class LockTaker {
       session_.swap(*opened);
     }
     UnaryCalls calls(dialer_, {}, turn);
-    auto taken = TakeInside(holder_.environment, calls, *session_,
-                            RequestFor(global_, options_, holder_), options_, limit_);
+    auto taken = Acquire(calls);
     if (taken.ok()) {
       taken_ = *std::move(taken);
       return absl::OkStatus();
@@ -186,6 +205,29 @@ class LockTaker {
     const bool expired = ReasonOf(taken.status()) == Reason::kSessionExpired;
     return expired && clock_.Now() < limit_ ? absl::UnavailableError(taken.status().message())
                                             : taken.status();
+  }
+
+  // The first attempt does not wait, so that it can say for whom the second does.
+  absl::StatusOr<Taken> Acquire(UnaryCalls& calls) {
+    const auto take = [&](BootTime limit) {
+      return TakeInside(holder_.environment, calls, *session_,
+                        RequestFor(global_, options_, holder_), options_, limit);
+    };
+    if (std::exchange(announces_wait_, false)) {
+      auto tried = take(BootTime());
+      const bool in_grace = ReasonOf(tried.status()) == Reason::kGracePeriod;
+      if (tried.ok() ? !tried->grants.empty() : !in_grace && !absl::IsUnavailable(tried.status())) {
+        return tried;
+      }
+      if (tried.ok() || in_grace) {
+        const std::string why = in_grace ? absl::StrCat(": ", tried.status().message())
+                                         : DescribeRefusal(tried->refusal);
+        report_.Progress(
+            "waiting_for_lock",
+            absl::StrCat("waiting for ", in_grace ? options_.key : tried->busy_key, why));
+      }
+    }
+    return take(limit_);
   }
 
   // A daemon that is starting, as after a reboot, is waited for like the lock.
@@ -215,6 +257,7 @@ class LockTaker {
   int broken_ = 0;
   bool had_session_ = false;  // in the last attempt
   bool told_ = false;
+  bool announces_wait_ = options_.wait > absl::ZeroDuration() && !options_.quiet && HasAudience();
   Taken taken_;
 
   std::mutex mutex_;

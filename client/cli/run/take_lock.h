@@ -18,8 +18,11 @@ namespace holdfast::cli {
 
 // Who takes the lock.
 struct Holder {
+  std::string client_name;
   std::string program;      // for the default note
   Environment environment;  // names the outer runs, whose locks it may re-enter
+  // The work is in other processes, so the end of this one frees nothing before a lease has passed.
+  bool works_elsewhere = false;
 };
 
 struct Attempt {

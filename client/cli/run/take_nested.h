@@ -5,6 +5,10 @@
 // A key that an outer run holds is acquired as that run's owner, but only while its hold exists in
 // the store. That is checked before and after the acquire: leftover processes keep the environment,
 // and would otherwise all enter together under an owner that is long gone.
+//
+// An outer permit is lent to one nested run at a time. The store counts the owner's acquires, so a
+// run that finds more of them than it has outer runs knows that another has the loan. It then waits
+// for a permit of its own or for the loan, whichever comes first.
 #pragma once
 
 #include "absl/status/statusor.h"

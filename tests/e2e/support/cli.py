@@ -14,9 +14,9 @@ HOLDFAST = f"{BIN}/holdfast"
 def holdfast(address, *arguments, env=None, stdin=None, within=TIMEOUT):
     """Runs it to its end."""
     return subprocess.run([HOLDFAST, f"--address={address}", *arguments], input=stdin, capture_output=True, text=True,
-                          timeout=within, env={**os.environ, **(env or {})})
+                          timeout=within, env={**os.environ, "CI": "", **(env or {})})
 
 
 def start_holdfast(address, *arguments, env=None, before=()):
     """Leaves it running. It may outlive a killed test: what it starts has to end by itself, too."""
-    return Program([*before, HOLDFAST, f"--address={address}", *arguments], env=env)
+    return Program([*before, HOLDFAST, f"--address={address}", *arguments], env={"CI": "", **(env or {})})

@@ -36,7 +36,7 @@ class Jobs(ExitStack):
         self.folder = folder
         lock = "flock -n -E 124 lock" if tool == "flock" else f"holdfast run {folder.name} --wait=0 --"
         self._env = {"PATH": f"{os.path.abspath(BIN)}:{os.environ['PATH']}", "HOLDFAST_ADDRESS": address,
-                     "LOCK": lock, "KEY": folder.name, "HISTFILE": "", "PS1": "ready>"}
+                     "LOCK": lock, "KEY": folder.name, "HISTFILE": "", "CI": "", "PS1": "ready>"}
         self.script("worker", WORKER)
         self.callback(self.finish)
 

@@ -217,6 +217,28 @@ TEST_F(OptionsTest, ARunWithoutTheMarkIsToldWhatToType) {
   EXPECT_THAT(err_.str(), HasSubstr("holdfast run KEY -- true"));
 }
 
+TEST_F(OptionsTest, ASuggestionIsRightOrAbsent) {
+  const std::vector<std::pair<std::vector<std::string>, std::string>> cases = {
+      {{"run", "k", "--wiat=5s", "--", "true"},
+       "--wiat is not an option of run. Did you mean --wait?"},
+      {{"inspect", "k", "-json"}, "Did you mean --json?"},
+      {{"inspect", "k", "--adress=a:1"}, "Did you mean --address?"},
+      {{"inspect", "k", "--wait=1s"}, "--wait is not an option of inspect.\n"},
+      {{"run", "-n", "k", "true"}, "For flock's -n, use --wait=0"},
+      {{"run", "k", "-c", "echo hi"}, "use -- sh -c 'COMMAND'"},
+      {{"run", "k", "ls", "-l"}, "holdfast run KEY -- ls -l\n"},
+      {{"run", "k", "make", "--quiet"}, "holdfast run KEY -- COMMAND...\n"},
+      {{"unlock", "k"}, "`holdfast release`"},
+      {{"stop"}, "stop is not a command.\n"}};
+  for (const auto& [arguments, advice] : cases) {
+    err_.str("");
+    EXPECT_EQ(Refused(arguments), kExitUsage);
+    EXPECT_THAT(err_.str(), HasSubstr(advice));
+  }
+  EXPECT_EQ(Refused({"help", "run"}), kExitOk);
+  EXPECT_THAT(out_.str(), HasSubstr("Usage: holdfast run KEY"));
+}
+
 TEST_F(OptionsTest, AWrongChoiceIsToldTheRightOnes) {
   EXPECT_EQ(Refused({"run", "k", "--on-lost=foo", "--", "true"}), kExitUsage);
   EXPECT_THAT(err_.str(), HasSubstr("--on-lost must be term, kill or continue, not foo"));

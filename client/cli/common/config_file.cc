@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/cli/common/config_file.h"
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdio>
+#include <cstring>
+#include <memory>
+#include <vector>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+
+namespace holdfast::cli {
+namespace {
+
+using Values = std::map<std::string, std::string>;
+
+constexpr size_t kMaxConfigBytes = 64 << 10;
+
+absl::StatusOr<std::string> ReadConfigText(const std::string& path, bool required) {
+  const std::unique_ptr<FILE, int (*)(FILE*)> file(fopen(path.c_str(), "re"), fclose);
+  if (file == nullptr && !required && (errno == ENOENT || errno == ENOTDIR)) return "";
+  if (file == nullptr) return absl::InvalidArgumentError(strerror(errno));
+  std::string text(kMaxConfigBytes + 1, '\0');
+  text.resize(fread(text.data(), 1, text.size(), file.get()));
+  if (ferror(file.get()) != 0) return absl::InvalidArgumentError(strerror(errno));
+  if (text.size() > kMaxConfigBytes) return absl::InvalidArgumentError("it is larger than 64 KiB");
+  if (absl::StrContains(text, '\0')) return absl::InvalidArgumentError("it is not UTF-8 text");
+  return std::string(absl::StripPrefix(text, "\xEF\xBB\xBF"));
+}
+
+// Without its quotes and a comment behind it.
+absl::StatusOr<absl::string_view> ValueOf(absl::string_view text) {
+  const bool is_quoted = absl::StartsWith(text, "\"") || absl::StartsWith(text, "'");
+  const size_t end = is_quoted ? text.find(text.front(), 1) : text.find_first_of(" \t");
+  if (is_quoted && end == absl::string_view::npos) {
+    return absl::InvalidArgumentError("the closing quote is missing");
+  }
+  const absl::string_view rest =
+      end == absl::string_view::npos ? "" : absl::StripAsciiWhitespace(text.substr(end + 1));
+  if (!rest.empty() && rest.front() != '#') {
+    return absl::InvalidArgumentError("a value with spaces needs quotes");
+  }
+  return is_quoted ? text.substr(1, end - 1) : text.substr(0, end);
+}
+
+absl::Status ReadLine(absl::string_view line, absl::Span<const ConfigVariable> variables,
+                      Values& values) {
+  const size_t equals = line.find('=');
+  if (equals == absl::string_view::npos) return absl::InvalidArgumentError("expected NAME=VALUE");
+  const std::string name(
+      absl::StripAsciiWhitespace(absl::StripPrefix(line.substr(0, equals), "export ")));
+  const auto* const variable = std::ranges::find(variables, name, &ConfigVariable::name);
+  if (variable == variables.end()) {
+    std::vector<std::string> names;
+    for (const ConfigVariable& each : variables) {
+      if (!each.is_secret) names.push_back(each.name);
+    }
+    return absl::InvalidArgumentError(
+        absl::StrCat("unknown name; expected one of ", absl::StrJoin(names, ", ")));
+  }
+  if (variable->is_secret) {
+    return absl::InvalidArgumentError(
+        absl::StrCat(name, " would be readable by every user; set ", name, "_FILE instead"));
+  }
+  const auto value = ValueOf(absl::StripAsciiWhitespace(line.substr(equals + 1)));
+  if (!value.ok()) return value.status();
+  if (value->empty()) return absl::OkStatus();
+  if (variable->is_path && value->front() != '/') {
+    return absl::InvalidArgumentError(absl::StrCat(name, " must be an absolute path"));
+  }
+  if (!values.emplace(name, *value).second) {
+    return absl::InvalidArgumentError(absl::StrCat(name, " is set twice"));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+absl::StatusOr<Values> ReadConfigFile(const std::string& path, bool required,
+                                      absl::Span<const ConfigVariable> variables) {
+  const absl::StatusOr<std::string> text = ReadConfigText(path, required);
+  if (!text.ok()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("cannot read ", path, ": ", text.status().message()));
+  }
+  Values values;
+  int number = 0;
+  // Some editors end lines with CR alone.
+  for (absl::string_view line :
+       absl::StrSplit(*text, absl::StrContains(*text, '\n') ? '\n' : '\r')) {
+    ++number;
+    line = absl::StripAsciiWhitespace(line);
+    if (line.empty() || line.front() == '#') continue;
+    if (const absl::Status read = ReadLine(line, variables, values); !read.ok()) {
+      return absl::InvalidArgumentError(absl::StrCat(path, ":", number, ": ", read.message()));
+    }
+  }
+  return values;
+}
+
+}  // namespace holdfast::cli

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The system-wide defaults of the CLI, for callers whose environment is reset, as by sudo and cron.
+// Each line is NAME=VALUE, so a shell and systemd's EnvironmentFile can read the same file.
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "absl/types/span.h"
+
+namespace holdfast::cli {
+
+inline constexpr char kDefaultConfigFile[] = "/etc/holdfast/cli.conf";
+
+struct ConfigVariable {
+  std::string name;
+  bool is_path = false;    // must be absolute, because the file serves every working directory
+  bool is_secret = false;  // is refused, because every user reads the file
+};
+
+// The values by name. A file that exists but cannot be read or understood is an error: its caller
+// would otherwise lock in another namespace than everybody else. No error has a value in it.
+absl::StatusOr<std::map<std::string, std::string>> ReadConfigFile(
+    const std::string& path, bool required, absl::Span<const ConfigVariable> variables);
+
+}  // namespace holdfast::cli

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Watches a descriptor of the caller, for `hold --fd`.
+//
+// It locks one random byte of the open file. The kernel ends that lock when the last copy of the
+// descriptor is closed, in whatever process and however that process ends. Other users of the file
+// lock other bytes, so the file can be shared, and can be /dev/null.
+#pragma once
+
+#include <sys/types.h>
+
+#include <atomic>
+#include <memory>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "client/lib/boot_timer.h"
+
+namespace holdfast::cli {
+
+class Descriptor {
+ public:
+  // This process must close its own copy of `fd` later. Errors are usage errors.
+  static absl::StatusOr<std::unique_ptr<Descriptor>> Mark(int fd);
+
+  // Wakes `wake` when it is closed. Both objects must live until the process ends.
+  void Watch(client::BootTimer* wake);
+  bool closed() const { return closed_; }
+  // The processes that have it open, as far as this user can see.
+  std::vector<pid_t> Holders() const;
+
+ private:
+  Descriptor(int reopened, off_t byte) : reopened_(reopened), byte_(byte) {}
+
+  const int reopened_;  // the same file, without a share in the lock
+  const off_t byte_;
+  std::atomic<bool> closed_ = false;
+};
+
+}  // namespace holdfast::cli
