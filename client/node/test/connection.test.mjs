@@ -249,7 +249,7 @@ function scriptDaemon(address, openMs = 0) {
   const call = Object.assign(new EventEmitter(), {end: () => sent.push('end'), cancel: () => undefined});
   const emit = (event) => process.nextTick(() => call.emit('data', {events: [event]}));
   call.write = ({open, close, commands = []}) => {
-    if (open) setTimeout(openMs).then(() => emit({opened: {features: [], ttl: toDuration(2000)}}));
+    if (open) setTimeout(openMs).then(() => emit({opened: {features: ['resume'], ttl: toDuration(2000)}}));
     if (close) sent.push('close');
     for (const {requestId, ...command} of commands) {
       sent.push(...Object.keys(command));
