@@ -108,7 +108,7 @@ public sealed class HoldfastClient : IHoldfastClient, IAsyncDisposable, IDisposa
     /// <inheritdoc/>
     public async IAsyncEnumerable<Leader?> ObserveAsync(string election, [EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
-        using var observer = new LeaderObserver(Pool.Dialer, Arguments.Key(election));
+        using var observer = new LeaderObserver(Pool.Dialer, Arguments.Key(election), Pool.Closing);
         await Pool.WaitAsync(Pool.Releases.SettleAsync([election]), cancellationToken).ConfigureAwait(false);
         while (true) yield return await Pool.UntilClosedAsync(observer.NextAsync, cancellationToken).ConfigureAwait(false);
     }

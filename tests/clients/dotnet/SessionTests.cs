@@ -69,6 +69,17 @@ internal sealed class SessionTests : TestBase
         }
     }
 
+    public static void ASessionWithoutATtlStopsRepeatingAReleaseAfterItsLease()
+    {
+        var rig = new Rig(ttl: 0);
+        rig.Release(rig.Acquire());
+        rig.Session.OnStreamEnd(rig.Open[0], Error.NoResponse, cut: true);
+        rig.Advance(29);
+        Check(!rig.Session.Ended);
+        rig.Advance(32);
+        Check(rig.Session.Ended && rig.Open.Count == 0);
+    }
+
     public static void AnUnansweredReleaseDoesNotFailFinishedWork()
     {
         var rig = new Rig(new() { ReleaseOnDisconnect = true }, ttl: 60);

@@ -7,7 +7,7 @@ using Holdfast.Wire;
 namespace Holdfast.Locking;
 
 /// <summary>Turns a key's state and watch events into changes of leader, for one reader.</summary>
-internal sealed class LeaderObserver(Dialer dialer, string key) : IDisposable
+internal sealed class LeaderObserver(Dialer dialer, string key, CancellationToken closing) : IDisposable
 {
     private readonly Queue<Leader?> _changes = new(); // from one response
     private Connection? _connection;
@@ -43,9 +43,10 @@ internal sealed class LeaderObserver(Dialer dialer, string key) : IDisposable
         // The pending read is about to fail, which must not count as an unobserved exception.
         _next?.ContinueWith(read => read.Exception, TaskScheduler.Default);
         _detecting?.Cancel();
+        _detecting?.Dispose();
         _connection?.Dispose();
         _watch?.Dispose();
-        (_connection, _watch, _next) = (null, null, null);
+        (_connection, _detecting, _watch, _next) = (null, null, null, null);
     }
 
     private async Task StartAsync(int turn, CancellationToken cancellation)
@@ -56,7 +57,7 @@ internal sealed class LeaderObserver(Dialer dialer, string key) : IDisposable
         _watch = await _connection.StartAsync(Connection.LockService + "Watch", request, limit.Token).ConfigureAwait(false);
         await _watch.ReadAsync<WatchResponse>(limit.Token).ConfigureAwait(false); // confirms that the watch has begun
         dialer.Reached = true;
-        _ = DisconnectOnFailureAsync(_connection, (_detecting = new()).Token);
+        _ = DisconnectOnFailureAsync(_connection, (_detecting = CancellationTokenSource.CreateLinkedTokenSource(closing)).Token);
         await InspectAsync(cancellation).ConfigureAwait(false);
     }
 

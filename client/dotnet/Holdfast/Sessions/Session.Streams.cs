@@ -114,7 +114,7 @@ internal sealed partial class Session
         var probe = _holds.All.Where(hold => hold.Loss is null).MinBy(hold => hold.Validity.Until)?.Grant is { } held
             ? new Probe { Namespace = held.Namespace, Key = held.Key, StoreId = _opened!.StoreId }
             : new Probe { Namespace = _settings.Namespace, Key = _calls.Snapshot().OfType<AcquireCall>().FirstOrDefault()?.Request.Keys[0] ?? "" };
-        // An old relay drops the probe, and would forward an empty message without the ping.
+        // Without the ping, a relay that knows no probes could drop the message as empty.
         return new SessionRequest { Probe = probe, Commands = [new() { Ping = new() }] };
     }
 

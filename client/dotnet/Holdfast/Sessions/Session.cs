@@ -239,11 +239,15 @@ internal sealed partial class Session
             _transport.Avoid(_selector.Current!.Turn);
             End(NoDaemon);
         }
-        else if (!Online && Idle && (Established || _closed)) End(NoDaemon);
+        else if (!Online && (Idle || OwesNothingLive()) && (Established || _closed)) End(NoDaemon);
         else if (Retired && Serving && done && !_unconfirmed) Finish(Draining);
         else if (_closed && HasHandles) _closingSince = _clock.Active;
         else if (_closed && ClosingTimedOut()) Finish(Error.Closed);
     }
+
+    // Without a TTL, nothing else ends the repeats of commands that nobody awaits. A grant that they could concern has expired by then.
+    private bool OwesNothingLive() =>
+        _holds.All.Count == 0 && _clock.Now - _lastPing > 2 * DefaultLease && Array.TrueForAll(_calls.Snapshot(), call => call.Finished);
 
     private bool ClosingTimedOut()
     {
