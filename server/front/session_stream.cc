@@ -13,29 +13,6 @@
 #include "src/base/status.h"
 
 namespace holdfast::server {
-namespace {
-
-// One line for all that a session loses at once.
-void LogLosses(absl::Span<const engine::Event> events, absl::string_view session) {
-  const engine::Lost* first = nullptr;
-  size_t count = 0;
-  for (const engine::Event& event : events) {
-    const auto* lost = std::get_if<engine::Lost>(&event.body);
-    if (lost == nullptr) continue;
-    ++count;
-    if (first == nullptr) first = lost;
-  }
-  if (first == nullptr) return;
-  LogWarn("a session lost holds",
-          {{"session", std::string(session)},
-           {"holds", absl::StrCat(count)},
-           {"key", first->name.ToString()},
-           {"owner", OwnerFingerprint(first->owner)},
-           {"reason", v1::LossReason_Name(static_cast<int>(first->reason))}});
-}
-
-}  // namespace
-
 void SessionStream::Start(const Front& front, std::unique_ptr<SessionTransport> transport) {
   std::shared_ptr<SessionStream> stream(new SessionStream(front, std::move(transport)));
   stream->self_ = stream;
@@ -177,7 +154,6 @@ void SessionStream::ReadOn() {
 }
 
 bool SessionStream::Deliver(absl::Span<engine::Event> events) {
-  LogLosses(events, handshake_.session_id());  // which only this thread sets
   if (front_.access->has_policy()) AuditRefusals(events);
   std::unique_lock<std::mutex> lock(mutex_);
   const bool was_opening = handshake_.is_opening();

@@ -123,6 +123,9 @@ void Checker::OnLossReported(const std::string& hold_id, int64_t token, LossReas
                              const char* to_whom) {
   world_.Note(hold_id, " is reported to ", to_whom, " as ", NameOf(reason));
   Count("losses reported by daemons");
+  if (strict_ && losses_need_grants_ && !WasGranted(hold_id)) {
+    Fail(hold_id, " reached no client, but is reported to ", to_whom, " as ", NameOf(reason));
+  }
   History& history = histories_[hold_id];
   history.reports.emplace(std::pair(token, reason), to_whom);
   CheckReports(history);

@@ -63,6 +63,8 @@ class Checker {
   Checker(World* world, Coverage* coverage) : world_(*world), coverage_(*coverage) {}
 
   void set_strict(bool strict) { strict_ = strict; }
+  // For scenarios in which no client dies: nobody can lose what no client has received.
+  void ExpectLossesOnlyOfGrants() { losses_need_grants_ = true; }
   bool strict() const { return strict_; }
   // From now on, what clients rely on must be in this store.
   void CompareWith(TableServer* store) { store_ = store; }
@@ -132,6 +134,7 @@ class Checker {
   World& world_;
   Coverage& coverage_;
   bool strict_ = false;
+  bool losses_need_grants_ = false;
   TableServer* store_ = nullptr;
   std::vector<Holder*> holders_;
   Nanos lost_data_at_ = -1;

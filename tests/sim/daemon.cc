@@ -81,6 +81,11 @@ void ServerStream::Deliver(absl::Span<engine::Event> events) {
 }
 
 void ServerStream::OnBreak() {
+  // A daemon that wakes acts on a stream's old messages before it reads the reset behind them.
+  World& world = daemon_.world_;
+  if (daemon_.process_.FrozenSince(world.now() - 30 * kMillisecond) && world.Chance(0.7)) {
+    return daemon_.process_.After(world.Millis(1, 10), [this] { OnBreak(); });
+  }
   if (std::exchange(finished_, true)) return;
   const BootTime now = daemon_.process_.Now();
   // gRPC reports the failed read and the cancellation in either order.

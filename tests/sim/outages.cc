@@ -184,6 +184,7 @@ void Outages::FreezeAll() {
 
 void Outages::Run() {
   s_.checker.set_strict(true);
+  s_.checker.ExpectLossesOnlyOfGrants();
   s_.workload.leases = {limits::kDefaultLease};
   s_.workload.gap = kSecond;
   s_.workload.longest_wait = 30 * kSecond;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/engine/holding/loss_reports.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "src/base/limits.h"
@@ -26,6 +27,14 @@ bool NeedsProof(const Hold& hold, LossReason reason, BootTime now) {
   const bool has_run_out = reason == LossReason::kLeaseExpired && session.stationary() &&
                            session.channel() != 0 && now < hold.lease_end + kStaleInput;
   return MayBeServedElsewhere(session) && !has_run_out;
+}
+
+// A client leaves a silent daemon after this long, and repeats its acquires at another. The daemon
+// that it has left can still grant them, to nobody.
+bool WasGrantedInSilence(const Hold& hold) {
+  const Session& session = *hold.session;
+  const absl::Duration patience = std::min(session.terms.ttl() / 4, limits::kDefaultLease / 6);
+  return session.terms.has_ttl() && !hold.taken_over && hold.granted - session.last_ping > patience;
 }
 
 }  // namespace
@@ -59,11 +68,15 @@ void LossReports::ReportUnreleased(const Hold& hold, bool closed_by_client) {
 
 bool LossReports::ReportExpired(const Hold& hold) {
   const Session& session = *hold.session;
-  if (!session.stationary() || !session.confirmed() || !turn_.store_up) return false;
+  const bool unreceived =
+      !session.stationary() && MayBeServedElsewhere(session) && WasGrantedInSilence(hold);
+  if (!(session.stationary() || unreceived) || !session.confirmed() || !turn_.store_up)
+    return false;
   if (hold.end_recorded || hold.being_released()) return false;
   ReportUnreleased(hold, /*closed_by_client=*/false);
   Pending* const pending = Find(hold.hold_id);
   if (pending == nullptr) return false;
+  pending->unreceived = unreceived;
   pending->to_release = hold.ref();
   outbox_.Ask(ReadHoldOp(hold.ref()), ForLossProof{hold.hold_id});
   return true;
@@ -161,7 +174,7 @@ void LossReports::OnChecked(const ForLossProof& asked, const StoreReply& reply) 
     return;
   }
   HoldRef hold = *std::exchange(pending->to_release, std::nullopt);
-  if (stored != nullptr && stored->owner_count > stored->hold_count)
+  if (stored != nullptr && (pending->unreceived || stored->owner_count > stored->hold_count))
     announcer_.TellReplaced(pending->event, pending->mode);
   const Key& key = keys_.Of(hold.name);
   steps_.GiveBack(key, std::move(hold));
@@ -173,7 +186,7 @@ void LossReports::OnGivenBack(const Step& step, const StoreReply& reply) {
   const auto* const released = std::get_if<Released>(&reply.result);
   if (released == nullptr) return NoteAbandoned(*pending);
   const bool has_retry = pending->may_have_retry && released->owner_count > 0;
-  has_retry ? NoteAbandoned(*pending) : Confirm(step.ref.hold_id);
+  has_retry || pending->unreceived ? NoteAbandoned(*pending) : Confirm(step.ref.hold_id);
 }
 
 void LossReports::Observe(const LostAck& command) {

@@ -14,7 +14,8 @@
 //    release with a command id is no proof: it may repeat one that another daemon has carried out.
 //
 // The other holds of a stationary session's owner are retries of its request. While one of them
-// lasts, the end of the session is no loss.
+// lasts, the end of the session is no loss. Nor is that of a hold which was granted when its client
+// had already fallen silent.
 //
 // Without proof, the history shows the hold as abandoned and nothing else reports it.
 #pragma once
@@ -54,7 +55,7 @@ class LossReports {
   // Its session has ended, and it is about to be released. The store notifies the watchers.
   void ReportUnreleased(const Hold& hold, bool closed_by_client);
   // The same for a session that has expired. True if the release is left to this class, which first
-  // looks for a retry, because the store would tell the watchers of a loss.
+  // asks the store, because the store would tell the watchers of a loss.
   bool ReportExpired(const Hold& hold);
   // A resume names it as valid, and the store does not have it. Its former daemon gets no proof, so
   // this one reports it. The description is the client's, so watchers get no event.
@@ -84,6 +85,7 @@ class LossReports {
     bool in_history = false;  // as abandoned
     bool awaits_release = false;
     bool may_have_retry = false;
+    bool unreceived = false;                           // probably, so its end is no loss
     std::optional<HoldRef> to_release = std::nullopt;  // when the store has been read
   };
 
