@@ -9,12 +9,13 @@ SHELL := bash
 # ctest's slots: see tests/schedule.txt.
 JOBS := $(shell echo $$((7 * $$(nproc))))
 SEEDS ?= 10000
+LIBRARY_SEEDS ?= 30
 FAILOVERS ?= 50
 SEQUENCES ?= 300
 SECONDS ?= 60
 MINUTES ?= 10
 
-.PHONY: help run build check test test-clients test-hosts test-sanitizers test-threads test-upgrade test-versions test-console test-monitoring test-kubernetes soak mutation fuzz sim model torture bench bench-instructions bench-profile docs lint lint-workflows format check-build dist check-dist image check-image deb check-deb check-deploy clean
+.PHONY: help run build check test test-clients search-clients test-hosts test-sanitizers test-threads test-upgrade test-versions test-console test-monitoring test-kubernetes soak mutation fuzz sim model torture bench bench-instructions bench-profile docs lint lint-workflows format check-build dist check-dist image check-image deb check-deb check-deploy clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
@@ -43,6 +44,10 @@ test: ## build everything and run the main test suites
 test-clients: build ## test the client libraries, or only LANGS="go java"
 	@scripts/install-deps test
 	@tests/clients/run $(LANGS)
+
+search-clients: build ## all client libraries under random faults, with LIBRARY_SEEDS=30 or 7-9
+	@scripts/install-deps test
+	@HOLDFAST_LIBRARY_SEEDS='$(LIBRARY_SEEDS)' tests/clients/run $(LANGS) -- -n 2 -k search_test
 
 test-hosts: build ## the client libraries inside real frameworks and behind proxies, or only HOSTS="fastapi celery"
 	@scripts/install-deps test proxies
