@@ -13,6 +13,7 @@ from ._broker import Broker
 from ._calls import Call
 from ._dialer import backoff
 from ._grpc import Connection
+from ._health import CHECK_INTERVAL, check
 from ._loop import Task, sleep
 from ._pb import lock_pb2 as pb
 from ._validity import DEFAULT_TTL, clock
@@ -77,9 +78,13 @@ class Observer:
             try:
                 begun = clock()
                 connection = yield from self._dialer.connect(self._loop, begun + self._dialer.attempt_timeout)
-                with contextlib.closing(connection):
+                with contextlib.closing(connection), contextlib.closing(self._monitor(connection)) as checks:
                     try:
-                        yield from self._watch(connection, begun + self._dialer.attempt_timeout)
+                        for pause in self._watch(connection, begun + self._dialer.attempt_timeout):
+                            calls = connection.calls
+                            next(checks)
+                            connection.flush()
+                            yield pause if calls == connection.calls else 0
                     except HoldfastError:
                         self._dialer.candidates.avoid(connection.candidate)
                         raise
@@ -89,6 +94,13 @@ class Observer:
                 if late and attempt >= len(self._dialer.candidates):
                     raise refusal or error from None
             yield from sleep(backoff(attempt - 1))
+
+    def _monitor(self, connection: Connection) -> Task[None]:
+        """With one candidate there is nowhere else to go, and the watch's own inspections find a dead connection."""
+        while True:
+            yield from sleep(CHECK_INTERVAL)
+            if len(self._dialer.candidates) > 1 and connection.accepts_probe:
+                yield from check(self._dialer, self._loop, connection)
 
     def _watch(self, connection: Connection, deadline: float) -> Task[None]:
         config, begun = self._dialer.config, False

@@ -26,6 +26,7 @@ from .errors import HoldfastError, UnavailableError
 
 M = TypeVar("M", bound=Message)
 
+LOCK_SERVICE = "holdfast.v1.LockService"
 _CONNECTION_WINDOW = 65535  # at first; no setting changes it
 _MAX_MESSAGE = 64 << 20
 _MESSAGE_HEADER, _FRAME_HEADER = 5, HEADER.size
@@ -120,12 +121,12 @@ class Connection:
         request: Message,
         *,
         half_close: bool,
-        service: str = "LockService",
+        service: str = LOCK_SERVICE,
         metadata: list[tuple[str, str]] | None = None,
     ) -> Stream:
         if self.going_away:
             raise UnavailableError(f"daemon {self.address}: it takes no more calls")
-        headers = [(":path", f"/holdfast.v1.{service}/{method}"), *self._headers, *(metadata or self._metadata)]
+        headers = [(":path", f"/{service}/{method}"), *self._headers, *(metadata or self._metadata)]
         try:
             stream = Stream(self._h2.get_next_available_stream_id(), self.address)
             self._h2.send_headers(stream.number, headers)
@@ -145,7 +146,7 @@ class Connection:
                 self._h2.reset_stream(stream.number, ErrorCodes.CANCEL)
             self.flush()
 
-    def unary(self, method: str, request: Message, kind: type[M], service: str = "LockService") -> Task[M]:
+    def unary(self, method: str, request: Message, kind: type[M], service: str = LOCK_SERVICE) -> Task[M]:
         """Makes a call, and reads and flushes until its response arrives."""
         call, deadline = self.call(method, request, half_close=True, service=service), clock() + RESPONSE_TIMEOUT
         while (response := next(call.receive(kind), None)) is None:

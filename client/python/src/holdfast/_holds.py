@@ -141,6 +141,7 @@ class HoldTable:
 
     def opened(self, opened: SessionOpened, sent: float, now: float) -> None:
         self._default_lease, self._default_max_hold = seconds(opened.lease), seconds(opened.default_max_hold)
+        self.drop_overdue()  # a resume has released them
         for kept in opened.kept:
             if (hold := self.by_id.get(kept.hold_id)) and not hold.loss:
                 hold.validity.regrant(sent, now, kept)
@@ -175,6 +176,12 @@ class HoldTable:
             del self.by_id[hold.id]
         if self.by_owner.get((hold.owner, hold.key)) is hold:
             del self.by_owner[hold.owner, hold.key]
+
+    def drop_overdue(self, now: float = math.inf) -> None:
+        """Forgets those that are past their max hold, unless a block still runs under them."""
+        for hold in list(self.overdue.values()):
+            if not hold.claims and now >= hold.validity.hard_until:
+                del self.overdue[hold.id]
 
     def lose(self, hold: Hold | None, reason: LossReason, detail: str = "", *, quiet: bool = False) -> None:
         if not hold or hold.loss:

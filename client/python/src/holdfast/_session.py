@@ -60,6 +60,8 @@ class Session:
         self._detached = False  # it was left with nothing to lose, since the latest `opened`
         self.retired = False  # takes no new acquires, and ends when idle
         self.ended = False
+        self._unacknowledged: set[Hold] | None = None  # once it has expired: the holds whose work may still run
+        self.ends_with_close = False  # which would also free the keys of work that outlasts its validity
         self._close_by: float | None = None
         self._pings: dict[int, _Ping] = {}  # the unanswered ones, oldest first
         self._open_sent = self._last_ping = self._next_tick = 0.0
@@ -94,12 +96,20 @@ class Session:
 
     @property
     def _can_leave(self) -> bool:
-        return self.resumable or not self.holds.by_id
+        """Also true while all holds are being released, because a resume repeats their releases."""
+        holds = self.holds.by_id.values()
+        return self.resumable or (len(holds) <= MAX_RESUMED and not any(hold.grants for hold in holds))
 
     @property
     def _served(self) -> bool:
         """False while the session has no daemon that responds, and looks for one."""
         return self.online and not (self.silent and self.resumable)
+
+    @property
+    def awaits_acknowledgements(self) -> bool:
+        """Whether it has expired and still needs its stream. Without pings, the daemon ends it within one more TTL."""
+        in_time = clock() < self.validity.until + max(self.terms.ttl, self.terms.grace)
+        return bool(self._unacknowledged) and in_time and not self.silent and not self._close_by
 
     def owns(self, claim: Claim) -> bool:
         return claim.session_validity is self.validity
@@ -109,13 +119,19 @@ class Session:
         now = clock()
         if now >= self.validity.until and not self.ended:
             self._expire(self.validity.until)
+            holds = (*self.holds.by_id.values(), *self.holds.overdue.values())
+            self._unacknowledged = {hold for hold in holds if hold.grants}
+            waiters = [call for call in self.calls.all() if isinstance(call, AcquireCall) and not call.finished]
             self.end(UnavailableError(NO_HEARTBEAT))
+            for call in waiters:
+                self.calls.withdraw(call)
         return now
 
     def end(self, cause: HoldfastError) -> None:
         if self.ended:
             return
         self.retired = self.ended = True
+        self.ends_with_close = self._unacknowledged is None and bool(self._close_by or not self.holds.overdue)
         reason = LossReason.TAKEN_OVER if cause.code == "TAKEN_OVER" else LossReason.SESSION_CLOSED
         for hold in self.holds.by_id.values():
             self.holds.lose(hold, reason, str(cause), quiet=isinstance(cause, ClientClosedError))
@@ -311,7 +327,7 @@ class Session:
             return False
         if not self._served or self.leaving:
             return not self._awaits_daemon(waited)
-        may_move = self._impaired and self.resumable and waited < min(self.config.connect_timeout, _MOVE_TIMEOUT)
+        may_move = self._impaired and self._can_leave and waited < min(self.config.connect_timeout, _MOVE_TIMEOUT)
         if may_move and self._owes_release():
             return False
         return not (self.calls.undoing() or self.calls.recovering()) or waited > RESPONSE_TIMEOUT
@@ -338,10 +354,14 @@ class Session:
     def _acknowledge(self, hold: Hold) -> None:
         hold.grants = 0
         self.holds.overdue.pop(hold.id, None)
-        self.send("lost_ack", hold)  # not awaited: the daemon may be unreachable
+        if self._unacknowledged and hold in self._unacknowledged:
+            self._unacknowledged.remove(hold)
+            self.calls.add_control(SessionCommand(lost_ack={"hold_id": hold.id}))
+        else:
+            self.send("lost_ack", hold)  # not awaited: the daemon may be unreachable
 
     def _expire(self, now: float) -> None:
-        """Forgets the holds that are past their validity, and the plain handles on them."""
+        """Forgets the holds that are past their validity, and the plain handles on them. It sends nothing."""
         expired = [hold for hold in self.holds.by_id.values() if now >= hold.validity.until]
         for hold in expired:
             if hold.claims and not hold.loss:
@@ -354,16 +374,12 @@ class Session:
             if hold.claims and hold.loss and hold.loss.reason is LossReason.LEASE_EXPIRED:
                 self.holds.overdue[hold.id] = hold
         self.calls.drop_retained(keep=lambda hold: hold.id in self.holds.by_id)
-        for claim in {claim for hold in expired for claim in hold.claims if claim.delivered and not claim.scoped}:
-            claim.leave_chain()
-            for hold in claim.holds:
-                hold.claims.pop(claim, None)
+        for hold in expired:
+            for claim in [claim for claim in hold.claims if claim.delivered and not claim.scoped]:
+                claim.leave_chain()
+                del hold.claims[claim]
                 hold.used = True
-                if hold.id in self.holds.by_id:
-                    self._return(hold)
-        for hold in list(self.holds.overdue.values()):
-            if not hold.claims and now >= hold.validity.until + hold.lease:  # an unrenewed lease would be over
-                self._acknowledge(hold)
+        self.holds.drop_overdue(now)
 
     def _draining(self, now: float) -> None:
         if self.closing:

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from ._dialer import Dialer, backoff
 from ._grpc import Connection, Stream
-from ._loop import Loop, Task, sleep
+from ._loop import MAX_SLEEP, Loop, Task, sleep
 from ._pb.session_pb2 import SessionRequest, SessionResponse
 from ._selector import Attempt, Problem, Selector, Situation
 from ._session import CLOSE_TIMEOUT, Session
@@ -108,7 +108,8 @@ class Transport:
             if session.silent:
                 self._candidates.avoid(current.candidate)
             self._keep_wires([current])
-            yield from self._say_goodbye(self._wires[current])
+            wire = self._wires[current]
+            yield from self._say_goodbye(wire) if session.ends_with_close else self._acknowledge_losses(wire)
         return UnavailableError("the session has ended")
 
     def _step(self) -> float:
@@ -220,6 +221,21 @@ class Transport:
             wire.stream.half_closing, wire.close_sent = True, clock()
             wire.send(SessionRequest(close=True))
         return wire.close_sent
+
+    def _acknowledge_losses(self, wire: _Wire) -> Task[None]:
+        """Keeps an expired session's stream, on which `lost_ack` frees a key early."""
+        deadline = 0.0
+        with contextlib.suppress(HoldfastError):
+            while True:
+                for _ in wire.receive():
+                    pass
+                while message := self._session.batch():
+                    wire.send(message)
+                    deadline = clock() + CLOSE_TIMEOUT  # a connection that is closed at once can lose the message
+                wire.flush()
+                if not self._session.awaits_acknowledgements and clock() >= deadline:
+                    return
+                yield MAX_SLEEP
 
     def _say_goodbye(self, wire: _Wire) -> Task[None]:
         """Tells the daemon that the session has ended, and gives it a moment to confirm."""

@@ -14,6 +14,7 @@ from ._calls import RESPONSE_TIMEOUT
 from ._candidates import Candidate
 from ._dialer import Dialer, backoff
 from ._grpc import Connection
+from ._health import CHECK_INTERVAL, CHECK_TIMEOUT, check
 from ._loop import MAX_SLEEP, Loop, Task, sleep
 from ._pb.lock_pb2 import WhoAmIRequest, WhoAmIResponse
 from ._validity import clock
@@ -23,7 +24,6 @@ M = TypeVar("M", bound=Message)
 
 _CALLS_PER_CONNECTION = 100
 _IDLE_TIMEOUT = 10
-_PROBE_INTERVAL, _PROBE_TIMEOUT = 2, 3
 
 
 class Unary(Generic[M]):
@@ -168,8 +168,7 @@ class Channel:
             slot.candidate, start = self._dialer.candidates.preferred, clock()
             connection = yield from self._dialer.connect(self._loop, start + self._dialer.attempt_timeout)
             slot.candidate, deadline = connection.candidate, start + self._dialer.attempt_timeout
-            with contextlib.closing(connection):
-                probes = self._probe(slot, connection)
+            with contextlib.closing(connection), contextlib.closing(self._probe(slot, connection)) as probes:
                 while slot.users or not self._is_spent(slot):
                     calls = connection.calls
                     connection.read()
@@ -189,33 +188,20 @@ class Channel:
             self._slots.remove(slot)
 
     def _probe(self, slot: _Slot, connection: Connection) -> Task[None]:
-        """Tells a busy key or a slow store from a silent daemon, and fails the connection to a silent one."""
+        """Checks the connection while calls wait on it."""
         while True:
-            yield from sleep(_PROBE_INTERVAL)
+            yield from sleep(CHECK_INTERVAL)
             if not slot.watched:
                 continue
             is_preferred = slot.address == self._dialer.candidates.preferred.address
             if connection.going_away and is_preferred and (yield from self._responds()):
                 continue  # a proxy has reloaded, and a retry would lose its queue position
-            try:
-                metadata = yield from self._dialer.fresh_metadata(self._loop)
-                probe = None  # a connection that cannot be probed is left too
-                if connection.accepts_probe:
-                    probe = connection.call("WhoAmI", WhoAmIRequest(), half_close=True, metadata=metadata)
-            except UnavailableError:
-                continue
-            deadline = self._now() + _PROBE_TIMEOUT
-            while not (probe and probe.end) and self._now() < deadline:
-                yield MAX_SLEEP
-            if probe and probe.end:
-                self._dialer.connected = True
-            else:
-                connection.fail("no response")
+            yield from check(self._dialer, self._loop, connection)
 
     def _responds(self) -> Task[bool]:
         """Probes the current address on whichever connection takes calls."""
         try:
-            yield from self._attempt(Unary("WhoAmI", WhoAmIRequest(), WhoAmIResponse), self._now() + _PROBE_TIMEOUT)
+            yield from self._attempt(Unary("WhoAmI", WhoAmIRequest(), WhoAmIResponse), self._now() + CHECK_TIMEOUT)
         except HoldfastError as error:
             return not isinstance(error, UnavailableError)
         return True

@@ -142,7 +142,9 @@ class Server:
             try:
                 connection = yield from broker.dialer.connect(broker.loop, clock() + RESPONSE_TIMEOUT)
                 with contextlib.closing(connection):
-                    reply = yield from connection.unary("ForceRelease", request, ForceReleaseResponse, "AdminService")
+                    reply = yield from connection.unary(
+                        "ForceRelease", request, ForceReleaseResponse, "holdfast.v1.AdminService"
+                    )
                 response.CopyFrom(reply)
                 done.finish()
             except HoldfastError as error:
