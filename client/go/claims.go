@@ -140,7 +140,7 @@ func (s *session) acknowledgeLocked(h *hold, now time.Duration) {
 	s.calls.add(&call{kind: lostAckCall, hold: h}, now)
 }
 
-// expireLocked drops the holds that are past their validity, and the plain handles on them.
+// expireLocked drops the holds that are past their validity, and the plain handles on them. It sends nothing.
 func (s *session) expireLocked(now time.Duration) {
 	var expired []*hold
 	for _, h := range s.holds.byID {
@@ -160,12 +160,8 @@ func (s *session) expireLocked(now time.Duration) {
 			if len(c.locks) == 0 || c.scoped() {
 				continue // its caller is about to release it
 			}
-			c.detach()
-			for _, other := range c.holds {
-				if !other.expired {
-					s.settleLocked(other, now)
-				}
-			}
+			c.loan.end()
+			h.drop(c) // its other keys stay locked until it is released
 		}
 		if len(h.claims) == 0 && h.returning == 0 {
 			s.forgetExpiredLocked(h, now)
@@ -191,9 +187,8 @@ func (s *session) forgetExpiredLocked(h *hold, now time.Duration) {
 	switch {
 	case s.expiredAt != 0: // the session is about to end
 	case (maybeRenewed || h.borrowed) && now < h.validity.Until()+h.validity.FirstLease():
-	case maybeRenewed:
-		s.acknowledgeLocked(h, now)
 	default:
+		s.overdue = s.overdue || maybeRenewed
 		s.holds.forget(h)
 	}
 }

@@ -118,8 +118,12 @@ func (h *hold) covers(r *request) bool {
 func (c *claim) detach() {
 	c.loan.end()
 	for _, h := range c.holds {
-		h.claims = slices.DeleteFunc(h.claims, func(other *claim) bool { return other == c })
+		h.drop(c)
 	}
+}
+
+func (h *hold) drop(c *claim) {
+	h.claims = slices.DeleteFunc(h.claims, func(other *claim) bool { return other == c })
 }
 
 func (t *holdTable) returned(h *hold) {
