@@ -49,9 +49,9 @@ public interface IHoldfastClient
         string election, string value, LockOptions? options = null, CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Campaigns, and runs work while this process leads. The work's token is cancelled when the term is lost; the loop then waits
-    /// for the work and campaigns again, through outages of any length. It resigns and ends when the work returns or throws
-    /// during its term, when it is cancelled, or on an error that no retry would fix.
+    /// Campaigns, and runs work while this process leads. The work's token is cancelled when the term is lost or released; the loop
+    /// then waits for the work and campaigns again, through outages of any length. It resigns and ends when the work returns or
+    /// throws during its term, when it is cancelled, or on an error that no retry would fix.
     /// </summary>
     Task<T> LeadAsync<T>(
         string election, string value, Func<ILockHandle, CancellationToken, Task<T>> work,

@@ -17,10 +17,12 @@ internal sealed class LeaderLoops(SessionPool pool, Acquirer acquirer)
         for (; ; await Task.Delay(Clock.Backoff(0), cancellation).ConfigureAwait(false))
         {
             var term = await CampaignAsync(candidacy, cancellation).ConfigureAwait(false);
+            using var stopping = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+            term.OnRelease = () => _ = stopping.CancelAsync(); // the work may resign
             await using var resignation = term.ConfigureAwait(false);
-            var run = term.RunAsync((_, token) => RunAloneAsync(term, work, token), cancellation);
+            var run = term.RunAsync((_, token) => RunAloneAsync(term, work, token), stopping.Token);
             await ((Task)run).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (term.LossReason is null && !cancellation.IsCancellationRequested) return await run.ConfigureAwait(false);
+            if (term.IsHeld && !cancellation.IsCancellationRequested) return await run.ConfigureAwait(false);
             if (run.Exception?.InnerException is { } error and not LockLostException)
             {
                 pool.Log.Warn($"the work of the leader of \"{term.Key}\" failed after its term", error);

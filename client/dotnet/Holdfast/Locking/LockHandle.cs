@@ -43,6 +43,9 @@ internal sealed class LockHandle(SessionPool pool, Session session, Claim claim)
 
     internal Turn? Turn { get; set; }
 
+    /// <summary>Runs under the pool's gate.</summary>
+    internal Action? OnRelease { get; set; }
+
     public string GetOwner() => claim.Owner;
 
     public void ThrowIfLost()
@@ -207,6 +210,7 @@ internal sealed class LockHandle(SessionPool pool, Session session, Claim claim)
             var loss = session.Check(claim);
             var calls = session.Release(claim);
             Turn?.Release();
+            OnRelease?.Invoke();
             if (canWait && !(pool.Dialer.Settings.BackgroundRelease && pool.Releases.HasRoom)) return (loss, calls);
             foreach (var call in calls) pool.Releases.Add(session, call);
             return (loss, []);

@@ -156,7 +156,7 @@ internal sealed class UnaryCalls(Dialer dialer)
 internal sealed class Retries(Dialer dialer, TimeSpan wait)
 {
     private readonly TimeSpan _start = Clock.Now;
-    private int _failures, _refusedAt;
+    private int _failures;
     private Error? _outage;
 
     public TimeSpan LeastPeriod { get; set; }
@@ -169,8 +169,7 @@ internal sealed class Retries(Dialer dialer, TimeSpan wait)
         _failures++;
         var left = Clock.Remaining(_start + Clock.Max(dialer.RetryPeriod(wait), LeastPeriod));
         if (!error.IsUnavailable) throw error.ToException();
-        if (error.Reason != ErrorReason.Unspecified) _refusedAt = _failures;
-        _outage = _failures - _refusedAt < dialer.Round ? error.Or(_outage) : error;
+        _outage = error.Or(_outage);
         if (Rounds > 0 && left == TimeSpan.Zero) throw dialer.Explain(_outage);
         return Rounds == 0 ? Task.CompletedTask : Task.Delay(Clock.Min(Clock.Backoff(Rounds - 1), left), cancellation);
     }
