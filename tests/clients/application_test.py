@@ -41,6 +41,7 @@ def leave_unreleased(client, max_hold_ms):
     return [f"c{number}" for number in range(0, 1400, 50)]
 
 
+@pytest.mark.rows("Python", "Java, C++", "Go, Node", "C#")
 def test_unrelated_jobs_on_one_thread_exclude_each_other(connect, daemon):
     assert connect(daemon.address).call("dispatch", "k", count=3)["acquired"] == 1
     await_free(daemon, "k")

@@ -69,6 +69,7 @@ def test_random_kills_and_cuts_lose_no_update_and_no_lock(connect, stack, folder
     await_free(daemon, "counter")
 
 
+@pytest.mark.rows("from another host")
 def test_commands_in_flight_at_a_cut_run_once(connect, daemon, proxy):
     client = connect(f"unix://{proxy.path}")
     client.call("acquire", "old")
@@ -107,6 +108,7 @@ def test_a_cancelled_grant_of_a_killed_daemon_is_undone(connect, stack, folder, 
     await_free(daemon, "k", "a", "b")
 
 
+@pytest.mark.rows("on a [direct")
 def test_twelve_seconds_without_a_daemon_lose_nothing_on_a_direct_connection(connect, daemon):
     client = connect(daemon.address)
     tokens = client.call("acquire", "k")["tokens"]
@@ -128,6 +130,7 @@ def test_twelve_seconds_without_a_daemon_lose_nothing_on_a_direct_connection(con
 
 
 @pytest.mark.parametrize("fault", ["a cut behind a relay", "a frozen direct daemon"])
+@pytest.mark.rows("from another host")
 def test_only_the_break_of_a_direct_connection_outlasts_the_ttl(connect, daemon, proxy, folder, fault):
     client = connect(f"unix://{proxy.path}" if "relay" in fault else daemon.address, ttl_ms=2000)
     client.call("acquire", "k")
@@ -151,6 +154,7 @@ def test_a_session_leaves_a_frozen_daemon_in_time(connect, two_daemons):
 
 
 @pytest.mark.parametrize("listen", ["unix://{}/direct", "127.0.0.1:0"], ids=["unix socket", "loopback"])
+@pytest.mark.rows("on a [direct")
 def test_a_killed_direct_client_is_freed_at_once(own_driver, stack, folder, listen):
     daemon = stack.enter_context(Daemon(f"memory:{folder}/state", listen=listen.format(folder)))
     own_driver.connect(daemon.address, ttl_ms=MINUTE).call("acquire", "k")
@@ -159,6 +163,7 @@ def test_a_killed_direct_client_is_freed_at_once(own_driver, stack, folder, list
 
 
 @pytest.mark.parametrize("through", ["unix socket", "loopback"])
+@pytest.mark.rows("from another host", "with `release_on_disconnect`")
 def test_a_killed_client_behind_a_relay_is_freed_after_its_ttl(own_driver, daemon, proxy, relay, through):
     address = relay.address if through == "loopback" else f"unix://{proxy.path}"
     own_driver.connect(address, ttl_ms=MINUTE).call("acquire", "long")
@@ -167,6 +172,25 @@ def test_a_killed_client_behind_a_relay_is_freed_after_its_ttl(own_driver, daemo
     own_driver.close()
     await_free(daemon, "at once", "short")
     stays(lambda: not state(daemon, "long").free, 0.5, "the key waits for the TTL")
+
+
+@pytest.mark.rows("with `reconnect_grace`")
+def test_a_killed_client_with_a_grace_is_freed_after_the_longer_of_grace_and_ttl(own_driver, daemon):
+    for key, (grace, ttl) in {"grace": (MINUTE, 2000), "ttl": (2000, MINUTE), "short": (3000, 3000)}.items():
+        own_driver.connect(daemon.address, reconnect_grace_ms=grace, ttl_ms=ttl).call("acquire", key)
+    own_driver.close()
+    await_free(daemon, "short")
+    stays(lambda: not state(daemon, "grace").free and not state(daemon, "ttl").free, 0.5, "the other keys are kept")
+
+
+@pytest.mark.rows("with `release_on_disconnect`")
+def test_a_break_at_a_daemon_without_the_resume_feature_is_a_loss(connect, fake):
+    old, other = fake(), fake()
+    old.features = set()
+    client = connect(old.address, other.address, ttl_ms=10 * MINUTE)
+    client.call("acquire", "k")
+    old.close()
+    assert client.start("await_loss", "k").result(20)["reason"] == "SESSION_CLOSED" and not other.resumes
 
 
 def test_a_frozen_direct_client_is_freed_after_its_ttl(connect, daemon, driver):

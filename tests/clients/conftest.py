@@ -7,12 +7,17 @@ import pathlib
 import pytest
 
 from drivers import LANGUAGES, Driver
+from fake_daemon import FakeDaemon
 from holding_relay import HoldingRelay
 from support.daemon import Daemon
 from support.redis_server import RedisServer
 from support.relay import Relay
 
 pytest_plugins = ["support.fixtures"]
+
+
+def pytest_configure(config):
+    config.addinivalue_line("markers", "rows(*starts): checks the table rows whose first cells start so; see tables_test.py")
 
 
 @pytest.fixture(scope="session", params=LANGUAGES)
@@ -39,6 +44,12 @@ def daemon(stack, folder):
 def two_daemons(stack, folder):
     redis = stack.enter_context(RedisServer(folder))
     return [stack.enter_context(Daemon(redis.url, "--no-grace", "--drain-limit=2m")) for _ in range(2)]
+
+
+@pytest.fixture
+def fake(stack):
+    """Starts a FakeDaemon."""
+    return lambda *arguments, **settings: stack.enter_context(contextlib.closing(FakeDaemon(*arguments, **settings)))
 
 
 @pytest.fixture

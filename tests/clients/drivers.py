@@ -19,12 +19,12 @@ TASK_ENV = {name: value for name, value in os.environ.items() if name != "PYTHON
 
 
 class Driver:
-    def __init__(self, language, log=None):
-        """`log` is a path for its stderr."""
+    def __init__(self, language, log=None, env=(), wrapper=()):
+        """`log` is a path for its stderr. `wrapper` is a command that executes its arguments."""
         self.language, self.log = language, log
         with log.open("w") if log else contextlib.nullcontext() as stderr:
-            self.process = subprocess.Popen([HERE / language / "task", "driver"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                            stderr=stderr, text=True, env={**TASK_ENV, "GORACE": "halt_on_error=1"})
+            self.process = subprocess.Popen([*wrapper, HERE / language / "task", "driver"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                            stderr=stderr, text=True, env={**TASK_ENV, "GORACE": "halt_on_error=1", **dict(env)})
         self.ids = itertools.count(1)
         self._pending = {}
         self._writing = threading.Lock()
@@ -70,7 +70,7 @@ class Client:
                   "acquire_sessionless"):
             fields["key"] = keys[0]
         if op in ("acquire", "campaign", "release", "check", "await_loss", "heartbeat", "enter", "inside", "fork", "exit", "lead", "term",
-                  "finish", "cancel", "acquire_sessionless", "restore", "renew"):
+                  "finish", "resign", "cancel", "acquire_sessionless", "restore", "renew"):
             fields["lock"] = f"{self._name}/{lock or keys[0]}"
         return self._driver.start(op=op, client=self._name, **fields)
 

@@ -29,6 +29,7 @@ def hold_counts(daemon, key):
 
 
 @pytest.mark.parametrize("queued", [False, True])
+@pytest.mark.rows("acquire with a wait")
 def test_a_waiting_acquire_leaves_a_frozen_daemon(connect, two_daemons, queued):
     first, second = two_daemons
     client, holder = connect(first.address, second.address), connect(second.address)
@@ -81,6 +82,7 @@ def test_a_thawed_daemon_does_not_undo_a_grant_that_another_has_returned(connect
     stays(lambda: [holder.fencing_token for holder in state(first, "k").holders] == tokens, 0.5, "the cancelled call leaves the hold alone")
 
 
+@pytest.mark.rows("acquire with a wait")
 def test_a_waiter_keeps_its_queue_entry_at_a_healthy_daemon(connect, daemon):
     client = connect(daemon.address)
     client.call("acquire_sessionless", "k", lease_ms=60_000)
@@ -116,6 +118,7 @@ def test_a_grant_behind_a_silent_connection_is_fetched(connect, stack, folder, t
 
 
 @pytest.mark.parametrize("restored", [False, True])
+@pytest.mark.rows("`renew`")
 def test_a_renewal_leaves_a_frozen_daemon_within_the_lease(connect, two_daemons, restored):
     first, second = two_daemons
     client = connect(first.address, second.address)
@@ -128,6 +131,7 @@ def test_a_renewal_leaves_a_frozen_daemon_within_the_lease(connect, two_daemons,
         assert client.call("check", "k")["held"] and state(second, "k").holders[0].expires_in.seconds > 9
 
 
+@pytest.mark.rows("`renew`")
 def test_a_renewal_outlasts_a_stall_of_its_only_daemon(connect, daemon):
     client = connect(daemon.address, connect_timeout_ms=1000)
     client.call("restore", "k", handle=connect(daemon.address).call("acquire_sessionless", "k", lease_ms=60_000)["handle"])

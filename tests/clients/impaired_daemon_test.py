@@ -51,7 +51,7 @@ def test_a_waiting_acquire_stays_if_no_daemon_is_better(connect, fleet):
     target = ("127.0.0.1", int(first.address.rpartition(":")[2]))
     with contextlib.closing(Relay(f"{link.path}.front", target, requests=record)) as front:
         connect(second.address).call("acquire_sessionless", "contended", lease_ms=60_000)
-        connect(f"unix://{front.path}", second.address).start("acquire_sessionless", "contended", wait_ms=HOUR_MS)
+        connect(f"unix://{front.path}", second.address, connect_timeout_ms=5000).start("acquire_sessionless", "contended", wait_ms=HOUR_MS)
         await_waiter(first, "contended")
         second.kill()
         partition(link)

@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Rule 14 of docs/library-contract.md."""
 
+import pytest
+from holdfast.v1 import requests_pb2
+
 from daemon_calls import await_waiter
 from support.access import PolicyFile, by_token, rule, token_of
 from support.daemon import Daemon
@@ -14,6 +17,7 @@ def summary(client, key):
     return found["locked"], holders, waiters
 
 
+@pytest.mark.rows("locked")
 def test_it_shows_holders_and_a_minimum_hold(connect, daemon):
     client = connect(daemon.address, namespace="shop")
     assert summary(client, "k") == (False, [], [])
@@ -40,6 +44,20 @@ def test_it_lists_the_candidates_of_all_daemons_in_order(connect, driver, two_da
         return [waiter["note"] for waiter in found["waiters"]] == ["candidate 1", "candidate 2"] and found["holders"][0]["pid"]
 
     assert until(complete, TIMEOUT, "the other daemon has published its clients") == driver.process.pid
+
+
+@pytest.mark.rows("holders", "waiters", "holder count")
+def test_it_returns_every_detail_and_counts_the_unlisted(connect, fake):
+    daemon, program = fake(), {"name": "billing", "host": "web-1", "pid": 42}
+    holder = {"note": "h", "mode": "MODE_SHARED", "fencing_token": 7, "held_for": {"seconds": 3}, "expires_in": {"seconds": 4}, "client": program}
+    waiter = {"note": "w", "mode": "MODE_PERMIT", "waiting_for": {"seconds": 5}, "client": program}
+    daemon.state = requests_pb2.KeyState(key="k", holders=[holder], holder_count=1500, waiters=[waiter], queue_length=200)
+    found = connect(daemon.address).call("inspect", "k")
+    assert (found["holder_count"], found["waiter_count"]) == (1500, 200)
+    (holder,), (waiter,) = found["holders"], found["waiters"]
+    assert holder.items() >= {"note": "h", "token": 7, "held_ms": 3000, "expires_ms": 4000, **program}.items()
+    assert waiter.items() >= {"note": "w", "waited_ms": 5000, **program}.items()
+    assert (holder["mode"].lower(), waiter["mode"].lower()) == ("shared", "permit")
 
 
 def test_it_tries_every_address_and_an_outage_is_an_error(connect, daemon, folder):

@@ -31,6 +31,7 @@ def end(client, loop, name="e"):
     assert "error" not in loop.result(TIMEOUT)
 
 
+@pytest.mark.rows("the work returns or fails", "it still leads, and the work returned")
 def test_work_that_returns_resigns_for_the_next_candidate(connect, daemon):
     first, second = connect(daemon.address), connect(daemon.address)
     leading = first.start("lead", "e", value="a")
@@ -45,6 +46,7 @@ def test_work_that_returns_resigns_for_the_next_candidate(connect, daemon):
     assert state(daemon, "e").free and first.call("term", "e")["started"] == 1
 
 
+@pytest.mark.rows("the work returns or fails", "it still leads, and the work raised")
 def test_work_that_raises_resigns_and_ends_the_loop(connect, daemon):
     client = connect(daemon.address)
     loop = client.start("lead", "e", value="a")
@@ -55,6 +57,7 @@ def test_work_that_raises_resigns_and_ends_the_loop(connect, daemon):
 
 
 @pytest.mark.parametrize("fail", [False, True])
+@pytest.mark.rows("the term is lost", "the validity check fails")
 def test_a_loss_stops_the_work_and_the_next_term_waits_for_it(connect, daemon, fail):
     client = connect(daemon.address)
     loop = client.start("lead", "e", value="a")
@@ -67,6 +70,33 @@ def test_a_loss_stops_the_work_and_the_next_term_waits_for_it(connect, daemon, f
     assert await_term(client, 2) > tokens
     assert not client.call("term", "e")["stopping"]
     end(client, loop)
+
+
+@pytest.mark.rows("the term is lost")
+def test_a_resigned_term_stops_the_work_and_the_loop_goes_on(connect, daemon, driver):
+    client = connect(daemon.address)
+    loop = client.start("lead", "e", value="a")
+    tokens = await_term(client, 1)
+    client.call("resign", "e")
+    if driver.language != "python":  # its driver uses asyncio
+        await_stopping(client)
+    client.call("finish", "e")
+    assert await_term(client, 2) > tokens
+    end(client, loop)
+
+
+@pytest.mark.rows("the loop was cancelled", "the validity check fails")
+def test_the_error_of_stopped_work_is_logged(own_driver, daemon):
+    client = own_driver.connect(daemon.address)
+    loop = client.start("lead", "e", value="a")
+    for term, stop in enumerate((lambda: cli(daemon, "force-release", "e"), lambda: client.call("cancel", "e")), 1):
+        await_term(client, term)
+        logged = own_driver.log.read_text().count("the work failed")
+        stop()
+        await_stopping(client)
+        client.call("finish", "e", fail=True)
+        until(lambda before=logged: own_driver.log.read_text().count("the work failed") > before, 20, "the error is logged")
+    assert loop.result(TIMEOUT).get("error") in (None, "cancelled")
 
 
 def test_two_loops_of_one_client_never_overlap(connect, daemon):
@@ -85,6 +115,7 @@ def test_two_loops_of_one_client_never_overlap(connect, daemon):
     end(client, second, "b")
 
 
+@pytest.mark.rows("the loop is cancelled", "the loop was cancelled")
 def test_cancelling_resigns_after_the_work_has_stopped(connect, daemon):
     client = connect(daemon.address)
     loop = client.start("lead", "e", value="a")
@@ -108,6 +139,7 @@ def test_cancelling_withdraws_a_candidate(connect, daemon):
     assert client.call("term", "e")["started"] == 0
 
 
+@pytest.mark.rows("the client is closed", "a wrong argument")
 def test_close_ends_the_loops_and_keeps_the_key_for_the_work(connect, daemon):
     client = connect(daemon.address)
     leading = client.start("lead", "e", value="a")
@@ -167,6 +199,7 @@ def test_it_leads_again_after_a_daemon_crash_and_a_store_outage(connect, stack, 
     end(client, loop)
 
 
+@pytest.mark.rows("a wrong argument")
 def test_only_permanent_errors_end_the_loop(connect, stack, folder):
     policy = PolicyFile(folder, {"ann": by_token("ann", holds=1)}, [rule("ann", "acquire", prefix="e")])
     daemon = stack.enter_context(Daemon(f"memory:{folder}/state", policy.option))

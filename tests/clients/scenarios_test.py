@@ -54,6 +54,7 @@ def test_lock_types(connect, daemon):
     assert client.error("acquire", "n") == "busy"
 
 
+@pytest.mark.rows("Python", "Java, C++", "Go, Node", "C#")
 def test_nesting_reenters_and_siblings_do_not(connect, daemon):
     client = connect(daemon.address)
     nested = client.call("nest", "k")
@@ -63,6 +64,7 @@ def test_nesting_reenters_and_siblings_do_not(connect, daemon):
     assert connect(daemon.address).call("acquire", "k", owner=outer["owner"])["tokens"] == outer["tokens"]
 
 
+@pytest.mark.rows("A session's release")
 def test_a_release_that_finds_no_record_names_the_cause(connect, stack, folder):
     redis = stack.enter_context(RedisServer(folder))
     client = connect(stack.enter_context(Daemon(redis.url, "--no-grace")).address)
@@ -119,6 +121,7 @@ def test_a_cancel_that_crosses_a_grant_leaves_nothing(connect, daemon):
     until(lambda: state(daemon, "k").free, 10, "nothing is held")
 
 
+@pytest.mark.rows("with `release_on_disconnect`")
 def test_a_killed_daemon_loses_locks_and_waiters_get_a_new_session(connect, daemon):
     client = connect(daemon.address, release_on_disconnect=True)
     client.call("acquire", "k", lease_ms=2000)
@@ -129,6 +132,7 @@ def test_a_killed_daemon_loses_locks_and_waiters_get_a_new_session(connect, daem
     assert "tokens" in waiter.result(30)
 
 
+@pytest.mark.rows("with `reconnect_grace`")
 def test_a_resume_keeps_locks_and_waiters_through_a_restart(connect, daemon):
     client = connect(daemon.address, reconnect_grace_ms=LONG)
     client.call("acquire", "k")

@@ -11,6 +11,7 @@ from support.daemon import Daemon
 
 @pytest.mark.parametrize("language", LANGUAGES)
 @pytest.mark.parametrize("task", ["test", "package"])
+@pytest.mark.rows("Test server")  # each library's own tests start its test server
 def test_task(language, task, folder):
     with Daemon(f"memory:{folder}/state", "--max-lease=10m") as daemon:
         env = {**TASK_ENV, "HOLDFAST_ADDRESS": daemon.address}

@@ -83,8 +83,9 @@ class Block {
 // A running leader loop.
 class Loop {
  public:
-  absl::Status Work(const Lock& leadership) {
+  absl::Status Work(Lock& leadership) {
     std::unique_lock lock(mutex_);
+    term_ = &leadership;
     ++started_;
     ++running_;
     tokens_ = leadership.tokens();
@@ -98,6 +99,11 @@ class Loop {
     result_ = fail ? absl::FailedPreconditionError("the work failed") : absl::OkStatus();
     finished_.notify_one();
   }
+  // Only while the work runs.
+  absl::Status Resign() {
+    const std::lock_guard lock(mutex_);
+    return term_->Release();
+  }
   json Term() {
     const std::lock_guard lock(mutex_);
     return {{"started", started_},
@@ -110,6 +116,7 @@ class Loop {
 
  private:
   std::mutex mutex_;
+  Lock* term_ = nullptr;
   std::condition_variable finished_;
   std::optional<absl::Status> result_;
   int started_ = 0;
@@ -160,6 +167,7 @@ Response Connect(const json& request) {
   auto client = LockClient::Create({
       .addresses = request.value("addresses", Strings()),
       .key_namespace = request.value("namespace", ""),
+      .name = request.value("name", defaults.name),
       .ttl = Millis(request, "ttl_ms").value_or(defaults.ttl),
       .reconnect_grace = Millis(request, "reconnect_grace_ms").value_or(defaults.reconnect_grace),
       .connect_timeout = Millis(request, "connect_timeout_ms").value_or(defaults.connect_timeout),
@@ -367,9 +375,21 @@ Response Lead(LockClient& client, const json& request) {
 Response ControlLoop(const json& request) {
   const std::shared_ptr<Loop> loop = loops.Get(request["lock"]);
   if (loop == nullptr) return Ok({{"started", 0}});
+  if (request["op"] == "resign") return Unless(loop->Resign());
   if (request["op"] == "cancel") loop->cancel.request_stop();
   if (request["op"] == "finish") loop->Finish(request.value("fail", false));
   return Ok(loop->Term());
+}
+
+template <typename Party>
+json Describe(const Party& party, json fields) {
+  const Strings modes = {"exclusive", "shared", "permit"};
+  fields.update({{"note", party.note},
+                 {"mode", modes.at(static_cast<size_t>(party.mode))},
+                 {"name", party.client.name},
+                 {"host", party.client.host},
+                 {"pid", party.client.pid}});
+  return fields;
 }
 
 Response Inspect(LockClient& client, const std::string& key) {
@@ -381,10 +401,13 @@ Response Inspect(LockClient& client, const std::string& key) {
                  {"holder_count", state->holder_count},
                  {"waiter_count", state->waiter_count}};
   for (const auto& holder : state->holders) {
-    result["holders"].push_back(
-        {{"note", holder.note}, {"token", holder.token}, {"pid", holder.client.pid}});
+    result["holders"].push_back(Describe(holder, {{"token", holder.token},
+                                                  {"held_ms", holder.held_for.count()},
+                                                  {"expires_ms", holder.expires_in.count()}}));
   }
-  for (const auto& waiter : state->waiters) result["waiters"].push_back({{"note", waiter.note}});
+  for (const auto& waiter : state->waiters) {
+    result["waiters"].push_back(Describe(waiter, {{"waited_ms", waiter.waiting_for.count()}}));
+  }
   return Ok(result);
 }
 
@@ -429,7 +452,7 @@ void Serve(const json& request) {
   const std::shared_ptr<Block> block = blocks.Get(name);
   if (op == "enter") return Enter(*clients.Get(request["client"]), request);
   if (op == "await_loss") return AwaitLoss(*locks.Get(name), request);
-  if (op == "term" || op == "finish" || op == "cancel")
+  if (op == "term" || op == "finish" || op == "resign" || op == "cancel")
     return Respond(request, ControlLoop(request));
   if (const auto lock = sessionless.Get(name);
       lock && (op == "check" || op == "renew" || op == "release")) {

@@ -66,8 +66,9 @@ internal sealed class Driver
     {
         var options = new HoldfastOptions
         {
-            Address = string.Join(',', r.List("addresses")),
+            Address = r.List("addresses") is [_, ..] addresses ? string.Join(',', addresses) : null,
             Namespace = r["namespace"],
+            ClientName = r["name"],
             Ttl = r.Time("ttl"),
             ReconnectGrace = r.Time("reconnect_grace"),
             TlsCa = r["tls_ca"],
@@ -120,6 +121,7 @@ internal sealed class Driver
             ("lead", _) => await Done((_loops[r.Name] = new Loop()).RunAsync(client, r)),
             ("term", _) => _loops.GetValueOrDefault(r.Name)?.Describe() ?? new { started = 0, running = 0 },
             ("finish", _) => await Done(_loops[r.Name].Finish.Writer.WriteAsync(r.Flag("fail")).AsTask()),
+            ("resign", _) => await Done(_loops[r.Name].Term!.ReleaseAsync()),
             ("cancel", _) => await Done(_loops[r.Name].Stop.CancelAsync()),
             _ => throw new NotSupportedException(r["op"]),
         };
@@ -145,9 +147,27 @@ internal sealed class Driver
     private static object Describe(LockState state) => new
     {
         locked = state.IsLocked,
-        holders = state.Holders.Select(holder => new { note = holder.Note, token = holder.FencingToken, pid = holder.Client?.ProcessId ?? 0 }),
+        holders = state.Holders.Select(holder => new
+        {
+            note = holder.Note,
+            mode = $"{holder.Mode}",
+            name = holder.Client?.Name,
+            host = holder.Client?.Host,
+            pid = holder.Client?.ProcessId ?? 0,
+            token = holder.FencingToken,
+            held_ms = holder.HeldFor?.TotalMilliseconds,
+            expires_ms = holder.ExpiresIn?.TotalMilliseconds,
+        }),
         holder_count = state.HolderCount,
-        waiters = state.Waiters.Select(waiter => new { note = waiter.Note }),
+        waiters = state.Waiters.Select(waiter => new
+        {
+            note = waiter.Note,
+            mode = $"{waiter.Mode}",
+            name = waiter.Client?.Name,
+            host = waiter.Client?.Host,
+            pid = waiter.Client?.ProcessId ?? 0,
+            waited_ms = waiter.WaitingFor?.TotalMilliseconds,
+        }),
         waiter_count = state.WaiterCount,
     };
 
@@ -265,11 +285,13 @@ internal sealed class Driver
         private readonly Lock _gate = new();
         private (int Started, int Running, long Token, CancellationToken Stopping) _term;
 
+        public ILockHandle? Term { get; private set; }
         public CancellationTokenSource Stop { get; } = new();
         public Channel<bool> Finish { get; } = Channel.CreateUnbounded<bool>();
 
         public Task RunAsync(HoldfastClient client, Request r) => client.LeadAsync(r.Key, r["value"]!, async (term, stopping) =>
         {
+            Term = term;
             lock (_gate) _term = (_term.Started + 1, _term.Running + 1, term.FencingToken, stopping);
             var fail = await Finish.Reader.ReadAsync(CancellationToken.None);
             lock (_gate) _term.Running--;
@@ -305,7 +327,7 @@ internal sealed class Driver
         public int? Number(string name) => (int?)json[name];
         public bool Flag(string name) => (bool?)json[name] ?? false;
         public TimeSpan? Time(string name) => Number($"{name}_ms") is { } ms ? TimeSpan.FromMilliseconds(ms) : null;
-        public string[] List(string name) => [.. json[name]!.AsArray().GetValues<string>()];
+        public string[] List(string name) => [.. json[name]?.AsArray().GetValues<string>() ?? []];
         public Task<T[]> Many<T>(Func<int, Task<T>> work) => Task.WhenAll(Enumerable.Range(0, Number("count")!.Value).Select(i => Task.Run(() => work(i))));
     }
 }

@@ -115,6 +115,8 @@ func handle(ctx context.Context, r object) (object, error) {
 		os.Exit(0)
 	case "lead":
 		return object{}, lead(ctx, client, r)
+	case "resign":
+		return object{}, lookup[loop](&loops, r.text("lock")).latest().Release()
 	case "term", "finish", "cancel":
 		return control(lookup[loop](&loops, r.text("lock")), r), nil
 	case "inspect":
@@ -137,7 +139,7 @@ func connect(r object) error {
 		ttl = holdfast.NoTTL
 	}
 	client, err := holdfast.New(holdfast.Config{
-		Addresses: r.texts("addresses"), Namespace: r.text("namespace"), TTL: ttl,
+		Addresses: r.texts("addresses"), Namespace: r.text("namespace"), Name: r.text("name"), TTL: ttl,
 		ReconnectGrace: r.millis("reconnect_grace_ms"), ConnectTimeout: r.millis("connect_timeout_ms"),
 		TLSCA: r.text("tls_ca"), TLSCert: r.text("tls_cert"), TLSKey: r.text("tls_key"),
 		TLSServerName: r.text("tls_server_name"), Token: r.text("token"), TokenFile: r.text("token_file"),
@@ -356,7 +358,14 @@ type loop struct {
 	mu               sync.Mutex
 	started, running int
 	ctx              context.Context // of the latest term
+	term             *holdfast.Leadership
 	tokens           []int64
+}
+
+func (l *loop) latest() *holdfast.Leadership {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.term
 }
 
 func lead(ctx context.Context, client *holdfast.Client, r object) error {
@@ -366,7 +375,7 @@ func lead(ctx context.Context, client *holdfast.Client, r object) error {
 	loops.Store(r.text("lock"), l)
 	return client.Lead(ctx, r.text("key"), r.text("value"), func(ctx context.Context, term *holdfast.Leadership) error {
 		l.mu.Lock()
-		l.started, l.running, l.ctx, l.tokens = l.started+1, l.running+1, ctx, term.Tokens()
+		l.started, l.running, l.ctx, l.term, l.tokens = l.started+1, l.running+1, ctx, term, term.Tokens()
 		l.mu.Unlock()
 		err := <-l.results
 		l.mu.Lock()
@@ -396,10 +405,16 @@ func inspect(ctx context.Context, client *holdfast.Client, r object) (object, er
 	state, err := client.Inspect(ctx, r.text("key"))
 	holders, waiters := []object{}, []object{}
 	for _, h := range state.Holders {
-		holders = append(holders, object{"note": h.Note, "token": h.Token, "pid": h.Client.PID})
+		holders = append(holders, object{
+			"note": h.Note, "mode": h.Mode, "name": h.Client.Name, "host": h.Client.Host, "pid": h.Client.PID,
+			"token": h.Token, "held_ms": h.HeldFor.Milliseconds(), "expires_ms": h.ExpiresIn.Milliseconds(),
+		})
 	}
 	for _, w := range state.Waiters {
-		waiters = append(waiters, object{"note": w.Note})
+		waiters = append(waiters, object{
+			"note": w.Note, "mode": w.Mode, "name": w.Client.Name, "host": w.Client.Host, "pid": w.Client.PID,
+			"waited_ms": w.WaitingFor.Milliseconds(),
+		})
 	}
 	return object{
 		"locked": state.Locked, "holders": holders, "holder_count": state.HolderCount, "waiters": waiters, "waiter_count": state.WaiterCount,

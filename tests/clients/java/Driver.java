@@ -72,6 +72,7 @@ public final class Driver {
   /** A running leader loop. */
   private static final class Loop {
     final Thread caller = Thread.currentThread();
+    volatile HeldLock term;
     private int started;
     private int running;
     private List<Long> tokens = List.of();
@@ -79,6 +80,7 @@ public final class Driver {
     private Boolean fails; // null until the work may end
 
     synchronized Object work(HeldLock leadership) {
+      term = leadership;
       started++;
       running++;
       tokens = leadership.tokens();
@@ -177,6 +179,7 @@ public final class Driver {
       }
       case "term" -> response.putAll(LOOPS.getOrDefault(text("lock"), new Loop()).term());
       case "finish" -> LOOPS.get(text("lock")).finish(request.path("fail").asBoolean());
+      case "resign" -> LOOPS.get(text("lock")).term.close();
       case "cancel" -> LOOPS.get(text("lock")).caller.interrupt();
       case "inspect" -> inspect();
       case "acquire_sessionless" -> keep(client.acquireSessionless(text("key"), acquireOptions()));
@@ -207,6 +210,7 @@ public final class Driver {
   private void connect() {
     ClientBuilder builder = HoldfastClient.builder();
     ifSet("addresses", unused -> builder.addresses(texts("addresses")));
+    ifSet("name", builder::name);
     ifSet("namespace", builder::namespace);
     ifMillis("ttl_ms", builder::ttl);
     ifMillis("reconnect_grace_ms", builder::reconnectGrace);
@@ -241,9 +245,14 @@ public final class Driver {
     KeyState state = client.inspect(text("key"));
     response.put("locked", state.locked());
     response.put("holders", state.holders().stream()
-        .map(holder -> Map.of("note", holder.note(), "token", holder.token(), "pid", holder.client().pid()))
+        .map(holder -> Map.of("note", holder.note(), "mode", holder.mode(), "token", holder.token(),
+            "name", holder.client().name(), "host", holder.client().host(), "pid", holder.client().pid(),
+            "held_ms", holder.heldFor().toMillis(), "expires_ms", holder.expiresIn().toMillis()))
         .toList());
-    response.put("waiters", state.waiters().stream().map(waiter -> Map.of("note", waiter.note())).toList());
+    response.put("waiters", state.waiters().stream()
+        .map(waiter -> Map.of("note", waiter.note(), "mode", waiter.mode(), "waited_ms", waiter.waitingFor().toMillis(),
+            "name", waiter.client().name(), "host", waiter.client().host(), "pid", waiter.client().pid()))
+        .toList());
     response.put("holder_count", state.holderCount());
     response.put("waiter_count", state.waiterCount());
   }

@@ -48,7 +48,7 @@ function keepSessionless(name, lock) {
 const operations = {
   connect(r) {
     clients.set(r.client, new Client({
-      address: r.addresses, namespace: r.namespace, ttlMs: r.ttl_ms, reconnectGraceMs: r.reconnect_grace_ms,
+      address: r.addresses, namespace: r.namespace, name: r.name, ttlMs: r.ttl_ms, reconnectGraceMs: r.reconnect_grace_ms,
       connectTimeoutMs: r.connect_timeout_ms, authToken: r.token, authTokenFile: r.token_file,
       tls: r.tls_ca && {ca: r.tls_ca, cert: r.tls_cert, key: r.tls_key, serverName: r.tls_server_name},
       backgroundRelease: r.background_release, releaseOnDisconnect: r.release_on_disconnect, ...r.extra,
@@ -135,10 +135,12 @@ const operations = {
     return {started, running, tokens: term?.tokens, stopping: term?.signal.aborted};
   },
   finish: (r) => loops.get(r.lock).finish(r.fail),
+  resign: (r) => loops.get(r.lock).term.release(),
   cancel: (r) => loops.get(r.lock).controller.abort(),
   async inspect(r, client) {
-    const {holders, holderCount, waiterCount, ...state} = await client.inspect(r.key);
-    return {...state, holders: holders.map((holder) => ({...holder, pid: holder.client?.pid})), holder_count: holderCount, waiter_count: waiterCount};
+    const {locked, holders, holderCount, waiters, waiterCount} = await client.inspect(r.key);
+    const party = (one) => ({...one, ...one.client, held_ms: one.heldForMs, expires_ms: one.expiresInMs, waited_ms: one.waitingForMs});
+    return {locked, holders: holders.map(party), holder_count: holderCount, waiters: waiters.map(party), waiter_count: waiterCount};
   },
   acquire_sessionless: async (r, client) => keepSessionless(r.lock, await client.acquireSessionless(r.key, {
     waitMs: r.wait_ms, mode: r.mode, limit: r.limit, leaseMs: r.lease_ms, maxHoldMs: r.max_hold_ms, note: r.note,

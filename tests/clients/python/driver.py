@@ -59,6 +59,7 @@ class Work:
 
     async def __call__(self, term):
         self.state.update(started=self.state["started"] + 1, running=self.state["running"] + 1, tokens=[term.token], stopping=False)
+        self.term = term
         while True:
             try:
                 fail = await self.endings.get()
@@ -97,6 +98,10 @@ def fork(client, lock):
 def keep_sessionless(name, lock):
     locks[name] = lock
     return {"tokens": [lock.token], "key": lock.key, "handle": lock.serialize(), "shown": f"{lock} {lock!r} {vars(lock)}"}
+
+
+def party(entry, **fields):
+    return {"note": entry.note, "mode": entry.mode, **{name: getattr(entry.client, name, None) for name in ("name", "host", "pid")}, **fields}
 
 
 async def acquire(method, keys, mode=None, limit=None, cancel_after_us=None, **options):
@@ -185,12 +190,15 @@ async def perform(op, client=None, lock=None, key=None, **fields):
             return loops[lock].state if lock in loops else {"started": 0}
         case "finish":
             loops[lock].endings.put_nowait(fields.get("fail"))
+        case "resign":
+            await loops[lock].term.release()
         case "cancel":
             loops[lock].task.cancel()
         case "inspect":
             state = await client.inspect(key)
-            return {**vars(state), "waiters": [{"note": waiter.note} for waiter in state.waiters],
-                    "holders": [{"note": one.note, "token": one.token, "pid": one.client and one.client.pid} for one in state.holders]}
+            return {**vars(state), "waiters": [party(one, waited_ms=one.waiting_for * 1000) for one in state.waiters],
+                    "holders": [party(one, token=one.token, held_ms=one.held_for * 1000, expires_ms=one.expires_in * 1000)
+                                for one in state.holders]}
         case "acquire_sessionless":
             return keep_sessionless(lock, await acquire(client.acquire_sessionless, key, **fields))
         case "restore":
