@@ -50,9 +50,9 @@ export class Hold {
     return false;
   }
 
-  /** When the daemon no longer has it. It may renew an overdue hold until the max hold. */
+  /** When the daemon no longer has it. An overdue hold gets the time that an unrenewed lease would have. */
   get keepUntil(): number {
-    return (this.overdue ? this.validity.hardUntil : this.validity.until) + 2 * toMs(this.grant.safetyMargin);
+    return this.validity.until + (this.overdue ? toMs(this.terms.lease) : 2 * toMs(this.grant.safetyMargin));
   }
 
   /** Whether a re-entry asks for nothing more, and so needs no daemon. */
@@ -142,14 +142,6 @@ export class Holds implements Iterable<Hold> {
   /** Whether the application has a handle of any. */
   get inUse(): boolean {
     return [...this].some(({claims}) => claims.size > 0);
-  }
-
-  /** Forgets those that the daemon no longer has, whether or not the application ever releases them. It sends nothing. */
-  expire(at: number): void {
-    for (const hold of this) {
-      hold.expire(at);
-      if (at >= hold.keepUntil && this.isOver(hold, at) && !hold.working) this.delete(hold);
-    }
   }
 
   /** The session has lost its stream. Its resume omits the expired ones, so no daemon goes on renewing them. */

@@ -81,6 +81,20 @@ function dropIfExpired(session: LockSession, hold: Hold): void {
   if (session.holds.isOver(hold, at) && !hold.working) for (const claim of hold.claims) giveUp(session, claim, [hold]);
 }
 
+/** Forgets expired holds and their plain handles, whether or not the application ever releases them. */
+export function dropExpired(session: LockSession, at: number): void {
+  for (const hold of session.holds) {
+    hold.expire(at);
+    if (at < hold.keepUntil || !session.holds.isOver(hold, at) || hold.working) continue;
+    session.holds.delete(hold);
+    for (const claim of hold.claims) {
+      for (const each of claim.holds) each.expire(at);
+      // Only what the daemon may still be renewing needs a release.
+      giveUp(session, claim, claim.holds.filter((each) => !each.loss || each.overdue));
+    }
+  }
+}
+
 /** Shares the holds that the command's owner has in the session, if it asks for nothing more. */
 export function reenter(session: LockSession, command: Command): Claim | undefined {
   const terms = termsOf(command);

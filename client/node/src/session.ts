@@ -10,7 +10,7 @@ import type {Connector} from './connector';
 import {type HoldfastError, UnavailableError} from './errors';
 import {type Hold, Holds} from './hold';
 import {Link} from './link';
-import {giveUp, RESPONSE_TIMEOUT_MS} from './operations';
+import {dropExpired, giveUp, RESPONSE_TIMEOUT_MS} from './operations';
 import type {Problem, Situation} from './selector';
 import {grantedSettings, openRequest, probeRequest, resumeRequest, type SessionOptions, UNOPENED} from './settings';
 import {finalError, lostError, SESSION_ENDED} from './status';
@@ -501,7 +501,7 @@ export class Session implements LockSession {
     if (this.error) return;
     const nextParked = this.#expireCalls(at);
     if (!this.#stream?.connected) this.holds.dropOverdue(at);
-    this.holds.expire(at);
+    dropExpired(this, at);
     this.calls.settleRetained((holdId) => !this.holds.get(holdId));
     if (this.#expiry && (this.#idle || this.#silent)) return this.abort(this.#expiry);
     if (!this.opened && this.#alarm.runningTime >= this.#connectBy) {

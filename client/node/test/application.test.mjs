@@ -97,14 +97,24 @@ check('an expired lock that is never released can be collected', async (t) => {
   await until(() => (collect(), !signal.deref()));
 });
 
-check('a lock that expired in a stall keeps its key until it is released', async (t) => {
+check('a lock that expired in a stall is freed without a release', async (t) => {
   const client = connect(t);
   const lock = await client.acquire('stalled', {leaseMs: 1000, maxHoldMs: 0});
   block(1100);
   assert.equal(lock.held, false);
-  assert.equal(await client.tryAcquire('stalled', {waitMs: 2500}), undefined);
-  await assert.rejects(lock.release(), {reason: 'LEASE_EXPIRED'});
   assert.ok(await client.tryAcquire('stalled', {waitMs: 10_000}));
+  await assert.rejects(lock.release(), {reason: 'LEASE_EXPIRED'});
+});
+
+check('a block whose lock expired in a stall keeps its key until it returns', async (t) => {
+  const client = connect(t);
+  let rival;
+  await assert.rejects(client.withLock('stalled block', {leaseMs: 1000, maxHoldMs: 0}, async () => {
+    block(1100);
+    rival = await client.tryAcquire('stalled block', {waitMs: 2500, independent: true});
+  }), {reason: 'LEASE_EXPIRED'});
+  assert.equal(rival, undefined);
+  assert.ok(await client.tryAcquire('stalled block', {waitMs: 10_000}));
 });
 
 check('re-entry by owner is local, and the last handle releases', async (t) => {
