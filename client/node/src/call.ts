@@ -12,7 +12,7 @@ export interface Call {
   /** When it stops waiting for the session to reach a daemon again. */
   readonly offlineDeadline: number;
   readonly onReply: (reply: Reply, call: Call) => void;
-  readonly onFailure: (error: unknown) => void;
+  readonly onFailure: (error: unknown, call: Call) => void;
   sent: number;
   /** An earlier copy may have run. */
   repeated: boolean;

@@ -91,7 +91,7 @@ export class Calls {
       if (this.#inFlight.get(requestId)) this.#cancels.push(requestId);
       else if (!call.repeated) this.#forget(call);
     }
-    call.onFailure(error);
+    call.onFailure(error, call);
   }
 
   /** The next commands to send. */

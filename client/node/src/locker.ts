@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import type {Lock, Work} from './api';
 import {checkNumber, checkOptions, expect, LOCK_OPTIONS, warnOnce} from './arguments';
+import {Attempts} from './attempts';
 import {blockedKey, borrow, enclosing, enclosingReader, runIn, type Scope} from './chain';
 import type {Claim, LockSession} from './claim';
 import {backoffMs, now, pause} from './clock';
@@ -68,6 +69,7 @@ export class Locker {
     const start = now();
     const earlier = this.releases.size ? this.#overtaken(keys, !options.owner && scopes.every(({isTerm}) => isTerm)) : undefined;
     if (earlier) await withAnySignal([options.signal, this.closing], (signal) => settledOrAborted(earlier, signal));
+    const attempts = new Attempts();
     let stalledMs = 0;
     let refused = false;
     let mayBorrow = chained;
@@ -95,7 +97,7 @@ export class Locker {
       const stalledBefore = session.stalledMs;
       const loan = mayBorrow && !joins ? this.#borrow(scopes.at(-1), keys, command) : undefined;
       try {
-        const claim = local ?? (await acquire(session, command, {signal: options.signal, offlineDeadline: deadline(true), borrowed: !!loan}));
+        const claim = local ?? (await acquire(session, command, {signal: options.signal, offlineDeadline: deadline(true), attempts, borrowed: !!loan}));
         this.#deliver(claim, options.signal);
         claim.onRelease = loan?.end;
         const acquired = {locker: this, request, claim, chained: chained && !joins, borrowed: loan?.owner};
@@ -116,6 +118,7 @@ export class Locker {
         }
         const expired = error instanceof LockLostError && error.reason !== 'MAX_HOLD' && !options.owner;
         if (!(error instanceof UnavailableError) && !expired) throw error;
+        if (expired) attempts.add({command, sent: start}); // Its release may be slower than the next attempt.
         if (attempt < this.connector.round) continue;
         stalledMs += session.stalledMs - stalledBefore;
         if (now() >= deadline()) throw this.connector.explain(error);

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The lock commands on a session.
+import type {Attempts} from './attempts';
 import type {Call} from './call';
 import {Claim, type LockSession} from './claim';
 import {backoffMs, now, setTimeout} from './clock';
 import {HoldfastError, LockBusyError, ResourceExhaustedError, UnavailableError} from './errors';
 import {type Claimant, Hold} from './hold';
 import {fromFailure, lostError} from './status';
-import {busyReason, type Command, type Grant, type Holder, keysOf, type Reply, termsOf, toMs} from './wire';
+import {type Busy, busyReason, type Command, type Grant, type Holder, keysOf, type Reply, termsOf, toMs} from './wire';
 
 export const RESPONSE_TIMEOUT_MS = 10_000;
 /** A busy daemon of 0.1.0 can take a new command id for one that it has forgotten. This many other ids are then tried. */
@@ -35,15 +36,17 @@ export function ownerHoldsKey(error: unknown): boolean {
 interface AcquireOptions {
   signal?: AbortSignal;
   offlineDeadline: number;
+  attempts: Attempts;
   /** The owner is that of an enclosing lock, and gives no right to re-enter. */
   borrowed?: boolean;
 }
 
-export function acquire(session: LockSession, command: Command, {signal, offlineDeadline, borrowed}: AcquireOptions): Promise<Claim> {
+export function acquire(session: LockSession, command: Command, {signal, offlineDeadline, attempts, borrowed}: AcquireOptions): Promise<Claim> {
   return new Promise((resolve, reject) => {
     const terms = termsOf(command) ?? {};
     const {owner, wait} = terms;
-    terms.commandId = session.newCommandId();
+    const repeatedId = attempts.takeCommandId(session, owner);
+    terms.commandId = repeatedId ?? session.newCommandId();
     const owned = owner ? keysOf(command).flatMap(({key}) => session.holds.find(owner, key) ?? []) : [];
     for (const hold of owned) dropIfExpired(session, hold);
     const cancel = (): void => session.abandon(call, signal?.reason);
@@ -56,15 +59,25 @@ export function acquire(session: LockSession, command: Command, {signal, offline
       }
       signal?.removeEventListener('abort', cancel);
       const grants = reply.acquire?.grant ? [reply.acquire.grant] : (reply.acquireAll?.grants ?? []);
-      if (!grants.length) return reject(refusal(call, reply));
+      if (!grants.length) return call.abandoned ? undefined : reject(refusal(reply));
       const claim = new Claim(session, grants.map((grant) => record(session, call, grant)));
       const intrudes = borrowed && grants.some(({holdCount}) => holdCount > 1);
       if (call.abandoned || intrudes) giveUp(session, claim);
       if (intrudes) reject(new HoldfastError('the borrowed owner already holds the key', 'REENTRY_REFUSED'));
       else resolve(claim);
     };
-    const onFailure = (error: unknown): void => {
+    const refusal = ({error: failure, acquire, acquireAll}: Reply): HoldfastError => {
+      const busy = acquire ?? acquireAll;
+      const error = failure ? fromFailure(failure) : busyError(acquireAll?.busyKey ?? command.acquire?.key, busy);
+      if (isGone(error) && (call.repeated || repeatedId)) return new UnavailableError('the grant expired during a reconnect');
+      // An earlier copy may have been granted, even if this one was refused outright.
+      if (error instanceof UnavailableError && (call.repeated || repeatedId || error.reason !== 'DRAINING')) attempts.add(call, session);
+      if (!busy || error.reason === 'DEADLOCK' || !attempts.mayExplain(session, terms, busy)) return error;
+      return new UnavailableError('an outage interrupted an earlier attempt, whose grant may still hold the key');
+    };
+    const onFailure = (error: unknown, failed: Call): void => {
       signal?.removeEventListener('abort', cancel);
+      attempts.add(failed);
       reject(error);
     };
     signal?.addEventListener('abort', cancel);
@@ -129,15 +142,7 @@ function record(session: LockSession, {command, sent}: Call, grant: Grant): Hold
   return hold;
 }
 
-function refusal({command, repeated}: Call, reply: Reply): HoldfastError {
-  if (reply.error) {
-    const error = fromFailure(reply.error);
-    return repeated && isGone(error) ? new UnavailableError('the grant expired during a reconnect') : error;
-  }
-  return busyError(reply.acquireAll?.busyKey ?? command.acquire?.key, reply.acquire ?? reply.acquireAll);
-}
-
-export function busyError(key: string | undefined, response: {reason: number; holders: Holder[]} | null): LockBusyError {
+export function busyError(key: string | undefined, response: Busy | null): LockBusyError {
   const reason = busyReason(response?.reason);
   return new LockBusyError(`lock ${JSON.stringify(key)} is busy (${reason})${heldBy(response?.holders[0])}`, reason);
 }

@@ -33,6 +33,8 @@ const MAX_UNANSWERED_PINGS = 1000;
 const STABLE_MS = 1000;
 /** How long `close` waits to leave an impaired daemon. */
 const QUICK_MOVE_MS = 2000;
+/** An outage can show only after an acquire's connect timeout. It then gets this long to reach another daemon. */
+const FAILOVER_MS = 1000;
 
 interface Closing {
   readonly error: HoldfastError;
@@ -85,6 +87,8 @@ export class Session implements LockSession {
   #shortestLease = Infinity;
   #lastPing = 0;
   #lastUse = 0;
+  /** Since when commands have not flowed, in running time. */
+  #offlineSince?: number;
   #validFor = Infinity;
   #flushScheduled = false;
 
@@ -141,7 +145,7 @@ export class Session implements LockSession {
     const deadline = begun + timeoutMs;
     const waitMs = wire.toMs(wire.termsOf(command)?.wait);
     const call = {command, begun, waitMs, deadline, offlineDeadline, onReply, onFailure, sent: 0, repeated: false, abandoned: false, admitted: false};
-    if (this.error) onFailure(this.error);
+    if (this.error) onFailure(this.error, call);
     else this.#wakeBy(this.calls.add(call, waits));
     this.#alarm.ref();
     this.#flushSoon();
@@ -541,7 +545,9 @@ export class Session implements LockSession {
 
   /** Returns when the next wait ends in the client. */
   #expireCalls(at: number): number {
-    const offline = this.opened && !this.#flows(at);
+    const {runningTime} = this.#alarm;
+    this.#offlineSince = this.opened && !this.#flows(at) ? (this.#offlineSince ?? runningTime) : undefined;
+    const offline = runningTime >= (this.#offlineSince ?? Infinity) + (this.#connector.round > 1 ? FAILOVER_MS : 0);
     for (const call of this.calls.all()) {
       if (!call.abandoned && (at >= call.deadline || (offline && at >= call.offlineDeadline))) {
         this.calls.abandon(call, new UnavailableError('the daemon did not respond in time'));

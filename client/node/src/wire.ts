@@ -87,16 +87,20 @@ export interface Waiter extends Party {
   waitingFor: Duration | null;
 }
 
-export interface AcquireResponse {
-  grant: Grant | null;
+export interface Busy {
   reason: number;
   holders: Holder[];
+  holdersHidden: boolean;
+}
+
+export interface AcquireResponse extends Busy {
+  grant: Grant | null;
 }
 
 export interface Reply {
   requestId: Int64;
   acquire: AcquireResponse | null;
-  acquireAll: {grants: Grant[]; reason: number; busyKey: string; holders: Holder[]} | null;
+  acquireAll: (Busy & {grants: Grant[]; busyKey: string}) | null;
   error: Failure | null;
 }
 

@@ -12,7 +12,7 @@ import tls from 'node:tls';
 import {fileURLToPath} from 'node:url';
 import {promisify} from 'node:util';
 import {Connector, testTransports} from '../dist/connector.js';
-import {Client} from '../dist/index.js';
+import {Client, UnavailableError} from '../dist/index.js';
 import {startServer} from '../dist/testing/index.js';
 import {toDuration, WHO_AM_I} from '../dist/wire.js';
 
@@ -67,8 +67,9 @@ async function startProxy(t, {path}, host = '127.0.0.1', port = 0, secure = unde
     frozen = false;
     cut();
   };
+  const loseResponses = () => sockets.forEach((socket, index) => index % 2 && socket.unpipe());
   t.after(() => (server.close(), cut()));
-  return {port: server.address().port, address: `${host}:${server.address().port}`, cut, freeze, thaw};
+  return {port: server.address().port, address: `${host}:${server.address().port}`, cut, freeze, thaw, loseResponses};
 }
 
 describe('connections', {concurrency: true}, () => {
@@ -110,6 +111,28 @@ describe('connections', {concurrency: true}, () => {
         await client.close();
       }));
     });
+  }
+
+  for (const [kind, options] of Object.entries({default: {}, releaseOnDisconnect: {releaseOnDisconnect: true}})) {
+    for (const fault of ['a silent store', 'lost responses of the store', 'lost responses of the daemon']) {
+      check(`a free key is not busy after ${fault}: ${kind}`, async (t) => {
+        const redis = await startRedis(t);
+        const [link, sound] = [await startProxy(t, redis), await startProxy(t, redis)];
+        const [first, second] = await Promise.all([link, sound].map(({address}) => startDaemon(t, `redis://${address}`)));
+        const front = await startProxy(t, first);
+        const client = connect(t, {address: [front.address, second.address], ...options});
+        const calls = (name) => [client.tryAcquire(`${name} k`), client.tryAcquire([`${name} l`, `${name} m`]), client.semaphore(`${name} s`, 1).tryAcquire()];
+        // The held locks keep the session at the first daemon, and the store has its scripts.
+        await Promise.all(calls('warm'));
+        if (fault === 'a silent store') link.freeze();
+        else (fault.endsWith('store') ? link : front).loseResponses();
+        for (const {value, reason} of await Promise.allSettled(calls('free'))) {
+          if (reason && kind !== 'default') assert.ok(reason instanceof UnavailableError, reason);
+          else assert.ok(value?.held, reason ?? 'busy');
+        }
+        await client.close();
+      });
+    }
   }
 
   check('a sessionless waiter and an observer leave a daemon that has lost its store', async (t) => {
@@ -249,7 +272,7 @@ function scriptDaemon(address, openMs = 0) {
   const call = Object.assign(new EventEmitter(), {end: () => sent.push('end'), cancel: () => undefined});
   const emit = (event) => process.nextTick(() => call.emit('data', {events: [event]}));
   call.write = ({open, close, commands = []}) => {
-    if (open) setTimeout(openMs).then(() => emit({opened: {features: ['resume'], ttl: toDuration(2000)}}));
+    if (open) setTimeout(openMs).then(() => emit({opened: {features: ['resume'], resumeSecret: [], ttl: toDuration(2000)}}));
     if (close) sent.push('close');
     for (const {requestId, ...command} of commands) {
       sent.push(...Object.keys(command));
@@ -261,6 +284,58 @@ function scriptDaemon(address, openMs = 0) {
   testTransports.set(address, () => ({...connection, close: () => sent.push('break')}));
   return {address, sent, emit, call};
 }
+
+/** Replies to a scripted daemon's acquires with `respond(acquire, number)`, or not at all. Returns the acquires. */
+function scriptAcquires({call, emit}, respond) {
+  const {write} = call;
+  const acquires = [];
+  call.write = ({commands = [], ...message}) => {
+    write({...message, commands: commands.filter(({acquire}) => !acquire)});
+    for (const {requestId, acquire} of commands.filter(({acquire}) => acquire)) {
+      const reply = respond(acquire, acquires.push({...acquire, requestId}));
+      if (reply) emit({reply: {requestId, ...reply}});
+    }
+  };
+  return acquires;
+}
+
+const granted = (holdId) => ({acquire: {grant: {key: 'k', owner: holdId, holdId, fencingToken: 1, lease: toDuration(60_000)}}});
+const busy = (holder) => ({acquire: {reason: 1, holders: [{holdId: 'other', heldFor: toDuration(0), client: {pid: process.pid}, ...holder}]}});
+const unreachable = {error: {code: 14, message: 'the store is unreachable'}};
+
+check('an acquire that missed the store is repeated under its command id', async (t) => {
+  const daemon = scriptDaemon('unix:///repeat');
+  const acquires = scriptAcquires(daemon, (_, number) => (number < 3 ? unreachable : granted('h')));
+  await (await connect(t, {address: daemon.address}).tryAcquire('k')).release();
+  assert.equal(new Set(acquires.map(({commandId}) => commandId)).size, 1);
+});
+
+check('after an unknown outcome, a key is busy only if its holder cannot be that attempt', async (t) => {
+  for (const [holder, isRival] of [[{}, false], [{client: {pid: process.pid + 1}}, true], [{heldFor: toDuration(600_000)}, true]]) {
+    const daemon = scriptDaemon('unix:///doubt');
+    scriptAcquires(daemon, (_, number) => (number === 1 ? unreachable : busy(holder)));
+    const client = connect(t, {address: daemon.address, connectTimeoutMs: 1000});
+    if (isRival) assert.equal(await client.tryAcquire('k'), undefined);
+    else await assert.rejects(client.tryAcquire('k'), UnavailableError);
+    await client.close();
+  }
+});
+
+check("a key is not busy because of an abandoned call's grant", async (t) => {
+  const daemon = scriptDaemon('unix:///abandoned');
+  const controller = new AbortController();
+  const acquires = scriptAcquires(daemon, (_, number) => {
+    if (number === 1) return void process.nextTick(() => controller.abort());
+    if (number > 2) return granted('second');
+    const replies = [granted('first'), busy({holdId: 'first'})].map((reply, index) => ({reply: {requestId: acquires[index].requestId, ...reply}}));
+    process.nextTick(() => daemon.call.emit('data', {events: replies}));
+  });
+  const client = connect(t, {address: daemon.address});
+  await assert.rejects(client.tryAcquire('k', {signal: controller.signal}), {name: 'AbortError'});
+  const lock = await client.tryAcquire('k');
+  assert.equal(lock?.owner, 'second');
+  await lock.release();
+});
 
 check('a busy start does not use up a short connect timeout', async (t) => {
   const {address} = scriptDaemon('unix:///busy-start', 100);
