@@ -57,7 +57,6 @@ std::shared_ptr<const engine::DirectPeer> ServerStream::WatchProcess(
 
 void ServerStream::Send(std::optional<v1::SessionRequest> message) {
   connection_.ToDaemon([this, message = std::move(message)]() mutable {
-    if (connection_.client.closed) daemon_.stale_input_at_ = daemon_.world_.now();
     unread_.push_back(std::move(message));
     Read();
   });
@@ -311,8 +310,6 @@ void Daemon::CheckResponse(const engine::Event& event) {
 
 void Daemon::ReportLoss(const std::string& hold_id, int64_t token, LossReason reason,
                         const char* to_whom) {
-  // A known limit: a ping that is read after its client has left looks like proof that it has not.
-  if (stale_input_at_ == world_.now()) return checker_.Count("losses reported on stale pings");
   checker_.OnLossReported(hold_id, token, reason, to_whom);
 }
 

@@ -158,7 +158,6 @@ class Daemon final : private StoreListener {
       requests_;  // their holds, and when they were sent
   std::set<std::string> released_;
   bool has_resumed_multi_key_ = false;
-  Nanos stale_input_at_ = -1;
   uint64_t iterations_ = 0;
   uint64_t incidents_seen_ = 0;
   uint64_t losses_seen_ = 0;

@@ -9,6 +9,9 @@
 //  * A client's proxies send GOAWAY and refuse new connections, but go on serving.
 //  * All daemons lose the store for under 15 s. No client may move, or keep dialing.
 //  * All daemons are down for under 13 s in a planned restart, while clients release or close.
+//  * The same for one daemon, while the store is silent for all.
+//  * A client's daemon freezes until the client has left.
+//  * A client closes its session without releasing first.
 //
 // Each release must have reached the store soon after the episode.
 //
@@ -47,6 +50,9 @@ class Outages {
   void ShutDownProxies();
   void LoseTheStore();
   void RestartAll();
+  void RestartWithoutStore();
+  void FreezeOne();
+  void CloseASession();
   void FreezeAll();
 
   Scenario& s_;
@@ -162,6 +168,26 @@ void Outages::RestartAll() {
   s_.RunFor(time);
 }
 
+void Outages::RestartWithoutStore() {
+  const Nanos time = Under(12 * kSecond);
+  world_.Note("the store is silent for ms ", time / kMillisecond);
+  for (size_t address = 0; address < s_.fleet.size(); ++address) {
+    s_.fleet.store_link(address).Hold(time);
+  }
+  Restart(s_.fleet.AnyAddress(), world_.Millis(100, 5000));
+  s_.RunFor(time + 3 * kSecond);
+}
+
+void Outages::FreezeOne() {
+  const std::optional<size_t> address = world_.OneOf(s_.session_clients)->address();
+  if (s_.fleet.size() == 1 || !address.has_value() || s_.fleet.At(*address) == nullptr) return;
+  const Nanos time = world_.Millis(8000, 19'000);
+  s_.fleet.At(*address)->Freeze(time);
+  s_.RunFor(time + 20 * kSecond);
+}
+
+void Outages::CloseASession() { world_.OneOf(s_.session_clients)->Close(/*at_once=*/true); }
+
 void Outages::FreezeAll() {
   s_.checker.Count("long freezes of all daemons");
   s_.checker.set_strict(false);
@@ -205,7 +231,8 @@ void Outages::Run() {
     (this->*world_.OneOf<Episode>({&Outages::SilenceAClient, &Outages::SpareOneDaemon,
                                    &Outages::SpareOneDaemon, &Outages::RestartOnASlowStore,
                                    &Outages::ShutDownProxies, &Outages::LoseTheStore,
-                                   &Outages::RestartAll}))();
+                                   &Outages::RestartAll, &Outages::RestartWithoutStore,
+                                   &Outages::FreezeOne, &Outages::CloseASession}))();
     const std::vector<Hold> released = s_.checker.TakeHoldsLetGo();
     s_.RunFor(kDeliveryTime);
     for (const Hold& hold : released) {

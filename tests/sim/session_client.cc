@@ -115,8 +115,8 @@ void SessionClient::Cancel(uint64_t request_id) {
   session_->machine.Abandon(*pending.mapped(), process().Now());
 }
 
-void SessionClient::Close() {
-  process().Run([this] {
+void SessionClient::Close(bool at_once) {
+  process().Run([this, patient = style_.patient_close && !at_once] {
     if (!session_.has_value() || std::exchange(session_->closing, true)) return;
     world_.Note(name(), " closes its session");
     checker_.Count("sessions closed");
@@ -125,12 +125,12 @@ void SessionClient::Close() {
     }
     for (const Hold& hold : holds()) {
       checker_.OnLetGo(hold);
-      for (uint32_t i = 0; i < hold.count && style_.patient_close; ++i) {
+      for (uint32_t i = 0; i < hold.count && patient; ++i) {
         session_->machine.PostRelease(hold.hold_id, /*undo=*/false, nullptr, process().Now());
       }
     }
     Reset();
-    style_.patient_close ? CloseAfterReleases() : session_->machine.Close(process().Now());
+    patient ? CloseAfterReleases() : session_->machine.Close(process().Now());
   });
 }
 

@@ -57,7 +57,7 @@ class SessionClient final : public Client {
   // Its process is killed, and a new one starts.
   void Crash();
   // Closes its session with all its holds, and opens a new one when that is over.
-  void Close();
+  void Close(bool at_once = false);
 
   // Null or unset: no stream is open.
   Connection* connection();

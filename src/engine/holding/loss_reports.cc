@@ -6,6 +6,7 @@
 
 #include "src/base/limits.h"
 #include "src/engine/records/hold_telemetry.h"
+#include "src/engine/session/ending.h"
 
 namespace holdfast::engine {
 namespace {
@@ -31,10 +32,15 @@ bool NeedsProof(const Hold& hold, LossReason reason, BootTime now) {
 
 // A client leaves a silent daemon after this long, and repeats its acquires at another. The daemon
 // that it has left can still grant them, to nobody.
-bool WasGrantedInSilence(const Hold& hold) {
+bool WasGrantedToNobody(const Hold& hold) {
   const Session& session = *hold.session;
+  if (hold.taken_over) return false;
   const absl::Duration patience = std::min(session.terms.ttl() / 4, limits::kDefaultLease / 6);
-  return session.terms.has_ttl() && !hold.taken_over && hold.granted - session.last_ping > patience;
+  if (session.terms.has_ttl() && hold.granted - session.last_ping > patience) return true;
+  // Or the daemon has woken, and read what the client sent before it left. The death of a direct
+  // client would have been noticed.
+  return MayBeUnreceived(session, hold.granted) &&
+         (session.terms.direct() != nullptr || hold.granted - session.heard_again < kStaleInput);
 }
 
 }  // namespace
@@ -69,7 +75,7 @@ void LossReports::ReportUnreleased(const Hold& hold, bool closed_by_client) {
 bool LossReports::ReportExpired(const Hold& hold) {
   const Session& session = *hold.session;
   const bool unreceived =
-      !session.stationary() && MayBeServedElsewhere(session) && WasGrantedInSilence(hold);
+      !session.stationary() && MayBeServedElsewhere(session) && WasGrantedToNobody(hold);
   if (!(session.stationary() || unreceived) || !session.confirmed() || !turn_.store_up)
     return false;
   if (hold.end_recorded || hold.being_released()) return false;
@@ -197,7 +203,15 @@ void LossReports::Observe(const LostAck& command) {
 }
 
 void LossReports::Observe(const Ping& command) {
-  ConfirmAll(command.head.reply_to.channel, command.head.received - kStaleInput);
+  const uint64_t channel = command.head.reply_to.channel;
+  const BootTime now = command.head.received;
+  const auto first = pending_.lower_bound(Id{channel, 0});
+  if (first == pending_.end() || first->first.first != channel) return;
+  // What a client sent before it left arrives all at once, after a pause of the daemon or of the
+  // network. So one ping proves nothing.
+  BootTime& earlier = first->second.first_ping;
+  earlier = std::min(earlier, now);
+  if (now - earlier >= kStaleInput) ConfirmAll(channel, BootTime(earlier));
 }
 
 void LossReports::Observe(const ChannelClosed& command) {

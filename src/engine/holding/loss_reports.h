@@ -9,7 +9,7 @@
 // that this daemon still served the hold:
 //
 //  * the store still has the hold under this daemon's epoch, or releases it for this daemon;
-//  * the client acknowledges the loss, or later pings or closes the stream that was notified;
+//  * the client acknowledges the loss, or goes on pinging or closes the stream that was notified;
 //  * the client of a stationary session, which can do neither, was notified and then releases. A
 //    release with a command id is no proof: it may repeat one that another daemon has carried out.
 //
@@ -84,6 +84,7 @@ class LossReports {
     bool release_is_proof = false;
     bool in_history = false;  // as abandoned
     bool awaits_release = false;
+    BootTime first_ping = BootTime::Infinite();  // since it became its stream's oldest
     bool may_have_retry = false;
     bool unreceived = false;                           // probably, so its end is no loss
     std::optional<HoldRef> to_release = std::nullopt;  // when the store has been read

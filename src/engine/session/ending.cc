@@ -27,6 +27,7 @@ EndOutcome OutcomeOf(const Session& session, EndCause cause) {
       return terms.has_ttl() ? kRelease : kAbandon;
     case EndCause::kExited:
       return kRelease;
+    case EndCause::kUnopened:
     case EndCause::kDrained:
     case EndCause::kSuperseded:
       break;
@@ -39,6 +40,8 @@ absl::Status EndStatus(EndCause cause) {
     case EndCause::kTimeout:
       return Fail(Reason::kSessionExpired, "",
                   "the session's TTL passed without a ping; its locks are lost");
+    case EndCause::kUnopened:
+      return Fail(Reason::kStoreUnreachable, "", "the store has not responded; resume again");
     case EndCause::kExited:
       return Fail(Reason::kSessionNotFound, "session_id", "the session's process has ended");
     case EndCause::kDrained:

@@ -15,6 +15,7 @@
 // |             | survives breaks                | release | ReliedUntil has passed too          |
 // |             | no ttl                         | abandon | only the leases limit its reliance  |
 // |             | any other                      | release | the client's validity has ended     |
+// | kUnopened   | any                            | abandon | its client may rely on the leases   |
 // | kExited     | any                            | release | its process is gone                 |
 // | kDrained    | any                            | abandon | the next daemon takes them over     |
 // | kSuperseded | any                            | abandon | another daemon has served it since  |
@@ -35,6 +36,7 @@ enum class EndCause {
   kDropped,     // the client's side cancelled the stream or closed its connection
   kSilent,      // the stream broke in any other way
   kTimeout,     // Session::ends and Session::relied_until have passed
+  kUnopened,    // the same, while the resume of a session that survives breaks awaits the store
   kExited,      // the process of a direct client has ended
   kDrained,     // the daemon shuts down, and the session can move
   kSuperseded,  // the client resumes here with a secret from another daemon

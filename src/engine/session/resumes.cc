@@ -14,6 +14,8 @@
 namespace holdfast::engine {
 namespace {
 
+constexpr absl::Duration kStalledTakeOver = absl::Seconds(1);
+
 // Its lease counts from `received`.
 Grant GrantOf(const Hold& hold, BootTime received) {
   Grant grant{.name = hold.key->name,
@@ -277,8 +279,15 @@ void Resumes::OnTakenOver(const ForTakeOver& question, BootTime sent, const Stor
   } else if (const auto* failure = std::get_if<StoreFailure>(&reply.result)) {
     NoteFailure(*session, StatusOf(*failure));
   } else if (const auto* granted = std::get_if<Granted>(&reply.result)) {
-    RecordTakeOver(*session, asked.known, *granted, sent);
-    Ask(*session, std::move(asked.known));
+    // The lease counts from the request. After a stall of the store it would seem to end before
+    // its first renewal, although the store still has the hold.
+    const bool is_stale = granted->lease_remaining < 2 * (turn_.now - sent);
+    if (is_stale && turn_.now - sent > kStalledTakeOver) {
+      SendTakeOver(*session, std::move(asked));
+    } else {
+      RecordTakeOver(*session, asked.known, *granted, sent);
+      Ask(*session, std::move(asked.known));
+    }
   } else {
     OnMissing(*session, std::move(asked));
   }

@@ -149,6 +149,7 @@ struct Session {
 
   BootTime opened;
   BootTime last_ping;
+  BootTime heard_again;  // the last ping that was overdue, so that its client may have left
   // Until when a silent client may rely on its holds regardless of the ttl. Reset by a ping.
   std::optional<BootTime> relied_until;
   BootTime leases_relied_until;  // the same, without the allowance for a stall

@@ -149,6 +149,10 @@ void SessionLife::OnTimer(LocalId id) {
 
 void SessionLife::ReviewConnected(const Session& session) {
   if (session.ends() > turn_.now) return sessions_.Arm(session);  // it pinged since
+  // Its client cannot ping yet.
+  if (session.terms.survives_breaks() && session.as<session_state::Resuming>() != nullptr) {
+    return End(session, EndCause::kUnopened);
+  }
   if (session.terms.direct() == nullptr) return End(session, EndCause::kTimeout);
   if (EndIfExited(session)) return;
   // By then the client's own validity had ended; the other half of the margin covers the drift.

@@ -136,6 +136,7 @@ absl::Status Sessions::WhyOver(LocalId id) const {
 
 void Sessions::NotePing(const Session& session, BootTime received) {
   Session& mine = *sessions_.at(session.id);
+  if (received - mine.last_ping > mine.terms.ttl() / 2) mine.heard_again = received;
   mine.last_ping = std::max(mine.last_ping, received);
   if (session.confirmed()) mine.relied_until.reset();
 }

@@ -152,7 +152,8 @@ TEST_F(OtherDaemons, AMissingRecordIsALossOnceTheClientShowsThatItStayed) {
   rig_.Flush();
   rig_.Pass(absl::Seconds(10));
   ASSERT_EQ(rig_.Count<Lost>(1), 1);
-  rig_.Tell(1, Ping{});  // it may have been sent before a pause of the daemon
+  rig_.Pass(absl::Seconds(2));
+  for (int i = 0; i < 2; ++i) rig_.Tell(1, Ping{});  // the network may have held them back
   ExpectReported({});
   rig_.Pass(absl::Seconds(2));
   rig_.Tell(1, Ping{});
@@ -170,6 +171,7 @@ TEST_F(OtherDaemons, AHoldThatAResumeFindsMissingIsReportedByTheNewDaemon) {
   rig_.OpenAs(1, open);
   EXPECT_TRUE(Recorded().empty()) << "the client may have abandoned this attempt";
   rig_.Do(ConfirmResume{1});
+  rig_.Tell(1, Ping{});
   rig_.Pass(absl::Seconds(2));
   rig_.Tell(1, Ping{});
   EXPECT_EQ(Recorded(), std::vector{LossReason::kLeaseExpired});
