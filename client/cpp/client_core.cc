@@ -16,6 +16,7 @@
 #include "client/lib/backoff.h"
 #include "client/lib/command_book.h"
 #include "client/lib/convert.h"
+#include "client/lib/sessionless_hold.h"
 #include "client/lib/stop.h"
 
 namespace holdfast::client {
@@ -43,9 +44,12 @@ struct ClientCore::Call {
   BootTime start;
   absl::Duration wait;
   std::stop_token stop;
+  bool has_new_owner = false;
 
+  // The owner stays in a retry, so that a grant whose response was lost is not taken for a rival's.
   void BecomeNewOwner() {
-    request.clear_owner();
+    request.set_owner(NewCommandId());
+    has_new_owner = true;
     borrowed.clear();
   }
 
@@ -145,6 +149,7 @@ ClientCore::StateOr ClientCore::AcquireInTurn(Call& call) {
 
 ClientCore::StateOr ClientCore::AcquireWithRetries(Call& call) {
   std::optional<Backoff> backoff;  // seeding it is too slow for every acquire
+  if (call.request.owner().empty()) call.BecomeNewOwner();
   while (!call.stop.stop_requested()) {
     StateOr state = AcquireOnce(call);
     absl::Duration period = dialer_.RetryPeriod(call.wait);
@@ -173,7 +178,7 @@ ClientCore::StateOr ClientCore::AcquireOnce(Call& call) {
   auto session = pool_.Get(call.stop);
   if (!session.ok()) return session.status();
   // The session's stream orders it after its own releases, unless it has the owner of one.
-  const SharedSession* const ordered = call.request.owner().empty() ? session->get() : nullptr;
+  const SharedSession* const ordered = call.has_new_owner ? session->get() : nullptr;
   for (const v1::KeyAndMode& key : call.request.keys()) {
     releases_->Await(key.key(), ordered, call.stop);
   }

@@ -102,7 +102,8 @@ bool DaemonSelector::OnProbeResponse(StreamId stream, const v1::Health& health,
       replaces = is_ready && situation.resuming;
       if (replaces || !is_ready || is_own) break;
       // If the store has just come back for all daemons, the current one is about to say so.
-      probe->switch_at = now + std::min(DialTimeout(situation.time_left), situation.age);
+      probe->switch_at =
+          now + std::min(DialTimeout(situation.time_left - situation.stop_time), situation.age);
       next_probe_ = now;
       return false;
   }
@@ -176,8 +177,8 @@ void DaemonSelector::StartProbe(const Situation& situation, BootTime now) {
     DropProbe(probes_.front().stream);
   }
   probes_.push_back(Connect(next_turn_++));
-  const absl::Duration pause =
-      probe_backoff_.Next(MaxProbePause(situation.problem, situation.time_left));
+  const absl::Duration pause = probe_backoff_.Next(
+      MaxProbePause(situation.problem, situation.time_left - situation.stop_time));
   next_probe_if_refused_ = now + pause;
   next_probe_ = now + std::max(pause, dial_timeout_);
 }

@@ -39,6 +39,7 @@ class DaemonSelector {
   struct Situation {
     Problem problem = Problem::kNone;
     absl::Duration time_left;  // until the session or its first hold expires
+    absl::Duration stop_time;  // the last part of that, which the application cannot use
     absl::Duration age;        // of the resume if `resuming`, and otherwise of the session
     bool resuming = false;     // the current stream awaits `opened`
   };

@@ -96,6 +96,8 @@ struct SessionOptions {
   absl::Duration ttl = limits::kDefaultTtl;
   // Pings report renewals, so more frequent ones leave more known validity when an outage begins.
   absl::Duration max_ping_interval = absl::InfiniteDuration();
+  // The application gives up this long before its validity ends, so a search for a daemon hurries.
+  absl::Duration stop_time;
   // How long Open waits for the daemon.
   absl::Duration open_timeout = absl::Seconds(5);
   // How much longer than the daemon was asked to take a command waits for its answer. Time in which

@@ -40,6 +40,7 @@ SessionMachine::Options MachineOptions(const SessionOptions& options) {
   return {.client_name = options.client_name,
           .ttl = options.ttl,
           .max_ping_interval = options.max_ping_interval,
+          .stop_time = options.stop_time,
           .open_timeout = options.open_timeout,
           .patience = options.patience,
           .reconnect_grace = options.reconnect_grace,

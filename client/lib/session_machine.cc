@@ -657,6 +657,7 @@ DaemonSelector::Situation SessionMachine::Assess(BootTime now) const {
   };
   return {.problem = problem(),
           .time_left = holds_->NextDeadline() - now,
+          .stop_time = options_.stop_time,
           .age = now - (state_ == State::kOpening ? stream_.open_sent : first_opened_),
           .resuming = state_ == State::kOpening};
 }

@@ -38,6 +38,7 @@ class SessionMachine {
     std::string client_name;
     absl::Duration ttl = limits::kDefaultTtl;
     absl::Duration max_ping_interval = absl::InfiniteDuration();
+    absl::Duration stop_time;
     absl::Duration open_timeout = absl::Seconds(5);
     absl::Duration patience = absl::Seconds(10);
     absl::Duration reconnect_grace;

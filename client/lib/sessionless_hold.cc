@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/lib/sessionless_hold.h"
 
+#include <sys/random.h>
+#include <unistd.h>
+
 #include <algorithm>
+#include <array>
 #include <random>
 
 #include "absl/strings/str_format.h"
@@ -32,8 +36,13 @@ absl::Duration FirstRenewalLimit(BootTime valid_until) {
 }  // namespace
 
 std::string NewCommandId() {
-  std::random_device random;
-  return absl::StrFormat("%08x%08x%08x%08x", random(), random(), random(), random());
+  std::array<uint64_t, 2> random = {};
+  // std::random_device is too slow for every acquire.
+  if (getentropy(random.data(), sizeof random) != 0) {
+    std::random_device device;
+    for (uint64_t& part : random) part = uint64_t{device()} << 32 | device();
+  }
+  return absl::StrFormat("%016x%016x", random[0], random[1]);
 }
 
 bool HoldIsGone(const absl::Status& status) {

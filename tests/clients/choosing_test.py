@@ -67,6 +67,17 @@ def test_a_first_acquire_passes_a_daemon_without_a_store(connect, linked_daemon)
         client.call("release", "k")
 
 
+def test_a_grant_whose_response_was_lost_is_no_rival(connect, linked_daemon):
+    first, second = linked_daemon(), linked_daemon()
+    client = connect(first.address, second.address)
+    client.call("acquire", "keeps-the-session")
+    first.link.lose_answers()
+    attempt = client.start("acquire", "k")
+    until(lambda: state(second, "k").holders, TIMEOUT, "the store has granted")
+    partition(first)
+    assert "tokens" in attempt.result(TIMEOUT)
+
+
 def test_a_release_that_missed_the_store_is_delivered_elsewhere(connect, linked_daemon):
     first, second = linked_daemon("--max-lease=10m"), linked_daemon("--max-lease=10m")
     client = connect(first.address, second.address)

@@ -21,8 +21,8 @@ class Fleet:
 
     def __init__(self, stack, folder, redis_server, by_name):
         self._stack = stack
-        self._link = stack.enter_context(closing(Relay(f"{folder}/link.sock", redis_server.socket)))
-        self.first = stack.enter_context(Daemon(f"redis+unix://{self._link.path}", "--no-grace", "--drain-limit=5m"))
+        self.link = stack.enter_context(closing(Relay(f"{folder}/link.sock", redis_server.socket)))
+        self.first = stack.enter_context(Daemon(f"redis+unix://{self.link.path}", "--no-grace", "--drain-limit=5m"))
         port = self.first.address.rpartition(":")[2]
         self.second = stack.enter_context(Daemon(redis_server.url, "--no-grace", listen=f"127.0.0.2:{port}"))
         self.client = stack.enter_context(UnaryClient(self.second.address))
@@ -38,8 +38,8 @@ class Fleet:
             session.acquire("delays-the-exit")
             self.first.program.signal(signal.SIGTERM)
         else:
-            self._link.refusing = True
-            self._link.cut()
+            self.link.refusing = True
+            self.link.cut()
         until(lambda: self.first.health() == "NOT_SERVING", TIMEOUT, "the first daemon stops serving")
 
     def start(self, *arguments):
@@ -119,10 +119,20 @@ def test_waiters_and_watchers_leave_a_daemon_that_fails(fleet, fault):
     until(sees_a_new_grant, TIMEOUT, "the watch goes on")
 
 
-def test_ping_reports_on_the_first_daemon_that_responds(fleet):
+def test_ping_fails_only_if_no_daemon_serves(fleet):
     fleet.fail("no store")
+    assert json.loads(fleet.run("ping", "--json"))["serving"]
+    fleet.second.kill()
     ping = fleet.start("ping", "--json")
     assert ping.wait() == 69 and json.loads(ping.out.wait_end())["reason"] == "STORE_UNREACHABLE"
+
+
+def test_a_grant_whose_response_was_lost_is_no_rival(fleet):
+    fleet.link.lose_answers()
+    job = fleet.start("run", "k", "--wait=0", "--", "true")
+    until(lambda: fleet.client.inspect("k").holders or job.process.poll() is not None, TIMEOUT, "the store has granted")
+    fleet.fail("no store")
+    assert job.wait() == 0, job.err.text()
 
 
 def test_a_refusal_is_reported_in_preference_to_a_daemon_that_is_down(fleet):

@@ -188,3 +188,11 @@ def test_a_script_is_stopped_before_its_lost_lock_is_granted_again(jobs):
     line = f"holdfast force-release $KEY && holdfast run $KEY --wait=30s -- test ! -e /proc/{worker}/fd/9"
     assert jobs.run(line)[0] == 0 and jobs.signals() == ["TERM"]
     assert script.wait() == -signal.SIGTERM and "force-released it): stopping the script" in script.err.wait_end(TIMEOUT)
+
+
+def test_a_check_waits_for_the_session_to_move(redis_server, tmp_path):
+    with Daemon(redis_server.url, "--no-grace") as first, Daemon(redis_server.url, "--no-grace") as second, \
+            Jobs(tmp_path, f"{first.address},{second.address}") as jobs:
+        hold(jobs)
+        first.program.stop()
+        assert jobs.run(f"{CHECK} && {RELEASE}")[0] == 0

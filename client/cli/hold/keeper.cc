@@ -33,8 +33,8 @@ using LockKind = LockStatus::Kind;
 // For a `release` that cannot reach the socket, such as that of 0.3.0.
 constexpr absl::Duration kStateFileInterval = absl::Milliseconds(250);
 constexpr absl::Duration kKillInterval = absl::Milliseconds(20);
-// After a restart of the store, the daemon needs a moment to reclaim the lock.
-constexpr absl::Duration kCheckRetryTime = absl::Seconds(5);
+// Enough for the session to leave a daemon that is frozen, or whose store is silent.
+constexpr absl::Duration kCheckRetryTime = absl::Seconds(11);
 constexpr absl::Duration kCheckRetryInterval = absl::Milliseconds(100);
 constexpr int kMaxChecks = 64;
 

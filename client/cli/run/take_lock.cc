@@ -17,8 +17,10 @@
 #include "client/cli/common/trace_context.h"
 #include "client/cli/process/background_task.h"
 #include "client/cli/process/connection_keeper.h"
+#include "client/cli/run/stop_plan.h"
 #include "client/cli/run/take_nested.h"
 #include "client/lib/convert.h"
+#include "client/lib/sessionless_hold.h"
 #include "src/base/durations.h"
 #include "src/base/features.h"
 #include "src/base/limits.h"
@@ -53,6 +55,7 @@ v1::AcquireRequest RequestFor(const GlobalOptions& global, const LockOptions& op
   v1::AcquireRequest request;
   request.set_namespace_(global.ns);
   request.set_key(options.key);
+  request.set_owner(client::NewCommandId());
   SetMode(options.mode, request);
   request.set_note(options.note.value_or(DefaultNote(holder.program)));
   request.set_traceparent(TraceparentFromEnvironment());
@@ -106,6 +109,7 @@ client::SessionOptions SessionOptionsFor(const client::Dialer& dialer, size_t tu
   // Of a 30 s lease, 20 s remain before a renewal. Stopping the command takes 5 s, so a 12 s outage
   // fits only if the last pong is recent.
   session.max_ping_interval = std::max(session.ttl / 30, absl::Seconds(1));
+  session.stop_time = StopSpan(options.lease.value_or(limits::kDefaultLease), session.ttl);
   session.patience = kPatience;
   session.reconnect_grace = options.reconnect_grace.value_or(absl::ZeroDuration());
   session.release_on_disconnect =
@@ -124,8 +128,9 @@ client::SessionOptions SessionOptionsFor(const client::Dialer& dialer, size_t tu
     keeper->KeepCurrent();
     return dialed;
   };
-  session.on_event = [wake, keeper, report](const client::SessionEvent& event) {
-    if (event.kind == client::SessionEvent::Kind::kBack) keeper->KeepCurrent();
+  session.on_event = [wake, keeper, report,
+                      direct = !holder.works_elsewhere](const client::SessionEvent& event) {
+    if (direct && event.kind == client::SessionEvent::Kind::kBack) keeper->KeepCurrent();
     Tell(report, event);
     wake->Wake();
   };
@@ -210,8 +215,7 @@ class LockTaker {
   // The first attempt does not wait, so that it can say for whom the second does.
   absl::StatusOr<Taken> Acquire(UnaryCalls& calls) {
     const auto take = [&](BootTime limit) {
-      return TakeInside(holder_.environment, calls, *session_,
-                        RequestFor(global_, options_, holder_), options_, limit);
+      return TakeInside(holder_.environment, calls, *session_, request_, options_, limit);
     };
     if (std::exchange(announces_wait_, false)) {
       auto tried = take(BootTime());
@@ -253,6 +257,8 @@ class LockTaker {
   client::Dialer dialer_;
   const MachineClock clock_;
   const BootTime limit_ = clock_.Now() + options_.wait;
+  // One owner for all attempts: a grant whose response was lost must not look like a rival's.
+  const v1::AcquireRequest request_ = RequestFor(global_, options_, holder_);
   size_t turn_ = 0;
   int broken_ = 0;
   bool had_session_ = false;  // in the last attempt

@@ -76,7 +76,7 @@ class NestedTake {
       if (!around.ok()) return around.status();
       std::optional<absl::StatusOr<Taken>> taken;
       if (around->empty()) {
-        taken = TakeAs("", wait);
+        taken = TakeAs(request_.owner(), wait);
       } else {
         taken = CanEnter(*around) ? Reenter(*around, wait) : TakeOwnPermit(wait);
       }
@@ -152,7 +152,7 @@ class NestedTake {
         return;
       }
     });
-    auto taken = TakeAs("", wait, loan_is_free.get_token());
+    auto taken = TakeAs(request_.owner(), wait, loan_is_free.get_token());
     if (!taken.ok() && loan_is_free.stop_requested()) return std::nullopt;
     return taken;
   }

@@ -20,8 +20,8 @@
 
 namespace holdfast::cli {
 
-// Waits until `limit`. `environment` names the outer runs, if there are any. It sets the owner and
-// the wait of `request`.
+// Waits until `limit`. `environment` names the outer runs, if there are any. The owner of `request`
+// is used if it re-enters nothing.
 absl::StatusOr<Taken> TakeInside(const Environment& environment, client::UnaryCalls& calls,
                                  client::Session& session, v1::AcquireRequest request,
                                  const LockOptions& options, BootTime limit);
