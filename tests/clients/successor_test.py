@@ -151,3 +151,22 @@ def test_a_retry_reports_a_refusal_rather_than_an_absence(connect, fake, folder,
     for op, call in calls.items():
         response = call.result(TIMEOUT)
         assert response["error"] == "unavailable" and NO_STORE.message in response["message"], op
+
+
+def test_acquires_after_an_idle_time_go_to_the_successor(connect, fake):
+    first, second = fake(), fake()
+    client = acquire_at(connect, first, second)
+    client.call("release", "k")
+    second.probe_responses = SERVING
+    first.report(first.stream_of("k"), "IMPAIRED")
+    assert first.stream_of("k").ended.wait(20)
+    client.call("acquire", "next")
+    assert second.stream_of("next")
+
+
+def test_the_first_open_gives_each_candidate_its_share_of_the_connect_timeout(connect, fake):
+    silent, second = fake(), fake()
+    silent.ignores.add("open")
+    start = boot_now()
+    connect(silent.address, second.address, connect_timeout_ms=6000).call("acquire", "k")
+    assert second.stream_of("k").opened_at - start >= 2.9
