@@ -11,6 +11,7 @@
 #include "client/lib/stop.h"
 #include "holdfast/v1/lock.grpc.pb.h"
 #include "src/base/names.h"
+#include "src/base/status.h"
 
 namespace holdfast::client {
 namespace {
@@ -28,12 +29,17 @@ class Observer {
   absl::Status Run() {
     const MachineClock clock;
     const BootTime start = clock.Now();
+    absl::Status refusal;  // says more than another daemon's absence
     for (size_t turn = 0;; ++turn) {
       const auto channel = dialer_.Dial(turn);
       absl::Status status = channel.ok() ? Follow(*channel, turn)
                                          : absl::UnavailableError(channel.status().message());
       if (done_) return absl::OkStatus();
       if (stop_.stop_requested()) return StoppedError();
+      if (absl::IsUnavailable(status)) {
+        if (ReasonOf(status) != Reason::kUnspecified) refusal = status;
+        if (!refusal.ok()) status = refusal;
+      }
       const bool in_time = clock.Now() - start < dialer_.RetryPeriod(absl::InfiniteDuration());
       if (!status.ok() && !(absl::IsUnavailable(status) && in_time))
         return WithAdvice(dialer_, status);

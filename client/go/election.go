@@ -57,10 +57,15 @@ func (c *Client) Observe(ctx context.Context, election string) iter.Seq2[Leader,
 		defer stop()
 		settle(ctx, c.releases.on([]string{election}, nil))
 		o := observer{dialer: c.dialer, key: election, yield: yield}
+		var outage error
 		for attempt, start := 0, time.Now(); ; attempt++ {
 			err := c.dialer.with(func(conn *connection) error { return o.watch(ctx, conn) })
 			if o.stopped {
 				return
+			}
+			if errors.Is(err, ErrUnavailable) {
+				outage = preferRefusal(outage, err)
+				err = outage
 			}
 			timedOut := attempt+1 >= c.dialer.round() && time.Since(start) > c.dialer.retryPeriod(forever)
 			if !errors.Is(err, ErrUnavailable) || timedOut || !backoff(ctx, attempt, forever) {

@@ -174,6 +174,6 @@ export class Channel {
   }
 }
 
-function isFromDaemon({reason}: HoldfastError): boolean {
+export function isFromDaemon({reason}: HoldfastError): boolean {
   return reason !== 'UNSPECIFIED';
 }

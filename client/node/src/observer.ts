@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 import type {ServiceError} from '@grpc/grpc-js';
+import {isFromDaemon} from './channel';
 import {backoffMs, now, pause, setRunningTimeout} from './clock';
 import type {Connection, Connector} from './connector';
 import {HoldfastError, UnavailableError} from './errors';
@@ -34,6 +35,7 @@ export class Observer {
     const {connector, signal} = this;
     const deadline = now() + connector.timeoutMs;
     let token: number | undefined = -1;
+    let refusal: HoldfastError | undefined; // says more than another daemon's absence
     this.#turn = connector.turn;
     for (let attempt = 1; !signal.aborted; attempt++) {
       const connection = connector.dial(this.#turn++);
@@ -48,7 +50,8 @@ export class Observer {
         const error = cause instanceof HoldfastError ? cause : fromStatus(cause as ServiceError, connection.address);
         const retried: boolean = connector.isTransient(error);
         if (!retried) throw error;
-        if (!connector.reached && now() >= deadline && attempt >= connector.addresses.length) throw connector.explain(error);
+        if (isFromDaemon(error)) refusal = error;
+        if (!connector.reached && now() >= deadline && attempt >= connector.addresses.length) throw connector.explain(refusal ?? error);
       } finally {
         connection.close();
       }
