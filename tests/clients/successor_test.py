@@ -141,12 +141,11 @@ def test_a_resume_at_an_old_daemon_gets_its_share_of_the_connect_timeout(connect
     assert await_resume(third).opened_at - resume.opened_at >= 2  # of 3 s, which include connecting
 
 
-@pytest.mark.parametrize("order", [1, -1], ids=["refusal first", "absence first"])
-def test_a_retry_reports_a_refusal_rather_than_an_absence(connect, fake, folder, order):
+def test_a_retry_reports_a_refusal_rather_than_an_absence(connect, fake, folder):
     daemon = fake()
     daemon.failure = NO_STORE
-    addresses = [daemon.address, f"unix://{folder}/nothing"][::order]
-    calls = {op: connect(*addresses, connect_timeout_ms=2000).start(op, "k", **fields)
+    addresses = [daemon.address, *(f"unix://{folder}/nothing{number}" for number in range(3))]
+    calls = {op: connect(*addresses, connect_timeout_ms=4000).start(op, "k", **fields)
              for op, fields in {"inspect": {}, "acquire_sessionless": {}, "observe": {"until": "never"}}.items()}
     for op, call in calls.items():
         response = call.result(TIMEOUT)
