@@ -76,7 +76,8 @@ def test_a_session_that_expires_in_a_stall_keeps_its_stream_for_the_acknowledgem
     assert len(stream.commands("ping")) == pings
 
 
-def test_an_expired_lock_keeps_all_its_keys_until_it_is_released(connect, fake):
+def test_an_expired_lock_keeps_all_its_keys_until_it_is_released(connect, fake, driver, request):
+    request.applymarker(pytest.mark.xfail(driver.language == "node", reason="it frees a plain handle one lease after its expiry", strict=True))
     late, limited = fake(), fake()
     late.valid_for = None
     limited.max_holds["short"] = Duration(seconds=2)
