@@ -16,8 +16,8 @@ public sealed class HoldfastOptions
 
     /// <summary>
     /// How long the daemon keeps the locks of a silent client: 2 s to 10 min, or <see cref="Timeout.InfiniteTimeSpan"/> or zero
-    /// for no limit. By default elections have 10 s, and locks have no limit unless <see cref="ReleaseOnDisconnect"/> or
-    /// <see cref="ReconnectGrace"/> is set. A killed remote client's keys then wait for their lease.
+    /// for no limit. By default, locks have no limit on a direct connection and 30 s on any other. Elections have 10 s, and so do
+    /// locks if <see cref="ReleaseOnDisconnect"/> or <see cref="ReconnectGrace"/> is set.
     /// </summary>
     public TimeSpan? Ttl { get; set; }
 

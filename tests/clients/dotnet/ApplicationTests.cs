@@ -29,7 +29,7 @@ internal sealed class ApplicationTests : TestBase
         Check(Rival("k", "60s").Contains("entered"));
     }
 
-    public static async Task AStarvedPoolGivesNoSecondHolderAtARemoteDaemon()
+    public static async Task AtARemoteDaemonAStarvedClientsLockOutlastsItsElectionButEnds()
     {
         await using var server = await HoldfastTestServer.StartAsync(binary: Binary("holdfastd"), flags: ["--behind-proxy"]);
         var client = server.CreateClient();
@@ -41,6 +41,7 @@ internal sealed class ApplicationTests : TestBase
             using var starved = new StarvedPool();
             Check(Rival("e", "60s").Contains("entered")); // so the default TTL has passed
             Check(Rival("k", "4s") == "");
+            Check(Rival("k", "40s").Contains("entered") && !held.IsHeld);
         });
     }
 

@@ -157,6 +157,7 @@ internal sealed class SessionTests : TestBase
         public TimeSpan AttemptTimeout => Long;
 
         public bool Tick() => true;
+        public bool Suits(Terms terms) => true;
         public void Connect(Candidate stream) => Open.Add(stream);
         public void Drop(Candidate stream) => Open.Remove(stream);
         public void Prefer(int turn) => Turn = turn;

@@ -85,7 +85,7 @@ internal sealed class Acquirer(SessionPool pool)
 
     private async Task<Outcome> SendAsync(LockRequest request, Claim? parent, TimeSpan deadline, CancellationToken cancellation)
     {
-        for (var failures = 0; ;)
+        for (var (failures, reopened) = (0, false); ;)
         {
             cancellation.ThrowIfCancellationRequested();
             var wait = Clock.Remaining(deadline);
@@ -103,6 +103,7 @@ internal sealed class Acquirer(SessionPool pool)
             cancellation.ThrowIfCancellationRequested();
             if (error is null && (wait <= LockRequest.MaxWait || call.Busy is DeadlockException)) return new(null, call.Busy);
             if (error == AcquireCall.OwnerHoldsKey) parent = null;
+            else if (error == Session.WrongTtl && !reopened) reopened = true;
             else if (error is not null) await PauseOrThrowAsync(request, error, failures++, cancellation).ConfigureAwait(false);
         }
     }

@@ -80,7 +80,7 @@ internal sealed partial class Session
         {
             if (_selector.OnProbeEnded(stream, cause, Assess(now))) SwitchTo(stream);
         }
-        else if (_finishing is not null && cause.Status == StatusCode.Ok)
+        else if (_finishing is not null && (cause.Status == StatusCode.Ok || _finishing == WrongTtl))
         {
             End(_finishing);
         }

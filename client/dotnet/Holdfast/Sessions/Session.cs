@@ -21,6 +21,9 @@ internal interface ISessionTransport : IStreams
 
     /// <summary>The next tick is due earlier than planned.</summary>
     void WakeTimer();
+
+    /// <summary>Whether this TTL is the right one for new locks on such a connection.</summary>
+    bool Suits(Terms terms);
 }
 
 /// <summary>
@@ -29,6 +32,9 @@ internal interface ISessionTransport : IStreams
 /// </summary>
 internal sealed partial class Session
 {
+    /// <summary>The session ended before it sent a command, because its connection needs another TTL.</summary>
+    public static readonly Error WrongTtl = Error.Unavailable("the connection changes between direct and indirect");
+
     private const int MaxUnansweredPings = 64;
     private static readonly Error Draining = Error.Unavailable("the daemon or a proxy is shutting down");
     private static readonly Error Expired = Error.Unavailable("no heartbeat was confirmed within the session's TTL");
@@ -165,6 +171,11 @@ internal sealed partial class Session
             foreach (var call in _calls.Snapshot().Where(call => call is HoldCall { Action: HoldAction.Release, Hold.Loss: not null })) call.Finish();
             _openedAt = _clock.Active;
             Ping(now);
+        }
+        if (!_transport.Suits(_terms))
+        {
+            if (resumed) Retired = true;
+            else Finish(WrongTtl);
         }
         if (_settings.Ttl == TimeSpan.Zero && !_terms.Direct) _log.NotDirect();
         _transport.WakeWriter(_selector.Current);

@@ -13,6 +13,9 @@ internal sealed class SessionPool
     private readonly Dictionary<Session, Task> _running = [];
     private Session? _automatic, _fixed;
 
+    // Only `opened` tells whether a connection is direct. The first guess is no, so the second handshake is a local one.
+    private bool _direct;
+
     public SessionPool(Dialer dialer, Warnings log)
     {
         (Dialer, Log) = (dialer, log);
@@ -88,7 +91,12 @@ internal sealed class SessionPool
 
     private Session Open(bool automatic)
     {
-        var transport = new SessionTransport(Gate, Dialer, Log, automatic ? TimeSpan.Zero : Dialer.Settings.Ttl ?? Settings.DefaultTtl);
+        var ttl = !automatic ? Dialer.Settings.Ttl ?? Settings.DefaultTtl : _direct ? TimeSpan.Zero : Settings.IndirectLockTtl;
+        var transport = new SessionTransport(Gate, Dialer, Log, ttl, terms =>
+        {
+            _direct = terms.Direct;
+            return !automatic || _direct == (ttl == TimeSpan.Zero);
+        });
         _running[transport.Session] = Background.Run(async () =>
         {
             await transport.RunAsync().ConfigureAwait(false);

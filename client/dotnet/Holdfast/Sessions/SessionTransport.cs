@@ -16,13 +16,14 @@ internal sealed class SessionTransport : ISessionTransport
 {
     private readonly Lock _gate;
     private readonly Dialer _dialer;
+    private readonly Func<Terms, bool> _suits;
     private readonly ManualResetEventSlim _timer = new(false, spinCount: 0);
     private readonly Dictionary<Candidate, RequestStream> _streams = []; // until their connections are closed
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    public SessionTransport(Lock gate, Dialer dialer, Warnings log, TimeSpan ttl)
+    public SessionTransport(Lock gate, Dialer dialer, Warnings log, TimeSpan ttl, Func<Terms, bool> suits)
     {
-        (_gate, _dialer) = (gate, dialer);
+        (_gate, _dialer, _suits) = (gate, dialer, suits);
         Session = new Session(dialer.Settings, ttl, log, this, new ActiveClock(), Random.Shared.NextDouble);
     }
 
@@ -37,6 +38,8 @@ internal sealed class SessionTransport : ISessionTransport
     public void Avoid(int turn) => _dialer.Avoid(turn);
 
     public void WakeTimer() => _timer.Set();
+
+    public bool Suits(Terms terms) => _suits(terms);
 
     public void WakeWriter(Candidate? stream)
     {

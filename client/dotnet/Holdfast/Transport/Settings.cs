@@ -32,6 +32,9 @@ internal sealed class Settings
 {
     public static readonly TimeSpan DefaultTtl = TimeSpan.FromSeconds(10);
 
+    /// <summary>The default lease. Without any TTL, a daemon that cannot watch this process would keep the keys of a client that has left.</summary>
+    public static readonly TimeSpan IndirectLockTtl = TimeSpan.FromSeconds(30);
+
     /// <summary>How long a response may take beyond its request's wait.</summary>
     public static readonly TimeSpan ResponseTimeout = TimeSpan.FromSeconds(10);
 
@@ -81,6 +84,6 @@ internal sealed class Settings
     /// <summary>The TTL that paces heartbeats, also of a session that has none.</summary>
     public TimeSpan FiniteTtl => Ttl > TimeSpan.Zero ? Ttl.Value : DefaultTtl;
 
-    /// <summary>Locks use TTL 0, because a starved thread pool stops the pings while their work runs on.</summary>
+    /// <summary>Locks use TTL 0 or <see cref="IndirectLockTtl"/>, because a starved thread pool stops the pings while their work runs on.</summary>
     public bool AutomaticTtl => Ttl is null && Grace is null && !ReleaseOnDisconnect;
 }
