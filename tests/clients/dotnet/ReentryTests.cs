@@ -74,13 +74,37 @@ internal sealed class ReentryTests : TestBase
             if (below > 0) await Layer(below - 1, timeout);
         }
         await Throws<SelfWaitException>(() => outer.LendAsync(() => Layer(1, TimeSpan.FromMilliseconds(50))));
-        await Throws<SelfWaitException>(() => outer.LendAsync(() => Layer(1, null)));
+        Check(await outer.LendAsync(async () =>
+        {
+            await using var own = await Client.AcquireAsync("k");
+            return await Client.TryAcquireAsync("k", TimeSpan.FromMilliseconds(50));
+        }) is null);
         await outer.LendAsync(async () =>
         {
             // Neither an earlier borrower that has left nor a sibling is this call's own.
             await (await Client.AcquireAsync("k")).ReleaseAsync();
             await using var sibling = await Task.Run(() => Client.AcquireAsync("k"));
             await Throws<LockBusyException>(() => Layer(0, TimeSpan.FromMilliseconds(50)));
+        });
+    }
+
+    public async Task ABorrowerThatRunsInParallelIsNoSelfWait()
+    {
+        await using var outer = await Client.AcquireAsync("k");
+        static async Task Use(Task<ILockHandle> acquire, Task work)
+        {
+            await using (await acquire) await work;
+        }
+        await outer.LendAsync(async () =>
+        {
+            var (done, brief) = (new TaskCompletionSource(), TimeSpan.FromMilliseconds(50));
+            var first = Use(Client.AcquireAsync("k"), done.Task);
+            await Throws<LockBusyException>(() => Task.Run(() => Client.AcquireAsync("k", brief)));
+            await Throws<LockBusyException>(() => Task.WhenAll(Client.AcquireAsync("k", brief), Client.AcquireAsync("k", brief)));
+            var second = Use(Client.AcquireAsync("k"), Task.CompletedTask);
+            await Until(() => second.IsCompleted || Warnings.Any(warning => warning.Contains("Reenter")));
+            done.SetResult();
+            await Task.WhenAll(first, second);
         });
     }
 

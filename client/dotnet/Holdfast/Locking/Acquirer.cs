@@ -27,7 +27,7 @@ internal sealed class Acquirer(SessionPool pool)
     {
         var borrowed = new StrongBox<Turn?>();
         var acquire = RunAsync(request, throwIfBusy, borrowed, cancellation);
-        borrowed.Value?.Remember();
+        borrowed.Value?.Remember(acquire);
         return acquire;
     }
 
@@ -41,7 +41,7 @@ internal sealed class Acquirer(SessionPool pool)
             var (parent, turn) = Scope.Resolve(pool, request);
             borrowed.Value = turn;
             using var ticket = turn is null && request.Wait > TimeSpan.Zero ? new Admission.Ticket(_admission, request.Keys) : null;
-            var pending = turn is not null ? BorrowAsync(request, turn, cancellation)
+            var pending = turn is not null ? BorrowAsync(request, turn, throwIfBusy, cancellation)
                 : ticket is { Admitted: false } ? QueueAsync(request, parent, ticket, cancellation)
                 : SendAsync(request, parent, request.Deadline, cancellation);
             outcome = await pending.ConfigureAwait(false);
@@ -55,14 +55,17 @@ internal sealed class Acquirer(SessionPool pool)
         return outcome.Busy is { } busy && (throwIfBusy || busy is DeadlockException) ? throw busy : outcome.Handle;
     }
 
-    private async Task<Outcome> BorrowAsync(LockRequest request, Turn turn, CancellationToken cancellation)
+    private async Task<Outcome> BorrowAsync(LockRequest request, Turn turn, bool throwIfBusy, CancellationToken cancellation)
     {
         Outcome outcome = default;
         try
         {
-            return outcome = await turn.WaitAsync(request, cancellation).ConfigureAwait(false)
-                ? await SendAsync(request, null, request.Deadline, cancellation).ConfigureAwait(false)
-                : new(null, turn.Busy());
+            if (await turn.WaitAsync(request.Deadline, pool.Log, cancellation).ConfigureAwait(false))
+            {
+                return outcome = await SendAsync(request, null, request.Deadline, cancellation).ConfigureAwait(false);
+            }
+            if (throwIfBusy && request.Wait > TimeSpan.Zero) turn.ThrowIfSelfWait();
+            return new(null, turn.Busy());
         }
         finally
         {

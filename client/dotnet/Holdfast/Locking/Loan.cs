@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 using Holdfast.Runtime;
-using Holdfast.Sessions;
 
 namespace Holdfast.Locking;
 
@@ -22,13 +21,16 @@ internal sealed class Loan(Lock gate, Place[] places, ILockHandle handle)
 
     public Task Ended => _ended.Task;
 
+    /// <summary>The lender's work, once it has returned its task.</summary>
+    public Task? Work { get; set; }
+
     public Place[] PlacesOf(string[] keys) => Array.FindAll(places, place => keys.Contains(place.Key));
 
     /// <summary>Requires the client's mutex.</summary>
     public Turn Join(Place[] wanted)
     {
         _members++;
-        return new Turn(wanted, handle, Leave);
+        return new Turn(wanted, handle, this);
     }
 
     public void Leave()
@@ -41,36 +43,40 @@ internal sealed class Loan(Lock gate, Place[] places, ILockHandle handle)
 }
 
 /// <summary>A borrower's turn, which lasts until its handle and those re-entered from it are released.</summary>
-internal sealed class Turn(Place[] places, ILockHandle lender, Action leave)
+internal sealed class Turn(Place[] places, ILockHandle lender, Loan loan)
 {
-    // How long an acquire without a timeout waits for a borrower of its own call chain.
-    private static readonly TimeSpan SelfWaitLimit = TimeSpan.FromSeconds(5);
+    private const string WaysOut = "To enter again, call Reenter() on the borrower's handle, or make the call inside that handle's LendAsync().";
+    private static readonly TimeSpan WarnAfter = TimeSpan.FromSeconds(5);
     private static readonly AsyncLocal<Turn?> Latest = new();
 
     private readonly Turn? _earlier = Unreleased(Latest.Value); // of the same call chain
+    private volatile Task? _acquire;
     private volatile int _taken;
     private volatile int _handles = 1;
 
     public bool Has(Place place) => places.Contains(place);
 
     /// <summary>Tells the later acquires of the application's method, and of its callees, of this turn. No async method may lie in between.</summary>
-    public void Remember() => Latest.Value = this;
+    public void Remember(Task acquire) => (_acquire, Latest.Value) = (acquire, this);
 
     /// <summary>Returns whether the turn has come, and throws if the lock is lost. The caller must release it in any case.</summary>
-    public async Task<bool> WaitAsync(LockRequest request, CancellationToken cancellation)
+    public async Task<bool> WaitAsync(TimeSpan deadline, Warnings log, CancellationToken cancellation)
     {
-        // A nested call and a parallel child look alike. Only the child's wait can end, so this one waits before it throws.
-        var own = request.Wait > TimeSpan.Zero ? OwnBorrower() : null;
-        var deadline = own is not null && request.Wait == Clock.Never ? Clock.Now + SelfWaitLimit : request.Deadline;
+        // A borrower of this call chain may have passed its handle to parallel work, so nothing proves that the wait cannot end.
+        var warnAt = _earlier is null ? Clock.Never : Clock.Now + WarnAfter;
         using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, lender.Lost);
         try
         {
             while (_taken < places.Length)
             {
-                if (await places[_taken].WaitAsync(Clock.TimeoutUntil(deadline), either.Token).ConfigureAwait(false)) _taken++;
-                else if (own is { _handles: > 0 }) throw SelfWait(places[_taken]);
-                else if (deadline == request.Deadline) break;
-                else deadline = request.Deadline;
+                if (await places[_taken].WaitAsync(Clock.TimeoutUntil(Clock.Min(deadline, warnAt)), either.Token).ConfigureAwait(false))
+                {
+                    _taken++;
+                    continue;
+                }
+                if (deadline <= warnAt) break;
+                warnAt = Clock.Never;
+                if (WaitsForOwnChain()) log.PossibleSelfWait(places[_taken].Key, WaysOut);
             }
         }
         catch (OperationCanceledException)
@@ -84,6 +90,13 @@ internal sealed class Turn(Place[] places, ILockHandle lender, Action leave)
     /// <summary>Explains a wait that timed out.</summary>
     public LockBusyException Busy() => new(places[_taken].Key, $"The lock \"{places[_taken].Key}\" is held by another call inside LendAsync.");
 
+    /// <summary>After a timeout: throws if this call chain has borrowed the key, and the loan's work was awaiting nothing but this acquire.</summary>
+    public void ThrowIfSelfWait()
+    {
+        if (!WaitsForOwnChain() || !AwaitChain.Leads(from: _acquire, to: loan.Work)) return;
+        throw new SelfWaitException($"This call waited for \"{places[_taken].Key}\", which its own call chain has borrowed. {WaysOut}");
+    }
+
     public Turn Share()
     {
         Interlocked.Increment(ref _handles);
@@ -94,7 +107,7 @@ internal sealed class Turn(Place[] places, ILockHandle lender, Action leave)
     {
         if (Interlocked.Decrement(ref _handles) > 0) return;
         while (_taken > 0) places[--_taken].Release();
-        leave();
+        loan.Leave();
     }
 
     private static Turn? Unreleased(Turn? turn)
@@ -103,15 +116,11 @@ internal sealed class Turn(Place[] places, ILockHandle lender, Action leave)
         return turn;
     }
 
-    private static SelfWaitException SelfWait(Place place) => new(
-        $"This call waits for \"{place.Key}\", which its own call chain has borrowed. To enter again, call Reenter() on the borrower's "
-        + "handle, or make the call inside that handle's LendAsync(). For parallel work that should wait, give a longer timeout.");
-
-    private Turn? OwnBorrower()
+    private bool WaitsForOwnChain()
     {
         var turn = _earlier;
-        while (turn is not null && !Array.Exists(places, turn.Holds)) turn = turn._earlier;
-        return turn;
+        while (turn is not null && !turn.Holds(places[_taken])) turn = turn._earlier;
+        return turn is not null;
     }
 
     private bool Holds(Place place) => Array.IndexOf(places, place, 0, _taken) >= 0;

@@ -74,7 +74,9 @@ internal sealed class LockHandle(SessionPool pool, Session session, Claim claim)
         lent.EnterScope(loan);
         try
         {
-            return await work().ConfigureAwait(false);
+            var running = work();
+            loan.Work = running;
+            return await running.ConfigureAwait(false);
         }
         finally
         {

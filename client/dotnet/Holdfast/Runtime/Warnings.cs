@@ -32,6 +32,9 @@ internal sealed class Warnings(Action<string, Exception?>? handler)
     public void NearMaxHold(string key) =>
         Once(nameof(NearMaxHold), $"the lock \"{key}\" has used four fifths of the default max hold, which ends it; {MaxHoldAdvice}");
 
+    public void PossibleSelfWait(string key, string advice) =>
+        Once(nameof(PossibleSelfWait), $"a call inside LendAsync may be waiting for itself: its call chain has borrowed \"{key}\". {advice}");
+
     public void NotDirect() =>
         Once(nameof(NotDirect), "a session without a TTL outlasts a long stall only on a direct connection, and this one is not direct");
 
