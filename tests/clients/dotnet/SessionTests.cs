@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+using System.Collections.Concurrent;
 using Holdfast.Runtime;
 using Holdfast.Sessions;
 using Holdfast.Transport;
@@ -67,6 +68,65 @@ internal sealed class SessionTests : TestBase
             rig.Advance(0.01);
             Check(rig.Sent[^1].Open is not null && rig.Sent[^1].Commands.Exists(command => command.Release is not null) != recovers);
         }
+    }
+
+    public static void TheExitWaitsUntilAReleaseThatMissedTheStoreHasMovedOrItsTimeIsUp()
+    {
+        foreach (var moves in new[] { true, false })
+        {
+            var rig = new Rig();
+            rig.Acquire("still held");
+            var release = rig.Release(rig.Acquire());
+            rig.Health(rig.Open[0], HealthStatus.Impaired);
+            rig.Receive(new() { Reply = new() { RequestId = release.RequestId, Error = NoStore } });
+            Check(release.Finished && rig.Session.DelaysExit());
+            rig.Advance(0.01);
+            if (moves)
+            {
+                rig.Health(rig.Open[1], HealthStatus.Serving);
+                rig.Advance(0.1);
+                rig.Receive(new() { Opened = new() { DaemonId = "other", Features = rig.Sent[0].Open!.Features } });
+                Check(rig.Session.DelaysExit());
+                rig.Receive(new() { Reply = new() { RequestId = release.RequestId } });
+            }
+            else
+            {
+                rig.Advance(5.1);
+            }
+            rig.Session.WarnOfUndeliveredReleases();
+            rig.Log.Flush();
+            Check(!rig.Session.DelaysExit() && rig.Warned.Any(warning => warning.Contains("release of \"k\"")) != moves);
+        }
+    }
+
+    public static void AClosedSessionTakesItsReleaseFromAFrozenDaemonToAnother()
+    {
+        var rig = new Rig(ttl: 30);
+        var claim = rig.Acquire();
+        rig.Session.Close();
+        rig.Release(claim);
+        rig.Advance(1.5);
+        Check(rig.Open.Count == 2);
+        rig.Health(rig.Open[1], HealthStatus.Serving);
+        Check(rig.Sent[^1] is { Open.Resume: not null, Commands: [{ Release: not null }] });
+    }
+
+    public static void AClosedSessionHasTimeToLeaveADaemonThatBecomesImpairedLate()
+    {
+        var rig = new Rig(ttl: 30);
+        rig.Release(rig.Acquire());
+        rig.Session.Close();
+        for (var i = 0; i < 12; i++)
+        {
+            rig.Advance(0.5);
+            rig.Receive(new() { Pong = new() { RequestId = rig.Commands.LastOrDefault(command => command.Ping is not null)?.RequestId ?? 0 } });
+        }
+        rig.Health(rig.Open[0], HealthStatus.Impaired);
+        rig.Advance(0.01);
+        Check(rig.Open.Count == 2);
+        rig.Health(rig.Open[1], HealthStatus.Serving);
+        rig.Advance(1.1);
+        Check(!rig.Session.Ended && rig.Sent.Exists(message => message is { Open.Resume: not null, Commands: [{ Release: not null }] }));
     }
 
     public static void ASessionWithoutATtlStopsRepeatingAReleaseAfterItsLease()
@@ -141,12 +201,15 @@ internal sealed class SessionTests : TestBase
         public Rig(HoldfastOptions? options = null, int ttl = 10)
         {
             _settings = new Settings(options ?? new(), _ => null);
-            Session = new Session(_settings, TimeSpan.FromSeconds(ttl), new Warnings((_, _) => { }), this, this, () => 1);
+            Log = new Warnings((message, _) => Warned.Enqueue(message));
+            Session = new Session(_settings, TimeSpan.FromSeconds(ttl), Log, this, this, () => 1);
             Advance(0.01);
             Receive(new() { Opened = new() { DaemonId = "own", StoreId = [7], Ttl = TimeSpan.FromSeconds(ttl), Features = Sent[0].Open!.Features } });
         }
 
         public Session Session { get; }
+        public Warnings Log { get; }
+        public ConcurrentQueue<string> Warned { get; } = new();
         public List<Candidate> Open { get; } = [];
         public List<SessionRequest> Sent { get; } = [];
         public IEnumerable<SessionCommand> Commands => Sent.SelectMany(message => message.Commands);

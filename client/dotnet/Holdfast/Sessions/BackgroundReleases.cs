@@ -1,33 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-using System.Runtime.CompilerServices;
 using Holdfast.Runtime;
-using Holdfast.Transport;
 
 namespace Holdfast.Sessions;
 
 /// <summary>A client's releases that their callers did not wait for, until each is answered or given up.</summary>
-internal sealed class BackgroundReleases
+internal sealed class BackgroundReleases(Lock gate, Warnings log)
 {
     private const int Limit = 1024;
-    private static readonly ConditionalWeakTable<BackgroundReleases, Warnings> Instances = [];
 
     private readonly Dictionary<string, List<(Session Session, HoldCall Call)>> _byKey = [];
-    private readonly Lock _gate;
-    private readonly Warnings _log;
     private int _count;
-
-    static BackgroundReleases() => AppDomain.CurrentDomain.ProcessExit += (_, _) =>
-    {
-        Task.WhenAll(Instances.Select(entry => entry.Key.FlushAsync())).Wait(Settings.ResponseTimeout * 1.5);
-        foreach (var (_, log) in Instances) log.Flush();
-    };
-
-    public BackgroundReleases(Lock gate, Warnings log)
-    {
-        (_gate, _log) = (gate, log);
-        Instances.Add(this, log);
-    }
 
     public bool HasRoom => _count < Limit;
 
@@ -40,8 +23,8 @@ internal sealed class BackgroundReleases
         _count++;
         call.OnFinish = () =>
         {
-            if (call.Failure is { } failure) _log.Warn($"the background release of \"{key}\" failed: {failure.Message}");
-            if (call.Deferred) _log.Warn($"the background release of \"{key}\" is still waiting for a daemon");
+            if (call.Failure is { } failure) log.Warn($"the background release of \"{key}\" failed: {failure.Message}");
+            if (call.Deferred) log.Warn($"the background release of \"{key}\" is still waiting for a daemon");
             _count--;
             pending.Remove((session, call));
             if (pending.Count == 0) _byKey.Remove(key);
@@ -52,7 +35,7 @@ internal sealed class BackgroundReleases
     public Task SettleAsync(string[] keys, Session? except = null)
     {
         List<Task>? tasks = null;
-        lock (_gate)
+        lock (gate)
         {
             foreach (var key in keys)
             {
@@ -65,6 +48,6 @@ internal sealed class BackgroundReleases
 
     public Task FlushAsync()
     {
-        lock (_gate) return SettleAsync([.. _byKey.Keys]);
+        lock (gate) return SettleAsync([.. _byKey.Keys]);
     }
 }

@@ -84,6 +84,7 @@ internal sealed partial class Session
             }
             if (hold is { Grants: > 0, Claims.Count: 0 }) Acknowledge(hold);
         }
+        if (_closed) _transport.WakeTimer();
         return releases;
     }
 

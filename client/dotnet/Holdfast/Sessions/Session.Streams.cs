@@ -123,6 +123,8 @@ internal sealed partial class Session
         if (next.Health is { } health)
         {
             (stream.Responded, _impaired) = (_clock.Active, health.Status == HealthStatus.Impaired);
+            // A daemon can take seconds to notice that its store is silent. A close then gets its time to move, once.
+            if (_impaired && _impairedAt <= _closingSince) _impairedAt = _clock.Active;
             _transport.WakeTimer();
         }
         if (next.Opened is { } opened && _openSent is { } sent) OnOpened(opened, sent, now);
@@ -178,6 +180,7 @@ internal sealed partial class Session
         if (!Online) return _selector.ResumeSilentAt(TimeLeft(holds, now), _transport.AttemptTimeout);
         if (!_pings.TryPeek(out var oldest)) return Clock.Never;
         var limit = Clock.Max((holds.ShortestLease < Clock.Never ? holds.ShortestLease : DefaultLease) / 6, least);
+        if (Flushing) limit = Clock.Min(limit, CloseTimeout);
         return oldest.Active + (_terms.Ttl > TimeSpan.Zero ? Clock.Min(limit, _terms.Ttl / 4) : limit);
     }
 

@@ -53,12 +53,13 @@ internal sealed partial class Session
     private SessionValidity _validity = new(default, default, default, default);
     private Terms _terms;
     private TimeSpan _lastPing, _nextTick, _validFor = Clock.Never;
-    private TimeSpan _openedAt, _closingSince, _closeSent; // on the active clock
+    private TimeSpan _openedAt, _closingSince, _impairedAt, _closeSent; // on the active clock
 
     private bool _unconfirmed; // the stream resumed the session, and no ping has been answered
     private bool _detached; // it has left its daemon in a way that allows a resume, whatever its terms
     private bool _expired; // on the client's clock; the stream stays only for `lost_ack`
     private bool _closed; // by the application
+    private bool _exiting; // the process ends
     private Error? _finishing; // why the stream has only `close` left to send
 
     public Session(Settings settings, TimeSpan ttl, Warnings log, ISessionTransport transport, ISessionClock clock, Func<double> random)
@@ -77,6 +78,10 @@ internal sealed partial class Session
 
     private bool Established => _opened is not null;
     private bool Idle => _calls.IsEmpty && _holds.All.Count == 0;
+    private bool OwesRelease => _holds.All.Any(hold => hold.Claims.Count == 0);
+
+    /// <summary>A close or the exit waits for releases, and has no time for the usual limit of silence.</summary>
+    private bool Flushing => (_exiting || (_closed && !HasHandles)) && OwesRelease;
 
     /// <summary>Does what is due, and returns the time until the next tick.</summary>
     public TimeSpan Tick()
@@ -89,6 +94,7 @@ internal sealed partial class Session
         if (Online && !_expired && _pings.Count < MaxUnansweredPings)
         {
             var interval = SessionValidity.PingInterval(_settings.FiniteTtl, holds.ShortestLease, _validFor);
+            if (Flushing) interval = Clock.Min(interval, CloseTimeout / 4);
             if (now >= _lastPing + interval) Ping(now);
             _nextTick = Clock.Min(_nextTick, _lastPing + interval);
         }
@@ -111,6 +117,25 @@ internal sealed partial class Session
             foreach (var claim in hold.Claims) claim.Lose(new Loss(hold.Grant.Key, LockLossReason.SessionClosed, Error.Closed.Message));
         }
         EndIfDone();
+        _transport.WakeTimer();
+    }
+
+    /// <summary>Whether the end of the process should still wait for a release. The limits of a close count from the first call.</summary>
+    public bool DelaysExit()
+    {
+        if (!_exiting)
+        {
+            (_exiting, _closingSince) = (true, _clock.Active);
+            _transport.WakeTimer();
+        }
+        return !Ended && (HasBackgroundRelease() || (OwesRelease && !ClosingTimedOut()));
+    }
+
+    /// <summary>For a session that stops trying.</summary>
+    public void WarnOfUndeliveredReleases()
+    {
+        if (_holds.All.FirstOrDefault(hold => hold is { Claims.Count: 0, Loss: null }) is not { } first) return;
+        _log.Warn($"no daemon confirmed the release of \"{first.Grant.Key}\": it may stay locked until its lease ends");
     }
 
     /// <summary>Ends the session without <c>close</c>, because work may still run under its holds.</summary>
@@ -252,9 +277,15 @@ internal sealed partial class Session
         }
         else if (!Online && (Idle || OwesNothingLive()) && (Established || _closed)) End(NoDaemon);
         else if (Retired && Serving && done && !_unconfirmed) Finish(Draining);
-        else if (_closed && HasHandles) _closingSince = _clock.Active;
-        else if (_closed && ClosingTimedOut()) Finish(Error.Closed);
+        else if (_closed && HasHandles) _closingSince = _exiting ? _closingSince : _clock.Active;
+        else if (_closed && ClosingTimedOut())
+        {
+            WarnOfUndeliveredReleases();
+            Finish(Error.Closed);
+        }
     }
+
+    private bool HasBackgroundRelease() => Array.Exists(_calls.Snapshot(), call => call is { OnFinish: not null, Finished: false });
 
     // Without a TTL, nothing else ends the repeats of commands that nobody awaits. A grant that they could concern has expired by then.
     private bool OwesNothingLive() =>
@@ -262,13 +293,12 @@ internal sealed partial class Session
 
     private bool ClosingTimedOut()
     {
-        var elapsed = _clock.Active - _closingSince;
+        var elapsed = _clock.Active - Clock.Max(_closingSince, _impairedAt);
         if (elapsed < CloseTimeout) return false;
-        var calls = _calls.Snapshot();
-        if (calls.Any(call => call is { OnFinish: not null, Finished: false })) return false; // a background release has its own limit
+        if (HasBackgroundRelease()) return false; // it has its own limit
         // Only the reply to these shows a grant that `close` would not fully undo.
         var mustRelease = _holds.All.Count > 0
-            || calls.OfType<AcquireCall>().Any(call => call.Request.Options.MinHold > TimeSpan.Zero || (Serving && call.Repeated));
+            || _calls.Snapshot().OfType<AcquireCall>().Any(call => call.Request.Options.MinHold > TimeSpan.Zero || (Serving && call.Repeated));
         var limit = !Serving ? _settings.ConnectTimeout
             : _impaired || _calls.HasRetained ? QuickMove
             : Clock.Max(_settings.ConnectTimeout, Settings.ResponseTimeout);

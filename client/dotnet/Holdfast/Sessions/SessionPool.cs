@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+using System.Runtime.CompilerServices;
 using Holdfast.Runtime;
 using Holdfast.Transport;
 using Holdfast.Wire;
@@ -9,6 +10,8 @@ namespace Holdfast.Sessions;
 /// <summary>A client's sessions: one that takes new acquires for each TTL in use, and retired ones that still have locks.</summary>
 internal sealed class SessionPool
 {
+    private static readonly ConditionalWeakTable<SessionPool, object?> Instances = [];
+
     private readonly CancellationTokenSource _closing = new();
     private readonly Dictionary<Session, Task> _running = [];
     private Session? _automatic, _fixed;
@@ -16,10 +19,13 @@ internal sealed class SessionPool
     // Only `opened` tells whether a connection is direct. The first guess is no, so the second handshake is a local one.
     private bool _direct;
 
+    static SessionPool() => AppDomain.CurrentDomain.ProcessExit += (_, _) => FlushAtExit([.. Instances.Select(entry => entry.Key)]);
+
     public SessionPool(Dialer dialer, Warnings log)
     {
         (Dialer, Log) = (dialer, log);
         Releases = new BackgroundReleases(Gate, log);
+        Instances.Add(this, null);
     }
 
     /// <summary>The client's mutex, which guards all sessions, holds and claims. No application code runs under it.</summary>
@@ -85,6 +91,25 @@ internal sealed class SessionPool
             foreach (var session in Sessions) session.Close();
             return Task.WhenAll(_running.Where(entry => !entry.Key.HasHandles).Select(entry => entry.Value).Append(Releases.FlushAsync()));
         }
+    }
+
+    private static void FlushAtExit(List<SessionPool> pools)
+    {
+        // It counts, so that every session begins at once.
+        SpinWait.SpinUntil(() => pools.Sum(pool => pool.SessionsDelayingExit()) == 0, Settings.ResponseTimeout * 1.5);
+        foreach (var pool in pools)
+        {
+            lock (pool.Gate)
+            {
+                foreach (var session in pool.Sessions) session.WarnOfUndeliveredReleases();
+            }
+            pool.Log.Flush();
+        }
+    }
+
+    private int SessionsDelayingExit()
+    {
+        lock (Gate) return Sessions.Count(session => session.DelaysExit());
     }
 
     private Session? Reenter(AcquireCall call) => Sessions.FirstOrDefault(session => session.TryReenter(call));
