@@ -93,7 +93,7 @@ public static class BlockingExtensions
 
     private static Func<ILockHandle, CancellationToken, bool> WithResult(Action<ILockHandle, CancellationToken> work)
     {
-        ArgumentNullException.ThrowIfNull(work);
+        RequireSynchronous(work, typeof(void));
         return (handle, token) =>
         {
             work(handle, token);
@@ -101,13 +101,21 @@ public static class BlockingExtensions
         };
     }
 
-    private static T Run<T>(Func<ILockHandle> acquire, Func<ILockHandle, CancellationToken, T> work, CancellationToken cancellation)
+    private static void RequireSynchronous(Delegate work, Type result)
     {
         ArgumentNullException.ThrowIfNull(work);
-        if (typeof(T).IsAssignableTo(typeof(Task)) || typeof(T).IsDefined(typeof(AsyncMethodBuilderAttribute), inherit: false))
+        // Looking for GetAwaiter would not survive trimming. The results of ConfigureAwait and Task.Yield share only their name.
+        var awaitable = result.IsAssignableTo(typeof(Task)) || result.IsDefined(typeof(AsyncMethodBuilderAttribute), inherit: false)
+            || result.Name.Split('`')[0].EndsWith("Awaitable", StringComparison.Ordinal);
+        if (awaitable || Array.Exists(work.GetInvocationList(), each => each.Method.IsDefined(typeof(AsyncStateMachineAttribute), inherit: false)))
         {
             throw new ArgumentException("Asynchronous work would outlast its lock: use WithLockAsync.", nameof(work));
         }
+    }
+
+    private static T Run<T>(Func<ILockHandle> acquire, Func<ILockHandle, CancellationToken, T> work, CancellationToken cancellation)
+    {
+        RequireSynchronous(work, typeof(T));
         using var handle = acquire();
         if (handle is LockHandle own) return own.RunAndRelease(work, cancellation);
         using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, handle.Lost);

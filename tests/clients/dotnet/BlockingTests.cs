@@ -60,6 +60,30 @@ internal sealed class BlockingTests : TestBase
         Check(!await IsLocked("k"));
     }
 
+    public Task ADecoratorDoesNotResumeOnTheBlockedScheduler() => Task.Factory.StartNew(
+        () =>
+        {
+            using var limit = new CancellationTokenSource(Long / 4);
+            using var handle = Decorator.Around(Client).Acquire("k", limit.Token);
+            Check(handle.IsHeld);
+        },
+        default, TaskCreationOptions.None, new ConcurrentExclusiveSchedulerPair().ExclusiveScheduler);
+
+    public async Task ACancelledAcquireThrowsWithItsCallersToken()
+    {
+        var mine = new CancellationToken(canceled: true);
+        Check((await Throws<OperationCanceledException>(() => Task.FromResult(Client.Acquire("k", mine)))).CancellationToken == mine);
+    }
+
+    public Task WithLockRefusesAnAsyncAction()
+    {
+        Action<ILockHandle, CancellationToken> work = async (_, _) => await Task.Yield();
+        return Throws<ArgumentException>(() => OnOwnThread(() => Client.WithLock("k", work)));
+    }
+
+    public Task WithLockRefusesAnyAwaitable() =>
+        Throws<ArgumentException>(() => OnOwnThread(() => Client.WithLock("k", (_, _) => Task.CompletedTask.ConfigureAwait(false))));
+
     public async Task WithLockIsAScopedBlock()
     {
         await Throws<SelfWaitException>(() => OnOwnThread(() => Client.WithLock("k", (_, token) => Client.Acquire("k", token))));

@@ -35,7 +35,8 @@ internal static class Blocking
         var deadline = Clock.Now + Clock.Max(Arguments.Wait(timeout), connectTimeout);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         var acquire = WithoutContext(() => start(stop.Token));
-        if (Wait(acquire, deadline, cancellation)) return acquire.GetAwaiter().GetResult();
+        // A cancelled task would throw with the linked token.
+        if (Wait(acquire, deadline, cancellation) && !(acquire.IsCanceled && cancellation.IsCancellationRequested)) return acquire.GetAwaiter().GetResult();
         stop.Cancel();
         acquire.ContinueWith(Discard, default, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
         cancellation.ThrowIfCancellationRequested();
@@ -49,14 +50,17 @@ internal static class Blocking
         }
     }
 
-    // An application's own IHoldfastClient may resume on the context that is about to block.
+    // An application's own IHoldfastClient may resume on the context or the scheduler that is about to block.
     private static T WithoutContext<T>(Func<T> start)
     {
         var context = SynchronizationContext.Current;
         SynchronizationContext.SetSynchronizationContext(null);
         try
         {
-            return start();
+            if (TaskScheduler.Current == TaskScheduler.Default) return start();
+            var inline = new Task<T>(start);
+            inline.RunSynchronously(TaskScheduler.Default);
+            return inline.GetAwaiter().GetResult();
         }
         finally
         {
