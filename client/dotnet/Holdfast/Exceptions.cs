@@ -46,7 +46,7 @@ public sealed class LockLostException(string key, LockLossReason reason, string?
 
     private static string Explain(LockLossReason reason, string? detail) => reason switch
     {
-        LockLossReason.MaxHold => " (it reached its max hold, 3 minutes by default; see LockOptions.MaxHold)",
+        LockLossReason.MaxHold => " (it reached its max hold: LockOptions.MaxHold or HoldfastOptions.MaxHold, or 3 minutes if neither is set)",
         LockLossReason.OtherStore => " (the session resumed at a daemon on another store; all of a client's daemons must share one store)",
         _ => detail is null ? "" : $" ({detail})",
     };

@@ -23,6 +23,7 @@ internal sealed class ApiTests : TestBase
         Check((await client.InspectAsync("own")).Holders[0].ExpiresIn > Long / 2);
         await using var limited = await client.AcquireAsync("limited");
         await Until(() => limited.LossReason == LockLossReason.MaxHold);
+        Check((await Throws<LockLostException>(() => limited.ReleaseAsync())).Message.Contains("HoldfastOptions.MaxHold"));
         Check(own.IsHeld && term.IsHeld);
         await Throws<ArgumentException>(() => Task.FromResult(Server.CreateClient(options => options.Lease = TimeSpan.Zero)));
     }
@@ -69,6 +70,7 @@ internal sealed class ApiTests : TestBase
             Check(ChildProcess.Run("tls", $"localhost:{port}", trusted) == "acquired");
             Check(ChildProcess.Run("tls", $"127.0.0.1:{port}", trusted).Contains("NameMismatch"));
             Check(ChildProcess.Run("tls", $"127.0.0.1:{port}", ("HOLDFAST_TLS_SERVER_NAME", "localhost")).Contains("UntrustedRoot"));
+            Check(ChildProcess.Run("tls", $"localhost:{port}") is var untrusted && untrusted.Contains("TlsCa") && !untrusted.Contains("start holdfastd"));
         }
         finally
         {

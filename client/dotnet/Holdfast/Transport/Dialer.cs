@@ -43,8 +43,9 @@ internal sealed class Dialer(Settings settings, Func<string, CancellationToken, 
     {
         if (!error.IsUnavailable) return error.ToException();
         var addresses = string.Join(", ", settings.Addresses.Select(address => address.Text));
-        return new HoldfastUnavailableException(Reached
-            ? $"{error.Message} (at {addresses})"
+        return new HoldfastUnavailableException(
+            error.IsTlsFailure ? $"{error.Message}; TLS failed at {addresses}: check the daemon's certificate, and HoldfastOptions.TlsCa and TlsServerName"
+            : Reached ? $"{error.Message} (at {addresses})"
             : $"{error.Message}; no daemon was reached at {addresses}: start holdfastd, or set HOLDFAST_ADDRESS or HoldfastOptions.Address");
     }
 

@@ -3,6 +3,7 @@
 using System.Buffers.Binary;
 using System.Net;
 using System.Runtime.CompilerServices;
+using System.Security.Authentication;
 using Holdfast.Wire;
 
 namespace Holdfast.Transport;
@@ -17,6 +18,7 @@ internal sealed class RpcException(Error error) : Exception(error.Message)
     {
         RpcException status => status.Error,
         OperationCanceledException => Error.NoResponse,
+        { InnerException: AuthenticationException } => Error.TlsFailure(failure.GetBaseException().Message.TrimEnd('.')),
         _ => Error.Unavailable(failure.GetBaseException().Message.TrimEnd('.')),
     };
 }

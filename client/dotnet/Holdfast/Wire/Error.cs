@@ -16,6 +16,8 @@ internal sealed partial class Error
 
     public StatusCode Status => (StatusCode)Code;
 
+    public bool IsTlsFailure { get; private init; }
+
     /// <summary>No daemon will serve the session again.</summary>
     public bool EndsSession =>
         Reason is ErrorReason.SessionNotFound or ErrorReason.SessionExpired or ErrorReason.SessionClosed or ErrorReason.TakenOver;
@@ -27,6 +29,8 @@ internal sealed partial class Error
     public bool HoldIsGone => Reason is ErrorReason.LeaseExpired or ErrorReason.NotOwner;
 
     public static Error Unavailable(string message) => new() { Code = (int)StatusCode.Unavailable, Message = message };
+
+    public static Error TlsFailure(string message) => new() { Code = (int)StatusCode.Unavailable, Message = message, IsTlsFailure = true };
 
     /// <summary>The one of two outages to report: a daemon's refusal says more than another's absence.</summary>
     public Error Or(Error? earlier) => Reason == ErrorReason.Unspecified && earlier is { Reason: not ErrorReason.Unspecified } ? earlier : this;
