@@ -8,6 +8,10 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 
+# The README's first command is quiet, also on its first run.
+DOTNET_CLI_HOME=$folder/.home "$root/scripts/dotnet" new web --dry-run >log 2>&1
+if grep -m1 Warning log; then exit 1; fi
+
 "$root/scripts/dotnet" pack "$root/client/dotnet" -v quiet -m:1 -p:RunAnalyzers=false --output packages
 cat >app.csproj <<END
 <Project Sdk="Microsoft.NET.Sdk">
@@ -27,6 +31,14 @@ static class Code
         using (var tried = locks.TryAcquireAsync("k")) { } // wrong
         using var permit = semaphore.AcquireAsync(); // wrong
         using System.IDisposable converted = locks.AcquireAllAsync(["k"]); // wrong
+        var untried = locks.TryAcquireAsync("k");
+        if (untried is null) return; // wrong
+        if (untried is not null) { } // wrong
+        if (semaphore.TryAcquireAsync() != null) { } // wrong
+        Task<ILockHandle> later = null;
+        if (later is null) later = locks.TryAcquireAsync("k");
+        using var pending = locks.AcquireAsync("k");
+        await using var taken = await pending.ConfigureAwait(false);
         using (await locks.AcquireAsync("k")) { }
         await using var awaited = await locks.TryAcquireAsync("k");
         using var blocking = locks.Acquire("k");
