@@ -7,10 +7,12 @@ import {EventEmitter, once} from 'node:events';
 import {existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync} from 'node:fs';
 import net from 'node:net';
 import {describe, test} from 'node:test';
-import {setTimeout} from 'node:timers/promises';
+import {setImmediate, setTimeout} from 'node:timers/promises';
 import tls from 'node:tls';
 import {fileURLToPath} from 'node:url';
 import {promisify} from 'node:util';
+import {Metadata, status} from '@grpc/grpc-js';
+import protobuf from 'protobufjs';
 import {Connector, testTransports} from '../dist/connector.js';
 import {Client, UnavailableError} from '../dist/index.js';
 import {startServer} from '../dist/testing/index.js';
@@ -153,10 +155,17 @@ describe('connections', {concurrency: true}, () => {
   });
 
   check('a release at a frozen daemon does not keep the process alive', async (t) => {
-    const {address, child} = await startDaemon(t);
+    const {address, freeze} = await startProxy(t, await startDaemon(t));
     const source = `const {Client} = require(${JSON.stringify(fileURLToPath(new URL('../dist', import.meta.url)))});
-      new Client({address: '${address}', ttlMs: 0}).withLock('k', () => process.kill(${child.pid}, 'SIGSTOP')).then(console.log)`;
-    assert.equal((await promisify(execFile)(process.execPath, ['-e', source], {timeout: 50_000})).stdout, 'true\n');
+      new Client({address: '${address}', ttlMs: 0}).withLock('k', {leaseMs: 60000}, () => {
+        console.log('held');
+        require('node:fs').readFileSync(0);
+      }).then(() => console.log('done'))`;
+    const exited = promisify(execFile)(process.execPath, ['-e', source], {timeout: 45_000});
+    await once(exited.child.stdout, 'data');
+    freeze();
+    exited.child.stdin.end();
+    assert.equal((await exited).stdout, 'held\ndone\n');
   });
 
   check('a first acquire passes a frozen daemon before the connect timeout', async (t) => {
@@ -233,7 +242,7 @@ describe('connections', {concurrency: true}, () => {
     const client = connect(t, {address, authTokenFile});
     await client.inspect('k');
     writeFileSync(authTokenFile, '');
-    setImmediate(writeFileSync, authTokenFile, 'token');
+    setImmediate().then(() => writeFileSync(authTokenFile, 'token'));
     const [lock] = await Promise.all([client.acquire('k'), client.inspect('k'), client.observe('e').next()]);
     assert.ok(lock.held);
     await client.close();
@@ -267,12 +276,13 @@ check('TLS verifies the host name at each of its IP addresses', async (t) => {
 });
 
 /** A daemon that grants everything and never expires a session. `sent` lists what it gets. */
-function scriptDaemon(address, openMs = 0) {
+function scriptDaemon(address) {
   const sent = [];
   const call = Object.assign(new EventEmitter(), {end: () => sent.push('end'), cancel: () => undefined});
   const emit = (event) => process.nextTick(() => call.emit('data', {events: [event]}));
   call.write = ({open, close, commands = []}) => {
-    if (open) setTimeout(openMs).then(() => emit({opened: {features: ['resume'], resumeSecret: [], ttl: toDuration(2000)}}));
+    // After the session's timers that are already due, and their immediates.
+    if (open) setTimeout(0).then(() => setImmediate()).then(() => emit({opened: {features: ['resume'], resumeSecret: [], ttl: toDuration(2000)}}));
     if (close) sent.push('close');
     for (const {requestId, ...command} of commands) {
       sent.push(...Object.keys(command));
@@ -337,12 +347,24 @@ check("a key is not busy because of an abandoned call's grant", async (t) => {
   await lock.release();
 });
 
+check("a call without a session reports one daemon's refusal, not the next one's absence", async (t) => {
+  const Failure = protobuf.Root.fromJSON(JSON.parse(readFileSync(new URL('../dist/schema.json', import.meta.url)))).lookupType('Error');
+  const refusal = new Metadata();
+  refusal.set('holdfast-error-bin', Failure.encode(Failure.fromObject({...unreachable.error, reason: 'ERROR_REASON_STORE_UNREACHABLE'})).finish());
+  const address = Object.entries({'unix:///refusing': refusal, 'unix:///absent': new Metadata()}).map(([address, metadata]) => {
+    const rpc = {makeUnaryRequest: (...parameters) => void setTimeout(5, {code: status.UNAVAILABLE, details: 'down', metadata}).then(parameters.at(-1))};
+    testTransports.set(address, (turn) => ({address, turn, rpc, isReady: () => true, hasConnected: () => false, close: () => undefined}));
+    return address;
+  });
+  await assert.rejects(connect(t, {address, connectTimeoutMs: 1}).inspect('k'), {reason: 'STORE_UNREACHABLE'});
+});
+
 check('a busy start does not use up a short connect timeout', async (t) => {
-  const {address} = scriptDaemon('unix:///busy-start', 100);
+  const {address, sent} = scriptDaemon('unix:///busy-start');
   const acquiring = connect(t, {address, connectTimeoutMs: 200}).acquire('k');
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500);
   const lock = await acquiring;
-  assert.ok(lock.held);
+  assert.deepEqual([lock.held, sent.includes('break')], [true, false]);
   await lock.release();
 });
 

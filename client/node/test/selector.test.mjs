@@ -154,7 +154,7 @@ test('a stream is silent after a sixth of the lease or a quarter of the TTL', ()
 
 test('each IP address of a name is a candidate, whatever the order of its records', async (t) => {
   const ips = ['127.0.0.2', '::1', '127.0.0.3'];
-  t.mock.method(dns.promises, 'lookup', async () => (ips.push(ips.shift()), ips.map((address) => ({address}))));
+  t.mock.method(dns.promises, 'lookup', async () => (ips.unshift(ips.pop()), ips.map((address) => ({address}))));
   const candidates = new Candidates(['locks.test:1', 'unix:///s']);
   const targets = [];
   for (let turn = 0; turn < candidates.count; turn++) {
