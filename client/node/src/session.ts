@@ -8,6 +8,7 @@ import type {LockSession} from './claim';
 import {nextTick, now} from './clock';
 import type {Connector} from './connector';
 import {type HoldfastError, UnavailableError} from './errors';
+import {Heartbeats} from './heartbeats';
 import {type Hold, Holds} from './hold';
 import {Link} from './link';
 import {dropExpired, giveUp, RESPONSE_TIMEOUT_MS} from './operations';
@@ -15,7 +16,7 @@ import type {Problem, Situation} from './selector';
 import {grantedSettings, openRequest, probeRequest, resumeRequest, type SessionOptions, UNOPENED} from './settings';
 import {finalError, lostError, SESSION_ENDED} from './status';
 import {CLOSE_TIMEOUT_MS, type Ending, type Stream} from './stream';
-import {pingInterval, SessionValidity, silenceLimit} from './validity';
+import {SessionValidity} from './validity';
 import * as wire from './wire';
 
 /** Small enough that the daemon works on one batch while the client prepares the next. */
@@ -27,8 +28,6 @@ const CONNECT_TICK_MS = 25;
 /** With a reconnect grace, the daemon takes back the commands that do not fit into a resume. */
 const RESUMABLE_WINDOW = 2048;
 const WINDOW = 60_000;
-/** With TTL 0, a silent stream can stay forever. */
-const MAX_UNANSWERED_PINGS = 1000;
 /** A stream that ends sooner counts as a failed attempt. */
 const STABLE_MS = 1000;
 /** How long `close` waits to leave an impaired daemon. */
@@ -64,8 +63,7 @@ export class Session implements LockSession {
   readonly #idPrefix = randomBytes(12).toString('base64url');
   readonly #link: Link;
   readonly #alarm = new Alarm(() => this.#tick());
-  /** The unanswered pings, oldest first. */
-  readonly #pings = new Map<number, {sent: number; runningTime: number}>();
+  readonly #heartbeats: Heartbeats;
   /** When the first stream is given up, in running time. */
   readonly #connectBy: number;
   #commandCount = 0;
@@ -82,20 +80,16 @@ export class Session implements LockSession {
   #validity?: SessionValidity;
   #openSent = 0;
   #firstOpened = 0;
-  /** When the last reply arrived, in running time. A pong can be far behind the replies that a busy client has yet to read. */
-  #lastReply = 0;
-  #shortestLease = Infinity;
-  #lastPing = 0;
   #lastUse = 0;
   /** Since when commands have not flowed, in running time. */
   #offlineSince?: number;
-  #validFor = Infinity;
   #flushScheduled = false;
 
   constructor(connector: Connector, options: SessionOptions, onEnd: () => void) {
     this.#connector = connector;
     this.#options = options;
     this.#onEnd = onEnd;
+    this.#heartbeats = new Heartbeats(options.ttlMs);
     this.calls = new Calls(options.reconnectGraceMs ? RESUMABLE_WINDOW : WINDOW);
     this.#link = new Link(connector, {
       time: () => this.#alarm.runningTime,
@@ -165,7 +159,7 @@ export class Session implements LockSession {
 
   track(hold: Hold): void {
     this.holds.add(hold);
-    this.#wakeBy(Math.min(hold.validity.until, this.#lastPing + pingInterval(this.#options.ttlMs, hold.firstLeaseMs)));
+    this.#wakeBy(Math.min(hold.validity.until, this.#heartbeats.dueFor(hold.firstLeaseMs)));
   }
 
   /** Loses all locks if the session's validity is over. It sends nothing, because their work may still run. */
@@ -219,10 +213,8 @@ export class Session implements LockSession {
   /** When the current stream counts as silent, in running time. */
   get #silentAt(): number {
     if (!this.#online) return this.#link.selector.attemptSilentAt(this.#timeLeft(now()), this.#connector.attemptMs);
-    const [oldest] = this.#pings.values();
     const closeSent = this.#state === 'closing' ? this.#closing?.sent : undefined;
-    const pingSent = this.#pings.size ? Math.max(oldest.runningTime, this.#lastReply) : Infinity;
-    return Math.min(pingSent + silenceLimit(this.#settings.ttlMs, this.#shortestLease), (closeSent ?? Infinity) + CLOSE_TIMEOUT_MS);
+    return Math.min(this.#heartbeats.silentAt(this.#settings.ttlMs), (closeSent ?? Infinity) + CLOSE_TIMEOUT_MS);
   }
 
   get #silent(): boolean {
@@ -350,7 +342,7 @@ export class Session implements LockSession {
   #becomeAway(at: number): void {
     this.#state = 'away';
     this.#impaired = false;
-    this.#pings.clear();
+    this.#heartbeats.onStreamEnd();
     this.#wakeBy(at);
   }
 
@@ -373,7 +365,7 @@ export class Session implements LockSession {
   #receive({events}: wire.SessionResponse): void {
     const at = now();
     this.expire(at);
-    if (this.#pings.size && events.some(({reply}) => reply)) this.#lastReply = this.#alarm.runningTime;
+    if (this.#heartbeats.awaited && events.some(({reply}) => reply)) this.#heartbeats.onReply(this.#alarm.runningTime);
     for (const {reply, pong, lost, opened, draining, detached, health} of events) {
       if (!this.#stream) return;
       if (pong) this.#onPong(pong, at);
@@ -402,7 +394,7 @@ export class Session implements LockSession {
   }
 
   #onOpened(opened: wire.Opened, stream: Stream, at: number): void {
-    const sent = (this.#lastPing = this.#openSent);
+    const sent = (this.#heartbeats.lastSent = this.#openSent);
     const resumed = this.opened !== undefined;
     const {ttlMs, graceMs, direct} = (this.#settings = grantedSettings(this.#options, opened, resumed));
     this.opened = opened;
@@ -459,13 +451,10 @@ export class Session implements LockSession {
   }
 
   #onPong(pong: wire.Pong, at: number): void {
-    const id = wire.toNumber(pong.requestId);
-    const sent = this.#pings.get(id)?.sent;
+    const sent = this.#heartbeats.onPong(pong);
     if (sent === undefined) return;
-    for (const earlier of this.#pings.keys()) if (earlier <= id) this.#pings.delete(earlier);
     this.#validity?.pong(sent, at);
     for (const hold of this.holds) if (!hold.loss) hold.validity.pong(pong, sent, at);
-    this.#validFor = pong.validFor ? wire.toMs(pong.validFor) : Infinity;
     // A daemon reports a change of its health before the pong, so this one has its store.
     if (!this.#impaired) {
       this.#link.selector.onHealthy();
@@ -475,11 +464,8 @@ export class Session implements LockSession {
   }
 
   #ping(at: number): void {
-    this.#lastPing = at;
-    if (this.#pings.size >= MAX_UNANSWERED_PINGS) return;
-    const requestId = this.calls.nextId();
-    this.#pings.set(requestId, {sent: at, runningTime: this.#alarm.runningTime});
-    this.#stream?.write({commands: [{requestId, ping: {}}]});
+    const requestId = this.#heartbeats.begin(() => this.calls.nextId(), at, this.#alarm.runningTime);
+    if (requestId !== undefined) this.#stream?.write({commands: [{requestId, ping: {}}]});
   }
 
   #flushSoon(): void {
@@ -517,18 +503,18 @@ export class Session implements LockSession {
     this.#continueClosing(at);
     if (this.error) return;
     let next = Math.min(at + (this.opened ? IDLE_MS : CONNECT_TICK_MS), nextParked, this.#expiry ? Infinity : (this.#validity?.until ?? Infinity));
-    this.#shortestLease = Infinity;
+    const heartbeats = this.#heartbeats;
+    heartbeats.shortestLease = Infinity;
     for (const hold of this.holds) {
       if (hold.loss) continue;
       next = Math.min(next, hold.validity.until);
-      this.#shortestLease = Math.min(this.#shortestLease, hold.firstLeaseMs);
+      heartbeats.shortestLease = Math.min(heartbeats.shortestLease, hold.firstLeaseMs);
       if (at >= hold.warnAt && hold.claims.size) this.advice.nearMaxHold(hold.grant.key);
     }
     this.#link.tick();
     if (!this.#expiry && (this.#state === 'open' || this.#state === 'leaving')) {
-      const interval = pingInterval(this.#options.ttlMs, this.#shortestLease, this.#validFor);
-      if (at >= this.#lastPing + interval) this.#ping(at);
-      next = Math.min(next, this.#lastPing + interval);
+      if (at >= heartbeats.due) this.#ping(at);
+      next = Math.min(next, heartbeats.due);
     }
     const due = Math.min(this.#link.selector.nextTick, this.#silent ? Infinity : this.#silentAt);
     this.#wakeBy(Math.min(next, now() + due - this.#alarm.runningTime));
