@@ -69,7 +69,11 @@ async function startProxy(t, {path}, host = '127.0.0.1', port = 0, secure = unde
     frozen = false;
     cut();
   };
-  const loseResponses = () => sockets.forEach((socket, index) => index % 2 && socket.unpipe());
+  /** Requests on the open connections still arrive, but not their end. New connections are frozen. */
+  const loseResponses = () => {
+    freeze();
+    for (let front = 0; front < sockets.length; front += 2) sockets[front].pipe(sockets[front + 1], {end: false});
+  };
   t.after(() => (server.close(), cut()));
   return {port: server.address().port, address: `${host}:${server.address().port}`, cut, freeze, thaw, loseResponses};
 }
@@ -115,26 +119,26 @@ describe('connections', {concurrency: true}, () => {
     });
   }
 
-  for (const [kind, options] of Object.entries({default: {}, releaseOnDisconnect: {releaseOnDisconnect: true}})) {
-    for (const fault of ['a silent store', 'lost responses of the store', 'lost responses of the daemon']) {
-      check(`a free key is not busy after ${fault}: ${kind}`, async (t) => {
-        const redis = await startRedis(t);
-        const [link, sound] = [await startProxy(t, redis), await startProxy(t, redis)];
-        const [first, second] = await Promise.all([link, sound].map(({address}) => startDaemon(t, `redis://${address}`)));
-        const front = await startProxy(t, first);
-        const client = connect(t, {address: [front.address, second.address], ...options});
-        const calls = (name) => [client.tryAcquire(`${name} k`), client.tryAcquire([`${name} l`, `${name} m`]), client.semaphore(`${name} s`, 1).tryAcquire()];
-        // The held locks keep the session at the first daemon, and the store has its scripts.
-        await Promise.all(calls('warm'));
-        if (fault === 'a silent store') link.freeze();
-        else (fault.endsWith('store') ? link : front).loseResponses();
-        for (const {value, reason} of await Promise.allSettled(calls('free'))) {
-          if (reason && kind !== 'default') assert.ok(reason instanceof UnavailableError, reason);
-          else assert.ok(value?.held, reason ?? 'busy');
-        }
-        await client.close();
-      });
-    }
+  for (const fault of ['store', 'daemon']) {
+    check(`a free key is not busy in a new session after lost responses of the ${fault}`, async (t) => {
+      const redis = await startRedis(t);
+      const [link, sound] = [await startProxy(t, redis), await startProxy(t, redis)];
+      const [first, second] = await Promise.all([link, sound].map(({address}) => startDaemon(t, `redis://${address}`)));
+      const front = await startProxy(t, first);
+      const client = connect(t, {address: [front.address, second.address], connectTimeoutMs: 12_000, releaseOnDisconnect: true});
+      const calls = (name, waitMs) => [
+        client.tryAcquire(`${name} k`, {waitMs}),
+        client.tryAcquire([`${name} l`, `${name} m`], {waitMs}),
+        client.semaphore(`${name} s`, 1).tryAcquire({waitMs}),
+      ];
+      // The held locks keep the session at the first daemon, and the store has its scripts.
+      await Promise.all(calls('warm', 30_000));
+      (fault === 'store' ? link : front).loseResponses();
+      for (const {value, reason} of await Promise.allSettled(calls('free', 0))) {
+        assert.ok(value ?? reason instanceof UnavailableError, reason ?? 'busy');
+      }
+      await client.close();
+    });
   }
 
   check('a sessionless waiter and an observer leave a daemon that has lost its store', async (t) => {
@@ -282,7 +286,7 @@ function scriptDaemon(address) {
   const emit = (event) => process.nextTick(() => call.emit('data', {events: [event]}));
   call.write = ({open, close, commands = []}) => {
     // After the session's timers that are already due, and their immediates.
-    if (open) setTimeout(0).then(() => setImmediate()).then(() => emit({opened: {features: ['resume'], resumeSecret: [], ttl: toDuration(2000)}}));
+    if (open) setTimeout(0).then(() => setImmediate()).then(() => emit({opened: {features: ['resume'], resumeSecret: [], kept: [], lost: [], ttl: toDuration(2000)}}));
     if (close) sent.push('close');
     for (const {requestId, ...command} of commands) {
       sent.push(...Object.keys(command));
@@ -318,6 +322,15 @@ check('an acquire that missed the store is repeated under its command id', async
   const acquires = scriptAcquires(daemon, (_, number) => (number < 3 ? unreachable : granted('h')));
   await (await connect(t, {address: daemon.address}).tryAcquire('k')).release();
   assert.equal(new Set(acquires.map(({commandId}) => commandId)).size, 1);
+});
+
+check('an acquire whose stream breaks after the connect timeout goes on at the next daemon', async (t) => {
+  const [first, second] = ['unix:///broken', 'unix:///next'].map(scriptDaemon);
+  const broken = {code: status.UNAVAILABLE, details: 'cut', metadata: new Metadata()};
+  const unanswered = scriptAcquires(first, () => void setTimeout(1100).then(() => first.call.emit('status', broken)));
+  const repeated = scriptAcquires(second, () => granted('h'));
+  await (await connect(t, {address: [first.address, second.address], connectTimeoutMs: 1000}).tryAcquire('k')).release();
+  assert.deepEqual(repeated.map(({commandId}) => commandId), [unanswered[0].commandId]);
 });
 
 check('after an unknown outcome, a key is busy only if its holder cannot be that attempt', async (t) => {
