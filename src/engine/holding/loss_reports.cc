@@ -35,12 +35,14 @@ bool NeedsProof(const Hold& hold, LossReason reason, BootTime now) {
 bool WasGrantedToNobody(const Hold& hold) {
   const Session& session = *hold.session;
   if (hold.taken_over) return false;
+  // The death of a direct client would have been noticed.
+  if (session.terms.direct() != nullptr && MayBeUnreceived(session, hold.granted)) return true;
+  // Pings that came with the end of the stream were sent before the client left.
+  const Disconnect* const end = session.disconnect();
+  const bool are_stale = end != nullptr && end->at - session.last_ping < Session::kBurstTime;
+  const BootTime heard = are_stale ? session.before_burst : session.last_ping;
   const absl::Duration patience = std::min(session.terms.ttl() / 4, limits::kDefaultLease / 6);
-  if (session.terms.has_ttl() && hold.granted - session.last_ping > patience) return true;
-  // Or the daemon has woken, and read what the client sent before it left. The death of a direct
-  // client would have been noticed.
-  return MayBeUnreceived(session, hold.granted) &&
-         (session.terms.direct() != nullptr || hold.granted - session.heard_again < kStaleInput);
+  return session.terms.has_ttl() && hold.granted - heard > patience;
 }
 
 }  // namespace

@@ -149,7 +149,10 @@ struct Session {
 
   BootTime opened;
   BootTime last_ping;
-  BootTime heard_again;  // the last ping that was overdue, so that its client may have left
+  // What a network or a pause has held back arrives in one burst.
+  static constexpr absl::Duration kBurstTime = absl::Milliseconds(250);
+  BootTime burst_start;   // of the last pings
+  BootTime before_burst;  // the ping before those
   // Until when a silent client may rely on its holds regardless of the ttl. Reset by a ping.
   std::optional<BootTime> relied_until;
   BootTime leases_relied_until;  // the same, without the allowance for a stall

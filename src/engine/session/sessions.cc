@@ -46,7 +46,7 @@ const Session& Sessions::Open(OpenSession command) {
   session.client = std::move(command.client);
 
   session.opened = turn_.now;
-  session.last_ping = command.head.received;
+  session.last_ping = session.burst_start = session.before_burst = command.head.received;
   by_name_[session.session_id] = session.id;
   by_channel_[channel] = session.id;
   order_.insert(session.id);
@@ -136,7 +136,10 @@ absl::Status Sessions::WhyOver(LocalId id) const {
 
 void Sessions::NotePing(const Session& session, BootTime received) {
   Session& mine = *sessions_.at(session.id);
-  if (received - mine.last_ping > mine.terms.ttl() / 2) mine.heard_again = received;
+  if (received - mine.burst_start > Session::kBurstTime) {
+    mine.burst_start = received;
+    mine.before_burst = mine.last_ping;
+  }
   mine.last_ping = std::max(mine.last_ping, received);
   if (session.confirmed()) mine.relied_until.reset();
 }
