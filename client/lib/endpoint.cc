@@ -23,6 +23,8 @@
 namespace holdfast::client {
 namespace {
 
+constexpr int kMaxResponseBytes = 64 << 20;
+
 constexpr absl::string_view kUnixScheme = "unix://";
 
 bool IsHostAndPort(absl::string_view address) {
@@ -136,6 +138,7 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> ConnectVia(const std::vector<std:
   // With its retry filter, gRPC 1.51 may never finish a call that gets a proxy's error page, even
   // after a cancellation.
   arguments.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);
+  arguments.SetMaxReceiveMessageSize(kMaxResponseBytes);
   if (HasHostName(address)) {
     // Despite its name, this is gRPC's timeout for one address, up to the HTTP/2 settings.
     arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS,

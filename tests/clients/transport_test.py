@@ -93,8 +93,7 @@ def test_clients_share_no_connection(connect, fake):
 
 
 @pytest.mark.rows("gRPC")
-def test_a_response_can_have_64_mib(connect, fake, driver, request):
-    request.applymarker(pytest.mark.xfail(driver.language == "cpp", reason="its channels keep gRPC's limit of 4 MiB", strict=True))
+def test_a_response_can_have_64_mib(connect, fake):
     daemon = fake()
     daemon.state = requests_pb2.KeyState(key="k" * (63 << 20), free=True)
     assert not connect(daemon.address).call("inspect", "k")["locked"]
