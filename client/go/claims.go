@@ -140,7 +140,8 @@ func (s *session) acknowledgeLocked(h *hold, now time.Duration) {
 	s.calls.add(&call{kind: lostAckCall, hold: h}, now)
 }
 
-// expireLocked drops the holds that are past their validity, and the plain handles on them. It sends nothing.
+// expireLocked drops the holds that are past their validity, and the plain handles on them. A lease
+// later it frees their keys, because the application may never release a lost lock.
 func (s *session) expireLocked(now time.Duration) {
 	var expired []*hold
 	for _, h := range s.holds.byID {
@@ -161,11 +162,32 @@ func (s *session) expireLocked(now time.Duration) {
 				continue // its caller is about to release it
 			}
 			c.loan.end()
-			h.drop(c) // its other keys stay locked until it is released
+			h.drop(c)
+			if c.giveUpAt == 0 {
+				c.giveUpAt = h.keepUntil()
+			}
 		}
 		if len(h.claims) == 0 && h.returning == 0 {
 			s.forgetExpiredLocked(h, now)
 		}
+	}
+	if s.expiredAt == 0 {
+		s.giveUpLocked(now)
+	}
+}
+
+// giveUpLocked releases the other keys of the plain handles that expired a lease ago.
+func (s *session) giveUpLocked(now time.Duration) {
+	var due []*claim
+	for _, h := range s.holds.byID {
+		for _, c := range h.claims {
+			if c.giveUpAt != 0 && now >= c.giveUpAt {
+				due = append(due, c)
+			}
+		}
+	}
+	for _, c := range due {
+		s.releaseLocked(c, now)
 	}
 }
 
@@ -186,9 +208,10 @@ func (s *session) forgetExpiredLocked(h *hold, now time.Duration) {
 	maybeRenewed := h.loss != nil && h.loss.Reason == LossLeaseExpired
 	switch {
 	case s.expiredAt != 0: // the session is about to end
-	case (maybeRenewed || h.borrowed) && now < h.validity.Until()+h.validity.FirstLease():
+	case (maybeRenewed || h.borrowed) && now < h.keepUntil():
+	case maybeRenewed:
+		s.acknowledgeLocked(h, now)
 	default:
-		s.overdue = s.overdue || maybeRenewed
 		s.holds.forget(h)
 	}
 }

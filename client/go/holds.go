@@ -40,6 +40,8 @@ type claim struct {
 	loss    *LostError
 	loan    loan
 	lent    bool // a nested acquire has its owner
+
+	giveUpAt time.Duration // set when the first key of a plain handle expires
 }
 
 func (c *claim) add(h *hold) {
@@ -121,6 +123,9 @@ func (c *claim) detach() {
 		h.drop(c)
 	}
 }
+
+// keepUntil is when the store would have freed an expired hold, had its daemon died.
+func (h *hold) keepUntil() time.Duration { return h.validity.Until() + h.validity.FirstLease() }
 
 func (h *hold) drop(c *claim) {
 	h.claims = slices.DeleteFunc(h.claims, func(other *claim) bool { return other == c })

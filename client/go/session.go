@@ -61,7 +61,6 @@ type session struct {
 	detached   bool          // it has left a stream without losing anything, since the latest `opened`
 	retired    bool          // takes no new acquires, and ends when idle
 	expiredAt  time.Duration // the uptime at which its validity ended; from then on it only acknowledges losses
-	overdue    bool          // it has forgotten an expired hold that the daemon may still renew
 	finalClose bool          // it has ended, and may still send `close`
 
 	closed       bool          // by the client
@@ -157,7 +156,7 @@ func (s *session) endLocked(cause error) {
 		return
 	}
 	// Unless the application has closed the client, work may still run under a lost lock.
-	s.finalClose = s.expiredAt == 0 && !s.silent && (errors.Is(cause, ErrClosed) || s.unused() && !s.overdue)
+	s.finalClose = s.expiredAt == 0 && !s.silent && (errors.Is(cause, ErrClosed) || s.unused())
 	reason := LossSessionClosed
 	if e, ok := errors.AsType[*Error](cause); ok && e.Reason == pb.ErrorReason_ERROR_REASON_TAKEN_OVER {
 		reason = LossTakenOver

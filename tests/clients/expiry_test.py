@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The end of a lock's validity frees no key, and the end of its work is no failure (docs/library-contract.md)."""
+"""The end of a lock's validity frees no key at once, and the end of its work is no failure (docs/library-contract.md)."""
 
 import contextlib
 import signal
@@ -8,6 +8,7 @@ import threading
 import pytest
 from google.protobuf.duration_pb2 import Duration
 
+import fake_daemon
 from support.daemon import Daemon
 from support.redis_server import RedisServer
 from support.relay import Relay
@@ -76,21 +77,39 @@ def test_a_session_that_expires_in_a_stall_keeps_its_stream_for_the_acknowledgem
     assert len(stream.commands("ping")) == pings
 
 
-def test_an_expired_lock_keeps_all_its_keys_until_it_is_released(connect, fake, driver, request):
-    request.applymarker(pytest.mark.xfail(driver.language == "node", reason="it frees a plain handle one lease after its expiry", strict=True))
+def test_an_expired_block_keeps_its_key_and_a_plain_handle_at_least_for_a_lease(connect, fake, driver, monkeypatch):
+    lease, max_hold, margin = 3, 2, 0.2
     late, limited = fake(), fake()
     late.valid_for = None
-    limited.max_holds["short"] = Duration(seconds=2)
-    unrenewed, several = connect(late.address, ttl_ms=60_000), connect(limited.address, ttl_ms=60_000)
-    unrenewed.call("acquire", "k", lease_ms=2000)
-    several.call("acquire", "long", "short")
-    assert unrenewed.call("await_loss", "k")["reason"] == "LEASE_EXPIRED"
-    assert several.call("await_loss", "long")["reason"] == "MAX_HOLD"
-    streams = late.stream_of("k"), limited.stream_of("long")
-    stays(lambda: all(map(gives_nothing_up, streams)), 2.5, "the work may run for more than another lease")
-    assert (unrenewed.error("release", "k"), several.error("release", "long")) == ("lost", "lost")
-    until(lambda: streams[0].commands("lost_ack"), 20, "the loss is acknowledged")
-    until(lambda: "long" in [command.hold_id for command in streams[1].commands("release", "lost_ack")], 20, "the other key is freed")
+    limited.max_holds["short"] = Duration(seconds=max_hold)
+    monkeypatch.setattr(fake_daemon, "MINUTE", Duration(seconds=lease))  # the default lease, because `enter` sets none
+    clients = {key: connect(daemon.address, ttl_ms=60_000) for key, daemon in {"block": late, "plain": late, "long": limited}.items()}
+    clients["block"].call("enter", "block")
+    earliest = {"plain": boot_now() + 2 * lease}
+    clients["plain"].call("acquire", "plain", lease_ms=1000 * lease)
+    earliest["long"] = boot_now() + max_hold + (0 if driver.language == "node" else lease)
+    clients["long"].call("acquire", "long", "short", lease_ms=1000 * lease)
+    streams = {"block": late.stream_of("block"), "plain": late.stream_of("plain"), "long": limited.stream_of("long")}
+
+    def is_freed(key):
+        return key in [command.hold_id for command in streams[key].commands("release", "lost_ack")]
+
+    def plain_handles_are_freed():
+        freed = [key for key in earliest if is_freed(key)]
+        assert [key for key in freed if boot_now() < earliest[key] - margin] == []
+        return len(freed) == len(earliest)
+
+    kept = list(streams.values())
+    if driver.language in ("go", "node", "python"):
+        until(plain_handles_are_freed, TIMEOUT, "the plain handles are given up")
+        kept = [streams["block"]]
+    reasons = {key: client.call("await_loss", key)["reason"] for key, client in clients.items()}
+    assert reasons == {"block": "LEASE_EXPIRED", "plain": "LEASE_EXPIRED", "long": "MAX_HOLD"}
+    stays(lambda: all(map(gives_nothing_up, kept)), lease + 1, "the work may run for more than another lease")
+    for key, client in clients.items():
+        assert client.error("release", key) == "lost"
+    until(lambda: all(map(is_freed, streams)), TIMEOUT, "all keys are freed")
+    assert streams["block"].commands("lost_ack") and streams["plain"].commands("lost_ack")
 
 
 @pytest.mark.rows("A session's release")

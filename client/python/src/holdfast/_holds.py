@@ -35,6 +35,11 @@ class Hold:
         self.used = False  # whether a released claim had reached the application
         self.loss: LockLostError | None = None
 
+    @property
+    def keep_until(self) -> float:
+        """When the store would have freed it after its expiry, had the daemon died."""
+        return self.validity.until + self.lease
+
     def covers(self, request: Request) -> bool:
         same = (self.mode, self.limit) == (request.mode, request.limit)
         return same or (self.mode, request.mode) == (MODE_EXCLUSIVE, MODE_SHARED)
@@ -73,6 +78,7 @@ class Claim:
         self.scoped = False  # a block runs under it
         self.released = False
         self.reentered = False
+        self.give_up_at = math.inf  # set when the first key of a plain handle expires
         self.session_validity: SessionValidity | None = None  # once it has holds
         self.holds: list[Hold] = []
         self.loss: LockLostError | None = None

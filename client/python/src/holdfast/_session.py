@@ -278,6 +278,7 @@ class Session:
         if now < self._next_tick or self.ended:
             return self._next_tick - now
         self._expire(now)
+        self._give_up(now)
         self._first_expiry, shortest_lease = self.holds.tick(now)
         silence_left = self._silence_left(shortest_lease)
         self.silent = silence_left <= 0
@@ -377,9 +378,19 @@ class Session:
         for hold in expired:
             for claim in [claim for claim in hold.claims if claim.delivered and not claim.scoped]:
                 claim.leave_chain()
+                claim.give_up_at = min(claim.give_up_at, hold.keep_until)
                 del hold.claims[claim]
                 hold.used = True
         self.holds.drop_overdue(now)
+
+    def _give_up(self, now: float) -> None:
+        """Frees the keys of plain handles that expired a lease ago. The application may never release a lost lock."""
+        for claim in self.holds.claims():
+            if now >= claim.give_up_at and not claim.scoped:
+                self.release(claim, undo=False)
+        for hold in list(self.holds.overdue.values()):
+            if not hold.claims and now >= hold.keep_until:
+                self._acknowledge(hold)
 
     def _draining(self, now: float) -> None:
         if self.closing:
