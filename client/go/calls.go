@@ -49,6 +49,13 @@ const (
 	feedCall
 )
 
+// attempt names an acquire that the daemon refused as unavailable. The store may have granted it, and
+// returns that grant to a retry with the same session, owner and command id.
+type attempt struct {
+	session          *session
+	owner, commandID string
+}
+
 // call is a command that awaits its reply. Its result can be read once done is closed.
 type call struct {
 	kind callKind
@@ -59,6 +66,8 @@ type call struct {
 	loan        loan
 	wait        time.Duration
 	outageLimit time.Duration // how long it waits for a resume
+	earlier     attempt       // the one that it retries, if any
+	inDoubt     attempt       // itself, if its outcome is unknown
 
 	// Of the other kinds.
 	hold *hold
@@ -163,14 +172,16 @@ func (t *callTable) reissue(c *call) bool {
 		return false
 	}
 	c.reissues++
-	c.requestID = 0
+	c.requestID, c.commandID = 0, ""
 	t.enqueue(c)
 	return true
 }
 
 func (t *callTable) enqueue(c *call) *call {
-	t.lastCommand++
-	c.commandID = t.idPrefix + strconv.FormatUint(t.lastCommand, 10)
+	if c.commandID == "" {
+		t.lastCommand++
+		c.commandID = t.idPrefix + strconv.FormatUint(t.lastCommand, 10)
+	}
 	t.want(c, 1)
 	t.queued = append(t.queued, c)
 	t.ready.notify()

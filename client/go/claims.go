@@ -21,6 +21,9 @@ func (s *session) startAcquire(c *call) bool {
 	}
 	c.owner = s.ownerLocked(c.request, now)
 	s.borrowLocked(c, now)
+	if c.earlier.session == s && c.earlier.owner == c.owner {
+		c.commandID = c.earlier.commandID
+	}
 	s.calls.add(c, now)
 	return true
 }

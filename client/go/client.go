@@ -219,9 +219,10 @@ func (c *Client) acquire(ctx context.Context, keys []string, options []Option) (
 // retry sends the request until it has a result. Its wait and the connect timeout count from start.
 func (c *Client) retry(ctx context.Context, r *request, total time.Duration, start time.Time) (*Lock, error) {
 	var outage error
+	var earlier attempt
 	for attempt := 0; ctx.Err() == nil; attempt++ {
 		wait := max(total-time.Since(start), 0)
-		pending := &call{kind: acquireCall, request: r, wait: min(wait, maxWait)}
+		pending := &call{kind: acquireCall, request: r, wait: min(wait, maxWait), earlier: earlier}
 		pending.outageLimit = max(r.wait, c.config.ConnectTimeout) - time.Since(start)
 		s, releases, err := c.startAcquire(pending)
 		if err != nil {
@@ -234,6 +235,7 @@ func (c *Client) retry(ctx context.Context, r *request, total time.Duration, sta
 			continue
 		}
 		lock, err := s.finishAcquire(ctx, c, pending)
+		earlier = pending.inDoubt
 		switch {
 		case err == nil:
 			return lock, nil

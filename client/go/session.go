@@ -357,8 +357,11 @@ func (s *session) refusedLocked(c *call, e *Error, now time.Duration) error {
 		s.retired = true
 	}
 	if c.kind == acquireCall {
-		if c.repeated && e.holdIsGone() {
+		if (c.repeated || c.commandID == c.earlier.commandID) && e.holdIsGone() {
 			return fmt.Errorf("%w: the grant expired during a reconnect", ErrUnavailable)
+		}
+		if !c.finished && errors.Is(e, ErrUnavailable) {
+			c.inDoubt = attempt{s, c.owner, c.commandID}
 		}
 		if c.loan.lender != nil && e.ownerHoldsKey() {
 			return errOwnerHoldsKey

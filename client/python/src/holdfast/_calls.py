@@ -6,7 +6,7 @@ import math
 import os
 from collections import Counter, OrderedDict, deque
 from collections.abc import Callable
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from ._holds import Claim, Hold
 from ._pb.session_pb2 import SessionCommand, SessionRequest
@@ -65,11 +65,23 @@ class Command(Call):
         raise NotImplementedError
 
 
+class Attempt(NamedTuple):
+    """An acquire that the daemon refused as unavailable.
+
+    The store may have granted it, and returns that grant to a retry with the same session, owner and command id.
+    """
+
+    owner: str
+    command_id: str
+
+
 class AcquireCall(Command):
     def __init__(self, claim: Claim, wait: float, offline_timeout: float) -> None:
         super().__init__(wait + RESPONSE_TIMEOUT)
         self.claim, self.request, self.wait = claim, claim.request, wait
         self.owner = ""
+        self.earlier: Attempt | None = None  # the one that it retries
+        self.in_doubt: Attempt | None = None  # itself, if its outcome is unknown
         self.may_borrow = True
         self.borrowed: list[str] = []  # the keys that the chain does not hold, so its owner must not reenter them
         self.collided = False  # other work has one of them under that owner
@@ -163,7 +175,7 @@ class CallTable:
         return dropped
 
     def add(self, call: Command, *, waits: bool = False) -> None:
-        call.command_id = f"{self._prefix}{next(self._command_ids)}"
+        call.command_id = self._earlier_id(call) or f"{self._prefix}{next(self._command_ids)}"
         self._count_owned(call, 1)
         if not waits or not isinstance(call, AcquireCall):
             self._queued[call] = None
@@ -250,6 +262,12 @@ class CallTable:
             self._leave(call)
             self._count_owned(call, -1)
         return call
+
+    def _earlier_id(self, call: Command) -> str | None:
+        if not isinstance(call, AcquireCall) or not call.earlier or call.new_ids:
+            return None
+        owner, command_id = call.earlier
+        return command_id if owner == call.owner and command_id.startswith(self._prefix) else None
 
     def _count_owned(self, call: Command, change: int) -> None:
         if isinstance(call, AcquireCall) and call.owner:

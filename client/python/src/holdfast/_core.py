@@ -123,7 +123,7 @@ class BaseClient:
             self._check_not_leading(request)
         chain = Chain.current() if request.reentrant else None
         start, stalled, attempt = clock(), broker.loop.stalled, 0
-        may_borrow = True
+        may_borrow, earlier = True, None
 
         def retry_until() -> float:
             return start + self._dialer.retry_period(request.wait) + broker.loop.stalled - stalled
@@ -131,13 +131,14 @@ class BaseClient:
         while True:
             remaining = max(request.wait - (clock() - start), 0)
             call = AcquireCall(Claim(request, chain), min(remaining, MAX_WAIT), retry_until() - clock())
-            call.may_borrow = may_borrow
+            call.may_borrow, call.earlier = may_borrow, earlier
             lock._request(broker, call)
             yield call
             call.claim.delivered = not call.error
             if not (error := call.error or call.claim.check()):
                 break
             lock._abandon()
+            earlier = call.in_doubt
             if call.collided and len(call.borrowed) == len(request.keys):
                 may_borrow = False
                 continue

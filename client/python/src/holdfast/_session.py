@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable
 from typing import Literal, NamedTuple
 
-from ._calls import MAX_RESUMED, RESPONSE_TIMEOUT, AcquireCall, CallTable, Command, HoldCall
+from ._calls import MAX_RESUMED, RESPONSE_TIMEOUT, AcquireCall, Attempt, CallTable, Command, HoldCall
 from ._config import Config
 from ._holds import NO_HEARTBEAT, Chains, Claim, Hold, HoldTable
 from ._loop import MAX_SLEEP
@@ -435,7 +435,10 @@ class Session:
         if call and error and error.code == "COMMAND_FORGOTTEN" and self._retry_with_new_id(call):
             return
         if isinstance(call, AcquireCall):
-            if error and call.repeated and error.code in HOLD_ENDED:
+            attempt = Attempt(call.owner, call.command_id)
+            if isinstance(error, UnavailableError):
+                call.in_doubt = attempt
+            elif error and (call.repeated or attempt == call.earlier) and error.code in HOLD_ENDED:
                 error = UnavailableError("the grant expired during a reconnect")
             elif error and error.code in _OWNER_HAS_KEY and call.borrowed == list(call.request.keys):
                 error = call.collide(call.borrowed[0])
