@@ -13,13 +13,16 @@ import java.util.concurrent.CompletionException;
 /** A daemon from HOLDFAST_BIN that a test can stop and start again. Closing it also closes its clients. */
 public final class TestDaemon implements AutoCloseable {
   private final Path folder;
+  private final List<String> options;
   private final List<HoldfastClient> clients = new ArrayList<>();
   private int generation;
   private Process process;
   private HoldfastClient prober;
 
-  public TestDaemon(Path folder) throws IOException {
+  /** Without options, it has a memory store. */
+  public TestDaemon(Path folder, String... options) throws IOException {
     this.folder = folder;
+    this.options = List.of(options);
     start();
   }
 
@@ -34,8 +37,9 @@ public final class TestDaemon implements AutoCloseable {
   }
 
   public void start() throws IOException {
-    String store = "--store=memory:" + folder.resolve("state" + generation);
-    process = new ProcessBuilder(program("holdfastd"), "--listen=" + address(), store)
+    List<String> command = new ArrayList<>(List.of(program("holdfastd"), "--listen=" + address()));
+    command.addAll(options.isEmpty() ? List.of("--store=memory:" + folder.resolve("state" + generation)) : options);
+    process = new ProcessBuilder(command)
         .redirectError(ProcessBuilder.Redirect.DISCARD)
         .start();
     if (process.inputReader().lines().noneMatch(line -> line.startsWith("serving: "))) {

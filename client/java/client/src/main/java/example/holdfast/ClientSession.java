@@ -38,7 +38,7 @@ final class ClientSession {
   }
 
   /** How long a closing session tries to leave an impaired daemon. */
-  private static final long MOVE_TIMEOUT = TimeUnit.SECONDS.toNanos(2);
+  static final long MOVE_TIMEOUT = TimeUnit.SECONDS.toNanos(2);
   private static final int MAX_RESUMED_HOLDS = 4096;
   // Timers stop during a suspend, so the clock is read at least this often.
   private static final long MAX_TICK = TimeUnit.MILLISECONDS.toNanos(250);
@@ -51,6 +51,7 @@ final class ClientSession {
   private final CallTable calls;
   private final HoldTable holds;
   private final Replies replies;
+  private final ExitReleases exitReleases;
   private SessionOpened opened; // the latest; null before the first
   private SessionValidity validity;
   private SessionTerms terms = SessionTerms.UNOPENED;
@@ -61,6 +62,7 @@ final class ClientSession {
   private boolean retired; // takes no new acquires, and ends when idle
   private boolean expired; // its validity has ended, and it lives on only to deliver lost_ack
   private long acknowledgeBy; // until when that is of use
+  private boolean exiting; // the JVM runs its shutdown hooks
   private boolean ended;
   private boolean closing; // it has ended, and tells the daemon so
   private long closeBegun;
@@ -81,6 +83,7 @@ final class ClientSession {
     calls = new CallTable(clock, listener::onCommandsReady);
     holds = new HoldTable(calls, settings.warnings());
     replies = new Replies(this, calls, holds, settings.executor());
+    exitReleases = new ExitReleases(holds, clock, settings.connectTimeout());
   }
 
   /** Returns false if the session is retired. */
@@ -138,14 +141,25 @@ final class ClientSession {
       results.add(CompletableFuture.failedFuture(loss));
     }
     if (!ended) {
-      for (Call call : holds.release(lock, unused, now)) {
+      List<Call> releases = holds.release(lock, unused, now);
+      for (Call call : releases) {
         call.background = !unused && settings.releases().adopt(this, call);
         if (!call.background) {
           results.add(call.result);
         }
       }
+      if (exiting) {
+        results.add(exitReleases.await(releases));
+      }
     }
     return CompletableFuture.allOf(results.toArray(CompletableFuture[]::new));
+  }
+
+  /** Completes when the exit need not wait for the releases so far. Later ones make their own callers wait. */
+  synchronized CompletableFuture<Void> onExit() {
+    exiting = true;
+    listener.onTickDue();
+    return exitReleases.await(ended ? List.of() : calls.releases());
   }
 
   /** Acknowledges a lost lock that may never be released, once its validity has ended. */
@@ -233,6 +247,7 @@ final class ClientSession {
   /** Loses all holds, and lets all callers return. */
   private void giveUp(LossReason reason, RuntimeException cause) {
     retired = true;
+    exitReleases.giveUp(!closing);
     holds.all().forEach(hold -> hold.lose(reason, cause.getMessage()));
     holds.forgetAll();
     for (Call call : calls.all()) {
@@ -471,6 +486,7 @@ final class ClientSession {
   }
 
   private void endIfIdle() {
+    exitReleases.check(stream != null && stream.impaired);
     if (settled != null && calls.isEmpty()) {
       settled.complete(null);
     }

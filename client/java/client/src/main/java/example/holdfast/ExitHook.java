@@ -11,8 +11,9 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 
 /**
- * Closes a session when the JVM exits, so that a remote daemon does not keep its keys for the TTL. Shutdown hooks run
- * beside each other and the application's threads, so it leaves the session alone if any of them may still use a lock.
+ * Delays the JVM's exit for a session's undelivered releases. Then it closes the session if a remote daemon would keep
+ * its keys for the TTL. Shutdown hooks run beside each other and the application's threads, so it leaves the session
+ * open if any of them may still use a lock.
  */
 final class ExitHook {
   // Enough for short hooks, such as that of a logging framework.
@@ -39,11 +40,18 @@ final class ExitHook {
         hook = null;
       }
     } catch (IllegalStateException e) {
-      // The hooks are running.
+      session.onExit(); // the hooks are running
     }
   }
 
   private void run() {
+    session.onExit().join();
+    if (session.terms().lingersAfterExit()) {
+      closeIfUnused();
+    }
+  }
+
+  private void closeIfUnused() {
     for (int poll = 0; poll < POLLS && !session.isIdle(); poll++) {
       if (applicationHasStopped()) {
         session.endAndRelease(new IllegalStateException("the JVM is exiting"));

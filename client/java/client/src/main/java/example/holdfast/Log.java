@@ -4,6 +4,7 @@ package example.holdfast;
 
 import io.grpc.netty.shaded.io.netty.util.concurrent.DefaultThreadFactory;
 import java.util.concurrent.ArrayBlockingQueue;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
@@ -39,5 +40,17 @@ final class Log {
         System.getLogger(HoldfastClient.class.getName()).log(System.Logger.Level.WARNING, message, cause);
       }
     });
+  }
+
+  /**
+   * Writes to standard error, because logging frameworks stop in shutdown hooks of their own. Completes when the
+   * message is written, or after a second.
+   */
+  static CompletableFuture<Void> warnAtExit(String message) {
+    if (HAS_PROVIDER && LOGGER instanceof NOPLogger) {
+      return CompletableFuture.completedFuture(null);
+    }
+    return CompletableFuture.runAsync(() -> System.err.println("WARNING: Holdfast: " + message), WRITER)
+        .completeOnTimeout(null, 1, TimeUnit.SECONDS);
   }
 }

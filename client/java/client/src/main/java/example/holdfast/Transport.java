@@ -245,7 +245,7 @@ final class Transport implements ClientSession.Listener {
       }
       boolean stays = session.receive(response);
       if (opening) {
-        exitHook.setEnabled(session.terms().lingersAfterExit());
+        exitHook.setEnabled(true);
         onTickDue();
       }
       if (!stays) {
