@@ -19,6 +19,7 @@ final class Call {
   /** Can complete under the monitor, so user code must not depend on it. Done early if the caller gave up. */
   final CompletableFuture<HeldLock> result = new CompletableFuture<>();
   long outageLimit = BootClock.FOREVER; // how long an acquire waits for a daemon to resume the session
+  String newOwner = ""; // of an acquire whose request names none; if empty, the daemon generates it
   boolean undo; // of a release
   boolean background; // a release that only closing the client waits for
   String commandId = "";
@@ -59,8 +60,8 @@ final class Call {
     // A cancel does not undo a grant whose reply was lost, so an abandoned acquire asks for it again.
     boolean triesOnce = probing || result.isDone();
     return switch (kind) {
-      case ACQUIRE ->
-          request.command(commandId, triesOnce ? 0 : Math.max(wait - (now - begun), 0), repeated ? now - begun : 0);
+      case ACQUIRE -> (newOwner.isEmpty() ? request : request.withOwner(newOwner))
+          .command(commandId, triesOnce ? 0 : Math.max(wait - (now - begun), 0), repeated ? now - begun : 0);
       case RELEASE -> SessionCommand.newBuilder().setRelease(ReleaseRequest.newBuilder()
           .setNamespace(hold.grant.getNamespace())
           .setKey(hold.grant.getKey())

@@ -83,8 +83,9 @@ record LockRequest(List<String> keys, AcquireRequest terms, boolean scoped) {
     return permits;
   }
 
-  LockRequest asNewOwner() {
-    return new LockRequest(keys, terms.toBuilder().clearOwner().build(), scoped);
+  /** An empty owner asks for a new one. */
+  LockRequest withOwner(String owner) {
+    return new LockRequest(keys, terms.toBuilder().setOwner(owner).build(), scoped);
   }
 
   /** Whether the failure says that the owner holds this key in a mode that excludes the requested one. */

@@ -7,6 +7,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.LongSupplier;
@@ -125,6 +126,8 @@ final class SessionPool {
     private final LongSupplier retryTimeLeft;
     private LockRequest request; // guarded by this
     private List<String> borrowedKeys; // guarded by this
+    // It outlives an outage, so that a grant whose response was lost is reentered and not taken for a rival's.
+    private volatile String newOwner = UUID.randomUUID().toString();
     private Runnable withdraw = () -> { };
     private int failures;
 
@@ -173,6 +176,7 @@ final class SessionPool {
         return;
       }
       Call call = new Call(request, Math.min(Math.max(wait - elapsed(), 0), LockRequest.MAX_WAIT));
+      call.newOwner = request.terms().getOwner().isEmpty() ? newOwner : "";
       call.outageLimit = Math.max(wait - elapsed(), retryTimeLeft.getAsLong());
       call.result.whenComplete((lock, failure) -> {
         // The daemon does not name the key of a lost hold, so it could be one of the thread's own.
@@ -214,7 +218,7 @@ final class SessionPool {
     private synchronized void onCollision() {
       long remaining = wait - elapsed();
       if (borrowedKeys.size() == request.keys().size()) {
-        request = request.asNewOwner();
+        request = request.withOwner("");
         borrowedKeys = List.of();
         attempt();
       } else if (remaining > 0) {
@@ -243,9 +247,14 @@ final class SessionPool {
     }
 
     private void onFailure(Call call, Throwable failure) {
+      boolean newOwnerLost = !call.newOwner.isEmpty()
+          && (failure instanceof LockLostException || (failure instanceof HoldfastException e && e.ownerHasLostHold));
       boolean retryable = (failure instanceof UnavailableException && retriesOutages)
-          || (failure instanceof LockLostException && call.request.terms().getOwner().isEmpty())
+          || newOwnerLost
           || (failure instanceof LockBusyException busy && !busy.isDeadlock() && call.wait == LockRequest.MAX_WAIT);
+      if (newOwnerLost) {
+        newOwner = UUID.randomUUID().toString(); // the daemon refuses an owner while it remembers its lost hold
+      }
       long remaining = retryTimeLeft.getAsLong();
       if (retryable && remaining > 0) {
         attemptLater(remaining);
