@@ -15,6 +15,8 @@ PREVIOUS_BIN = os.path.abspath(os.environ["HOLDFAST_PREVIOUS_BIN"])
 TODAYS_BIN = os.path.abspath(BIN)
 # Today's files that the released suite does not replace: the build rules, and a unit test that includes a private header.
 KEPT = ("/task", "/cpp/CMakeLists.txt", "/cpp/frozen_daemon_test.cc")
+# They need today's helpers.
+TODAYS_TESTS = ("tests/clients/*_test.py", "tests/clients/dotnet/*.cs")
 
 
 def git(*arguments):
@@ -55,7 +57,7 @@ def upgraded_tree(tmp_path_factory):
     """Today's libraries and their build tasks, under the released suite, its support modules and the released READMEs."""
     tree = tmp_path_factory.mktemp("upgraded")
     for path in git("ls-files", "--cached", "--others", "--exclude-standard").decode().splitlines():
-        if (ROOT / path).is_file() and not pathlib.PurePath(path).match("tests/clients/*_test.py"):
+        if (ROOT / path).is_file() and not any(map(pathlib.PurePath(path).match, TODAYS_TESTS)):
             (tree / path).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(ROOT / path, tree / path)
     suite = [path for path in RELEASED_FILES if path.startswith(("tests/clients/", "tests/e2e/support/")) and not path.endswith(KEPT)]
