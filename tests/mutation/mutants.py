@@ -58,7 +58,7 @@ MUTANTS = [
     ("undo-has-stale-epoch", STREAM, "sessions.cc", "std::max(made, ended->second.Latest(made))", "made"),
     ("move-counts-as-loss", STREAM, "session_life.cc", "disconnect()->at > kExitDelay", "disconnect()->at > absl::Hours(1)"),
     ("returned-hold-is-loss", BREAKS, "loss_reports.cc", "if (!hold.taken_over || hold.lost) return;", "if (true) return;"),
-    ("unreceived-grant-is-loss", OUTAGES, "loss_reports.cc", "if (hold.taken_over) return false;", "return false;"),
+    ("unreceived-grant-is-loss", OUTAGES, "loss_reports.cc", "!hold.taken_over && Was", "false && Was"),
     ("former-daemon-reports", BALANCING, "loss_reports.cc", "return session.MayHaveMoved() &&", "return false &&"),
     ("release-elsewhere-wakes-nobody", BALANCING, "holds.cc", "hold.session->resumable() ? hold.granted", "false ? hold.granted"),
     ("released-holds-fill-quota", BALANCING, "quota_checks.cc", "if (locks.empty()) return nullptr;", "if (true) return nullptr;"),

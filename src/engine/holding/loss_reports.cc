@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/engine/holding/loss_reports.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "src/base/limits.h"
@@ -28,21 +27,6 @@ bool NeedsProof(const Hold& hold, LossReason reason, BootTime now) {
   const bool has_run_out = reason == LossReason::kLeaseExpired && session.stationary() &&
                            session.channel() != 0 && now < hold.lease_end + kStaleInput;
   return MayBeServedElsewhere(session) && !has_run_out;
-}
-
-// A client leaves a silent daemon after this long, and repeats its acquires at another. The daemon
-// that it has left can still grant them, to nobody.
-bool WasGrantedToNobody(const Hold& hold) {
-  const Session& session = *hold.session;
-  if (hold.taken_over) return false;
-  // The death of a direct client would have been noticed.
-  if (session.terms.direct() != nullptr && MayBeUnreceived(session, hold.granted)) return true;
-  // Pings that came with the end of the stream were sent before the client left.
-  const Disconnect* const end = session.disconnect();
-  const bool are_stale = end != nullptr && end->at - session.last_ping < Session::kBurstTime;
-  const BootTime heard = are_stale ? session.before_burst : session.last_ping;
-  const absl::Duration patience = std::min(session.terms.ttl() / 4, limits::kDefaultLease / 6);
-  return session.terms.has_ttl() && hold.granted - heard > patience;
 }
 
 }  // namespace
@@ -76,8 +60,8 @@ void LossReports::ReportUnreleased(const Hold& hold, bool closed_by_client) {
 
 bool LossReports::ReportExpired(const Hold& hold) {
   const Session& session = *hold.session;
-  const bool unreceived =
-      !session.stationary() && MayBeServedElsewhere(session) && WasGrantedToNobody(hold);
+  const bool unreceived = !session.stationary() && MayBeServedElsewhere(session) &&
+                          !hold.taken_over && WasGrantedToNobody(session, hold.granted);
   if (!(session.stationary() || unreceived) || !session.confirmed() || !turn_.store_up)
     return false;
   if (hold.end_recorded || hold.being_released()) return false;

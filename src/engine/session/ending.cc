@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "src/base/limits.h"
 #include "src/base/status.h"
 
 namespace holdfast::engine {
@@ -62,6 +63,17 @@ bool MayBeUnreceived(const Session& session, BootTime granted) {
   constexpr absl::Duration kCrossingTime = absl::Seconds(1);
   const Disconnect* const since = session.disconnect();
   return since != nullptr && since->at - granted < kCrossingTime;
+}
+
+bool WasGrantedToNobody(const Session& session, BootTime granted) {
+  // The death of a direct client would have been noticed.
+  if (session.terms.direct() != nullptr && MayBeUnreceived(session, granted)) return true;
+  // Pings that came with the end of the stream were sent before the client left.
+  const Disconnect* const end = session.disconnect();
+  const bool are_stale = end != nullptr && end->at - session.last_ping < Session::kBurstTime;
+  const BootTime heard = are_stale ? session.before_burst : session.last_ping;
+  const absl::Duration patience = std::min(session.terms.ttl() / 4, limits::kDefaultLease / 6);
+  return session.terms.has_ttl() && granted - heard > patience;
 }
 
 bool ReliesOnLeases(const Session& session) {

@@ -70,4 +70,8 @@ BootTime ReliedUntil(const Session& session, StreamEnd how, BootTime lease_end,
 // release such a hold, so it does not outlast its lease as that of a stalled process does.
 bool MayBeUnreceived(const Session& session, BootTime granted);
 
+// For a session that has timed out: whether its client had probably left before the grant. A client
+// leaves a silent daemon, and repeats its acquires at another. The first can still grant them.
+bool WasGrantedToNobody(const Session& session, BootTime granted);
+
 }  // namespace holdfast::engine
