@@ -100,7 +100,7 @@ internal sealed class SessionlessLocks(SessionPool pool, UnaryCalls unary)
         if (response.Grant is { } grant) await Granted(pending.Request, grant, Clock.Now).SendReleaseAsync(limit.Token).ConfigureAwait(false);
     }
 
-    private static string NewSecret() => RandomNumberGenerator.GetHexString(32);
+    internal static string NewSecret() => RandomNumberGenerator.GetHexString(32);
 
     private sealed class Pending(LockRequest request)
     {

@@ -44,13 +44,14 @@ internal sealed class AcquireCall(LockRequest request, TimeSpan wait, TimeSpan o
     public readonly TimeSpan Wait = wait;
     public readonly TimeSpan OutageLimit = outageLimit; // how long it waits for a resume
     public string Owner = request.Owner;
+    public string NewOwner = ""; // used if Owner is empty
     public Claim? Parent;
     public Claim? Claim;
     public LockBusyException? Busy;
 
     // An abandoned acquire is sent only to fetch a grant whose reply was lost, and to undo it.
     public override SessionCommand Command(TimeSpan now) => Request.Command(
-        CommandId, Owner, Finished ? TimeSpan.Zero : Clock.Max(_created + Wait - now, TimeSpan.Zero),
+        CommandId, Owner.Length > 0 ? Owner : NewOwner, Finished ? TimeSpan.Zero : Clock.Max(_created + Wait - now, TimeSpan.Zero),
         Repeated ? Clock.Min(now - _created, LockRequest.MaxWait) : null);
 }
 

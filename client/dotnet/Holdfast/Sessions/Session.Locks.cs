@@ -8,7 +8,7 @@ namespace Holdfast.Sessions;
 // A session's side of a lock's life: acquire, re-entry and release.
 internal sealed partial class Session
 {
-    private static readonly Error GrantExpired = Error.Unavailable("the grant expired before it arrived");
+    public static readonly Error GrantExpired = Error.Unavailable("the grant expired before it arrived");
 
     public IEnumerable<Claim> ClaimsOn(string key) => _holds.All.Where(hold => hold.Grant.Key == key).SelectMany(hold => hold.Claims);
 
