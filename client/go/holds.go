@@ -28,6 +28,7 @@ type hold struct {
 	expired   bool // it is past its validity, and in no resume
 
 	note       string
+	grantedAt  time.Duration
 	minHoldEnd time.Duration
 	warnAt     time.Duration // that the default max hold is near; zero for never
 }
@@ -80,7 +81,7 @@ func (t *holdTable) grant(c *call, grants []*pb.Grant, opened *pb.SessionOpened,
 				Namespace: g.GetNamespace(), Key: g.GetKey(), Owner: g.GetOwner(), HoldId: g.GetHoldId(),
 				Mode: g.GetMode(), Limit: c.request.limit,
 			}}
-			h.borrowed, h.note = c.loan.lender != nil, c.request.note
+			h.borrowed, h.note, h.grantedAt = c.loan.lender != nil, c.request.note, now
 			if !isReentry(g) {
 				h.warnAt = t.log.granted(c.request, opened.GetDefaultMaxHold().AsDuration(), h.validity.MaxHoldEnd())
 			}
@@ -238,7 +239,7 @@ func (h *hold) validGrant(now time.Duration) *pb.ValidGrant {
 	if h.grants == 0 || h.loss != nil || now >= h.validity.Until() {
 		return nil
 	}
-	valid := &pb.ValidGrant{FencingToken: h.token, Note: h.note}
+	valid := &pb.ValidGrant{FencingToken: h.token, Note: h.note, HeldFor: durationpb.New(now - h.grantedAt)}
 	if end := h.validity.MaxHoldEnd(); end != validity.Never {
 		valid.MaxHoldRemaining = durationpb.New(end - now)
 	}

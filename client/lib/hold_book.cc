@@ -51,6 +51,7 @@ void HoldBook::OnGrant(BootTime sent, const v1::Grant& grant, BootTime now,
            .unanswered_releases = earlier == holds_.end() ? 0 : earlier->second.unanswered_releases,
            .fencing_token = grant.fencing_token(),
            .note = terms.note,
+           .granted = now,
            .min_hold_end = now + terms.min_hold,
            .warn_at = warns ? validity.max_hold_end() - terms.default_max_hold / 5
                             : BootTime::Infinite()});
@@ -248,6 +249,7 @@ std::vector<v1::KnownHold> HoldBook::Known(BootTime now) const {
     v1::ValidGrant& valid = *known.back().mutable_valid();
     valid.set_fencing_token(hold.fencing_token);
     valid.set_note(hold.note);
+    *valid.mutable_held_for() = ToMessage(now - hold.granted);
     if (const BootTime end = hold.validity.max_hold_end(); !end.is_infinite()) {
       *valid.mutable_max_hold_remaining() = ToMessage(end - now);
     }

@@ -104,6 +104,7 @@ class HoldBook {
     uint32_t unanswered_releases = 0;
     int64_t fencing_token = 0;
     std::string note;
+    BootTime granted;
     BootTime min_hold_end;
     BootTime warn_at;  // of the max hold
   };

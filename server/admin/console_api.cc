@@ -12,6 +12,7 @@
 #include "server/codec/convert.h"
 #include "server/diagnosis/doctor.h"
 #include "server/diagnosis/loop_questions.h"
+#include "server/front/key_pages.h"
 #include "src/base/version.h"
 
 namespace holdfast::server {
@@ -70,6 +71,7 @@ absl::StatusOr<std::string> ConsoleApi::Handle() const {
 ConsoleApi::Result ConsoleApi::Dispatch() const {
   const std::string route = absl::StrCat(request_.method, " ", request_.path);
   if (route == "GET /api/status") return Status();
+  if (route == "GET /api/losses") return Losses();
   if (route == "GET /api/locks") return Locks();
   if (route == "GET /api/key") return Key();
   if (route == "GET /api/sessions") return Sessions();
@@ -127,25 +129,42 @@ ConsoleApi::Result ConsoleApi::Status() const {
   return status;
 }
 
+ConsoleApi::Result ConsoleApi::Losses() const {
+  const LoopQuestions ask(front_.loop, front_.clock);
+  LoopQuestions::FleetQuestion question = ask.Fleet(/*with_activity=*/true);
+  const absl::StatusOr<FleetReport> report = ask.Await(question);
+  if (!report.ok()) return report.status();
+  const engine::KeyHistory& history = report->incidents;
+  json losses = {{"ages", json::array()}};
+  for (const engine::HistoryEvent& event : history.events) {
+    if (event.kind == engine::HistoryEvent::Kind::kLost &&
+        front_.access->Allows(user_.principal, engine::Action::kInspect, event.name)) {
+      losses["ages"].push_back(absl::ToDoubleSeconds(history.now - event.at));
+    }
+  }
+  if (!history.gap_cause.empty())
+    losses["gapAge"] = absl::ToDoubleSeconds(history.now - history.gap_end);
+  return losses;
+}
+
 ConsoleApi::Result ConsoleApi::Locks() const {
   const std::string search = absl::AsciiStrToLower(request_.Query("search"));
   const BootTime deadline = front_.clock->Now() + kMaxListingTime;
   json locks = json::array();
   size_t bytes = 0;
-  std::string cursor;
+  KeyPages pages(std::string(Namespace()), "", /*include_awaited=*/true);
   do {
-    absl::StatusOr<engine::ListAnswer> page = CallEngine<engine::ListAnswer>(
-        front_, engine::List{HeadFor(front_, user_), Namespace(), "", cursor});
+    absl::StatusOr<engine::ListAnswer> page =
+        CallEngine<engine::ListAnswer>(front_, pages.Next(HeadFor(front_, user_)));
     if (!page.ok()) return Refused(page.status());
-    for (const engine::InspectAnswer& lock : page->keys) {
+    for (const engine::InspectAnswer& lock : pages.Take(*std::move(page))) {
       if (!MatchesSearch(lock, search)) continue;
       locks.push_back(ToJson(lock));
       bytes += TextBytes(lock);
     }
-    cursor = std::move(page->next_cursor);
-  } while (!cursor.empty() && locks.size() < kMaxRows && bytes < kMaxListingBytes &&
+  } while (!pages.complete() && locks.size() < kMaxRows && bytes < kMaxListingBytes &&
            front_.clock->Now() < deadline);
-  return json{{"locks", std::move(locks)}, {"truncated", !cursor.empty()}};
+  return json{{"locks", std::move(locks)}, {"truncated", !pages.complete()}};
 }
 
 ConsoleApi::Result ConsoleApi::Key() const {

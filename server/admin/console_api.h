@@ -29,6 +29,7 @@ class ConsoleApi {
 
   Result Dispatch() const;
   Result Status() const;        // as /metrics, and the incidents of keys that may be inspected
+  Result Losses() const;        // the other daemons' losses of such keys
   Result Locks() const;         // List
   Result Key() const;           // Inspect
   Result Sessions() const;      // ListSessions

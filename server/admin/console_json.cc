@@ -8,6 +8,7 @@
 #include <string>
 
 #include "absl/strings/ascii.h"
+#include "server/codec/blockers.h"
 #include "server/codec/convert.h"
 #include "src/engine/api/stored_note.h"
 
@@ -48,7 +49,7 @@ json ToJson(const engine::InspectAnswer& lock) {
   const KeyReport& report = lock.report;
   json holders = json::array();
   absl::Duration held_for = absl::ZeroDuration();
-  absl::Duration expires_in = report.kept_for;
+  absl::Duration expires_in = absl::ZeroDuration();
   for (const HolderState& holder : report.holders) {
     holders.push_back(HolderJson(holder));
     held_for = std::max(held_for, holder.held_for);
@@ -61,10 +62,12 @@ json ToJson(const engine::InspectAnswer& lock) {
     holders[i]["client"] = ToJson(client);
   }
   json row;
+  row["blockers"] = json::array();
+  for (const v1::Blocker& blocker : BlockersOf(lock)) row["blockers"].push_back(ToJson(blocker));
   row["key"] = std::string(report.name.key);
-  row["mode"] = absl::AsciiStrToLower(RulesOf(report.mode).name);
+  row["mode"] = report.free() ? "" : absl::AsciiStrToLower(RulesOf(report.mode).name);
   row["heldFor"] = report.holders.empty() ? json() : SecondsOrNull(held_for);
-  row["expiresIn"] = SecondsOrNull(expires_in);
+  row["expiresIn"] = report.holders.empty() ? json() : SecondsOrNull(expires_in);
   row["waiters"] = lock.queue_length;
   row["holderCount"] = report.holds;
   row["holders"] = std::move(holders);

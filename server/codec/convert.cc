@@ -156,7 +156,8 @@ absl::StatusOr<engine::OpenSession> ToOpenSession(v1::SessionOpen&& open, engine
         valid.fencing_token(), max_hold.value_or(absl::InfiniteDuration()),
         durations.OrZero(valid.has_min_hold_remaining(), valid.min_hold_remaining(),
                          "resume.holds.valid.min_hold_remaining"),
-        valid.note()};
+        valid.note(),
+        durations.OrZero(valid.has_held_for(), valid.held_for(), "resume.holds.valid.held_for")};
   }
   if (!durations.status().ok()) return durations.status();
   return command;

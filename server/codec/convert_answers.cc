@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The way out: answers, events and errors as messages.
+#include "server/codec/blockers.h"
 #include "server/codec/convert.h"
 #include "src/base/limits.h"
 #include "src/base/names.h"
@@ -88,6 +89,11 @@ void SetNoteAndTrace(absl::string_view stored, Message& to) {
   if (!parts.traceparent.empty()) to.set_traceparent(std::string(parts.traceparent));
 }
 
+void NameToMessage(const KeyName& name, v1::SessionKey& to) {
+  to.set_namespace_(std::string(name.ns));
+  to.set_key(std::string(name.key));
+}
+
 // `token` is 0 where it is not known.
 void HolderToMessage(const HolderState& holder, int64_t token, v1::Holder& to) {
   to.set_owner_fingerprint(OwnerFingerprint(holder.owner));
@@ -99,6 +105,12 @@ void HolderToMessage(const HolderState& holder, int64_t token, v1::Holder& to) {
   }
   if (holder.expires_in != absl::InfiniteDuration()) {
     ToMessage(holder.expires_in, *to.mutable_expires_in());
+  }
+  if (holder.max_hold_remaining != absl::InfiniteDuration()) {
+    ToMessage(holder.max_hold_remaining, *to.mutable_max_hold_remaining());
+  }
+  if (holder.min_hold_remaining > absl::ZeroDuration()) {
+    ToMessage(holder.min_hold_remaining, *to.mutable_min_hold_remaining());
   }
   to.set_hold_count(holder.count);
   to.set_fencing_token(token);
@@ -282,7 +294,8 @@ void ToMessage(const engine::InspectAnswer& answer, v1::KeyState& to) {
   AddClients(answer.clients, to);
   to.set_queue_length(answer.queue_length);
   for (const engine::WaiterInLine& waiter : answer.waiters) ToMessage(waiter, *to.add_waiters());
-  if (report.kept_for > absl::ZeroDuration()) ToMessage(report.kept_for, *to.mutable_kept_for());
+  if (report.holders.empty() && !report.free()) ToMessage(report.kept_for, *to.mutable_kept_for());
+  for (v1::Blocker& blocker : BlockersOf(answer)) *to.add_blockers() = std::move(blocker);
 }
 
 void ToMessage(const engine::InspectAnswer& answer, v1::InspectResponse& to) {
@@ -335,6 +348,9 @@ void ToMessage(const engine::SessionState& session, v1::SessionInfo& to) {
   to.set_waiting(session.waiting);
   to.set_connected(session.connected);
   to.set_closing(session.closing);
+  if (session.client != nullptr) ToMessage(*session.client, *to.mutable_client());
+  for (const KeyName& name : session.held_keys) NameToMessage(name, *to.add_held_keys());
+  for (const KeyName& name : session.awaited_keys) NameToMessage(name, *to.add_awaited_keys());
 }
 
 void ToMessage(const engine::CloseSessionAnswer& answer, v1::CloseSessionResponse& to) {

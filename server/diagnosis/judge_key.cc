@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "server/codec/blockers.h"
 #include "server/diagnosis/judge_losses.h"
 #include "src/base/status.h"
 #include "src/engine/api/stored_note.h"
@@ -44,6 +45,12 @@ void JudgeHolder(const HolderState& holder, const engine::ClientInfo* client, co
                       "Once it has stopped, run `holdfast force-release KEY --immediate`.");
   }
   StrAppend(&message, ", expires in ", RoundedText(holder.expires_in));
+  if (holder.max_hold_remaining != absl::InfiniteDuration()) {
+    StrAppend(&message, ", max hold in ", RoundedText(holder.max_hold_remaining));
+  }
+  if (holder.min_hold_remaining > absl::ZeroDuration()) {
+    StrAppend(&message, ", minimum hold for ", RoundedText(holder.min_hold_remaining));
+  }
   if (!holder.foreign && holder.session.empty()) StrAppend(&message, ", sessionless");
   if (client != nullptr) StrAppend(&message, "; ", ClientLabel(*client));
   if (holder.session.empty()) return check.Ok(message);
@@ -53,6 +60,19 @@ void JudgeHolder(const HolderState& holder, const engine::ClientInfo* client, co
              "Unless the session resumes at another daemon, the lock stays taken until it expires.",
              "Wait. If its remaining time only falls and the holder has stopped, you can run "
              "`holdfast force-release KEY --immediate`.");
+}
+
+void JudgeBlockers(const engine::InspectAnswer& state, const Check& check) {
+  const std::vector<v1::Blocker> blockers = BlockersOf(state);
+  if (blockers.empty() && state.report.holders.empty()) return check.Ok("free");
+  for (const v1::Blocker& blocker : blockers) {
+    if (blocker.kind() == v1::BLOCKER_KIND_PINNED && state.report.holders.empty()) {
+      check.Warn(blocker.message(), "The key has no holder, and gets none until then.",
+                 "Find it in pg_stat_activity, and set idle_in_transaction_session_timeout.");
+    } else {
+      check.Ok(blocker.message());
+    }
+  }
 }
 
 void JudgeWaiters(const engine::InspectAnswer& state, const Check& check) {
@@ -99,21 +119,13 @@ void JudgeKey(const KeyName& name, const absl::StatusOr<engine::InspectAnswer>& 
   if (!state.ok()) return check.Skip(cause, "");
 
   const KeyReport& report = state->report;
-  if (report.holders.empty() && report.pinned) {
-    check.Warn("no holder, but pinned by an open transaction that has called assert_held",
-               "The key gets no new owner until that transaction ends.",
-               "Find it in pg_stat_activity, and set idle_in_transaction_session_timeout.");
-  } else if (report.holders.empty()) {
-    check.Ok(report.free() ? "free"
-                           : StrCat("reserved by a minimum hold or release delay for another ",
-                                    RoundedText(report.kept_for)));
-  }
   const size_t shown = std::min(report.holders.size(), kHoldersShown);
   for (size_t i = 0; i < shown; ++i) {
     JudgeHolder(report.holders[i], i < state->clients.size() ? state->clients[i].get() : nullptr,
                 check);
   }
   if (report.holds > shown) check.Ok(StrCat("further holders: ", report.holds - shown));
+  JudgeBlockers(*state, check);
   JudgeWaiters(*state, Check(findings, "key-waiters", name.ToString()));
   if (state->history == nullptr) return;
   const engine::KeyHistory& history = *state->history;

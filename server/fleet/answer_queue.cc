@@ -27,7 +27,8 @@ void AskForClients(const std::vector<HolderState>& holders, ViewQuery& query) {
 void AskForKey(const engine::InspectAnswer& key, ViewQuery& query) {
   AskForClients(key.report.holders, query);
   query.daemons = std::max(query.daemons, ViewQuery::Daemons::kOfOthers);
-  query.waiters = query.waiters || !key.report.free() || !key.report.line.empty();
+  query.waiters = query.waiters || !key.report.free() || !key.report.line.empty() ||
+                  key.report.pinned || key.grace_remaining > absl::ZeroDuration();
   if (key.history == nullptr) return;
   query.history.insert(HistoryNameOf(key.report.name));
   query.daemons = ViewQuery::Daemons::kAll;
@@ -40,7 +41,11 @@ void AskForAnswer(engine::Event& event, ViewQuery& query) {
   } else if (const auto* const key = std::get_if<engine::InspectAnswer>(&reply.result)) {
     AskForKey(*key, query);
   } else {
-    for (const auto& one : std::get<engine::ListAnswer>(reply.result).keys) AskForKey(one, query);
+    const auto& page = std::get<engine::ListAnswer>(reply.result);
+    for (const auto& one : page.keys) AskForKey(one, query);
+    if (!page.range.has_value()) return;
+    query.daemons = std::max(query.daemons, ViewQuery::Daemons::kOfOthers);
+    query.waiters = true;
   }
 }
 

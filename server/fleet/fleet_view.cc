@@ -205,6 +205,9 @@ void CompleteInspection(InspectAnswer& answer, const FleetView& view) {
 }
 
 void CompleteListing(engine::ListAnswer& page, const FleetView& view) {
+  for (const auto& [name, waiters] : view.waiters) {
+    if (page.range.has_value() && page.range->Covers(name)) page.awaited.push_back(name.key);
+  }
   for (InspectAnswer& key : page.keys) {
     key.clients = ClientsOf(key.report.holders, view);
     for (const auto& [daemon, waiters] : OtherWaiters(key.report, view)) {

@@ -9,6 +9,7 @@
 #include "holdfast/v1/lock.pb.h"
 #include "server/codec/convert.h"
 #include "server/codec/decode.h"
+#include "server/front/key_pages.h"
 #include "server/front/paged_call.h"
 
 namespace holdfast::server {
@@ -29,27 +30,25 @@ std::optional<grpc::ByteBuffer> Fill(const std::vector<Item>& items, size_t& wri
 
 class KeyListing final : public Listing {
  public:
-  explicit KeyListing(v1::ListRequest request) : request_(std::move(request)) {}
+  explicit KeyListing(const v1::ListRequest& request)
+      : pages_(request.namespace_(), request.prefix(), request.include_awaited()) {}
 
-  engine::Command Ask(engine::CommandHead head) override {
-    return engine::List{std::move(head), request_.namespace_(), request_.prefix(),
-                        page_.next_cursor};
-  }
+  engine::Command Ask(engine::CommandHead head) override { return pages_.Next(std::move(head)); }
   bool Take(Result& result) override {
     auto* const page = std::get_if<engine::ListAnswer>(&result);
     if (page == nullptr) return false;
-    page_ = std::move(*page);
+    keys_ = pages_.Take(std::move(*page));
     written_ = 0;
     return true;
   }
   std::optional<grpc::ByteBuffer> NextMessage() override {
-    return Fill<v1::ListResponse>(page_.keys, written_, [](auto& to) { return to.add_keys(); });
+    return Fill<v1::ListResponse>(keys_, written_, [](auto& to) { return to.add_keys(); });
   }
-  bool complete() const override { return page_.next_cursor.empty(); }
+  bool complete() const override { return pages_.complete(); }
 
  private:
-  const v1::ListRequest request_;
-  engine::ListAnswer page_;
+  KeyPages pages_;
+  std::vector<engine::InspectAnswer> keys_;
   size_t written_ = 0;
 };
 
@@ -83,7 +82,7 @@ absl::StatusOr<std::unique_ptr<Listing>> ListKeys(const Front& front,
   v1::ListRequest message;
   if (absl::Status status = Decode(request, message); !status.ok()) return status;
   if (message.namespace_().empty()) message.set_namespace_(std::string(front.default_namespace));
-  return std::make_unique<KeyListing>(std::move(message));
+  return std::make_unique<KeyListing>(message);
 }
 
 absl::StatusOr<std::unique_ptr<Listing>> ListSessions(const grpc::ByteBuffer& request) {

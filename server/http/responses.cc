@@ -50,7 +50,8 @@ json ScalarJson(const Message& from, const FieldDescriptor* field) {
     case FieldDescriptor::CPPTYPE_ENUM: {
       const absl::string_view name = values.GetEnum(from, field)->name();
       if (values.GetEnumValue(from, field) == 0) return nullptr;
-      return absl::AsciiStrToLower(name.substr(name.find('_') + 1));
+      const size_t prefix = field->enum_type()->value(0)->name().rfind("UNSPECIFIED");
+      return absl::AsciiStrToLower(name.substr(prefix));
     }
     default:
       return nullptr;

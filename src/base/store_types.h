@@ -139,6 +139,8 @@ struct AcquireOp {
                                  // past its deadline, or by kAll
   SharedText note;
   SharedText op_id;
+  // Of a new hold that restores or copies an older one: its age, which the new hold continues.
+  absl::Duration held_for;
 
   // Null if it is another operation.
   template <typename Kind>
@@ -353,6 +355,9 @@ struct HolderState {
   absl::Duration expires_in;  // infinite: never (foreign without expiry)
   bool foreign = false;       // taken by a program that uses the hash layout directly
   int64_t token = 0;          // 0: the report's
+  absl::Duration max_hold_remaining = absl::InfiniteDuration();
+  absl::Duration min_hold_remaining = {};
+  absl::Duration release_delay = {};
 };
 
 struct Granted {
@@ -374,6 +379,7 @@ struct Granted {
   bool others_first = false;
   // The hold belongs to a resumable session and was revoked (ForceOp): it is only running out.
   std::optional<LossReason> revoked = std::nullopt;
+  absl::Duration held_for = {};
   RenewalNote note = {};
 };
 
@@ -434,10 +440,13 @@ struct KeyReport {
   std::vector<HolderState> holders;  // empty: free, or kept back; at most kMaxHoldersInReport,
                                      // in a listing kMaxHoldersInAnswer
   uint32_t holds = 0;                // how many there are
-  absl::Duration kept_for;           // > 0: nobody's, but kept back
+  // How long the minimum holds and release delays of ended holds keep the key, or a part of it.
+  absl::Duration kept_for;
   // The first kMaxWaitersInReport of those whose daemons live; none in a listing.
   std::vector<Place> line = {};
-  bool pinned = false;  // an application's transaction blocks a new owner
+  bool pinned = false;        // an application's transaction blocks a new owner
+  bool reserved = false;      // `kept_for` is the time that a waiter has to claim the key
+  uint32_t kept_permits = 0;  // of ended holds; they count towards the limit
   bool free() const { return holders.empty() && kept_for <= absl::ZeroDuration(); }
 };
 

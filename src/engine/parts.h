@@ -96,7 +96,7 @@ struct Parts {
                       &chores, &holds,  &watchdog, &sets,   &session_life};
   Revocations revocations{&turn,     &outbox, &tenants, &sessions, &chores,      &holds,
                           &watchdog, &queue,  &sets,    &watching, &session_life};
-  Inspection inspection{&turn, &outbox, &keys, &sessions};
+  Inspection inspection{&turn, &outbox, &keys, &sessions, &holds, &queue};
   DrainState drain{&turn,   &outbox, &timers, &sessions, &keys,
                    &chores, &holds,  &queue,  &sets,     &session_life};
   Reclaims reclaims{&turn, &outbox, &holds};

@@ -70,7 +70,7 @@ void Router::Handle(Command&& command, BootTime now) {
                    [&](Inspect&& c) { p.inspection.Handle(std::move(c)); },
                    [&](List&& c) { p.inspection.Handle(std::move(c)); },
                    [&](Watch&& c) { p.watching.Handle(std::move(c)); },
-                   [&](ListSessions&& c) { p.operators.Handle(c); },
+                   [&](ListSessions&& c) { p.inspection.Handle(c); },
                    [&](CloseSession&& c) { p.operators.Handle(c); },
                    [&](ForceRelease&& c) { p.operators.Handle(c); },
                    [&](SetPolicy&& c) { p.revocations.Handle(std::move(c)); },

@@ -5,8 +5,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/cli/commands/commands.h"
+#include "client/cli/common/client_text.h"
 #include "client/cli/common/connection.h"
 #include "client/cli/common/exit_codes.h"
+#include "client/cli/common/key_text.h"
 #include "client/cli/common/quote.h"
 #include "client/cli/common/report.h"
 #include "client/lib/client.h"
@@ -32,24 +34,35 @@ std::string Times(uint32_t n, absl::string_view one) {
   return absl::StrCat(n, " ", one, n == 1 ? "" : "s");
 }
 
+json KeysJson(const google::protobuf::RepeatedPtrField<v1::SessionKey>& keys) {
+  json list = json::array();
+  for (const v1::SessionKey& key : keys)
+    list.push_back({{"namespace", key.namespace_()}, {"key", key.key()}});
+  return list;
+}
+
 json SessionJson(const v1::SessionInfo& session) {
-  return {{"session_id", session.session_id()},
-          {"client_name", session.client_name()},
-          {"principal", session.principal()},
-          {"credential", session.credential()},
-          {"peer", session.peer()},
-          {"age_ms", WholeMillis(session.age())},
-          {"since_last_ping_ms", WholeMillis(session.since_last_ping())},
-          {"ttl_ms", WholeMillis(session.ttl())},
-          {"holds", session.holds()},
-          {"waiting", session.waiting()},
-          {"connected", session.connected()},
-          {"closing", session.closing()}};
+  json object = {{"session_id", session.session_id()},
+                 {"client_name", session.client_name()},
+                 {"principal", session.principal()},
+                 {"credential", session.credential()},
+                 {"peer", session.peer()},
+                 {"age_ms", WholeMillis(session.age())},
+                 {"since_last_ping_ms", WholeMillis(session.since_last_ping())},
+                 {"ttl_ms", WholeMillis(session.ttl())},
+                 {"holds", session.holds()},
+                 {"waiting", session.waiting()},
+                 {"connected", session.connected()},
+                 {"closing", session.closing()},
+                 {"held_keys", KeysJson(session.held_keys())},
+                 {"awaited_keys", KeysJson(session.awaited_keys())}};
+  if (session.has_client()) object["client"] = ToJson(session.client());
+  return object;
 }
 
 std::string TextOf(const v1::SessionInfo& session) {
   std::string text = absl::StrCat(
-      session.session_id(), "  ", Plain(session.client_name()), ", identity ", session.principal(),
+      session.session_id(), "  ", DescribeProcess(session), ", identity ", session.principal(),
       ", from ", session.peer(), ", open for ", Text(session.age()), ", ",
       Times(session.holds(), "hold"), ", ", session.waiting(), " waiting");
   if (!session.connected()) {
@@ -57,7 +70,8 @@ std::string TextOf(const v1::SessionInfo& session) {
                     " ago, TTL ", Text(session.ttl()));
   }
   if (session.closing()) absl::StrAppend(&text, ", closing");
-  return absl::StrCat(text, "\n");
+  const std::string keys = DescribeKeys(session);
+  return absl::StrCat(text, keys.empty() ? "" : "; ", keys, "\n");
 }
 
 // Nobody holds it, and it was not to be freed at once: its last holder's --at-least is not over.

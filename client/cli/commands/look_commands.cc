@@ -8,54 +8,22 @@
 #include "client/cli/common/connection.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/history.h"
-#include "client/cli/common/mode.h"
+#include "client/cli/common/key_text.h"
 #include "client/cli/common/report.h"
 #include "client/lib/client.h"
 #include "client/lib/convert.h"
 #include "src/base/clock.h"
-#include "src/base/durations.h"
 #include "src/base/status.h"
 
 namespace holdfast::cli {
 namespace {
 
-using client::FromMessage;
 using nlohmann::json;
 
 // A key that nobody uses, to ask the store something.
 constexpr char kProbeKey[] = "holdfast-ping";
 
 constexpr absl::Duration kListTimeout = absl::Minutes(1);
-
-std::string TextOf(const v1::KeyState& state) {
-  std::string text = state.key();
-  if (state.pinned()) absl::StrAppend(&text, "  pinned by an open transaction (assert_held)");
-  if (state.free()) return absl::StrCat(text, state.pinned() ? "  no holder\n" : "  free\n");
-  if (state.holders().empty()) {
-    return absl::StrCat(text, "  no holder, in a minimum hold or release delay for another ",
-                        DurationText(FromMessage(state.kept_for())), "\n");
-  }
-  if (IsLimited(state.mode())) {
-    absl::StrAppend(&text, "  ", ModeWord(state.mode()), "s of ", state.limit());
-  } else {
-    absl::StrAppend(&text, "  token ", state.fencing_token());
-    const std::string mode = ModeWord(state.mode());
-    if (!mode.empty()) absl::StrAppend(&text, ", ", mode);
-  }
-  if (state.holder_count() > 1) absl::StrAppend(&text, ", ", state.holder_count(), " holders");
-  if (state.queue_length() > 0) absl::StrAppend(&text, ", ", state.queue_length(), " waiting");
-  absl::StrAppend(&text, "\n");
-  for (const v1::Holder& holder : state.holders()) {
-    absl::StrAppend(&text, "  ", Describe(holder), "\n");
-  }
-  if (const int64_t more = int64_t{state.holder_count()} - state.holders_size(); more > 0) {
-    absl::StrAppend(&text, "  and ", more, " more\n");
-  }
-  for (const v1::WaiterInLine& waiter : state.waiters()) {
-    absl::StrAppend(&text, "  ", Describe(waiter), "\n");
-  }
-  return text;
-}
 
 // Unless `all` events are wanted, only a loss that is the latest end of a hold is shown.
 void AddHistory(const v1::InspectResponse& answer, bool all, json& object, std::string& text) {
@@ -110,7 +78,7 @@ int Execute(const GlobalOptions& global, const InspectOptions& options) {
   const auto answer = CallAny(global, &v1::LockService::Stub::Inspect, request);
   if (!answer.ok()) return report.Failure(answer.status());
   json object = ToJson(answer->state());
-  std::string text = TextOf(answer->state());
+  std::string text = Describe(answer->state());
   AddHistory(*answer, options.history, object, text);
   report.Answer(object, text);
   return kExitOk;
@@ -123,11 +91,12 @@ int Execute(const GlobalOptions& global, const ListOptions& options) {
   v1::ListRequest request;
   request.set_namespace_(global.ns);
   request.set_prefix(options.prefix);
+  request.set_include_awaited(true);
   bool has_printed = false;
   const auto list = [&](v1::LockService::Stub& stub, grpc::ClientContext& context) {
     const auto reader = stub.List(&context, request);
     for (v1::ListResponse page; reader->Read(&page);) {
-      for (const v1::KeyState& state : page.keys()) report.Answer(ToJson(state), TextOf(state));
+      for (const v1::KeyState& state : page.keys()) report.Answer(ToJson(state), Describe(state));
       has_printed |= !page.keys().empty();
     }
     return reader->Finish();

@@ -14,6 +14,7 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/common/connection.h"
 #include "client/cli/common/exit_codes.h"
+#include "client/cli/common/key_text.h"
 #include "client/cli/common/report.h"
 #include "client/cli/top/sampler.h"
 #include "client/cli/top/screen.h"

@@ -6,14 +6,16 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/cli/common/advice.h"
-#include "client/cli/common/client_text.h"
+#include "client/cli/common/connection.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/flag_names.h"
+#include "client/cli/common/key_text.h"
 #include "client/cli/common/mode.h"
 #include "client/cli/common/quote.h"
 #include "client/lib/convert.h"
 #include "client/lib/transport_failure.h"
 #include "client/lib/unary_calls.h"
+#include "src/base/clock.h"
 #include "src/base/durations.h"
 #include "src/base/status.h"
 
@@ -22,6 +24,8 @@ namespace {
 
 using client::FromMessage;
 using nlohmann::json;
+
+constexpr absl::Duration kInspectTimeout = absl::Seconds(1);
 
 int64_t Millis(const google::protobuf::Duration& duration) {
   return absl::ToInt64Milliseconds(FromMessage(duration));
@@ -59,6 +63,41 @@ std::string DescribeCycle(const std::string& key, const v1::AcquireResponse& ans
   }
   return absl::StrCat(
       text, ". Release your locks and retry, and acquire keys in the same order everywhere");
+}
+
+// A refusal has neither blockers nor the waiters of other daemons, so this asks for them. If that
+// fails, or the key has been released since, the refusal has to do.
+v1::KeyState RefusedState(const GlobalOptions& global, const std::string& key,
+                          const v1::AcquireResponse& answer) {
+  v1::InspectRequest request;
+  request.set_namespace_(global.ns);
+  request.set_key(key);
+  v1::InspectResponse response;
+  const auto inspect = [&](v1::LockService::Stub& stub, grpc::ClientContext& context) {
+    return stub.Inspect(&context, request, &response);
+  };
+  const bool may_ask =
+      !answer.holders_hidden() && answer.reason() != v1::NOT_ACQUIRED_REASON_DEADLOCK;
+  if (const auto daemons = DaemonsOf(global); may_ask && daemons.ok()) {
+    const MachineClock clock;
+    const BootTime deadline = clock.Now() + kInspectTimeout;
+    bool answered = false;
+    for (size_t left = client::SplitAddresses(global.address).size(); left > 0 && !answered;
+         --left) {
+      answered =
+          (*daemons)->calls.Once(inspect, {}, {}, (deadline - clock.Now()) / left).status.ok();
+    }
+    if (answered && !response.state().blockers().empty()) return response.state();
+  }
+  v1::KeyState state;
+  *state.mutable_holders() = answer.holders();
+  state.set_queue_length(answer.queue_length());
+  return state;
+}
+
+std::string DescribeRefusal(const v1::AcquireResponse& answer, const v1::KeyState& state) {
+  return answer.holders_hidden() ? "; the policy does not let you see who holds it"
+                                 : DescribeBusy(state);
 }
 
 // Bytes of a note that are no UTF-8 must not end the program.
@@ -117,17 +156,19 @@ int Report::Failure(const absl::Status& status) const {
 
 void Report::Busy(const std::string& key, const v1::AcquireResponse& answer) const {
   if (quiet_ && answer.reason() != v1::NOT_ACQUIRED_REASON_DEADLOCK) return;
+  const v1::KeyState state = RefusedState(global_, key, answer);
   json object = {{"acquired", false},
                  {"key", key},
                  {"reason", RefusalReason(answer)},
-                 {"queue_length", answer.queue_length()},
-                 {"holders", json::array()}};
+                 {"queue_length", state.queue_length()},
+                 {"holders", json::array()},
+                 {"blockers", ToJson(state)["blockers"]}};
   std::string text = absl::StrCat(key, " is busy");
   if (answer.reason() == v1::NOT_ACQUIRED_REASON_WAIT_EXPIRED) {
     text = absl::StrCat("timed out waiting for ", key);
   }
-  absl::StrAppend(&text, DescribeRefusal(answer));
-  for (const v1::Holder& holder : answer.holders()) object["holders"].push_back(ToJson(holder));
+  absl::StrAppend(&text, DescribeRefusal(answer, state));
+  for (const v1::Holder& holder : state.holders()) object["holders"].push_back(ToJson(holder));
   if (answer.reason() == v1::NOT_ACQUIRED_REASON_DEADLOCK) {
     object["cycle"] = CycleOf(answer);
     text = DescribeCycle(key, answer);
@@ -141,20 +182,11 @@ void Report::Busy(const std::string& key, const v1::AcquireResponse& answer) con
   }
 }
 
-std::string DescribeRefusal(const v1::AcquireResponse& answer) {
-  std::string text;
-  for (const v1::Holder& holder : answer.holders()) {
-    absl::StrAppend(&text, text.empty() ? ": " : "; ", Describe(holder));
-  }
-  if (answer.holders_hidden()) {
-    absl::StrAppend(&text, "; the policy does not let you see who holds it");
-  } else if (answer.holders().empty()) {
-    absl::StrAppend(&text,
-                    ": it has no holder, but is kept locked by a minimum hold (--at-least), a "
-                    "release delay, or a PostgreSQL transaction that called assert_held");
-  }
-  if (answer.queue_length() > 0) absl::StrAppend(&text, "; ", answer.queue_length(), " waiting");
-  return text;
+void Report::Waiting(const std::string& key, const v1::AcquireResponse& answer) const {
+  if (quiet_) return;
+  Note("waiting_for_lock",
+       absl::StrCat("waiting for ", key,
+                    DescribeRefusal(answer, RefusedState(global_, key, answer))));
 }
 
 std::string Explain(const absl::Status& status, const GlobalOptions& global) {
@@ -221,56 +253,6 @@ int ExitCodeOf(const absl::Status& status) {
   }
 }
 
-json ToJson(const v1::Holder& holder) {
-  json object = {{"owner_fingerprint", holder.owner_fingerprint()},
-                 {"hold_id", holder.hold_id()},
-                 {"mode", ModeName(holder.mode())},
-                 {"note", holder.note()},
-                 {"hold_count", holder.hold_count()},
-                 {"fencing_token", holder.fencing_token()},
-                 {"has_session", holder.has_session()},
-                 {"foreign", holder.foreign()}};
-  if (!holder.traceparent().empty()) object["traceparent"] = holder.traceparent();
-  if (!holder.client_name().empty()) object["client_name"] = holder.client_name();
-  if (!holder.peer().empty()) object["peer"] = holder.peer();
-  if (holder.has_client()) object["client"] = ToJson(holder.client());
-  if (holder.has_held_for()) object["held_for_ms"] = Millis(holder.held_for());
-  if (holder.has_expires_in()) object["expires_in_ms"] = Millis(holder.expires_in());
-  return object;
-}
-
-json ToJson(const v1::WaiterInLine& waiter) {
-  json object = {{"daemon", waiter.daemon()},
-                 {"ordering", waiter.ordering() == v1::ORDERING_FIFO ? "FIFO" : "BARGING"}};
-  if (waiter.owner_fingerprint().empty()) return object;
-  if (waiter.has_client()) object["client"] = ToJson(waiter.client());
-  object["owner_fingerprint"] = waiter.owner_fingerprint();
-  object["note"] = waiter.note();
-  if (!waiter.traceparent().empty()) object["traceparent"] = waiter.traceparent();
-  object["mode"] = ModeName(waiter.mode());
-  object["waiting_for_ms"] = Millis(waiter.waiting_for());
-  object["gives_up_in_ms"] = Millis(waiter.gives_up_in());
-  return object;
-}
-
-json ToJson(const v1::KeyState& state) {
-  json object = {{"key", state.key()},
-                 {"free", state.free()},
-                 {"fencing_token", state.fencing_token()},
-                 {"queue_length", state.queue_length()},
-                 {"holder_count", state.holder_count()},
-                 {"holders", json::array()}};
-  if (!state.free()) object["mode"] = ModeName(state.mode());
-  if (state.limit() > 0) object["limit"] = state.limit();
-  for (const v1::Holder& holder : state.holders()) object["holders"].push_back(ToJson(holder));
-  object["waiters"] = json::array();
-  for (const v1::WaiterInLine& waiter : state.waiters())
-    object["waiters"].push_back(ToJson(waiter));
-  if (state.pinned()) object["pinned"] = true;
-  if (state.has_kept_for()) object["kept_for_ms"] = Millis(state.kept_for());
-  return object;
-}
-
 json ToJson(const v1::Grant& grant) {
   json object = {{"namespace", grant.namespace_()},  {"key", grant.key()},
                  {"owner", grant.owner()},           {"hold_id", grant.hold_id()},
@@ -286,46 +268,6 @@ std::string Describe(const Setting& setting) {
   return absl::StrCat(setting.name, ": ",
                       setting.value.empty() ? "the daemon's" : Plain(setting.value),
                       setting.source == "default" ? " (" : " (from ", Plain(setting.source), ")");
-}
-
-std::string Describe(const v1::WaiterInLine& waiter) {
-  const std::string fifo = waiter.ordering() == v1::ORDERING_FIFO ? ", FIFO" : "";
-  if (waiter.owner_fingerprint().empty()) {
-    return absl::StrCat("waits at another daemon, ", waiter.daemon(), fifo);
-  }
-  std::string text = absl::StrCat(waiter.owner_fingerprint(), " waits");
-  if (!waiter.note().empty()) absl::StrAppend(&text, " (", Plain(waiter.note()), ")");
-  const std::string mode = ModeWord(waiter.mode());
-  absl::StrAppend(&text, " for ", DurationText(FromMessage(waiter.waiting_for())),
-                  ", times out in ", DurationText(FromMessage(waiter.gives_up_in())),
-                  mode.empty() ? "" : absl::StrCat(", ", mode), fifo);
-  if (waiter.has_client()) absl::StrAppend(&text, ", ", Describe(waiter.client()));
-  return text;
-}
-
-std::string Describe(const v1::Holder& holder) {
-  std::string text = absl::StrCat("held by ", holder.owner_fingerprint());
-  if (!holder.note().empty()) absl::StrAppend(&text, " (", Plain(holder.note()), ")");
-  if (holder.foreign()) absl::StrAppend(&text, " (a program without Holdfast)");
-  if (holder.has_held_for()) {
-    absl::StrAppend(&text, " for ", DurationText(FromMessage(holder.held_for())));
-  }
-  if (holder.has_expires_in()) {
-    absl::StrAppend(&text, ", expires in ", DurationText(FromMessage(holder.expires_in())));
-  } else {
-    absl::StrAppend(&text, ", no expiry");
-  }
-  if (holder.has_session() && !holder.client().daemon_gone()) {
-    absl::StrAppend(&text, " unless its session renews it");
-  }
-  if (holder.has_client()) {
-    absl::StrAppend(&text, ", ", Describe(holder.client()));
-  } else if (!holder.client_name().empty()) {  // from a daemon before 0.2.0
-    absl::StrAppend(&text, ", client ", Plain(holder.client_name()), " at ", Plain(holder.peer()));
-  }
-  if (!holder.traceparent().empty())
-    absl::StrAppend(&text, ", trace ", Plain(holder.traceparent()));
-  return text;
 }
 
 }  // namespace holdfast::cli

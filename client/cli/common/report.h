@@ -33,8 +33,11 @@ class Report {
   int Failure(const absl::Status& status) const;
   // The command cannot be run, for that reason (errno). Answers the exit code.
   int CannotRun(const std::string& program, int error) const;
-  // The lock could not be had: who holds it. As JSON it is an answer.
+  // The lock could not be had: who holds it. As JSON it is an answer. Like the next one, it asks a
+  // daemon for the key's state, which can take a second.
   void Busy(const std::string& key, const v1::AcquireResponse& answer) const;
+  // The progress note of a command that begins to wait after this refusal.
+  void Waiting(const std::string& key, const v1::AcquireResponse& answer) const;
 
  private:
   void WriteError(std::string line) const;
@@ -48,18 +51,9 @@ class Report {
 std::string Explain(const absl::Status& status, const GlobalOptions& global);
 int ExitCodeOf(const absl::Status& status);
 
-nlohmann::json ToJson(const v1::KeyState& state);
-nlohmann::json ToJson(const v1::Holder& holder);
-nlohmann::json ToJson(const v1::WaiterInLine& waiter);
 nlohmann::json ToJson(const v1::Grant& grant);
 
 // "namespace: prod (from HOLDFAST_NAMESPACE)".
 std::string Describe(const Setting& setting);
-// What follows the key in a busy message: ": held by ...; 2 waiting".
-std::string DescribeRefusal(const v1::AcquireResponse& answer);
-// "held by 1a2b (backup, pid 7) for 3s, expires in 27s".
-std::string Describe(const v1::Holder& holder);
-// "5e6f waits (report, pid 8) for 2s, times out in 3s".
-std::string Describe(const v1::WaiterInLine& waiter);
 
 }  // namespace holdfast::cli

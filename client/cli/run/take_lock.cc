@@ -223,12 +223,10 @@ class LockTaker {
       if (tried.ok() ? !tried->grants.empty() : !in_grace && !absl::IsUnavailable(tried.status())) {
         return tried;
       }
-      if (tried.ok() || in_grace) {
-        const std::string why = in_grace ? absl::StrCat(": ", tried.status().message())
-                                         : DescribeRefusal(tried->refusal);
-        report_.Progress(
-            "waiting_for_lock",
-            absl::StrCat("waiting for ", in_grace ? options_.key : tried->busy_key, why));
+      if (tried.ok()) report_.Waiting(tried->busy_key, tried->refusal);
+      if (in_grace) {
+        report_.Progress("waiting_for_lock", absl::StrCat("waiting for ", options_.key, ": ",
+                                                          tried.status().message()));
       }
     }
     return take(limit_);

@@ -70,6 +70,7 @@ absl::Status Sampler::ListLocks(Sample* sample) {
   v1::ListRequest request;
   request.set_namespace_(global_.ns);
   request.set_prefix(options_.prefix);
+  request.set_include_awaited(true);
   return Read<v1::ListResponse>(
       kSampleTimeout, [&](auto* context) { return locks_->List(context, request); },
       [&](v1::ListResponse& page) {

@@ -11,6 +11,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/strip.h"
+#include "client/cli/common/client_text.h"
 #include "client/cli/common/mode.h"
 #include "client/cli/top/table.h"
 #include "client/lib/convert.h"
@@ -55,15 +56,36 @@ std::vector<std::string> WaiterCells(const v1::KeyState& state, const v1::Waiter
           ClientCell(waiter.client())};
 }
 
+// When the last blocker ends at the latest.
+std::string LimitCell(const v1::KeyState& state) {
+  const auto& blockers = state.blockers();
+  if (blockers.empty()) return "-";
+  if (!std::ranges::all_of(blockers, &v1::Blocker::has_ends_within)) return "none";
+  const auto end = [](const v1::Blocker& one) { return client::FromMessage(one.ends_within()); };
+  return ShortDuration(std::ranges::max_element(blockers, {}, end)->ends_within());
+}
+
+std::string BlockersCell(const v1::KeyState& state) {
+  return absl::StrJoin(state.blockers(), "; ", [](std::string* out, const v1::Blocker& one) {
+    out->append(one.message());
+  });
+}
+
 std::vector<std::string> LockCells(const LockRow& row, bool has_rates) {
   const v1::KeyState& state = row.state;
   const std::string waiters = absl::StrCat(state.queue_length());
   const std::string rate = has_rates ? RateText(row.grants_per_second) : "-";
   if (state.holders().empty()) {
-    return {state.key(), state.free() ? "free" : "reserved",
-            waiters,     rate,
-            "-",         state.free() ? "-" : ShortDuration(state.kept_for()),
-            "",          ""};
+    const char* const no_record = state.blockers().empty() ? "free" : "blocked";
+    return {state.key(),
+            state.free() ? no_record : "reserved",
+            waiters,
+            rate,
+            "-",
+            state.free() ? "-" : ShortDuration(state.kept_for()),
+            LimitCell(state),
+            BlockersCell(state),
+            ""};
   }
   const v1::Holder& holder = state.holders(0);
   std::string mode = absl::AsciiStrToLower(ModeName(state.mode()));
@@ -75,6 +97,7 @@ std::vector<std::string> LockCells(const LockRow& row, bool has_rates) {
           rate,
           holder.has_held_for() ? ShortDuration(holder.held_for()) : "-",
           holder.has_expires_in() ? ShortDuration(holder.expires_in()) : "never",
+          LimitCell(state),
           holder.note().empty() ? holder.owner_fingerprint() : holder.note(),
           ClientCell(holder.client())};
 }
@@ -95,7 +118,13 @@ std::string Summary(const Sample& sample) {
                       sample.sessions.size() == 1 ? " session." : " sessions.");
 }
 
-std::string LastLoss(const Sample& sample) {
+// A grace period concerns every key, and else the latest loss is shown.
+std::string Notice(const Sample& sample) {
+  for (const LockRow& row : sample.locks) {
+    for (const v1::Blocker& blocker : row.state.blockers()) {
+      if (blocker.kind() == v1::BLOCKER_KIND_GRACE_PERIOD) return "No grants: " + blocker.message();
+    }
+  }
   if (sample.losses == 0) return "";
   const std::string reason = v1::LossReason_Name(sample.last_loss.loss_reason());
   return absl::StrCat("Last loss (", absl::StripPrefix(reason, "LOSS_REASON_"),
@@ -170,9 +199,9 @@ std::vector<std::string> View::LockTable(const Sample& sample, size_t width) {
   for (const LockRow* row : Visible(std::move(rows))) {
     cells.push_back(LockCells(*row, sample.has_rates));
   }
-  const std::vector<Column> columns = {{"KEY"},        {"MODE"},       {"WAIT", true},
-                                       {"RATE", true}, {"HELD", true}, {"LEASE", true},
-                                       {"HOLDER"},     {"CLIENT"}};
+  const std::vector<Column> columns = {{"KEY"},         {"MODE"},       {"WAIT", true},
+                                       {"RATE", true},  {"HELD", true}, {"LEASE", true},
+                                       {"LIMIT", true}, {"HOLDER"},     {"CLIENT"}};
   return LayOutTable(columns, std::move(cells), width);
 }
 
@@ -198,7 +227,8 @@ std::vector<std::string> View::WaiterTable(const Sample& sample, size_t width) {
 std::vector<std::string> View::SessionTable(const Sample& sample, size_t width) {
   std::vector<const v1::SessionInfo*> rows;
   for (const v1::SessionInfo& session : sample.sessions) {
-    const std::string names = absl::StrCat(session.client_name(), "\n", session.principal());
+    const std::string names = absl::StrCat(DescribeProcess(session), "\n", session.principal(),
+                                           "\n", DescribeKeys(session));
     if (absl::StrContains(names, filter_)) rows.push_back(&session);
   }
   std::stable_sort(rows.begin(), rows.end(), [](const auto* a, const auto* b) {
@@ -209,11 +239,12 @@ std::vector<std::string> View::SessionTable(const Sample& sample, size_t width) 
     const char* const state = session->connected() ? "open" : "silent";
     cells.push_back({session->session_id(), session->closing() ? "closing" : state,
                      absl::StrCat(session->holds()), absl::StrCat(session->waiting()),
-                     ShortDuration(session->age()), session->principal(), session->client_name()});
+                     ShortDuration(session->age()), session->principal(), DescribeProcess(*session),
+                     DescribeKeys(*session)});
   }
   const std::vector<Column> columns = {{"SESSION"},    {"STATE"},     {"HOLDS", true},
                                        {"WAIT", true}, {"AGE", true}, {"PRINCIPAL"},
-                                       {"CLIENT"}};
+                                       {"CLIENT"},     {"KEYS"}};
   return LayOutTable(columns, std::move(cells), width);
 }
 
@@ -240,7 +271,7 @@ std::vector<std::string> View::Render(size_t width, std::optional<size_t> height
     const std::string& failure =
         page_ == Page::kSessions ? sample_->sessions_failure : sample_->failure;
     lines.push_back(FitToWidth(Summary(*sample_), width));
-    lines.push_back(FitToWidth(failure.empty() ? LastLoss(*sample_) : failure, width));
+    lines.push_back(FitToWidth(failure.empty() ? Notice(*sample_) : failure, width));
     const auto table = page_ == Page::kSessions  ? SessionTable(*sample_, width)
                        : page_ == Page::kWaiters ? WaiterTable(*sample_, width)
                                                  : LockTable(*sample_, width);

@@ -39,8 +39,8 @@ export class Hold {
   /** It expired on this clock alone, so the daemon may still be renewing it. */
   overdue = false;
 
-  constructor(readonly grant: Grant, readonly terms: HoldTerms, sent: number, at: number) {
-    this.validity = new HoldValidity(grant, sent, at);
+  constructor(readonly grant: Grant, readonly terms: HoldTerms, sent: number, private readonly grantedAt: number) {
+    this.validity = new HoldValidity(grant, sent, grantedAt);
     this.firstLeaseMs = toMs(grant.lease);
   }
 
@@ -75,6 +75,7 @@ export class Hold {
     const valid = this.grants && !this.loss && at < validity.until ? {
       fencingToken: grant.fencingToken,
       note: terms.note,
+      heldFor: toDuration(at - this.grantedAt),
       maxHoldRemaining: validity.hardUntil < Infinity ? toDuration(validity.hardUntil - at) : undefined,
       minHoldRemaining: this.minHoldUntil > at ? toDuration(this.minHoldUntil - at) : undefined,
     } : undefined;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Small line charts of the daemon's recent samples.
+// Small line charts of the daemon's recent samples. The losses include those of the other daemons.
+import {get, Poller} from './api.js';
 import {byId, element, update} from './dom.js';
 import {count, duration} from './format.js';
 
@@ -10,6 +11,10 @@ import {count, duration} from './format.js';
 const WIDTH = 300;
 const HEIGHT = 100;
 const MIN_SPAN_SECONDS = 60;
+const LOSSES_PERIOD_MS = 5000;
+
+/** @type {import('./types').Losses & {loadedAt: number} | undefined} unless they cannot be read */
+let others;
 
 /** @type {Chart[]} */
 const CHARTS = [
@@ -49,6 +54,31 @@ function renderSeries(samples, {field, tone}, span, peak) {
 }
 
 /**
+ * @param {Sample[]} samples oldest first
+ * @returns {Sample[]}
+ */
+function withLossesOfOthers(samples) {
+  if (!others) return samples;
+  const since = (performance.now() - others.loadedAt) / 1000;
+  const ages = others.ages.map((age) => age + since);
+  return samples.map((sample, index) => {
+    const began = samples[index - 1]?.age ?? sample.age;
+    const lost = ages.filter((age) => age >= sample.age && age < began).length;
+    return lost ? {...sample, lost: sample.lost + lost / (began - sample.age)} : sample;
+  });
+}
+
+/**
+ * @param {Series[]} series
+ * @param {number} span the seconds on the x axis
+ * @returns {string}
+ */
+function scopeOf(series, span) {
+  if (!others || series[0].field !== 'lost') return 'this daemon';
+  return (others.gapAge ?? Infinity) < span ? 'all daemons, incomplete' : 'all daemons';
+}
+
+/**
  * @param {Chart} chart
  * @param {Sample[]} samples oldest first
  * @returns {Element}
@@ -59,7 +89,7 @@ function renderChart({title, format, series}, samples) {
   const legend = series.map(({field, label, tone}) =>
     element('span', {class: tone}, element('b', {}, format(samples.at(-1)?.[field])), ` ${label}`));
   return element('figure', {class: 'card'},
-    element('figcaption', {class: 'spread muted'}, element('span', {class: 'clip'}, title), element('span', {class: 'scope'}, 'this daemon')),
+    element('figcaption', {class: 'spread muted'}, element('span', {class: 'clip'}, title), element('span', {class: 'scope'}, scopeOf(series, span))),
     element('div', {class: 'legend'}, ...legend),
     element('svg', {'viewBox': `0 0 ${WIDTH} ${HEIGHT}`, 'preserveAspectRatio': 'none', 'aria-hidden': 'true'},
       ...series.flatMap((one) => renderSeries(samples, one, span, peak))),
@@ -70,5 +100,13 @@ function renderChart({title, format, series}, samples) {
 
 /** @param {Sample[]} samples oldest first */
 export function showCharts(samples) {
-  update(byId('charts'), CHARTS.map((chart) => renderChart(chart, samples)));
+  const all = withLossesOfOthers(samples);
+  update(byId('charts'), CHARTS.map((chart) => renderChart(chart, all)));
 }
+
+/** @param {import('./types').Losses} [losses] */
+function noteLosses(losses) {
+  others = losses && {...losses, loadedAt: performance.now()};
+}
+
+new Poller(LOSSES_PERIOD_MS, () => get('losses'), noteLosses, () => noteLosses()).start();

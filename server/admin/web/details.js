@@ -64,13 +64,17 @@ function renderHolder(holder) {
     'Trace': holder.traceparent,
     'Since': heldFor === undefined ? '' : `${timeAgo(heldFor)} (${duration(heldFor)})`,
     'Lease left': holder.expiresIn ? duration(seconds(holder.expiresIn)) : 'no expiry',
+    'Max hold left': holder.maxHoldRemaining && duration(seconds(holder.maxHoldRemaining)),
+    'Min hold left': holder.minHoldRemaining && duration(seconds(holder.minHoldRemaining)),
+    'Hold count': (holder.holdCount ?? 0) > 1 ? count(holder.holdCount) : '',
     'Token': holder.fencingToken,
     'Owner': holder.ownerFingerprint,
   };
   const entries = Object.entries(facts).filter(([, value]) => value);
   return element('div', {class: 'holder'},
     element('dl', {}, ...entries.flatMap(([name, value]) => [element('dt', {}, name), element('dd', {class: name === 'Trace' ? 'mono trace' : ''}, value)])),
-    holder.client?.daemonGone && holder.hasSession && element('p', {class: 'error'}, 'Its daemon is gone, so the lock ends with its lease.'),
+    holder.client?.daemonGone && holder.hasSession && element('p', {class: 'error'},
+      'Its daemon is gone. Unless its session resumes, the lock ends with its lease.'),
     forceButton(holder.foreign ? '' : holder.holdId ?? ''));
 }
 
@@ -97,17 +101,17 @@ function showPanel(content) {
 
 /** @param {import('./types').InspectResponse} response */
 function showKey({state, history = []}) {
-  const {holders = [], waiters = [], holderCount = 0} = state;
+  const {holders = [], waiters = [], blockers = [], holderCount = 0} = state;
   const mode = enumWord(state.mode, 'MODE_');
   const shown = holders.slice(0, MAX_HOLDERS);
   showPanel([
-    element('div', {}, state.free ? element('span', {class: 'badge ok'}, 'free') :
-      element('span', {class: 'badge accent'}, state.limit ? `${holderCount} of ${state.limit} permits` : mode || 'reserved')),
-    !state.free && heading('Holders', 'whole store'),
+    element('div', {}, state.free && !blockers.length ? element('span', {class: 'badge ok'}, 'free') :
+      element('span', {class: 'badge accent'}, state.limit ? `${holderCount} of ${state.limit} permits` : holders.length ? mode : 'no holder')),
+    ...blockers.map(({message}) => element('p', {class: 'blocker'}, `${message[0].toUpperCase()}${message.slice(1)}.`)),
+    holders.length > 0 && heading('Holders', 'whole store'),
     ...shown.map(renderHolder),
     holderCount > shown.length && remark(`and ${count(holderCount - shown.length)} more`),
-    state.keptFor && !holders.length && element('div', {class: 'holder'},
-      remark(`Released, but not granted for another ${duration(seconds(state.keptFor))}.`), forceButton('')),
+    !state.free && !holders.length && element('div', {class: 'holder'}, forceButton('')),
     waiters.length > 0 && heading(`Wait queue (${count(state.queueLength)})`, 'whole store'),
     waiters.length > 0 && element('ol', {}, ...waiters.map(renderWaiter)),
     heading('Timeline', 'this daemon, and all losses'),

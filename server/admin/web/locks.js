@@ -2,7 +2,7 @@
 // The list of a namespace's locks, with search.
 import {explain, get, Poller} from './api.js';
 import {byId} from './dom.js';
-import {clientText, count, counted, duration} from './format.js';
+import {clientText, count, counted, duration, seconds} from './format.js';
 import {currentRoute, linkTo} from './route.js';
 import {VirtualTable} from './table.js';
 
@@ -35,10 +35,20 @@ function elapsed() {
  */
 function holderText(row) {
   const [first] = row.holders;
-  if (!first) return 'released, in its minimum hold or release delay';
+  if (!first) return ['no holder', ...row.blockers.map(({message}) => message)].join(' · ');
   if (first.foreign) return 'a program without Holdfast';
   const name = [first.client?.daemonGone && 'daemon gone', clientText(first.client), first.note].filter(Boolean).join(' · ') || first.owner;
   return row.holderCount > 1 ? `${count(row.holderCount)} holders: ${name}, …` : name;
+}
+
+/**
+ * @param {Row} row
+ * @returns {string} when its last blocker ends at the latest
+ */
+function limitText({blockers}) {
+  if (!blockers.length) return '–';
+  const end = Math.max(...blockers.map(({endsWithin}) => seconds(endsWithin) ?? Infinity));
+  return end === Infinity ? 'no limit' : duration(end - elapsed());
 }
 
 /** @type {import('./table.js').Column<Row>[]} */
@@ -48,6 +58,7 @@ const COLUMNS = [
   {title: 'Mode', width: '68px', class: 'muted', text: (row) => row.mode},
   {title: 'Held for', width: '84px', class: 'number', text: (row) => duration(row.heldFor === null ? null : row.heldFor + elapsed())},
   {title: 'Lease left', width: '72px', class: 'number', text: (row) => duration(row.expiresIn === null ? null : row.expiresIn - elapsed())},
+  {title: 'Free within', width: '84px', class: 'number', text: limitText},
   {
     title: 'Waiters',
     width: '56px',

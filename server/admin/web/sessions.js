@@ -5,12 +5,32 @@ import {byId} from './dom.js';
 import {count, counted, duration, seconds} from './format.js';
 import {VirtualTable} from './table.js';
 
+/**
+ * @param {import('./types').Session} session
+ * @returns {string}
+ */
+function processText({clientName, client}) {
+  return [clientName, client?.host, client?.pid && `process ${client.pid}`].filter(Boolean).join(' · ') || '–';
+}
+
+/**
+ * @param {import('./types').SessionKey[] | undefined} keys the first few
+ * @param {number | undefined} total
+ * @returns {string}
+ */
+function keysText(keys = [], total = 0) {
+  const names = keys.map(({namespace, key}) => (namespace === 'default' ? key : `${namespace}:${key}`)).join(', ');
+  return total > keys.length ? `${count(total)} keys: ${names}, …` : names || '–';
+}
+
 /** @type {import('./table.js').Column<import('./types').Session>[]} */
 const COLUMNS = [
-  {title: 'Client', width: '3fr', text: (session) => session.clientName ?? '–'},
-  {title: 'Address', width: '2fr', class: 'mono', text: (session) => session.peer ?? ''},
-  {title: 'Principal', width: '1.5fr', text: (session) => session.principal ?? ''},
-  {title: 'Session', width: '2.5fr', class: 'mono muted', text: (session) => session.sessionId},
+  {title: 'Client', width: '3fr', text: processText},
+  {title: 'Holds', width: '2.5fr', class: 'mono', text: (session) => keysText(session.heldKeys, session.holds)},
+  {title: 'Waits for', width: '2fr', class: 'mono', text: (session) => keysText(session.awaitedKeys, session.waiting)},
+  {title: 'Address', width: '1.5fr', class: 'mono', text: (session) => session.peer ?? ''},
+  {title: 'Principal', width: '1fr', text: (session) => session.principal ?? ''},
+  {title: 'Session', width: '1.5fr', class: 'mono muted', text: (session) => session.sessionId},
   {
     title: 'State',
     width: '96px',
@@ -19,8 +39,6 @@ const COLUMNS = [
   },
   {title: 'Age', width: '84px', class: 'number', text: (session) => duration(seconds(session.age))},
   {title: 'Last ping', width: '72px', class: 'number', text: (session) => duration(seconds(session.sinceLastPing))},
-  {title: 'Holds', width: '56px', class: 'number', text: (session) => count(session.holds ?? 0)},
-  {title: 'Waiting', width: '56px', class: 'number', text: (session) => count(session.waiting ?? 0)},
 ];
 
 const table = new VirtualTable(byId('sessions'), COLUMNS);

@@ -35,6 +35,12 @@ export interface Status {
   incidents: Incident[];
 }
 
+/** The losses at other daemons. Those older than `gapAge` may be incomplete. */
+export interface Losses {
+  ages: number[];
+  gapAge?: number;
+}
+
 export interface Lock {
   key: string;
   mode: string;
@@ -42,6 +48,7 @@ export interface Lock {
   expiresIn: number | null;
   waiters: number;
   holderCount: number;
+  blockers: Blocker[];
   holders: {owner: string; client?: Client; note: string; traceparent: string; foreign: boolean}[];
 }
 
@@ -101,6 +108,12 @@ export interface HistoryEvent {
   principal?: string;
 }
 
+export interface Blocker {
+  kind: string;
+  endsWithin?: Duration;
+  message: string;
+}
+
 export interface Holder {
   ownerFingerprint?: string;
   holdId?: string;
@@ -109,6 +122,9 @@ export interface Holder {
   client?: Client;
   heldFor?: Duration;
   expiresIn?: Duration;
+  maxHoldRemaining?: Duration;
+  minHoldRemaining?: Duration;
+  holdCount?: number;
   fencingToken?: string;
   hasSession?: boolean;
   foreign?: boolean;
@@ -132,13 +148,21 @@ export interface InspectResponse {
     holderCount?: number;
     waiters?: Waiter[];
     queueLength?: number;
-    keptFor?: Duration;
+    blockers?: Blocker[];
   };
   history?: HistoryEvent[];
 }
 
+export interface SessionKey {
+  namespace: string;
+  key: string;
+}
+
 export interface Session {
   sessionId: string;
+  client?: Client;
+  heldKeys?: SessionKey[];
+  awaitedKeys?: SessionKey[];
   clientName?: string;
   principal?: string;
   peer?: string;

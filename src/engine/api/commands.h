@@ -72,6 +72,7 @@ struct ValidGrant {
   absl::Duration max_hold_remaining = absl::InfiniteDuration();
   absl::Duration min_hold_remaining = {};
   SharedText note = {};
+  absl::Duration held_for = {};
 };
 
 // What a client knows to hold as it takes its session up again, as its grant and its request said.
@@ -253,6 +254,8 @@ struct List {
   std::string ns;
   std::string prefix;
   std::string cursor;
+  // The page has only the key that equals `prefix`, even if that is free.
+  bool exact = false;
 };
 
 // From the answer (WatchBegan) on, what happens to the keys of a namespace that begin with `prefix`
@@ -418,11 +421,16 @@ struct InspectAnswer {
   std::vector<ClientPtr> clients = {};
   std::shared_ptr<const KeyHistory> history = nullptr;  // if the Inspect asked for it
   bool token_only = false;                              // as the Inspect said
+  absl::Duration grace_remaining = {};
 };
 
 struct ListAnswer {
   std::vector<InspectAnswer> keys;
   std::string next_cursor;
+  // Of the first page: the keys that are listed, and those of them that have waiters. The server
+  // adds the waiters of other daemons.
+  std::optional<WatchOp> range = std::nullopt;
+  std::vector<SharedText> awaited = {};
 };
 
 struct WatchBegan {};
@@ -440,6 +448,9 @@ struct SessionState {
   bool connected = false;  // false: its stream broke, its ttl is being waited for
   bool closing = false;    // an operator closed it, and its holds are not over yet
   SharedText credential = {};
+  ClientPtr client = nullptr;
+  std::vector<KeyName> held_keys = {};  // the first few
+  std::vector<KeyName> awaited_keys = {};
 };
 
 struct SessionsAnswer {

@@ -63,6 +63,7 @@ struct ForInspect {
 struct ForList {
   ReplyTo to;
   SharedText principal;
+  std::shared_ptr<const WatchOp> range = nullptr;  // of the first page
 };
 struct ForForce {
   ReplyTo to;

@@ -63,6 +63,7 @@ AcquireOp Reclaiming(const Hold& hold, const Turn& turn) {
   op.min_hold = std::max(hold.terms->min_hold_end - turn.now, absl::ZeroDuration());
   op.release_delay = turn.options.ReleaseDelayOf(hold.key->name);
   op.note = hold.terms->note;
+  op.held_for = turn.now - hold.granted;
   const auto& ops = hold.terms->recent_ops;
   op.operation = operation::Reclaim{hold.token, hold.count, {ops.begin(), ops.end()}};
   return op;

@@ -18,19 +18,6 @@ constexpr absl::Duration kCloseTimeout = absl::Seconds(2);
 
 }  // namespace
 
-void Operators::Handle(const ListSessions& command) {
-  SessionsAnswer answer;
-  const IdSet& order = sessions_.in_order();
-  for (auto it = order.upper_bound(command.after); it != order.end(); ++it) {
-    if (answer.sessions.size() == limits::kSessionsPerPage) {
-      answer.next = *std::prev(it);
-      break;
-    }
-    answer.sessions.push_back(sessions_.Find(*it)->Report(turn_.now));
-  }
-  outbox_.Reply(command.head.reply_to, std::move(answer));
-}
-
 void Operators::Handle(const CloseSession& command) {
   const ReplyTo reply_to = command.head.reply_to;
   if (absl::Status valid = Validate(command); !valid.ok()) return outbox_.Reply(reply_to, valid);

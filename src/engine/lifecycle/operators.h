@@ -39,7 +39,6 @@ class Operators {
         sets_(*sets),
         session_life_(*session_life) {}
 
-  void Handle(const ListSessions& command);
   void Handle(const CloseSession& command);
   void Handle(const ForceRelease& command);
   void OnForced(const ForForce& asked, StoreReply* reply);

@@ -19,6 +19,8 @@ constexpr absl::string_view kOfAQuestion = "retry later";
 // Of the waiters of one key, for each place that a report shows.
 constexpr size_t kLookedAt = 2 * limits::kMaxWaitersInReport;
 
+constexpr size_t kKeysOfSession = 8;
+
 // Bounds of LongestWaits.
 constexpr size_t kMaxKeysVisited = 4096;
 constexpr size_t kMaxKeysWithWaiters = 64;
@@ -38,8 +40,41 @@ void Inspection::Handle(List command) {
   absl::Status valid = Validate(command);
   if (valid.ok() && !turn_.store_up) valid = StatusOf(turn_.store_down, kOfAQuestion);
   if (!valid.ok()) return outbox_.Reply(command.head.reply_to, valid);
+  ForList asked{command.head.reply_to, command.head.principal};
+  if (command.exact) {
+    outbox_.Ask(InspectOp{{command.ns, command.prefix}, /*checks_pin=*/true}, std::move(asked));
+    return;
+  }
+  if (command.cursor.empty())
+    asked.range = std::make_shared<WatchOp>(WatchOp{command.ns, command.prefix});
   outbox_.Ask(ListOp{std::move(command.ns), std::move(command.prefix), std::move(command.cursor)},
-              ForList{command.head.reply_to, command.head.principal});
+              std::move(asked));
+}
+
+void Inspection::Handle(const ListSessions& command) {
+  SessionsAnswer answer;
+  const IdSet& order = sessions_.in_order();
+  for (auto it = order.upper_bound(command.after); it != order.end(); ++it) {
+    if (answer.sessions.size() == limits::kSessionsPerPage) {
+      answer.next = *std::prev(it);
+      break;
+    }
+    answer.sessions.push_back(Describe(*sessions_.Find(*it)));
+  }
+  outbox_.Reply(command.head.reply_to, std::move(answer));
+}
+
+SessionState Inspection::Describe(const Session& session) const {
+  SessionState state = session.Report(turn_.now);
+  for (const LocalId id : *session.holds) {
+    if (state.held_keys.size() == kKeysOfSession) break;
+    state.held_keys.push_back(holds_.Find(id)->key->name);
+  }
+  for (const LocalId id : *session.waiters) {
+    if (state.awaited_keys.size() == kKeysOfSession) break;
+    state.awaited_keys.push_back(queue_.Find(id)->key->name);
+  }
+  return state;
 }
 
 WaiterInLine Inspection::Describe(const Waiter& waiter, BootTime now) const {
@@ -103,9 +138,18 @@ void Inspection::OnReport(const ForInspect& asked, StoreReply* reply) {
 
 void Inspection::OnPage(const ForList& asked, StoreReply* reply) {
   const ReplyTo to = asked.to;
+  if (auto* const report = std::get_if<KeyReport>(&reply->result)) {
+    reply->result = ListPage{{std::move(*report)}, ""};
+  }
   auto* page = std::get_if<ListPage>(&reply->result);
   if (page == nullptr) return ReplyFailure(to, *reply);
   ListAnswer answer;
+  if (asked.range != nullptr) {
+    answer.range = *asked.range;
+    for (const KeyWaiters& wait : LongestWaits(absl::ZeroDuration(), turn_.now)) {
+      if (asked.range->Covers(wait.name)) answer.awaited.push_back(wait.name.key);
+    }
+  }
   answer.next_cursor = std::move(page->next_cursor);
   for (KeyReport& report : page->keys) {
     if (!turn_.Allows(asked.principal, Action::kInspect, report.name)) continue;
@@ -121,6 +165,7 @@ void Inspection::ReplyFailure(ReplyTo to, const StoreReply& reply) {
 
 InspectAnswer Inspection::WithWaiters(KeyReport report, size_t max_waiters) const {
   InspectAnswer answer{std::move(report), 0};
+  answer.grace_remaining = std::max(turn_.grace_until - turn_.now, absl::ZeroDuration());
   std::vector<WaiterInLine>& list = answer.waiters;
   const Key* const key = keys_.Find(answer.report.name);
   if (key != nullptr) answer.queue_length = static_cast<uint32_t>(key->queue()->waiters.size());

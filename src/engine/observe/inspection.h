@@ -8,18 +8,27 @@
 #include "src/engine/api/commands.h"
 #include "src/engine/core/keys.h"
 #include "src/engine/core/outbox.h"
+#include "src/engine/holding/holds.h"
 #include "src/engine/session/sessions.h"
 #include "src/engine/support/turn.h"
+#include "src/engine/waiting/queue.h"
 
 namespace holdfast::engine {
 
 class Inspection {
  public:
-  Inspection(const Turn* turn, Outbox* outbox, const Keys* keys, const Sessions* sessions)
-      : turn_(*turn), outbox_(*outbox), keys_(*keys), sessions_(*sessions) {}
+  Inspection(const Turn* turn, Outbox* outbox, const Keys* keys, const Sessions* sessions,
+             const Holds* holds, const Queue* queue)
+      : turn_(*turn),
+        outbox_(*outbox),
+        keys_(*keys),
+        sessions_(*sessions),
+        holds_(*holds),
+        queue_(*queue) {}
 
   void Handle(Inspect command);
   void Handle(List command);
+  void Handle(const ListSessions& command);
   void OnReport(const ForInspect& asked, StoreReply* reply);
   void OnPage(const ForList& asked, StoreReply* reply);
   // As in Engine.
@@ -29,6 +38,7 @@ class Inspection {
   // Adds the queue length and at most `max_waiters` waiters.
   InspectAnswer WithWaiters(KeyReport report, size_t max_waiters) const;
   WaiterInLine Describe(const Waiter& waiter, BootTime now) const;
+  SessionState Describe(const Session& session) const;
   KeyHistory HistoryOf(const KeyName& name) const;
   void ReplyFailure(ReplyTo to, const StoreReply& reply);
 
@@ -36,6 +46,8 @@ class Inspection {
   Outbox& outbox_;
   const Keys& keys_;
   const Sessions& sessions_;
+  const Holds& holds_;
+  const Queue& queue_;
 };
 
 }  // namespace holdfast::engine

@@ -32,7 +32,9 @@ void KeyHolders::ForgetInStore(const Key& key, absl::string_view hold_id) {
                 [&](const HolderState& holder) { return holder.hold_id == hold_id; });
 }
 
-std::vector<HolderState> KeyHolders::Of(const Key& key, BootTime now) {
+std::vector<HolderState> KeyHolders::Of(const Key& key, const Turn& turn) {
+  const BootTime now = turn.now;
+  const auto remaining = [](absl::Duration time) { return std::max(time, absl::ZeroDuration()); };
   // Beside readers and permits of ours there may be others: the store knows all of them.
   std::vector<HolderState> holders;
   const std::vector<HolderState>& in_store = key.in_store()->holders;
@@ -45,15 +47,25 @@ std::vector<HolderState> KeyHolders::Of(const Key& key, BootTime now) {
     const absl::Duration elapsed = now - key.in_store()->asked;
     for (HolderState& holder : holders) {
       holder.held_for += elapsed;
-      holder.expires_in = std::max(holder.expires_in - elapsed, absl::ZeroDuration());
+      holder.expires_in = remaining(holder.expires_in - elapsed);
+      holder.max_hold_remaining = remaining(holder.max_hold_remaining - elapsed);
+      holder.min_hold_remaining = remaining(holder.min_hold_remaining - elapsed);
     }
     return holders;
   }
   for (const Hold* hold : *key.holds) {
     if (holders.size() == limits::kMaxHoldersInAnswer) break;
-    holders.push_back(HolderState{hold->owner, hold->hold_id, hold->session->session_id, hold->mode,
-                                  hold->count, hold->terms->note, now - hold->granted,
-                                  std::max(hold->lease_end - now, absl::ZeroDuration()), false});
+    holders.push_back({.owner = hold->owner,
+                       .hold_id = hold->hold_id,
+                       .session = hold->session->session_id,
+                       .mode = hold->mode,
+                       .count = hold->count,
+                       .note = hold->terms->note,
+                       .held_for = now - hold->granted,
+                       .expires_in = remaining(hold->lease_end - now),
+                       .max_hold_remaining = remaining(hold->terms->max_hold_end - now),
+                       .min_hold_remaining = remaining(hold->terms->min_hold_end - now),
+                       .release_delay = turn.options.ReleaseDelayOf(key.name)});
   }
   return holders;
 }

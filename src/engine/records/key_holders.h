@@ -15,7 +15,7 @@ class KeyHolders {
   static void NoteInStore(const Key& key, std::vector<HolderState> holders, BootTime asked);
   static void ForgetInStore(const Key& key, absl::string_view hold_id);
   // With their ages and remaining leases as of `now`.
-  static std::vector<HolderState> Of(const Key& key, BootTime now);
+  static std::vector<HolderState> Of(const Key& key, const Turn& turn);
 
   // The store has granted the key or found it busy (true), or has failed (false).
   static void NoteTaken(const Key& key, bool taken);

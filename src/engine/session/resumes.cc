@@ -35,6 +35,9 @@ Grant GrantOf(const Hold& hold, BootTime received) {
   return grant;
 }
 
+// Bounds what a client says of a hold's age, so that the time of its grant stays in range.
+constexpr absl::Duration kMaxReportedAge = absl::Hours(24 * 3650);
+
 absl::Duration LeaseOf(const KnownHold& known, const Session& session, const Turn& turn) {
   return std::min(std::max(known.lease.value_or(session.default_lease()), limits::kMinLease),
                   turn.options.max_lease);
@@ -57,6 +60,7 @@ AcquireOp TakeOverOp(const Session& session, const KnownHold& known, bool reclai
   op.min_hold = std::clamp(grant.min_hold_remaining, absl::ZeroDuration(), limits::kMaxMinHold);
   op.release_delay = turn.options.ReleaseDelayOf(known.name);
   op.note = grant.note;
+  op.held_for = std::clamp(grant.held_for, absl::ZeroDuration(), kMaxReportedAge);
   return op;
 }
 

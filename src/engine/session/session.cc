@@ -83,7 +83,8 @@ SessionState Session::Report(BootTime now) const {
           .waiting = static_cast<uint32_t>(waiters->size()),
           .connected = channel() != 0,
           .closing = closing,
-          .credential = credential};
+          .credential = credential,
+          .client = client};
 }
 
 SharedText Session::CommandScope() const {

@@ -238,7 +238,7 @@ NotAcquired Queue::Refusal(const Waiter& waiter, NotAcquiredReason reason) const
     return NotAcquired{reason, {}, 0, {}, /*holders_hidden=*/true};
   }
   const size_t others = key.queue()->waiters.size() - (waiter.in_line ? 1 : 0);
-  return NotAcquired{reason, KeyHolders::Of(key, turn_.now), static_cast<uint32_t>(others), {}};
+  return NotAcquired{reason, KeyHolders::Of(key, turn_), static_cast<uint32_t>(others), {}};
 }
 
 engine::Answer Queue::BusyAnswer(const Waiter& waiter) const {

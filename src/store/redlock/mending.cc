@@ -115,6 +115,7 @@ void Mending::Copy(const HoldRef& hold, const Granted& known, Member& to) {
   op.mode = known.mode;
   op.lease = known.lease_remaining;
   op.max_hold = known.max_hold_remaining;
+  op.held_for = known.held_for;
   if (IsInGrace(to)) {
     op.operation = operation::Reclaim{known.token, known.hold_count};
   } else {

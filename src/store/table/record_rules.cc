@@ -155,14 +155,15 @@ int64_t NewestToken(const KeyRecord& record) {
 }
 
 HoldRecord NewHold(const AcquireOp& op, BootTime now) {
+  const BootTime granted_at = now - std::min(op.held_for, now - BootTime());
   return {.owner = op.hold.owner,
           .hold_id = op.hold.hold_id,
           .session = op.hold.session,
           .epoch = op.hold.epoch,
-          .granted_at = now,
+          .granted_at = granted_at,
           .deadline = now,
           .max_hold_end = now + op.max_hold,
-          .min_until = now + op.min_hold,
+          .min_until = op.min_hold > absl::ZeroDuration() ? now + op.min_hold : granted_at,
           .release_delay = op.release_delay,
           .note = op.note,
           .ops = {}};
@@ -192,7 +193,8 @@ Granted GrantOf(const KeyRecord& record, const HoldRecord& hold, BootTime now, b
           .replayed = replayed,
           .mode = record.mode,
           .more_fit = HasRoom(record, record.mode),
-          .revoked = RevocationOf(hold)};
+          .revoked = RevocationOf(hold),
+          .held_for = now - hold.granted_at};
 }
 
 Busy BusyOf(const KeyRecord& record, Mode mode, BootTime now) {
@@ -222,15 +224,22 @@ KeyReport ReportOf(const KeyName& name, const KeyRecord& record, size_t max_hold
   report.holders = HoldersOf(record, max_holders, now);
   report.mode = record.mode;
   report.limit = record.limit;
-  if (!report.holders.empty()) {
-    report.token = record.token;
-    for (const HoldRecord& hold : record.holds) report.holds += hold.deadline > now ? 1 : 0;
-    return report;
-  }
   BootTime kept_until = record.kept_until;
-  for (BootTime kept : record.kept_permits) kept_until = std::max(kept_until, kept);
-  for (const HoldRecord& hold : record.holds) kept_until = std::max(kept_until, EndOf(hold));
+  const auto keep_permit = [&](BootTime until) {
+    kept_until = std::max(kept_until, until);
+    if (until > now && RulesOf(record.mode).limited) ++report.kept_permits;
+  };
+  for (BootTime kept : record.kept_permits) keep_permit(kept);
+  for (const HoldRecord& hold : record.holds) {
+    if (hold.deadline > now) {
+      ++report.holds;
+    } else {
+      keep_permit(EndOf(hold));
+    }
+  }
   report.kept_for = std::max(kept_until - now, absl::ZeroDuration());
+  if (report.holds > 0) report.token = record.token;
+  report.reserved = report.holds == 0 && !report.free() && !record.reserved.empty();
   return report;
 }
 
@@ -258,7 +267,10 @@ HolderState StateOf(const KeyRecord& record, const HoldRecord& hold, BootTime no
           .held_for = now - hold.granted_at,
           .expires_in = hold.deadline - now,
           .foreign = false,
-          .token = TokenOf(record, hold)};
+          .token = TokenOf(record, hold),
+          .max_hold_remaining = hold.max_hold_end - now,
+          .min_hold_remaining = std::max(hold.min_until - now, absl::ZeroDuration()),
+          .release_delay = hold.release_delay};
 }
 
 }  // namespace holdfast::table

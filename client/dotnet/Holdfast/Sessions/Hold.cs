@@ -21,7 +21,7 @@ internal sealed class Hold(Grant grant, LockRequest request, HoldValidity validi
     public bool Used; // the application has received it
     public bool Outlived; // it has left the session's table, and a handle is not released yet
     public Loss? Loss;
-    public TimeSpan Lease, MinHoldEnd, WarnAt = Clock.Never;
+    public TimeSpan Lease, GrantedAt, MinHoldEnd, WarnAt = Clock.Never;
     public TimeSpan? Feed;
 
     public bool IsLive => Loss is null && Claims.Count > 0;
@@ -47,6 +47,7 @@ internal sealed class Hold(Grant grant, LockRequest request, HoldValidity validi
         {
             FencingToken = Grant.FencingToken,
             Note = request.Note,
+            HeldFor = now - GrantedAt,
             MaxHoldRemaining = Validity.MaxHoldEnd < Clock.Never ? Validity.MaxHoldEnd - now : null,
             MinHoldRemaining = MinHoldEnd > now ? MinHoldEnd - now : null,
         },

@@ -39,6 +39,7 @@ internal sealed class HoldTable(Warnings log)
         if (hold is null)
         {
             hold = _byId[grant.HoldId] = _byOwner[(grant.Owner, grant.Key)] = new Hold(grant, request, new HoldValidity(sent, now, grant));
+            hold.GrantedAt = now;
             if (grant.HoldCount <= 1) hold.WarnAt = request.CheckMaxHold(log, opened.DefaultMaxHold, hold.Validity.MaxHoldEnd);
         }
         else if (hold.Loss is null)

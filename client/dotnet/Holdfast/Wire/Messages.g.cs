@@ -49,6 +49,16 @@ internal enum Mode
     Permit = 3,
 }
 
+internal enum BlockerKind
+{
+    Unspecified = 0,
+    Held = 1,
+    Kept = 2,
+    Reserved = 3,
+    GracePeriod = 4,
+    Pinned = 5,
+}
+
 internal enum ErrorReason
 {
     Unspecified = 0,
@@ -332,6 +342,26 @@ internal sealed partial class AcquireResponse : IMessage
             case 40: QueueLength = (uint)reader.Varint(); break;
             case 50: Cycle.Add(WireReader.Parse<CycleStep>(reader.Bytes())); break;
             case 56: HoldersHidden = reader.Varint() != 0; break;
+            default: reader.Skip(tag); break;
+        }
+    }
+}
+
+internal sealed partial class Blocker : IMessage
+{
+    public BlockerKind Kind { get; set; }
+    public TimeSpan? EndsWithin { get; set; }
+    public string Message { get; set; } = "";
+    public void WriteTo(WireWriter writer) {
+        writer.Write(1, (ulong)Kind);
+        writer.Write(2, EndsWithin);
+        writer.Write(3, Message);
+    }
+    public void ReadField(ulong tag, ref WireReader reader) {
+        switch (tag) {
+            case 8: Kind = (BlockerKind)reader.Varint(); break;
+            case 18: EndsWithin = reader.Duration(); break;
+            case 26: Message = reader.String(); break;
             default: reader.Skip(tag); break;
         }
     }
@@ -724,6 +754,8 @@ internal sealed partial class Holder : IMessage
     public string ClientName { get; set; } = "";
     public string Peer { get; set; } = "";
     public ClientInfo? Client { get; set; }
+    public TimeSpan? MaxHoldRemaining { get; set; }
+    public TimeSpan? MinHoldRemaining { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, OwnerFingerprint);
         writer.Write(2, HoldId);
@@ -739,6 +771,8 @@ internal sealed partial class Holder : IMessage
         writer.Write(12, ClientName);
         writer.Write(13, Peer);
         writer.Write(14, Client);
+        writer.Write(15, MaxHoldRemaining);
+        writer.Write(16, MinHoldRemaining);
     }
     public void ReadField(ulong tag, ref WireReader reader) {
         switch (tag) {
@@ -756,6 +790,8 @@ internal sealed partial class Holder : IMessage
             case 98: ClientName = reader.String(); break;
             case 106: Peer = reader.String(); break;
             case 114: Client = WireReader.Parse<ClientInfo>(reader.Bytes()); break;
+            case 122: MaxHoldRemaining = reader.Duration(); break;
+            case 130: MinHoldRemaining = reader.Duration(); break;
             default: reader.Skip(tag); break;
         }
     }
@@ -831,6 +867,7 @@ internal sealed partial class KeyState : IMessage
     public uint HolderCount { get; set; }
     public List<WaiterInLine> Waiters { get; set; } = [];
     public bool Pinned { get; set; }
+    public List<Blocker> Blockers { get; set; } = [];
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Key);
         writer.Write(2, Free);
@@ -843,6 +880,7 @@ internal sealed partial class KeyState : IMessage
         writer.Write(9, (ulong)HolderCount);
         writer.Write(10, Waiters);
         writer.Write(11, Pinned);
+        writer.Write(12, Blockers);
     }
     public void ReadField(ulong tag, ref WireReader reader) {
         switch (tag) {
@@ -857,6 +895,7 @@ internal sealed partial class KeyState : IMessage
             case 72: HolderCount = (uint)reader.Varint(); break;
             case 82: Waiters.Add(WireReader.Parse<WaiterInLine>(reader.Bytes())); break;
             case 88: Pinned = reader.Varint() != 0; break;
+            case 98: Blockers.Add(WireReader.Parse<Blocker>(reader.Bytes())); break;
             default: reader.Skip(tag); break;
         }
     }
@@ -1400,11 +1439,13 @@ internal sealed partial class ValidGrant : IMessage
     public TimeSpan? MaxHoldRemaining { get; set; }
     public TimeSpan? MinHoldRemaining { get; set; }
     public string Note { get; set; } = "";
+    public TimeSpan? HeldFor { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, (ulong)FencingToken);
         writer.Write(2, MaxHoldRemaining);
         writer.Write(3, MinHoldRemaining);
         writer.Write(4, Note);
+        writer.Write(5, HeldFor);
     }
     public void ReadField(ulong tag, ref WireReader reader) {
         switch (tag) {
@@ -1412,6 +1453,7 @@ internal sealed partial class ValidGrant : IMessage
             case 18: MaxHoldRemaining = reader.Duration(); break;
             case 26: MinHoldRemaining = reader.Duration(); break;
             case 34: Note = reader.String(); break;
+            case 42: HeldFor = reader.Duration(); break;
             default: reader.Skip(tag); break;
         }
     }

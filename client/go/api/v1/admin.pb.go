@@ -354,7 +354,12 @@ type SessionInfo struct {
 	// True if CloseSession was called and some holds have not ended yet.
 	Closing bool `protobuf:"varint,11,opt,name=closing,proto3" json:"closing,omitempty"`
 	// As in WhoAmIResponse.
-	Credential    string `protobuf:"bytes,12,opt,name=credential,proto3" json:"credential,omitempty"`
+	Credential string `protobuf:"bytes,12,opt,name=credential,proto3" json:"credential,omitempty"`
+	// The process, as it reported itself.
+	Client *ClientInfo `protobuf:"bytes,13,opt,name=client,proto3" json:"client,omitempty"`
+	// The keys of the session's first 8 holds, and of its first 8 waiting acquires.
+	HeldKeys      []*SessionKey `protobuf:"bytes,14,rep,name=held_keys,json=heldKeys,proto3" json:"held_keys,omitempty"`
+	AwaitedKeys   []*SessionKey `protobuf:"bytes,15,rep,name=awaited_keys,json=awaitedKeys,proto3" json:"awaited_keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -473,6 +478,79 @@ func (x *SessionInfo) GetCredential() string {
 	return ""
 }
 
+func (x *SessionInfo) GetClient() *ClientInfo {
+	if x != nil {
+		return x.Client
+	}
+	return nil
+}
+
+func (x *SessionInfo) GetHeldKeys() []*SessionKey {
+	if x != nil {
+		return x.HeldKeys
+	}
+	return nil
+}
+
+func (x *SessionInfo) GetAwaitedKeys() []*SessionKey {
+	if x != nil {
+		return x.AwaitedKeys
+	}
+	return nil
+}
+
+type SessionKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Key           string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SessionKey) Reset() {
+	*x = SessionKey{}
+	mi := &file_holdfast_v1_admin_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SessionKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SessionKey) ProtoMessage() {}
+
+func (x *SessionKey) ProtoReflect() protoreflect.Message {
+	mi := &file_holdfast_v1_admin_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SessionKey.ProtoReflect.Descriptor instead.
+func (*SessionKey) Descriptor() ([]byte, []int) {
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *SessionKey) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *SessionKey) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
 type ListSessionsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A batch of sessions; never empty.
@@ -483,7 +561,7 @@ type ListSessionsResponse struct {
 
 func (x *ListSessionsResponse) Reset() {
 	*x = ListSessionsResponse{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[4]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -495,7 +573,7 @@ func (x *ListSessionsResponse) String() string {
 func (*ListSessionsResponse) ProtoMessage() {}
 
 func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[4]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -508,7 +586,7 @@ func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{4}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListSessionsResponse) GetSessions() []*SessionInfo {
@@ -526,7 +604,7 @@ type ListDaemonsRequest struct {
 
 func (x *ListDaemonsRequest) Reset() {
 	*x = ListDaemonsRequest{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[5]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -538,7 +616,7 @@ func (x *ListDaemonsRequest) String() string {
 func (*ListDaemonsRequest) ProtoMessage() {}
 
 func (x *ListDaemonsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[5]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -551,7 +629,7 @@ func (x *ListDaemonsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDaemonsRequest.ProtoReflect.Descriptor instead.
 func (*ListDaemonsRequest) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{5}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{6}
 }
 
 // A daemon as of its last heartbeat.
@@ -580,7 +658,7 @@ type DaemonInfo struct {
 
 func (x *DaemonInfo) Reset() {
 	*x = DaemonInfo{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[6]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -592,7 +670,7 @@ func (x *DaemonInfo) String() string {
 func (*DaemonInfo) ProtoMessage() {}
 
 func (x *DaemonInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[6]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -605,7 +683,7 @@ func (x *DaemonInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DaemonInfo.ProtoReflect.Descriptor instead.
 func (*DaemonInfo) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{6}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DaemonInfo) GetDaemonId() string {
@@ -706,7 +784,7 @@ type ListDaemonsResponse struct {
 
 func (x *ListDaemonsResponse) Reset() {
 	*x = ListDaemonsResponse{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[7]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -718,7 +796,7 @@ func (x *ListDaemonsResponse) String() string {
 func (*ListDaemonsResponse) ProtoMessage() {}
 
 func (x *ListDaemonsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[7]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -731,7 +809,7 @@ func (x *ListDaemonsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDaemonsResponse.ProtoReflect.Descriptor instead.
 func (*ListDaemonsResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{7}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListDaemonsResponse) GetDaemons() []*DaemonInfo {
@@ -766,7 +844,7 @@ type CloseSessionRequest struct {
 
 func (x *CloseSessionRequest) Reset() {
 	*x = CloseSessionRequest{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[8]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -778,7 +856,7 @@ func (x *CloseSessionRequest) String() string {
 func (*CloseSessionRequest) ProtoMessage() {}
 
 func (x *CloseSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[8]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -791,7 +869,7 @@ func (x *CloseSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSessionRequest.ProtoReflect.Descriptor instead.
 func (*CloseSessionRequest) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{8}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CloseSessionRequest) GetSessionId() string {
@@ -820,7 +898,7 @@ type CloseSessionResponse struct {
 
 func (x *CloseSessionResponse) Reset() {
 	*x = CloseSessionResponse{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[9]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -832,7 +910,7 @@ func (x *CloseSessionResponse) String() string {
 func (*CloseSessionResponse) ProtoMessage() {}
 
 func (x *CloseSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[9]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -845,7 +923,7 @@ func (x *CloseSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSessionResponse.ProtoReflect.Descriptor instead.
 func (*CloseSessionResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CloseSessionResponse) GetEnded() uint32 {
@@ -874,7 +952,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[10]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -886,7 +964,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[10]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -899,7 +977,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DrainRequest) GetLimit() *durationpb.Duration {
@@ -924,7 +1002,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[11]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -936,7 +1014,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[11]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -949,7 +1027,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 type EndGraceRequest struct {
@@ -962,7 +1040,7 @@ type EndGraceRequest struct {
 
 func (x *EndGraceRequest) Reset() {
 	*x = EndGraceRequest{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[12]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -974,7 +1052,7 @@ func (x *EndGraceRequest) String() string {
 func (*EndGraceRequest) ProtoMessage() {}
 
 func (x *EndGraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[12]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -987,7 +1065,7 @@ func (x *EndGraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndGraceRequest.ProtoReflect.Descriptor instead.
 func (*EndGraceRequest) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *EndGraceRequest) GetNote() string {
@@ -1005,7 +1083,7 @@ type EndGraceResponse struct {
 
 func (x *EndGraceResponse) Reset() {
 	*x = EndGraceResponse{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[13]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1017,7 +1095,7 @@ func (x *EndGraceResponse) String() string {
 func (*EndGraceResponse) ProtoMessage() {}
 
 func (x *EndGraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[13]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1030,7 +1108,7 @@ func (x *EndGraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndGraceResponse.ProtoReflect.Descriptor instead.
 func (*EndGraceResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 type DiagnoseRequest struct {
@@ -1045,7 +1123,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[14]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1057,7 +1135,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[14]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1070,7 +1148,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DiagnoseRequest) GetNamespace() string {
@@ -1106,7 +1184,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[15]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1118,7 +1196,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[15]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1131,7 +1209,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Finding) GetSeverity() Severity {
@@ -1187,7 +1265,7 @@ type DiagnoseResponse struct {
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_holdfast_v1_admin_proto_msgTypes[16]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1199,7 +1277,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_admin_proto_msgTypes[16]
+	mi := &file_holdfast_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1212,7 +1290,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_holdfast_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DiagnoseResponse) GetDaemonId() string {
@@ -1253,7 +1331,7 @@ const file_holdfast_v1_admin_proto_rawDesc = "" +
 	"freeWithin\x12)\n" +
 	"\x10overlap_possible\x18\x03 \x01(\bR\x0foverlapPossible\x12-\n" +
 	"\aholders\x18\x04 \x03(\v2\x13.holdfast.v1.HolderR\aholders\"\x15\n" +
-	"\x13ListSessionsRequest\"\xa4\x03\n" +
+	"\x13ListSessionsRequest\"\xc7\x04\n" +
 	"\vSessionInfo\x12\x1d\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\tR\tsessionId\x12\x1f\n" +
@@ -1271,7 +1349,14 @@ const file_holdfast_v1_admin_proto_rawDesc = "" +
 	"\aclosing\x18\v \x01(\bR\aclosing\x12\x1e\n" +
 	"\n" +
 	"credential\x18\f \x01(\tR\n" +
-	"credential\"L\n" +
+	"credential\x12/\n" +
+	"\x06client\x18\r \x01(\v2\x17.holdfast.v1.ClientInfoR\x06client\x124\n" +
+	"\theld_keys\x18\x0e \x03(\v2\x17.holdfast.v1.SessionKeyR\bheldKeys\x12:\n" +
+	"\fawaited_keys\x18\x0f \x03(\v2\x17.holdfast.v1.SessionKeyR\vawaitedKeys\"<\n" +
+	"\n" +
+	"SessionKey\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\"L\n" +
 	"\x14ListSessionsResponse\x124\n" +
 	"\bsessions\x18\x01 \x03(\v2\x18.holdfast.v1.SessionInfoR\bsessions\"\x14\n" +
 	"\x12ListDaemonsRequest\"\x81\x04\n" +
@@ -1360,7 +1445,7 @@ func file_holdfast_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_holdfast_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_holdfast_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_holdfast_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_holdfast_v1_admin_proto_goTypes = []any{
 	(DaemonState)(0),             // 0: holdfast.v1.DaemonState
 	(Severity)(0),                // 1: holdfast.v1.Severity
@@ -1368,58 +1453,63 @@ var file_holdfast_v1_admin_proto_goTypes = []any{
 	(*ForceReleaseResponse)(nil), // 3: holdfast.v1.ForceReleaseResponse
 	(*ListSessionsRequest)(nil),  // 4: holdfast.v1.ListSessionsRequest
 	(*SessionInfo)(nil),          // 5: holdfast.v1.SessionInfo
-	(*ListSessionsResponse)(nil), // 6: holdfast.v1.ListSessionsResponse
-	(*ListDaemonsRequest)(nil),   // 7: holdfast.v1.ListDaemonsRequest
-	(*DaemonInfo)(nil),           // 8: holdfast.v1.DaemonInfo
-	(*ListDaemonsResponse)(nil),  // 9: holdfast.v1.ListDaemonsResponse
-	(*CloseSessionRequest)(nil),  // 10: holdfast.v1.CloseSessionRequest
-	(*CloseSessionResponse)(nil), // 11: holdfast.v1.CloseSessionResponse
-	(*DrainRequest)(nil),         // 12: holdfast.v1.DrainRequest
-	(*DrainResponse)(nil),        // 13: holdfast.v1.DrainResponse
-	(*EndGraceRequest)(nil),      // 14: holdfast.v1.EndGraceRequest
-	(*EndGraceResponse)(nil),     // 15: holdfast.v1.EndGraceResponse
-	(*DiagnoseRequest)(nil),      // 16: holdfast.v1.DiagnoseRequest
-	(*Finding)(nil),              // 17: holdfast.v1.Finding
-	(*DiagnoseResponse)(nil),     // 18: holdfast.v1.DiagnoseResponse
-	nil,                          // 19: holdfast.v1.DaemonInfo.SettingsEntry
-	(*durationpb.Duration)(nil),  // 20: google.protobuf.Duration
-	(*Holder)(nil),               // 21: holdfast.v1.Holder
+	(*SessionKey)(nil),           // 6: holdfast.v1.SessionKey
+	(*ListSessionsResponse)(nil), // 7: holdfast.v1.ListSessionsResponse
+	(*ListDaemonsRequest)(nil),   // 8: holdfast.v1.ListDaemonsRequest
+	(*DaemonInfo)(nil),           // 9: holdfast.v1.DaemonInfo
+	(*ListDaemonsResponse)(nil),  // 10: holdfast.v1.ListDaemonsResponse
+	(*CloseSessionRequest)(nil),  // 11: holdfast.v1.CloseSessionRequest
+	(*CloseSessionResponse)(nil), // 12: holdfast.v1.CloseSessionResponse
+	(*DrainRequest)(nil),         // 13: holdfast.v1.DrainRequest
+	(*DrainResponse)(nil),        // 14: holdfast.v1.DrainResponse
+	(*EndGraceRequest)(nil),      // 15: holdfast.v1.EndGraceRequest
+	(*EndGraceResponse)(nil),     // 16: holdfast.v1.EndGraceResponse
+	(*DiagnoseRequest)(nil),      // 17: holdfast.v1.DiagnoseRequest
+	(*Finding)(nil),              // 18: holdfast.v1.Finding
+	(*DiagnoseResponse)(nil),     // 19: holdfast.v1.DiagnoseResponse
+	nil,                          // 20: holdfast.v1.DaemonInfo.SettingsEntry
+	(*durationpb.Duration)(nil),  // 21: google.protobuf.Duration
+	(*Holder)(nil),               // 22: holdfast.v1.Holder
+	(*ClientInfo)(nil),           // 23: holdfast.v1.ClientInfo
 }
 var file_holdfast_v1_admin_proto_depIdxs = []int32{
-	20, // 0: holdfast.v1.ForceReleaseResponse.free_within:type_name -> google.protobuf.Duration
-	21, // 1: holdfast.v1.ForceReleaseResponse.holders:type_name -> holdfast.v1.Holder
-	20, // 2: holdfast.v1.SessionInfo.age:type_name -> google.protobuf.Duration
-	20, // 3: holdfast.v1.SessionInfo.since_last_ping:type_name -> google.protobuf.Duration
-	20, // 4: holdfast.v1.SessionInfo.ttl:type_name -> google.protobuf.Duration
-	5,  // 5: holdfast.v1.ListSessionsResponse.sessions:type_name -> holdfast.v1.SessionInfo
-	0,  // 6: holdfast.v1.DaemonInfo.state:type_name -> holdfast.v1.DaemonState
-	19, // 7: holdfast.v1.DaemonInfo.settings:type_name -> holdfast.v1.DaemonInfo.SettingsEntry
-	20, // 8: holdfast.v1.DaemonInfo.uptime:type_name -> google.protobuf.Duration
-	20, // 9: holdfast.v1.DaemonInfo.since_heartbeat:type_name -> google.protobuf.Duration
-	8,  // 10: holdfast.v1.ListDaemonsResponse.daemons:type_name -> holdfast.v1.DaemonInfo
-	20, // 11: holdfast.v1.CloseSessionResponse.free_within:type_name -> google.protobuf.Duration
-	20, // 12: holdfast.v1.DrainRequest.limit:type_name -> google.protobuf.Duration
-	1,  // 13: holdfast.v1.Finding.severity:type_name -> holdfast.v1.Severity
-	17, // 14: holdfast.v1.DiagnoseResponse.findings:type_name -> holdfast.v1.Finding
-	2,  // 15: holdfast.v1.AdminService.ForceRelease:input_type -> holdfast.v1.ForceReleaseRequest
-	4,  // 16: holdfast.v1.AdminService.ListSessions:input_type -> holdfast.v1.ListSessionsRequest
-	7,  // 17: holdfast.v1.AdminService.ListDaemons:input_type -> holdfast.v1.ListDaemonsRequest
-	10, // 18: holdfast.v1.AdminService.CloseSession:input_type -> holdfast.v1.CloseSessionRequest
-	12, // 19: holdfast.v1.AdminService.Drain:input_type -> holdfast.v1.DrainRequest
-	14, // 20: holdfast.v1.AdminService.EndGrace:input_type -> holdfast.v1.EndGraceRequest
-	16, // 21: holdfast.v1.AdminService.Diagnose:input_type -> holdfast.v1.DiagnoseRequest
-	3,  // 22: holdfast.v1.AdminService.ForceRelease:output_type -> holdfast.v1.ForceReleaseResponse
-	6,  // 23: holdfast.v1.AdminService.ListSessions:output_type -> holdfast.v1.ListSessionsResponse
-	9,  // 24: holdfast.v1.AdminService.ListDaemons:output_type -> holdfast.v1.ListDaemonsResponse
-	11, // 25: holdfast.v1.AdminService.CloseSession:output_type -> holdfast.v1.CloseSessionResponse
-	13, // 26: holdfast.v1.AdminService.Drain:output_type -> holdfast.v1.DrainResponse
-	15, // 27: holdfast.v1.AdminService.EndGrace:output_type -> holdfast.v1.EndGraceResponse
-	18, // 28: holdfast.v1.AdminService.Diagnose:output_type -> holdfast.v1.DiagnoseResponse
-	22, // [22:29] is the sub-list for method output_type
-	15, // [15:22] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	21, // 0: holdfast.v1.ForceReleaseResponse.free_within:type_name -> google.protobuf.Duration
+	22, // 1: holdfast.v1.ForceReleaseResponse.holders:type_name -> holdfast.v1.Holder
+	21, // 2: holdfast.v1.SessionInfo.age:type_name -> google.protobuf.Duration
+	21, // 3: holdfast.v1.SessionInfo.since_last_ping:type_name -> google.protobuf.Duration
+	21, // 4: holdfast.v1.SessionInfo.ttl:type_name -> google.protobuf.Duration
+	23, // 5: holdfast.v1.SessionInfo.client:type_name -> holdfast.v1.ClientInfo
+	6,  // 6: holdfast.v1.SessionInfo.held_keys:type_name -> holdfast.v1.SessionKey
+	6,  // 7: holdfast.v1.SessionInfo.awaited_keys:type_name -> holdfast.v1.SessionKey
+	5,  // 8: holdfast.v1.ListSessionsResponse.sessions:type_name -> holdfast.v1.SessionInfo
+	0,  // 9: holdfast.v1.DaemonInfo.state:type_name -> holdfast.v1.DaemonState
+	20, // 10: holdfast.v1.DaemonInfo.settings:type_name -> holdfast.v1.DaemonInfo.SettingsEntry
+	21, // 11: holdfast.v1.DaemonInfo.uptime:type_name -> google.protobuf.Duration
+	21, // 12: holdfast.v1.DaemonInfo.since_heartbeat:type_name -> google.protobuf.Duration
+	9,  // 13: holdfast.v1.ListDaemonsResponse.daemons:type_name -> holdfast.v1.DaemonInfo
+	21, // 14: holdfast.v1.CloseSessionResponse.free_within:type_name -> google.protobuf.Duration
+	21, // 15: holdfast.v1.DrainRequest.limit:type_name -> google.protobuf.Duration
+	1,  // 16: holdfast.v1.Finding.severity:type_name -> holdfast.v1.Severity
+	18, // 17: holdfast.v1.DiagnoseResponse.findings:type_name -> holdfast.v1.Finding
+	2,  // 18: holdfast.v1.AdminService.ForceRelease:input_type -> holdfast.v1.ForceReleaseRequest
+	4,  // 19: holdfast.v1.AdminService.ListSessions:input_type -> holdfast.v1.ListSessionsRequest
+	8,  // 20: holdfast.v1.AdminService.ListDaemons:input_type -> holdfast.v1.ListDaemonsRequest
+	11, // 21: holdfast.v1.AdminService.CloseSession:input_type -> holdfast.v1.CloseSessionRequest
+	13, // 22: holdfast.v1.AdminService.Drain:input_type -> holdfast.v1.DrainRequest
+	15, // 23: holdfast.v1.AdminService.EndGrace:input_type -> holdfast.v1.EndGraceRequest
+	17, // 24: holdfast.v1.AdminService.Diagnose:input_type -> holdfast.v1.DiagnoseRequest
+	3,  // 25: holdfast.v1.AdminService.ForceRelease:output_type -> holdfast.v1.ForceReleaseResponse
+	7,  // 26: holdfast.v1.AdminService.ListSessions:output_type -> holdfast.v1.ListSessionsResponse
+	10, // 27: holdfast.v1.AdminService.ListDaemons:output_type -> holdfast.v1.ListDaemonsResponse
+	12, // 28: holdfast.v1.AdminService.CloseSession:output_type -> holdfast.v1.CloseSessionResponse
+	14, // 29: holdfast.v1.AdminService.Drain:output_type -> holdfast.v1.DrainResponse
+	16, // 30: holdfast.v1.AdminService.EndGrace:output_type -> holdfast.v1.EndGraceResponse
+	19, // 31: holdfast.v1.AdminService.Diagnose:output_type -> holdfast.v1.DiagnoseResponse
+	25, // [25:32] is the sub-list for method output_type
+	18, // [18:25] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_holdfast_v1_admin_proto_init() }
@@ -1434,7 +1524,7 @@ func file_holdfast_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_holdfast_v1_admin_proto_rawDesc), len(file_holdfast_v1_admin_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

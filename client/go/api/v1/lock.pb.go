@@ -449,9 +449,11 @@ type ListRequest struct {
 	// Empty: the daemon's default namespace.
 	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// List only keys with this prefix. Empty: all keys. At most 512 bytes.
-	Prefix        string `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Prefix string `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	// Also list free keys that have waiters, as in a grace period. They come last, at most 256.
+	IncludeAwaited bool `protobuf:"varint,3,opt,name=include_awaited,json=includeAwaited,proto3" json:"include_awaited,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ListRequest) Reset() {
@@ -496,6 +498,13 @@ func (x *ListRequest) GetPrefix() string {
 		return x.Prefix
 	}
 	return ""
+}
+
+func (x *ListRequest) GetIncludeAwaited() bool {
+	if x != nil {
+		return x.IncludeAwaited
+	}
+	return false
 }
 
 type ListResponse struct {
@@ -1100,10 +1109,11 @@ const file_holdfast_v1_lock_proto_rawDesc = "" +
 	"\bheld_for\x18\n" +
 	" \x01(\v2\x19.google.protobuf.DurationR\aheldFor\x12\x1c\n" +
 	"\tprincipal\x18\v \x01(\tR\tprincipal\x12/\n" +
-	"\x06client\x18\f \x01(\v2\x17.holdfast.v1.ClientInfoR\x06client\"C\n" +
+	"\x06client\x18\f \x01(\v2\x17.holdfast.v1.ClientInfoR\x06client\"l\n" +
 	"\vListRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
-	"\x06prefix\x18\x02 \x01(\tR\x06prefix\"9\n" +
+	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12'\n" +
+	"\x0finclude_awaited\x18\x03 \x01(\bR\x0eincludeAwaited\"9\n" +
 	"\fListResponse\x12)\n" +
 	"\x04keys\x18\x01 \x03(\v2\x15.holdfast.v1.KeyStateR\x04keys\"Z\n" +
 	"\fWatchRequest\x12\x1c\n" +

@@ -26,6 +26,69 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type BlockerKind int32
+
+const (
+	BlockerKind_BLOCKER_KIND_UNSPECIFIED BlockerKind = 0
+	// The key is held, or all its permits are in use. Readers block only other modes.
+	BlockerKind_BLOCKER_KIND_HELD BlockerKind = 1
+	// The key has no holder, but a minimum hold or release delay keeps it locked.
+	BlockerKind_BLOCKER_KIND_KEPT BlockerKind = 2
+	// The key was released and is reserved for the next waiter.
+	BlockerKind_BLOCKER_KIND_RESERVED BlockerKind = 3
+	// The store is in a grace period. On Redis Cluster, that may concern only another shard.
+	BlockerKind_BLOCKER_KIND_GRACE_PERIOD BlockerKind = 4
+	// As KeyState.pinned.
+	BlockerKind_BLOCKER_KIND_PINNED BlockerKind = 5
+)
+
+// Enum value maps for BlockerKind.
+var (
+	BlockerKind_name = map[int32]string{
+		0: "BLOCKER_KIND_UNSPECIFIED",
+		1: "BLOCKER_KIND_HELD",
+		2: "BLOCKER_KIND_KEPT",
+		3: "BLOCKER_KIND_RESERVED",
+		4: "BLOCKER_KIND_GRACE_PERIOD",
+		5: "BLOCKER_KIND_PINNED",
+	}
+	BlockerKind_value = map[string]int32{
+		"BLOCKER_KIND_UNSPECIFIED":  0,
+		"BLOCKER_KIND_HELD":         1,
+		"BLOCKER_KIND_KEPT":         2,
+		"BLOCKER_KIND_RESERVED":     3,
+		"BLOCKER_KIND_GRACE_PERIOD": 4,
+		"BLOCKER_KIND_PINNED":       5,
+	}
+)
+
+func (x BlockerKind) Enum() *BlockerKind {
+	p := new(BlockerKind)
+	*p = x
+	return p
+}
+
+func (x BlockerKind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (BlockerKind) Descriptor() protoreflect.EnumDescriptor {
+	return file_holdfast_v1_requests_proto_enumTypes[0].Descriptor()
+}
+
+func (BlockerKind) Type() protoreflect.EnumType {
+	return &file_holdfast_v1_requests_proto_enumTypes[0]
+}
+
+func (x BlockerKind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use BlockerKind.Descriptor instead.
+func (BlockerKind) EnumDescriptor() ([]byte, []int) {
+	return file_holdfast_v1_requests_proto_rawDescGZIP(), []int{0}
+}
+
 type AcquireRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 64 of [a-z0-9._-]. Empty: the daemon's default namespace.
@@ -1045,7 +1108,9 @@ type KeyState struct {
 	Waiters []*WaiterInLine `protobuf:"bytes,10,rep,name=waiters,proto3" json:"waiters,omitempty"`
 	// On PostgreSQL: a transaction that has called assert_held is open. The key gets no new owner
 	// until it ends, even if `free` is set. Never set in a listing.
-	Pinned        bool `protobuf:"varint,11,opt,name=pinned,proto3" json:"pinned,omitempty"`
+	Pinned bool `protobuf:"varint,11,opt,name=pinned,proto3" json:"pinned,omitempty"`
+	// Why a new owner cannot acquire the key now. Empty if it can, or if the daemon is 0.3.0 or older.
+	Blockers      []*Blocker `protobuf:"bytes,12,rep,name=blockers,proto3" json:"blockers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1157,6 +1222,76 @@ func (x *KeyState) GetPinned() bool {
 	return false
 }
 
+func (x *KeyState) GetBlockers() []*Blocker {
+	if x != nil {
+		return x.Blockers
+	}
+	return nil
+}
+
+// One reason why a key cannot be acquired.
+type Blocker struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Kind  BlockerKind            `protobuf:"varint,1,opt,name=kind,proto3,enum=holdfast.v1.BlockerKind" json:"kind,omitempty"`
+	// When it ends at the latest, if nobody else acquires the key meanwhile. Unset: no end is known.
+	EndsWithin *durationpb.Duration `protobuf:"bytes,2,opt,name=ends_within,json=endsWithin,proto3" json:"ends_within,omitempty"`
+	// The same for people. Its wording may change.
+	Message       string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Blocker) Reset() {
+	*x = Blocker{}
+	mi := &file_holdfast_v1_requests_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Blocker) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Blocker) ProtoMessage() {}
+
+func (x *Blocker) ProtoReflect() protoreflect.Message {
+	mi := &file_holdfast_v1_requests_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Blocker.ProtoReflect.Descriptor instead.
+func (*Blocker) Descriptor() ([]byte, []int) {
+	return file_holdfast_v1_requests_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Blocker) GetKind() BlockerKind {
+	if x != nil {
+		return x.Kind
+	}
+	return BlockerKind_BLOCKER_KIND_UNSPECIFIED
+}
+
+func (x *Blocker) GetEndsWithin() *durationpb.Duration {
+	if x != nil {
+		return x.EndsWithin
+	}
+	return nil
+}
+
+func (x *Blocker) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
 var File_holdfast_v1_requests_proto protoreflect.FileDescriptor
 
 const file_holdfast_v1_requests_proto_rawDesc = "" +
@@ -1251,7 +1386,7 @@ const file_holdfast_v1_requests_proto_rawDesc = "" +
 	"\x06nested\x18\x06 \x01(\bR\x06nested\x12\x12\n" +
 	"\x04undo\x18\a \x01(\bR\x04undo\":\n" +
 	"\x0fReleaseResponse\x12'\n" +
-	"\x0fremaining_count\x18\x01 \x01(\rR\x0eremainingCount\"\x8a\x03\n" +
+	"\x0fremaining_count\x18\x01 \x01(\rR\x0eremainingCount\"\xbc\x03\n" +
 	"\bKeyState\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04free\x18\x02 \x01(\bR\x04free\x12%\n" +
@@ -1264,7 +1399,20 @@ const file_holdfast_v1_requests_proto_rawDesc = "" +
 	"\fholder_count\x18\t \x01(\rR\vholderCount\x123\n" +
 	"\awaiters\x18\n" +
 	" \x03(\v2\x19.holdfast.v1.WaiterInLineR\awaiters\x12\x16\n" +
-	"\x06pinned\x18\v \x01(\bR\x06pinnedB-Z+holdfast.example/holdfast/api/v1;holdfastv1b\x06proto3"
+	"\x06pinned\x18\v \x01(\bR\x06pinned\x120\n" +
+	"\bblockers\x18\f \x03(\v2\x14.holdfast.v1.BlockerR\bblockers\"\x8d\x01\n" +
+	"\aBlocker\x12,\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x18.holdfast.v1.BlockerKindR\x04kind\x12:\n" +
+	"\vends_within\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"endsWithin\x12\x18\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage*\xac\x01\n" +
+	"\vBlockerKind\x12\x1c\n" +
+	"\x18BLOCKER_KIND_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11BLOCKER_KIND_HELD\x10\x01\x12\x15\n" +
+	"\x11BLOCKER_KIND_KEPT\x10\x02\x12\x19\n" +
+	"\x15BLOCKER_KIND_RESERVED\x10\x03\x12\x1d\n" +
+	"\x19BLOCKER_KIND_GRACE_PERIOD\x10\x04\x12\x17\n" +
+	"\x13BLOCKER_KIND_PINNED\x10\x05B-Z+holdfast.example/holdfast/api/v1;holdfastv1b\x06proto3"
 
 var (
 	file_holdfast_v1_requests_proto_rawDescOnce sync.Once
@@ -1278,72 +1426,78 @@ func file_holdfast_v1_requests_proto_rawDescGZIP() []byte {
 	return file_holdfast_v1_requests_proto_rawDescData
 }
 
-var file_holdfast_v1_requests_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_holdfast_v1_requests_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_holdfast_v1_requests_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_holdfast_v1_requests_proto_goTypes = []any{
-	(*AcquireRequest)(nil),      // 0: holdfast.v1.AcquireRequest
-	(*AcquireResponse)(nil),     // 1: holdfast.v1.AcquireResponse
-	(*CycleStep)(nil),           // 2: holdfast.v1.CycleStep
-	(*KeyAndMode)(nil),          // 3: holdfast.v1.KeyAndMode
-	(*AcquireAllRequest)(nil),   // 4: holdfast.v1.AcquireAllRequest
-	(*AcquireAllResponse)(nil),  // 5: holdfast.v1.AcquireAllResponse
-	(*RenewRequest)(nil),        // 6: holdfast.v1.RenewRequest
-	(*RenewResponse)(nil),       // 7: holdfast.v1.RenewResponse
-	(*ReleaseRequest)(nil),      // 8: holdfast.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),     // 9: holdfast.v1.ReleaseResponse
-	(*KeyState)(nil),            // 10: holdfast.v1.KeyState
-	(Mode)(0),                   // 11: holdfast.v1.Mode
-	(Reentry)(0),                // 12: holdfast.v1.Reentry
-	(*durationpb.Duration)(nil), // 13: google.protobuf.Duration
-	(Ordering)(0),               // 14: holdfast.v1.Ordering
-	(Outcome)(0),                // 15: holdfast.v1.Outcome
-	(*Grant)(nil),               // 16: holdfast.v1.Grant
-	(NotAcquiredReason)(0),      // 17: holdfast.v1.NotAcquiredReason
-	(*Holder)(nil),              // 18: holdfast.v1.Holder
-	(*WaiterInLine)(nil),        // 19: holdfast.v1.WaiterInLine
+	(BlockerKind)(0),            // 0: holdfast.v1.BlockerKind
+	(*AcquireRequest)(nil),      // 1: holdfast.v1.AcquireRequest
+	(*AcquireResponse)(nil),     // 2: holdfast.v1.AcquireResponse
+	(*CycleStep)(nil),           // 3: holdfast.v1.CycleStep
+	(*KeyAndMode)(nil),          // 4: holdfast.v1.KeyAndMode
+	(*AcquireAllRequest)(nil),   // 5: holdfast.v1.AcquireAllRequest
+	(*AcquireAllResponse)(nil),  // 6: holdfast.v1.AcquireAllResponse
+	(*RenewRequest)(nil),        // 7: holdfast.v1.RenewRequest
+	(*RenewResponse)(nil),       // 8: holdfast.v1.RenewResponse
+	(*ReleaseRequest)(nil),      // 9: holdfast.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),     // 10: holdfast.v1.ReleaseResponse
+	(*KeyState)(nil),            // 11: holdfast.v1.KeyState
+	(*Blocker)(nil),             // 12: holdfast.v1.Blocker
+	(Mode)(0),                   // 13: holdfast.v1.Mode
+	(Reentry)(0),                // 14: holdfast.v1.Reentry
+	(*durationpb.Duration)(nil), // 15: google.protobuf.Duration
+	(Ordering)(0),               // 16: holdfast.v1.Ordering
+	(Outcome)(0),                // 17: holdfast.v1.Outcome
+	(*Grant)(nil),               // 18: holdfast.v1.Grant
+	(NotAcquiredReason)(0),      // 19: holdfast.v1.NotAcquiredReason
+	(*Holder)(nil),              // 20: holdfast.v1.Holder
+	(*WaiterInLine)(nil),        // 21: holdfast.v1.WaiterInLine
 }
 var file_holdfast_v1_requests_proto_depIdxs = []int32{
-	11, // 0: holdfast.v1.AcquireRequest.mode:type_name -> holdfast.v1.Mode
-	12, // 1: holdfast.v1.AcquireRequest.reentry:type_name -> holdfast.v1.Reentry
-	13, // 2: holdfast.v1.AcquireRequest.lease:type_name -> google.protobuf.Duration
-	13, // 3: holdfast.v1.AcquireRequest.wait:type_name -> google.protobuf.Duration
-	13, // 4: holdfast.v1.AcquireRequest.max_hold:type_name -> google.protobuf.Duration
-	13, // 5: holdfast.v1.AcquireRequest.min_hold:type_name -> google.protobuf.Duration
-	13, // 6: holdfast.v1.AcquireRequest.feed:type_name -> google.protobuf.Duration
-	14, // 7: holdfast.v1.AcquireRequest.ordering:type_name -> holdfast.v1.Ordering
-	13, // 8: holdfast.v1.AcquireRequest.waited_before:type_name -> google.protobuf.Duration
-	15, // 9: holdfast.v1.AcquireResponse.outcome:type_name -> holdfast.v1.Outcome
-	16, // 10: holdfast.v1.AcquireResponse.grant:type_name -> holdfast.v1.Grant
-	17, // 11: holdfast.v1.AcquireResponse.reason:type_name -> holdfast.v1.NotAcquiredReason
-	18, // 12: holdfast.v1.AcquireResponse.holders:type_name -> holdfast.v1.Holder
-	2,  // 13: holdfast.v1.AcquireResponse.cycle:type_name -> holdfast.v1.CycleStep
-	11, // 14: holdfast.v1.KeyAndMode.mode:type_name -> holdfast.v1.Mode
-	3,  // 15: holdfast.v1.AcquireAllRequest.keys:type_name -> holdfast.v1.KeyAndMode
-	12, // 16: holdfast.v1.AcquireAllRequest.reentry:type_name -> holdfast.v1.Reentry
-	13, // 17: holdfast.v1.AcquireAllRequest.lease:type_name -> google.protobuf.Duration
-	13, // 18: holdfast.v1.AcquireAllRequest.wait:type_name -> google.protobuf.Duration
-	13, // 19: holdfast.v1.AcquireAllRequest.max_hold:type_name -> google.protobuf.Duration
-	13, // 20: holdfast.v1.AcquireAllRequest.min_hold:type_name -> google.protobuf.Duration
-	13, // 21: holdfast.v1.AcquireAllRequest.feed:type_name -> google.protobuf.Duration
-	14, // 22: holdfast.v1.AcquireAllRequest.ordering:type_name -> holdfast.v1.Ordering
-	15, // 23: holdfast.v1.AcquireAllResponse.outcome:type_name -> holdfast.v1.Outcome
-	16, // 24: holdfast.v1.AcquireAllResponse.grants:type_name -> holdfast.v1.Grant
-	17, // 25: holdfast.v1.AcquireAllResponse.reason:type_name -> holdfast.v1.NotAcquiredReason
-	18, // 26: holdfast.v1.AcquireAllResponse.holders:type_name -> holdfast.v1.Holder
-	2,  // 27: holdfast.v1.AcquireAllResponse.cycle:type_name -> holdfast.v1.CycleStep
-	13, // 28: holdfast.v1.RenewRequest.lease:type_name -> google.protobuf.Duration
-	13, // 29: holdfast.v1.RenewResponse.lease:type_name -> google.protobuf.Duration
-	13, // 30: holdfast.v1.RenewResponse.waited:type_name -> google.protobuf.Duration
-	13, // 31: holdfast.v1.RenewResponse.max_hold_remaining:type_name -> google.protobuf.Duration
-	13, // 32: holdfast.v1.RenewResponse.safety_margin:type_name -> google.protobuf.Duration
-	11, // 33: holdfast.v1.KeyState.mode:type_name -> holdfast.v1.Mode
-	18, // 34: holdfast.v1.KeyState.holders:type_name -> holdfast.v1.Holder
-	13, // 35: holdfast.v1.KeyState.kept_for:type_name -> google.protobuf.Duration
-	19, // 36: holdfast.v1.KeyState.waiters:type_name -> holdfast.v1.WaiterInLine
-	37, // [37:37] is the sub-list for method output_type
-	37, // [37:37] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	13, // 0: holdfast.v1.AcquireRequest.mode:type_name -> holdfast.v1.Mode
+	14, // 1: holdfast.v1.AcquireRequest.reentry:type_name -> holdfast.v1.Reentry
+	15, // 2: holdfast.v1.AcquireRequest.lease:type_name -> google.protobuf.Duration
+	15, // 3: holdfast.v1.AcquireRequest.wait:type_name -> google.protobuf.Duration
+	15, // 4: holdfast.v1.AcquireRequest.max_hold:type_name -> google.protobuf.Duration
+	15, // 5: holdfast.v1.AcquireRequest.min_hold:type_name -> google.protobuf.Duration
+	15, // 6: holdfast.v1.AcquireRequest.feed:type_name -> google.protobuf.Duration
+	16, // 7: holdfast.v1.AcquireRequest.ordering:type_name -> holdfast.v1.Ordering
+	15, // 8: holdfast.v1.AcquireRequest.waited_before:type_name -> google.protobuf.Duration
+	17, // 9: holdfast.v1.AcquireResponse.outcome:type_name -> holdfast.v1.Outcome
+	18, // 10: holdfast.v1.AcquireResponse.grant:type_name -> holdfast.v1.Grant
+	19, // 11: holdfast.v1.AcquireResponse.reason:type_name -> holdfast.v1.NotAcquiredReason
+	20, // 12: holdfast.v1.AcquireResponse.holders:type_name -> holdfast.v1.Holder
+	3,  // 13: holdfast.v1.AcquireResponse.cycle:type_name -> holdfast.v1.CycleStep
+	13, // 14: holdfast.v1.KeyAndMode.mode:type_name -> holdfast.v1.Mode
+	4,  // 15: holdfast.v1.AcquireAllRequest.keys:type_name -> holdfast.v1.KeyAndMode
+	14, // 16: holdfast.v1.AcquireAllRequest.reentry:type_name -> holdfast.v1.Reentry
+	15, // 17: holdfast.v1.AcquireAllRequest.lease:type_name -> google.protobuf.Duration
+	15, // 18: holdfast.v1.AcquireAllRequest.wait:type_name -> google.protobuf.Duration
+	15, // 19: holdfast.v1.AcquireAllRequest.max_hold:type_name -> google.protobuf.Duration
+	15, // 20: holdfast.v1.AcquireAllRequest.min_hold:type_name -> google.protobuf.Duration
+	15, // 21: holdfast.v1.AcquireAllRequest.feed:type_name -> google.protobuf.Duration
+	16, // 22: holdfast.v1.AcquireAllRequest.ordering:type_name -> holdfast.v1.Ordering
+	17, // 23: holdfast.v1.AcquireAllResponse.outcome:type_name -> holdfast.v1.Outcome
+	18, // 24: holdfast.v1.AcquireAllResponse.grants:type_name -> holdfast.v1.Grant
+	19, // 25: holdfast.v1.AcquireAllResponse.reason:type_name -> holdfast.v1.NotAcquiredReason
+	20, // 26: holdfast.v1.AcquireAllResponse.holders:type_name -> holdfast.v1.Holder
+	3,  // 27: holdfast.v1.AcquireAllResponse.cycle:type_name -> holdfast.v1.CycleStep
+	15, // 28: holdfast.v1.RenewRequest.lease:type_name -> google.protobuf.Duration
+	15, // 29: holdfast.v1.RenewResponse.lease:type_name -> google.protobuf.Duration
+	15, // 30: holdfast.v1.RenewResponse.waited:type_name -> google.protobuf.Duration
+	15, // 31: holdfast.v1.RenewResponse.max_hold_remaining:type_name -> google.protobuf.Duration
+	15, // 32: holdfast.v1.RenewResponse.safety_margin:type_name -> google.protobuf.Duration
+	13, // 33: holdfast.v1.KeyState.mode:type_name -> holdfast.v1.Mode
+	20, // 34: holdfast.v1.KeyState.holders:type_name -> holdfast.v1.Holder
+	15, // 35: holdfast.v1.KeyState.kept_for:type_name -> google.protobuf.Duration
+	21, // 36: holdfast.v1.KeyState.waiters:type_name -> holdfast.v1.WaiterInLine
+	12, // 37: holdfast.v1.KeyState.blockers:type_name -> holdfast.v1.Blocker
+	0,  // 38: holdfast.v1.Blocker.kind:type_name -> holdfast.v1.BlockerKind
+	15, // 39: holdfast.v1.Blocker.ends_within:type_name -> google.protobuf.Duration
+	40, // [40:40] is the sub-list for method output_type
+	40, // [40:40] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_holdfast_v1_requests_proto_init() }
@@ -1357,13 +1511,14 @@ func file_holdfast_v1_requests_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_holdfast_v1_requests_proto_rawDesc), len(file_holdfast_v1_requests_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   11,
+			NumEnums:      1,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_holdfast_v1_requests_proto_goTypes,
 		DependencyIndexes: file_holdfast_v1_requests_proto_depIdxs,
+		EnumInfos:         file_holdfast_v1_requests_proto_enumTypes,
 		MessageInfos:      file_holdfast_v1_requests_proto_msgTypes,
 	}.Build()
 	File_holdfast_v1_requests_proto = out.File

@@ -682,8 +682,10 @@ type ValidGrant struct {
 	MaxHoldRemaining *durationpb.Duration `protobuf:"bytes,2,opt,name=max_hold_remaining,json=maxHoldRemaining,proto3" json:"max_hold_remaining,omitempty"`
 	MinHoldRemaining *durationpb.Duration `protobuf:"bytes,3,opt,name=min_hold_remaining,json=minHoldRemaining,proto3" json:"min_hold_remaining,omitempty"`
 	Note             string               `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The time since the grant, which Holder.held_for continues from.
+	HeldFor       *durationpb.Duration `protobuf:"bytes,5,opt,name=held_for,json=heldFor,proto3" json:"held_for,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ValidGrant) Reset() {
@@ -742,6 +744,13 @@ func (x *ValidGrant) GetNote() string {
 		return x.Note
 	}
 	return ""
+}
+
+func (x *ValidGrant) GetHeldFor() *durationpb.Duration {
+	if x != nil {
+		return x.HeldFor
+	}
+	return nil
 }
 
 type SessionCommand struct {
@@ -2289,13 +2298,14 @@ const file_holdfast_v1_session_proto_rawDesc = "" +
 	"\x05lease\x18\b \x01(\v2\x19.google.protobuf.DurationR\x05lease\x12\x14\n" +
 	"\x05count\x18\t \x01(\rR\x05count\x12-\n" +
 	"\x05valid\x18\n" +
-	" \x01(\v2\x17.holdfast.v1.ValidGrantR\x05valid\"\xd7\x01\n" +
+	" \x01(\v2\x17.holdfast.v1.ValidGrantR\x05valid\"\x8d\x02\n" +
 	"\n" +
 	"ValidGrant\x12#\n" +
 	"\rfencing_token\x18\x01 \x01(\x03R\ffencingToken\x12G\n" +
 	"\x12max_hold_remaining\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x10maxHoldRemaining\x12G\n" +
 	"\x12min_hold_remaining\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x10minHoldRemaining\x12\x12\n" +
-	"\x04note\x18\x04 \x01(\tR\x04note\"\x85\x04\n" +
+	"\x04note\x18\x04 \x01(\tR\x04note\x124\n" +
+	"\bheld_for\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\aheldFor\"\x85\x04\n" +
 	"\x0eSessionCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\x04R\trequestId\x127\n" +
@@ -2471,52 +2481,53 @@ var file_holdfast_v1_session_proto_depIdxs = []int32{
 	7,  // 12: holdfast.v1.KnownHold.valid:type_name -> holdfast.v1.ValidGrant
 	27, // 13: holdfast.v1.ValidGrant.max_hold_remaining:type_name -> google.protobuf.Duration
 	27, // 14: holdfast.v1.ValidGrant.min_hold_remaining:type_name -> google.protobuf.Duration
-	29, // 15: holdfast.v1.SessionCommand.acquire:type_name -> holdfast.v1.AcquireRequest
-	30, // 16: holdfast.v1.SessionCommand.acquire_all:type_name -> holdfast.v1.AcquireAllRequest
-	31, // 17: holdfast.v1.SessionCommand.renew:type_name -> holdfast.v1.RenewRequest
-	32, // 18: holdfast.v1.SessionCommand.release:type_name -> holdfast.v1.ReleaseRequest
-	9,  // 19: holdfast.v1.SessionCommand.feed:type_name -> holdfast.v1.Feed
-	10, // 20: holdfast.v1.SessionCommand.cancel:type_name -> holdfast.v1.Cancel
-	11, // 21: holdfast.v1.SessionCommand.lost_ack:type_name -> holdfast.v1.LostAck
-	12, // 22: holdfast.v1.SessionCommand.ping:type_name -> holdfast.v1.Ping
-	13, // 23: holdfast.v1.SessionCommand.detach:type_name -> holdfast.v1.Detach
-	15, // 24: holdfast.v1.SessionResponse.events:type_name -> holdfast.v1.SessionEvent
-	16, // 25: holdfast.v1.SessionEvent.opened:type_name -> holdfast.v1.SessionOpened
-	17, // 26: holdfast.v1.SessionEvent.reply:type_name -> holdfast.v1.SessionReply
-	20, // 27: holdfast.v1.SessionEvent.pong:type_name -> holdfast.v1.Pong
-	22, // 28: holdfast.v1.SessionEvent.lost:type_name -> holdfast.v1.Lost
-	23, // 29: holdfast.v1.SessionEvent.contended:type_name -> holdfast.v1.Contended
-	24, // 30: holdfast.v1.SessionEvent.draining:type_name -> holdfast.v1.Draining
-	25, // 31: holdfast.v1.SessionEvent.detached:type_name -> holdfast.v1.Detached
-	26, // 32: holdfast.v1.SessionEvent.health:type_name -> holdfast.v1.Health
-	27, // 33: holdfast.v1.SessionOpened.ttl:type_name -> google.protobuf.Duration
-	27, // 34: holdfast.v1.SessionOpened.lease:type_name -> google.protobuf.Duration
-	27, // 35: holdfast.v1.SessionOpened.safety_margin:type_name -> google.protobuf.Duration
-	27, // 36: holdfast.v1.SessionOpened.min_lease:type_name -> google.protobuf.Duration
-	27, // 37: holdfast.v1.SessionOpened.max_lease:type_name -> google.protobuf.Duration
-	27, // 38: holdfast.v1.SessionOpened.max_wait:type_name -> google.protobuf.Duration
-	27, // 39: holdfast.v1.SessionOpened.default_max_hold:type_name -> google.protobuf.Duration
-	33, // 40: holdfast.v1.SessionOpened.kept:type_name -> holdfast.v1.Grant
-	22, // 41: holdfast.v1.SessionOpened.lost:type_name -> holdfast.v1.Lost
-	34, // 42: holdfast.v1.SessionReply.acquire:type_name -> holdfast.v1.AcquireResponse
-	35, // 43: holdfast.v1.SessionReply.acquire_all:type_name -> holdfast.v1.AcquireAllResponse
-	36, // 44: holdfast.v1.SessionReply.renew:type_name -> holdfast.v1.RenewResponse
-	37, // 45: holdfast.v1.SessionReply.release:type_name -> holdfast.v1.ReleaseResponse
-	18, // 46: holdfast.v1.SessionReply.feed:type_name -> holdfast.v1.FeedReply
-	19, // 47: holdfast.v1.SessionReply.lost_ack:type_name -> holdfast.v1.LostAckReply
-	38, // 48: holdfast.v1.SessionReply.error:type_name -> holdfast.v1.Error
-	27, // 49: holdfast.v1.Pong.valid_for:type_name -> google.protobuf.Duration
-	21, // 50: holdfast.v1.Pong.classes:type_name -> holdfast.v1.LeaseClassValidity
-	27, // 51: holdfast.v1.LeaseClassValidity.valid_for:type_name -> google.protobuf.Duration
-	27, // 52: holdfast.v1.LeaseClassValidity.safety_margin:type_name -> google.protobuf.Duration
-	39, // 53: holdfast.v1.Lost.reason:type_name -> holdfast.v1.LossReason
-	27, // 54: holdfast.v1.Draining.limit:type_name -> google.protobuf.Duration
-	0,  // 55: holdfast.v1.Health.status:type_name -> holdfast.v1.HealthStatus
-	56, // [56:56] is the sub-list for method output_type
-	56, // [56:56] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	27, // 15: holdfast.v1.ValidGrant.held_for:type_name -> google.protobuf.Duration
+	29, // 16: holdfast.v1.SessionCommand.acquire:type_name -> holdfast.v1.AcquireRequest
+	30, // 17: holdfast.v1.SessionCommand.acquire_all:type_name -> holdfast.v1.AcquireAllRequest
+	31, // 18: holdfast.v1.SessionCommand.renew:type_name -> holdfast.v1.RenewRequest
+	32, // 19: holdfast.v1.SessionCommand.release:type_name -> holdfast.v1.ReleaseRequest
+	9,  // 20: holdfast.v1.SessionCommand.feed:type_name -> holdfast.v1.Feed
+	10, // 21: holdfast.v1.SessionCommand.cancel:type_name -> holdfast.v1.Cancel
+	11, // 22: holdfast.v1.SessionCommand.lost_ack:type_name -> holdfast.v1.LostAck
+	12, // 23: holdfast.v1.SessionCommand.ping:type_name -> holdfast.v1.Ping
+	13, // 24: holdfast.v1.SessionCommand.detach:type_name -> holdfast.v1.Detach
+	15, // 25: holdfast.v1.SessionResponse.events:type_name -> holdfast.v1.SessionEvent
+	16, // 26: holdfast.v1.SessionEvent.opened:type_name -> holdfast.v1.SessionOpened
+	17, // 27: holdfast.v1.SessionEvent.reply:type_name -> holdfast.v1.SessionReply
+	20, // 28: holdfast.v1.SessionEvent.pong:type_name -> holdfast.v1.Pong
+	22, // 29: holdfast.v1.SessionEvent.lost:type_name -> holdfast.v1.Lost
+	23, // 30: holdfast.v1.SessionEvent.contended:type_name -> holdfast.v1.Contended
+	24, // 31: holdfast.v1.SessionEvent.draining:type_name -> holdfast.v1.Draining
+	25, // 32: holdfast.v1.SessionEvent.detached:type_name -> holdfast.v1.Detached
+	26, // 33: holdfast.v1.SessionEvent.health:type_name -> holdfast.v1.Health
+	27, // 34: holdfast.v1.SessionOpened.ttl:type_name -> google.protobuf.Duration
+	27, // 35: holdfast.v1.SessionOpened.lease:type_name -> google.protobuf.Duration
+	27, // 36: holdfast.v1.SessionOpened.safety_margin:type_name -> google.protobuf.Duration
+	27, // 37: holdfast.v1.SessionOpened.min_lease:type_name -> google.protobuf.Duration
+	27, // 38: holdfast.v1.SessionOpened.max_lease:type_name -> google.protobuf.Duration
+	27, // 39: holdfast.v1.SessionOpened.max_wait:type_name -> google.protobuf.Duration
+	27, // 40: holdfast.v1.SessionOpened.default_max_hold:type_name -> google.protobuf.Duration
+	33, // 41: holdfast.v1.SessionOpened.kept:type_name -> holdfast.v1.Grant
+	22, // 42: holdfast.v1.SessionOpened.lost:type_name -> holdfast.v1.Lost
+	34, // 43: holdfast.v1.SessionReply.acquire:type_name -> holdfast.v1.AcquireResponse
+	35, // 44: holdfast.v1.SessionReply.acquire_all:type_name -> holdfast.v1.AcquireAllResponse
+	36, // 45: holdfast.v1.SessionReply.renew:type_name -> holdfast.v1.RenewResponse
+	37, // 46: holdfast.v1.SessionReply.release:type_name -> holdfast.v1.ReleaseResponse
+	18, // 47: holdfast.v1.SessionReply.feed:type_name -> holdfast.v1.FeedReply
+	19, // 48: holdfast.v1.SessionReply.lost_ack:type_name -> holdfast.v1.LostAckReply
+	38, // 49: holdfast.v1.SessionReply.error:type_name -> holdfast.v1.Error
+	27, // 50: holdfast.v1.Pong.valid_for:type_name -> google.protobuf.Duration
+	21, // 51: holdfast.v1.Pong.classes:type_name -> holdfast.v1.LeaseClassValidity
+	27, // 52: holdfast.v1.LeaseClassValidity.valid_for:type_name -> google.protobuf.Duration
+	27, // 53: holdfast.v1.LeaseClassValidity.safety_margin:type_name -> google.protobuf.Duration
+	39, // 54: holdfast.v1.Lost.reason:type_name -> holdfast.v1.LossReason
+	27, // 55: holdfast.v1.Draining.limit:type_name -> google.protobuf.Duration
+	0,  // 56: holdfast.v1.Health.status:type_name -> holdfast.v1.HealthStatus
+	57, // [57:57] is the sub-list for method output_type
+	57, // [57:57] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_holdfast_v1_session_proto_init() }

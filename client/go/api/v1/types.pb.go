@@ -1063,9 +1063,13 @@ type Holder struct {
 	Peer       string `protobuf:"bytes,13,opt,name=peer,proto3" json:"peer,omitempty"`
 	// Unset for another program's lock, for a daemon older than 0.2.0, in ForceReleaseResponse, and
 	// if the store has lost the entry or is slow to return it.
-	Client        *ClientInfo `protobuf:"bytes,14,opt,name=client,proto3" json:"client,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Client *ClientInfo `protobuf:"bytes,14,opt,name=client,proto3" json:"client,omitempty"`
+	// The time until the hold ends however it is renewed. Unset: no limit.
+	MaxHoldRemaining *durationpb.Duration `protobuf:"bytes,15,opt,name=max_hold_remaining,json=maxHoldRemaining,proto3" json:"max_hold_remaining,omitempty"`
+	// The time for which the key stays locked even if the hold ends. Unset: none.
+	MinHoldRemaining *durationpb.Duration `protobuf:"bytes,16,opt,name=min_hold_remaining,json=minHoldRemaining,proto3" json:"min_hold_remaining,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Holder) Reset() {
@@ -1196,6 +1200,20 @@ func (x *Holder) GetClient() *ClientInfo {
 	return nil
 }
 
+func (x *Holder) GetMaxHoldRemaining() *durationpb.Duration {
+	if x != nil {
+		return x.MaxHoldRemaining
+	}
+	return nil
+}
+
+func (x *Holder) GetMinHoldRemaining() *durationpb.Duration {
+	if x != nil {
+		return x.MinHoldRemaining
+	}
+	return nil
+}
+
 var File_holdfast_v1_types_proto protoreflect.FileDescriptor
 
 const file_holdfast_v1_types_proto_rawDesc = "" +
@@ -1248,7 +1266,7 @@ const file_holdfast_v1_types_proto_rawDesc = "" +
 	"waitingFor\x129\n" +
 	"\vgives_up_in\x18\a \x01(\v2\x19.google.protobuf.DurationR\tgivesUpIn\x12 \n" +
 	"\vtraceparent\x18\b \x01(\tR\vtraceparent\x12/\n" +
-	"\x06client\x18\t \x01(\v2\x17.holdfast.v1.ClientInfoR\x06client\"\x80\x04\n" +
+	"\x06client\x18\t \x01(\v2\x17.holdfast.v1.ClientInfoR\x06client\"\x92\x05\n" +
 	"\x06Holder\x12+\n" +
 	"\x11owner_fingerprint\x18\x01 \x01(\tR\x10ownerFingerprint\x12\x17\n" +
 	"\ahold_id\x18\x02 \x01(\tR\x06holdId\x12%\n" +
@@ -1268,7 +1286,9 @@ const file_holdfast_v1_types_proto_rawDesc = "" +
 	"\vclient_name\x18\f \x01(\tR\n" +
 	"clientName\x12\x12\n" +
 	"\x04peer\x18\r \x01(\tR\x04peer\x12/\n" +
-	"\x06client\x18\x0e \x01(\v2\x17.holdfast.v1.ClientInfoR\x06client*R\n" +
+	"\x06client\x18\x0e \x01(\v2\x17.holdfast.v1.ClientInfoR\x06client\x12G\n" +
+	"\x12max_hold_remaining\x18\x0f \x01(\v2\x19.google.protobuf.DurationR\x10maxHoldRemaining\x12G\n" +
+	"\x12min_hold_remaining\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\x10minHoldRemaining*R\n" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eMODE_EXCLUSIVE\x10\x01\x12\x0f\n" +
@@ -1379,11 +1399,13 @@ var file_holdfast_v1_types_proto_depIdxs = []int32{
 	12, // 13: holdfast.v1.Holder.held_for:type_name -> google.protobuf.Duration
 	12, // 14: holdfast.v1.Holder.expires_in:type_name -> google.protobuf.Duration
 	9,  // 15: holdfast.v1.Holder.client:type_name -> holdfast.v1.ClientInfo
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	12, // 16: holdfast.v1.Holder.max_hold_remaining:type_name -> google.protobuf.Duration
+	12, // 17: holdfast.v1.Holder.min_hold_remaining:type_name -> google.protobuf.Duration
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_holdfast_v1_types_proto_init() }

@@ -22,11 +22,11 @@ Chains = dict[Chain, dict[str, list["Claim"]]]
 class Hold:
     """One owner's share of one key. It copies the grant's fields, because a grant keeps its whole batch alive."""
 
-    def __init__(self, grant: Grant, request: Request, validity: HoldValidity) -> None:
+    def __init__(self, grant: Grant, request: Request, validity: HoldValidity, now: float) -> None:
         self.id, self.namespace, self.key = grant.hold_id, grant.namespace, grant.key
         self.owner, self.mode, self.token = grant.owner, grant.mode, grant.fencing_token
         self.limit, self.note, self.validity = request.limit, request.message.note, validity
-        self.min_hold_until = 0.0
+        self.granted_at, self.min_hold_until = now, 0.0
         self.warn_at = math.inf  # that the default max hold is near
         self.lease = self.feed = 0.0  # the longest lease requested, and the first progress heartbeat
         self.claims: dict[Claim, None] = {}
@@ -59,6 +59,7 @@ class Hold:
         set_seconds(known.feed, self.feed)
         if self.grants and not self.loss and now < self.validity.until:
             known.valid.fencing_token, known.valid.note = self.token, self.note
+            set_seconds(known.valid.held_for, max(now - self.granted_at, 0))
             if self.validity.hard_until < math.inf:
                 set_seconds(known.valid.max_hold_remaining, self.validity.hard_until - now)
             if self.min_hold_until > now:
@@ -160,7 +161,7 @@ class HoldTable:
             if hold := self.by_id.get(grant.hold_id) or self.overdue.get(grant.hold_id):
                 hold.validity.regrant(sent, now, grant)
             else:
-                hold = Hold(grant, request, HoldValidity(sent, now, grant))
+                hold = Hold(grant, request, HoldValidity(sent, now, grant), now)
                 self.by_id[hold.id] = self.by_owner[hold.owner, hold.key] = hold
                 if self._default_max_hold and grant.hold_count == 1 and not request.message.HasField("max_hold"):
                     hold.warn_at = hold.validity.hard_until - self._default_max_hold / 5

@@ -40,6 +40,7 @@ void RecentChanges::Note(const StoreRequest& request, const decltype(StoreReply:
     Lease lease{op, sent + granted->lease_remaining, sent};
     lease.take.hold.hold_id = granted->hold_id;
     lease.take.mode = granted->mode;
+    lease.granted = sent - std::min(granted->held_for, sent - BootTime());
     lease.take.operation = operation::Reclaim{granted->token, granted->hold_count};
     NoteLease(std::move(lease));
   } else if (const auto* renewed = std::get_if<Renewed>(&result)) {
@@ -57,7 +58,10 @@ void RecentChanges::NoteLease(Lease lease) {
   const std::string hold_id = lease.take.hold.hold_id;
   const auto [it, is_new] = leases_.try_emplace(hold_id, std::move(lease));
   if (!is_new) {
-    if (lease.take.is<operation::Reclaim>()) it->second.take = std::move(lease.take);
+    if (lease.take.is<operation::Reclaim>()) {
+      it->second.take = std::move(lease.take);
+      it->second.granted = lease.granted;
+    }
     it->second.end = std::max(it->second.end, lease.end);
     it->second.changed = changed;
   }
@@ -93,6 +97,7 @@ RecentChanges::ToRepeat RecentChanges::Take(BootTime since, BootTime now) {
     RenewOp renewal{lease.take.hold, lease.end - now, lease.take.mode};
     if (lease.take.is<operation::Reclaim>()) {
       lease.take.lease = renewal.lease;
+      lease.take.held_for = now - lease.granted;
       out.changes.push_back({std::move(lease.take), lease.end});
     }
     out.changes.push_back({std::move(renewal), lease.end});

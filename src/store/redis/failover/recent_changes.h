@@ -48,6 +48,7 @@ class RecentChanges {
     AcquireOp take;  // with a reclaim where it was granted here; else only `hold` and `mode` count
     BootTime end;
     BootTime changed;
+    BootTime granted = {};
   };
 
   void NoteLease(Lease lease);

@@ -47,6 +47,7 @@ enum State : int64_t {
   kFree = 0,
   kHeld = 1,
   kKeptBack = 2,  // nobody has it, and nobody may yet
+  kReserved = 3,  // as kKeptBack, for a waiter
 };
 }  // namespace look
 
@@ -83,9 +84,10 @@ enum Cell : size_t {
   kMoreFit,      // others may join
   kOthersFirst,  // somebody else is first in line
   kRevoked,      // a LossReason, or 0
+  kHeldFor,      // ms
   kCells
 };
-inline constexpr absl::string_view kShape = "nksnnttbmbbn";
+inline constexpr absl::string_view kShape = "nksnnttbmbbnt";
 }  // namespace granted_row
 
 namespace busy_row {
@@ -172,12 +174,13 @@ enum Cell : size_t {
   kLimit,
   kHolds,  // how many there are
   kMore,   // after whom to go on; empty: that was all
+  kKeptPermits,
   kCells,
   kLine = kCells,  // places; of one key alone
   kCellsWithLine
 };
-inline constexpr absl::string_view kShape = "nktamnns";
-inline constexpr absl::string_view kShapeWithLine = "nktamnnsa";
+inline constexpr absl::string_view kShape = "nktamnnsn";
+inline constexpr absl::string_view kShapeWithLine = "nktamnnsna";
 }  // namespace report_row
 
 namespace holder_row {  // it has no code
@@ -187,13 +190,16 @@ enum Cell : size_t {
   kSession,
   kCount,
   kNote,
-  kHeldFor,    // ms; -1: unknown
-  kExpiresIn,  // ms; -1: never
-  kForeign,    // a program that uses the layout directly
-  kToken,      // the number of a permit, or 0
+  kHeldFor,       // ms; -1: unknown
+  kExpiresIn,     // ms; -1: never
+  kForeign,       // a program that uses the layout directly
+  kToken,         // the number of a permit, or 0
+  kMaxHoldLeft,   // ms; -1: none
+  kMinHoldLeft,   // ms
+  kReleaseDelay,  // ms
   kCells
 };
-inline constexpr absl::string_view kShape = "sssnsttbk";
+inline constexpr absl::string_view kShape = "sssnsttbkttt";
 }  // namespace holder_row
 
 namespace opened_slot_row {  // of open_slot.lua

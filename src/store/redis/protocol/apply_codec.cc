@@ -56,6 +56,7 @@ Options OptionsOf(const AcquireOp& op) {
   if (op.release_delay > absl::ZeroDuration()) {
     options.emplace_back("delay", Millis(op.release_delay));
   }
+  if (op.held_for > absl::ZeroDuration()) options.emplace_back("age", Millis(op.held_for));
   if (const operation::Attempt* attempt = op.attempt()) AddAttempt(op, *attempt, options);
   if (const auto* reclaim = op.as<operation::Reclaim>()) AddReclaim(*reclaim, options);
   return options;

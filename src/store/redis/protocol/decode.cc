@@ -51,7 +51,8 @@ std::optional<std::vector<HolderState>> DecodeHolders(const redisReply& rows, Mo
     if (!HasCells(row, kShape)) return std::nullopt;
     holders.push_back({Text(row, kOwner), Text(row, kHoldId), Text(row, kSession), mode,
                        Count(row, kCount), Text(row, kNote), Span(row, kHeldFor),
-                       Span(row, kExpiresIn), Flag(row, kForeign), Int(row, kToken)});
+                       Span(row, kExpiresIn), Flag(row, kForeign), Int(row, kToken),
+                       Span(row, kMaxHoldLeft), Span(row, kMinHoldLeft), Span(row, kReleaseDelay)});
   }
   return holders;
 }
@@ -128,7 +129,8 @@ Result DecodeGranted(const redisReply& row) {
                  ModeAt(row, kMode),
                  Flag(row, kMoreFit),
                  Flag(row, kOthersFirst),
-                 revoked};
+                 revoked,
+                 Span(row, kHeldFor)};
 }
 
 Result DecodeBusy(const redisReply& row) {
@@ -324,6 +326,8 @@ LookedAt DecodeReport(const redisReply& reply, KeyName name, std::string* more) 
   report.mode = ModeAt(reply, kMode);
   report.limit = Count(reply, kLimit);
   report.holds = Count(reply, kHolds);
+  report.reserved = ReplyCode(reply) == look::kReserved;
+  report.kept_permits = Count(reply, kKeptPermits);
   auto holders = DecodeHolders(*reply.element[kHolders], report.mode);
   if (!holders.has_value()) return Unexpected(reply);
   report.holders = *std::move(holders);

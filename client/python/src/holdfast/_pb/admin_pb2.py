@@ -16,7 +16,7 @@ from google.protobuf import duration_pb2 as google_dot_protobuf_dot_duration__pb
 from . import types_pb2 as holdfast_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = POOL.AddSerializedFile(b'\n\x17holdfast/v1/admin.proto\x12\x0bholdfast.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17holdfast/v1/types.proto\"g\n\x13\x46orceReleaseRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\x12\x0f\n\x07hold_id\x18\x03 \x01(\t\x12\x11\n\timmediate\x18\x04 \x01(\x08\x12\x0c\n\x04note\x18\x05 \x01(\t\"\x95\x01\n\x14\x46orceReleaseResponse\x12\r\n\x05\x65nded\x18\x01 \x01(\r\x12.\n\x0b\x66ree_within\x18\x02 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x18\n\x10overlap_possible\x18\x03 \x01(\x08\x12$\n\x07holders\x18\x04 \x03(\x0b\x32\x13.holdfast.v1.Holder\"\x15\n\x13ListSessionsRequest\"\xb3\x02\n\x0bSessionInfo\x12\x12\n\nsession_id\x18\x01 \x01(\t\x12\x13\n\x0b\x63lient_name\x18\x02 \x01(\t\x12\x11\n\tprincipal\x18\x03 \x01(\t\x12\x0c\n\x04peer\x18\x04 \x01(\t\x12&\n\x03\x61ge\x18\x05 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x32\n\x0fsince_last_ping\x18\x06 \x01(\x0b\x32\x19.google.protobuf.Duration\x12&\n\x03ttl\x18\x07 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\r\n\x05holds\x18\x08 \x01(\r\x12\x0f\n\x07waiting\x18\t \x01(\r\x12\x11\n\tconnected\x18\n \x01(\x08\x12\x0f\n\x07\x63losing\x18\x0b \x01(\x08\x12\x12\n\ncredential\x18\x0c \x01(\t\"B\n\x14ListSessionsResponse\x12*\n\x08sessions\x18\x01 \x03(\x0b\x32\x18.holdfast.v1.SessionInfo\"\x14\n\x12ListDaemonsRequest\"\x86\x03\n\nDaemonInfo\x12\x11\n\tdaemon_id\x18\x01 \x01(\t\x12\'\n\x05state\x18\x02 \x01(\x0e\x32\x18.holdfast.v1.DaemonState\x12\x0c\n\x04host\x18\x03 \x01(\t\x12\x0b\n\x03pid\x18\x04 \x01(\r\x12\x0f\n\x07version\x18\x05 \x01(\t\x12\x15\n\radmin_address\x18\x06 \x01(\t\x12\x37\n\x08settings\x18\x07 \x03(\x0b\x32%.holdfast.v1.DaemonInfo.SettingsEntry\x12\x10\n\x08sessions\x18\x08 \x01(\r\x12\r\n\x05holds\x18\t \x01(\r\x12\x0f\n\x07waiters\x18\n \x01(\r\x12)\n\x06uptime\x18\x0b \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x32\n\x0fsince_heartbeat\x18\x0c \x01(\x0b\x32\x19.google.protobuf.Duration\x1a/\n\rSettingsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"e\n\x13ListDaemonsResponse\x12(\n\x07\x64\x61\x65mons\x18\x01 \x03(\x0b\x32\x17.holdfast.v1.DaemonInfo\x12\x11\n\tdaemon_id\x18\x02 \x01(\t\x12\x11\n\ttruncated\x18\x03 \x01(\x08\"7\n\x13\x43loseSessionRequest\x12\x12\n\nsession_id\x18\x01 \x01(\t\x12\x0c\n\x04note\x18\x02 \x01(\t\"U\n\x14\x43loseSessionResponse\x12\r\n\x05\x65nded\x18\x01 \x01(\r\x12.\n\x0b\x66ree_within\x18\x02 \x01(\x0b\x32\x19.google.protobuf.Duration\"F\n\x0c\x44rainRequest\x12(\n\x05limit\x18\x01 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x0c\n\x04note\x18\x02 \x01(\t\"\x0f\n\rDrainResponse\"\x1f\n\x0f\x45ndGraceRequest\x12\x0c\n\x04note\x18\x01 \x01(\t\"\x12\n\x10\x45ndGraceResponse\"1\n\x0f\x44iagnoseRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\"}\n\x07\x46inding\x12\'\n\x08severity\x18\x01 \x01(\x0e\x32\x15.holdfast.v1.Severity\x12\r\n\x05\x63heck\x18\x02 \x01(\t\x12\x0f\n\x07message\x18\x03 \x01(\t\x12\x0f\n\x07subject\x18\x04 \x01(\t\x12\x0b\n\x03why\x18\x05 \x01(\t\x12\x0b\n\x03\x66ix\x18\x06 \x01(\t\"^\n\x10\x44iagnoseResponse\x12\x11\n\tdaemon_id\x18\x01 \x01(\t\x12\x0f\n\x07version\x18\x02 \x01(\t\x12&\n\x08\x66indings\x18\x03 \x03(\x0b\x32\x14.holdfast.v1.Finding*\x91\x01\n\x0b\x44\x61\x65monState\x12\x1c\n\x18\x44\x41\x45MON_STATE_UNSPECIFIED\x10\x00\x12\x18\n\x14\x44\x41\x45MON_STATE_RUNNING\x10\x01\x12\x19\n\x15\x44\x41\x45MON_STATE_DRAINING\x10\x02\x12\x18\n\x14\x44\x41\x45MON_STATE_STOPPED\x10\x03\x12\x15\n\x11\x44\x41\x45MON_STATE_DEAD\x10\x04*u\n\x08Severity\x12\x18\n\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x0f\n\x0bSEVERITY_OK\x10\x01\x12\x14\n\x10SEVERITY_WARNING\x10\x02\x12\x12\n\x0eSEVERITY_ERROR\x10\x03\x12\x14\n\x10SEVERITY_SKIPPED\x10\x04\x32\xb3\x04\n\x0c\x41\x64minService\x12S\n\x0c\x46orceRelease\x12 .holdfast.v1.ForceReleaseRequest\x1a!.holdfast.v1.ForceReleaseResponse\x12U\n\x0cListSessions\x12 .holdfast.v1.ListSessionsRequest\x1a!.holdfast.v1.ListSessionsResponse0\x01\x12P\n\x0bListDaemons\x12\x1f.holdfast.v1.ListDaemonsRequest\x1a .holdfast.v1.ListDaemonsResponse\x12S\n\x0c\x43loseSession\x12 .holdfast.v1.CloseSessionRequest\x1a!.holdfast.v1.CloseSessionResponse\x12>\n\x05\x44rain\x12\x19.holdfast.v1.DrainRequest\x1a\x1a.holdfast.v1.DrainResponse\x12G\n\x08\x45ndGrace\x12\x1c.holdfast.v1.EndGraceRequest\x1a\x1d.holdfast.v1.EndGraceResponse\x12G\n\x08\x44iagnose\x12\x1c.holdfast.v1.DiagnoseRequest\x1a\x1d.holdfast.v1.DiagnoseResponseB-Z+holdfast.example/holdfast/api/v1;holdfastv1b\x06proto3')
+DESCRIPTOR = POOL.AddSerializedFile(b'\n\x17holdfast/v1/admin.proto\x12\x0bholdfast.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17holdfast/v1/types.proto\"g\n\x13\x46orceReleaseRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\x12\x0f\n\x07hold_id\x18\x03 \x01(\t\x12\x11\n\timmediate\x18\x04 \x01(\x08\x12\x0c\n\x04note\x18\x05 \x01(\t\"\x95\x01\n\x14\x46orceReleaseResponse\x12\r\n\x05\x65nded\x18\x01 \x01(\r\x12.\n\x0b\x66ree_within\x18\x02 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x18\n\x10overlap_possible\x18\x03 \x01(\x08\x12$\n\x07holders\x18\x04 \x03(\x0b\x32\x13.holdfast.v1.Holder\"\x15\n\x13ListSessionsRequest\"\xb7\x03\n\x0bSessionInfo\x12\x12\n\nsession_id\x18\x01 \x01(\t\x12\x13\n\x0b\x63lient_name\x18\x02 \x01(\t\x12\x11\n\tprincipal\x18\x03 \x01(\t\x12\x0c\n\x04peer\x18\x04 \x01(\t\x12&\n\x03\x61ge\x18\x05 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x32\n\x0fsince_last_ping\x18\x06 \x01(\x0b\x32\x19.google.protobuf.Duration\x12&\n\x03ttl\x18\x07 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\r\n\x05holds\x18\x08 \x01(\r\x12\x0f\n\x07waiting\x18\t \x01(\r\x12\x11\n\tconnected\x18\n \x01(\x08\x12\x0f\n\x07\x63losing\x18\x0b \x01(\x08\x12\x12\n\ncredential\x18\x0c \x01(\t\x12\'\n\x06\x63lient\x18\r \x01(\x0b\x32\x17.holdfast.v1.ClientInfo\x12*\n\theld_keys\x18\x0e \x03(\x0b\x32\x17.holdfast.v1.SessionKey\x12-\n\x0c\x61waited_keys\x18\x0f \x03(\x0b\x32\x17.holdfast.v1.SessionKey\",\n\nSessionKey\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\"B\n\x14ListSessionsResponse\x12*\n\x08sessions\x18\x01 \x03(\x0b\x32\x18.holdfast.v1.SessionInfo\"\x14\n\x12ListDaemonsRequest\"\x86\x03\n\nDaemonInfo\x12\x11\n\tdaemon_id\x18\x01 \x01(\t\x12\'\n\x05state\x18\x02 \x01(\x0e\x32\x18.holdfast.v1.DaemonState\x12\x0c\n\x04host\x18\x03 \x01(\t\x12\x0b\n\x03pid\x18\x04 \x01(\r\x12\x0f\n\x07version\x18\x05 \x01(\t\x12\x15\n\radmin_address\x18\x06 \x01(\t\x12\x37\n\x08settings\x18\x07 \x03(\x0b\x32%.holdfast.v1.DaemonInfo.SettingsEntry\x12\x10\n\x08sessions\x18\x08 \x01(\r\x12\r\n\x05holds\x18\t \x01(\r\x12\x0f\n\x07waiters\x18\n \x01(\r\x12)\n\x06uptime\x18\x0b \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x32\n\x0fsince_heartbeat\x18\x0c \x01(\x0b\x32\x19.google.protobuf.Duration\x1a/\n\rSettingsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"e\n\x13ListDaemonsResponse\x12(\n\x07\x64\x61\x65mons\x18\x01 \x03(\x0b\x32\x17.holdfast.v1.DaemonInfo\x12\x11\n\tdaemon_id\x18\x02 \x01(\t\x12\x11\n\ttruncated\x18\x03 \x01(\x08\"7\n\x13\x43loseSessionRequest\x12\x12\n\nsession_id\x18\x01 \x01(\t\x12\x0c\n\x04note\x18\x02 \x01(\t\"U\n\x14\x43loseSessionResponse\x12\r\n\x05\x65nded\x18\x01 \x01(\r\x12.\n\x0b\x66ree_within\x18\x02 \x01(\x0b\x32\x19.google.protobuf.Duration\"F\n\x0c\x44rainRequest\x12(\n\x05limit\x18\x01 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x0c\n\x04note\x18\x02 \x01(\t\"\x0f\n\rDrainResponse\"\x1f\n\x0f\x45ndGraceRequest\x12\x0c\n\x04note\x18\x01 \x01(\t\"\x12\n\x10\x45ndGraceResponse\"1\n\x0f\x44iagnoseRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\"}\n\x07\x46inding\x12\'\n\x08severity\x18\x01 \x01(\x0e\x32\x15.holdfast.v1.Severity\x12\r\n\x05\x63heck\x18\x02 \x01(\t\x12\x0f\n\x07message\x18\x03 \x01(\t\x12\x0f\n\x07subject\x18\x04 \x01(\t\x12\x0b\n\x03why\x18\x05 \x01(\t\x12\x0b\n\x03\x66ix\x18\x06 \x01(\t\"^\n\x10\x44iagnoseResponse\x12\x11\n\tdaemon_id\x18\x01 \x01(\t\x12\x0f\n\x07version\x18\x02 \x01(\t\x12&\n\x08\x66indings\x18\x03 \x03(\x0b\x32\x14.holdfast.v1.Finding*\x91\x01\n\x0b\x44\x61\x65monState\x12\x1c\n\x18\x44\x41\x45MON_STATE_UNSPECIFIED\x10\x00\x12\x18\n\x14\x44\x41\x45MON_STATE_RUNNING\x10\x01\x12\x19\n\x15\x44\x41\x45MON_STATE_DRAINING\x10\x02\x12\x18\n\x14\x44\x41\x45MON_STATE_STOPPED\x10\x03\x12\x15\n\x11\x44\x41\x45MON_STATE_DEAD\x10\x04*u\n\x08Severity\x12\x18\n\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x0f\n\x0bSEVERITY_OK\x10\x01\x12\x14\n\x10SEVERITY_WARNING\x10\x02\x12\x12\n\x0eSEVERITY_ERROR\x10\x03\x12\x14\n\x10SEVERITY_SKIPPED\x10\x04\x32\xb3\x04\n\x0c\x41\x64minService\x12S\n\x0c\x46orceRelease\x12 .holdfast.v1.ForceReleaseRequest\x1a!.holdfast.v1.ForceReleaseResponse\x12U\n\x0cListSessions\x12 .holdfast.v1.ListSessionsRequest\x1a!.holdfast.v1.ListSessionsResponse0\x01\x12P\n\x0bListDaemons\x12\x1f.holdfast.v1.ListDaemonsRequest\x1a .holdfast.v1.ListDaemonsResponse\x12S\n\x0c\x43loseSession\x12 .holdfast.v1.CloseSessionRequest\x1a!.holdfast.v1.CloseSessionResponse\x12>\n\x05\x44rain\x12\x19.holdfast.v1.DrainRequest\x1a\x1a.holdfast.v1.DrainResponse\x12G\n\x08\x45ndGrace\x12\x1c.holdfast.v1.EndGraceRequest\x1a\x1d.holdfast.v1.EndGraceResponse\x12G\n\x08\x44iagnose\x12\x1c.holdfast.v1.DiagnoseRequest\x1a\x1d.holdfast.v1.DiagnoseResponseB-Z+holdfast.example/holdfast/api/v1;holdfastv1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'holdfast._pb.admin_pb2', globals())
@@ -26,10 +26,10 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   DESCRIPTOR._serialized_options = b'Z+holdfast.example/holdfast/api/v1;holdfastv1'
   _DAEMONINFO_SETTINGSENTRY._options = None
   _DAEMONINFO_SETTINGSENTRY._serialized_options = b'8\001'
-  _DAEMONSTATE._serialized_start=1834
-  _DAEMONSTATE._serialized_end=1979
-  _SEVERITY._serialized_start=1981
-  _SEVERITY._serialized_end=2098
+  _DAEMONSTATE._serialized_start=2012
+  _DAEMONSTATE._serialized_end=2157
+  _SEVERITY._serialized_start=2159
+  _SEVERITY._serialized_end=2276
   _FORCERELEASEREQUEST._serialized_start=97
   _FORCERELEASEREQUEST._serialized_end=200
   _FORCERELEASERESPONSE._serialized_start=203
@@ -37,35 +37,37 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _LISTSESSIONSREQUEST._serialized_start=354
   _LISTSESSIONSREQUEST._serialized_end=375
   _SESSIONINFO._serialized_start=378
-  _SESSIONINFO._serialized_end=685
-  _LISTSESSIONSRESPONSE._serialized_start=687
-  _LISTSESSIONSRESPONSE._serialized_end=753
-  _LISTDAEMONSREQUEST._serialized_start=755
-  _LISTDAEMONSREQUEST._serialized_end=775
-  _DAEMONINFO._serialized_start=778
-  _DAEMONINFO._serialized_end=1168
-  _DAEMONINFO_SETTINGSENTRY._serialized_start=1121
-  _DAEMONINFO_SETTINGSENTRY._serialized_end=1168
-  _LISTDAEMONSRESPONSE._serialized_start=1170
-  _LISTDAEMONSRESPONSE._serialized_end=1271
-  _CLOSESESSIONREQUEST._serialized_start=1273
-  _CLOSESESSIONREQUEST._serialized_end=1328
-  _CLOSESESSIONRESPONSE._serialized_start=1330
-  _CLOSESESSIONRESPONSE._serialized_end=1415
-  _DRAINREQUEST._serialized_start=1417
-  _DRAINREQUEST._serialized_end=1487
-  _DRAINRESPONSE._serialized_start=1489
-  _DRAINRESPONSE._serialized_end=1504
-  _ENDGRACEREQUEST._serialized_start=1506
-  _ENDGRACEREQUEST._serialized_end=1537
-  _ENDGRACERESPONSE._serialized_start=1539
-  _ENDGRACERESPONSE._serialized_end=1557
-  _DIAGNOSEREQUEST._serialized_start=1559
-  _DIAGNOSEREQUEST._serialized_end=1608
-  _FINDING._serialized_start=1610
-  _FINDING._serialized_end=1735
-  _DIAGNOSERESPONSE._serialized_start=1737
-  _DIAGNOSERESPONSE._serialized_end=1831
-  _ADMINSERVICE._serialized_start=2101
-  _ADMINSERVICE._serialized_end=2664
+  _SESSIONINFO._serialized_end=817
+  _SESSIONKEY._serialized_start=819
+  _SESSIONKEY._serialized_end=863
+  _LISTSESSIONSRESPONSE._serialized_start=865
+  _LISTSESSIONSRESPONSE._serialized_end=931
+  _LISTDAEMONSREQUEST._serialized_start=933
+  _LISTDAEMONSREQUEST._serialized_end=953
+  _DAEMONINFO._serialized_start=956
+  _DAEMONINFO._serialized_end=1346
+  _DAEMONINFO_SETTINGSENTRY._serialized_start=1299
+  _DAEMONINFO_SETTINGSENTRY._serialized_end=1346
+  _LISTDAEMONSRESPONSE._serialized_start=1348
+  _LISTDAEMONSRESPONSE._serialized_end=1449
+  _CLOSESESSIONREQUEST._serialized_start=1451
+  _CLOSESESSIONREQUEST._serialized_end=1506
+  _CLOSESESSIONRESPONSE._serialized_start=1508
+  _CLOSESESSIONRESPONSE._serialized_end=1593
+  _DRAINREQUEST._serialized_start=1595
+  _DRAINREQUEST._serialized_end=1665
+  _DRAINRESPONSE._serialized_start=1667
+  _DRAINRESPONSE._serialized_end=1682
+  _ENDGRACEREQUEST._serialized_start=1684
+  _ENDGRACEREQUEST._serialized_end=1715
+  _ENDGRACERESPONSE._serialized_start=1717
+  _ENDGRACERESPONSE._serialized_end=1735
+  _DIAGNOSEREQUEST._serialized_start=1737
+  _DIAGNOSEREQUEST._serialized_end=1786
+  _FINDING._serialized_start=1788
+  _FINDING._serialized_end=1913
+  _DIAGNOSERESPONSE._serialized_start=1915
+  _DIAGNOSERESPONSE._serialized_end=2009
+  _ADMINSERVICE._serialized_start=2279
+  _ADMINSERVICE._serialized_end=2842
 # @@protoc_insertion_point(module_scope)

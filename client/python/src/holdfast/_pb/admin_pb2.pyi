@@ -177,12 +177,15 @@ class ListSessionsResponse(_message.Message):
     def __init__(self, sessions: _Optional[_Iterable[_Union[SessionInfo, _Mapping]]] = ...) -> None: ...
 
 class SessionInfo(_message.Message):
-    __slots__ = ["age", "client_name", "closing", "connected", "credential", "holds", "peer", "principal", "session_id", "since_last_ping", "ttl", "waiting"]
+    __slots__ = ["age", "awaited_keys", "client", "client_name", "closing", "connected", "credential", "held_keys", "holds", "peer", "principal", "session_id", "since_last_ping", "ttl", "waiting"]
     AGE_FIELD_NUMBER: _ClassVar[int]
+    AWAITED_KEYS_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_FIELD_NUMBER: _ClassVar[int]
     CLIENT_NAME_FIELD_NUMBER: _ClassVar[int]
     CLOSING_FIELD_NUMBER: _ClassVar[int]
     CONNECTED_FIELD_NUMBER: _ClassVar[int]
     CREDENTIAL_FIELD_NUMBER: _ClassVar[int]
+    HELD_KEYS_FIELD_NUMBER: _ClassVar[int]
     HOLDS_FIELD_NUMBER: _ClassVar[int]
     PEER_FIELD_NUMBER: _ClassVar[int]
     PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
@@ -191,10 +194,13 @@ class SessionInfo(_message.Message):
     TTL_FIELD_NUMBER: _ClassVar[int]
     WAITING_FIELD_NUMBER: _ClassVar[int]
     age: _duration_pb2.Duration
+    awaited_keys: _containers.RepeatedCompositeFieldContainer[SessionKey]
+    client: _types_pb2.ClientInfo
     client_name: str
     closing: bool
     connected: bool
     credential: str
+    held_keys: _containers.RepeatedCompositeFieldContainer[SessionKey]
     holds: int
     peer: str
     principal: str
@@ -202,7 +208,15 @@ class SessionInfo(_message.Message):
     since_last_ping: _duration_pb2.Duration
     ttl: _duration_pb2.Duration
     waiting: int
-    def __init__(self, session_id: _Optional[str] = ..., client_name: _Optional[str] = ..., principal: _Optional[str] = ..., peer: _Optional[str] = ..., age: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., since_last_ping: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., ttl: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., holds: _Optional[int] = ..., waiting: _Optional[int] = ..., connected: bool = ..., closing: bool = ..., credential: _Optional[str] = ...) -> None: ...
+    def __init__(self, session_id: _Optional[str] = ..., client_name: _Optional[str] = ..., principal: _Optional[str] = ..., peer: _Optional[str] = ..., age: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., since_last_ping: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., ttl: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., holds: _Optional[int] = ..., waiting: _Optional[int] = ..., connected: bool = ..., closing: bool = ..., credential: _Optional[str] = ..., client: _Optional[_Union[_types_pb2.ClientInfo, _Mapping]] = ..., held_keys: _Optional[_Iterable[_Union[SessionKey, _Mapping]]] = ..., awaited_keys: _Optional[_Iterable[_Union[SessionKey, _Mapping]]] = ...) -> None: ...
+
+class SessionKey(_message.Message):
+    __slots__ = ["key", "namespace"]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    NAMESPACE_FIELD_NUMBER: _ClassVar[int]
+    key: str
+    namespace: str
+    def __init__(self, namespace: _Optional[str] = ..., key: _Optional[str] = ...) -> None: ...
 
 class DaemonState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []

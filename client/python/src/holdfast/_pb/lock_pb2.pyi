@@ -93,12 +93,14 @@ class InspectResponse(_message.Message):
     def __init__(self, state: _Optional[_Union[_requests_pb2.KeyState, _Mapping]] = ..., history: _Optional[_Iterable[_Union[HistoryEvent, _Mapping]]] = ...) -> None: ...
 
 class ListRequest(_message.Message):
-    __slots__ = ["namespace", "prefix"]
+    __slots__ = ["include_awaited", "namespace", "prefix"]
+    INCLUDE_AWAITED_FIELD_NUMBER: _ClassVar[int]
     NAMESPACE_FIELD_NUMBER: _ClassVar[int]
     PREFIX_FIELD_NUMBER: _ClassVar[int]
+    include_awaited: bool
     namespace: str
     prefix: str
-    def __init__(self, namespace: _Optional[str] = ..., prefix: _Optional[str] = ...) -> None: ...
+    def __init__(self, namespace: _Optional[str] = ..., prefix: _Optional[str] = ..., include_awaited: bool = ...) -> None: ...
 
 class ListResponse(_message.Message):
     __slots__ = ["keys"]

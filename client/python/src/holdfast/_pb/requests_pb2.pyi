@@ -2,10 +2,17 @@
 from google.protobuf import duration_pb2 as _duration_pb2
 from . import types_pb2 as _types_pb2
 from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
 
+BLOCKER_KIND_GRACE_PERIOD: BlockerKind
+BLOCKER_KIND_HELD: BlockerKind
+BLOCKER_KIND_KEPT: BlockerKind
+BLOCKER_KIND_PINNED: BlockerKind
+BLOCKER_KIND_RESERVED: BlockerKind
+BLOCKER_KIND_UNSPECIFIED: BlockerKind
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class AcquireAllRequest(_message.Message):
@@ -116,6 +123,16 @@ class AcquireResponse(_message.Message):
     reason: _types_pb2.NotAcquiredReason
     def __init__(self, outcome: _Optional[_Union[_types_pb2.Outcome, str]] = ..., grant: _Optional[_Union[_types_pb2.Grant, _Mapping]] = ..., reason: _Optional[_Union[_types_pb2.NotAcquiredReason, str]] = ..., holders: _Optional[_Iterable[_Union[_types_pb2.Holder, _Mapping]]] = ..., queue_length: _Optional[int] = ..., cycle: _Optional[_Iterable[_Union[CycleStep, _Mapping]]] = ..., holders_hidden: bool = ...) -> None: ...
 
+class Blocker(_message.Message):
+    __slots__ = ["ends_within", "kind", "message"]
+    ENDS_WITHIN_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    ends_within: _duration_pb2.Duration
+    kind: BlockerKind
+    message: str
+    def __init__(self, kind: _Optional[_Union[BlockerKind, str]] = ..., ends_within: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., message: _Optional[str] = ...) -> None: ...
+
 class CycleStep(_message.Message):
     __slots__ = ["key", "namespace", "note", "owner_fingerprint"]
     KEY_FIELD_NUMBER: _ClassVar[int]
@@ -139,7 +156,8 @@ class KeyAndMode(_message.Message):
     def __init__(self, key: _Optional[str] = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., limit: _Optional[int] = ...) -> None: ...
 
 class KeyState(_message.Message):
-    __slots__ = ["fencing_token", "free", "holder_count", "holders", "kept_for", "key", "limit", "mode", "pinned", "queue_length", "waiters"]
+    __slots__ = ["blockers", "fencing_token", "free", "holder_count", "holders", "kept_for", "key", "limit", "mode", "pinned", "queue_length", "waiters"]
+    BLOCKERS_FIELD_NUMBER: _ClassVar[int]
     FENCING_TOKEN_FIELD_NUMBER: _ClassVar[int]
     FREE_FIELD_NUMBER: _ClassVar[int]
     HOLDERS_FIELD_NUMBER: _ClassVar[int]
@@ -151,6 +169,7 @@ class KeyState(_message.Message):
     PINNED_FIELD_NUMBER: _ClassVar[int]
     QUEUE_LENGTH_FIELD_NUMBER: _ClassVar[int]
     WAITERS_FIELD_NUMBER: _ClassVar[int]
+    blockers: _containers.RepeatedCompositeFieldContainer[Blocker]
     fencing_token: int
     free: bool
     holder_count: int
@@ -162,7 +181,7 @@ class KeyState(_message.Message):
     pinned: bool
     queue_length: int
     waiters: _containers.RepeatedCompositeFieldContainer[_types_pb2.WaiterInLine]
-    def __init__(self, key: _Optional[str] = ..., free: bool = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., fencing_token: _Optional[int] = ..., holders: _Optional[_Iterable[_Union[_types_pb2.Holder, _Mapping]]] = ..., queue_length: _Optional[int] = ..., kept_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., limit: _Optional[int] = ..., holder_count: _Optional[int] = ..., waiters: _Optional[_Iterable[_Union[_types_pb2.WaiterInLine, _Mapping]]] = ..., pinned: bool = ...) -> None: ...
+    def __init__(self, key: _Optional[str] = ..., free: bool = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., fencing_token: _Optional[int] = ..., holders: _Optional[_Iterable[_Union[_types_pb2.Holder, _Mapping]]] = ..., queue_length: _Optional[int] = ..., kept_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., limit: _Optional[int] = ..., holder_count: _Optional[int] = ..., waiters: _Optional[_Iterable[_Union[_types_pb2.WaiterInLine, _Mapping]]] = ..., pinned: bool = ..., blockers: _Optional[_Iterable[_Union[Blocker, _Mapping]]] = ...) -> None: ...
 
 class ReleaseRequest(_message.Message):
     __slots__ = ["command_id", "hold_id", "key", "namespace", "nested", "owner", "undo"]
@@ -215,3 +234,6 @@ class RenewResponse(_message.Message):
     safety_margin: _duration_pb2.Duration
     waited: _duration_pb2.Duration
     def __init__(self, lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., waited: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_hold_remaining: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., safety_margin: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+
+class BlockerKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []

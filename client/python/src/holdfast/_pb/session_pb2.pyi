@@ -315,16 +315,18 @@ class SessionResume(_message.Message):
     def __init__(self, session_id: _Optional[str] = ..., resume_secret: _Optional[bytes] = ..., holds: _Optional[_Iterable[_Union[KnownHold, _Mapping]]] = ..., store_id: _Optional[bytes] = ...) -> None: ...
 
 class ValidGrant(_message.Message):
-    __slots__ = ["fencing_token", "max_hold_remaining", "min_hold_remaining", "note"]
+    __slots__ = ["fencing_token", "held_for", "max_hold_remaining", "min_hold_remaining", "note"]
     FENCING_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    HELD_FOR_FIELD_NUMBER: _ClassVar[int]
     MAX_HOLD_REMAINING_FIELD_NUMBER: _ClassVar[int]
     MIN_HOLD_REMAINING_FIELD_NUMBER: _ClassVar[int]
     NOTE_FIELD_NUMBER: _ClassVar[int]
     fencing_token: int
+    held_for: _duration_pb2.Duration
     max_hold_remaining: _duration_pb2.Duration
     min_hold_remaining: _duration_pb2.Duration
     note: str
-    def __init__(self, fencing_token: _Optional[int] = ..., max_hold_remaining: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., min_hold_remaining: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., note: _Optional[str] = ...) -> None: ...
+    def __init__(self, fencing_token: _Optional[int] = ..., max_hold_remaining: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., min_hold_remaining: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., note: _Optional[str] = ..., held_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class HealthStatus(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []

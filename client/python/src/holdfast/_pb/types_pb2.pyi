@@ -126,7 +126,7 @@ class Grant(_message.Message):
     def __init__(self, key: _Optional[str] = ..., owner: _Optional[str] = ..., hold_id: _Optional[str] = ..., mode: _Optional[_Union[Mode, str]] = ..., fencing_token: _Optional[int] = ..., hold_count: _Optional[int] = ..., lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., waited: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_hold_remaining: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., session_id: _Optional[str] = ..., safety_margin: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., namespace: _Optional[str] = ..., lease_class: _Optional[int] = ...) -> None: ...
 
 class Holder(_message.Message):
-    __slots__ = ["client", "client_name", "expires_in", "fencing_token", "foreign", "has_session", "held_for", "hold_count", "hold_id", "mode", "note", "owner_fingerprint", "peer", "traceparent"]
+    __slots__ = ["client", "client_name", "expires_in", "fencing_token", "foreign", "has_session", "held_for", "hold_count", "hold_id", "max_hold_remaining", "min_hold_remaining", "mode", "note", "owner_fingerprint", "peer", "traceparent"]
     CLIENT_FIELD_NUMBER: _ClassVar[int]
     CLIENT_NAME_FIELD_NUMBER: _ClassVar[int]
     EXPIRES_IN_FIELD_NUMBER: _ClassVar[int]
@@ -136,6 +136,8 @@ class Holder(_message.Message):
     HELD_FOR_FIELD_NUMBER: _ClassVar[int]
     HOLD_COUNT_FIELD_NUMBER: _ClassVar[int]
     HOLD_ID_FIELD_NUMBER: _ClassVar[int]
+    MAX_HOLD_REMAINING_FIELD_NUMBER: _ClassVar[int]
+    MIN_HOLD_REMAINING_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
     NOTE_FIELD_NUMBER: _ClassVar[int]
     OWNER_FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
@@ -150,12 +152,14 @@ class Holder(_message.Message):
     held_for: _duration_pb2.Duration
     hold_count: int
     hold_id: str
+    max_hold_remaining: _duration_pb2.Duration
+    min_hold_remaining: _duration_pb2.Duration
     mode: Mode
     note: str
     owner_fingerprint: str
     peer: str
     traceparent: str
-    def __init__(self, owner_fingerprint: _Optional[str] = ..., hold_id: _Optional[str] = ..., mode: _Optional[_Union[Mode, str]] = ..., note: _Optional[str] = ..., held_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expires_in: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., hold_count: _Optional[int] = ..., fencing_token: _Optional[int] = ..., has_session: bool = ..., foreign: bool = ..., traceparent: _Optional[str] = ..., client_name: _Optional[str] = ..., peer: _Optional[str] = ..., client: _Optional[_Union[ClientInfo, _Mapping]] = ...) -> None: ...
+    def __init__(self, owner_fingerprint: _Optional[str] = ..., hold_id: _Optional[str] = ..., mode: _Optional[_Union[Mode, str]] = ..., note: _Optional[str] = ..., held_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expires_in: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., hold_count: _Optional[int] = ..., fencing_token: _Optional[int] = ..., has_session: bool = ..., foreign: bool = ..., traceparent: _Optional[str] = ..., client_name: _Optional[str] = ..., peer: _Optional[str] = ..., client: _Optional[_Union[ClientInfo, _Mapping]] = ..., max_hold_remaining: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., min_hold_remaining: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class WaiterInLine(_message.Message):
     __slots__ = ["client", "daemon", "gives_up_in", "mode", "note", "ordering", "owner_fingerprint", "traceparent", "waiting_for"]

@@ -17,16 +17,19 @@ call.sweeps = 0
 local function report(key)
   local lock = locks.read(call, key, '', '')
   if not lock or lock.is_string and not single then return {ANSWER_NO_LOCK} end -- a listing would show every cache entry
+  local kept_until, kept_permits = lock.kept_until, 0
+  for _, time in pairs(lock.kept_permits or {}) do kept_until, kept_permits = math.max(kept_until, time), kept_permits + 1 end
   if not locks.is_held(lock) then
     local kept_for = locks.ends(lock) - call.now
-    if kept_for > 0 then return {LOOK_KEPT_BACK, 0, kept_for, {}, lock.mode, lock.limit, 0, ''} end
-    return {LOOK_FREE, 0, 0, {}, MODE_EXCLUSIVE, 0, 0, ''}
+    if kept_for <= 0 then return {LOOK_FREE, 0, 0, {}, MODE_EXCLUSIVE, 0, 0, '', 0} end
+    return {lock.reserved and LOOK_RESERVED or LOOK_KEPT_BACK, 0, kept_for, {}, lock.mode, lock.limit, 0, '', kept_permits}
   end
   local holds, more = lock.holds, ''
   local count = #holds + (lock.foreign and 1 or 0) + (lock.unread and lock.unread.holds or 0)
   if lock.unread then holds, more = index.page(call, lock, most, ARGV[LOOK_ARG_AFTER] or '') end
   local token = lock.mode ~= MODE_PERMIT and tonumber(lock.token) or 0
-  return {LOOK_HELD, token, 0, replies.holders(call, lock, holds, lock.foreign, most), lock.mode, lock.limit, count, more}
+  return {LOOK_HELD, token, math.max(kept_until - call.now, 0), replies.holders(call, lock, holds, lock.foreign, most),
+    lock.mode, lock.limit, count, more, kept_permits}
 end
 
 -- The first entries of live daemons. A queue of the wrong type has none.

@@ -64,7 +64,8 @@ local function meet_holder(call, request)
   if ttl >= 0 and ttl < left then left = ttl end
   if age < 0 or left <= 0 then return nil end
   if not waits then redis.pcall('HSET', key, FIELD_WAITS, '1') end
-  return {ANSWER_BUSY, left, {{owner, id, session, 1, note or '', age, left, 0, 0}}, MODE_EXCLUSIVE, ''}
+  local max_hold_left = max_hold == '0' and -1 or max_hold - age
+  return {ANSWER_BUSY, left, {{owner, id, session, 1, note or '', age, left, 0, 0, max_hold_left, 0, 0}}, MODE_EXCLUSIVE, ''}
 end
 
 -- A reservation has three fields. A lone hold has four, and may have a note and FIELD_WAITS.

@@ -56,6 +56,11 @@ local function add_hold(call, lock, request, token)
     granted_text = call.now_text, deadline = 0, max_hold_end = max_hold ~= '0' and call.now + max_hold or NEVER,
     min_hold_end = min_hold == '0' and call.now or call.now + min_hold, delay = request.delay or 0, ops = '',
     note = request.note, changed = true, number = lock.mode ~= MODE_EXCLUSIVE and (number or 0) or nil}
+  if request.age then
+    hold.granted = call.now - request.age
+    hold.granted_text = string.format(INT, hold.granted)
+    if min_hold == '0' then hold.min_hold_end = hold.granted end
+  end
   -- The daemon expects this form of a lone hold's record, which lets it renew by the fast path.
   if not lock.stored and lease:byte() == ENDS_WITH_KEY then hold.key_bound = call.now + lease end
   holds[#holds + 1], lock.grows = hold, own == 0

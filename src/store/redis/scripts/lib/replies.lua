@@ -10,7 +10,8 @@ local function granted(call, lock, hold, replayed, others_first)
   local more_fit = lock.mode ~= MODE_EXCLUSIVE and modes.has_room(lock)
   return {ANSWER_GRANTED, lock.mode == MODE_PERMIT and hold.number or (lock.token or 0) + 0, hold.id,
     locks.count(lock, hold.owner), hold.count, hold.deadline - call.now, max_hold_left, replayed and 1 or 0, lock.mode,
-    more_fit and 1 or 0, others_first and 1 or 0, revoked and revoked + 0 or 0}
+    more_fit and 1 or 0, others_first and 1 or 0, revoked and revoked + 0 or 0,
+    call.now > hold.granted and call.now - hold.granted or 0}
 end
 
 local function gone(lock, owner) return {ANSWER_HOLD_GONE, locks.is_held(lock) and 1 or 0, locks.count(lock, owner)} end
@@ -25,11 +26,12 @@ local function holders(call, lock, holds, foreign, most)
     local hold = holds[i]
     local age = call.now > hold.granted and call.now - hold.granted or 0 -- the clock may have been set back
     rows[i] = {hold.owner, hold.id, hold.who:match('\31(.*)$'), hold.count, lock.fields[FIELD_NOTE .. hold.id] or '', age,
-      hold.deadline - call.now, 0, hold.number or 0}
+      hold.deadline - call.now, 0, hold.number or 0, hold.max_hold_end < NEVER and hold.max_hold_end - call.now or -1,
+      hold.min_hold_end > call.now and hold.min_hold_end - call.now or 0, hold.delay}
   end
   if foreign and #rows < most then
     local left = foreign.ends < NEVER and foreign.ends - call.now or -1
-    rows[#rows + 1] = {foreign.owner, '', '', foreign.count, '', -1, left, 1, 0}
+    rows[#rows + 1] = {foreign.owner, '', '', foreign.count, '', -1, left, 1, 0, -1, 0, 0}
   end
   return rows
 end

@@ -25,12 +25,14 @@ final class Hold {
   boolean lostAtDaemon; // otherwise the daemon may still renew a hold that has expired on this clock
   boolean overdue; // it was dropped from the table, and one of its locks is still unreleased
   private final AcquireRequest terms;
+  private final long grantedAt;
   private LossReason lossReason;
   private String lossDetail;
 
   Hold(Grant grant, AcquireRequest terms, long sent, long now) {
     this.grant = grant;
     this.terms = terms;
+    grantedAt = now;
     validity = new HoldValidity(sent, now, grant);
   }
 
@@ -92,6 +94,7 @@ final class Hold {
       ValidGrant.Builder valid = known.getValidBuilder()
           .setFencingToken(grant.getFencingToken())
           .setMinHoldRemaining(Wire.duration(Math.max(minHoldEnd - now, 0)))
+          .setHeldFor(Wire.duration(now - grantedAt))
           .setNote(terms.getNote());
       if (validity.maxHoldEnd() < BootClock.FOREVER) {
         valid.setMaxHoldRemaining(Wire.duration(validity.maxHoldEnd() - now));
