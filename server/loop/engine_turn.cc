@@ -115,7 +115,8 @@ void EngineLoop::Impl::TakePortion(const CommandQueue::Portion& portion, BootTim
   Batch& batch = *portion.batch;
   if (portion.begins && batch.sink != nullptr) sinks_[batch.channel] = std::move(batch.sink);
   for (engine::Command& command : portion.commands) {
-    if (std::holds_alternative<engine::ChannelClosed>(command)) closed_.push_back(batch.channel);
+    const auto* const closed = std::get_if<engine::ChannelClosed>(&command);
+    if (closed != nullptr && !closed->awaits_end) closed_.push_back(batch.channel);
     if (fleet_ != nullptr) fleet_->OnCommand(command);
     if (handovers_ != nullptr) handovers_->OnCommand(command);
     engine_.Handle(std::move(command), now);

@@ -116,8 +116,11 @@ Handshake::Effects Handshake::OnRequest(Request&& request) {
   effects.commands = std::move(decoded.commands);
   effects.awaited = std::move(decoded.awaited);
   if (request.message->close()) {
-    CloseChannel(engine::StreamEnd::kFinished, effects);
-    EndWith(absl::OkStatus(), effects);
+    // A client that can resume repeats an unconfirmed `close`, so the engine has the last word.
+    channel_closed_ = true;
+    effects.after.emplace_back(
+        engine::ChannelClosed{caller_.channel, engine::StreamEnd::kFinished, survives_breaks_});
+    if (!survives_breaks_) EndWith(absl::OkStatus(), effects);
   }
   return effects;
 }
@@ -271,7 +274,7 @@ Handshake::Effects Handshake::OnQueueFull(const RequestIds& awaited, const absl:
 
 Handshake::Effects Handshake::OnReadEnd(BootTime now) {
   Effects effects;
-  if (end_.has_value()) return effects;  // our own end is no word from the client
+  if (end_.has_value() || channel_closed_) return effects;  // it is no word from the client then
   // A half-close and a break look alike here. Report it now only if the engine treats them alike,
   // and otherwise in OnDone, which knows the difference.
   if (HowItBroke(now) == engine::StreamEnd::kByClient && (detachable_ || !secret_.has_value())) {

@@ -114,6 +114,7 @@ void Router::OnStoreReply(StoreReply&& reply, BootTime now) {
                      p.resumes.OnTakenOver(f, sent, reply);
                    },
                    [&](ForProbe& f) { p.health.OnProbed(f, reply); },
+                   [&](ForClose& f) { p.outbox.Send(f.channel, EndStream{}); },
                    [&](ForDetails& f) { p.resumes.OnDetails(f, reply); },
                    [&](ForLossProof& f) { p.loss_reports.OnChecked(f, reply); },
                    [&](ForInspect& f) { p.inspection.OnReport(f, &reply); },

@@ -78,6 +78,18 @@ def test_a_grant_whose_response_was_lost_is_no_rival(connect, linked_daemon):
     assert "tokens" in attempt.result(TIMEOUT)
 
 
+@pytest.mark.parametrize("kind", ["cut", "silent"])
+def test_a_close_at_a_daemon_that_has_just_lost_its_store_releases_elsewhere(connect, linked_daemon, kind):
+    first, second = linked_daemon("--max-lease=10m"), linked_daemon("--max-lease=10m")
+    client = connect(first.address, second.address)
+    client.call("acquire", "k", lease_ms=10 * MINUTE, max_hold_ms=0)
+    partition(first, kind)
+    if kind == "cut":
+        until(lambda: first.health() != "SERVING", TIMEOUT, "the daemon has noticed")
+    client.call("close")
+    await_free(second, "k")
+
+
 def test_a_release_that_missed_the_store_is_delivered_elsewhere(connect, linked_daemon):
     first, second = linked_daemon("--max-lease=10m"), linked_daemon("--max-lease=10m")
     client = connect(first.address, second.address)

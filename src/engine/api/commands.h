@@ -304,6 +304,8 @@ enum class StreamEnd {
 struct ChannelClosed {
   uint64_t channel = 0;
   StreamEnd how = StreamEnd::kByClient;
+  // The stream still waits for one event, EndStream, which confirms that its locks are released.
+  bool awaits_end = false;
 };
 
 // The client of this stream does not read: end its session, and the stream with SLOW_READER.

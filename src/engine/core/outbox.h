@@ -75,6 +75,9 @@ struct ForProbe {
   uint64_t channel = 0;
   bool from_other_store = false;
 };
+struct ForClose {  // whether the store still responds
+  uint64_t channel = 0;
+};
 struct ForWatch {
   uint64_t channel = 0;
 };
@@ -90,8 +93,8 @@ struct ForQuotaCheck {  // the same, of a lock that counts against a quota
 
 struct InFlight {
   std::variant<ForSubscription, ForHolders, ForRenewalByHand, ForCut, ForResume, ForTakeOver,
-               ForDetails, ForLossProof, ForInspect, ForList, ForForce, ForProbe, ForWatch,
-               ForSessionless, ForQuotaCheck>
+               ForDetails, ForLossProof, ForInspect, ForList, ForForce, ForProbe, ForClose,
+               ForWatch, ForSessionless, ForQuotaCheck>
       purpose;
   BootTime sent;
 };

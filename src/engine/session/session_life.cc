@@ -97,6 +97,7 @@ void SessionLife::Handle(const Cancel& command) {
 
 void SessionLife::Handle(const ChannelClosed& command) {
   const Session* session = sessions_.OfChannel(command.channel);
+  if (command.awaits_end) ConfirmClose(command.channel, session);
   if (session == nullptr) {
     watching_.OnChannelClosed(command.channel);
     sets_.OnChannelClosed(command.channel);
@@ -109,6 +110,13 @@ void SessionLife::Handle(const ChannelClosed& command) {
   if (turn_.draining) LimitLinger(*session);
   NoteReliance(*session, command.how);
   ReviewDisconnected(*session);
+}
+
+void SessionLife::ConfirmClose(uint64_t channel, const Session* session) {
+  if (session == nullptr || session->holds->empty() || !turn_.store_up || turn_.draining) {
+    return outbox_.Send(channel, EndStream{});
+  }
+  outbox_.Ask(InspectOp{holds_.Find(*session->holds->begin())->key->name}, ForClose{channel});
 }
 
 void SessionLife::OnDrain(const Session& session, absl::Duration limit) {

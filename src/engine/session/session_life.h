@@ -63,6 +63,9 @@ class SessionLife {
 
  private:
   // Starts the linger, or shortens it so that this session still has time to reach the next daemon.
+  // A store can be silent for seconds before that is noticed. If its response does not come, the
+  // client gets no confirmation, and repeats its `close` at another daemon.
+  void ConfirmClose(uint64_t channel, const Session* session);
   void LimitLinger(const Session& session);
   // When a drain stops watching the process of a disconnected session.
   BootTime WatchedUntil(const Session& session) const;
