@@ -42,8 +42,8 @@ def pytest_runtest_makereport(item):
 
 
 def _name_of(program):
-    words = program.process.args
-    command = words[words.index("--") + 1] if words[0] == "setpriv" else words[0]
+    words = [str(word) for word in program.process.args]
+    command = words[words.index("--") + 1] if words[0] == "setpriv" and "--" in words else words[0]
     return pathlib.PurePath(command).name
 
 
