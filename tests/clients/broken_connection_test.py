@@ -297,10 +297,12 @@ def test_a_lock_is_reclaimed_from_its_grant_if_daemon_and_redis_both_forget_it(c
     first = stack.enter_context(Daemon(redis.url, "--no-grace", listen=f"unix://{folder}/daemon"))
     client = connect(first.address)
     tokens = client.call("acquire", "k", note="mine")["tokens"]
+    until(lambda: state(first, "k").holders[0].held_for.seconds >= 2, TIMEOUT, "the lock has an age")
     first.kill()
     redis.restart()
     second = stack.enter_context(Daemon(redis.url, listen=first.address, ready=False))
     until(lambda: redis.client.exists("holdfast:default:k"), 15, "the lock is reclaimed")
     assert [(holder.note, [holder.fencing_token]) for holder in state(second, "k").holders] == [("mine", tokens)]
+    assert state(second, "k").holders[0].held_for.seconds >= 2
     assert held(client, "k")
     client.call("release", "k")

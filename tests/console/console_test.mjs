@@ -164,6 +164,8 @@ consoleTest('sessions, findings and the dark theme', async (page, daemon) => {
   daemon.hold('k');
   await page.click('nav >> text=Sessions');
   await sees(page, '#sessions [data-index]', 'connected');
+  await sees(page, '#sessions [data-index]', 'process ');
+  await sees(page, '#charts', 'all daemons');
   await page.screenshot({path: `${SCREENSHOTS}/sessions.png`});
   await daemon.cli('run', 'slow', '--max-hold=200ms', '--', 'sleep', '30').catch((error) => assert.equal(error.code, 125));
   await page.click('nav >> text=Health');

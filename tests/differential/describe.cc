@@ -25,11 +25,13 @@ std::string Text(const Place& place) { return absl::StrCat(place.daemon, "#", pl
 std::string Text(const std::vector<HolderState>& holders) {
   std::vector<std::string> texts;
   for (const HolderState& h : holders) {
-    texts.push_back(absl::StrCat(h.owner, " ", h.hold_id, "/", h.session, " mode ",
-                                 static_cast<int>(h.mode), " x", h.count, " '", h.note, "' for ",
-                                 Text(h.held_for), " ends in ", Text(h.expires_in),
-                                 h.foreign ? " foreign" : "",
-                                 RulesOf(h.mode).limited ? absl::StrCat(" no. ", h.token) : ""));
+    // A permit inherits the minimum hold of its owner's expired hold, which Redis removes later.
+    texts.push_back(absl::StrCat(
+        h.owner, " ", h.hold_id, "/", h.session, " mode ", static_cast<int>(h.mode), " x", h.count,
+        " '", h.note, "' for ", Text(h.held_for), " ends in ", Text(h.expires_in), " max ",
+        Text(h.max_hold_remaining), " delay ", Text(h.release_delay), h.foreign ? " foreign" : "",
+        RulesOf(h.mode).limited ? absl::StrCat(" no. ", h.token)
+                                : absl::StrCat(" min ", Text(h.min_hold_remaining))));
   }
   std::sort(texts.begin(), texts.end());
   return absl::StrCat("[", absl::StrJoin(texts, "; "), "]");
@@ -37,10 +39,10 @@ std::string Text(const std::vector<HolderState>& holders) {
 
 struct RequestText {
   std::string operator()(const AcquireOp& op) const {
-    std::string text =
-        absl::StrCat("acquire ", Text(op.hold), " mode ", static_cast<int>(op.mode), " limit ",
-                     op.limit, " lease ", Text(op.lease), " max ", Text(op.max_hold), " min ",
-                     Text(op.min_hold), " delay ", Text(op.release_delay), " op '", op.op_id, "'");
+    std::string text = absl::StrCat(
+        "acquire ", Text(op.hold), " mode ", static_cast<int>(op.mode), " limit ", op.limit,
+        " lease ", Text(op.lease), " max ", Text(op.max_hold), " min ", Text(op.min_hold),
+        " delay ", Text(op.release_delay), " age ", Text(op.held_for), " op '", op.op_id, "'");
     const char* const operations[] = {"acquire", "probe", "replay", "take over", "reclaim"};
     absl::StrAppend(&text, " as ", operations[op.operation.index()],
                     op.passes_grace() ? " passes_grace" : "");
@@ -87,8 +89,9 @@ struct AnswerText {
   std::string operator()(const Granted& g) const {
     return absl::StrCat("granted ", g.hold_id, " token ", g.token, " owner x", g.owner_count,
                         " hold x", g.hold_count, " lease ", Text(g.lease_remaining), " max ",
-                        Text(g.max_hold_remaining), g.replayed ? " replayed" : "", " mode ",
-                        static_cast<int>(g.mode), g.more_fit ? " more fit" : "",
+                        Text(g.max_hold_remaining), " age ", Text(g.held_for),
+                        g.replayed ? " replayed" : "", " mode ", static_cast<int>(g.mode),
+                        g.more_fit ? " more fit" : "",
                         g.others_first && has_place ? " others first" : "");
   }
   std::string operator()(const Busy& b) const {
@@ -116,9 +119,11 @@ struct AnswerText {
   std::string operator()(const KeyReport& r) const {
     std::string line;
     for (const Place& place : r.line) absl::StrAppend(&line, " ", Text(place));
+    // Redis does not read the expired holds of a large lock, so beside holders these are estimates.
+    const std::string kept = r.holders.empty() ? absl::StrCat(" kept ", Text(r.kept_for)) : "";
     return absl::StrCat("mode ", static_cast<int>(r.mode), " limit ", r.limit, " token ", r.token,
-                        " x", r.holds, " ", Text(r.holders), " kept ", Text(r.kept_for), " line",
-                        line);
+                        " x", r.holds, " ", Text(r.holders), kept, r.reserved ? " reserved" : "",
+                        " line", line);
   }
   std::string operator()(const StoreFailure& f) const {
     return absl::StrCat("failure ", static_cast<int>(f.kind), f.maybe_applied ? " " : "",

@@ -123,6 +123,7 @@ class ListMaker {
     AcquireOp op = MakeReclaim();
     op.hold.hold_id = absl::StrCat("h", ++holds_made_);
     op.operation = operation::Probe{{.silent = true}, /*vouched=*/true};
+    op.held_for = absl::ZeroDuration();
     return op;
   }
 
@@ -132,6 +133,7 @@ class ListMaker {
     const int64_t newest = std::max<int64_t>(tokens_.last(), 100);
     op.operation = operation::Reclaim{.token = newest - 20 + static_cast<int64_t>(Pick(25)),
                                       .count = static_cast<uint32_t>(1 + Pick(3))};
+    op.held_for = absl::Milliseconds(10 * Pick(3));
     // Ops of the same holder, which the hold may or may not remember, and later requests repeat.
     for (const auto& attempt : attempts_) {
       const HoldRef& hold = attempt.op.hold;

@@ -48,10 +48,10 @@ def test_acquire_prints_how_to_release(daemon):
     assert "to release the lock:\n" in holdfast(daemon.address, "acquire", "labelled").stdout
 
 
-def test_a_busy_key_without_a_holder_lists_the_causes(daemon, client):
+def test_a_busy_key_without_a_holder_names_the_cause(daemon, client):
     client.release(client.acquire("kept", min_hold=60))
     ran = holdfast(daemon.address, "acquire", "kept")
-    assert ran.returncode == 124 and "it has no holder, but is kept locked by a minimum hold" in ran.stderr
+    assert ran.returncode == 124 and "by a minimum hold" in ran.stderr
 
 
 @pytest.mark.parametrize(("arguments", "message"), [

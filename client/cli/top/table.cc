@@ -12,6 +12,7 @@ namespace {
 
 constexpr size_t kColumnGap = 2;
 constexpr size_t kNarrowestColumn = 6;
+constexpr size_t kNarrowestName = 12;  // of the first column, which identifies the row
 
 // Appends the characters of `text` that fit into `width` columns, and returns their width. What
 // the locale cannot print becomes '?'.
@@ -59,7 +60,8 @@ std::vector<std::string> LayOutTable(const std::vector<Column>& columns,
   for (; total > width; --total) {
     size_t* widest = nullptr;
     for (size_t i = 0; i < widths.size(); ++i) {
-      if (columns[i].is_number || widths[i] <= kNarrowestColumn) continue;
+      if (columns[i].is_number || widths[i] <= (i == 0 ? kNarrowestName : kNarrowestColumn))
+        continue;
       if (widest == nullptr || widths[i] >= *widest) widest = &widths[i];
     }
     if (widest == nullptr) break;

@@ -139,6 +139,7 @@ void Inspection::OnReport(const ForInspect& asked, StoreReply* reply) {
 void Inspection::OnPage(const ForList& asked, StoreReply* reply) {
   const ReplyTo to = asked.to;
   if (auto* const report = std::get_if<KeyReport>(&reply->result)) {
+    report->line.clear();  // a listing counts the waiters of other daemons in another way
     reply->result = ListPage{{std::move(*report)}, ""};
   }
   auto* page = std::get_if<ListPage>(&reply->result);

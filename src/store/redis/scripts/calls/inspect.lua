@@ -7,6 +7,7 @@
 local clock = require('fast').clock
 local index = require('index')
 local locks = require('lock')
+local modes = require('modes')
 local replies = require('replies')
 local state = require('state')
 
@@ -26,6 +27,9 @@ local function report(key)
   end
   local holds, more = lock.holds, ''
   local count = #holds + (lock.foreign and 1 or 0) + (lock.unread and lock.unread.holds or 0)
+  if lock.unread and count + kept_permits < lock.limit and not modes.has_room(lock) then -- unread holds have expired
+    kept_until, kept_permits = locks.ends(lock), lock.limit - count
+  end
   if lock.unread then holds, more = index.page(call, lock, most, ARGV[LOOK_ARG_AFTER] or '') end
   local token = lock.mode ~= MODE_PERMIT and tonumber(lock.token) or 0
   return {LOOK_HELD, token, math.max(kept_until - call.now, 0), replies.holders(call, lock, holds, lock.foreign, most),
