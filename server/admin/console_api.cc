@@ -52,7 +52,8 @@ absl::StatusOr<v1::ForceReleaseRequest> ParseForceRelease(const HttpRequest& req
   }
   v1::ForceReleaseRequest message;
   if (!FromJson(request.body, message)) {
-    return absl::InvalidArgumentError("the body must be a ForceReleaseRequest in JSON");
+    return absl::InvalidArgumentError(
+        "the body must be a ForceReleaseRequest in JSON, in UTF-8 and without a Content-Encoding");
   }
   if (absl::StripAsciiWhitespace(message.note()).empty()) {
     return absl::InvalidArgumentError("note must give a reason");

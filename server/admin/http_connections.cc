@@ -8,14 +8,13 @@
 namespace holdfast::server {
 namespace {
 
-constexpr absl::Duration kDeadlineSweepInterval = absl::Seconds(1);
 constexpr absl::Duration kLingerTime = absl::Seconds(1);
 constexpr size_t kMaxLingering = 16;
 
 }  // namespace
 
 HttpConnections::HttpConnections() {
-  sweeps_.emplace(kDeadlineSweepInterval, [this] { EndOverdue(); });
+  sweeps_.emplace(Countdown::kTickInterval, [this] { EndOverdue(); });
 }
 
 HttpConnections::~HttpConnections() {
@@ -27,9 +26,8 @@ bool HttpConnections::Add(int file, std::string host) {
   const std::lock_guard<std::mutex> lock(mutex_);
   entries_.erase(file);
   if (!MakeRoom(&host, kMaxConnectionsPerHost) || !MakeRoom(nullptr, kMaxConnections)) return false;
-  const BootTime now = clock_.Now();
-  entries_.emplace(file,
-                   Entry{KnownSocket(file), std::move(host), now, now + kFirstRequestTimeout});
+  entries_.emplace(file, Entry{KnownSocket(file), std::move(host), clock_.Now(),
+                               Countdown(kFirstRequestTimeout)});
   return true;
 }
 
@@ -44,8 +42,7 @@ void HttpConnections::SetTimeout(int file, absl::Duration timeout) {
   if (found == entries_.end()) return;
   Entry& entry = found->second;
   entry.since = clock_.Now();
-  entry.deadline =
-      timeout == absl::InfiniteDuration() ? BootTime::Infinite() : entry.since + timeout;
+  entry.timeout = Countdown(timeout);
 }
 
 void HttpConnections::Linger(int file) {
@@ -62,7 +59,7 @@ bool HttpConnections::MakeRoom(const std::string* host, size_t limit) {
     const Entry& entry = it->second;
     if (host != nullptr && entry.host != *host) continue;
     ++count;
-    if (entry.deadline.is_infinite()) continue;
+    if (entry.timeout.is_infinite()) continue;
     if (slowest == entries_.end() || entry.since < slowest->second.since) slowest = it;
   }
   if (count < limit) return true;
@@ -80,7 +77,7 @@ void HttpConnections::EndOverdue() {
   const BootTime now = clock_.Now();
   const std::lock_guard<std::mutex> lock(mutex_);
   for (auto it = entries_.begin(); it != entries_.end();) {
-    it = it->second.deadline <= now ? ShutDown(it) : std::next(it);
+    it = it->second.timeout.Tick() ? ShutDown(it) : std::next(it);
   }
   for (; !lingering_.empty() && lingering_.front().second <= now; lingering_.pop_front()) {
     close(lingering_.front().first);

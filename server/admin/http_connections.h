@@ -11,6 +11,7 @@
 #include <string>
 #include <utility>
 
+#include "server/http/countdown.h"
 #include "server/net/known_socket.h"
 #include "server/process/repeater.h"
 #include "src/base/clock.h"
@@ -49,7 +50,7 @@ class HttpConnections {
     KnownSocket socket;
     std::string host;
     BootTime since;
-    BootTime deadline;
+    Countdown timeout;
   };
   using Entries = std::map<int, Entry>;
 

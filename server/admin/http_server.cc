@@ -22,7 +22,7 @@ namespace {
 
 // The library still counts a connection for a moment after HttpConnections has shut it down.
 constexpr unsigned kMaxLibraryConnections = 2 * HttpConnections::kMaxConnections;
-constexpr unsigned kHttpIdleSeconds = 20;
+constexpr unsigned kMaxSilenceSeconds = 20;  // before a connection is accepted
 constexpr size_t kMaxHeaderBytes = size_t{32} << 10;
 
 struct NumericAddress {
@@ -86,9 +86,12 @@ struct HttpServer::Callbacks {
     auto* request = static_cast<HttpRequest*>(*state);
     if (request == nullptr) {
       *state = request = BeginRequest(connection, method, path).release();
-      if (!DeclaresLongBody(*request)) return MHD_YES;
+      const bool is_long = DeclaresLongBody(*request);
+      if (!is_long && !HasUnknownTransferCoding(*request)) return MHD_YES;
       self.connections_.Linger(file);
-      return SendResponse(connection, BodyTooLong());
+      return SendResponse(
+          connection,
+          is_long ? BodyTooLong() : HttpResponse{501, absl::StrCat(kUnknownTransferCoding, "\n")});
     }
     if (const size_t size = std::exchange(*data_size, 0); size > 0) {
       // A response cannot be sent in the middle of a chunked body, so the excess is dropped.
@@ -133,7 +136,8 @@ absl::StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(const std::string&
   const std::vector<int>& listeners = server->socket_.files();
   for (const int listener : listeners) {
     if (tls == nullptr) break;
-    setsockopt(listener, IPPROTO_TCP, TCP_DEFER_ACCEPT, &kHttpIdleSeconds, sizeof kHttpIdleSeconds);
+    setsockopt(listener, IPPROTO_TCP, TCP_DEFER_ACCEPT, &kMaxSilenceSeconds,
+               sizeof kMaxSilenceSeconds);
   }
   server->acceptor_.emplace(listeners, INT_MAX, [self = server.get()](int /*listener*/, int file) {
     self->Accept(file);
@@ -144,9 +148,9 @@ absl::StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(const std::string&
 HttpServer::Instance HttpServer::StartInstance(const TlsIdentity* identity) {
   unsigned flags = MHD_USE_NO_LISTEN_SOCKET | MHD_USE_THREAD_PER_CONNECTION |
                    MHD_USE_INTERNAL_POLLING_THREAD | MHD_USE_POLL | MHD_USE_ITC;
+  // HttpConnections has the timeouts, because the library's would count a pause of the daemon.
   std::vector<MHD_OptionItem> options = {
       {MHD_OPTION_CONNECTION_LIMIT, kMaxLibraryConnections, nullptr},
-      {MHD_OPTION_CONNECTION_TIMEOUT, kHttpIdleSeconds, nullptr},
       {MHD_OPTION_CONNECTION_MEMORY_LIMIT, kMaxHeaderBytes, nullptr}};
   const auto add_text = [&options](MHD_OPTION option, const char* text) {
     options.push_back({option, 0, const_cast<char*>(text)});

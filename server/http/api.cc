@@ -42,7 +42,7 @@ class RunningApi final : public HttpApi {
                  : socket.address()),
         loop_(front.clock),
         router_(front, &loop_, DescribeListener(socket, tls)),
-        transport_(std::in_place, std::move(socket), tls, &loop_, front.clock,
+        transport_(std::in_place, std::move(socket), tls, &loop_,
                    std::bind_front(&HttpRouter::Handle, &router_)) {}
 
   absl::Status Serve() { return transport_->Start(FilesForHttp()); }

@@ -54,10 +54,18 @@ bool IsWindowClosed(int socket) {
          ioctl(socket, SIOCOUTQNSD, &unsent) == 0 && unsent > 0;
 }
 
+// PHP's fopen returns nothing of a chunked body until its buffer is full, and other clients do that
+// with a body that is not chunked. fopen asks to close, but so does a proxy on any client's behalf.
+// HTTP libraries, unlike fopen, also name the encodings that they accept.
+bool AvoidsChunks(const HttpRequest& request) {
+  return absl::EqualsIgnoreCase(request.Header("connection"), "close") &&
+         !request.headers.contains("accept-encoding");
+}
+
 }  // namespace
 
-HttpClient::HttpClient(MHD_Connection* connection, const Clock* clock, bool* has_work)
-    : connection_(connection), file_(FileOf(connection)), clock_(*clock), has_work_(*has_work) {
+HttpClient::HttpClient(MHD_Connection* connection, bool* has_work)
+    : connection_(connection), file_(FileOf(connection)), has_work_(*has_work) {
   Enter(State::kNew, kRequestTimeout);
   // Nothing is sent during a wait, so only probes notice that the client's host has vanished.
   SetSocketOption(file_, SOL_SOCKET, SO_KEEPALIVE, 1);
@@ -73,7 +81,7 @@ gnutls_session_t HttpClient::tls() const {
 
 void HttpClient::Enter(State state, absl::Duration timeout) {
   state_ = state;
-  deadline_ = clock_.Now() + timeout;
+  timeout_ = Countdown(timeout);
 }
 
 void HttpClient::Defer(bool cancellable, std::function<void()> on_gone) {
@@ -132,12 +140,14 @@ MHD_Result HttpClient::OnRequestData(const char* method, const char* path, absl:
       RefuseIncomplete(413, absl::StrCat("the body is longer than ", kMaxHttpBodyBytes, " bytes"));
     } else if (HeadBytes(connection_, request_) > kMaxHeadBytes) {
       RefuseIncomplete(431, absl::StrCat("the headers take more than ", kMaxHeadBytes, " bytes"));
+    } else if (HasUnknownTransferCoding(request_)) {
+      RefuseIncomplete(501, kUnknownTransferCoding);
     }
     return MHD_YES;
   }
   if (state_ == State::kBody) {
     Enter(State::kHandling);
-    asked_to_close_ = absl::EqualsIgnoreCase(request_.Header("connection"), "close");
+    avoids_chunks_ = AvoidsChunks(request_);
     handler(*this, std::exchange(request_, {}));
     if (hung_up_) OnHangUp();
   }
@@ -154,9 +164,7 @@ MHD_Result HttpClient::SendOrSuspend() {
   if (!stream_.has_value()) return SendResponse(connection_, std::move(response));
   MHD_Response* const body = MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, kStreamBlockBytes,
                                                                ReadStream, this, nullptr);
-  // PHP's fopen, which asks to close, returns nothing of a chunked body until its buffer is full.
-  // Other clients do that with a body that is not chunked.
-  if (body != nullptr && asked_to_close_)
+  if (body != nullptr && avoids_chunks_)
     MHD_set_response_options(body, MHD_RF_HTTP_VERSION_1_0_ONLY, MHD_RO_END);
   return SendResponse(connection_, response, body);
 }
@@ -183,11 +191,38 @@ void HttpClient::OnRequestEnd() {
 
 void HttpClient::OnHangUp() {
   hung_up_ = true;
-  if (cancellable_) Close();
+  if (!cancellable_) return;
+  // A half-close looks like a disconnect, but that client still reads.
+  if (state_ == State::kHandling) {
+    WriteLastResponse(Problem(400, Fail(Reason::kCancelled, "",
+                                        "the client closed its side of the connection, which "
+                                        "cancels an acquire or a hold")));
+  }
+  Close();
 }
 
-void HttpClient::CheckDeadline(BootTime now) {
-  if (now < deadline_) return;
+bool HttpClient::IsInHandshake() const {
+  if (state_ != State::kNew || tls() == nullptr) return false;
+  char* const description = gnutls_session_get_desc(tls());  // null until the handshake has ended
+  const bool has_ended = description != nullptr;
+  gnutls_free(description);
+  return !has_ended;
+}
+
+bool HttpClient::SuspendHandshake() {
+  if (!IsInHandshake()) return false;
+  Suspend();
+  return true;
+}
+
+bool HttpClient::ResumeHandshake() {
+  if (!IsInHandshake()) return false;
+  Resume();
+  return true;
+}
+
+void HttpClient::Tick() {
+  if (!timeout_.Tick()) return;
   const bool incomplete = state_ == State::kHeaders || state_ == State::kBody ||
                           (state_ == State::kNew && tls() == nullptr);
   if (!incomplete) return Close();
@@ -195,15 +230,19 @@ void HttpClient::CheckDeadline(BootTime now) {
                                      " did not arrive within ", DurationText(kRequestTimeout)));
 }
 
-// libmicrohttpd cannot respond in the middle of a request, so this writes to the socket itself.
 void HttpClient::RefuseIncomplete(unsigned status, absl::string_view why) {
-  const HttpResponse problem = Problem(status, Fail(Reason::kInvalidField, "", why));
+  WriteLastResponse(Problem(status, Fail(Reason::kInvalidField, "", why)));
+}
+
+// libmicrohttpd cannot respond in the middle of a request, so this writes to the socket itself.
+void HttpClient::WriteLastResponse(const HttpResponse& response) {
   const std::string text =
-      absl::StrCat("HTTP/1.1 ", status, " ", MHD_get_reason_phrase_for(status),
-                   "\r\nConnection: close\r\nContent-Type: ", problem.content_type,
-                   "\r\nContent-Length: ", problem.body.size(), "\r\n\r\n", problem.body);
+      absl::StrCat("HTTP/1.1 ", response.status, " ", MHD_get_reason_phrase_for(response.status),
+                   "\r\nConnection: close\r\nContent-Type: ", response.content_type,
+                   "\r\nContent-Length: ", response.body.size(), "\r\n\r\n", response.body);
   if (tls() != nullptr) {
     gnutls_record_send(tls(), text.data(), text.size());
+    gnutls_bye(tls(), GNUTLS_SHUT_WR);
   } else {
     send(file_, text.data(), text.size(), MSG_NOSIGNAL);
   }
@@ -212,6 +251,9 @@ void HttpClient::RefuseIncomplete(unsigned status, absl::string_view why) {
 }
 
 void HttpClient::Close() {
+  // Without close_notify the client takes the end for an attack, or its last response for cut off.
+  if (tls() != nullptr && state_ < State::kRefused && !IsInHandshake())
+    gnutls_bye(tls(), GNUTLS_SHUT_WR);
   Enter(State::kClosed);
   shutdown(file_, SHUT_RDWR);  // libmicrohttpd notices this, and closes the file
   Resume();

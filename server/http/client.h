@@ -13,8 +13,8 @@
 #include <string>
 
 #include "server/front/connection.h"
+#include "server/http/countdown.h"
 #include "server/http/message.h"
-#include "src/base/clock.h"
 
 namespace holdfast::server {
 
@@ -25,7 +25,7 @@ class HttpClient {
   using Handler = std::function<void(HttpClient&, const HttpRequest&)>;
 
   // Sets `*has_work` whenever libmicrohttpd must run again.
-  HttpClient(MHD_Connection* connection, const Clock* clock, bool* has_work);
+  HttpClient(MHD_Connection* connection, bool* has_work);
 
   // ---- For handlers.
   int file() const { return file_; }
@@ -55,7 +55,10 @@ class HttpClient {
                            const Handler& handler);
   void OnRequestEnd();
   void OnHangUp();
-  void CheckDeadline(BootTime now);
+  void Tick();  // of the timeouts
+  // Each returns false, and does nothing, unless a TLS handshake is in progress.
+  bool SuspendHandshake();
+  bool ResumeHandshake();
   bool owes_response() const { return state_ >= State::kHandling && state_ <= State::kSending; }
   void Close();
 
@@ -75,20 +78,21 @@ class HttpClient {
   void Enter(State state, absl::Duration timeout = absl::InfiniteDuration());
   MHD_Result SendOrSuspend();
   static ssize_t ReadStream(void* client, uint64_t offset, char* buffer, size_t capacity);
+  bool IsInHandshake() const;
   void RefuseIncomplete(unsigned status, absl::string_view why);
+  void WriteLastResponse(const HttpResponse& response);
   void Suspend();
   void Resume();
 
   MHD_Connection* const connection_;
   const int file_;
-  const Clock& clock_;
   bool& has_work_;
   State state_ = State::kNew;
-  BootTime deadline_;
+  Countdown timeout_;
   bool suspended_ = false;
   bool hung_up_ = false;
   bool keeps_alive_ = true;
-  bool asked_to_close_ = false;
+  bool avoids_chunks_ = false;
   bool cancellable_ = false;
   std::function<void()> on_gone_;
   HttpRequest request_;

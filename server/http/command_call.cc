@@ -10,7 +10,8 @@ namespace {
 
 class CommandCall final : public HttpCall {
  public:
-  explicit CommandCall(const HttpCaller& caller) : HttpCall(caller) {}
+  CommandCall(const HttpCaller& caller, AuditResult audit)
+      : HttpCall(caller), audit_(std::move(audit)) {}
   using HttpCall::Begin;
 
  private:
@@ -23,16 +24,26 @@ class CommandCall final : public HttpCall {
       Respond(RenewResponse(*renewal));
     } else if (const auto* const lock = ResultOf<engine::InspectAnswer>(event)) {
       Respond(InspectResponse(*lock));
+    } else if (const auto* const forced = ResultOf<engine::ForceAnswer>(event)) {
+      if (audit_ != nullptr) audit_(*forced);
+      Respond(ForceReleaseResponse(*forced));
     }
   }
 
+  void OnError(const absl::Status& error) override {
+    if (audit_ != nullptr) audit_(error);
+    HttpCall::OnError(error);
+  }
+
   void OnGone() override { CloseChannel(engine::StreamEnd::kByClient); }
+
+  const AuditResult audit_;
 };
 
 }  // namespace
 
-void StartCommandCall(const HttpCaller& caller, engine::Command command) {
-  std::make_shared<CommandCall>(caller)->Begin(std::move(command));
+void StartCommandCall(const HttpCaller& caller, engine::Command command, AuditResult audit) {
+  std::make_shared<CommandCall>(caller, std::move(audit))->Begin(std::move(command));
 }
 
 }  // namespace holdfast::server

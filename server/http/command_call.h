@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include "server/front/audited.h"
 #include "server/http/call.h"
 
 namespace holdfast::server {
 
-// Responds with the engine's reply to an Acquire, a Renew or an Inspect. A disconnect cancels a
-// wait, and undoes a grant that has not been sent.
-void StartCommandCall(const HttpCaller& caller, engine::Command command);
+// Responds with the engine's reply to an Acquire, a Renew, a ForceRelease or an Inspect. A
+// disconnect cancels a wait, and undoes a grant that has not been sent. `audit` gets the result.
+void StartCommandCall(const HttpCaller& caller, engine::Command command,
+                      AuditResult audit = nullptr);
 
 }  // namespace holdfast::server

@@ -38,6 +38,11 @@ bool HttpEventLoop::Watch(int file, uint32_t events) const {
   return epoll_ctl(epoll_, EPOLL_CTL_ADD, file, &event) == 0;
 }
 
+void HttpEventLoop::Rewatch(int file, uint32_t events) const {
+  epoll_event event = {events, {.fd = file}};
+  epoll_ctl(epoll_, EPOLL_CTL_MOD, file, &event);
+}
+
 void HttpEventLoop::RunOnce(bool may_sleep, absl::FunctionRef<void(int)> on_event) {
   constexpr int kMaxEvents = 256;
   constexpr int64_t kMaxSleepMs = 1000;

@@ -32,6 +32,8 @@ class HttpEventLoop {
   void After(absl::Duration delay, Task task);
   // Reports these epoll events until the file is closed. False: the kernel refused.
   bool Watch(int file, uint32_t events) const;
+  // Replaces the events of a file that is watched.
+  void Rewatch(int file, uint32_t events) const;
 
   // Reports the files that have events, and then runs the tasks that are due.
   void RunOnce(bool may_sleep, absl::FunctionRef<void(int file)> on_event);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 
 namespace holdfast::server {
@@ -18,6 +19,18 @@ MHD_Result CollectValue(void* into, MHD_ValueKind kind, const char* name, size_t
   return MHD_YES;
 }
 
+// RFC 9112, 3.2.2.
+void SplitAbsoluteTarget(HttpRequest& request) {
+  for (const absl::string_view scheme : {"http://", "https://"}) {
+    if (!absl::StartsWithIgnoreCase(request.path, scheme)) continue;
+    const std::string rest = request.path.substr(scheme.size());
+    const size_t slash = rest.find('/');
+    request.headers.erase("host");
+    request.headers.emplace("host", rest.substr(0, slash));
+    request.path = slash == std::string::npos ? "/" : rest.substr(slash);
+  }
+}
+
 }  // namespace
 
 int FileOf(MHD_Connection* connection) {
@@ -30,12 +43,18 @@ HttpRequest ReadRequestHead(MHD_Connection* connection, const char* method, cons
   request.path = path;
   MHD_get_connection_values_n(connection, MHD_HEADER_KIND, CollectValue, &request.headers);
   MHD_get_connection_values_n(connection, MHD_GET_ARGUMENT_KIND, CollectValue, &request.query);
+  SplitAbsoluteTarget(request);
   return request;
 }
 
 bool DeclaresLongBody(const HttpRequest& request) {
   uint64_t length = 0;
   return absl::SimpleAtoi(request.Header("content-length"), &length) && length > kMaxHttpBodyBytes;
+}
+
+bool HasUnknownTransferCoding(const HttpRequest& request) {
+  return request.headers.contains("transfer-encoding") &&
+         !absl::EqualsIgnoreCase(request.Header("transfer-encoding"), "chunked");
 }
 
 MHD_Result SendResponse(MHD_Connection* connection, HttpResponse response) {

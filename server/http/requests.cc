@@ -2,6 +2,7 @@
 #include "server/http/requests.h"
 
 #include <algorithm>
+#include <cmath>
 #include <nlohmann/json.hpp>
 #include <set>
 #include <utility>
@@ -40,7 +41,8 @@ absl::Status BadField(absl::string_view field, absl::string_view rule) {
 
 absl::Status ParseObject(absl::string_view body, json& object) {
   // The parser would take a NUL for the end, and keep the last of two equal names.
-  if (absl::StrContains(body, '\0')) return BadField("body", "must not contain a NUL byte");
+  if (absl::StrContains(body, '\0'))
+    return BadField("body", "must be JSON in UTF-8, but has a NUL byte, as UTF-16 and UTF-32 do");
   absl::Status status;
   std::set<std::pair<int, std::string>> seen;
   const auto check = [&](int depth, json::parse_event_t event, const json& value) {
@@ -75,9 +77,16 @@ absl::Status SetEnum(const json& value, const FieldDescriptor* field, absl::stri
   return BadField(name, absl::StrCat("must be one of \"", absl::StrJoin(words, "\", \""), "\""));
 }
 
+// For JSON Schema, and for languages with one type of number, 3.0 is an integer.
+bool IsUnsigned(const json& value) {
+  if (!value.is_number_float()) return value.is_number_unsigned();
+  const double number = value.get<double>();
+  return number >= 0 && number < 0x1p53 && std::trunc(number) == number;
+}
+
 absl::Status SetInteger(const json& value, const FieldDescriptor* field, absl::string_view name,
                         Message& to) {
-  if (!value.is_number_unsigned()) return BadField(name, "must be a non-negative integer");
+  if (!IsUnsigned(value)) return BadField(name, "must be a non-negative integer");
   if (field->cpp_type() == FieldDescriptor::CPPTYPE_UINT64) {
     to.GetReflection()->SetUInt64(&to, field, value.get<uint64_t>());
     return absl::OkStatus();
@@ -103,6 +112,10 @@ absl::Status SetField(const json& value, const FieldDescriptor* field, absl::str
                                to.GetReflection()->MutableMessage(&to, field)));
       return absl::OkStatus();
     }
+    case FieldDescriptor::CPPTYPE_BOOL:
+      if (!value.is_boolean()) return BadField(name, "must be true or false");
+      to.GetReflection()->SetBool(&to, field, value.get<bool>());
+      return absl::OkStatus();
     case FieldDescriptor::CPPTYPE_ENUM:
       return SetEnum(value, field, name, to);
     default:
@@ -197,12 +210,25 @@ absl::Status DecodeRelease(absl::string_view body, LockHandle& handle) {
   return DecodeWithHandle(body, {"handle"}, no_other_fields, handle);
 }
 
+absl::Status DecodeForceRelease(absl::string_view body, v1::ForceReleaseRequest& request) {
+  json object;
+  const absl::Status status = ParseObject(body, object);
+  if (!status.ok()) return status;
+  return SetFields(object, {"key", "namespace", "hold_id", "immediate", "note"}, request);
+}
+
 absl::Status DecodeInspect(const HttpRequest::Values& query, v1::InspectRequest& request) {
   json object = json::object();
   for (const auto& [name, value] : query) {
     if (!object.emplace(name, value).second) return BadField(name, "must be given only once");
   }
   return SetFields(object, {"key", "namespace"}, request);
+}
+
+bool HasEncodedBody(const HttpRequest& request) {
+  const std::string coding = request.Header("content-encoding");
+  return !coding.empty() && !absl::EqualsIgnoreCase(coding, "identity") &&
+         !json::accept(request.body);
 }
 
 absl::StatusOr<std::string> IdempotencyKeyOf(const HttpRequest& request) {

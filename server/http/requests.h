@@ -7,6 +7,7 @@
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "holdfast/v1/admin.pb.h"
 #include "holdfast/v1/lock.pb.h"
 #include "server/http/handle.h"
 #include "server/http/message.h"
@@ -18,7 +19,11 @@ absl::Status DecodeHold(absl::string_view body, v1::AcquireRequest& request,
                         v1::ClientProcess& process);
 absl::Status DecodeRenew(absl::string_view body, v1::RenewRequest& request);
 absl::Status DecodeRelease(absl::string_view body, LockHandle& handle);
+absl::Status DecodeForceRelease(absl::string_view body, v1::ForceReleaseRequest& request);
 absl::Status DecodeInspect(const HttpRequest::Values& query, v1::InspectRequest& request);
+
+// Whether the request names a Content-Encoding, and its body is indeed not plain JSON.
+bool HasEncodedBody(const HttpRequest& request);
 
 // The Idempotency-Key header without its quotes. Empty if there is none.
 absl::StatusOr<std::string> IdempotencyKeyOf(const HttpRequest& request);

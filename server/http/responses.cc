@@ -206,11 +206,19 @@ HttpResponse RenewResponse(const engine::RenewAnswer& renewal) {
 
 HttpResponse ReleaseResponse() { return JsonResponse({{"released", true}}); }
 
+HttpResponse ForceReleaseResponse(const engine::ForceAnswer& answer) {
+  v1::ForceReleaseResponse message;
+  ToMessage(answer, message);
+  return JsonResponse(MessageJson(message));
+}
+
 HttpResponse InspectResponse(const engine::InspectAnswer& lock) {
   v1::KeyState state;
   ToMessage(lock, state);
   return JsonResponse(MessageJson(state));
 }
+
+HttpResponse HealthyResponse() { return JsonResponse({{"healthy", true}}); }
 
 HttpResponse HoldResponse(const engine::Grant& grant, const LockHandle::Session& session,
                           bool direct) {

@@ -27,7 +27,9 @@ HttpResponse Problem(const engine::NotAcquired& refusal);
 HttpResponse GrantResponse(const engine::Grant& grant);
 HttpResponse RenewResponse(const engine::RenewAnswer& renewal);
 HttpResponse ReleaseResponse();
+HttpResponse ForceReleaseResponse(const engine::ForceAnswer& answer);
 HttpResponse InspectResponse(const engine::InspectAnswer& lock);
+HttpResponse HealthyResponse();
 
 // The start of a hold's stream, and its further lines.
 HttpResponse HoldResponse(const engine::Grant& grant, const LockHandle::Session& session,

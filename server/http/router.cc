@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/http/router.h"
 
+#include <fcntl.h>
+#include <unistd.h>
+
 #include <algorithm>
+#include <climits>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -23,6 +27,18 @@
 namespace holdfast::server {
 namespace {
 
+constexpr char kHealthPath[] = "/v1/health";
+
+// The number that LocalProcess::Find would give its file: the second lowest that is free, because
+// it has a copy of the socket open meanwhile.
+int NextProcessFile(int socket) {
+  const int copies[] = {fcntl(socket, F_DUPFD_CLOEXEC, 0), fcntl(socket, F_DUPFD_CLOEXEC, 0)};
+  for (const int copy : copies) {
+    if (copy >= 0) close(copy);
+  }
+  return copies[1] < 0 ? INT_MAX : copies[1];
+}
+
 // A browser sends no such request to another origin without asking first.
 bool HasJsonBody(const HttpRequest& request) {
   const std::string type = request.Header("content-type");
@@ -42,6 +58,12 @@ std::optional<HttpResponse> RefuseForm(const HttpRequest& request, const std::st
   if (!HasJsonBody(request)) {
     return Problem(
         415, Fail(Reason::kInvalidField, "Content-Type", "Content-Type must be application/json"));
+  }
+  if (HasEncodedBody(request)) {
+    HttpResponse refusal = Problem(415, Fail(Reason::kInvalidField, "Content-Encoding",
+                                             "Content-Encoding is not supported; send plain JSON"));
+    refusal.headers.emplace_back("Accept-Encoding", "identity");
+    return refusal;
   }
   if (request.query.empty()) return std::nullopt;
   return Problem(Fail(Reason::kInvalidField, "query",
@@ -63,12 +85,16 @@ void HttpRouter::Handle(HttpClient& client, const HttpRequest& request) {
     const char* method;
     absl::Status (HttpRouter::*start)(const Request&);
   };
-  static constexpr Route kRoutes[] = {
-      {"/v1/acquire", "POST", &HttpRouter::Acquire}, {"/v1/release", "POST", &HttpRouter::Release},
-      {"/v1/renew", "POST", &HttpRouter::Renew},     {"/v1/hold", "POST", &HttpRouter::Hold},
-      {"/v1/lock", "GET", &HttpRouter::Inspect},     {"/v1/openapi.json", "GET", nullptr}};
+  static constexpr Route kRoutes[] = {{"/v1/acquire", "POST", &HttpRouter::Acquire},
+                                      {"/v1/release", "POST", &HttpRouter::Release},
+                                      {"/v1/renew", "POST", &HttpRouter::Renew},
+                                      {"/v1/hold", "POST", &HttpRouter::Hold},
+                                      {"/v1/lock", "GET", &HttpRouter::Inspect},
+                                      {"/v1/force-release", "POST", &HttpRouter::ForceRelease},
+                                      {"/v1/openapi.json", "GET", nullptr},
+                                      {kHealthPath, "GET", nullptr}};
 
-  if (!CheckRoomToStay(client).ok()) client.CloseAfterResponse();
+  CheckRoomToStay(client, client.file()).IgnoreError();
   const absl::StatusOr<Principal> principal = Admit(client, request);
   if (!principal.ok()) {
     client.CloseAfterResponse();
@@ -82,6 +108,7 @@ void HttpRouter::Handle(HttpClient& client, const HttpRequest& request) {
   }
   if (std::optional<HttpResponse> refusal = RefuseForm(request, route->method))
     return client.Respond(*std::move(refusal));
+  if (route->path == kHealthPath) return health_.Check(client);
   if (route->start == nullptr)
     return client.Respond({200, std::string(spec::kOpenapi), "application/json"});
   absl::StatusOr<std::string> key = IdempotencyKeyOf(request);
@@ -113,6 +140,8 @@ absl::StatusOr<Principal> HttpRouter::Admit(HttpClient& client, const HttpReques
     return Fail(Reason::kPermissionDenied, "Origin",
                 "requests from web pages of another origin are refused");
   }
+  // A load balancer's check has no token, and may have any Host.
+  if (request.path == kHealthPath) return Principal();
   const std::string authorization =
       front_.access->has_policy() ? request.Header("authorization") : "";
   if (authorization.empty() && HasForeignHost(client, request)) {
@@ -133,8 +162,9 @@ bool HttpRouter::HasForeignHost(const HttpClient& client, const HttpRequest& req
          IsBoundToLoopback(client.file());
 }
 
-absl::Status HttpRouter::CheckRoomToStay(const HttpClient& client) const {
-  if (client.file() < listener_.first_reserved_file) return absl::OkStatus();
+absl::Status HttpRouter::CheckRoomToStay(HttpClient& client, int file) const {
+  if (file < listener_.first_reserved_file) return absl::OkStatus();
+  client.CloseAfterResponse();
   return Fail(Reason::kLimitReached, "connections",
               "the daemon has too few file descriptors left for another wait or hold (ulimit -n, "
               "LimitNOFILE=)");
@@ -156,7 +186,7 @@ absl::Status HttpRouter::Acquire(const Request& request) {
   v1::AcquireRequest message;
   absl::Status status = DecodeAcquire(request.http.body, message);
   if (status.ok() && DurationOf(message.wait()) > absl::ZeroDuration())
-    status = CheckRoomToStay(request.client);
+    status = CheckRoomToStay(request.client, request.client.file());
   if (!status.ok()) return status;
   absl::StatusOr<engine::Acquire> command = ToCommand(request, std::move(message));
   if (!command.ok()) return command.status();
@@ -171,7 +201,10 @@ absl::Status HttpRouter::Hold(const Request& request) {
   v1::AcquireRequest message;
   v1::ClientProcess claim;
   absl::Status status = DecodeHold(request.http.body, message, claim);
-  if (status.ok()) status = CheckRoomToStay(request.client);
+  if (status.ok()) status = CheckRoomToStay(request.client, request.client.file());
+  // Watching the process takes a second file, long after the connection got its own.
+  if (status.ok() && claim.pid() != 0 && !front_.behind_proxy)
+    status = CheckRoomToStay(request.client, NextProcessFile(request.client.file()));
   if (!status.ok()) return status;
   absl::StatusOr<engine::Acquire> command = ToCommand(request, std::move(message));
   if (!command.ok()) return command.status();
@@ -210,6 +243,21 @@ absl::Status HttpRouter::Release(const Request& request) {
   StartReleaseCall(request, &holds_, std::move(handle),
                    IdempotentCommandId(request.idempotency_key, request.http.path),
                    std::move(client));
+  return absl::OkStatus();
+}
+
+absl::Status HttpRouter::ForceRelease(const Request& request) {
+  v1::ForceReleaseRequest message;
+  if (absl::Status status = DecodeForceRelease(request.http.body, message); !status.ok())
+    return status;
+  absl::StatusOr<engine::ForceRelease> command =
+      ToForceRelease(std::move(message), request.head, front_.default_namespace);
+  if (!command.ok()) return command.status();
+  // The engine refuses a caller without the right. That has an audit line of its own.
+  AuditResult audit;
+  if (front_.access->Allows(request.principal, engine::Action::kForceRelease, command->name))
+    audit = Audit(*command, request.client.identity->peer.address);
+  StartCommandCall(request, *std::move(command), std::move(audit));
   return absl::OkStatus();
 }
 

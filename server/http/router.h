@@ -10,6 +10,7 @@
 #include "server/front/front.h"
 #include "server/http/client.h"
 #include "server/http/event_loop.h"
+#include "server/http/health.h"
 #include "server/http/hold_call.h"
 
 namespace holdfast::server {
@@ -27,7 +28,7 @@ class HttpRouter {
   };
 
   HttpRouter(const Front& front, HttpEventLoop* loop, const Listener& listener)
-      : front_(front), loop_(*loop), listener_(listener) {}
+      : front_(front), loop_(*loop), listener_(listener), health_(front.loop, loop) {}
 
   void Handle(HttpClient& client, const HttpRequest& request);
 
@@ -40,7 +41,9 @@ class HttpRouter {
   absl::Status Identify(HttpClient& client) const;
   absl::StatusOr<Principal> Admit(HttpClient& client, const HttpRequest& request) const;
   bool HasForeignHost(const HttpClient& client, const HttpRequest& request) const;
-  absl::Status CheckRoomToStay(const HttpClient& client) const;
+  // `file` is the highest that the client would keep. A refused client is closed after the
+  // response.
+  absl::Status CheckRoomToStay(HttpClient& client, int file) const;
   absl::StatusOr<engine::Acquire> ToCommand(const Request& request,
                                             v1::AcquireRequest message) const;
 
@@ -49,12 +52,14 @@ class HttpRouter {
   absl::Status Hold(const Request& request);
   absl::Status Renew(const Request& request);
   absl::Status Release(const Request& request);
+  absl::Status ForceRelease(const Request& request);
   absl::Status Inspect(const Request& request);
 
   const Front& front_;
   HttpEventLoop& loop_;
   const Listener listener_;
   HoldsByOwner holds_;
+  HttpHealth health_;
 };
 
 }  // namespace holdfast::server

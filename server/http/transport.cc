@@ -18,7 +18,8 @@ namespace {
 constexpr size_t kConnectionsPerShard = 256;
 // For a request's headers and both buffers. It is most of what an open hold costs.
 constexpr size_t kBytesPerConnection = size_t{16} << 10;
-constexpr absl::Duration kSweepInterval = absl::Milliseconds(500);
+// libmicrohttpd does not watch a suspended connection.
+constexpr uint32_t kHangUpEvents = EPOLLRDHUP | EPOLLONESHOT;
 constexpr absl::Duration kFlushTimeout = absl::Seconds(1);
 constexpr char kShardFailure[] =
     "libmicrohttpd did not start: GnuTLS rejects the TLS files, or no file descriptor is left";
@@ -42,10 +43,10 @@ struct HttpTransport::Callbacks {
     }
     ++shard.connections;
     auto& client = self.clients_[FileOf(connection)];
-    client = std::make_unique<HttpClient>(connection, self.clock_, &shard.has_work);
+    client = std::make_unique<HttpClient>(connection, &shard.has_work);
     *state = client.get();
-    // libmicrohttpd does not watch a suspended connection.
-    if (!self.loop_.Watch(client->file(), EPOLLRDHUP | EPOLLONESHOT)) client->Close();
+    if (!self.loop_.Watch(client->file(), kHangUpEvents)) return client->Close();
+    if (shard.identity != nullptr) self.handshakes_.push_back(client->file());
   }
 
   static void* OnRequestLine(void* /*context*/, const char* /*uri*/, MHD_Connection* connection) {
@@ -68,12 +69,8 @@ struct HttpTransport::Callbacks {
 };
 
 HttpTransport::HttpTransport(ListenSocket socket, const TlsFiles* tls, HttpEventLoop* loop,
-                             const Clock* clock, HttpClient::Handler handler)
-    : socket_(std::move(socket)),
-      tls_(tls),
-      loop_(*loop),
-      clock_(clock),
-      handler_(std::move(handler)) {}
+                             HttpClient::Handler handler)
+    : socket_(std::move(socket)), tls_(tls), loop_(*loop), handler_(std::move(handler)) {}
 
 HttpTransport::~HttpTransport() {
   acceptor_.reset();
@@ -103,6 +100,7 @@ void HttpTransport::Run() {
       shard.has_work |=
           MHD_get_timeout(shard.daemon.get(), &timeout_ms) == MHD_YES && timeout_ms == 0;
     }
+    ParkHandshakes();
   }
   // A daemon must not be stopped with suspended connections.
   for (const auto& [file, client] : clients_) client->Close();
@@ -118,9 +116,25 @@ bool HttpTransport::IsDone() const {
 }
 
 void HttpTransport::OnEvent(int file) {
-  if (const auto client = clients_.find(file); client != clients_.end())
-    return client->second->OnHangUp();
-  for (Shard& shard : shards_) shard.has_work |= shard.epoll == file;
+  const auto client = clients_.find(file);
+  if (client == clients_.end()) {
+    for (Shard& shard : shards_) shard.has_work |= shard.epoll == file;
+  } else if (client->second->ResumeHandshake()) {
+    loop_.Rewatch(file, kHangUpEvents);
+    handshakes_.push_back(file);
+  } else {
+    client->second->OnHangUp();
+  }
+}
+
+// libmicrohttpd takes a socket for ready throughout its TLS handshake, and would spin on it.
+void HttpTransport::ParkHandshakes() {
+  for (const int file : std::exchange(handshakes_, {})) {
+    const auto client = clients_.find(file);
+    if (client == clients_.end() || !client->second->SuspendHandshake()) continue;
+    const bool is_writing = gnutls_record_get_direction(client->second->tls()) == 1;
+    loop_.Rewatch(file, (is_writing ? EPOLLOUT : EPOLLIN) | EPOLLONESHOT);
+  }
 }
 
 void HttpTransport::Accept(int file) {
@@ -183,9 +197,8 @@ bool HttpTransport::StartShard(Shard& shard) {
 }
 
 void HttpTransport::Sweep() {
-  const BootTime now = loop_.Now();
-  for (const auto& [file, client] : clients_) client->CheckDeadline(now);
-  loop_.After(kSweepInterval, [this] { Sweep(); });
+  for (const auto& [file, client] : clients_) client->Tick();
+  loop_.After(Countdown::kTickInterval, [this] { Sweep(); });
 }
 
 }  // namespace holdfast::server

@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <thread>
+#include <vector>
 
 #include "absl/container/flat_hash_map.h"
 #include "server/config/tls_files.h"
@@ -21,7 +22,7 @@ class HttpTransport {
  public:
   // `tls` is null for plaintext. It and `loop` outlive the transport, whose thread runs `loop`
   // and calls `handler`.
-  HttpTransport(ListenSocket socket, const TlsFiles* tls, HttpEventLoop* loop, const Clock* clock,
+  HttpTransport(ListenSocket socket, const TlsFiles* tls, HttpEventLoop* loop,
                 HttpClient::Handler handler);
   // Gives unsent responses a second, and closes all connections.
   ~HttpTransport();
@@ -46,6 +47,7 @@ class HttpTransport {
 
   void Run();
   void OnEvent(int file);
+  void ParkHandshakes();
   void Accept(int file);
   Shard* ShardWithRoom();  // null: none could be started
   bool StartShard(Shard& shard);
@@ -55,9 +57,9 @@ class HttpTransport {
   const ListenSocket socket_;
   const TlsFiles* const tls_;
   HttpEventLoop& loop_;
-  const Clock* const clock_;
   const HttpClient::Handler handler_;
   absl::flat_hash_map<int, std::unique_ptr<HttpClient>> clients_;  // by file
+  std::vector<int> handshakes_;  // files whose TLS handshake libmicrohttpd is to continue
   std::list<Shard> shards_;
   bool shard_failed_ = false;
   std::optional<BootTime> stop_by_;

@@ -1,14 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
 """The HTTP API keeps web pages out, and applies TLS and the policy as gRPC does."""
 
+import json
 import os
+import select
 import signal
 import ssl
 from contextlib import ExitStack
 
+import pytest
+
 from support.access import Caller, PolicyFile, audit_lines, by_token, rule, token_of
 from support.certificates import Authority, put
-from support.http_api import Api, Json
+from support.http_api import Api, Json, is_asleep
 from support.waiting import TIMEOUT, until
 
 OK = (200, None)
@@ -23,6 +27,7 @@ def bearer(name: str) -> Json:
 def over_tls(stack: ExitStack, api: Api, authority: Authority, certificate: tuple[str, str] | None = None) -> Api:
     context = ssl.create_default_context(cafile=authority.file)
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    context.options &= ~ssl.OP_IGNORE_UNEXPECTED_EOF
     if certificate:
         context.load_cert_chain(*certificate)
     return Api(stack, api.daemon, context)
@@ -56,6 +61,58 @@ def test_the_policy_applies_and_is_audited(stack: ExitStack, memory: str, folder
     policy.rules.pop(0)
     policy.reload(api.daemon)
     assert hold.event()["reason"] == "FORCED"
+
+
+def test_a_force_release_needs_its_right_and_is_audited(stack: ExitStack, memory: str, folder: str) -> None:
+    policy = PolicyFile(folder, {name: by_token(name) for name in ("app", "operator")}, [rule("app", "acquire"), rule("operator", "force-release", prefix="k")])
+    api = Api.start(stack, memory, policy.option)
+    hold = api.post("hold", bearer("app"), key="k")
+    assert api.post("force-release", key="k").outcome == UNAUTHENTICATED
+    assert api.post("force-release", bearer("app"), key="k").outcome == api.post("force-release", bearer("operator"), key="other").outcome == DENIED
+    assert api.post("force-release", bearer("operator"), key="k", hold_id="another").body["ended"] == 0
+    forced = api.post("force-release", bearer("operator"), key="k", note="stuck").body
+    assert (forced["ended"], forced["overlap_possible"], forced["holders"]) == (1, False, []), "only the right to inspect shows holders"
+    assert hold.event()["reason"] == "FORCED" and api.post("acquire", bearer("app"), key="k").outcome == (409, "BUSY")
+    assert api.post("force-release", bearer("operator"), key="k", immediate=True).body["overlap_possible"]
+    assert api.post("acquire", bearer("app"), key="k").outcome == OK
+    record = json.loads(api.daemon.log.wait_for('"reason":"stuck"'))
+    assert record.items() >= {"level": "audit", "action": "force_release", "principal": "operator", "outcome": "ok", "key": "k", "holds_ended": "1"}.items()
+    assert [line["outcome"] for line in audit_lines(api.daemon) if line["principal"] == "app"] == ["denied"]
+
+
+def test_the_health_check_needs_no_token(stack: ExitStack, memory: str, folder: str) -> None:
+    api = Api.start(stack, memory, PolicyFile(folder, {"a": by_token("a")}, [rule("a", "acquire")]).option)
+    assert api.send("health", None, {"Host": "locks.example"}).wait().body == {"healthy": True}
+
+
+@pytest.mark.timed
+def test_an_unfinished_handshake_takes_no_cpu_and_can_go_on(stack: ExitStack, memory: str, folder: str) -> None:
+    authority = Authority(folder)
+    chain, key = authority.issue("daemon", "DNS:localhost")
+    api = Api.start(stack, memory, f"--tls-cert={chain}", f"--tls-key={key}", listen=f"unix://{folder}/grpc")
+    connection = over_tls(stack, api, authority).connect(handshake=False)
+    connection.setblocking(False)
+    api.daemon.program.stop()  # so that the handshake cannot end in one call
+    with pytest.raises(ssl.SSLWantReadError):
+        connection.do_handshake()
+    api.daemon.program.go_on()
+    assert select.select([connection], [], [], TIMEOUT)[0]
+    until(lambda: all(is_asleep(api.daemon) for _ in range(20)), 4, "no thread spins")
+    connection.settimeout(TIMEOUT)
+    connection.do_handshake()
+    assert api.post("acquire", over=connection, key="k").outcome == OK
+
+
+def test_tls_responses_end_with_close_notify(stack: ExitStack, memory: str, folder: str) -> None:
+    authority = Authority(folder)
+    chain, key = authority.issue("daemon", "DNS:localhost")
+    api = over_tls(stack, Api.start(stack, memory, f"--tls-cert={chain}", f"--tls-key={key}", listen=f"unix://{folder}/grpc"), authority)
+    for headers in ({"Connection": "close"}, {}):
+        hold = api.post("hold", headers, key="k")
+        assert api.release(hold) == OK and hold.event() == {"event": "released"}
+        assert hold.response.read() == hold.socket.recv(1) == b""
+    refused = api.send("acquire", b"", {"Content-Length": 10**6}).wait()
+    assert (refused.outcome[0], refused.socket.recv(1)) == (413, b"")
 
 
 def test_a_unix_socket_identifies_its_user(stack: ExitStack, memory: str, folder: str) -> None:

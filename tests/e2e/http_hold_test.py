@@ -193,6 +193,26 @@ def test_holds_leave_descriptors_for_releases_grpc_and_probes(stack: ExitStack, 
     assert not json.loads(holdfast(api.daemon.address, "--json", "inspect", "270").stdout)["free"]
 
 
+def test_a_burst_of_direct_holds_leaves_those_descriptors_too(stack: ExitStack, memory: str) -> None:
+    api = Api.start(stack, memory, wrapper=("prlimit", "--nofile=256"))
+    files = f"/proc/{api.daemon.program.pid}/fd"
+    before = len(os.listdir(files))
+    connections = [api.connect() for _ in range(130 - before)]
+    until(lambda: len(os.listdir(files)) >= 125, 20, "all are accepted")
+    api.daemon.program.stop()
+    calls = [api.begin("hold", over=one, key=str(i), process=process(os.getpid())) for i, one in enumerate(connections)]
+    api.daemon.program.go_on()
+    assert {call.wait().outcome for call in calls} == {OK, (429, "LIMIT_REACHED")}
+    granted = [call for call in calls if call.outcome == OK]
+    assert all(call.body["direct"] for call in granted) and max(map(int, os.listdir(files))) < 150
+    assert api.release(granted[0]) == OK
+
+
+def test_a_proxy_that_asks_to_close_still_gets_chunks(stack: ExitStack, memory: str) -> None:
+    hold = Api.start(stack, memory).post("hold", {"Connection": "close", "Accept-Encoding": "gzip"}, key="k")
+    assert hold.response.headers["Transfer-Encoding"] == "chunked"
+
+
 def test_validities_never_overlap_under_random_drops_and_crashes(stack: ExitStack, redis_server: RedisServer, folder: str) -> None:
     apis = [Api.start(stack, redis_server.url, f"--http=unix://{folder}/{name}", "--drain-limit=100ms") for name in "ab"]
     relied_on: list[tuple[float, float, int]] = []  # from, until, token

@@ -1,27 +1,32 @@
 # SPDX-License-Identifier: Apache-2.0
 """The HTTP API's requests and errors."""
 
+import gzip
 import http.client
 import json
 import os
 import pathlib
 import re
 import select
+import signal
+import socket
 import subprocess
 import sys
 import uuid
 from contextlib import ExitStack, closing, suppress
+from urllib.parse import urlsplit
 
 import grpc
 import pytest
 from holdfast.v1 import admin_pb2, admin_pb2_grpc
 
+from support.admin_http import ADMIN
 from support.daemon import BIN
 from support.http_api import DOCUMENT, Api, Call
 from support.redis_server import RedisServer
 from support.relay import Relay
 from support.unary_client import UnaryClient
-from support.waiting import TIMEOUT, boot_now, until
+from support.waiting import TIMEOUT, boot_now, boot_to, until
 
 ROOT = DOCUMENT.parents[2]
 OK = (200, None)
@@ -156,6 +161,7 @@ def test_an_invalid_request_names_its_field(stack: ExitStack, memory: str) -> No
         ("acquire", b'{"key": "k", "mode": "permit", "limit": 4294967297}', "limit"), ("acquire?wait=5s", b'{"key": "k"}', "query"),
         ("hold", b'{"key": "k", "max_hold": "0s"}', "max_hold"), ("hold", b'{"key": "k", "process": {"pid": -1}}', "process.pid"),
         ("hold", b'{"key": "k", "process": {"pid": 1}}', "process.pid_namespace"),
+        ("force-release", b"{}", "key"), ("force-release", b'{"key": "k", "immediate": "yes"}', "immediate"),
         ("renew", b"{}", "handle"), ("lock", None, "key"), ("lock?key=%ff", None, "key"), ("lock?key=k&%ff=1", None, "\ufffd"),
     ]:
         call = api.send(name, body).wait()
@@ -192,6 +198,62 @@ def test_long_headers_never_take_a_lock_without_a_response(stack: ExitStack, mem
         statuses.append(response.status)
         assert api.lock(str(size))["free"] == (response.status != 200)
     assert statuses[0] == 200 and 431 in statuses
+
+
+def test_a_pause_of_the_daemon_is_not_charged_to_the_client(stack: ExitStack, memory: str) -> None:
+    api = Api.start(stack, memory, ADMIN)
+    grant, probe = api.post("acquire", key="k"), stack.enter_context(closing(http.client.HTTPConnection(urlsplit(api.daemon.admin).netloc, timeout=TIMEOUT)))
+    connection = api.connect()
+    probe.connect()
+    api.lock("k")  # both are accepted by now
+    api.daemon.program.stop()
+    release = api.begin("release", over=connection, handle=grant.body["handle"])
+    boot_to(boot_now() + 10.5)  # beyond both ports' timeouts
+    api.daemon.program.go_on()
+    assert release.wait().outcome == OK
+    api.post("acquire", key="k")
+    assert api.post("acquire", key="k", wait="1s").outcome == (409, "WAIT_EXPIRED")  # the timeouts have been checked since
+    probe.request("GET", "/startupz")
+    assert probe.getresponse().status == 200
+
+
+def test_unusual_requests_work_or_are_told_the_cause(stack: ExitStack, memory: str) -> None:
+    api = Api.start(stack, memory)
+    for host, status in (("localhost", 200), ("site.example", 403)):
+        request = f"GET http://{host}/v1/lock?key=k HTTP/1.1\r\nHost: localhost\r\n\r\n"
+        assert Call(api.connect(), "/v1/lock", request.encode()).wait().outcome[0] == status
+    packed = api.send("acquire", gzip.compress(b'{"key": "k"}'), {"Content-Encoding": "gzip"}).wait()
+    assert (packed.outcome[0], packed.body["field"], packed.response.headers["Accept-Encoding"]) == (415, "Content-Encoding", "identity")
+    assert "UTF-16" in api.send("acquire", '{"key": "k"}'.encode("utf-16")).wait().body["detail"]
+    assert api.send("acquire", b"", {"Content-Length": None, "Transfer-Encoding": "gzip, chunked"}).wait().outcome[0] == 501
+    assert api.post("acquire", {"Content-Encoding": "utf-8"}, key="k", mode="permit", limit=1.0).outcome == OK
+    for name in ("acquire", "hold"):
+        waiter = api.begin(name, key="k", mode="permit", limit=1, wait="1m")
+        waiter.socket.shutdown(socket.SHUT_WR)
+        assert waiter.wait().outcome == (400, "CANCELLED")
+
+
+def test_the_admin_port_takes_unusual_requests_too(stack: ExitStack, memory: str) -> None:
+    url = urlsplit(Api.start(stack, memory, ADMIN).daemon.admin)
+    for request, status in ((b"GET http://localhost/livez HTTP/1.1\r\n", b"200"), (b"POST /livez HTTP/1.1\r\nTransfer-Encoding: gzip, chunked\r\n", b"501")):
+        with socket.create_connection((url.hostname, url.port), TIMEOUT) as connection:
+            connection.sendall(request + b"Host: localhost\r\n\r\n")
+            assert connection.recv(12) == b"HTTP/1.1 " + status
+
+
+def test_health_follows_the_store_and_the_drain(stack: ExitStack, redis_server: RedisServer) -> None:
+    api = Api.start(stack, redis_server.url)
+
+    def health_becomes(api: Api, outcome: tuple[int, str | None]) -> None:
+        until(lambda: api.send("health", None).wait().outcome == outcome, TIMEOUT, f"the health is {outcome}")
+
+    health_becomes(api, OK)
+    draining = Api.start(stack, f"memory:{redis_server.socket}.state", "--drain-limit=1m")
+    redis_server.kill()
+    health_becomes(api, (503, "STORE_UNREACHABLE"))
+    draining.post("hold", key="k")
+    draining.daemon.program.signal(signal.SIGTERM)
+    health_becomes(draining, (503, "DRAINING"))
 
 
 def test_the_openapi_document_is_served(stack: ExitStack, memory: str) -> None:

@@ -28,6 +28,11 @@ def process(pid: int) -> Json:
             "boot_id": pathlib.Path("/proc/sys/kernel/random/boot_id").read_text().strip()}
 
 
+def is_asleep(daemon: Daemon) -> bool:
+    """A thread that spins is runnable at every moment, however little CPU it gets."""
+    return not any(") R " in stat.read_text() for stat in pathlib.Path(f"/proc/{daemon.program.pid}/task").glob("*/stat"))
+
+
 class Call:
     """A request that has been sent. `body` is the response, or the first line of a hold's."""
 
@@ -89,12 +94,14 @@ class Api:
     def url(self) -> str:
         return str(self.daemon.program.out.wait_for(lambda line: line.startswith("http: "))).removeprefix("http: ")
 
-    def connect(self) -> socket.socket:
+    def connect(self, handshake: bool = True) -> socket.socket:
         url = urlsplit(self.url)
         connection = socket.socket(socket.AF_INET if url.port else socket.AF_UNIX)
         connection.settimeout(20)  # before a default lease would free a key
         connection.connect((url.hostname, url.port) if url.port else url.path)
-        return self._stack.enter_context(self._tls.wrap_socket(connection, server_hostname="localhost") if self._tls else connection)
+        if self._tls:
+            connection = self._tls.wrap_socket(connection, server_hostname="localhost", do_handshake_on_connect=handshake, suppress_ragged_eofs=False)
+        return self._stack.enter_context(connection)
 
     def send(self, name: str, body: bytes | None, headers: Json | None = None, over: socket.socket | None = None) -> Call:
         """A GET if there is no body. A header whose value is None is left out."""
