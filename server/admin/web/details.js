@@ -107,7 +107,7 @@ function showKey({state, history = []}) {
   showPanel([
     element('div', {}, state.free && !blockers.length ? element('span', {class: 'badge ok'}, 'free') :
       element('span', {class: 'badge accent'}, state.limit ? `${holderCount} of ${state.limit} permits` : holders.length ? mode : 'no holder')),
-    ...blockers.map(({message}) => element('p', {class: 'blocker'}, `${message[0].toUpperCase()}${message.slice(1)}.`)),
+    ...blockers.map(({message}) => element('p', {}, `${message[0].toUpperCase()}${message.slice(1)}.`)),
     holders.length > 0 && heading('Holders', 'whole store'),
     ...shown.map(renderHolder),
     holderCount > shown.length && remark(`and ${count(holderCount - shown.length)} more`),

@@ -25,12 +25,12 @@ function keysText(keys = [], total = 0) {
 
 /** @type {import('./table.js').Column<import('./types').Session>[]} */
 const COLUMNS = [
-  {title: 'Client', width: '3fr', text: processText},
-  {title: 'Holds', width: '2.5fr', class: 'mono', text: (session) => keysText(session.heldKeys, session.holds)},
-  {title: 'Waits for', width: '2fr', class: 'mono', text: (session) => keysText(session.awaitedKeys, session.waiting)},
-  {title: 'Address', width: '1.5fr', class: 'mono', text: (session) => session.peer ?? ''},
-  {title: 'Principal', width: '1fr', text: (session) => session.principal ?? ''},
-  {title: 'Session', width: '1.5fr', class: 'mono muted', text: (session) => session.sessionId},
+  {title: 'Client', width: '3.5fr', text: processText},
+  {title: 'Holds', width: '2fr', class: 'mono', text: (session) => keysText(session.heldKeys, session.holds)},
+  {title: 'Waits for', width: '1.5fr', class: 'mono', text: (session) => keysText(session.awaitedKeys, session.waiting)},
+  {title: 'Address', width: '2.3fr', class: 'mono', text: (session) => session.peer ?? ''},
+  {title: 'Principal', width: '1.3fr', text: (session) => session.principal ?? ''},
+  {title: 'Session', width: '2.3fr', class: 'mono muted', text: (session) => session.sessionId},
   {
     title: 'State',
     width: '96px',
