@@ -7,7 +7,7 @@ from support.cli import holdfast
 from support.daemon import Daemon
 from support.jobs import Jobs
 from support.redis_server import RedisServer
-from support.waiting import TIMEOUT
+from support.waiting import TIMEOUT, until
 
 
 @pytest.fixture
@@ -22,6 +22,11 @@ def test_a_loss_blames_the_max_hold_only_if_that_is_the_cause(jobs, daemon):
     jobs.worker()
     daemon.kill()
     assert job.wait() == 125 and "(no daemon responds)" in job.err.wait_end(TIMEOUT)
+
+
+def test_a_command_that_is_stopped_ahead_of_its_max_hold_is_recorded_as_a_loss(daemon):
+    assert holdfast(daemon.address, "run", "k", "--max-hold=10s", "--", "sleep", "600").returncode == 125
+    until(lambda: "lost (max_hold)" in holdfast(daemon.address, "inspect", "k").stdout, TIMEOUT, "the loss is in the history")
 
 
 @pytest.mark.parametrize("command", ["run $KEY --wait=1m {} -- true", "hold $KEY --wait=1m {} --fd=9 9>/dev/null"])

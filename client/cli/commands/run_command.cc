@@ -4,6 +4,7 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <csignal>
 #include <memory>
 #include <optional>
@@ -111,6 +112,16 @@ int LockAndRun(const GlobalOptions& global, const RunOptions& options, Signals& 
                                                     .session = attempt.session.get(),
                                                     .wake = &wake},
                                                    grants);
+  // A command that was stopped ahead of a limit has lost its lock. After a release the daemon would
+  // record a normal end, but after a close it records the loss and its cause.
+  const bool stopped_in_time =
+      outcome.lost && std::ranges::none_of(grants, [&](const v1::Grant& grant) {
+        return attempt.session->LossOf(grant.hold_id()).has_value();
+      });
+  if (stopped_in_time && options.on_lost != OnLost::kContinue) {
+    attempt.session->Close();
+    return kExitLost;
+  }
   const LockRelease release(*attempt.session, grants);
   const bool waited = AwaitRelease(release, signals, report);
   if (waited) attempt.session->Close();
