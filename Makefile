@@ -15,7 +15,7 @@ SEQUENCES ?= 300
 SECONDS ?= 60
 MINUTES ?= 10
 
-.PHONY: help run build check test test-clients search-clients test-hosts test-sanitizers test-threads test-upgrade test-versions test-console test-monitoring test-kubernetes soak mutation fuzz sim model torture bench bench-instructions bench-profile docs lint lint-workflows format check-build dist check-dist image check-image deb check-deb check-deploy clean
+.PHONY: help run build check test test-clients search-clients test-hosts test-openapi test-sanitizers test-threads test-upgrade test-versions test-console test-monitoring test-kubernetes soak mutation fuzz sim model torture bench bench-instructions bench-profile docs lint lint-workflows format check-build dist check-dist image check-image deb check-deb check-deploy clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
@@ -53,6 +53,9 @@ test-hosts: build ## the client libraries inside real frameworks and behind prox
 	@scripts/install-deps test proxies
 	@tests/hosts/run $(HOSTS)
 	@$(if $(HOSTS),,tests/clients/run $(LANGS) -- proxies.py -k proxies.py)
+
+test-openapi: build ## check the HTTP API against its OpenAPI document with schemathesis
+	@tests/openapi/run
 
 test-sanitizers: ## the same tests with AddressSanitizer and UndefinedBehaviorSanitizer
 	@scripts/install-deps build test
