@@ -1,16 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""PHP-FPM workers, with the class from docs/http.md, share a counter with a gRPC client."""
+"""PHP-FPM workers, with the class from examples/php, share a counter with a gRPC client."""
 
 import os
-import pathlib
-import re
 import signal
 import subprocess
 from contextlib import ExitStack, closing
 
 import pytest
 
-from harness import HERE, TIMEOUT, Callers, Counter, Instance, status
+from harness import TIMEOUT, Callers, Counter, Instance, status
 from support.cli import holdfast
 from support.http_api import Api
 from support.waiting import until
@@ -40,9 +38,7 @@ def api(request: pytest.FixtureRequest, stack: ExitStack, folder: str) -> Api:
 
 @pytest.fixture
 def php(stack: ExitStack, folder: str, api: Api, counter: Counter) -> Instance:
-    code = re.findall(r"```php\n(.*?)```", (HERE.parents[1] / "docs/http.md").read_text(), re.DOTALL)[0]
-    pathlib.Path(folder, "hold.php").write_text(code.replace("tcp://127.0.0.1:7422", api.url.replace("http://", "tcp://")))
-    instance = stack.enter_context(closing(Instance("php/fpm", "php", counter, {"FOLDER": folder})))
+    instance = stack.enter_context(closing(Instance("php/fpm", "php", counter, {"FOLDER": folder, "HOLDFAST_URL": api.url})))
     instance.await_ready()
     return instance
 
