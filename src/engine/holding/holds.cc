@@ -59,6 +59,8 @@ bool HeldAlone(const Key& key) {
 BootTime ExpectsLocalReleaseUntil(const Key& key) {
   if (!HeldAlone(key)) return BootTime();
   const Hold& hold = *key.holds->front();
+  // A load balancer sends the release of an HTTP hold to any daemon.
+  if (hold.session->stationary()) return hold.granted;
   return hold.session->resumable() ? hold.granted + kLocalReleaseWindow : BootTime::Infinite();
 }
 

@@ -185,9 +185,10 @@ void Grants::AttendWaiters(const Key& key, const SharedText& owner, const Grante
   if (fits) return agenda_.NoteMayBeFree(key);
   const absl::Duration until_free = granted.lease_remaining + kAfterExpiry;
   // The next attempt enters the shared queue, and has a release at another daemon announced.
-  const bool released_here = ExpectsLocalReleaseUntil(key).is_infinite();
-  wakeups_.RetryAt(key, turn_.now + std::min(until_free, released_here ? limits::kWakeRetry
-                                                                       : kLocalReleaseWindow));
+  const BootTime local_until = ExpectsLocalReleaseUntil(key);
+  absl::Duration pause = local_until.is_infinite() ? limits::kWakeRetry : kLocalReleaseWindow;
+  if (HeldAlone(key) && local_until <= turn_.now) pause = absl::ZeroDuration();
+  wakeups_.RetryAt(key, turn_.now + std::min(until_free, pause));
   wakeups_.Subscribe(key);
   holds_.TellContended(key);
 }
