@@ -74,7 +74,7 @@ def assert_views(pair, key, holders, waiters, blockers, busy=()):
     for view, state in states.items():
         assert (sorted(holder.get("note", "") for holder in state["holders"]), state["queue_length"]) == (holders, waiters), view
         assert [one["kind"].removeprefix("BLOCKER_KIND_") for one in state["blockers"]] == [kind for kind, _, _ in blockers], view
-        for shown, (_, pattern, bound) in zip(state["blockers"], blockers):
+        for shown, (_, pattern, bound) in zip(state["blockers"], blockers, strict=True):
             assert re.fullmatch(pattern, shown["message"]) and bound - TIMEOUT <= end_of(shown) <= bound, view
     for view, text in texts.items():
         assert all(note in text for note in holders) and all(re.search(pattern, text) for _, pattern, _ in blockers), (view, text)

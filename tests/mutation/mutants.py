@@ -100,8 +100,7 @@ MUTANTS = [
      "  effects.before.emplace_back(engine::ConfirmResume{caller_.channel});\n  session_id_ = std::get<"),
     ("resume-keeps-epoch", FLEET, "handshake.cc", "? presented->Next(host_.Ids())", "? *presented"),
     ("early-commands-dropped", BREAKS, "handshake.cc", "effects.commands = std::move(early->commands);", ""),
-    ("close-is-a-break", OUTAGES, "handshake.cc", "CloseChannel(engine::StreamEnd::kFinished, effects);",
-     "CloseChannel(engine::StreamEnd::kByClient, effects);"),
+    ("close-is-a-break", OUTAGES, "handshake.cc", "StreamEnd::kFinished, survives_breaks_}", "StreamEnd::kByClient, survives_breaks_}"),
     ("own-store-not-recognized", BREAKS, "handshake.cc", "(!same_store || hold.valid", "(same_store || hold.valid"),
     # The client's machine.
     ("remote-break-extends", BREAKS, "session_machine.cc", "connected() && terms_.direct && IsTransportError",

@@ -78,7 +78,7 @@ absl::Span<const Word> SharedWords() {
       {"ANSWER_REFUSED", Code(answer::kRefused), Side::kBoth},
       {"LOOK_FREE", Code(look::kFree), Side::kScripts},
       {"LOOK_HELD", Code(look::kHeld), Side::kScripts},
-      {"LOOK_RESERVED", Code(look::kReserved), Side::kScripts},
+      {"LOOK_RESERVED", Code(look::kReserved), Side::kBoth},
       {"LOOK_KEPT_BACK", Code(look::kKeptBack), Side::kScripts},
       {"GRANTED_MORE_FIT", Cell(granted_row::kMoreFit), Side::kBoth},
       {"REPORT_HOLDERS", Cell(report_row::kHolders), Side::kBoth},
