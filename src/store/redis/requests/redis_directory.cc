@@ -51,7 +51,8 @@ RedisDirectory::RedisDirectory(KeyLayout layout, std::function<Connection*()> co
 void RedisDirectory::Write(Change change, OnDone done) {
   Call(change.table,
        {RequestWord(change.kind), std::move(change.name), std::move(change.value),
-        absl::StrCat(absl::ToInt64Milliseconds(change.keep))},
+        absl::StrCat(absl::ToInt64Milliseconds(change.keep)),
+        change.table == Table::kServerLists ? "1" : "0"},
        [done = std::move(done)](const auto& reply) { done(reply.status()); });
 }
 

@@ -1,7 +1,8 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- One request to a table of the directory (src/store/directory.h). A field's value is "WRITTEN EXPIRES VALUE", with times in ms.
 -- KEYS: the table, a hash; its names by when they may be removed, a sorted set
--- ARGV: 'get', names... | 'scan', cursor | 'put' or 'append', name, value, ms to keep it | 'remove', name, value
+-- ARGV: 'get', names... | 'scan', cursor | 'put' or 'append', name, value, ms to keep it, essential | 'remove', name, value
+-- `essential` is '1' if locks depend on the entry. A full Redis then accepts it even if it is new.
 -- Reads answer the time, the next cursor, and names and fields by turns.
 local entries, expiries, request = KEYS[1], KEYS[2], ARGV[1]
 local time = redis.call('TIME')
@@ -35,9 +36,9 @@ local function put(name, value, keep)
     local spare, most_spare = removed_at - now - keep, math.min(keep, 60000)
     if spare >= 0 and spare <= most_spare and redis.pcall('HSET', entries, name, field) == 0 then return end
     keep = keep + most_spare
-    -- A full Redis still renews locks, so their daemons must not look dead. It lets a script go on after a first write.
-    redis.call('ZREM', expiries, name)
   end
+  -- A full Redis still renews locks, so their daemons must not look dead. It lets a script go on after a first write.
+  if removed_at or ARGV[5] == '1' then redis.call('ZREM', expiries, name) end
   redis.call('HSET', entries, name, field)
   redis.call('ZADD', expiries, string.format('%.0f', now + keep), name)
   if redis.call('PTTL', entries) < keep or redis.call('PTTL', expiries) < 0 then
