@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "src/store/etcd/stored.h"
+
 namespace holdfast::etcd {
 namespace {
 
@@ -46,7 +48,7 @@ void Leases::Grant(int64_t seconds) {
   Shelf& shelf = shelves_[seconds];
   shelf.asking = true;
   // Its time begins when etcd grants it, by a clock that may be a little faster than ours.
-  absl::Duration given_out = absl::Seconds(seconds) / 4;
+  absl::Duration given_out = std::min(absl::Seconds(seconds) / 4, kMaxLeaseAge);
   if (seconds <= kLongestOftenReplaced) given_out = std::min(given_out, kLongestGivenOut);
   const absl::Duration ttl =
       (absl::Seconds(seconds) + given_out + kOnItsWay) * 1.002 + absl::Seconds(1);

@@ -20,7 +20,7 @@ std::string Pack(std::string value, size_t number) {
 }
 
 std::string Stamp(const std::string& value, absl::Duration lease_age) {
-  const int64_t millis = absl::ToInt64Milliseconds(std::min(lease_age, absl::Hours(1))) + 1;
+  const int64_t millis = absl::ToInt64Milliseconds(std::min(lease_age, kMaxLeaseAge)) + 1;
   std::string stamp(1, kStampTag);
   for (size_t i = 0; i < kStampBytes; ++i) stamp.push_back(static_cast<char>(millis >> (8 * i)));
   return stamp + value;

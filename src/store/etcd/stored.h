@@ -19,6 +19,9 @@ inline constexpr size_t kMostInTransaction = 64;
 
 std::string Pack(std::string value, size_t number);
 
+// No lease is given out for longer. A stamp that is too small would make a record look too old.
+inline constexpr absl::Duration kMaxLeaseAge = absl::Hours(24 * 30);
+
 // Puts the age of a record's lease in front of its value (record_ages.h). It is encoded as protobuf
 // field 15, which older releases skip. SnapshotOf removes it.
 std::string Stamp(const std::string& value, absl::Duration lease_age);
