@@ -62,7 +62,7 @@ void KeyWatch::OnRegistered(BootTime sent) {
 }
 
 void KeyWatch::Reset() {
-  listening_ = false;
+  listening_ = read_failed_ = false;
   watches_.clear();
   worker_.set_watched_here({});
   looked_through_.clear();
@@ -90,6 +90,7 @@ void KeyWatch::OnNews(const std::string& news, int64_t revision) {
 // Other daemons stop publishing events when the service forgets that this one listens.
 void KeyWatch::KeepListening(BootTime now) {
   if (!listening_ || now < next_listen_) return;
+  if (std::exchange(read_failed_, false)) CatchUp();
   Register([](const Reply& /*reply*/) {});  // the next refresh makes up for a failure
 }
 
@@ -97,11 +98,13 @@ void KeyWatch::LookThrough(const WatchOp& op, const std::string& cursor) {
   if (op.exact) {
     const KeyName name{op.ns, op.prefix};
     return service_->Read(name, [this, op, name](const Reply& reply) {
+      read_failed_ = read_failed_ || reply.kind == Reply::Kind::kFailed;
       if (reply.kind == Reply::Kind::kFailed || !looked_through_.contains(op)) return;
       if (reply.now.version.exists() && desks_.can_look_after_more()) Track(name, reply.now);
     });
   }
   service_->List(op.ns, op.prefix, cursor, [this, op](const Page& page) {
+    read_failed_ = read_failed_ || page.failed;
     if (page.failed || !looked_through_.contains(op)) return;
     for (const auto& [name, snapshot] : page.records) {
       if (!desks_.can_look_after_more()) return;

@@ -47,6 +47,7 @@ class KeyWatch {
   Outlet& outlet_;
   const Clock* const clock_;
   bool listening_ = false;
+  bool read_failed_ = false;  // so some holds are not followed
   BootTime next_listen_;
   BootTime registered_until_;
   std::vector<WatchOp> watches_;

@@ -54,6 +54,20 @@ TEST_F(Ledger, AHoldIsLookedForWhenItShouldBeOver) {
   EXPECT_TRUE(due.lost.empty());
 }
 
+TEST_F(Ledger, AHoldThatEndedInAGapIsNotReportedAsLost) {
+  ledger_.Hear(Grant("released", "h1"), now_);
+  ledger_.Hear(Grant("kept", "h2"), now_);
+  ledger_.Hear(Grant("taken again", "h3"), now_);
+  ledger_.Doubt(now_);
+  EXPECT_EQ(Pass(absl::ZeroDuration()).look_at.size(), 3u);
+  ledger_.See(Report("released", {}), now_);
+  ledger_.See(Report("kept", {"h2"}), now_);
+  EXPECT_TRUE(ledger_.Hear(Grant("taken again", "h4"), now_).empty());
+  const HoldLedger::Due due = Pass(absl::Seconds(1));
+  EXPECT_TRUE(due.gap && due.lost.empty());
+  EXPECT_EQ(ledger_.Hear(Grant("kept", "h5"), now_).size(), 1u) << "it was seen after the gap";
+}
+
 TEST_F(Ledger, AHoldIdMayEndAgainMuchLater) {
   ledger_.Hear(End("k", "h"), now_);
   Pass(absl::Seconds(10));

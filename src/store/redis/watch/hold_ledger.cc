@@ -58,6 +58,7 @@ std::vector<KeyNews> HoldLedger::HearFromElsewhere(const HeardNews& heard, BootT
     if (const auto it = of_key_.find(news.name); it != of_key_.end()) {
       const std::vector<std::string> ended = it->second;
       for (const std::string& id : ended) {
+        if (holds_.at(id).doubted) continue;
         lost.push_back(holds_.at(id).lost);
         Forget(id);
       }
@@ -92,8 +93,8 @@ HoldLedger::Due HoldLedger::TakeDue(BootTime now, size_t max) {
     const std::string id = due_.begin()->second;
     Entry& entry = holds_.at(id);
     if (entry.gone) {
-      due.lost.push_back(std::move(entry.lost));
-      entry.lost.name = due.lost.back().name;
+      due.gap = due.gap || entry.doubted;
+      if (!entry.doubted) due.lost.push_back(entry.lost);
       Forget(id);
       continue;
     }
@@ -104,6 +105,15 @@ HoldLedger::Due HoldLedger::TakeDue(BootTime now, size_t max) {
     Move(id, entry, now + kLookAgain);
   }
   return due;
+}
+
+void HoldLedger::Doubt(BootTime now) {
+  for (const auto& [due, id] : std::exchange(due_, {})) {
+    Entry& entry = holds_.at(id);
+    entry.doubted = true;
+    if (!entry.gone) entry.due = std::min(due, now);
+    due_.insert({entry.due, id});
+  }
 }
 
 bool HoldLedger::full() const { return holds_.size() >= limits::kTrackedHolds; }
@@ -135,7 +145,7 @@ void HoldLedger::NoteEnded(const std::string& hold_id, BootTime now) {
 
 void HoldLedger::Add(KeyNews lost, BootTime due) {
   if (const auto it = holds_.find(lost.hold_id); it != holds_.end()) {
-    it->second.looked_for = it->second.gone = false;
+    it->second.looked_for = it->second.gone = it->second.doubted = false;
     return Move(it->first, it->second, due);
   }
   if (full()) return;

@@ -32,10 +32,14 @@ class HoldLedger {
   struct Due {
     std::vector<KeyName> look_at;
     std::vector<KeyNews> lost;
+    bool gap = false;  // a hold has ended, and its event may be among those that were missed
   };
   // At most so many of each; NextDue() says when to come again.
   Due TakeDue(BootTime now, size_t max);
   BootTime NextDue() const { return due_.empty() ? BootTime::Infinite() : due_.begin()->first; }
+
+  // Events were missed. Each hold is looked for at once, and is not reported as lost if it is gone.
+  void Doubt(BootTime now);
 
   bool full() const;
   // Forgets the holds of all other keys.
@@ -48,6 +52,7 @@ class HoldLedger {
     BootTime due;
     bool looked_for = false;
     bool gone = false;  // it was looked for in vain
+    bool doubted = false;
   };
 
   void Add(KeyNews lost, BootTime due);

@@ -50,9 +50,7 @@ bool WatchFeed::OnSubscribed(uint64_t request_id) {
 }
 
 void WatchFeed::OnAnnounced(const Command& command, bool uninterrupted) {
-  if (watching() && std::exchange(announced_, true) && !uninterrupted) {
-    responder_.Emit({StoreEvent::Kind::kNewsMissed, {}, {}, "the store's watch flag had expired"});
-  }
+  if (watching() && std::exchange(announced_, true) && !uninterrupted) OnGap();
   for (const StoreRequest& request : command.requests) {
     responder_.Answer(request.id, Subscribed{});
     const auto& op = std::get<WatchOp>(request.op);
@@ -110,7 +108,10 @@ void WatchFeed::OnMessage(absl::string_view message) {
 
 void WatchFeed::OnGap() {
   if (!watching()) return;
-  responder_.Emit({StoreEvent::Kind::kNewsMissed, {}, {}, "watch events may have been missed"});
+  ledger_.Doubt(clock_.Now());
+  ArmExpiryTimer();
+  for (const WatchOp& watch : watches_) Scan(watch);
+  EmitGap();
 }
 
 void WatchFeed::OnHeardElsewhere(const HeardNews& heard) {
@@ -121,11 +122,6 @@ void WatchFeed::OnHeardElsewhere(const HeardNews& heard) {
 void WatchFeed::OnDataLost() {
   if (!watching()) return;
   ledger_.Clear();
-  OnGap();
-}
-
-void WatchFeed::OnGraceOver() {
-  for (const WatchOp& watch : watches_) Scan(watch);
   OnGap();
 }
 
@@ -196,8 +192,13 @@ void WatchFeed::OnExpiryTimer() {
     inspector_.Inspect({kFeedRequestId, InspectOp{std::move(name)}});
   }
   for (KeyNews& lost : due.lost) EmitNews(std::move(lost));
+  if (due.gap) EmitGap();
   connection_.Flush();
   ArmExpiryTimer();
+}
+
+void WatchFeed::EmitGap() {
+  responder_.Emit({StoreEvent::Kind::kNewsMissed, {}, {}, "watch events may have been missed"});
 }
 
 void WatchFeed::EmitNews(KeyNews news) {

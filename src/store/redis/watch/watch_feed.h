@@ -47,6 +47,7 @@ class WatchFeed {
 
   // ---- Receiving
   void OnMessage(absl::string_view message);
+  // Events may have been missed. Reports that, and reads the holds again.
   void OnGap();
   // Another node of the cluster has published this.
   void OnHeardElsewhere(const HeardNews& heard);
@@ -56,8 +57,8 @@ class WatchFeed {
   void OnListed(const Result& result);
   // The known holds are void.
   void OnDataLost();
-  // Holds may have been reclaimed, which causes no event. Reports a gap and reads them.
-  void OnGraceOver();
+  // Holds may have been reclaimed, which causes no event.
+  void OnGraceOver() { OnGap(); }
 
  private:
   bool watching() const { return !watches_.empty(); }
@@ -70,6 +71,7 @@ class WatchFeed {
   void ListPageOf(const WatchOp& watch, const std::string& cursor);
   void ArmExpiryTimer();
   void OnExpiryTimer();
+  void EmitGap();
   void EmitNews(KeyNews news);
 
   Connection& connection_;
