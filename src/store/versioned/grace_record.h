@@ -4,10 +4,15 @@
 // A daemon that notices the loss writes a record, and every daemon that sees the record grants
 // nothing for the time that it states. The first daemon whose time is over removes it for all.
 //
+// Daemons may each live for less than that time. So a second record, the start record, is written
+// once the grace period is known, and again by each daemon that notices a loss. A daemon that comes
+// later counts from the age of that record. Releases up to 0.3.0 ignore it, and wait for longer.
+//
 // Everything happens on the loop's thread.
 #pragma once
 
 #include <functional>
+#include <optional>
 
 #include "src/base/clock.h"
 #include "src/store/versioned/record_service.h"
@@ -19,15 +24,16 @@ class GraceRecord {
   // Called when a grace period begins, which means that holds must be reclaimed, and when it ends.
   using OnChange = std::function<void()>;
 
-  // The pointers outlive it.
-  GraceRecord(RecordService* service, const Clock* clock, absl::Duration max_lease,
-              OnChange on_change);
+  // The pointers outlive it. `wall_clock` may be null.
+  GraceRecord(RecordService* service, const Clock* clock, const WallClock* wall_clock,
+              absl::Duration max_lease, OnChange on_change);
 
   // This daemon has seen the loss. Its grace period begins now; OnChange is not called.
   void NoteLoss();
   // On each new connection. Calls `done` once the record is known, unless the connection breaks.
   void Watch(std::function<void()> done);
-  void Learn(const Snapshot& record);
+  // Of either record.
+  void OnRecordChanged(const KeyName& name, const Snapshot& record);
   // Ends the grace period for all daemons.
   void End();
   // Ends it if it is over, and repeats a write that has failed. Call it at least once a second
@@ -39,18 +45,38 @@ class GraceRecord {
   BootTime until() const { return until_; }
 
  private:
+  void Learn(const Snapshot& record);
+  void LearnStart(const Snapshot& record);
+  // Calls `done` once the start record is known or cannot be read, unless the connection breaks.
+  void WatchStart(const std::function<void()>& done);
+  void UpdateEnd();
   void Sync();
+  void SyncStart();
+  int64_t UnixMillis() const { return wall_clock_ != nullptr ? wall_clock_->UnixMillis() : 0; }
 
   RecordService& service_;
   const Clock& clock_;
+  const WallClock* const wall_clock_;
   const absl::Duration max_lease_;
   const OnChange on_change_;
   Version version_;
   absl::Duration stated_;  // by the record
   BootTime until_;
+  BootTime latest_end_;      // counted from when this daemon saw the record or the loss
+  BootTime earliest_end_;    // counted from the loss that this daemon has seen
   bool announcing_ = false;  // the record has yet to cover this daemon's loss
   bool ending_ = false;      // the record has yet to be removed
   bool writing_ = false;
+
+  struct Start {
+    Version version;
+    int64_t of_revision = 0;  // of the grace record
+    BootTime written_by;
+  };
+  std::optional<Start> start_;  // unset: unknown
+  bool watching_start_ = false;
+  bool restarting_ = false;  // the start record has yet to cover this daemon's loss
+  bool writing_start_ = false;
 };
 
 }  // namespace holdfast::versioned

@@ -174,15 +174,15 @@ bool ReadLine(const stored::Record& from, BootTime seen, KeyState& state) {
   return true;
 }
 
+}  // namespace
+
 // A wall clock can be set. So the service's counts only as far as the wall clocks of the writer and
 // the reader confirm it.
-absl::Duration AgeOf(const Snapshot& snapshot, const stored::Record& record, CodecTime time) {
-  if (record.written_unix_ms() <= 0 || time.unix_millis <= 0) return snapshot.age;
-  const absl::Duration by_daemons = absl::Milliseconds(time.unix_millis - record.written_unix_ms());
+absl::Duration AgeOf(const Snapshot& snapshot, int64_t written_unix_ms, int64_t now_unix_ms) {
+  if (written_unix_ms <= 0 || now_unix_ms <= 0) return snapshot.age;
+  const absl::Duration by_daemons = absl::Milliseconds(now_unix_ms - written_unix_ms);
   return std::max(snapshot.age, std::min(snapshot.wall_age, by_daemons) - kWallClockAllowance);
 }
-
-}  // namespace
 
 std::string EncodeState(const KeyState& state, CodecTime time, Moments& moments,
                         const std::function<uint64_t()>& new_tag) {
@@ -206,7 +206,7 @@ std::optional<KeyState> DecodeState(const Snapshot& snapshot, CodecTime time, Mo
   stored::Record from;
   if (!from.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return std::nullopt;
   if (from.format() != kFormat) return std::nullopt;
-  const absl::Duration age = AgeOf(snapshot, from, time);
+  const absl::Duration age = AgeOf(snapshot, from.written_unix_ms(), time.unix_millis);
   Reader times(time.now, age, moments);
   if (from.mode() != 0) {
     state.record = ReadRecord(from, snapshot.version.revision, times);

@@ -48,6 +48,10 @@ std::string EncodeState(const KeyState& state, CodecTime time, Moments& moments,
 // nullopt if the value is nothing that a daemon of this version wrote.
 std::optional<KeyState> DecodeState(const Snapshot& snapshot, CodecTime time, Moments& moments);
 
+// A lower bound of a record's age. The times are by the wall clocks of its writer and of this
+// daemon; 0: unknown.
+absl::Duration AgeOf(const Snapshot& snapshot, int64_t written_unix_ms, int64_t now_unix_ms);
+
 // Puts the revision of the write into the tokens that it made.
 void SetTokens(KeyState& state, int64_t revision);
 

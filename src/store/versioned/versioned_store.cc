@@ -50,7 +50,8 @@ VersionedStore::VersionedStore(VersionedStoreOptions options, MakeAlarm make_ala
       worker_(service_.get(), &desks_, &signs_, &outlet_, clock_, options.wall_clock,
               options.random()),
       watch_(service_.get(), &desks_, &worker_, &outlet_, clock_),
-      grace_(service_.get(), clock_, options.max_lease, [this] { ReportGrace(); }),
+      grace_(service_.get(), clock_, options.wall_clock, options.max_lease,
+             [this] { ReportGrace(); }),
       directory_(service_.get()),
       has_grace_periods_(options.max_lease > absl::ZeroDuration()),
       log_error_(std::move(options.log_error)),
@@ -229,7 +230,7 @@ void VersionedStore::OnServiceDown(const std::string& detail) {
 }
 
 void VersionedStore::OnRecordChanged(const KeyName& name, Snapshot now) {
-  if (name == GraceRecordName()) return grace_.Learn(now);
+  if (name.ns == GraceRecordName().ns) return grace_.OnRecordChanged(name, now);
   Desk* const found = desks_.Find(name);
   if (found == nullptr || !found->watched) return;
   worker_.Learn(*found, now);
@@ -242,7 +243,7 @@ void VersionedStore::OnRecordWanted(const KeyName& name) {
   if (found != nullptr && found->idle() && !found->granted.empty()) worker_.WatchRecord(*found);
 }
 
-void VersionedStore::OnNewsMissed() { Tell(StoreEvent::Kind::kNewsMissed, ""); }
+void VersionedStore::OnNewsMissed() { watch_.CatchUp(); }
 
 void VersionedStore::OnAudience(bool listening) {
   worker_.set_watched_elsewhere(listening);
