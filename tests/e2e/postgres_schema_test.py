@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Holdfast in an application's database: it upgrades its own routines, and leaves the rest alone."""
 
+import re
 import subprocess
 from contextlib import ExitStack, closing
 from pathlib import Path
@@ -18,6 +19,7 @@ from support.waiting import TIMEOUT, until
 from support.watcher import Watcher
 
 RELEASED_SCHEMA = (Path(__file__).parent / "fixtures/9b85d2f.sql").read_text()
+MANUAL = Path(__file__).parents[2] / "docs/stores/postgresql.md"
 GUARD = "SELECT 'written' WHERE holdfast.require_held('default', 'k', %s)"
 
 
@@ -143,6 +145,32 @@ def test_a_daemon_polls_if_listen_fails(folder, server, stack):
     daemon, second = start(stack, f"postgresql://holdfast@/postgres?host={folder}")
     daemon.log.wait_for("refuses LISTEN")
     assert_hands_over(first, second)
+
+
+@pytest.mark.parametrize("schema_exists", [False, True])
+def test_a_lock_survives_a_rotation_of_users_that_follows_the_manual(folder, server, stack, schema_exists):
+    section = MANUAL.read_text().partition("## Rotating users")[2]
+    recipe = re.findall(r"```sql\n(.*?)```", section, re.DOTALL)[schema_exists].replace("DATABASE shop", "DATABASE postgres")
+    user = Path(folder, "user")
+    user.write_text("holdfast_blue")
+    if schema_exists:
+        server.sql("CREATE ROLE holdfast_blue LOGIN; GRANT CREATE ON DATABASE postgres TO holdfast_blue")
+    else:
+        server.sql(recipe.replace("\\i holdfast.sql", printed_schema()))
+    daemon, client = start(stack, f"postgresql://127.0.0.1:{server.port}/postgres?user_file={user}")
+    grant = client.acquire("k", lease=60)
+    if schema_exists:
+        assert Report(daemon).names("warning", "postgres-rotation", "holdfast_blue")
+        server.sql(recipe)
+    assert Report(daemon).problems == {"postgres-durability": "warning"}
+
+    user.write_text("holdfast_green")
+    server.sql("ALTER ROLE holdfast_blue NOLOGIN")
+    server.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'holdfast_blue'")
+    until(lambda: client.is_granted("another"), TIMEOUT, "the new user is granted a lock")
+    client.renew(grant)
+    assert Report(daemon).problems == {"postgres-durability": "warning"}
+    server.sql(printed_schema(), user="holdfast_green")  # as an upgrade does
 
 
 def test_doctor_warns_if_the_timeline_is_hidden(server, stack):

@@ -52,6 +52,16 @@ constexpr char kMissingRightsQuery[] = R"(
     AND c.relname IN ('confirmed', 'daemons', 'inbox', 'inbox_ids', 'records', 'revisions', 'sessions',
                       'state', 'watches'))";
 
+// Whether a second login role could have this one's rights: they come from a group, or such a role
+// is a member of this one.
+constexpr char kSharedRightsQuery[] = R"(
+  SELECT current_user::text AS name, current_user <> session_user
+    OR current_setting('is_superuser')::boolean OR EXISTS (
+    SELECT FROM pg_roles r WHERE r.rolname <> current_user AND NOT r.rolsuper
+      AND has_table_privilege(r.oid, 'holdfast.records', 'UPDATE')
+      AND (r.rolname !~ '^pg_' AND pg_has_role(r.oid, 'USAGE')
+           OR r.rolcanlogin AND pg_has_role(r.oid, current_user, 'USAGE'))) AS shared)";
+
 // It reads only the catalogs, so these locks do not block it.
 constexpr char kBlockersQuery[] = R"(
   SELECT string_agg(DISTINCT format('backend %s %s %s on %s', l.pid,
@@ -183,6 +193,15 @@ void JudgePrimary(const Rows& facts, int64_t required_standbys, int64_t unix_ms,
   }
 }
 
+void JudgeRotation(const Rows& role, const Check& check) {
+  if (role.Bool("shared")) return check.Ok("other login roles can share this role's rights");
+  check.Warn(StrCat("the user comes from user_file, and the role ", role.Bytes("name"),
+                    " has its rights to the schema from no group"),
+             "If the file is rotated to another role, that one is locked out and locks are lost.",
+             "Give the schema to a group of both roles, as in docs/stores/postgresql.md, Rotating "
+             "users.");
+}
+
 // Returns whether the server is a primary.
 absl::StatusOr<bool> Examine(Connection& connection, const PostgresUrl& url,
                              int64_t required_standbys, const ProbeTimer& timer,
@@ -234,6 +253,10 @@ absl::StatusOr<bool> Examine(Connection& connection, const PostgresUrl& url,
       connection.Run(Statement(InSchema(kFactsQuery, url.schema)), timer.Timeout());
   if (facts.ok()) {
     JudgePrimary(*facts, required_standbys, timer.UnixMillis(), server, findings);
+    if (url.user_file.empty()) return true;
+    const absl::StatusOr<Rows> role =
+        connection.Run(Statement(InSchema(kSharedRightsQuery, url.schema)), timer.Timeout());
+    if (role.ok()) JudgeRotation(*role, Check(findings, "postgres-rotation", server));
   } else {
     Check(findings, "postgres-schema", server)
         .Fail(std::string(facts.status().message()), "The daemon needs its schema.",
