@@ -69,14 +69,14 @@ def fleet(request: pytest.FixtureRequest, stack: ExitStack, folder: str) -> Flee
         cluster = stack.enter_context(closing(RedisCluster(folder)))
         return Fleet(stack, cluster.url, [connect(port) for port in cluster.servers],
                      lambda: cluster.fail_over(cluster.owner_of(cluster.slot_of("leader"))))
-    redlock = request.param == "redlock"
-    servers = redis_servers(stack, folder, 3 if redlock else 1)
+    servers = redis_servers(stack, folder, 3 if request.param == "redlock" else 1)
     url = store_url(servers)
 
-    def kill_the_watched() -> None:
-        next(server for server in servers if server.client.pubsub_channels("*#watch")).kill()
+    def restart_a_quorum() -> None:
+        for server in servers[:2]:
+            server.restart()
 
-    return Fleet(stack, url, [server.client for server in servers], kill_the_watched if redlock else servers[0].restart)
+    return Fleet(stack, url, [server.client for server in servers], restart_a_quorum)
 
 
 def use(client: UnaryClient, key: str, pairs: int = 1, lease: float = 30) -> None:

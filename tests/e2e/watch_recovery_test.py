@@ -149,16 +149,15 @@ def test_a_pause_that_outlasts_the_registration_on_etcd_is_a_gap(stack: ExitStac
     until(lambda: "gap" in watcher.heard(), 30, "the gap is reported")
 
 
-def test_redlock_reports_the_gap_once_it_hears_from_another_server(stack: ExitStack, folder: str) -> None:
+def test_redlock_reports_the_gap_once_it_hears_from_enough_servers(stack: ExitStack, folder: str) -> None:
     servers = [stack.enter_context(RedisServer(mkdtemp(dir=folder))) for _ in range(3)]
     watcher = watch(stack, start(stack, "redlock:" + ",".join(server.url for server in servers))[0], "leader")
-    *others, watched = sorted(servers, key=lambda server: len(server.client.pubsub_channels("*#watch")))
-    until(lambda: all(server.client.exists("holdfast:#state") for server in others), TIMEOUT, "all servers are in use")
-    for server in others:
-        server.client.config_set("maxclients", 1)
-    watched.kill()
-    until(lambda: any(server.client.info("stats")["rejected_connections"] for server in others), 30, "the watch tries to move")
+    until(lambda: all(server.client.pubsub_channels("*#watch=*") for server in servers), TIMEOUT, "all servers are watched")
+    dead, full, _ = servers
+    full.client.config_set("maxclients", 1)
+    full.client.execute_command("CLIENT KILL", "TYPE", "pubsub")
+    dead.kill()
+    until(lambda: full.client.info("stats")["rejected_connections"], 30, "the watch tries to reconnect")
     stays(lambda: not watcher.heard(), 0.5, "the gap has not ended")
-    for server in others:
-        server.client.config_set("maxclients", 100)
+    full.client.config_set("maxclients", 100)
     until(lambda: "gap" in watcher.heard(), 30, "the gap is reported")

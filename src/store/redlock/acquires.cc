@@ -22,14 +22,10 @@ std::optional<StoreFailure> WhyNever(const AcquireOp& op) {
       "could together exceed the limit; use another store, such as redis://"};
 }
 
-// As the servers see it. They know no line in which all daemons stand.
+// As the servers see it.
 AcquireOp AsAsked(const AcquireOp& op, bool is_heard) {
   AcquireOp asked = op;
-  if (operation::Attempt* const attempt = asked.attempt()) {
-    attempt->place = {};
-    attempt->queue = std::min(attempt->queue, QueueAction::kWait);
-    attempt->silent = attempt->silent || is_heard;
-  }
+  if (auto* const attempt = asked.attempt()) attempt->silent = attempt->silent || is_heard;
   if (auto* acquire = std::get_if<operation::Acquire>(&asked.operation)) acquire->will_agree = true;
   return asked;
 }
@@ -100,7 +96,8 @@ void Acquires::BeginRound(uint64_t request, AcquireOp op, bool repeated) {
   const HoldRef& hold = attempt.op.hold;
   coordinator_.OnAcquireBegun(hold);
   mending_.Cancel(hold);
-  const AcquireOp asked = AsAsked(attempt.op, notifications_.is_heard());
+  AcquireOp asked = AsAsked(attempt.op, notifications_.is_heard());
+  turns_.Prepare(&asked);
   for (size_t i = 0; i < members_.size(); ++i) {
     if (members_[i]->Owes(hold)) {
       attempt.votes.given.push_back({i, StoreFailure{StoreFailureKind::kUnreachable, false, ""}});
@@ -259,6 +256,7 @@ void Acquires::Win(Attempt& attempt) {
   Granted granted = GrantOf(attempt.agreement, agreed);
   granted.note = Confirmation::Of(agreed, attempt.sent + granted.lease_remaining).ToNote();
   notifications_.TellGranted(attempt.op, granted);
+  turns_.OnGranted(attempt.op);
   End(attempt, granted);
 }
 
@@ -292,6 +290,7 @@ void Acquires::Lose(Attempt& attempt) {
     refusal = StoreFailure{StoreFailureKind::kUnreachable, false,
                            "only half of the servers have the lock, and no other accepts it yet"};
   }
+  if (auto* busy = std::get_if<Busy>(&refusal)) turns_.OnBusy(op, busy);
   End(attempt, std::move(refusal));
 }
 

@@ -10,17 +10,19 @@
 #include "absl/container/flat_hash_map.h"
 #include "src/store/redlock/mending.h"
 #include "src/store/redlock/notifications.h"
+#include "src/store/redlock/turns.h"
 
 namespace holdfast::redlock {
 
 class Acquires {
  public:
   // Everything outlives it.
-  Acquires(const Members& members, Mending* mending, Notifications* notifications,
+  Acquires(const Members& members, Mending* mending, Notifications* notifications, Turns* turns,
            const Clock& clock, Coordinator* coordinator)
       : members_(members),
         mending_(*mending),
         notifications_(*notifications),
+        turns_(*turns),
         clock_(clock),
         coordinator_(*coordinator) {}
 
@@ -86,6 +88,7 @@ class Acquires {
   const Members& members_;
   Mending& mending_;
   Notifications& notifications_;
+  Turns& turns_;
   const Clock& clock_;
   Coordinator& coordinator_;
   absl::flat_hash_map<uint64_t, std::unique_ptr<Attempt>> attempts_;

@@ -20,10 +20,11 @@ Result OwesFirst() {
 
 }  // namespace
 
-void Broadcasts::BeginRound(StoreRequest request, bool repeated) {
+void Broadcasts::BeginRound(StoreRequest request, bool repeated, Member::Done on_result) {
   const uint64_t id = coordinator_.NewId();
   Question& question = *questions_.emplace(id, std::make_unique<Question>()).first->second;
   question.request = std::move(request);
+  question.on_result = std::move(on_result);
   question.votes.servers = members_.size();
   if (auto* renewal = std::get_if<RenewOp>(&question.request.op)) {
     question.sent = clock_.Now();
@@ -48,7 +49,14 @@ void Broadcasts::Answered(uint64_t id, size_t member, Result result) {
   const auto it = questions_.find(id);
   if (it == questions_.end()) return;
   Question& question = *it->second;
-  question.votes.given.push_back({member, std::move(result)});
+  // One server's reservation says nothing of the key. Waiters find out by trying (turns.h).
+  if (auto* released = std::get_if<Released>(&result); released && !released->handed_to.empty()) {
+    released->handed_to.clear();
+    released->kept_for = absl::ZeroDuration();
+    released->freed = true;
+  }
+  const bool in_grace = members_[member]->grace() > absl::ZeroDuration();
+  question.votes.given.push_back({member, std::move(result), in_grace});
   if (question.decided) {
     FollowUp(question, question.votes.given.back());
   } else {
@@ -91,6 +99,7 @@ void Broadcasts::Decided(Question& question, Result result) {
         Confirmation::Of(question.votes, question.sent + renewed->lease_remaining).ToNote();
   }
   for (const Votes::Vote& vote : question.votes.given) FollowUp(question, vote);
+  if (question.on_result != nullptr) return question.on_result(std::move(result));
   coordinator_.Answer(question.request.id, std::move(result));
 }
 
@@ -130,29 +139,6 @@ void Broadcasts::ForgetIfOver(uint64_t id) {
     mending_.Restore(renewal->hold, renewal->mode, votes, {}, [] {});
   }
   questions_.erase(it);
-}
-
-void Broadcasts::AskOne(StoreRequest request) {
-  // Which server, and where that one is.
-  auto& op = std::get<ListOp>(request.op);
-  size_t member = 0;
-  if (!op.cursor.empty()) {
-    member = static_cast<size_t>(op.cursor[0] - '0');
-    op.cursor.erase(0, 1);
-  } else {
-    const auto fit = std::find_if(members_.begin(), members_.end(), [](const auto& one) {
-      return one->up() && one->grace() == absl::ZeroDuration();
-    });
-    if (fit != members_.end()) member = static_cast<size_t>(fit - members_.begin());
-  }
-  if (member >= members_.size()) member = 0;
-  members_[member]->Ask(std::move(op), [this, id = request.id, member](Result result) {
-    if (auto* page = std::get_if<ListPage>(&result);
-        page != nullptr && !page->next_cursor.empty()) {
-      page->next_cursor.insert(0, 1, static_cast<char>('0' + member));
-    }
-    coordinator_.Answer(id, std::move(result));
-  });
 }
 
 void Broadcasts::ListOpen(std::vector<uint64_t>* ids) const {

@@ -20,8 +20,10 @@ class Broadcasts {
       : members_(members), mending_(*mending), clock_(clock), coordinator_(*coordinator) {}
 
   void AskAll(StoreRequest request) { BeginRound(std::move(request), /*repeated=*/false); }
-  // A listing, which one server serves.
-  void AskOne(StoreRequest request);
+  // For the store's own use: the result goes to `done`, never from within the call.
+  void Inspect(const KeyName& name, Member::Done done) {
+    BeginRound({0, InspectOp{name}}, /*repeated=*/false, std::move(done));
+  }
 
   // As in Acquires.
   void ListOpen(std::vector<uint64_t>* ids) const;
@@ -32,6 +34,7 @@ class Broadcasts {
   // A request that all were asked. It is kept until the last of them has answered.
   struct Question {
     StoreRequest request;
+    Member::Done on_result;  // null: the request is answered
     Votes votes;
     bool decided = false;
     bool done = false;  // by a quorum, so that the others are to do it, too
@@ -43,7 +46,7 @@ class Broadcasts {
     bool repeated = false;
   };
 
-  void BeginRound(StoreRequest request, bool repeated);
+  void BeginRound(StoreRequest request, bool repeated, Member::Done on_result = nullptr);
   void Count(uint64_t id);
   void RepeatRenewal(uint64_t id);
   void Answered(uint64_t id, size_t member, Result result);

@@ -15,6 +15,10 @@ namespace {
 constexpr absl::Duration kShortestTerm = absl::Seconds(2);
 constexpr int kExchangesPerTerm = 10;
 constexpr size_t kIdsPerServer = 4;
+// The slowest server may be the only one with a conflicting list. So it gets this long in each
+// phase after a quorum, and the round trips that a new connection takes.
+constexpr absl::Duration kPatienceInPhase = absl::Seconds(1);
+constexpr int kRoundTripsToConnect = 8;
 
 std::string ConflictText(const ServerList& theirs, size_t shared) {
   const std::string names = absl::StrJoin(
@@ -67,7 +71,7 @@ bool Membership::Advance(bool may_join) {
   std::string obstacle = FindConflict(now);
   if (!obstacle.empty() || !may_join) {
     if (phase_ == Phase::kClaiming) Enter(Phase::kReading);
-  } else if (const auto outcome = PhaseOutcome(); outcome.has_value() && !joined()) {
+  } else if (const auto outcome = PhaseOutcome(now); outcome.has_value() && !joined()) {
     if (outcome->ok()) {
       Enter(phase_ == Phase::kReading ? Phase::kClaiming : Phase::kJoined);
     } else {
@@ -76,7 +80,7 @@ bool Membership::Advance(bool may_join) {
   }
   if (joined() && PublishedUntil() <= now) Enter(Phase::kReading);
 
-  due_ = joined() ? PublishedUntil() : BootTime::Infinite();
+  due_ = joined() ? PublishedUntil() : patience_ends_ > now ? patience_ends_ : BootTime::Infinite();
   for (size_t i = 0; i < servers_.size(); ++i) {
     if (!members_[i]->up() || servers_[i].in_flight > 0) continue;
     if (servers_[i].next_exchange <= now) Exchange(i, now);
@@ -91,12 +95,13 @@ void Membership::Enter(Phase phase) {
   phase_ = phase;
   if (joined()) return;
   ++phases_entered_;
+  patience_ends_ = BootTime::Infinite();
   for (Server& server : servers_) {
     server.outcome.reset();
     server.next_exchange = BootTime();
   }
   // Daemons with the same view share an entry, so the table does not grow with the fleet. The name
-  // then stays, because a full Redis accepts no new one.
+  // then stays, so that this daemon's list replaces its earlier one.
   entry_name_ =
       absl::StrCat(std::hash<std::string>()(EncodeServerList(OwnList(BootTime::Infinite()))));
 }
@@ -116,6 +121,7 @@ void Membership::Exchange(size_t member, BootTime now) {
     if (--server.in_flight > 0) return;
     due_ = BootTime();
     if (phase == phases_entered_) server.outcome = server.status;
+    server.round_trip = options_.clock->Now() - now;
     if (!server.status.ok()) return;
     server.responds_until = now + term_ / 4;
     if (writes) server.published_until = now + term_;
@@ -177,19 +183,28 @@ std::string Membership::FindConflict(BootTime now) const {
   return "";
 }
 
-std::optional<absl::Status> Membership::PhaseOutcome() const {
+std::optional<absl::Status> Membership::PhaseOutcome(BootTime now) {
   size_t completed = 0;
+  bool awaits_more = false;
+  absl::Duration round_trip;
   absl::Status failure;
   for (size_t i = 0; i < servers_.size(); ++i) {
     if (members_[i]->is_known_down()) continue;
     const std::optional<absl::Status>& outcome = servers_[i].outcome;
-    if (!outcome.has_value()) return std::nullopt;
+    awaits_more = awaits_more || !outcome.has_value();
+    if (!outcome.has_value()) continue;
     completed += outcome->ok() ? 1 : 0;
+    round_trip = std::max(round_trip, servers_[i].round_trip);
     failure.Update(*outcome);
   }
-  if (completed >= QuorumOf(servers_.size())) return absl::OkStatus();
-  if (failure.ok()) return std::nullopt;
-  return failure;
+  if (completed < QuorumOf(servers_.size())) {
+    patience_ends_ = BootTime::Infinite();
+    return awaits_more || failure.ok() ? std::nullopt : std::optional(failure);
+  }
+  if (patience_ends_.is_infinite()) {
+    patience_ends_ = now + kPatienceInPhase + kRoundTripsToConnect * round_trip;
+  }
+  return awaits_more && now < patience_ends_ ? std::nullopt : std::optional(absl::OkStatus());
 }
 
 BootTime Membership::PublishedUntil() const {

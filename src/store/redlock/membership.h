@@ -53,6 +53,7 @@ class Membership {
     int in_flight = 0;  // requests of the current exchange
     absl::Status status;
     std::optional<absl::Status> outcome;  // of the latest exchange that began in this phase
+    absl::Duration round_trip;            // of that exchange
     BootTime next_exchange;
     BootTime responds_until;
     BootTime published_until;
@@ -69,8 +70,8 @@ class Membership {
 
   ServerList OwnList(BootTime now) const;
   std::string FindConflict(BootTime now) const;
-  // Whether a quorum has completed this phase. Unset while a reachable server has yet to respond.
-  std::optional<absl::Status> PhaseOutcome() const;
+  // Whether a quorum has completed this phase. Unset while a server's response is still awaited.
+  std::optional<absl::Status> PhaseOutcome(BootTime now);
   BootTime PublishedUntil() const;
 
   const Members& members_;
@@ -79,6 +80,8 @@ class Membership {
   Phase phase_ = Phase::kReading;
   uint64_t phases_entered_ = 0;
   BootTime due_ = BootTime::Infinite();
+  // Set once a quorum has completed this phase: until when the other servers are awaited.
+  BootTime patience_ends_ = BootTime::Infinite();
   std::string obstacle_;
   std::string entry_name_;
   std::vector<Server> servers_;

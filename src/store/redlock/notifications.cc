@@ -30,49 +30,6 @@ void Notifications::OnWake(size_t member, StoreEvent event) {
   coordinator_.Emit(std::move(event));
 }
 
-void Notifications::Watch(const StoreRequest& request) {
-  const auto& op = std::get<WatchOp>(request.op);
-  if (watches_.empty() || !members_[watched_member_]->up()) {
-    const auto up = std::find_if(members_.begin(), members_.end(),
-                                 [](const auto& member) { return member->up(); });
-    watched_member_ = static_cast<size_t>(up - members_.begin());
-  }
-  watches_.insert(op);
-  // What a quorum did before may still be under way to this server, and is no news: it is asked
-  // anything first.
-  Member& member = *members_[watched_member_];
-  member.Ask(InspectOp{{op.ns, "watch"}}, [this, &member, request](const Result&) {
-    const bool ended = !watches_.contains(std::get<WatchOp>(request.op));
-    if (ended && member.up()) return coordinator_.Answer(request.id, Subscribed{});
-    member.Ask(request.op, [this, id = request.id](Result result) {
-      coordinator_.Answer(id, std::move(result));
-    });
-  });
-}
-
-void Notifications::Unwatch(const UnwatchOp& op) {
-  if (watches_.empty()) return;
-  std::erase_if(watches_, [&](const WatchOp& watch) { return op.Ends(watch); });
-  members_[watched_member_]->Tell(op);
-}
-
-void Notifications::WatchElsewhere() {
-  if (watches_.empty() || members_[watched_member_]->up()) return;
-  const auto up = std::find_if(members_.begin(), members_.end(),
-                               [](const auto& member) { return member->up(); });
-  if (up == members_.end()) return;
-  watched_member_ = static_cast<size_t>(up - members_.begin());
-  // Watchers read the state after a gap, so it is reported only once events flow again.
-  const auto unanswered = std::make_shared<size_t>(watches_.size());
-  for (const WatchOp& op : watches_) {
-    (*up)->Ask(op, [this, unanswered](const Result&) {
-      if (--*unanswered > 0) return;
-      coordinator_.Emit(
-          {StoreEvent::Kind::kNewsMissed, {}, {}, "watch events now come from another server"});
-    });
-  }
-}
-
 void Notifications::MindAudience() {
   const bool watched = std::any_of(members_.begin(), members_.end(),
                                    [](const auto& member) { return member->watched(); });
@@ -99,10 +56,6 @@ void Notifications::TellGranted(const AcquireOp& op, const Granted& granted) {
   for (const std::unique_ptr<Member>& member : members_) member->Tell(TellOp{news});
 }
 
-void Notifications::OnNews(size_t member, StoreEvent event) {
-  if (member == watched_member_ && !watches_.empty()) coordinator_.Emit(std::move(event));
-}
-
 void Notifications::Resubscribe(size_t member) {
   for (const auto& [name, blocks] : subscribed_) {
     members_[member]->Ask(SubscribeOp{name}, [](const Result&) {});
@@ -116,7 +69,6 @@ void Notifications::Unsubscribe(const KeyName& name) {
 
 void Notifications::Clear() {
   for (const auto& [name, blocks] : std::exchange(subscribed_, {})) Unsubscribe(name);
-  Unwatch({});
 }
 
 }  // namespace holdfast::redlock

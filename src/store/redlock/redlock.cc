@@ -61,9 +61,12 @@ Redlock::Redlock(RedlockOptions options, std::vector<std::unique_ptr<Store>> ser
       clock_(*options_.clock),
       membership_(members_, options_),
       mending_(members_, clock_, this),
-      notifications_(members_, this),
-      acquires_(members_, &mending_, &notifications_, clock_, this),
       broadcasts_(members_, &mending_, clock_, this),
+      listings_(members_, &broadcasts_, this),
+      watches_(members_, &broadcasts_, clock_, this),
+      notifications_(members_, watches_, this),
+      turns_(members_, clock_),
+      acquires_(members_, &mending_, &notifications_, &turns_, clock_, this),
       alarm_(make_alarm([this] { OnAlarm(); })),
       life_(absl::StrFormat("q%016x.", options_.random())) {
   Member::Owner* const owner = this;
@@ -178,9 +181,10 @@ void Redlock::Carry(StoreRequest request) {
     }
     return acquires_.BeginAttempt(request.id, std::move(*acquire));
   }
-  if (std::holds_alternative<ListOp>(request.op)) return broadcasts_.AskOne(std::move(request));
-  if (std::holds_alternative<WatchOp>(request.op)) return notifications_.Watch(request);
-  if (const auto* op = std::get_if<UnwatchOp>(&request.op)) return notifications_.Unwatch(*op);
+  if (auto* op = std::get_if<ListOp>(&request.op))
+    return listings_.List(request.id, std::move(*op));
+  if (const auto* op = std::get_if<WatchOp>(&request.op)) return watches_.Watch(request.id, *op);
+  if (const auto* op = std::get_if<UnwatchOp>(&request.op)) return watches_.Unwatch(*op);
   if (const auto* tell = std::get_if<TellOp>(&request.op)) {
     for (const std::unique_ptr<Member>& member : members_) member->Tell(*tell);
     return;
@@ -191,7 +195,8 @@ void Redlock::Carry(StoreRequest request) {
   if (const auto* subscribe = std::get_if<SubscribeOp>(&request.op))
     notifications_.Subscribe(subscribe->name);
   if (auto* pass_on = std::get_if<PassOnOp>(&request.op)) {
-    // There are no places in line. What else it means is that a writer does not wait any more.
+    turns_.OnPassOn(*pass_on);
+    // The servers know none of the engine's places. It also means that a writer has given up.
     if (pass_on->kind == PassOnOp::Kind::kUnclaimed) return Answer(request.id, Released());
     pass_on->kind = PassOnOp::Kind::kWriterGone;
     pass_on->place = {};
@@ -224,13 +229,13 @@ void Redlock::OnMemberEvent(size_t member, StoreEvent event) {
       notifications_.Resubscribe(member);
       grace_detail_ = last_change_ = event.detail;
       MindHealth();
-      return notifications_.WatchElsewhere();
+      return watches_.OnServerChanged(member);
     case StoreEvent::Kind::kDown:
       membership_.OnServerChanged(member);
       grace_detail_ = last_change_ = absl::StrCat(members_[member]->Describe(), ": ", event.detail);
       MindHealth();
       notifications_.MindAudience();
-      return notifications_.WatchElsewhere();
+      return watches_.OnServerChanged(member);
     case StoreEvent::Kind::kGrace:
       grace_detail_ = event.detail;
       return;
@@ -245,7 +250,7 @@ void Redlock::OnMemberEvent(size_t member, StoreEvent event) {
       return;
     case StoreEvent::Kind::kNews:
     case StoreEvent::Kind::kNewsMissed:
-      return notifications_.OnNews(member, std::move(event));
+      return watches_.OnNews(member, std::move(event));
     case StoreEvent::Kind::kAudience:
       return notifications_.MindAudience();
   }
@@ -259,9 +264,7 @@ void Redlock::MindHealth() {
   const auto downs = static_cast<size_t>(std::count_if(members_.begin(), members_.end(), is_down));
   const std::string duplicate = FindDuplicate(members_);
   if (ups >= quorum && duplicate.empty() && membership_.joined()) {
-    // At the start all are waited for: what is locked before the last of them has come is at fewer
-    // servers than it could be.
-    if (up_ || (!started_ && ups + downs < members_.size())) return;
+    if (up_) return;
     started_ = up_ = true;
     return Emit({StoreEvent::Kind::kUp, {}, {}, Describe()});
   }
@@ -325,6 +328,8 @@ void Redlock::FailAll() {
   }
   Proceed();
   notifications_.Clear();
+  watches_.Fail();
+  turns_.LeaveAll();
 }
 
 void Redlock::WaitForRest(uint64_t id, const Votes& votes) {
@@ -342,6 +347,7 @@ void Redlock::OnAlarm() {
     broadcasts_.Close(id);
   }
   acquires_.RepairDue(now);
+  watches_.Advance(now);
   for (const std::unique_ptr<Member>& member : members_) {
     if (member->retry_at() <= now) member->RetryOwed();
   }
@@ -351,7 +357,7 @@ void Redlock::OnAlarm() {
 
 void Redlock::SetAlarm() {
   BootTime next = patience_.empty() ? BootTime::Infinite() : patience_.begin()->first;
-  next = std::min({next, acquires_.next_repair(), membership_.due()});
+  next = std::min({next, acquires_.next_repair(), membership_.due(), watches_.due()});
   for (const std::unique_ptr<Member>& member : members_) next = std::min(next, member->retry_at());
   if (next.is_infinite() || alarm_ == nullptr) return;
   alarm_->Set(std::max(next - clock_.Now(), absl::ZeroDuration()));

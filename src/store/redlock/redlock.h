@@ -22,6 +22,7 @@
 #include "src/store/alarm.h"
 #include "src/store/redlock/acquires.h"
 #include "src/store/redlock/broadcasts.h"
+#include "src/store/redlock/listings.h"
 #include "src/store/redlock/membership.h"
 #include "src/store/redlock/quorum_directory.h"
 #include "src/store/redlock/redlock_store.h"
@@ -84,9 +85,12 @@ class Redlock final : public Store, private Member::Owner, private Coordinator {
   Members members_;
   Membership membership_;
   Mending mending_;
-  Notifications notifications_;
-  Acquires acquires_;
   Broadcasts broadcasts_;
+  Listings listings_;
+  Watches watches_;
+  Notifications notifications_;
+  Turns turns_;
+  Acquires acquires_;
   QuorumDirectory directory_;
   std::unique_ptr<Alarm> alarm_;
   StoreListener* listener_ = nullptr;

@@ -12,8 +12,8 @@
 //  * A hold that a server lacks (it was away, or has lost its data) is put there by the next
 //    renewal.
 //  * Nothing is granted while another daemon's quorum can be disjoint from ours (membership.h).
-//  * PERMIT is refused: over several servers two of them may each count others. So is a place in
-//    line that all daemons share; each daemon's own line is its own business.
+//  * PERMIT is refused: over several servers two of them may each count others.
+//  * Each daemon orders its own waiters. Daemons that wait for long take turns (turns.h).
 //
 // Holds live in the servers alone. What is kept here is what is under way, and what a server that
 // does not do it is owed.

@@ -106,7 +106,6 @@ Released MergeReleased(const std::vector<const Released*>& released, size_t quor
   merged.unchanged = MostCommon(like_most, &Released::unchanged);
   merged.kept_for = UntilQuorum(like_most, quorum, &Released::kept_for);
   merged.freed = merged.kept_for == absl::ZeroDuration() && MostCommon(like_most, &Released::freed);
-  merged.handed_to.clear();
   return merged;
 }
 
@@ -130,33 +129,66 @@ std::optional<Result> DecideOfHold(const Votes& votes, bool doubt_is_yes, const 
   return TooFew(votes);
 }
 
-// Holds that may be on a quorum, as far as the answers show.
-KeyReport MergeReports(const std::vector<const KeyReport*>& reports, const Votes& votes) {
-  const size_t unseen = votes.servers - reports.size();
-  const size_t enough = votes.quorum() > unseen ? votes.quorum() - unseen : 1;
-  std::map<std::string, size_t> seen;
-  for (const KeyReport* report : reports) {
-    for (const HolderState& holder : report->holders) ++seen[holder.hold_id];
-  }
-  KeyReport merged;
-  merged.name = reports.front()->name;
-  std::vector<const KeyReport*> held;
-  for (const KeyReport* report : reports) {
-    if (!report->holders.empty()) held.push_back(report);
+// Whether the hold may be on a quorum, or was until a server lost its data.
+bool MayBeValid(size_t copies, size_t copies_in_grace, const Votes& votes) {
+  const auto unsure = std::ranges::count_if(votes.given, [](const Votes::Vote& vote) {
+    return vote.in_grace || !std::holds_alternative<KeyReport>(vote.result);
+  });
+  const size_t silent = votes.servers - votes.given.size();
+  return copies - copies_in_grace + static_cast<size_t>(unsure) + silent >= votes.quorum();
+}
+
+// In the order of the first server that has them.
+std::vector<HolderState> MergeHolders(const Votes& votes) {
+  struct Copies {
+    size_t index = 0;
+    size_t all = 0;
+    size_t in_grace = 0;
+  };
+  std::vector<HolderState> holders;
+  std::map<std::string, Copies> copies;
+  for (const Votes::Vote& vote : votes.given) {
+    const auto* report = std::get_if<KeyReport>(&vote.result);
+    if (report == nullptr) continue;
     for (const HolderState& holder : report->holders) {
-      size_t& times = seen[holder.hold_id];
-      if (times < enough) continue;
-      merged.holders.push_back(holder);
-      times = 0;
+      Copies& of_hold = copies.try_emplace(holder.hold_id, Copies{holders.size()}).first->second;
+      if (of_hold.all++ == 0) holders.push_back(holder);
+      of_hold.in_grace += vote.in_grace ? 1 : 0;
+      // A server can lag by a renewal, and a restored copy has no note.
+      HolderState& merged = holders[of_hold.index];
+      merged.expires_in = std::max(merged.expires_in, holder.expires_in);
+      if (merged.note.empty()) merged.note = holder.note;
     }
   }
+  std::erase_if(holders, [&](const HolderState& holder) {
+    const Copies& of_hold = copies.at(holder.hold_id);
+    return !MayBeValid(of_hold.all, of_hold.in_grace, votes);
+  });
+  return holders;
+}
+
+KeyReport MergeReports(std::vector<const KeyReport*> reports, const Votes& votes) {
+  KeyReport merged;
+  merged.name = reports.front()->name;
+  merged.holders = MergeHolders(votes);
+  // The key is kept until a quorum is free.
+  std::ranges::stable_sort(reports, {}, &KeyReport::kept_for);
+  const KeyReport& last_needed = *reports[votes.quorum() - 1];
   if (merged.holders.empty()) {
-    merged.kept_for = UntilQuorum(reports, votes.quorum(), &KeyReport::kept_for);
+    merged.kept_for = last_needed.kept_for;
+    merged.reserved = last_needed.reserved;
+    if (!merged.free()) merged.mode = last_needed.mode;
     return merged;
   }
-  merged.token = MostCommon(held, &KeyReport::token);
-  merged.mode = MostCommon(held, &KeyReport::mode);
-  merged.holds = std::max<uint32_t>(MostCommon(held, &KeyReport::holds),
+  // The others have leftovers, votes or reservations, which say nothing of these holders.
+  std::erase_if(reports, [&](const KeyReport* report) {
+    return std::ranges::find_first_of(report->holders, merged.holders, {}, &HolderState::hold_id,
+                                      &HolderState::hold_id) == report->holders.end();
+  });
+  merged.kept_for = UntilQuorum(reports, votes.quorum(), &KeyReport::kept_for);
+  merged.token = MostCommon(reports, &KeyReport::token);
+  merged.mode = MostCommon(reports, &KeyReport::mode);
+  merged.holds = std::max<uint32_t>(MostCommon(reports, &KeyReport::holds),
                                     static_cast<uint32_t>(merged.holders.size()));
   return merged;
 }
@@ -351,6 +383,7 @@ Granted GrantOf(const Agreement& agreement, const Votes& votes) {
   granted.revoked = OfQuorum(all, 1, &Granted::revoked);
   granted.mode = MostCommon(all, &Granted::mode);
   granted.more_fit = ShareToken(granted.mode);
+  granted.others_first = OfQuorum(all, 1, &Granted::others_first);
   return granted;
 }
 

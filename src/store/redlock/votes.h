@@ -28,6 +28,7 @@ struct Votes {
   struct Vote {
     size_t member;
     Result result;
+    bool in_grace = false;  // of a report: the server may have lost holds
   };
   size_t servers = 0;
   std::vector<Vote> given = {};

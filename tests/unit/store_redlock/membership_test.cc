@@ -38,7 +38,7 @@ class ListLink final : public Store, public Directory {
   }
   void Submit(StoreRequest /*request*/) override { FAIL(); }
   void Flush() override {
-    if (pending_.empty()) return;
+    if (silent || pending_.empty()) return;
     pending_.front()();
     pending_.pop_front();
   }
@@ -65,6 +65,8 @@ class ListLink final : public Store, public Directory {
       done(entries);
     });
   }
+
+  bool silent = false;
 
  private:
   const char name_;
@@ -221,6 +223,25 @@ TEST_F(MembershipTest, ARestartThatDaemonsNoticeAtDifferentTimesIsNoConflict) {
   Run(3 * kListLease, both_grant);
   Connect(other, 2, 'd');
   Run(3 * kListLease, both_grant);
+}
+
+TEST_F(MembershipTest, ASilentServerIsAwaitedOnlyBriefly) {
+  Daemon& daemon = Start("abc");
+  daemon.links[0]->silent = true;
+  Run(absl::Seconds(2), [&] { return !daemon.membership.joined(); });
+  Run(absl::Seconds(3));
+  EXPECT_TRUE(daemon.grants());
+}
+
+TEST_F(MembershipTest, ASlowServerWithAConflictingListIsStillHeard) {
+  Start("abc");
+  Run();
+  Daemon& newcomer = Start("cde");
+  const auto stays_out = [&] { return !newcomer.membership.joined(); };
+  newcomer.links[0]->silent = true;
+  Run(absl::Seconds(1.5), stays_out);
+  newcomer.links[0]->silent = false;
+  Run(kListLease, stays_out);
 }
 
 TEST_F(MembershipTest, DaemonsWithOneListShareAnEntry) {

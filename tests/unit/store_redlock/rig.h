@@ -95,6 +95,8 @@ class FakeServer final : public Store {
   }
   Result Do(Op op) { return table_->Apply({1, std::move(op)}, clock_.Now()).result; }
 
+  void Publish(StoreEvent event) { listener_->OnStoreEvent(std::move(event)); }
+
   Mood mood = Mood::kFine;
   bool up = true;
   size_t asked = 0;

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Listings. A lock is on a quorum, so it is among the keys of any set of servers that meets every
+// quorum. Those servers are listed one after the other, each time the first to respond, and each
+// new key is then inspected on all servers.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+
+#include "absl/container/flat_hash_set.h"
+#include "src/store/redlock/broadcasts.h"
+
+namespace holdfast::redlock {
+
+class Listings {
+ public:
+  // Everything outlives it.
+  Listings(const Members& members, Broadcasts* broadcasts, Coordinator* coordinator)
+      : members_(members), broadcasts_(*broadcasts), coordinator_(*coordinator) {}
+
+  // Answers the request with one page.
+  void List(uint64_t request, ListOp op);
+
+ private:
+  struct Step {
+    uint64_t request = 0;
+    uint64_t listing = 0;
+    uint64_t listed = 0;    // a bit for each server that has been listed to its end
+    size_t unanswered = 0;  // listing requests, and then inspections
+    bool has_keys = false;  // a server has responded
+    ListPage page;
+    std::optional<StoreFailure> failure;
+  };
+  using StepPtr = std::shared_ptr<Step>;
+
+  void OnKeys(const StepPtr& step, size_t member, Result result);
+  void OnInspected(Step& step, Result result);
+  void Finish(Step& step);
+  bool IsComplete(uint64_t listed) const;
+
+  const Members& members_;
+  Broadcasts& broadcasts_;
+  Coordinator& coordinator_;
+  // The hashes of the keys that each listing has had. Without them a key can appear twice.
+  std::map<uint64_t, absl::flat_hash_set<size_t>> seen_;
+};
+
+}  // namespace holdfast::redlock

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Makes one stream of watch events from those of all servers. Pure: no connection and no timer.
+//
+// Each server reports what happens to its own copy of a hold. One that is full, empty or behind
+// omits events, and reports losses that are none. So an event counts once a quorum has reported it.
+// If fewer have after a short time, the key is inspected on all servers. What that cannot settle is
+// a gap. Later events of the key wait meanwhile, so they keep their order.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "src/base/clock.h"
+#include "src/base/large_map.h"
+#include "src/base/store_types.h"
+#include "src/store/redlock/redlock_store.h"
+
+namespace holdfast::redlock {
+
+class NewsTally {
+ public:
+  using NewsPtr = std::shared_ptr<const KeyNews>;
+  struct Check {
+    KeyName name;
+    uint64_t id = 0;
+  };
+
+  void Hear(size_t member, size_t quorum, NewsPtr news, BootTime now);
+  // The server has missed events, and will not report them.
+  void NoteMissed(size_t member);
+
+  // Call TakeChecks() regularly while this is true.
+  bool has_pending() const { return !pending_.empty(); }
+  // The keys to inspect now. Each result goes to See(), with a null report if it is a failure.
+  std::vector<Check> TakeChecks(BootTime now);
+  void See(const Check& check, const KeyReport* report, BootTime now);
+
+  // The events that have been confirmed, in order. Null is a gap.
+  std::vector<NewsPtr> TakeConfirmed() { return std::exchange(confirmed_, {}); }
+  // Forgets the pending events of all other keys.
+  void Retain(const std::function<bool(const KeyName&)>& wanted);
+  void Clear();
+
+ private:
+  enum class State : uint8_t { kCounting, kChecking, kExpiring, kConfirmed, kDropped };
+  struct Event {
+    NewsPtr news;
+    uint64_t servers = 0;  // a bit for each that has reported it
+    BootTime due;
+    State state = State::kCounting;
+    bool aside = false;  // it is probably false, so later events do not wait for it
+    uint64_t check = 0;
+  };
+  using Events = std::vector<Event>;
+  // A hold that is known to be real.
+  struct Known {
+    bool ended = false;
+    int64_t token = 0;
+    uint64_t servers = 0;  // that reported its grant
+  };
+  // Equal kWaiting events have no id, so they are counted.
+  struct Waits {
+    uint32_t passed = 0;
+    std::array<uint32_t, kMaxRedlockServers> heard = {};
+  };
+
+  static Event* Find(Events& events, const SharedText& hold_id, bool grant);
+  static Event& Insert(Events& events, uint64_t server, NewsPtr news, BootTime now);
+  bool IsNewWait(size_t member, const KeyNews& news);
+  // These return the event that the report counts for, if any.
+  Event* HearGrant(Events& events, uint64_t server, NewsPtr news, BootTime now);
+  Event* HearEnd(Events& events, uint64_t server, NewsPtr news, BootTime now);
+  void CheckGrant(Events& events, Event& grant, const KeyReport& report);
+  void CheckEnd(Events& events, Event& end, const KeyReport& report, BootTime now);
+  void GiveUp(Event& event);
+  void Deliver(Events& events);
+  Known& Remember(const SharedText& hold_id);
+
+  std::map<KeyName, Events> pending_;
+  std::vector<NewsPtr> confirmed_;
+  uint64_t last_check_ = 0;
+  LargeMap<std::string, Known> known_;  // by hold id
+  std::deque<std::string> known_order_;
+  absl::flat_hash_map<size_t, Waits> waits_;  // by the event's hash
+  std::deque<size_t> waits_order_;
+};
+
+}  // namespace holdfast::redlock

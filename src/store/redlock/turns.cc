@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "src/store/redlock/turns.h"
+
+#include <algorithm>
+#include <vector>
+
+namespace holdfast::redlock {
+namespace {
+
+// Only a key's first waiter sends an Acquire.
+bool IsOfFirstWaiter(const AcquireOp& op) {
+  return op.is<operation::Acquire>() && Enqueues(op.attempt()->queue);
+}
+
+}  // namespace
+
+void Turns::Prepare(AcquireOp* op) {
+  operation::Attempt* const attempt = op->attempt();
+  if (attempt == nullptr) return;
+  const auto it = IsOfFirstWaiter(*op) ? waits_.find(op->hold.name) : waits_.end();
+  attempt->place.number = 0;
+  attempt->waited = absl::ZeroDuration();
+  attempt->queue = std::min(attempt->queue, QueueAction::kWait);
+  if (it == waits_.end()) return;
+  const absl::Duration waited = clock_.Now() - it->second.since;
+  if (waited < kWaitBeforeQueueing) return;
+  it->second.queued = true;
+  attempt->queue = QueueAction::kDequeue;
+  attempt->waited = waited;
+}
+
+void Turns::OnBusy(const AcquireOp& op, Busy* busy) {
+  if (!IsOfFirstWaiter(op)) return;
+  const BootTime now = clock_.Now();
+  Wait& wait = waits_.try_emplace(op.hold.name, Wait{now - op.attempt()->waited, {}}).first->second;
+  wait.place = op.attempt()->place;
+  if (wait.queued) return;
+  // Local handoffs at another daemon wake nobody.
+  const absl::Duration until_queueing = wait.since + kWaitBeforeQueueing - now;
+  busy->free_in = std::min(busy->free_in, std::max(until_queueing, absl::ZeroDuration()));
+}
+
+void Turns::OnGranted(const AcquireOp& op) {
+  const operation::Attempt* const attempt = op.attempt();
+  if (attempt == nullptr) return;
+  if (IsOfFirstWaiter(op)) return Leave(op.hold.name);
+  if (attempt->queue == QueueAction::kDequeue) OnPassOn({op.hold.name, attempt->place});
+}
+
+void Turns::OnPassOn(const PassOnOp& op) {
+  const auto it = waits_.find(op.name);
+  if (it == waits_.end()) return;
+  const bool first_leaves = op.kind == PassOnOp::Kind::kLeave && op.place == it->second.place;
+  if (first_leaves || op.kind == PassOnOp::Kind::kLeaveAll) Leave(op.name);
+}
+
+void Turns::LeaveAll() {
+  std::vector<KeyName> names;
+  names.reserve(waits_.size());
+  for (const auto& [name, wait] : waits_) names.push_back(name);
+  std::sort(names.begin(), names.end());  // a simulation must not depend on the hash order
+  for (const KeyName& name : names) Leave(name);
+}
+
+// An entry that stayed would have the key reserved in vain after each release.
+void Turns::Leave(const KeyName& name) {
+  const auto wait = waits_.extract(name);
+  if (wait.empty() || !wait.mapped().queued) return;
+  const PassOnOp leave{name, {wait.mapped().place.daemon, 0}, PassOnOp::Kind::kLeave};
+  for (const std::unique_ptr<Member>& member : members_) member->Owe(leave);
+}
+
+}  // namespace holdfast::redlock

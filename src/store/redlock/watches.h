@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Watches, on all servers. Whatever happens to a lock happens on a quorum, so the events are
+// complete unless a quorum may have missed some at the same time. Only that is reported as a gap.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <vector>
+
+#include "src/store/redlock/broadcasts.h"
+#include "src/store/redlock/news_tally.h"
+
+namespace holdfast::redlock {
+
+class Watches {
+ public:
+  // Everything outlives it.
+  Watches(const Members& members, Broadcasts* broadcasts, const Clock& clock,
+          Coordinator* coordinator)
+      : members_(members), broadcasts_(*broadcasts), clock_(clock), coordinator_(*coordinator) {}
+
+  // Answers the request once a quorum has begun the watch.
+  void Watch(uint64_t request, const WatchOp& op);
+  void Unwatch(const UnwatchOp& op);
+  // Ends all watches, and fails those that have not begun.
+  void Fail();
+  bool empty() const { return watches_.empty(); }
+
+  // The server has connected or disconnected.
+  void OnServerChanged(size_t member);
+  // kNews or kNewsMissed.
+  void OnNews(size_t member, StoreEvent event);
+
+  // Call Advance() at this time.
+  BootTime due() const { return due_; }
+  void Advance(BootTime now);
+
+ private:
+  // One server's events.
+  struct Feed {
+    bool broken = false;                       // some watch is not running there
+    uint64_t repair = 0;                       // identifies the attempt in flight; 0: none
+    BootTime retry_at = BootTime::Infinite();  // if the server has refused
+    BootTime heard;  // it has missed nothing between its last gap and this
+    std::optional<BootTime> missed_until;
+  };
+
+  void Subscribe(size_t member, const WatchOp& op, Member::Done done);
+  void OnVote(uint64_t request, size_t member, Result result);
+  void Break(size_t member);
+  void Repair(size_t member);
+  void NoteGap(size_t member);
+  // Emits what is confirmed.
+  void Publish();
+
+  const Members& members_;
+  Broadcasts& broadcasts_;
+  const Clock& clock_;
+  Coordinator& coordinator_;
+  std::map<WatchOp, uint64_t> watches_;  // a watch that ends and begins again has a new id
+  std::map<uint64_t, Votes> beginning_;  // by request
+  std::vector<Feed> feeds_;
+  NewsTally tally_;
+  bool has_gap_ = false;  // and it is not reported yet
+  BootTime due_ = BootTime::Infinite();
+};
+
+}  // namespace holdfast::redlock
