@@ -24,12 +24,17 @@ def stack():
         yield entered
 
 
-def replicated(stack, folder, *options):
+@pytest.fixture(params=["single", "cluster"])
+def as_cluster(request):
+    return request.param == "cluster"
+
+
+def replicated(stack, folder, *options, as_cluster=False):
     (port,) = free_ports(1)
     primary = stack.enter_context(RedisServer(folder, *SERVER_OPTIONS, *options, "--port", port))
     replica = stack.enter_context(RedisServer(f"{folder}/replica", *SERVER_OPTIONS, "--replicaof", "127.0.0.1", port))
     until(lambda: b"state=online" in primary.client.execute_command("OFNI", "replication"), TIMEOUT, "the replica is attached")
-    return replica, stack.enter_context(closing(ManagedRedis(f"{folder}/proxy", primary.socket, NO_REPLICATION_ID)))
+    return replica, stack.enter_context(closing(ManagedRedis(f"{folder}/proxy", primary.socket, NO_REPLICATION_ID, as_cluster)))
 
 
 def test_without_a_replication_id_a_grant_waits_for_the_replica(stack, folder):
@@ -46,8 +51,8 @@ def test_without_a_replication_id_a_grant_waits_for_the_replica(stack, folder):
 
 
 @pytest.mark.parametrize("first", ["the holder's daemon", "a new daemon"])
-def test_the_promotion_of_a_replica_that_dropped_out_starts_a_grace_period(stack, folder, first):
-    replica, proxy = replicated(stack, folder)
+def test_the_promotion_of_a_replica_that_dropped_out_starts_a_grace_period(stack, folder, first, as_cluster):
+    replica, proxy = replicated(stack, folder, as_cluster=as_cluster)
     proxy.give_run_id_to(replica.socket)
     daemon = stack.enter_context(Daemon(proxy.url, "--no-grace"))
     client = stack.enter_context(UnaryClient(daemon.address))
@@ -72,6 +77,17 @@ def test_a_reconnect_with_all_replicas_present_does_not_pause(stack, folder):
     assert client.acquire("after", wait=20).fencing_token
 
 
+def test_a_reconnect_to_a_cluster_node_with_all_replicas_present_counts_as_no_loss(stack, folder):
+    replica, proxy = replicated(stack, folder, as_cluster=True)
+    client = stack.enter_context(UnaryClient(stack.enter_context(Daemon(proxy.url, "--max-lease=2s")).address))
+    client.acquire("before", wait=10, lease=1)
+    (record,) = replica.client.keys("holdfast:#node*")
+    intact_since = replica.client.hget(record, "since")
+    proxy.cut()
+    client.acquire("after", wait=20, lease=1)
+    assert replica.client.hget(record, "since") == intact_since
+
+
 def test_without_wait_the_daemon_logs_an_error_and_doctor_fails(stack, folder):
     _, proxy = replicated(stack, folder, "--rename-command", "WAIT", "")
     daemon = stack.enter_context(Daemon(proxy.url, "--no-grace"))
@@ -80,9 +96,9 @@ def test_without_wait_the_daemon_logs_an_error_and_doctor_fails(stack, folder):
     assert doctor.returncode != 0 and "no replication id and no WAIT" in doctor.stdout
 
 
-def test_a_daemon_that_reconnects_notices_a_grant_that_the_same_server_has_lost(stack, folder):
+def test_a_daemon_that_reconnects_notices_a_grant_that_the_same_server_has_lost(stack, folder, as_cluster):
     server = stack.enter_context(RedisServer(folder, *SERVER_OPTIONS))
-    proxy = stack.enter_context(closing(ManagedRedis(f"{folder}/proxy", server.socket, NO_REPLICATION_ID)))
+    proxy = stack.enter_context(closing(ManagedRedis(f"{folder}/proxy", server.socket, NO_REPLICATION_ID, as_cluster)))
     daemon = stack.enter_context(Daemon(proxy.url, "--no-grace"))
     server.client.save()
     hold = stack.enter_context(RawSession(daemon.address)).acquire("job")
@@ -93,10 +109,12 @@ def test_a_daemon_that_reconnects_notices_a_grant_that_the_same_server_has_lost(
     assert hold.is_valid()
 
 
-def test_daemons_share_a_server_without_a_run_id_and_notice_its_restart(stack, folder):
+def test_daemons_share_a_server_without_a_run_id_and_notice_its_restart(stack, folder, as_cluster):
     server = stack.enter_context(RedisServer(folder, *SERVER_OPTIONS))
-    proxy = stack.enter_context(closing(ManagedRedis(f"{folder}/proxy", server.socket, ("run_id", *NO_REPLICATION_ID))))
-    daemons = [stack.enter_context(Daemon(proxy.url, *options)) for options in (["--no-grace"], [])]
+    proxy = stack.enter_context(closing(ManagedRedis(f"{folder}/proxy", server.socket, ("run_id", *NO_REPLICATION_ID), as_cluster)))
+    # A cluster opens each slot on its own, so one daemon's word does not cover the next.
+    second = ["--no-grace"] if as_cluster else []
+    daemons = [stack.enter_context(Daemon(proxy.url, *options)) for options in (["--no-grace"], second)]
     clients = [stack.enter_context(UnaryClient(daemon.address)) for daemon in daemons]
     stays(lambda: all(client.release(client.acquire("k")) == 0 for client in clients), 2, "both grant")
     boot_to(boot_now() + 10)  # the connections get clearly older than the next server

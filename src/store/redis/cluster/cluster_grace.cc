@@ -37,6 +37,8 @@ void ClusterGrace::OnNodeUp(ClusterNode& node) {
   if (grace <= absl::ZeroDuration() || skipped || node.is_fresh() || node.slots == 0) return;
   Learn(node, grace, kServerLostData);
   history_.NoteForgotten();
+  // The shard's marker may not show the loss either.
+  if (past.hides_an_id() && node.store().registry() != nullptr) node.store().registry()->Distrust();
   // Also after an outage of all servers: what was held then has to be reclaimed.
   if (first_up_at_.has_value()) emit_({StoreEvent::Kind::kForgot, {}, {}, node.store().Describe()});
   for (int slot = 0; slot < kHashSlots; ++slot) {

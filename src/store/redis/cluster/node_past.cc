@@ -24,14 +24,11 @@ bool NodePast::IsSame(const ServerInfo& server) const {
   return run_id_.empty() || now.NodeIncarnation() == incarnation_;
 }
 
-void NodePast::Meet(const ServerInfo& server, int slot, Done done) {
+void NodePast::Meet(const Handshake& handshake, bool replica_may_lag, int slot, Done done) {
+  const ServerInfo& server = handshake.server();
   const bool same = !incarnation_.empty() && server.run_id == run_id_ && IsSame(server);
-  if (server.run_id.empty()) {
-    // A daemon that reconnects cannot tell the server from its replacement.
-    const absl::Duration uptime =
-        incarnation_.empty() ? server.uptime.value_or(absl::ZeroDuration()) : absl::ZeroDuration();
-    not_before_ = clock_.Now() - uptime;
-  }
+  hides_an_id_ = server.hides_an_id();
+  if (same && hides_an_id_) ++lives_;
   if (!same) {
     run_id_ = server.run_id;
     incarnation_ = server.NodeIncarnation();
@@ -41,25 +38,68 @@ void NodePast::Meet(const ServerInfo& server, int slot, Done done) {
     ++lives_;
   }
   if (slot == kNoSlot) return done(absl::OkStatus());
-  MeetAgain(slot, std::move(done));
+  if (!hides_an_id_) return MeetAgain(slot, std::move(done));
+  const Handshake::Evidence evidence = handshake.EvidenceOfLoss(
+      met_at_.has_value() ? std::optional(clock_.Now() - *met_at_) : std::nullopt, replica_may_lag);
+  const Grant last = last_grant_;
+  if (last.slot == kNoSlot) return MeetHidden(slot, evidence, false, std::move(done));
+  // Data that lacks any grant lacks the last one. An error means that its slot has gone.
+  connection_.Call({"HGET", layout_.OfSlot(last.slot).state_key(), state_field::kToken},
+                   [=, this](const redisReply* reply) {
+                     if (reply == nullptr) return;
+                     int64_t stored = 0;
+                     const bool has_it =
+                         absl::SimpleAtoi(TextOf(reply), &stored) && stored >= last.token;
+                     MeetHidden(slot, evidence, !has_it && !IsError(reply), done);
+                   });
 }
 
-std::vector<std::string> NodePast::MeetArguments(int slot) const {
+void NodePast::MeetHidden(int slot, const Handshake::Evidence& evidence, bool lacks_grant,
+                          Done done) {
+  Send(MeetArguments(slot, evidence, lacks_grant),
+       [this, done = std::move(done)](const redisReply& reply) {
+         last_grant_ = {};
+         if (!HasCells(reply, met_row::kShape)) {
+           whole_since_ = unverified_at_ = clock_.Now();
+         } else if (const absl::string_view doubt = TextOf(reply.element[met_row::kDoubt]);
+                    !doubt.empty()) {
+           log_(LogLevel::kWarn, doubt);
+         }
+         Learn(reply, done);
+       });
+}
+
+std::vector<std::string> NodePast::MeetArguments(int slot, const Handshake::Evidence& evidence,
+                                                 bool lacks_grant) const {
   static_assert(call_arg::kMarker == 1 && meet_arg::kKnownFor == 2 && meet_arg::kLosses == 3 &&
-                meet_arg::kPromoted == 4);
+                meet_arg::kPromoted == 4 && meet_arg::kLacksGrant == 5 && meet_arg::kSameFor == 6 &&
+                meet_arg::kReplicas == 7 && meet_arg::kMayLag == 8);
   const std::string known =
       losses_.empty() ? "" : absl::StrCat(absl::ToInt64Milliseconds(WholeFor()));
-  return {"1",     layout_.OfSlot(slot).NodeKey(),    incarnation_, known,
-          losses_, std::string(promoted_ ? kYes : "")};
+  return {"1",
+          layout_.OfSlot(slot).NodeKey(),
+          incarnation_,
+          known,
+          losses_,
+          std::string(promoted_ ? kYes : ""),
+          std::string(lacks_grant ? kYes : ""),
+          evidence.same_for,
+          evidence.replicas,
+          evidence.may_lag};
+}
+
+void NodePast::Send(const std::vector<std::string>& arguments,
+                    std::function<void(const redisReply&)> then) {
+  std::vector<absl::string_view> words = {"EVAL", scripts_.meet_text()};
+  words.insert(words.end(), arguments.begin(), arguments.end());
+  connection_.Call(words, [then = std::move(then)](const redisReply* reply) {
+    if (reply != nullptr) then(*reply);
+  });
 }
 
 void NodePast::MeetAgain(int slot, Done done) {
-  const std::vector<std::string> arguments = MeetArguments(slot);
-  std::vector<absl::string_view> words = {"EVAL", scripts_.meet_text()};
-  words.insert(words.end(), arguments.begin(), arguments.end());
-  connection_.Call(words, [this, done = std::move(done)](const redisReply* reply) {
-    if (reply != nullptr) Learn(*reply, done);
-  });
+  Send(MeetArguments(slot),
+       [this, done = std::move(done)](const redisReply& reply) { Learn(reply, done); });
 }
 
 void NodePast::KeepRecord(int slot) {
@@ -91,8 +131,9 @@ void NodePast::Learn(const redisReply& reply, const Done& done) {
       clock_.Now() - absl::Milliseconds(reply.element[met_row::kWholeFor]->integer);
   if (!losses_.empty() && losses != losses_) ++lives_;
   // What is known can only be found to be too good, but for the first time.
-  whole_since_ = std::max(not_before_, losses_.empty() ? since : std::max(whole_since_, since));
+  whole_since_ = std::max(unverified_at_, losses_.empty() ? since : std::max(whole_since_, since));
   losses_ = losses;
+  met_at_ = clock_.Now();
   unregistered_ = reply.element[met_row::kUnregistered]->integer != 0;
   max_lease_ = absl::Milliseconds(reply.element[met_row::kMaxLease]->integer);
   done(absl::OkStatus());

@@ -48,7 +48,7 @@ NodeStore::NodeStore(const RedisStoreOptions& options, const RedisUrl& url, uv_l
       responder_(node_.responder()),
       layout_(node_.layout()),
       scripts_(node_.scripts()),
-      past_(&connection_, scripts_, layout_, clock_),
+      past_(&connection_, scripts_, layout_, clock_, node_.log()),
       migrations_(
           &connection_, clock_,
           [this](const MigrationWatch::View& before) { cluster_.OnMigrations(*this, before); }),
@@ -84,7 +84,8 @@ void NodeStore::Open(const std::function<void()>& done) {
       done();
     });
   };
-  past_.Meet(node_.handshake().server(), cluster_.AnySlotOf(*this), on_met);
+  past_.Meet(node_.handshake(), responder_.acknowledgements().replica_may_lag(),
+             cluster_.AnySlotOf(*this), on_met);
 }
 
 void NodeStore::ReportMaxLease() {
@@ -132,6 +133,13 @@ std::optional<Result> NodeStore::Refusal(const StoreRequest& request) {
     NoteGrace(std::get<InGrace>(*refusal).remaining, kNotRegistered);
   }
   return refusal;
+}
+
+void NodeStore::NoteChange(const StoreRequest& request, BootTime sent, const Result& result) {
+  if (registry_ != nullptr) registry_->NoteChange(request, sent, result);
+  if (const auto* granted = std::get_if<Granted>(&result); granted && past_.hides_an_id()) {
+    past_.NoteGrant(layout_.SlotOf(NameOf(request)), granted->token);
+  }
 }
 
 void NodeStore::Send(std::unique_ptr<Command> command) {

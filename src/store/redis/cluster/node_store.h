@@ -132,9 +132,7 @@ class NodeStore final : private Node::Host, private SlotGate::Host {
   void NoteGrace(absl::Duration remaining, const std::string& why) override {
     cluster_.OnGrace(*this, remaining, why);
   }
-  void NoteChange(const StoreRequest& request, BootTime sent, const Result& result) override {
-    if (registry_ != nullptr) registry_->NoteChange(request, sent, result);
-  }
+  void NoteChange(const StoreRequest& request, BootTime sent, const Result& result) override;
   void OnHeard(const HeardNews& heard) override { cluster_.OnHeard(*this, heard); }
   bool Serves(const KeyName& name) override {
     return cluster_.IsRoutedTo(layout_.SlotOf(name), *this);

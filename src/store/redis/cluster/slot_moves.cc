@@ -81,8 +81,8 @@ bool SlotMoves::PollSources() {
 void SlotMoves::OnNodeUp(ClusterNode& node) {
   const NodePast& past = node.store().past();
   if (!node.is_fresh()) lost_at_ = std::max(lost_at_, past.whole_since());
-  // Its slots' markers cannot show that it has restarted.
-  if (past.hides_run_id()) MarkSlotsOf(node, clock_.Now());
+  // Its slots' markers cannot show a restart or a failover.
+  if (past.hides_an_id()) MarkSlotsOf(node, clock_.Now());
   for (ClusterNode* const other : nodes_.AllUp()) {
     if (other != &node) other->store().migrations().Poll();
   }

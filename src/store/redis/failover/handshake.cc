@@ -1,14 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/redis/failover/handshake.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "src/store/redis/net/unreachable.h"
+#include "src/store/redis/protocol/request_words.h"
 
 namespace holdfast::redis {
 namespace {
+
+constexpr absl::Duration kAlways = absl::Hours(24 * 365 * 100);
 
 bool IsDenied(const redisReply* reply) {
   return IsError(reply) && absl::StartsWith(TextOf(reply), "NOPERM");
@@ -49,6 +53,20 @@ bool Handshake::MarkInUse() {
   used_client_id_ = client_id_;
   used_since_ = begun_at_;
   return std::exchange(used_run_id_, server_.run_id) == server_.run_id;
+}
+
+// Only a new connection can have reached a restarted server. Without a run id, a daemon that
+// reconnects cannot even tell a server from its replacement.
+Handshake::Evidence Handshake::EvidenceOfLoss(std::optional<absl::Duration> away_for,
+                                              bool replica_may_lag) const {
+  if (!is_new_ || !server_.hides_an_id()) return {};
+  absl::Duration same_for = server_.run_id.empty() ? absl::ZeroDuration() : kAlways;
+  // Servers count whole seconds.
+  if (server_.uptime.has_value()) same_for = *server_.uptime + absl::Seconds(1);
+  if (server_.run_id.empty() && away_for.has_value()) same_for = std::min(same_for, *away_for);
+  return {.same_for = absl::StrCat(absl::ToInt64Milliseconds(same_for)),
+          .replicas = server_.repl_id.empty() ? absl::StrCat(server_.connected_replicas) : "",
+          .may_lag = std::string(replica_may_lag && away_for.has_value() ? kYes : "")};
 }
 
 std::string Handshake::Addresses() const {

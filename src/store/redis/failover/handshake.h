@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "src/store/redis/net/connection.h"
@@ -33,8 +34,16 @@ class Handshake {
   // previous such connection went to the same server process.
   bool MarkInUse();
 
-  // Whether the connection has not been in use yet.
-  bool is_new() const { return is_new_; }
+  // The arguments of hidden_loss.lua. All are empty unless the connection is new and the server
+  // hides an id.
+  struct Evidence {
+    std::string same_for;  // ms for which it has been the same process
+    std::string replicas;  // how many it reports, if it hides its replication id
+    std::string may_lag;   // kYes: Acknowledgements::replica_may_lag()
+  };
+  // `away_for`: since this daemon last wrote there; nullopt if it never has.
+  Evidence EvidenceOfLoss(std::optional<absl::Duration> away_for, bool replica_may_lag) const;
+
   const ServerInfo& server() const { return server_; }
   std::string incarnation() const { return server_.Incarnation(); }
   // The addresses under which a former primary may have listed this server, separated by a space.

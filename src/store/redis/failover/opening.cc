@@ -14,8 +14,6 @@
 namespace holdfast::redis {
 namespace {
 
-constexpr absl::Duration kAlways = absl::Hours(24 * 365 * 100);
-
 absl::Status Unfit(absl::string_view why) { return Fail(Reason::kStoreUnreachable, "", why); }
 
 std::string MillisText(absl::Duration span) {
@@ -36,20 +34,6 @@ Opening::Opening(Connection* connection, Handshake* handshake, const KeyLayout& 
       server_clock_(server_clock),
       no_grace_(no_grace) {}
 
-// Only a new connection can have reached a restarted server. Without a run id, a daemon that
-// reconnects cannot even tell a server from its replacement.
-std::string Opening::SameFor() const {
-  const ServerInfo& server = handshake_.server();
-  if (!handshake_.is_new() || (!server.run_id.empty() && !server.repl_id.empty())) return "";
-  absl::Duration same_for = server.run_id.empty() ? absl::ZeroDuration() : kAlways;
-  // Servers count whole seconds.
-  if (server.uptime.has_value()) same_for = *server.uptime + absl::Seconds(1);
-  if (server.run_id.empty() && !marker_.empty()) {
-    same_for = std::min(same_for, clock_.Now() - written_at_);
-  }
-  return MillisText(same_for);
-}
-
 void Opening::Open(const Past& past, const Done& done) {
   // In this order they follow the key below.
   static_assert(registry_key::kDaemons == 2 && registry_key::kReplicas == 3 &&
@@ -61,32 +45,32 @@ void Opening::Open(const Past& past, const Done& done) {
                 open_arg::kEnd == 16);
   const BootTime now = clock_.Now();
   const std::optional<int64_t> clock_ms = server_clock_.Now();
-  const ServerInfo& server = handshake_.server();
-  connection_->Call(
-      {"EVAL",
-       scripts_.open_text(),
-       "3",
-       layout_.state_key(),
-       layout_.DaemonsKey(),
-       layout_.ReplicasKey(),
-       handshake_.incarnation(),
-       no_grace_ ? kYes : "",
-       MillisText(now - written_at_),
-       absl::StrCat(past.token),
-       life_,
-       handshake_.Addresses(),
-       clock_ms.has_value() ? absl::StrCat(*clock_ms) : "",
-       marker_,
-       MillisText(max_lease_),
-       MillisText(past.held_until - now),
-       absl::StrCat(past.reset),
-       past.epoch.has_value() ? absl::StrCat(*past.epoch) : "",
-       SameFor(),
-       server.repl_id.empty() && handshake_.is_new() ? absl::StrCat(server.connected_replicas) : "",
-       past.replica_may_lag && !marker_.empty() ? kYes : ""},
-      [this, now, done](const redisReply* reply) {
-        if (reply != nullptr) done(Judge(*reply, now), *reply);
-      });
+  const Handshake::Evidence evidence = handshake_.EvidenceOfLoss(
+      marker_.empty() ? std::nullopt : std::optional(now - written_at_), past.replica_may_lag);
+  connection_->Call({"EVAL",
+                     scripts_.open_text(),
+                     "3",
+                     layout_.state_key(),
+                     layout_.DaemonsKey(),
+                     layout_.ReplicasKey(),
+                     handshake_.incarnation(),
+                     no_grace_ ? kYes : "",
+                     MillisText(now - written_at_),
+                     absl::StrCat(past.token),
+                     life_,
+                     handshake_.Addresses(),
+                     clock_ms.has_value() ? absl::StrCat(*clock_ms) : "",
+                     marker_,
+                     MillisText(max_lease_),
+                     MillisText(past.held_until - now),
+                     absl::StrCat(past.reset),
+                     past.epoch.has_value() ? absl::StrCat(*past.epoch) : "",
+                     evidence.same_for,
+                     evidence.replicas,
+                     evidence.may_lag},
+                    [this, now, done](const redisReply* reply) {
+                      if (reply != nullptr) done(Judge(*reply, now), *reply);
+                    });
 }
 
 absl::StatusOr<Opening::Outcome> Opening::Judge(const redisReply& reply, BootTime sent) {

@@ -62,7 +62,6 @@ class Opening {
   void NoteMaxLease(absl::Duration greatest) { max_lease_ = greatest; }
 
  private:
-  std::string SameFor() const;
   absl::StatusOr<Outcome> Judge(const redisReply& reply, BootTime sent);
 
   Connection* const connection_;

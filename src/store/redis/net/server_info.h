@@ -42,6 +42,8 @@ struct ServerInfo {
   // The same of a cluster's node: it stays when a first replica attaches, which gives the server's
   // data a new history.
   std::string NodeIncarnation() const;
+  // If so, its restarts and failovers leave its incarnation as it is.
+  bool hides_an_id() const { return run_id.empty() || repl_id.empty(); }
   bool was_promoted() const { return former_offset != "-1"; }
 };
 

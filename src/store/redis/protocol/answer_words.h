@@ -257,9 +257,10 @@ enum Cell : size_t {
   kLosses,        // how often before, as text
   kMaxLease,      // ms: the greatest among the daemons
   kUnregistered,  // a daemon of a release without shard registries may be running
+  kDoubt,         // why a server that hides an id may have lost data just now; or empty
   kCells
 };
-inline constexpr absl::string_view kShape = "ntstb";
+inline constexpr absl::string_view kShape = "ntstbs";
 }  // namespace met_row
 namespace shard_row {  // of check_shard.lua
 enum Cell : size_t { kNow = 1, kComplete, kCells };

@@ -102,6 +102,10 @@ enum Place : size_t {
   kKnownFor = call_arg::kNext,  // so long this daemon knows that the server has lost no data,
   kLosses,                      // and with which losses
   kPromoted,                    // kYes: it was a replica
+  kLacksGrant,                  // kYes: it lacks the last grant that it made to this daemon
+  kSameFor,                     // these three as in open_arg
+  kReplicas,
+  kMayLag,
   kEnd
 };
 }

@@ -2,10 +2,12 @@
 -- For how long a server of a cluster has been what it is and has lost no data, as far as anybody knows. Daemons remember it
 -- for each other here, since a server does not tell when it was promoted.
 -- KEYS: the server's own record, in a slot that it has
--- ARGV: MARKER (of the server, without an opening), MEET_KNOWN_FOR, MEET_LOSSES, MEET_PROMOTED
+-- ARGV: MARKER (of the server, without an opening), MEET_KNOWN_FOR, MEET_LOSSES, MEET_PROMOTED, and for hidden_loss.lua
+-- MEET_LACKS_GRANT, MEET_SAME_FOR, MEET_REPLICAS, MEET_MAY_LAG
 -- Answers ANSWER_DONE, that in ms, its losses, the greatest max lease among the daemons, whether a daemon of a release
--- without shard registries may be running.
+-- without shard registries may be running, and the result of hidden_loss.lua.
 local count_losses = require('losses')
+local hidden_loss = require('hidden_loss')
 
 local time, lost = redis.call('TIME'), count_losses()
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
@@ -23,6 +25,9 @@ else
     since = math.min(since, now - math.max(0, (tonumber(uptime) or 0) - 1) * 1000)
   end
 end
+local doubt = hidden_loss(now - since, ARGV[MEET_LACKS_GRANT] == YES, ARGV[MEET_SAME_FOR], ARGV[MEET_REPLICAS],
+  ARGV[MEET_MAY_LAG])
+if doubt then since = now end
 -- Such a release rewrites NODE_SINCE every 10 s, and drops the leading zero.
 local unregistered_until = tonumber(was[6] or 0) or 0
 if was[2] and string.sub(was[2], 1, 1) ~= '0' then
@@ -36,4 +41,4 @@ if MAX_LEASE >= greatest then
   greatest = MAX_LEASE
   redis.call('HSET', KEYS[STATE], STATE_MAX_LEASE, MAX_LEASE, NODE_MAX_LEASE_UNTIL, string.format(INT, now + 30000 + MAX_LEASE))
 end
-return {ANSWER_DONE, math.max(0, now - since), lost, greatest, unregistered_until > now and 1 or 0}
+return {ANSWER_DONE, math.max(0, now - since), lost, greatest, unregistered_until > now and 1 or 0, doubt or ''}

@@ -6,6 +6,7 @@
 -- OPEN_LAST_MARKER, OPEN_MAX_LEASE, OPEN_HOLDS_FOR, OPEN_RESET, OPEN_EPOCH, OPEN_SAME_FOR, OPEN_REPLICAS, OPEN_MAY_LAG
 -- Answers an opened_row (answer_words.h), with ANSWER_NEWER_FORMAT for data of a newer format.
 local grace_rule = require('grace_rule')
+local hidden_loss = require('hidden_loss')
 local registration = require('registration')
 
 local state, inc, last_marker = KEYS[STATE], ARGV[MARKER], ARGV[OPEN_LAST_MARKER]
@@ -81,18 +82,11 @@ local function doubt_of_daemons()
   if now - uptime * 1000 + 1000 + CLOCK_SKEW >= listed_itself then return 'it has just restarted' end
 end
 
--- A marker cannot show a failover away from this server and back, or the restart of a server that hides its ids.
-local function doubt_of_tenure()
-  if (tonumber(ARGV[OPEN_EPOCH]) or 0) > (tonumber(epoch or '') or math.huge) then
-    return 'the sentinels have failed over to another server and back'
-  end
-  if ARGV[OPEN_SAME_FOR] == '' then return nil end
-  if now - ARGV[OPEN_SAME_FOR] > opened_at then return 'the server may have restarted' end
-  if tonumber(ARGV[OPEN_TOKEN]) > (tonumber(token or 0) or 0) then return 'the server has lost a grant' end
-  local reported = tonumber(ARGV[OPEN_REPLICAS])
-  if reported and (ARGV[OPEN_MAY_LAG] == YES or reported < (tonumber(redis.call('HGET', state, STATE_REPLICAS) or 0) or 0)) then
-    return 'a replica that has missed writes may have been promoted'
-  end
+-- A marker cannot show a failover away from this server and back, or a loss on a server that hides its ids.
+local doubt_of_tenure = hidden_loss(now - opened_at, tonumber(ARGV[OPEN_TOKEN]) > (tonumber(token or 0) or 0),
+  ARGV[OPEN_SAME_FOR], ARGV[OPEN_REPLICAS], ARGV[OPEN_MAY_LAG])
+if (tonumber(ARGV[OPEN_EPOCH]) or 0) > (tonumber(epoch or '') or math.huge) then
+  doubt_of_tenure = 'the sentinels have failed over to another server and back'
 end
 
 local life, entry_until, reclaimed = ARGV[OPEN_LIFE], 0, nil
@@ -114,7 +108,7 @@ local facts = {now = now, span = span, grace = stored_grace, early = (stored_ear
   holds_until = now + ARGV[OPEN_HOLDS_FOR], no_grace = ARGV[OPEN_NO_GRACE] == YES,
   same_clock = math.abs((tonumber(ARGV[OPEN_CLOCK]) or 0) - now) < CLOCK_SKEW}
 if stored_inc == inc then
-  facts.marker, facts.doubt = 'same', doubt_of_tenure()
+  facts.marker, facts.doubt = 'same', doubt_of_tenure
   epoch = math.max(tonumber(ARGV[OPEN_EPOCH]) or -1, tonumber(epoch or '') or -1)
 elseif stored_inc then
   facts.marker, facts.doubt = 'other', doubt_of_daemons()
@@ -143,7 +137,6 @@ redis.call('HSET', state, STATE_FORMAT, FORMAT, STATE_INCARNATION, inc, STATE_GR
 if tonumber(ARGV[OPEN_TOKEN]) > (tonumber(token or 0) or math.huge) then
   redis.call('HSET', state, STATE_TOKEN, ARGV[OPEN_TOKEN])
 end
-if ARGV[OPEN_REPLICAS] ~= '' then redis.call('HSET', state, STATE_REPLICAS, ARGV[OPEN_REPLICAS]) end
 -- The other daemons read a raised value with their next heartbeat (registration.cc has the interval).
 known_at = tonumber(known_at or 0) or 0
 local known_span = known_at > now and math.min(tonumber(span_before or 0) or 0, stored_span) or stored_span
