@@ -189,3 +189,17 @@ def test_all_that_a_shard_registry_writes_expires(cluster):
             names = [name for kind in ("shard", "daemons", "replicas") for name in server.keys(f"holdfast:#{kind}*")]
             assert len(names) == 3
             assert all(server.pttl(name) > 0 for name in names)
+
+
+def test_a_stopped_daemon_is_not_waited_for_and_the_lock_that_it_left_stays(cluster):
+    primary = cluster.primaries()[0]
+    left, free = cluster.key_at(primary, "left"), cluster.key_at(primary, "free")
+    with start(cluster, LONG, "--no-grace") as staying, start(cluster, LONG, "--no-grace") as leaving, \
+            UnaryClient(staying.address) as client, UnaryClient(leaving.address) as other:
+        other.acquire(left, lease=LONG, wait=LONG / 2)
+        leaving.program.signal(signal.SIGTERM)
+        leaving.program.wait()
+        replicate(cluster, primary)
+        promote(cluster, primary)
+        client.acquire(free, wait=LONG / 2)
+        assert outcome(client.try_acquire(left, wait=1)) != "ACQUIRED"

@@ -204,3 +204,51 @@ def test_a_replica_that_missed_a_new_daemon_ends_no_grace_period_early(fleet):
     new.kill()
     fleet.promote(fleet.servers[1])
     assert_grace_period(client)
+
+
+def stop(daemon):
+    daemon.program.signal(signal.SIGTERM)
+    daemon.program.wait()
+
+
+def test_a_stopped_daemon_is_not_waited_for_and_the_locks_that_it_left_stay(fleet):
+    fleet = fleet()
+    client, leaving = fleet.client(fleet.daemon("--no-grace")), fleet.daemon()
+    grant = fleet.client(leaving).acquire("sessionless", lease=MAX_LEASE, wait=20)
+    session = fleet.session(leaving, reconnect_grace=MAX_LEASE, lease=MAX_LEASE)
+    session.acquire("resumable")
+    session.break_off()
+    stop(leaving)
+    fleet.group.wait_synced()
+    fleet.promote(fleet.servers[1])
+    client.acquire("free", wait=MAX_LEASE / 3)
+    assert [outcome(client.try_acquire(key)) for key in ("sessionless", "resumable")] == ["BUSY", "BUSY"]
+    assert client.release(grant) == 0
+
+
+def test_a_stop_that_the_replica_missed_is_waited_for(fleet):
+    fleet = fleet()
+    client, leaving = fleet.client(fleet.daemon("--no-grace")), fleet.daemon()
+    fleet.group.wait_synced()
+    fleet.detach(fleet.servers[1])
+    fleet.client(leaving).acquire("job", lease=MAX_LEASE)
+    stop(leaving)
+    fleet.promote(fleet.servers[1])
+    assert_grace_period(client)
+
+
+def test_a_daemon_that_stops_before_it_has_restored_everything_is_waited_for(fleet):
+    fleet = fleet()
+    staying, leaving = fleet.daemon("--no-grace"), fleet.daemon()
+    session = fleet.session(leaving, reconnect_grace=MAX_LEASE, lease=MAX_LEASE)
+    session.acquire("job", wait=20)
+    session.break_off()
+    fleet.session(staying, resumes=session)  # the former daemon cannot reclaim the lock any more
+    fleet.group.wait_synced()
+    fleet.promote(fleet.servers[1])
+    for daemon in (staying, leaving):
+        daemon.log.wait_for("grace for")
+    until(lambda: leaving.health() == "NOT_SERVING" and fleet.call(fleet.servers[1], "HGET", "holdfast:#state", "parent"), 20,
+          "the grace period has begun")
+    stop(leaving)
+    assert_grace_period(fleet.client(staying))

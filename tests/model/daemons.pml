@@ -188,6 +188,20 @@ inline reclaim(d) {
   settle(at)
 }
 
+// Data that has this write has all the daemon's earlier ones on this server. So nobody waits for the daemon, unless it
+// has yet to restore what it granted on another. Its client goes on relying on the hold.
+inline sign_off(d) {
+  data[at].until[d] = (in_grace(at) && !data[at].reclaimed[d] && rule(OWING) -> daemon[d].valid : 0);
+  data[at].reclaimed[d] = 0;
+  settle(at);
+  forget_answer(d);
+  forget_reach(d);
+  daemon[d].known = 0;
+  daemon[d].alive = 0;
+  hang_up(d);
+  daemon[d].number = 0
+}
+
 #ifdef UNREAD
 #define breaks(d) (d == 0)  // its connection may end without a reason
 #else
@@ -232,6 +246,12 @@ proctype life(byte d) {
        reclaim(d);
        tidy();
        printf("daemon %d has reclaimed\n", d) }
+#ifdef SIGNOFF
+  :: d_step { d == 0 && knows_marker(0) ->
+       sign_off(0);
+       tidy();
+       printf("DAEMON 0 SIGNS OFF\n") }
+#endif
 #ifdef RESET
   :: d_step { more && same(d) && knows_marker(d) && !data[at].reset && (daemon[d].known && daemon[d].counts || !rule(KNOWN)) ->
        reset_list(d);
@@ -241,11 +261,7 @@ proctype life(byte d) {
 #if LIVES == 3
   :: d_step { d == 0 && more && same(0) && knows_marker(0) && daemon[0].answer == 0 && daemon[0].known && daemon[0].counts ->
        reset_list(d);
-       data[at].until[0] = daemon[0].valid;
-       data[at].reclaimed[0] = 0;
-       daemon[0].alive = 0;
-       hang_up(0);
-       daemon[0].number = 0;
+       sign_off(0);
        daemon[2].alive = 1;
        tidy();
        printf("DAEMON 0 SIGNS OFF, daemon 2 is its next life\n") }

@@ -25,6 +25,7 @@
 #define EPOCH 21       // so does the sentinels' epoch, at a primary that returns (FAILBACK)
 #define PROMISE 22     // and a daemon whose reset of the replica list the data lacks (RESET)
 #define KNOWN 23       // only a daemon that counts resets the list (RESET)
+#define OWING 24       // a daemon that signs off before it has reclaimed is still waited for (SIGNOFF)
 
 #ifndef WITHOUT
 #define WITHOUT 0

@@ -38,6 +38,9 @@ def sequence_of(seed, weights, network_operations):
         steps.insert(chance.randrange(len(steps)), Step("connections-break", chance.randrange(12), 0))
     if network_operations and chance.random() < 0.6:
         steps.insert(chance.randrange(len(steps)), Step(chance.choice(network_operations), chance.randrange(12), chance.choice(_GAPS)))
+    failovers = [number for number, step in enumerate(steps) if step.operation in ("crash", "failover", "failback")]
+    if failovers and seed % 5 == 2:  # as in a rollout; the replica may or may not get the daemon's last write
+        steps.insert(chance.choice(failovers), Step("daemon-drains", chance.randrange(12), chance.choice(_GAPS[:3])))
     return steps
 
 

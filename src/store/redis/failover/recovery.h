@@ -70,7 +70,8 @@ class Recovery {
   // the server has responded; if it cannot be used, the connection is broken first.
   void Open(Opening::Past past, const std::function<void()>& done);
   void OnDisconnected();
-  // Shortens the registry entry to what is still held, and stops the timers.
+  // Tells the registry that no failover need wait for this daemon, and stops the timers. No result
+  // may be delivered after it.
   void SignOff();
 
   // What every writing script carries.

@@ -14,7 +14,8 @@
 //                                    then
 //   <prefix>#daemons                 a hash: which lives of daemons may hold something, and until
 //                                    when, by what they have written so far; then the opening
-//                                    (state_field) in whose grace it has reclaimed all it held
+//                                    (state_field) in whose grace it has reclaimed all it held, or
+//                                    kSignedOff
 //   <prefix>#replicas                a hash: address and port of each replica that was lately
 //                                    listed, and when last (replicas_field has the others)
 //   <prefix>#fleet:<table>           a hash, and with ":expiries" appended a sorted set: one table
@@ -202,6 +203,9 @@ inline constexpr absl::string_view kStableAt = "stable_at";
 inline constexpr absl::string_view kLosses = "losses";       // as in node_field
 inline constexpr absl::string_view kLossesOf = "losses_of";  // the incarnation that had them
 }  // namespace shard_field
+// In an entry of #daemons: the daemon has stopped, and the data has all that it granted. Releases
+// up to 0.3.0 take it for another opening, and wait for the entry's end.
+inline constexpr absl::string_view kSignedOff = "stopped";
 
 class KeyLayout {
  public:

@@ -118,6 +118,7 @@ absl::Span<const Word> SharedWords() {
       {"REGISTRY_LEAVES", LuaIndex(registry_arg::kLeaves), Side::kBoth},
       {"DAEMONS", LuaIndex(registry_key::kDaemons), Side::kBoth},
       {"REPLICAS", LuaIndex(registry_key::kReplicas), Side::kBoth},
+      {"SIGNED_OFF", LuaString(kSignedOff), Side::kScripts},
       {"REPLICAS_OPENING", LuaString(replicas_field::kOpening), Side::kScripts},
       {"REPLICAS_BLIND", LuaString(replicas_field::kBlind), Side::kScripts},
       {"REPLICAS_DATED", LuaString(replicas_field::kDated), Side::kScripts},

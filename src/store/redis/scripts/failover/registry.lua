@@ -18,8 +18,36 @@ local opening, grace, early = st[2], tonumber(st[3] or 0) or 0, tonumber(st[5] o
 local span = math.max(tonumber(st[4] or 0) or 0, MAX_LEASE)
 local resets, wanted = tonumber(st[6] or 0) or 0, tonumber(st[7] or 0) or 0
 if BEFORE_REDIS_7 then redis.call('HDEL', state_key, '') end -- if it is full, it lets a script go on once that has written
+-- Said once, it stays; and only with a new word there is something to look for.
+local has_said = string.sub(redis.call('HGET', KEYS[DAEMONS], life) or '', -#opening) == opening
+local newly = reclaimed and not has_said
+reclaimed = reclaimed or has_said
+
+-- Moves the end of the grace period to the last end among the entries that it still waits for.
+local function shorten_grace()
+  if not early or grace <= now then return end
+  local ends, daemons = early, redis.call('HGETALL', KEYS[DAEMONS])
+  for i = 1, #daemons, 2 do
+    local holds_until, has_reclaimed = string.match(daemons[i + 1], '^(%d+) (.*)$')
+    holds_until = tonumber(holds_until or 0)
+    if holds_until <= now then
+      redis.call('HDEL', KEYS[DAEMONS], daemons[i])
+    elseif has_reclaimed ~= opening and has_reclaimed ~= SIGNED_OFF then
+      ends = math.max(ends, holds_until)
+    end
+  end
+  if ends < grace then
+    grace = ends
+    redis.call('HSET', state_key, STATE_GRACE, string.format(INT, grace))
+  end
+end
+
 if ARGV[REGISTRY_LEAVES] ~= '' then
-  redis.call('HSET', KEYS[DAEMONS], life, string.format(INT, now + ARGV[REGISTRY_LEAVES]) .. ' ')
+  -- Data that has this write has all of the daemon's earlier ones on this server. So it is waited for only if it has yet to
+  -- restore those of another. The entry stays all the same, because its max lease counts until its leases have ended.
+  local owes = grace > now and not reclaimed
+  redis.call('HSET', KEYS[DAEMONS], life, string.format(INT, now + ARGV[REGISTRY_LEAVES]) .. ' ' .. (owes and '' or SIGNED_OFF))
+  if not has_said then shorten_grace() end
   -- Data that lacks this call waits for this daemon in vain, so its successor need not wait for a missing replica.
   if ARGV[REGISTRY_RESET] ~= '0' and redis.call('EXISTS', KEYS[REPLICAS]) == 1 then
     registration.reset_replicas(resets + 1)
@@ -49,28 +77,9 @@ local function greatest_in_use()
 end
 if span > MAX_LEASE and grace <= now then span = greatest_in_use() end
 if span ~= tonumber(st[4] or 0) then redis.pcall('HSET', state_key, STATE_MAX_LEASE, string.format(INT, span)) end
--- Said once, it stays; and only with a new word there is something to look for.
-local has_said = string.sub(redis.call('HGET', KEYS[DAEMONS], life) or '', -#opening) == opening
-local newly = reclaimed and not has_said
-reclaimed = reclaimed or has_said
 local blind, listed, connected = registration.register({now = now, span = span, grace = grace, early = early,
   opening = opening, life = life, reclaimed = reclaimed, dated = now})
-if early and newly and grace > now then
-  local ends, daemons = early, redis.call('HGETALL', KEYS[DAEMONS])
-  for i = 1, #daemons, 2 do
-    local holds_until, has_reclaimed = string.match(daemons[i + 1], '^(%d+) (.*)$')
-    holds_until = tonumber(holds_until or 0)
-    if holds_until <= now then
-      redis.call('HDEL', KEYS[DAEMONS], daemons[i])
-    elseif has_reclaimed ~= opening then
-      ends = math.max(ends, holds_until)
-    end
-  end
-  if ends < grace then
-    grace = ends
-    redis.call('HSET', state_key, STATE_GRACE, string.format(INT, grace))
-  end
-end
+if newly then shorten_grace() end
 if early and grace <= now then -- earlier releases read the field without looking at the time
   early = nil
   redis.call('HSET', state_key, STATE_EARLY, '')
