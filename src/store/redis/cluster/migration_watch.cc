@@ -6,6 +6,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "src/store/redis/net/unreachable.h"
 
 namespace holdfast::redis {
 namespace {
@@ -38,12 +39,19 @@ void MigrationWatch::OnDisconnected() {
   after_next_poll_.clear();
 }
 
+// A transient error must not count as a poll that found nothing.
+bool MigrationWatch::HasResponded(absl::string_view command, const redisReply* reply) {
+  if (!IsTransientError(reply)) return reply != nullptr;
+  connection_.Break(WhyUnfit(command, TextOf(reply)));
+  return false;
+}
+
 void MigrationWatch::Begin() {
   poll_again_ = false;
   after_this_poll_ = std::exchange(after_next_poll_, {});
   polling_ = connection_.Call({"INFO", "commandstats"},
                               [this, now = clock_.Now()](const redisReply* reply) {
-                                if (reply != nullptr) OnStatistics(TextOf(reply), now);
+                                if (HasResponded("INFO", reply)) OnStatistics(TextOf(reply), now);
                               });
   connection_.Flush();
 }
@@ -65,7 +73,7 @@ void MigrationWatch::OnStatistics(absl::string_view statistics, BootTime asked_a
                          view.setslot_calls == view_.setslot_calls;
   if (unchanged) return End(std::move(view));
   connection_.Call({"CLUSTER", "NODES"}, [this, view](const redisReply* reply) mutable {
-    if (reply == nullptr) return;
+    if (!HasResponded("CLUSTER NODES", reply)) return;
     if (!IsError(reply)) view.migrations = ParseMigrations(TextOf(reply));
     End(std::move(view));
   });

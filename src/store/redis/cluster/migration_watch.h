@@ -43,6 +43,7 @@ class MigrationWatch {
   const View& view() const { return view_; }
 
  private:
+  bool HasResponded(absl::string_view command, const redisReply* reply);
   void Begin();
   void OnStatistics(absl::string_view statistics, BootTime asked_at);
   void End(View view);

@@ -29,14 +29,18 @@ void Handshake::Begin(const Done& done) {
   is_new_ = true;
   begun_at_ = connection_.last_progress();
   own_address_.clear();
+  refusal_.clear();
   connection_.Call({"CLIENT", "INFO"}, [this](const redisReply* reply) {
-    own_address_ = ParseOwnAddress(TextOf(reply));
+    if (HasValue("CLIENT INFO", reply)) own_address_ = ParseOwnAddress(TextOf(reply));
   });
   Identify([this, done] {
     connection_.Call({"CLIENT", "ID"}, [this, done](const redisReply* reply) {
       if (reply == nullptr) return;
+      if (!HasValue("CLIENT ID", reply) && refusal_.empty()) {
+        log_(LogLevel::kWarn, absl::StrCat("CLIENT ID: ", TextOf(reply)));
+      }
+      if (!refusal_.empty()) return connection_.Break(refusal_);
       if (reply->type == REDIS_REPLY_INTEGER) client_id_ = reply->integer;
-      if (IsError(reply)) log_(LogLevel::kWarn, absl::StrCat("CLIENT ID: ", TextOf(reply)));
       ClosePrevious();
       connection_.Call({"CLIENT", "SETNAME", "holdfast"}, [](const redisReply*) {});
       LoadScripts(done);
@@ -74,11 +78,15 @@ std::string Handshake::Addresses() const {
   return absl::StrCat(dialed.host, ":", dialed.port, " ", own_address_);
 }
 
+bool Handshake::HasValue(absl::string_view command, const redisReply* reply) {
+  if (IsTransientError(reply)) refusal_ = WhyUnfit(command, TextOf(reply));
+  return reply != nullptr && !IsError(reply);
+}
+
 void Handshake::Identify(const Done& then) {
   server_ = ServerInfo();
-  refusal_.clear();
   connection_.Call({"INFO", "server"}, [this](const redisReply* reply) {
-    if (reply != nullptr && !IsError(reply)) ParseInfo(TextOf(reply), &server_);
+    if (HasValue("INFO", reply)) ParseInfo(TextOf(reply), &server_);
   });
   connection_.Call({"INFO", "replication"}, [this, then](const redisReply* reply) {
     if (reply == nullptr) return;
@@ -100,7 +108,7 @@ void Handshake::ClosePrevious() {
   if (server_.run_id.empty() && uptime + absl::Seconds(1) < begun_at_ - used_since_) return;
   connection_.Call({"CLIENT", "KILL", "ID", absl::StrCat(used_client_id_)},
                    [this](const redisReply* reply) {
-                     if (!IsDenied(reply)) return;
+                     if (HasValue("CLIENT KILL", reply) || !IsDenied(reply)) return;
                      log_(LogLevel::kWarn, absl::StrCat("CLIENT KILL: ", TextOf(reply)));
                    });
 }
@@ -112,11 +120,10 @@ void Handshake::LoadScripts(const Done& done) {
     if (scope_ == ScriptSet::Scope::kRegistry && script != Script::kRegistry) continue;
     const auto on_loaded = [this, script, done](const redisReply* reply) {
       if (reply == nullptr) return;
-      if (IsError(reply)) {
+      if (!HasValue("SCRIPT LOAD", reply) && refusal_.empty()) {
         log_(LogLevel::kError, absl::StrCat("SCRIPT LOAD: ", TextOf(reply)));
       }
       if (IsDenied(reply)) refusal_ = WhyUnfit("SCRIPT LOAD", TextOf(reply));
-      scripts_.set_sha(script, TextOf(reply));
       if (script == kAllScripts.back()) Finish(done);
     };
     connection_.Call({"SCRIPT", "LOAD", scripts_.text(script)}, on_loaded);

@@ -50,6 +50,8 @@ class Handshake {
   std::string Addresses() const;
 
  private:
+  // Returns whether the reply has a value. After a transient error the handshake fails.
+  bool HasValue(absl::string_view command, const redisReply* reply);
   void Identify(const Done& then);
   void ClosePrevious();
   void LoadScripts(const Done& done);

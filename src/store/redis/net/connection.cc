@@ -56,6 +56,12 @@ bool IsError(const redisReply* reply) {
   return reply != nullptr && reply->type == REDIS_REPLY_ERROR;
 }
 
+bool IsTransientError(const redisReply* reply) {
+  const absl::string_view code = TextOf(reply).substr(0, TextOf(reply).find(' '));
+  return IsError(reply) && (code == "LOADING" || code == "BUSY" || code == "MASTERDOWN" ||
+                            code == "TRYAGAIN" || code == "UNBLOCKED" || code == "NOAUTH");
+}
+
 // One attempt to connect and log in.
 class Connection::LoginProbe final : private Owner {
  public:

@@ -157,6 +157,9 @@ class Connection final : private AsyncSocket::Listener, private Reconnector::Lin
 // What a Redis reply says as text; "" for what is none.
 absl::string_view TextOf(const redisReply* reply);
 bool IsError(const redisReply* reply);
+// Whether it is an error about the server's present state, such as LOADING or BUSY. It says nothing
+// about what the server supports.
+bool IsTransientError(const redisReply* reply);
 // Of an array.
 std::vector<std::string> TextsOf(const redisReply& array);
 

@@ -94,6 +94,7 @@ void Node::OnConnected() {
 void Node::TryWait() {
   connection_.Call({"WAIT", "0", "1"}, [this](const redisReply* reply) {
     if (reply == nullptr) return;
+    if (IsTransientError(reply)) return connection_.Break(WhyUnfit("WAIT", TextOf(reply)));
     const std::string error(IsError(reply) ? TextOf(reply) : "");
     if (needs_wait_ && IsError(reply)) {
       return connection_.Break(

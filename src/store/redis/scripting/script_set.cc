@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/redis/scripting/script_set.h"
 
+#include <openssl/sha.h>
+
 #include <algorithm>
 #include <string_view>
 
+#include "absl/strings/escaping.h"
 #include "src/store/redis/embedded_scripts.h"
 #include "src/store/redis/protocol/codec.h"
 
@@ -11,6 +14,13 @@ namespace holdfast::redis {
 namespace {
 
 absl::string_view View(std::string_view text) { return {text.data(), text.size()}; }
+
+std::string Sha1Hex(absl::string_view text) {
+  std::string digest(SHA_DIGEST_LENGTH, '\0');
+  SHA1(reinterpret_cast<const unsigned char*>(text.data()), text.size(),
+       reinterpret_cast<unsigned char*>(digest.data()));
+  return absl::BytesToHexString(digest);
+}
 
 }  // namespace
 
@@ -45,7 +55,9 @@ void ScriptSet::Build(const ServerInfo& server, Scope scope, const ScriptSizes& 
     return text;
   };
   const auto set = [&](Script script, std::string_view source, absl::string_view shebang) {
-    entries_.at(static_cast<size_t>(script)) = {assemble(source, shebang), ""};
+    Entry& entry = entries_.at(static_cast<size_t>(script));
+    entry.text = assemble(source, shebang);
+    entry.sha = Sha1Hex(entry.text);
   };
   set(Script::kRegistry, scripts::kRegistry, full);
   open_ = assemble(scripts::kOpen, full);
@@ -70,10 +82,6 @@ void ScriptSet::Build(const ServerInfo& server, Scope scope, const ScriptSizes& 
   open_slot_ = assemble(scripts::kOpenSlot, full);
   meet_ = assemble(scripts::kMeet, full);
   renew_migrating_ = assemble(scripts::kRenewMigrating, full);
-}
-
-void ScriptSet::set_sha(Script script, absl::string_view sha) {
-  entries_.at(static_cast<size_t>(script)).sha = std::string(sha);
 }
 
 }  // namespace holdfast::redis

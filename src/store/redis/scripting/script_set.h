@@ -56,15 +56,14 @@ class ScriptSet {
         unprefixed_(unprefixed) {}
 
   // Builds the texts for a server of that version: from 7 on a script says what it needs (renewing,
-  // releasing and looking work when Redis is full). The digests are forgotten.
+  // releasing and looking work when Redis is full).
   // A shard's registry needs only the scripts of the failover protocol.
   enum class Scope { kAll, kRegistry };
   void Build(const ServerInfo& server, Scope scope = Scope::kAll, const ScriptSizes& sizes = {});
 
   absl::string_view text(Script script) const { return At(script).text; }
-  // The server's answer to SCRIPT LOAD.
+  // The digest under which a server keeps the text.
   const std::string& sha(Script script) const { return At(script).sha; }
-  void set_sha(Script script, absl::string_view sha);
 
   // Whether they wake waiters by sharded publish/subscribe.
   bool sharded() const { return sharded_; }
