@@ -16,8 +16,8 @@ from support.redis_server import RedisServer, redis_servers, store_url
 from support.sentinel_group import NAME, SentinelGroup
 from support.unary_client import UnaryClient
 
-SERVER_CHECKS = ("redis-eviction-policy", "redis-persistence", "redis-memory", "redis-replication", "redis-acl",
-                 "redis-clock", "daemon-settings")
+SERVER_CHECKS = ("redis-eviction-policy", "redis-persistence", "redis-memory", "redis-database", "redis-replication",
+                 "redis-acl", "redis-clock", "daemon-settings")
 
 
 @pytest.fixture

@@ -3,6 +3,7 @@
 
 #include <grpc/support/time.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "client/cli/common/report.h"
@@ -13,6 +14,9 @@ namespace {
 
 constexpr size_t kMaxSampledRows = 20'000;
 constexpr absl::Duration kSampleTimeout = absl::Seconds(10);
+// The pause after a sample is at least this many times as long as the sample took, because a
+// listing can keep the store busy throughout.
+constexpr int64_t kPauseFactor = 4;
 
 }  // namespace
 
@@ -90,15 +94,18 @@ absl::Status Sampler::ListSessions(Sample* sample) {
 }
 
 void Sampler::SampleRepeatedly() {
+  absl::Duration pause;
   do {
+    const BootTime began = clock_.Now();
     Sample sample;
     const absl::Status locks = ListLocks(&sample);
     const absl::Status sessions = client::IsUnreachable(locks) ? locks : ListSessions(&sample);
     if (!locks.ok()) sample.failure = Explain(locks, global_);
     if (!sessions.ok()) sample.sessions_failure = Explain(sessions, global_);
     events_.Fill(clock_.Now(), &sample);
+    pause = std::max(options_.interval, kPauseFactor * (clock_.Now() - began));
     on_sample_(std::move(sample), locks);
-  } while (Pause(options_.interval));
+  } while (Pause(pause));
 }
 
 void Sampler::WatchRepeatedly() {

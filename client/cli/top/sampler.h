@@ -20,8 +20,9 @@
 
 namespace holdfast::cli {
 
-// Takes a sample at once and after each interval, on its own threads, so that a slow or absent
-// daemon never blocks the keyboard. It keeps trying after a failure.
+// Takes a sample at once and after each interval, or less often if samples are slow. It has its own
+// threads, so that a slow or absent daemon never blocks the keyboard. It keeps trying after a
+// failure.
 class Sampler {
  public:
   // Receives each sample, and how listing the locks ended. Called on the sampler's thread.

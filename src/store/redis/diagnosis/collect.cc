@@ -154,6 +154,21 @@ std::vector<std::string> AskForOtherPrefixes(ProbeConnection& connection, const 
   return {prefixes.begin(), prefixes.end()};
 }
 
+// Extrapolates from one SCAN, whose keys are in no particular order.
+int64_t EstimateForeignKeys(ProbeConnection& connection, const Fields& info, int database,
+                            const std::string& prefix) {
+  const std::string line = info.Text(absl::StrCat("db", database));  // "keys=7,expires=2"
+  const int64_t keys = NumberIn(absl::StripPrefix(line.substr(0, line.find(',')), "keys="));
+  if (keys < kManyKeys) return 0;
+  const auto reply = connection.Call({"SCAN", "0", "COUNT", "500"});
+  if (!reply.ok() || reply->elements.size() != 2 || reply->elements[1].elements.empty()) return 0;
+  const std::vector<ProbeReply>& sample = reply->elements[1].elements;
+  const auto is_foreign = [&](const ProbeReply& key) {
+    return !absl::StartsWith(key.text, prefix);
+  };
+  return keys * std::ranges::count_if(sample, is_foreign) / std::ssize(sample);
+}
+
 }  // namespace
 
 std::string AddressText(const RedisUrl& url) {
@@ -199,6 +214,8 @@ ServerFacts CollectServer(const RedisUrl& server, int first_slot, const Diagnosi
   facts.max_leases = server.node.empty()
                          ? AskForMaxLeases(*connection, layout, server_now_ms)
                          : AskNodeForMaxLease(*connection, layout.OfSlot(first_slot).NodeKey());
+  facts.foreign_keys =
+      EstimateForeignKeys(*connection, facts.info.value_or(Fields()), server.db, settings.prefix);
   facts.other_prefixes = AskForOtherPrefixes(*connection, server, settings.prefix);
   return facts;
 }

@@ -39,6 +39,9 @@ struct Fields {
   }
 };
 
+// From this many keys on, the time that a listing spends on other programs' keys is noticeable.
+inline constexpr int64_t kManyKeys = 100'000;
+
 // Whether a server with this INFO has replicas, but no replication id to show their promotion.
 inline bool HidesFailovers(const Fields& info) {
   return info.Number("connected_slaves") > 0 && info.Text("master_replid").empty();
@@ -55,7 +58,8 @@ struct ServerFacts {
   // Of the commands and channels that Holdfast uses, those that its user may not.
   absl::StatusOr<std::vector<std::string>> denied;
   absl::StatusOr<std::vector<absl::Duration>> max_leases;  // of the daemons that may hold locks
-  absl::Status wait;                        // the response to WAIT; asked only if HidesFailovers()
+  absl::Status wait;         // the response to WAIT; asked only if HidesFailovers()
+  int64_t foreign_keys = 0;  // an estimate of other programs' keys, if the database is large
   std::vector<std::string> other_prefixes;  // of daemons on the same database
 };
 

@@ -67,6 +67,18 @@ void JudgeMemory(const Fields& info, const Check& check) {
   check.Ok(message);
 }
 
+void JudgeDatabase(const ServerFacts& server, const DiagnosisSettings& settings,
+                   const Check& check) {
+  if (server.foreign_keys < kManyKeys) return check.Ok("listings scan few keys of other programs");
+  check.Warn(StrCat("the database has about ", server.foreign_keys / 1000 * 1000,
+                    " keys of other programs"),
+             "`holdfast ls`, `top`, the console and each new prefix watch scan all of them.",
+             settings.topology == Topology::kCluster
+                 ? "Give Holdfast a cluster of its own."
+                 : "Give Holdfast a database of its own, such as /1 in --store. Stop all daemons "
+                   "for the change: those on different databases do not exclude each other.");
+}
+
 void JudgePersistence(const ServerFacts& server, const Check& check) {
   const Fields& info = *server.info;
   for (const char* field : {"rdb_last_bgsave_status", "aof_last_write_status"}) {
@@ -146,13 +158,14 @@ void JudgeServer(const ServerFacts& server, const DiagnosisSettings& settings, F
     JudgeEviction(*server.info, check("redis-eviction-policy"));
     JudgePersistence(server, check("redis-persistence"));
     JudgeMemory(*server.info, check("redis-memory"));
+    JudgeDatabase(server, settings, check("redis-database"));
     JudgeReplication(server, settings, findings);
   } else {
     const std::string cause(server.info.status().message());
     check("redis-info")
         .Warn(cause, "Holdfast detects restarts and failovers with INFO.", "Allow it (+info).");
-    for (const char* name :
-         {"redis-eviction-policy", "redis-persistence", "redis-memory", "redis-replication"}) {
+    for (const char* name : {"redis-eviction-policy", "redis-persistence", "redis-memory",
+                             "redis-database", "redis-replication"}) {
       check(name).Skip(cause, "Allow it (+info).");
     }
   }

@@ -12,7 +12,11 @@
 namespace holdfast::redis {
 namespace {
 
-constexpr absl::string_view kScanCount = "200";
+// A SCAN aims at this many locks. Among other programs' keys it looks at more keys, up to a number
+// that takes the server a millisecond or two.
+constexpr size_t kLocksPerScan = 200;
+constexpr size_t kMaxScanCount = 2200;
+constexpr size_t kMaxScansPerPage = 16;
 constexpr size_t kWorkOfLook = 16;
 
 }  // namespace
@@ -28,40 +32,55 @@ void Inspector::Inspect(StoreRequest request) {
 void Inspector::List(StoreRequest request) {
   const ListOp& op = std::get<ListOp>(request.op);
   if (!layout_.Refusal({op.ns, "x"}).empty()) return responder_.Answer(request.id, ListPage{});
-  const std::string cursor = op.cursor.empty() ? "0" : op.cursor;
-  const std::string pattern = layout_.ScanPattern(op.ns, op.prefix);
-  const uint64_t id = request.id;
-  const auto on_reply = [this, request = std::move(request)](const redisReply* reply) {
-    if (reply == nullptr) return responder_.AnswerUnreachable(request.id, false);
-    OnScanned(request, *reply);
+  auto command = std::make_unique<Command>(Script::kInspect);
+  command->page.next_cursor = op.cursor.empty() ? "0" : op.cursor;
+  command->requests.push_back(std::move(request));
+  Scan(std::make_shared<Listing>(Listing{std::move(command), kLocksPerScan, 0}));
+}
+
+void Inspector::Scan(const std::shared_ptr<Listing>& listing) {
+  const StoreRequest& request = listing->command->requests[0];
+  const ListOp& op = std::get<ListOp>(request.op);
+  const auto on_reply = [this, listing, id = request.id](const redisReply* reply) {
+    if (reply == nullptr) return responder_.AnswerUnreachable(id, false);
+    OnScanned(listing, *reply);
   };
-  if (!connection_.Call({"SCAN", cursor, "MATCH", pattern, "COUNT", kScanCount}, on_reply)) {
-    responder_.AnswerUnreachable(id, false);
+  if (!connection_.Call(
+          {"SCAN", listing->command->page.next_cursor, "MATCH",
+           layout_.ScanPattern(op.ns, op.prefix), "COUNT", absl::StrCat(listing->count)},
+          on_reply)) {
+    responder_.AnswerUnreachable(request.id, false);
   }
 }
 
-void Inspector::OnScanned(StoreRequest request, const redisReply& reply) {
+void Inspector::OnScanned(const std::shared_ptr<Listing>& listing, const redisReply& reply) {
+  Command* const command = listing->command.get();
+  const StoreRequest& request = command->requests[0];
   if (reply.type != REDIS_REPLY_ARRAY || reply.elements != 2) {
     return responder_.Answer(
         request.id, IsError(&reply) ? Refusal(absl::StrCat("SCAN: ", TextOf(&reply)), false)
                                     : Unexpected(reply));
   }
   const ListOp& op = std::get<ListOp>(request.op);
-  auto command = std::make_unique<Command>(Script::kInspect);
-  const std::string cursor(TextOf(reply.element[0]));
-  if (cursor != "0") command->page.next_cursor = cursor;
+  const absl::string_view cursor = TextOf(reply.element[0]);
+  command->page.next_cursor = cursor == "0" ? "" : std::string(cursor);
   std::vector<KeyName>& names = command->names;
   for (size_t i = 0; i < reply.element[1]->elements; ++i) {
     auto name = layout_.ParseLockKey(op.ns, op.prefix, TextOf(reply.element[1]->element[i]));
     if (name.has_value()) names.push_back(*std::move(name));
+  }
+  if (cursor != "0" && names.size() < kLocksPerScan / 2 && ++listing->scans < kMaxScansPerPage) {
+    const size_t matches = std::max<size_t>(reply.element[1]->elements, 1);
+    listing->count =
+        std::clamp(listing->count * kLocksPerScan / matches, kLocksPerScan, kMaxScanCount);
+    return Scan(listing);
   }
   // SCAN may return a key twice.
   std::sort(names.begin(), names.end());
   names.erase(std::unique(names.begin(), names.end()), names.end());
   if (names.empty()) return responder_.Answer(request.id, std::move(command->page));
   layout_.SortBySlot(names);
-  command->requests.push_back(std::move(request));
-  batcher_.Send(std::move(command));
+  batcher_.Send(std::move(listing->command));
 }
 
 void Inspector::OnReply(std::unique_ptr<Command> command, const redisReply& reply) {

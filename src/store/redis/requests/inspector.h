@@ -23,7 +23,15 @@ class Inspector {
   void OnReply(std::unique_ptr<Command> command, const redisReply& reply);
 
  private:
-  void OnScanned(StoreRequest request, const redisReply& reply);
+  // The SCANs for one page. `command` collects their keys, and has the cursor.
+  struct Listing {
+    std::unique_ptr<Command> command;
+    size_t count;  // for the next one
+    size_t scans;
+  };
+
+  void Scan(const std::shared_ptr<Listing>& listing);
+  void OnScanned(const std::shared_ptr<Listing>& listing, const redisReply& reply);
   void OnKeys(std::unique_ptr<Command> command, const redisReply& rows);
   void OnHolders(std::unique_ptr<Command> command, const redisReply& row);
 
