@@ -13,6 +13,10 @@
 namespace holdfast::redis {
 namespace {
 
+constexpr absl::Duration kLoginCheckInterval = absl::Seconds(1);
+// After the server has refused the files' contents. It may get the new password later.
+constexpr absl::Duration kLoginRetryInterval = absl::Seconds(5);
+
 class FunctionHandler final : public ReplyHandler {
  public:
   explicit FunctionHandler(std::function<void(const redisReply*)> fn) : fn_(std::move(fn)) {}
@@ -93,6 +97,7 @@ Connection::Connection(Options options, uv_loop_t* loop, const Clock& clock, Own
                     .random = options_.random},
                    UvAlarms(loop), clock, this),
       resolver_(loop),
+      login_timer_(loop, [this] { CheckLoginFiles(); }),
       server_(options_.url) {}
 
 Connection::~Connection() { Stop(); }
@@ -121,6 +126,8 @@ void Connection::Stop() {
   attempt_ = nullptr;
   reconnector_.Stop();
   resolver_.Cancel();
+  login_timer_.Stop();
+  login_probe_ = nullptr;
   if (socket_ != nullptr) socket_->Close("stopped");
 }
 
@@ -181,14 +188,9 @@ void Connection::LogIn() {
   }
   const RedisUrl& url = server_;
   if (!url.password.empty()) {
-    const auto done = [this](const redisReply* reply) {
+    Authenticate(url, [this](const redisReply* reply) {
       if (IsError(reply)) Break(WhyNoLogin(server_, TextOf(reply)));
-    };
-    if (url.user.empty()) {
-      Call({"AUTH", url.password}, done);
-    } else {
-      Call({"AUTH", url.user, url.password}, done);
-    }
+    });
   }
   const auto done = [this](const redisReply* reply) {
     if (IsError(reply)) {
@@ -197,6 +199,7 @@ void Connection::LogIn() {
     }
     if (reply == nullptr || IsError(reply) || stopped_) return;
     connected_ = true;
+    if (!server_.password_file.empty()) login_timer_.Start(kLoginCheckInterval);
     owner_->OnConnected();
   };
   if (options_.is_sentinel) {
@@ -206,12 +209,50 @@ void Connection::LogIn() {
   }
 }
 
+void Connection::Authenticate(const RedisUrl& login, std::function<void(const redisReply*)> fn) {
+  if (login.user.empty()) {
+    Call({"AUTH", login.password}, std::move(fn));
+  } else {
+    Call({"AUTH", login.user, login.password}, std::move(fn));
+  }
+}
+
+// Some services close a connection when the token with which it logged in expires. Until the server
+// accepts the new login, the connection keeps the old one.
+void Connection::CheckLoginFiles() {
+  login_probe_ = nullptr;
+  RedisUrl login = server_;
+  const bool changed =
+      ReadLogin(&login).ok() && (login.user != server_.user || login.password != server_.password);
+  login_timer_.Start(changed ? kLoginRetryInterval : kLoginCheckInterval);
+  if (!changed) return;
+  if (subscribed_) {
+    // RESP2 allows no AUTH here. The probe is not destroyed from within its own callback.
+    login_probe_ = Probe(turn(), [this] {
+      if (connected_) Break("it is opened again with the new password");
+    });
+    return;
+  }
+  Authenticate(login, [this, login](const redisReply* reply) {
+    if (reply == nullptr) return;
+    if (!IsError(reply)) {
+      server_ = login;
+      login_timer_.Start(kLoginCheckInterval);
+    } else if (options_.log) {
+      options_.log(LogLevel::kWarn, absl::StrCat("the connection keeps its previous login: ",
+                                                 WhyNoLogin(login, TextOf(reply))));
+    }
+  });
+  Flush();
+}
+
 void Connection::OnSocketClosed(std::string why, bool by_us) {
   if (!stopped_) Ended(by_us ? why : WhyNoConnection(server_, why, connected_));
 }
 
 void Connection::Ended(const std::string& why) {
-  connected_ = false;
+  connected_ = subscribed_ = false;
+  login_timer_.Stop();
   due_ = 0;
   attempt_ = nullptr;
   for (auto& [text, script] : scripts_) script.Forget();
@@ -256,6 +297,7 @@ bool Connection::Subscribe(absl::string_view channel, ReplyHandler* handler) {
     static_cast<ReplyHandler*>(data)->OnReply(reply);
   };
   if (!socket_->Append(writer_.Command({"SUBSCRIBE", channel}), callback, handler)) return false;
+  subscribed_ = true;
   Expect();
   return true;
 }
@@ -274,6 +316,7 @@ bool Connection::BeginStream(ReplyHandler* handler) {
     static_cast<ReplyHandler*>(data)->OnReply(reply);
   };
   if (!socket_->Append(writer_.Command({"PING"}), callback, handler)) return false;
+  subscribed_ = true;
   Expect();
   return true;
 }

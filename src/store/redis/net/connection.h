@@ -3,7 +3,8 @@
 // A connection to one Redis server that comes back by itself: resolves,
 // connects, logs in, watches for silence, and after a break tries again with
 // growing, jittered pauses. Its owner hears of each beginning and each end and
-// says, on top of that, when the server turned out to be fit for use.
+// says, on top of that, when the server turned out to be fit for use. It logs in
+// again when the URL's user_file or password_file changes.
 //
 // Everything happens on the loop's thread. SIGPIPE has to be ignored in the
 // process (hiredis writes with plain send); Start() sees to it where nobody did.
@@ -20,6 +21,7 @@
 #include "src/store/reconnector.h"
 #include "src/store/redis/net/async_socket.h"
 #include "src/store/redis/net/cached_script.h"
+#include "src/store/redis/net/log.h"
 #include "src/store/redis/net/redis_url.h"
 #include "src/store/redis/net/resp_writer.h"
 #include "src/store/resolver.h"
@@ -51,6 +53,7 @@ class Connection final : private AsyncSocket::Listener, private Reconnector::Lin
     absl::Duration reply_timeout = absl::Seconds(2);
     absl::Duration max_pause = absl::Seconds(2);
     std::function<uint64_t()> random;  // for the jitter
+    LogFunction log;                   // may be null
   };
 
   class Owner {
@@ -132,6 +135,8 @@ class Connection final : private AsyncSocket::Listener, private Reconnector::Lin
   absl::Status MakeSocket();
   void ConnectToServer(size_t turn);
   void LogIn();
+  void Authenticate(const RedisUrl& login, std::function<void(const redisReply*)> fn);
+  void CheckLoginFiles();
   void Ended(const std::string& why);
   void Expect();
   void Arrived();
@@ -145,11 +150,14 @@ class Connection final : private AsyncSocket::Listener, private Reconnector::Lin
   std::unique_ptr<AsyncSocket> socket_;  // from Start() on
   Reconnector reconnector_;
   Resolver resolver_;
+  UvTimer login_timer_;
+  std::shared_ptr<void> login_probe_;
   RespWriter writer_;
   std::shared_ptr<const bool> attempt_;  // until its socket is connected
   RedisUrl server_;
   bool stopped_ = false;
   bool connected_ = false;
+  bool subscribed_ = false;
   size_t due_ = 0;          // replies that have not come
   BootTime last_progress_;  // the last reply, or the first command after all were answered
 };

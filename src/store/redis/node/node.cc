@@ -20,6 +20,7 @@ Connection::Options ConnectionOptions(const RedisStoreOptions& options, const Re
   out.url = url;
   out.reply_timeout = options.reply_timeout.value_or(ResponseTimeout(options.max_lease));
   out.random = options.random;
+  out.log = LogOf(options, url);
   return out;
 }
 
