@@ -89,19 +89,11 @@ if (tonumber(ARGV[OPEN_EPOCH]) or 0) > (tonumber(epoch or '') or math.huge) then
   doubt_of_tenure = 'the sentinels have failed over to another server and back'
 end
 
-local life, entry_until, reclaimed = ARGV[OPEN_LIFE], 0, nil
-local daemons, others = redis.call('HGETALL', KEYS[DAEMONS]), false
-for i = 1, #daemons, 2 do
-  local until_then, last_reclaimed = string.match(daemons[i + 1], '^(%d+) (.*)$')
-  until_then = tonumber(until_then or 0)
-  if daemons[i] == life then
-    entry_until, reclaimed = until_then, last_reclaimed
-  elseif until_then <= now then
-    redis.call('HDEL', KEYS[DAEMONS], daemons[i])
-  else
-    others = true
-  end
-end
+local life, others = ARGV[OPEN_LIFE], false
+local entry_until, reclaimed = string.match(redis.call('HGET', KEYS[DAEMONS], life) or '', '^(%d+) (.*)$')
+entry_until = tonumber(entry_until or 0)
+-- Each opening adds at most one entry, and removes the expired ones of a portion.
+if not registration.visit_entries(now, function(name) others = others or name ~= life end, true) then others = true end
 
 local facts = {now = now, span = span, grace = stored_grace, early = (stored_early or '') ~= '', opened_at = opened_at,
   raised_by = (lost_since or stored_grace > now) and span - stored_span or 0, left_at = now - ARGV[OPEN_LEFT],

@@ -27,6 +27,29 @@ local function reset_replicas(number)
   redis.call('HSET', KEYS[STATE], STATE_RESETS, string.format(INT, number))
 end
 
+-- Calls visit(name, until, word) for the daemons' entries until it returns true, and deletes those that have expired. A large
+-- registry is read in portions. With `sample`, only one portion is, and each call reads another. Returns whether it saw all.
+local function visit_entries(now, visit, sample)
+  local is_large = redis.call('HLEN', KEYS[DAEMONS]) > 200
+  local cursor = is_large and sample and string.format(INT, now % 1048576) or '0'
+  repeat
+    local portion = is_large and redis.call('HSCAN', KEYS[DAEMONS], cursor, 'COUNT', '50')
+      or {'0', redis.call('HGETALL', KEYS[DAEMONS])}
+    local entries = portion[2]
+    for i = 1, #entries, 2 do
+      local holds_until, word = string.match(entries[i + 1], '^(%d+) (.*)$')
+      holds_until = tonumber(holds_until or 0)
+      if holds_until <= now then
+        redis.call('HDEL', KEYS[DAEMONS], entries[i])
+      elseif visit(entries[i], holds_until, word) then
+        return false
+      end
+    end
+    cursor = portion[1]
+  until cursor == '0' or sample
+  return not (is_large and sample)
+end
+
 -- Looks up a field in a reply of HGETALL.
 local function field_of(hash, name)
   for i = 1, #hash, 2 do
@@ -68,4 +91,4 @@ local function register(entry)
   return unknown_for, recent, connected
 end
 
-return {list_replicas = list_replicas, reset_replicas = reset_replicas, register = register}
+return {list_replicas = list_replicas, reset_replicas = reset_replicas, visit_entries = visit_entries, register = register}

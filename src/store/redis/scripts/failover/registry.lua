@@ -26,16 +26,11 @@ reclaimed = reclaimed or has_said
 -- Moves the end of the grace period to the last end among the entries that it still waits for.
 local function shorten_grace()
   if not early or grace <= now then return end
-  local ends, daemons = early, redis.call('HGETALL', KEYS[DAEMONS])
-  for i = 1, #daemons, 2 do
-    local holds_until, has_reclaimed = string.match(daemons[i + 1], '^(%d+) (.*)$')
-    holds_until = tonumber(holds_until or 0)
-    if holds_until <= now then
-      redis.call('HDEL', KEYS[DAEMONS], daemons[i])
-    elseif has_reclaimed ~= opening and has_reclaimed ~= SIGNED_OFF then
-      ends = math.max(ends, holds_until)
-    end
-  end
+  local ends = early
+  registration.visit_entries(now, function(_, holds_until, word)
+    if word ~= opening and word ~= SIGNED_OFF then ends = math.max(ends, holds_until) end
+    return ends >= grace
+  end)
   if ends < grace then
     grace = ends
     redis.call('HSET', state_key, STATE_GRACE, string.format(INT, grace))
@@ -66,13 +61,11 @@ end
 
 -- The greatest max lease of the daemons that may still hold something. It ends the name of each; older releases omit it.
 local function greatest_in_use()
-  local greatest, entries = MAX_LEASE, redis.call('HGETALL', KEYS[DAEMONS])
-  for i = 1, #entries, 2 do
-    if tonumber(string.match(entries[i + 1], '^%d+') or 0) > now then
-      greatest = math.max(greatest, tonumber(string.match(entries[i], ':(%d+)$') or span))
-      if greatest >= span then break end
-    end
-  end
+  local greatest = MAX_LEASE
+  registration.visit_entries(now, function(name)
+    greatest = math.max(greatest, tonumber(string.match(name, ':(%d+)$') or span))
+    return greatest >= span
+  end)
   return greatest
 end
 if span > MAX_LEASE and grace <= now then span = greatest_in_use() end
