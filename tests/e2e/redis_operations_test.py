@@ -140,3 +140,14 @@ def test_heartbeats_drop_dead_daemons_once_in_a_period(redis_server):
 
         redis.hincrby("holdfast:#state", "swept", -60_000)
         until(lambda: redis.hkeys(alive) == [living], 10, "the next period's first heartbeat drops them")
+
+
+def test_a_waiter_at_another_daemon_gets_its_turn_on_a_full_server(stack, redis_server):
+    holder, other = (stack.enter_context(UnaryClient(stack.enter_context(Daemon(redis_server.url, "--no-grace")).address))
+                     for _ in range(2))
+    grant = holder.acquire("hot", lease=60)
+    redis_server.client.config_set("maxmemory", 1)
+    waiter = other.begin_acquire("hot", wait=TIMEOUT)
+    until(lambda: redis_server.client.exists("holdfast:#line:default:hot"), TIMEOUT, "the waiter has a queue entry")
+    holder.release(grant)
+    assert outcome(waiter.result()) == "ACQUIRED"

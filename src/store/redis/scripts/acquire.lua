@@ -13,10 +13,10 @@ local save = require('save')
 local function refuse(call, lock, request, first)
   -- Another program's lock is polled instead, because that program may count its fields.
   if request.queue >= QUEUE_WAIT and request.kind == OP_ACQUIRE and (lock.holds[1] or not lock.foreign) then
-    if not lock.waits then redis.pcall('HSET', lock.key, FIELD_WAITS, '1') end
+    if not lock.waits then queue.mark(lock.key, FIELD_WAITS, '1') end
     lock.announce = true
     if request.mode ~= lock.mode and lock.mode ~= MODE_EXCLUSIVE then
-      redis.pcall('HSET', lock.key, FIELD_WRITER, string.format(INT, call.now + WRITER_PATIENCE))
+      queue.mark(lock.key, FIELD_WRITER, string.format(INT, call.now + WRITER_PATIENCE))
     end
   end
   if lock.changed then save(call, lock) end -- after the marks, because it may let the key expire

@@ -63,7 +63,7 @@ local function meet_holder(call, request)
   local left, ttl = lease - age, lease:byte() == ENDS_WITH_KEY and redis.call('PTTL', key) or -1
   if ttl >= 0 and ttl < left then left = ttl end
   if age < 0 or left <= 0 then return nil end
-  if not waits then redis.pcall('HSET', key, FIELD_WAITS, '1') end
+  if not waits then queue.mark(key, FIELD_WAITS, '1') end
   local max_hold_left = max_hold == '0' and -1 or max_hold - age
   return {ANSWER_BUSY, left, {{owner, id, session, 1, note or '', age, left, 0, 0, max_hold_left, 0, 0}}, MODE_EXCLUSIVE, ''}
 end

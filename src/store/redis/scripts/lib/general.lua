@@ -40,10 +40,14 @@ local function execute(call, request)
   if kind == OP_PASS_ON then return pass_on(call, request) end
   if kind == OP_RECLAIM then return reclaim(call, request) end
   if kind >= OP_RELEASE then return release(call, request) end
-  if request.queue >= QUEUE_ENQUEUE or request.place then queue.heartbeat(call) end
+  local is_full = (request.queue >= QUEUE_ENQUEUE or request.place) and not queue.heartbeat(call)
   local is_fast = call.is_calm and kind == OP_ACQUIRE and request.queue >= QUEUE_ENQUEUE and request.is_plain
   local row = is_fast and contended(call, request) or acquire(call, request)
   local code = request.queue >= QUEUE_ENQUEUE and type(row) == 'table' and row[ROW_CODE]
+  if code == ANSWER_BUSY and is_full then
+    queue.pass_memory_limit()
+    queue.heartbeat(call)
+  end
   if code == ANSWER_BUSY or code == ANSWER_IN_GRACE then queue.enqueue(call, request.key, request, request.waited) end
   return row
 end

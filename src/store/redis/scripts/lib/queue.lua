@@ -1,13 +1,26 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- A key's wait queue, which all daemons share. An entry is a daemon's name, byte 31, and a number: that of a FIFO waiter,
 -- or 0 for all of the daemon's barging waiters. The hash `call.alive` has each daemon's last heartbeat, negated if it has
--- failed to claim a key since. If Redis is full, entries are not added, and waiters retry on their own timers.
+-- failed to claim a key since.
 local state = require('state')
 
--- The hash's expiry is extended with each entry, and by calls/beat.lua for as long as a daemon has some.
+-- A full server lets a script go on once that has written, and a deletion counts. Waiters for a busy key use this, or daemons
+-- that hand the key on locally would never hear of them. What they write is small and expires.
+local function pass_memory_limit() redis.pcall('HDEL', KEYS[STATE], '') end
+
+-- Sets a field of a busy lock on a waiter's behalf.
+local function mark(key, field, value)
+  if type(redis.pcall('HSET', key, field, value)) == 'number' then return end
+  pass_memory_limit()
+  redis.pcall('HSET', key, field, value)
+end
+
+-- The hash's expiry is extended with each entry, and by calls/beat.lua for as long as a daemon has some. Returns whether the
+-- server took the write.
 local function heartbeat(call)
-  local is_new = redis.pcall('HSET', call.alive, call.daemon, call.now_text) == 1
-  if is_new then redis.pcall('PEXPIRE', call.alive, QUEUE_EXPIRY_TEXT) end
+  local added = redis.pcall('HSET', call.alive, call.daemon, call.now_text)
+  if added == 1 then redis.pcall('PEXPIRE', call.alive, QUEUE_EXPIRY_TEXT) end
+  return added == 0 or added == 1
 end
 
 -- Adds the request's entry unless it is there: at the end, or in front of those that have waited less.
@@ -101,4 +114,5 @@ local function wake(call, key, row)
   return {ANSWER_RELEASED, 0, 0, 0, CLAIM_TIME, daemon, 0}
 end
 
-return {heartbeat = heartbeat, enqueue = enqueue, scan = scan, first = first, after_grant = after_grant, wake = wake}
+return {pass_memory_limit = pass_memory_limit, mark = mark, heartbeat = heartbeat, enqueue = enqueue, scan = scan, first = first,
+  after_grant = after_grant, wake = wake}
