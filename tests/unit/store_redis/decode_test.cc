@@ -46,12 +46,12 @@ std::string Row(const std::vector<std::string>& cells) {
 }
 
 std::vector<std::string> GrantedCells() {
-  return {Int(2),    Int(77), Text("h"), Int(3), Int(2), Int(900),
-          Int(5000), Int(0),  Int(2),    Int(1), Int(1), Int(0)};
+  return {Int(2), Int(77), Text("h"), Int(3), Int(2), Int(900), Int(5000),
+          Int(0), Int(2),  Int(1),    Int(1), Int(0), Int(0)};
 }
 std::vector<std::string> HolderCells() {
-  return {Text("owner"), Text("h"), Text("s"), Int(1), Text("note"),
-          Int(10),       Int(20),   Int(0),    Int(0)};
+  return {Text("owner"), Text("h"), Text("s"), Int(1),  Text("note"), Int(10),
+          Int(20),       Int(0),    Int(0),    Int(-1), Int(0),       Int(0)};
 }
 
 bool IsUnexpected(const Result& result) {
