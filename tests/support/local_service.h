@@ -71,6 +71,8 @@ class LocalService : public versioned::RecordService {
   void Mend();
   // Sends ServiceListener::OnRecordWanted, whether or not there is a reason.
   void Hint(const KeyName& name);
+  // Sends ServiceListener::OnNewsMissed.
+  void MissNews() { listener_->OnNewsMissed(); }
   bool up() const { return up_; }
   // The next changes are answered so, and not carried out.
   void Refuse(std::vector<StoreFailure> failures) { refusals_ = std::move(failures); }

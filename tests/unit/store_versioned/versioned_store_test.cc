@@ -88,6 +88,20 @@ TEST_F(VersionedStoreTest, AWatchIsRefreshedUntilItEnds) {
   EXPECT_EQ(watcher.service->listen_calls(), 3U);
 }
 
+TEST_F(VersionedStoreTest, TheExpiryOfAHoldThatBeganInAGapIsReported) {
+  Ask<Subscribed>(one_, WatchOp{"default", ""});
+  AcquireOp take = Take(Ref("owner"));
+  take.lease = absl::Seconds(1);
+  take.attempt()->silent = true;
+  Ask<Granted>(two_, take);
+  two_.client->store().Stop();
+  one_.service->MissNews();
+  EXPECT_TRUE(one_.client->HasEvent(StoreEvent::Kind::kNewsMissed));
+  const auto event = one_.client->WaitEvent(StoreEvent::Kind::kNews, absl::Seconds(20));
+  ASSERT_TRUE(event.has_value());
+  EXPECT_EQ(event->news->kind, KeyNews::Kind::kLost);
+}
+
 TEST_F(VersionedStoreTest, WhoFindsAKeyBusyWritesNothing) {
   Ask<Granted>(one_, Take(Ref("owner")));
   Ask<Busy>(two_, Take(Ref("other", "hold-2")));
