@@ -33,9 +33,12 @@ int main(int argc, char** argv) {
   ReserveStandardDescriptors();
   // What gRPC complains of comes back as a status, which is explained.
   if (std::getenv("GRPC_VERBOSITY") == nullptr) SilenceGrpc();
-  auto parsed =
-      ParseCommandLine(std::vector<std::string>(argv + 1, argv + argc), std::cout, std::cerr);
-  if (const int* const exit_code = std::get_if<int>(&parsed)) return *exit_code;
+  const std::vector<std::string> arguments(argv + 1, argv + argc);
+  auto parsed = ParseCommandLine(arguments, std::cout, std::cerr);
+  if (const int* const exit_code = std::get_if<int>(&parsed)) {
+    if (*exit_code != 0) NoteRefusedHold(arguments);
+    return *exit_code;
+  }
   auto& line = std::get<CommandLine>(parsed);
   line.global.program = argv[0];
   return std::visit([&](const auto& options) { return Execute(line.global, options); },

@@ -89,6 +89,12 @@ std::optional<v1::Blocker> BlockerInRecord(const KeyReport& report) {
 std::vector<v1::Blocker> BlockersOf(const engine::InspectAnswer& key) {
   std::vector<v1::Blocker> blockers;
   if (std::optional<v1::Blocker> blocker = BlockerInRecord(key.report)) {
+    const auto is_writer = [](const engine::WaiterInLine& waiter) {
+      return waiter.has_details() && waiter.mode != Mode::kShared;
+    };
+    if (key.report.mode == Mode::kShared && std::ranges::any_of(key.waiters, is_writer)) {
+      absl::StrAppend(blocker->mutable_message(), ", and new readers queue behind a writer");
+    }
     blockers.push_back(*std::move(blocker));
   }
   if (key.report.pinned) {

@@ -53,6 +53,9 @@ void JudgeHolder(const HolderState& holder, const engine::ClientInfo* client, co
   }
   if (!holder.foreign && holder.session.empty()) StrAppend(&message, ", sessionless");
   if (client != nullptr) StrAppend(&message, "; ", ClientLabel(*client));
+  if (holder.max_hold_remaining <= holder.expires_in) {
+    return check.Ok(StrCat(message, "; no longer renewed (max hold or force-release)"));
+  }
   if (holder.session.empty()) return check.Ok(message);
   if (client == nullptr) return check.Ok(StrCat(message, "; in a session at an unknown daemon"));
   if (!client->daemon_gone) return check.Ok(StrCat(message, "; renewed by its session"));

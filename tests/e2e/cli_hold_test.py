@@ -159,9 +159,48 @@ def test_a_late_release_of_a_failed_job_spares_the_next_holder(jobs, client):
     assert jobs.run(RELEASE)[0] == 0 and not jobs.is_locked()
 
 
-def test_where_one_process_runs_the_steps_of_two_jobs_the_last_release_counts(jobs):
+@pytest.mark.parametrize("arguments", ["$KEY --wait=soon", "$KEY --fd=9", "other"])
+def test_a_hold_that_fails_early_releases_nothing(jobs, arguments):
+    jobs.start(JOB_SCRIPTS["trap"])
+    jobs.worker()
+    assert jobs.run(f"trap '{RELEASE}' EXIT; holdfast hold {arguments} --max-hold=1m --state-file state")[0] == 64
+    assert jobs.is_locked()
+
+
+@pytest.mark.parametrize("end", [RELEASE, f"holdfast force-release $KEY --immediate; while {CHECK}; do :; done"])
+def test_a_job_whose_lock_has_ended_spares_the_next_holder(jobs, end):
+    earlier = jobs.start(f"{HOLD} --max-hold=1m --lease=2s; {end}; ./worker; {CHECK}; checked=$?; {RELEASE}; exit $checked")
+    jobs.worker()
+    until(lambda: jobs.run(f"{HOLD} --max-hold=2m && {CHECK} || {{ {RELEASE}; exit 1; }}")[0] == 0, TIMEOUT, "the next job holds")
+    jobs.finish()
+    assert earlier.wait() == 125 and jobs.is_locked()
+    assert jobs.run(RELEASE)[0] == 0 and not jobs.is_locked()
+
+
+def test_a_script_that_repeats_its_hold_still_releases(jobs):
+    assert jobs.run(f"{HOLD} --max-hold=1m; {HOLD} --max-hold=1m; {RELEASE}; exit $?")[0] == 0 and not jobs.is_locked()
+
+
+def test_a_release_stops_the_wait_of_its_own_job_only(jobs, client):
+    client.acquire(jobs.folder.name, lease=60)
+    script = jobs.start(f"trap '{RELEASE}' EXIT; {HOLD} --max-hold=1m --wait=forever; exit")
+    client.wait_queue(jobs.folder.name, 1)
+    assert jobs.run(JOB_SCRIPTS["trap"])[0] == 64 and client.inspect(jobs.folder.name).queue_length == 1
+    script.signal(signal.SIGTERM)
+    client.wait_queue(jobs.folder.name, 0)
+
+
+def test_check_names_the_outage_that_cost_the_lock(jobs, daemon):
+    renewer = hold(jobs, "--max-hold=1h --lease=4s")
+    daemon.kill()
+    assert process_ends(renewer, TIMEOUT)
+    assert "no daemon responds" in jobs.run(CHECK)[2]
+
+
+@pytest.mark.parametrize("key", ["$KEY", "other"])
+def test_where_one_process_runs_the_steps_of_two_jobs_the_last_release_counts(jobs, key):
     hold(jobs)
-    assert jobs.run(f"{HOLD} --max-hold=1m; exit $?")[0] == 64
+    assert jobs.run(f"holdfast hold {key} --state-file=state --max-hold=1m; exit $?")[0] == 64
     assert jobs.run(f"{RELEASE}; exit $?")[0] == 0 and jobs.is_locked()
     assert jobs.run(f"{RELEASE}; exit $?")[0] == 0 and not jobs.is_locked()
 
@@ -188,6 +227,15 @@ def test_a_script_is_stopped_before_its_lost_lock_is_granted_again(jobs):
     line = f"holdfast force-release $KEY && holdfast run $KEY --wait=30s -- test ! -e /proc/{worker}/fd/9"
     assert jobs.run(line)[0] == 0 and jobs.signals() == ["TERM"]
     assert script.wait() == -signal.SIGTERM and "force-released it): stopping the script" in script.err.wait_end(TIMEOUT)
+
+
+def test_a_loss_also_stops_commands_without_the_descriptor(jobs):
+    jobs.start("exec 2>errors 9>/dev/null; trap 'echo next line >&2; exit' TERM; holdfast hold $KEY --fd=9 --lease=60s >&2 || exit;"
+               "(trap '' TERM; exec ./worker) 9>&- & wait")
+    worker = jobs.worker()
+    line = f"holdfast force-release $KEY && holdfast run $KEY --wait=50s -- test ! -e /proc/{worker}/fd/1"
+    assert jobs.run(line)[0] == 0
+    assert "stopping the script\nnext line\n" in (jobs.folder / "errors").read_text()
 
 
 def test_a_check_waits_for_the_session_to_move(redis_server, tmp_path):

@@ -104,6 +104,13 @@ def test_a_holder_without_a_max_hold(pair):
     assert "unless its holder renews it" in pair.cli("inspect", "k")
 
 
+def test_a_force_released_holder_is_not_called_renewed(pair):
+    pair.client.acquire("k", lease=HOUR, max_hold=0, note="the holder")
+    pair.cli("force-release", "k")
+    assert_views(pair, "k", ["the holder"], 0, [("HELD", r"locked for at most \w+", HOUR)])
+    assert all("no longer renewed (max hold or force-release)" in pair.cli(view, "k") for view in ("inspect", "doctor", "acquire"))
+
+
 def test_a_release_delay_adds_to_the_max_hold(pair):
     pair.session().acquire("delayed", max_hold=HOUR, note="the holder")
     assert_views(pair, "delayed", ["the holder"], 0, [("HELD", r"locked for at most \w+", HOUR + 60)])
@@ -120,6 +127,8 @@ def test_readers_block_until_the_last_has_ended(pair):
     for note, hours in (("first", 1), ("second", 2)):
         pair.session().acquire("k", max_hold=hours * HOUR, note=note, **READER)
     assert_views(pair, "k", ["first", "second"], 0, [("HELD", r"locked against writers for at most \w+", 2 * HOUR)])
+    pair.wait("k")
+    assert "new readers queue behind a writer" in pair.cli("inspect", "k")
 
 
 def test_permits_block_until_the_first_has_ended(pair):
@@ -159,6 +168,7 @@ def test_a_key_that_is_reserved_for_a_waiter(pair):
 
 def test_a_grace_period_with_only_a_waiter(stack, redis_server):
     pair = Pair(stack, redis_server.url)
+    assert all("the store is in a grace period for at most" in pair.cli(*view) for view in (["ls"], ["top", "--interval=100ms"]))
     pair.wait("k")
     assert_views(pair, "k", [], 1, [("GRACE_PERIOD", r"the store is in a grace period for at most \w+", HOUR)], busy=None)
     assert "grace period" in pair.cli("acquire", "k")

@@ -31,4 +31,8 @@ int Execute(const GlobalOptions& global, const DrainOptions& options);
 int Execute(const GlobalOptions& global, const EndGraceOptions& options);
 int Execute(const GlobalOptions& global, const ForceReleaseOptions& options);
 
+// For a command line that was refused. If it is that of a `hold`, its job's `release` frees
+// nothing.
+void NoteRefusedHold(const std::vector<std::string>& arguments);
+
 }  // namespace holdfast::cli

@@ -2,19 +2,23 @@
 //
 // hold, check, release --state-file: a lock that spans several commands, such as the steps of a CI
 // job.
+#include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <csignal>
 #include <nlohmann/json.hpp>
 #include <optional>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "client/cli/commands/commands.h"
 #include "client/cli/common/advice.h"
 #include "client/cli/common/connection.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/report.h"
-#include "client/cli/hold/failed_holds.h"
+#include "client/cli/hold/hold_log.h"
 #include "client/cli/hold/keeper.h"
 #include "client/cli/lease/lease_client.h"
 #include "client/cli/process/background.h"
@@ -51,9 +55,10 @@ BootTime LatestExpiry(const v1::Grant& grant, BootTime max_hold_end) {
 }
 
 // Acquires, and becomes the background process. Returns only if that fails.
-int Hold(const GlobalOptions& global, const HoldOptions& options, FailedHolds& failed,
+int Hold(const GlobalOptions& global, const HoldOptions& options, HoldLog& log,
          const Detach& detach) {
   const Report report(global, nullptr, options.quiet);
+  if (!options.state_file.empty()) log.Begin();
   std::unique_ptr<Descriptor> descriptor;
   if (options.fd >= 0) {
     auto marked = Descriptor::Mark(options.fd);
@@ -63,10 +68,10 @@ int Hold(const GlobalOptions& global, const HoldOptions& options, FailedHolds& f
   std::optional<StateFile> file;
   std::optional<KeeperSocket> listener;
   if (!options.state_file.empty()) {
-    failed.Begin(options.key);
     auto created = StateFile::Create(options.state_file);
     if (!created.ok()) return report.Failure(created.status());
     file.emplace(*std::move(created));
+    log.NoteWaiting();
     auto listening = KeeperSocket::Listen();
     if (!listening.ok()) return report.Failure(listening.status());
     listener.emplace(*std::move(listening));
@@ -93,15 +98,20 @@ int Hold(const GlobalOptions& global, const HoldOptions& options, FailedHolds& f
   }
   if (file.has_value()) {
     const absl::Status written =
-        file->Write({global.address, grants, end, listener->name(), failed.callers(), since});
+        file->Write({global.address, grants, end, listener->name(), log.callers(), since});
     if (!written.ok()) return report.Failure(written);  // the end of the session releases
-    failed.Succeed();
+    log.NoteAcquired();
   }
   signals.Restore();
   for (const v1::Grant& grant : grants) {
     AnswerHeld(report, grant, client::FromMessage(grant.max_hold_remaining()),
                {{"acquired", true}, {"pid", getpid()}});
   }
+  // A file has no reader who waits for its end, and a copy shares its offset with the script.
+  struct stat errors = {};
+  const bool keeps_errors =
+      descriptor != nullptr && fstat(STDERR_FILENO, &errors) == 0 && S_ISREG(errors.st_mode);
+  const int error_file = keeps_errors ? fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0) : -1;
   detach();
   KeepLocks({.global = &global,
              .options = &options,
@@ -110,7 +120,8 @@ int Hold(const GlobalOptions& global, const HoldOptions& options, FailedHolds& f
              .grants = grants,
              .file = file.has_value() ? &*file : nullptr,
              .listener = listener.has_value() ? &*listener : nullptr,
-             .descriptor = descriptor.get()});
+             .descriptor = descriptor.get(),
+             .error_file = error_file});
 }
 
 // What a later command works with.
@@ -118,31 +129,40 @@ struct SavedHold {
   const Report& report;
   const StateFile& file;
   const HeldLocks& locks;
-  const FailedHolds& failed;
+  const HoldLog& log;
+  std::optional<ProcessId> waiting;  // the process of a `hold` that has no locks yet
   Daemons& daemons;
 };
 
 struct LaterCommand {
   int (*with_locks)(const SavedHold&);
   int (*after_failed_hold)(const Report&);
+  int (*after_earlier_hold)(const Report&);
   bool is_release;
 };
 
 int WithSavedHold(GlobalOptions global, const std::string& path, const LaterCommand& command) {
   const Report report(global);
-  const FailedHolds failed(path);
+  const HoldLog log(path);
   const auto file = StateFile::Open(path);
-  const auto locks = file.ok() ? file->Read() : file.status();
+  auto locks = file.ok() ? file->Read() : file.status();
   const bool has_locks = locks.ok() && !locks->grants.empty();
-  if ((has_locks || !file.ok()) &&
-      failed.HasCaller(locks.value_or(HeldLocks()), command.is_release)) {
-    return command.after_failed_hold(report);
+  std::optional<ProcessId> waiting;
+  if (const auto entry = locks.ok() && !has_locks ? log.Waiting() : std::nullopt) {
+    waiting = entry->process;
+    locks->callers = entry->callers;
+    locks->since = BootTime::FromNanos(entry->at_boot_ns);
+  }
+  if (has_locks || waiting.has_value() || !file.ok()) {
+    const auto own = log.OtherHoldOfCaller(locks.value_or(HeldLocks()), command.is_release);
+    if (own.has_value() && !own->acquired) return command.after_failed_hold(report);
+    if (own.has_value() && file.ok()) return command.after_earlier_hold(report);
   }
   if (!locks.ok()) return report.Failure(locks.status());
   if (!global.has_address && has_locks) global.address = locks->address;
   const auto daemons = DaemonsOf(global);
   if (!daemons.ok()) return report.Failure(daemons.status());
-  return command.with_locks({report, *file, *locks, failed, **daemons});
+  return command.with_locks({report, *file, *locks, log, waiting, **daemons});
 }
 
 int ReportLost(const Report& report, const std::string& key, absl::string_view why) {
@@ -171,6 +191,11 @@ absl::Status AtServingDaemon(const SavedHold& hold,
 
 int CheckFailedHold(const Report& report) {
   report.Note("lost", "`holdfast hold` has not acquired the lock");
+  return kExitLost;
+}
+
+int CheckEarlierHold(const Report& report) {
+  report.Note("lost", "this job's lock has ended, and another job now uses the state file");
   return kExitLost;
 }
 
@@ -246,6 +271,28 @@ int ReleaseFailedHold(const Report& report) {
   return kExitOk;
 }
 
+int ReleaseEarlierHold(const Report& report) {
+  report.Answer({{"released", false}},
+                "nothing to release: this job's lock has ended, and another job now uses the state "
+                "file; `holdfast force-release` ends that job's lock\n");
+  return kExitLost;
+}
+
+// It would otherwise get the lock after its job has ended.
+int StopWaitingHold(const SavedHold& hold) {
+  const BootTime limit = MachineClock().Now() + kKeeperTimeout;
+  if (hold.waiting.has_value() && kill(hold.waiting->first, SIGTERM) == 0) {
+    while (hold.file.IsInUse() && MachineClock().Now() < limit)
+      client::Pause(kExitCheckInterval, {});
+  }
+  if (hold.file.IsInUse()) {
+    hold.report.Note("not_released", "`holdfast hold` is still waiting for the lock; stop it");
+    return kExitUsage;
+  }
+  hold.file.Remove();
+  return ReleaseFailedHold(hold.report);
+}
+
 // The background process goes on with the release if this command is interrupted.
 void AwaitKeeper(const SavedHold& hold) {
   const MachineClock clock;
@@ -287,50 +334,54 @@ int ReleaseOne(const SavedHold& hold, const v1::Grant& grant, bool keeper_has_tr
 }
 
 int ReleaseSaved(const SavedHold& hold) {
-  int exit_code = kExitOk;
-  if (hold.locks.grants.empty() && hold.file.IsInUse()) {
-    hold.report.Note("not_released", "`holdfast hold` is still waiting for the lock; stop it");
-    return kExitUsage;
-  }
-  if (hold.locks.grants.empty()) {
-    ReleaseFailedHold(hold.report);
-  } else if (hold.file.IsInUse() && hold.failed.ClaimsRelease(hold.locks)) {
+  if (hold.file.IsInUse() && hold.log.ClaimsRelease(hold.locks)) {
     hold.report.Answer(
         {{"released", false}},
         "nothing released: a second `holdfast hold` with this state file has failed, "
         "and this release counts as its own; the next one frees the lock\n");
     return kExitOk;
-  } else {
-    const bool has_keeper = !hold.locks.socket.empty() && hold.file.IsInUse();
-    if (hold.file.RequestStop().ok() && has_keeper) AwaitKeeper(hold);
-    for (const v1::Grant& grant : hold.locks.grants) {
-      const int code = ReleaseOne(hold, grant, has_keeper);
-      if (code != kExitOk && code != kExitLost) return code;  // the file stays for another attempt
-      exit_code = std::max(exit_code, code);
-    }
+  }
+  if (hold.locks.grants.empty()) return StopWaitingHold(hold);
+  int exit_code = kExitOk;
+  const bool has_keeper = !hold.locks.socket.empty() && hold.file.IsInUse();
+  if (hold.file.RequestStop().ok() && has_keeper) AwaitKeeper(hold);
+  for (const v1::Grant& grant : hold.locks.grants) {
+    const int code = ReleaseOne(hold, grant, has_keeper);
+    if (code != kExitOk && code != kExitLost) return code;  // the file stays for another attempt
+    exit_code = std::max(exit_code, code);
   }
   hold.file.Remove();
-  hold.failed.Prune();
   return exit_code;
 }
 
 }  // namespace
 
 int Execute(const GlobalOptions& global, const HoldOptions& options) {
-  FailedHolds failed(options.state_file);  // before the fork, for this command's ancestors
+  HoldLog log(options.state_file);  // before the fork, for this command's ancestors
   const absl::StatusOr<int> exit_code =
-      RunDetachable([&](const Detach& detach) { return Hold(global, options, failed, detach); });
+      RunDetachable([&](const Detach& detach) { return Hold(global, options, log, detach); });
   return exit_code.ok() ? *exit_code : Report(global).Failure(exit_code.status());
+}
+
+void NoteRefusedHold(const std::vector<std::string>& arguments) {
+  if (std::ranges::count(arguments, "hold") == 0) return;
+  for (size_t i = 0; i < arguments.size(); ++i) {
+    absl::string_view path = arguments[i];
+    if (absl::ConsumePrefix(&path, "--state-file=") ||
+        (i > 0 && arguments[i - 1] == "--state-file")) {
+      HoldLog(std::string(path)).Begin();
+    }
+  }
 }
 
 int Execute(const GlobalOptions& global, const CheckOptions& options) {
   return WithSavedHold(global, options.state_file,
-                       {CheckSaved, CheckFailedHold, /*is_release=*/false});
+                       {CheckSaved, CheckFailedHold, CheckEarlierHold, /*is_release=*/false});
 }
 
 int Execute(const GlobalOptions& global, const ReleaseHeldOptions& options) {
   return WithSavedHold(global, options.state_file,
-                       {ReleaseSaved, ReleaseFailedHold, /*is_release=*/true});
+                       {ReleaseSaved, ReleaseFailedHold, ReleaseEarlierHold, /*is_release=*/true});
 }
 
 }  // namespace holdfast::cli

@@ -9,6 +9,7 @@
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/history.h"
 #include "client/cli/common/key_text.h"
+#include "client/cli/common/quote.h"
 #include "client/cli/common/report.h"
 #include "client/lib/client.h"
 #include "client/lib/convert.h"
@@ -107,7 +108,13 @@ int Execute(const GlobalOptions& global, const ListOptions& options) {
     return has_printed ? absl::OkStatus() : status;  // another daemon would repeat those keys
   };
   if (absl::Status refused = (*daemons)->dialer.Retry(attempt); !refused.ok()) status = refused;
-  return status.ok() ? kExitOk : report.Failure(status);
+  if (!status.ok()) return report.Failure(status);
+  if (has_printed) return kExitOk;
+  const auto channel = ConnectToServing(global);
+  const std::string grace = channel.ok() ? GracePeriodOf(*channel, global.ns, options.prefix) : "";
+  if (!grace.empty())
+    report.Note("grace_period", absl::StrCat("no locks, and no grants: ", Plain(grace)));
+  return kExitOk;
 }
 
 int Execute(const GlobalOptions& global, const PingOptions& /*options*/) {

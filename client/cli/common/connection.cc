@@ -2,6 +2,7 @@
 #include "client/cli/common/connection.h"
 
 #include <filesystem>
+#include "client/lib/client.h"
 
 #include "absl/strings/strip.h"
 #include "client/lib/transport_failure.h"
@@ -51,6 +52,20 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> ConnectToServing(const GlobalOpti
   if (!serving.has_value()) return Connect(global, address);
   if (address != nullptr) *address = serving->address;
   return serving->channel;
+}
+
+std::string GracePeriodOf(const std::shared_ptr<grpc::Channel>& channel, const std::string& ns,
+                          const std::string& prefix) {
+  client::Client client(channel);
+  if (client.IsServing().value_or(true)) return "";
+  v1::InspectRequest request;
+  request.set_namespace_(ns);
+  request.set_key(prefix.empty() ? "holdfast-ping" : prefix);
+  const v1::InspectResponse response = client.Inspect(request).value_or(v1::InspectResponse());
+  for (const v1::Blocker& blocker : response.state().blockers()) {
+    if (blocker.kind() == v1::BLOCKER_KIND_GRACE_PERIOD) return blocker.message();
+  }
+  return "";
 }
 
 bool MayBeStarting(const absl::Status& status) {

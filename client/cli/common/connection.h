@@ -41,6 +41,11 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(const GlobalOptions& glob
 absl::StatusOr<std::shared_ptr<grpc::Channel>> ConnectToServing(const GlobalOptions& global,
                                                                 std::string* address = nullptr);
 
+// Describes the store's grace period, for a listing without keys. Empty if there is none, or if
+// the caller may not inspect `prefix`.
+std::string GracePeriodOf(const std::shared_ptr<grpc::Channel>& channel, const std::string& ns,
+                          const std::string& prefix);
+
 // Whether a daemon is absent, silent or shutting down, as opposed to misconfigured.
 bool MayBeStarting(const absl::Status& status);
 

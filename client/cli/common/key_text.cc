@@ -185,13 +185,18 @@ std::string Describe(const v1::Holder& holder) {
   } else {
     absl::StrAppend(&text, ", no expiry");
   }
-  if (holder.has_session() && !holder.client().daemon_gone()) {
+  const bool is_final =
+      holder.has_max_hold_remaining() &&
+      client::FromMessage(holder.max_hold_remaining()) <= client::FromMessage(holder.expires_in());
+  if (is_final) {
+    absl::StrAppend(&text, " and is no longer renewed (max hold or force-release)");
+  } else if (holder.has_session() && !holder.client().daemon_gone()) {
     absl::StrAppend(&text, " unless its session renews it");
   } else if (!holder.foreign()) {
     absl::StrAppend(&text, holder.has_session() ? " unless its session resumes"
                                                 : " unless its holder renews it");
   }
-  if (holder.has_max_hold_remaining()) {
+  if (holder.has_max_hold_remaining() && !is_final) {
     absl::StrAppend(&text, ", max hold in ", TimeText(holder.max_hold_remaining()));
   }
   if (holder.has_min_hold_remaining()) {
@@ -215,6 +220,9 @@ std::string DescribeBusy(const v1::KeyState& state) {
     parts.push_back(absl::StrCat("and ", more, " more"));
   }
   for (std::string& blocker : BlockerTexts(state)) parts.push_back(std::move(blocker));
+  if (shown > 0 && state.blockers().empty() && IsLimited(state.holders(0).mode())) {
+    parts.emplace_back("it is in use as a semaphore");
+  }
   if (parts.empty()) {
     parts.emplace_back(
         "it has no holder, but was kept locked for a waiter, or by a minimum hold (--at-least), a "

@@ -8,6 +8,8 @@
 #include <algorithm>
 #include <atomic>
 #include <csignal>
+#include <functional>
+#include <map>
 #include <optional>
 #include <set>
 #include <thread>
@@ -18,6 +20,7 @@
 #include "client/cli/common/advice.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/report.h"
+#include "client/cli/process/descendants.h"
 #include "client/cli/run/release_locks.h"
 #include "client/cli/run/stop_plan.h"
 #include "client/lib/convert.h"
@@ -67,7 +70,8 @@ class Keeper {
 
   bool IsReleaseDue() const {
     return (p_.file != nullptr && p_.file->IsStopRequested()) ||
-           (p_.descriptor != nullptr && p_.descriptor->closed());
+           (p_.descriptor != nullptr && p_.descriptor->closed() &&
+            std::ranges::none_of(stopped_, IsRunning));
   }
 
   absl::StatusOr<KeeperSocket> AcceptCaller() const {
@@ -90,9 +94,15 @@ class Keeper {
 
   void RecordLosses() {
     for (const v1::Grant& grant : p_.grants) {
-      if (!session_.LossOf(grant.hold_id()).has_value()) continue;
-      if (!recorded_.insert(grant.key()).second) continue;
-      Record({grant.key(), LockKind::kLost, WhyLost(session_, grant.hold_id())});
+      // A session that has expired no longer knows whether it had a daemon.
+      std::string& why = causes_[grant.key()];
+      const std::string latest = WhyLost(session_, grant.hold_id());
+      const std::optional<client::Loss> loss = session_.LossOf(grant.hold_id());
+      if (!loss.has_value() || loss->told || loss->at_max_hold || !loss->message.empty() ||
+          why.empty())
+        why = latest;
+      if (!loss.has_value() || !recorded_.insert(grant.key()).second) continue;
+      Record({grant.key(), LockKind::kLost, why});
       if (!stops_job()) TellJob(grant, "the script continues without it");
     }
   }
@@ -102,6 +112,7 @@ class Keeper {
     if (p_.descriptor == nullptr) return;
     const std::string line = absl::StrCat("holdfast: lost the lock ", grant.key(), " (",
                                           WhyLost(session_, grant.hold_id()), "): ", action, "\n");
+    if (write(p_.error_file, line.data(), line.size()) > 0) return;
     for (const pid_t pid : p_.descriptor->Holders()) {
       const int errors = open(absl::StrCat("/proc/", pid, "/fd/2").c_str(),
                               O_WRONLY | O_APPEND | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
@@ -130,14 +141,26 @@ class Keeper {
       TellJob(weakest, "stopping the script");
       if (!at_once) SignalJob(SIGTERM);
     }
-    if (now < *kill_at_) return *kill_at_;
+    if (now < *kill_at_) return std::min(*kill_at_, now + kKillInterval);
     // Again while some are left, because one may have started another meanwhile.
     return SignalJob(SIGKILL) ? now + kKillInterval : BootTime::Infinite();
   }
 
-  bool SignalJob(int signal) const {
-    return std::ranges::count_if(p_.descriptor->Holders(),
-                                 [&](pid_t pid) { return kill(pid, signal) == 0; }) > 0;
+  // Returns whether a process was left. Descendants count too: many programs close the descriptors
+  // of the commands that they start.
+  bool SignalJob(int signal) {
+    std::erase_if(stopped_, std::not_fn(IsRunning));
+    std::set<pid_t> job;
+    for (const ProcessId& process : stopped_) job.insert(process.first);
+    for (const pid_t pid : p_.descriptor->Holders()) job.insert(pid);
+    for (const pid_t root : std::set(job)) {
+      for (const Process& process : ListDescendants(root)) {
+        if (process.pid == getpid()) continue;
+        job.insert(process.pid);
+        stopped_.emplace(process.pid, process.started);
+      }
+    }
+    return std::ranges::count_if(job, [&](pid_t pid) { return kill(pid, signal) == 0; }) > 0;
   }
 
   // On a thread of its own, because the daemon may be slow.
@@ -219,9 +242,11 @@ class Keeper {
   const KeeperParts p_;
   client::Session& session_;
   const MachineClock clock_;
-  std::set<std::string> recorded_;  // the keys whose loss is
-  BootTime valid_until_;            // as last known while all were held
+  std::set<std::string> recorded_;             // the keys whose loss is
+  BootTime valid_until_;                       // as last known while all were held
+  std::map<std::string, std::string> causes_;  // by key: why it would be lost now
   std::optional<BootTime> kill_at_;
+  std::set<ProcessId> stopped_;  // have been signalled, and keep the lock from being freed
   std::atomic<int> checks_ = 0;
 };
 

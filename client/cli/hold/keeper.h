@@ -28,6 +28,7 @@ struct KeeperParts {
   const StateFile* file;         // may be null
   const KeeperSocket* listener;  // null without a file
   Descriptor* descriptor;        // may be null
+  int error_file;                // the script's standard error if that is a file, or -1
 };
 
 // Ends the process after the release, or when nothing is left to keep.

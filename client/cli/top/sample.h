@@ -21,6 +21,7 @@ struct Sample {
   std::string failure;  // of listing the locks
   std::vector<LockRow> locks;
   bool truncated = false;
+  std::string grace_period;  // if there is one, and no lock that shows it
 
   std::string sessions_failure;
   std::vector<v1::SessionInfo> sessions;

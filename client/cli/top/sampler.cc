@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/cli/common/connection.h"
 #include "client/cli/common/report.h"
 #include "client/lib/convert.h"
 
@@ -25,6 +26,7 @@ Sampler::Sampler(const std::shared_ptr<grpc::Channel>& channel, GlobalOptions gl
     : global_(std::move(global)),
       options_(std::move(options)),
       on_sample_(std::move(on_sample)),
+      channel_(channel),
       locks_(v1::LockService::NewStub(channel)),
       admin_(v1::AdminService::NewStub(channel)),
       watcher_([this] { WatchRepeatedly(); }),
@@ -100,6 +102,9 @@ void Sampler::SampleRepeatedly() {
     Sample sample;
     const absl::Status locks = ListLocks(&sample);
     const absl::Status sessions = client::IsUnreachable(locks) ? locks : ListSessions(&sample);
+    if (locks.ok() && sample.locks.empty()) {
+      sample.grace_period = GracePeriodOf(channel_, global_.ns, options_.prefix);
+    }
     if (!locks.ok()) sample.failure = Explain(locks, global_);
     if (!sessions.ok()) sample.sessions_failure = Explain(sessions, global_);
     events_.Fill(clock_.Now(), &sample);

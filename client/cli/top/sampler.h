@@ -49,6 +49,7 @@ class Sampler {
   const GlobalOptions global_;
   const TopOptions options_;
   const OnSample on_sample_;
+  const std::shared_ptr<grpc::Channel> channel_;
   const std::unique_ptr<v1::LockService::Stub> locks_;
   const std::unique_ptr<v1::AdminService::Stub> admin_;
   const MachineClock clock_;

@@ -120,6 +120,7 @@ std::string Summary(const Sample& sample) {
 
 // A grace period concerns every key, and else the latest loss is shown.
 std::string Notice(const Sample& sample) {
+  if (!sample.grace_period.empty()) return "No grants: " + sample.grace_period;
   for (const LockRow& row : sample.locks) {
     for (const v1::Blocker& blocker : row.state.blockers()) {
       if (blocker.kind() == v1::BLOCKER_KIND_GRACE_PERIOD) return "No grants: " + blocker.message();

@@ -90,10 +90,10 @@ export class Poller {
       try {
         const data = await this.load();
         if (generation === this.#generation) this.show(data);
-        pauseMs = Math.max(pauseMs, PAUSE_FACTOR * (performance.now() - began));
       } catch (error) {
         if (generation === this.#generation) this.fail(error);
       }
+      pauseMs = Math.max(pauseMs, PAUSE_FACTOR * (performance.now() - began));
     }
     if (generation === this.#generation) this.#timer = setTimeout(() => this.#poll(generation), pauseMs);
   }
