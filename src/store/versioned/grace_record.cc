@@ -13,8 +13,8 @@
 namespace holdfast::versioned {
 namespace {
 
-// It has to last until the next daemon starts, however rarely one does.
-constexpr absl::Duration kKeepStart = absl::Hours(24 * 400);
+// It has to last until the next daemon starts, which may be that of a weekly job.
+constexpr absl::Duration kKeepStart = absl::Hours(24 * 8);
 
 // Its value is the revision of the grace record, a space, and the writer's Unix time in ms.
 KeyName StartRecordName() { return {GraceRecordName().ns, "start"}; }
@@ -39,6 +39,7 @@ void GraceRecord::NoteLoss() {
   earliest_end_ = clock_.Now() + max_lease_;
   until_ = latest_end_ = std::max(until_, earliest_end_);
   announcing_ = restarting_ = true;
+  has_read_since_loss_ = false;
   ending_ = false;
 }
 
@@ -85,6 +86,7 @@ void GraceRecord::OnRecordChanged(const KeyName& name, const Snapshot& record) {
 }
 
 void GraceRecord::Learn(const Snapshot& record) {
+  const bool was_read = std::exchange(has_read_since_loss_, true);
   if (std::exchange(version_, record.version) == record.version) return;
   ending_ = false;
   int64_t millis = 0;
@@ -95,6 +97,8 @@ void GraceRecord::Learn(const Snapshot& record) {
     stated_ = absl::SimpleAtoi(record.value, &millis) ? absl::Milliseconds(millis) : max_lease_;
     stated_ = std::min(stated_, limits::kMaxMaxLease);
     latest_end_ = std::max(until_, clock_.Now() + stated_);
+    // The first version may be from a backup, and look long over to a daemon that starts now.
+    if (was_read && stated_ >= max_lease_) announcing_ = false;
   }
   UpdateEnd();
 }
@@ -140,16 +144,16 @@ void GraceRecord::OnTimer() {
 }
 
 void GraceRecord::Sync() {
-  announcing_ = announcing_ && stated_ < max_lease_;
   ending_ = ending_ && version_.exists();
   SyncStart();
   if (writing_ || !(announcing_ || ending_)) return;
   writing_ = true;
   const absl::Duration length =
-      announcing_ ? absl::Ceil(max_lease_, absl::Milliseconds(1)) : absl::ZeroDuration();
+      announcing_ ? absl::Ceil(std::max(max_lease_, stated_), absl::Milliseconds(1))
+                  : absl::ZeroDuration();
   const std::string value = announcing_ ? absl::StrCat(absl::ToInt64Milliseconds(length)) : "";
   service_.Commit({.name = GraceRecordName(), .expected = version_, .value = value, .keep = length},
-                  [this, length](const Reply& reply) {
+                  [this, length, announces = announcing_](const Reply& reply) {
                     writing_ = false;
                     if (reply.kind == Reply::Kind::kFailed) return;
                     if (reply.kind == Reply::Kind::kConflict) {
@@ -157,6 +161,7 @@ void GraceRecord::Sync() {
                     } else {
                       version_ = reply.now.version;
                       stated_ = length;
+                      if (announces) announcing_ = false;
                     }
                     Sync();
                   });

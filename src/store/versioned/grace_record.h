@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The grace period after a versioned service has lost data, as when it was restored from a backup.
-// A daemon that notices the loss writes a record, and every daemon that sees the record grants
-// nothing for the time that it states. The first daemon whose time is over removes it for all.
+// A daemon that notices the loss writes a record, even if the backup had one. Every daemon that
+// sees the record grants nothing for the time that it states. The first daemon whose time is over
+// removes it for all.
 //
 // Daemons may each live for less than that time. So a second record, the start record, is written
 // once the grace period is known, and again by each daemon that notices a loss. A daemon that comes
@@ -64,8 +65,9 @@ class GraceRecord {
   BootTime until_;
   BootTime latest_end_;      // counted from when this daemon saw the record or the loss
   BootTime earliest_end_;    // counted from the loss that this daemon has seen
-  bool announcing_ = false;  // the record has yet to cover this daemon's loss
-  bool ending_ = false;      // the record has yet to be removed
+  bool announcing_ = false;  // the record has yet to be written after this daemon's loss
+  bool has_read_since_loss_ = false;
+  bool ending_ = false;  // the record has yet to be removed
   bool writing_ = false;
 
   struct Start {

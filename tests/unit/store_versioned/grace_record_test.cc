@@ -44,15 +44,24 @@ class GraceRecordTest : public ::testing::Test {
     records_->now = [this] { return clock_.now; };
   }
 
-  GraceRecord& Start(bool noticed_loss = false) {
+  GraceDaemon& Add(bool noticed_loss) {
     GraceDaemon& daemon = daemons_.emplace_back(records_, &clock_);
     if (noticed_loss) daemon.grace.NoteLoss();
-    for (int round = 0; round < 20; ++round) {
-      for (GraceDaemon& one : daemons_) {
-        one.CarryOutSome(1);
-        one.AnswerSome(1);
-      }
+    return daemon;
+  }
+  static void Run(GraceDaemon& daemon, int steps) {
+    for (int step = 0; step < steps; ++step) {
+      step % 2 == 0 ? void(daemon.CarryOutSome(1)) : void(daemon.AnswerSome(1));
     }
+  }
+  void RunAll() {
+    for (int round = 0; round < 30; ++round) {
+      for (GraceDaemon& one : daemons_) Run(one, 2);
+    }
+  }
+  GraceRecord& Start(bool noticed_loss = false) {
+    GraceDaemon& daemon = Add(noticed_loss);
+    RunAll();
     return daemon.grace;
   }
   void StopAllFor(absl::Duration span) {
@@ -94,6 +103,23 @@ TEST_F(GraceRecordTest, ASecondLossStartsItAgainAlsoForADaemonThatHasReadTheOldS
   EXPECT_EQ(newcomer.until(), end);
   StopAllFor(absl::Seconds(50));
   EXPECT_EQ(Start().until(), end);
+}
+
+TEST_F(GraceRecordTest, ANewcomerThatTrustsARestoredStartCannotEndItForOneThatSawTheLoss) {
+  for (int lead = 0; lead < 20; ++lead) {
+    SCOPED_TRACE(lead);
+    Start(/*noticed_loss=*/true);
+    StopAllFor(2 * kGrace);
+    const BootTime end = clock_.now + kGrace;
+    GraceDaemon& witness = Add(/*noticed_loss=*/true);
+    Run(witness, lead);
+    GraceDaemon& newcomer = Add(/*noticed_loss=*/false);
+    Run(newcomer, 40);
+    RunAll();
+    EXPECT_EQ(witness.grace.until(), end);
+    EXPECT_EQ(newcomer.grace.until(), end);
+    StopAllFor(2 * kGrace);
+  }
 }
 
 // As when a daemon of 0.3.0 has ended one grace period and begun another.
