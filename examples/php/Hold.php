@@ -6,7 +6,9 @@ declare(strict_types=1);
 
 namespace Holdfast;
 
+use FFI;
 use RuntimeException;
+use WeakMap;
 
 /**
  * A lock that the daemon renews for this process, through POST /v1/hold. Needs PHP 8.1.
@@ -21,27 +23,40 @@ final class Hold
     private const CONNECT_TIMEOUT = 5;
     private const RESPONSE_TIMEOUT = 10;
     private const MAX_LINE_INTERVAL = 6;
-    private const DEFAULT_LEASE = 30;
 
     /** The fencing token. Pass it to the resource that the lock protects. */
     public readonly int $token;
 
-    /** @var array<int, self>|null the holds that are not yet released */
+    /** @var array<int, self>|null the holds that are not yet released or known to be lost */
     private static ?array $open = null;
+    /** @var WeakMap<self, object> each hold's handle and idempotency key, where no dump shows them */
+    private static WeakMap $secrets;
     /** @var resource|null the open response; null after the release */
     private mixed $stream = null;
     private readonly int $pid;
-    private string $handle;
+    private bool $heldUntilRelease = false;
+    /** @var array<float> when the grants of the last lease were requested */
+    private array $recentGrants = [];
     private string $route;
     private string $unread;
     private float $sent;
+    /** The longest validity of a grant, which is about the lease. */
+    private float $lease = 0;
     private float $validUntil;
     private float $maxHoldEnd;
 
     /** @param array<string, mixed> $fields */
-    private function __construct(private readonly array $fields, private readonly string $idempotencyKey)
+    private function __construct(private readonly array $fields)
     {
         $this->pid = getmypid();
+        self::$secrets ??= new WeakMap();
+        self::$secrets[$this] = (object) ['idempotencyKey' => self::randomKey()];
+    }
+
+    /** Releases a lost lock once nothing refers to it. Any other is kept in $open. */
+    public function __destruct()
+    {
+        $this->release();
     }
 
     /**
@@ -52,16 +67,18 @@ final class Hold
      */
     public static function acquire(string $key, float $wait = 30, array $fields = []): ?self
     {
-        $hold = new self(['key' => $key, 'process' => self::process()] + $fields, self::randomKey());
+        $hold = new self(['key' => $key, 'process' => self::process()] + $fields);
         if (!$hold->request($wait, [])) {
             return null;
         }
         if (self::$open === null) {
-            // exit and fatal errors skip `finally`, and a PHP-FPM worker outlives them.
-            register_shutdown_function(static function (): void {
+            // exit and fatal errors skip `finally`, and a PHP-FPM worker outlives them. Registering
+            // in two steps puts the release after the application's shutdown functions.
+            register_shutdown_function(register_shutdown_function(...), static function (): void {
                 array_map(static fn (self $open): bool => $open->release(), self::$open);
             });
         }
+        self::$open = array_filter(self::$open ?? [], static fn (self $open): bool => $open->remainingMaxHold() > 0);
         return self::$open[spl_object_id($hold)] = $hold;
     }
 
@@ -95,6 +112,7 @@ final class Hold
                 usleep(20_000);
             }
         }
+        unset(self::$open[spl_object_id($this)]);
         return false;
     }
 
@@ -105,8 +123,8 @@ final class Hold
     }
 
     /**
-     * Moves the end of the max hold to $seconds from now, give or take a tenth and at most 3 s.
-     * Returns false if the lock is lost.
+     * Moves the end of the max hold to $seconds from now, give or take a tenth of that or of the lease,
+     * whichever is less. If the response has ended, a new one takes over. Returns false if the lock is lost.
      *
      * @throws RuntimeException as acquire() does
      */
@@ -116,12 +134,19 @@ final class Hold
             return false;
         }
         // A repeated request joins the lock on its own terms. The one before stays for up to a
-        // lease, and the daemon allows 32 at once.
-        if (abs($this->remainingMaxHold() - $seconds) <= min($seconds, self::DEFAULT_LEASE) / 10) {
+        // lease, and the daemon allows 32 at once. So skip small changes, and frequent shortening.
+        $this->recentGrants = array_filter($this->recentGrants, fn (float $at) => $at > self::now() - $this->lease);
+        $change = $seconds - $this->remainingMaxHold();
+        $isSmall = abs($change) <= min($seconds, $this->lease) / 10;
+        if (($isSmall || ($change < 0 && count($this->recentGrants) >= 8)) && !feof($this->stream)) {
             return true;
         }
+        $before = $this->stream;
         if (!$this->request(0, ['max_hold' => sprintf('%.3Fs', $seconds)])) {
             $this->validUntil = 0;
+            if ($this->stream !== $before) {
+                $this->release(); // the lock had ended, and this is a new one
+            }
         }
         return $this->isHeld();
     }
@@ -129,11 +154,17 @@ final class Hold
     /**
      * Returns whether the lock was held until now. It never throws, because the work is done: if no
      * daemon responds within 10 s, it logs that, and the key is free when its lease ends.
+     * Further calls return the same.
      */
     public function release(): bool
     {
-        if ($this->stream === null || $this->pid !== getmypid()) {
-            return false; // a forked child must not release
+        if ($this->stream === null) {
+            return $this->heldUntilRelease;
+        }
+        if ($this->pid !== getmypid()) {
+            // A forked child must not release, nor end the parent's TLS session when PHP closes the stream.
+            $this->withDescriptor(static fn (FFI $libc, int $fd) => $libc->dup2($libc->open('/dev/null', 0), $fd));
+            return false;
         }
         $held = $this->isHeld();
         $this->stream = null;
@@ -145,21 +176,19 @@ final class Hold
                 // The daemon that granted is the fastest, but any other can release too.
                 $route = $attempts++ === 0 ? $this->route : self::randomKey();
                 $headers = ['Idempotency-Key' => $idempotencyKey, 'Holdfast-Route' => $route];
-                self::post('release', ['handle' => $this->handle], $headers, self::CONNECT_TIMEOUT);
+                self::post('release', ['handle' => self::$secrets[$this]->handle], $headers, self::CONNECT_TIMEOUT);
             });
         } catch (RuntimeException $error) {
             if ($error->getCode() === 410) {
-                return $held && $attempts > 1; // an earlier attempt may have released it
+                return $this->heldUntilRelease = $held && $attempts > 1; // an earlier attempt may have released it
             }
             error_log("{$error->getMessage()}; '{$this->fields['key']}' stays locked until its lease ends");
         }
-        return $held;
+        return $this->heldUntilRelease = $held;
     }
 
-    /** @return array<string, mixed> all but the handle and the idempotency key, which are secrets */
-    public function __debugInfo(): array
+    private function __clone()
     {
-        return ['key' => $this->fields['key'], 'token' => $this->token ?? null];
     }
 
     /**
@@ -176,7 +205,8 @@ final class Hold
                 $wait = max(0, $deadline - $sent);
                 $fields = ['wait' => sprintf('%.3Fs', $wait)] + $changes + $this->fields;
                 $this->route = self::randomKey();
-                $headers = ['Idempotency-Key' => $this->idempotencyKey, 'Holdfast-Route' => $this->route];
+                $secrets = self::$secrets[$this];
+                $headers = ['Idempotency-Key' => $secrets->idempotencyKey, 'Holdfast-Route' => $this->route];
                 $stream = self::post('hold', $fields, $headers, $wait + self::RESPONSE_TIMEOUT);
                 $line = (string) @fgets($stream);
                 $grant = json_decode($line);
@@ -184,13 +214,32 @@ final class Hold
                     throw new RuntimeException('Holdfast: the response ended without a grant');
                 }
                 stream_set_blocking($stream, false);
-                [$this->stream, $this->handle, $this->sent, $this->unread] = [$stream, $grant->handle, $sent, ''];
+                [$this->stream, $secrets->handle, $this->sent, $this->unread] = [$stream, $grant->handle, $sent, ''];
+                [$this->lease, $this->recentGrants[]] = [max($this->lease, $grant->valid_for_ms / 1000), $sent];
+                // F_SETFD, FD_CLOEXEC: a program that this process starts must not keep the lock alive.
+                $this->withDescriptor(static fn (FFI $libc, int $fd) => $libc->fcntl($fd, 2, 1));
                 $this->maxHoldEnd = $sent + ($grant->elapsed_ms + $grant->max_hold_remaining_ms) / 1000;
                 $this->readLines($line);
                 return ($this->token ??= $grant->fencing_token) === $grant->fencing_token;
             });
         } catch (RuntimeException $error) {
             return preg_match('/^Holdfast: (BUSY|WAIT_EXPIRED):/', $error->getMessage()) ? false : throw $error;
+        }
+    }
+
+    /** Calls $use with libc and the response's file descriptor. Does nothing without FFI or Linux's /proc. */
+    private function withDescriptor(callable $use): void
+    {
+        try {
+            $libc = FFI::cdef('int fcntl(int, int, ...); int open(const char *, int, ...); int dup2(int, int);');
+        } catch (\Error) {
+            return;
+        }
+        $socket = 'socket:[' . fstat($this->stream)['ino'] . ']';
+        foreach (@scandir('/proc/self/fd') ?: [] as $fd) {
+            if (@readlink("/proc/self/fd/$fd") === $socket) {
+                $use($libc, (int) $fd);
+            }
         }
     }
 

@@ -8,7 +8,9 @@ namespace Holdfast;
 
 use Symfony\Component\Lock\BlockingStoreInterface;
 use Symfony\Component\Lock\Exception\LockConflictedException;
+use Symfony\Component\Lock\Exception\LockReleasingException;
 use Symfony\Component\Lock\Key;
+use Symfony\Component\Lock\Lock;
 
 /**
  * A store for Symfony Lock. A lock ends with its process or request, and its TTL is the max hold.
@@ -17,6 +19,7 @@ use Symfony\Component\Lock\Key;
 final class SymfonyStore implements BlockingStoreInterface
 {
     private const WAIT_SECONDS = 3600;
+    private const LOSS_REPORTED = self::class . '::lossReported';
 
     /**
      * @param float $initialTtl the max hold until Symfony sets the lock's TTL, and of a lock without one
@@ -24,6 +27,12 @@ final class SymfonyStore implements BlockingStoreInterface
      */
     public function __construct(private readonly float $initialTtl = 300.0, private readonly array $fields = [])
     {
+    }
+
+    /** Like LockFactory::createLock(), which tells a store the TTL only after the grant. */
+    public function createLock(string $resource, ?float $ttl = 300.0, bool $autoRelease = true): Lock
+    {
+        return new Lock(new Key($resource), new self($ttl ?: $this->initialTtl, $this->fields), $ttl, $autoRelease);
     }
 
     /** The hold of an acquired key, which has its fencing token. */
@@ -49,21 +58,36 @@ final class SymfonyStore implements BlockingStoreInterface
     public function putOffExpiration(Key $key, float $ttl): void
     {
         $hold = self::holdOf($key);
-        if (!$hold?->setMaxHold($ttl)) {
+        try {
+            $hold?->setMaxHold($ttl);
+        } finally {
+            $key->reduceLifetime(min($ttl, $hold?->remainingMaxHold() ?? 0)); // Symfony has just reset it
+        }
+        if (!$this->exists($key)) {
             throw new LockConflictedException();
         }
-        $key->reduceLifetime($hold->remainingMaxHold());
     }
 
     public function exists(Key $key): bool
     {
-        return self::holdOf($key)?->isHeld() ?? false;
+        $held = self::holdOf($key)?->isHeld();
+        if ($held === false) {
+            $key->reduceLifetime(0);
+            $key->setState(self::LOSS_REPORTED, true);
+        }
+        return $held ?? false;
     }
 
+    /** @throws LockReleasingException if the lock had ended, and no other call has reported that */
     public function delete(Key $key): void
     {
-        self::holdOf($key)?->release();
+        $isNewLoss = self::holdOf($key)?->release() === false && !$key->hasState(self::LOSS_REPORTED);
         $key->removeState(self::class);
+        $key->removeState(self::LOSS_REPORTED);
+        if ($isNewLoss) {
+            $key->reduceLifetime(0);
+            throw new LockReleasingException("Holdfast: lost the lock '$key'", 410);
+        }
     }
 
     private function acquire(Key $key, float $wait): bool
@@ -77,6 +101,7 @@ final class SymfonyStore implements BlockingStoreInterface
             }
             $key->setState(self::class, $hold);
             $key->markUnserializable();
+            $key->resetLifetime();
         }
         $key->reduceLifetime(self::holdOf($key)->remainingMaxHold());
         return true;

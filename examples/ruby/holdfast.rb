@@ -45,14 +45,14 @@ module Holdfast
                       Net::OpenTimeout, Net::ReadTimeout, Net::WriteTimeout].freeze
 
     class << self
-      # Yields a successful response before its body is read.
+      # Yields a successful response before its body is read, and its connection.
       def post(path, fields, headers, timeout)
         url = URI(ENV.fetch('HOLDFAST_URL', 'http://127.0.0.1:7422'))
         connect(url, timeout) do |http|
           http.request_post("/v1/#{path}", fields.to_json, common_headers(url).merge(headers)) do |response|
             raise error_of(response) unless response.code == '200'
 
-            yield response if block_given?
+            yield response, http if block_given?
           end
         end
       rescue *NETWORK_ERRORS => e
@@ -130,12 +130,13 @@ module Holdfast
     # Returns whether the lock was held until now. If no daemon responds within 10 s, it warns, and the key
     # is free when its lease ends.
     def release
-      return true if @released || @pid != Process.pid # a forked child must not release
+      return false if @pid != Process.pid # a forked child must not release
+      return @held_until_release if @released
 
       held = held?
       @released = true
       @reader&.kill&.join
-      !@handle.nil? && send_release && held
+      @held_until_release = !@handle.nil? && send_release && held
     end
 
     private
@@ -155,8 +156,9 @@ module Holdfast
       sent = Holdfast.now # validity counts from the attempt that was answered
       fields = { **@fields, wait: format('%.3fs', wait) }
       @route = SecureRandom.hex
-      Api.post('hold', fields, headers(idempotency_key, @route), wait + RESPONSE_TIMEOUT) do |response|
+      Api.post('hold', fields, headers(idempotency_key, @route), wait + RESPONSE_TIMEOUT) do |response, http|
         each_line(response) do |line|
+          http.read_timeout = nil # from the grant on, only the validity limits a silence
           take(line, sent)
           outcome << nil if line['event'] == 'granted'
         end
@@ -177,7 +179,8 @@ module Holdfast
     end
 
     def take(line, sent)
-      @handle, @token = line.values_at('handle', 'fencing_token') if line['event'] == 'granted'
+      @handle ||= -> { line['handle'] } # no dump shows a lambda's contents
+      @token ||= line['fencing_token']
       @valid_until = sent + ((line['elapsed_ms'] + line['valid_for_ms']) / 1000.0) if line['valid_for_ms']
       @valid_until = 0 if %w[lost released].include?(line['event'])
     end
@@ -187,7 +190,7 @@ module Holdfast
       idempotency_key = SecureRandom.hex
       Api.retrying(RESPONSE_TIMEOUT) do |attempt|
         route = attempt.zero? ? @route : SecureRandom.hex # the daemon that granted is the fastest, but any can release
-        Api.post('release', { handle: @handle }, headers(idempotency_key, route), CONNECT_TIMEOUT)
+        Api.post('release', { handle: @handle.call }, headers(idempotency_key, route), CONNECT_TIMEOUT)
         true
       rescue Lost
         attempt.positive? # an earlier attempt may have released it

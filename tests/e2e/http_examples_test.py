@@ -24,10 +24,10 @@ ROOT = DOCUMENT.parents[2]
 IMPORTS = {"php": f"require '{ROOT}/examples/php/Hold.php'; use Holdfast\\Hold;", "ruby": f"require '{ROOT}/examples/ruby/holdfast'; $stdout.sync = true;"}
 # Prints "working", and waits for a line. Then it prints whether the lock is held, and the job's outcome.
 JOBS = {
-    "php": """$hold = Hold::acquire('k', 20) ?? exit("busy\\n"); echo "working\\n"; print_r($hold); fgets(STDIN);
+    "php": """$hold = Hold::acquire('k', 20) ?? exit("busy\\n"); echo "working\\n"; print_r($hold); var_export($hold); echo "\\n"; fgets(STDIN);
         echo 'held=', json_encode($hold->isHeld()), "\\n", $hold->release() ? "done\\n" : "lost\\n";""",
-    "ruby": """begin
-          puts(Holdfast.with_lock('k', wait: 20) { |hold| puts 'working'; p hold; $stdin.gets; puts "held=#{hold.held?}"; 'done' })
+    "ruby": """require 'yaml'; begin
+          puts(Holdfast.with_lock('k', wait: 20) { |hold| puts 'working'; p hold; puts hold.to_yaml; $stdin.gets; puts "held=#{hold.held?}"; 'done' })
         rescue Holdfast::Lost
           puts 'lost'
         end"""}
@@ -80,6 +80,46 @@ def test_the_lock_ends_with_the_worker_and_not_with_its_child(api: Api, language
         assert not api.lock("k")["free"]
         worker.signal(signal.SIGKILL)
         api.wait_free("k")
+
+
+@pytest.mark.parametrize(("language", "code"), [
+    ("php", '$hold = Hold::acquire("k"); echo exec("readlink /proc/self/fd/*; echo end", $files) ? implode("\\n", $files) : "";'),
+    ("ruby", 'Holdfast.with_lock("k") { system "readlink /proc/self/fd/*; echo end" }')], ids=["php", "ruby"])
+def test_a_program_that_the_worker_starts_inherits_no_connection(api: Api, language: str, code: str) -> None:
+    with program_of(api.url, language, code) as worker:
+        files = worker.out.wait_end(TIMEOUT)
+        assert "pipe:" in files and "socket:" not in files
+
+
+def test_php_releases_after_the_shutdown_functions_of_the_application(api: Api) -> None:
+    code = "$hold = Hold::acquire('k'); register_shutdown_function(fn () => var_export($hold->isHeld()));"
+    with program_of(api.url, "php", code) as job:
+        assert finish(job) == ["true"] and api.lock("k")["free"]
+
+
+def test_php_keeps_no_connection_of_a_lock_that_was_left_to_expire(api: Api) -> None:
+    code = """foreach (range(1, 4) as $key) {
+            Hold::acquire("$key", fields: ['max_hold' => '100ms']); $files[] = count(scandir('/proc/self/fd')); usleep(150_000);
+        }
+        echo max($files) - $files[0];"""
+    with program_of(api.url, "php", code) as job:
+        assert finish(job) == ["0"]
+
+
+@pytest.mark.parametrize(("lease", "seconds"), [("30s", "$i % 2 ? 600 : 60"), ("10m", "600 + 4 * $i")], ids=["alternating", "long-lease"])
+def test_php_moves_the_max_hold_often_within_the_limit_of_holds(stack: ExitStack, memory: str, lease: str, seconds: str) -> None:
+    api = Api.start(stack, memory, "--max-lease=10m")
+    code = f"""$hold = Hold::acquire('k', fields: ['lease' => '{lease}']);
+        foreach (range(0, 79) as $i) $hold->setMaxHold({seconds}) or exit(1);
+        var_export($hold->remainingMaxHold() > 500);"""
+    with program_of(api.url, "php", code) as job:
+        assert finish(job) == ["true"]
+
+
+def test_ruby_reports_a_block_that_ends_in_a_forked_child(api: Api) -> None:
+    code = "begin; Holdfast.with_lock('k') { fork and Process.wait }; puts 'done'; rescue Holdfast::Lost; puts 'lost'; end"
+    with program_of(api.url, "ruby", code) as job:
+        assert finish(job) == ["lost", "done"]
 
 
 def test_a_release_that_reaches_no_daemon_keeps_the_finished_work(stack: ExitStack, memory: str) -> None:

@@ -10,8 +10,10 @@ import pytest
 
 from harness import HERE, TIMEOUT
 from support.http_api import Api
+from support.ports import free_ports
 from support.process import Program
-from support.waiting import boot_now, boot_to
+from support.redis_server import RedisServer
+from support.waiting import boot_now, boot_to, until
 
 pytestmark = pytest.mark.skipif("php" not in os.environ["HOSTS"].split(), reason="HOSTS leaves out php")
 
@@ -102,5 +104,60 @@ def test_laravel_runs_callbacks_times_out_and_forces(stack: ExitStack, api: Api)
     assert worker("$lock->block(1)", "$lock->forceRelease()") == ["LockTimeoutException", "null"]
     assert other.event()["reason"] == "FORCED"
     api.release(other)
-    assert worker("$lock->block(20)", "$lock->get()") == ["true", "false"] and max_hold(api) > 86_400
+    assert worker("$lock->block(20)", "$lock->get()") == ["true", "false"] and 86_400 - TIMEOUT < max_hold(api) <= 86_400
     assert worker("$lock->release()") == ["true"] and api.lock("k")["free"]
+
+
+@pytest.mark.parametrize("call", ["get(", "block(5, "])
+def test_laravel_reports_a_callback_that_outlasted_its_lock(stack: ExitStack, api: Api, call: str) -> None:
+    worker = Worker(stack, api, "laravel")
+    lose = "Holdfast\\Hold::forceRelease('k', ['immediate' => true])"
+    assert worker(f"($lock = new Holdfast\\LaravelLock('k'))->{call}fn () => {lose})", f"$lock->{call}fn () => {lose} ?? throw new LogicException())",
+                  f"$lock->{call}fn () => $lock->release())") == ["RuntimeException", "LogicException", "true"]
+
+
+@pytest.mark.parametrize(("call", "outcome"), [("isAcquired()", "false"), ("refresh(900)", "LockConflictedException"), ("release()", "LockReleasingException")])
+def test_symfony_reports_a_loss_once_and_then_has_no_lifetime(stack: ExitStack, api: Api, call: str, outcome: str) -> None:
+    worker = Worker(stack, api, "symfony")
+    assert worker("($lock = $factory->createLockFromKey($key = new Symfony\\Component\\Lock\\Key('k')))->acquire()") == ["true"]
+    api.post("force-release", key="k")
+    until(lambda: worker("Holdfast\\SymfonyStore::holdOf($key)->isHeld()") == ["false"], TIMEOUT, "the loss arrives")
+    assert worker(f"$lock->{call}", "$lock->isExpired()", "$lock->getRemainingLifetime() <= 0", "$lock->release()") == [outcome, "true", "true", "null"]
+    assert worker("$lock->acquire()", "$lock->isExpired()") == ["true", "false"]
+
+
+def test_symfony_keeps_no_grant_from_a_refresh_that_failed(stack: ExitStack, folder: str) -> None:
+    redis = stack.enter_context(RedisServer(folder))
+    api = Api.start(stack, redis.url)
+    worker = Worker(stack, api, "symfony")
+    assert worker("($lock = $factory->createLock('k'))->acquire()") == ["true"]
+    assert redis.client.delete("holdfast:default:k") == 1
+    assert worker("$lock->refresh(900)") == ["LockConflictedException"]
+    api.wait_free("k")
+
+
+def test_symfony_frees_an_expired_lock_when_it_is_destroyed(stack: ExitStack, api: Api) -> None:
+    worker = Worker(stack, api, "symfony")
+    (files,) = worker("count(scandir('/proc/self/fd'))")
+    assert worker("($lock = $factory->createLock('k', 5))->acquire()") == ["true"]
+    until(lambda: worker("$lock->isExpired()") == ["true"], TIMEOUT, "the TTL ends")
+    assert worker("$lock = null", "count(scandir('/proc/self/fd'))") == ["null", files] and api.lock("k")["free"]
+
+
+def test_a_lock_from_the_symfony_store_has_its_ttl_from_the_start(stack: ExitStack, api: Api) -> None:
+    worker = Worker(stack, api, "symfony")
+    assert worker("($lock = (new Holdfast\\SymfonyStore())->createLock('k', 5))->acquire()") == ["true"] and max_hold(api) <= 5
+    api.wait_free("k")
+
+
+def test_a_symfony_refresh_carries_the_lock_over_a_restart(stack: ExitStack, folder: str) -> None:
+    api = Api.start(stack, stack.enter_context(RedisServer(folder)).url, f"--http=127.0.0.1:{free_ports(1)[0]}")
+    worker = Worker(stack, api, "symfony")
+    store = "new Holdfast\\SymfonyStore(fields: ['lease' => '15s'])"
+    assert worker(f"($lock = (new Symfony\\Component\\Lock\\LockFactory({store}))->createLock('k'))->acquire()") == ["true"]
+    acquired = boot_now()
+    api.daemon.kill()
+    api.daemon.start()
+    assert worker("$lock->refresh()") == ["null"]
+    boot_to(acquired + 16)
+    assert worker("$lock->isAcquired()", "$lock->release()") == ["true", "null"]

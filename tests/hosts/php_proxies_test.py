@@ -5,13 +5,17 @@ import http.client
 import itertools
 import os
 import pathlib
+import re
 import signal
+import statistics
+import subprocess
 from contextlib import ExitStack, closing, suppress
 
 import pytest
 
 from harness import HERE, TIMEOUT, Callers, Counter, Instance
 from support.admin_http import ADMIN, Metrics
+from support.certificates import Authority
 from support.http_api import Api
 from support.ports import free_ports
 from support.process import Program
@@ -20,11 +24,13 @@ from support.waiting import boot_now, boot_to, until
 
 pytestmark = pytest.mark.skipif("php" not in os.environ["HOSTS"].split(), reason="HOSTS leaves out php")
 
+EXAMPLES = HERE.parents[1] / "examples"
+
 
 class Proxy(Api):
-    """The shipped configuration with other addresses. A single daemon stands for both."""
+    """The shipped configuration with other addresses. A single daemon stands for both. `edit` is a pattern and its replacement."""
 
-    def __init__(self, stack: ExitStack, kind: str, folder: str, apis: list[Api]) -> None:
+    def __init__(self, stack: ExitStack, kind: str, folder: str, apis: list[Api], edit: tuple[str, str] | None = None) -> None:
         super().__init__(stack, apis[0].daemon)
         self._address = f"127.0.0.1:{free_ports(1)[0]}"
         self.folder = pathlib.Path(folder, self._address.rpartition(":")[2])
@@ -33,6 +39,9 @@ class Proxy(Api):
         text = shipped.read_text().replace("127.0.0.1:7422", self._address)
         for name, api in (("holdfastd-1", apis[0]), ("holdfastd-2", apis[-1])):
             text = text.replace(f"{name}:7422", api.url.removeprefix("http://"))
+        if edit:
+            text, count = re.subn(*edit, text)
+            assert count
         file = self.folder / shipped.name
         if kind == "nginx":
             paths = "".join(f"{use}_temp_path .;" for use in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
@@ -72,18 +81,30 @@ def workers_behind(stack: ExitStack, proxy: Proxy, counter: Counter, name: str =
     return instance
 
 
-def test_two_daemons_do_about_as_many_jobs_as_one(stack: ExitStack, kind: str, folder: str, apis: list[Api], counter: Counter) -> None:
-    setups = [workers_behind(stack, Proxy(stack, kind, folder, apis[:count]), counter, str(count)) for count in (1, 2)]
-    seconds = dict.fromkeys("12", 0.0)
-    for php in (setups + setups[::-1]) * 5:  # short turns, so that both meet the same load on the machine
-        began, callers = boot_now(), Callers(php, php)
-        boot_to(began + 1)
-        assert callers.finish() == {200}
-        seconds[php.name] += boot_now() - began
-    one, two = (counter.writes[name] / seconds[name] for name in "12")
-    print(f"{kind}: {one:.0f} jobs/s with one daemon, {two:.0f} with two, ratio {two / one:.2f}")
-    assert Metrics(apis[1].daemon)("holdfast_acquires_total") > counter.writes["2"] / 4, "both daemons serve"
-    assert two >= 0.8 * one and counter.lost_updates == 0
+def jobs_per_second(php: Instance, counter: Counter) -> float:
+    began, before, callers = boot_now(), counter.writes[php.name], Callers(php, php)
+    counter.await_writes(php, count=60)
+    assert callers.finish() == {200}
+    return (counter.writes[php.name] - before) / (boot_now() - began)
+
+
+@pytest.mark.parametrize("hashed", [True, False], ids=["hashed", "round-robin"])
+def test_two_daemons_do_about_as_many_jobs_as_one(stack: ExitStack, kind: str, folder: str, apis: list[Api], counter: Counter, hashed: bool) -> None:
+    edit = None if hashed else (r"hash \$http_holdfast_route;|balance hdr\(Holdfast-Route\)", "")
+    setups = [workers_behind(stack, Proxy(stack, kind, folder, apis[:count], edit), counter, str(count)) for count in (1, 2)]
+    # Short turns in both orders meet the same load on the machine, and the median ignores its bursts.
+    # Further rounds remove noise, but not a real slowdown.
+    rates, ratios = [], []
+    while len(ratios) < 9 or (hashed and statistics.median(ratios) < 0.8 and len(ratios) < 60):
+        one, two, two_again, one_again = (jobs_per_second(php, counter) for php in setups + setups[::-1])
+        rates.append((one + one_again) / 2)
+        ratios.append((two + two_again) / (one + one_again))
+    ratio = statistics.median(ratios)
+    print(f"{kind}: {statistics.median(rates):.0f} jobs/s with one daemon, ratio {ratio:.2f} with two, in {len(ratios)} rounds")
+    assert counter.lost_updates == 0
+    if hashed:  # round robin is only measured: it can send most acquires to one daemon, and most releases to the other
+        assert Metrics(apis[1].daemon)("holdfast_acquires_total") > counter.writes["2"] / 4, "both daemons serve"
+        assert ratio >= 0.8
 
 
 @pytest.mark.parametrize("stop", [signal.SIGTERM, signal.SIGKILL], ids=["term", "kill"])
@@ -118,3 +139,54 @@ def test_a_wait_outlasts_the_default_timeouts_and_lines_arrive_at_once(stack: Ex
     boot_to(boot_now() + 62)  # nginx has 60 s, and Debian's HAProxy 50 s
     apis[0].release(holder)
     assert [(waiter.wait().body["event"], waiter.line()["event"]) for waiter in waiters] == [("granted", "valid")] * 2
+
+
+def job(stack: ExitStack, language: str, code: str, **env: str) -> Program:
+    command = {"php": ["php", "-r", f"require '{EXAMPLES}/php/Hold.php'; {code}"],
+               "ruby": ["ruby", "-r", EXAMPLES / "ruby/holdfast.rb", "-e", f"$stdout.sync = true; {code}"]}[language]
+    return stack.enter_context(Program(command, env=env, stdin=subprocess.PIPE))
+
+
+def test_the_exit_of_a_forked_child_leaves_a_tls_hold_open(stack: ExitStack, folder: str, apis: list[Api]) -> None:
+    authority, pem, port = Authority(folder), pathlib.Path(folder, "proxy.pem"), free_ports(1)[0]
+    pem.write_text("".join(pathlib.Path(file).read_text() for file in authority.issue("proxy", "IP:127.0.0.1")))
+    Proxy(stack, "haproxy", folder, apis, ("    bind .*", rf"\g<0>\n    bind 127.0.0.1:{port} ssl crt {pem}"))
+    codes = {"php": """$hold = Holdfast\\Hold::acquire('php', fields: ['lease' => '6s']); pcntl_fork() or exit; pcntl_wait($status);
+                sleep(8); var_export($hold->release());""",
+             "ruby": "p(Holdfast.with_lock('ruby', lease: '6s') { Process.wait(fork {}); sleep 8; true })"}
+    jobs = [job(stack, *one, HOLDFAST_URL=f"https://127.0.0.1:{port}", HOLDFAST_TLS_CA=authority.file) for one in codes.items()]
+    assert [one.out.wait_end(TIMEOUT).strip() for one in jobs] == ["true"] * 2
+
+
+def test_a_hold_outlasts_a_pause_of_its_daemon(stack: ExitStack, apis: list[Api]) -> None:
+    codes = {"php": """$hold = Holdfast\\Hold::acquire('php', 0); echo "working\\n"; fgets(STDIN); var_export($hold->release());""",
+             "ruby": "p(Holdfast.with_lock('ruby', wait: 0) { puts 'working'; $stdin.gets; true })"}
+    jobs = [job(stack, *one, HOLDFAST_URL=apis[0].url) for one in codes.items()]
+    for one in jobs:
+        one.out.wait_for("working", TIMEOUT)
+    paused = boot_now()
+    apis[0].daemon.program.signal(signal.SIGSTOP)
+    boot_to(paused + 11)  # beyond the timeout for a response
+    apis[0].daemon.program.signal(signal.SIGCONT)
+    boot_to(paused + 31)  # beyond the first lease
+    for one in jobs:
+        one.process.stdin.close()
+    assert [one.out.wait_end(TIMEOUT).split() for one in jobs] == [["working", "true"]] * 2
+
+
+def test_a_frozen_daemon_gets_no_requests(stack: ExitStack, kind: str, folder: str, apis: list[Api]) -> None:
+    proxy = Proxy(stack, kind, folder, apis)
+    apis[0].daemon.program.signal(signal.SIGSTOP)
+    stack.callback(apis[0].daemon.program.signal, signal.SIGCONT)
+    if kind == "haproxy":
+        boot_to(boot_now() + 6)  # twice what its checks need
+    calls = [proxy.begin("hold", {"Holdfast-Route": f"route-{number}"}, key=f"k{number}") for number in range(12)]
+    assert [proxy.release(call.wait()) for call in calls] == [(200, None)] * 12
+
+
+def test_a_daemon_names_the_cause_when_none_is_healthy(stack: ExitStack, kind: str, folder: str) -> None:
+    with RedisServer(folder) as redis:
+        api = Api.start(stack, redis.url, "--behind-proxy")
+        proxy = Proxy(stack, kind, folder, [api])
+    until(lambda: api.send("health", None).wait().response.status == 503, TIMEOUT, "the daemon misses its store")
+    assert proxy.post("acquire", key="k").outcome == (503, "STORE_UNREACHABLE")
