@@ -40,7 +40,7 @@ class Tree:
             shutil.copy(ROOT / script, root / script)
         for stub in ("install-deps", "build-hiredis", "build", "tidy", "python"):
             self.stub(f"scripts/{stub}")
-        for stub in ("bin/shellcheck", "bin/luacheck", "bin/protoc", "bin/cmake", "bin/git",
+        for stub in ("bin/shellcheck", "bin/luacheck", "bin/phpcs", "bin/rubocop", "bin/protoc", "bin/cmake", "bin/git",
                      ".deps/buf/node_modules/.bin/buf", "tests/console/task"):
             self.stub(stub)
         for language in ("python", "go", "java", "node"):

@@ -15,7 +15,7 @@
 //   <prefix>#daemons                 a hash: which lives of daemons may hold something, and until
 //                                    when, by what they have written so far; then the opening
 //                                    (state_field) in whose grace it has reclaimed all it held, or
-//                                    kSignedOff
+//                                    "stopped"
 //   <prefix>#replicas                a hash: address and port of each replica that was lately
 //                                    listed, and when last (replicas_field has the others)
 //   <prefix>#fleet:<table>           a hash, and with ":expiries" appended a sorted set: one table
@@ -203,9 +203,11 @@ inline constexpr absl::string_view kStableAt = "stable_at";
 inline constexpr absl::string_view kLosses = "losses";       // as in node_field
 inline constexpr absl::string_view kLossesOf = "losses_of";  // the incarnation that had them
 }  // namespace shard_field
+namespace daemon_entry {
 // In an entry of #daemons: the daemon has stopped, and the data has all that it granted. Releases
 // up to 0.3.0 take it for another opening, and wait for the entry's end.
 inline constexpr absl::string_view kSignedOff = "stopped";
+}  // namespace daemon_entry
 
 class KeyLayout {
  public:
