@@ -129,7 +129,7 @@ class Holds {
 bool HeldAlone(const Key& key);
 // Any daemon may release the hold of a resumable session, so its waiters need a subscription and an
 // entry in the shared queue. For this long after a grant they do without, which keeps the local
-// handoffs of a hot key on the store's fast path.
+// handoffs of a hot key on the store's fast path. The waiters behind an HTTP hold get no such time.
 inline constexpr absl::Duration kLocalReleaseWindow = absl::Milliseconds(20);
 
 // Until when the key's waiters may count on a release at this daemon. In the past unless HeldAlone.

@@ -263,13 +263,24 @@ TEST_F(OtherDaemons, AReleaseElsewhereWakesAWaiterHere) {
 }
 
 TEST_F(OtherDaemons, AReleaseElsewhereJustAfterTheGrantDelaysAWaiterOnlyBriefly) {
-  const Grant grant = Lock(Stationary());
+  const Grant grant = Lock(Resumable());
   Acquire acquire = rig_.MakeAcquire("k", kBob);
   acquire.wait = absl::Seconds(20);
   const uint64_t request = rig_.Ask(2, acquire);
   ReleaseElsewhere(grant);
   rig_.Pass(absl::Milliseconds(20));
   EXPECT_TRUE(rig_.Answer<Grant>(2, request).has_value());
+}
+
+TEST_F(OtherDaemons, AWaiterBehindAStationarySessionEntersTheSharedQueueAtOnce) {
+  const Grant grant = Lock(Stationary());
+  Acquire acquire = rig_.MakeAcquire("k", kBob);
+  acquire.wait = absl::Seconds(20);
+  rig_.Ask(2, acquire);
+  ReleaseElsewhere(grant);
+  const std::vector<table::LockTable::Freed> freed = rig_.table().TakeFreed();
+  ASSERT_EQ(freed.size(), 1);
+  EXPECT_FALSE(freed[0].daemon.empty());
 }
 
 TEST_F(OtherDaemons, AStationarySessionEndsWithAReleaseThatFollowsItsBreak) {
