@@ -216,8 +216,15 @@ TEST_F(HandshakeTest, CloseFinishesTheSessionAfterItsCommands) {
   const Handshake::Effects effects = Receive("commands { request_id: 1 ping {} } close: true");
   EXPECT_EQ(effects.commands.size(), 1);
   EXPECT_EQ(EndOf(effects), StreamEnd::kFinished);
+  EXPECT_EQ(EndOf(handshake_->OnReadEnd(now_)), std::nullopt);
+  EXPECT_FALSE(handshake_->end().has_value()) << "only the engine confirms it";
+  FromEngine(engine::EndStream{});
   EXPECT_TRUE(Status().ok());
   EXPECT_EQ(EndOf(handshake_->OnDone(false, now_)), std::nullopt);
+
+  OpenNewStream("");
+  EXPECT_EQ(EndOf(Receive("close: true")), StreamEnd::kFinished);
+  EXPECT_TRUE(Status().ok()) << "a client that cannot resume gains nothing by waiting";
 }
 
 TEST_F(HandshakeTest, HalfCloseFinishesASessionOnlyWithoutTheResumeFeature) {
