@@ -212,8 +212,7 @@ absl::Status DecodeRelease(absl::string_view body, LockHandle& handle) {
 
 absl::Status DecodeForceRelease(absl::string_view body, v1::ForceReleaseRequest& request) {
   json object;
-  const absl::Status status = ParseObject(body, object);
-  if (!status.ok()) return status;
+  if (absl::Status status = ParseObject(body, object); !status.ok()) return status;
   return SetFields(object, {"key", "namespace", "hold_id", "immediate", "note"}, request);
 }
 

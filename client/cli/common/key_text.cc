@@ -215,6 +215,7 @@ std::string Describe(const v1::Holder& holder) {
 std::string DescribeBusy(const v1::KeyState& state) {
   std::vector<std::string> parts;
   const int shown = std::min<int>(state.holders_size(), limits::kMaxHoldersInAnswer);
+  parts.reserve(shown);
   for (int i = 0; i < shown; ++i) parts.push_back(Describe(state.holders(i)));
   if (const int64_t more = int64_t{state.holder_count()} - shown; more > 0) {
     parts.push_back(absl::StrCat("and ", more, " more"));

@@ -29,7 +29,7 @@ void Watches::Watch(uint64_t request, const WatchOp& op) {
 
 // What a quorum did before may still be on its way to this server, and is no news. So the server
 // gets another request first.
-void Watches::Subscribe(size_t member, const WatchOp& op, Member::Done done) {
+void Watches::Subscribe(size_t member, const WatchOp& op, const Member::Done& done) {
   const auto subscribe = [this, member, op, id = watches_.at(op), done](const Result&) {
     const auto is_current = [this, op, id] {
       const auto it = watches_.find(op);

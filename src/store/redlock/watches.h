@@ -46,7 +46,7 @@ class Watches {
     std::optional<BootTime> missed_until;
   };
 
-  void Subscribe(size_t member, const WatchOp& op, Member::Done done);
+  void Subscribe(size_t member, const WatchOp& op, const Member::Done& done);
   void OnVote(uint64_t request, size_t member, Result result);
   void Break(size_t member);
   void Repair(size_t member);
