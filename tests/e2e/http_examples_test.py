@@ -99,7 +99,8 @@ def test_php_releases_after_the_shutdown_functions_of_the_application(api: Api) 
 
 def test_php_keeps_no_connection_of_a_lock_that_was_left_to_expire(api: Api) -> None:
     code = """foreach (range(1, 4) as $key) {
-            Hold::acquire("$key", fields: ['max_hold' => '100ms']); $files[] = count(scandir('/proc/self/fd')); usleep(150_000);
+            $hold = Hold::acquire("$key", fields: ['max_hold' => '100ms']); $files[] = count(scandir('/proc/self/fd'));
+            while ($hold->remainingMaxHold() > 0) usleep(10_000);
         }
         echo max($files) - $files[0];"""
     with program_of(api.url, "php", code) as job:
