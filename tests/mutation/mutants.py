@@ -12,6 +12,7 @@ ELSEWHERE = ("unit_engine", "ResumeElsewhere.*")
 STREAM = ("unit_engine", "BrokenStream.*")
 OTHERS = ("unit_engine", "OtherDaemons.*")
 TABLE = ("conformance", "*/Memory")
+GRACE_RECORD = ("unit_store_versioned", "GraceSearch.*")
 REDIS = ("conformance", "*/Redis")
 GRACE = ("redis", "*Grace*")
 HANDOFF = ("redis", "Handoff*")
@@ -111,6 +112,18 @@ MUTANTS = [
     ("reentry-revives-expired", SIM, "hold_book.cc", "if (is_doomed)", "if (false)"),
     ("abandoned-grant-kept", SIM, "session_machine.cc", "BeginRelease(each.grant->hold_id(), /*undo=*/true, now);",
      "(void)each;"),
+    # The grace period on PostgreSQL, etcd and ZooKeeper.
+    ("grace-never-dated", GRACE_RECORD, "grace_record.cc", "start_->written_by + stated_", "latest_end_"),
+    ("grace-dated-too-early", GRACE_RECORD, "grace_record.cc", "start_->written_by + stated_", "start_->written_by + stated_ * 0.9"),
+    ("newcomer-restarts-grace", GRACE_RECORD, "grace_record.cc", "restarting_ || start_->of_revision != version_.revision",
+     "start_->written_by < latest_end_ - stated_ - absl::Seconds(1) || start_->of_revision != version_.revision"),
+    ("old-start-dates-grace", GRACE_RECORD, "grace_record.cc", "start_->of_revision == version_.revision", "start_->of_revision != 0"),
+    ("restored-start-trusted", GRACE_RECORD, "grace_record.cc", "std::max(by_start, earliest_end_)", "by_start"),
+    ("restored-grace-kept", GRACE_RECORD, "grace_record.cc", "was_read && stated_ >= max_lease_", "(was_read || true) && stated_ >= max_lease_"),
+    ("late-removal-ends-grace", GRACE_RECORD, "grace_record.cc", "record.as_of < as_of_", "false"),
+    ("grace-ends-before-write", GRACE_RECORD, "grace_record.cc", "is_done && !value.empty()) announcing_ = false;",
+     "is_done && !value.empty()) { announcing_ = false; version_ = reply.now.version; }"),
+    ("grace-record-stays", GRACE_RECORD, "grace_record.cc", "ending_ && version_.exists()", "false"),
     ("renewal-passes-max-hold", TABLE, "record_rules.cc", "std::min(now + lease, hold.max_hold_end)", "now + lease"),
     ("lua-stale-epoch-writes", REDIS, "lock.lua", "if lead and lead >= 0 then", "if lead then"),
     ("lua-stale-epoch-renews", REDIS, "renew.lua", "hold) or -1) < 0 then", "hold) or -1) < -math.huge then"),

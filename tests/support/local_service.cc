@@ -163,7 +163,7 @@ Reply LocalService::CarryOut(const versioned::Change& change) {
               to.OnNews(news, at);
             });
   }
-  reply.now = {.version = now.version, .as_of = reply.now.as_of};
+  reply.now = {.version = now.version, .as_of = now.as_of};
   return reply;
 }
 

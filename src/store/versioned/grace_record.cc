@@ -44,6 +44,7 @@ void GraceRecord::NoteLoss() {
 }
 
 void GraceRecord::Watch(std::function<void()> done) {
+  as_of_ = 0;  // a restored service has lower revisions
   start_.reset();
   watching_start_ = true;  // not before the grace record is known
   service_.Watch(GraceRecordName(), [this, done = std::move(done)](const Reply& reply) {
@@ -86,6 +87,9 @@ void GraceRecord::OnRecordChanged(const KeyName& name, const Snapshot& record) {
 }
 
 void GraceRecord::Learn(const Snapshot& record) {
+  // A watch can lag behind the responses. Its old removal must not end a new grace period.
+  if (record.as_of != 0 && record.as_of < as_of_) return;
+  as_of_ = record.as_of;
   const bool was_read = std::exchange(has_read_since_loss_, true);
   if (std::exchange(version_, record.version) == record.version) return;
   ending_ = false;
@@ -152,19 +156,17 @@ void GraceRecord::Sync() {
       announcing_ ? absl::Ceil(std::max(max_lease_, stated_), absl::Milliseconds(1))
                   : absl::ZeroDuration();
   const std::string value = announcing_ ? absl::StrCat(absl::ToInt64Milliseconds(length)) : "";
-  service_.Commit({.name = GraceRecordName(), .expected = version_, .value = value, .keep = length},
-                  [this, length, announces = announcing_](const Reply& reply) {
-                    writing_ = false;
-                    if (reply.kind == Reply::Kind::kFailed) return;
-                    if (reply.kind == Reply::Kind::kConflict) {
-                      Learn(reply.now);
-                    } else {
-                      version_ = reply.now.version;
-                      stated_ = length;
-                      if (announces) announcing_ = false;
-                    }
-                    Sync();
-                  });
+  service_.Commit(
+      {.name = GraceRecordName(), .expected = version_, .value = value, .keep = length},
+      [this, value](const Reply& reply) {
+        writing_ = false;
+        if (reply.kind == Reply::Kind::kFailed) return;
+        const bool is_done = reply.kind == Reply::Kind::kDone;
+        if (is_done && !value.empty()) announcing_ = false;
+        // Others count from this write, so this daemon must not remove it earlier.
+        Learn(is_done ? Snapshot{reply.now.version, value, reply.now.as_of} : reply.now);
+        Sync();
+      });
 }
 
 // Only the length of the pause depends on the start record, so a failed write waits for the timer.

@@ -61,6 +61,7 @@ class GraceRecord {
   const absl::Duration max_lease_;
   const OnChange on_change_;
   Version version_;
+  int64_t as_of_ = 0;      // Snapshot::as_of of `version_`
   absl::Duration stated_;  // by the record
   BootTime until_;
   BootTime latest_end_;      // counted from when this daemon saw the record or the loss
