@@ -20,6 +20,7 @@
 #include "src/store/zookeeper/zookeeper_service.h"
 #include "tests/conformance/store_test.h"
 #include "tests/support/etcd_cluster.h"
+#include "tests/support/etcd_queue.h"
 #include "tests/support/local_service.h"
 #include "tests/support/postgres_server.h"
 #include "tests/support/redis_cluster.h"
@@ -239,9 +240,13 @@ class EtcdEnvironment final : public StoreEnvironment {
 
   std::unique_ptr<Store> MakeStore(TestLoop* loop) override {
     const auto random = [this] { return random_(); };
-    auto service = MakeEtcdService(
-        {.url = url_, .clock = &loop->clock(), .random = random, .max_lease = kLongMaxLease},
-        loop->uv());
+    if (!queue_.has_value()) queue_.emplace(loop);
+    auto service = MakeEtcdService({.url = url_,
+                                    .clock = &loop->clock(),
+                                    .random = random,
+                                    .queue = &*queue_,
+                                    .max_lease = kLongMaxLease},
+                                   loop->uv());
     return MakeVersionedStore(
         {.service = *std::move(service), .clock = &loop->clock(), .random = random}, loop->uv());
   }
@@ -255,6 +260,7 @@ class EtcdEnvironment final : public StoreEnvironment {
 
   const std::string url_ = Etcd()->url(NextPrefix());
   std::mt19937_64 random_;
+  std::optional<EtcdQueue> queue_;
 };
 
 // One server for all tests; each test has a schema of its own.

@@ -12,6 +12,7 @@
 #include "tests/services/counter.h"
 #include "tests/services/service_test.h"
 #include "tests/support/etcd_cluster.h"
+#include "tests/support/etcd_queue.h"
 
 namespace holdfast::testing {
 namespace {
@@ -32,8 +33,11 @@ class EtcdFaults : public ::testing::Test {
   }
 
   std::unique_ptr<ServiceClient> Connect(const std::string& url) {
-    auto service = MakeEtcdService(
-        {.url = url, .clock = &loop_.clock(), .random = [this] { return random_(); }}, loop_.uv());
+    auto service = MakeEtcdService({.url = url,
+                                    .clock = &loop_.clock(),
+                                    .random = [this] { return random_(); },
+                                    .queue = &queue_},
+                                   loop_.uv());
     auto client = std::make_unique<ServiceClient>(&loop_, *std::move(service));
     EXPECT_TRUE(client->StartAndWait());
     return client;
@@ -46,6 +50,7 @@ class EtcdFaults : public ::testing::Test {
   }
 
   TestLoop loop_;
+  EtcdQueue queue_{&loop_};
   std::mt19937_64 random_{1};
   std::unique_ptr<EtcdCluster> cluster_;
   std::unique_ptr<ServiceClient> client_;

@@ -10,6 +10,7 @@
 #include "src/store/etcd/etcd_service.h"
 #include "tests/services/service_test.h"
 #include "tests/support/etcd_cluster.h"
+#include "tests/support/etcd_queue.h"
 #include "tests/support/fake_clocks.h"
 
 namespace holdfast::testing {
@@ -20,9 +21,11 @@ class EtcdLeases : public ::testing::Test {
   void SetUp() override {
     server_ = EtcdCluster::Start();
     ASSERT_NE(server_, nullptr) << "etcd did not start";
-    auto service = MakeEtcdService(
-        {.url = server_->url("test"), .clock = &clock_, .random = [this] { return random_(); }},
-        loop_.uv());
+    auto service = MakeEtcdService({.url = server_->url("test"),
+                                    .clock = &clock_,
+                                    .random = [this] { return random_(); },
+                                    .queue = &queue_},
+                                   loop_.uv());
     client_ = std::make_unique<ServiceClient>(&loop_, *std::move(service));
     ASSERT_TRUE(client_->StartAndWait());
   }
@@ -58,6 +61,7 @@ class EtcdLeases : public ::testing::Test {
   }
 
   TestLoop loop_;
+  EtcdQueue queue_{&loop_};
   FakeClock clock_;
   std::mt19937_64 random_{1};
   std::unique_ptr<EtcdCluster> server_;

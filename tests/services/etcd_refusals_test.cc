@@ -12,6 +12,7 @@
 #include "src/store/etcd/etcd_service.h"
 #include "tests/services/service_test.h"
 #include "tests/support/etcd_cluster.h"
+#include "tests/support/etcd_queue.h"
 #include "tests/support/redis_server.h"
 #include "tests/support/relay.h"
 
@@ -51,8 +52,11 @@ class EtcdRefusals : public ::testing::Test {
   }
 
   std::unique_ptr<ServiceClient> Make(const std::string& url) {
-    auto service = MakeEtcdService(
-        {.url = url, .clock = &loop_.clock(), .random = [this] { return random_(); }}, loop_.uv());
+    auto service = MakeEtcdService({.url = url,
+                                    .clock = &loop_.clock(),
+                                    .random = [this] { return random_(); },
+                                    .queue = &queue_},
+                                   loop_.uv());
     return std::make_unique<ServiceClient>(&loop_, *std::move(service));
   }
 
@@ -66,6 +70,7 @@ class EtcdRefusals : public ::testing::Test {
   }
 
   TestLoop loop_;
+  EtcdQueue queue_{&loop_};
   std::mt19937_64 random_{1};
   std::unique_ptr<EtcdCluster> server_;
 };

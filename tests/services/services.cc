@@ -9,6 +9,7 @@
 #include "src/store/zookeeper/zookeeper_service.h"
 #include "tests/services/service_test.h"
 #include "tests/support/etcd_cluster.h"
+#include "tests/support/etcd_queue.h"
 #include "tests/support/local_service.h"
 #include "tests/support/postgres_server.h"
 #include "tests/support/zookeeper_servers.h"
@@ -68,9 +69,11 @@ class EtcdEnvironment final : public ServiceEnvironment {
   }
 
   std::unique_ptr<versioned::RecordService> MakeService(TestLoop* loop) override {
+    if (!queue_.has_value()) queue_.emplace(loop);
     return *MakeEtcdService({.url = url_,
                              .clock = &loop->clock(),
                              .random = [this] { return random_(); },
+                             .queue = &*queue_,
                              .max_lease = kLongMaxLease},
                             loop->uv());
   }
@@ -78,6 +81,7 @@ class EtcdEnvironment final : public ServiceEnvironment {
  private:
   const std::string url_;
   std::mt19937_64 random_;
+  std::optional<EtcdQueue> queue_;
 };
 
 // One server for all tests; each has a schema of its own.

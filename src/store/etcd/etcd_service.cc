@@ -52,10 +52,6 @@ EtcdService::EtcdService(EtcdUrl url, const EtcdServiceOptions& options, uv_loop
 
 absl::Status EtcdService::Start(versioned::ServiceListener* listener) {
   listener_ = listener;
-  if (queue_ == nullptr) {
-    own_queue_ = OwnQueue::Start(loop_);
-    queue_ = own_queue_.get();
-  }
   completions_ = std::make_shared<Completions>(queue_, [this] { Flush(); });
   timer_ = new uv_timer_t;
   uv_timer_init(loop_, timer_);
@@ -81,7 +77,6 @@ void EtcdService::Stop() {
   }
   completions_->Stop();
   completions_.reset();
-  own_queue_.reset();
 }
 
 void EtcdService::Flush() {

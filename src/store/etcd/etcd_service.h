@@ -25,7 +25,7 @@ struct EtcdServiceOptions {
   std::string url;                   // src/store/etcd/etcd_url.h
   const Clock* clock = nullptr;      // must outlive the service
   std::function<uint64_t()> random;  // must differ between daemons, and cannot be foreseen
-  GrpcQueue* queue = nullptr;        // for its calls, must outlive them; null: one of its own
+  GrpcQueue* queue = nullptr;        // required; must outlive the service and its calls
   absl::Duration max_lease = {};     // the timeouts follow from it
 };
 

@@ -18,7 +18,6 @@
 #include "src/store/etcd/etcd_url.h"
 #include "src/store/etcd/key_names.h"
 #include "src/store/etcd/leases.h"
-#include "src/store/etcd/own_queue.h"
 #include "src/store/etcd/record_ages.h"
 #include "src/store/etcd/watches.h"
 #include "src/store/reconnector.h"
@@ -127,8 +126,7 @@ class EtcdService final : public versioned::RecordService, private Reconnector::
   uv_loop_t* const loop_;
   const std::string id_;  // of this service
   versioned::ServiceListener* listener_ = nullptr;
-  GrpcQueue* queue_;
-  OwnQueue::Ptr own_queue_;
+  GrpcQueue* const queue_;
   std::shared_ptr<Completions> completions_;
   uv_timer_t* timer_ = nullptr;  // freed by the loop after it was closed
 
