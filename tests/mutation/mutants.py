@@ -34,7 +34,7 @@ MUTANTS = [
      "CloseChannel(engine::StreamEnd::kFinished,"),
     ("drain-does-not-wait", DRAIN, "daemon.cc", "Drain{clock_.Now(), limit}", "Drain{clock_.Now(), absl::ZeroDuration()}"),
     ("drain-ignores-limit", DRAIN, "daemon.cc", "limit.value_or(options_.drain_limit)", "options_.drain_limit"),
-    ("upper-bound-promised", FLEET, "step.cc", "if (!view.moments.empty()) BackPromise", "if (false) BackPromise"),
+    ("upper-bound-promised", FLEET, "batch.cc", "if (!context.moments.empty()) BoundPromise", "if (false) BoundPromise"),
     ("drain-ends-grace", FLEET, "holds.cc", "std::max(turn_.abandoned_until, hold.lease_end)", "BootTime()"),
     ("late-resume", FLEET, "resumes.cc", "session->epochs.IsStale(presented)", "false"),
     ("unconfirmed-resume-frees", FLEET, "sessions.cc",
@@ -79,7 +79,7 @@ MUTANTS = [
     ("short-lease-limits-long", FLEET, "validity.cc", "lease_class_ == 0 && ", ""),
     ("pong-overpromises", FLEET, "lease_ends.cc", "first->end - received", "first->end - received + absl::Seconds(1)"),
     ("redlock-token-shrinks", FLEET, "votes.cc", "return OfQuorum(granted, 1, &Granted::token);", "return granted[0]->token;"),
-    ("grant-in-grace", SIM, "lock_table.cc", "if (now < grace_until_) return InGrace", "if (false) return InGrace"),
+    ("grant-in-grace", SIM, "lock_table_acquire.cc", "if (now < grace_until_) return InGrace", "if (false) return InGrace"),
     # The rules for choosing a daemon.
     ("stays-without-store", OUTAGES, "session_machine.cc", "return stream_.impaired && state_ !=", "return false && state_ !="),
     ("late-renewals-unreported", OUTAGES, "health_reports.cc", "!turn_.store_up || is_slow ?", "!turn_.store_up ?"),

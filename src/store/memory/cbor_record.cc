@@ -16,7 +16,7 @@ using nlohmann::json;
 // 1: exclusive holds only.
 constexpr int kLastFormat = 2;
 
-// Each answers false where the field is missing or of another type.
+// Each returns false if the field is missing or has another type.
 bool Read(const json& object, const char* field, SharedText& out) {
   const auto it = object.find(field);
   if (it == object.end() || !it->is_string()) return false;

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What daemons before record.proto wrote down: CBOR of a small object with a
-// format number. Read only.
+// Reads the record formats 1 and 2, which are CBOR objects. They are no longer written.
 #pragma once
 
 #include <optional>

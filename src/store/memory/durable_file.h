@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Small files that must be either the old or the new one, whatever happens.
+// File operations for the state directory that survive a machine crash: afterwards a file has
+// either its old or its new contents.
 #pragma once
 
 #include <initializer_list>
@@ -12,19 +13,18 @@
 
 namespace holdfast::memory {
 
-// Replaces folder/name, and returns only when that survives a crash of the
-// machine: a temporary file, fsync, rename, fsync of the folder.
+// Replaces folder/name atomically, and returns once that is on disk.
 absl::Status WriteDurably(const std::string& folder, const std::string& name,
                           absl::string_view content);
 
-// Makes a folder that only its owner can enter, and its parents where they are missing; on disk
-// when it returns. Answers whether it was made just now.
+// Creates a folder with mode 0700, and any missing parents. Returns whether it was created, once
+// that is on disk.
 absl::StatusOr<bool> MakeFolderDurably(const std::string& folder);
 
-// Whether a folder has no entries but those of `besides`. False where it cannot be listed.
+// Whether a folder has no entries other than `besides`. False if it cannot be listed.
 bool IsEmptyFolder(const std::string& folder, std::initializer_list<absl::string_view> besides);
 
-// The whole of a small file (at most 64 KiB); nullopt: there is none, or it cannot be read.
+// Reads up to 64 KiB of a file; nullopt if it is missing or unreadable.
 std::optional<std::string> ReadSmallFile(const std::string& path);
 
 }  // namespace holdfast::memory

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// Detects a damaged LMDB file before the daemon opens it.
 #pragma once
 
 #include <string>

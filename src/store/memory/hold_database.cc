@@ -29,10 +29,10 @@ absl::Status Failed(absl::string_view what, int code) {
 // No daemon lives long enough to get there.
 constexpr uint64_t kMaxRow = uint64_t{1} << 62;
 
-// Where LMDB lists the pages that it may use anew, by the transaction that freed them.
+// LMDB's table of reusable pages, by the transaction that freed them.
 constexpr MDB_dbi kFreeList = 0;
-// What a transaction that frees rows may need, and what a record of few holds: the pages from the
-// root to it, copied, and its own. A hold is below half a page.
+// The pages that a deleting transaction may need, and those for a record with few holds: its own,
+// and copies of the path from the root. A hold is smaller than half a page.
 constexpr size_t kPagesForFrees = 32;
 constexpr size_t kPagesOfOne = 4;
 // A key with more has a row for each.
@@ -67,12 +67,12 @@ int PutBytes(MDB_txn* txn, MDB_dbi dbi, uint64_t row, absl::string_view bytes) {
 int Delete(MDB_cursor* cursor, uint64_t row) {
   MDB_val key = Val(&row, sizeof row);
   const int code = mdb_cursor_get(cursor, &key, nullptr, MDB_SET);
-  // A row that a failed transaction was to write is known here only.
+  // The row may belong to a failed transaction, and so never have been written.
   if (code == MDB_NOTFOUND) return 0;
   return code != 0 ? code : mdb_cursor_del(cursor, 0);
 }
 
-// LMDB reads through a map of the file; a file that was cut short would end the process there.
+// LMDB maps the file, so reading a truncated one would crash the process.
 bool IsWhole(MDB_env* env, const std::string& path) {
   MDB_envinfo info{};
   MDB_stat stat{};
@@ -141,8 +141,7 @@ absl::Status HoldDatabase::ReadAll(absl::string_view boot_id, std::vector<NamedR
   MDB_val key{};
   MDB_val value{};
   bool marked = false;
-  absl::flat_hash_map<uint64_t, size_t>
-      in_parts;  // keys, by their row: where they are in `records`
+  absl::flat_hash_map<uint64_t, size_t> in_parts;  // indexes into `records`, by the key's row
   while ((code = mdb_cursor_get(raw, &key, &value, MDB_NEXT)) == 0) {
     uint64_t row = 0;
     if (key.mv_size != sizeof row) return Failed("a key", MDB_CORRUPTED);
@@ -162,7 +161,7 @@ absl::Status HoldDatabase::ReadAll(absl::string_view boot_id, std::vector<NamedR
       const Hold written = whole.record.holds.At(whole.record.holds.size() - 1);
       auto& parts = *rows_[whole.name].parts;
       parts.emplace(hold.hold_id, Rows::Part{row, written});
-      most_parts_ = std::max(most_parts_, parts.size());
+      max_parts_ = std::max(max_parts_, parts.size());
       continue;
     }
     const auto [rows, is_new] = rows_.try_emplace(named->name);
@@ -193,27 +192,27 @@ absl::Status HoldDatabase::TryWrite(const std::vector<Change>& changes) {
   const uint64_t first_new_row = next_row_;
   for (const Change& change : changes) Plan(change);
   const size_t wanted = PagesWanted();
-  // To end all holds of a key may take a copy of each page that they are on.
-  const bool has_room = wanted == 0 || HasPages(wanted + kPagesForFrees + most_parts_ / 2);
+  // Ending all holds of a key may copy each page that they are on.
+  const bool has_room = wanted == 0 || HasPages(wanted + kPagesForFrees + max_parts_ / 2);
   Txn txn;
   if (const int code = Begin(env_.get(), 0, txn); code != 0) return Failed("LMDB", code);
   MDB_cursor* cursor = nullptr;  // ends with the transaction
   if (const int code = mdb_cursor_open(txn.get(), dbi_, &cursor); code != 0) {
     return Failed("LMDB", code);
   }
-  // Backwards: to close a gap LMDB moves all that came into the page later.
+  // Deletes go backwards, because LMDB closes a gap by moving all later entries of the page.
   for (auto change = plan_.rbegin(); change != plan_.rend(); ++change) {
-    if (change->to != What::kNothing) continue;
+    if (change->to != Content::kNothing) continue;
     if (const int code = Delete(cursor, change->row); code != 0) return Failed("LMDB", code);
   }
   for (const RowChange& change : plan_) {
-    if (change.to == What::kNothing) continue;
-    if (!has_room && TakesRoom(txn.get(), change)) return Failed("LMDB", MDB_MAP_FULL);
+    if (change.to == Content::kNothing) continue;
+    if (!has_room && NeedsSpace(txn.get(), change)) return Failed("LMDB", MDB_MAP_FULL);
     const int code = Put(cursor, change, /*is_last=*/change.row >= first_new_row);
     if (code != 0) return Failed("LMDB", code);
   }
   if (const int code = mdb_txn_commit(txn.release()); code != 0) return Failed("LMDB", code);
-  for (const RowChange& change : plan_) Learn(change);
+  for (const RowChange& change : plan_) NoteWritten(change);
   return absl::OkStatus();
 }
 
@@ -223,10 +222,10 @@ void HoldDatabase::Plan(const Change& change) {
     if (it == rows_.end()) return;
     if (it->second.parts != nullptr) {
       for (const auto& [id, part] : *it->second.parts) {
-        plan_.push_back({part.row, What::kNothing, &change, part.written});
+        plan_.push_back({part.row, Content::kNothing, &change, part.written});
       }
     }
-    plan_.push_back({it->second.key, What::kNothing, &change, nullptr});
+    plan_.push_back({it->second.key, Content::kNothing, &change, nullptr});
     return;
   }
   if (it == rows_.end()) {
@@ -237,7 +236,7 @@ void HoldDatabase::Plan(const Change& change) {
   if (it->second.parts != nullptr || change.record->holds.size() > kHoldsInOneRow) {
     PlanParts(change, it->second);
   } else {
-    plan_.push_back({it->second.key, What::kWhole, &change, nullptr});
+    plan_.push_back({it->second.key, Content::kWhole, &change, nullptr});
   }
 }
 
@@ -245,7 +244,7 @@ void HoldDatabase::PlanParts(const Change& change, const Rows& rows) {
   static const absl::flat_hash_map<std::string, Rows::Part> kNone;
   const auto& parts = rows.parts != nullptr ? *rows.parts : kNone;
   const auto& holds = change.record->holds;
-  plan_.push_back({rows.key, What::kKeyWithoutHolds, &change, nullptr});
+  plan_.push_back({rows.key, Content::kKeyWithoutHolds, &change, nullptr});
   size_t known = 0;
   for (size_t i = 0; i < holds.size(); ++i) {
     const auto part = parts.find(holds[i].hold_id);
@@ -253,22 +252,22 @@ void HoldDatabase::PlanParts(const Change& change, const Rows& rows) {
     known += is_known ? 1 : 0;
     if (is_known && part->second.written == holds.At(i)) continue;
     const uint64_t row = is_known ? part->second.row : next_row_++;
-    plan_.push_back({row, What::kHold, &change, holds.At(i)});
+    plan_.push_back({row, Content::kHold, &change, holds.At(i)});
   }
   if (known == parts.size()) return;
   absl::flat_hash_set<absl::string_view> there;
   for (const table::HoldRecord& hold : holds) there.insert(hold.hold_id);
   for (const auto& [id, part] : parts) {
-    if (!there.contains(id)) plan_.push_back({part.row, What::kNothing, &change, part.written});
+    if (!there.contains(id)) plan_.push_back({part.row, Content::kNothing, &change, part.written});
   }
 }
 
 size_t HoldDatabase::PagesWanted() const {
   size_t wanted = 0;
   for (const RowChange& change : plan_) {
-    if (change.to == What::kHold) ++wanted;
-    if (change.to == What::kKeyWithoutHolds) wanted += kPagesOfOne;
-    if (change.to == What::kWhole) wanted += kPagesOfOne + change.of->record->holds.size() / 2;
+    if (change.to == Content::kHold) ++wanted;
+    if (change.to == Content::kKeyWithoutHolds) wanted += kPagesOfOne;
+    if (change.to == Content::kWhole) wanted += kPagesOfOne + change.of->record->holds.size() / 2;
   }
   return wanted;
 }
@@ -280,7 +279,7 @@ bool HoldDatabase::HasPages(size_t wanted) const {
   int file = -1;
   if (mdb_env_info(env_.get(), &info) != 0 || mdb_env_stat(env_.get(), &stat) != 0 ||
       mdb_env_get_fd(env_.get(), &file) != 0 || fstatvfs(file, &disk) != 0) {
-    return true;  // then the write itself will tell
+    return true;  // the write itself will fail if there is no space
   }
   const uint64_t in_map = info.me_mapsize / stat.ms_psize;
   const uint64_t used = info.me_last_pgno + 1;
@@ -288,8 +287,8 @@ bool HoldDatabase::HasPages(size_t wanted) const {
   uint64_t pages = std::min(in_map > used ? in_map - used : 0, on_disk);
   if (pages >= wanted) return true;
 
-  // Those that earlier transactions freed. What the last one freed can be had after the next only,
-  // which is small enough to do without, or is refused and tried in parts.
+  // Adds the pages that earlier transactions freed. Those of the last one become usable only after
+  // the next, which is either small enough without them, or is refused and retried in parts.
   Txn txn;
   MDB_cursor* raw = nullptr;
   if (Begin(env_.get(), MDB_RDONLY, txn) != 0) return true;
@@ -305,44 +304,45 @@ bool HoldDatabase::HasPages(size_t wanted) const {
   return pages >= wanted;
 }
 
-size_t HoldDatabase::Take(const RowChange& change) {
-  if (change.to == What::kHold) {
+size_t HoldDatabase::Encode(const RowChange& change) {
+  if (change.to == Content::kHold) {
     return encoder_.TakeHold(rows_.at(*change.of->name).key, *change.hold);
   }
-  if (change.to == What::kWhole) return encoder_.Take(*change.of->name, *change.of->record);
+  if (change.to == Content::kWhole) return encoder_.Take(*change.of->name, *change.of->record);
   return encoder_.TakeWithoutHolds(*change.of->name, *change.of->record);
 }
 
-bool HoldDatabase::TakesRoom(MDB_txn* txn, const RowChange& change) {
+bool HoldDatabase::NeedsSpace(MDB_txn* txn, const RowChange& change) {
   MDB_val key = Val(&change.row, sizeof change.row);
   MDB_val before{};
   if (mdb_get(txn, dbi_, &key, &before) != 0) return true;
-  // It grows by what a hold leaves behind, whose own row goes; a new hold is refused for its row.
-  if (change.to == What::kKeyWithoutHolds) return false;
-  return Take(change) > before.mv_size;
+  // This row grows only when a hold ends, whose own row is deleted. A new hold is refused for its
+  // own row.
+  if (change.to == Content::kKeyWithoutHolds) return false;
+  return Encode(change) > before.mv_size;
 }
 
 int HoldDatabase::Put(MDB_cursor* cursor, const RowChange& change, bool is_last) {
   MDB_val key = Val(&change.row, sizeof change.row);
-  MDB_val value = Val(nullptr, Take(change));
+  MDB_val value = Val(nullptr, Encode(change));
   const int code = mdb_cursor_put(cursor, &key, &value, MDB_RESERVE | (is_last ? MDB_APPEND : 0));
   if (code == 0) encoder_.WriteTo(value.mv_data);  // into the page that the transaction will write
   return code;
 }
 
-// What is written now.
-void HoldDatabase::Learn(const RowChange& change) {
-  if (change.to == What::kWhole) return;
+// Updates rows_ after a commit.
+void HoldDatabase::NoteWritten(const RowChange& change) {
+  if (change.to == Content::kWhole) return;
   if (change.of->record == nullptr) {
     if (change.hold == nullptr) rows_.erase(*change.of->name);
     return;
   }
   auto& parts = rows_.at(*change.of->name).parts;
-  if (change.to == What::kKeyWithoutHolds) {
+  if (change.to == Content::kKeyWithoutHolds) {
     if (parts == nullptr) parts = std::make_unique<absl::flat_hash_map<std::string, Rows::Part>>();
-  } else if (change.to == What::kHold) {
+  } else if (change.to == Content::kHold) {
     (*parts)[change.hold->hold_id] = {change.row, change.hold};
-    most_parts_ = std::max(most_parts_, parts->size());
+    max_parts_ = std::max(max_parts_, parts->size());
   } else {
     parts->erase(change.hold->hold_id);
   }

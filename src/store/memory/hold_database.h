@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The records of held keys in an LMDB file. Writes are transactions without
-// fsync: the page cache keeps them when the daemon is killed, and what a crash
-// of the machine leaves is not read again (state_folder.h), so nothing waits
-// for a disk. One thread, one process: the folder's lock sees to that.
+// Stores the records of held keys in an LMDB file. Transactions skip fsync, so no request waits for
+// the disk. The page cache keeps them if the daemon is killed. The file is marked with the boot id,
+// and is not read after a machine crash (state_folder.h). It never shrinks.
 //
-// The file is marked with the boot in which it was begun. It does not shrink.
+// Only one thread of one process may use it; the state directory's lock ensures that.
 #pragma once
 
 #include <lmdb.h>
@@ -28,29 +27,29 @@ namespace holdfast::memory {
 
 class HoldDatabase {
  public:
-  // The new state of a key; null: it is gone.
+  // The new state of a key. A null `record` deletes it.
   struct Change {
     const KeyName* name;
     const table::KeyRecord* record;
   };
 
-  // Begins an empty file in place of what is there.
+  // Creates an empty file, replacing any existing one.
   static absl::StatusOr<std::unique_ptr<HoldDatabase>> Create(const std::string& path,
                                                               absl::string_view boot_id,
                                                               size_t max_bytes);
-  // Reads the file of this boot. Any failure means that its records are not to be trusted.
+  // Reads a file that was written in this boot. After any failure, `records` must not be used.
   static absl::StatusOr<std::unique_ptr<HoldDatabase>> Load(const std::string& path,
                                                             absl::string_view boot_id,
                                                             size_t max_bytes,
                                                             std::vector<NamedRecord>* records);
 
-  // All of it or nothing. RESOURCE_EXHAUSTED where file or disk are full: what takes room is
-  // refused somewhat earlier than what frees it, which needs a few pages, too.
-  // On a full disk that is so only as far as the file has no holes: LMDB may count a page as free
-  // that was never written, and has then no room on the disk.
+  // Applies all changes or none. Returns RESOURCE_EXHAUSTED if the file or the disk is full. Writes
+  // that need space are refused a little earlier than those that free it, which need a few pages
+  // too. On a full disk that holds only if the file has no holes, because LMDB may count a page as
+  // free that was never written.
   absl::Status Write(const std::vector<Change>& changes);
 
-  // How many keys are written here.
+  // The number of stored keys.
   size_t size() const { return rows_.size(); }
 
  private:
@@ -65,48 +64,48 @@ class HoldDatabase {
                                                             size_t max_bytes);
 
   using Hold = std::shared_ptr<const table::HoldRecord>;
-  // Where a key is written. One that many hold has a row for each hold, so that a change costs what
-  // was changed.
+  // The rows of one key. A key with many holds has a row for each, so that a write costs only as
+  // much as what changed.
   struct Rows {
     struct Part {
       uint64_t row = 0;
-      Hold written;  // as it stands there
+      Hold written;  // the version in the file
     };
     uint64_t key = 0;
     std::unique_ptr<absl::flat_hash_map<std::string, Part>> parts;  // by hold id; null: one row
   };
-  enum class What { kWhole, kKeyWithoutHolds, kHold, kNothing };
+  enum class Content { kWhole, kKeyWithoutHolds, kHold, kNothing };
   struct RowChange {
     uint64_t row;
-    What to;
+    Content to;
     const Change* of;
-    Hold hold;  // that the row is, or was, about; null: the key
+    Hold hold;  // the row's hold, also if it is deleted; null for a key's row
   };
 
   absl::Status ReadAll(absl::string_view boot_id, std::vector<NamedRecord>* records);
-  // Says row by row what the change is.
+  // Adds the row changes for a key to plan_.
   void Plan(const Change& change);
   void PlanParts(const Change& change, const Rows& rows);
   size_t PagesWanted() const;
-  // Prepares the encoder; answers the bytes.
-  size_t Take(const RowChange& change);
-  // Answers LMDB's code. `is_last`: no row in the file has so high a number.
+  // Prepares the encoder, and returns the size in bytes.
+  size_t Encode(const RowChange& change);
+  // Returns LMDB's code. `is_last`: the row's number is above all in the file.
   int Put(MDB_cursor* cursor, const RowChange& change, bool is_last);
   // Whether a row is new, or has holds and is longer than before.
-  bool TakesRoom(MDB_txn* txn, const RowChange& change);
-  void Learn(const RowChange& change);
-  // Whether so many pages can be had, in the file or behind it.
+  bool NeedsSpace(MDB_txn* txn, const RowChange& change);
+  void NoteWritten(const RowChange& change);
+  // Whether that many pages are free in the file, or can be appended to it.
   bool HasPages(size_t wanted) const;
 
   const Env env_;
   const MDB_dbi dbi_;
-  // A name can be longer than an LMDB key: each key has a row number while it is held. Row 0 is the
-  // mark of the boot.
+  // A name can be longer than an LMDB key, so each key has a row number while it is held. Row 0 has
+  // the boot id.
   LargeMap<KeyName, Rows> rows_;
   uint64_t next_row_ = 1;
-  size_t most_parts_ = 0;              // that a key has had
-  std::vector<const KeyName*> added_;  // to rows_, for the write at work
-  std::vector<RowChange> plan_;        // of the write at work
+  size_t max_parts_ = 0;               // the most that any key has had
+  std::vector<const KeyName*> added_;  // keys that the running write added to rows_
+  std::vector<RowChange> plan_;        // of the running write
   RecordEncoder encoder_;
 };
 

@@ -1,4 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// The embedded store's directory (src/store/directory.h). There is only one daemon, so little has
+// to outlive the process: the history, in a file for each entry that is written without fsync and
+// never expires, and the last heartbeat, which the next process lists. Callbacks come from within
+// the call.
 #pragma once
 
 #include <map>
@@ -12,9 +17,6 @@
 
 namespace holdfast::memory {
 
-// The embedded store's directory. It has one daemon, so only the history outlives the process (a
-// file for each entry, written without fsync and never expired), and the last heartbeat, which the
-// next process lists. Callbacks come from within the call.
 class MemoryDirectory final : public Directory {
  public:
   // Without a `state_folder` the history is in memory too. `clock` outlives it.

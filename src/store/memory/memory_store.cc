@@ -22,43 +22,43 @@ namespace holdfast {
 namespace memory {
 namespace {
 
-// How many keys one turn of the loop frees because they are over: so many, and for each request
-// two, so that they do not pile up behind new ones.
+// How many expired keys one flush frees. It adds two for each request, so that expired keys cannot
+// pile up under load.
 constexpr size_t kSweepKeys = 256;
-constexpr size_t kMostSweptKeys = 1000;
-// In how many transactions where there is no room for one.
+constexpr size_t kMaxSweptKeys = 1000;
+// The number of transactions into which a sweep is split if it does not fit in one.
 constexpr size_t kSweepParts = 32;
-// The loop's timers stand still while the machine sleeps, so none is longer than that.
+// The loop's timers stop while the machine is suspended, so they are kept short.
 constexpr absl::Duration kLongestTimer = absl::Seconds(1);
 
-// So many in one turn are tried, and then no more of their kind: each costs a transaction or
-// several.
-constexpr size_t kRefusedTakes = 64;
-constexpr size_t kRefusedOthers = 256;
+// After this many refusals in one flush, further requests of the kind are refused untried, because
+// each try costs a transaction or several.
+constexpr size_t kMaxRefusedAcquires = 64;
+constexpr size_t kMaxRefusedOthers = 256;
 constexpr size_t kTriedTogether = 64;
 constexpr absl::Duration kWarningPause = absl::Minutes(1);
 
-// What came of a turn's requests, as far as it is written.
+// The results of a flush that have been written so far.
 struct Outcome {
-  // No room was found so often that it is not looked for again in this turn.
+  // Whether the request is refused untried, because so many have failed in this flush.
   bool IsHopeless(const StoreRequest& request) const {
     if (std::holds_alternative<AcquireOp>(request.op)) {
-      return refused_takes >= kRefusedTakes || refused_others >= kRefusedOthers;
+      return refused_acquires >= kMaxRefusedAcquires || refused_others >= kMaxRefusedOthers;
     }
-    return refused_others >= kRefusedOthers && ChangesAKey(request);
+    return refused_others >= kMaxRefusedOthers && ChangesAKey(request);
   }
   static bool ChangesAKey(const StoreRequest& request) {
     return std::holds_alternative<ReleaseOp>(request.op) ||
            std::holds_alternative<PassOnOp>(request.op) ||
            std::holds_alternative<RenewOp>(request.op) ||
            std::holds_alternative<ForceOp>(request.op) ||
-           std::holds_alternative<InspectOp>(request.op);  // drops what is over
+           std::holds_alternative<InspectOp>(request.op);  // it drops expired holds
   }
 
   std::vector<StoreReply> replies;
   std::vector<table::LockTable::Freed> freed;
   std::vector<KeyNews> news;
-  size_t refused_takes = 0;
+  size_t refused_acquires = 0;
   size_t refused_others = 0;
   std::string message;  // why the last one was refused
 };
@@ -101,16 +101,16 @@ class MemoryStore final : public Store, public table::TableObserver {
 
   absl::Status OpenFolder(FolderContents* contents);
   void BeforeChange(const KeyName& name, const table::KeyRecord* before) override;
-  std::optional<StoreReply> CarryOut(const StoreRequest& request, BootTime now, bool followed);
-  // All of them and their write as one, or (where they cannot be written) nothing.
-  absl::Status CarryOutTogether(Requests requests, BootTime now, size_t sweep_keys, Outcome& out);
+  std::optional<StoreReply> Apply(const StoreRequest& request, BootTime now, bool followed);
+  // Applies and writes all requests, or none if the write fails.
+  absl::Status ApplyAtomically(Requests requests, BootTime now, size_t sweep_keys, Outcome& out);
   bool SweepInParts(BootTime now, Outcome& out);
-  // In halves, so that those that cannot be written are refused alone.
-  void CarryOutWhatFits(Requests requests, BootTime now, Outcome& out);
-  // Writes what was carried out, or undoes it.
+  // Halves the requests until only those that cannot be written are refused.
+  void ApplyWhatFits(Requests requests, BootTime now, Outcome& out);
+  // Writes the applied changes, or undoes them if that fails.
   absl::Status Persist();
   void UndoChanges();
-  void MindGrace(BootTime now);
+  void EndGraceIfDue(BootTime now);
   void Announce(BootTime now);
   void ArmTimer(BootTime now);
 
@@ -119,22 +119,22 @@ class MemoryStore final : public Store, public table::TableObserver {
   MemoryDirectory directory_;
   uv_timer_t* timer_ = nullptr;  // freed by the loop after it was closed
   StoreListener* listener_ = nullptr;
-  std::unique_ptr<StateFolder> folder_;  // null: without
+  std::unique_ptr<StateFolder> folder_;  // null without a state directory
   std::unique_ptr<table::TokenCounter> tokens_;
   std::unique_ptr<table::LockTable> table_;
   std::vector<StoreRequest> pending_;
-  // What the keys that this batch changed were before it. In its order: what was taken together has
-  // its rows together.
+  // The previous records of the keys that this batch has changed. They are in the order of the
+  // changes, so keys that are acquired together get adjacent rows.
   std::vector<std::pair<KeyName, std::optional<table::KeyRecord>>> before_;
   absl::flat_hash_set<KeyName> changed_;  // those keys
   absl::flat_hash_set<KeyName> subscribed_;
-  std::string daemon_;  // of whoever has a place in line
+  std::string daemon_;  // this daemon's id in wait queues
   BootTime grace_until_;
   BootTime next_warning_;
   bool in_grace_ = false;
-  bool sweep_failed_ = false;         // try again with the next timer only
-  std::optional<std::string> story_;  // until kUp was announced
-  std::string aside_;                 // as FolderContents has it
+  bool sweep_failed_ = false;           // try again with the next timer only
+  std::optional<std::string> summary_;  // until kUp was announced
+  std::string wrong_type_note_;         // from FolderContents
 };
 
 absl::Status MemoryStore::Start(StoreListener* listener) {
@@ -142,7 +142,7 @@ absl::Status MemoryStore::Start(StoreListener* listener) {
   const BootTime now = options_.clock->Now();
   FolderContents contents;
   if (options_.folder.empty()) {
-    contents.story = "without a state directory";
+    contents.summary = "without a state directory";
     if (!options_.no_grace) contents.grace_until = now + options_.max_lease;
   } else if (absl::Status status = OpenFolder(&contents); !status.ok()) {
     return status;
@@ -158,12 +158,12 @@ absl::Status MemoryStore::Start(StoreListener* listener) {
   for (NamedRecord& named : contents.records) {
     table_->Restore(named.name, std::move(named.record));
   }
-  for (KeyName& name : contents.no_locks) table_->LeaveAlone(std::move(name));
+  for (KeyName& name : contents.wrong_type_keys) table_->MarkWrongType(std::move(name));
   grace_until_ = contents.grace_until;
   in_grace_ = grace_until_ > now;
   table_->SetGrace(grace_until_);
-  story_ = std::move(contents.story);
-  aside_ = std::move(contents.aside);
+  summary_ = std::move(contents.summary);
+  wrong_type_note_ = std::move(contents.wrong_type_note);
 
   timer_ = new uv_timer_t;
   uv_timer_init(loop_, timer_);
@@ -190,7 +190,7 @@ void MemoryStore::Stop() {
     uv_close(reinterpret_cast<uv_handle_t*>(timer_),
              [](uv_handle_t* handle) { delete reinterpret_cast<uv_timer_t*>(handle); });
     timer_ = nullptr;
-    // Gives back what is left of the range, so that tokens do not run ahead of the clock.
+    // Returns the rest of the reserved range, so that tokens do not run ahead of the clock.
     if (folder_ != nullptr && tokens_->last() > 0) {
       folder_->ReserveTokens(tokens_->last() + 1).IgnoreError();
     }
@@ -204,20 +204,20 @@ void MemoryStore::Flush() {
   const BootTime now = options_.clock->Now();
   // A reply or an event may make the listener submit more: that is the next batch.
   std::vector<StoreRequest> batch = std::exchange(pending_, {});
-  // Whoever stands in a line here is a waiter of this very daemon.
+  // All waiters belong to this daemon, which is alive.
   if (!daemon_.empty()) table_->Beat(daemon_, now);
   Outcome out;
   const size_t sweep_keys =
-      sweep_failed_ ? 0 : std::min(kSweepKeys + 2 * batch.size(), kMostSweptKeys);
-  if (!CarryOutTogether(batch, now, sweep_keys, out).ok()) {
+      sweep_failed_ ? 0 : std::min(kSweepKeys + 2 * batch.size(), kMaxSweptKeys);
+  if (!ApplyAtomically(batch, now, sweep_keys, out).ok()) {
     sweep_failed_ = !SweepInParts(now, out);
     for (Requests rest = batch; !rest.empty();) {
       const size_t some = std::min(rest.size(), kTriedTogether);
-      CarryOutWhatFits(rest.first(some), now, out);
+      ApplyWhatFits(rest.first(some), now, out);
       rest = rest.subspan(some);
     }
   }
-  MindGrace(now);
+  EndGraceIfDue(now);
   Announce(now);
   if (!out.replies.empty()) {
     const ToldTogether together(listener_);
@@ -236,22 +236,22 @@ void MemoryStore::Flush() {
     listener_->OnStoreEvent(std::move(event));
   }
   batch.clear();
-  if (pending_.empty()) pending_.swap(batch);  // for its memory
+  if (pending_.empty()) pending_.swap(batch);  // reuses the allocation
   ArmTimer(now);
 }
 
-// What is over makes room for the others, but freeing takes some, too.
+// Dropping expired keys makes space for the requests, but needs some too.
 bool MemoryStore::SweepInParts(BootTime now, Outcome& out) {
   for (size_t part = 0; part < kSweepParts && table_->NextExpiry() <= now; ++part) {
-    if (!CarryOutTogether({}, now, kSweepKeys / kSweepParts, out).ok()) return false;
+    if (!ApplyAtomically({}, now, kSweepKeys / kSweepParts, out).ok()) return false;
   }
   return true;
 }
 
-absl::Status MemoryStore::CarryOutTogether(Requests requests, BootTime now, size_t sweep_keys,
-                                           Outcome& out) {
-  const size_t answered = out.replies.size();
-  out.replies.reserve(answered + requests.size());
+absl::Status MemoryStore::ApplyAtomically(Requests requests, BootTime now, size_t sweep_keys,
+                                          Outcome& out) {
+  const size_t earlier_replies = out.replies.size();
+  out.replies.reserve(earlier_replies + requests.size());
   changed_.reserve(requests.size());
   for (size_t i = 0; i < requests.size(); ++i) {
     if (out.IsHopeless(requests[i])) {
@@ -260,7 +260,7 @@ absl::Status MemoryStore::CarryOutTogether(Requests requests, BootTime now, size
     }
     const bool followed = i + 1 < requests.size() && FollowsRelease(requests[i], requests[i + 1]) &&
                           !out.IsHopeless(requests[i + 1]);
-    if (auto reply = CarryOut(requests[i], now, followed)) out.replies.push_back(*std::move(reply));
+    if (auto reply = Apply(requests[i], now, followed)) out.replies.push_back(*std::move(reply));
   }
   table_->DropExpired(now, sweep_keys);
 
@@ -268,7 +268,8 @@ absl::Status MemoryStore::CarryOutTogether(Requests requests, BootTime now, size
   std::vector<table::LockTable::Freed> freed = table_->TakeFreed();
   std::vector<KeyNews> news = table_->news().Take();
   if (!status.ok()) {
-    out.replies.erase(out.replies.begin() + static_cast<ptrdiff_t>(answered), out.replies.end());
+    out.replies.erase(out.replies.begin() + static_cast<ptrdiff_t>(earlier_replies),
+                      out.replies.end());
     return status;
   }
   if (out.freed.empty()) out.freed.swap(freed);
@@ -277,17 +278,17 @@ absl::Status MemoryStore::CarryOutTogether(Requests requests, BootTime now, size
   return status;
 }
 
-void MemoryStore::CarryOutWhatFits(Requests requests, BootTime now, Outcome& out) {
-  const absl::Status status = CarryOutTogether(requests, now, /*sweep_keys=*/0, out);
+void MemoryStore::ApplyWhatFits(Requests requests, BootTime now, Outcome& out) {
+  const absl::Status status = ApplyAtomically(requests, now, /*sweep_keys=*/0, out);
   if (status.ok()) return;
   if (requests.size() > 1) {
     const size_t half = requests.size() / 2;
-    CarryOutWhatFits(requests.first(half), now, out);
-    CarryOutWhatFits(requests.subspan(half), now, out);
+    ApplyWhatFits(requests.first(half), now, out);
+    ApplyWhatFits(requests.subspan(half), now, out);
     return;
   }
-  const bool takes = std::holds_alternative<AcquireOp>(requests[0].op);
-  ++(takes ? out.refused_takes : out.refused_others);
+  const bool is_acquire = std::holds_alternative<AcquireOp>(requests[0].op);
+  ++(is_acquire ? out.refused_acquires : out.refused_others);
   out.message = std::string(status.message());
   if (options_.on_cannot_write && now >= next_warning_) {
     next_warning_ = now + kWarningPause;
@@ -296,8 +297,8 @@ void MemoryStore::CarryOutWhatFits(Requests requests, BootTime now, Outcome& out
   out.replies.push_back(Refusal(requests[0], out.message));
 }
 
-std::optional<StoreReply> MemoryStore::CarryOut(const StoreRequest& request, BootTime now,
-                                                bool followed) {
+std::optional<StoreReply> MemoryStore::Apply(const StoreRequest& request, BootTime now,
+                                             bool followed) {
   if (const auto* op = std::get_if<UnsubscribeOp>(&request.op)) {
     subscribed_.erase(op->name);
     return std::nullopt;
@@ -310,7 +311,8 @@ std::optional<StoreReply> MemoryStore::CarryOut(const StoreRequest& request, Boo
     table_->news().Tell(op->news);
     return std::nullopt;
   }
-  if (std::holds_alternative<ReclaimedOp>(request.op)) return std::nullopt;  // it forgets nothing
+  // It never loses data while it runs.
+  if (std::holds_alternative<ReclaimedOp>(request.op)) return std::nullopt;
   if (const auto* op = std::get_if<SubscribeOp>(&request.op)) subscribed_.insert(op->name);
   if (const auto* op = std::get_if<AcquireOp>(&request.op)) {
     if (daemon_.empty() && op->attempt() != nullptr) daemon_ = op->attempt()->place.daemon;
@@ -330,7 +332,7 @@ absl::Status MemoryStore::Persist() {
   changes.reserve(before_.size());
   for (const auto& [name, before] : before_) {
     const table::KeyRecord* const after = table_->Find(name);
-    if (after == nullptr && !before.has_value()) continue;  // came and went in this batch
+    if (after == nullptr && !before.has_value()) continue;  // acquired and released in this batch
     changes.push_back({.name = &name, .record = after});
   }
   absl::Status status = changes.empty() ? absl::OkStatus() : folder_->Write(changes);
@@ -344,31 +346,31 @@ void MemoryStore::UndoChanges() {
   for (auto& [name, before] : before_) table_->Restore(name, std::move(before));
 }
 
-void MemoryStore::MindGrace(BootTime now) {
-  if (!in_grace_ || now < grace_until_ || story_.has_value()) return;
+void MemoryStore::EndGraceIfDue(BootTime now) {
+  if (!in_grace_ || now < grace_until_ || summary_.has_value()) return;
   in_grace_ = false;
-  // Where that cannot be written, the next start waits once more for nothing.
+  // If this write fails, the next start merely has a needless grace period.
   if (folder_ != nullptr) folder_->EndGrace().IgnoreError();
   listener_->OnStoreEvent(Event(StoreEvent::Kind::kGrace, "the grace period has ended"));
 }
 
 void MemoryStore::Announce(BootTime now) {
-  if (!story_.has_value()) return;
-  listener_->OnStoreEvent(Event(StoreEvent::Kind::kUp, absl::StrCat(*story_, aside_)));
+  if (!summary_.has_value()) return;
+  listener_->OnStoreEvent(Event(StoreEvent::Kind::kUp, absl::StrCat(*summary_, wrong_type_note_)));
   if (in_grace_) {
-    StoreEvent grace = Event(StoreEvent::Kind::kGrace, *story_);
+    StoreEvent grace = Event(StoreEvent::Kind::kGrace, *summary_);
     grace.remaining = std::max(grace_until_ - now, absl::ZeroDuration());
     listener_->OnStoreEvent(std::move(grace));
   }
-  story_.reset();
+  summary_.reset();
 }
 
 void MemoryStore::ArmTimer(BootTime now) {
   absl::Duration delay = table_->NextExpiry() - now;
   if (sweep_failed_) delay = kLongestTimer;
   if (in_grace_) delay = std::min(delay, grace_until_ - now);
-  if (!pending_.empty() || story_.has_value()) delay = absl::ZeroDuration();
-  // A timer that is due at once goes off again before the loop comes to anything else.
+  if (!pending_.empty() || summary_.has_value()) delay = absl::ZeroDuration();
+  // libuv would run a timer with no delay again before it polls for I/O.
   constexpr absl::Duration kShortest = absl::Milliseconds(1);
   if (delay == absl::InfiniteDuration()) {
     uv_timer_stop(timer_);

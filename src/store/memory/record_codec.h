@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How a key's record is written down: record.proto, with a format number. The
-// CBOR of earlier daemons is read, too.
+// Encodes a key's record for the state directory (record.proto). It also decodes the earlier CBOR
+// formats.
 #pragma once
 
 #include <cstdint>
@@ -19,21 +19,21 @@ struct NamedRecord {
   KeyName name;
   table::KeyRecord record;
   bool in_parts = false;  // each of its holds has a row of its own
-  uint64_t part_of = 0;   // this is such a hold, of the key with that row; the rest is not said
+  uint64_t part_of = 0;   // for such a row: its key's row; only the hold is then set
 };
 
-// Writes one record after the other into memory of the caller's. Keeps what it allocated.
+// Encodes one record at a time into the caller's memory, and reuses its own allocations.
 class RecordEncoder {
  public:
   RecordEncoder();
   ~RecordEncoder();
 
-  // Takes a record, and answers how many bytes it has.
+  // Prepares a record, and returns its size in bytes.
   size_t Take(const KeyName& name, const table::KeyRecord& record);
-  // The same without its holds, and one of them.
+  // The same for a key without its holds, and for one hold.
   size_t TakeWithoutHolds(const KeyName& name, const table::KeyRecord& record);
   size_t TakeHold(uint64_t row_of_key, const table::HoldRecord& hold);
-  // Writes the one that was taken last.
+  // Writes the record that was prepared last.
   void WriteTo(void* bytes) const;
 
  private:
@@ -41,7 +41,7 @@ class RecordEncoder {
   const std::unique_ptr<Message> message_;
 };
 
-// nullopt where the bytes are no record. Its numbers may be anything.
+// nullopt if the bytes are not a record. Check its numbers with table::IsInRange().
 std::optional<NamedRecord> DecodeRecord(absl::string_view bytes);
 
 }  // namespace holdfast::memory

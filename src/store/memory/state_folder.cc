@@ -32,9 +32,9 @@ constexpr char kTokens[] = "tokens";
 constexpr char kHolds[] = "holds.lmdb";
 constexpr char kDamagedHolds[] = "holds.lmdb.damaged";
 constexpr char kLock[] = "lock";
-// That are named; the others are counted.
-constexpr size_t kKeysInStory = 10;
-// What a file system has at its root from the beginning.
+// Further keys are only counted.
+constexpr size_t kMaxKeysInNote = 10;
+// A new file system has this at its root.
 constexpr char kLostAndFound[] = "lost+found";
 
 std::optional<int64_t> Number(const json& object, const char* field) {
@@ -43,24 +43,24 @@ std::optional<int64_t> Number(const json& object, const char* field) {
   return it->get<int64_t>();
 }
 
-// What no store wrote is no lock.
-void SetAside(BootTime now, FolderContents* contents) {
-  const auto is_no_lock = [&](const NamedRecord& named) {
+// A record that no store could have written is not a lock.
+void SeparateWrongTypes(BootTime now, FolderContents* contents) {
+  const auto is_wrong_type = [&](const NamedRecord& named) {
     if (table::IsInRange(named.record, now)) return false;
-    contents->no_locks.push_back(named.name);
+    contents->wrong_type_keys.push_back(named.name);
     return true;
   };
-  std::erase_if(contents->records, is_no_lock);
+  std::erase_if(contents->records, is_wrong_type);
 }
 
-std::string StoryOf(const std::vector<KeyName>& no_locks) {
-  if (no_locks.empty()) return "";
-  std::string story = absl::StrCat("; the data under ", no_locks.size(),
-                                   " keys is not a lock, and was not modified: ");
-  for (size_t i = 0; i < no_locks.size() && i < kKeysInStory; ++i) {
-    absl::StrAppend(&story, i > 0 ? ", " : "", no_locks[i].ToString());
+std::string WrongTypeNote(const std::vector<KeyName>& wrong_type_keys) {
+  if (wrong_type_keys.empty()) return "";
+  std::string summary = absl::StrCat("; the data under ", wrong_type_keys.size(),
+                                     " keys is not a lock, and was not modified: ");
+  for (size_t i = 0; i < wrong_type_keys.size() && i < kMaxKeysInNote; ++i) {
+    absl::StrAppend(&summary, i > 0 ? ", " : "", wrong_type_keys[i].ToString());
   }
-  return no_locks.size() > kKeysInStory ? story + ", ..." : story;
+  return wrong_type_keys.size() > kMaxKeysInNote ? summary + ", ..." : summary;
 }
 
 absl::StatusOr<int> LockFolder(const std::string& folder) {
@@ -111,19 +111,19 @@ absl::StatusOr<std::unique_ptr<StateFolder>> StateFolder::Open(FolderOptions opt
   const absl::StatusOr<int> lock_fd = LockFolder(options.path);
   if (!lock_fd.ok()) return lock_fd.status();
   std::unique_ptr<StateFolder> folder(new StateFolder(std::move(options), *lock_fd, now));
-  // One that has the lock file only granted nothing: state.json comes before any grant.
+  // With only the lock file, nothing was granted: state.json is written before any grant.
   const bool empty = IsEmptyFolder(folder->options_.path, {kLock, kLostAndFound});
-  absl::Status status = empty ? folder->BeginAnew(*made, contents) : folder->GoOn(contents);
+  absl::Status status = empty ? folder->Initialize(*made, contents) : folder->Recover(contents);
   if (!status.ok()) return status;
   return folder;
 }
 
-absl::Status StateFolder::BeginAnew(bool made, FolderContents* contents) {
+absl::Status StateFolder::Initialize(bool made, FolderContents* contents) {
   const absl::string_view found =
       made ? "there was no state directory" : "the state directory was empty";
   const bool lost = options_.empty_means_lost && !options_.no_grace;
   if (lost) contents->grace_until = opened_at_ + options_.max_lease;
-  contents->story =
+  contents->summary =
       absl::StrCat(found, lost ? ": earlier locks may have been lost (--empty-state=grace)"
                                : ": starting as a new store");
   auto holds = HoldDatabase::Create(PathOf(kHolds), options_.boot_id, options_.max_bytes);
@@ -136,7 +136,7 @@ absl::Status StateFolder::BeginAnew(bool made, FolderContents* contents) {
                       .max_lease = options_.max_lease});
 }
 
-absl::Status StateFolder::GoOn(FolderContents* contents) {
+absl::Status StateFolder::Recover(FolderContents* contents) {
   Header found;
   absl::Status header_status = ReadHeader(&found);
   if (ReasonOf(header_status) == Reason::kUnsupported) return header_status;
@@ -146,7 +146,7 @@ absl::Status StateFolder::GoOn(FolderContents* contents) {
   const bool keep_holds = loss.empty();
   const std::string token_loss = ReadTokens(&contents->last_token);
   if (keep_holds) loss = token_loss;
-  SetAside(opened_at_, contents);
+  SeparateWrongTypes(opened_at_, contents);
   for (const NamedRecord& named : contents->records) {
     contents->last_token = std::max(contents->last_token, named.record.token);
   }
@@ -155,9 +155,10 @@ absl::Status StateFolder::GoOn(FolderContents* contents) {
   if (!options_.no_grace) {
     contents->grace_until = loss.empty() ? found.grace_until : opened_at_ + longest;
   }
-  contents->story = loss.empty() ? absl::StrCat(contents->records.size(), " keys restored") : loss;
-  contents->aside = StoryOf(contents->no_locks);
-  // A longer lease than ours may live on in what was kept, or behind a grace period.
+  contents->summary =
+      loss.empty() ? absl::StrCat(contents->records.size(), " keys restored") : loss;
+  contents->wrong_type_note = WrongTypeNote(contents->wrong_type_keys);
+  // A longer lease than ours may still be valid, in a restored hold or behind a grace period.
   const bool longer = !contents->records.empty() || contents->grace_until > opened_at_;
   absl::Status status = WriteHeader({.boot_id = options_.boot_id,
                                      .opened_at = opened_at_,
@@ -196,7 +197,7 @@ std::string StateFolder::ReadTokens(int64_t* last_token) const {
     *last_token = below - 1;
     return "";
   }
-  // Nothing was granted yet where no range was ever reserved.
+  // If no range was ever reserved, nothing was granted.
   if (access(PathOf(kTokens).c_str(), F_OK) != 0 && errno == ENOENT) return "";
   return "cannot read the reserved fencing tokens";
 }
@@ -225,7 +226,7 @@ absl::Status StateFolder::ReadHeader(Header* found) const {
   }
   found->boot_id = boot->get_ref<const std::string&>();
   found->opened_at = BootTime::FromNanos(*opened);
-  // None is longer than that when it begins, and this one did.
+  // No grace period is longer than this, and the stored one has already begun.
   found->grace_until = std::min(BootTime::FromNanos(*grace), opened_at_ + limits::kMaxMaxLease);
   found->max_lease =
       std::clamp(absl::Milliseconds(*lease), absl::ZeroDuration(), limits::kMaxMaxLease);

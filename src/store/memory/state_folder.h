@@ -1,23 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The folder in which the embedded store keeps what must outlive the daemon:
+// The state directory, in which the embedded store keeps what must outlive the daemon:
 //
-//   lock        flock'ed while a daemon uses the folder
-//   state.json  format, boot id, the longest lease, an unfinished grace period
+//   lock        flock'ed while a daemon uses the directory
+//   state.json  the format, the boot id, the longest lease, an unfinished grace period
 //   tokens      the end of the reserved range of fencing tokens
-//   holds.lmdb  what is held (hold_database.h)
+//   holds.lmdb  the held keys (hold_database.h)
 //
-// Deadlines are points on the boot clock, so holds are read back only in the
-// boot that wrote them; after another boot, and where something cannot be read,
-// they are forgotten, and a grace period takes their place. state.json is
-// written durably and before the holds file is begun anew, so a start that is
-// killed halfway leaves what the next start takes for a reason to wait.
+// Deadlines are on the boot clock, so holds are restored only in the boot that wrote them. After a
+// reboot, or if a file is unreadable, they are discarded and a grace period begins. state.json is
+// written durably before the holds file is recreated, so if a start is killed halfway, the next one
+// still has that grace period.
 //
-// No state at all, be it that there is no folder or an empty one, means that
-// nothing was ever granted here, or that something threw the folder away; only
-// the operator knows which, so FolderOptions::empty_means_lost says it.
+// A missing or empty directory is either new or was discarded. Only the operator knows which, and
+// says so with FolderOptions::empty_means_lost.
 //
-// Threading: none; one thread at a time. Calls block on the disk.
+// Not thread-safe. Calls block on the disk.
 #pragma once
 
 #include <cstdint>
@@ -33,16 +31,16 @@
 
 namespace holdfast::memory {
 
-// The folder is used by this store only; it is created (0700) where missing.
+// Only this store may use the directory. It is created with mode 0700 if it is missing.
 struct FolderOptions {
   std::string path;
   // The longest lease that this daemon grants.
   absl::Duration max_lease;
-  // Vouches that nobody holds: no grace period for what is not remembered.
+  // Skips the grace period: the operator vouches that no forgotten lock is in use.
   bool no_grace = false;
-  // No folder, or an empty one, may be one that a restart lost: it needs a grace period.
+  // A missing or empty directory starts a grace period.
   bool empty_means_lost = false;
-  // The running boot. Empty: unknown, which is never the same as before.
+  // The current boot id. Empty: unknown, which counts as a reboot.
   std::string boot_id;
   // How big holds.lmdb may grow.
   size_t max_bytes = size_t{4} << 30;
@@ -50,34 +48,34 @@ struct FolderOptions {
 
 // What a start finds.
 struct FolderContents {
-  std::vector<NamedRecord> records;  // may include holds that are over
-  std::vector<KeyName> no_locks;     // what is stored under these is to be left as it is
-  BootTime grace_until;              // in the past: none
-  int64_t last_token = 0;            // a lower bound for new ones
-  std::string story;                 // what was found and what that means, for the log
-  std::string aside;                 // and what is left as it is, to go after that; often empty
+  std::vector<NamedRecord> records;      // may include expired holds
+  std::vector<KeyName> wrong_type_keys;  // their data is not a lock, and must not be changed
+  BootTime grace_until;                  // in the past: none
+  int64_t last_token = 0;                // a lower bound for new ones
+  std::string summary;                   // for the log
+  std::string wrong_type_note;           // follows `summary`; usually empty
 };
 
-// The running boot's id, as the kernel says it; empty where it cannot be read.
+// The kernel's boot id; empty if it cannot be read.
 std::string ReadBootId();
 
 class StateFolder {
  public:
-  // Takes the folder and reads it. Fails where another daemon has it, where it
-  // cannot be made, read or written, and where its data has a newer format.
+  // Locks the directory and reads it. Fails if another daemon uses it, if it cannot be created,
+  // read or written, or if its format is too new.
   static absl::StatusOr<std::unique_ptr<StateFolder>> Open(FolderOptions options, BootTime now,
                                                            FolderContents* contents);
   ~StateFolder();
   StateFolder(const StateFolder&) = delete;
   StateFolder& operator=(const StateFolder&) = delete;
 
-  // Returns when it is on disk that tokens below `below` may have been given out.
+  // Records durably that tokens below `below` may have been issued.
   absl::Status ReserveTokens(int64_t below);
-  // Holds survive the end of the process when this has returned.
+  // Once it returns, the changes survive the end of the process.
   absl::Status Write(const std::vector<HoldDatabase::Change>& changes) {
     return holds_->Write(changes);
   }
-  // The grace period is over, so leases longer than this daemon's are, too.
+  // Records the end of the grace period. No lease longer than this daemon's can be valid then.
   absl::Status EndGrace();
 
  private:
@@ -85,15 +83,15 @@ class StateFolder {
 
   StateFolder(FolderOptions options, int lock_fd, BootTime now);
   std::string PathOf(const char* name) const;
-  // Sets `found`; kUnsupported where it is of a newer format, NOT_FOUND where it says nothing.
+  // Sets `found`. Returns kUnsupported for a newer format, and NOT_FOUND if it is missing or
+  // unreadable.
   absl::Status ReadHeader(Header* found) const;
   absl::Status WriteHeader(const Header& header) const;
-  // Empty: the holds were read. Otherwise why not.
+  // These two return why they failed, or an empty string.
   std::string LoadHolds(const Header& found, std::vector<NamedRecord>* records);
-  // Empty: read. Otherwise why not.
   std::string ReadTokens(int64_t* last_token) const;
-  absl::Status BeginAnew(bool made, FolderContents* contents);
-  absl::Status GoOn(FolderContents* contents);
+  absl::Status Initialize(bool made, FolderContents* contents);
+  absl::Status Recover(FolderContents* contents);
 
   const FolderOptions options_;
   const int lock_fd_;

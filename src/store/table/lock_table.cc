@@ -21,13 +21,13 @@ namespace {
 
 constexpr size_t kLatestNames = 2048;
 
-Result NoAnswer() { return Failure(StoreFailureKind::kOther, "this operation has no response"); }
+Result NoResponse() { return Failure(StoreFailureKind::kOther, "this operation has no response"); }
 
-Result NoLock() {
+Result WrongType() {
   return Failure(StoreFailureKind::kWrongType, "the data under the key is not a lock");
 }
 
-// The lock that is asked for; null: none, or its line only.
+// The key whose lock the operation uses; null if it uses none, or only a wait queue.
 template <typename Op>
 const KeyName* LockOf(const Op& op) {
   if constexpr (requires { op.hold; }) {
@@ -39,33 +39,29 @@ const KeyName* LockOf(const Op& op) {
   }
 }
 
-enum class Effect { kGivesBack, kUnchanged, kLeftToOthers };
+enum class Effect { kReleases, kUnchanged, kLeftToOthers };
 
 Effect EffectOn(const HoldRecord& hold, const ReleaseOp& op) {
   const bool known = Remembers(hold, op.op_id);
   if (op.kind == ReleaseKind::kOne) {
     const bool maybe_done = op.repeated && MayHaveForgotten(hold);
-    return known || maybe_done ? Effect::kUnchanged : Effect::kGivesBack;
+    return known || maybe_done ? Effect::kUnchanged : Effect::kReleases;
   }
-  if (op.kind == ReleaseKind::kAll) return Effect::kGivesBack;
+  if (op.kind == ReleaseKind::kAll) return Effect::kReleases;
   if (!known) return Effect::kUnchanged;
   if (hold.count == 1 && hold.epoch != kFixedEpoch && hold.hold_id != op.hold.hold_id)
     return Effect::kLeftToOthers;
-  return IsOf(hold, op.op_id, op.hold.hold_id) ? Effect::kGivesBack : Effect::kLeftToOthers;
+  return BelongsTo(hold, op.op_id, op.hold.hold_id) ? Effect::kReleases : Effect::kLeftToOthers;
 }
 
-// One count, which is not the last.
-void GiveOne(HoldRecord& hold, const ReleaseOp& op) {
+// Releases one count that is not the last.
+void ReleaseOneCount(HoldRecord& hold, const ReleaseOp& op) {
   --hold.count;
   if (op.kind == ReleaseKind::kUndo) {
     Forget(hold, op.op_id);
   } else {
     Remember(hold, op.op_id, hold.hold_id);
   }
-}
-
-bool HasOtherLimit(const KeyRecord& record, const AcquireOp& op) {
-  return CanJoin(record.mode, op.mode) && !Agrees(record, op.mode, op.limit);
 }
 
 KeyNews::Kind EndOfRelease(ReleaseKind kind) {
@@ -80,158 +76,28 @@ LockTable::LockTable(TokenSource* tokens, TableObserver* observer)
 
 StoreReply LockTable::Apply(const StoreRequest& request, BootTime now, bool followed) {
   followed_ = followed;
-  owed_ = std::exchange(owing_, false);
+  handoff_deferred_ = std::exchange(defers_handoff_, false);
   StoreReply reply;
   reply.id = request.id;
   reply.result = std::visit(
       [&](const auto& op) {
         const KeyName* const lock = LockOf(op);
-        const bool other = lock != nullptr && !no_locks_.empty() && no_locks_.contains(*lock);
-        return other ? NoLock() : Do(op, now);
+        const bool other =
+            lock != nullptr && !wrong_type_keys_.empty() && wrong_type_keys_.contains(*lock);
+        return other ? WrongType() : Do(op, now);
       },
       request.op);
   return reply;
 }
 
-Result LockTable::Do(const AcquireOp& op, BootTime now) {
-  if (!IsKnown(op.mode)) return Failure(StoreFailureKind::kOther, "unknown lock mode");
-  if (const auto* reclaim = op.as<operation::Reclaim>()) return Reclaim(op, *reclaim, now);
-  if (op.replays()) return Replay(op, now);
-  const operation::Attempt& attempt = *op.attempt();
-  if (!attempt.place.daemon.empty()) lines_.Beat(attempt.place.daemon, now);
-  Result result = Attempt(op, now);
-  if (auto* granted = std::get_if<Granted>(&result)) {
-    if (!granted->replayed) LeaveLine(op.hold.name, attempt, *granted, now);
-  } else if (std::holds_alternative<Busy>(result) || std::holds_alternative<InGrace>(result)) {
-    StandInLine(op, now);
-  }
-  if (auto* busy = std::get_if<Busy>(&result)) {
-    const KeyName& name = op.hold.name;
-    // What was released in front of it is not for it, after all.
-    const bool left = owed_ && Find(name) == nullptr && now >= grace_until_;
-    if (left) busy->handed_to = HandOn(name, now);
-    if (left && !busy->handed_to.empty()) busy->free_in = limits::kClaimTime;
-  }
-  return result;
-}
-
-const HoldRecord* LockTable::RaiseEpoch(KeyRecord* record, const HoldRef& ref, BootTime now) {
-  const HoldRecord* const found = FindHold(record, ref, /*any_id=*/true);
-  if (found == nullptr || found->epoch == ref.epoch) return found;
-  BeginChange(ref.name);
-  HoldRecord& hold = record->holds.Change(*found);
-  hold.epoch = ref.epoch;
-  EndChange(ref.name, now);
-  return &hold;
-}
-
-Result LockTable::Replay(const AcquireOp& op, BootTime now) {
-  KeyRecord* const record = Settle(op.hold.name, now);
-  const HoldRecord* const mine = RaiseEpoch(record, op.hold, now);
-  if (mine != nullptr && (Remembers(*mine, op.op_id) || mine->hold_id == op.hold.hold_id)) {
-    return GrantOf(*record, *mine, now, true);
-  }
-  return GoneFrom(record, op.hold.owner);
-}
-
-Result LockTable::Attempt(const AcquireOp& op, BootTime now) {
-  const HoldRef& ref = op.hold;
-  KeyRecord* const record = Settle(ref.name, now);
-  const HoldRecord* const mine = RaiseEpoch(record, ref, now);
-  if (mine == nullptr && IsSuperseded(record, ref)) return GoneFrom(record, ref.owner);
-  if (mine != nullptr && Remembers(*mine, op.op_id)) {
-    if (!IsOf(*mine, op.op_id, ref.hold_id)) {
-      BeginChange(ref.name);
-      HoldRecord& hold = record->holds.Change(*mine);
-      Share(hold, op.op_id);
-      EndChange(ref.name, now);
-      return GrantOf(*record, hold, now, true);
-    }
-    return GrantOf(*record, *mine, now, true);
-  }
-  if (CountOf(record, ref.owner) > 0) return TakeAgain(op, *record, mine, now);
-  return op.is<operation::Probe>() ? Probe(op, record, now) : Acquire(op, record, now);
-}
-
-Result LockTable::Probe(const AcquireOp& op, const KeyRecord* record, BootTime now) {
-  if (!IsHeld(record)) return Busy{};
-  if (HasOtherLimit(*record, op)) return ModeRefused{op.mode, record->limit};
-  return BusyOf(*record, op.mode, now);
-}
-
-Result LockTable::Acquire(const AcquireOp& op, KeyRecord* record, BootTime now) {
-  if (!IsHeld(record)) {
-    if (auto result = MindLine(op, record, now)) return *result;
-  }
-  if (record != nullptr) {
-    if (HasOtherLimit(*record, op)) return ModeRefused{op.mode, record->limit};
-    if (!HasRoom(*record, op.mode)) return BusyOf(*record, op.mode, now);
-    if (auto busy = YieldToEarlier(op, *record, now)) return *std::move(busy);
-  }
-  if (now < grace_until_) return InGrace{.remaining = grace_until_ - now};
-  return TakeNew(op, now);
-}
-
-Result LockTable::TakeAgain(const AcquireOp& op, KeyRecord& record, const HoldRecord* mine,
-                            BootTime now) {
-  const KeyName& name = op.hold.name;
-  if (op.attempt()->refuse_reentry) return ReentryRefused{};
-  if (!Agrees(record, op.mode, op.limit)) return ModeRefused{record.mode, record.limit};
-  if (CountOf(&record, op.hold.owner) >= limits::kMaxHoldCount) {
-    return Failure(StoreFailureKind::kLimit,
-                   "the owner has reached the maximum hold count for the key");
-  }
-  if (mine == nullptr) {
-    if (auto hindrance = Hindrance(&record, op)) return *hindrance;
-  }
-  BeginChange(name);
-  const bool is_new = mine == nullptr;
-  const int64_t number = NumberOf(record, op.hold.owner);
-  HoldRecord& hold = is_new ? record.holds.Add(NewHold(op, now)) : record.holds.Change(*mine);
-  if (is_new) hold.number = number;
-  Take(hold, op, now);
-  if (is_new && !op.attempt()->silent) news_.Granted(name, record, hold, now);
-  Granted granted = GrantOf(record, hold, now, false);
-  EndChange(name, now);
-  return granted;
-}
-
-Result LockTable::TakeNew(const AcquireOp& op, BootTime now) {
-  const KeyName& name = op.hold.name;
-  const KeyRecord* const held = Find(name);
-  if (auto hindrance = Hindrance(held, op)) return *hindrance;
-  const bool shares_token = held != nullptr && !RulesOf(op.mode).limited && IsHeld(held);
-  if (!shares_token && pinned_for_ > absl::ZeroDuration()) {
-    return Busy{.holders = {}, .free_in = pinned_for_};
-  }
-  const std::optional<int64_t> token = shares_token ? held->token : tokens_->Next();
-  if (!token.has_value()) {
-    return Failure(StoreFailureKind::kOutOfMemory, "no fencing token could be reserved");
-  }
-  // Where its expiry was noticed by this very request, there is nothing to wake for.
-  if (RulesOf(op.mode).alone && !freed_.empty() && freed_.back().name == name) freed_.pop_back();
-  KeyRecord& record = BeginChange(name);
-  record.mode = op.mode;
-  record.limit = op.limit;
-  HoldRecord& hold = record.holds.Add(NewHold(op, now));
-  (RulesOf(op.mode).limited ? hold.number : record.token) = *token;
-  record.token_is_open =
-      op.as<operation::Acquire>()->will_agree && ShareToken(op.mode) && !shares_token;
-  Take(hold, op, now);
-  if (!op.attempt()->silent) news_.Granted(name, record, hold, now);
-  Granted granted = GrantOf(record, hold, now, false);
-  EndChange(name, now);
-  return granted;
-}
-
 Result LockTable::Do(const ReleaseOp& op, BootTime now) {
   const HoldRef& ref = op.hold;
-  KeyRecord* const record = Settle(ref.name, now);
-  // Whose answer was lost does not know which hold it joined.
+  KeyRecord* const record = ExpireAndFind(ref.name, now);
+  // An acquire whose response was lost does not know which hold it reentered.
   const HoldRecord* const found = FindHold(record, ref, /*any_id=*/op.kind == ReleaseKind::kUndo);
   if (found == nullptr) return GoneFrom(record, ref.owner);
   const Effect effect = EffectOn(*found, op);
-  if (effect != Effect::kGivesBack) {
+  if (effect != Effect::kReleases) {
     Released as_it_was;
     as_it_was.owner_count = CountOf(record, ref.owner);
     as_it_was.hold_count = found->count;
@@ -240,7 +106,7 @@ Result LockTable::Do(const ReleaseOp& op, BootTime now) {
   }
 
   BeginChange(ref.name);
-  const size_t place = record->holds.PlaceOf(*found);
+  const size_t index = record->holds.IndexOf(*found);
   Released released;
   released.hold_count = op.kind == ReleaseKind::kAll ? 0 : found->count - 1;
   BootTime kept_until;
@@ -248,9 +114,9 @@ Result LockTable::Do(const ReleaseOp& op, BootTime now) {
     news_.Ended(EndOfRelease(op.kind), ref.name, *record, *found, LossReason::kSessionClosed);
     BootTime until = op.kind == ReleaseKind::kUndo ? BootTime() : found->min_until;
     if (op.kind == ReleaseKind::kAll) until = std::max(until, now + found->release_delay);
-    kept_until = EndHold(*record, place, until, now);
+    kept_until = EndHold(*record, index, until, now);
   } else {
-    GiveOne(record->holds.Change(place), op);
+    ReleaseOneCount(record->holds.Change(index), op);
   }
   released.owner_count = CountOf(record, ref.owner);
   const bool permit = RulesOf(record->mode).limited;
@@ -259,13 +125,13 @@ Result LockTable::Do(const ReleaseOp& op, BootTime now) {
     released.freed = released.kept_for == absl::ZeroDuration();
   }
   EndChange(ref.name, now, /*permit_freed=*/permit && released.freed);
-  owing_ = followed_ && Find(ref.name) == nullptr;
-  if (!followed_) HandOn(ref.name, released, now);
+  defers_handoff_ = followed_ && Find(ref.name) == nullptr;
+  if (!followed_) HandOff(ref.name, released, now);
   return released;
 }
 
 Result LockTable::Do(const RenewOp& op, BootTime now) {
-  KeyRecord* const record = Settle(op.hold.name, now);
+  KeyRecord* const record = ExpireAndFind(op.hold.name, now);
   const HoldRecord* const hold = FindHold(record, op.hold, /*any_id=*/false);
   if (hold == nullptr) return GoneFrom(record, op.hold.owner);
   const BootTime max_hold_end = hold->max_hold_end;
@@ -288,18 +154,18 @@ Result LockTable::Do(const RenewOp& op, BootTime now) {
 
 Result LockTable::Do(const ForceOp& op, BootTime now) {
   Forced forced;
-  KeyRecord* const record = Settle(op.name, now);
+  KeyRecord* const record = ExpireAndFind(op.name, now);
   if (record == nullptr) return forced;
-  const auto is_meant = [&](const HoldRecord& hold) {
+  const auto is_selected = [&](const HoldRecord& hold) {
     if (op.epoch.has_value() && hold.epoch > *op.epoch) return false;
     return op.hold_id.empty() || hold.hold_id == op.hold_id;
   };
-  forced.holders = HoldersOf(*record, limits::kMaxHoldersInAnswer, now, is_meant);
-  const bool shared = !std::all_of(record->holds.begin(), record->holds.end(), is_meant);
+  forced.holders = HoldersOf(*record, limits::kMaxHoldersInAnswer, now, is_selected);
+  const bool shared = !std::all_of(record->holds.begin(), record->holds.end(), is_selected);
   BeginChange(op.name);
   BootTime over = now;
   for (size_t i = 0; i < record->holds.size(); ++i) {
-    if (!is_meant(record->holds[i])) continue;
+    if (!is_selected(record->holds[i])) continue;
     HoldRecord& hold = record->holds.Change(i);
     forced.holds++;
     hold.deadline = std::min(hold.deadline, now + op.within);
@@ -309,10 +175,10 @@ Result LockTable::Do(const ForceOp& op, BootTime now) {
   }
   if (op.immediate) {
     for (const HoldRecord& hold : record->holds) {
-      if (!is_meant(hold)) continue;
+      if (!is_selected(hold)) continue;
       news_.Ended(KeyNews::Kind::kLost, op.name, *record, hold, LossReason::kForced);
     }
-    record->holds.RemoveIf(is_meant);
+    record->holds.RemoveIf(is_selected);
     if (op.hold_id.empty()) {
       record->kept_until = BootTime();
       record->kept_permits.clear();
@@ -329,10 +195,10 @@ Result LockTable::Do(const ForceOp& op, BootTime now) {
 }
 
 Result LockTable::Do(const InspectOp& op, BootTime now) {
-  const KeyRecord* const record = Settle(op.name, now);
+  const KeyRecord* const record = ExpireAndFind(op.name, now);
   KeyReport report = ReportOf(op.name, record != nullptr ? *record : KeyRecord(),
                               limits::kMaxHoldersInReport, now);
-  report.line = lines_.FirstOnes(op.name, limits::kMaxWaitersInReport, now);
+  report.line = lines_.FirstWaiters(op.name, limits::kMaxWaitersInReport, now);
   return report;
 }
 
@@ -340,7 +206,7 @@ Result LockTable::Do(const ListOp& op, BootTime now) {
   SortLatestNames();
   const std::string& start = std::max(op.prefix, op.cursor);
   auto it = names_.lower_bound(KeyName{op.ns, start});
-  if (it != names_.end() && it->key == op.cursor) ++it;  // the last one of the last page
+  if (it != names_.end() && it->key == op.cursor) ++it;  // it was on the previous page
   ListPage page;
   for (size_t seen = 0; it != names_.end() && it->ns == op.ns; ++it, ++seen) {
     if (!absl::StartsWith(it->key, op.prefix)) break;
@@ -359,15 +225,15 @@ Result LockTable::Do(const WatchOp& /*op*/, BootTime /*now*/) {
   return Subscribed{};
 }
 
-Result LockTable::Do(const UnsubscribeOp& /*op*/, BootTime /*now*/) { return NoAnswer(); }
-Result LockTable::Do(const UnwatchOp& /*op*/, BootTime /*now*/) { return NoAnswer(); }
-Result LockTable::Do(const TellOp& /*op*/, BootTime /*now*/) { return NoAnswer(); }
-Result LockTable::Do(const ReclaimedOp& /*op*/, BootTime /*now*/) { return NoAnswer(); }
+Result LockTable::Do(const UnsubscribeOp& /*op*/, BootTime /*now*/) { return NoResponse(); }
+Result LockTable::Do(const UnwatchOp& /*op*/, BootTime /*now*/) { return NoResponse(); }
+Result LockTable::Do(const TellOp& /*op*/, BootTime /*now*/) { return NoResponse(); }
+Result LockTable::Do(const ReclaimedOp& /*op*/, BootTime /*now*/) { return NoResponse(); }
 
 size_t LockTable::DropExpired(BootTime now, size_t max) {
   size_t keys = 0;
   for (; keys < max && NextExpiry() <= now; ++keys) {
-    Settle(KeyName(expiries_.begin()->second), now);
+    ExpireAndFind(KeyName(expiries_.begin()->second), now);
   }
   return keys;
 }
@@ -385,16 +251,16 @@ void LockTable::Restore(const KeyName& name, std::optional<KeyRecord> record) {
   const auto it = entries_.find(name);
   if (it != entries_.end()) {
     expiries_.erase({it->second->due, it->second->number});
-    kept_keys_ -= it->second->keeps_back ? 1 : 0;
+    kept_keys_ -= it->second->is_kept ? 1 : 0;
     Remove(it);
   }
   if (!record.has_value()) return;
-  Entry& entry = *Make(name).first;
+  Entry& entry = *FindOrAdd(name).first;
   entry.record = *std::move(record);
   Index(name, entry);
 }
 
-std::pair<LockTable::Entry*, bool> LockTable::Make(const KeyName& name) {
+std::pair<LockTable::Entry*, bool> LockTable::FindOrAdd(const KeyName& name) {
   const auto [it, is_new] = entries_.try_emplace(name);
   if (is_new) {
     it->second = std::make_unique<Entry>();
@@ -419,7 +285,7 @@ void LockTable::Remove(Entries::iterator at) {
   entries_.erase(at);
 }
 
-KeyRecord* LockTable::Settle(const KeyName& name, BootTime now) {
+KeyRecord* LockTable::ExpireAndFind(const KeyName& name, BootTime now) {
   const auto it = entries_.find(name);
   if (it == entries_.end()) return nullptr;
   if (it->second->due > now) return &it->second->record;
@@ -438,7 +304,7 @@ KeyRecord* LockTable::Settle(const KeyName& name, BootTime now) {
 }
 
 KeyRecord& LockTable::BeginChange(const KeyName& name) {
-  const auto [entry, is_new] = Make(name);
+  const auto [entry, is_new] = FindOrAdd(name);
   if (observer_ != nullptr) observer_->BeforeChange(name, is_new ? nullptr : &entry->record);
   if (!is_new) expiries_.erase({entry->due, entry->number});
   return entry->record;
@@ -450,29 +316,29 @@ void LockTable::EndChange(const KeyName& name, BootTime now, bool permit_freed) 
   const bool over = record.holds.empty() && record.kept_until <= now && record.kept_permits.empty();
   if (over || permit_freed) freed_.push_back({name, ""});
   if (over) {
-    kept_keys_ -= it->second->keeps_back ? 1 : 0;
+    kept_keys_ -= it->second->is_kept ? 1 : 0;
     Remove(it);
   } else {
     Index(name, *it->second);
   }
 }
 
-std::optional<StoreFailure> LockTable::Hindrance(const KeyRecord* record,
-                                                 const AcquireOp& op) const {
+std::optional<StoreFailure> LockTable::CheckHoldLimits(const KeyRecord* record,
+                                                       const AcquireOp& op) const {
   if (op.min_hold > absl::ZeroDuration() && kept_keys_ >= kMaxKeptKeys) {
     return Failure(StoreFailureKind::kLimit,
                    absl::StrCat("the store has reached its limit of ", kMaxKeptKeys,
                                 " keys in a minimum hold; retry later or without min_hold"));
   }
-  return record != nullptr ? table::Hindrance(*record, op.hold) : std::nullopt;
+  return record != nullptr ? table::CheckHoldLimits(*record, op.hold) : std::nullopt;
 }
 
 void LockTable::Index(const KeyName& name, Entry& entry) {
-  kept_keys_ -= entry.keeps_back ? 1 : 0;
-  entry.keeps_back = KeepsBack(entry.record);
-  kept_keys_ += entry.keeps_back ? 1 : 0;
+  kept_keys_ -= entry.is_kept ? 1 : 0;
+  entry.is_kept = CountsAsKept(entry.record);
+  kept_keys_ += entry.is_kept ? 1 : 0;
   entry.due = DueOf(entry.record);
-  expiries_.try_emplace(expiries_.end(), {entry.due, entry.number}, name);  // mostly the latest
+  expiries_.try_emplace(expiries_.end(), {entry.due, entry.number}, name);  // usually the latest
 }
 
 }  // namespace holdfast::table

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The lock table: every operation of src/base/store_types.h, carried out at
-// once in memory. It reads no clock and no file, so it is the reference of what
-// a store does, and the oracle of the simulations.
+// The lock rules: every operation of src/base/store_types.h, applied synchronously in memory. The
+// table reads no clock and no file. It is the reference for all stores and the oracle of the
+// simulations.
 //
 //   LockTable table(&tokens);
 //   StoreReply reply = table.Apply(request, now, followed);
-//   for (const LockTable::Freed& freed : table.TakeFreed()) ...   // wake who waits for it
+//   for (const LockTable::Freed& freed : table.TakeFreed()) ...   // wake the waiters
 //
-// Memory: one record per key that is held or kept back, and none for others. A
-// hold that is over is dropped when its key is touched, or by DropExpired.
+// A free key has no record. An expired hold is dropped when its key is next used, or by
+// DropExpired.
 //
-// Threading: none; one thread at a time. Time never goes back between calls.
+// Not thread-safe. `now` must never decrease between calls.
 #pragma once
 
 #include <cstdint>
@@ -26,22 +26,22 @@
 #include "src/base/clock.h"
 #include "src/base/large_map.h"
 #include "src/base/store_types.h"
-#include "src/store/table/key_lines.h"
+#include "src/store/table/event_buffer.h"
+#include "src/store/table/key_line.h"
 #include "src/store/table/lock_record.h"
-#include "src/store/table/news_desk.h"
 #include "src/store/table/token_source.h"
 
 namespace holdfast::table {
 
-// Hears of each change before it is made; `before` is null for a new record.
+// Is notified before each change of a record. `before` is null for a new record.
 class TableObserver {
  public:
   virtual ~TableObserver() = default;
   virtual void BeforeChange(const KeyName& name, const KeyRecord* before) = 0;
 };
 
-// A min_hold may keep a key for a day, with nobody there whom it could be counted for. So many keys
-// may be kept back, or held with one, before another is refused; what asks for none goes on.
+// A minimum hold can block a key for a day after its session has gone, so no session's quota bounds
+// it. Once this many keys have one or are otherwise blocked, acquires with `min_hold` are refused.
 inline constexpr size_t kMaxKeptKeys = 100'000;
 
 class LockTable {
@@ -49,47 +49,46 @@ class LockTable {
   // Both must outlive the table.
   explicit LockTable(TokenSource* tokens, TableObserver* observer = nullptr);
 
-  // Carries out any request that HasAnswer(). Subscriptions are the caller's
-  // business: SubscribeOp is answered Subscribed, and TakeFreed says who to wake.
-  // `followed`: the next request is in the same step (FollowsRelease).
+  // Applies any request that has a response. The caller manages subscriptions: SubscribeOp only
+  // returns Subscribed, and TakeFreed lists the keys whose waiters to wake. `followed`: the next
+  // request belongs to the same atomic step (FollowsRelease).
   StoreReply Apply(const StoreRequest& request, BootTime now, bool followed = false);
 
-  // The daemon lives. One that stands in a line has to say so every kDaemonBeat, or by an
-  // AcquireOp.
+  // Records a heartbeat. A daemon with waiters needs one every kDaemonBeat; an AcquireOp counts.
   void Beat(const SharedText& daemon, BootTime now) { lines_.Beat(daemon, now); }
 
-  // Before `until` no new ownership is granted (InGrace). What is held can be
-  // taken once more by its owner, renewed and released.
+  // Before `until`, a new ownership is refused with InGrace. Existing holds can still be reentered,
+  // renewed and released.
   void SetGrace(BootTime until) { grace_until_ = until; }
 
   // While `retry_in` is above zero, an acquire that needs a new token is Busy for that long.
   void SetPinned(absl::Duration retry_in) { pinned_for_ = retry_in; }
 
-  // Drops what is over, of at most `max` keys. Answers of how many.
+  // Drops the expired holds of at most `max` keys, and returns the number of keys.
   size_t DropExpired(BootTime now, size_t max);
-  // When DropExpired will find something; infinite: not before another change.
+  // When DropExpired next has work; infinite if nothing expires.
   BootTime NextExpiry() const;
 
-  // A key became free, or got room; for `daemon` alone where that is set.
+  // A key became free or has room for another owner. If `daemon` is set, it is reserved for it.
   struct Freed {
     KeyName name;
     SharedText daemon;
   };
-  // Those since the last call, in order.
+  // Returns the keys that were freed since the last call, in order.
   std::vector<Freed> TakeFreed() { return std::exchange(freed_, {}); }
 
-  // WatchOp opens it.
-  NewsDesk& news() { return news_; }
+  // The watch events. A WatchOp starts their collection.
+  EventBuffer& news() { return news_; }
 
-  // Who waits where. For whoever keeps the lines elsewhere.
+  // The wait queues, for a store that keeps them in its records.
   KeyLines& lines() { return lines_; }
 
-  // What is stored under the name, over or not; null: nothing.
+  // The record, including expired holds; null if there is none.
   const KeyRecord* Find(const KeyName& name) const;
-  // Something that is no lock is stored under the name: who asks for it is told so, and nothing
-  // is done with it.
-  void LeaveAlone(KeyName name) { no_locks_.insert(std::move(name)); }
-  // Sets or (nullopt) removes a record as it is. The observer is not told.
+  // The stored data under this name is not a lock. Requests for it fail with kWrongType, and do not
+  // change it.
+  void MarkWrongType(KeyName name) { wrong_type_keys_.insert(std::move(name)); }
+  // Replaces a record, or removes it if `record` is unset. The observer is not notified.
   void Restore(const KeyName& name, std::optional<KeyRecord> record);
 
   size_t size() const { return entries_.size(); }
@@ -99,10 +98,10 @@ class LockTable {
 
   struct Entry {
     KeyRecord record;
-    uint64_t number = 0;      // of the entries that there were
-    BootTime due;             // with it, its place in expiries_
-    bool keeps_back = false;  // and counted in kept_keys_
-    bool is_sorted = false;   // into names_
+    uint64_t number = 0;     // unique among all entries
+    BootTime due;            // with `number`, its key in expiries_
+    bool is_kept = false;    // it counts in kept_keys_
+    bool is_sorted = false;  // it is in names_
   };
   using Entries = LargeMap<KeyName, std::unique_ptr<Entry>>;
 
@@ -126,40 +125,42 @@ class LockTable {
   Result Replay(const AcquireOp& op, BootTime now);  // and a TakeOver
   Result Reclaim(const AcquireOp& op, const operation::Reclaim& reclaim, BootTime now);
 
-  // The owner's hold in this session, raised to the epoch of `ref`; null: there is none to reach.
+  // Returns the owner's hold in this session, raised to the epoch of `ref`. Null if there is none,
+  // or its epoch is greater.
   const HoldRecord* RaiseEpoch(KeyRecord* record, const HoldRef& ref, BootTime now);
-  // Answers a retry or a re-entry, and leaves the rest to Acquire or Probe. It does not touch the
+  // Handles a retry or a reentry, and leaves the rest to Acquire or Probe. It does not change the
   // wait queue.
   Result Attempt(const AcquireOp& op, BootTime now);
-  void LeaveLine(const KeyName& name, const operation::Attempt& attempt, Granted& granted,
-                 BootTime now);
-  void StandInLine(const AcquireOp& op, BootTime now);
-  // What is to be done before a request for a key that nobody holds: nullopt where it may be taken.
-  std::optional<Result> MindLine(const AcquireOp& op, KeyRecord*& record, BootTime now);
+  void Dequeue(const KeyName& name, const operation::Attempt& attempt, Granted& granted,
+               BootTime now);
+  void Enqueue(const AcquireOp& op, BootTime now);
+  // For a key without holders: Busy if a waiter must go first, or nullopt to go on. Ends a
+  // reservation for the requesting daemon.
+  std::optional<Result> CheckReservation(const AcquireOp& op, KeyRecord*& record, BootTime now);
   // For a request that has room beside the holders: Busy if another waiter must go first.
   std::optional<Busy> YieldToEarlier(const AcquireOp& op, const KeyRecord& record, BootTime now);
-  // The key is wholly free: keeps it for the first in line. Answers of that daemon; empty:
-  // nobody's.
-  SharedText HandOn(const KeyName& name, BootTime now);
-  void HandOn(const KeyName& name, Released& released, BootTime now);
-  // The key was kept for a daemon, and is free now.
+  // Reserves a free key for the first waiter. Returns its daemon, or an empty string if there is
+  // none.
+  SharedText HandOff(const KeyName& name, BootTime now);
+  void HandOff(const KeyName& name, Released& released, BootTime now);
+  // Frees a key that was reserved for a daemon.
   void EndReservation(const KeyName& name, BootTime now);
-  Result TakeAgain(const AcquireOp& op, KeyRecord& record, const HoldRecord* mine, BootTime now);
-  // For an owner who holds nothing of the key: alone, or beside others.
-  Result TakeNew(const AcquireOp& op, BootTime now);
+  Result Reenter(const AcquireOp& op, KeyRecord& record, const HoldRecord* mine, BootTime now);
+  // Grants the key to a new owner, alone or beside others.
+  Result GrantNew(const AcquireOp& op, BootTime now);
 
-  // Drops what is over of a key; null where nothing is left.
-  KeyRecord* Settle(const KeyName& name, BootTime now);
-  // Around each change of a record: tells the observer; puts it in its place
-  // among the expiries, or removes it when nothing is left of it.
+  // Drops the key's expired holds and returns its record; null if nothing is left.
+  KeyRecord* ExpireAndFind(const KeyName& name, BootTime now);
+  // BeginChange and EndChange surround each change of a record. They notify the observer, update
+  // the expiry index, and remove a record that has become empty.
   KeyRecord& BeginChange(const KeyName& name);
-  // And whether it is new.
-  std::pair<Entry*, bool> Make(const KeyName& name);
+  // Also returns whether the entry is new.
+  std::pair<Entry*, bool> FindOrAdd(const KeyName& name);
   void SortLatestNames();
   void Remove(Entries::iterator at);
   void EndChange(const KeyName& name, BootTime now, bool permit_freed = false);
   void Index(const KeyName& name, Entry& entry);
-  std::optional<StoreFailure> Hindrance(const KeyRecord* record, const AcquireOp& op) const;
+  std::optional<StoreFailure> CheckHoldLimits(const KeyRecord* record, const AcquireOp& op) const;
 
   TokenSource* const tokens_;
   TableObserver* const observer_;
@@ -167,19 +168,19 @@ class LockTable {
   absl::Duration pinned_for_;
   Entries entries_;
   uint64_t last_number_ = 0;
-  // Of the entries, for List. The latest are not sorted in yet: most are gone before that is done.
+  // The sorted keys, for ListOp. New keys are added in batches, because most are gone by then.
   absl::btree_set<KeyName> names_;
   std::vector<KeyName> latest_names_;
-  // One for each entry. By number, because many end at the same moment, and names are long.
+  // One for each entry. The number breaks ties, which are common, more cheaply than the name.
   absl::btree_map<std::pair<BootTime, uint64_t>, KeyName> expiries_;
-  absl::flat_hash_set<KeyName> no_locks_;
+  absl::flat_hash_set<KeyName> wrong_type_keys_;
   KeyLines lines_;
   size_t kept_keys_ = 0;
-  bool followed_ = false;  // the request at work is
-  bool owing_ = false;     // it released the key wholly for the next,
-  bool owed_ = false;      // which is this
+  bool followed_ = false;          // the argument of the running Apply()
+  bool defers_handoff_ = false;    // this request freed a key that the next one acquires
+  bool handoff_deferred_ = false;  // the previous request did so
   std::vector<Freed> freed_;
-  NewsDesk news_;
+  EventBuffer news_;
 };
 
 }  // namespace holdfast::table

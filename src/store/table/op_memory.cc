@@ -26,8 +26,7 @@ bool IsShared(const HoldRecord& hold, const SharedText& op_id) {
   return other != nullptr && other->attempt.empty();
 }
 
-// The oldest one, but for those that several were told of: they count on it, and its first attempt
-// may still undo it.
+// Shared ops go last: other attempts rely on them, and their first attempt may still send an undo.
 void ForgetOldest(HoldRecord& hold) {
   auto oldest = std::find_if(hold.ops.begin(), hold.ops.end(),
                              [&](const SharedText& op_id) { return !IsShared(hold, op_id); });
@@ -56,7 +55,7 @@ void Forget(HoldRecord& hold, const SharedText& op_id) {
   std::find(hold.ops.begin(), hold.ops.end(), op_id)->clear();
 }
 
-bool IsOf(const HoldRecord& hold, const SharedText& op_id, const SharedText& attempt) {
+bool BelongsTo(const HoldRecord& hold, const SharedText& op_id, const SharedText& attempt) {
   if (!hold.session.empty()) return true;
   if (IsShared(hold, op_id)) return false;
   const OpOfAttempt* const other = FindOther(hold, op_id);

@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The ops that a hold remembers, and whose they are. A session's are known to its daemon only, and
-// are whoever's asks; that of a bare lease is one attempt's, which has a hold id of its own, until
-// another is told of it, too.
+// A hold remembers the ids of its latest commands ("ops"), so that a retry is not counted twice and
+// an acquire whose response was lost can be undone.
+//
+// A session's commands all go through its own daemon, so any attempt may undo them. A sessionless
+// command may be retried at another daemon, with another hold id. Its op belongs to the attempt
+// that ran it. Once a second attempt has received the result, the op is shared and cannot be
+// undone.
 #pragma once
 
 #include <string>
@@ -14,19 +18,19 @@ namespace holdfast::table {
 
 bool Remembers(const HoldRecord& hold, const SharedText& op_id);
 
-// Whether an op that is not remembered may have been all the same.
+// Whether the list is full, so that an op may have run although it is not remembered.
 bool MayHaveForgotten(const HoldRecord& hold);
 
 void Remember(HoldRecord& hold, const SharedText& op_id, const SharedText& attempt);
 
-// It is undone. It keeps its place, so that MayHaveForgotten() stays true.
+// Marks the op as undone. It keeps its slot, so that MayHaveForgotten() stays true.
 void Forget(HoldRecord& hold, const SharedText& op_id);
 
-// Of an op that is remembered: whether only that attempt was told of it. The hold's own id stands
-// for whichever it was: by that a grant is named once it was told.
-bool IsOf(const HoldRecord& hold, const SharedText& op_id, const SharedText& attempt);
+// Whether only this attempt has received the result of a remembered op. The hold's own id matches
+// any op that is not shared, because a client names its grant by that id.
+bool BelongsTo(const HoldRecord& hold, const SharedText& op_id, const SharedText& attempt);
 
-// Another attempt is told of it.
+// Records that another attempt has received the result.
 void Share(HoldRecord& hold, const SharedText& op_id);
 
 // Records why a hold of a resumable session was revoked, for the daemon at which it is resumed. The

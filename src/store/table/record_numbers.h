@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Numbers of a record that was read may be anything. What is out of range makes
-// no lock; nothing else may be done with such a record than to leave it alone.
+// Validates a decoded record, whose numbers may be corrupt or foreign. A record with a number out
+// of range is not a lock, and the store must leave it unchanged.
 #pragma once
 
 #include <cstdint>
@@ -11,11 +11,11 @@
 
 namespace holdfast::table {
 
-// A number that does not fit becomes one that is not in range.
+// An invalid number becomes a value that IsInRange() rejects.
 uint32_t CountFrom(int64_t number);
 Mode ModeFrom(int64_t number);
 
-// Whether a store can have written this by `now`.
+// Whether a store could have written this record by `now`.
 bool IsInRange(const KeyRecord& record, BootTime now);
 
 }  // namespace holdfast::table

@@ -27,11 +27,11 @@ int64_t TokenOf(const KeyRecord& record, const HoldRecord& hold) {
 }  // namespace
 
 std::vector<HolderState> HoldersOf(const KeyRecord& record, size_t max, BootTime now,
-                                   const std::function<bool(const HoldRecord&)>& is_meant) {
+                                   const std::function<bool(const HoldRecord&)>& is_selected) {
   std::vector<const HoldRecord*> live;
   live.reserve(record.holds.size());
   for (const HoldRecord& hold : record.holds) {
-    if (hold.deadline > now && (is_meant == nullptr || is_meant(hold))) live.push_back(&hold);
+    if (hold.deadline > now && (is_selected == nullptr || is_selected(hold))) live.push_back(&hold);
   }
   if (live.size() > max) {
     const auto ends_first = [](const HoldRecord* a, const HoldRecord* b) {
@@ -51,7 +51,7 @@ StoreFailure Failure(StoreFailureKind kind, std::string message) {
   return {.kind = kind, .maybe_applied = false, .message = std::move(message)};
 }
 
-std::optional<StoreFailure> Hindrance(const KeyRecord& record, const HoldRef& hold) {
+std::optional<StoreFailure> CheckHoldLimits(const KeyRecord& record, const HoldRef& hold) {
   size_t owners = 0;
   bool used = false;
   for (const HoldRecord& other : record.holds) {
@@ -100,15 +100,15 @@ int64_t NumberOf(const KeyRecord& record, const SharedText& owner) {
 
 bool IsHeld(const KeyRecord* record) { return record != nullptr && !record->holds.empty(); }
 
-BootTime EndHold(KeyRecord& record, size_t place, BootTime kept, BootTime now) {
-  const SharedText owner = record.holds[place].owner;
-  record.holds.Remove(place);
+BootTime EndHold(KeyRecord& record, size_t index, BootTime kept, BootTime now) {
+  const SharedText owner = record.holds[index].owner;
+  record.holds.Remove(index);
   if (!RulesOf(record.mode).limited) {
     record.kept_until = std::max(record.kept_until, kept);
     return record.kept_until;
   }
-  // The same permit, which the owner has by others. Which of them has what is kept is the same in
-  // all stores.
+  // If the owner has the same permit through other holds, one of them inherits the delay. Every
+  // store picks the same one.
   size_t heir = record.holds.size();
   for (size_t i = 0; i < record.holds.size(); ++i) {
     if (record.holds[i].owner != owner) continue;
@@ -133,16 +133,16 @@ bool HasRoom(const KeyRecord& record, Mode mode) {
          (!RulesOf(mode).limited || PermitsTaken(record) < record.limit);
 }
 
-bool Agrees(const KeyRecord& record, Mode mode, uint32_t limit) {
+bool CanReenterAs(const KeyRecord& record, Mode mode, uint32_t limit) {
   return CanReenter(record.mode, mode) && (!RulesOf(mode).limited || record.limit == limit);
 }
 
 bool HasRoomFor(const KeyRecord& record, const AcquireOp& reclaimed) {
-  // Another hold of its session's is one that has ended since.
+  // Another hold of the same session must have ended since.
   if (FindHold(&record, reclaimed.hold, /*any_id=*/true) != nullptr) return false;
   const bool same_limit = !RulesOf(reclaimed.mode).limited || record.limit == reclaimed.limit;
   if (CountOf(&record, reclaimed.hold.owner) > 0) {
-    return Agrees(record, reclaimed.mode, reclaimed.limit);
+    return CanReenterAs(record, reclaimed.mode, reclaimed.limit);
   }
   // Nobody knows which of the stored permits have ended, so a reclaim may overfill a semaphore.
   return same_limit && CanJoin(record.mode, reclaimed.mode) && !record.token_is_open;
@@ -173,7 +173,7 @@ BootTime Prolonged(const HoldRecord& hold, absl::Duration lease, BootTime now) {
   return std::max(hold.deadline, std::min(now + lease, hold.max_hold_end));
 }
 
-void Take(HoldRecord& hold, const AcquireOp& op, BootTime now) {
+void AddCount(HoldRecord& hold, const AcquireOp& op, BootTime now) {
   hold.count += 1;
   hold.deadline = Prolonged(hold, op.lease, now);
   Remember(hold, op.op_id, op.hold.hold_id);
@@ -204,7 +204,7 @@ Busy BusyOf(const KeyRecord& record, Mode mode, BootTime now) {
     first = std::min(first, at);
     last = std::max(last, at);
   };
-  // An owner has a permit until the last of his holds is over.
+  // An owner has a permit until its last hold has ended.
   absl::flat_hash_map<absl::string_view, BootTime> owners;
   for (const HoldRecord& hold : record.holds) {
     BootTime& end = owners[hold.owner];
@@ -251,7 +251,7 @@ BootTime DueOf(const KeyRecord& record) {
   return due;
 }
 
-bool KeepsBack(const KeyRecord& record) {
+bool CountsAsKept(const KeyRecord& record) {
   return record.holds.empty() ||
          std::any_of(record.holds.begin(), record.holds.end(),
                      [](const HoldRecord& hold) { return hold.min_until > hold.granted_at; });

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What one key's record means: who may hold beside whom, what an end leaves
-// behind, what is answered. Pure functions; the lock table says what happens when.
+// Pure functions on one key's record: which holds are compatible, what an ended hold leaves behind,
+// and how responses are built. The lock table decides when to call them.
 #pragma once
 
 #include <functional>
@@ -17,68 +17,71 @@ namespace holdfast::table {
 
 StoreFailure Failure(StoreFailureKind kind, std::string message);
 
-// Why the key cannot get this hold as well, if it cannot.
-std::optional<StoreFailure> Hindrance(const KeyRecord& record, const HoldRef& hold);
+// Returns a failure if the key or the owner has too many holds, or the hold id is in use.
+std::optional<StoreFailure> CheckHoldLimits(const KeyRecord& record, const HoldRef& hold);
 
 // The hold that `ref` may change: one of its own epoch, or else of a smaller one.
 const HoldRecord* FindHold(const KeyRecord* record, const HoldRef& ref, bool any_id);
 // Whether the owner holds the key in this session under a greater epoch.
 bool IsSuperseded(const KeyRecord* record, const HoldRef& ref);
+// The owner's hold count, over all its sessions.
 uint32_t CountOf(const KeyRecord* record, const SharedText& owner);
 
-// Of the permit that the owner holds.
+// The token of the owner's permit; 0 if it has none.
 int64_t NumberOf(const KeyRecord& record, const SharedText& owner);
 
 bool IsHeld(const KeyRecord* record);
 
-// The hold at that place is over; until `kept` what it held is kept back. Answers until when that
-// is so in all.
-BootTime EndHold(KeyRecord& record, size_t place, BootTime kept, BootTime now);
+// Removes a hold, whose key or permit stays blocked until `kept`. Returns until when it is blocked,
+// counting earlier holds too.
+BootTime EndHold(KeyRecord& record, size_t index, BootTime kept, BootTime now);
 
-// When the hold's part of the key can be free without a release.
+// When the hold's key or permit becomes free if it is never released.
 BootTime EndOf(const HoldRecord& hold);
 
-// Whether an owner who holds nothing of the key can take it in this mode.
+// Whether a new owner can join in this mode.
 bool HasRoom(const KeyRecord& record, Mode mode);
 
-// Whether an owner who holds the key so can take it once more in this mode.
-bool Agrees(const KeyRecord& record, Mode mode, uint32_t limit);
+// Whether a current owner can reenter with this mode and limit.
+bool CanReenterAs(const KeyRecord& record, Mode mode, uint32_t limit);
 
-// Whether a hold that is reclaimed can stand beside what is there.
+// Whether a reclaimed hold is compatible with the stored ones.
 bool HasRoomFor(const KeyRecord& record, const AcquireOp& reclaimed);
 
-// The greatest of those under which the key is held; 0: it is not.
+// The greatest token among the holds; 0 if there are none.
 int64_t NewestToken(const KeyRecord& record);
 
-// Without a count yet.
+// Its count is 0 until AddCount().
 HoldRecord NewHold(const AcquireOp& op, BootTime now);
 
-// The deadline that a lease from now on gives: never before the one that is there, nor past max
-// hold.
+// The deadline after a renewal: never earlier than the current one, and never past the max hold.
 BootTime Prolonged(const HoldRecord& hold, absl::Duration lease, BootTime now);
 
-// One count more, and at least this lease.
-void Take(HoldRecord& hold, const AcquireOp& op, BootTime now);
+// Increments the hold count, extends the lease and remembers the op.
+void AddCount(HoldRecord& hold, const AcquireOp& op, BootTime now);
 
 HoldGone GoneFrom(const KeyRecord* record, const SharedText& owner);
 
 Granted GrantOf(const KeyRecord& record, const HoldRecord& hold, BootTime now, bool replayed);
 
-// For people.
+// For reports and Busy responses.
 HolderState StateOf(const KeyRecord& record, const HoldRecord& hold, BootTime now);
 
-// Of those that are meant (null: all) and live; of more than `max` those whose leases end first.
+// The unexpired holds that `is_selected` accepts (null: all). If there are more than `max`, those
+// whose leases end first.
 std::vector<HolderState> HoldersOf(
     const KeyRecord& record, size_t max, BootTime now,
-    const std::function<bool(const HoldRecord&)>& is_meant = nullptr);
+    const std::function<bool(const HoldRecord&)>& is_selected = nullptr);
 
 Busy BusyOf(const KeyRecord& record, Mode mode, BootTime now);
 
 KeyReport ReportOf(const KeyName& name, const KeyRecord& record, size_t max_holders, BootTime now);
 
+// When the next part of the record expires.
 BootTime DueOf(const KeyRecord& record);
 
-// Whether the key may stay taken for longer than anybody works under it.
-bool KeepsBack(const KeyRecord& record);
+// Whether the key counts towards kMaxKeptKeys: it has a minimum hold, or is blocked without a
+// holder.
+bool CountsAsKept(const KeyRecord& record);
 
 }  // namespace holdfast::table

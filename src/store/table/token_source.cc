@@ -9,7 +9,7 @@
 namespace holdfast::table {
 namespace {
 
-// A minute of the wall clock: reserving costs an fsync, which may take a while.
+// One minute of the wall clock, because each reservation costs an fsync.
 constexpr int64_t kTokensPerRange = int64_t{60'000} * limits::kTokensPerMilli;
 
 }  // namespace

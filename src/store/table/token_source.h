@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where fencing tokens come from: max(last + 1, milliseconds since 2024 x 4096).
-// The wall clock lets them grow over a loss of all data, the count when the
-// clock stands still or is set back.
+// Fencing tokens for the lock table. TokenCounter returns max(last + 1, milliseconds since 2024 x
+// 4096). The wall clock keeps tokens increasing after a loss of all data, and the counter does if
+// the clock stalls or is set back.
 #pragma once
 
 #include <algorithm>
@@ -18,22 +18,20 @@ namespace holdfast::table {
 class TokenSource {
  public:
   virtual ~TokenSource() = default;
-  // Greater than every token before; nullopt where none can be had that surely is.
+  // Returns a token greater than all earlier ones, or nullopt if that cannot be guaranteed.
   virtual std::optional<int64_t> Next() = 0;
-  // That token was given out before this source knew of it.
+  // Reports a token that was issued elsewhere. Later ones will be greater.
   virtual void NoteUsed(int64_t token) = 0;
 };
 
-// Counts as said above, and has ranges reserved before it gives any token of
-// them out: whoever reserves them writes them down, so that the next life
-// begins after the last one that this life may have used.
+// Reserves a range of tokens durably before it issues any of them, so that a restarted daemon can
+// begin above every token that it may have used.
 class TokenCounter final : public TokenSource {
  public:
-  // Notes durably that tokens below `below` may be given out.
+  // Records durably that tokens below `below` may be issued.
   using Reserve = std::function<absl::Status(int64_t below)>;
 
-  // `last`: no token up to it is given out. Without `reserve` ranges need no noting.
-  // `wall_clock` must outlive the counter.
+  // All tokens will be greater than `last`. `reserve` may be null. `wall_clock` must outlive it.
   TokenCounter(const WallClock* wall_clock, int64_t last, Reserve reserve = nullptr);
 
   std::optional<int64_t> Next() override;

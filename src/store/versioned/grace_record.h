@@ -33,7 +33,7 @@ class GraceRecord {
   void NoteLoss();
   // On each new connection. Calls `done` once the record is known, unless the connection breaks.
   void Watch(std::function<void()> done);
-  // Of either record.
+  // Call it for the grace record and for the start record.
   void OnRecordChanged(const KeyName& name, const Snapshot& record);
   // Ends the grace period for all daemons.
   void End();

@@ -11,11 +11,11 @@ namespace holdfast::versioned {
 
 void KeyWatch::Begin(const WatchOp& op, OnReply on_reply) {
   if (std::ranges::count(watches_, op) == 0) watches_.push_back(op);
-  worker_.set_watched_here(watches_);
+  runner_.set_watched_here(watches_);
   Register([this, op, on_reply = std::move(on_reply)](const Reply& reply) {
     if (reply.kind != Reply::Kind::kFailed && std::ranges::count(watches_, op) > 0) {
       listening_ = true;
-      if (looked_through_.insert(op).second) LookThrough(op, "");
+      if (scanned_.insert(op).second) Scan(op, "");
     }
     on_reply(reply);
   });
@@ -27,9 +27,9 @@ void KeyWatch::End(const UnwatchOp& op) {
     service_->Unlisten();
     return Reset();
   }
-  std::erase_if(looked_through_, [&](const WatchOp& watch) { return op.Ends(watch); });
-  worker_.set_watched_here(watches_);
-  desks_.StopLookingAfter(watches_);
+  std::erase_if(scanned_, [&](const WatchOp& watch) { return op.Ends(watch); });
+  runner_.set_watched_here(watches_);
+  entries_.StopTracking(watches_);
   Register([](const Reply& /*reply*/) {});
 }
 
@@ -64,26 +64,26 @@ void KeyWatch::OnRegistered(BootTime sent) {
 void KeyWatch::Reset() {
   listening_ = read_failed_ = false;
   watches_.clear();
-  worker_.set_watched_here({});
-  looked_through_.clear();
-  desks_.StopLookingAfter();
+  runner_.set_watched_here({});
+  scanned_.clear();
+  entries_.StopTracking();
 }
 
 void KeyWatch::CatchUp() {
   if (!listening_) return;
-  for (const WatchOp& watch : watches_) LookThrough(watch, "");
-  outlet_.Emit({StoreEvent::Kind::kNewsMissed, {}, {}, "watch events may have been missed"});
+  for (const WatchOp& watch : watches_) Scan(watch, "");
+  notifier_.Emit({StoreEvent::Kind::kNewsMissed, {}, {}, "watch events may have been missed"});
 }
 
 void KeyWatch::OnNews(const std::string& news, int64_t revision) {
   if (!listening_) return;
   for (KeyNews& one : DecodeNews(news, revision)) {
-    if (!worker_.IsWatchedHere(one.name)) continue;
-    LookOutFor(one);
+    if (!runner_.IsWatchedHere(one.name)) continue;
+    UpdateTracking(one);
     StoreEvent event;
     event.kind = StoreEvent::Kind::kNews;
     event.news = std::make_shared<const KeyNews>(std::move(one));
-    outlet_.Emit(std::move(event));
+    notifier_.Emit(std::move(event));
   }
 }
 
@@ -94,46 +94,46 @@ void KeyWatch::KeepListening(BootTime now) {
   Register([](const Reply& /*reply*/) {});  // the next refresh makes up for a failure
 }
 
-void KeyWatch::LookThrough(const WatchOp& op, const std::string& cursor) {
+void KeyWatch::Scan(const WatchOp& op, const std::string& cursor) {
   if (op.exact) {
     const KeyName name{op.ns, op.prefix};
     return service_->Read(name, [this, op, name](const Reply& reply) {
       read_failed_ = read_failed_ || reply.kind == Reply::Kind::kFailed;
-      if (reply.kind == Reply::Kind::kFailed || !looked_through_.contains(op)) return;
-      if (reply.now.version.exists() && desks_.can_look_after_more()) Track(name, reply.now);
+      if (reply.kind == Reply::Kind::kFailed || !scanned_.contains(op)) return;
+      if (reply.now.version.exists() && entries_.can_track_more()) Track(name, reply.now);
     });
   }
   service_->List(op.ns, op.prefix, cursor, [this, op](const Page& page) {
     read_failed_ = read_failed_ || page.failed;
-    if (page.failed || !looked_through_.contains(op)) return;
+    if (page.failed || !scanned_.contains(op)) return;
     for (const auto& [name, snapshot] : page.records) {
-      if (!desks_.can_look_after_more()) return;
+      if (!entries_.can_track_more()) return;
       Track(name, snapshot);
     }
-    if (!page.next_cursor.empty()) LookThrough(op, page.next_cursor);
+    if (!page.next_cursor.empty()) Scan(op, page.next_cursor);
   });
 }
 
 void KeyWatch::Track(const KeyName& name, const Snapshot& snapshot) {
-  Desk& desk = desks_.DeskOf(name);
-  desks_.LookAfter(desk);
-  if (!desk.idle()) return;
-  worker_.Learn(desk, snapshot);
-  desks_.PutAside(desk);
+  KeyEntry& entry = entries_.FindOrAdd(name);
+  entries_.Track(entry);
+  if (!entry.idle()) return;
+  runner_.Learn(entry, snapshot);
+  entries_.KeepOrForget(entry);
 }
 
-void KeyWatch::LookOutFor(const KeyNews& news) {
-  Desk* const found = desks_.Find(news.name);
+void KeyWatch::UpdateTracking(const KeyNews& news) {
+  KeyEntry* const found = entries_.Find(news.name);
   if (news.kind == KeyNews::Kind::kGranted) {
-    if (found != nullptr && found->looked_after) return;
-    if (!desks_.can_look_after_more()) return;
-    Desk& desk = desks_.DeskOf(news.name);
-    desks_.LookAfter(desk);
-    if (desk.idle()) desks_.SetAlarm(desk, std::min(desk.alarm, clock_->Now() + news.lease));
+    if (found != nullptr && found->tracked) return;
+    if (!entries_.can_track_more()) return;
+    KeyEntry& entry = entries_.FindOrAdd(news.name);
+    entries_.Track(entry);
+    if (entry.idle()) entries_.SetAlarm(entry, std::min(entry.alarm, clock_->Now() + news.lease));
   } else if (news.kind != KeyNews::Kind::kWaiting && found != nullptr) {
-    Desk& desk = *found;
-    const bool for_that_only = desk.looked_after && desk.granted.empty() && !desk.subscribed;
-    if (for_that_only && desk.idle() && RulesOf(news.mode).alone) desks_.Forget(desk);
+    KeyEntry& entry = *found;
+    const bool only_tracked = entry.tracked && entry.granted.empty() && !entry.subscribed;
+    if (only_tracked && entry.idle() && RulesOf(news.mode).alone) entries_.Forget(entry);
   }
 }
 

@@ -1,25 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Serves watches. The service delivers the events that daemons publish. Nobody publishes the expiry
-// of a dead daemon's hold, so the keys that are seen held are also checked at their deadlines.
+// Serves clients' watches. The service delivers the events that daemons publish. No daemon
+// publishes the expiry of a dead daemon's hold, so watched keys that are held are also checked at
+// their deadlines.
 #pragma once
 
 #include <set>
 #include <string>
 #include <vector>
 
-#include "src/store/versioned/desk_worker.h"
+#include "src/store/versioned/request_runner.h"
 
 namespace holdfast::versioned {
 
 class KeyWatch {
  public:
   // Everything outlives it.
-  KeyWatch(RecordService* service, Desks* desks, DeskWorker* worker, Outlet* outlet,
+  KeyWatch(RecordService* service, KeyEntries* entries, RequestRunner* runner, Notifier* notifier,
            const Clock* clock)
-      : service_(service), desks_(*desks), worker_(*worker), outlet_(*outlet), clock_(clock) {}
+      : service_(service),
+        entries_(*entries),
+        runner_(*runner),
+        notifier_(*notifier),
+        clock_(clock) {}
 
-  // Answered once the service has registered the watch.
+  // Responds once the service has registered the watch.
   void Begin(const WatchOp& op, OnReply on_reply);
   void End(const UnwatchOp& op);
   // The service has forgotten all watches.
@@ -29,6 +34,7 @@ class KeyWatch {
   void OnNews(const std::string& news, int64_t revision);
 
   BootTime next_refresh() const { return listening_ ? next_listen_ : BootTime::Infinite(); }
+  // Renews the registration if that is due.
   void KeepListening(BootTime now);
 
  private:
@@ -36,22 +42,23 @@ class KeyWatch {
   void Register(OnReply on_reply);
   void SendRegistration();
   void OnRegistered(BootTime sent);
-  void LookThrough(const WatchOp& op, const std::string& cursor);
+  // Reads the records that the watch covers, and tracks them.
+  void Scan(const WatchOp& op, const std::string& cursor);
   // Follows a record that predates the watch, so that the expiry of its holds is reported.
   void Track(const KeyName& name, const Snapshot& snapshot);
-  void LookOutFor(const KeyNews& news);
+  void UpdateTracking(const KeyNews& news);
 
   RecordService* const service_;
-  Desks& desks_;
-  DeskWorker& worker_;
-  Outlet& outlet_;
+  KeyEntries& entries_;
+  RequestRunner& runner_;
+  Notifier& notifier_;
   const Clock* const clock_;
   bool listening_ = false;
   bool read_failed_ = false;  // so some holds are not followed
   BootTime next_listen_;
   BootTime registered_until_;
   std::vector<WatchOp> watches_;
-  std::set<WatchOp> looked_through_;
+  std::set<WatchOp> scanned_;
   bool registering_ = false;
   std::vector<OnReply> to_register_;
 };

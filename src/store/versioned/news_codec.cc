@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "src/store/table/record_numbers.h"
+#include "src/store/versioned/batch_tokens.h"
 #include "src/store/versioned/state.pb.h"
-#include "src/store/versioned/step_tokens.h"
 
 namespace holdfast::versioned {
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What those who watch are told, as it goes through the service (state.proto).
+// Encodes watch events for their way through the service to other daemons (state.proto).
 #pragma once
 
 #include <cstdint>
@@ -13,8 +13,7 @@
 namespace holdfast::versioned {
 
 std::string EncodeNews(const std::vector<KeyNews>& news);
-// Leaves out what this daemon does not understand. `revision` is that of the write that they came
-// with.
+// Skips events that this release does not understand. `revision` is that of their write.
 std::vector<KeyNews> DecodeNews(absl::string_view bytes, int64_t revision);
 
 }  // namespace holdfast::versioned

@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// The store's directory (src/store/directory.h), kept as records of a RecordService. Each table is
+// a namespace that no client can name.
 #pragma once
 
 #include <deque>
@@ -13,7 +16,6 @@
 
 namespace holdfast::versioned {
 
-// The directory as records of a RecordService. A table is a namespace that no client can name.
 class RecordDirectory final : public Directory {
  public:
   // `service` outlives it.

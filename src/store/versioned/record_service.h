@@ -1,31 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the store over versioned records (versioned_store.h) needs of a service such as ZooKeeper,
-// etcd or PostgreSQL: a record for each key, written only where nobody else wrote since it was
-// read. What the records say is the store's business, and so are all rules of locks.
+// The interface between the versioned store (versioned_store.h) and a service such as etcd,
+// ZooKeeper or PostgreSQL. The service keeps one opaque record for each key and changes it by
+// compare-and-swap. The store owns the contents of the records and all lock rules.
 //
-//   service->Commit({.name = name, .expected = seen.version, .value = "..."}, [](Reply reply)
-//   {...});
+// A service guarantees:
+//  * Atomic: a Change is applied in full if the record has the expected version, and otherwise not
+//    at all. No two states of a record have the same version, even if it was removed in between.
+//  * Linearizable: a response was true at some moment between the request and the response.
+//  * Durable: after kDone, the record survives any server failure until `keep` has passed.
+//  * Fenced: after OnServiceUp, no request from an earlier connection takes effect.
+//  * Ordered events: the watch events ("news") of a Change are published atomically with it. They
+//    arrive in the order of each record's writes, and before those of any request that is made
+//    after the response. If some are lost, OnNewsMissed is called instead.
 //
-// A service promises:
-//  * Atomic: a Change is carried out wholly where the record has the expected version, else not at
-//    all. No two states of a record, over its removal too, have the same version.
-//  * Linearizable: an answer is true of some moment between the request and the answer.
-//  * Durable: what was answered kDone is not forgotten, whichever servers fail, before `keep` is
-//  over.
-//  * Fenced: once OnServiceUp was called, nothing that was in flight before is carried out any
-//  more.
-//  * News of a Change are published in the same step with it. They come in the order of each
-//    record's steps, and what is asked for after an answer comes after what that had published.
-//    Some may be lost: then OnNewsMissed comes in their place.
+// Each request gets one response, never from within the call. When a connection breaks, the
+// requests in flight get kFailed and then OnServiceDown is called. Later requests get kUnreachable
+// at once.
 //
-// Each request is answered once, never from within the call that asks; after OnServiceDown, which
-// comes when all in flight were answered kFailed, requests are answered kUnreachable at once.
-// Requests are independent of each other and may be carried out in any order, but for those for one
-// name: the store has no more than one of them in flight, apart from a Watch and from a Read whose
-// answer it will ignore.
+// Requests may run in any order. The store therefore has at most one in flight for each name, not
+// counting a Watch, or a Read whose response it will ignore.
 //
-// Threading: all calls and callbacks on the thread of the loop that the service was made for.
+// Threading: all calls and callbacks are on the thread of the service's loop.
 #pragma once
 
 #include <cstdint>
@@ -42,12 +38,12 @@
 
 namespace holdfast::versioned {
 
-// Names one state of a record.
+// Identifies one state of a record.
 struct Version {
-  // Of the write that made it: each write to the service, of whatever record, has a greater one.
-  // Below 2^49. 0: there is no record.
+  // The revision of the write that produced this state. It increases with each write to any record,
+  // and is below 2^49. 0: there is no record.
   int64_t revision = 0;
-  // Whatever else the service needs to know this state again.
+  // Anything else that the service needs to recognize this state.
   std::string tag = {};
   bool exists() const { return revision != 0; }
   friend bool operator==(const Version&, const Version&) = default;
@@ -56,13 +52,13 @@ struct Version {
 struct Snapshot {
   Version version = {};
   std::string value = {};  // empty: there is no record
-  // A revision at which that was so, by which later states can be told from earlier ones; 0:
+  // A revision at which the record had this state. It orders snapshots that arrive out of order. 0:
   // unknown.
   int64_t as_of = 0;
-  // At least so long before the request this state was written. It saves whoever sees a record for
-  // the first time waiting for all that it says; 0 is always right.
+  // A lower bound of the time between the write and the request. With it, a daemon that sees a
+  // record for the first time need not wait for its full leases. 0 is always safe.
   absl::Duration age = {};
-  // The same by the wall clock of the service, which may have been set. 0: unknown.
+  // The age by the service's wall clock, which may have jumped. 0: unknown.
   absl::Duration wall_age = {};
   // For a service that needs another request to learn `age`: the state was written no later than
   // `written_after` after the service started its timer number `timer`. 0: there is none.
@@ -75,34 +71,35 @@ struct Snapshot {
 // with '!'.
 inline KeyName GraceRecordName() { return {"!grace", "store"}; }
 
+// A current owner of the key, for a service that lets applications check fencing tokens.
 struct Owner {
-  int64_t token = 0;  // from 1 to 15: revision * 16 + token - 1, by the revision of the write
+  int64_t token = 0;  // from 1 to 15: a placeholder (batch_tokens.h)
   absl::Duration lease;
-  // Set in a grace period, when a stored token may be stale: this write is its holder's.
+  // Set in a grace period, when a stored token may be stale, if this write comes from its holder.
   bool confirmed = false;
 };
 
+// A compare-and-swap of one record.
 struct Change {
   KeyName name;
   Version expected;
   std::string value;  // empty: the record is removed
-  // The service may forget the record after that, and not earlier.
+  // The service must keep the record for this long, and may drop it afterwards.
   absl::Duration keep;
-  std::string news = {};  // empty: none
+  std::string news = {};  // encoded watch events; may be empty
   // For a service that lets applications check a token and pin the key's owners meanwhile.
   std::vector<Owner> owners = {};
   bool new_owner = false;
-  // Set if a renewal depends on it. A slow service puts off other work to answer by then.
+  // Set if a renewal depends on it. A slow service defers other work to respond by then.
   BootTime due = BootTime::Infinite();
   bool renews() const { return !due.is_infinite(); }
 };
 
 struct Reply {
   enum class Kind {
-    kDone,      // of a Change: `now` has the new version, and no value
-    kConflict,  // the record is as `now` says
-    kPinned,    // of a Change with `new_owner`: the record is as expected, but pinned; nothing
-                // changed
+    kDone,      // for a Change, `now` has the new version and no value
+    kConflict,  // the version differs; `now` is the current state
+    kPinned,    // a Change with `new_owner` found the record pinned; nothing changed
     kFailed,    // `failure`
   };
   Kind kind = Kind::kDone;
@@ -113,7 +110,7 @@ using OnReply = std::function<void(Reply)>;
 
 struct Page {
   std::vector<std::pair<KeyName, Snapshot>> records;
-  std::string next_cursor;  // empty: that was all
+  std::string next_cursor;  // empty on the last page
   bool failed = false;
   StoreFailure failure = {};
 };
@@ -132,17 +129,17 @@ class ServiceListener {
   virtual void OnProgress(int64_t /*revision*/) {}
   // `detail` is for the log.
   virtual void OnServiceUp(const std::string& detail) = 0;
-  // Watches are gone, and so is Listen().
+  // All watches and Listen() have ended.
   virtual void OnServiceDown(const std::string& detail) = 0;
-  // A record that is watched changed, maybe more than once; maybe by this service's own requests.
+  // A watched record has changed once or more, possibly by this daemon's own requests.
   virtual void OnRecordChanged(const KeyName& name, Snapshot now) = 0;
   // A hint from some services: another daemon has begun to watch a record to which this one added
   // the newest owner, and which it does not watch. It may come late, twice or never.
   virtual void OnRecordWanted(const KeyName& /*name*/) {}
-  // `revision`: of the write that they came with, or any.
+  // Encoded watch events. `revision` is that of their write, and arbitrary after Publish().
   virtual void OnNews(std::string news, int64_t revision) = 0;
   virtual void OnNewsMissed() = 0;
-  // Whether somebody listens to news, in whichever daemon.
+  // Reports whether any daemon listens for watch events.
   virtual void OnAudience(bool listening) = 0;
 };
 
@@ -150,50 +147,50 @@ class RecordService {
  public:
   virtual ~RecordService() = default;
 
-  // As Store::Start: it begins to connect.
+  // Begins to connect, as Store::Start does.
   virtual absl::Status Start(ServiceListener* listener) = 0;
 
   virtual void Commit(Change change, OnReply on_reply) = 0;
-  // Answered kDone with `now`.
+  // Responds with kDone and the current state.
   virtual void Read(const KeyName& name, OnReply on_reply) = 0;
-  // As Read; each change after the state that it answers is told by OnRecordChanged, until Unwatch.
+  // Reads the record, and reports each later change with OnRecordChanged until Unwatch.
   virtual void Watch(const KeyName& name, OnReply on_reply) = 0;
   virtual void Unwatch(const KeyName& name) = 0;
-  // Records of `ns` whose keys begin with `prefix`, at most limits::kKeysPerListStep of them, in
-  // any order. `cursor` is empty at first, then what the last page said.
+  // Lists up to limits::kKeysPerListStep records of `ns` whose keys begin with `prefix`, in any
+  // order. `cursor` is empty for the first page, and then the previous page's `next_cursor`.
   virtual void List(const std::string& ns, const std::string& prefix, const std::string& cursor,
                     std::function<void(Page)> on_page) = 0;
 
-  // Whether the record would refuse a new owner with kPinned. It may answer from within the call.
+  // Whether the record would refuse a new owner with kPinned. It may respond from within the call.
   virtual void IsPinned(const KeyName& /*name*/, const std::function<void(bool)>& on_answer) {
     on_answer(false);
   }
 
-  // Tells all who listen.
+  // Sends watch events to all listening daemons, without a change of a record.
   virtual void Publish(std::string news, OnReply on_reply) = 0;
-  // Hears news from the answer (kDone) on. That somebody listens counts for limits::kWatchSpan;
-  // whoever goes on listening says so again every limits::kWatchRefresh.
+  // Delivers watch events from the kDone response on. The registration lasts for
+  // limits::kWatchSpan, so repeat the call every limits::kWatchRefresh.
   virtual void Listen(OnReply on_reply) = 0;
   virtual void Unlisten() = 0;
-  // From the next Listen() on, this daemon needs only the news of these keys. Empty: of all keys.
+  // From the next Listen() on, this daemon needs only the events of these keys. Empty: of all keys.
   virtual void SetWatches(const std::vector<WatchOp>& /*watches*/) {}
-  // False if the service knows that no listener needs the key's news.
+  // False if the service knows that no listener needs the key's events.
   virtual bool MayBeWatched(const KeyName& /*name*/) const { return true; }
 
-  // A sign of life of a daemon, which is forgotten by itself within a minute or so. Has no answer.
+  // Writes a daemon's heartbeat, which expires within about a minute. It has no response.
   virtual void Beat(const std::string& daemon) = 0;
-  // Each daemon's sign, as a number that changes with it. Empty where that cannot be had.
+  // Returns a number for each daemon that changes with each heartbeat. Empty if the read fails.
   virtual void ReadBeats(
       std::function<void(std::vector<std::pair<std::string, int64_t>>)> on_beats) = 0;
 
   // Whether a request waits for a watched record. A service that has to poll does so more often.
   virtual void SetWaiting(bool /*waiting*/) {}
 
-  // Sends what was asked for since the last call, at the end of each turn of the loop.
+  // Sends the queued requests. Call it at the end of each loop iteration.
   virtual void Flush() = 0;
-  // For the log and for people, without secrets.
+  // The URL without secrets, for logs and messages.
   virtual std::string Describe() const = 0;
-  // Closes connections. Nothing is answered after it; what was written stays.
+  // Closes the connections. No callback follows, and the records stay.
   virtual void Stop() = 0;
 };
 

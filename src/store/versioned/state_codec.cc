@@ -9,8 +9,8 @@
 #include "src/base/limits.h"
 #include "src/store/table/record_numbers.h"
 #include "src/store/table/record_rules.h"
+#include "src/store/versioned/batch_tokens.h"
 #include "src/store/versioned/state.pb.h"
-#include "src/store/versioned/step_tokens.h"
 
 namespace holdfast::versioned {
 namespace {
@@ -18,7 +18,7 @@ namespace {
 constexpr int64_t kFormat = 1;
 constexpr absl::Duration kWallClockAllowance = absl::Seconds(1);
 
-// Moments as they are written: equal ones have one tag, and keep the one that they had.
+// Encodes moments. Equal ones share a tag, and known ones keep theirs.
 class Writer {
  public:
   Writer(BootTime now, const Moments& before, const std::function<uint64_t()>& new_tag)
@@ -143,29 +143,29 @@ table::KeyRecord ReadRecord(const stored::Record& from, int64_t revision, Reader
   return record;
 }
 
-void WriteLine(const KeyState& state, BootTime now, stored::Record& to) {
+void WriteWaitQueue(const KeyState& state, BootTime now, stored::Record& to) {
   absl::flat_hash_map<SharedText, uint32_t> indexes;
   const auto index_of = [&](const SharedText& daemon) {
     const auto [it, is_new] = indexes.try_emplace(daemon, static_cast<uint32_t>(indexes.size()));
     if (is_new) to.add_daemons(std::string(daemon));
     return it->second;
   };
-  const size_t places = std::min(state.line.size(), kMaxPlacesWritten);
-  for (size_t i = 0; i < places; ++i) {
-    stored::Standing& standing = *to.add_line();
-    standing.set_daemon(index_of(state.line[i].place.daemon));
-    standing.set_number(state.line[i].place.number);
-    standing.set_waited_ms(absl::ToInt64Milliseconds(now - state.line[i].since));
+  const size_t waiters = std::min(state.line.size(), kMaxStoredWaiters);
+  for (size_t i = 0; i < waiters; ++i) {
+    stored::QueueEntry& waiter = *to.add_line();
+    waiter.set_daemon(index_of(state.line[i].place.daemon));
+    waiter.set_number(state.line[i].place.number);
+    waiter.set_waited_ms(absl::ToInt64Milliseconds(now - state.line[i].since));
   }
   for (const SharedText& daemon : state.passed_over) to.add_passed_over(index_of(daemon));
 }
 
-bool ReadLine(const stored::Record& from, BootTime seen, KeyState& state) {
+bool ReadWaitQueue(const stored::Record& from, BootTime seen, KeyState& state) {
   const auto count = static_cast<uint32_t>(from.daemons_size());
-  for (const stored::Standing& standing : from.line()) {
-    if (standing.daemon() >= count || standing.waited_ms() < 0) return false;
-    state.line.push_back({{from.daemons(static_cast<int>(standing.daemon())), standing.number()},
-                          seen - absl::Milliseconds(standing.waited_ms())});
+  for (const stored::QueueEntry& waiter : from.line()) {
+    if (waiter.daemon() >= count || waiter.waited_ms() < 0) return false;
+    state.line.push_back({{from.daemons(static_cast<int>(waiter.daemon())), waiter.number()},
+                          seen - absl::Milliseconds(waiter.waited_ms())});
   }
   for (const uint32_t index : from.passed_over()) {
     if (index >= count) return false;
@@ -190,7 +190,7 @@ std::string EncodeState(const KeyState& state, CodecTime time, Moments& moments,
   stored::Record to;
   to.set_format(kFormat);
   if (state.record.has_value()) WriteRecord(*state.record, times, to);
-  WriteLine(state, time.now, to);
+  WriteWaitQueue(state, time.now, to);
   to.set_written_unix_ms(time.unix_millis);
   moments = times.Take();
   return to.SerializeAsString();
@@ -212,7 +212,7 @@ std::optional<KeyState> DecodeState(const Snapshot& snapshot, CodecTime time, Mo
     state.record = ReadRecord(from, snapshot.version.revision, times);
     if (!table::IsInRange(*state.record, time.now)) return std::nullopt;
   }
-  if (!ReadLine(from, time.now - age, state)) return std::nullopt;
+  if (!ReadWaitQueue(from, time.now - age, state)) return std::nullopt;
   moments = times.Take();
   return state;
 }

@@ -2,29 +2,35 @@
 #include "src/store/versioned/versioned_store.h"
 
 #include <algorithm>
+#include <memory>
+#include <string>
 #include <utility>
 #include <variant>
+#include <vector>
 
+#include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
 #include "src/store/table/record_rules.h"
 #include "src/store/uv_alarm.h"
-#include "src/store/versioned/versioned_store_impl.h"
+#include "src/store/versioned/grace_record.h"
+#include "src/store/versioned/key_watch.h"
+#include "src/store/versioned/record_directory.h"
 
 namespace holdfast {
 namespace versioned {
 namespace {
 
 constexpr char kLostData[] = "it may have lost data";
-constexpr size_t kAlarmsPerTurn = 256;
-// The loop's timers stand still while the machine sleeps, so none is longer than that.
+constexpr size_t kAlarmsPerIteration = 256;
+// The loop's timers stop while the machine is suspended, so they are kept short.
 constexpr absl::Duration kLongestTimer = absl::Seconds(1);
 
 StoreFailure Unreachable(const std::string& message) {
   return {.kind = StoreFailureKind::kUnreachable, .maybe_applied = false, .message = message};
 }
 
-// Of a request that is about one key, and takes its turn with the others of that key.
+// The key in whose entry the request is queued; null if it is not about one key.
 const KeyName* KeyOf(const StoreRequest& request) {
   return std::visit(
       [](const auto& op) -> const KeyName* {
@@ -41,15 +47,81 @@ const KeyName* KeyOf(const StoreRequest& request) {
       request.op);
 }
 
-}  // namespace
+// Passes requests to their keys' entries, follows the state of the service, and runs the timer.
+class VersionedStore final : public Store, public ServiceListener {
+ public:
+  VersionedStore(VersionedStoreOptions options, MakeAlarm make_alarm);
+  ~VersionedStore() override { Stop(); }
+
+  absl::Status Start(StoreListener* listener) override;
+  void Submit(StoreRequest request) override { pending_.push_back(std::move(request)); }
+  void Flush() override;
+  std::string Describe() const override { return service_->Describe(); }
+  void EndGrace() override;
+  Directory* directory() override { return &directory_; }
+  void Stop() override;
+
+  void OnRevision(int64_t revision, bool replaced) override;
+  void OnDataLost(const std::string& why) override;
+  void OnProgress(int64_t revision) override { progress_ = revision; }
+  void OnServiceUp(const std::string& detail) override;
+  void OnServiceDown(const std::string& detail) override;
+  void OnRecordChanged(const KeyName& name, Snapshot now) override;
+  void OnRecordWanted(const KeyName& name) override;
+  void OnNews(std::string news, int64_t revision) override { watch_.OnNews(news, revision); }
+  void OnNewsMissed() override;
+  void OnAudience(bool listening) override;
+
+ private:
+  void Handle(uint64_t id, const InspectOp& op);
+  void Handle(uint64_t id, const ListOp& op);
+  void Handle(uint64_t id, const SubscribeOp& op);
+  void Handle(uint64_t id, const WatchOp& op);
+  void EndSubscription(const KeyName& name);
+  void EmitStatus(StoreEvent::Kind kind, const std::string& detail);
+  void SetUp(const std::string& detail);
+  void ReportGrace();
+  void ArmTimer();
+  void OnTimer();
+  void NoteAttempt(const AcquireOp& op);
+  bool needs_heartbeats() const { return subscriptions_ > 0 || !queued_for_.empty(); }
+  void ExchangeHeartbeats(BootTime now);
+
+  const std::unique_ptr<RecordService> service_;
+  const Clock* const clock_;
+  Notifier notifier_;
+  Heartbeats heartbeats_;
+  KeyEntries entries_;
+  RequestRunner runner_;
+  KeyWatch watch_;
+  GraceRecord grace_;
+  RecordDirectory directory_;
+  const bool has_grace_periods_;
+  const std::function<void(const std::string&)> log_error_;
+  const MakeAlarm make_alarm_;
+  std::unique_ptr<Alarm> timer_;  // null before Start() and after Stop()
+
+  bool up_ = false;
+  bool no_grace_;
+  int64_t progress_ = 0;        // so that an idle daemon notices a restore too
+  bool has_lost_data_ = false;  // and the listener has not been notified yet
+  bool in_grace_ = false;       // as last reported to the listener
+  std::vector<StoreRequest> pending_;
+  size_t subscriptions_ = 0;
+  // The keys in whose wait queues this daemon may have a waiter. It has no subscription to one that
+  // it holds itself.
+  absl::flat_hash_set<KeyName> queued_for_;
+  bool reading_heartbeats_ = false;  // more would pile up at a slow service
+  BootTime next_heartbeat_;
+};
 
 VersionedStore::VersionedStore(VersionedStoreOptions options, MakeAlarm make_alarm)
     : service_(std::move(options.service)),
       clock_(options.clock),
-      desks_(service_.get(), clock_),
-      worker_(service_.get(), &desks_, &signs_, &outlet_, clock_, options.wall_clock,
+      entries_(service_.get(), clock_),
+      runner_(service_.get(), &entries_, &heartbeats_, &notifier_, clock_, options.wall_clock,
               options.random()),
-      watch_(service_.get(), &desks_, &worker_, &outlet_, clock_),
+      watch_(service_.get(), &entries_, &runner_, &notifier_, clock_),
       grace_(service_.get(), clock_, options.wall_clock, options.max_lease,
              [this] { ReportGrace(); }),
       directory_(service_.get()),
@@ -59,7 +131,7 @@ VersionedStore::VersionedStore(VersionedStoreOptions options, MakeAlarm make_ala
       no_grace_(options.no_grace) {}
 
 absl::Status VersionedStore::Start(StoreListener* listener) {
-  outlet_.set_listener(listener);
+  notifier_.set_listener(listener);
   timer_ = make_alarm_([this] { OnTimer(); });
   return service_->Start(this);
 }
@@ -80,100 +152,100 @@ void VersionedStore::Flush() {
     const bool ends = std::holds_alternative<UnsubscribeOp>(requests[i].op);
     if (!up_) {
       if (HasAnswer(requests[i]))
-        outlet_.Answer(requests[i].id, Unreachable("there is no connection"));
+        notifier_.Respond(requests[i].id, Unreachable("there is no connection"));
     } else if (const auto* list = std::get_if<ListOp>(&requests[i].op)) {
-      Ask(requests[i].id, *list);
+      Handle(requests[i].id, *list);
     } else if (const auto* watch = std::get_if<WatchOp>(&requests[i].op)) {
-      Ask(requests[i].id, *watch);
+      Handle(requests[i].id, *watch);
     } else if (const auto* unwatch = std::get_if<UnwatchOp>(&requests[i].op)) {
       watch_.End(*unwatch);
-    } else if (const auto* tell = std::get_if<TellOp>(&requests[i].op);
-               tell != nullptr && !worker_.IsWatched(tell->news.name)) {
+    } else if (const auto* publish = std::get_if<TellOp>(&requests[i].op);
+               publish != nullptr && !runner_.IsWatched(publish->news.name)) {
       continue;
     } else if (const auto* subscribe = std::get_if<SubscribeOp>(&requests[i].op)) {
-      Ask(requests[i].id, *subscribe);
+      Handle(requests[i].id, *subscribe);
     } else if (const auto* inspect = std::get_if<InspectOp>(&requests[i].op);
                inspect != nullptr && inspect->checks_pin) {
-      Ask(requests[i].id, *inspect);
+      Handle(requests[i].id, *inspect);
     } else if (const KeyName* name = KeyOf(requests[i]); ends) {
       EndSubscription(*name);
     } else if (name != nullptr) {
       if (const auto* acquire = std::get_if<AcquireOp>(&requests[i].op)) NoteAttempt(*acquire);
-      desks_.DeskOf(*name).waiting.push_back({requests[i], followed});
+      entries_.FindOrAdd(*name).waiting.push_back({requests[i], followed});
       touched.push_back(*name);
     }
   }
   for (const KeyName& name : touched) {
-    Desk* const found = desks_.Find(name);
-    if (found != nullptr) worker_.Work(*found);
+    KeyEntry* const found = entries_.Find(name);
+    if (found != nullptr) runner_.Run(*found);
   }
   service_->SetWaiting(subscriptions_ > 0);
   service_->Flush();
   ArmTimer();
 }
 
-void VersionedStore::Ask(uint64_t id, const ListOp& op) {
+void VersionedStore::Handle(uint64_t id, const ListOp& op) {
   service_->List(op.ns, op.prefix, op.cursor, [this, id](const Page& page) {
-    if (page.failed) return outlet_.Answer(id, page.failure);
+    if (page.failed) return notifier_.Respond(id, page.failure);
     const BootTime now = clock_->Now();
-    ListPage answer;
-    answer.next_cursor = page.next_cursor;
+    ListPage response;
+    response.next_cursor = page.next_cursor;
     for (const auto& [name, snapshot] : page.records) {
-      Desk* const found = desks_.Find(name);
+      KeyEntry* const found = entries_.Find(name);
       Moments moments = found != nullptr ? found->moments : Moments();
-      const auto state = DecodeState(snapshot, worker_.CodecNow(), moments);
+      const auto state = DecodeState(snapshot, runner_.CodecNow(), moments);
       if (!state.has_value() || !state->record.has_value()) continue;
       KeyReport report = table::ReportOf(name, *state->record, limits::kMaxHoldersInAnswer, now);
-      if (!report.free()) answer.keys.push_back(std::move(report));
+      if (!report.free()) response.keys.push_back(std::move(report));
     }
-    outlet_.Answer(id, std::move(answer));
+    notifier_.Respond(id, std::move(response));
   });
 }
 
-void VersionedStore::Ask(uint64_t id, const InspectOp& op) {
+void VersionedStore::Handle(uint64_t id, const InspectOp& op) {
   service_->IsPinned(op.name, [this, id, op](bool pinned) {
-    Desk& desk = desks_.DeskOf(op.name);
-    desk.waiting.push_back({.request = {.id = id, .op = op}, .pinned = pinned});
-    worker_.Work(desk);
+    KeyEntry& entry = entries_.FindOrAdd(op.name);
+    entry.waiting.push_back({.request = {.id = id, .op = op}, .pinned = pinned});
+    runner_.Run(entry);
   });
 }
 
-void VersionedStore::Ask(uint64_t id, const SubscribeOp& op) {
-  Desk& desk = desks_.DeskOf(op.name);
-  if (!desk.subscribed) ++subscriptions_;
-  desk.subscribed = true;
-  if (desk.watched) return outlet_.Answer(id, Subscribed());
-  desk.watched = true;
+void VersionedStore::Handle(uint64_t id, const SubscribeOp& op) {
+  KeyEntry& entry = entries_.FindOrAdd(op.name);
+  if (!entry.subscribed) ++subscriptions_;
+  entry.subscribed = true;
+  if (entry.watched) return notifier_.Respond(id, Subscribed());
+  entry.watched = true;
   service_->Watch(op.name, [this, id, name = op.name](const Reply& reply) {
-    Desk* const found = desks_.Find(name);
+    KeyEntry* const found = entries_.Find(name);
     if (reply.kind == Reply::Kind::kFailed) {
       if (found != nullptr) found->watched = false;
       EndSubscription(name);
-      return outlet_.Answer(id, reply.failure);
+      return notifier_.Respond(id, reply.failure);
     }
-    if (found != nullptr) worker_.Learn(*found, reply.now);
-    outlet_.Answer(id, Subscribed());
+    if (found != nullptr) runner_.Learn(*found, reply.now);
+    notifier_.Respond(id, Subscribed());
   });
 }
 
 void VersionedStore::EndSubscription(const KeyName& name) {
-  Desk* const found = desks_.Find(name);
+  KeyEntry* const found = entries_.Find(name);
   if (found == nullptr || !found->subscribed) return;
   found->subscribed = false;
   --subscriptions_;
-  desks_.PutAside(*found);
+  entries_.KeepOrForget(*found);
 }
 
-void VersionedStore::Ask(uint64_t id, const WatchOp& op) {
+void VersionedStore::Handle(uint64_t id, const WatchOp& op) {
   watch_.Begin(op, [this, id](const Reply& reply) {
-    if (reply.kind == Reply::Kind::kFailed) return outlet_.Answer(id, reply.failure);
+    if (reply.kind == Reply::Kind::kFailed) return notifier_.Respond(id, reply.failure);
     ArmTimer();
-    outlet_.Answer(id, Subscribed());
+    notifier_.Respond(id, Subscribed());
   });
 }
 
 void VersionedStore::OnRevision(int64_t revision, bool replaced) {
-  const int64_t before = std::max(worker_.ExchangeRevision(revision), std::exchange(progress_, 0));
+  const int64_t before = std::max(runner_.ExchangeRevision(revision), std::exchange(progress_, 0));
   if (revision > before && !replaced) return;
   OnDataLost(
       absl::StrCat("has lost data: ", replaced ? "it was recreated" : "its revision has decreased",
@@ -184,7 +256,7 @@ void VersionedStore::OnDataLost(const std::string& why) {
   if (!has_grace_periods_) return;
   if (log_error_ != nullptr) log_error_(absl::StrCat(service_->Describe(), " ", why));
   has_lost_data_ = true;
-  desks_.OnDataLost();
+  entries_.OnDataLost();
   grace_.NoteLoss();
 }
 
@@ -197,22 +269,23 @@ void VersionedStore::OnServiceUp(const std::string& detail) {
 void VersionedStore::SetUp(const std::string& detail) {
   if (std::exchange(no_grace_, false)) grace_.End();
   up_ = true;
-  Tell(StoreEvent::Kind::kUp, detail);
+  EmitStatus(StoreEvent::Kind::kUp, detail);
   ReportGrace();
 }
 
 void VersionedStore::ReportGrace() {
   const absl::Duration remaining = std::max(grace_.until() - clock_->Now(), absl::ZeroDuration());
   const bool in_grace = remaining > absl::ZeroDuration();
-  worker_.set_grace_until(grace_.until());
+  runner_.set_grace_until(grace_.until());
   ArmTimer();
   if (!up_) return;
   const bool was_in_grace = std::exchange(in_grace_, in_grace);
   if (std::exchange(has_lost_data_, false) || (in_grace && !was_in_grace)) {
-    Tell(StoreEvent::Kind::kForgot, kLostData);
+    EmitStatus(StoreEvent::Kind::kForgot, kLostData);
   }
   if (was_in_grace && !in_grace) watch_.CatchUp();  // reclaims cause no events
-  if (in_grace || was_in_grace) outlet_.Emit({StoreEvent::Kind::kGrace, {}, remaining, kLostData});
+  if (in_grace || was_in_grace)
+    notifier_.Emit({StoreEvent::Kind::kGrace, {}, remaining, kLostData});
 }
 
 void VersionedStore::EndGrace() {
@@ -223,49 +296,49 @@ void VersionedStore::EndGrace() {
 void VersionedStore::OnServiceDown(const std::string& detail) {
   up_ = false;
   subscriptions_ = 0;
-  reading_beats_ = false;
+  reading_heartbeats_ = false;
   watch_.Reset();
-  desks_.OnServiceDown();
-  Tell(StoreEvent::Kind::kDown, detail);
+  entries_.OnServiceDown();
+  EmitStatus(StoreEvent::Kind::kDown, detail);
 }
 
 void VersionedStore::OnRecordChanged(const KeyName& name, Snapshot now) {
   if (name.ns == GraceRecordName().ns) return grace_.OnRecordChanged(name, now);
-  Desk* const found = desks_.Find(name);
+  KeyEntry* const found = entries_.Find(name);
   if (found == nullptr || !found->watched) return;
-  worker_.Learn(*found, now);
-  desks_.PutAside(*found);
+  runner_.Learn(*found, now);
+  entries_.KeepOrForget(*found);
 }
 
 // With a watch, the release finds the waiter in the known state, and does not conflict first.
 void VersionedStore::OnRecordWanted(const KeyName& name) {
-  Desk* const found = desks_.Find(name);
-  if (found != nullptr && found->idle() && !found->granted.empty()) worker_.WatchRecord(*found);
+  KeyEntry* const found = entries_.Find(name);
+  if (found != nullptr && found->idle() && !found->granted.empty()) runner_.WatchRecord(*found);
 }
 
 void VersionedStore::OnNewsMissed() { watch_.CatchUp(); }
 
 void VersionedStore::OnAudience(bool listening) {
-  worker_.set_watched_elsewhere(listening);
+  runner_.set_watched_elsewhere(listening);
   StoreEvent event;
   event.kind = StoreEvent::Kind::kAudience;
   event.watched = listening;
-  outlet_.Emit(std::move(event));
+  notifier_.Emit(std::move(event));
 }
 
-void VersionedStore::Tell(StoreEvent::Kind kind, const std::string& detail) {
+void VersionedStore::EmitStatus(StoreEvent::Kind kind, const std::string& detail) {
   StoreEvent event;
   event.kind = kind;
   event.detail = detail;
   event.window = limits::kStoreWindow;
-  outlet_.Emit(std::move(event));
+  notifier_.Emit(std::move(event));
 }
 
 void VersionedStore::ArmTimer() {
   if (timer_ == nullptr) return;
   const BootTime now = clock_->Now();
-  BootTime next = up_ && needs_beats() ? next_beat_ : BootTime::Infinite();
-  next = std::min({next, watch_.next_refresh(), desks_.next_alarm()});
+  BootTime next = up_ && needs_heartbeats() ? next_heartbeat_ : BootTime::Infinite();
+  next = std::min({next, watch_.next_refresh(), entries_.next_alarm()});
   if (grace_.needs_timer())
     next = std::min(next, grace_.until() > now ? grace_.until() : now + kLongestTimer);
   if (!next.is_infinite()) timer_->Set(std::min(next - now, kLongestTimer));
@@ -273,26 +346,26 @@ void VersionedStore::ArmTimer() {
 
 void VersionedStore::OnTimer() {
   const BootTime now = clock_->Now();
-  for (size_t i = 0; i < kAlarmsPerTurn; ++i) {
-    Desk* const due = desks_.TakeDue(now);
+  for (size_t i = 0; i < kAlarmsPerIteration; ++i) {
+    KeyEntry* const due = entries_.PopDue(now);
     if (due == nullptr) break;
-    Desk& desk = *due;
-    if (!desk.idle()) continue;
-    if (desk.remembered || !up_) {
-      desks_.Forget(desk);
+    KeyEntry& entry = *due;
+    if (!entry.idle()) continue;
+    if (entry.cached || !up_) {
+      entries_.Forget(entry);
       continue;
     }
-    const bool is_held = desk.state.record.has_value() && table::DueOf(*desk.state.record) > now;
-    if (is_held && !desk.granted.empty() && !desk.watched) {
-      worker_.WatchRecord(desk);
-      desks_.PutAside(desk);
+    const bool is_held = entry.state.record.has_value() && table::DueOf(*entry.state.record) > now;
+    if (is_held && !entry.granted.empty() && !entry.watched) {
+      runner_.WatchRecord(entry);
+      entries_.KeepOrForget(entry);
       continue;
     }
-    desk.waiting.push_back({{.id = 0, .op = InspectOp{desk.name}}, false});
-    worker_.Work(desk);
+    entry.waiting.push_back({{.id = 0, .op = InspectOp{entry.name}}, false});
+    runner_.Run(entry);
   }
   grace_.OnTimer();
-  MindBeats(now);
+  ExchangeHeartbeats(now);
   watch_.KeepListening(now);
   service_->Flush();
   ArmTimer();
@@ -302,27 +375,30 @@ void VersionedStore::NoteAttempt(const AcquireOp& op) {
   const operation::Attempt* const attempt = op.attempt();
   if (attempt == nullptr || attempt->place.daemon.empty()) return;
   queued_for_.insert(op.hold.name);
-  if (!signs_.own().empty()) return;
-  signs_.SetOwn(attempt->place.daemon);
-  next_beat_ = BootTime();
+  if (!heartbeats_.own().empty()) return;
+  heartbeats_.SetOwn(attempt->place.daemon);
+  next_heartbeat_ = BootTime();
 }
 
-void VersionedStore::MindBeats(BootTime now) {
-  if (!up_ || now < next_beat_) return;
-  next_beat_ = now + kSignInterval;
+void VersionedStore::ExchangeHeartbeats(BootTime now) {
+  if (!up_ || now < next_heartbeat_) return;
+  next_heartbeat_ = now + kHeartbeatInterval;
   absl::erase_if(queued_for_, [&](const KeyName& name) {
-    const Desk* const desk = desks_.Find(name);
-    const auto is_own = [&](const auto& standing) { return standing.place.daemon == signs_.own(); };
-    return desk == nullptr || (desk->idle() && std::ranges::none_of(desk->state.line, is_own));
+    const KeyEntry* const entry = entries_.Find(name);
+    const auto is_own = [&](const auto& waiter) {
+      return waiter.place.daemon == heartbeats_.own();
+    };
+    return entry == nullptr || (entry->idle() && std::ranges::none_of(entry->state.line, is_own));
   });
-  if (!needs_beats() || std::exchange(reading_beats_, true)) return;
-  if (!signs_.own().empty()) service_->Beat(signs_.own());
-  service_->ReadBeats([this](const std::vector<std::pair<std::string, int64_t>>& signs) {
-    reading_beats_ = false;
-    if (!signs.empty()) signs_.Note(signs, clock_->Now());
+  if (!needs_heartbeats() || std::exchange(reading_heartbeats_, true)) return;
+  if (!heartbeats_.own().empty()) service_->Beat(heartbeats_.own());
+  service_->ReadBeats([this](const std::vector<std::pair<std::string, int64_t>>& heartbeats) {
+    reading_heartbeats_ = false;
+    if (!heartbeats.empty()) heartbeats_.Note(heartbeats, clock_->Now());
   });
 }
 
+}  // namespace
 }  // namespace versioned
 
 std::unique_ptr<Store> MakeVersionedStore(VersionedStoreOptions options, uv_loop_t* loop) {

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A store made of any service that keeps versioned records (record_service.h): ZooKeeper, etcd,
-// PostgreSQL.
+// The store for services that offer compare-and-swap on records (record_service.h): etcd, ZooKeeper
+// and PostgreSQL.
 //
-// A key is one record, with its holds, its line and what is kept back. Requests are carried out
-// here, by the rules of the lock table (src/store/table/), on what is known of the record; then it
-// is written where nobody else has written since, or read again where nothing changed. So an
-// acquire and a release cost one write each, and requests of one key that come meanwhile share the
-// next.
+// Each key is one record with its holds, its wait queue and any minimum hold or release delay. The
+// daemon applies requests to its cached copy, by the rules of the lock table (src/store/table/),
+// and writes the result if the record's version is unchanged. If the requests change nothing, it
+// reads the record to confirm the copy. So an acquire and a release cost one write each, and
+// requests for the key that arrive meanwhile share the next write.
 //
-// Clocks: a daemon counts a hold's time from when it first saw it, less the age that the service
-// reports (moments.h), so a hold never ends for others before it ends for its holder.
+// A daemon counts a lease from when it first saw it, less the age that the service reports
+// (moments.h). So a hold never expires for others before it does for its holder.
 //
 // If the service loses data, as in a restore, a grace period follows (grace_record.h).
 #pragma once
@@ -41,7 +41,7 @@ struct VersionedStoreOptions {
 
 // `loop` must outlive the store; its thread is the store's, and the service's.
 std::unique_ptr<Store> MakeVersionedStore(VersionedStoreOptions options, uv_loop_t* loop);
-// The same with timers of the caller's, for a simulation.
+// The same with the caller's timers, for simulations.
 std::unique_ptr<Store> MakeVersionedStore(VersionedStoreOptions options, MakeAlarm make_alarm);
 
 }  // namespace holdfast

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the lock table has to tell those who watch: nothing while nobody does.
+// Collects the lock table's watch events until the store delivers them. It collects only between
+// Open() and Close(), so events cost nothing while no client watches.
 #pragma once
 
 #include <utility>
@@ -12,7 +13,7 @@
 
 namespace holdfast::table {
 
-class NewsDesk {
+class EventBuffer {
  public:
   void Open() { open_ = true; }
   void Close() {
@@ -21,14 +22,15 @@ class NewsDesk {
   }
 
   void Granted(const KeyName& name, const KeyRecord& record, const HoldRecord& hold, BootTime now);
-  // `reason`: of kLost.
+  // `reason` applies to kLost.
   void Ended(KeyNews::Kind kind, const KeyName& name, const KeyRecord& record,
              const HoldRecord& hold, LossReason reason = LossReason::kLeaseExpired);
+  // Adds an event that only the engine knows of (TellOp).
   void Tell(const KeyNews& news) {
     if (open_) news_.push_back(news);
   }
 
-  // Since the last call, in the order in which it happened.
+  // Returns the events since the last call, in order.
   std::vector<KeyNews> Take() { return std::exchange(news_, {}); }
 
  private:

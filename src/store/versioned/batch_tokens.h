@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Fencing tokens of a store whose service numbers its writes: the token of an ownership is made of
-// the revision of the write that began it, which is not known before it is written. So a step works
-// with small stand-ins, and whoever reads them puts the revision in.
+// Fencing tokens of the versioned store. A token is derived from the revision of the write that
+// began the ownership, so tokens increase as revisions do. That revision is unknown until the write
+// is done. A batch therefore uses the placeholders 1 to 15, which are also stored, and each reader
+// converts them with TokenOf().
 #pragma once
 
 #include <cstdint>
@@ -12,15 +13,16 @@
 
 namespace holdfast::versioned {
 
-// New ownerships in one write.
+// The maximum number of new ownerships in one write.
 inline constexpr int64_t kTokensPerWrite = 15;
 
+// Converts a placeholder, and returns any other token unchanged.
 inline int64_t TokenOf(int64_t token, int64_t revision) {
   return token >= 1 && token <= kTokensPerWrite ? revision * (kTokensPerWrite + 1) + token - 1
                                                 : token;
 }
 
-class StepTokens final : public table::TokenSource {
+class BatchTokens final : public table::TokenSource {
  public:
   std::optional<int64_t> Next() override {
     if (used_ == kTokensPerWrite) return std::nullopt;

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/table/news_desk.h"
+#include "src/store/table/event_buffer.h"
 
 namespace holdfast::table {
 namespace {
 
-KeyNews NewsOf(KeyNews::Kind kind, const KeyName& name, const KeyRecord& record,
-               const HoldRecord& hold) {
+KeyNews EventOf(KeyNews::Kind kind, const KeyName& name, const KeyRecord& record,
+                const HoldRecord& hold) {
   KeyNews news;
   news.kind = kind;
   news.name = name;
@@ -20,18 +20,18 @@ KeyNews NewsOf(KeyNews::Kind kind, const KeyName& name, const KeyRecord& record,
 
 }  // namespace
 
-void NewsDesk::Granted(const KeyName& name, const KeyRecord& record, const HoldRecord& hold,
-                       BootTime now) {
+void EventBuffer::Granted(const KeyName& name, const KeyRecord& record, const HoldRecord& hold,
+                          BootTime now) {
   if (!open_) return;
-  KeyNews news = NewsOf(KeyNews::Kind::kGranted, name, record, hold);
+  KeyNews news = EventOf(KeyNews::Kind::kGranted, name, record, hold);
   news.lease = hold.deadline - now;
   news_.push_back(std::move(news));
 }
 
-void NewsDesk::Ended(KeyNews::Kind kind, const KeyName& name, const KeyRecord& record,
-                     const HoldRecord& hold, LossReason reason) {
+void EventBuffer::Ended(KeyNews::Kind kind, const KeyName& name, const KeyRecord& record,
+                        const HoldRecord& hold, LossReason reason) {
   if (!open_) return;
-  KeyNews news = NewsOf(kind, name, record, hold);
+  KeyNews news = EventOf(kind, name, record, hold);
   news.reason = reason;
   news_.push_back(std::move(news));
 }

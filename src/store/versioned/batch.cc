@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/versioned/step.h"
+#include "src/store/versioned/batch.h"
 
 #include <algorithm>
 #include <type_traits>
@@ -7,16 +7,16 @@
 #include <variant>
 
 #include "src/store/table/record_rules.h"
-#include "src/store/versioned/step_tokens.h"
+#include "src/store/versioned/batch_tokens.h"
 
 namespace holdfast::versioned {
 namespace {
 
-// Whoever has its place here is heard of by that; the others' places go.
-void RestoreLine(const KeyName& name, const KeyState& state, const StepView& view,
-                 table::KeyLines& lines) {
-  for (const auto& standing : state.line) {
-    if (view.lives(standing)) lines.Beat(standing.place.daemon, view.now);
+// The table drops the queue entries of daemons without a heartbeat, so the live ones get one.
+void RestoreWaitQueue(const KeyName& name, const KeyState& state, const BatchContext& context,
+                      table::KeyLines& lines) {
+  for (const auto& waiter : state.line) {
+    if (context.is_alive(waiter)) lines.Beat(waiter.place.daemon, context.now);
   }
   for (const SharedText& daemon : state.passed_over) lines.PassOver(daemon);
   lines.Restore(name, state.line);
@@ -25,8 +25,8 @@ void RestoreLine(const KeyName& name, const KeyState& state, const StepView& vie
 std::vector<SharedText> PassedOver(const table::KeyLines& lines,
                                    const table::KeyLines::Line& line) {
   std::vector<SharedText> daemons;
-  for (const auto& standing : line) {
-    const SharedText& daemon = standing.place.daemon;
+  for (const auto& waiter : line) {
+    const SharedText& daemon = waiter.place.daemon;
     if (!lines.IsPassedOver(daemon)) continue;
     if (std::find(daemons.begin(), daemons.end(), daemon) == daemons.end()) {
       daemons.push_back(daemon);
@@ -48,31 +48,31 @@ ExactTime Adopt(BootTime time, const Moments& moments) {
 
 // The lease that may be promised for a hold that was just granted or renewed.
 absl::Duration PromiseLease(table::LockTable& table, const KeyName& name, const SharedText& hold_id,
-                            const StepView& view) {
+                            const BatchContext& context) {
   table::KeyRecord record = *table.Find(name);
-  size_t place = 0;
-  while (record.holds[place].hold_id != hold_id) ++place;
-  table::HoldRecord& hold = record.holds.Change(place);
+  size_t index = 0;
+  while (record.holds[index].hold_id != hold_id) ++index;
+  table::HoldRecord& hold = record.holds.Change(index);
   // Adopting lengthens a hold by the uncertainty of the bound. The max hold limits how often.
-  if (hold.max_hold_end <= view.now) return absl::ZeroDuration();
-  const ExactTime deadline = Adopt(hold.deadline, view.moments);
+  if (hold.max_hold_end <= context.now) return absl::ZeroDuration();
+  const ExactTime deadline = Adopt(hold.deadline, context.moments);
   hold.deadline = deadline.time;
   // The engine reads a max hold that comes nearer as a forced release, so a session's must be
   // exact.
-  if (!hold.session.empty()) hold.max_hold_end = Adopt(hold.max_hold_end, view.moments).time;
+  if (!hold.session.empty()) hold.max_hold_end = Adopt(hold.max_hold_end, context.moments).time;
   table.Restore(name, std::move(record));
-  return deadline.time - view.now;
+  return deadline.time - context.now;
 }
 
 // The lock table computes with upper bounds, but its responses are read as lower bounds.
-void BackPromise(table::LockTable& table, const StoreRequest& request, const StepView& view,
-                 StoreReply& reply) {
+void BoundPromise(table::LockTable& table, const StoreRequest& request, const BatchContext& context,
+                  StoreReply& reply) {
   if (auto* granted = std::get_if<Granted>(&reply.result)) {
     const HoldRef& hold = std::get<AcquireOp>(request.op).hold;
-    granted->lease_remaining = PromiseLease(table, hold.name, granted->hold_id, view);
+    granted->lease_remaining = PromiseLease(table, hold.name, granted->hold_id, context);
   } else if (auto* renewed = std::get_if<Renewed>(&reply.result)) {
     const HoldRef& hold = std::get<RenewOp>(request.op).hold;
-    renewed->lease_remaining = PromiseLease(table, hold.name, hold.hold_id, view);
+    renewed->lease_remaining = PromiseLease(table, hold.name, hold.hold_id, context);
   }
 }
 
@@ -80,8 +80,8 @@ void BackPromise(table::LockTable& table, const StoreRequest& request, const Ste
 // owners. So in a grace period a stored hold is granted again or renewed only if it is known to be
 // valid. No daemon knows that of a sessionless hold, which any daemon may have released.
 bool MayReviveStaleHold(const table::LockTable& table, const StoreRequest& request,
-                        const StepView& view) {
-  if (view.now >= view.grace_until) return false;
+                        const BatchContext& context) {
+  if (context.now >= context.grace_until) return false;
   if (const auto* renew = std::get_if<RenewOp>(&request.op)) {
     return renew->hold.session.empty() &&
            table::CountOf(table.Find(renew->hold.name), renew->hold.owner) > 0;
@@ -93,36 +93,37 @@ bool MayReviveStaleHold(const table::LockTable& table, const StoreRequest& reque
 
 }  // namespace
 
-Step CarryOut(const KeyName& name, const KeyState& before, absl::Span<const Asked> requests,
-              const StepView& view) {
-  StepTokens tokens;
+BatchResult ApplyBatch(const KeyName& name, const KeyState& before,
+                       absl::Span<const QueuedRequest> requests, const BatchContext& context) {
+  BatchTokens tokens;
   table::LockTable table(&tokens);
-  table.SetGrace(view.grace_until);
-  table.SetPinned(view.pinned_for);
-  if (view.no_lock) table.LeaveAlone(name);
+  table.SetGrace(context.grace_until);
+  table.SetPinned(context.pinned_for);
+  if (context.wrong_type) table.MarkWrongType(name);
   table.Restore(name, before.record);
-  RestoreLine(name, before, view, table.lines());
-  if (view.told) table.news().Open();
+  RestoreWaitQueue(name, before, context, table.lines());
+  if (context.watched) table.news().Open();
 
-  Step step;
-  for (const Asked& asked : requests) {
-    if (const auto* tell = std::get_if<TellOp>(&asked.request.op)) {
-      table.news().Tell(tell->news);
+  BatchResult result;
+  for (const QueuedRequest& queued : requests) {
+    if (const auto* publish = std::get_if<TellOp>(&queued.request.op)) {
+      table.news().Tell(publish->news);
       continue;
     }
-    StoreReply reply = MayReviveStaleHold(table, asked.request, view)
-                           ? StoreReply{asked.request.id, InGrace{view.grace_until - view.now}}
-                           : table.Apply(asked.request, view.now, asked.followed);
-    if (!view.moments.empty()) BackPromise(table, asked.request, view, reply);
-    if (asked.request.id != 0) step.replies.push_back(std::move(reply));
+    StoreReply reply =
+        MayReviveStaleHold(table, queued.request, context)
+            ? StoreReply{queued.request.id, InGrace{context.grace_until - context.now}}
+            : table.Apply(queued.request, context.now, queued.followed);
+    if (!context.moments.empty()) BoundPromise(table, queued.request, context, reply);
+    if (queued.request.id != 0) result.replies.push_back(std::move(reply));
   }
-  if (const table::KeyRecord* record = table.Find(name)) step.state.record = *record;
-  step.state.line = table.lines().LineOf(name);
-  step.state.passed_over = PassedOver(table.lines(), step.state.line);
-  step.freed = table.TakeFreed();
-  step.news = table.news().Take();
-  step.new_tokens = tokens.any_used();
-  return step;
+  if (const table::KeyRecord* record = table.Find(name)) result.state.record = *record;
+  result.state.line = table.lines().LineOf(name);
+  result.state.passed_over = PassedOver(table.lines(), result.state.line);
+  result.freed = table.TakeFreed();
+  result.news = table.news().Take();
+  result.new_tokens = tokens.any_used();
+  return result;
 }
 
 void SetTokens(StoreReply& reply, int64_t revision) {

@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Applies a batch of requests to the state of one key, by the rules of the lock table. This is a
+// pure computation. Its result is valid only once the service has stored the new state, or has
+// confirmed the old one.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "absl/types/span.h"
+#include "src/base/clock.h"
+#include "src/base/store_types.h"
+#include "src/store/table/lock_table.h"
+#include "src/store/versioned/state_codec.h"
+
+namespace holdfast::versioned {
+
+struct QueuedRequest {
+  StoreRequest request;   // id 0: the store's own request, which gets no response
+  bool followed = false;  // the next request must be in the same batch (FollowsRelease)
+  bool pinned = false;    // for the report of an InspectOp
+};
+
+struct BatchResult {
+  KeyState state;
+  std::vector<StoreReply> replies;  // in the order of those requests that have one
+  std::vector<table::LockTable::Freed> freed;
+  std::vector<KeyNews> news;
+  bool new_tokens = false;  // it needs a write even if the state is unchanged
+};
+
+struct BatchContext {
+  BootTime now;
+  const Moments& moments;   // of the old state
+  bool watched = false;     // some daemon watches the key, so events are needed
+  bool wrong_type = false;  // the record is not a lock
+  BootTime grace_until = {};
+  absl::Duration pinned_for = {};  // see LockTable::SetPinned
+  std::function<bool(const table::QueueEntry& waiter)> is_alive;
+};
+
+BatchResult ApplyBatch(const KeyName& name, const KeyState& before,
+                       absl::Span<const QueuedRequest> requests, const BatchContext& context);
+
+// Replaces the placeholder tokens in a response, given the write's revision.
+void SetTokens(StoreReply& reply, int64_t revision);
+
+}  // namespace holdfast::versioned
