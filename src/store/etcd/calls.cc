@@ -9,7 +9,7 @@
 namespace holdfast::etcd {
 namespace {
 
-constexpr int kMostLogins = 2;  // for one call
+constexpr int kMaxLogins = 2;  // for one call
 constexpr absl::Duration kSlowFor = absl::Minutes(1);
 
 }  // namespace
@@ -18,7 +18,7 @@ void Calls::Call::Cancel() {
   if (in_flight) context->TryCancel();
 }
 
-void Calls::Call::OnOver(bool /*ok*/) {
+void Calls::Call::OnDone(bool /*ok*/) {
   in_flight = false;
   if (calls == nullptr) return completions->Drop(this);
   calls->OnComplete(this);
@@ -44,7 +44,7 @@ Calls::Call* Calls::Take(std::unique_ptr<Call> call) {
 }
 
 void Calls::SendWaiting() {
-  while (!logging_in_ && !waiting_.empty() && in_flight_.size() < kMostInFlight) {
+  while (!logging_in_ && !waiting_.empty() && in_flight_.size() < kMaxInFlight) {
     Call* const next = waiting_.front();
     waiting_.pop_front();
     Send(next);
@@ -79,16 +79,16 @@ void Calls::OnComplete(Call* call) {
     return on_broken_({grpc::StatusCode::UNAVAILABLE, "the response came from another cluster"});
   }
   in_flight_.erase(call);
-  answered_at_ = clock_->Now();
-  if (answered_at_ - call->sent > kSlowResponse) slow_until_ = answered_at_ + kSlowFor;
-  if (verdict == Verdict::kTokenRefused && has_login() && call->refused_tokens++ < kMostLogins) {
+  last_response_at_ = clock_->Now();
+  if (last_response_at_ - call->sent > kSlowResponse) slow_until_ = last_response_at_ + kSlowFor;
+  if (verdict == Verdict::kTokenRefused && has_login() && call->refused_tokens++ < kMaxLogins) {
     waiting_.push_front(call);
     return LogIn();
   }
   call->calls = nullptr;
   completions_->Drop(call);
   SendWaiting();
-  call->Tell(call->status);
+  call->Deliver(call->status);
 }
 
 void Calls::RenewToken(std::function<void()> fn) {
@@ -105,7 +105,7 @@ void Calls::LogIn() {
   auto call = std::make_unique<CallOf<rpc::AuthenticateRequest, rpc::AuthenticateResponse>>(
       kAuthenticate.path, std::move(request),
       [this](const grpc::Status& status, rpc::AuthenticateResponse& response) {
-        // A password for an etcd that asks for none does no harm.
+        // A password is harmless if authentication is disabled.
         const bool needless = status.error_message() == "etcdserver: authentication is not enabled";
         if (!status.ok() && !needless) {
           if (VerdictOn(status) != Verdict::kUnknown) on_broken_(status);
@@ -137,8 +137,8 @@ std::vector<Calls::Call*> Calls::TakeAll() {
 }
 
 void Calls::Fail(const grpc::Status& why) {
-  // None is freed before the turn is over.
-  for (Call* const call : TakeAll()) call->Tell(why);
+  // The calls are not freed before the end of this loop iteration.
+  for (Call* const call : TakeAll()) call->Deliver(why);
 }
 
 void Calls::Abandon() { TakeAll(); }

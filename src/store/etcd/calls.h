@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Calls to one etcd server, many at once over one connection. It logs in by itself, and again where
-// the token is refused; what was asked meanwhile follows then.
+// Unary gRPC calls to one etcd member, many at a time over one connection. It logs in by itself,
+// and again if the token is refused. Calls that are made meanwhile wait for the login.
 //
-// Threading: the thread of the loop. Nothing is answered from within Ask().
+// Threading: the loop's thread. No callback comes from within Invoke().
 #pragma once
 
 #include <grpcpp/channel.h>
@@ -28,8 +28,8 @@
 
 namespace holdfast::etcd {
 
-// More wait here, so that none times out for the mere length of the server's queue.
-inline constexpr size_t kMostInFlight = 512;
+// Further calls wait here, so that none times out merely because the server has a long queue.
+inline constexpr size_t kMaxInFlight = 512;
 
 template <class Request, class Response>
 struct Method {
@@ -50,17 +50,17 @@ inline constexpr Method<rpc::MemberListRequest, rpc::MemberListResponse> kMember
     "/etcdserverpb.Cluster/MemberList"};
 
 struct Login {
-  std::string user;  // empty: etcd asks for none, or the certificate says who it is
+  std::string user;  // empty if etcd needs no login, or the certificate identifies the user
   std::string password;
-  std::string token = {};  // of an earlier login, for as long as etcd takes it
+  std::string token = {};  // from an earlier login; used until etcd refuses it
 };
 
 class Calls {
  public:
   template <class Response>
-  using OnAnswer = std::function<void(const grpc::Status&, Response&)>;
-  // The server cannot be relied on: an answer leaves open whether its call was carried out
-  // (Verdict::kUnknown), or it refuses the login. Whoever hears it calls Fail().
+  using OnResponse = std::function<void(const grpc::Status&, Response&)>;
+  // The connection is unusable: a call has an unknown outcome (Verdict::kUnknown), or the login was
+  // refused. The callee must call Fail().
   using OnBroken = std::function<void(const grpc::Status&)>;
 
   Calls(std::shared_ptr<grpc::Channel> channel, Completions* completions, Login login,
@@ -68,12 +68,12 @@ class Calls {
   ~Calls() { Abandon(); }
 
   template <class Request, class Response>
-  void Ask(const Method<Request, Response>& method, Request request,
-           std::type_identity_t<OnAnswer<Response>> on_answer);
+  void Invoke(const Method<Request, Response>& method, Request request,
+              std::type_identity_t<OnResponse<Response>> on_response);
 
-  // Answers all that was asked with `why`, which is for good: nothing may be asked any more.
+  // Fails all pending calls with `why`. No call may be made afterwards.
   void Fail(const grpc::Status& why);
-  // The same, and answers nothing.
+  // The same, without running their callbacks.
   void Abandon();
 
   // From now on, a response from another cluster breaks the connection.
@@ -81,15 +81,15 @@ class Calls {
 
   // When the oldest call in flight was sent. Calls have no deadline of their own.
   std::optional<BootTime> WaitingSince() const;
-  BootTime answered_at() const { return answered_at_; }
+  BootTime last_response_at() const { return last_response_at_; }
   // Whether a call has lately taken long.
-  bool slow() const { return answered_at_ < slow_until_; }
+  bool slow() const { return last_response_at_ < slow_until_; }
 
   bool has_login() const { return !login_.user.empty(); }
   const std::string& token() const { return token_; }
-  // Logs in anew, and calls `fn` then.
+  // Logs in again, and then calls `fn`.
   void RenewToken(std::function<void()> fn);
-  // For calls that are not made here.
+  // For streams, which this class does not manage.
   void AddTokenTo(grpc::ClientContext* context) const;
   const std::shared_ptr<grpc::ChannelInterface>& channel() const { return channel_; }
 
@@ -97,14 +97,14 @@ class Calls {
   class Call : public Completions::Task, public Completions::Operation {
    public:
     void Cancel() override;
-    void OnOver(bool ok) override;
+    void OnDone(bool ok) override;
     virtual void Begin() = 0;
-    virtual void Tell(const grpc::Status& status) = 0;
+    virtual void Deliver(const grpc::Status& status) = 0;
     // Of the response; 0 if it has none.
     virtual uint64_t cluster_id() const = 0;
 
     Completions* completions = nullptr;
-    Calls* calls = nullptr;  // null: nobody waits for its answer
+    Calls* calls = nullptr;  // null: the response is no longer wanted
     std::optional<grpc::ClientContext> context;
     bool in_flight = false;
     grpc::Status status;
@@ -123,11 +123,11 @@ class Calls {
   std::vector<Call*> TakeAll();
 
   const std::shared_ptr<grpc::ChannelInterface> channel_;
-  Completions* const completions_;  // keeps the calls
+  Completions* const completions_;  // owns the calls
   const Login login_;
   const Clock* const clock_;
   const OnBroken on_broken_;
-  BootTime answered_at_;
+  BootTime last_response_at_;
   BootTime slow_until_;
   std::string token_;
   uint64_t cluster_id_ = 0;  // 0: any
@@ -140,19 +140,19 @@ class Calls {
 template <class Request, class Response>
 class Calls::CallOf final : public Call {
  public:
-  CallOf(const char* path, Request request, OnAnswer<Response> on_answer)
-      : path_(path), request_(std::move(request)), on_answer_(std::move(on_answer)) {}
+  CallOf(const char* path, Request request, OnResponse<Response> on_response)
+      : path_(path), request_(std::move(request)), on_response_(std::move(on_response)) {}
 
   void Begin() override {
-    reader_.reset();  // it lies in the memory of the call before
+    reader_.reset();  // it lives in the previous attempt's arena
     calls->Prepare(this);
     reader_ = grpc::TemplatedGenericStub<Request, Response>(calls->channel())
                   .PrepareUnaryCall(&*context, path_, request_, completions->queue());
     reader_->StartCall();
     reader_->Finish(&response_, &status, completions->Begin(this));
   }
-  void Tell(const grpc::Status& why) override {
-    std::exchange(on_answer_, nullptr)(why, response_);
+  void Deliver(const grpc::Status& why) override {
+    std::exchange(on_response_, nullptr)(why, response_);
   }
   uint64_t cluster_id() const override {
     if constexpr (requires { response_.header(); }) {
@@ -166,15 +166,15 @@ class Calls::CallOf final : public Call {
   const char* const path_;
   const Request request_;
   Response response_;
-  OnAnswer<Response> on_answer_;
+  OnResponse<Response> on_response_;
   std::unique_ptr<grpc::ClientAsyncResponseReader<Response>> reader_;
 };
 
 template <class Request, class Response>
-void Calls::Ask(const Method<Request, Response>& method, Request request,
-                std::type_identity_t<OnAnswer<Response>> on_answer) {
+void Calls::Invoke(const Method<Request, Response>& method, Request request,
+                   std::type_identity_t<OnResponse<Response>> on_response) {
   waiting_.push_back(Take(std::make_unique<CallOf<Request, Response>>(
-      method.path, std::move(request), std::move(on_answer))));
+      method.path, std::move(request), std::move(on_response))));
   SendWaiting();
 }
 

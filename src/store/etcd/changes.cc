@@ -15,12 +15,12 @@ using versioned::Reply;
 
 namespace {
 
-// What comes while so many are on their way waits, and shares the next.
-constexpr size_t kMostTransactions = 8;
-// etcd takes 1.5 MB, a record may have 1 MB.
-constexpr size_t kMostBytes = 256'000;
-constexpr int kMostRefusals = 4;
-constexpr absl::Duration kNewsKept = absl::Seconds(10);
+// While this many are in flight, further changes wait and share the next one.
+constexpr size_t kMaxTransactions = 8;
+// etcd accepts 1.5 MB, and one record may have 1 MB.
+constexpr size_t kMaxBatchBytes = 256'000;
+constexpr int kMaxRefusals = 4;
+constexpr absl::Duration kEventsKept = absl::Seconds(10);
 // An etcd lease of this length serves many renewals, which saves each of them a round trip.
 constexpr absl::Duration kRenewalKeptIfSlow = absl::Minutes(5);
 
@@ -49,12 +49,12 @@ void AddFenceTo(rpc::TxnRequest* request, const Fence& fence) {
 }
 
 Changes::Changes(Calls* calls, Leases* leases, const KeyNames* names, Fence fence,
-                 std::string news_key, Calls::OnBroken on_broken)
+                 std::string event_prefix, Calls::OnBroken on_broken)
     : calls_(calls),
       leases_(leases),
       names_(names),
       fence_(std::move(fence)),
-      news_key_(std::move(news_key)),
+      event_prefix_(std::move(event_prefix)),
       on_broken_(std::move(on_broken)) {}
 
 void Changes::Commit(versioned::Change change, OnReply on_reply) {
@@ -65,21 +65,21 @@ void Changes::Publish(std::string news, OnReply on_reply) {
   FindLease(
       {.change = {.name = {}, .expected = {}, .value = "", .keep = {}, .news = std::move(news)},
        .on_reply = std::move(on_reply),
-       .news_only = true});
+       .events_only = true});
 }
 
-void Changes::FindLease(Work work) {
-  const versioned::Change& change = work.change;
-  if (change.value.empty() && change.news.empty()) return ready_.push_back(std::move(work));
-  absl::Duration keep = change.value.empty() ? kNewsKept : change.keep;
+void Changes::FindLease(Write write) {
+  const versioned::Change& change = write.change;
+  if (change.value.empty() && change.news.empty()) return ready_.push_back(std::move(write));
+  absl::Duration keep = change.value.empty() ? kEventsKept : change.keep;
   if (change.renews() && calls_->slow()) keep = std::max(keep, kRenewalKeptIfSlow);
-  work.lease = leases_->AtHand(keep);
-  work.lease_age = leases_->AgeFor(keep);
-  if (work.lease != 0) return ready_.push_back(std::move(work));
+  write.lease = leases_->Cached(keep);
+  write.lease_age = leases_->AgeFor(keep);
+  if (write.lease != 0) return ready_.push_back(std::move(write));
   leases_->Find(keep,
-                [this, keep, work = std::move(work)](const grpc::Status& status, int64_t lease) {
-                  if (!status.ok()) return work.on_reply(NotDone(status));
-                  ready_.push_back(work);
+                [this, keep, write = std::move(write)](const grpc::Status& status, int64_t lease) {
+                  if (!status.ok()) return write.on_reply(NotDone(status));
+                  ready_.push_back(write);
                   ready_.back().lease = lease;
                   ready_.back().lease_age = leases_->AgeFor(keep);
                 });
@@ -88,11 +88,12 @@ void Changes::FindLease(Work work) {
 Changes::Batch Changes::NextBatch() {
   Batch batch;
   size_t bytes = 0;
-  while (!ready_.empty() && batch.size() < kMostInTransaction) {
-    const Work& next = ready_.front();
+  while (!ready_.empty() && batch.size() < kMaxChangesPerTransaction) {
+    const Write& next = ready_.front();
     bytes += next.change.value.size() + next.change.news.size();
-    // What was refused in company is carried out alone: it may be for another's sake.
-    const bool alone = next.refusals > 0 || bytes > kMostBytes;
+    // A change from a refused batch is retried alone, because another change may have been the
+    // cause.
+    const bool alone = next.refusals > 0 || bytes > kMaxBatchBytes;
     if (alone && !batch.empty()) break;
     batch.push_back(std::move(ready_.front()));
     ready_.pop_front();
@@ -102,10 +103,10 @@ Changes::Batch Changes::NextBatch() {
 }
 
 void Changes::Flush() {
-  while (!ready_.empty() && in_flight_ < kMostTransactions) Send(NextBatch());
+  while (!ready_.empty() && in_flight_ < kMaxTransactions) Send(NextBatch());
   if (!calls_->slow()) return;
   // A renewal cannot spare the round trip that it would wait here.
-  const auto renews = [](const Work& work) { return work.change.renews(); };
+  const auto renews = [](const Write& write) { return write.change.renews(); };
   std::stable_partition(ready_.begin(), ready_.end(), renews);
   while (!ready_.empty() && renews(ready_.front())) Send(NextBatch());
 }
@@ -117,17 +118,17 @@ void Changes::Send(Batch batch) {
     AddTo(request.add_success()->mutable_request_txn(), batch[i], i);
   }
   ++in_flight_;
-  calls_->Ask(kTxn, std::move(request),
-              [this, batch = std::move(batch)](const grpc::Status& status,
-                                               const rpc::TxnResponse& response) mutable {
-                --in_flight_;
-                OnAnswer(std::move(batch), status, response);
-              });
+  calls_->Invoke(kTxn, std::move(request),
+                 [this, batch = std::move(batch)](const grpc::Status& status,
+                                                  const rpc::TxnResponse& response) mutable {
+                   --in_flight_;
+                   OnResponse(std::move(batch), status, response);
+                 });
 }
 
-void Changes::AddTo(rpc::TxnRequest* request, const Work& work, size_t number) const {
-  const versioned::Change& change = work.change;
-  if (!work.news_only) {
+void Changes::AddTo(rpc::TxnRequest* request, const Write& write, size_t number) const {
+  const versioned::Change& change = write.change;
+  if (!write.events_only) {
     const std::string key = names_->Record(change.name);
     rpc::Compare& compare = *request->add_compare();
     compare.set_target(rpc::Compare::MOD);
@@ -137,16 +138,17 @@ void Changes::AddTo(rpc::TxnRequest* request, const Work& work, size_t number) c
     if (change.value.empty()) {
       request->add_success()->mutable_request_delete_range()->set_key(key);
     } else {
-      AddPutTo(request, key, Pack(Stamp(change.value, work.lease_age), number), work.lease);
+      AddPutTo(request, key, Pack(Stamp(change.value, write.lease_age), number), write.lease);
     }
   }
-  // A transaction writes no key twice.
+  // A transaction must not write a key twice, so each event key has the number of its change.
   if (!change.news.empty()) {
-    AddPutTo(request, absl::StrCat(news_key_, number), Pack(change.news, number), work.lease);
+    AddPutTo(request, absl::StrCat(event_prefix_, number), Pack(change.news, number), write.lease);
   }
 }
 
-void Changes::OnAnswer(Batch batch, const grpc::Status& status, const rpc::TxnResponse& response) {
+void Changes::OnResponse(Batch batch, const grpc::Status& status,
+                         const rpc::TxnResponse& response) {
   if (!status.ok()) return OnRefused(std::move(batch), status);
   if (response.succeeded() && response.responses_size() != static_cast<int>(batch.size())) {
     const grpc::Status odd(grpc::StatusCode::UNAVAILABLE, "etcd returned an incomplete response");
@@ -155,7 +157,7 @@ void Changes::OnAnswer(Batch batch, const grpc::Status& status, const rpc::TxnRe
   }
   if (!response.succeeded()) {
     const grpc::Status gone(grpc::StatusCode::UNAVAILABLE, kFenceGone);
-    for (const Work& work : batch) work.on_reply(NotDone(gone));
+    for (const Write& write : batch) write.on_reply(NotDone(gone));
     return on_broken_(gone);
   }
   const int64_t revision = response.header().revision();
@@ -174,21 +176,21 @@ void Changes::OnAnswer(Batch batch, const grpc::Status& status, const rpc::TxnRe
 
 void Changes::OnRefused(Batch batch, const grpc::Status& status) {
   const Verdict verdict = VerdictOn(status);
-  for (Work& work : batch) {
+  for (Write& write : batch) {
     const bool again = verdict == Verdict::kLeaseGone || batch.size() > 1;
-    if (verdict == Verdict::kUnknown || !again || ++work.refusals > kMostRefusals) {
+    if (verdict == Verdict::kUnknown || !again || ++write.refusals > kMaxRefusals) {
       Reply reply = NotDone(status);
       reply.failure.maybe_applied = verdict == Verdict::kUnknown;
-      work.on_reply(std::move(reply));
+      write.on_reply(std::move(reply));
       continue;
     }
-    if (verdict == Verdict::kLeaseGone) leases_->Forget(work.lease);
-    FindLease(std::move(work));
+    if (verdict == Verdict::kLeaseGone) leases_->Forget(write.lease);
+    FindLease(std::move(write));
   }
 }
 
 void Changes::Fail(const grpc::Status& why) {
-  for (const Work& work : std::exchange(ready_, {})) work.on_reply(NotDone(why));
+  for (const Write& write : std::exchange(ready_, {})) write.on_reply(NotDone(why));
 }
 
 }  // namespace holdfast::etcd

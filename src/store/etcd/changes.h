@@ -1,22 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Changes of records, on one connection. What comes together is carried out in one transaction of
-// etcd, where each change stands or falls for itself: etcd spends far more time on a transaction
-// than on what is in it.
+// Writes records on one connection. Changes that arrive together share one etcd transaction,
+// because etcd spends far more time on a transaction than on its contents. Each change is a nested
+// transaction that succeeds or fails by itself.
 //
-// The fence: a transaction that is in flight when its connection breaks may be carried out later.
-// So each compares a key of this service with a value that is new with each connection, and is
-// written before anything else is asked.
+// A transaction that is in flight when its connection breaks may still be applied later. To prevent
+// that, each transaction checks a fence: a key of this service that every new connection overwrites
+// before it sends anything else.
 //
-// Threading: the thread of the loop. Nothing is answered from within Commit().
+// Threading: the loop's thread. No callback comes from within Commit().
 #pragma once
 
 #include <string>
 #include <vector>
 
 #include "src/store/etcd/calls.h"
-#include "src/store/etcd/key_names.h"
 #include "src/store/etcd/leases.h"
+#include "src/store/etcd/stored.h"
 #include "src/store/versioned/record_service.h"
 
 namespace holdfast::etcd {
@@ -26,51 +26,50 @@ struct Fence {
   std::string value;
 };
 
-// Nothing in `request` is carried out but where the fence stands.
+// Makes `request` conditional on the fence.
 void AddFenceTo(rpc::TxnRequest* request, const Fence& fence);
 inline constexpr char kFenceGone[] = "etcd has lost what this daemon wrote when it connected";
 
 class Changes {
  public:
-  // All that is given by pointer outlives it. `news_key`: what the keys of this service's news
-  // begin with.
-  Changes(Calls* calls, Leases* leases, const KeyNames* names, Fence fence, std::string news_key,
-          Calls::OnBroken on_broken);
+  // The pointers outlive it. `event_prefix` begins the keys of this service's watch events.
+  Changes(Calls* calls, Leases* leases, const KeyNames* names, Fence fence,
+          std::string event_prefix, Calls::OnBroken on_broken);
 
   void Commit(versioned::Change change, versioned::OnReply on_reply);
   void Publish(std::string news, versioned::OnReply on_reply);
 
-  // Sends what has come since, at the end of each turn.
+  // Sends the queued changes. Call it at the end of each loop iteration.
   void Flush();
-  // Answers what was not sent.
+  // Fails the changes that have not been sent.
   void Fail(const grpc::Status& why);
 
  private:
-  struct Work {
+  struct Write {
     versioned::Change change;
     versioned::OnReply on_reply;
-    bool news_only = false;  // it is about no record
+    bool events_only = false;  // it changes no record
     int64_t lease = 0;
     absl::Duration lease_age = {};
     int refusals = 0;
   };
-  using Batch = std::vector<Work>;
+  using Batch = std::vector<Write>;
 
-  void FindLease(Work work);
+  void FindLease(Write write);
   Batch NextBatch();
   void Send(Batch batch);
-  void AddTo(rpc::TxnRequest* request, const Work& work, size_t number) const;
-  void OnAnswer(Batch batch, const grpc::Status& status, const rpc::TxnResponse& response);
+  void AddTo(rpc::TxnRequest* request, const Write& write, size_t number) const;
+  void OnResponse(Batch batch, const grpc::Status& status, const rpc::TxnResponse& response);
   void OnRefused(Batch batch, const grpc::Status& status);
 
   Calls* const calls_;
   Leases* const leases_;
   const KeyNames* const names_;
   const Fence fence_;
-  const std::string news_key_;
+  const std::string event_prefix_;
   const Calls::OnBroken on_broken_;
-  std::deque<Work> ready_;  // to be sent
-  size_t in_flight_ = 0;    // transactions
+  std::deque<Write> ready_;  // to be sent
+  size_t in_flight_ = 0;     // transactions
 };
 
 }  // namespace holdfast::etcd

@@ -3,11 +3,11 @@
 
 namespace holdfast::etcd {
 
-// What was posted may refer to the tasks.
+// Posted functions may refer to the tasks, so they go first.
 Completions::~Completions() { posted_.clear(); }
 
 void Completions::Operation::OnComplete(bool ok) {
-  // Its end may be that of the operation.
+  // Releasing this reference may destroy the operation.
   const std::shared_ptr<Completions> completions = std::move(completions_);
   completions->Add(this, ok);
 }
@@ -20,25 +20,25 @@ void* Completions::Begin(Operation* operation) {
 void Completions::Add(Operation* operation, bool ok) {
   {
     const std::lock_guard lock(mutex_);
-    over_.emplace_back(operation, ok);
-    if (over_.size() > 1) return;
+    done_.emplace_back(operation, ok);
+    if (done_.size() > 1) return;
   }
-  TellSoon();
+  ScheduleDelivery();
 }
 
-void Completions::TellSoon() {
-  source_->InTurn([self = shared_from_this()] { self->Tell(); });
+void Completions::ScheduleDelivery() {
+  source_->InTurn([self = shared_from_this()] { self->Deliver(); });
 }
 
-void Completions::Tell() {
-  std::vector<std::pair<Operation*, bool>> over;
+void Completions::Deliver() {
+  std::vector<std::pair<Operation*, bool>> done;
   {
     const std::lock_guard lock(mutex_);
-    over.swap(over_);
+    done.swap(done_);
   }
-  for (const auto& [operation, ok] : over) {
+  for (const auto& [operation, ok] : done) {
     if (stopped_) return;
-    operation->OnOver(ok);
+    operation->OnDone(ok);
   }
   for (const auto& fn : std::exchange(posted_, {})) {
     if (stopped_) return;
@@ -64,7 +64,7 @@ void Completions::Drop(Task* task) {
 void Completions::Post(std::function<void()> fn) {
   if (stopped_) return;
   posted_.push_back(std::move(fn));
-  if (posted_.size() == 1) TellSoon();
+  if (posted_.size() == 1) ScheduleDelivery();
 }
 
 void Completions::Stop() {

@@ -11,8 +11,8 @@
 namespace holdfast::etcd {
 namespace {
 
-// A few records of the largest size; a listing that has more asks for fewer.
-constexpr int kMostBytesOfAnswer = 32 << 20;
+// Room for a few records of the maximum size. A listing that exceeds it retries with fewer.
+constexpr int kMaxResponseBytes = 32 << 20;
 
 absl::StatusOr<std::shared_ptr<grpc::ChannelCredentials>> Credentials(const EtcdUrl& url) {
   if (!url.tls) return grpc::InsecureChannelCredentials();
@@ -42,13 +42,13 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> MakeChannel(const EtcdUrl& url,
   const auto credentials = Credentials(url);
   if (!credentials.ok()) return credentials.status();
   grpc::ChannelArguments arguments;
-  // A proxy that the environment names is for the web.
+  // An HTTP proxy in the environment is not meant for the store.
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
   arguments.SetInt(GRPC_ARG_SERVICE_CONFIG_DISABLE_RESOLUTION, 1);
-  // What is tried again, and where, is decided here, and with a connection of its own.
+  // The service decides about retries, and needs a new connection for each channel.
   arguments.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
-  arguments.SetMaxReceiveMessageSize(kMostBytesOfAnswer);
+  arguments.SetMaxReceiveMessageSize(kMaxResponseBytes);
   return grpc::CreateCustomChannel(absl::StrCat("dns:///", server), *credentials, arguments);
 }
 

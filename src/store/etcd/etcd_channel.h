@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a connection to one server of a URL is made of.
+// Creates the gRPC channel and the login for one member in the store's URL.
 #pragma once
 
 #include <grpcpp/channel.h>
@@ -14,11 +14,11 @@
 
 namespace holdfast::etcd {
 
-// Connects with the first call. A failure names the URL's file that is of no use.
+// The channel connects on its first call. An error names the TLS file that is unusable.
 absl::StatusOr<std::shared_ptr<grpc::Channel>> MakeChannel(const EtcdUrl& url,
                                                            const std::string& server);
 
-// User and password, as the URL or its files say now.
+// Returns the user and password from the URL, or from the current contents of its files.
 absl::StatusOr<Login> ReadLogin(const EtcdUrl& url);
 
 }  // namespace holdfast::etcd

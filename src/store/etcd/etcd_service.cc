@@ -15,10 +15,10 @@ namespace holdfast {
 namespace etcd {
 namespace {
 
-// It keeps a login's token in use, too, which etcd forgets after 5 minutes.
+// This also keeps the login token alive, which etcd drops after 5 idle minutes.
 constexpr absl::Duration kFenceRenewal = absl::Minutes(1);
 constexpr absl::Duration kRevisionPoll = absl::Seconds(1);
-constexpr int kMostLostLeases = 3;
+constexpr int kMaxLostLeases = 3;
 
 // The revision that a record gets when it is written at etcd's `revision`.
 int64_t RecordRevision(int64_t revision) {
@@ -72,7 +72,7 @@ void EtcdService::Stop() {
   up_ = false;
   if (connection_ != nullptr) {
     connection_->calls.Abandon();
-    // It may be what called.
+    // The connection may be on the call stack, so it is destroyed later.
     Later([old = std::shared_ptr<Connection>(std::move(connection_))] {});
   }
   completions_->Stop();
@@ -93,8 +93,8 @@ void EtcdService::SetTimer(absl::Duration after) {
 void EtcdService::OnTimer() {
   if (connection_ == nullptr) return;
   if (!up_) {
-    if (connection_->ask_again != nullptr) connection_->ask_again();
-    return SetTimer(std::max(kAskAgain, (clock_->Now() - connection_->began) / 8));
+    if (connection_->retry != nullptr) connection_->retry();
+    return SetTimer(std::max(kRetryInterval, (clock_->Now() - connection_->began) / 8));
   }
   if (clock_->Now() >= renew_fence_at_) {
     renew_fence_at_ = clock_->Now() + kFenceRenewal;
@@ -108,11 +108,11 @@ void EtcdService::OnTimer() {
 void EtcdService::ReadRevision() {
   rpc::RangeRequest request;
   request.set_key(connection_->fence.key);
-  connection_->calls.Ask(kRange, std::move(request),
-                         [this](const grpc::Status& status, rpc::RangeResponse& response) {
-                           if (status.ok())
-                             listener_->OnProgress(RecordRevision(response.header().revision()));
-                         });
+  connection_->calls.Invoke(kRange, std::move(request),
+                            [this](const grpc::Status& status, rpc::RangeResponse& response) {
+                              if (status.ok())
+                                listener_->OnProgress(RecordRevision(response.header().revision()));
+                            });
 }
 
 void EtcdService::Up() {
@@ -133,9 +133,9 @@ void EtcdService::Put(const std::string& key, const std::string& value, absl::Du
     put.set_key(key);
     put.set_value(value);
     put.set_lease(lease);
-    connection_->calls.Ask(
+    connection_->calls.Invoke(
         kPut, std::move(put), [=, this](const grpc::Status& status, rpc::PutResponse&) {
-          if (VerdictOn(status) == Verdict::kLeaseGone && lost_leases < kMostLostLeases) {
+          if (VerdictOn(status) == Verdict::kLeaseGone && lost_leases < kMaxLostLeases) {
             connection_->leases.Forget(lease);
             return Put(key, value, keep, fn, lost_leases + 1);
           }
@@ -146,21 +146,21 @@ void EtcdService::Put(const std::string& key, const std::string& value, absl::Du
 
 void EtcdService::Break(const grpc::Status& why) {
   if (connection_ == nullptr) return;
-  // It may be what called, so it goes after the turn.
+  // The connection may be on the call stack, so it is destroyed later.
   const std::shared_ptr<Connection> old = std::move(connection_);
   Later([old] {});
-  const std::string words = WhyNoConnection(why, old->server);
+  const std::string message = WhyNoConnection(why, old->server);
   const bool was_up = std::exchange(up_, false);
   token_ = old->calls.token();
-  old->calls.Fail(Unavailable(words));
-  if (old->changes != nullptr) old->changes->Fail(Unavailable(words));
-  if (old->watches != nullptr) old->watches->Fail(Unavailable(words));
-  Down(words, was_up);
+  old->calls.Fail(Unavailable(message));
+  if (old->changes != nullptr) old->changes->Fail(Unavailable(message));
+  if (old->watches != nullptr) old->watches->Fail(Unavailable(message));
+  Down(message, was_up);
 }
 
 void EtcdService::Down(const std::string& why, bool was_up) {
   watched_.clear();
-  news_watch_ = 0;
+  event_watch_ = 0;
   listening_ = {};
   reconnector_.Ended();
   const bool known = !was_up && why == why_down_;
@@ -168,7 +168,7 @@ void EtcdService::Down(const std::string& why, bool was_up) {
   if (!known) listener_->OnServiceDown(why);
 }
 
-void EtcdService::AnswerUnreachable(versioned::OnReply on_reply) {
+void EtcdService::FailUnreachable(versioned::OnReply on_reply) {
   versioned::Reply reply = Failed(Unavailable(why_down_));
   reply.failure.maybe_applied = false;
   Later([on_reply = std::move(on_reply), reply] { on_reply(reply); });

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// etcd (3.4 and later) as a service of versioned records (src/store/versioned/record_service.h).
-// A Change is one transaction of etcd; a revision is etcd's.
+// etcd (3.4 and later) as a RecordService (src/store/versioned/record_service.h). A record is an
+// etcd key, and a Change is a transaction on it.
 //
-// It is connected to one member at a time, and moves to the next where that fails or is silent
+// The service uses one member at a time, and moves to the next if that fails or stops responding
 // (src/store/reconnector.h).
 #pragma once
 
@@ -24,12 +24,12 @@ namespace holdfast {
 struct EtcdServiceOptions {
   std::string url;                   // src/store/etcd/etcd_url.h
   const Clock* clock = nullptr;      // must outlive the service
-  std::function<uint64_t()> random;  // must differ between daemons, and cannot be foreseen
+  std::function<uint64_t()> random;  // must be unpredictable and differ between daemons
   GrpcQueue* queue = nullptr;        // required; must outlive the service and its calls
   absl::Duration max_lease = {};     // the timeouts follow from it
 };
 
-// A failure is the URL's. `loop` must outlive the service by a turn.
+// Fails if the URL is invalid. `loop` must run once more after the service is destroyed.
 absl::StatusOr<std::unique_ptr<versioned::RecordService>> MakeEtcdService(
     const EtcdServiceOptions& options, uv_loop_t* loop);
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The service's parts: connections (etcd_service.cc, etcd_opening.cc), records (etcd_records.cc),
-// news and signs of life (etcd_news.cc).
+// The class behind etcd_service.h. etcd_connect.cc opens a connection, etcd_service.cc keeps and
+// ends it, and etcd_requests.cc serves the store's requests.
 #pragma once
 
 #include <set>
@@ -16,9 +16,9 @@
 #include "src/store/etcd/completions.h"
 #include "src/store/etcd/etcd_service.h"
 #include "src/store/etcd/etcd_url.h"
-#include "src/store/etcd/key_names.h"
 #include "src/store/etcd/leases.h"
 #include "src/store/etcd/record_ages.h"
+#include "src/store/etcd/stored.h"
 #include "src/store/etcd/watches.h"
 #include "src/store/reconnector.h"
 #include "src/store/versioned/audience.h"
@@ -52,7 +52,7 @@ class EtcdService final : public versioned::RecordService, private Reconnector::
   void Stop() override;
 
  private:
-  // To one member, from the attempt until it breaks.
+  // A connection to one member, from the attempt until it breaks.
   struct Connection {
     Connection(std::string to, std::shared_ptr<grpc::Channel> channel, Login login,
                Completions* completions, const Clock* clock, const Calls::OnBroken& on_broken)
@@ -64,32 +64,32 @@ class EtcdService final : public versioned::RecordService, private Reconnector::
     Calls calls;
     Leases leases;
     RecordAges ages;
-    // A member that has not noticed yet that its leader is gone loses what it is asked, so the
-    // steps until the fence stands are asked again and again. Null: that is over.
-    std::function<void()> ask_again;
+    // Repeats the current step until the fence is written, because a member that has not yet
+    // noticed the loss of its leader drops requests. Null afterwards.
+    std::function<void()> retry;
     BootTime began;
-    size_t members = 1;  // that vote
-    int64_t lease = 0;   // of the fence, at first
+    size_t members = 1;  // voting members
+    int64_t lease = 0;   // the fence's first lease
     Fence fence;
-    // Once the fence stands.
+    // Null until the fence is written.
     std::unique_ptr<Changes> changes;
     std::unique_ptr<Watches> watches;
   };
   struct Watched {
     int64_t number = 0;  // of Watches
-    std::shared_ptr<versioned::OnReply> unanswered;
+    std::shared_ptr<versioned::OnReply> pending;
   };
   using OnStatus = std::function<void(const grpc::Status&)>;
 
-  // ---- etcd_opening.cc
+  // ---- etcd_connect.cc
   void Connect(size_t turn) override;
   std::optional<BootTime> WaitingSince() override;
   void GiveUp(absl::Duration /*waited*/) override {
     Break({grpc::StatusCode::DEADLINE_EXCEEDED, ""});
   }
   std::shared_ptr<void> Probe(size_t turn, std::function<void()> answered) override;
-  void AskForMembers();
-  void AskForLease();
+  void ListMembers();
+  void GrantFenceLease();
   void WriteFence();
   void OnFence(const rpc::TxnResponse& response);
   void RenewFence();
@@ -101,23 +101,21 @@ class EtcdService final : public versioned::RecordService, private Reconnector::
   void Down(const std::string& why, bool was_up);
   void SetTimer(absl::Duration after);
   void OnTimer();
-  // Calls it later: what is asked for while there is no connection is answered so.
+  // Defers a callback, so that it does not come from within the request.
   void Later(std::function<void()> fn) { completions_->Post(std::move(fn)); }
-  void AnswerUnreachable(versioned::OnReply on_reply);
-  // Writes a key that vanishes by itself, whatever was there; `fn` may be null.
+  void FailUnreachable(versioned::OnReply on_reply);
+  // Writes an expiring key unconditionally. `fn` may be null.
   void Put(const std::string& key, const std::string& value, absl::Duration keep,
            const OnStatus& fn, int lost_leases = 0);
 
-  // ---- etcd_records.cc
+  // ---- etcd_requests.cc
   // Adds the age of the record to a reply before it passes that on.
   versioned::OnReply WithAge(versioned::OnReply on_reply);
   void List(const std::string& ns, const std::string& prefix, const std::string& cursor,
-            size_t most, const std::function<void(versioned::Page)>& on_page);
-
-  // ---- etcd_news.cc
+            size_t limit, const std::function<void(versioned::Page)>& on_page);
   void WatchAudience();
-  void SayThatItListens(versioned::OnReply on_reply);
-  void StopSayingSo();
+  void RegisterListener(versioned::OnReply on_reply);
+  void UnregisterListener();
 
   const EtcdUrl url_;
   const KeyNames names_;
@@ -135,21 +133,21 @@ class EtcdService final : public versioned::RecordService, private Reconnector::
   uint64_t cluster_id_ = 0;  // the last one that the pin accepted
   std::string token_;        // of the last login
   BootTime renew_fence_at_;
-  int64_t fence_revision_ = 0;  // etcd's, of what is known to stand there
+  int64_t fence_revision_ = 0;  // etcd's revision of the last fence that is known
   bool up_ = false;
   Reconnector reconnector_;
   std::string why_down_ = "not connected yet";
 
   absl::flat_hash_map<KeyName, Watched> watched_;
-  int64_t news_watch_ = 0;                       // 0: does not listen
-  std::vector<versioned::OnReply> will_listen_;  // until that watch has begun
-  versioned::Audience listening_;                // by their keys
+  int64_t event_watch_ = 0;                          // 0: not listening for watch events
+  std::vector<versioned::OnReply> pending_listens_;  // until that watch has begun
+  versioned::Audience listening_;                    // by etcd key
   std::string own_watches_;
 };
 
-inline constexpr absl::Duration kAskAgain = absl::Milliseconds(200);
+inline constexpr absl::Duration kRetryInterval = absl::Milliseconds(200);
 
-// An answer that says why not.
+// The kFailed reply for an error of etcd.
 versioned::Reply Failed(const grpc::Status& status);
 
 }  // namespace holdfast::etcd

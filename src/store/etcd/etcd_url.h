@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where etcd is and how to log in there, as people write it:
+// Parses the store URL of etcd:
 //   etcd://[user:password@]host[:port],host[:port],.../[prefix]
 //   etcds://...       the same over TLS; ?cacert=FILE&cert=FILE&key=FILE
-// Each host is a member. All keys begin with the prefix and a slash; without one, with holdfast/.
-// `?user_file=FILE&password_file=FILE` in place of user and password: read anew for each login.
-// Reserved characters in user, password, prefix and files are percent-encoded.
+// Each host is a member. All keys begin with the prefix and a slash; the default is holdfast/.
+// `?user_file=FILE&password_file=FILE` replace the user and password, and are read for each login.
+// Reserved characters in the user, password, prefix and file names are percent-encoded.
 #pragma once
 
 #include <string>
@@ -33,7 +33,7 @@ struct EtcdUrl {
   std::string Describe() const;
 };
 
-// INVALID_ARGUMENT naming the part that is wrong; never with the password in it.
+// INVALID_ARGUMENT names the wrong part, and never contains the password.
 absl::StatusOr<EtcdUrl> ParseEtcdUrl(absl::string_view text);
 
 }  // namespace holdfast::etcd

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// etcd's leases, shared by all that is to be kept about as long: whatever is attached to one
-// vanishes when it ends, so nothing is left where all daemons are dead. A lease for each write
-// would double the writes. None is kept alive: a new one takes its place while it still lasts long
-// enough.
+// Provides the etcd leases that make records expire, so that nothing is left if all daemons die. A
+// lease for each write would double the writes, so records with a similar lifetime share one. A
+// lease is never refreshed: a new one replaces it while it still has enough time left.
 //
-// Threading: the thread of the loop.
+// Threading: the loop's thread.
 #pragma once
 
 #include <cstdint>
@@ -26,25 +25,25 @@ class Leases {
   // Both outlive it.
   Leases(Calls* calls, const Clock* clock) : calls_(calls), clock_(clock) {}
 
-  // A lease that lasts for `keep` at least after a call that is sent now was carried out, and not
-  // much more than twice as long. 0: there is none yet.
-  int64_t AtHand(absl::Duration keep);
-  // Answers one at once or later.
+  // Returns a lease that outlasts a write sent now by at least `keep`, and by not much more than
+  // twice that. 0: there is none yet.
+  int64_t Cached(absl::Duration keep);
+  // The same, but requests a lease if necessary. The callback may come from within the call.
   void Find(absl::Duration keep, OnLease on_lease);
 
   // An upper bound of the age of the lease that was just returned for `keep`.
   absl::Duration AgeFor(absl::Duration keep);
-  // etcd does not know it any more.
+  // Drops a lease that etcd no longer knows.
   void Forget(int64_t lease);
 
  private:
-  // Of one length, a power of two of seconds.
-  struct Shelf {
+  // The current lease for one lifetime, which is a power of two in seconds.
+  struct Bucket {
     int64_t lease = 0;
     BootTime requested;
-    BootTime renew_at;    // from then on the next one is asked for,
-    BootTime good_until;  // and from then on this one is not given out any more
-    bool asking = false;
+    BootTime renew_at;    // when to request the next lease
+    BootTime good_until;  // when to stop using this one
+    bool requesting = false;
     std::vector<OnLease> waiting;
   };
 
@@ -52,7 +51,7 @@ class Leases {
 
   Calls* const calls_;
   const Clock* const clock_;
-  std::map<int64_t, Shelf> shelves_;
+  std::map<int64_t, Bucket> buckets_;
 };
 
 }  // namespace holdfast::etcd

@@ -46,14 +46,14 @@ void RecordAges::FindGrantTime(int64_t lease, std::function<void(BootTime)> done
   if (known.waiting.size() > 1) return;
   rpc::LeaseTimeToLiveRequest request;
   request.set_id(lease);
-  calls_->Ask(kLeaseTimeToLive, std::move(request),
-              [this, lease](const grpc::Status& status, rpc::LeaseTimeToLiveResponse& response) {
-                const BootTime by =
-                    clock_->Now() - (status.ok() ? LeastAgeOf(response) : absl::ZeroDuration());
-                Lease& found = leases_[lease];
-                found.granted_by = by;
-                for (const auto& waiter : std::exchange(found.waiting, {})) waiter(by);
-              });
+  calls_->Invoke(kLeaseTimeToLive, std::move(request),
+                 [this, lease](const grpc::Status& status, rpc::LeaseTimeToLiveResponse& response) {
+                   const BootTime by =
+                       clock_->Now() - (status.ok() ? LeastAgeOf(response) : absl::ZeroDuration());
+                   Lease& found = leases_[lease];
+                   found.granted_by = by;
+                   for (const auto& waiter : std::exchange(found.waiting, {})) waiter(by);
+                 });
 }
 
 }  // namespace holdfast::etcd

@@ -8,7 +8,7 @@
 // that this lease had when the record was written (stored.h). A new etcd leader restarts all
 // leases, which only makes records look younger.
 //
-// Threading: the thread of the loop.
+// Threading: the loop's thread.
 #pragma once
 
 #include <cstdint>

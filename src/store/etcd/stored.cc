@@ -6,7 +6,7 @@
 namespace holdfast::etcd {
 namespace {
 
-constexpr int64_t kNumbers = kMostInTransaction;
+constexpr int64_t kNumbers = kMaxChangesPerTransaction;
 constexpr char kStampTag = 15 << 3 | 5;  // field 15, fixed32: milliseconds
 constexpr size_t kStampBytes = 4;
 
@@ -28,7 +28,7 @@ std::string Stamp(const std::string& value, absl::Duration lease_age) {
 
 Unpacked Unpack(const rpc::KeyValue& stored) {
   Unpacked unpacked{stored.value(), stored.mod_revision() * kNumbers};
-  if (unpacked.value.empty()) return unpacked;  // somebody else's
+  if (unpacked.value.empty()) return unpacked;  // not written by Holdfast
   unpacked.revision += static_cast<unsigned char>(unpacked.value.back()) % kNumbers;
   unpacked.value.pop_back();
   return unpacked;

@@ -9,8 +9,8 @@ namespace {
 
 constexpr absl::string_view kFromEtcd = "etcdserver: ";
 
-bool Says(const grpc::Status& status, absl::string_view words) {
-  return absl::StrContains(status.error_message(), words);
+bool Mentions(const grpc::Status& status, absl::string_view message) {
+  return absl::StrContains(status.error_message(), message);
 }
 
 }  // namespace
@@ -18,11 +18,11 @@ bool Says(const grpc::Status& status, absl::string_view words) {
 Verdict VerdictOn(const grpc::Status& status) {
   if (status.ok()) return Verdict::kDone;
   // "user name is empty": authentication was enabled after this connection was opened.
-  if (Says(status, "invalid auth token") || Says(status, "user name is empty") ||
-      Says(status, "revision of auth store is old")) {
+  if (Mentions(status, "invalid auth token") || Mentions(status, "user name is empty") ||
+      Mentions(status, "revision of auth store is old")) {
     return Verdict::kTokenRefused;
   }
-  if (Says(status, "requested lease not found")) return Verdict::kLeaseGone;
+  if (Mentions(status, "requested lease not found")) return Verdict::kLeaseGone;
   switch (status.error_code()) {
     case grpc::StatusCode::RESOURCE_EXHAUSTED:
     case grpc::StatusCode::PERMISSION_DENIED:
@@ -39,23 +39,23 @@ Verdict VerdictOn(const grpc::Status& status) {
 }
 
 StoreFailure FailureOf(const grpc::Status& status) {
-  const std::string& words = status.error_message();
+  const std::string& message = status.error_message();
   const auto refused = [&](StoreFailureKind kind, absl::string_view advice) {
-    return StoreFailure{kind, false, absl::StrCat(words, advice.empty() ? "" : ": ", advice)};
+    return StoreFailure{kind, false, absl::StrCat(message, advice.empty() ? "" : ": ", advice)};
   };
   if (VerdictOn(status) == Verdict::kUnknown) {
-    return {StoreFailureKind::kUnreachable, true, words};
+    return {StoreFailureKind::kUnreachable, true, message};
   }
-  if (Says(status, "database space exceeded")) {
+  if (Mentions(status, "database space exceeded")) {
     return refused(StoreFailureKind::kOutOfMemory,
                    "compact and defragment etcd or raise its quota, then disarm the alarm");
   }
-  if (Says(status, "request is too large")) return refused(StoreFailureKind::kLimit, "");
-  if (Says(status, "permission denied")) {
+  if (Mentions(status, "request is too large")) return refused(StoreFailureKind::kLimit, "");
+  if (Mentions(status, "permission denied")) {
     return refused(StoreFailureKind::kRefused,
                    "grant the store's user readwrite on the prefix in the store's URL");
   }
-  if (Says(status, "user name is empty")) {
+  if (Mentions(status, "user name is empty")) {
     return refused(StoreFailureKind::kRefused, "add a user and password to the store's URL");
   }
   return refused(StoreFailureKind::kRefused, "");
@@ -65,30 +65,30 @@ std::string WhyNoConnection(const grpc::Status& status, const std::string& serve
   if (status.error_code() == grpc::StatusCode::DEADLINE_EXCEEDED) {
     return absl::StrCat("timed out: no response from etcd at ", server);
   }
-  if (Says(status, "authentication failed")) {
+  if (Mentions(status, "authentication failed")) {
     return "etcd rejected the password; check the user and password in the store's URL";
   }
   if (VerdictOn(status) != Verdict::kUnknown) return FailureOf(status).message;
-  if (Says(status, "Connection refused")) {
+  if (Mentions(status, "Connection refused")) {
     return absl::StrCat("connection refused: nothing is listening on ", server);
   }
-  if (Says(status, "DNS resolution failed")) {
+  if (Mentions(status, "DNS resolution failed")) {
     return absl::StrCat("cannot resolve the store's host name ", server);
   }
-  // gRPC says what it does before what went wrong.
+  // gRPC puts its own activity before the cause.
   const std::string what_went_wrong = "last error: ";
-  std::string words = status.error_message();
-  const size_t at = words.rfind(what_went_wrong);
-  if (at != std::string::npos) words.erase(0, at + what_went_wrong.size());
-  if (Says(status, "handshake failed")) {
-    return absl::StrCat("TLS failed: ", words,
+  std::string message = status.error_message();
+  const size_t at = message.rfind(what_went_wrong);
+  if (at != std::string::npos) message.erase(0, at + what_went_wrong.size());
+  if (Mentions(status, "handshake failed")) {
+    return absl::StrCat("TLS failed: ", message,
                         "; check the certificate, its name, and that the port uses TLS");
   }
-  if (Says(status, "failed to connect")) {
-    return absl::StrCat("the connection failed: ", words,
+  if (Mentions(status, "failed to connect")) {
+    return absl::StrCat("the connection failed: ", message,
                         "; the port may require TLS or a client certificate");
   }
-  return absl::StrCat("the connection broke: ", words, " (", server, ")");
+  return absl::StrCat("the connection broke: ", message, " (", server, ")");
 }
 
 }  // namespace holdfast::etcd

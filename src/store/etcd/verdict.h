@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What an answer of etcd means for who asked. Pure functions.
+// Classifies etcd's responses, above all by whether the request may have been applied. Pure
+// functions.
 #pragma once
 
 #include <grpcpp/support/status.h>
@@ -13,19 +14,19 @@ namespace holdfast::etcd {
 
 enum class Verdict {
   kDone,
-  kUnknown,       // no answer, or one that leaves open whether it was or will be carried out
-  kTokenRefused,  // not carried out: whoever logs in anew may ask again
-  kLeaseGone,     // not carried out: there is no such lease any more
-  kRefused,       // not carried out
+  kUnknown,       // the request may have been applied, or may still be
+  kTokenRefused,  // not applied; retry after a new login
+  kLeaseGone,     // not applied; the lease no longer exists
+  kRefused,       // not applied
 };
 
 Verdict VerdictOn(const grpc::Status& status);
 
-// Of all but kDone, with etcd's words. `maybe_applied` for kUnknown.
+// Converts an error, keeping etcd's message. `maybe_applied` is set for kUnknown.
 StoreFailure FailureOf(const grpc::Status& status);
 
-// Why a connection cannot be used, for the log and for people who wait: what is wrong and what to
-// do. `server`: "h1:2379".
+// Says why a connection is unusable and what to do, for the log and for waiting clients. `server`
+// is as in "h1:2379".
 std::string WhyNoConnection(const grpc::Status& status, const std::string& server);
 
 }  // namespace holdfast::etcd

@@ -1,8 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/etcd/watches.h"
 
+#include <grpcpp/client_context.h>
+#include <grpcpp/support/async_stream.h>
+
+#include <deque>
+#include <functional>
+#include <memory>
 #include <utility>
 
+#include "src/store/etcd/calls.h"
 #include "src/store/etcd/verdict.h"
 
 namespace holdfast::etcd {
@@ -12,6 +19,133 @@ constexpr int kMaxWatchLogins = 2;  // for one watch
 
 }  // namespace
 
+// One stream of etcd's Watch service. Requests and responses each keep their order.
+class WatchStream final : public Completions::Task {
+ public:
+  struct Listener {
+    std::function<void(const rpc::WatchResponse&)> on_response;
+    std::function<void(const grpc::Status&)> on_end;  // no callback follows
+  };
+
+  struct Closer {
+    void operator()(WatchStream* stream) const { stream->Close(); }
+  };
+  using Ptr = std::unique_ptr<WatchStream, Closer>;
+
+  // No callback comes after the result is destroyed.
+  static Ptr Open(const Calls& calls, Completions* completions, Listener listener);
+
+  void Send(rpc::WatchRequest request);
+
+ private:
+  using Step = void (WatchStream::*)(bool ok);
+  struct Operation final : Completions::Operation {
+    void OnDone(bool ok) override { stream->OnDone(step, ok); }
+    WatchStream* stream = nullptr;
+    Step step = nullptr;
+  };
+
+  explicit WatchStream(Completions* completions, Listener listener)
+      : completions_(completions), listener_(std::move(listener)) {}
+  void Cancel() override { context_.TryCancel(); }
+  void Close();
+
+  void* Begin(Operation* operation, Step step);
+  void OnDone(Step step, bool ok);
+  void OnStarted(bool ok);
+  void OnWritten(bool ok);
+  void OnRead(bool ok);
+  void OnFinished(bool ok);
+  void Write();
+
+  Completions* const completions_;
+  Listener listener_;
+  bool closed_ = false;
+  int in_flight_ = 0;
+  grpc::ClientContext context_;
+  std::unique_ptr<grpc::ClientAsyncReaderWriter<rpc::WatchRequest, rpc::WatchResponse>> stream_;
+  std::deque<rpc::WatchRequest> unsent_;  // the first is being written
+  bool writable_ = false;
+  rpc::WatchResponse response_;
+  grpc::Status status_;
+  Operation started_, written_, read_, finished_;
+};
+
+WatchStream::Ptr WatchStream::Open(const Calls& calls, Completions* completions,
+                                   Listener listener) {
+  auto* const stream = new WatchStream(completions, std::move(listener));
+  completions->Keep(std::unique_ptr<Completions::Task>(stream));
+  calls.AddTokenTo(&stream->context_);
+  // A member that has lost its leader would be silent.
+  stream->context_.AddMetadata("hasleader", "true");
+  stream->stream_ =
+      grpc::TemplatedGenericStub<rpc::WatchRequest, rpc::WatchResponse>(calls.channel())
+          .PrepareCall(&stream->context_, "/etcdserverpb.Watch/Watch", completions->queue());
+  stream->stream_->StartCall(stream->Begin(&stream->started_, &WatchStream::OnStarted));
+  return Ptr(stream);
+}
+
+void* WatchStream::Begin(Operation* operation, Step step) {
+  ++in_flight_;
+  operation->stream = this;
+  operation->step = step;
+  return completions_->Begin(operation);
+}
+
+void WatchStream::OnDone(Step step, bool ok) {
+  if (!closed_) (this->*step)(ok);
+  // It is counted until here, so that a Close() within the step does not drop the stream.
+  if (--in_flight_ == 0 && closed_) completions_->Drop(this);
+}
+
+void WatchStream::Close() {
+  closed_ = true;
+  context_.TryCancel();
+  if (in_flight_ == 0) completions_->Drop(this);
+}
+
+void WatchStream::OnStarted(bool ok) {
+  if (!ok) return stream_->Finish(&status_, Begin(&finished_, &WatchStream::OnFinished));
+  writable_ = true;
+  stream_->Read(&response_, Begin(&read_, &WatchStream::OnRead));
+  Write();
+}
+
+void WatchStream::Send(rpc::WatchRequest request) {
+  unsent_.push_back(std::move(request));
+  Write();
+}
+
+void WatchStream::Write() {
+  if (!writable_ || unsent_.empty()) return;
+  writable_ = false;
+  stream_->Write(unsent_.front(), Begin(&written_, &WatchStream::OnWritten));
+}
+
+void WatchStream::OnWritten(bool ok) {
+  if (!ok) return;  // the pending read fails too, and reports why
+  unsent_.pop_front();
+  writable_ = true;
+  Write();
+}
+
+void WatchStream::OnRead(bool ok) {
+  if (!ok) return stream_->Finish(&status_, Begin(&finished_, &WatchStream::OnFinished));
+  listener_.on_response(response_);
+  if (closed_) return;
+  response_.Clear();
+  stream_->Read(&response_, Begin(&read_, &WatchStream::OnRead));
+}
+
+void WatchStream::OnFinished(bool /*ok*/) { listener_.on_end(status_); }
+
+// etcd checks the login token when a watch is created, and a stream keeps its first token. So each
+// new token gets a new stream, and an old stream is closed with its last watch.
+struct Watches::Lane {
+  WatchStream::Ptr stream;
+  std::deque<int64_t> beginning;  // unconfirmed watch ids, in the order of etcd's confirmations
+};
+
 Watches::Watches(Calls* calls, Completions* completions, Calls::OnBroken on_broken)
     : calls_(calls), completions_(completions), on_broken_(std::move(on_broken)) {
   OpenLane();
@@ -19,12 +153,12 @@ Watches::Watches(Calls* calls, Completions* completions, Calls::OnBroken on_brok
 
 void Watches::OpenLane() {
   lane_ = std::make_shared<Lane>();
-  // The stream is the lane's own, and is silent after its end.
+  // The lane owns the stream, so no callback outlives the lane.
   lane_->stream = WatchStream::Open(
       *calls_, completions_,
       {.on_response = [this, lane = lane_.get()](
                           const rpc::WatchResponse& response) { OnResponse(*lane, response); },
-       .on_over = on_broken_});
+       .on_end = on_broken_});
 }
 
 int64_t Watches::Add(Target target, Listener listener) {
@@ -52,13 +186,13 @@ void Watches::Remove(int64_t number) {
 void Watches::Begin(const WatchPtr& watch) {
   watch->id = ++last_id_;
   watch->begun = 0;
-  watch->told = false;
+  watch->delivered = false;
   watch->early.clear();
   watch->lane = lane_;
   by_id_[watch->id] = watch;
   lane_->beginning.push_back(watch->id);
-  // From now on. With a revision of the past, which any other key's write makes of it, etcd would
-  // tell the first changes up to 100 ms late.
+  // No start revision is set. Any write to another key would put it in the past, and etcd would
+  // then deliver the first changes up to 100 ms late.
   rpc::WatchRequest request;
   rpc::WatchCreateRequest& create = *request.mutable_create_request();
   create.set_key(watch->target.key);
@@ -71,7 +205,7 @@ void Watches::Begin(const WatchPtr& watch) {
 void Watches::Leave(const WatchPtr& watch) {
   by_id_.erase(watch->id);
   std::shared_ptr<Lane> lane = std::exchange(watch->lane, nullptr);
-  // It may be what called, so it goes after the turn.
+  // The lane may be on the call stack, so it is destroyed later.
   if (lane.use_count() == 1) completions_->Post([lane] {});
 }
 
@@ -85,7 +219,7 @@ void Watches::OnResponse(Lane& lane, const rpc::WatchResponse& response) {
   const WatchPtr watch = Find(response.watch_id());
   if (watch == nullptr) return;
   if (response.canceled()) {
-    // It was so far behind that etcd has forgotten what it has not told.
+    // etcd has compacted changes that this watch had not seen.
     Leave(watch);
     return Begin(watch);
   }
@@ -102,7 +236,7 @@ void Watches::OnBegun(Lane& lane, const rpc::WatchResponse& response) {
   if (watch == nullptr) return;
   if (!response.canceled()) {
     watch->begun = response.header().revision();
-    return TellRead(watch);
+    return DeliverRead(watch);
   }
   Leave(watch);
   const grpc::Status why(grpc::StatusCode::PERMISSION_DENIED, response.cancel_reason());
@@ -118,7 +252,7 @@ void Watches::OnBegun(Lane& lane, const rpc::WatchResponse& response) {
 }
 
 void Watches::OnRefused(const WatchPtr& watch, const grpc::Status& why) {
-  if (by_number_.contains(watch->number)) watch->listener.on_over(why);
+  if (by_number_.contains(watch->number)) watch->listener.on_end(why);
   Remove(watch->number);
 }
 
@@ -128,21 +262,21 @@ void Watches::Read(const WatchPtr& watch) {
   request.set_key(watch->target.key);
   request.set_range_end(watch->target.end);
   request.set_keys_only(watch->target.keys_only);
-  request.set_limit(watch->target.most);
-  calls_->Ask(kRange, std::move(request),
-              [this, id = watch->id](const grpc::Status& status, rpc::RangeResponse& response) {
-                const WatchPtr asked = Find(id);
-                if (asked == nullptr) return;
-                if (!status.ok()) return OnRefused(asked, status);
-                asked->read = std::move(response);
-                TellRead(asked);
-              });
+  request.set_limit(watch->target.limit);
+  calls_->Invoke(kRange, std::move(request),
+                 [this, id = watch->id](const grpc::Status& status, rpc::RangeResponse& response) {
+                   const WatchPtr asked = Find(id);
+                   if (asked == nullptr) return;
+                   if (!status.ok()) return OnRefused(asked, status);
+                   asked->read = std::move(response);
+                   DeliverRead(asked);
+                 });
 }
 
-void Watches::TellRead(const WatchPtr& watch) {
+void Watches::DeliverRead(const WatchPtr& watch) {
   if (watch->begun == 0 || !watch->read.has_value()) return;
   if (watch->read->header().revision() < watch->begun) return Read(watch);
-  watch->told = true;
+  watch->delivered = true;
   watch->listener.on_read(*watch->read);
   watch->read->clear_kvs();
   const int64_t id = watch->id;
@@ -153,7 +287,7 @@ void Watches::TellRead(const WatchPtr& watch) {
 }
 
 void Watches::OnEvent(Watch& watch, const rpc::Event& event) {
-  if (!watch.told) {
+  if (!watch.delivered) {
     watch.early.push_back(event);
   } else if (event.kv().mod_revision() > watch.read->header().revision()) {
     watch.listener.on_event(event);
@@ -163,7 +297,7 @@ void Watches::OnEvent(Watch& watch, const rpc::Event& event) {
 void Watches::Fail(const grpc::Status& why) {
   lane_->stream.reset();
   for (const auto& [id, watch] : std::exchange(by_id_, {})) watch->lane->stream.reset();
-  for (const auto& [number, watch] : std::exchange(by_number_, {})) watch->listener.on_over(why);
+  for (const auto& [number, watch] : std::exchange(by_number_, {})) watch->listener.on_end(why);
 }
 
 }  // namespace holdfast::etcd

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What stands under keys of etcd, and each change of it.
+// Watches etcd keys. Each watch first delivers the current contents and then every later change, in
+// order and without a gap. If etcd has compacted changes that a watch has not seen, the watch
+// starts again with a new read.
 //
-// Threading: the thread of the loop. Nobody is called from within Add().
+// Threading: the loop's thread. No callback comes from within Add().
 #pragma once
 
 #include <cstdint>
@@ -15,7 +17,6 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "src/store/etcd/calls.h"
-#include "src/store/etcd/watch_stream.h"
 
 namespace holdfast::etcd {
 
@@ -23,47 +24,43 @@ class Watches {
  public:
   struct Target {
     std::string key;
-    std::string end = {};  // empty: that key alone; else the first that is not meant
+    std::string end = {};  // empty: only `key`; otherwise the exclusive end of a range
     bool keys_only = false;
-    int64_t most = 0;  // that are read; 0: all
+    int64_t limit = 0;  // of the keys that are read; 0: all
   };
   struct Listener {
-    // What is there. Once more where changes after that may have been missed.
+    // The current contents. It is called again if changes may have been missed.
     std::function<void(const rpc::RangeResponse&)> on_read;
-    // Each change after that, in their order.
+    // Each later change, in order.
     std::function<void(const rpc::Event&)> on_event;
-    // It cannot be seen, or not any more. The last that is said of it.
-    std::function<void(const grpc::Status&)> on_over;
+    // The watch was refused or has ended. No callback follows.
+    std::function<void(const grpc::Status&)> on_end;
   };
 
-  // `on_broken`, as that of Calls. All that is given outlives it.
+  // `on_broken` is as in Calls. The pointers outlive it.
   Watches(Calls* calls, Completions* completions, Calls::OnBroken on_broken);
 
-  // Answers a number to Remove() it by.
+  // Returns a number for Remove().
   int64_t Add(Target target, Listener listener);
   void Remove(int64_t number);
 
-  // All is over with `why`, and nothing may be added any more.
+  // Ends all watches with `why`. None may be added afterwards.
   void Fail(const grpc::Status& why);
 
  private:
-  // etcd asks for the token where a watch begins, and a stream has one for all its life. So there
-  // is a new one with each token, and the old one goes with the last watch that began on it.
-  struct Lane {
-    WatchStream::Ptr stream;
-    std::deque<int64_t> beginning;  // in which order etcd tells of them
-  };
+  struct Lane;
   struct Watch {
     int64_t number = 0;
-    int64_t id = 0;  // at etcd; another one where it begins anew
+    int64_t id = 0;  // etcd's id, which changes when the watch starts again
     Target target;
     Listener listener;
     std::shared_ptr<Lane> lane;
     int refused_tokens = 0;
-    // It is read while it begins. Only what was there after its beginning is told.
+    // The keys are read while the watch is being created. A read counts only if it is not older
+    // than `begun`, the revision of that creation. Earlier events wait in `early`.
     int64_t begun = 0;
     std::optional<rpc::RangeResponse> read;
-    bool told = false;
+    bool delivered = false;
     std::vector<rpc::Event> early;
   };
   using WatchPtr = std::shared_ptr<Watch>;
@@ -76,13 +73,13 @@ class Watches {
   void OnEvent(Watch& watch, const rpc::Event& event);
   void OnRefused(const WatchPtr& watch, const grpc::Status& why);
   void Read(const WatchPtr& watch);
-  void TellRead(const WatchPtr& watch);
+  void DeliverRead(const WatchPtr& watch);
   WatchPtr Find(int64_t id) const;
 
   Calls* const calls_;
   Completions* const completions_;
   const Calls::OnBroken on_broken_;
-  std::shared_ptr<Lane> lane_;  // for those that begin now
+  std::shared_ptr<Lane> lane_;  // for new watches
   int64_t last_id_ = 0;
   int64_t last_number_ = 0;
   absl::flat_hash_map<int64_t, WatchPtr> by_number_;

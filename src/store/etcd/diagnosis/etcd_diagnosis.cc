@@ -12,7 +12,7 @@
 #include "absl/strings/match.h"
 #include "src/store/etcd/diagnosis/judge_members.h"
 #include "src/store/etcd/etcd_channel.h"
-#include "src/store/etcd/key_names.h"
+#include "src/store/etcd/stored.h"
 #include "src/store/etcd/verdict.h"
 
 namespace holdfast::etcd {

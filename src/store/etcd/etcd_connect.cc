@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How a connection is opened, until the fence stands (changes.h).
+// Opens a connection: checks which cluster the member belongs to, and writes the fence (changes.h).
 #include <algorithm>
 #include <utility>
 
@@ -12,7 +12,7 @@
 namespace holdfast::etcd {
 namespace {
 
-constexpr absl::Duration kFenceKept = absl::Minutes(5);  // without its daemon
+constexpr absl::Duration kFenceKept = absl::Minutes(5);  // after its last renewal
 
 }  // namespace
 
@@ -29,14 +29,14 @@ void EtcdService::Connect(size_t turn) {
                                    [this](const grpc::Status& why) { Break(why); });
   connection_->began = clock_->Now();
   connection_->fence = {names_.Fence(id_), absl::StrCat(absl::Hex(random_()))};
-  AskForMembers();
-  SetTimer(kAskAgain);
+  ListMembers();
+  SetTimer(kRetryInterval);
 }
 
 // The last step of an attempt is a watch, which is no call.
 std::optional<BootTime> EtcdService::WaitingSince() {
   const std::optional<BootTime> since = connection_->calls.WaitingSince();
-  return since.has_value() || up_ ? since : connection_->calls.answered_at();
+  return since.has_value() || up_ ? since : connection_->calls.last_response_at();
 }
 
 // It writes, because a cluster with slow disks may still read quickly.
@@ -49,31 +49,31 @@ std::shared_ptr<void> EtcdService::Probe(size_t turn, std::function<void()> answ
   calls->ExpectCluster(cluster_id_);
   rpc::LeaseGrantRequest request;
   request.set_ttl(1);
-  calls->Ask(
+  calls->Invoke(
       kLeaseGrant, std::move(request),
       [answered = std::move(answered)](const auto& /*status*/, auto& /*lease*/) { answered(); });
   return calls;
 }
 
 // A gateway or a strict role may refuse it. The cluster then counts as one member.
-void EtcdService::AskForMembers() {
-  const auto on_answer = [this](const grpc::Status& status, const rpc::MemberListResponse& list) {
-    if (VerdictOn(status) == Verdict::kUnknown) return;  // it broke
+void EtcdService::ListMembers() {
+  const auto on_response = [this](const grpc::Status& status, const rpc::MemberListResponse& list) {
+    if (VerdictOn(status) == Verdict::kUnknown) return;  // the connection broke
     const auto voters = std::ranges::count_if(
         list.members(), [](const auto& member) { return !member.is_learner(); });
     connection_->members = std::max<size_t>(1, static_cast<size_t>(voters));
-    connection_->ask_again = [this] { AskForLease(); };
-    AskForLease();
+    connection_->retry = [this] { GrantFenceLease(); };
+    GrantFenceLease();
   };
-  connection_->calls.Ask(kMemberList, rpc::MemberListRequest(), on_answer);
+  connection_->calls.Invoke(kMemberList, rpc::MemberListRequest(), on_response);
 }
 
-void EtcdService::AskForLease() {
+void EtcdService::GrantFenceLease() {
   rpc::LeaseGrantRequest request;
   request.set_ttl(absl::ToInt64Seconds(kFenceKept));
-  const auto on_answer = [this](const grpc::Status& status,
-                                const rpc::LeaseGrantResponse& granted) {
-    if (VerdictOn(status) == Verdict::kUnknown) return;  // it broke
+  const auto on_response = [this](const grpc::Status& status,
+                                  const rpc::LeaseGrantResponse& granted) {
+    if (VerdictOn(status) == Verdict::kUnknown) return;  // the connection broke
     if (!status.ok()) return Break(status);
     if (connection_->lease != 0) return;
     const uint64_t cluster = granted.header().cluster_id();
@@ -81,18 +81,18 @@ void EtcdService::AskForLease() {
         ClusterPin::Verdict::kRefuse) {
       return Break({grpc::StatusCode::PERMISSION_DENIED, pin_.WhyRefused(connection_->server)});
     }
-    // gRPC connects a channel anew by itself, maybe to another cluster at the same address.
+    // gRPC reconnects by itself, possibly to another cluster at the same address.
     connection_->calls.ExpectCluster(cluster);
     cluster_id_ = cluster;
     connection_->lease = granted.id();
-    connection_->ask_again = [this] { WriteFence(); };
+    connection_->retry = [this] { WriteFence(); };
     WriteFence();
   };
-  connection_->calls.Ask(kLeaseGrant, std::move(request), on_answer);
+  connection_->calls.Invoke(kLeaseGrant, std::move(request), on_response);
 }
 
-// Where the key is as it was left: so what is asked for more than once is done once, and nothing
-// that comes late undoes a later fence.
+// The write is conditional on the previous fence. So a repeated request takes effect once, and a
+// late one cannot overwrite a newer fence.
 void EtcdService::WriteFence() {
   const Fence& fence = connection_->fence;
   rpc::TxnRequest request;
@@ -105,12 +105,12 @@ void EtcdService::WriteFence() {
   put.set_value(fence.value);
   put.set_lease(connection_->lease);
   request.add_failure()->mutable_request_range()->set_key(fence.key);
-  const auto on_answer = [this](const grpc::Status& status, const rpc::TxnResponse& response) {
-    if (VerdictOn(status) == Verdict::kUnknown) return;  // it broke
+  const auto on_response = [this](const grpc::Status& status, const rpc::TxnResponse& response) {
+    if (VerdictOn(status) == Verdict::kUnknown) return;  // the connection broke
     if (!status.ok()) return Break(status);
-    if (connection_->ask_again != nullptr) OnFence(response);
+    if (connection_->retry != nullptr) OnFence(response);
   };
-  connection_->calls.Ask(kTxn, std::move(request), on_answer);
+  connection_->calls.Invoke(kTxn, std::move(request), on_response);
 }
 
 void EtcdService::OnFence(const rpc::TxnResponse& response) {
@@ -121,11 +121,11 @@ void EtcdService::OnFence(const rpc::TxnResponse& response) {
     fence_revision_ = found.empty() ? 0 : found[0].mod_revision();
     if (found.empty() || found[0].value() != connection_->fence.value) return WriteFence();
   }
-  connection_->ask_again = nullptr;
+  connection_->retry = nullptr;
   const auto on_broken = [this](const grpc::Status& why) { Break(why); };
   connection_->changes = std::make_unique<Changes>(
       &connection_->calls, &connection_->leases, &names_, connection_->fence,
-      absl::StrCat(names_.AllNews(), id_, "/"), on_broken);
+      absl::StrCat(names_.EventPrefix(), id_, "/"), on_broken);
   connection_->watches =
       std::make_unique<Watches>(&connection_->calls, completions_.get(), on_broken);
   WatchAudience();
@@ -140,11 +140,11 @@ void EtcdService::RenewFence() {
     put.set_key(connection_->fence.key);
     put.set_value(connection_->fence.value);
     put.set_lease(lease);
-    connection_->calls.Ask(kTxn, std::move(request),
-                           [this](const grpc::Status& answer, rpc::TxnResponse& response) {
-                             if (answer.ok() && !response.succeeded())
-                               Break({grpc::StatusCode::UNAVAILABLE, kFenceGone});
-                           });
+    connection_->calls.Invoke(kTxn, std::move(request),
+                              [this](const grpc::Status& answer, rpc::TxnResponse& response) {
+                                if (answer.ok() && !response.succeeded())
+                                  Break({grpc::StatusCode::UNAVAILABLE, kFenceGone});
+                              });
   });
 }
 
