@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Sees to it that there is a session with one of the servers: finds their addresses, tries one
-// after the other, and after a break another one, with pauses that grow and differ between daemons.
+// Maintains a session with one of the ensemble's servers. It resolves their names and tries them in
+// order. After a failure it moves to the next one, with backoff and jitter
+// (src/store/reconnector.h).
 //
-// Threading: all on the thread of the loop.
+// Threading: the loop's thread.
 #pragma once
 
 #include <cstdint>
@@ -33,7 +34,7 @@ class Connection final : private Session::Owner, private Reconnector::Link {
     virtual ~Owner() = default;
     // session() can be used; it counts as an attempt until Healthy().
     virtual void OnConnected() = 0;
-    // An attempt or a session is over, and every request of it was answered.
+    // An attempt or a session has ended, and all its requests have had their responses.
     virtual void OnDisconnected(const std::string& why) = 0;
     virtual void OnNodeChanged(const std::string& path) = 0;
   };
@@ -44,15 +45,15 @@ class Connection final : private Session::Owner, private Reconnector::Link {
   void Start() { reconnector_.Start(options_.random() % options_.url.servers.size()); }
   // Without Start(), this makes a single attempt.
   void Connect(size_t turn) override;
-  // Says nothing more to the owner.
+  // The owner is not called afterwards.
   void Stop();
 
   // Null between two sessions.
   Session* session() const { return session_.get(); }
   const std::string& server() const { return server_; }  // of the last attempt
-  // The session is fit for use.
+  // Reports that the session works, which resets the backoff.
   void Healthy() { reconnector_.Healthy(); }
-  // No server would do since then.
+  // Whether every server has been tried since Healthy().
   bool tried_all() const { return reconnector_.tried_all(); }
 
  private:

@@ -4,7 +4,7 @@
 // record that this daemon did not see being written. A step of that clock, or a new leader with
 // another time, invalidates the stamps of all earlier writes.
 //
-// Threading: none.
+// Not thread-safe.
 #pragma once
 
 #include <cstdint>

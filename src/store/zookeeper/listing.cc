@@ -30,10 +30,10 @@ class Listing final : public std::enable_shared_from_this<Listing> {
   }
 
  private:
-  // What is read of one shard.
+  // The matching keys of one shard.
   struct Shard {
     std::string name;
-    std::vector<std::string> keys;  // as they are encoded, in order
+    std::vector<std::string> keys;  // encoded and sorted
   };
 
   void OnShards(Answer answer) {
@@ -42,14 +42,14 @@ class Listing final : public std::enable_shared_from_this<Listing> {
     std::sort(answer.children.begin(), answer.children.end());
     for (std::string& name : answer.children) {
       if (name < first_shard_) continue;
-      if (shards_.size() == request_.most_shards) {
+      if (shards_.size() == request_.max_shards) {
         page_.next_cursor = name + "/";
         break;
       }
       shards_.push_back({std::move(name), {}});
     }
-    due_ = shards_.size();
-    if (due_ == 0) return on_page_({});
+    pending_ = shards_.size();
+    if (pending_ == 0) return on_page_({});
     for (Shard& shard : shards_) {
       session_->Children(absl::StrCat(request_.folder, "/", shard.name), false,
                          [self = shared_from_this(), &shard](Answer found) {
@@ -68,7 +68,7 @@ class Listing final : public std::enable_shared_from_this<Listing> {
       }
     }
     std::sort(shard.keys.begin(), shard.keys.end());
-    if (--due_ > 0) return;
+    if (--pending_ > 0) return;
     if (page_.code != ZOK) return on_page_({.code = page_.code});
     ReadRecords();
   }
@@ -78,7 +78,7 @@ class Listing final : public std::enable_shared_from_this<Listing> {
     for (const Shard& shard : shards_) {
       for (const std::string& key : shard.keys) {
         std::string name = absl::StrCat(shard.name, "/", key);
-        if (paths.size() == request_.most_records) return Read(paths, last_);
+        if (paths.size() == request_.max_records) return Read(paths, last_);
         paths.push_back(absl::StrCat(request_.folder, "/", name));
         last_ = std::move(name);
       }
@@ -88,8 +88,8 @@ class Listing final : public std::enable_shared_from_this<Listing> {
 
   void Read(const std::vector<std::string>& paths, const std::string& next_cursor) {
     page_.next_cursor = next_cursor;
-    due_ = paths.size();
-    if (due_ == 0) return on_page_(std::move(page_));
+    pending_ = paths.size();
+    if (pending_ == 0) return on_page_(std::move(page_));
     for (const std::string& path : paths) {
       session_->Get(path, false, [self = shared_from_this(), path](Answer answer) {
         self->OnRecord(path, std::move(answer));
@@ -104,7 +104,7 @@ class Listing final : public std::enable_shared_from_this<Listing> {
     } else if (answer.code != ZNONODE) {
       page_.code = answer.code;
     }
-    if (--due_ > 0) return;
+    if (--pending_ > 0) return;
     if (page_.code != ZOK) page_ = {.code = page_.code};
     on_page_(std::move(page_));
   }
@@ -113,10 +113,10 @@ class Listing final : public std::enable_shared_from_this<Listing> {
   const ListingRequest request_;
   const std::function<void(FoundPage)> on_page_;
   std::string first_shard_;
-  std::string after_;  // what is behind that in it
+  std::string after_;  // the first shard is listed after this key
   std::vector<Shard> shards_;
   std::string last_;
-  size_t due_ = 0;  // answers
+  size_t pending_ = 0;  // responses
   FoundPage page_;
 };
 

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One page of a namespace's records. ZooKeeper lists children without their data, and all at once:
-// so it goes through some shards (paths.h) at a time, and reads what fits.
+// Lists one page of a namespace's records. ZooKeeper returns all children of a node at once, and
+// without their data. So a page lists a few shards (paths.h), and then reads as many of their
+// records as fit.
 #pragma once
 
 #include <cstddef>
@@ -16,9 +17,9 @@ namespace holdfast::zookeeper {
 struct ListingRequest {
   std::string folder;  // the namespace's
   std::string prefix;  // of keys
-  std::string cursor;  // empty, or what the last page said
-  size_t most_records;
-  size_t most_shards;  // that it looks into
+  std::string cursor;  // empty, or the previous page's `next_cursor`
+  size_t max_records;
+  size_t max_shards;  // to list for one page
 };
 
 struct FoundRecord {
@@ -31,10 +32,10 @@ struct FoundRecord {
 struct FoundPage {
   int code = ZOK;
   std::vector<FoundRecord> records = {};
-  std::string next_cursor = {};  // empty: that was all
+  std::string next_cursor = {};  // empty on the last page
 };
 
-// `session` lives until the answer.
+// `session` must live until `on_page` is called.
 void ListRecords(Session* session, ListingRequest request, std::function<void(FoundPage)> on_page);
 
 }  // namespace holdfast::zookeeper

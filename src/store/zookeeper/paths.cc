@@ -55,7 +55,7 @@ std::optional<std::string> DecodeName(absl::string_view encoded) {
 }
 
 std::vector<std::string> Paths::Folders() const {
-  return {Fences(), NewsFolder(), Listening(), Signs(), Clock()};
+  return {Fences(), EventFolder(), Listening(), Heartbeats(), Clock()};
 }
 
 std::vector<std::string> Paths::FoldersToMake() const {
@@ -79,7 +79,7 @@ std::vector<std::string> Paths::FoldersOf(const KeyName& name) const {
 }
 
 std::string Paths::News(int32_t number) const {
-  return absl::StrFormat("%s%010d", NextNews(), number);
+  return absl::StrFormat("%s%010d", EventPrefix(), number);
 }
 
 std::optional<int32_t> Paths::NumberOfNews(absl::string_view path) {

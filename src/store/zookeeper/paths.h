@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where things lie in ZooKeeper, below the root that the URL names:
-//   records/NAMESPACE/XX/KEY      a record; XX is made of the key, so that no node has too many
-//                                 children for one answer
-//   records/NAMESPACE/XX/KEY/ID   marks one life of the record (record_text.h)
-//   fences/ID, news/n-NUMBER, listening/ID, signs/DAEMON.NUMBER, clock      (README.md)
+// The layout of Holdfast's nodes below the root path in the store's URL:
+//   records/NAMESPACE/XX/KEY      a record; the shard XX is a hash of the key, so that no node has
+//                                 too many children for one response
+//   records/NAMESPACE/XX/KEY/ID   the record's marker (record_text.h)
+// README.md lists the other nodes.
 //
-// Names are percent-encoded: ZooKeeper has no nodes for control characters, slashes and dots alone.
+// Names are percent-encoded, because ZooKeeper forbids control characters, slashes, "." and "..".
 #pragma once
 
 #include <cstdint>
@@ -27,24 +27,24 @@ class Paths {
  public:
   explicit Paths(std::string root) : root_(std::move(root)) {}
 
-  // What has to be there.
+  // The nodes that must exist before the service can work.
   std::vector<std::string> Folders() const;
-  // The same, with those above them first.
+  // The same, preceded by their ancestors.
   std::vector<std::string> FoldersToMake() const;
 
   std::string Records() const { return root_ + "/records"; }
   std::string Namespace(absl::string_view ns) const { return Records() + "/" + EncodeName(ns); }
   std::string Record(const KeyName& name) const;
-  // The folders that a record lies in, parents first.
+  // A record's ancestors, parents first.
   std::vector<std::string> FoldersOf(const KeyName& name) const;
 
   std::string Fences() const { return root_ + "/fences"; }
   std::string Listening() const { return root_ + "/listening"; }
-  std::string Signs() const { return root_ + "/signs"; }
+  std::string Heartbeats() const { return root_ + "/signs"; }
   std::string Clock() const { return root_ + "/clock"; }
-  std::string NewsFolder() const { return root_ + "/news"; }
-  // What ZooKeeper completes with a number that grows by one with each.
-  std::string NextNews() const { return root_ + "/news/n-"; }
+  std::string EventFolder() const { return root_ + "/news"; }
+  // ZooKeeper appends a sequence number to this.
+  std::string EventPrefix() const { return root_ + "/news/n-"; }
   std::string News(int32_t number) const;
   static std::optional<int32_t> NumberOfNews(absl::string_view path);
 

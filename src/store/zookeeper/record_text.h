@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a record's node says. In front of the value stands a line such as "1 k3j8...x 60\n": the
-// format, the marker and for how many seconds the record has to be kept.
+// The data of a record's node. A header line such as "1 k3j8...x 60\n" precedes the value, with the
+// format, the marker, and the seconds for which the record must be kept.
 //
-// The marker: a node that is removed and made again counts its versions from 0 again, so that "set
-// it where it has version 3" might hit another life of it. So each life has a child with a random
-// name, which comes and goes with it, and which each change asks for.
+// A node that is deleted and created again restarts its versions at 0, so a version check alone
+// could match another instance of it. Each instance therefore has a child with a random name, the
+// marker. It is created and deleted with the record, and every change checks it.
 #pragma once
 
 #include <cstdint>
@@ -25,10 +25,10 @@ struct RecordText {
 };
 
 std::string EncodeRecord(const RecordText& record);
-// Nothing where that is no record.
+// nullopt if the data is not a record.
 std::optional<RecordText> DecodeRecord(absl::string_view data);
 
-// Version::tag: the node's version and the marker. A node that is no record has none.
+// The contents of Version::tag. The marker is empty if the node is not a record.
 struct RecordTag {
   int32_t version = 0;
   std::string marker;

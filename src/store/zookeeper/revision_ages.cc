@@ -7,8 +7,7 @@ namespace holdfast::zookeeper {
 namespace {
 
 constexpr absl::Duration kSpacing = absl::Seconds(1);
-// Neighbours are so much of their age apart at least, which bounds their number: some 150 in a
-// year.
+// Samples are at least an eighth of their age apart, which leaves about 150 after a year.
 constexpr int kPartOfAge = 8;
 
 }  // namespace
@@ -17,7 +16,7 @@ void RevisionAges::Note(int64_t revision, BootTime now) {
   if (revision <= latest_) return;
   latest_ = revision;
   const size_t size = seen_.size();
-  // The last one gives way to what is near the one before, too.
+  // The new sample replaces the last one if it is still close to the one before.
   if (size > 1 && now - seen_[size - 2].at < kSpacing) seen_.pop_back();
   for (size_t i = 1; i + 1 < seen_.size();) {
     if (seen_[i + 1].at - seen_[i - 1].at < (now - seen_[i + 1].at) / kPartOfAge) {

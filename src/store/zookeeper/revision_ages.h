@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How long ago something was written, by its revision alone: whoever has seen revision 7 by noon
-// knows that 5 was written before noon. No clocks of different machines are compared.
+// Bounds the age of a write by its revision alone: if this daemon saw revision 7 at noon, revision
+// 5 was written before noon. No clocks of different machines are compared.
 //
-// Threading: none.
+// Not thread-safe.
 #pragma once
 
 #include <cstddef>
@@ -19,7 +19,7 @@ class RevisionAges {
  public:
   // `revision` has been written by `now`.
   void Note(int64_t revision, BootTime now);
-  // At least so long before `now` it was written; 0: unknown.
+  // A lower bound of the revision's age at `now`; 0: unknown.
   absl::Duration AgeOf(int64_t revision, BootTime now) const;
   // The greatest that was noted; 0: none.
   int64_t latest() const { return latest_; }
@@ -29,7 +29,7 @@ class RevisionAges {
     int64_t revision;
     BootTime at;
   };
-  std::vector<Seen> seen_;  // both grow; the older, the further apart
+  std::vector<Seen> seen_;  // sorted; older samples are further apart
   int64_t latest_ = 0;
 };
 

@@ -12,12 +12,75 @@
 namespace holdfast::zookeeper {
 namespace {
 
-constexpr int kAnswersPerTurn = 256;
+constexpr int kResponsesPerIteration = 256;
+
+struct NodeCall {
+  const Session* session;
+  OnAnswer on_answer;
+};
+
+// Includes the buffers into which the client writes the transaction's outcome.
+struct TransactionCall {
+  const Session* session;
+  OnOutcome on_outcome;
+  std::vector<zoo_op_result_t> results;
+  struct Stat stat = {};
+  std::string created = {};
+};
+
+void Finish(const void* data, Answer answer) {
+  const std::unique_ptr<const NodeCall> call(static_cast<const NodeCall*>(data));
+  if (call->on_answer != nullptr && !call->session->ended()) call->on_answer(std::move(answer));
+}
+
+void OnData(int code, const char* value, int size, const struct Stat* stat, const void* call) {
+  Answer answer{.code = code};
+  if (code == ZOK && value != nullptr && size > 0) {
+    answer.data.assign(value, static_cast<size_t>(size));
+  }
+  if (code == ZOK) answer.stat = *stat;
+  Finish(call, std::move(answer));
+}
+
+void OnStat(int code, const struct Stat* stat, const void* call) {
+  Answer answer{.code = code};
+  if (code == ZOK) answer.stat = *stat;
+  Finish(call, std::move(answer));
+}
+
+void OnChildren(int code, const struct String_vector* names, const void* call) {
+  Answer answer{.code = code};
+  if (code == ZOK) answer.children.assign(names->data, names->data + names->count);
+  Finish(call, std::move(answer));
+}
+
+void OnCreated(int code, const char* path, const struct Stat* stat, const void* call) {
+  Answer answer{.code = code};
+  if (code == ZOK) {
+    answer.path = path;
+    answer.stat = *stat;
+  }
+  Finish(call, std::move(answer));
+}
+
+void OnTransaction(int code, const void* data) {
+  const std::unique_ptr<TransactionCall> call(
+      const_cast<TransactionCall*>(static_cast<const TransactionCall*>(data)));
+  Outcome outcome{.code = code, .stat = call->stat, .created = call->created.c_str()};
+  while (code != ZOK && outcome.failed_step + 1 < call->results.size() &&
+         call->results[outcome.failed_step].err != code) {
+    ++outcome.failed_step;
+  }
+  if (call->on_outcome != nullptr && !call->session->ended()) call->on_outcome(std::move(outcome));
+}
+
+void Refuse(NodeCall* call, int code) { Finish(call, {.code = code}); }
+void Refuse(TransactionCall* call, int code) { OnTransaction(code, call); }
 
 }  // namespace
 
-// Polls a descriptor of our own for the client's socket: the client closes its own whenever it
-// likes, and another thread may have the same number a moment later.
+// Polls a duplicate of the client's socket. The client may close its own descriptor at any time,
+// and another thread may then get the same number.
 struct Session::Poll {
   uv_poll_t poll = {};
   int fd = -1;
@@ -32,7 +95,7 @@ std::shared_ptr<Session> Session::Make(Options options, uv_loop_t* loop, Owner* 
 
 Session::Session(Options options, uv_loop_t* loop, Owner* owner)
     : options_(std::move(options)), loop_(loop), owner_(owner), timer_(loop, [this] { Drive(0); }) {
-  zoo_set_debug_level(static_cast<ZooLogLevel>(0));  // what went wrong is said in our own words
+  zoo_set_debug_level(static_cast<ZooLogLevel>(0));  // errors are reported by WhyEnded()
   handle_ = zookeeper_init(options_.server.c_str(), OnWatch,
                            static_cast<int>(absl::ToInt64Milliseconds(options_.timeout)), nullptr,
                            this, ZOO_NO_LOG_CLIENTENV);
@@ -62,10 +125,10 @@ void Session::Drive(int events) {
   if (inside_) return;
   const std::shared_ptr<Session> self = shared_from_this();
   inside_ = true;
-  AnswerRefused();
+  FailRefused();
   int code = why_.empty() && events != 0 ? Process(events) : ZOK;
-  if (begun_ && !told_begun_ && code == ZOK && why_.empty() && owner_ != nullptr) {
-    told_begun_ = true;
+  if (begun_ && !reported_begun_ && code == ZOK && why_.empty() && owner_ != nullptr) {
+    reported_begun_ = true;
     owner_->OnSessionBegun();
   }
   if (code == ZOK && why_.empty() && handle_ != nullptr) code = Arm();
@@ -76,9 +139,9 @@ void Session::Drive(int events) {
   if (owner_ != nullptr) std::exchange(owner_, nullptr)->OnSessionEnded(why_);
 }
 
-// The client reads one answer a call.
+// The client reads one response in each call.
 int Session::Process(int events) {
-  for (int i = 0; i < kAnswersPerTurn && why_.empty(); ++i) {
+  for (int i = 0; i < kResponsesPerIteration && why_.empty(); ++i) {
     const int code = zookeeper_process(handle_, events);
     if (code == ZNOTHING) break;
     if (code != ZOK) return code;
@@ -87,8 +150,8 @@ int Session::Process(int events) {
 }
 
 int Session::Arm() {
-  asked_ = false;
-  // It would connect anew.
+  has_new_requests_ = false;
+  // In these states the client would reconnect by itself.
   const int state = zoo_state(handle_);
   if (poll_ != nullptr && (state == 0 || state == ZOO_NOTCONNECTED_STATE)) return ZCONNECTIONLOSS;
   int fd = -1;
@@ -112,7 +175,7 @@ int Session::Arm() {
   if (events != poll_->events) {
     poll_->events = events;
     uv_poll_start(&poll_->poll, events, [](uv_poll_t* poll, int status, int ready) {
-      // A broken socket is left to the client, too, which then knows.
+      // An error is passed on as readiness, so that the client finds it.
       const bool readable = status < 0 || (ready & UV_READABLE) != 0;
       const bool writable = status < 0 || (ready & UV_WRITABLE) != 0;
       static_cast<Session*>(poll->data)
@@ -124,14 +187,14 @@ int Session::Arm() {
 }
 
 void Session::Flush() {
-  if (inside_ || !asked_ || !why_.empty() || handle_ == nullptr) return;
+  if (inside_ || !has_new_requests_ || !why_.empty() || handle_ == nullptr) return;
   inside_ = true;
   const int code = Arm();
   inside_ = false;
   if (code != ZOK) Break(WhyEnded(code));
 }
 
-void Session::AnswerRefused() {
+void Session::FailRefused() {
   for (const auto& answer : std::exchange(refused_, {})) answer();
 }
 
@@ -139,10 +202,10 @@ void Session::Close() {
   if (closing_) return;
   closing_ = true;
   timer_.Stop();
-  // Without that, the client would say goodbye, wait for an answer, and wait.
+  // Otherwise the client would send a close request and block for the response.
   if (poll_ != nullptr) shutdown(poll_->fd, SHUT_RDWR);
   if (handle_ != nullptr) zookeeper_close(std::exchange(handle_, nullptr));
-  while (!refused_.empty()) AnswerRefused();
+  while (!refused_.empty()) FailRefused();
   if (poll_ == nullptr) return;
   uv_poll_stop(&poll_->poll);
   close(poll_->fd);
@@ -172,6 +235,105 @@ std::string Session::WhyEnded(int code) const {
   if (code == ZOPERATIONTIMEOUT) return absl::StrCat(server, " does not respond");
   if (begun_) return absl::StrCat("the connection to ", server, " broke");
   return absl::StrCat(server, " accepts no connections, or has no quorum");
+}
+
+const ACL_vector* Session::acl() const {
+  return options_.login.empty() ? &ZOO_OPEN_ACL_UNSAFE : &ZOO_CREATOR_ALL_ACL;
+}
+
+template <typename Call>
+void Session::Submit(Call* call, const std::function<int(const void* call)>& send) {
+  has_new_requests_ = true;
+  const int code = takes_requests() ? send(call) : ZCLOSING;
+  if (code == ZOK) return;
+  refused_.push_back([call, code] { Refuse(call, code); });
+  timer_.Start(absl::ZeroDuration());
+}
+
+void Session::Get(const std::string& path, bool watch, OnAnswer on_answer) {
+  Submit(new NodeCall{this, std::move(on_answer)}, [&](const void* call) {
+    return zoo_awget(handle_, path.c_str(), watch ? OnWatch : nullptr, this, OnData, call);
+  });
+}
+
+void Session::Exists(const std::string& path, bool watch, OnAnswer on_answer) {
+  Submit(new NodeCall{this, std::move(on_answer)}, [&](const void* call) {
+    return zoo_awexists(handle_, path.c_str(), watch ? OnWatch : nullptr, this, OnStat, call);
+  });
+}
+
+void Session::Children(const std::string& path, bool watch, OnAnswer on_answer) {
+  Submit(new NodeCall{this, std::move(on_answer)}, [&](const void* call) {
+    return zoo_awget_children(handle_, path.c_str(), watch ? OnWatch : nullptr, this, OnChildren,
+                              call);
+  });
+}
+
+void Session::Create(const std::string& path, int mode, OnAnswer on_answer) {
+  Submit(new NodeCall{this, std::move(on_answer)}, [&](const void* call) {
+    return zoo_acreate2(handle_, path.c_str(), "", 0, acl(), mode, OnCreated, call);
+  });
+}
+
+void Session::Set(const std::string& path, OnAnswer on_answer) {
+  Submit(new NodeCall{this, std::move(on_answer)}, [&](const void* call) {
+    return zoo_aset(handle_, path.c_str(), "", 0, -1, OnStat, call);
+  });
+}
+
+void Session::Delete(const std::string& path, OnAnswer on_answer) {
+  Submit(new NodeCall{this, std::move(on_answer)}, [&](const void* call) {
+    const auto done = [](int code, const void* data) { Finish(data, {.code = code}); };
+    return zoo_adelete(handle_, path.c_str(), -1, done, call);
+  });
+}
+
+void Session::RemoveWatch(const std::string& path) {
+  if (!takes_requests()) return;
+  has_new_requests_ = true;
+  const void_completion_t ignore = [](int, const void*) {};
+  // The client declares a pointer to a completion, but calls the argument itself.
+  zoo_aremove_all_watches(handle_, path.c_str(), ZWATCHTYPE_DATA, /*local=*/0,
+                          reinterpret_cast<void_completion_t*>(ignore), nullptr);
+}
+
+void Session::Run(const Transaction& transaction, OnOutcome on_outcome) {
+  constexpr size_t kLongestSequence = 12;
+  using Kind = Transaction::Step::Kind;
+  auto* const call = new TransactionCall{this, std::move(on_outcome), {}};
+  call->results.resize(transaction.steps.size());
+  std::vector<zoo_op_t> ops(transaction.steps.size());
+  for (size_t i = 0; i < ops.size(); ++i) {
+    const Transaction::Step& step = transaction.steps[i];
+    const auto size = static_cast<int>(step.data.size());
+    switch (step.kind) {
+      case Kind::kCheck:
+        zoo_check_op_init(&ops[i], step.path.c_str(), step.version);
+        break;
+      case Kind::kCreate:
+        call->created.assign(step.path.size() + kLongestSequence, '\0');
+        zoo_create_op_init(&ops[i], step.path.c_str(), step.data.data(), size, acl(), step.mode,
+                           nullptr, 0);
+        break;
+      case Kind::kSet:
+        zoo_set_op_init(&ops[i], step.path.c_str(), step.data.data(), size, step.version,
+                        &call->stat);
+        break;
+      case Kind::kDelete:
+        zoo_delete_op_init(&ops[i], step.path.c_str(), step.version);
+        break;
+    }
+  }
+  for (size_t i = ops.size(); i-- > 0;) {
+    if (transaction.steps[i].kind != Kind::kCreate) continue;
+    ops[i].create_op.buf = call->created.data();
+    ops[i].create_op.buflen = static_cast<int>(call->created.size());
+    break;
+  }
+  Submit(call, [&](const void* data) {
+    return zoo_amulti(handle_, static_cast<int>(ops.size()), ops.data(), call->results.data(),
+                      OnTransaction, data);
+  });
 }
 
 }  // namespace holdfast::zookeeper

@@ -7,12 +7,15 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "src/store/zookeeper/record_text.h"
 #include "src/store/zookeeper/zookeeper_service_impl.h"
 
 namespace holdfast {
 namespace zookeeper {
 namespace {
 
+constexpr size_t kRecordsAtOnce = 64;
+constexpr size_t kShardsAtOnce = 4;
 constexpr int kRoundsPerFlush = 16;
 constexpr int64_t kRevisionEnd = int64_t{1} << 49;
 constexpr int kQuotaExceeded = -125;  // the client has no name for it
@@ -44,7 +47,7 @@ ZooKeeperService::ZooKeeperService(const ZooKeeperUrl& url, const ZooKeeperServi
                   loop, this),
       upkeep_(loop, [this] { OnUpkeep(); }),
       late_flush_(loop, [this] { Flush(); }),
-      news_(&paths_) {}
+      reader_(&paths_) {}
 
 absl::Status ZooKeeperService::Start(versioned::ServiceListener* listener) {
   listener_ = listener;
@@ -91,7 +94,7 @@ void ZooKeeperService::Open(bool made_folders) {
 
 void ZooKeeperService::OnOpened(const Opening& opening, bool made_folders) {
   const Answer& fence = opening.fence;
-  if (IsUnreachable(fence.code)) return;  // it broke, and says so itself
+  if (IsUnreachable(fence.code)) return;  // the session reports its own end
   Session* const session = connection_.session();
   if (fence.code == ZNONODE && !made_folders) return MakeFolders();
   if (fence.code != ZOK) return session->Break(Failed(fence.code).failure.message);
@@ -109,10 +112,10 @@ void ZooKeeperService::OnOpened(const Opening& opening, bool made_folders) {
   up_ = true;
   publisher_.emplace(session, &paths_, clock_);
   WriteClock();
-  told_.clear();
+  reported_reasons_.clear();
   ages_ = {};
   ages_.Note(fence.stat.czxid, clock_->Now());
-  CountAudience();
+  ReadListeners();
   upkeep_.Start(absl::ZeroDuration());
   listener_->OnRevision(fence.stat.czxid, verdict == ClusterPin::Verdict::kUseReplacement);
   listener_->OnServiceUp(absl::StrCat("ZooKeeper at ", connection_.server()));
@@ -120,7 +123,8 @@ void ZooKeeperService::OnOpened(const Opening& opening, bool made_folders) {
 
 void ZooKeeperService::MakeFolders() {
   Session* const session = connection_.session();
-  // Those above may be there already, and not for us to touch: Open() finds out what is missing.
+  // Ancestors may exist already or be read-only, so errors are ignored. Open() finds what is
+  // missing.
   for (const std::string& folder : paths_.FoldersToMake()) {
     session->Create(folder, ZOO_PERSISTENT, nullptr);
   }
@@ -137,23 +141,23 @@ void ZooKeeperService::OnDisconnected(const std::string& why) {
   why_down_ = why;
   if (was_up) old_fence_ = fence_;
   upkeep_.Stop();
-  news_.End();
+  reader_.End();
   watched_.clear();
   publisher_.reset();
   listening_.clear();
   listeners_ = {};
   audience_.reset();
-  signs_.clear();
-  SendAsked(nullptr);
-  // Another server may do while the first ones do not, so at first that is no news.
-  if (was_up || (connection_.tried_all() && told_.insert(why).second)) {
+  heartbeat_nodes_.clear();
+  SendQueued(nullptr);
+  // A failed attempt is not reported until every server has been tried.
+  if (was_up || (connection_.tried_all() && reported_reasons_.insert(why).second)) {
     listener_->OnServiceDown(why);
   }
 }
 
 void ZooKeeperService::OnNodeChanged(const std::string& path) {
-  if (!up_ || news_.OnNodeChanged(path)) return;
-  if (path == paths_.Listening()) return CountAudience();
+  if (!up_ || reader_.OnNodeChanged(path)) return;
+  if (path == paths_.Listening()) return ReadListeners();
   OnRecordEvent(path);
 }
 
@@ -162,13 +166,13 @@ void ZooKeeperService::Flush() {
   Session* const session = up_ ? connection_.session() : nullptr;
   for (int round = 0; round < kRoundsPerFlush; ++round) {
     if (changes_.empty() && reads_.empty()) break;
-    SendAsked(session);
+    SendQueued(session);
   }
   if (!changes_.empty() || !reads_.empty()) late_flush_.Start(absl::ZeroDuration());
   if (session != nullptr) session->Flush();
 }
 
-void ZooKeeperService::SendAsked(Session* session) {
+void ZooKeeperService::SendQueued(Session* session) {
   const std::vector<Request> changes = std::exchange(changes_, {});
   const std::vector<Request> reads = std::exchange(reads_, {});
   caught_up_ = session == nullptr;
@@ -182,8 +186,8 @@ void ZooKeeperService::Run(Session* session, const Transaction& transaction, OnO
   session->Run(transaction, std::move(on_outcome));
 }
 
-// A server answers from what it has, which others may have changed since. What it has of a
-// transaction that a majority took now, even of one that fails, is as new as that.
+// A server responds to reads from its own copy, which may be stale. A transaction, even a failing
+// one, goes through a quorum and brings that copy up to date.
 void ZooKeeperService::CatchUp(Session* session) {
   Transaction nothing;
   nothing.Check(fence_);
@@ -216,6 +220,70 @@ versioned::Reply Failed(int code) {
                      absl::StrCat("ZooKeeper returned an error: ", zerror(code))};
   }
   return reply;
+}
+
+void ZooKeeperService::OnUpkeep() {
+  // The jitter keeps daemons that started together from running in step.
+  const double part = static_cast<double>(random_() % 1024) / 1023.0;
+  upkeep_.Start(upkeep_interval_ * (0.5 + part));
+  ReadClock();
+  publisher_->Maintain();
+  DeleteExpiredRecords();
+  connection_.session()->Flush();
+}
+
+// An idle daemon needs recent revisions to know the age of records (revision_ages.h). All share one
+// node for that, and a daemon rewrites it if it is unchanged since its last read.
+void ZooKeeperService::ReadClock() {
+  connection_.session()->Exists(paths_.Clock(), false, [this](const Answer& answer) {
+    if (answer.code != ZOK) return;
+    const bool is_unchanged = std::exchange(clock_seen_, answer.stat.mzxid) == answer.stat.mzxid;
+    ages_.Note(clock_seen_, clock_->Now());
+    listener_->OnProgress(clock_seen_);
+    if (is_unchanged || leader_clock_.NeedsSample(clock_->Now())) WriteClock();
+  });
+}
+
+void ZooKeeperService::WriteClock() {
+  connection_.session()->Set(paths_.Clock(), [this, sent = clock_->Now()](const Answer& answer) {
+    if (answer.code != ZOK) return;
+    clock_seen_ = answer.stat.mzxid;
+    ages_.Note(clock_seen_, clock_->Now());
+    listener_->OnProgress(clock_seen_);
+    leader_clock_.NoteWrite(clock_seen_, answer.stat.mtime, sent, clock_->Now());
+  });
+}
+
+// Records do not expire in ZooKeeper. So each daemon scans a few at a time, and deletes those that
+// dead daemons have left behind.
+void ZooKeeperService::DeleteExpiredRecords() {
+  Session* const session = connection_.session();
+  if (namespaces_.empty()) {
+    return session->Children(paths_.Records(), false, [this](Answer answer) {
+      namespaces_ = std::move(answer.children);
+      upkeep_cursor_.clear();
+    });
+  }
+  ListingRequest request{.folder = absl::StrCat(paths_.Records(), "/", namespaces_.back()),
+                         .prefix = "",
+                         .cursor = upkeep_cursor_,
+                         .max_records = kRecordsAtOnce,
+                         .max_shards = kShardsAtOnce};
+  ListRecords(session, std::move(request), [this](const FoundPage& page) {
+    if (page.code != ZOK) return;
+    upkeep_cursor_ = page.next_cursor;
+    if (upkeep_cursor_.empty() && !namespaces_.empty()) namespaces_.pop_back();
+    const BootTime now = clock_->Now();
+    for (const FoundRecord& found : page.records) {
+      const std::optional<RecordText> record = DecodeRecord(found.data);
+      if (!record.has_value() || ages_.AgeOf(found.stat.mzxid, now) <= record->keep) continue;
+      Transaction transaction;
+      transaction.Check(fence_);
+      transaction.Delete(absl::StrCat(found.path, "/", record->marker), -1);
+      transaction.Delete(found.path, found.stat.version);
+      connection_.session()->Run(transaction, nullptr);
+    }
+  });
 }
 
 }  // namespace zookeeper

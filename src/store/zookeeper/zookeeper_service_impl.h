@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The service's parts: sessions and the fence (zookeeper_service.cc), records (records.cc), news
-// and signs of life (news.cc), and what is done without being asked for (upkeep.cc).
+// The class behind zookeeper_service.h. zookeeper_service.cc has the sessions and the periodic
+// upkeep, and zookeeper_requests.cc serves the store's requests.
 //
-// The fence: a transaction that is in flight when its session breaks may be carried out later. So
-// each asks for a node that is new with each session, and that the next one removes before anything
-// else is asked.
+// A transaction that is in flight when its session breaks may still be applied later. To prevent
+// that, each transaction checks a fence: a node of its session, which the next session deletes
+// before it sends anything else.
 #pragma once
 
 #include <deque>
@@ -19,10 +19,9 @@
 #include "src/store/uv_timer.h"
 #include "src/store/versioned/audience.h"
 #include "src/store/zookeeper/connection.h"
-#include "src/store/zookeeper/event_publisher.h"
+#include "src/store/zookeeper/event_log.h"
 #include "src/store/zookeeper/leader_clock.h"
 #include "src/store/zookeeper/listing.h"
-#include "src/store/zookeeper/news_reader.h"
 #include "src/store/zookeeper/paths.h"
 #include "src/store/zookeeper/revision_ages.h"
 #include "src/store/zookeeper/zookeeper_service.h"
@@ -63,11 +62,11 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
     int tries = 0;
   };
   using WritePtr = std::shared_ptr<Write>;
-  // What is asked for until the next Flush(); called with null where there is no session to ask.
+  // A request that waits for the next Flush(). It is called with null if there is no session.
   using Request = std::function<void(Session* session)>;
   struct Watched {
     KeyName name;
-    versioned::Version told = {};
+    versioned::Version reported = {};
   };
 
   // What a new session finds out.
@@ -75,7 +74,7 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
     Answer fence;  // the code is also that of the first folder that cannot be read
     bool old_fence_is_gone = true;
     size_t members = 1;
-    std::string data_id;  // differs between ensembles, and after the folders were made anew
+    std::string data_id;  // differs between ensembles, and after the folders are recreated
   };
 
   // ---- zookeeper_service.cc
@@ -85,35 +84,31 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
   void Open(bool made_folders);
   void OnOpened(const Opening& opening, bool made_folders);
   void MakeFolders();
-  void SendAsked(Session* session);
+  void SendQueued(Session* session);
   void Run(Session* session, const Transaction& transaction, OnOutcome on_outcome);
-  // What the session reads from now on is not older than now.
+  // Ensures that the session's later reads see every write that is committed by now.
   void CatchUp(Session* session);
-  // The fence was removed, or is about to be.
+  // Ends the session, because its fence is gone or about to be.
   void LoseSession();
   std::string NewId() const;
   versioned::Reply Unreachable() const;
-
-  // ---- records.cc
-  void Send(Session* session, const WritePtr& write);
-  void OnWritten(const WritePtr& write, const versioned::Version& next, const Outcome& outcome);
-  void MakeFoldersOf(const WritePtr& write);
-  // Reads a record, and watches it for one change.
-  void Look(Session* session, const std::string& path, bool watch,
-            const versioned::OnReply& on_reply);
-  void RemoveUnusedWatch(const std::string& path);
-  void OnRecordEvent(const std::string& path);
-  versioned::Snapshot SnapshotOf(const std::string& data, const struct Stat& stat, BootTime asked);
-
-  // ---- news.cc
-  void StoreWatches(Session* session);
-  void CountAudience();
-
-  // ---- upkeep.cc
   void OnUpkeep();
   void ReadClock();
   void WriteClock();
-  void ForgetOldRecords();
+  void DeleteExpiredRecords();
+
+  // ---- zookeeper_requests.cc
+  void Send(Session* session, const WritePtr& write);
+  void OnWritten(const WritePtr& write, const versioned::Version& next, const Outcome& outcome);
+  void MakeFoldersOf(const WritePtr& write);
+  // Reads a record. With `watch`, also watches it for one change.
+  void ReadRecord(Session* session, const std::string& path, bool watch,
+                  const versioned::OnReply& on_reply);
+  void RemoveUnusedWatch(const std::string& path);
+  void OnRecordEvent(const std::string& path);
+  versioned::Snapshot SnapshotOf(const std::string& data, const struct Stat& stat, BootTime asked);
+  void StoreWatches(Session* session);
+  void ReadListeners();
 
   const Paths paths_;
   const std::string description_;
@@ -129,33 +124,33 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
   bool up_ = false;
   bool stopped_ = false;
   std::string fence_;      // of this session
-  std::string old_fence_;  // that is not known to be gone
+  std::string old_fence_;  // the previous session's, until it is known to be deleted
   std::string why_down_ = "not connected to ZooKeeper yet";
-  std::set<std::string> told_;  // reasons, since it was up
+  std::set<std::string> reported_reasons_;  // since the service was last up
   std::vector<Request> changes_;
   std::vector<Request> reads_;
-  bool caught_up_ = false;  // by a transaction of this turn
+  bool caught_up_ = false;  // by a transaction in this flush
 
   LeaderClock leader_clock_;
 
   // Of this session.
   RevisionAges ages_;
   absl::flat_hash_map<std::string, Watched> watched_;  // by path
-  NewsReader news_;
+  EventReader reader_;
   std::optional<EventPublisher> publisher_;
-  std::string listening_;  // the node that says so; empty: does not listen
+  std::string listening_;  // this daemon's listener node; empty: not listening
   std::string own_watches_;
   std::string stored_watches_;     // the data of that node
   versioned::Audience listeners_;  // by their nodes
   std::optional<bool> audience_;
-  absl::flat_hash_map<std::string, std::string> signs_;  // their nodes, by daemon
-  int64_t beats_ = 0;
+  absl::flat_hash_map<std::string, std::string> heartbeat_nodes_;  // by daemon
+  int64_t heartbeat_number_ = 0;
   int64_t clock_seen_ = 0;
-  std::vector<std::string> namespaces_;  // that are still to be looked through
+  std::vector<std::string> namespaces_;  // those that the upkeep has yet to scan
   std::string upkeep_cursor_;
 };
 
-// In words for whoever waits for a lock. `code` is one of ZOO_ERRORS.
+// The kFailed reply for one of ZOO_ERRORS, with a message for clients.
 versioned::Reply Failed(int code);
 inline bool IsUnreachable(int code) {
   return code == ZCONNECTIONLOSS || code == ZCLOSING || code == ZOPERATIONTIMEOUT ||

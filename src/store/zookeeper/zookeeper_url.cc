@@ -23,7 +23,7 @@ constexpr size_t kMostServers = 64;
 constexpr size_t kMostRootBytes = 512;
 constexpr size_t kMostFileBytes = 4096;
 
-// "a/b" to "/a/b", in which ZooKeeper takes no empty or dotted part.
+// Turns "a/b" into "/a/b". ZooKeeper accepts no empty, "." or ".." part.
 absl::Status ParseRoot(absl::string_view text, std::string* root) {
   std::string path;
   if (absl::Status status = PercentDecode("path", text, &path); !status.ok()) return status;

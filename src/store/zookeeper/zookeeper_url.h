@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where ZooKeeper is and how to log in there, as people write it:
+// Parses the store URL of ZooKeeper:
 //   zookeeper://[user:password@]host[:port],host[:port],.../[path]
-// Each host is a server of one ensemble. All nodes lie below the path; without one, below
-// /holdfast. `?user_file=FILE&password_file=FILE` in place of user and password: read anew for
-// each connection. Reserved characters in user, password, path and files are percent-encoded.
+// Each host is a server of one ensemble. All nodes are below the path; the default is /holdfast.
+// `?user_file=FILE&password_file=FILE` replace the user and password, and are read for each
+// connection. Reserved characters in the user, password, path and file names are percent-encoded.
 #pragma once
 
 #include <string>
@@ -31,15 +31,15 @@ struct ZooKeeperUrl {
   std::string user_file;
   std::string password_file;
 
-  // What the `digest` scheme takes, "user:password", with what the files have now; empty: nobody
-  // logs in. A failure names the file, and nothing of what is in it.
+  // Returns "user:password" for the `digest` scheme, from the current contents of the files; empty
+  // if there is no login. An error names the file, and never quotes it.
   absl::StatusOr<std::string> Login() const;
 
   // The same URL without user, password and files: for logs.
   std::string Describe() const;
 };
 
-// INVALID_ARGUMENT naming the part that is wrong; never with the password in it.
+// INVALID_ARGUMENT names the wrong part, and never contains the password.
 absl::StatusOr<ZooKeeperUrl> ParseZooKeeperUrl(absl::string_view text);
 
 }  // namespace holdfast::zookeeper

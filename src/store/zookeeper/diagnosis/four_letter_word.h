@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// ZooKeeper's plain-text status commands, for `holdfast doctor`.
 #pragma once
 
 #include <string>

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// Turns the responses of ZooKeeper's servers into findings for `holdfast doctor`.
 #pragma once
 
 #include <string>

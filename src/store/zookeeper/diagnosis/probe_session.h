@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// Checks the login and the leader's clock, for `holdfast doctor`.
 #pragma once
 
 #include "absl/status/statusor.h"

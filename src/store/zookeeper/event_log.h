@@ -1,10 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// Watch events between daemons. Each event is an ephemeral sequential node, which its publisher
+// deletes after 30 s, or ZooKeeper does if the publisher dies. Listeners read the nodes in order,
+// and report a gap if one is missing.
+//
+// Threading: the loop's thread.
 #pragma once
 
+#include <cstdint>
 #include <deque>
 #include <string>
 
 #include "src/base/clock.h"
+#include "src/store/versioned/record_service.h"
 #include "src/store/zookeeper/paths.h"
 #include "src/store/zookeeper/session.h"
 
@@ -59,6 +67,45 @@ class EventPublisher {
   size_t in_flight_ = 0;
   bool paused_ = false;
   bool gap_ = false;
+};
+
+// Reads the events in order. ZooKeeper numbers them consecutively, so the next node's name is known
+// in advance and the folder is never listed.
+class EventReader {
+ public:
+  // `paths` outlives it.
+  explicit EventReader(const Paths* paths) : paths_(paths) {}
+
+  // Reports the events published after their parent node was in this state.
+  void Begin(Session* session, versioned::ServiceListener* listener, const struct Stat& parent);
+  void Cancel();
+  // As Cancel(), when the session is gone.
+  void End();
+  bool reads() const { return session_ != nullptr; }
+
+  // Returns whether the path was one of the reader's.
+  bool OnNodeChanged(const std::string& path);
+
+ private:
+  void Read();
+  void OnRead(int32_t number, bool is_last, const Answer& answer);
+  void Await();
+  void OnParent(const struct Stat& parent);
+  void OnAwaited(const Answer& answer);
+  void SkipTo(const struct Stat& parent);
+  std::string NextPath() const { return paths_->News(next_); }
+  // Wraps `fn` so that it is skipped if the reader has ended or restarted meanwhile.
+  OnAnswer IfCurrent(std::function<void(const Answer&)> fn);
+
+  const Paths* const paths_;
+  Session* session_ = nullptr;  // null: not reading
+  versioned::ServiceListener* listener_ = nullptr;
+  uint64_t generation_ = 0;
+  int32_t next_ = 0;
+  struct Stat parent_ = {};  // as last read
+  int32_t window_ = 1;       // how many nodes are requested at once
+  bool gap_ = false;         // one of those did not exist
+  bool waits_ = false;       // it is watching for the next node
 };
 
 }  // namespace holdfast::zookeeper
