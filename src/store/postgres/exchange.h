@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Collects a daemon's requests into batches (sql/exchange.sql), and hands out the results. At most
-// one of writes and one of reads are in flight. Their results must be delivered in the order in
-// which they ran. Pure: no connection, no clock.
+// Collects a daemon's requests into batches (sql/exchange.sql) and delivers their results, so that
+// many requests share one round trip. At most one batch of writes and one of reads are in flight.
+// Their results must be delivered in the order in which they ran. Pure: no connection, no clock.
 #pragma once
 
 #include <list>
@@ -31,7 +31,7 @@ class Exchange {
   // As in RecordService.
   void Commit(versioned::Change change, versioned::OnReply on_reply);
   void SetWatches(const std::vector<WatchOp>& watches) { watches_ = watches; }
-  // Their names in holdfast.watches.
+  // The names of those watches in holdfast.watches.
   std::vector<std::string> WatchRows() const;
   void Publish(std::string events, versioned::OnReply on_reply);
   void Read(const KeyName& name, versioned::OnReply on_reply);
@@ -47,13 +47,13 @@ class Exchange {
   bool has_work() const { return has_writes() || has_reads(); }
   // The earliest Change::due of the writes that wait.
   BootTime due() const;
-  // Writes and reads take turns. With `writes_first`, reads lose theirs.
+  // Writes and reads alternate, unless `writes_first` is set.
   Batch NextBatch(bool writes_first) const;
   // Begins a batch. Deliver, Refuse or Reset ends it.
   Statement TakeBatch(Batch kind, int64_t unix_ms);
   // `listening`: whether the listener wants watch events.
   void Deliver(Batch kind, const Rows& row, bool listening);
-  // A watch that is refused leaves the store blind, so such a batch needs a new connection.
+  // The store would miss changes after a refused watch, so such a batch needs a new connection.
   bool can_refuse(Batch kind) const;
   void Refuse(Batch kind, const StoreFailure& failure);
   // The connection is gone: fails all requests and forgets the watches.
@@ -64,7 +64,7 @@ class Exchange {
     std::string name;
     versioned::Change change;
     versioned::OnReply on_reply;
-    bool knew_audience = false;  // so it has its watch events, if there are any
+    bool knew_audience = false;  // so it carries its watch events, if there are any
   };
   struct Publication {
     std::string events;

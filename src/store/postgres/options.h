@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// The options of the PostgreSQL service (postgres_service.h).
 #pragma once
 
 #include <cstdint>

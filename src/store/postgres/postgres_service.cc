@@ -149,8 +149,9 @@ class PostgresService final : public versioned::RecordService, private PrimaryLi
   PrimaryLink link_;
   std::unique_ptr<Exchange> exchange_;
   std::deque<Query> queries_;
-  std::unique_ptr<UvTimer> timer_;       // for what comes next: to go up or to poll
-  std::unique_ptr<UvTimer> fail_timer_;  // answers what is asked while the service is down
+  std::unique_ptr<UvTimer> timer_;  // for going up, or for the next poll
+  // Fails the requests that are made while the service is down.
+  std::unique_ptr<UvTimer> fail_timer_;
   std::unique_ptr<UvTimer> gathering_;
 
   bool up_ = false;
@@ -158,7 +159,7 @@ class PostgresService final : public versioned::RecordService, private PrimaryLi
   absl::Duration round_trip_;  // without a commit
   absl::Duration took_;        // the last round
   std::optional<Round> running_;
-  bool batch_is_next_ = false;  // batches and queries take turns
+  bool batch_is_next_ = false;  // batches and queries alternate
   bool told_of_polling_ = false;
   bool data_lost_ = false;  // and the listener does not know yet
   bool waiting_ = false;
@@ -236,7 +237,7 @@ void PostgresService::FailAll() {
   for (const Query& query : std::exchange(queries_, {})) query.on_rows(down);
 }
 
-// On a slow server, taking turns would either make renewals late or starve everything else.
+// On a slow server, alternating would either make renewals late or starve everything else.
 PostgresService::Round PostgresService::NextRound() const {
   if (took_ > (link_.registration().pooled ? kSlowPooledResponse : kSlowResponse)) {
     Round all{.queries = std::min(queries_.size(), kMaxPipelinedQueries)};

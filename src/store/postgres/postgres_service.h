@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// PostgreSQL (13 and later) as a service of versioned records
-// (src/store/versioned/record_service.h). It has one connection, to the primary. A record is a row,
-// and a revision comes from a sequence.
+// PostgreSQL (13 and later) as a RecordService (src/store/versioned/record_service.h). It has one
+// connection, to the primary. A record is a row, and a revision comes from a sequence.
 #pragma once
 
 #include <uv.h>
@@ -15,7 +14,7 @@
 
 namespace holdfast {
 
-// A failure is the URL's. `loop` must outlive the service by a turn.
+// Fails if the URL is invalid. `loop` must run once more after the service is destroyed.
 absl::StatusOr<std::unique_ptr<versioned::RecordService>> MakePostgresService(
     const PostgresServiceOptions& options, uv_loop_t* loop);
 

@@ -121,7 +121,7 @@ void PrimaryLink::OnSession(absl::StatusOr<Session> session) {
   if (!session.ok()) return End(std::string(session.status().message()));
   stalled_ = nullptr;
   registration_ = session->registration;
-  if (!session->upgrade.ok() && !std::exchange(told_of_upgrade_, true) &&
+  if (!session->upgrade.ok() && !std::exchange(reported_upgrade_, true) &&
       options_.log_warning != nullptr) {
     const absl::string_view cause = session->upgrade.message();
     options_.log_warning(absl::StrCat("cannot upgrade the routines in the schema ", url_.schema,

@@ -36,7 +36,7 @@ class PrimaryLink final : private Reconnector::Link {
               Listener* listener);
 
   void Start() { reconnector_.Start(); }
-  // Leaves the registry, so that nobody waits for this daemon after the next promotion.
+  // Leaves the registry, so that no grace period waits for this daemon after the next promotion.
   void Stop();
 
   // Only while connected, and while no statement is running.
@@ -73,13 +73,14 @@ class PrimaryLink final : private Reconnector::Link {
   std::unique_ptr<Connector> connector_;
   std::shared_ptr<Attempt> attempt_;  // of the connector
   std::unique_ptr<LoopConnection> connection_;
-  // One that was given up. At max_connections, closing it would give its place away.
+  // An abandoned connection. At max_connections, another client would get its slot if it were
+  // closed.
   std::unique_ptr<Connection> stalled_;
-  size_t probed_host_ = 0;  // the turn of the last probe that was answered
+  size_t probed_host_ = 0;  // the `turn` of the last probe that got a response
   std::string server_;
   std::optional<BootTime> sent_;  // the running statements, by machine_clock_
   BootTime last_healthy_;
-  bool told_of_upgrade_ = false;
+  bool reported_upgrade_ = false;
 };
 
 }  // namespace holdfast::postgres

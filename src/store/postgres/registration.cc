@@ -12,7 +12,7 @@ namespace holdfast::postgres {
 namespace {
 
 constexpr int kOldestServer = 130000;
-// Daemons that start together take turns.
+// Daemons that start together install the schema one after another.
 constexpr absl::Duration kSchemaTimeout = absl::Seconds(10);
 constexpr absl::Duration kHostProbeTimeout = absl::Seconds(2);
 

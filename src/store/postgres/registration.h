@@ -17,11 +17,12 @@
 
 namespace holdfast::postgres {
 
-// The primary key of a record, and back.
+// Convert between a key and the primary key of its row.
 std::string RowName(const KeyName& name);
 KeyName KeyOfRow(absl::string_view name);
 
-// What a daemon knows of its own part in the data. The next server is checked against it.
+// What a daemon remembers of its own writes. A new connection compares it with the server, to
+// detect lost data.
 struct Registration {
   int64_t daemon = 0;
   int64_t max_lease_ms = 0;
@@ -70,7 +71,7 @@ inline constexpr int64_t kPooledBackend = -1;
 // during a slow commit. Blocks for a few seconds.
 bool CanReplace(const PostgresUrl& url, size_t host, int64_t backend);
 
-// What a server says of itself and of the schema.
+// The state of a server and of the schema on it.
 struct ServerFacts {
   bool standby = false;
   bool read_only = false;
