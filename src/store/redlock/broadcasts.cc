@@ -49,9 +49,8 @@ void Broadcasts::Answered(uint64_t id, size_t member, Result result) {
   const auto it = questions_.find(id);
   if (it == questions_.end()) return;
   Question& question = *it->second;
-  // One server's reservation says nothing of the key. Waiters find out by trying (turns.h).
+  // Servers that have freed the key agree, whomever each has reserved it for.
   if (auto* released = std::get_if<Released>(&result); released && !released->handed_to.empty()) {
-    released->handed_to.clear();
     released->kept_for = absl::ZeroDuration();
     released->freed = true;
   }
@@ -93,14 +92,19 @@ void Broadcasts::RepeatRenewal(uint64_t id) {
 void Broadcasts::Decided(Question& question, Result result) {
   question.decided = true;
   question.done = !std::holds_alternative<StoreFailure>(result);
-  if (const auto* released = std::get_if<Released>(&result)) question.left = released->hold_count;
+  const auto* released = std::get_if<Released>(&result);
+  if (released != nullptr) question.left = released->hold_count;
   if (auto* renewed = std::get_if<Renewed>(&result)) {
     renewed->note =
         Confirmation::Of(question.votes, question.sent + renewed->lease_remaining).ToNote();
   }
   for (const Votes::Vote& vote : question.votes.given) FollowUp(question, vote);
   if (question.on_result != nullptr) return question.on_result(std::move(result));
+  const auto* release = std::get_if<ReleaseOp>(&question.request.op);
+  const bool reserved = release != nullptr && released != nullptr && !released->handed_to.empty();
   coordinator_.Answer(question.request.id, std::move(result));
+  // The engine would wait for its turn, but its waiters may have no queue entry yet (turns.h).
+  if (reserved) coordinator_.Emit({StoreEvent::Kind::kWake, release->hold.name, {}, ""});
 }
 
 void Broadcasts::FollowUp(const Question& question, const Votes::Vote& late) {

@@ -196,8 +196,11 @@ void Redlock::Carry(StoreRequest request) {
     notifications_.Subscribe(subscribe->name);
   if (auto* pass_on = std::get_if<PassOnOp>(&request.op)) {
     turns_.OnPassOn(*pass_on);
+    // The waiters then try again, and so learn whom the key is reserved for next.
+    if (pass_on->kind == PassOnOp::Kind::kUnclaimed) {
+      return Answer(request.id, Released{.freed = true, .kept_for = {}});
+    }
     // The servers know none of the engine's places. It also means that a writer has given up.
-    if (pass_on->kind == PassOnOp::Kind::kUnclaimed) return Answer(request.id, Released());
     pass_on->kind = PassOnOp::Kind::kWriterGone;
     pass_on->place = {};
   }

@@ -37,7 +37,9 @@ void Turns::OnBusy(const AcquireOp& op, Busy* busy) {
   if (wait.queued) return;
   // Local handoffs at another daemon wake nobody.
   const absl::Duration until_queueing = wait.since + kWaitBeforeQueueing - now;
-  busy->free_in = std::min(busy->free_in, std::max(until_queueing, absl::ZeroDuration()));
+  if (busy->free_in <= until_queueing) return;
+  busy->free_in = std::max(until_queueing, absl::ZeroDuration());
+  busy->handed_to.clear();  // the engine would take `free_in` for the end of the reservation
 }
 
 void Turns::OnGranted(const AcquireOp& op) {
@@ -48,6 +50,11 @@ void Turns::OnGranted(const AcquireOp& op) {
 }
 
 void Turns::OnPassOn(const PassOnOp& op) {
+  if (op.kind == PassOnOp::Kind::kUnclaimed) {
+    // It is not retried: by then it could concern a reservation that is still to be claimed.
+    for (const std::unique_ptr<Member>& member : members_) member->Ask(op, [](const Result&) {});
+    return;
+  }
   const auto it = waits_.find(op.name);
   if (it == waits_.end()) return;
   const bool first_leaves = op.kind == PassOnOp::Kind::kLeave && op.place == it->second.place;

@@ -5,8 +5,9 @@
 // A daemon that has waited for a key for a while enters the key's wait queue on each server, with
 // one entry for all its waiters. The servers order entries by the time waited, so they mostly agree
 // on who is first, and each reserves the released key for that daemon. Where they disagree, the
-// undo of a lost vote passes the reservation on. A reservation only delays grants, so safety does
-// not depend on any of this.
+// undo of a lost vote passes the reservation on. As on any store, the engine learns of a reservation
+// and has a daemon passed over that does not claim it. A reservation only delays grants, so safety
+// does not depend on any of this.
 #pragma once
 
 #include "absl/container/flat_hash_map.h"

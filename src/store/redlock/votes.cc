@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "src/base/limits.h"
 
 namespace holdfast::redlock {
 namespace {
@@ -106,6 +107,11 @@ Released MergeReleased(const std::vector<const Released*>& released, size_t quor
   merged.unchanged = MostCommon(like_most, &Released::unchanged);
   merged.kept_for = UntilQuorum(like_most, quorum, &Released::kept_for);
   merged.freed = merged.kept_for == absl::ZeroDuration() && MostCommon(like_most, &Released::freed);
+  merged.handed_to = merged.freed ? MostCommon(like_most, &Released::handed_to) : SharedText();
+  if (!merged.handed_to.empty()) {
+    merged.freed = false;
+    merged.kept_for = limits::kClaimTime;
+  }
   return merged;
 }
 
@@ -334,6 +340,11 @@ std::optional<Busy> HeldByOthers(const AcquireOp& op, const std::vector<const Bu
   for (const Busy* one : busy) free_in.push_back(one->free_in);
   std::sort(free_in.begin(), free_in.end());
   merged.free_in = free_in[std::min(votes.quorum(), free_in.size()) - 1];
+  std::vector<const Busy*> reserved = busy;
+  std::erase_if(reserved, [](const Busy* one) { return one->handed_to.empty(); });
+  if (merged.holders.empty() && !reserved.empty()) {
+    merged.handed_to = MostCommon(reserved, &Busy::handed_to);
+  }
   return merged;
 }
 

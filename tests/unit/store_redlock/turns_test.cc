@@ -64,9 +64,25 @@ TEST_F(TurnsTest, TheHolderLearnsOfAnotherDaemonsEntryAndItsWaitersTryAtOnce) {
   store_->Submit({1000, Give(Hold("a"))});
   EXPECT_TRUE(Ask<Granted>(Take(Hold("b"))).others_first);
   const auto released = Ask<Released>(Give(Hold("b")));
-  EXPECT_TRUE(released.freed);
-  EXPECT_EQ(released.kept_for, absl::ZeroDuration());
+  EXPECT_EQ(released.handed_to, "other");
+  EXPECT_EQ(released.kept_for, limits::kClaimTime);
+  EXPECT_EQ(Events(StoreEvent::Kind::kWake), 1u);
   EXPECT_LE(Ask<Busy>(Take(Hold("c"))).free_in, limits::kClaimTime);
+}
+
+TEST_F(TurnsTest, ADaemonThatDoesNotClaimTheKeyIsPassedOver) {
+  AtAll(Take(Hold("holder")));
+  AtAll(Wait("dead"));
+  AtAll(Give(Hold("holder")));
+  EXPECT_EQ(Ask<Busy>(Wait("this")).handed_to, "") << "it must return earlier, to enter the queue";
+  Pass(kWaitBeforeQueueing);
+  const auto busy = Ask<Busy>(Wait("this"));
+  EXPECT_EQ(busy.handed_to, "dead");
+  Pass(busy.free_in);
+  EXPECT_TRUE(Ask<Released>(PassOnOp{kName, {"dead", 0}, PassOnOp::Kind::kUnclaimed}).freed);
+  Ask<Granted>(Wait("this"));
+  EXPECT_TRUE(Ask<Released>(Give(Hold("this"))).freed);
+  Ask<Granted>(Take(Hold("next")));
 }
 
 }  // namespace
