@@ -97,6 +97,7 @@ void Acquires::BeginRound(uint64_t request, AcquireOp op, bool repeated) {
   coordinator_.OnAcquireBegun(hold);
   mending_.Cancel(hold);
   AcquireOp asked = AsAsked(attempt.op, notifications_.is_heard());
+  attempt.publishes = asked.attempt() != nullptr && !asked.attempt()->silent;
   turns_.Prepare(&asked);
   for (size_t i = 0; i < members_.size(); ++i) {
     if (members_[i]->Owes(hold)) {
@@ -136,6 +137,11 @@ void Acquires::Consider(uint64_t id) {
       return RestoreOrLose(id, attempt);
     case Outcome::kWon:
       break;
+  }
+  // The responses have shown that a watch has begun.
+  const bool published = attempt.publishes && notifications_.is_heard();
+  if (published && !AdoptPublishedToken(attempt.votes, &attempt.agreement)) {
+    return coordinator_.WaitForRest(id, attempt.votes);
   }
   attempt.granted = true;
   for (size_t i = 0; i < members_.size(); ++i) {

@@ -48,6 +48,7 @@ class Acquires {
     uint64_t request = 0;  // whose answer is due
     AcquireOp op;
     Votes votes;
+    bool publishes = false;  // each server that knows of a watch publishes its own grant
     bool granted = false;  // by a quorum,
     Agreement agreement;   // which is to agree on that:
     std::vector<Part> parts;

@@ -39,7 +39,7 @@ void NewsTally::Hear(size_t member, size_t quorum, NewsPtr news, BootTime now) {
   if (news->kind == Kind::kWaiting) {
     if (IsNewWait(member, *news)) Insert(events, server, news, now).state = State::kConfirmed;
   } else if (Event* const event = news->kind == Kind::kGranted
-                                      ? HearGrant(events, server, std::move(news), now)
+                                      ? HearGrant(events, member, std::move(news), now)
                                       : HearEnd(events, server, std::move(news), now)) {
     event->servers |= server;
     if (std::cmp_greater_equal(std::popcount(event->servers), quorum)) {
@@ -99,9 +99,10 @@ void NewsTally::NoteMissed(size_t member) {
 }
 
 // A daemon that does not know of the watch yet lets each server report its own vote, with its own
-// token. It then publishes the grant again, with the agreed token, which is the greatest.
-NewsTally::Event* NewsTally::HearGrant(Events& events, uint64_t server, NewsPtr news,
-                                       BootTime now) {
+// token. It then publishes the grant again, with the agreed token. So each server's latest report
+// counts, and the event has the token that most of them report.
+NewsTally::Event* NewsTally::HearGrant(Events& events, size_t member, NewsPtr news, BootTime now) {
+  const uint64_t server = uint64_t{1} << member;
   if (const auto it = known_.find(news->hold_id); it != known_.end()) {
     Known& known = it->second;
     if ((known.servers & server) != 0 && known.token != news->token) {
@@ -112,12 +113,19 @@ NewsTally::Event* NewsTally::HearGrant(Events& events, uint64_t server, NewsPtr 
   }
   Event* const end = Find(events, news->hold_id, /*grant=*/false);
   if (end != nullptr && end->aside) end->state = State::kDropped;  // of an earlier attempt
-  Event* const grant = Find(events, news->hold_id, /*grant=*/true);
-  if (grant == nullptr) return &Insert(events, server, std::move(news), now);
+  Event* grant = Find(events, news->hold_id, /*grant=*/true);
+  if (grant == nullptr) grant = &Insert(events, server, news, now);
+  grant->tokens.at(member) = news->token;
+  const auto rank = [grant](const KeyNews& report) {
+    return std::pair(std::ranges::count(grant->tokens, report.token), report.token);
+  };
+  if (rank(*news) < rank(*grant->news) && (grant->servers & server) == 0) return nullptr;
   if (grant->news->token == news->token) return grant;
-  if (grant->news->token > news->token && (grant->servers & server) == 0) return nullptr;
   grant->news = std::move(news);
   grant->servers = 0;
+  for (size_t i = 0; i < grant->tokens.size(); ++i) {
+    if (grant->tokens.at(i) == grant->news->token) grant->servers |= uint64_t{1} << i;
+  }
   return grant;
 }
 

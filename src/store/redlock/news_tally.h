@@ -59,6 +59,7 @@ class NewsTally {
     State state = State::kCounting;
     bool aside = false;  // it is probably false, so later events do not wait for it
     uint64_t check = 0;
+    std::array<int64_t, kMaxRedlockServers> tokens = {};  // of a grant: each server's latest
   };
   using Events = std::vector<Event>;
   // A hold that is known to be real.
@@ -77,7 +78,7 @@ class NewsTally {
   static Event& Insert(Events& events, uint64_t server, NewsPtr news, BootTime now);
   bool IsNewWait(size_t member, const KeyNews& news);
   // These return the event that the report counts for, if any.
-  Event* HearGrant(Events& events, uint64_t server, NewsPtr news, BootTime now);
+  Event* HearGrant(Events& events, size_t member, NewsPtr news, BootTime now);
   Event* HearEnd(Events& events, uint64_t server, NewsPtr news, BootTime now);
   void CheckGrant(Events& events, Event& grant, const KeyReport& report);
   void CheckEnd(Events& events, Event& end, const KeyReport& report, BootTime now);

@@ -381,6 +381,18 @@ Outcome Count(const AcquireOp& op, const Votes& votes, Agreement* agreement) {
   return Outcome::kWon;
 }
 
+bool AdoptPublishedToken(const Votes& votes, Agreement* agreement) {
+  const std::vector<const Granted*> granted = ThoseOf(agreement->hold_id, votes);
+  if (std::ranges::any_of(granted, [](const Granted* one) { return IsEstablished(*one); })) {
+    return true;
+  }
+  const int64_t token = MostCommon(granted, &Granted::token);
+  const auto same = static_cast<size_t>(std::ranges::count(granted, token, &Granted::token));
+  if (same < votes.quorum()) return same + votes.open() < votes.quorum();
+  agreement->token = token;
+  return true;
+}
+
 Granted GrantOf(const Agreement& agreement, const Votes& votes) {
   const std::vector<const Granted*> all = ThoseOf(agreement.hold_id, votes);
   Granted granted;

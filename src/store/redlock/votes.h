@@ -68,6 +68,11 @@ enum class Outcome { kOpen, kWon, kLost };
 // kWon: a quorum has granted it; `agreement` is what they are to agree on.
 Outcome Count(const AcquireOp& op, const Votes& votes, Agreement* agreement);
 
+// For a won vote whose servers have each published their own grant. A watcher believes a token that
+// a quorum has published, so that one becomes the agreed token. It is as safe as any other quorum's
+// highest. Returns false while the open votes can still complete such a quorum.
+bool AdoptPublishedToken(const Votes& votes, Agreement* agreement);
+
 // What it was granted, by those who keep the agreement: what a quorum of them grants at least.
 Granted GrantOf(const Agreement& agreement, const Votes& votes);
 

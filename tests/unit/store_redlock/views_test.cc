@@ -118,6 +118,50 @@ TEST_F(ViewsTest, ATokenThatTurnsOutToBeWrongIsAGap) {
   EXPECT_THAT(Told(), ElementsAre("granted a", "gap"));
 }
 
+TEST_F(ViewsTest, AGrantHasTheTokenOfAQuorumAlthoughAGreaterOneCameFirst) {
+  Report({0}, Kind::kGranted, "a", /*token=*/8);
+  Report({1, 2, 3}, Kind::kGranted, "a", /*token=*/7);
+  ASSERT_EQ(Events(StoreEvent::Kind::kNews), 1u);
+  EXPECT_EQ(listener_.events.back().news->token, 7);
+}
+
+// A daemon learns of another daemon's watch only from the responses to its acquire.
+class UnknownWatchTest : public RedlockRig {
+ protected:
+  // Servers 1 to 4 assign the same token, and server 0 a greater one. The last two are slow.
+  uint64_t Vote() {
+    for (FakeWallClock& wall : walls_) wall.millis = walls_[4].millis;
+    walls_[0].millis += 1;
+    for (FakeServer* server : servers_) server->Be(Mood::kSilent);
+    const uint64_t id = Submit(Take(Hold("a")));
+    published_ = servers_[4]->Look(Hold("a").name).token;
+    StoreEvent audience{StoreEvent::Kind::kAudience, {}, {}, ""};
+    audience.watched = true;
+    for (const size_t i : {0, 1, 2}) {
+      servers_[i]->Publish(audience);
+      servers_[i]->Be(Mood::kFine);
+    }
+    store_->Flush();
+    return id;
+  }
+
+  int64_t published_ = 0;
+};
+
+TEST_F(UnknownWatchTest, TheGrantHasTheTokenThatAQuorumHasPublished) {
+  const uint64_t id = Vote();
+  servers_[3]->Be(Mood::kFine);
+  store_->Flush();
+  EXPECT_EQ(AnswerTo<Granted>(id).token, published_);
+  EXPECT_EQ(servers_[0]->Look(Hold("a").name).token, published_);
+}
+
+TEST_F(UnknownWatchTest, ASilentMinorityDelaysThatGrantOnlyBriefly) {
+  const uint64_t id = Vote();
+  Pass(absl::Milliseconds(100));
+  EXPECT_GT(AnswerTo<Granted>(id).token, published_);
+}
+
 TEST_F(ViewsTest, OnlyAQuorumThatMayHaveMissedEventsIsAGap) {
   servers_[0]->Die();
   Miss(1);
