@@ -7,6 +7,7 @@ FLEET = ("sim", "Search.Moves*")
 BREAKS = ("sim", "Search.MovesOfDefaultSessions")
 OUTAGES = ("sim", "Search.Outages")
 BALANCING = ("sim", "Search.Balancing")
+TURNS = ("sim", "Search.RedlockTurns")
 ENGINE = ("unit_engine", "Resume.*")
 ELSEWHERE = ("unit_engine", "ResumeElsewhere.*")
 STREAM = ("unit_engine", "BrokenStream.*")
@@ -79,6 +80,9 @@ MUTANTS = [
     ("short-lease-limits-long", FLEET, "validity.cc", "lease_class_ == 0 && ", ""),
     ("pong-overpromises", FLEET, "lease_ends.cc", "first->end - received", "first->end - received + absl::Seconds(1)"),
     ("redlock-token-shrinks", FLEET, "votes.cc", "return OfQuorum(granted, 1, &Granted::token);", "return granted[0]->token;"),
+    ("redlock-never-queues", TURNS, "turns.cc", "if (waited < kWaitBeforeQueueing) return;", "if (true) return;"),
+    ("redlock-lost-vote-dequeues", TURNS, "turns.cc", "yields ? QueueAction::kDequeue", "yields || true ? QueueAction::kDequeue"),
+    ("redlock-dead-daemon-stays", TURNS, "turns.cc", "member->Ask(op, [](const Result&) {});", "(void)member;"),
     ("grant-in-grace", SIM, "lock_table_acquire.cc", "if (now < grace_until_) return InGrace", "if (false) return InGrace"),
     # The rules for choosing a daemon.
     ("stays-without-store", OUTAGES, "session_machine.cc", "return stream_.impaired && state_ !=", "return false && state_ !="),

@@ -117,9 +117,11 @@ void Acquires::OnVote(uint64_t id, size_t member, Result result) {
   Attempt& attempt = *it->second;
   --attempt.unanswered;
   attempt.votes.given.push_back({member, std::move(result)});
-  if (attempt.granted) {
+  if (attempt.decided && !attempt.won) {
+    notifications_.NoteLateVote(attempt.op.hold.name, attempt.votes.given.back());
+  } else if (attempt.granted) {
     JudgeVote(attempt, attempt.votes.given.back());
-    SettleIfAgreed(attempt);
+    SettleIfAgreed(id, attempt);
   } else {
     Consider(id);
   }
@@ -151,7 +153,7 @@ void Acquires::Consider(uint64_t id) {
     // Also who has not answered, so that whatever follows there finds the right token.
     if (attempt.parts[i] == Part::kOpen) AskToAgree(id, attempt, i);
   }
-  SettleIfAgreed(attempt);
+  SettleIfAgreed(id, attempt);
 }
 
 void Acquires::RestoreOrLose(uint64_t id, Attempt& attempt) {
@@ -179,7 +181,6 @@ void Acquires::Repeat(uint64_t id) {
 }
 
 void Acquires::JudgeVote(Attempt& attempt, const Votes::Vote& vote) {
-  if (attempt.decided && !attempt.won) return;  // it is undone there
   const auto* granted = std::get_if<Granted>(&vote.result);
   Part& part = attempt.parts[vote.member];
   if (granted != nullptr && granted->hold_id == attempt.agreement.hold_id) {
@@ -239,18 +240,28 @@ void Acquires::OnAgreed(uint64_t id, size_t member, const Result& result) {
   if (attempt.won && failure != nullptr && MayPass(failure->kind)) {
     members_[member]->Owe(ToKeep(attempt.op, attempt.agreement));
   }
-  SettleIfAgreed(attempt);
+  SettleIfAgreed(id, attempt);
   ForgetIfOver(id);
   coordinator_.Proceed();
 }
 
-void Acquires::SettleIfAgreed(Attempt& attempt) {
+void Acquires::SettleIfAgreed(uint64_t id, Attempt& attempt) {
   if (attempt.decided) return;
   const auto agree = std::count(attempt.parts.begin(), attempt.parts.end(), Part::kAgrees);
   const auto out = std::count(attempt.parts.begin(), attempt.parts.end(), Part::kOut);
   const size_t quorum = attempt.votes.quorum();
   if (static_cast<size_t>(agree) >= quorum) return Win(attempt);
-  if (members_.size() - static_cast<size_t>(out) < quorum) Lose(attempt);
+  if (members_.size() - static_cast<size_t>(out) < quorum) return Lose(attempt);
+  // A server that falls silent between the rounds would keep the key from everyone until its
+  // response timeout. Those that were busy can replace it in another attempt.
+  const size_t working = static_cast<size_t>(agree) + attempt.votes.count<Busy>();
+  if (attempt.op.attempt() == nullptr || working < quorum || !attempt.agree_by.is_infinite())
+    return;
+  Votes votes = attempt.votes;
+  votes.closed = false;
+  votes.extra_wait = 2 * (clock_.Now() - attempt.sent);
+  attempt.agree_by = clock_.Now() + kPatience + votes.extra_wait;
+  coordinator_.WaitForRest(id, votes);
 }
 
 void Acquires::Win(Attempt& attempt) {
@@ -296,7 +307,7 @@ void Acquires::Lose(Attempt& attempt) {
     refusal = StoreFailure{StoreFailureKind::kUnreachable, false,
                            "only half of the servers have the lock, and no other accepts it yet"};
   }
-  if (auto* busy = std::get_if<Busy>(&refusal)) turns_.OnBusy(op, busy);
+  if (auto* busy = std::get_if<Busy>(&refusal)) turns_.OnBusy(op, attempt.votes, busy);
   End(attempt, std::move(refusal));
 }
 
@@ -320,7 +331,9 @@ void Acquires::ListOpen(std::vector<uint64_t>* ids) const {
 void Acquires::Close(uint64_t id) {
   const auto it = attempts_.find(id);
   if (it == attempts_.end()) return;
-  it->second->votes.closed = true;
+  Attempt& attempt = *it->second;
+  attempt.votes.closed = true;
+  if (!attempt.decided && attempt.agree_by <= clock_.Now()) return Lose(attempt);
   Consider(id);
 }
 

@@ -49,13 +49,14 @@ class Acquires {
     AcquireOp op;
     Votes votes;
     bool publishes = false;  // each server that knows of a watch publishes its own grant
-    bool granted = false;  // by a quorum,
-    Agreement agreement;   // which is to agree on that:
+    bool granted = false;    // by a quorum,
+    Agreement agreement;     // which is to agree on that:
     std::vector<Part> parts;
     bool decided = false;
     bool won = false;
     size_t unanswered = 0;  // questions of either round
     BootTime sent;
+    BootTime agree_by = BootTime::Infinite();  // the second round is lost then
     // If too few servers have the hold of a takeover or reclaim, it is restored and the request
     // repeated once.
     bool restoring = false;
@@ -80,7 +81,7 @@ class Acquires {
   // Somebody else may have the key there for a moment.
   void MendSoon(const Attempt& attempt, size_t lacking);
   void OnAgreed(uint64_t id, size_t member, const Result& result);
-  void SettleIfAgreed(Attempt& attempt);
+  void SettleIfAgreed(uint64_t id, Attempt& attempt);
   void Win(Attempt& attempt);
   void Lose(Attempt& attempt);
   void End(Attempt& attempt, Result result);

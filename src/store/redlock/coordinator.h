@@ -15,6 +15,10 @@ namespace holdfast::redlock {
 
 using Members = std::vector<std::unique_ptr<Member>>;
 
+// Once a quorum has answered, and has not settled it, so long do the others have. They are about as
+// far away, so it is much for one that works, and little for who waits.
+inline constexpr absl::Duration kPatience = absl::Milliseconds(100);
+
 class Coordinator {
  public:
   virtual ~Coordinator() = default;

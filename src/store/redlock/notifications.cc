@@ -23,6 +23,12 @@ void Notifications::NoteBlockers(const KeyName& name, const Votes& votes) {
   }
 }
 
+void Notifications::NoteLateVote(const KeyName& name, const Votes::Vote& vote) {
+  const auto it = subscribed_.find(name);
+  if (it == subscribed_.end()) return;
+  it->second[vote.member] = !std::holds_alternative<Granted>(vote.result);
+}
+
 void Notifications::OnWake(size_t member, StoreEvent event) {
   const auto it = subscribed_.find(event.name);
   if (it == subscribed_.end() || !it->second[member]) return;

@@ -21,6 +21,8 @@ class Notifications {
   void Unsubscribe(const KeyName& name);
   // Only the servers that refused an attempt can wake its waiters.
   void NoteBlockers(const KeyName& name, const Votes& votes);
+  // A vote that came after the attempt was lost.
+  void NoteLateVote(const KeyName& name, const Votes::Vote& vote);
   // Ends all subscriptions.
   void Clear();
 

@@ -12,9 +12,6 @@ namespace {
 
 // A server that is asked from within a turn may answer at once, and be asked again for that.
 constexpr int kMaxRoundsPerTurn = 8;
-// Once a quorum has answered, and has not settled it, so long do the others have. They are about as
-// far away, so it is much for one that works, and little for who waits.
-constexpr absl::Duration kPatience = absl::Milliseconds(100);
 // Estimates of a grace period's end that differ by less are the same one.
 constexpr absl::Duration kGraceTolerance = absl::Milliseconds(50);
 // Those who split the votes between them try again at different times: an attempt takes a few
@@ -65,7 +62,7 @@ Redlock::Redlock(RedlockOptions options, std::vector<std::unique_ptr<Store>> ser
       listings_(members_, &broadcasts_, this),
       watches_(members_, &broadcasts_, clock_, this),
       notifications_(members_, watches_, this),
-      turns_(members_, clock_),
+      turns_(members_, options_),
       acquires_(members_, &mending_, &notifications_, &turns_, clock_, this),
       alarm_(make_alarm([this] { OnAlarm(); })),
       life_(absl::StrFormat("q%016x.", options_.random())) {

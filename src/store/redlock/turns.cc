@@ -7,6 +7,16 @@
 namespace holdfast::redlock {
 namespace {
 
+// The pause doubles after the quick retries, because the rival may be a holder after all.
+constexpr absl::Duration kRetryAfterSplit = absl::Milliseconds(25);
+constexpr int kQuickRetries = 6;
+
+void RetryWithin(absl::Duration pause, Busy* busy) {
+  if (busy->free_in <= pause) return;
+  busy->free_in = std::max(pause, absl::ZeroDuration());
+  busy->handed_to.clear();  // the engine would take `free_in` for the end of the reservation
+}
+
 // Only a key's first waiter sends an Acquire.
 bool IsOfFirstWaiter(const AcquireOp& op) {
   return op.is<operation::Acquire>() && Enqueues(op.attempt()->queue);
@@ -25,21 +35,24 @@ void Turns::Prepare(AcquireOp* op) {
   const absl::Duration waited = clock_.Now() - it->second.since;
   if (waited < kWaitBeforeQueueing) return;
   it->second.queued = true;
-  attempt->queue = QueueAction::kDequeue;
+  const bool yields = it->second.splits > 1 && random_() % 2 == 0;
+  attempt->queue = yields ? QueueAction::kDequeue : QueueAction::kEnqueue;
   attempt->waited = waited;
 }
 
-void Turns::OnBusy(const AcquireOp& op, Busy* busy) {
+void Turns::OnBusy(const AcquireOp& op, const Votes& votes, Busy* busy) {
   if (!IsOfFirstWaiter(op)) return;
   const BootTime now = clock_.Now();
   Wait& wait = waits_.try_emplace(op.hold.name, Wait{now - op.attempt()->waited, {}}).first->second;
   wait.place = op.attempt()->place;
-  if (wait.queued) return;
-  // Local handoffs at another daemon wake nobody.
-  const absl::Duration until_queueing = wait.since + kWaitBeforeQueueing - now;
-  if (busy->free_in <= until_queueing) return;
-  busy->free_in = std::max(until_queueing, absl::ZeroDuration());
-  busy->handed_to.clear();  // the engine would take `free_in` for the end of the reservation
+  wait.splits = wait.queued && votes.count<Granted>() > 0 ? wait.splits + 1 : 0;
+  if (!wait.queued) {
+    // Local handoffs at another daemon wake nobody.
+    RetryWithin(wait.since + kWaitBeforeQueueing - now, busy);
+  } else if (wait.splits > 0 && votes.count<Busy>() <= votes.servers - votes.quorum()) {
+    // Without the missing votes, a rival looks like a holder, and its undo may wake nobody.
+    RetryWithin(kRetryAfterSplit * (1 << std::clamp(wait.splits - kQuickRetries, 0, 8)), busy);
+  }
 }
 
 void Turns::OnGranted(const AcquireOp& op) {

@@ -342,9 +342,8 @@ std::optional<Busy> HeldByOthers(const AcquireOp& op, const std::vector<const Bu
   merged.free_in = free_in[std::min(votes.quorum(), free_in.size()) - 1];
   std::vector<const Busy*> reserved = busy;
   std::erase_if(reserved, [](const Busy* one) { return one->handed_to.empty(); });
-  if (merged.holders.empty() && !reserved.empty()) {
-    merged.handed_to = MostCommon(reserved, &Busy::handed_to);
-  }
+  // A server that lacks the holder can have a reservation, which says nothing about the key.
+  if (seen.empty() && !reserved.empty()) merged.handed_to = MostCommon(reserved, &Busy::handed_to);
   return merged;
 }
 

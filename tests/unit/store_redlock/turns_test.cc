@@ -47,6 +47,30 @@ TEST_F(TurnsTest, AReleasedKeyIsReservedForIt) {
   EXPECT_EQ(Entries(), 0u) << "also where it was refused";
 }
 
+TEST_F(TurnsTest, ALostVoteKeepsItsEntryAndIsRetriedSoonWhileAServerIsSilent) {
+  EnterQueue();
+  for (const size_t i : {0, 1}) servers_[i]->Do(Give(Hold("holder")));
+  servers_[4]->Be(FakeServer::Mood::kDeaf);
+  const uint64_t id = Submit(Wait("this"));
+  Pass(kPatience);
+  EXPECT_LT(AnswerTo<Busy>(id).free_in, kPatience);
+  EXPECT_EQ(Entries(), kServers);
+  EXPECT_TRUE(servers_[0]->Look(kName).reserved);
+}
+
+TEST_F(TurnsTest, AServerThatFallsSilentBetweenTheRoundsDoesNotKeepTheKey) {
+  for (const size_t i : {3, 4}) servers_[i]->Do(Take(Hold("rival")));
+  servers_[2]->Be(FakeServer::Mood::kSilent);
+  const uint64_t id = Submit(Take(Hold("a")));
+  servers_[0]->Be(FakeServer::Mood::kDeaf);
+  servers_[2]->Be(FakeServer::Mood::kFine);
+  store_->Flush();
+  EXPECT_FALSE(Answered(id));
+  Pass(kPatience);
+  AnswerTo<StoreFailure>(id);
+  EXPECT_EQ(Holding(Hold("a")), 1u) << "only on the silent server";
+}
+
 TEST_F(TurnsTest, OnlyTheFirstWaiterTakesTheEntryAlong) {
   EnterQueue(/*number=*/1);
   Ask<Released>(PassOnOp{kName, {"this", 2}});
