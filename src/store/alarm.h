@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A clock that wakes: libuv's in a daemon, the test's own in a test.
+// A one-shot timer as an interface, so that tests and simulations can supply their own. The daemon
+// uses uv_alarm.h.
 #pragma once
 
 #include <functional>
@@ -13,11 +14,11 @@ namespace holdfast {
 class Alarm {
  public:
   virtual ~Alarm() = default;
-  // Rings once, so long from now. Replaces what was set before.
+  // Fires once after this time. Replaces any earlier setting.
   virtual void Set(absl::Duration after) = 0;
 };
 
-// Makes one that calls `ring`.
+// Creates an alarm that calls `ring` when it fires.
 using MakeAlarm = std::function<std::unique_ptr<Alarm>(std::function<void()> ring)>;
 
 }  // namespace holdfast

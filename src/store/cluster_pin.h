@@ -26,10 +26,10 @@ class ClusterPin {
   // `listed`: how many servers the store's URL has.
   ClusterPin(size_t listed, Replacement replacement) : listed_(listed), replacement_(replacement) {}
 
-  // A listed server says that it belongs to the cluster `id`, which has so many voting members. A
-  // cluster is pinned if it has more than half as many as are listed, or if that many listed
-  // servers name it. Half is enough at the start, once a server repeats itself and none has
-  // disagreed.
+  // Judges a listed server that reports the cluster `id` with `members` voting members. A cluster
+  // is pinned if it has more than half as many members as the URL lists servers, or if that many
+  // listed servers name it. At the start half is enough, once a server has repeated its report and
+  // none has disagreed.
   Verdict Judge(const std::string& server, const std::string& id, size_t members);
   // The reason for kRefuse, with what an operator can do.
   std::string WhyRefused(const std::string& server) const;

@@ -45,7 +45,7 @@ class Reconnector {
 
   struct Options {
     absl::Duration response_timeout;
-    size_t servers = 1;  // the pause between attempts doubles after so many
+    size_t servers = 1;  // the pause doubles after this many attempts
     absl::Duration max_pause = absl::Seconds(2);
     std::function<uint64_t()> random;
   };
@@ -61,7 +61,7 @@ class Reconnector {
   void Expect() {
     if (!checking_) StartChecking();
   }
-  // The connection is fit for use.
+  // The connection works, which resets the backoff.
   void Healthy();
   // Schedules the next attempt.
   void Ended();
