@@ -21,7 +21,7 @@ namespace holdfast::server {
 enum class RpcRule {
   kNone,
   kAnyCaller,  // whose token, if it has one, is valid
-  kByCommand,  // all that it does is a command, which the engine authorizes (guard.h)
+  kByCommand,  // all that it does is a command, which the engine authorizes (authorizer.h)
   kAdmin,
 };
 

@@ -14,7 +14,7 @@
 #include "server/codec/convert.h"
 #include "src/base/limits.h"
 #include "src/base/status.h"
-#include "src/engine/api/loss.h"
+#include "src/engine/api/errors.h"
 
 namespace holdfast::server {
 namespace {

@@ -1,52 +1,49 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The lock engine of one event loop: all sessions, holds and waiters of the
-// keys that this loop owns.
+// The lock engine: all sessions, holds and waiters of a daemon, as a deterministic state machine.
 //
 //   engine.Handle(command, now);          // from clients
 //   engine.OnStoreReply(reply, now);      // from the store
 //   engine.OnStoreEvent(event, now);
 //   engine.Advance(now);                  // when NextDeadline() has come
-//   Output out = engine.TakeOutput();     // after each turn: requests, then events
+//   Output out = engine.TakeOutput();     // after each loop iteration
 //
-// Ordering: events of one channel are in the order in which they must be sent.
-// Requests must be submitted in order.
-//
-// Threading: none; one thread at a time. Time never goes back between calls.
+// The caller must submit the output's requests in order, and send the events of each channel in
+// order. Only one thread may use an engine at a time, and `now` must never decrease.
 #pragma once
 
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
-
 #include "src/base/clock.h"
 #include "src/base/ids.h"
 #include "src/base/store_types.h"
+#include "src/engine/api/client_info.h"
 #include "src/engine/api/commands.h"
 #include "src/engine/api/engine_options.h"
-#include "src/engine/api/output.h"
+#include "src/engine/api/history_event.h"
 
 namespace holdfast::engine {
 
-// For health, logs and people.
+// For health checks and logs.
 struct EngineStatus {
   bool store_up = false;
-  BootTime grace_until;  // in the past: no grace
+  BootTime grace_until;  // in the past: no grace period
   bool draining = false;
   size_t sessions = 0;
-  size_t holds = 0;  // of sessions; bare leases are known to the store only
+  size_t holds = 0;  // of sessions; only the store knows the sessionless locks
   size_t waiters = 0;
-  bool timers_are_late = false;  // more were due than Advance could do
+  bool timers_are_late = false;  // more were due than the last Advance could handle
 };
 
-// Of a session that the engine has a record of.
+// Describes a session that the engine has a record of.
 struct SessionPresence {
   ClientPtr client;
   bool connected = false;  // false: its client may have resumed it at another daemon
 };
 
-class Router;
+struct Parts;
 class Telemetry;
 
 class Engine {
@@ -61,34 +58,32 @@ class Engine {
   void OnStoreReply(StoreReply&& reply, BootTime now);
   void OnStoreEvent(const StoreEvent& event, BootTime now);
 
-  // Does what is due at `now`, and some of the work that was too much for one input. Harmless when
-  // called too early.
+  // Handles a bounded number of due timers and deferred tasks. An early call is harmless.
   void Advance(BootTime now);
-  // When Advance must be called next at the latest; infinite: not before another input. In the
-  // past: there is more to do, after others had their turn.
+  // The latest time for the next Advance. It is infinite if only an input can cause work, and in
+  // the past if work is left.
   BootTime NextDeadline() const;
 
-  // What came out since the last call.
+  // The output since the last call. The second form reuses the memory that `out` had.
   Output TakeOutput();
-  // The same into `out`, whose memory is used again.
   void TakeOutput(Output* out);
+
+  // ---- Queries. They take a bounded time.
 
   EngineStatus status() const;
   // Counters and recent events (telemetry/telemetry.h).
   const Telemetry& telemetry() const;
-
-  // These take a bounded time, and change nothing.
   std::optional<SessionPresence> FindSession(const SharedText& session_id) const;
   // The keys whose first waiter has waited `at_least` so long, the longest wait first.
   std::vector<KeyWaiters> LongestWaits(absl::Duration at_least, BootTime now) const;
   // The grants of up to `count` holds of sessions, with their clients.
   std::vector<HistoryEvent> SomeHolds(size_t count) const;
 
-  // Checks the engine's own bookkeeping; the answer names what is wrong. For tests.
+  // For tests: describes the first broken invariant of the engine's records, if there is one.
   std::optional<std::string> FindInconsistency() const;
 
  private:
-  std::unique_ptr<Router> router_;
+  std::unique_ptr<Parts> parts_;
 };
 
 }  // namespace holdfast::engine

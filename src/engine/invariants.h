@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What must hold of an engine between any two inputs. Tests ask after each.
+// The invariants of the engine's records. They hold between any two inputs, and the unit tests and
+// the simulator check them after each.
 #pragma once
 
 #include <optional>
 #include <string>
-
 #include "src/engine/parts.h"
 
 namespace holdfast::engine {
 
-// Names what is wrong; nothing: all holds.
+// Describes the first broken invariant, if there is one.
 std::optional<std::string> FindInconsistency(const Parts& parts);
 
 }  // namespace holdfast::engine

@@ -1,10 +1,10 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Holds src/engine to its floors.
+"""Checks the layers of src/engine and the ownership of its records.
 
-src/engine/parts.h lists the parts, lowest first. A part includes only those above it in that list; records and
-other values include no part but the lowest, which has the ids; nobody includes in a circle; and only session/
-reads a session's terms, epochs and state.
+src/engine/parts.h lists the parts, lowest first. A part includes only earlier ones, other files include no part, and
+no includes form a cycle. A record's field is written only by the files that its `Written by` comment names. Only
+session/ reads a session's terms, epochs and state.
 """
 
 import pathlib
@@ -12,7 +12,12 @@ import re
 import sys
 
 ENGINE = pathlib.Path(__file__).resolve().parents[2] / "src/engine"
-TOP = ("router", "invariants", "engine", "parts")  # above all parts
+TOP = ("invariants", "engine", "parts")  # above all parts
+RECORDS = {"Hold": "records/hold.h", "Key": "records/key.h", "Waiter": "records/waiter.h",
+           "Tenant": "records/tenant.h", "Session": "session/session.h"}
+# What follows a field that is assigned or changed in place, and what precedes one.
+WRITE_AFTER = r"(\.\w+)*(\s*[-+|]?=(?!=)|\+\+|--|\.(Mutable|Append|Add|Remove|Clear|Confirm|Resume|clear|erase|insert|push_back|try_emplace|reset)\()"
+WRITE_BEFORE = r"(\+\+|--|std::exchange\(|(?<![&\w])(?<!prefetch\()&|(?<!const )\b[A-Z]\w+& \w+ =\s+)"
 SESSION_INTERNALS = re.compile(r"session\)?(\.|->)(terms|state)\b|(\.|->)epochs\b|session_state::|src/base/epoch\.h\"")
 
 
@@ -23,13 +28,7 @@ def snake(name):
 def parts():
     text = (ENGINE / "parts.h").read_text(encoding="utf-8")
     body = text[text.index("struct Parts {"):]
-    return [snake(name) for name in re.findall(r"^  ([A-Z]\w+) \w+[;{]", body, re.M)]
-
-
-def part_of(file, names):
-    """The part whose file this is (takes.cc, sets_members.cc); else the file's own name."""
-    owners = [name for name in names if file == name or file.startswith(name + "_") and file not in names]
-    return max(owners, key=len, default=file)
+    return [snake(name) for name in re.findall(r"^  ([A-Z]\w+) \w+\{&ctx", body, re.M)]
 
 
 def includes(path):
@@ -39,13 +38,13 @@ def includes(path):
 def floor_faults(names):
     rank = {name: n for n, name in enumerate(names)}
     for path in sorted(ENGINE.rglob("*.*")):
-        own = part_of(path.stem, names) if path.suffix == ".cc" else path.stem
+        own = path.stem
         if path.suffix not in (".h", ".cc") or own in TOP:
             continue
         for other in includes(path):
             if other in TOP:
                 yield f"{path.name} includes {other}.h, which is above all parts"
-            elif other != own and other in rank and rank[other] > max(rank.get(own, 0), 0):
+            elif other != own and other in rank and rank[other] > rank.get(own, -1):
                 yield f"{path.name} includes {other}.h, which is no lower part"
 
 
@@ -72,11 +71,47 @@ def session_faults():
             yield f"{path.name} has `{found[0]}`: use a method of Session"
 
 
+def owners_of(record):
+    """Maps each field and `mutable_` method of the record to the files that may write it."""
+    text = (ENGINE / RECORDS[record]).read_text(encoding="utf-8")
+    body = text.partition(f"struct {record} {{")[2].partition("\n};")[0].partition("private:")[0]
+    owners, files = {}, None
+    for line in body.splitlines():
+        if written := re.match(r"  // ---- Written by (.*)", line):
+            files = written[1].split(", ")
+        elif field := re.match(r"  (?!static|//| )[^(=]* (\w+)( : 1)?( = .*)?;|  \S+ (mutable_\w+)\(", line):
+            if files is None:
+                sys.exit(f"engine parts: {record} has a field without a `Written by` comment: {line}")
+            owners[field[1] or field[4]] = files
+    return owners
+
+
+def write_faults(name, text, records):
+    text = re.sub(r"//.*", "", text)
+    for record, owners in records.items():
+        variables = {record.lower(), *re.findall(rf"(?<!const )\b{record}[&*] (?:const )?([a-z]\w*)", text)}
+        holder = rf"(?:[\w.>-]*[.>])?\b(?:{'|'.join(variables)})(?:\.|->)"
+        for field, files in owners.items():
+            writes = rf"{holder}{field}\b{WRITE_AFTER}|{WRITE_BEFORE}{holder}{field}\b(?!->)"
+            if name not in files and re.search(rf"[.>]{field}\(" if field.startswith("mutable_") else writes, text):
+                yield f"{name} writes {record}::{field}, which belongs to {', '.join(files)}"
+
+
+def ownership_faults():
+    records = {record: owners_of(record) for record in RECORDS}
+    for example in ("hold.count = 0;", "++hold.session->tries;", "Hold* ours; ours->renewal.again = true;",
+                    "key->mutable_requests();", "Renewal& renewal = hold.renewal;", "session.holds.erase(id);"):
+        if not list(write_faults("other.cc", example, records)):
+            sys.exit(f"engine parts: the rule of ownership does not catch `{example}`")
+    for path in sorted([*ENGINE.rglob("*.h"), *ENGINE.rglob("*.cc")]):
+        yield from write_faults(path.name, path.read_text(encoding="utf-8"), records)
+
+
 def main():
     names = parts()
-    if len(names) < 20 or names[0] != "turn":
+    if not {"holds", "scheduler"} <= set(names):
         sys.exit(f"engine parts: parts.h is not read as it is written: {names}")
-    faults = [*floor_faults(names), *circle_faults(), *session_faults()]
+    faults = [*floor_faults(names), *circle_faults(), *ownership_faults(), *session_faults()]
     print("\n".join(faults) or f"engine parts: clean, {len(names)} parts")
     sys.exit(bool(faults))
 

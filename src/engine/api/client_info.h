@@ -4,7 +4,6 @@
 #include <cstdint>
 #include <memory>
 #include <string>
-
 #include "src/base/shared_text.h"
 
 namespace holdfast::engine {

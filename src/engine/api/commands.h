@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What goes into the engine (commands) and what comes out for clients (events).
+// The commands that the server passes to the engine. events.h has the output.
 //
-// Every command says where its answer goes: a channel (a session's stream, or
-// one unary call; numbers are the server's choice, never reused) and a
-// request id within it. Each command is answered exactly once, with its answer
-// or a Status (src/base/status.h), except where said otherwise.
+// A command names where its response goes: a channel and a request id. A channel is a session's
+// stream or one unary call. The server numbers channels, and never reuses a number.
+//
+// Each command gets exactly one response, or a Status (src/base/status.h), unless its comment says
+// otherwise. An unset optional means the default. Fields that have no comment mean what they mean
+// in proto/holdfast/v1.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +16,6 @@
 #include <string>
 #include <variant>
 #include <vector>
-
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "src/base/clock.h"
@@ -23,7 +24,7 @@
 #include "src/engine/api/access.h"
 #include "src/engine/api/client_info.h"
 #include "src/engine/api/direct_peer.h"
-#include "src/engine/api/history_event.h"
+#include "src/engine/api/events.h"
 
 namespace holdfast::engine {
 
@@ -32,39 +33,20 @@ struct ReplyTo {
   uint64_t request_id = 0;
 };
 
-// What each command carries.
+// The fields that all client commands have.
 struct CommandHead {
   ReplyTo reply_to;
-  // Who asks, as authenticated by the server. Empty: the daemon itself, which no policy restricts.
+  // The caller, as authenticated by the server. Empty: the daemon itself, which no policy
+  // restricts.
   SharedText principal;
   // When the daemon received the request: `waited` and `wait` count from here.
   BootTime received;
-  // Over which it came: bounds for all are shared out among connections.
+  // The connection that it came on. The daemon's limits are shared fairly among connections.
   uint64_t connection = 0;
   // What identified the principal (AccessPolicy::Accepts). The commands of a session's stream may
   // leave it out: it was checked when the session opened, and is checked again at each reload.
   SharedText credential = {};
 };
-
-struct Grant {
-  KeyName name;
-  SharedText owner;
-  SharedText hold_id;
-  Mode mode = Mode::kExclusive;
-  int64_t token = 0;
-  uint32_t hold_count = 0;  // over all of the owner's holds
-  absl::Duration lease;
-  absl::Duration waited;
-  std::optional<absl::Duration> max_hold_remaining;
-  SharedText session_id;
-  uint8_t lease_class = 0;  // 0: a sessionless lock
-  // For the engine itself:
-  bool new_hold = false;    // it did not join one that was there
-  SharedText op_id = {};    // what the store calls the attempt
-  SharedText log_key = {};  // the command's; empty: it has no id
-};
-
-// ---- Commands -------------------------------------------------------------
 
 // As v1::ValidGrant.
 struct ValidGrant {
@@ -75,7 +57,7 @@ struct ValidGrant {
   absl::Duration held_for = {};
 };
 
-// What a client knows to hold as it takes its session up again, as its grant and its request said.
+// A hold that the client names in a resume, as its request and its grant described it.
 struct KnownHold {
   KeyName name;
   SharedText owner;
@@ -88,20 +70,21 @@ struct KnownHold {
   std::optional<ValidGrant> valid = std::nullopt;
 };
 
-// An unset optional means the default; fields not named here mean what they
-// mean in proto/holdfast/v1.
+// Opens or resumes a session. The response is SessionOpened or EndStream.
 struct OpenSession {
-  CommandHead head;  // answered by SessionOpened or a Status; request_id is 0
+  CommandHead head;  // its request id is 0
   std::string client_name;
-  std::string peer;  // for people
+  std::string peer;  // for display
   std::optional<absl::Duration> ttl;
   std::optional<absl::Duration> lease;
-  // How long it outlives its stream. With this or `detachable`, `session_id` and `epoch` are set.
+  // How long the session outlives its stream. With this or `detachable`, `session_id` and `epoch`
+  // are set.
   absl::Duration reconnect_grace;
-  // Nobody has it who does not know the session's secret; empty: the engine makes one.
+  // Derived from the session's secret, so only its client can claim it. Empty: the engine makes
+  // one.
   SharedText session_id;
   uint64_t epoch = 1;            // of the new secret (src/base/epoch.h)
-  bool resume = false;           // `session_id` is to be taken up again, by whom it belongs to
+  bool resume = false;           // the client has proved that `session_id` is its own
   uint64_t earlier_epoch = 0;    // resume: of the secret that the client presents
   std::vector<KnownHold> known;  // resume: all that its client holds
   bool detachable = false;       // it can leave a draining daemon with its holds (Detach)
@@ -117,8 +100,9 @@ struct OpenSession {
   bool resumable() const { return detachable || reconnect_grace > absl::ZeroDuration(); }
 };
 
-// All that the earlier streams of a resumed session left unanswered was sent again on this one:
-// what was not is taken back, and so is what nobody knows that the session holds. Not answered.
+// The client has repeated all commands that earlier streams of its session left without a response.
+// Any other pending command is cancelled, and any hold that the client does not know is released.
+// No response.
 struct Resumed {
   uint64_t channel = 0;
 };
@@ -128,8 +112,8 @@ struct ConfirmResume {
   uint64_t channel = 0;
 };
 
-// Whether this daemon could serve a session that holds or waits for this key; any other name means
-// any key. Answered by one or two Health events, or by EndStream.
+// Asks whether this daemon could serve a session that holds or waits for this key. An invalid name
+// means any key. The response is one or two Health events, or EndStream.
 struct Probe {
   uint64_t channel = 0;
   KeyName name;
@@ -157,8 +141,9 @@ struct Acquire {
   SharedText note;
   SharedText traceparent;
   SharedText command_id;
-  absl::Duration waited_before = {};  // on earlier streams: counts for its place in line
-  ClientPtr client = nullptr;         // only without a session
+  // on earlier streams; it counts for the position in the wait queue
+  absl::Duration waited_before = {};
+  ClientPtr client = nullptr;  // only without a session
 
   BootTime came() const { return head.received - waited_before; }
 };
@@ -169,7 +154,7 @@ struct KeyAndMode {
   uint32_t limit = 0;
 };
 
-// Answered by AllGranted or NoneGranted, or a Status.
+// The response is AllGranted or NoneGranted.
 struct AcquireAll {
   CommandHead head;
   SharedText ns;
@@ -188,6 +173,28 @@ struct AcquireAll {
   SharedText command_id;
   ClientPtr client = nullptr;  // only without a session
 };
+
+// The acquire of `command.keys[asked]`.
+inline Acquire MemberCommand(const AcquireAll& command, size_t asked) {
+  const KeyAndMode& key = command.keys[asked];
+  return Acquire{.head = command.head,
+                 .name = {command.ns, key.key},
+                 .owner = command.owner,
+                 .session_id = command.session_id,
+                 .mode = key.mode,
+                 .limit = key.limit,
+                 .reentry = command.reentry,
+                 .lease = command.lease,
+                 .wait = command.wait,
+                 .max_hold = command.max_hold,
+                 .min_hold = command.min_hold,
+                 .feed = command.feed,
+                 .ordering = command.ordering,
+                 .note = command.note,
+                 .traceparent = command.traceparent,
+                 .command_id = command.command_id,
+                 .client = command.client};
+}
 
 struct Renew {
   CommandHead head;
@@ -208,8 +215,8 @@ struct Release {
   bool undo = false;    // the caller never used the grant, so its minimum hold does not apply
 };
 
-// Takes back grants whose answer their caller did not get, as if they had never been. Not answered.
-// Nothing happens where a retry of the command was answered meanwhile: its caller has the grants.
+// Reverts grants whose response did not reach the caller. It does nothing if a retry of the command
+// has received them since. No response.
 struct Undo {
   std::vector<Grant> grants;
 };
@@ -219,8 +226,8 @@ struct Feed {
   SharedText hold_id;
 };
 
-// Takes an acquire of the same channel back. Not answered itself; the acquire
-// is answered CANCELLED unless it was answered before.
+// Cancels an acquire of the same channel, which gets CANCELLED unless it has a response already.
+// The Cancel itself gets no response.
 struct Cancel {
   ReplyTo target;
 };
@@ -230,13 +237,13 @@ struct LostAck {
   SharedText hold_id;
 };
 
-// Answered by Pong.
+// The response is Pong.
 struct Ping {
   CommandHead head;  // channel: the session's stream
 };
 
-// Ends a detachable session at a draining daemon and leaves its holds to their leases, so that its
-// client can resume it elsewhere. Answered by Detached, or a Status.
+// Ends a detachable session at a draining daemon without releasing its holds, so that its client
+// can resume it elsewhere. The response is Detached.
 struct Detach {
   CommandHead head;  // channel: the session's stream
 };
@@ -248,7 +255,7 @@ struct Inspect {
   bool token_only = false;  // the caller needs no clients and no other daemon's waiters
 };
 
-// One page. Answered by ListAnswer; go on with its cursor until that is empty.
+// Requests one page, a ListAnswer. Continue with its cursor until that is empty.
 struct List {
   CommandHead head;
   std::string ns;
@@ -258,8 +265,8 @@ struct List {
   bool exact = false;
 };
 
-// From the answer (WatchBegan) on, what happens to the keys of a namespace that begin with `prefix`
-// is told as Watched, until the channel is closed.
+// After the response WatchBegan, the channel gets a Watched event for each change to a key of the
+// namespace that begins with `prefix`, until it closes.
 struct Watch {
   CommandHead head;
   std::string ns;
@@ -267,36 +274,38 @@ struct Watch {
   bool exact = false;  // only the key that equals `prefix`
 };
 
-// One page of this daemon's sessions, oldest first. Answered by SessionsAnswer; go on with its
-// `next` until that is 0.
+// Requests one page of this daemon's sessions, oldest first. Continue with SessionsAnswer::next
+// until that is 0.
 struct ListSessions {
   CommandHead head;
   uint64_t after = 0;
 };
 
-// Ends a session: its waiters are refused, its holds are lost (SESSION_CLOSED). When each of them
-// is acknowledged, released or over, its stream is ended. Answered by CloseSessionAnswer at once.
+// Ends a session: its waiters are refused, and its holds are lost (SESSION_CLOSED). Its stream ends
+// when each hold has been acknowledged or released, or has expired. The response CloseSessionAnswer
+// does not wait for that.
 struct CloseSession {
   CommandHead head;
   SharedText session_id;
 };
 
-// Ends holds of a key, whoever's they are. Those of this daemon's sessions are lost (FORCED); all
-// others it keeps from being renewed, or with `immediate` ends. Answered by ForceAnswer.
+// Ends holds of a key, regardless of their owner. Those of this daemon's sessions are lost
+// (FORCED). Others can no longer be renewed, or end at once with `immediate`. The response is
+// ForceAnswer.
 struct ForceRelease {
   CommandHead head;
   KeyName name;
-  SharedText hold_id;  // empty: all of the key
+  SharedText hold_id;  // empty: all holds of the key
   bool immediate = false;
   std::string note;  // for the log
 };
 
 // How a session's stream, or a unary call, ended.
 enum class StreamEnd {
-  kFinished,    // the client ended it in good order, and its session with it
+  kFinished,    // the client closed it in good order, and its session with it
   kByClient,    // the client cancelled it, or its connection was closed by its side
-  kFellSilent,  // the connection broke without a word: the client may still live
-  kTimedOut,    // the same, after a silence so long that our keepalive may have closed it
+  kFellSilent,  // the connection broke without a close, so the client may still be alive
+  kTimedOut,    // the same, after a silence so long that the daemon's keepalive may have closed it
 };
 
 // The channel is gone: nothing more is sent to it. session/ending.h says what happens to its
@@ -308,13 +317,14 @@ struct ChannelClosed {
   bool awaits_end = false;
 };
 
-// The client of this stream does not read: end its session, and the stream with SLOW_READER.
+// The client does not read this stream, so it is ended with SLOW_READER. That counts as a broken
+// stream.
 struct SlowReader {
   uint64_t channel = 0;
 };
 
-// Begins the shutdown: no new sessions or acquires; at `limit` from now what
-// is still held is lost (DRAINED). DrainDone follows. A second one only shortens the limit.
+// Begins the shutdown. New sessions and acquires are refused, and holds that remain after `limit`
+// are lost (DRAINED). DrainDone follows. A second Drain can only shorten the limit.
 struct Drain {
   BootTime received;
   absl::Duration limit;
@@ -329,229 +339,5 @@ using Command =
     std::variant<OpenSession, Resumed, ConfirmResume, Probe, Acquire, AcquireAll, Renew, Release,
                  Undo, Feed, Cancel, LostAck, Ping, Detach, Inspect, List, Watch, ListSessions,
                  CloseSession, ForceRelease, ChannelClosed, SlowReader, Drain, SetPolicy>;
-
-// ---- Events ---------------------------------------------------------------
-
-enum class NotAcquiredReason { kBusy = 1, kWaitExpired = 2, kDeadlock = 3 };
-
-// In a cycle of owners: this one waits for the key, which the next one holds.
-struct CycleStep {
-  SharedText owner;
-  KeyName name;
-  SharedText note;  // of the one who waits
-};
-
-struct NotAcquired {
-  NotAcquiredReason reason = NotAcquiredReason::kBusy;
-  std::vector<HolderState> holders;
-  uint32_t queue_length = 0;
-  std::vector<CycleStep>
-      cycle;  // kDeadlock: the refused one first; the last one waits for a key of his
-  bool holders_hidden = false;          // the caller may not inspect the key
-  std::vector<ClientPtr> clients = {};  // as in InspectAnswer
-};
-
-// One for each key, in the request's order. Each has a `waited` and lease of its own.
-struct AllGranted {
-  std::vector<Grant> grants;
-};
-
-// Of an AcquireAll: the key that could not be had, and why.
-struct NoneGranted {
-  KeyName busy;
-  NotAcquired why;
-};
-
-struct RenewAnswer {
-  absl::Duration lease;
-  absl::Duration waited;
-  std::optional<absl::Duration> max_hold_remaining;
-};
-
-struct ReleaseAnswer {
-  uint32_t remaining_count = 0;
-};
-
-struct FeedAnswer {};
-struct LostAckAnswer {};
-
-// As v1::WaiterInLine.
-struct WaiterInLine {
-  std::string daemon;
-  SharedText owner;
-  SharedText note;
-  Mode mode = Mode::kExclusive;
-  bool fifo = false;
-  absl::Duration waiting_for;
-  absl::Duration gives_up_in;
-  uint64_t number = 0;  // as in Place
-  ClientPtr client = nullptr;
-  SharedText fingerprint = {};  // in place of `owner`, if it waits at another daemon
-
-  // False for a place in the store's wait queue whose daemon has not published its waiters.
-  bool has_details() const { return !owner.empty() || !fingerprint.empty(); }
-};
-
-// The requests that wait for one key at one daemon.
-struct KeyWaiters {
-  KeyName name;
-  uint32_t count = 0;
-  uint32_t barging = 0;  // of `count`
-  std::vector<WaiterInLine> first = {};
-};
-
-// Times in `events` are relative to `now`.
-struct KeyHistory {
-  BootTime now;
-  std::vector<HistoryEvent> events;
-  // If there is a cause, losses up to that time may be missing.
-  BootTime gap_end = {};
-  std::string gap_cause = {};
-
-  void NoteGap(BootTime end, absl::string_view cause) {
-    if (end < gap_end) return;
-    gap_end = end;
-    gap_cause = std::string(cause);
-  }
-};
-
-struct InspectAnswer {
-  KeyReport report;
-  uint32_t queue_length = 0;
-  std::vector<WaiterInLine> waiters = {};
-  // One for each holder, or none. The engine leaves it empty, and the server looks them up.
-  std::vector<ClientPtr> clients = {};
-  std::shared_ptr<const KeyHistory> history = nullptr;  // if the Inspect asked for it
-  bool token_only = false;                              // as the Inspect said
-  absl::Duration grace_remaining = {};
-};
-
-struct ListAnswer {
-  std::vector<InspectAnswer> keys;
-  std::string next_cursor;
-  // Of the first page: the keys that are listed, and those of them that have waiters. The server
-  // adds the waiters of other daemons.
-  std::optional<WatchOp> range = std::nullopt;
-  std::vector<SharedText> awaited = {};
-};
-
-struct WatchBegan {};
-
-struct SessionState {
-  SharedText session_id;
-  std::string client_name;
-  SharedText principal;
-  std::string peer;
-  absl::Duration age;
-  absl::Duration since_last_ping;
-  absl::Duration ttl;  // zero: the stream alone stands for it
-  uint32_t holds = 0;
-  uint32_t waiting = 0;
-  bool connected = false;  // false: its stream broke, its ttl is being waited for
-  bool closing = false;    // an operator closed it, and its holds are not over yet
-  SharedText credential = {};
-  ClientPtr client = nullptr;
-  std::vector<KeyName> held_keys = {};  // the first few
-  std::vector<KeyName> awaited_keys = {};
-};
-
-struct SessionsAnswer {
-  std::vector<SessionState> sessions;
-  uint64_t next = 0;
-};
-
-struct CloseSessionAnswer {
-  uint32_t holds = 0;          // how many it had
-  absl::Duration over_within;  // they can be granted on after that at the latest
-};
-
-struct ForceAnswer {
-  Forced forced;
-  bool overlap_possible = false;  // somebody may still be working under what was ended
-};
-
-// Answers the command `request_id` of the event's channel.
-struct Reply {
-  uint64_t request_id = 0;
-  std::variant<Grant, NotAcquired, AllGranted, NoneGranted, RenewAnswer, ReleaseAnswer, FeedAnswer,
-               LostAckAnswer, InspectAnswer, ListAnswer, WatchBegan, SessionsAnswer,
-               CloseSessionAnswer, ForceAnswer, absl::Status>
-      result;
-};
-
-struct LeaseClassValidity {
-  uint32_t lease_class = 0;
-  absl::Duration valid_for;
-  absl::Duration safety_margin;
-};
-
-struct Pong {
-  uint64_t request_id = 0;
-  std::optional<absl::Duration> valid_for;
-  std::vector<LeaseClassValidity> classes = {};
-};
-
-using holdfast::LossReason;
-
-struct Lost {
-  KeyName name;
-  SharedText owner;
-  SharedText hold_id;
-  int64_t token = 0;
-  LossReason reason = LossReason::kLeaseExpired;
-};
-
-struct SessionOpened {
-  SharedText session_id;
-  absl::Duration ttl;
-  absl::Duration lease;
-  absl::Duration safety_margin = {};
-  // After a resume, of what its client named: what the session still holds, and what it does not.
-  // Each lease counts from when the command was received.
-  std::vector<Grant> kept = {};
-  std::vector<Lost> lost = {};
-  ClientPtr client = nullptr;
-};
-
-struct Contended {
-  KeyName name;
-  SharedText hold_id;
-};
-
-// To who watches. Without news: some may have been missed before this.
-struct Watched {
-  std::shared_ptr<const KeyNews> news;
-};
-
-struct Draining {
-  absl::Duration limit;
-};
-
-// From now on this daemon neither renews nor releases the session's holds.
-struct Detached {};
-
-// As v1::Health.
-enum class HealthStatus { kServing = 1, kPending = 2, kImpaired = 3 };
-struct Health {
-  HealthStatus status = HealthStatus::kServing;
-};
-
-// End this stream, after everything that was sent to it before, with this status.
-struct EndStream {
-  absl::Status status;
-};
-
-// Nothing is held and nothing is owed to the store any more, or the time for
-// it is over: the daemon may exit. Channel 0.
-struct DrainDone {
-  uint32_t left_to_lease = 0;  // holds that nobody acknowledged as lost
-};
-
-struct Event {
-  uint64_t channel = 0;
-  std::variant<Reply, SessionOpened, Pong, Lost, Contended, Watched, Draining, Detached, Health,
-               EndStream, DrainDone>
-      body;
-};
 
 }  // namespace holdfast::engine

@@ -4,7 +4,6 @@
 #pragma once
 
 #include <cstdint>
-
 #include "src/base/clock.h"
 #include "src/base/key_news.h"
 #include "src/base/names.h"
@@ -36,7 +35,7 @@ struct HistoryEvent {
   SharedText owner = {};
   SharedText hold_id = {};
   SharedText note =
-      {};  // as stored (stored_note.h); or the operator's reason; or the store's error
+      {};  // as stored (stored_note.h), or the operator's reason, or the store's error
   SharedText session = {};      // kLost
   SharedText actor = {};        // the client's name; kForceRelease: the principal
   ClientPtr client = nullptr;   // kLost, and events of other daemons

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+
 #include "src/engine/api/validate.h"
 
 #include "absl/container/flat_hash_map.h"
@@ -6,7 +7,6 @@
 #include "src/base/durations.h"
 #include "src/base/lock_modes.h"
 #include "src/base/status.h"
-#include "src/engine/api/member_command.h"
 
 namespace holdfast::engine {
 namespace {
@@ -107,7 +107,7 @@ absl::Status CheckMinHold(const Acquire& command) {
   return CheckRange(command.min_hold, "min_hold", absl::ZeroDuration(), limits::kMaxMinHold);
 }
 
-// What is unset is right.
+// An unset time is valid.
 absl::Status CheckTimes(const Acquire& command, const EngineOptions& options) {
   constexpr absl::Duration kUnset = absl::ZeroDuration();
   absl::Status valid = CheckLease(command.lease, options);
@@ -173,7 +173,7 @@ absl::Status Validate(const OpenSession& command, const EngineOptions& options) 
 absl::Status Validate(const Acquire& command, bool on_stream, const EngineOptions& options) {
   absl::Status valid = CheckName(command.name);
   if (valid.ok() && !command.owner.empty()) valid = CheckOwner(command.owner);
-  // On a stream it is that session's own.
+  // On a stream, the engine has filled in the stream's own session id.
   if (valid.ok() && !on_stream) {
     valid = CheckId(command.session_id, "session_id", limits::kMaxSessionIdBytes);
   }

@@ -1,66 +1,69 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What has come to pass in this input and is somebody else's to act on. Lower parts note it here;
-// the engine has it settled until nothing is left, before the input is over. So a part calls those
-// below it only, and no record changes under the hands of whoever works on it.
+// The follow-up work of the current input. A part that changes a key or a session notes it here,
+// instead of calling the higher part that must react. The engine works off the agenda before it
+// takes the next input.
+//
+// So calls go only from higher parts to lower ones, and no record is deleted while a caller further
+// up the stack still uses it.
 #pragma once
 
 #include <deque>
 #include <utility>
 #include <vector>
-
+#include "src/engine/api/events.h"
 #include "src/engine/records/key.h"
-#include "src/engine/support/callers.h"
+#include "src/engine/support/environment.h"
 
 namespace holdfast::engine {
 
 class Agenda {
  public:
   struct DueKey {
-    const Key* key = nullptr;  // null: there is none
+    Key* key = nullptr;  // null: no key is due
     bool may_be_free = false;
     bool head_gone = false;
   };
 
-  // Its steps, holds or waiters are others than before: the next step may go, or nothing needs the
-  // record any more.
-  void NoteChange(const Key& key) { Mark(key); }
-  // Somebody may take it now: the first in line is to try.
-  void NoteMayBeFree(const Key& key) { Mark(key).may_be_free = true; }
-  // The first in line has gone, and the next one may never have tried.
-  void NoteHeadGone(const Key& key) { Mark(key).head_gone = true; }
-  // A try that has seen all of this is on its way.
-  void NoteTried(const Key& key) {
-    KeyAgenda& mark = key.agenda().mine();
-    mark.may_be_free = mark.head_gone = false;
+  // The key's requests, holds or waiters have changed. Its next request may be ready to send, or
+  // its record may no longer be needed.
+  void NoteChange(Key& key) { Mark(key); }
+  // The key may be free, so its first waiter should try.
+  void NoteMayBeFree(Key& key) { Mark(key).may_be_free = true; }
+  // The first waiter has left, and the next one may never have tried.
+  void NoteHeadGone(Key& key) { Mark(key).head_gone = true; }
+  // Cancels the last two notes, because an attempt that was made after them is on its way.
+  static void NoteTried(Key& key) {
+    KeyAgenda& marks = key.mutable_agenda_marks();
+    marks.may_be_free = marks.head_gone = false;
   }
   DueKey TakeKey() {
     if (keys_.empty()) return {};
-    const Key* const key = keys_.front();
+    Key* const key = keys_.front();
     keys_.pop_front();
-    const KeyAgenda due = std::exchange(key->agenda().mine(), {});
+    const KeyAgenda due = std::exchange(key->mutable_agenda_marks(), {});
     return {key, due.may_be_free, due.head_gone};
   }
 
-  // A hold of a closing, disconnected or stationary session is over: it may have been the last.
+  // A hold of a closing, disconnected or stationary session has ended. It may have been the last.
   void NoteSessionMayEnd(LocalId session) { sessions_.push_back(session); }
   bool has_sessions() const { return !sessions_.empty(); }
   std::vector<LocalId> TakeSessions() { return std::exchange(sessions_, {}); }
 
-  // Answers to the acquires of sets, oldest first.
-  std::deque<Reply>& set_answers() { return set_answers_; }
-  const std::deque<Reply>& set_answers() const { return set_answers_; }
+  // The responses to the acquires that make up an AcquireAll, oldest first.
+  std::deque<Reply>& set_responses() { return set_responses_; }
+  const std::deque<Reply>& set_responses() const { return set_responses_; }
 
  private:
-  KeyAgenda& Mark(const Key& key) {
-    KeyAgenda& mark = key.agenda().mine();
-    if (!std::exchange(mark.listed, true)) keys_.push_back(&key);
-    return mark;
+  KeyAgenda& Mark(Key& key) {
+    KeyAgenda& marks = key.mutable_agenda_marks();
+    if (!std::exchange(marks.listed, true)) keys_.push_back(&key);
+    return marks;
   }
 
-  std::deque<const Key*> keys_;
+  std::deque<Key*> keys_;
   std::vector<LocalId> sessions_;
-  std::deque<Reply> set_answers_;
+  std::deque<Reply> set_responses_;
 };
 
 }  // namespace holdfast::engine

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
+
 #include "src/engine/core/command_log.h"
 
 #include <utility>
-
 #include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
@@ -47,7 +47,7 @@ SharedText CommandLog::SetKey(absl::string_view scope, absl::string_view ns,
 }
 
 CommandLog::Found CommandLog::Find(const SharedText& key, uint64_t digest, BootTime now) {
-  Forget(now);
+  Evict(now);
   const auto it = entries_.find(key);
   if (it == entries_.end()) {
     const uint64_t fingerprint = FingerprintOf(key);
@@ -58,21 +58,21 @@ CommandLog::Found CommandLog::Find(const SharedText& key, uint64_t digest, BootT
   }
   if (it->second.digest != digest) return Mismatch{};
   if (const auto* answer = std::get_if<LoggedAnswer>(&it->second.state)) return *answer;
-  return std::get<UnderWay>(it->second.state);
+  return std::get<InProgress>(it->second.state);
 }
 
-void CommandLog::Begin(const SharedText& key, uint64_t digest, UnderWay under_way) {
-  entries_[key] = Entry{digest, under_way, false, false, ++last_run_};
+void CommandLog::Begin(const SharedText& key, uint64_t digest, InProgress in_progress) {
+  entries_[key] = Entry{digest, in_progress, false, false, ++last_run_};
 }
 
 void CommandLog::Abandon(const SharedText& key) {
   const auto it = entries_.find(key);
-  if (it != entries_.end() && std::holds_alternative<UnderWay>(it->second.state))
+  if (it != entries_.end() && std::holds_alternative<InProgress>(it->second.state))
     entries_.erase(it);
 }
 
 void CommandLog::GiveUp(const SharedText& key) {
-  if (entries_.erase(key) > 0) Remember(key);
+  if (entries_.erase(key) > 0) AddFingerprint(key);
 }
 
 void CommandLog::Finish(const SharedText& key, LoggedAnswer answer, bool pinned, BootTime now) {
@@ -94,7 +94,7 @@ void CommandLog::Unpin(const SharedText& key, BootTime now) {
 
 size_t CommandLog::BytesOfEntry(const SharedText& key, const Entry& entry) {
   const auto* answer = std::get_if<LoggedAnswer>(&entry.state);
-  // The key stands beside the entry, too.
+  // The key is stored twice: in the map, and in the list of ended commands.
   return 2 * key.size() + (answer == nullptr ? 0 : BytesOf(*answer));
 }
 
@@ -102,30 +102,30 @@ void CommandLog::NoteEnded(const SharedText& key, const Entry& entry, BootTime n
   const size_t bytes = BytesOfEntry(key, entry);
   ended_.push_back(Ended{key, entry.run, now, bytes});
   ended_bytes_ += bytes;
-  Forget(now);
+  Evict(now);
 }
 
-void CommandLog::NoteRetold(const SharedText& key) {
+void CommandLog::NoteReplayed(const SharedText& key) {
   const auto it = entries_.find(key);
-  if (it != entries_.end()) it->second.retold = true;
+  if (it != entries_.end()) it->second.replayed = true;
 }
 
 bool CommandLog::Undo(const SharedText& key) {
   const auto it = entries_.find(key);
-  if (it == entries_.end() || it->second.retold) return false;
+  if (it == entries_.end() || it->second.replayed) return false;
   if (!std::holds_alternative<LoggedAnswer>(it->second.state)) return false;
   if (it->second.pinned) pinned_bytes_ -= BytesOfEntry(key, it->second);
   entries_.erase(it);
   return true;
 }
 
-void CommandLog::Forget(BootTime now) {
+void CommandLog::Evict(BootTime now) {
   while (!ended_.empty() &&
          (ended_.size() > limits::kRememberedCommands || ended_bytes_ > limits::kRememberedBytes ||
           ended_.front().at + limits::kCommandMemory <= now)) {
     const auto it = entries_.find(ended_.front().key);
     if (it != entries_.end() && it->second.run == ended_.front().run) {
-      Remember(it->first);
+      AddFingerprint(it->first);
       entries_.erase(it);
     }
     ended_bytes_ -= ended_.front().bytes;
@@ -133,7 +133,7 @@ void CommandLog::Forget(BootTime now) {
   }
 }
 
-void CommandLog::Remember(const SharedText& key) {
+void CommandLog::AddFingerprint(const SharedText& key) {
   if (fingerprints_.size() >= limits::kForgottenCommands / 2) {
     older_fingerprints_ = std::move(fingerprints_);
     fingerprints_.clear();

@@ -1,47 +1,43 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What makes retries by command_id safe: which commands are under way, and what
-// was answered to those that had an effect.
+// Makes retries by `command_id` safe. It knows which commands are in progress, and remembers the
+// response to each command that had an effect.
 //
-//  * An answer is kept for kCommandMemory after the command ended, but at most
-//    for the kRememberedCommands newest, and so many of them that they fit
-//    kRememberedBytes; one that a live hold came from is kept as long as the
-//    hold lives.
-//  * Of what was forgotten a fingerprint stays (the newest kForgottenCommands):
-//    enough to refuse to run it again.
-//  * A command without effect (an error, a busy key) leaves nothing: it may be
-//    run again under the same id.
+//  * A response is kept for kCommandMemory, within the limits kRememberedCommands and
+//    kRememberedBytes. The response that granted a hold is pinned for as long as the hold lives.
+//  * After that a fingerprint stays, for the newest kForgottenCommands. It is enough to refuse to
+//    run the command again.
+//  * A command without effect, such as an acquire of a busy key, leaves nothing. It may run again
+//    under the same id.
 //
-// Keys are made with Key(); a command that comes again with other contents is
-// told apart by its digest.
+// A digest of its fields tells a retry from a different command with the same id.
 #pragma once
 
 #include <cstdint>
 #include <deque>
 #include <string>
 #include <variant>
-
 #include "src/base/clock.h"
 #include "src/base/large_map.h"
-#include "src/engine/api/commands.h"
-#include "src/engine/support/turn.h"
+#include "src/engine/api/events.h"
+#include "src/engine/support/environment.h"
 
 namespace holdfast::engine {
 
-// An answer, with the time that its durations count from.
+// A response, with the time from which its durations count.
 struct LoggedAnswer {
   std::variant<Grant, AllGranted, RenewAnswer, ReleaseAnswer> answer;
-  BootTime sent;               // AllGranted: from where the `waited` of each grant counts
-  LocalId hold = 0;            // Grant or RenewAnswer of a session
-  std::vector<LocalId> holds;  // AllGranted of a session
+  BootTime sent;               // AllGranted: the `waited` of each grant counts from here
+  LocalId hold = 0;            // of a Grant or RenewAnswer in a session
+  std::vector<LocalId> holds;  // of an AllGranted in a session
 };
 
-// Who will answer a command that is under way.
-struct UnderWay {
-  LocalId waiter = 0;    // an acquire
+// The record that will respond to a command in progress. One field is set.
+struct InProgress {
+  LocalId waiter = 0;    // an Acquire
   LocalId set = 0;       // an AcquireAll
-  LocalId release = 0;   // a release
-  uint64_t renewal = 0;  // the store request of a renewal
+  LocalId release = 0;   // a Release: ReleaseOne::id
+  uint64_t renewal = 0;  // a Renew: the id of its store request
 };
 
 class CommandLog {
@@ -49,33 +45,33 @@ class CommandLog {
   struct New {};
   struct Forgotten {};
   struct Mismatch {};
-  using Found = std::variant<New, UnderWay, LoggedAnswer, Forgotten, Mismatch>;
+  using Found = std::variant<New, InProgress, LoggedAnswer, Forgotten, Mismatch>;
 
-  // scope: who asks, so that nobody is answered with what another got: a session on its stream, or
-  // ScopeOf a call.
+  // The key of an Acquire. `scope` identifies the caller (Retries::ScopeOf), so that no caller gets
+  // the response of another.
   static SharedText Key(absl::string_view scope, const KeyName& name, absl::string_view command_id);
-  // Of a release or renewal.
+  // The key of a Release or Renew.
   static SharedText ClaimKey(absl::string_view hold_id, absl::string_view owner,
                              const KeyName& name, absl::string_view command_id);
-  // Of an AcquireAll.
+  // The key of an AcquireAll.
   static SharedText SetKey(absl::string_view scope, absl::string_view ns,
                            absl::string_view command_id);
 
   Found Find(const SharedText& key, uint64_t digest, BootTime now);
-  void Begin(const SharedText& key, uint64_t digest, UnderWay under_way);
-  // It had no effect: it may be run again. Nothing happens to one that is answered.
+  void Begin(const SharedText& key, uint64_t digest, InProgress in_progress);
+  // The command had no effect, so it may run again. Does nothing if it has a response.
   void Abandon(const SharedText& key);
-  // Nobody knows whether it had an effect: it is not run again.
+  // The command's effect is unknown, so it must not run again.
   void GiveUp(const SharedText& key);
-  // It had an effect. `pinned`: kept until Unpin, because its hold lives.
+  // The command had an effect. A `pinned` response is kept until Unpin.
   void Finish(const SharedText& key, LoggedAnswer answer, bool pinned, BootTime now);
   void Unpin(const SharedText& key, BootTime now);
-  // Whether there is room for one more that is pinned.
+  // Whether there is room for another pinned response.
   bool MayPin() const { return pinned_bytes_ < limits::kRememberedBytes; }
-  // Its answer was given to a retry.
-  void NoteRetold(const SharedText& key);
-  // Its effect is undone, so it may be run again. False: it was retold, or is not known any more,
-  // and must not be undone.
+  // A retry has received the response.
+  void NoteReplayed(const SharedText& key);
+  // Forgets a command whose effect is about to be undone, so that it may run again. False if the
+  // effect must stay: a retry has received the response, or the log no longer has the command.
   bool Undo(const SharedText& key);
 
   size_t size() const { return entries_.size(); }
@@ -83,10 +79,10 @@ class CommandLog {
  private:
   struct Entry {
     uint64_t digest = 0;
-    std::variant<UnderWay, LoggedAnswer> state;
+    std::variant<InProgress, LoggedAnswer> state;
     bool pinned = false;
-    bool retold = false;
-    uint64_t run = 0;  // of the command, as it may be run again
+    bool replayed = false;
+    uint64_t run = 0;  // tells the runs of one command apart
   };
   struct Ended {
     SharedText key;
@@ -96,17 +92,17 @@ class CommandLog {
   };
 
   static size_t BytesOfEntry(const SharedText& key, const Entry& entry);
-  // From now on it is kept for kCommandMemory at most.
+  // Starts the entry's kCommandMemory.
   void NoteEnded(const SharedText& key, const Entry& entry, BootTime now);
-  void Forget(BootTime now);
-  void Remember(const SharedText& key);
+  void Evict(BootTime now);
+  void AddFingerprint(const SharedText& key);
 
   LargeMap<SharedText, Entry> entries_;
   std::deque<Ended> ended_;  // oldest first
   size_t ended_bytes_ = 0;
   size_t pinned_bytes_ = 0;
   uint64_t last_run_ = 0;
-  // Two generations: when the younger is full it becomes the older.
+  // Two generations: when the first is full, it replaces the second.
   LargeSet<uint64_t> fingerprints_;
   LargeSet<uint64_t> older_fingerprints_;
 };

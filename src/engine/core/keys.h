@@ -1,48 +1,49 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The keys that are held or wanted here. Owns their records; a record stays where it is until
-// Forget, which the scheduler alone calls, and only at the end of an input's work on a key.
+// The table of the keys that are held or wanted at this daemon.
+//
+// A record keeps its address until Forget. Only the scheduler calls that, when it settles the key,
+// so other parts can use a Key& for the whole of a call.
 #pragma once
 
 #include <memory>
-
 #include "src/base/large_map.h"
 #include "src/base/names.h"
 #include "src/engine/records/key.h"
+#include "src/engine/support/environment.h"
 #include "src/engine/support/id_map.h"
-#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 
 class Keys {
   struct NameOf {
     static const KeyName& Of(const KeyName& name) { return name; }
-    static const KeyName& Of(const std::unique_ptr<const Key>& key) { return key->name; }
+    static const KeyName& Of(const std::unique_ptr<Key>& key) { return key->name; }
   };
 
  public:
-  using All = LargeIndex<std::unique_ptr<const Key>, NameOf>;
-  using Busy = IdMap<const Key*, /*kKnowIds=*/true>;
+  using All = LargeIndex<std::unique_ptr<Key>, NameOf>;
+  using Busy = IdMap<Key*, /*kKnowIds=*/true>;
 
-  explicit Keys(Turn* turn) : turn_(*turn) {}
+  explicit Keys(Environment* env) : env_(*env) {}
 
-  // Made where there is none.
-  const Key& Of(const KeyName& name);
-  // Null: there is none.
-  const Key* Find(const KeyName& name) const;
-  // Null: there is no such busy one.
-  const Key* Find(LocalId id) const;
+  Key& FindOrAdd(const KeyName& name);
+  // Null if there is no record.
+  Key* Find(const KeyName& name) const;
+  // Only busy keys are found by id. Null for any other.
+  Key* Find(LocalId id) const;
+
   const All& all() const { return all_; }
-  // Those with which more is going on than that they are held, as of the last input's end.
+  // The keys that were not quiet (Key::is_quiet) when they were last settled.
   const Busy& busy() const { return busy_; }
 
-  // At the end of an input's work on it: it is found by its id, or nothing needs that.
-  void NoteBusy(const Key& key);
-  void NoteQuiet(const Key& key);
-  void Forget(const Key& key);
+  // The scheduler calls one of these when it has settled the key.
+  void NoteBusy(Key& key);
+  void NoteQuiet(Key& key);
+  void Forget(Key& key);
 
  private:
-  Turn& turn_;
+  Environment& env_;
   All all_;
   Busy busy_;
 };

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
+
 #include "src/engine/core/outbox.h"
 
 #include <algorithm>
-
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
 #include "src/base/status.h"
@@ -21,24 +21,23 @@ AcquireOp ReadHoldOp(HoldRef hold) {
 engine::Reply& Outbox::NewReply(ReplyTo to) {
   engine::Reply* reply = nullptr;
   if (to.channel == kSetChannel) {
-    reply = &agenda_.set_answers().emplace_back();
+    reply = &agenda_.set_responses().emplace_back();
   } else {
     Event& event = out_.events.emplace_back();
     event.channel = to.channel;
-    reply = &std::get<engine::Reply>(event.body);  // as which each begins
+    reply = &std::get<engine::Reply>(event.body);  // a new Event holds a Reply
   }
   reply->request_id = to.request_id;
   return *reply;
 }
 
 void Outbox::RefuseAcquire(const SharedText& ns, ReplyTo to, const absl::Status& why) {
-  if (!IsTheEngine(to.channel)) turn_.telemetry.CountRefusal(ns, why, turn_.now, turn_.now);
+  if (!IsSetChannel(to.channel)) env_.telemetry.CountRefusal(ns, why, env_.now, env_.now);
   Reply(to, why);
 }
 
-void Outbox::NoteTold(const Hold& hold, uint64_t channel) {
-  uint64_t& told_to = hold.told_to.mine();
-  told_to = std::max(told_to, channel);
+void Outbox::NoteNotified(Hold& hold, uint64_t channel) {
+  hold.notified_channel = std::max(hold.notified_channel, channel);
   // A grant for an earlier stream never arrives.
   if (channel >= hold.session->channel()) ++hold.client_count;
 }
@@ -61,17 +60,17 @@ StoreRequest& Outbox::NewRequest() {
   return request;
 }
 
-StoreRequest& Outbox::AskForStep(const Key& key) {
+StoreRequest& Outbox::NewKeyRequest(Key& key) {
   StoreRequest& request = NewRequest();
-  steps_.Add(request.id, &key);
+  key_requests_.Add(request.id, &key);
   return request;
 }
 
-void Outbox::Tell(decltype(StoreRequest::op) op) {
+void Outbox::Post(decltype(StoreRequest::op) op) {
   out_.requests.push_back(StoreRequest{++last_request_, std::move(op)});
 }
 
-const Key* Outbox::TakeStep(uint64_t request) { return steps_.Take(request); }
+Key* Outbox::TakeKeyRequest(uint64_t request) { return key_requests_.Take(request); }
 
 std::optional<InFlight> Outbox::TakeInFlight(uint64_t request) {
   const auto found = in_flight_.find(request);
@@ -82,7 +81,7 @@ std::optional<InFlight> Outbox::TakeInFlight(uint64_t request) {
 }
 
 Callers* Outbox::CallersOfRenewal(uint64_t request) {
-  return &std::get<ForRenewalByHand>(in_flight_.at(request).purpose).callers;
+  return &std::get<ForClientRenewal>(in_flight_.at(request).purpose).callers;
 }
 
 void Outbox::TakeOutput(Output* out) {

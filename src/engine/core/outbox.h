@@ -1,23 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What leaves the engine: events for clients, requests to the store, and for each of those what it
-// is for, so that its answer finds the part that asked.
+// Collects the engine's output: events for clients and requests to the store. It remembers the
+// purpose of each request, so that engine.cc can route the store's response to the part that asked.
 #pragma once
 
 #include <optional>
 #include <string>
 #include <utility>
 #include <variant>
-
 #include "absl/types/span.h"
 #include "src/base/large_map.h"
 #include "src/base/store_types.h"
 #include "src/engine/api/commands.h"
-#include "src/engine/api/output.h"
 #include "src/engine/core/agenda.h"
 #include "src/engine/support/callers.h"
+#include "src/engine/support/environment.h"
 #include "src/engine/support/id_map.h"
-#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 
@@ -25,34 +23,42 @@ struct Hold;
 struct Key;
 struct Tenant;
 
-// What a request to the store is for, unless it is a step of a key.
+// ---- The purposes of requests other than a KeyRequest
+
 struct ForSubscription {
   LocalId key = 0;
 };
+// Reads a key's holders for the deadlock detector.
 struct ForHolders {
   LocalId key = 0;
 };
-struct ForRenewalByHand {
-  LocalId hold = 0;  // 0: a bare lease
+// Carries out a client's Renew.
+struct ForClientRenewal {
+  LocalId hold = 0;  // 0: a sessionless lock
   Callers callers;
   SharedText log_key;
   bool reclaims = false;
   HoldRef sessionless = {};  // if `hold` is 0
 };
-struct ForCut {  // of what a renewal had won for a lost hold; then the callers are told of the loss
+// Removes the extension that a renewal gave to a lost hold. Then the callers get the loss.
+struct ForCut {
   Callers callers;
   LossReason loss = LossReason::kLeaseExpired;
 };
-struct ForResume {  // whether a hold is still there
-  uint64_t question = 0;
+// Checks that a hold which a resume names is still in the store.
+struct ForResume {
+  uint64_t check = 0;
 };
-struct ForTakeOver {  // of a hold that a resumed session brings
-  uint64_t question = 0;
+// Takes over a hold that a resume names, and that this daemon has no record of.
+struct ForTakeOver {
+  uint64_t check = 0;
 };
-struct ForDetails {  // the note and age of a hold that a resume brought
+// Reads the note and age of a hold that was taken over.
+struct ForDetails {
   LocalId hold = 0;
 };
-struct ForLossProof {  // whether this daemon still serves a hold that it has lost
+// Checks whether this daemon still served a hold that it has lost.
+struct ForLossProof {
   SharedText hold_id;
 };
 struct ForInspect {
@@ -63,7 +69,7 @@ struct ForInspect {
 struct ForList {
   ReplyTo to;
   SharedText principal;
-  std::shared_ptr<const WatchOp> range = nullptr;  // of the first page
+  std::shared_ptr<const WatchOp> range = nullptr;  // set for the first page
 };
 struct ForForce {
   ReplyTo to;
@@ -75,35 +81,36 @@ struct ForProbe {
   uint64_t channel = 0;
   bool from_other_store = false;
 };
-struct ForClose {  // whether the store still responds
+// Checks that the store still responds, before the close of a session is confirmed.
+struct ForClose {
   uint64_t channel = 0;
 };
 struct ForWatch {
   uint64_t channel = 0;
 };
-
-struct ForSessionless {  // whether the lock is still held
+// Checks whether a sessionless lock is still held.
+struct ForSessionless {
   HoldRef hold;
 };
-
-struct ForQuotaCheck {  // the same, of a lock that counts against a quota
+// Checks whether a lock that counts against a quota is still held.
+struct ForQuotaCheck {
   const Tenant* tenant = nullptr;
   HoldRef hold;
 };
 
 struct InFlight {
-  std::variant<ForSubscription, ForHolders, ForRenewalByHand, ForCut, ForResume, ForTakeOver,
+  std::variant<ForSubscription, ForHolders, ForClientRenewal, ForCut, ForResume, ForTakeOver,
                ForDetails, ForLossProof, ForInspect, ForList, ForForce, ForProbe, ForClose,
                ForWatch, ForSessionless, ForQuotaCheck>
       purpose;
   BootTime sent;
 };
 
-// The watchdog's renewals are by far the most, and a hold has one at a time. So what such a request
-// is for stands in its id and in the hold's record.
+// The watchdog's renewals are by far the most frequent requests, and a hold has one at a time. So
+// their purpose is encoded in the request's id, and needs no table.
 struct ForRenewal {
   LocalId hold = 0;
-  uint16_t number = 0;  // of Renewal
+  uint16_t number = 0;  // Renewal::number
 
   static std::optional<ForRenewal> Of(uint64_t request) {
     if ((request & kMark) == 0) return std::nullopt;
@@ -122,7 +129,9 @@ AcquireOp ReadHoldOp(HoldRef hold);
 
 class Outbox {
  public:
-  Outbox(const Turn* turn, Agenda* agenda) : turn_(*turn), agenda_(*agenda) {}
+  Outbox(const Environment* env, Agenda* agenda) : env_(*env), agenda_(*agenda) {}
+
+  // ---- To clients
 
   template <typename Body>
   void Send(uint64_t channel, Body&& body) {
@@ -130,63 +139,70 @@ class Outbox {
     event.channel = channel;
     event.body = std::forward<Body>(body);
   }
-  // With an Answer, or one of its kinds.
+  // `response` is a Response or one of its alternatives.
   template <typename Kind>
-  void Reply(ReplyTo to, Kind&& answer) {
-    NewReply(to).result = std::forward<Kind>(answer);
+  void Reply(ReplyTo to, Kind&& response) {
+    NewReply(to).result = std::forward<Kind>(response);
   }
-  // To be filled in before anything else is sent.
+  // The caller must fill it in before anything else is sent.
   engine::Reply& NewReply(ReplyTo to);
   template <typename Kind>
-  void ReplyAll(absl::Span<const Caller> callers, const Kind& answer) {
-    for (const Caller& caller : callers) Reply(caller.to, answer);
+  void ReplyAll(absl::Span<const Caller> callers, const Kind& response) {
+    for (const Caller& caller : callers) Reply(caller.to, response);
   }
-  // Answers and counts an acquire that fails before it is queued.
+  // Responds to an acquire that fails before it is queued, and counts it.
   void RefuseAcquire(const SharedText& ns, ReplyTo to, const absl::Status& why);
-  // The hold's client knows of it, by this channel.
-  void NoteTold(const Hold& hold, uint64_t channel);
-  // Another copy of a command that is under way is told with the first; false: it is refused.
+  // A grant of the hold is being sent on this channel.
+  static void NoteNotified(Hold& hold, uint64_t channel);
+  // Adds a retry to the callers of a command in progress. False: there are too many, and the retry
+  // was refused.
   bool Join(Callers* callers, const Caller& caller);
 
-  // The id of the request.
+  // ---- To the store
+
+  // Returns the id of the request.
   template <typename Op>
-  uint64_t Ask(Op&& op, decltype(InFlight::purpose) purpose) {
+  uint64_t Request(Op&& op, decltype(InFlight::purpose) purpose) {
     StoreRequest& request = NewRequest();
     request.op = std::forward<Op>(op);
-    in_flight_.try_emplace(request.id, InFlight{std::move(purpose), turn_.now});
+    in_flight_.try_emplace(request.id, InFlight{std::move(purpose), env_.now});
     return request.id;
   }
   template <typename Op>
-  void Ask(Op&& op, ForRenewal renewal) {
+  void Request(Op&& op, ForRenewal renewal) {
     out_.requests.push_back({renewal.request(), std::forward<Op>(op)});
   }
-  // A step of the key, which is not forgotten before the answer. To be filled in before anything
-  // else is asked.
-  StoreRequest& AskForStep(const Key& key);
-  // Of what has no answer.
-  void Tell(decltype(StoreRequest::op) op);
-  // Whose step the answered request was; null: nobody's, or it was answered before.
-  const Key* TakeStep(uint64_t request);
-  bool HasRoomForStep() const {
-    return turn_.store_window == 0 || steps_.size() < turn_.store_window;
+  // For a KeyRequest, which keeps the key's record alive until the response. The caller must fill
+  // it in before anything else is requested.
+  StoreRequest& NewKeyRequest(Key& key);
+  // For a request that has no response.
+  void Post(decltype(StoreRequest::op) op);
+
+  // Whether the store's window has room for another KeyRequest.
+  bool HasRoomInWindow() const {
+    return env_.store_window == 0 || key_requests_.size() < env_.store_window;
   }
-  // What it was for else; nothing: it was answered before.
-  std::optional<InFlight> TakeInFlight(uint64_t request);
-  // Whether any request is unanswered, other than the watchdog's renewals.
-  bool awaits_store() const { return steps_.size() + in_flight_.size() > 0; }
-  // One that is under way.
+  // Whether any request is in flight, other than the watchdog's renewals.
+  bool awaits_store() const { return key_requests_.size() + in_flight_.size() > 0; }
+  // The request must be a ForClientRenewal in flight.
   Callers* CallersOfRenewal(uint64_t request);
 
-  // What has come out since the last call, into `out`, whose memory is used again.
+  // ---- From the store. A second response to one request finds nothing.
+
+  // Null unless the request was a KeyRequest.
+  Key* TakeKeyRequest(uint64_t request);
+  std::optional<InFlight> TakeInFlight(uint64_t request);
+
+  // Moves the output since the last call into `out`, and reuses the memory that `out` had.
   void TakeOutput(Output* out);
 
  private:
   StoreRequest& NewRequest();
 
-  const Turn& turn_;
+  const Environment& env_;
   Agenda& agenda_;
   Output out_;
-  IdMap<const Key*> steps_;
+  IdMap<Key*> key_requests_;
   LargeMap<uint64_t, InFlight> in_flight_;
   uint64_t last_request_ = 0;
 };

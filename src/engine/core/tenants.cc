@@ -1,25 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
+
 #include "src/engine/core/tenants.h"
 
 #include <utility>
 
 namespace holdfast::engine {
 
-const Tenant& Tenants::FindOrAdd(const SharedText& principal) {
+Tenant& Tenants::FindOrAdd(const SharedText& principal) {
   if (latest_ != nullptr && latest_->principal == principal) return *latest_;
   std::unique_ptr<Tenant>& tenant = tenants_[principal];
   if (tenant == nullptr) {
     tenant = std::make_unique<Tenant>();
     tenant->principal = principal;
-    tenant->quotas = turn_.policy->QuotasOf(principal);
+    tenant->quotas = env_.policy->QuotasOf(principal);
   }
   latest_ = tenant.get();
   return *latest_;
 }
 
 void Tenants::Replace(std::shared_ptr<const AccessPolicy> policy) {
-  turn_.policy = std::move(policy);
-  for (auto& [principal, tenant] : tenants_) tenant->quotas = turn_.policy->QuotasOf(principal);
+  env_.policy = std::move(policy);
+  for (auto& [principal, tenant] : tenants_) tenant->quotas = env_.policy->QuotasOf(principal);
 }
 
 }  // namespace holdfast::engine

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
+
 #include "src/engine/holding/loss_reports.h"
 
 #include <utility>
-
 #include "src/base/limits.h"
 #include "src/engine/records/hold_telemetry.h"
-#include "src/engine/session/ending.h"
 
 namespace holdfast::engine {
 namespace {
@@ -17,7 +16,7 @@ constexpr absl::Duration kMaxPendingTime = absl::Minutes(10);
 constexpr absl::Duration kStaleInput = absl::Seconds(1);
 
 bool MayBeServedElsewhere(const Session& session) {
-  return session.MayHaveMoved() && session.holds->size() <= limits::kMaxHoldsToResume;
+  return session.MayHaveMoved() && session.holds.size() <= limits::kMaxHoldsToResume;
 }
 
 bool NeedsProof(const Hold& hold, LossReason reason, BootTime now) {
@@ -31,53 +30,52 @@ bool NeedsProof(const Hold& hold, LossReason reason, BootTime now) {
 
 }  // namespace
 
-void LossReports::Report(const Hold& hold, LossReason reason, bool gone) {
+void LossReports::Report(Hold& hold, LossReason reason, bool gone) {
   const Session& session = *hold.session;
   // After a takeover the key is still held.
   const bool for_watchers = reason != LossReason::kTakenOver;
-  if (!NeedsProof(hold, reason, turn_.now)) {
-    RecordLost(hold, reason, turn_);
-    if (for_watchers) announcer_.TellLost(hold, reason);
+  if (!NeedsProof(hold, reason, ctx_.now)) {
+    RecordLost(hold, reason, ctx_);
+    if (for_watchers) ctx_.publisher.PublishLost(hold, reason);
     return;
   }
   Pending& pending = Defer(hold, reason);
   pending.for_watchers = for_watchers;
   pending.release_is_proof = session.stationary() && session.channel() != 0;
   // A tentative epoch is shared with other attempts, so the store's response would prove nothing.
-  if (gone || !turn_.store_up || !session.confirmed()) return;
-  outbox_.Ask(ReadHoldOp(hold.ref()), ForLossProof{hold.hold_id});
+  if (gone || !ctx_.store_up || !session.confirmed()) return;
+  ctx_.outbox.Request(ReadHoldOp(hold.ref()), ForLossProof{hold.hold_id});
 }
 
-void LossReports::ReportUnreleased(const Hold& hold, bool closed_by_client) {
+void LossReports::ReportUnreleased(Hold& hold, bool closed_by_client) {
   if (hold.partial || hold.end_recorded) return;
-  const LossReason reason = ReasonForGivingUp(hold, LossReason::kSessionClosed, turn_);
+  const LossReason reason = ReasonForGivingUp(hold, LossReason::kSessionClosed, ctx_);
   if (closed_by_client || !MayBeServedElsewhere(*hold.session))
-    return RecordLost(hold, reason, turn_);
+    return RecordLost(hold, reason, ctx_);
   Pending& pending = Defer(hold, reason);
   pending.awaits_release = true;
   pending.may_have_retry = hold.session->stationary();
 }
 
-bool LossReports::ReportExpired(const Hold& hold) {
+bool LossReports::ReportExpired(Hold& hold) {
   const Session& session = *hold.session;
   const bool unreceived = !session.stationary() && MayBeServedElsewhere(session) &&
                           !hold.taken_over && WasGrantedToNobody(session, hold.granted);
-  if (!(session.stationary() || unreceived) || !session.confirmed() || !turn_.store_up)
-    return false;
+  if (!(session.stationary() || unreceived) || !session.confirmed() || !ctx_.store_up) return false;
   if (hold.end_recorded || hold.being_released()) return false;
   ReportUnreleased(hold, /*closed_by_client=*/false);
   Pending* const pending = Find(hold.hold_id);
   if (pending == nullptr) return false;
   pending->unreceived = unreceived;
   pending->to_release = hold.ref();
-  outbox_.Ask(ReadHoldOp(hold.ref()), ForLossProof{hold.hold_id});
+  ctx_.outbox.Request(ReadHoldOp(hold.ref()), ForLossProof{hold.hold_id});
   return true;
 }
 
 void LossReports::ReportMissing(const Session& session, const KnownHold& known) {
   const HistoryEvent loss{.kind = HistoryEvent::Kind::kLost,
                           .reason = LossReason::kLeaseExpired,
-                          .at = turn_.now,
+                          .at = ctx_.now,
                           .token = known.valid->token,
                           .name = known.name,
                           .owner = known.owner,
@@ -89,9 +87,9 @@ void LossReports::ReportMissing(const Session& session, const KnownHold& known) 
   Defer(session, {.event = loss, .mode = known.mode});
 }
 
-LossReports::Pending& LossReports::Defer(const Hold& hold, LossReason reason) {
+LossReports::Pending& LossReports::Defer(Hold& hold, LossReason reason) {
   hold.end_recorded = true;
-  return Defer(*hold.session, {.event = LossEventOf(hold, reason, turn_.now), .mode = hold.mode});
+  return Defer(*hold.session, {.event = LossEventOf(hold, reason, ctx_.now), .mode = hold.mode});
 }
 
 LossReports::Pending& LossReports::Defer(const Session& session, Pending pending) {
@@ -109,7 +107,7 @@ void LossReports::DropOldest() {
     const auto oldest = pending_.find(order_.front());
     if (oldest == pending_.end()) continue;
     const HistoryEvent& event = oldest->second.event;
-    if (order_.size() < kMaxPendingReports && turn_.now < event.at + kMaxPendingTime) return;
+    if (order_.size() < kMaxPendingReports && ctx_.now < event.at + kMaxPendingTime) return;
     by_hold_.erase(event.hold_id);
     pending_.erase(oldest);
   }
@@ -127,8 +125,8 @@ void LossReports::Confirm(const SharedText& hold_id) {
   const Id id = found->second;
   by_hold_.erase(found);
   const Pending& pending = pending_.at(id);
-  if (pending.for_watchers) announcer_.TellLost(pending.event, pending.mode);
-  RecordLost(pending.event, turn_);
+  if (pending.for_watchers) ctx_.publisher.PublishLost(pending.event, pending.mode);
+  RecordLost(pending.event, ctx_);
   pending_.erase(id);
 }
 
@@ -143,7 +141,7 @@ void LossReports::ConfirmAll(uint64_t channel, BootTime until) {
 
 void LossReports::NoteAbandoned(Pending& pending) {
   if (std::exchange(pending.in_history, true)) return;
-  HistoryEvent& event = turn_.telemetry.history.routine.Next();
+  HistoryEvent& event = ctx_.telemetry.history.routine.Next();
   event = pending.event;
   event.kind = HistoryEvent::Kind::kAbandoned;
 }
@@ -167,23 +165,23 @@ void LossReports::OnChecked(const ForLossProof& asked, const StoreReply& reply) 
   }
   HoldRef hold = *std::exchange(pending->to_release, std::nullopt);
   if (stored != nullptr && (pending->unreceived || stored->owner_count > stored->hold_count))
-    announcer_.TellReplaced(pending->event, pending->mode);
-  const Key& key = keys_.Of(hold.name);
-  steps_.GiveBack(key, std::move(hold));
+    ctx_.publisher.PublishReplaced(pending->event, pending->mode);
+  Key& key = ctx_.keys.FindOrAdd(hold.name);
+  ctx_.requests.AddCleanup(key, std::move(hold));
 }
 
-void LossReports::OnGivenBack(const Step& step, const StoreReply& reply) {
-  Pending* const pending = Find(step.ref.hold_id);
+void LossReports::OnCleanup(const KeyRequest& request, const StoreReply& reply) {
+  Pending* const pending = Find(request.ref.hold_id);
   if (pending == nullptr) return;
   const auto* const released = std::get_if<Released>(&reply.result);
   if (released == nullptr) return NoteAbandoned(*pending);
   const bool has_retry = pending->may_have_retry && released->owner_count > 0;
-  has_retry || pending->unreceived ? NoteAbandoned(*pending) : Confirm(step.ref.hold_id);
+  has_retry || pending->unreceived ? NoteAbandoned(*pending) : Confirm(request.ref.hold_id);
 }
 
 void LossReports::Observe(const LostAck& command) {
   const Pending* const pending = Find(command.hold_id);
-  const Session* const session = sessions_.OfChannel(command.head.reply_to.channel);
+  const Session* const session = ctx_.sessions.OfChannel(command.head.reply_to.channel);
   if (pending == nullptr || session == nullptr) return;
   if (session->session_id == pending->event.session) Confirm(command.hold_id);
 }
@@ -202,8 +200,8 @@ void LossReports::Observe(const Ping& command) {
 
 void LossReports::Observe(const ChannelClosed& command) {
   if (command.how != StreamEnd::kFinished || pending_.empty()) return;
-  const Session* const session = sessions_.OfChannel(command.channel);
-  if (session != nullptr && session->confirmed()) ConfirmAll(command.channel, turn_.now);
+  const Session* const session = ctx_.sessions.OfChannel(command.channel);
+  if (session != nullptr && session->confirmed()) ConfirmAll(command.channel, ctx_.now);
 }
 
 void LossReports::Observe(const Release& command) {

@@ -24,39 +24,23 @@
 #include <deque>
 #include <optional>
 #include <utility>
-
 #include "absl/container/btree_map.h"
 #include "absl/container/flat_hash_map.h"
-#include "src/engine/api/commands.h"
-#include "src/engine/core/announcer.h"
-#include "src/engine/core/keys.h"
-#include "src/engine/core/outbox.h"
-#include "src/engine/core/steps.h"
-#include "src/engine/records/hold.h"
-#include "src/engine/records/step.h"
-#include "src/engine/session/sessions.h"
-#include "src/engine/support/turn.h"
+#include "src/engine/core/context.h"
 
 namespace holdfast::engine {
 
 class LossReports {
  public:
-  LossReports(const Turn* turn, Outbox* outbox, const Sessions* sessions, Announcer* announcer,
-              Keys* keys, Steps* steps)
-      : turn_(*turn),
-        outbox_(*outbox),
-        sessions_(*sessions),
-        announcer_(*announcer),
-        keys_(*keys),
-        steps_(*steps) {}
+  explicit LossReports(Context* ctx) : ctx_(*ctx) {}
 
   // `gone`: the store does not have the hold.
-  void Report(const Hold& hold, LossReason reason, bool gone);
+  void Report(Hold& hold, LossReason reason, bool gone);
   // Its session has ended, and it is about to be released. The store notifies the watchers.
-  void ReportUnreleased(const Hold& hold, bool closed_by_client);
+  void ReportUnreleased(Hold& hold, bool closed_by_client);
   // The same for a session that has expired. True if the release is left to this class, which first
-  // asks the store, because the store would tell the watchers of a loss.
-  bool ReportExpired(const Hold& hold);
+  // asks the store, because the store would report a loss to the watchers.
+  bool ReportExpired(Hold& hold);
   // A resume names it as valid, and the store does not have it. Its former daemon gets no proof, so
   // this one reports it. The description is the client's, so watchers get no event.
   void ReportMissing(const Session& session, const KnownHold& known);
@@ -66,9 +50,9 @@ class LossReports {
   // Its record is about to be deleted.
   void OnDropped(const Hold& hold);
 
-  // Possible proofs. None of these answers its command.
+  // Possible proofs. None of these responds to its command.
   void OnChecked(const ForLossProof& asked, const StoreReply& reply);
-  void OnGivenBack(const Step& step, const StoreReply& reply);
+  void OnCleanup(const KeyRequest& request, const StoreReply& reply);
   void Observe(const LostAck& command);
   void Observe(const Ping& command);
   void Observe(const ChannelClosed& command);
@@ -90,7 +74,7 @@ class LossReports {
     std::optional<HoldRef> to_release = std::nullopt;  // when the store has been read
   };
 
-  Pending& Defer(const Hold& hold, LossReason reason);
+  Pending& Defer(Hold& hold, LossReason reason);
   Pending& Defer(const Session& session, Pending pending);
   Pending* Find(const SharedText& hold_id);
   void Confirm(const SharedText& hold_id);
@@ -99,12 +83,7 @@ class LossReports {
   void NoteAbandoned(Pending& pending);
   void DropOldest();
 
-  const Turn& turn_;
-  Outbox& outbox_;
-  const Sessions& sessions_;
-  Announcer& announcer_;
-  Keys& keys_;
-  Steps& steps_;
+  Context& ctx_;
   absl::btree_map<Id, Pending> pending_;
   absl::flat_hash_map<SharedText, Id> by_hold_;
   std::deque<Id> order_;  // oldest first; may name reports that are no longer pending

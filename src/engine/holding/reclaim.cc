@@ -1,72 +1,103 @@
 // SPDX-License-Identifier: Apache-2.0
+
 #include "src/engine/holding/reclaim.h"
 
 #include <algorithm>
+#include "src/base/limits.h"
 
 namespace holdfast::engine {
 namespace {
 
-absl::Duration LeaseToRequest(const Hold& hold, const Turn& turn) {
-  const bool for_nobody = hold.session->MayHaveMovedUnseen(turn);
-  if (!for_nobody && hold.seen_in == turn.store_life) return hold.lease();
+absl::Duration LeaseToRequest(const Hold& hold, const Environment& env) {
+  const bool for_nobody = hold.session->MayHaveMovedUnseen(env);
+  if (!for_nobody && hold.seen_in_generation == env.store_generation) return hold.lease();
   const absl::Duration promised =
-      std::clamp(hold.lease_end - turn.now, absl::Milliseconds(1), turn.options.max_lease);
+      std::clamp(hold.lease_end - env.now, absl::Milliseconds(1), env.options.max_lease);
   return for_nobody ? promised : std::max(promised, hold.lease());
 }
 
 // Whether a request of the owner is pending, which the store may have counted already.
 bool CountIsChanging(const Hold& hold) {
-  const KeySteps& steps = *hold.key->steps();
-  const auto of_owner = [&](const Step& step) { return step.ref.owner == hold.owner; };
-  return hold.releasing > 0 || std::ranges::any_of(steps.list, of_owner) ||
-         std::ranges::any_of(steps.yielding, of_owner);
+  const RequestQueue& requests = hold.key->requests();
+  const auto of_owner = [&](const KeyRequest& request) { return request.ref.owner == hold.owner; };
+  return hold.releasing > 0 || std::ranges::any_of(requests.list, of_owner) ||
+         std::ranges::any_of(requests.low_priority, of_owner);
+}
+
+// Leaves room for the ops that only the store knows.
+constexpr size_t kRecentOps = limits::kOpsPerHold / 2;
+
+void AppendOp(const SharedText& op_id, Hold& hold) {
+  if (!Environment::IsOpOfCommand(op_id) || !hold.details.has_value()) return;
+  auto& ops = hold.details.Mutable().recent_ops;
+  if (std::find(ops.begin(), ops.end(), op_id) != ops.end()) return;
+  if (ops.size() == kRecentOps) ops.erase(ops.begin());
+  ops.push_back(op_id);
 }
 
 }  // namespace
 
-bool MayBeForgotten(const Hold& hold, const Turn& turn) {
-  return hold.seen_in != turn.store_life && !hold.partial && !hold.lost &&
-         turn.now < hold.lease_end;
+bool MayBeForgotten(const Hold& hold, const Environment& env) {
+  return hold.seen_in_generation != env.store_generation && !hold.partial && !hold.lost &&
+         env.now < hold.lease_end;
 }
 
-bool MayLackOps(const Hold& hold, const Turn& turn) {
-  return hold.reentered && !hold.terms->recent_ops.empty() && MayBeForgotten(hold, turn);
+bool MayLackOps(const Hold& hold, const Environment& env) {
+  return hold.reentered && !hold.details->recent_ops.empty() && MayBeForgotten(hold, env);
 }
 
-bool HoldsForSure(const Key& key, absl::string_view owner, const Turn& turn) {
-  const HoldList& ours = *key.holds;
+bool HoldsSinceDataLoss(const Key& key, absl::string_view owner, const Environment& env) {
+  const HoldList& ours = key.holds;
   return std::any_of(ours.begin(), ours.end(), [&](const Hold* hold) {
-    return hold->owner == owner && hold->seen_in == turn.store_life && !hold->lost &&
-           !hold->being_released() && turn.now < hold->lease_end;
+    return hold->owner == owner && hold->seen_in_generation == env.store_generation &&
+           !hold->lost && !hold->being_released() && env.now < hold->lease_end;
   });
 }
 
-RenewOp Renewing(const Hold& hold, const Turn& turn) {
-  RenewOp op{hold.ref(), LeaseToRequest(hold, turn), hold.mode, std::nullopt, hold.renewal->note};
+RenewOp RenewOpFor(const Hold& hold, const Environment& env) {
+  RenewOp op{hold.ref(), LeaseToRequest(hold, env), hold.mode, std::nullopt, hold.renewal.note};
   // A promoted replica, or one server of a Redlock, may have missed a re-entry or its release.
-  const bool may_differ = hold.reentered || (hold.taken_over && hold.seen_in != turn.store_life) ||
+  const bool may_differ = hold.reentered ||
+                          (hold.taken_over && hold.seen_in_generation != env.store_generation) ||
                           hold.session->MayHaveSurplusCounts();
-  const bool knows_count = hold.session->confirmed() || hold.seen_in != turn.store_life;
+  const bool knows_count =
+      hold.session->confirmed() || hold.seen_in_generation != env.store_generation;
   if (may_differ && knows_count && !CountIsChanging(hold)) {
     op.agreed = Agreed{.token = 0, .count = hold.count};
   }
   return op;
 }
 
-AcquireOp Reclaiming(const Hold& hold, const Turn& turn) {
+AcquireOp ReclaimOpFor(const Hold& hold, const Environment& env) {
   AcquireOp op;
   op.hold = hold.ref();
   op.mode = hold.mode;
-  op.limit = hold.terms->limit;
-  op.lease = LeaseToRequest(hold, turn);
-  op.max_hold = hold.terms->max_hold_end - turn.now;
-  op.min_hold = std::max(hold.terms->min_hold_end - turn.now, absl::ZeroDuration());
-  op.release_delay = turn.options.ReleaseDelayOf(hold.key->name);
-  op.note = hold.terms->note;
-  op.held_for = turn.now - hold.granted;
-  const auto& ops = hold.terms->recent_ops;
+  op.limit = hold.details->limit;
+  op.lease = LeaseToRequest(hold, env);
+  op.max_hold = hold.details->max_hold_end - env.now;
+  op.min_hold = std::max(hold.details->min_hold_end - env.now, absl::ZeroDuration());
+  op.release_delay = env.options.ReleaseDelayOf(hold.key->name);
+  op.note = hold.details->note;
+  op.held_for = env.now - hold.granted;
+  const auto& ops = hold.details->recent_ops;
   op.operation = operation::Reclaim{hold.token, hold.count, {ops.begin(), ops.end()}};
   return op;
+}
+
+void NoteAcquireOp(const SharedText& op_id, const Granted& granted, Hold* hold) {
+  if (!hold->session->resumable()) return;
+  const bool count_was_lost = granted.hold_count < hold->count + (granted.replayed ? 0 : 1);
+  if (count_was_lost) ClearRecentOps(*hold);
+  if (Environment::IsOpOfCommand(op_id) || granted.hold_count > 1) hold->details.Mutable();
+  AppendOp(op_id, *hold);
+}
+
+void NoteReleaseOp(const SharedText& op_id, Hold& hold) {
+  if (hold.session->resumable()) AppendOp(op_id, hold);
+}
+
+void ClearRecentOps(Hold& hold) {
+  if (hold.details.has_value()) hold.details.Mutable().recent_ops.clear();
 }
 
 }  // namespace holdfast::engine

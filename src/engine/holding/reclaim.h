@@ -1,34 +1,47 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Holds that the store may have forgotten (StoreEvent::kForgot), though nobody else was granted
-// their keys since: who has one still has it. It is put back into the store with its next renewal,
-// or as if it stood there where it is released first.
+// The rules for a hold that the store may have lost in a restart or a failover.
+//
+// After such a loss the store grants nothing for a grace period, so the holder still has its lock.
+// The daemon reclaims the hold: it writes it back into the store when a renewal finds it missing.
+// If the client releases the hold first, the release counts as successful.
 #pragma once
 
 #include <string>
-
 #include "src/base/store_types.h"
 #include "src/engine/records/hold.h"
 #include "src/engine/records/key.h"
-#include "src/engine/support/turn.h"
+#include "src/engine/support/environment.h"
 
 namespace holdfast::engine {
 
-// Whether an answer that the store does not have it says nothing of its end: no answer has shown it
-// in the store's present life. Of a set that is not complete nobody has relied on it.
-bool MayBeForgotten(const Hold& hold, const Turn& turn);
+// Whether the hold may be missing only because the store lost it: no response has shown the hold
+// since the loss. A partial hold is never reclaimed, because no client has relied on it.
+bool MayBeForgotten(const Hold& hold, const Environment& env);
+// Whether the store may have the hold without its recent ops. A renewal would restore only the
+// count, so a reclaim has to come first.
+bool MayLackOps(const Hold& hold, const Environment& env);
+// Whether the owner has a valid hold of the key that the store has shown since its last data loss.
+bool HoldsSinceDataLoss(const Key& key, absl::string_view owner, const Environment& env);
 
-// Whether the store may have the hold without its latest ops (recent_ops.h). A renewal would
-// restore only the count, so a reclaim has to come first.
-bool MayLackOps(const Hold& hold, const Turn& turn);
+// The next renewal of a hold. After a data loss it also restores the deadline and the count.
+RenewOp RenewOpFor(const Hold& hold, const Environment& env);
+// The request that writes the hold back into the store.
+AcquireOp ReclaimOpFor(const Hold& hold, const Environment& env);
 
-// Whether the owner has the key by a hold that the store's present life has shown.
-bool HoldsForSure(const Key& key, absl::string_view owner, const Turn& turn);
+// ---- HoldDetails::recent_ops
+//
+// These are the op ids of the latest commands that a hold's count includes. A reclaim restores them
+// with the count, because only the store recognizes a retry after a resume at another daemon.
+//
+// Only holds of resumable sessions have any. A missing op can leave a count too high. One that the
+// count does not include could free a key early, so the list is cleared when in doubt.
 
-// The next renewal of a hold. After a loss of data it also restores the deadline and the count.
-RenewOp Renewing(const Hold& hold, const Turn& turn);
-
-// What puts it back, as far as it is not on its way to its end.
-AcquireOp Reclaiming(const Hold& hold, const Turn& turn);
+// Call it before the hold takes its count from `granted`.
+void NoteAcquireOp(const SharedText& op_id, const Granted& granted, Hold* hold);
+// For a release that leaves a count.
+void NoteReleaseOp(const SharedText& op_id, Hold& hold);
+// For an acquire that is undone, because its command may run again.
+void ClearRecentOps(Hold& hold);
 
 }  // namespace holdfast::engine

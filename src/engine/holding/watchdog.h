@@ -1,67 +1,65 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Renews what living sessions hold, every third of its lease, and says that a hold is lost where
-// that failed for too long, its max hold is reached, or its worker did not feed it. Owns each
-// hold's renewal and timer. Nothing that is lost is renewed, nor anything of an ended session.
+// Renews each hold of a live session after a third of its lease. It reports the hold as lost if
+// renewals fail for too long, if the max hold is reached, or if a progress heartbeat is missed.
 //
-// While a hold lives its timer is armed for no later than the end of its validity.
+// A lost hold is never renewed, nor is a hold of an ending session. While a hold lives, its timer
+// is armed for no later than the end of its validity.
 #pragma once
 
 #include "src/base/store_types.h"
-#include "src/engine/core/outbox.h"
+#include "src/engine/core/context.h"
 #include "src/engine/holding/holds.h"
-#include "src/engine/support/timers.h"
-#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
 
 class Watchdog {
  public:
-  Watchdog(Turn* turn, Outbox* outbox, Timers* timers, Holds* holds)
-      : turn_(*turn), outbox_(*outbox), timers_(*timers), holds_(*holds) {}
+  Watchdog(Context* ctx, Holds* holds) : ctx_(*ctx), holds_(*holds) {}
 
-  // From a grant on, by an attempt that was sent then. `note`: the store's, with the grant.
-  void Watch(const Hold& hold, BootTime sent, const RenewalNote& note);
-  // One of its ends has moved, or who serves it.
-  void Arm(const Hold& hold);
+  // Starts or restarts the schedule after a grant. `sent` is when the request went to the store,
+  // and `note` comes from its response.
+  void Watch(Hold& hold, BootTime sent, const RenewalNote& note);
+  // Arms the hold's timer after one of its deadlines has changed.
+  void Arm(Hold& hold);
+  // Renews at once, because what this daemon knows about the hold may be stale.
+  void RenewNow(Hold& hold);
+  // The store is back: sends a renewal that waited for it.
+  void ResumeRenewal(Hold& hold);
+
   void OnTimer(LocalId hold);
   void OnRenewed(ForRenewal renewal, const StoreReply& reply);
-  // What the store said of it may be out of date: it is asked at once.
-  void RenewNow(const Hold& hold);
-  // The store is back: a renewal that waited for it goes on.
-  void ResumeRenewal(const Hold& hold);
 
-  // A renewal that was sent then has moved its end; false: it is lost (FORCED) by what it says.
-  bool Extend(const Hold& hold, BootTime sent, const Renewed& renewed);
-  // Takes back what a renewal has won for a hold that was lost meanwhile; the callers are told of
+  // Applies a successful renewal. False: the response shows a force-release, and the hold is lost.
+  bool Extend(Hold& hold, BootTime sent, const Renewed& renewed);
+  // Removes the extension that a renewal gave to a hold which was lost meanwhile. The callers get
   // the loss after that.
   void CutLease(const Hold& hold, Callers callers);
-
   // Records in the store that a hold of a resumable session is lost, and retries until that is
   // done, so that a resume at another daemon does not revive it.
-  void Revoke(const Hold& hold);
-  // How many the store has not answered.
-  size_t under_way() const { return under_way_; }
+  void Revoke(Hold& hold);
+
+  size_t in_flight() const { return in_flight_; }
 
  private:
   void PrefetchFrom(LocalId first) const;
   BootTime DueAfter(const Hold& hold, BootTime last) const;
-  void Look(const Hold& hold);
-  void SendRenewal(const Hold& hold);
-  void Postpone(const Hold& hold);
+  // Does whatever is due for the hold, and arms its timer again.
+  void Review(Hold& hold);
+  void SendRenewal(Hold& hold);
+  void Postpone(Hold& hold);
   void SendWaiting();
   void NoteRenewed(ForRenewal renewal, const StoreReply& reply);
   template <typename Op>
-  void Send(const Hold& hold, Op&& op, bool reclaims);
-  // The store does not have it.
-  void OnGone(const Hold& hold, const HoldGone& gone, bool reclaimed);
+  void Send(Hold& hold, Op&& op, bool reclaims);
+  // The store does not have the hold.
+  void OnGone(Hold& hold, const HoldGone& gone, bool reclaimed);
 
-  Turn& turn_;
-  Outbox& outbox_;
-  Timers& timers_;
+  Context& ctx_;
   Holds& holds_;
-  size_t under_way_ = 0;
-  // Those that wait, by the ends of their leases; sessions take turns. Some need it no more.
+  size_t in_flight_ = 0;
+  // The postponed renewals: round-robin among sessions, and the earliest lease end first. An entry
+  // is stale unless its hold has Renewal::waits.
   Timers waiting_;
 };
 

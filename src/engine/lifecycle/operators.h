@@ -1,53 +1,37 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What an operator does. Nobody's hold is granted on by it before its holder was told and has
-// acknowledged that, or its validity is over, but for ForceRelease{immediate}. Owns nothing.
+// Handles the operators' commands CloseSession and ForceRelease.
+//
+// Neither frees a key while its holder may still rely on it: the holder must acknowledge the loss,
+// or its validity must end. Only ForceRelease with `immediate` does not wait for that.
 #pragma once
 
 #include <vector>
-
 #include "src/base/store_types.h"
-#include "src/engine/api/commands.h"
-#include "src/engine/core/agenda.h"
-#include "src/engine/core/keys.h"
-#include "src/engine/core/outbox.h"
+#include "src/engine/core/context.h"
 #include "src/engine/holding/holds.h"
 #include "src/engine/holding/watchdog.h"
-#include "src/engine/multikey/sets.h"
-#include "src/engine/session/session_life.h"
-#include "src/engine/session/sessions.h"
-#include "src/engine/support/chores.h"
-#include "src/engine/support/timers.h"
-#include "src/engine/support/turn.h"
+#include "src/engine/multikey/acquire_sets.h"
+#include "src/engine/session/session_lifecycle.h"
 
 namespace holdfast::engine {
 
 class Operators {
  public:
-  Operators(const Turn* turn, Agenda* agenda, Outbox* outbox, Timers* timers, Sessions* sessions,
-            const Keys* keys, Chores* chores, Holds* holds, Watchdog* watchdog, Sets* sets,
-            SessionLife* session_life)
-      : turn_(*turn),
-        agenda_(*agenda),
-        outbox_(*outbox),
-        timers_(*timers),
-        sessions_(*sessions),
-        keys_(*keys),
-        chores_(*chores),
-        holds_(*holds),
-        watchdog_(*watchdog),
-        sets_(*sets),
-        session_life_(*session_life) {}
+  Operators(Context* ctx, Holds* holds, Watchdog* watchdog, AcquireSets* sets,
+            SessionLifecycle* lifecycle)
+      : ctx_(*ctx), holds_(*holds), watchdog_(*watchdog), sets_(*sets), lifecycle_(*lifecycle) {}
 
   void Handle(const CloseSession& command);
+  // One step of the task kCloseSession. False: it is done.
+  bool ContinueClose(DeferredTask& task);
+  void OnTimer();
+
   void Handle(const ForceRelease& command);
   void OnForced(const ForForce& asked, StoreReply* reply);
-  // An operator has done so, maybe through another daemon: the store is asked what is left of our
-  // holds.
+  // The store reports a force-release, maybe by another daemon. A renewal of each affected hold
+  // shows what is left of it.
   void OnForcedElsewhere(const StoreEvent& event);
-  // A step of kCloseSession. False: it is done.
-  bool CloseMore(Chore& chore);
-  void OnTimer();
 
  private:
   // A CloseSession succeeds only when no other daemon would let the session keep a hold.
@@ -62,21 +46,14 @@ class Operators {
 
   bool IsStored(PendingClose& close) const;
   void ReplyWhenStored(PendingClose close);
+  // Ends this daemon's hold with `hold_id`, or all its holds of the key if that is empty.
+  void ForceLocalHolds(const KeyName& name, absl::string_view hold_id, bool immediate);
 
-  // Holds of this engine's on the key: the one of that id, or all where it is empty.
-  void TakeAway(const KeyName& name, absl::string_view hold_id, bool immediate);
-
-  const Turn& turn_;
-  Agenda& agenda_;
-  Outbox& outbox_;
-  Timers& timers_;
-  Sessions& sessions_;
-  const Keys& keys_;
-  Chores& chores_;
+  Context& ctx_;
   Holds& holds_;
   Watchdog& watchdog_;
-  Sets& sets_;
-  SessionLife& session_life_;
+  AcquireSets& sets_;
+  SessionLifecycle& lifecycle_;
   std::vector<PendingClose> pending_closes_;
   BootTime timer_at_ = BootTime::Infinite();
 };

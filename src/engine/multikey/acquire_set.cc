@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
+
 #include "src/engine/multikey/acquire_set.h"
 
 #include <utility>
-
 #include "src/base/status.h"
-#include "src/engine/support/answer_times.h"
 
 namespace holdfast::engine {
 
@@ -32,10 +31,10 @@ NoneGranted AcquireSet::RefusalFor(size_t asked, const NotAcquired& why) const {
   return none;
 }
 
-AllGranted AcquireSet::AnswerTo(const Caller& caller, AllGranted all) const {
+AllGranted AcquireSet::ResponseTo(const Caller& caller, AllGranted all) const {
   for (Grant& grant : all.grants) {
     const BootTime sent = SentOf(grant);
-    grant = AnswerFor(caller, std::move(grant), sent);
+    grant = ResponseFor(caller, std::move(grant), sent);
   }
   return all;
 }

@@ -1,55 +1,65 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Who watches which keys, and what of the store's news is news to them.
+// Serves the Watch command: subscribes to the store's watch events, and sends each to the watchers
+// of its key. core/watch_publisher.h is the other direction.
+//
+// Both the store and a daemon may publish the end of a hold, so events are deduplicated here: a
+// watcher gets one grant and one end for each hold. If events may have been missed, it gets a gap.
 #pragma once
 
 #include <deque>
 #include <memory>
 #include <string>
 #include <vector>
-
 #include "absl/container/flat_hash_map.h"
 #include "src/base/key_news.h"
 #include "src/base/store_types.h"
-#include "src/engine/api/commands.h"
-#include "src/engine/support/shares.h"
+#include "src/engine/core/context.h"
 
 namespace holdfast::engine {
 
-struct Watcher {
-  ReplyTo to;
-  uint64_t connection = 0;
-  SharedText principal = {};
-  SharedText credential = {};
-  WatchOp keys;
-  bool began = false;    // it was told that from now on it hears everything
-  bool missed = false;   // the store was gone since: it is to be told when it is heard again
-  uint64_t request = 0;  // the WatchOp in flight for it
-};
-
 class Watches {
  public:
-  void Add(Watcher watcher);
-  // False: there was none.
-  bool Remove(uint64_t channel);
-  Watcher* Find(uint64_t channel);
+  explicit Watches(Context* ctx) : ctx_(*ctx) {}
 
-  size_t size() const { return watchers_.size(); }
-  Shares Shared() const;
-  // In order of their channels.
-  std::vector<Watcher*> All();
+  void Handle(engine::Watch command);
+  // The store's response to the WatchOp of this channel's watcher.
+  void OnReply(uint64_t channel, const StoreReply& reply);
+  void OnChannelClosed(uint64_t channel);
 
-  // What is to be told of it; null: nothing. A hold's end is told once, by whoever knew first, and
-  // the end of one that was undone only where its grant was told.
-  std::shared_ptr<const KeyNews> Judge(std::shared_ptr<const KeyNews> news);
+  void OnEvent(const StoreEvent& from_store);
+  void OnGap();
+  // The store has gone down, or is back.
+  void Suspend();
+  void Resume();
+
+  // Ends the watches that a new policy does not allow at all.
+  void EndRevoked();
 
  private:
+  struct Watcher {
+    ReplyTo to;
+    uint64_t connection = 0;
+    SharedText principal = {};
+    SharedText credential = {};
+    WatchOp keys;
+    bool began = false;    // it was sent WatchBegan
+    bool missed = false;   // the store has been down, so it gets a gap when the watch is back
+    uint64_t request = 0;  // its WatchOp in flight
+  };
+
+  absl::Status CheckLimits(const CommandHead& head);
+  void Subscribe(Watcher& watcher);
+  // The event for watchers, or null for a duplicate. An undone grant becomes a release if they have
+  // seen the grant, and is dropped otherwise.
+  std::shared_ptr<const KeyNews> Deduplicate(std::shared_ptr<const KeyNews> event);
   void Remember(const SharedText& hold_id, bool ended);
 
-  absl::flat_hash_map<uint64_t, Watcher> watchers_;
-  // Whether the hold has ended, of the kRememberedEnds newest that something was told of.
+  Context& ctx_;
+  absl::btree_map<uint64_t, Watcher> watchers_;  // by channel
+  // For the latest kRememberedEnds holds that had an event: whether the hold has ended.
   absl::flat_hash_map<SharedText, bool> ended_;
-  std::deque<SharedText> oldest_;
+  std::deque<SharedText> oldest_;  // the same holds, oldest first
 };
 
 }  // namespace holdfast::engine

@@ -1,101 +1,103 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The record of a hold. Holds (holds.h) owns it.
+// The record of a hold: one owner's grant of one key in one session. Re-entry raises its count.
+// Sessionless locks have no such record, because they live only in the store.
+//
+// There may be a million holds, so what few of them need is in HoldDetails.
 #pragma once
 
 #include <string>
 #include <vector>
-
 #include "absl/container/inlined_vector.h"
 #include "absl/time/time.h"
 #include "src/base/clock.h"
 #include "src/base/store_types.h"
 #include "src/engine/records/key.h"
 #include "src/engine/session/session.h"
-#include "src/engine/support/owned.h"
-#include "src/engine/support/rare.h"
-#include "src/engine/support/turn.h"
+#include "src/engine/support/environment.h"
+#include "src/engine/support/lazy.h"
 
 namespace holdfast::engine {
 
-class Outbox;
-class Watchdog;
-
+// The watchdog's state for one hold.
 struct Renewal {
-  // While one is under way: when it was sent; else when the next one is due.
-  BootTime at;
-  BootTime timer_at = BootTime::Infinite();  // the hold's, for whatever is next
-  RenewalNote note = {};                     // as the store said with the latest one
-  uint16_t number = 0;                       // tells the latest ones apart
-  bool under_way = false;
-  bool reclaims = false;    // it puts the hold back, which the store did not have
-  bool waits = false;       // it is due, and the store has enough of them to do
+  BootTime at;  // when the renewal in flight was sent, or else when the next one is due
+  BootTime timer_at = BootTime::Infinite();
+  RenewalNote note = {};  // from the store's latest response
+  uint16_t number = 0;    // matches a response to its request
+  bool in_flight = false;
+  bool reclaims = false;    // the request is a reclaim, because the store did not have the hold
+  bool waits = false;       // it is due, but too many renewals are in flight
   bool sets_count = false;  // it also writes the count that this daemon knows
-  bool again = false;       // another is due as soon as this one is answered
+  bool again = false;       // another is due as soon as this one has its response
   bool revokes = false;     // the hold is lost, and the store has not recorded that yet
 };
 
-// Its worker has promised to feed it.
+// The progress heartbeat (`feed`) that the holder has promised.
 struct Feeding {
-  absl::Duration every;  // zero: nobody has
+  absl::Duration every;  // zero: none was promised
   BootTime end = BootTime::Infinite();
-  uint32_t from = 0;  // the count that the promise came with: it is over below that
+  uint32_t from = 0;  // the hold's count at the promise, which ends if the count falls below it
 };
 
-// What few holds have.
-struct HoldTerms {
+struct HoldDetails {
   uint32_t limit = 0;  // PERMIT
   SharedText note;
   BootTime min_hold_end;
-  SharedText min_hold_op;                        // the acquire that set it: undoing that drops it
-  BootTime max_hold_end = BootTime::Infinite();  // the store lets no renewal go past that
+  SharedText min_hold_op;  // the acquire that set the minimum hold; undoing it drops that
+  BootTime max_hold_end = BootTime::Infinite();  // the store lets no renewal go past this
   Feeding feeding;
-  std::vector<SharedText> commands;  // keys of the command log that live as long as it does
-  mutable absl::InlinedVector<SharedText, 1> recent_ops;  // recent_ops.h
+  std::vector<SharedText> commands;  // keys of the command log that are pinned while the hold lives
+  absl::InlinedVector<SharedText, 1> recent_ops;  // see holding/reclaim.h
 };
 
-// A session's part in a grant. Bare leases have none: they live in the store only. There may be a
-// million of them.
 struct Hold {
+  // ---- Written by holds.cc
   LocalId id = 0;
-  const Session* session = nullptr;
-  const Key* key = nullptr;
+  Session* session = nullptr;
+  Key* key = nullptr;
   SharedText owner;
   SharedText hold_id;
   int64_t token = 0;
-  uint32_t count = 0;      // of this hold
-  uint32_t releasing = 0;  // how many of them are on their way back to the store
-  int64_t lease_ns = 0;    // as asked for, the longest of its acquires
+  uint32_t count = 0;      // of this hold; the owner may have more through other sessions
+  uint32_t releasing = 0;  // how many of those counts have a pending release
+  int64_t lease_ns = 0;    // the longest that one of its acquires asked for
   BootTime granted;
-  BootTime lease_end;  // by the store's word, at the earliest
-  Rare<HoldTerms> terms;
-  // The grants that its client has got and not released. A lost response can leave `count` above
-  // it.
-  mutable uint32_t client_count = 0;
-  uint32_t seen_in = 0;  // the store's life (Turn) that last showed it
+  BootTime lease_end;               // the store keeps the hold at least until then
+  uint32_t seen_in_generation = 0;  // the last Environment::store_generation that showed the hold
   Mode mode = Mode::kExclusive;
   uint8_t lease_class = 0;                       // of its first lease
-  LossReason loss = LossReason::kSessionClosed;  // why it is lost
-  // Its client was told that it is over; it is given back on lost_ack, or forgotten at lease_end.
+  LossReason loss = LossReason::kSessionClosed;  // if it is `lost`
+  // Its client was notified of its loss. It stays until the client acknowledges that, or until
+  // `lease_end`.
   bool lost : 1 = false;
-  bool contended : 1 = false;  // its client was told that somebody waits
-  // Part of an AcquireAll that is not complete: its client knows nothing of it.
-  bool partial : 1 = false;
-  bool taken_over : 1 = false;  // by a resume: its note and its age come from the store
-  bool reentered : 1 = false;   // so older data may show another count
-  mutable bool outermost_released : 1 = false;  // the latest release was not `nested`
-  mutable bool end_recorded : 1 = false;        // hold_telemetry.h
+  bool contended : 1 = false;   // its client was notified that the key has a waiter
+  bool partial : 1 = false;     // part of an incomplete AcquireAll, so its client does not know it
+  bool taken_over : 1 = false;  // by a resume, so its note and its age come from the store
+  bool reentered : 1 = false;   // so the store's older data may show another count
 
-  Owned<Renewal, Watchdog> renewal;
-  Owned<uint64_t, Outbox> told_to;  // the latest channel that heard that it is held
+  // ---- Written by releases.cc
+  bool outermost_released : 1 = false;  // the latest release was not `nested`
+  // ---- Written by hold_telemetry.cc, loss_reports.cc
+  bool end_recorded : 1 = false;  // its end is in the history, or is pending in LossReports
+  // ---- Written by holds.cc, reclaim.cc
+  Lazy<HoldDetails> details;
+  // ---- Written by watchdog.cc
+  Renewal renewal;
+  // ---- Written by outbox.cc
+  uint64_t notified_channel = 0;  // the latest channel that was sent a grant of it
+  // ---- Written by outbox.cc, releases.cc, resumes.cc
+  // The grants that its client has received and not released. After a lost response, `count` can be
+  // greater.
+  uint32_t client_count = 0;
 
   HoldRef ref() const { return session->Ref(key->name, owner, hold_id); }
   absl::Duration lease() const { return absl::Nanoseconds(lease_ns); }
   bool being_released() const { return releasing >= count; }
-  // The store has cut its lease to max hold: renewals cannot move it any more. The two times come
+  // Whether the lease reaches the max hold, so that no renewal can extend it. The two times come
   // from different responses, so they differ by the store's latency.
   bool at_max_hold() const {
-    return lease_end.nanos() >= terms->max_hold_end.nanos() - SafetyMarginNs(lease_ns) / 2;
+    return lease_end.nanos() >= details->max_hold_end.nanos() - SafetyMarginNs(lease_ns) / 2;
   }
 };
 

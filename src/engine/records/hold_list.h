@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The holds of a key that are this engine's, in the order of their grants. Mostly there is one:
-// then the list takes the room of a pointer.
+// The holds that this daemon has of one key, in the order of their grants. There is usually one,
+// and then the list is a single pointer and needs no allocation.
 #pragma once
 
 #include <algorithm>
@@ -23,17 +23,17 @@ class HoldList {
     if (has_many()) delete many();
   }
 
-  const Hold* const* begin() const { return has_many() ? many()->data() : &one_; }
-  const Hold* const* end() const { return begin() + size(); }
+  Hold* const* begin() const { return has_many() ? many()->data() : &one_; }
+  Hold* const* end() const { return begin() + size(); }
   size_t size() const { return has_many() ? many()->size() : one_ != nullptr ? 1 : 0; }
   bool empty() const { return one_ == nullptr; }
-  const Hold* front() const { return *begin(); }
+  Hold* front() const { return *begin(); }
 
-  void push_back(const Hold* hold) {
+  void push_back(Hold* hold) {
     if (empty()) {
       one_ = hold;
     } else {
-      if (!has_many()) SetMany(new std::vector<const Hold*>{one_});
+      if (!has_many()) SetMany(new std::vector<Hold*>{one_});
       many()->push_back(hold);
     }
   }
@@ -42,7 +42,7 @@ class HoldList {
       if (one_ == hold) one_ = nullptr;
       return;
     }
-    std::vector<const Hold*>* const all = many();
+    std::vector<Hold*>* const all = many();
     all->erase(std::remove(all->begin(), all->end(), hold), all->end());
     if (all->size() > 1) return;
     one_ = all->front();
@@ -50,18 +50,18 @@ class HoldList {
   }
 
  private:
-  // An address that no record has.
+  // A tag in the pointer's lowest bit, which no record's address has.
   static constexpr uintptr_t kMany = 1;
 
   bool has_many() const { return (std::bit_cast<uintptr_t>(one_) & kMany) != 0; }
-  std::vector<const Hold*>* many() const {
-    return std::bit_cast<std::vector<const Hold*>*>(std::bit_cast<uintptr_t>(one_) - kMany);
+  std::vector<Hold*>* many() const {
+    return std::bit_cast<std::vector<Hold*>*>(std::bit_cast<uintptr_t>(one_) - kMany);
   }
-  void SetMany(std::vector<const Hold*>* all) {
-    one_ = std::bit_cast<const Hold*>(std::bit_cast<uintptr_t>(all) + kMany);
+  void SetMany(std::vector<Hold*>* all) {
+    one_ = std::bit_cast<Hold*>(std::bit_cast<uintptr_t>(all) + kMany);
   }
 
-  const Hold* one_ = nullptr;  // with kMany: where more than one are
+  Hold* one_ = nullptr;  // with kMany: the address of a vector
 };
 
 }  // namespace holdfast::engine

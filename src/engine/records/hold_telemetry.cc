@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+
 #include "src/engine/records/hold_telemetry.h"
 
 #include <algorithm>
@@ -23,11 +24,11 @@ void FillEvent(const Hold& hold, HistoryEvent::Kind kind, BootTime at, HistoryEv
   event.name.key = hold.key->name.key;
   Overwrite(event.owner, hold.owner);
   event.hold_id = hold.hold_id;
-  Overwrite(event.note, hold.terms->note);
+  Overwrite(event.note, hold.details->note);
   Overwrite(event.actor, hold.session->client_name);
 }
 
-bool IsFirstEnd(const Hold& hold) {
+bool IsFirstEnd(Hold& hold) {
   if (hold.partial || hold.end_recorded) return false;
   hold.end_recorded = true;
   return true;
@@ -44,35 +45,35 @@ HistoryEvent LossEventOf(const Hold& hold, LossReason reason, BootTime at) {
   return event;
 }
 
-void RecordLost(const HistoryEvent& loss, const Turn& turn) {
-  ++turn.telemetry.Of(loss.name.ns).stats.losses.of(loss.reason);
-  turn.telemetry.history.incidents.Next() = loss;
+void RecordLost(const HistoryEvent& loss, const Environment& env) {
+  ++env.telemetry.Of(loss.name.ns).stats.losses.of(loss.reason);
+  env.telemetry.history.incidents.Next() = loss;
 }
 
-void RecordLost(const Hold& hold, LossReason reason, const Turn& turn) {
-  if (IsFirstEnd(hold)) RecordLost(LossEventOf(hold, reason, turn.now), turn);
+void RecordLost(Hold& hold, LossReason reason, const Environment& env) {
+  if (IsFirstEnd(hold)) RecordLost(LossEventOf(hold, reason, env.now), env);
 }
 
-LossReason ReasonForGivingUp(const Hold& hold, LossReason otherwise, const Turn& turn) {
+LossReason ReasonForGivingUp(const Hold& hold, LossReason otherwise, const Environment& env) {
   const absl::Duration term = std::min(hold.lease(), hold.lease_end - hold.granted);
   const absl::Duration ahead = std::min(term / 4, kMaxEarlyStop) + 2 * SafetyMargin(hold.lease());
-  if (hold.lease_end - turn.now > ahead) return otherwise;
+  if (hold.lease_end - env.now > ahead) return otherwise;
   return hold.at_max_hold() ? LossReason::kMaxHold : LossReason::kLeaseExpired;
 }
 
-void RecordAbandoned(const Hold& hold, const Turn& turn) {
+void RecordAbandoned(Hold& hold, const Environment& env) {
   if (hold.being_released() || !IsFirstEnd(hold)) return;
-  HistoryEvent& event = turn.telemetry.history.routine.Next();
-  FillEvent(hold, HistoryEvent::Kind::kAbandoned, turn.now, event);
+  HistoryEvent& event = env.telemetry.history.routine.Next();
+  FillEvent(hold, HistoryEvent::Kind::kAbandoned, env.now, event);
   event.session = hold.session->session_id;
 }
 
-void RecordDropped(const Hold& hold, const Turn& turn) {
-  Telemetry::Namespace& ns = turn.telemetry.Of(hold.key->name.ns);
+void RecordDropped(Hold& hold, const Environment& env) {
+  Telemetry::Namespace& ns = env.telemetry.Of(hold.key->name.ns);
   ns.holds.Remove(hold.granted);
-  if (!hold.partial) ns.stats.hold.Record(turn.now.nanos() - hold.granted.nanos());
+  if (!hold.partial) ns.stats.hold.Record(env.now.nanos() - hold.granted.nanos());
   if (!IsFirstEnd(hold)) return;
-  FillEvent(hold, HistoryEvent::Kind::kReleased, turn.now, turn.telemetry.history.routine.Next());
+  FillEvent(hold, HistoryEvent::Kind::kReleased, env.now, env.telemetry.history.routine.Next());
 }
 
 HistoryEvent GrantEventOf(const Hold& hold) {
@@ -83,15 +84,15 @@ HistoryEvent GrantEventOf(const Hold& hold) {
 }
 
 void RecordSessionless(HistoryEvent::Kind kind, const KeyName& name, const SharedText& owner,
-                       const SharedText& hold_id, const Turn& turn, int64_t token,
+                       const SharedText& hold_id, const Environment& env, int64_t token,
                        const SharedText& note) {
-  turn.telemetry.history.routine.Next() = {.kind = kind,
-                                           .at = turn.now,
-                                           .token = token,
-                                           .name = name,
-                                           .owner = owner,
-                                           .hold_id = hold_id,
-                                           .note = note};
+  env.telemetry.history.routine.Next() = {.kind = kind,
+                                          .at = env.now,
+                                          .token = token,
+                                          .name = name,
+                                          .owner = owner,
+                                          .hold_id = hold_id,
+                                          .note = note};
 }
 
 }  // namespace holdfast::engine

@@ -1,158 +1,152 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The record of a key that something is going on with: each part keeps its own share of it here, so
-// that one look finds all. Keys (keys.h) owns the record.
+// The record of a key that is held or wanted at this daemon. Each part keeps its state for the key
+// here, so that one lookup finds all of it. core/keys.h has the table.
+//
+// Most keys are only held, and there may be a million of them. So everything but the holds is in a
+// KeyWork, which is allocated on the first write and freed when the key is quiet again.
 #pragma once
 
 #include <list>
 #include <memory>
 #include <string>
 #include <vector>
-
 #include "src/base/clock.h"
 #include "src/base/store_types.h"
 #include "src/engine/records/hold_list.h"
-#include "src/engine/records/step.h"
-#include "src/engine/support/owned.h"
-#include "src/engine/support/rare.h"
-#include "src/engine/support/turn.h"
+#include "src/engine/records/key_request.h"
+#include "src/engine/support/environment.h"
+#include "src/engine/support/lazy.h"
 
 namespace holdfast::engine {
 
-class Agenda;
-class Deadlocks;
-class Holds;
-class KeyHolders;
-class Keys;
-class Places;
-class Queue;
-class Scheduler;
-class Steps;
-class Wakeups;
 struct Hold;
 struct Waiter;
 
-// What is to be settled before this input is over.
+// What happened to the key during the current input. See core/agenda.h.
 struct KeyAgenda {
   bool listed = false;
   bool may_be_free = false;
   bool head_gone = false;
 };
 
-struct KeySteps {
-  StepList list;
-  // Attempts of those who only ask whether they are the owner already: they wait until nothing else
-  // is to be done, and there may be very many.
-  StepList yielding;
-  std::unique_ptr<const StoreFailure> trouble;  // what the store last said; null: it did as asked
-  uint32_t refusals = 0;                        // in a row
-  // The store could not be reached, or refused: the first step waits for the retry, or for kUp.
+// The key's pending requests to the store, in the order in which they are sent.
+struct RequestQueue {
+  RequestList list;
+  // Probes. There may be very many, so they wait until `list` is empty.
+  RequestList low_priority;
+  std::unique_ptr<const StoreFailure> last_failure;  // null: the last request succeeded
+  uint32_t refusals = 0;                             // in a row, for the backoff
+  // The first request failed, and waits for its retry or for StoreEvent::kUp.
   bool blocked = false;
 
-  bool empty() const { return list.empty() && yielding.empty(); }
+  bool empty() const { return list.empty() && low_priority.empty(); }
 };
 
-// Who holds it, as the store last said, and when it was asked that.
-struct HoldersInStore {
+// The holders that the store last reported.
+struct ReportedHolders {
   std::vector<HolderState> holders;
-  BootTime asked;
-  // The store has shown the key as taken since its waiters came, and has not failed since.
+  BootTime asked;  // when that request was sent
+  // The store has shown the key as taken since its waiters arrived, and has not failed since.
   bool seen_taken = false;
 };
 
-struct KeyQueue {
-  std::list<const Waiter*> waiters;  // in order of arrival
-  const Waiter* head() const { return waiters.empty() ? nullptr : waiters.front(); }
-};
-
-// The daemon's places in the line that all daemons share.
-struct KeyPlaces {
-  uint32_t barging = 0;        // waiters that share the daemon's own place,
-  bool in_store_line = false;  // which may stand there
-  // While another daemon's waiter is first: how often, and since when, this one has passed the key
-  // among its own.
+// This daemon's standing in the wait queue that all daemons share.
+struct SharedQueueState {
+  uint32_t barging = 0;          // how many barging waiters there are; they share one entry
+  bool in_shared_queue = false;  // that entry may exist
+  // Another daemon's waiter is first. The other two fields say how often, and since when, this
+  // daemon has handed the key to its own waiters nonetheless.
   bool others_first = false;
   uint16_t own_handoffs = 0;
   BootTime own_since;
 };
 
-// A daemon has to claim the key until then.
-struct KeyHandedOn {
-  SharedText to;  // empty: none has
+// The store keeps the key for another daemon, which must claim it in time.
+struct Reservation {
+  SharedText to;  // that daemon; empty: the key is not reserved
   BootTime claim_at = BootTime::Infinite();
   BootTime timer_at = BootTime::Infinite();
 };
 
-struct KeyWakeups {
+// When the first waiter tries again.
+struct KeySchedule {
+  bool again = false;    // the key may have become free while a try was in flight
+  uint32_t skipped = 0;  // requests that needed no sending, since the key's timer last fired
   BootTime retry_at = BootTime::Infinite();
   BootTime timer_at = BootTime::Infinite();
-  uint64_t subscribed_on = 0;  // that connection to the store
+  uint64_t subscribed_on = 0;  // the Environment::store_connection of its subscription
 };
 
-struct KeyTries {
-  bool again = false;    // the key may have become free while a try was in flight
-  uint32_t skipped = 0;  // steps that were not sent, since the key's timer last went off
+// The deadlock detector's request for the key's holders.
+struct DeadlockCheck {
+  bool in_flight = false;
+  BootTime next;  // the earliest time for another, if the key has many holders
 };
 
-// At who holds it, beside its steps.
-struct KeyLook {
-  bool under_way = false;
-  BootTime next;  // at all of a crowd
-};
-
-// What is being done with a key, and what is known of others who want it.
 struct KeyWork {
   KeyAgenda agenda;
-  KeySteps steps;
-  KeyQueue queue;
-  KeyPlaces places;
-  KeyTries tries;
-  HoldersInStore in_store;
-  KeyHandedOn handed_on;
-  KeyWakeups wakeups;
-  KeyLook look;
-  bool is_known = false;  // as busy, to Keys
+  RequestQueue requests;
+  std::list<Waiter*> waiters;  // the wait queue, in order of arrival
+  SharedQueueState shared_queue;
+  KeySchedule schedule;
+  ReportedHolders reported;
+  Reservation reservation;
+  DeadlockCheck deadlock_check;
+  bool is_indexed = false;  // it is in Keys::busy()
 
-  // Nothing is lost where it is forgotten. What is blocked has a retry to come.
+  // Whether freeing it loses nothing. A blocked key always has a retry to come.
   bool is_over() const {
-    return !agenda.listed && steps.empty() && queue.waiters.empty() && !places.others_first &&
-           places.own_handoffs == 0 && !places.in_store_line && in_store.holders.empty() &&
-           handed_on.to.empty() && wakeups.retry_at.is_infinite() && !look.under_way;
+    return !agenda.listed && requests.empty() && waiters.empty() && !shared_queue.others_first &&
+           shared_queue.own_handoffs == 0 && !shared_queue.in_shared_queue &&
+           reported.holders.empty() && reservation.to.empty() && schedule.retry_at.is_infinite() &&
+           !deadlock_check.in_flight;
   }
 };
 
-// Most keys are held, and nothing else: there may be a million of them.
 struct Key {
+  // ---- Written by keys.cc
   LocalId id = 0;
   KeyName name;
-  Owned<HoldList, Holds> holds;  // of sessions of this engine
+  // ---- Written by holds.cc
+  HoldList holds;  // of this daemon's sessions
 
-  auto agenda() const { return Of<Agenda, &KeyWork::agenda>(); }
-  auto steps() const { return Of<Steps, &KeyWork::steps>(); }
-  auto queue() const { return Of<Queue, &KeyWork::queue>(); }
-  auto places() const { return Of<Places, &KeyWork::places>(); }
-  auto tries() const { return Of<Scheduler, &KeyWork::tries>(); }
-  auto in_store() const { return Of<KeyHolders, &KeyWork::in_store>(); }
-  auto handed_on() const { return Of<Places, &KeyWork::handed_on>(); }
-  auto wakeups() const { return Of<Wakeups, &KeyWork::wakeups>(); }
-  auto look() const { return Of<Deadlocks, &KeyWork::look>(); }
+  const KeyAgenda& agenda_marks() const { return work_->agenda; }
+  const RequestQueue& requests() const { return work_->requests; }
+  const std::list<Waiter*>& waiters() const { return work_->waiters; }
+  Waiter* first_waiter() const { return waiters().empty() ? nullptr : waiters().front(); }
+  const SharedQueueState& shared_queue() const { return work_->shared_queue; }
+  const Reservation& reservation() const { return work_->reservation; }
+  const KeySchedule& schedule() const { return work_->schedule; }
+  const ReportedHolders& reported() const { return work_->reported; }
+  const DeadlockCheck& deadlock_check() const { return work_->deadlock_check; }
 
-  // It is held, at most.
+  // Whether nothing is going on, except that the key may be held.
   bool is_quiet() const { return work_->is_over(); }
-  // Nothing is going on with it any more.
+  // Whether the record can be deleted.
   bool idle() const {
-    return holds->empty() && queue()->waiters.empty() && steps()->empty() &&
-           handed_on()->to.empty();
+    return holds.empty() && waiters().empty() && requests().empty() && reservation().to.empty();
   }
+
+  // ---- Written by agenda.h
+  KeyAgenda& mutable_agenda_marks() { return work_.Mutable().agenda; }
+  // ---- Written by key_requests.cc
+  RequestQueue& mutable_requests() { return work_.Mutable().requests; }
+  // ---- Written by wait_queue.cc
+  std::list<Waiter*>& mutable_waiters() { return work_.Mutable().waiters; }
+  // ---- Written by shared_queue.cc
+  SharedQueueState& mutable_shared_queue() { return work_.Mutable().shared_queue; }
+  Reservation& mutable_reservation() { return work_.Mutable().reservation; }
+  // ---- Written by scheduler.cc
+  KeySchedule& mutable_schedule() { return work_.Mutable().schedule; }
+  // ---- Written by key_holders.cc
+  ReportedHolders& mutable_reported() { return work_.Mutable().reported; }
+  // ---- Written by deadlocks.cc
+  DeadlockCheck& mutable_deadlock_check() { return work_.Mutable().deadlock_check; }
 
  private:
-  friend Keys;
-  template <typename Part, auto kShare>
-  Share<Part, kShare> Of() const {
-    return Share<Part, kShare>(&work_);
-  }
-
-  mutable Rare<KeyWork> work_;
+  friend class Keys;
+  Lazy<KeyWork> work_;
 };
 
 }  // namespace holdfast::engine

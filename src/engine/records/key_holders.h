@@ -1,27 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Who holds a key, for responses and deadlock detection: this engine's own holds, or the holders
-// that the store last reported. Owns that report, which lies in the key's record.
+// What this daemon knows about the holders of a key, for responses and for deadlock detection. That
+// is either its own holds, or the holders that the store last reported.
 #pragma once
 
 #include <vector>
-
 #include "src/engine/records/key.h"
+#include "src/engine/support/environment.h"
 
 namespace holdfast::engine {
 
-class KeyHolders {
- public:
-  static void NoteInStore(const Key& key, std::vector<HolderState> holders, BootTime asked);
-  static void ForgetInStore(const Key& key, absl::string_view hold_id);
-  // With their ages and remaining leases as of `now`.
-  static std::vector<HolderState> Of(const Key& key, const Turn& turn);
+// Remembers the store's report. `asked` is when its request was sent.
+void NoteHolders(Key& key, std::vector<HolderState> holders, BootTime asked);
+void ForgetHolder(Key& key, absl::string_view hold_id);
+// The holders, with their ages and remaining leases as of now.
+std::vector<HolderState> HoldersOf(const Key& key, const Environment& env);
 
-  // The store has granted the key or found it busy (true), or has failed (false).
-  static void NoteTaken(const Key& key, bool taken);
-  // Whether a waiter may be told that the key is busy. Without the store's word, an outage would
-  // look the same.
-  static bool IsKnownTaken(const Key& key, BootTime now);
-};
+// The store has granted the key or found it busy (true), or has failed (false).
+void NoteTaken(Key& key, bool taken);
+// Whether a waiter may get the response that the key is busy. Without the store's word, an outage
+// would look the same.
+bool IsKnownTaken(const Key& key, BootTime now);
 
 }  // namespace holdfast::engine

@@ -1,86 +1,79 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The record of an acquire that is not answered yet. Queue (queue.h) owns it.
+// The record of an acquire that has no response yet. A try-acquire is a waiter too, for as long as
+// the store takes.
 #pragma once
 
 #include <list>
 #include <string>
-
 #include "absl/container/inlined_vector.h"
 #include "absl/time/time.h"
 #include "src/base/clock.h"
 #include "src/engine/api/commands.h"
-#include "src/engine/records/step.h"
+#include "src/engine/records/key_request.h"
 #include "src/engine/records/tenant.h"
 #include "src/engine/support/callers.h"
-#include "src/engine/support/owned.h"
-#include "src/engine/support/turn.h"
+#include "src/engine/support/environment.h"
 
 namespace holdfast::engine {
 
-class Announcer;
-class Bounds;
-class Places;
-class QuotaChecks;
-class Steps;
 struct Key;
 
-// Of a waiter, in the store's line.
-struct WaiterPlace {
-  bool in_store_line = false;   // FIFO: it may stand there
-  bool blocks_joiners = false;  // nobody joins while this one waits for another mode
-};
-
 struct Waiter {
-  // ---- what it asks for
+  // ---- Written by acquires.cc, acquire_sets.cc, wait_queue.cc
   LocalId id = 0;
   Acquire command;
   SharedText op_id;
-  absl::Duration lease;
-  absl::Duration max_hold;
-  LocalId session = 0;
-  const Tenant* tenant = nullptr;  // null: no quotas
-  uint64_t epoch = 1;              // its session's
-  uint64_t order = 0;              // greater than that of all who came to this daemon before it
-  uint64_t number = 0;             // FIFO: its own place in the store's line: `order`
-  bool owner_is_new = false;       // made by the daemon for this request: it cannot hold yet
-  bool reenters = false;           // its owner held the key at this daemon when it arrived
-  bool of_set = false;             // one key of an AcquireAll
-  bool set_holds_some = false;
-  bool known_forgotten = false;
-  bool takes_up = false;     // the store may know the owner's hold under an earlier epoch
-  bool replay_only = false;  // a retry of a command that was answered before,
-  SharedText replayed_hold;  // with this hold; empty: which one is forgotten
+  absl::Duration lease;         // the command's, or the default
+  absl::Duration max_hold;      // the same; infinite: none
+  LocalId session = 0;          // 0: a sessionless lock
+  Tenant* tenant = nullptr;     // null: no quotas
+  uint64_t epoch = 1;           // of its session
+  uint64_t order = 0;           // increases with the time of arrival at this daemon
+  uint64_t fifo_number = 0;     // Place::number: `order` for a FIFO waiter, and 0 for a barging one
+  bool owner_is_new = false;    // the daemon made the owner for this request, so it holds nothing
+  bool reenters = false;        // its owner held the key at this daemon when it arrived
+  bool of_set = false;          // it is one key of an AcquireAll
+  bool set_holds_some = false;  // which holds other keys meanwhile
+  bool of_resumed_session = false;  // the store may know the owner's hold under an earlier epoch
+  // A retry of a sessionless command that has run before, so it only reads the grant again.
+  bool replay_only = false;
+  SharedText replayed_hold;      // the hold id of that grant, if the command log still has it
+  bool known_forgotten = false;  // the command log has dropped the response
 
-  // ---- for whom, and until when
   Callers callers;
-  SharedText log_key;  // empty: no command_id
+  SharedText log_key;  // empty: the command has no `command_id`
   uint64_t digest = 0;
   BootTime began;
   BootTime deadline;
   BootTime timer_at = BootTime::Infinite();
 
-  // ---- where it stands
-  const Key* key = nullptr;
-  bool in_line = false;
-  std::list<const Waiter*>::iterator place_in_line;  // where in_line
-  bool saw_grace = false;                            // the store said so when it last tried
+  Key* key = nullptr;
+  bool queued = false;  // it is in the key's wait queue, which a replay is not
+  std::list<Waiter*>::iterator queue_position;
+  bool saw_grace = false;  // its last attempt met a grace period
 
-  Owned<absl::InlinedVector<StepAt, 2>, Steps> steps;  // those of its key that are its
-  Owned<WaiterPlace, Places> place;
-  Owned<bool, Bounds> is_trying;         // at the store, for what may become another hold
-  Owned<bool, Bounds> counts_as_hold;    // the same, for quotas and the bound on sessionless locks
-  Owned<bool, Bounds> counts_as_waiter;  // it has found its key busy
-  Owned<uint64_t, QuotaChecks> quota_check;  // that it has waited for; 0: none
-  Owned<bool, Announcer> is_told;            // those who watch know that it waits
+  // ---- Written by key_requests.cc
+  absl::InlinedVector<RequestIt, 2> requests;  // its attempts among the key's requests
+  // ---- Written by shared_queue.cc
+  bool in_shared_queue = false;  // FIFO: its own entry may exist
+  bool blocks_joiners = false;   // it waits for another mode, so the store lets no new holder join
+  // ---- Written by admission.cc
+  bool is_trying = false;         // its attempt at the store counts against its session's holds
+  bool counts_as_hold = false;    // the same, for quotas and the limit on sessionless locks
+  bool counts_as_waiter = false;  // it found its key busy, and counts against its tenant's waiters
+  // ---- Written by usage_tracker.cc, usage_tracker.h
+  uint64_t quota_check = 0;  // the number of the check that it has waited for, or 0
+  // ---- Written by watch_publisher.cc
+  bool published = false;  // watchers were notified that it waits
 
-  // A client's acquire, as opposed to a part of a set or a replay.
+  // Whether it is a client's acquire, and not a part of a set or a replay.
   bool is_whole_request() const { return !of_set && !replay_only; }
   bool waits() const { return command.wait > absl::ZeroDuration(); }
-  // While it waits its owner may hold other keys. A set with keys in hand gives way by itself,
-  // and a re-entry passes the queue.
+  // Whether it can be part of a deadlock: its owner may hold other keys while it waits. A set that
+  // holds keys releases them by itself, and a re-entry passes the queue.
   bool may_block() const {
-    return waits() && in_line && !owner_is_new && !set_holds_some && !reenters;
+    return waits() && queued && !owner_is_new && !set_holds_some && !reenters;
   }
 };
 

@@ -1,18 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
+
 #include "src/engine/requests/grants.h"
 
 #include <algorithm>
 #include <utility>
-
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
 #include "src/base/lock_modes.h"
 #include "src/base/status.h"
-#include "src/engine/api/store_trouble.h"
-#include "src/engine/core/command_tag.h"
+#include "src/engine/api/errors.h"
+#include "src/engine/api/hold_id.h"
 #include "src/engine/records/hold_telemetry.h"
 #include "src/engine/records/key_holders.h"
-#include "src/engine/support/answer_times.h"
 
 namespace holdfast::engine {
 namespace {
@@ -58,16 +57,17 @@ absl::Status StatusOf(const StoreReply& reply, const Waiter& waiter) {
                     "this command has already run, and the hold that it acquired has ended");
 }
 
-bool IsGivenBack(const Key& key, absl::string_view hold_id) {
-  const StepList& steps = key.steps()->list;
-  return std::any_of(steps.begin(), steps.end(), [&](const Step& step) {
-    return step.take() == nullptr && step.ref.hold_id == hold_id;
+bool IsBeingReleased(const Key& key, absl::string_view hold_id) {
+  const RequestList& requests = key.requests().list;
+  return std::any_of(requests.begin(), requests.end(), [&](const KeyRequest& request) {
+    return request.attempt() == nullptr && request.ref.hold_id == hold_id;
   });
 }
 
-// Else another daemon, or an earlier life of this one, ran the command, and may have told so.
-bool MayBeOurs(const Step& step, const Granted& granted) {
-  return !granted.replayed || step.maybe_applied;
+// Whether this daemon may undo the grant. If not, another daemon or an earlier instance of this one
+// ran the command, and its client may have the grant.
+bool MayBeOurs(const KeyRequest& request, const Granted& granted) {
+  return !granted.replayed || request.maybe_applied;
 }
 
 // Whether the store has replayed the grant of another command with the same id. The mode is checked
@@ -78,7 +78,7 @@ bool IsOfOtherCommand(const Granted& granted, const Waiter& waiter) {
           WasBegunWithOtherTerms(granted.hold_id, waiter.op_id, waiter.command));
 }
 
-HoldRequest RequestOf(const Waiter& waiter, const Session& session) {
+HoldRequest RequestOf(const Waiter& waiter, Session& session) {
   return {.session = session,
           .key = *waiter.key,
           .owner = waiter.command.owner,
@@ -91,11 +91,11 @@ HoldRequest RequestOf(const Waiter& waiter, const Session& session) {
           .of_set = waiter.of_set};
 }
 
-void Describe(const Granted& granted, const Step& step, const Waiter& waiter, const Hold* hold,
-              Grant* grant) {
+void Describe(const Granted& granted, const KeyRequest& request, const Waiter& waiter,
+              const Hold* hold, Grant* grant) {
   if (hold != nullptr) grant->lease_class = hold->lease_class;
-  grant->name = step.ref.name;
-  grant->owner = step.ref.owner;
+  grant->name = request.ref.name;
+  grant->owner = request.ref.owner;
   grant->hold_id = granted.hold_id;
   grant->mode = granted.mode;
   grant->token = granted.token;
@@ -105,227 +105,228 @@ void Describe(const Granted& granted, const Step& step, const Waiter& waiter, co
     grant->max_hold_remaining = granted.max_hold_remaining;
   }
   grant->session_id = waiter.command.session_id;
-  grant->new_hold = granted.hold_id == step.ref.hold_id;
-  if (MayBeOurs(step, granted)) grant->op_id = step.op_id;
+  grant->new_hold = granted.hold_id == request.ref.hold_id;
+  if (MayBeOurs(request, granted)) grant->op_id = request.op_id;
   grant->log_key = waiter.log_key;
 }
 
 }  // namespace
 
-void Grants::OnAnswer(const Key& key, const Step& step, StoreReply* reply) {
-  const LocalId waiter = step.take()->waiter == nullptr ? 0 : step.take()->waiter->id;
+void Grants::OnReply(Key& key, const KeyRequest& request, StoreReply* reply) {
+  const LocalId waiter = request.attempt()->waiter == nullptr ? 0 : request.attempt()->waiter->id;
   if (const auto* granted = std::get_if<Granted>(&reply->result)) {
-    KeyHolders::NoteTaken(key, true);
-    OnGranted(key, step, *granted);
-    deadlocks_.AfterGrant(key, step.ref);
+    NoteTaken(key, true);
+    OnGranted(key, request, *granted);
+    deadlocks_.AfterGrant(key, request.ref);
   } else if (auto* busy = std::get_if<Busy>(&reply->result)) {
-    OnBusy(key, step, std::move(*busy));
+    OnBusy(key, request, std::move(*busy));
     deadlocks_.AfterRefusal(key, waiter);
   } else if (const auto* grace = std::get_if<InGrace>(&reply->result)) {
-    OnGrace(key, step, grace->remaining);
+    OnGrace(key, request, grace->remaining);
   } else if (const auto* failure = std::get_if<StoreFailure>(&reply->result)) {
-    OnFailure(key, step, *failure);
+    OnFailure(key, request, *failure);
   } else if (waiter != 0) {
-    queue_.Answer(*step.take()->waiter, StatusOf(*reply, *step.take()->waiter));
+    queue_.Respond(*request.attempt()->waiter, StatusOf(*reply, *request.attempt()->waiter));
   }
 }
 
-void Grants::Undo(const Key& key, const Step& step) {
-  steps_.Undo(key, step.ref, step.op_id, /*hold=*/nullptr, /*granted=*/false);
+void Grants::Undo(Key& key, const KeyRequest& request) {
+  ctx_.requests.AddUndo(key, request.ref, request.op_id, /*hold=*/nullptr, /*granted=*/false);
 }
 
-void Grants::OnGranted(const Key& key, const Step& step, const Granted& granted) {
-  const TakeStep& take = *step.take();
-  if (take.waiter == nullptr) {
-    if (take.kind != TakeKind::kReplay && MayBeOurs(step, granted)) Undo(key, step);
+void Grants::OnGranted(Key& key, const KeyRequest& request, const Granted& granted) {
+  const AcquireAttempt& attempt = *request.attempt();
+  if (attempt.waiter == nullptr) {
+    if (attempt.kind != AttemptKind::kReplay && MayBeOurs(request, granted)) Undo(key, request);
     return;
   }
-  const Waiter& waiter = *take.waiter;
-  if (IsOfOtherCommand(granted, waiter)) return queue_.Answer(waiter, CommandMismatch());
-  if (take.kind != TakeKind::kReplay && IsSpoilt(waiter, step, granted)) return;
-  holds_.LoseReplaced(key, step.ref.owner, granted.mode);
-  Tell(waiter, step, granted);
-  if (take.kind != TakeKind::kReplay) places_.NoteGranted(waiter, take, granted);
+  Waiter& waiter = *attempt.waiter;
+  if (IsOfOtherCommand(granted, waiter)) return queue_.Respond(waiter, CommandMismatch());
+  if (attempt.kind != AttemptKind::kReplay && RejectIfUnusable(waiter, request, granted)) return;
+  holds_.LoseReplaced(key, request.ref.owner, granted.mode);
+  Deliver(waiter, request, granted);
+  if (attempt.kind != AttemptKind::kReplay) shared_queue_.NoteGranted(waiter, attempt, granted);
   queue_.Remove(waiter);
-  AttendWaiters(key, step.ref.owner, granted);
+  ScheduleWaiters(key, request.ref.owner, granted);
 }
 
-const Hold& Grants::OnTakenOver(const Session& session, const Key& key, const KnownHold& known,
-                                absl::Duration lease, const Granted& granted, BootTime sent) {
+Hold& Grants::OnTakenOver(Session& session, Key& key, const KnownHold& known, absl::Duration lease,
+                          const Granted& granted, BootTime sent) {
   // No other hold counts as replaced: this one can be stale data, which a reclaim will replace.
-  const Hold& hold = holds_.Record({.session = session,
-                                    .key = key,
-                                    .owner = known.owner,
-                                    .lease = lease,
-                                    .feed = known.feed,
-                                    .limit = known.limit,
-                                    .taken_over = true},
-                                   granted, sent);
+  Hold& hold = holds_.Record({.session = session,
+                              .key = key,
+                              .owner = known.owner,
+                              .lease = lease,
+                              .feed = known.feed,
+                              .limit = known.limit,
+                              .taken_over = true},
+                             granted, sent);
   watchdog_.Watch(hold, sent, granted.note);
-  KeyHolders::NoteTaken(key, true);
-  agenda_.NoteChange(key);
-  AttendWaiters(key, known.owner, granted);
+  NoteTaken(key, true);
+  ctx_.agenda.NoteChange(key);
+  ScheduleWaiters(key, known.owner, granted);
   deadlocks_.AfterGrant(key, hold.ref());
   return hold;
 }
 
-void Grants::AttendWaiters(const Key& key, const SharedText& owner, const Granted& granted) {
-  scheduler_.NoteTaken(key);
-  KeyHolders::NoteInStore(key, {}, key.in_store()->asked);
-  agenda_.NoteTried(key);
-  // The owner's next one need not wait behind others for a key that it holds.
-  if (const Waiter* nested = queue_.FirstOf(key, owner);
-      nested != nullptr && nested->steps->empty()) {
-    steps_.AddTake(*nested, TakeKind::kProbe);
+void Grants::ScheduleWaiters(Key& key, const SharedText& owner, const Granted& granted) {
+  Scheduler::NoteGranted(key);
+  NoteHolders(key, {}, key.reported().asked);
+  Agenda::NoteTried(key);
+  // The owner's next waiter re-enters, so it need not wait behind others.
+  if (Waiter* nested = queue_.FirstOf(key, owner); nested != nullptr && nested->requests.empty()) {
+    ctx_.requests.AddAttempt(*nested, AttemptKind::kProbe);
   }
-  const Waiter* const next = key.queue()->head();
+  const Waiter* const next = key.first_waiter();
   if (next == nullptr) return;
-  // It may hold beside the one who was just granted.
+  // The next waiter may be able to join the new holder.
   const bool fits = granted.more_fit && CanJoin(granted.mode, next->command.mode);
-  if (fits) return agenda_.NoteMayBeFree(key);
+  if (fits) return ctx_.agenda.NoteMayBeFree(key);
   const absl::Duration until_free = granted.lease_remaining + kAfterExpiry;
   // The next attempt enters the shared queue, and has a release at another daemon announced.
   const BootTime local_until = ExpectsLocalReleaseUntil(key);
   absl::Duration pause = local_until.is_infinite() ? limits::kWakeRetry : kLocalReleaseWindow;
-  if (HeldAlone(key) && local_until <= turn_.now) pause = absl::ZeroDuration();
-  wakeups_.RetryAt(key, turn_.now + std::min(until_free, pause));
-  wakeups_.Subscribe(key);
-  holds_.TellContended(key);
+  if (HeldAlone(key) && local_until <= ctx_.now) pause = absl::ZeroDuration();
+  scheduler_.RetryAt(key, ctx_.now + std::min(until_free, pause));
+  scheduler_.Subscribe(key);
+  holds_.NotifyContended(key);
 }
 
-bool Grants::IsSpoilt(const Waiter& waiter, const Step& step, const Granted& granted) {
-  const Key& key = *waiter.key;
-  const BootTime lease_end = step.sent + granted.lease_remaining;
-  const Hold* hold = holds_.Of(waiter.session, key, step.ref.owner);
+bool Grants::RejectIfUnusable(Waiter& waiter, const KeyRequest& request, const Granted& granted) {
+  Key& key = *waiter.key;
+  const BootTime lease_end = request.sent + granted.lease_remaining;
+  const Hold* hold = Holds::Of(waiter.session, key, request.ref.owner);
   const bool lost = granted.revoked.has_value() || (hold != nullptr && hold->lost);
-  const bool too_late = lease_end - SafetyMargin(waiter.lease) <= turn_.now;
-  // It joined a hold that this engine is giving back behind it, and none that its session brings.
-  const bool joined_ended = waiter.session != 0 && granted.hold_id != step.ref.hold_id &&
+  const bool too_late = lease_end - SafetyMargin(waiter.lease) <= ctx_.now;
+  // It re-entered a hold that this daemon has already dropped, and not one that a resume brings.
+  const bool joined_ended = waiter.session != 0 && granted.hold_id != request.ref.hold_id &&
                             holds_.Named(granted.hold_id) == nullptr &&
-                            (!waiter.takes_up || IsGivenBack(key, granted.hold_id));
+                            (!waiter.of_resumed_session || IsBeingReleased(key, granted.hold_id));
   const bool orphan = queue_.IsOrphan(waiter);
   if (!too_late && !joined_ended && !lost && !orphan) return false;
-  if (MayBeOurs(step, granted)) Undo(key, step);
+  if (MayBeOurs(request, granted)) Undo(key, request);
   if (lost) {
     if (hold != nullptr) watchdog_.CutLease(*hold, {});
-    queue_.Answer(waiter, Fail(Reason::kLeaseExpired, "owner",
-                               "the owner's hold of this key was lost during the request"));
+    queue_.Respond(waiter, Fail(Reason::kLeaseExpired, "owner",
+                                "the owner's hold of this key was lost during the request"));
   } else if (orphan) {
-    queue_.Answer(waiter, absl::UnavailableError("the session has no stream; resume it first"));
-  } else if (joined_ended || (waiter.waits() && waiter.deadline > turn_.now)) {
+    queue_.Respond(waiter, absl::UnavailableError("the session has no stream; resume it first"));
+  } else if (joined_ended || (waiter.waits() && waiter.deadline > ctx_.now)) {
     // A long outage has outlasted that hold's release. Each attempt would join and extend it again.
-    if (joined_ended && !IsGivenBack(key, granted.hold_id) &&
-        !sessions_.Find(waiter.session)->resumed()) {
-      HoldRef ended = step.ref;
+    if (joined_ended && !IsBeingReleased(key, granted.hold_id) &&
+        !ctx_.sessions.Get(waiter.session).resumed()) {
+      HoldRef ended = request.ref;
       ended.hold_id = granted.hold_id;
-      steps_.GiveBack(key, std::move(ended));
+      ctx_.requests.AddCleanup(key, std::move(ended));
     }
-    steps_.AddTake(waiter, step.take()->kind);
+    ctx_.requests.AddAttempt(waiter, request.attempt()->kind);
   } else {
-    queue_.Answer(waiter, engine::StatusOf(StoreFailure{StoreFailureKind::kUnreachable, false,
-                                                        "its response came too late"}));
+    queue_.Respond(waiter, engine::StatusOf(StoreFailure{StoreFailureKind::kUnreachable, false,
+                                                         "its response came too late"}));
   }
   return true;
 }
 
-void Grants::Tell(const Waiter& waiter, const Step& step, const Granted& granted) {
-  const Hold* hold = nullptr;
+void Grants::Deliver(const Waiter& waiter, const KeyRequest& request, const Granted& granted) {
+  Hold* hold = nullptr;
   if (waiter.session != 0) {
-    hold = &holds_.Record(RequestOf(waiter, *sessions_.Find(waiter.session)), granted, step.sent);
-    watchdog_.Watch(*hold, step.sent, granted.note);
+    hold =
+        &holds_.Record(RequestOf(waiter, ctx_.sessions.Get(waiter.session)), granted, request.sent);
+    watchdog_.Watch(*hold, request.sent, granted.note);
     // Little may be left of a lease that another daemon began.
-    const bool began_elsewhere = granted.replayed && waiter.takes_up;
+    const bool began_elsewhere = granted.replayed && waiter.of_resumed_session;
     // The confirmation came before this response, so it did not move the hold to the new epoch.
-    const bool unfenced = hold->session->confirmed() && step.ref.epoch != hold->session->epoch();
+    const bool unfenced = hold->session->confirmed() && request.ref.epoch != hold->session->epoch();
     if (began_elsewhere || unfenced) watchdog_.RenewNow(*hold);
   }
   if (waiter.is_whole_request()) {
-    turn_.telemetry.CountGrant(step.ref.name.ns, waiter.command.head.received, turn_.now);
+    ctx_.telemetry.CountGrant(request.ref.name.ns, waiter.command.head.received, ctx_.now);
     if (hold == nullptr) {
-      RecordSessionless(HistoryEvent::Kind::kGranted, step.ref.name, step.ref.owner,
-                        granted.hold_id, turn_, granted.token, waiter.command.note);
+      RecordSessionless(HistoryEvent::Kind::kGranted, request.ref.name, request.ref.owner,
+                        granted.hold_id, ctx_, granted.token, waiter.command.note);
     }
   }
   if (!waiter.log_key.empty()) {
-    LoggedAnswer logged{Grant(), step.sent, hold == nullptr ? 0 : hold->id, {}};
-    Describe(granted, step, waiter, hold, &std::get<Grant>(logged.answer));
+    LoggedAnswer logged{Grant(), request.sent, hold == nullptr ? 0 : hold->id, {}};
+    Describe(granted, request, waiter, hold, &std::get<Grant>(logged.answer));
     retries_.Finish(waiter.log_key, std::move(logged), hold, waiter.callers.size());
   }
   for (const Caller& caller : waiter.callers) {
-    if (hold != nullptr && !IsTheEngine(caller.to.channel)) {
-      outbox_.NoteTold(*hold, caller.to.channel);
+    if (hold != nullptr && !IsSetChannel(caller.to.channel)) {
+      Outbox::NoteNotified(*hold, caller.to.channel);
     }
-    Grant& told = std::get<Grant>(outbox_.NewReply(caller.to).result);  // as which each begins
-    Describe(granted, step, waiter, hold, &told);
-    CountFor(caller, step.sent, &told);
+    // a new Reply holds a Grant
+    Grant& grant = std::get<Grant>(ctx_.outbox.NewReply(caller.to).result);
+    Describe(granted, request, waiter, hold, &grant);
+    AdjustTimesFor(caller, request.sent, &grant);
   }
 }
 
 void Grants::CheckDisplaced(const Key& key, const Busy& busy) {
   if (!HeldAlone(key) || busy.holders.empty()) return;
-  const Hold& ours = *key.holds->front();
+  Hold& ours = *key.holds.front();
   if (ours.session->resumable() && busy.holders.front().owner != ours.owner)
     watchdog_.RenewNow(ours);
 }
 
-void Grants::OnBusy(const Key& key, const Step& step, Busy busy) {
-  const TakeStep& take = *step.take();
-  const bool by_first = take.kind == TakeKind::kTry;
+void Grants::OnBusy(Key& key, const KeyRequest& request, Busy busy) {
+  const AcquireAttempt& attempt = *request.attempt();
+  const bool by_first = attempt.kind == AttemptKind::kTry;
   const bool foreign = std::ranges::any_of(busy.holders, &HolderState::foreign);
   CheckDisplaced(key, busy);
   if (by_first || !busy.holders.empty()) {
-    KeyHolders::NoteInStore(key, std::move(busy.holders), step.sent);
+    NoteHolders(key, std::move(busy.holders), request.sent);
   }
-  places_.NoteEntered(key, take);
-  if (take.waiter != nullptr) {
-    queue_.NoteGrace(*take.waiter, false);
-    places_.NoteRefused(*take.waiter, take);
-    if (take.waiter->waits() && take.waiter->in_line) {
-      if (queue_.BeginWait(*take.waiter)) announcer_.TellWaiting(*take.waiter);
+  shared_queue_.NoteEntered(key, attempt);
+  if (attempt.waiter != nullptr) {
+    WaitQueue::NoteGrace(*attempt.waiter, false);
+    shared_queue_.NoteRefused(*attempt.waiter, attempt);
+    if (attempt.waiter->waits() && attempt.waiter->queued) {
+      if (queue_.BeginWait(*attempt.waiter)) ctx_.publisher.PublishWaiting(*attempt.waiter);
     } else {
-      queue_.Answer(*take.waiter, queue_.Refusal(*take.waiter, NotAcquiredReason::kBusy));
+      queue_.Respond(*attempt.waiter, queue_.Refusal(*attempt.waiter, NotAcquiredReason::kBusy));
     }
   }
-  if (key.queue()->waiters.empty()) return;
-  holds_.TellContended(key);
+  if (key.waiters().empty()) return;
+  holds_.NotifyContended(key);
   if (!by_first) return;
-  if (busy.handed_to.empty() || busy.handed_to == turn_.daemon) {
+  if (busy.handed_to.empty() || busy.handed_to == ctx_.daemon) {
     const absl::Duration until_free = busy.free_in + kAfterExpiry;
     BootTime retry_at =
-        turn_.now + std::min(until_free, foreign ? wakeups_.NextPoll() : limits::kWakeRetry);
+        ctx_.now + std::min(until_free, foreign ? scheduler_.NextPoll() : limits::kWakeRetry);
     // The attempt counted on a release at this daemon, so it has no entry in the shared queue.
     const BootTime local_until = ExpectsLocalReleaseUntil(key);
-    if (step.sent < local_until) retry_at = std::min(retry_at, std::max(local_until, turn_.now));
-    wakeups_.RetryAt(key, retry_at);
+    if (request.sent < local_until) retry_at = std::min(retry_at, std::max(local_until, ctx_.now));
+    scheduler_.RetryAt(key, retry_at);
   } else {
-    places_.NoteHandedTo(key, busy.handed_to, busy.free_in);
-    wakeups_.RetryAt(key, turn_.now + limits::kWakeRetry);
+    shared_queue_.NoteReserved(key, busy.handed_to, busy.free_in);
+    scheduler_.RetryAt(key, ctx_.now + limits::kWakeRetry);
   }
-  wakeups_.Subscribe(key);
+  scheduler_.Subscribe(key);
 }
 
-void Grants::OnGrace(const Key& key, const Step& step, absl::Duration remaining) {
-  turn_.NoteGrace(remaining);
-  const TakeStep& take = *step.take();
-  places_.NoteEntered(key, take);
-  if (take.waiter != nullptr) {
-    queue_.NoteGrace(*take.waiter, true);
-    if (take.waiter->waits() && take.waiter->in_line) {
-      if (queue_.BeginWait(*take.waiter)) announcer_.TellWaiting(*take.waiter);
+void Grants::OnGrace(Key& key, const KeyRequest& request, absl::Duration remaining) {
+  ctx_.NoteGrace(remaining);
+  const AcquireAttempt& attempt = *request.attempt();
+  shared_queue_.NoteEntered(key, attempt);
+  if (attempt.waiter != nullptr) {
+    WaitQueue::NoteGrace(*attempt.waiter, true);
+    if (attempt.waiter->waits() && attempt.waiter->queued) {
+      if (queue_.BeginWait(*attempt.waiter)) ctx_.publisher.PublishWaiting(*attempt.waiter);
     } else {
-      queue_.Answer(*take.waiter, turn_.InGrace());
+      queue_.Respond(*attempt.waiter, ctx_.InGrace());
     }
   }
-  if (!key.queue()->waiters.empty()) {
-    wakeups_.RetryAt(key, turn_.now + remaining + kAfterExpiry);
+  if (!key.waiters().empty()) {
+    scheduler_.RetryAt(key, ctx_.now + remaining + kAfterExpiry);
   }
 }
 
-void Grants::OnFailure(const Key& key, const Step& step, const StoreFailure& failure) {
-  const TakeStep& take = *step.take();
-  const bool maybe_applied = step.maybe_applied || failure.maybe_applied;
-  if (maybe_applied && take.kind != TakeKind::kReplay) Undo(key, step);
-  if (take.waiter != nullptr) queue_.Answer(*take.waiter, engine::StatusOf(failure));
+void Grants::OnFailure(Key& key, const KeyRequest& request, const StoreFailure& failure) {
+  const AcquireAttempt& attempt = *request.attempt();
+  const bool maybe_applied = request.maybe_applied || failure.maybe_applied;
+  if (maybe_applied && attempt.kind != AttemptKind::kReplay) Undo(key, request);
+  if (attempt.waiter != nullptr) queue_.Respond(*attempt.waiter, engine::StatusOf(failure));
 }
 
 }  // namespace holdfast::engine

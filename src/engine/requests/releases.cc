@@ -1,16 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
+
 #include "src/engine/requests/releases.h"
 
 #include <utility>
 #include <vector>
-
 #include "absl/strings/str_cat.h"
 #include "src/base/status.h"
-#include "src/engine/api/loss.h"
-#include "src/engine/api/store_trouble.h"
+#include "src/engine/api/errors.h"
 #include "src/engine/api/validate.h"
-#include "src/engine/holding/claims.h"
-#include "src/engine/holding/recent_ops.h"
 #include "src/engine/holding/reclaim.h"
 #include "src/engine/records/hold_telemetry.h"
 #include "src/engine/records/key_holders.h"
@@ -20,21 +17,21 @@ namespace {
 
 // Whether this daemon's count is the right one: the store may have lost a re-entry or a release, or
 // an abandoned resume has repeated a refused re-entry at another daemon.
-bool IsMiscounted(const Hold& hold, const Released& released, const Turn& turn) {
+bool IsMiscounted(const Hold& hold, const Released& released, const Environment& env) {
   if (released.unchanged) return false;
-  if (hold.reentered && MayBeForgotten(hold, turn)) return true;
+  if (hold.reentered && MayBeForgotten(hold, env)) return true;
   return hold.session->MayHaveSurplusCounts() && released.hold_count >= hold.count;
 }
 
 // The store drops a minimum hold only if the acquire that set it is undone. After a re-entry
-// somebody else may have used the hold.
+// another caller may have used the hold.
 bool DropsMinHold(const Release& command, const Hold& hold) {
-  return command.undo && !command.nested && !hold.terms->min_hold_op.empty() && !hold.reentered &&
+  return command.undo && !command.nested && !hold.details->min_hold_op.empty() && !hold.reentered &&
          hold.releasing == 0;
 }
 
 // Called once for each release.
-void NoteClientRelease(const Hold& hold, bool nested) {
+void NoteClientRelease(Hold& hold, bool nested) {
   if (hold.client_count > 0) --hold.client_count;
   hold.outermost_released = !nested;
 }
@@ -43,12 +40,12 @@ void NoteClientRelease(const Hold& hold, bool nested) {
 
 void Releases::Handle(Release&& command) {
   const Caller caller{command.head.reply_to, command.head.received};
-  const Hold* const hold = holds_.Named(command.hold_id);
+  Hold* const hold = holds_.Named(command.hold_id);
   const absl::Status claim = CheckClaim(hold, command.name, command.owner);
-  // What names a hold rightly was looked at when that was taken.
+  // The key, owner and hold id of a known hold were validated with its acquire.
   const bool is_known = hold != nullptr && claim.ok();
   const absl::Status valid = is_known ? ValidateCommandId(command.command_id) : Validate(command);
-  if (!valid.ok()) return outbox_.Reply(caller.to, valid);
+  if (!valid.ok()) return ctx_.outbox.Reply(caller.to, valid);
   SharedText log_key;
   if (!command.command_id.empty()) {
     log_key =
@@ -58,241 +55,247 @@ void Releases::Handle(Release&& command) {
     if (earlier.kind != Retries::Earlier::Kind::kNone && is_known && !hold->session->confirmed()) {
       NoteClientRelease(*hold, command.nested);
     }
-    if (earlier.kind == Retries::Earlier::Kind::kUnderWay) {
-      if (!turn_.store_up) return outbox_.Reply(caller.to, turn_.StoreUnreachable());
-      outbox_.Join(steps_.CallersOfRelease(earlier.under_way.release), caller);
+    if (earlier.kind == Retries::Earlier::Kind::kInProgress) {
+      if (!ctx_.store_up) return ctx_.outbox.Reply(caller.to, ctx_.StoreUnreachable());
+      ctx_.outbox.Join(ctx_.requests.CallersOfRelease(earlier.in_progress.release), caller);
     }
     if (earlier.kind != Retries::Earlier::Kind::kNone) return;
   }
-  if (!claim.ok()) return outbox_.Reply(caller.to, claim);
-  if (hold != nullptr && holds_.IsOver(*hold)) return outbox_.Reply(caller.to, HoldIsOver());
+  if (!claim.ok()) return ctx_.outbox.Reply(caller.to, claim);
+  if (hold != nullptr && holds_.IsOver(*hold)) return ctx_.outbox.Reply(caller.to, HoldIsOver());
   if (hold != nullptr) NoteClientRelease(*hold, command.nested);
   if (hold != nullptr && DropsMinHold(command, *hold)) {
-    steps_.Undo(*hold->key, hold->ref(), hold->terms->min_hold_op, hold, /*granted=*/true);
+    ctx_.requests.AddUndo(*hold->key, hold->ref(), hold->details->min_hold_op, hold,
+                          /*granted=*/true);
     holds_.BeginRelease(*hold);
-    return outbox_.Reply(caller.to, ReleaseAnswer{0});
+    return ctx_.outbox.Reply(caller.to, ReleaseAnswer{0});
   }
   if (hold != nullptr && hold->lost) {
-    // Who gives the last of it back has stopped working. An inner release may have crossed the
-    // loss.
+    // A client that releases the last count has stopped working. An inner release may have crossed
+    // the loss.
     const absl::Status lost = LostStatus(hold->loss);
     if (hold->count == 1 && !command.nested) holds_.Acknowledge(*hold);
-    return outbox_.Reply(caller.to, lost);
+    return ctx_.outbox.Reply(caller.to, lost);
   }
   if (hold != nullptr && command.nested && hold->count == hold->releasing + 1) {
     // The count came from a store that lost a re-entry, or that already had this release.
-    return outbox_.Reply(caller.to, ReleaseAnswer{1});
+    return ctx_.outbox.Reply(caller.to, ReleaseAnswer{1});
   }
-  if (hold == nullptr && !turn_.store_up) {
-    return outbox_.Reply(caller.to, turn_.StoreUnreachable());
+  if (hold == nullptr && !ctx_.store_up) {
+    return ctx_.outbox.Reply(caller.to, ctx_.StoreUnreachable());
   }
 
-  ReleaseStep release{.id = turn_.NewRecordId(), .callers = {caller}, .log_key = log_key};
-  if (hold != nullptr && !turn_.store_up) {
-    outbox_.ReplyAll(release.callers,
-                     StatusOf(turn_.store_down, "the daemon will keep retrying the release"));
+  ReleaseOne release{.id = ctx_.NewRecordId(), .callers = {caller}, .log_key = log_key};
+  if (hold != nullptr && !ctx_.store_up) {
+    ctx_.outbox.ReplyAll(release.callers,
+                         StatusOf(ctx_.store_down, "the daemon will keep retrying the release"));
     release.callers.clear();
   }
-  if (!log_key.empty()) log_.Begin(log_key, /*digest=*/0, UnderWay{.release = release.id});
-  const Key& key = hold != nullptr ? *hold->key : keys_.Of(command.name);
-  // An owner who asked to take the key once more before this does not lose it in between.
-  if (const Waiter* nested = queue_.FirstOf(key, command.owner)) steps_.StopYielding(*nested);
+  if (!log_key.empty())
+    ctx_.command_log.Begin(log_key, /*digest=*/0, InProgress{.release = release.id});
+  Key& key = hold != nullptr ? *hold->key : ctx_.keys.FindOrAdd(command.name);
+  // A re-entry that the owner requested earlier goes first, so that the key is not free in between.
+  if (Waiter* nested = queue_.FirstOf(key, command.owner)) ctx_.requests.RaisePriority(*nested);
   HoldRef ref{std::move(command.name), std::move(command.owner), std::move(command.hold_id), "", 1};
   if (hold != nullptr) {
     ref.session = hold->session->session_id;
     ref.epoch = hold->session->epoch();
   }
-  steps_.AddRelease(key, hold, std::move(ref), std::move(release),
-                    turn_.OpIdOf("r", command.command_id));
+  ctx_.requests.AddRelease(key, hold, std::move(ref), std::move(release),
+                           ctx_.OpIdOf("r", command.command_id));
   if (hold != nullptr) holds_.BeginRelease(*hold);
-  steps_.Unblock(key);  // the caller wants to know now
+  KeyRequests::Unblock(key);  // a release does not wait for the key's backoff
 }
 
-void Releases::Finish(const ReleaseStep& release, ReleaseAnswer answer) {
+void Releases::Finish(const ReleaseOne& release, ReleaseAnswer answer) {
   if (!release.log_key.empty()) {
-    log_.Finish(release.log_key, LoggedAnswer{answer, turn_.now, 0, {}}, /*pinned=*/false,
-                turn_.now);
+    ctx_.command_log.Finish(release.log_key, LoggedAnswer{answer, ctx_.now, 0, {}},
+                            /*pinned=*/false, ctx_.now);
   }
-  outbox_.ReplyAll(release.callers, answer);
+  ctx_.outbox.ReplyAll(release.callers, answer);
 }
 
-void Releases::Refuse(const ReleaseStep& release, const absl::Status& why) {
-  if (!release.log_key.empty()) log_.Abandon(release.log_key);
-  outbox_.ReplyAll(release.callers, why);
+void Releases::Refuse(const ReleaseOne& release, const absl::Status& why) {
+  if (!release.log_key.empty()) ctx_.command_log.Abandon(release.log_key);
+  ctx_.outbox.ReplyAll(release.callers, why);
 }
 
-void Releases::FinishUnknown(const ReleaseStep& release) {
-  log_.GiveUp(release.log_key);
-  outbox_.ReplyAll(
+void Releases::FinishUnknown(const ReleaseOne& release) {
+  ctx_.command_log.GiveUp(release.log_key);
+  ctx_.outbox.ReplyAll(
       release.callers,
       Fail(Reason::kCommandForgotten, "hold_id",
            "the hold ended with this release or earlier; the store's first response was lost"));
 }
 
-void Releases::OnReleased(const Key& key, const Step& step, const StoreReply& reply) {
-  const Hold* hold = holds_.Find(step.hold);
+void Releases::OnReleased(Key& key, const KeyRequest& request, const StoreReply& reply) {
+  Hold* hold = holds_.Find(request.hold);
   const auto* released = std::get_if<Released>(&reply.result);
   const bool failed = std::holds_alternative<StoreFailure>(reply.result);
-  if (hold != nullptr && hold->count > 1 && !failed) NoteReleaseOp(step.op_id, *hold);
-  if (hold != nullptr && released != nullptr && IsMiscounted(*hold, *released, turn_)) {
+  if (hold != nullptr && hold->count > 1 && !failed) NoteReleaseOp(request.op_id, *hold);
+  if (hold != nullptr && released != nullptr && IsMiscounted(*hold, *released, ctx_)) {
     holds_.EndRelease(*hold);
-    if (hold->count == 1 && released->hold_count > 0) steps_.GiveBack(*hold->key, hold->ref());
-    Finish(*step.release(),
+    if (hold->count == 1 && released->hold_count > 0)
+      ctx_.requests.AddCleanup(*hold->key, hold->ref());
+    Finish(*request.release(),
            ReleaseAnswer{released->owner_count - released->hold_count + hold->count - 1});
-    return GiveForgotten(*hold);
+    return ReleaseForgotten(*hold);
   }
   if (hold != nullptr) {
     holds_.EndRelease(*hold,
                       released != nullptr ? std::optional(released->hold_count) : std::nullopt);
   }
   if (const auto* gone = std::get_if<HoldGone>(&reply.result)) {
-    OnGone(step, *gone, hold);
-    return agenda_.NoteMayBeFree(key);
+    OnGone(request, *gone, hold);
+    return ctx_.agenda.NoteMayBeFree(key);
   }
   if (released == nullptr) {
     const auto* failure = std::get_if<StoreFailure>(&reply.result);
-    Refuse(*step.release(), failure != nullptr ? StatusOf(*failure) : HoldIsOver());
-    // What is stored there now is no lock.
+    Refuse(*request.release(), failure != nullptr ? StatusOf(*failure) : HoldIsOver());
+    // The store has something other than a lock under this key now.
     if (hold != nullptr && !hold->lost) {
       holds_.Lose(*hold, LossReason::kStoreLostIt, /*gone=*/true);
     }
     return;
   }
-  Finish(*step.release(), ReleaseAnswer{released->owner_count});
-  if (step.hold == 0 && released->hold_count == 0) {
-    RecordSessionless(HistoryEvent::Kind::kReleased, key.name, step.ref.owner, step.ref.hold_id,
-                      turn_);
+  Finish(*request.release(), ReleaseAnswer{released->owner_count});
+  if (request.hold == 0 && released->hold_count == 0) {
+    RecordSessionless(HistoryEvent::Kind::kReleased, key.name, request.ref.owner,
+                      request.ref.hold_id, ctx_);
   }
   if (hold != nullptr) holds_.SetCount(*hold, released->hold_count);
   if (hold != nullptr && released->hold_count == 0) holds_.Drop(*hold);
   if (hold != nullptr && released->hold_count > 0) ReleaseSurplus(*hold);
-  if (released->hold_count == 0) KeyHolders::ForgetInStore(key, step.ref.hold_id);
-  if (released->freed) agenda_.NoteMayBeFree(key);
-  NoteNextTurn(key, *released);
+  if (released->hold_count == 0) ForgetHolder(key, request.ref.hold_id);
+  if (released->freed) ctx_.agenda.NoteMayBeFree(key);
+  NoteReservation(key, *released);
 }
 
-void Releases::OnGone(const Step& step, const HoldGone& gone, const Hold* hold) {
-  // An earlier attempt, whose answer was lost, did it: nothing else ends a hold's last count before
-  // its lease.
-  const bool done_before = hold != nullptr && step.maybe_applied && hold->count == 1 &&
-                           !hold->lost && turn_.now < hold->lease_end;
+void Releases::OnGone(const KeyRequest& request, const HoldGone& gone, Hold* hold) {
+  // An earlier attempt succeeded, and its response was lost. Nothing else ends a hold's last count
+  // before its lease.
+  const bool done_before = hold != nullptr && request.maybe_applied && hold->count == 1 &&
+                           !hold->lost && ctx_.now < hold->lease_end;
   if (done_before) {
-    Finish(*step.release(), ReleaseAnswer{gone.owner_count});
+    Finish(*request.release(), ReleaseAnswer{gone.owner_count});
     return holds_.Drop(*hold);
   }
-  if (hold != nullptr && MayBeForgotten(*hold, turn_)) {
-    Finish(*step.release(), ReleaseAnswer{gone.owner_count + hold->count - 1});
-    return GiveForgotten(*hold);
+  if (hold != nullptr && MayBeForgotten(*hold, ctx_)) {
+    Finish(*request.release(), ReleaseAnswer{gone.owner_count + hold->count - 1});
+    return ReleaseForgotten(*hold);
   }
-  // Of a bare lease nobody can know: an earlier attempt may have ended it, or its own time.
-  if (step.hold == 0 && step.maybe_applied) return FinishUnknown(*step.release());
-  Refuse(*step.release(), StatusOf(gone));
-  if (step.hold == 0) {
-    RecordSessionless(HistoryEvent::Kind::kNotFound, step.ref.name, step.ref.owner,
-                      step.ref.hold_id, turn_);
+  // A sessionless lock may have been ended by an earlier attempt or by its lease.
+  if (request.hold == 0 && request.maybe_applied) return FinishUnknown(*request.release());
+  Refuse(*request.release(), StatusOf(gone));
+  if (request.hold == 0) {
+    RecordSessionless(HistoryEvent::Kind::kNotFound, request.ref.name, request.ref.owner,
+                      request.ref.hold_id, ctx_);
   }
   if (hold != nullptr && !hold->lost) holds_.LoseMissing(*hold, gone);
 }
 
-// Nobody else could have had the key since: what is left is put back by the hold's next renewal.
-void Releases::GiveForgotten(const Hold& hold) {
+// The key has not been granted since the data loss. The hold's next renewal reclaims the counts
+// that remain.
+void Releases::ReleaseForgotten(Hold& hold) {
   if (hold.count == 1) return holds_.Drop(hold);
   holds_.SetCount(hold, hold.count - 1);
   ReleaseSurplus(hold);
 }
 
-void Releases::ReleaseSurplus(const Hold& hold) {
+void Releases::ReleaseSurplus(Hold& hold) {
   const bool counted = hold.session->KnowsClientCounts();
   if (!counted || hold.client_count > 0 || !hold.outermost_released || hold.releasing > 0) return;
-  steps_.GiveBack(*hold.key, hold.ref());
+  ctx_.requests.AddCleanup(*hold.key, hold.ref());
   holds_.Drop(hold);
 }
 
 void Releases::Handle(const ConfirmResume& command) {
-  const Session* const session = sessions_.OfChannel(command.channel);
+  const Session* const session = ctx_.sessions.OfChannel(command.channel);
   if (session == nullptr || session->ending()) return;
   std::vector<LocalId> held;
-  for (const LocalId id : *session->holds) held.push_back(id);
-  for (const LocalId id : held) ReleaseSurplus(*holds_.Find(id));
+  for (const LocalId id : session->holds) held.push_back(id);
+  for (const LocalId id : held) ReleaseSurplus(holds_.Get(id));
 }
 
-void Releases::NoteNextTurn(const Key& key, const Released& released) {
+void Releases::NoteReservation(Key& key, const Released& released) {
   if (!released.handed_to.empty()) {
-    places_.NoteHandedTo(key, released.handed_to, released.kept_for);
+    shared_queue_.NoteReserved(key, released.handed_to, released.kept_for);
   } else if (released.kept_for > absl::ZeroDuration()) {
-    wakeups_.RetryAt(key, turn_.now + released.kept_for);
+    scheduler_.RetryAt(key, ctx_.now + released.kept_for);
   }
 }
 
-bool Releases::WasForgotten(const Key& key, const Step& undo, const Released& released,
-                            const Hold* hold) {
-  const auto* what = std::get_if<UndoStep>(&undo.what);
+bool Releases::WasForgotten(Key& key, const KeyRequest& undo, const Released& released,
+                            Hold* hold) {
+  const auto* what = std::get_if<UndoGrant>(&undo.what);
   if (what == nullptr || !released.unchanged) return false;
-  // Where the count grew meanwhile by a grant whose answer was lost, an undo that was done shows in
-  // `unchanged` only; where the undo's own answer was lost, in the count.
+  // The count alone cannot show a successful undo if a grant with a lost response has raised it, so
+  // `unchanged` is needed. `unchanged` alone cannot if the undo's own response was lost, so the
+  // count is needed.
   const bool forgotten =
       hold != nullptr ? released.hold_count >= hold->count : what->granted && !undo.maybe_applied;
   if (!forgotten) return false;
-  // So much was taken and given since. Its count is there: the store has said so.
+  // Later ops have displaced it from the store's memory, but the store has confirmed its count.
   if (hold != nullptr) {
     holds_.SetCount(*hold, released.hold_count);
     holds_.BeginRelease(*hold);
   }
-  steps_.TakeOneOff(key, undo, hold == nullptr ? 0 : hold->id);
+  ctx_.requests.AddForgottenUndo(key, undo, hold == nullptr ? 0 : hold->id);
   return true;
 }
 
-const Hold* Releases::JoinedBy(const Key& key, const Step& undo) const {
-  if (!std::holds_alternative<UndoStep>(undo.what)) return nullptr;
-  const Session* session = sessions_.Named(undo.ref.session);
-  return session == nullptr ? nullptr : holds_.Of(session->id, key, undo.ref.owner);
+Hold* Releases::JoinedBy(const Key& key, const KeyRequest& undo) const {
+  if (!std::holds_alternative<UndoGrant>(undo.what)) return nullptr;
+  const Session* session = ctx_.sessions.Named(undo.ref.session);
+  return session == nullptr ? nullptr : Holds::Of(session->id, key, undo.ref.owner);
 }
 
-void Releases::OnGivenBack(const Key& key, const Step& step, const StoreReply& reply) {
+void Releases::OnCleanup(Key& key, const KeyRequest& request, const StoreReply& reply) {
   const auto* released = std::get_if<Released>(&reply.result);
-  const Hold* hold = holds_.Find(step.hold);
+  Hold* hold = holds_.Find(request.hold);
   if (hold != nullptr) {
     holds_.EndRelease(*hold);
     ClearRecentOps(*hold);
   }
-  if (released != nullptr && WasForgotten(key, step, *released, hold)) return;
-  if (hold == nullptr && released != nullptr && !released->unchanged) hold = JoinedBy(key, step);
+  if (released != nullptr && WasForgotten(key, request, *released, hold)) return;
+  if (hold == nullptr && released != nullptr && !released->unchanged) hold = JoinedBy(key, request);
   if (hold != nullptr && released != nullptr) {
     ClearRecentOps(*hold);
     holds_.SetCount(*hold, released->hold_count);
     if (released->hold_count == 0) holds_.Drop(*hold);
   } else if (hold != nullptr && std::holds_alternative<HoldGone>(reply.result) &&
-             MayBeForgotten(*hold, turn_)) {
-    GiveForgotten(*hold);
+             MayBeForgotten(*hold, ctx_)) {
+    ReleaseForgotten(*hold);
   } else if (hold != nullptr && !hold->lost) {
     holds_.Lose(*hold, LossReason::kStoreLostIt, /*gone=*/true);
   }
-  if (released != nullptr) NoteNextTurn(key, *released);
+  if (released != nullptr) NoteReservation(key, *released);
   const bool handed_on = released != nullptr && !released->handed_to.empty();
   if (handed_on) return;
-  // An undo says nothing about who else waits; a give-back frees the key either way.
-  const bool whole = std::holds_alternative<GiveBackStep>(step.what);
-  if (whole || (released != nullptr && released->freed)) agenda_.NoteMayBeFree(key);
+  // A cleanup always wakes the waiters. An undo does so only if the store says that it freed the
+  // key.
+  const bool whole = std::holds_alternative<Cleanup>(request.what);
+  if (whole || (released != nullptr && released->freed)) ctx_.agenda.NoteMayBeFree(key);
 }
 
 void Releases::Handle(const engine::Undo& command) {
   if (command.grants.empty()) return;
-  // The same of each.
+  // All grants of a command have the same key.
   const SharedText& log_key = command.grants[0].log_key;
-  if (!log_key.empty() && !log_.Undo(log_key)) return;
+  if (!log_key.empty() && !ctx_.command_log.Undo(log_key)) return;
   for (const Grant& grant : command.grants) Undo(grant);
 }
 
 void Releases::Undo(const Grant& grant) {
   if (grant.op_id.empty()) return;
-  const bool bare = grant.session_id.empty();
-  const Hold* hold = bare ? nullptr : holds_.Named(grant.hold_id);
-  // Lost meanwhile, and given back then.
-  if (!bare && (hold == nullptr || hold->lost || hold->session->ending())) return;
-  const uint64_t epoch = bare ? 1 : hold->session->epoch();
-  steps_.Undo(keys_.Of(grant.name),
-              HoldRef{grant.name, grant.owner, grant.hold_id, grant.session_id, epoch}, grant.op_id,
-              hold, /*granted=*/true);
+  const bool sessionless = grant.session_id.empty();
+  Hold* hold = sessionless ? nullptr : holds_.Named(grant.hold_id);
+  // A hold that was lost meanwhile is cleaned up as such.
+  if (!sessionless && (hold == nullptr || hold->lost || hold->session->ending())) return;
+  const uint64_t epoch = sessionless ? 1 : hold->session->epoch();
+  ctx_.requests.AddUndo(ctx_.keys.FindOrAdd(grant.name),
+                        HoldRef{grant.name, grant.owner, grant.hold_id, grant.session_id, epoch},
+                        grant.op_id, hold, /*granted=*/true);
   if (hold != nullptr) holds_.BeginRelease(*hold);
 }
 

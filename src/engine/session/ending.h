@@ -53,7 +53,7 @@ EndCause CauseOf(StreamEnd how);
 // The table above.
 EndOutcome OutcomeOf(const Session& session, EndCause cause);
 
-// What the stream is told. OK if the cause is the end of that stream.
+// The status that ends the stream. OK if the cause is the end of that stream.
 absl::Status EndStatus(EndCause cause);
 
 // Whether the client relies on its leases instead of the ttl once its stream has broken. A direct

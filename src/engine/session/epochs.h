@@ -10,7 +10,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-
 #include "absl/container/inlined_vector.h"
 #include "src/base/epoch.h"
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
+
 #include "src/engine/session/health_reports.h"
 
 #include <algorithm>
 #include <utility>
-
 #include "src/base/features.h"
 #include "src/engine/api/validate.h"
 
@@ -30,9 +30,9 @@ bool IsUnreachable(const StoreFailure* failure) {
 
 // Null: the key is gone.
 bool IsStuck(const Key* key, BootTime now) {
-  if (key == nullptr || key->steps()->list.empty()) return false;
-  const Step& first = key->steps()->list.front();
-  return IsUnreachable(key->steps()->trouble.get()) ||
+  if (key == nullptr || key->requests().list.empty()) return false;
+  const KeyRequest& first = key->requests().list.front();
+  return IsUnreachable(key->requests().last_failure.get()) ||
          (first.in_flight() && now - first.sent >= kSilentStoreTime);
 }
 
@@ -44,32 +44,34 @@ bool ShowsTrouble(const StoreReply& reply) {
 }  // namespace
 
 void HealthReports::Handle(Probe command) {
-  if (turn_.draining) return outbox_.Send(command.channel, EndStream{Turn::Draining()});
+  if (ctx_.draining) return ctx_.outbox.Send(command.channel, EndStream{Environment::Draining()});
   // To a client that has no daemon, PENDING is reason enough to try this one.
-  const bool has_store = turn_.store_up && !IsStoreSilentFor(kSilentStoreTime);
-  if (has_store) outbox_.Send(command.channel, Health{HealthStatus::kPending});
+  const bool has_store = ctx_.store_up && !IsStoreSilentFor(kSilentStoreTime);
+  if (has_store) ctx_.outbox.Send(command.channel, Health{HealthStatus::kPending});
   Inspect read{.head = {}, .name = std::move(command.name)};
   const bool names_key = Validate(read).ok();
   // A resume would lose a lock that this daemon's policy does not allow.
-  const bool allowed = !names_key || turn_.Allows(command.principal, Action::kAcquire, read.name);
+  const bool allowed = !names_key || ctx_.Allows(command.principal, Action::kAcquire, read.name);
   if (!has_store || !allowed || !CanTakeSessions()) {
-    return outbox_.Send(command.channel, Health{HealthStatus::kImpaired});
+    return ctx_.outbox.Send(command.channel, Health{HealthStatus::kImpaired});
   }
-  if (!names_key) read.name = {turn_.options.default_namespace, "probe"};
-  outbox_.Ask(InspectOp{std::move(read.name)}, ForProbe{command.channel, command.from_other_store});
+  if (!names_key) read.name = {ctx_.options.default_namespace, "probe"};
+  ctx_.outbox.Request(InspectOp{std::move(read.name)},
+                      ForProbe{command.channel, command.from_other_store});
 }
 
 void HealthReports::OnProbed(const ForProbe& probe, const StoreReply& reply) {
-  if (sessions_.OfChannel(probe.channel) != nullptr) return;  // its client did not wait
+  if (ctx_.sessions.OfChannel(probe.channel) != nullptr) return;  // its client did not wait
   // Equal stores can have different ids, so only the missing lock shows that this is another.
   const auto* const report = std::get_if<KeyReport>(&reply.result);
   const bool lacks_lock = probe.from_other_store && (report == nullptr || report->holders.empty());
-  const bool serves = !ShowsTrouble(reply) && !lacks_lock && CanTakeSessions() && !turn_.draining;
-  outbox_.Send(probe.channel, Health{serves ? HealthStatus::kServing : HealthStatus::kImpaired});
+  const bool serves = !ShowsTrouble(reply) && !lacks_lock && CanTakeSessions() && !ctx_.draining;
+  ctx_.outbox.Send(probe.channel,
+                   Health{serves ? HealthStatus::kServing : HealthStatus::kImpaired});
 }
 
 bool HealthReports::CanTakeSessions() const {
-  return turn_.store_up && turn_.now >= recovering_until_ && turn_.now >= turn_.overloaded_until;
+  return ctx_.store_up && ctx_.now >= recovering_until_ && ctx_.now >= ctx_.overloaded_until;
 }
 
 void HealthReports::Subscribe(uint64_t channel) {
@@ -80,7 +82,7 @@ void HealthReports::Subscribe(uint64_t channel) {
 void HealthReports::Unsubscribe(uint64_t channel) {
   const auto it = subscribers_.find(channel);
   if (it == subscribers_.end()) return;
-  timers_.Disarm({TimerKind::kHealth, channel}, it->second.timer_at);
+  ctx_.timers.Disarm({TimerKind::kHealth, channel}, it->second.timer_at);
   subscribers_.erase(it);
 }
 
@@ -88,38 +90,39 @@ void HealthReports::Report(uint64_t channel) {
   const auto it = subscribers_.find(channel);
   if (it == subscribers_.end()) return;
   Subscriber& subscriber = it->second;
-  const Session* const session = sessions_.OfChannel(channel);
+  Session* const session = ctx_.sessions.OfChannel(channel);
   if (session == nullptr || session->ending()) return Unsubscribe(channel);
   const Timer timer{TimerKind::kHealth, channel};
 
   if (session->as<session_state::Resuming>() != nullptr) {
-    if (turn_.now >= subscriber.next_progress) {
+    if (ctx_.now >= subscriber.next_progress) {
       const bool stalls = IsStoreSilentFor(kSilentStoreInResume);
-      outbox_.Send(channel, Health{stalls ? HealthStatus::kImpaired : HealthStatus::kPending});
-      subscriber.next_progress = turn_.now + kResumeProgressInterval;
+      ctx_.outbox.Send(channel, Health{stalls ? HealthStatus::kImpaired : HealthStatus::kPending});
+      subscriber.next_progress = ctx_.now + kResumeProgressInterval;
     }
-    return timers_.Arm(timer, subscriber.next_progress, &subscriber.timer_at);
+    return ctx_.timers.Arm(timer, subscriber.next_progress, &subscriber.timer_at);
   }
-  const BootTime late_at = session->lease_ends->FirstLateRenewal();
-  const bool is_slow = IsStoreSilentFor(kSilentStoreTime) || late_at < turn_.now ||
-                       turn_.now < subscriber.unreachable_until ||
-                       IsStuck(keys_.Find(subscriber.failed_key), turn_.now) ||
+  const BootTime late_at = session->lease_ends.FirstLateRenewal();
+  const bool is_slow = IsStoreSilentFor(kSilentStoreTime) || late_at < ctx_.now ||
+                       ctx_.now < subscriber.unreachable_until ||
+                       IsStuck(ctx_.keys.Find(subscriber.failed_key), ctx_.now) ||
                        HasStuckWaiter(*session);
   const HealthStatus status =
-      !turn_.store_up || is_slow ? HealthStatus::kImpaired : HealthStatus::kServing;
-  if (std::exchange(subscriber.reported, status) != status) outbox_.Send(channel, Health{status});
-  if (status == HealthStatus::kImpaired) session->told_impaired.mine() = true;
-  if (!turn_.store_up) return;
+      !ctx_.store_up || is_slow ? HealthStatus::kImpaired : HealthStatus::kServing;
+  if (std::exchange(subscriber.reported, status) != status)
+    ctx_.outbox.Send(channel, Health{status});
+  if (status == HealthStatus::kImpaired) session->reported_impaired = true;
+  if (!ctx_.store_up) return;
   // With a short lease, the next ping would come too late for a move.
-  const BootTime next = is_slow ? turn_.now + kRecheckInterval : late_at + absl::Milliseconds(1);
-  if (!next.is_infinite()) timers_.Arm(timer, next, &subscriber.timer_at);
+  const BootTime next = is_slow ? ctx_.now + kRecheckInterval : late_at + absl::Milliseconds(1);
+  if (!next.is_infinite()) ctx_.timers.Arm(timer, next, &subscriber.timer_at);
 }
 
 bool HealthReports::HasStuckWaiter(const Session& session) const {
   size_t looked = 0;
-  for (const LocalId id : *session.waiters) {
+  for (const LocalId id : session.waiters) {
     if (++looked > kMaxWaitersChecked) break;
-    if (IsStuck(queue_.Find(id)->key, turn_.now)) return true;
+    if (IsStuck(queue_.Get(id).key, ctx_.now)) return true;
   }
   return false;
 }
@@ -128,7 +131,7 @@ void HealthReports::OnTimer(uint64_t channel) {
   if (channel == 0) {
     silence_timer_at_ = BootTime::Infinite();
     if (IsStoreSilentFor(kSilentStoreTime))
-      return chores_.Begin({.kind = Chore::Kind::kReportHealth});
+      return ctx_.tasks.Begin({.kind = DeferredTask::Kind::kReportHealth});
     return WatchForSilence();
   }
   const auto it = subscribers_.find(channel);
@@ -137,56 +140,57 @@ void HealthReports::OnTimer(uint64_t channel) {
 }
 
 void HealthReports::OnStoreChange(bool up) {
-  if (up == turn_.store_up) return;
+  if (up == ctx_.store_up) return;
   // A daemon that has just started offers itself at once.
-  if (std::exchange(has_lost_store_, !up)) recovering_until_ = turn_.now + kRecoveryTime;
+  if (std::exchange(has_lost_store_, !up)) recovering_until_ = ctx_.now + kRecoveryTime;
   awaiting_store_since_ = BootTime::Infinite();
-  chores_.Begin({.kind = Chore::Kind::kReportHealth});
+  ctx_.tasks.Begin({.kind = DeferredTask::Kind::kReportHealth});
 }
 
 void HealthReports::OnLeaseReply(const StoreReply& reply) {
   // A store that refuses writes still responds to a probe's read.
-  if (ShowsTrouble(reply)) recovering_until_ = turn_.now + kRecoveryTime;
+  if (ShowsTrouble(reply)) recovering_until_ = ctx_.now + kRecoveryTime;
 }
 
-void HealthReports::OnStepReply(const Key& key, const StoreReply& reply) {
+void HealthReports::OnKeyReply(const Key& key, const StoreReply& reply) {
   if (!IsUnreachable(std::get_if<StoreFailure>(&reply.result))) return;
   // If that part of the store is down for all daemons, a probe of another key must not draw
   // clients.
-  recovering_until_ = turn_.now + kRecoveryTime;
-  const StepList& steps = key.steps()->list;
-  const auto step = std::ranges::find(steps, reply.id, &Step::request);
-  const Session* const session = step == steps.end() ? nullptr : sessions_.Named(step->ref.session);
+  recovering_until_ = ctx_.now + kRecoveryTime;
+  const RequestList& requests = key.requests().list;
+  const auto request = std::ranges::find(requests, reply.id, &KeyRequest::id);
+  const Session* const session =
+      request == requests.end() ? nullptr : ctx_.sessions.Named(request->ref.session);
   const auto it = session == nullptr ? subscribers_.end() : subscribers_.find(session->channel());
   if (it == subscribers_.end()) return;
   it->second.failed_key = key.id;
-  it->second.unreachable_until = turn_.now + kUnreachableKeyTime;
+  it->second.unreachable_until = ctx_.now + kUnreachableKeyTime;
   Report(it->first);
 }
 
 void HealthReports::NoteStoreRequests() {
   if (awaiting_store_since_.is_infinite() &&
-      (outbox_.awaits_store() || watchdog_.under_way() > 0)) {
-    awaiting_store_since_ = turn_.now;
+      (ctx_.outbox.awaits_store() || watchdog_.in_flight() > 0)) {
+    awaiting_store_since_ = ctx_.now;
     WatchForSilence();
   }
 }
 
 void HealthReports::WatchForSilence() {
   if (subscribers_.empty() || awaiting_store_since_.is_infinite()) return;
-  timers_.Arm({TimerKind::kHealth, 0}, awaiting_store_since_ + kSilentStoreTime,
-              &silence_timer_at_);
+  ctx_.timers.Arm({TimerKind::kHealth, 0}, awaiting_store_since_ + kSilentStoreTime,
+                  &silence_timer_at_);
 }
 
 bool HealthReports::IsStoreSilentFor(absl::Duration time) const {
-  return !awaiting_store_since_.is_infinite() && turn_.now - awaiting_store_since_ >= time;
+  return !awaiting_store_since_.is_infinite() && ctx_.now - awaiting_store_since_ >= time;
 }
 
-bool HealthReports::ReportMore(Chore& chore) {
-  const auto it = subscribers_.lower_bound(chore.next);
+bool HealthReports::ContinueReport(DeferredTask& task) {
+  const auto it = subscribers_.lower_bound(task.next);
   if (it == subscribers_.end()) return false;
   const uint64_t channel = it->first;
-  chore.next = channel + 1;
+  task.next = channel + 1;
   Report(channel);
   return true;
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Tells clients whether this daemon can serve them, so that they go where they can be served
+// Reports to clients whether this daemon can serve them, so that they go where they can be served
 // (Probe and Health in session.proto). It is only advice: no hold or session depends on it.
 //
 // A session's daemon is impaired if its store is down or has stopped responding, as a whole or for
@@ -11,31 +11,16 @@
 
 #include "absl/container/btree_map.h"
 #include "src/base/store_types.h"
-#include "src/engine/api/commands.h"
-#include "src/engine/core/keys.h"
-#include "src/engine/core/outbox.h"
+#include "src/engine/core/context.h"
 #include "src/engine/holding/watchdog.h"
-#include "src/engine/session/sessions.h"
-#include "src/engine/support/chores.h"
-#include "src/engine/support/timers.h"
-#include "src/engine/support/turn.h"
-#include "src/engine/waiting/queue.h"
+#include "src/engine/waiting/wait_queue.h"
 
 namespace holdfast::engine {
 
 class HealthReports {
  public:
-  HealthReports(const Turn* turn, Outbox* outbox, Timers* timers, Chores* chores,
-                const Sessions* sessions, const Watchdog* watchdog, const Keys* keys,
-                const Queue* queue)
-      : turn_(*turn),
-        outbox_(*outbox),
-        timers_(*timers),
-        chores_(*chores),
-        sessions_(*sessions),
-        watchdog_(*watchdog),
-        keys_(*keys),
-        queue_(*queue) {}
+  HealthReports(Context* ctx, Watchdog* watchdog, WaitQueue* queue)
+      : ctx_(*ctx), watchdog_(*watchdog), queue_(*queue) {}
 
   void Handle(Probe command);
   void OnProbed(const ForProbe& probe, const StoreReply& reply);
@@ -48,18 +33,18 @@ class HealthReports {
   // Channel 0 is the timer for the store's silence.
   void OnTimer(uint64_t channel);
 
-  // Before the turn notes that the store is up or down.
+  // Before Environment::store_up changes.
   void OnStoreChange(bool up);
   // For every response of the store.
   void OnStoreReply() { awaiting_store_since_ = BootTime::Infinite(); }
   // For the response to a renewal or a takeover.
   void OnLeaseReply(const StoreReply& reply);
-  // For the response to one of the key's steps, before anything else handles it.
-  void OnStepReply(const Key& key, const StoreReply& reply);
+  // For the response to a KeyRequest, before anything else handles it.
+  void OnKeyReply(const Key& key, const StoreReply& reply);
   // After each input.
   void NoteStoreRequests();
-  // A step of kReportHealth. False: it is done.
-  bool ReportMore(Chore& chore);
+  // One step of the task kReportHealth. False: it is done.
+  bool ContinueReport(DeferredTask& task);
 
  private:
   struct Subscriber {
@@ -77,14 +62,9 @@ class HealthReports {
   bool CanTakeSessions() const;
   void WatchForSilence();
 
-  const Turn& turn_;
-  Outbox& outbox_;
-  Timers& timers_;
-  Chores& chores_;
-  const Sessions& sessions_;
-  const Watchdog& watchdog_;
-  const Keys& keys_;
-  const Queue& queue_;
+  Context& ctx_;
+  Watchdog& watchdog_;
+  WaitQueue& queue_;
   absl::btree_map<uint64_t, Subscriber> subscribers_;  // by channel
   BootTime awaiting_store_since_ = BootTime::Infinite();
   BootTime silence_timer_at_ = BootTime::Infinite();

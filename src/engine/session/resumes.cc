@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
+
 #include "src/engine/session/resumes.h"
 
 #include <algorithm>
-
 #include <utility>
-
+#include "src/base/check.h"
 #include "src/base/limits.h"
 #include "src/base/status.h"
-#include "src/engine/api/loss.h"
-#include "src/engine/api/store_trouble.h"
+#include "src/engine/api/errors.h"
 #include "src/engine/holding/reclaim.h"
 
 namespace holdfast::engine {
@@ -29,8 +28,9 @@ Grant GrantOf(const Hold& hold, BootTime received) {
               .max_hold_remaining = std::nullopt,
               .session_id = hold.session->session_id,
               .lease_class = hold.lease_class};
-  if (!hold.terms->max_hold_end.is_infinite()) {
-    grant.max_hold_remaining = std::max(hold.terms->max_hold_end - received, absl::ZeroDuration());
+  if (!hold.details->max_hold_end.is_infinite()) {
+    grant.max_hold_remaining =
+        std::max(hold.details->max_hold_end - received, absl::ZeroDuration());
   }
   return grant;
 }
@@ -38,19 +38,19 @@ Grant GrantOf(const Hold& hold, BootTime received) {
 // Bounds what a client says of a hold's age, so that the time of its grant stays in range.
 constexpr absl::Duration kMaxReportedAge = absl::Hours(24 * 3650);
 
-absl::Duration LeaseOf(const KnownHold& known, const Session& session, const Turn& turn) {
+absl::Duration LeaseOf(const KnownHold& known, const Session& session, const Environment& env) {
   return std::min(std::max(known.lease.value_or(session.default_lease()), limits::kMinLease),
-                  turn.options.max_lease);
+                  env.options.max_lease);
 }
 
 AcquireOp TakeOverOp(const Session& session, const KnownHold& known, bool reclaims,
-                     const Turn& turn) {
+                     const Environment& env) {
   AcquireOp op;
   op.hold = session.Ref(known.name, known.owner, known.hold_id);
   op.operation = operation::TakeOver{};
   op.mode = known.mode;
   op.limit = known.limit;
-  op.lease = LeaseOf(known, session, turn);
+  op.lease = LeaseOf(known, session, env);
   if (!reclaims) return op;
   const ValidGrant& grant = *known.valid;
   op.operation = operation::Reclaim{grant.token, std::max(known.count, 1U)};
@@ -58,23 +58,24 @@ AcquireOp TakeOverOp(const Session& session, const KnownHold& known, bool reclai
     op.max_hold = std::clamp(grant.max_hold_remaining, absl::Milliseconds(1), limits::kMaxMaxHold);
   }
   op.min_hold = std::clamp(grant.min_hold_remaining, absl::ZeroDuration(), limits::kMaxMinHold);
-  op.release_delay = turn.options.ReleaseDelayOf(known.name);
+  op.release_delay = env.options.ReleaseDelayOf(known.name);
   op.note = grant.note;
   op.held_for = std::clamp(grant.held_for, absl::ZeroDuration(), kMaxReportedAge);
   return op;
 }
 
 // Whether a release or an undo is pending that may end the hold. A takeover must not overtake it.
-bool IsBeingGivenBack(const Key* key, const Session& session, const KnownHold& known) {
-  return key != nullptr && std::ranges::any_of(key->steps()->list, [&](const Step& step) {
-           return GivesBack(step) && step.ref.owner == known.owner &&
-                  step.ref.session == session.session_id;
+bool HasPendingRelease(const Key* key, const Session& session, const KnownHold& known) {
+  return key != nullptr &&
+         std::ranges::any_of(key->requests().list, [&](const KeyRequest& request) {
+           return IsRelease(request) && request.ref.owner == known.owner &&
+                  request.ref.session == session.session_id;
          });
 }
 
 LossReason RememberedLoss(const Session& session, const SharedText& hold_id) {
-  const auto found = session.losses->find(hold_id);
-  return found != session.losses->end() ? found->second : LossReason::kLeaseExpired;
+  const auto found = session.losses.find(hold_id);
+  return found != session.losses.end() ? found->second : LossReason::kLeaseExpired;
 }
 
 }  // namespace
@@ -83,15 +84,16 @@ void Resumes::Handle(OpenSession command) {
   std::vector<KnownHold> known = std::move(command.known);
   const BootTime received = command.head.received;
   const bool from_other_store = command.from_other_store;
-  const Session* session = sessions_.LatestNamed(command.session_id);
+  Session* session = ctx_.sessions.LatestNamed(command.session_id);
   const uint64_t channel = command.head.reply_to.channel;
   const uint64_t presented = command.earlier_epoch;
   if (session != nullptr && session->epochs.IsStale(presented))
-    return outbox_.Send(channel, EndStream{EndStatus(EndCause::kSuperseded)});
+    return ctx_.outbox.Send(channel, EndStream{EndStatus(EndCause::kSuperseded)});
   const bool returns = session != nullptr && session->epochs.IsOwn(presented);
-  if (returns && session->ending() && !session->holds->empty() && session->confirmed()) {
-    return outbox_.Send(channel, EndStream{Fail(Reason::kSessionExpired, "resume.session_id",
-                                                "the session has just ended, with all its holds")});
+  if (returns && session->ending() && !session->holds.empty() && session->confirmed()) {
+    return ctx_.outbox.Send(channel,
+                            EndStream{Fail(Reason::kSessionExpired, "resume.session_id",
+                                           "the session has just ended, with all its holds")});
   }
   if (returns && !session->ending()) {
     // Of two attempts with one secret, the first may be the live one. Then its client tries again.
@@ -100,55 +102,55 @@ void Resumes::Handle(OpenSession command) {
             ? EndStatus(EndCause::kSuperseded)
             : absl::UnavailableError(
                   "another attempt to resume this session has arrived; resume again");
-    if (session->channel() != 0) outbox_.Send(session->channel(), EndStream{why});
-    sessions_.Attach(*session, command);
+    if (session->channel() != 0) ctx_.outbox.Send(session->channel(), EndStream{why});
+    ctx_.sessions.Attach(*session, command);
   } else {
     if (session != nullptr) Leave(*session);
-    session = &sessions_.Open(std::move(command));
+    session = &ctx_.sessions.Open(std::move(command));
   }
-  AskForAll(*session, std::move(known), received, from_other_store);
+  CheckAll(*session, std::move(known), received, from_other_store);
 }
 
 void Resumes::Handle(const ConfirmResume& command) {
-  const Session* const session = sessions_.OfChannel(command.channel);
+  Session* const session = ctx_.sessions.OfChannel(command.channel);
   if (session == nullptr || session->ending() || session->confirmed()) return;
-  sessions_.Confirm(*session);
-  for (const LocalId id : *session->holds) watchdog_.RenewNow(*holds_.Find(id));
+  ctx_.sessions.Confirm(*session);
+  for (const LocalId id : session->holds) watchdog_.RenewNow(holds_.Get(id));
 }
 
-ResumeProgress& Resumes::ProgressOf(const Session& session) {
-  return session.as<session_state::Resuming>()->progress.mine();
+ResumeProgress& Resumes::ProgressOf(Session& session) {
+  return NotNull(std::get_if<session_state::Resuming>(&session.state)).progress;
 }
 
-void Resumes::AskForAll(const Session& session, std::vector<KnownHold> known, BootTime received,
-                        bool from_other_store) {
+void Resumes::CheckAll(Session& session, std::vector<KnownHold> known, BootTime received,
+                       bool from_other_store) {
   ProgressOf(session) = {.received = received,
                          .unanswered = known.size(),
-                         .answer = session.Describe(),
+                         .opened = session.Describe(),
                          .from_other_store = from_other_store,
                          .failure = {}};
-  for (const LocalId id : *session.holds) holds_.Find(id)->client_count = 0;
-  for (KnownHold& one : known) Ask(session, std::move(one));
-  for (const LocalId id : *session.holds) {
-    const Hold& hold = *holds_.Find(id);
+  for (const LocalId id : session.holds) holds_.Get(id).client_count = 0;
+  for (KnownHold& one : known) CheckHold(session, std::move(one));
+  for (const LocalId id : session.holds) {
+    Hold& hold = holds_.Get(id);
     // A renewal in flight has the previous epoch, so its failure means nothing.
-    if (hold.renewal->under_way) watchdog_.RenewNow(hold);
+    if (hold.renewal.in_flight) watchdog_.RenewNow(hold);
     // The client could not feed a hold whose grant it has not received.
-    if (*hold.told_to < session.channel()) holds_.Feed(hold);
+    if (hold.notified_channel < session.channel()) holds_.Feed(hold);
   }
-  TellWhenKnown(session);
+  RespondIfComplete(session);
 }
 
-void Resumes::Ask(const Session& session, KnownHold known) {
-  const Hold* const hold = holds_.Named(known.hold_id);
+void Resumes::CheckHold(Session& session, KnownHold known) {
+  Hold* const hold = holds_.Named(known.hold_id);
   const LossReason remembered = RememberedLoss(session, known.hold_id);
-  const bool allowed = turn_.Allows(session.principal, Action::kAcquire, known.name);
+  const bool allowed = ctx_.Allows(session.principal, Action::kAcquire, known.name);
   if (hold != nullptr) {
     const bool is_its = hold->session == &session && hold->owner == known.owner &&
                         hold->key->name == known.name && !hold->partial;
     if (!is_its) return NoteLost(session, known, remembered);
-    const bool was_here = *hold->told_to != 0;
-    outbox_.NoteTold(*hold, session.channel());
+    const bool was_here = hold->notified_channel != 0;
+    Outbox::NoteNotified(*hold, session.channel());
     hold->client_count = known.count > 0 ? known.count : limits::kMaxHoldCount;
     if (!allowed && !hold->lost && !hold->being_released()) {
       holds_.Lose(*hold, LossReason::kForced, /*gone=*/false);
@@ -159,7 +161,7 @@ void Resumes::Ask(const Session& session, KnownHold known) {
     // This daemon has served the hold all along, so a slow or absent store need not cost the
     // session.
     const bool uninterrupted = session.epochs.raised() && was_here;
-    if (uninterrupted && known.valid.has_value() && turn_.now < ValidUntil(*hold)) {
+    if (uninterrupted && known.valid.has_value() && ctx_.now < ValidUntil(*hold)) {
       return NoteKept(session, *hold);
     }
   } else if (IsRevocation(remembered) || session.closing) {
@@ -167,84 +169,85 @@ void Resumes::Ask(const Session& session, KnownHold known) {
   } else if (!allowed) {
     return NoteLost(session, known, LossReason::kForced);  // it is not taken over, so it runs out
   }
-  Question question{session.id, session.channel(), std::move(known)};
-  if (hold == nullptr) return SendTakeOver(session, std::move(question));
-  outbox_.Ask(Renewing(*hold, turn_), ForResume{++last_question_});
-  questions_.try_emplace(last_question_, std::move(question));
+  HoldCheck check{session.id, session.channel(), std::move(known)};
+  if (hold == nullptr) return SendTakeOver(session, std::move(check));
+  ctx_.outbox.Request(RenewOpFor(*hold, ctx_), ForResume{++last_check_});
+  checks_.try_emplace(last_check_, std::move(check));
 }
 
 absl::Status Resumes::CheckTakeOver(const Session& session, const KnownHold& known) const {
-  if (!turn_.store_up) return turn_.StoreUnreachable();
-  if (IsBeingGivenBack(keys_.Find(known.name), session, known)) {
+  if (!ctx_.store_up) return ctx_.StoreUnreachable();
+  if (HasPendingRelease(ctx_.keys.Find(known.name), session, known)) {
     return absl::UnavailableError("a release of this session is in progress; resume again");
   }
   return absl::OkStatus();
 }
 
-void Resumes::SendTakeOver(const Session& session, Question&& question) {
-  absl::Status status = CheckTakeOver(session, question.known);
-  if (status.ok()) status = bounds_.BeginTakeOver(session);
+void Resumes::SendTakeOver(Session& session, HoldCheck&& check) {
+  absl::Status status = CheckTakeOver(session, check.known);
+  if (status.ok()) status = admission_.BeginTakeOver(session);
   if (!status.ok()) return NoteFailure(session, status);
-  outbox_.Ask(TakeOverOp(session, question.known, question.reclaims, turn_),
-              ForTakeOver{++last_question_});
-  question.takes_over = true;
-  questions_.try_emplace(last_question_, std::move(question));
+  ctx_.outbox.Request(TakeOverOp(session, check.known, check.reclaims, ctx_),
+                      ForTakeOver{++last_check_});
+  check.takes_over = true;
+  checks_.try_emplace(last_check_, std::move(check));
 }
 
 std::vector<LocalId> Resumes::TakeoversInFlight() const {
   std::vector<LocalId> sessions;
-  for (const auto& [number, question] : questions_) {
-    if (question.takes_over) sessions.push_back(question.session);
+  for (const auto& [number, check] : checks_) {
+    if (check.takes_over) sessions.push_back(check.session);
   }
   return sessions;
 }
 
-void Resumes::OnMissing(const Session& session, Question&& asked) {
-  const std::optional<ValidGrant>& valid = asked.known.valid;
+void Resumes::OnMissing(Session& session, HoldCheck&& check) {
+  const std::optional<ValidGrant>& valid = check.known.valid;
   if (valid.has_value() && ProgressOf(session).from_other_store) {
-    return NoteLost(session, asked.known, LossReason::kOtherStore);
+    return NoteLost(session, check.known, LossReason::kOtherStore);
   }
-  if (valid.has_value() && valid->token > 0 && !std::exchange(asked.reclaims, true)) {
-    return SendTakeOver(session, std::move(asked));
+  if (valid.has_value() && valid->token > 0 && !std::exchange(check.reclaims, true)) {
+    return SendTakeOver(session, std::move(check));
   }
-  if (valid.has_value() && !session.losses->contains(asked.known.hold_id)) {
-    reports_.ReportMissing(session, asked.known);
+  if (valid.has_value() && !session.losses.contains(check.known.hold_id)) {
+    reports_.ReportMissing(session, check.known);
   }
-  NoteLost(session, asked.known, RememberedLoss(session, asked.known.hold_id));
+  NoteLost(session, check.known, RememberedLoss(session, check.known.hold_id));
 }
 
-void Resumes::AskIfRevoked(const Hold& hold, Question&& question) {
-  AcquireOp look;
-  look.hold = hold.ref();
-  look.lease = hold.lease();
-  look.operation = operation::TakeOver{};
-  outbox_.Ask(std::move(look), ForResume{++last_question_});
-  questions_.try_emplace(last_question_, std::move(question));
+void Resumes::CheckIfRevoked(const Hold& hold, HoldCheck&& check) {
+  AcquireOp read;
+  read.hold = hold.ref();
+  read.lease = hold.lease();
+  read.operation = operation::TakeOver{};
+  ctx_.outbox.Request(std::move(read), ForResume{++last_check_});
+  checks_.try_emplace(last_check_, std::move(check));
 }
 
-const Session* Resumes::TakeAnswered(uint64_t question, Question* asked) {
-  const auto found = questions_.find(question);
-  *asked = std::move(found->second);
-  questions_.erase(found);
-  const Session* const session = sessions_.Find(asked->session);
+Session* Resumes::TakeCompleted(uint64_t number, HoldCheck* check) {
+  const auto found = checks_.find(number);
+  CheckInvariant(found != checks_.end());
+  *check = std::move(found->second);
+  checks_.erase(found);
+  Session* const session = ctx_.sessions.Find(check->session);
   const auto* const resuming =
       session == nullptr ? nullptr : session->as<session_state::Resuming>();
-  return resuming != nullptr && resuming->channel == asked->channel ? session : nullptr;
+  return resuming != nullptr && resuming->channel == check->channel ? session : nullptr;
 }
 
-void Resumes::OnRenewed(const ForResume& question, BootTime sent, const StoreReply& reply) {
-  Question asked;
-  const Session* const session = TakeAnswered(question.question, &asked);
-  const Hold* const hold = holds_.Named(asked.known.hold_id);
+void Resumes::OnRenewed(const ForResume& asked, BootTime sent, const StoreReply& reply) {
+  HoldCheck check;
+  Session* const session = TakeCompleted(asked.check, &check);
+  Hold* const hold = holds_.Named(check.known.hold_id);
   if (const auto* renewed = std::get_if<Renewed>(&reply.result)) {
     const bool is_held = hold != nullptr && !hold->lost && watchdog_.Extend(*hold, sent, *renewed);
     if (session == nullptr) return;
     // A revocation moves the max hold to the end of the lease, which may be a small step.
     const bool ends = renewed->lease_remaining >= renewed->max_hold_remaining;
-    if (is_held && (ends || hold->at_max_hold())) return AskIfRevoked(*hold, std::move(asked));
+    if (is_held && (ends || hold->at_max_hold())) return CheckIfRevoked(*hold, std::move(check));
     if (is_held) return Keep(*session, *hold);
-    NoteLost(*session, asked.known, RememberedLoss(*session, asked.known.hold_id));
-    return TellWhenKnown(*session);
+    NoteLost(*session, check.known, RememberedLoss(*session, check.known.hold_id));
+    return RespondIfComplete(*session);
   }
   if (session == nullptr) return;
   if (const auto* stored = std::get_if<Granted>(&reply.result)) {
@@ -252,64 +255,64 @@ void Resumes::OnRenewed(const ForResume& question, BootTime sent, const StoreRep
       if (!stored->revoked.has_value()) return Keep(*session, *hold);
       holds_.Lose(*hold, *stored->revoked, /*gone=*/false);
     }
-    NoteLost(*session, asked.known, RememberedLoss(*session, asked.known.hold_id));
-    return TellWhenKnown(*session);
+    NoteLost(*session, check.known, RememberedLoss(*session, check.known.hold_id));
+    return RespondIfComplete(*session);
   }
   if (!std::holds_alternative<HoldGone>(reply.result)) {
     const auto* failure = std::get_if<StoreFailure>(&reply.result);
-    NoteFailure(*session, failure == nullptr ? turn_.StoreUnreachable() : StatusOf(*failure));
-    return TellWhenKnown(*session);
+    NoteFailure(*session, failure == nullptr ? ctx_.StoreUnreachable() : StatusOf(*failure));
+    return RespondIfComplete(*session);
   }
-  // The store has lost data: the hold is about to be put back.
-  if (hold != nullptr && MayBeForgotten(*hold, turn_)) {
-    NoteFailure(*session, turn_.InGrace());
-    return TellWhenKnown(*session);
+  // The store has lost data, and the hold is about to be reclaimed.
+  if (hold != nullptr && MayBeForgotten(*hold, ctx_)) {
+    NoteFailure(*session, ctx_.InGrace());
+    return RespondIfComplete(*session);
   }
   if (hold != nullptr) holds_.LoseMissing(*hold, std::get<HoldGone>(reply.result));
-  NoteLost(*session, asked.known, RememberedLoss(*session, asked.known.hold_id));
-  TellWhenKnown(*session);
+  NoteLost(*session, check.known, RememberedLoss(*session, check.known.hold_id));
+  RespondIfComplete(*session);
 }
 
-void Resumes::OnTakenOver(const ForTakeOver& question, BootTime sent, const StoreReply& reply) {
-  Question asked;
-  const Session* const session = TakeAnswered(question.question, &asked);
-  bounds_.EndTakeOver(asked.session);
+void Resumes::OnTakenOver(const ForTakeOver& asked, BootTime sent, const StoreReply& reply) {
+  HoldCheck check;
+  Session* const session = TakeCompleted(asked.check, &check);
+  admission_.EndTakeOver(check.session);
   const auto* const grace = std::get_if<InGrace>(&reply.result);
-  if (grace != nullptr) turn_.NoteGrace(grace->remaining);
+  if (grace != nullptr) ctx_.NoteGrace(grace->remaining);
   // The hold gets no record: the next resume takes it over again, or it expires.
   if (session == nullptr) return;
   if (grace != nullptr) {
-    NoteFailure(*session, turn_.InGrace());
+    NoteFailure(*session, ctx_.InGrace());
   } else if (const auto* failure = std::get_if<StoreFailure>(&reply.result)) {
     NoteFailure(*session, StatusOf(*failure));
   } else if (const auto* granted = std::get_if<Granted>(&reply.result)) {
     // The lease counts from the request. After a stall of the store it would seem to end before
     // its first renewal, although the store still has the hold.
-    const bool is_stale = granted->lease_remaining < 2 * (turn_.now - sent);
-    if (is_stale && turn_.now - sent > kStalledTakeOver) {
-      SendTakeOver(*session, std::move(asked));
+    const bool is_stale = granted->lease_remaining < 2 * (ctx_.now - sent);
+    if (is_stale && ctx_.now - sent > kStalledTakeOver) {
+      SendTakeOver(*session, std::move(check));
     } else {
-      RecordTakeOver(*session, asked.known, *granted, sent);
-      Ask(*session, std::move(asked.known));
+      RecordTakeOver(*session, check.known, *granted, sent);
+      CheckHold(*session, std::move(check.known));
     }
   } else {
-    OnMissing(*session, std::move(asked));
+    OnMissing(*session, std::move(check));
   }
-  TellWhenKnown(*session);
+  RespondIfComplete(*session);
 }
 
-void Resumes::RecordTakeOver(const Session& session, const KnownHold& known, const Granted& granted,
+void Resumes::RecordTakeOver(Session& session, const KnownHold& known, const Granted& granted,
                              BootTime sent) {
-  const Hold& hold = grants_.OnTakenOver(session, keys_.Of(known.name), known,
-                                         LeaseOf(known, session, turn_), granted, sent);
+  const Hold& hold = grants_.OnTakenOver(session, ctx_.keys.FindOrAdd(known.name), known,
+                                         LeaseOf(known, session, ctx_), granted, sent);
   // A report on a crowded key is large, and busy responses then come from the store anyway.
-  if (hold.key->holds->size() <= limits::kMaxHoldersInAnswer) {
-    outbox_.Ask(InspectOp{hold.key->name}, ForDetails{hold.id});
+  if (hold.key->holds.size() <= limits::kMaxHoldersInAnswer) {
+    ctx_.outbox.Request(InspectOp{hold.key->name}, ForDetails{hold.id});
   }
 }
 
 void Resumes::OnDetails(const ForDetails& asked, const StoreReply& reply) {
-  const Hold* const hold = holds_.Find(asked.hold);
+  Hold* const hold = holds_.Find(asked.hold);
   const auto* report = std::get_if<KeyReport>(&reply.result);
   if (hold == nullptr || report == nullptr) return;
   for (const HolderState& stored : report->holders) {
@@ -317,86 +320,86 @@ void Resumes::OnDetails(const ForDetails& asked, const StoreReply& reply) {
   }
 }
 
-void Resumes::Keep(const Session& session, const Hold& hold) {
+void Resumes::Keep(Session& session, const Hold& hold) {
   NoteKept(session, hold);
-  TellWhenKnown(session);
+  RespondIfComplete(session);
 }
 
-void Resumes::NoteKept(const Session& session, const Hold& hold) {
+void Resumes::NoteKept(Session& session, const Hold& hold) {
   ResumeProgress& resuming = ProgressOf(session);
-  resuming.answer.kept.push_back(GrantOf(hold, resuming.received));
+  resuming.opened.kept.push_back(GrantOf(hold, resuming.received));
   --resuming.unanswered;
 }
 
-void Resumes::NoteLost(const Session& session, const KnownHold& known, LossReason reason) {
+void Resumes::NoteLost(Session& session, const KnownHold& known, LossReason reason) {
   ResumeProgress& resuming = ProgressOf(session);
-  resuming.answer.lost.push_back(Lost{known.name, known.owner, known.hold_id, 0, reason});
+  resuming.opened.lost.push_back(Lost{known.name, known.owner, known.hold_id, 0, reason});
   --resuming.unanswered;
 }
 
-void Resumes::NoteFailure(const Session& session, const absl::Status& why) {
+void Resumes::NoteFailure(Session& session, const absl::Status& why) {
   ResumeProgress& resuming = ProgressOf(session);
   resuming.failure = why;
   --resuming.unanswered;
 }
 
-void Resumes::TellWhenKnown(const Session& session) {
+void Resumes::RespondIfComplete(Session& session) {
   ResumeProgress& progress = ProgressOf(session);
   if (progress.unanswered > 0) return;
   if (progress.failure.ok()) {
-    outbox_.Send(session.channel(), std::move(progress.answer));
-    return sessions_.NoteOpened(session);
+    ctx_.outbox.Send(session.channel(), std::move(progress.opened));
+    return ctx_.sessions.NoteOpened(session);
   }
-  // It may come again, here or elsewhere, and has its reconnect_grace for that.
-  outbox_.Send(session.channel(), EndStream{progress.failure});
-  sessions_.NoteChannelGone(session);
-  sessions_.Arm(session, session.terms.direct() != nullptr ? turn_.now : session.ends());
+  // The client may resume again, here or elsewhere, within its reconnect grace.
+  ctx_.outbox.Send(session.channel(), EndStream{progress.failure});
+  ctx_.sessions.NoteChannelGone(session);
+  ctx_.sessions.Arm(session, session.terms.direct() != nullptr ? ctx_.now : session.ends());
 }
 
-void Resumes::Leave(const Session& session) {
-  while (!session.holds->empty()) {
-    const Hold& hold = *holds_.Find(*session.holds->begin());
+void Resumes::Leave(Session& session) {
+  while (!session.holds.empty()) {
+    Hold& hold = holds_.Get(*session.holds.begin());
     if (hold.partial) {
-      holds_.GiveBack(hold);
+      holds_.CleanUp(hold);
     } else {
       holds_.Abandon(hold);
     }
   }
   if (session.ending()) return;
-  sessions_.BeginEnding(session, EndCause::kSuperseded);
-  chores_.Begin({.kind = Chore::Kind::kEndSession, .session = session.id});
+  ctx_.sessions.BeginEnding(session, EndCause::kSuperseded);
+  ctx_.tasks.Begin({.kind = DeferredTask::Kind::kEndSession, .session = session.id});
 }
 
 void Resumes::Handle(const Resumed& command) {
-  const Session* const session = sessions_.OfChannel(command.channel);
+  const Session* const session = ctx_.sessions.OfChannel(command.channel);
   if (session == nullptr || session->ending()) return;
-  chores_.Begin({.kind = Chore::Kind::kResumed,
-                 .session = session->id,
-                 .caller = {{command.channel, 0}, turn_.now},
-                 .phase = Chore::Phase::kWaiters});
+  ctx_.tasks.Begin({.kind = DeferredTask::Kind::kResumed,
+                    .session = session->id,
+                    .caller = {{command.channel, 0}, ctx_.now},
+                    .phase = DeferredTask::Phase::kWaiters});
 }
 
-bool Resumes::ForgetMore(Chore& chore) {
-  const uint64_t channel = chore.caller.to.channel;
-  const Session* const session = sessions_.OfChannel(channel);
+bool Resumes::ContinueCleanup(DeferredTask& task) {
+  const uint64_t channel = task.caller.to.channel;
+  const Session* const session = ctx_.sessions.OfChannel(channel);
   if (session == nullptr || session->ending()) return false;
-  using enum Chore::Phase;
-  const IdList& records = chore.phase == kWaiters ? *session->waiters
-                          : chore.phase == kSets  ? *session->sets
-                                                  : *session->holds;
-  const auto it = records.lower_bound(chore.next);
+  using enum DeferredTask::Phase;
+  const IdList& records = task.phase == kWaiters ? session->waiters
+                          : task.phase == kSets  ? session->sets
+                                                 : session->holds;
+  const auto it = records.lower_bound(task.next);
   if (it == records.end()) {
-    return chore.phase != kHolds && chore.Enter(chore.phase == kWaiters ? kSets : kHolds);
+    return task.phase != kHolds && task.Enter(task.phase == kWaiters ? kSets : kHolds);
   }
   const LocalId id = *it;
-  chore.next = id + 1;
-  if (chore.phase == kWaiters) {
-    queue_.ForgetEarlierStreams(*queue_.Find(id), channel);
-  } else if (chore.phase == kSets) {
+  task.next = id + 1;
+  if (task.phase == kWaiters) {
+    queue_.ForgetEarlierStreams(queue_.Get(id), channel);
+  } else if (task.phase == kSets) {
     sets_.ForgetEarlierStreams(id, channel);
-  } else if (const Hold& hold = *holds_.Find(id);
-             *hold.told_to < channel && !hold.partial && !hold.being_released()) {
-    holds_.GiveBack(hold);
+  } else if (Hold& hold = holds_.Get(id);
+             hold.notified_channel < channel && !hold.partial && !hold.being_released()) {
+    holds_.CleanUp(hold);
   }
   return true;
 }

@@ -12,111 +12,98 @@
 #pragma once
 
 #include <vector>
-
 #include "src/base/large_map.h"
-#include "src/engine/api/commands.h"
-#include "src/engine/core/keys.h"
-#include "src/engine/core/outbox.h"
+#include "src/engine/core/context.h"
 #include "src/engine/holding/holds.h"
 #include "src/engine/holding/loss_reports.h"
 #include "src/engine/holding/watchdog.h"
-#include "src/engine/multikey/sets.h"
+#include "src/engine/multikey/acquire_sets.h"
 #include "src/engine/requests/grants.h"
-#include "src/engine/session/sessions.h"
-#include "src/engine/support/chores.h"
-#include "src/engine/support/turn.h"
-#include "src/engine/waiting/bounds.h"
-#include "src/engine/waiting/queue.h"
+#include "src/engine/waiting/admission.h"
+#include "src/engine/waiting/wait_queue.h"
 
 namespace holdfast::engine {
 
 class Resumes {
  public:
-  Resumes(Turn* turn, Outbox* outbox, Sessions* sessions, Keys* keys, Chores* chores,
-          LossReports* reports, Holds* holds, Watchdog* watchdog, Bounds* bounds, Queue* queue,
-          Grants* grants, Sets* sets)
-      : turn_(*turn),
-        outbox_(*outbox),
-        sessions_(*sessions),
-        keys_(*keys),
-        chores_(*chores),
+  Resumes(Context* ctx, LossReports* reports, Holds* holds, Watchdog* watchdog,
+          Admission* admission, WaitQueue* queue, Grants* grants, AcquireSets* sets)
+      : ctx_(*ctx),
         reports_(*reports),
         holds_(*holds),
         watchdog_(*watchdog),
-        bounds_(*bounds),
+        admission_(*admission),
         queue_(*queue),
         grants_(*grants),
         sets_(*sets) {}
 
-  // Of a valid command with `resume`, for which there is room.
+  // The command must be valid and have `resume`.
   void Handle(OpenSession command);
   void Handle(const Resumed& command);
   void Handle(const ConfirmResume& command);
 
-  // A hold of this daemon's was renewed.
+  // The store's responses, by their purposes in core/outbox.h.
   void OnRenewed(const ForResume& asked, BootTime sent, const StoreReply& reply);
   void OnTakenOver(const ForTakeOver& asked, BootTime sent, const StoreReply& reply);
-  // The note and age of a hold that was taken over.
   void OnDetails(const ForDetails& asked, const StoreReply& reply);
-  // The session of each takeover that is at the store.
+
+  // One step of the task kResumed. False: it is done.
+  bool ContinueCleanup(DeferredTask& task);
+
+  // The session of each takeover in flight.
   std::vector<LocalId> TakeoversInFlight() const;
 
-  // A step of kResumed. False: it is done.
-  bool ForgetMore(Chore& chore);
-
  private:
-  struct Question {
+  // The store request that finds out whether the session still has one hold.
+  struct HoldCheck {
     LocalId session = 0;
-    uint64_t channel = 0;  // the stream that waits for the answer
+    uint64_t channel = 0;  // the stream that waits for the result
     KnownHold known;
     bool takes_over = false;  // this daemon has no record of the hold
     bool reclaims = false;    // the takeover has found nothing
   };
 
-  void AskForAll(const Session& session, std::vector<KnownHold> known, BootTime received,
-                 bool from_other_store);
-  // Finds out whether the session still has the hold.
-  void Ask(const Session& session, KnownHold known);
-  // The store does not have the hold: reclaims it if possible, or notes its loss.
-  void OnMissing(const Session& session, Question&& asked);
-  // With `reclaims` it restores the hold from the client's grant, which a store does only in a
-  // grace
-  // period.
-  void SendTakeOver(const Session& session, Question&& question);
-  absl::Status CheckTakeOver(const Session& session, const KnownHold& known) const;
-  void RecordTakeOver(const Session& session, const KnownHold& known, const Granted& granted,
-                      BootTime sent);
-  // Of a session in the state Resuming.
-  static ResumeProgress& ProgressOf(const Session& session);
-  // A renewal shows a forced release only by an earlier max hold, so not during the last lease.
-  void AskIfRevoked(const Hold& hold, Question&& question);
-  // Null: its stream has broken meanwhile, or it was taken up once more.
-  const Session* TakeAnswered(uint64_t question, Question* asked);
-  // Each is the answer to one question.
-  void NoteKept(const Session& session, const Hold& hold);
-  void NoteLost(const Session& session, const KnownHold& known, LossReason reason);
-  void NoteFailure(const Session& session, const absl::Status& why);
-  // Tells the client when there is an answer to everything.
-  void TellWhenKnown(const Session& session);
-  // NoteKept, then TellWhenKnown.
-  void Keep(const Session& session, const Hold& hold);
-  // It was at another daemon since: what this one knows of it is out of date.
-  void Leave(const Session& session);
+  // The session must be in the state Resuming.
+  static ResumeProgress& ProgressOf(Session& session);
 
-  Turn& turn_;
-  Outbox& outbox_;
-  Sessions& sessions_;
-  Keys& keys_;
-  Chores& chores_;
+  void CheckAll(Session& session, std::vector<KnownHold> known, BootTime received,
+                bool from_other_store);
+  void CheckHold(Session& session, KnownHold known);
+  // The store does not have the hold: reclaims it if possible, or notes its loss.
+  void OnMissing(Session& session, HoldCheck&& check);
+  // With `reclaims`, it restores the hold from the client's grant. A store does that only in a
+  // grace period.
+  void SendTakeOver(Session& session, HoldCheck&& check);
+  absl::Status CheckTakeOver(const Session& session, const KnownHold& known) const;
+  void RecordTakeOver(Session& session, const KnownHold& known, const Granted& granted,
+                      BootTime sent);
+  // A renewal shows a force-release only by an earlier max hold, so not during the last lease.
+  void CheckIfRevoked(const Hold& hold, HoldCheck&& check);
+  // Removes the check and returns its session. Null: the stream that waited for it has gone.
+  Session* TakeCompleted(uint64_t number, HoldCheck* check);
+
+  // The three results of a check.
+  void NoteKept(Session& session, const Hold& hold);
+  void NoteLost(Session& session, const KnownHold& known, LossReason reason);
+  void NoteFailure(Session& session, const absl::Status& why);
+  // Sends `opened`, or the failure, if every check has its result.
+  void RespondIfComplete(Session& session);
+  // NoteKept, then RespondIfComplete.
+  void Keep(Session& session, const Hold& hold);
+
+  // Ends a record that is stale, because the session has been at another daemon since.
+  void Leave(Session& session);
+
+  Context& ctx_;
   LossReports& reports_;
   Holds& holds_;
   Watchdog& watchdog_;
-  Bounds& bounds_;
-  Queue& queue_;
+  Admission& admission_;
+  WaitQueue& queue_;
   Grants& grants_;
-  Sets& sets_;
-  LargeMap<uint64_t, Question> questions_;
-  uint64_t last_question_ = 0;
+  AcquireSets& sets_;
+  LargeMap<uint64_t, HoldCheck> checks_;
+  uint64_t last_check_ = 0;
 };
 
 }  // namespace holdfast::engine

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
+
 #include "src/engine/session/session.h"
 
 #include <algorithm>
-
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
 
@@ -46,18 +46,18 @@ BootTime Session::ends() const {
   return last_ping + std::max(terms.ttl(), terms.reconnect_grace());
 }
 
-bool Session::BrokeBeforeDataLoss(const Turn& turn) const {
+bool Session::BrokeBeforeDataLoss(const Environment& env) const {
   const Disconnect* const since = disconnect();
-  return since != nullptr && since->store_life != turn.store_life;
+  return since != nullptr && since->store_generation != env.store_generation;
 }
 
-bool Session::MayHaveMovedUnseen(const Turn& turn) const {
-  return channel() == 0 && outlives_stream() && (!confirmed() || BrokeBeforeDataLoss(turn));
+bool Session::MayHaveMovedUnseen(const Environment& env) const {
+  return channel() == 0 && outlives_stream() && (!confirmed() || BrokeBeforeDataLoss(env));
 }
 
 bool Session::CanMove() const {
   if (channel() == 0 || !terms.detachable() || !confirmed()) return outlives_stream();
-  return holds->size() <= limits::kMaxHoldsToResume;
+  return holds.size() <= limits::kMaxHoldsToResume;
 }
 
 SessionOpened Session::Describe() const {
@@ -79,8 +79,8 @@ SessionState Session::Report(BootTime now) const {
           .age = now - opened,
           .since_last_ping = std::max(now - last_ping, absl::ZeroDuration()),
           .ttl = terms.ttl(),
-          .holds = static_cast<uint32_t>(holds->size()),
-          .waiting = static_cast<uint32_t>(waiters->size()),
+          .holds = static_cast<uint32_t>(holds.size()),
+          .waiting = static_cast<uint32_t>(waiters.size()),
           .connected = channel() != 0,
           .closing = closing,
           .credential = credential,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The record of a session, which lasts for one stream or for several in turn. Sessions
-// (sessions.h) owns it and makes every transition:
+// (sessions.h) makes every transition:
 //
 //   open ------------------------> Connected
 //   resume ----------------------> Resuming     from any state but Ending
@@ -17,28 +17,22 @@
 #include <optional>
 #include <string>
 #include <variant>
-
 #include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "src/base/clock.h"
+#include "src/engine/api/client_info.h"
 #include "src/engine/api/commands.h"
+#include "src/engine/api/direct_peer.h"
+#include "src/engine/api/engine_options.h"
 #include "src/engine/records/tenant.h"
 #include "src/engine/session/epochs.h"
+#include "src/engine/support/environment.h"
 #include "src/engine/support/id_list.h"
 #include "src/engine/support/lease_ends.h"
-#include "src/engine/support/owned.h"
-#include "src/engine/support/turn.h"
 
 namespace holdfast::engine {
-
-class Bounds;
-class HealthReports;
-class Holds;
-class Queue;
-class Resumes;
-class Sets;
 
 using IdSet = absl::btree_set<LocalId>;
 
@@ -78,7 +72,7 @@ class SessionTerms {
 struct ResumeProgress {
   BootTime received;
   size_t unanswered = 0;
-  SessionOpened answer;
+  SessionOpened opened;
   bool from_other_store = false;
   absl::Status failure;  // of one of the store requests
 };
@@ -86,7 +80,7 @@ struct ResumeProgress {
 // When a session lost its stream.
 struct Disconnect {
   BootTime at;
-  uint32_t store_life = 0;  // Turn::store_life at that time
+  uint32_t store_generation = 0;  // Environment::store_generation at that time
 };
 
 namespace session_state {
@@ -97,7 +91,7 @@ struct Connected {
 // The client waits for `opened`, which waits for the store.
 struct Resuming {
   uint64_t channel = 0;
-  Owned<ResumeProgress, Resumes> progress = {};
+  ResumeProgress progress = {};
 };
 // The client may be gone, on its way back, or at another daemon.
 struct Broken {
@@ -130,20 +124,20 @@ struct Session {
   Session(SessionTerms terms_in, Epochs epochs_in)
       : terms(std::move(terms_in)), epochs(std::move(epochs_in)) {}
 
+  // ---- Written by sessions.cc
   LocalId id = 0;
   SharedText session_id;
   uint64_t connection = 0;  // the first one: the session shares that connection's limits
   SharedText principal;
-  SharedText credential;           // of its latest stream
-  const Tenant* tenant = nullptr;  // null: no quotas
-  bool charged = false;            // it counts against its tenant's sessions
+  SharedText credential;     // of its latest stream
+  Tenant* tenant = nullptr;  // null: no quotas
+  bool charged = false;      // it counts against its tenant's sessions
   SharedText client_name;
   std::string peer;
   ClientPtr client;  // of its latest stream
 
   SessionTerms terms;
   Epochs epochs;
-  session_state::State state;
   // An operator or the policy has closed it. It keeps its state, and ends with its last hold.
   bool closing = false;
 
@@ -159,15 +153,22 @@ struct Session {
   BootTime timer_at = BootTime::Infinite();
   EarlyReentry early_reentry;
 
-  Owned<IdList, Holds> holds;
-  Owned<LeaseEnds, Holds> lease_ends;
+  // ---- Written by sessions.cc, resumes.cc
+  session_state::State state;  // resumes.cc changes only Resuming::progress
+  // ---- Written by holds.cc
+  IdList holds;
+  LeaseEnds lease_ends;
   // Why recent holds ended, by hold id, for a client that missed the notification and resumes.
-  Owned<absl::flat_hash_map<SharedText, LossReason>, Holds> losses;
-  Owned<SharedText, Holds> latest_owner;  // usually the only one, so its holds share the text
-  Owned<bool, HealthReports> told_impaired;
-  Owned<IdList, Queue> waiters;
-  Owned<IdList, Sets> sets;     // unanswered AcquireAlls
-  Owned<size_t, Bounds> tries;  // attempts at the store, each of which may become another hold
+  absl::flat_hash_map<SharedText, LossReason> losses;
+  SharedText latest_owner;  // usually the only one, so its holds share the text
+  // ---- Written by health_reports.cc
+  bool reported_impaired = false;  // its client was notified that this daemon is impaired
+  // ---- Written by wait_queue.cc
+  IdList waiters;
+  // ---- Written by acquire_sets.cc
+  IdList sets;  // its pending AcquireAll commands
+  // ---- Written by admission.cc
+  size_t tries = 0;  // attempts at the store, each of which may become another hold
 
   // ---- Its state
 
@@ -185,7 +186,7 @@ struct Session {
   const Disconnect* disconnect() const;
   // When it expires without another ping or resume.
   BootTime ends() const;
-  bool IsReliedOnAt(BootTime now) const { return !holds->empty() && relied_until > now; }
+  bool IsReliedOnAt(BootTime now) const { return !holds.empty() && relied_until > now; }
 
   // ---- Its holds in the store
 
@@ -212,16 +213,16 @@ struct Session {
   }
   // Its holds may be at another daemon. A session that is only detachable leaves an impaired daemon
   // when it has nothing in use, and takes its unanswered acquires and releases along.
-  bool MayHaveMoved() const { return outlives_stream() || *told_impaired; }
+  bool MayHaveMoved() const { return outlives_stream() || reported_impaired; }
   // No other daemon renews its hold, though any may release it (OpenSession::stationary).
   bool stationary() const { return terms.stationary(); }
   // Its client repeats what the broken stream left unanswered, maybe at another daemon.
   bool RepeatsCommandsElsewhere() const { return !epochs.fixed() && channel() == 0; }
   // The store has lost data since the stream broke, and with it any sign of a takeover.
-  bool BrokeBeforeDataLoss(const Turn& turn) const;
+  bool BrokeBeforeDataLoss(const Environment& env) const;
   // The client may have moved on without the store showing it: this daemon's resume was never
   // confirmed, or the store has lost data since the stream broke.
-  bool MayHaveMovedUnseen(const Turn& turn) const;
+  bool MayHaveMovedUnseen(const Environment& env) const;
   // Whether Hold::client_count is exact. Before the confirmation, another attempt may have given
   // the client a grant.
   bool KnowsClientCounts() const { return resumed() && confirmed(); }

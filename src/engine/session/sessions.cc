@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
+
 #include "src/engine/session/sessions.h"
 
 #include <algorithm>
 #include <utility>
-
 #include "src/base/limits.h"
 #include "src/base/status.h"
 
@@ -19,15 +19,15 @@ absl::Status ClosedByOperator() {
   return Fail(Reason::kSessionClosed, "", "an operator closed the session");
 }
 
-const Session& Sessions::Open(OpenSession command) {
-  auto owned = std::make_unique<Session>(SessionTerms(command, turn_.options),
+Session& Sessions::Open(OpenSession command) {
+  auto owned = std::make_unique<Session>(SessionTerms(command, env_.options),
                                          command.resume
                                              ? Epochs::Resumed(command.earlier_epoch, command.epoch)
                                              : Epochs(command.epoch));
   Session& session = *owned;
-  session.id = turn_.NewRecordId();
+  session.id = env_.NewRecordId();
   session.session_id =
-      command.session_id.empty() ? turn_.ids->NewShortId() : std::move(command.session_id);
+      command.session_id.empty() ? env_.ids->NewShortId() : std::move(command.session_id);
 
   session.connection = command.head.connection;
   const uint64_t channel = command.head.reply_to.channel;
@@ -38,14 +38,14 @@ const Session& Sessions::Open(OpenSession command) {
   session.tenant = tenants_.Of(session.principal);
   if (session.tenant != nullptr) {
     session.charged = true;
-    ++session.tenant->sessions.mine();
-    if (session.stationary()) session.tenant->stationary_sessions.mine().insert(session.id);
+    ++session.tenant->sessions;
+    if (session.stationary()) session.tenant->stationary_sessions.insert(session.id);
   }
   session.client_name = command.client_name;
   session.peer = std::move(command.peer);
   session.client = std::move(command.client);
 
-  session.opened = turn_.now;
+  session.opened = env_.now;
   session.last_ping = session.burst_start = session.before_burst = command.head.received;
   by_name_[session.session_id] = session.id;
   by_channel_[channel] = session.id;
@@ -55,7 +55,7 @@ const Session& Sessions::Open(OpenSession command) {
   return session;
 }
 
-const Session* Sessions::Find(LocalId id) const {
+Session* Sessions::Find(LocalId id) const {
   if (id == 0) return nullptr;
   if (last_found_ != nullptr && last_found_->id == id) return last_found_;
   const auto it = sessions_.find(id);
@@ -64,35 +64,34 @@ const Session* Sessions::Find(LocalId id) const {
   return last_found_;
 }
 
-const Session* Sessions::OfChannel(uint64_t channel) const {
+Session* Sessions::OfChannel(uint64_t channel) const {
   const auto it = by_channel_.find(channel);
   return it == by_channel_.end() ? nullptr : Find(it->second);
 }
 
-const Session* Sessions::LatestNamed(const SharedText& session_id) const {
+Session* Sessions::LatestNamed(const SharedText& session_id) const {
   const auto it = by_name_.find(session_id);
   return it == by_name_.end() ? nullptr : Find(it->second);
 }
 
-const Session* Sessions::Named(const SharedText& session_id) const {
-  const Session* session = LatestNamed(session_id);
+Session* Sessions::Named(const SharedText& session_id) const {
+  Session* session = LatestNamed(session_id);
   return session == nullptr || session->ending() ? nullptr : session;
 }
 
-uint64_t Sessions::EpochToSend(const Step& step) const {
-  const uint64_t made = step.ref.epoch;
-  if (made == kFixedEpoch || std::holds_alternative<GiveBackStep>(step.what)) return made;
+uint64_t Sessions::EpochToSend(const KeyRequest& request) const {
+  const uint64_t made = request.ref.epoch;
+  if (made == kFixedEpoch || std::holds_alternative<Cleanup>(request.what)) return made;
   uint64_t epoch = made;
-  if (const Session* const session = LatestNamed(step.ref.session)) {
+  if (const Session* const session = LatestNamed(request.ref.session)) {
     epoch = session->epochs.Latest(made);
-  } else if (const auto ended = ended_.find(step.ref.session); ended != ended_.end()) {
+  } else if (const auto ended = ended_.find(request.ref.session); ended != ended_.end()) {
     epoch = std::max(made, ended->second.Latest(made));
   }
-  return std::holds_alternative<UndoStep>(step.what) ? CleanupEpoch(epoch) : epoch;
+  return std::holds_alternative<UndoGrant>(request.what) ? CleanupEpoch(epoch) : epoch;
 }
 
-absl::Status Sessions::OfStream(ReplyTo reply_to, SharedText* session_id,
-                                const Session** session) const {
+absl::Status Sessions::OfStream(ReplyTo reply_to, SharedText* session_id, Session** session) const {
   *session = OfChannel(reply_to.channel);
   if (*session == nullptr) return absl::OkStatus();
   if (!session_id->empty() && *session_id != (*session)->session_id) {
@@ -103,7 +102,7 @@ absl::Status Sessions::OfStream(ReplyTo reply_to, SharedText* session_id,
   return absl::OkStatus();
 }
 
-absl::Status Sessions::ForCommand(const SharedText& session_id, const Session** session) const {
+absl::Status Sessions::ForCommand(const SharedText& session_id, Session** session) const {
   if (*session == nullptr && session_id.empty()) return absl::OkStatus();
   if (*session == nullptr) *session = Named(session_id);
   if (*session == nullptr || (*session)->ending()) {
@@ -117,7 +116,7 @@ absl::Status Sessions::ForCommand(const SharedText& session_id, const Session** 
 }
 
 bool Sessions::IsOver(LocalId id, LocalId begun) const {
-  if (begun <= turn_.drained_to) return true;
+  if (begun <= env_.drained_up_to) return true;
   const Session* session = Find(id);
   return session != nullptr && (session->ending() || session->closing);
 }
@@ -134,31 +133,29 @@ absl::Status Sessions::WhyOver(LocalId id) const {
   return Fail(Reason::kDraining, "", "the daemon is shutting down");
 }
 
-void Sessions::NotePing(const Session& session, BootTime received) {
-  Session& mine = *sessions_.at(session.id);
-  if (received - mine.burst_start > Session::kBurstTime) {
-    mine.burst_start = received;
-    mine.before_burst = mine.last_ping;
+void Sessions::NotePing(Session& session, BootTime received) {
+  if (received - session.burst_start > Session::kBurstTime) {
+    session.burst_start = received;
+    session.before_burst = session.last_ping;
   }
-  mine.last_ping = std::max(mine.last_ping, received);
-  if (session.confirmed()) mine.relied_until.reset();
+  session.last_ping = std::max(session.last_ping, received);
+  if (session.confirmed()) session.relied_until.reset();
 }
 
-void Sessions::NoteReliedOn(const Session& session, BootTime on_leases, BootTime until) {
-  Session& mine = *sessions_.at(session.id);
-  mine.leases_relied_until = std::max(mine.leases_relied_until, on_leases);
-  mine.relied_until = std::max({session.relied_until.value_or(until), on_leases, until});
+void Sessions::NoteReliedOn(Session& session, BootTime on_leases, BootTime until) {
+  session.leases_relied_until = std::max(session.leases_relied_until, on_leases);
+  session.relied_until = std::max({session.relied_until.value_or(until), on_leases, until});
 }
 
-void Sessions::EndStallAllowance(const Session& session) {
-  Session& mine = *sessions_.at(session.id);
-  if (mine.relied_until > mine.leases_relied_until) mine.relied_until = mine.leases_relied_until;
+void Sessions::EndStallAllowance(Session& session) {
+  if (session.relied_until > session.leases_relied_until)
+    session.relied_until = session.leases_relied_until;
 }
 
-void Sessions::NoteChannelGone(const Session& session) {
+void Sessions::NoteChannelGone(Session& session) {
   by_channel_.erase(session.channel());
-  const Disconnect since{turn_.now, turn_.store_life};
-  session_state::State& state = sessions_.at(session.id)->state;
+  const Disconnect since{env_.now, env_.store_generation};
+  session_state::State& state = session.state;
   if (auto* const ending = std::get_if<session_state::Ending>(&state)) {
     ending->channel = 0;
     ending->since = since;
@@ -167,46 +164,44 @@ void Sessions::NoteChannelGone(const Session& session) {
   }
 }
 
-void Sessions::NoteDetached(const Session& session) {
+void Sessions::NoteDetached(Session& session) {
   by_channel_.erase(session.channel());
-  sessions_.at(session.id)->state = session_state::Detached{{turn_.now, turn_.store_life}};
+  session.state = session_state::Detached{{env_.now, env_.store_generation}};
 }
 
-void Sessions::Attach(const Session& session, const OpenSession& command) {
-  Session& mine = *sessions_.at(session.id);
+void Sessions::Attach(Session& session, const OpenSession& command) {
   by_channel_.erase(session.channel());
-  mine.state = session_state::Resuming{command.head.reply_to.channel};
-  mine.terms = session.terms.AfterResume(command);
-  mine.epochs.Resume(command.earlier_epoch, command.epoch);
-  mine.peer = command.peer;
-  mine.client = command.client;
-  mine.credential = command.head.credential;
-  mine.last_ping = std::max(mine.last_ping, command.head.received);
+  session.state = session_state::Resuming{command.head.reply_to.channel};
+  session.terms = session.terms.AfterResume(command);
+  session.epochs.Resume(command.earlier_epoch, command.epoch);
+  session.peer = command.peer;
+  session.client = command.client;
+  session.credential = command.head.credential;
+  session.last_ping = std::max(session.last_ping, command.head.received);
   by_channel_[session.channel()] = session.id;
   Arm(session);
 }
 
-void Sessions::NoteOpened(const Session& session) {
-  sessions_.at(session.id)->state = session_state::Connected{session.channel()};
+void Sessions::NoteOpened(Session& session) {
+  session.state = session_state::Connected{session.channel()};
 }
 
-void Sessions::Confirm(const Session& session) {
-  Session& mine = *sessions_.at(session.id);
-  mine.epochs.Confirm();
-  mine.relied_until.reset();
+void Sessions::Confirm(Session& session) {
+  session.epochs.Confirm();
+  session.relied_until.reset();
 }
 
-bool Sessions::NoteEarlyReentry(const Session& session) {
-  EarlyReentry& early = sessions_.at(session.id)->early_reentry;
+bool Sessions::NoteEarlyReentry(Session& session) {
+  EarlyReentry& early = session.early_reentry;
   if (early.epoch != session.epoch()) early = {session.channel(), session.epoch()};
   return early.channel == session.channel();
 }
 
-void Sessions::BeginClosing(const Session& session) { sessions_.at(session.id)->closing = true; }
+void Sessions::BeginClosing(Session& session) { session.closing = true; }
 
-void Sessions::BeginEnding(const Session& session, EndCause cause) {
+void Sessions::BeginEnding(Session& session, EndCause cause) {
   const Disconnect* const since = session.disconnect();
-  sessions_.at(session.id)->state =
+  session.state =
       session_state::Ending{.channel = session.channel(),
                             .since = since != nullptr ? *since : Disconnect{},
                             .status = EndStatus(cause),
@@ -215,16 +210,16 @@ void Sessions::BeginEnding(const Session& session, EndCause cause) {
   order_.erase(session.id);
 }
 
-void Sessions::Discharge(const Session& session) {
-  if (!std::exchange(sessions_.at(session.id)->charged, false)) return;
-  --session.tenant->sessions.mine();
-  session.tenant->stationary_sessions.mine().erase(session.id);
+void Sessions::Discharge(Session& session) {
+  if (!std::exchange(session.charged, false)) return;
+  --session.tenant->sessions;
+  session.tenant->stationary_sessions.erase(session.id);
 }
 
-void Sessions::Forget(const Session& session) {
+void Sessions::Forget(Session& session) {
   timers_.Disarm({TimerKind::kSession, session.id, session.id}, session.timer_at);
   if (session.channel() != 0) by_channel_.erase(session.channel());
-  // One that came back meanwhile, from another daemon, has the name now.
+  // The session may have returned from another daemon, and then a newer record has its id.
   if (const auto named = by_name_.find(session.session_id);
       named != by_name_.end() && named->second == session.id) {
     by_name_.erase(named);
@@ -243,10 +238,9 @@ void Sessions::Forget(const Session& session) {
   sessions_.erase(session.id);
 }
 
-void Sessions::Arm(const Session& session, BootTime at) {
-  Session& mine = *sessions_.at(session.id);
-  if (session.timer_at <= turn_.now) mine.timer_at = BootTime::Infinite();  // it has gone off
-  timers_.Arm({TimerKind::kSession, session.id, session.id}, at, &mine.timer_at);
+void Sessions::Arm(Session& session, BootTime at) {
+  if (session.timer_at <= env_.now) session.timer_at = BootTime::Infinite();  // the timer has fired
+  timers_.Arm({TimerKind::kSession, session.id, session.id}, at, &session.timer_at);
 }
 
 }  // namespace holdfast::engine

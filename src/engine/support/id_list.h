@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A set of ids that come in their order. Taking one out leaves a gap, which is closed when there
-// are more gaps than ids.
+// A sorted set of ids that are added in increasing order, kept in one vector. Erasing an id leaves
+// a gap. The vector is compacted when it has more gaps than ids.
 #pragma once
 
 #include <algorithm>
 #include <cstddef>
 #include <vector>
-
-#include "src/engine/support/turn.h"
+#include "src/engine/support/environment.h"
 
 namespace holdfast::engine {
 
@@ -38,20 +37,20 @@ class IdList {
   bool empty() const { return size_ == 0; }
   Iterator begin() const { return {&ids_, first_}; }
   Iterator end() const { return {&ids_, ids_.size()}; }
-  // The first that is not smaller.
-  Iterator lower_bound(LocalId id) const { return {&ids_, PlaceOf(id)}; }
+  // The first id that is not smaller than `id`.
+  Iterator lower_bound(LocalId id) const { return {&ids_, IndexOf(id)}; }
   bool contains(LocalId id) const {
-    const size_t at = PlaceOf(id);
+    const size_t at = IndexOf(id);
     return at < ids_.size() && ids_[at] == 2 * id;
   }
 
-  // Greater than all that were in it.
+  // `id` must be greater than every id that was ever in the list.
   void Append(LocalId id) {
     ids_.push_back(2 * id);
     ++size_;
   }
   void erase(LocalId id) {
-    const size_t at = PlaceOf(id);
+    const size_t at = IndexOf(id);
     if (at == ids_.size() || ids_[at] != 2 * id) return;
     ++ids_[at];
     --size_;
@@ -63,9 +62,9 @@ class IdList {
  private:
   static constexpr size_t kFewGaps = 32;
 
-  // In ids_ each is doubled, and one more where it is gone.
+  // An entry is twice its id, plus 1 if the id has been erased.
   static bool IsGap(LocalId entry) { return entry % 2 != 0; }
-  size_t PlaceOf(LocalId id) const {
+  size_t IndexOf(LocalId id) const {
     const auto first = ids_.begin() + static_cast<std::ptrdiff_t>(first_);
     if (first != ids_.end() && *first >= 2 * id) return first_;
     return static_cast<size_t>(std::lower_bound(first, ids_.end(), 2 * id) - ids_.begin());
@@ -82,7 +81,7 @@ class IdList {
   }
 
   std::vector<LocalId> ids_;
-  size_t first_ = 0;  // that is no gap
+  size_t first_ = 0;  // the index of the first entry that is no gap
   size_t size_ = 0;
 };
 

@@ -7,9 +7,8 @@
 
 #include <cstdint>
 #include <vector>
-
 #include "src/base/clock.h"
-#include "src/engine/api/commands.h"
+#include "src/engine/api/events.h"
 
 namespace holdfast::engine {
 

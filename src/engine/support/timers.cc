@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
+
 #include "src/engine/support/timers.h"
 
 #include <iterator>
 
 namespace holdfast::engine {
 
-void Timers::Place(LocalId session, Lane& lane, BootTime before) {
-  if (lane.has_turns) return;  // looked at when its turn comes
+void Timers::Reorder(LocalId session, Lane& lane, BootTime before) {
+  if (lane.is_due) return;  // TakeDue looks at it anyway
   const BootTime first = lane.entries.empty() ? BootTime::Infinite() : lane.entries.begin()->first;
   if (first == before) return;
   if (!before.is_infinite()) later_.erase({before, session});
@@ -22,12 +23,12 @@ void Timers::Arm(const Timer& timer, BootTime at, BootTime* armed) {
   Lane& lane = lanes_[timer.session];
   const BootTime before = lane.entries.empty() ? BootTime::Infinite() : lane.entries.begin()->first;
   if (!armed->is_infinite()) lane.entries.erase(EntryOf(timer, *armed));
-  // Mostly it is the latest, but for the session's own.
+  // A new entry usually belongs at the end, or just before the session's own timer.
   auto next = lane.entries.end();
   if (!lane.entries.empty() && std::prev(next)->first > at) --next;
   lane.entries.insert(next, EntryOf(timer, at));
   *armed = at;
-  Place(timer.session, lane, before);
+  Reorder(timer.session, lane, before);
 }
 
 void Timers::Disarm(const Timer& timer, BootTime armed) {
@@ -36,22 +37,22 @@ void Timers::Disarm(const Timer& timer, BootTime armed) {
   if (it == lanes_.end() || it->second.entries.empty()) return;
   const BootTime before = it->second.entries.begin()->first;
   it->second.entries.erase(EntryOf(timer, armed));
-  Place(timer.session, it->second, before);
+  Reorder(timer.session, it->second, before);
 }
 
 std::optional<Timer> Timers::TakeDue(BootTime now) {
   while (!later_.empty() && later_.begin()->first <= now) {
     const LocalId session = later_.begin()->second;
     later_.erase(later_.begin());
-    lanes_.at(session).has_turns = true;
-    turns_.push_back(session);
+    lanes_.at(session).is_due = true;
+    rotation_.push_back(session);
   }
-  while (!turns_.empty()) {
-    const LocalId session = turns_.front();
-    turns_.pop_front();
+  while (!rotation_.empty()) {
+    const LocalId session = rotation_.front();
+    rotation_.pop_front();
     Lane& lane = lanes_.at(session);
     if (lane.entries.empty() || lane.entries.begin()->first > now) {
-      lane.has_turns = false;
+      lane.is_due = false;
       if (lane.entries.empty()) {
         lanes_.erase(session);
       } else {
@@ -61,14 +62,14 @@ std::optional<Timer> Timers::TakeDue(BootTime now) {
     }
     const uint64_t due = lane.entries.begin()->second;
     lane.entries.erase(lane.entries.begin());
-    turns_.push_back(session);
+    rotation_.push_back(session);
     return Timer{static_cast<TimerKind>(due % kKinds), due / kKinds, session};
   }
   return std::nullopt;
 }
 
 BootTime Timers::Next() const {
-  if (!turns_.empty()) return BootTime();
+  if (!rotation_.empty()) return BootTime();
   return later_.empty() ? BootTime::Infinite() : later_.begin()->first;
 }
 

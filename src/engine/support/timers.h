@@ -1,26 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The engine's timers: one for each record that has to be looked at in time. A record notes when
-// its own goes off. A limit that moves back leaves it where it is: who is looked at too early arms
-// it again, so that what happens to most limits costs nothing. It is gone with its record, so there
-// are never more than records.
+// The engine's timers. A record has at most one, and stores in a `timer_at` field when it fires.
 //
-// What is due is served by turns, one timer of each session after the other: whoever has very many
-// that go off together does not make the others' late.
+// Arming a timer only ever moves it earlier. If a deadline moves later, the timer fires early and
+// its handler arms it again. Most deadlines move later many times, and this makes that free.
+//
+// Due timers are served round-robin among sessions, so that a session with very many of them does
+// not delay the others.
 #pragma once
 
 #include <cstdint>
 #include <deque>
 #include <optional>
 #include <utility>
-
 #include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
 #include "src/base/clock.h"
-#include "src/engine/support/turn.h"
+#include "src/engine/support/environment.h"
 
 namespace holdfast::engine {
 
+// OnTimer in engine.cc names the handler of each kind.
 enum class TimerKind : uint8_t {
   kSession,
   kHold,
@@ -37,40 +37,43 @@ enum class TimerKind : uint8_t {
 
 struct Timer {
   TimerKind kind = TimerKind::kSession;
-  LocalId id = 0;       // 0 where there is one of the kind
-  LocalId session = 0;  // whose turn it is with; 0: that of all who have none
+  LocalId id = 0;       // of the record; 0 if the kind has only one timer
+  LocalId session = 0;  // for the round-robin; timers without a session share one place in it
 };
 
 class Timers {
  public:
-  // It goes off at `at` at the latest. `armed` is the record's note, infinite before the first.
+  // Makes the timer fire at `at` or earlier. `armed` is the record's `timer_at`, which is infinite
+  // while the timer is not armed.
   void Arm(const Timer& timer, BootTime at, BootTime* armed);
   void Disarm(const Timer& timer, BootTime armed);
-  // One that is due, taken off. Its record has to note that.
+  // Removes one due timer. Its handler must reset the record's `timer_at`.
   std::optional<Timer> TakeDue(BootTime now);
-  // In the past while something is due, or may be.
+  // In the past while a timer may be due.
   BootTime Next() const;
-  // The last TakeDue was not the end of what was due.
-  bool is_behind() const { return !turns_.empty(); }
+  // Whether more timers may have been due at the last TakeDue.
+  bool is_behind() const { return !rotation_.empty(); }
 
  private:
-  // There may be millions: the kind is in the id's last digit.
+  // There may be millions of entries, so the kind is packed into the id's low bits.
   static constexpr uint64_t kKinds = 16;
   using Entry = std::pair<BootTime, uint64_t>;
   static Entry EntryOf(const Timer& timer, BootTime at) {
     return {at, timer.id * kKinds + static_cast<uint64_t>(timer.kind)};
   }
+  // The timers of one session.
   struct Lane {
     absl::btree_set<Entry> entries;
-    bool has_turns = false;  // it is in turns_, else in later_
+    bool is_due = false;  // it is in rotation_ instead of later_
   };
 
-  // Where the lane belongs by its first entry, which was `before`; infinite: it had none.
-  void Place(LocalId session, Lane& lane, BootTime before);
+  // Moves the lane in later_ after a change. `before` is the former time of its first entry, or
+  // infinite if it had none.
+  void Reorder(LocalId session, Lane& lane, BootTime before);
 
-  absl::flat_hash_map<LocalId, Lane> lanes_;  // none is empty
-  std::deque<LocalId> turns_;                 // something of theirs is, or was, due
-  absl::btree_set<std::pair<BootTime, LocalId>> later_;
+  absl::flat_hash_map<LocalId, Lane> lanes_;
+  std::deque<LocalId> rotation_;  // the sessions that have or had a due timer
+  absl::btree_set<std::pair<BootTime, LocalId>> later_;  // the others, by their first timer
 };
 
 }  // namespace holdfast::engine

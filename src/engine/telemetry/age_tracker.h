@@ -6,7 +6,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
-
 #include "src/base/clock.h"
 
 namespace holdfast::engine {

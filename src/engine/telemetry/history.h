@@ -8,7 +8,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <vector>
-
 #include "src/engine/api/history_event.h"
 
 namespace holdfast::engine {

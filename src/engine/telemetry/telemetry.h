@@ -5,11 +5,10 @@
 
 #include <cstdint>
 #include <deque>
-
 #include "absl/container/flat_hash_map.h"
 #include "src/base/clock.h"
 #include "src/base/shared_text.h"
-#include "src/engine/api/commands.h"
+#include "src/engine/api/events.h"
 #include "src/engine/telemetry/age_tracker.h"
 #include "src/engine/telemetry/history.h"
 #include "src/engine/telemetry/stats.h"

@@ -1,94 +1,90 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Which step of a key goes to the store next, and whose turn it is to try. One step of a key is in
-// flight at a time; only the attempt of the first waiter goes along with a release, in one atomic
-// step of the store. Only the first in line tries for a free key.
+// Decides when a key's first waiter tries to acquire it, and sends the key's requests to the store.
+// Other parts only queue requests and note changes on the agenda. Settle acts on them.
 //
-// Owns each key's tries. Everybody else adds steps, waiters and notes on the agenda; what follows
-// from them is done in Settle.
+//  * A key has one request in flight. The exception is a handoff: the first waiter's attempt goes
+//    with a release, and the store applies both atomically.
+//  * Only the first waiter tries for a free key. It tries when the store announces a release, and
+//  at
+//    its retry time, because an announcement can be lost.
+//  * A request that fails for a temporary reason blocks its key, and is repeated with backoff.
 #pragma once
 
+#include <cstdint>
 #include "src/base/store_types.h"
-#include "src/engine/core/agenda.h"
-#include "src/engine/core/keys.h"
-#include "src/engine/core/outbox.h"
-#include "src/engine/core/steps.h"
-#include "src/engine/session/sessions.h"
+#include "src/engine/core/context.h"
+#include "src/engine/holding/holds.h"
 #include "src/engine/support/fair_queue.h"
-#include "src/engine/support/timers.h"
-#include "src/engine/support/turn.h"
-#include "src/engine/waiting/bounds.h"
-#include "src/engine/waiting/places.h"
-#include "src/engine/waiting/queue.h"
-#include "src/engine/waiting/wakeups.h"
+#include "src/engine/waiting/admission.h"
+#include "src/engine/waiting/shared_queue.h"
+#include "src/engine/waiting/wait_queue.h"
 
 namespace holdfast::engine {
 
 class Scheduler {
  public:
-  Scheduler(const Turn* turn, Agenda* agenda, Outbox* outbox, Timers* timers,
-            const Sessions* sessions, Keys* keys, Announcer* announcer, Steps* steps,
-            const Holds* holds, Bounds* bounds, Places* places, Queue* queue, Wakeups* wakeups)
-      : turn_(*turn),
-        agenda_(*agenda),
-        outbox_(*outbox),
-        timers_(*timers),
-        sessions_(*sessions),
-        keys_(*keys),
-        announcer_(*announcer),
-        steps_(*steps),
+  Scheduler(Context* ctx, Holds* holds, Admission* admission, SharedQueue* shared_queue,
+            WaitQueue* queue)
+      : ctx_(*ctx),
         holds_(*holds),
-        bounds_(*bounds),
-        places_(*places),
-        queue_(*queue),
-        wakeups_(*wakeups) {}
+        admission_(*admission),
+        shared_queue_(*shared_queue),
+        queue_(*queue) {}
 
-  // Lets the first in line try where it should, sends what can be sent, and forgets the key when
-  // nothing is going on with it any more.
+  // Lets the first waiter try if it should, sends what can be sent, and deletes an idle key.
   void Settle(const Agenda::DueKey& due);
-  void OnTimer(LocalId key);
-  // After each response to a step: sends steps that waited for room at the store.
+  // Sends the requests that waited for room in the store's window.
   void SendQueued();
 
-  // ---- Answers of the store to steps, in two halves around the part whose step it was
-  // The step, alone; none: it will be repeated, or is nobody's any more.
-  StepList TakeAnswered(const Key& key, const StoreReply& reply);
-  void AfterAnswer(const Key& key, const Step& answered);
-  // The key was granted: what made somebody want to try again is of before.
-  void NoteTaken(const Key& key) { key.tries().mine().again = false; }
+  // ---- The response to a KeyRequest. The part that handles it runs between these two calls.
 
-  // Answers those whose try is not at the store and who do not wait.
+  // Removes the request, and returns it as a list of one. The list is empty if the request will be
+  // repeated, or is unknown.
+  RequestList TakeCompleted(Key& key, const StoreReply& reply);
+  void AfterReply(Key& key, const KeyRequest& completed);
+
+  // ---- Retries
+
+  // Replaces the time at which the first waiter tries again.
+  void RetryAt(Key& key, BootTime at);
+  // The delay before the next attempt on a key whose holder announces no release.
+  absl::Duration NextPoll();
+  // The key was granted, so earlier signs that it may be free are stale.
+  static void NoteGranted(Key& key);
+  void OnTimer(LocalId key);
+  // Subscribes to the key's releases, if it has waiters and another daemon may release it.
+  void Subscribe(Key& key);
+  void OnSubscribed(LocalId key, const StoreReply& reply);
+  bool IsSubscribed(const Key& key) const;
+
+  // Fails the key's try-acquires, except for one whose attempt is in flight.
   void FailTriesThatDoNotWait(const Key& key, const absl::Status& status);
 
  private:
-  void TryNext(const Key& key);
-  StepAt QueuedTry(const Key& key) const;
-  void SendNext(const Key& key);
-  // Whether the first step needs not go to the store any more.
-  bool SkipFirst(const Key& key);
-  bool SkipProbe(const Key& key, const Step& probe);
-  // Refuses the step's waiter, or postpones its try until its tenant's other tries have ended.
-  bool SkipOverBound(const Key& key, const Step& step);
-  // Whether the first waiter should try in the same step of the store as this one.
-  bool HandsOver(const Key& key, const Step& step) const;
-  void Send(const Key& key, StepAt at);
-  void SendTake(const Key& key, StepAt at);
-  void OnTrouble(const Key& key, StepAt at, const StoreFailure& failure);
+  void TryNext(Key& key);
+  // The first waiter's try in the key's requests, or the end of that list.
+  RequestIt QueuedTry(const Key& key) const;
+  void SendNext(Key& key);
+  // Each disposes of the first request if it need not go to the store, and returns whether it did.
+  bool SkipFirst(Key& key);
+  bool SkipProbe(Key& key, const KeyRequest& probe);
+  // Refuses the waiter, or postpones its try until its tenant's other tries have ended.
+  bool SkipOverBound(Key& key, const KeyRequest& request);
+  // Whether the first waiter's attempt should go with this request.
+  bool CanHandOff(const Key& key, const KeyRequest& request) const;
+  void Send(Key& key, RequestIt at);
+  void SendAttempt(Key& key, RequestIt at);
+  void OnFailure(Key& key, RequestIt at, const StoreFailure& failure);
+  void Unsubscribe(Key& key);
 
-  const Turn& turn_;
-  Agenda& agenda_;
-  Outbox& outbox_;
-  Timers& timers_;
-  const Sessions& sessions_;
-  Keys& keys_;
-  Announcer& announcer_;
-  Steps& steps_;
-  const Holds& holds_;
-  Bounds& bounds_;
-  Places& places_;
-  Queue& queue_;
-  Wakeups& wakeups_;
+  Context& ctx_;
+  Holds& holds_;
+  Admission& admission_;
+  SharedQueue& shared_queue_;
+  WaitQueue& queue_;
   FairQueue queued_;
+  BootTime last_poll_;
 };
 
 }  // namespace holdfast::engine

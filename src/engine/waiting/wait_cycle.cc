@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
+
 #include "src/engine/waiting/wait_cycle.h"
 
 #include <utility>
-
 #include "absl/container/flat_hash_set.h"
 
 namespace holdfast::engine {
 namespace {
 
-// A waiter on the way from the start, and what is still to be tried from it.
+// A waiter on the path from the start, with its edges.
 struct PathStep {
   LocalId waiter = 0;
   std::vector<WaitEdge> edges;
-  size_t next = 0;  // the one before it is the way to the next step
+  size_t next = 0;  // the next edge to follow; the one before it leads to the next step
 };
 
 WaitCycle CycleOf(const std::vector<PathStep>& path) {

@@ -1,34 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Finding owners who wait for each other. Pure: the graph is the caller's.
+// The search for a cycle in the wait-for graph. It is a pure function: the caller supplies the
+// edges.
 #pragma once
 
 #include <cstddef>
 #include <optional>
 #include <vector>
-
 #include "absl/functional/function_ref.h"
-#include "src/engine/support/turn.h"
+#include "src/engine/support/environment.h"
 
 namespace holdfast::engine {
 
-// A waiter waits for a key that the owner of the waiter `to` holds. Not `certain`: or did when last
-// looked at, which may have been before that owner began to wait.
+// A waiter waits for a key that the owner of the waiter `to` holds.
 struct WaitEdge {
   LocalId to = 0;
-  bool certain = false;
+  bool certain = false;  // false: that hold was last seen before its owner began to wait
 };
 
 struct WaitCycle {
-  // Each waits for a key that the next one's owner holds, and the last one for one of the first.
+  // Each waits for a key that the next one's owner holds, and the last one for a key of the first.
   std::vector<LocalId> waiters;
-  // Those among them of whose key the holders must be looked at again.
+  // The waiters whose edge is not certain. The holders of their keys must be read again.
   std::vector<LocalId> doubtful;
 };
 
-// A cycle through `start`, if there is one of at most `max_length` waiters. The start and each edge
-// that is followed cost one of `budget`; none is followed twice, and nothing is found when it is
-// used up.
+// Returns a cycle through `start` of at most `max_length` waiters. The start and each followed edge
+// take 1 from `budget`, and no edge is followed twice. The search gives up when the budget is 0.
 std::optional<WaitCycle> FindCycle(LocalId start,
                                    absl::FunctionRef<std::vector<WaitEdge>(LocalId)> edges_of,
                                    size_t max_length, size_t* budget);

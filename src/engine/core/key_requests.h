@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Keeps each key's queue of pending store requests: their order, and what happens to a request that
+// fails or whose caller has gone. waiting/scheduler.h decides when they are sent.
+//
+// Between two calls, only the first request of a key may be in flight. If that is a release, the
+// attempt behind it may be in flight too. An attempt and its waiter point to each other.
+#pragma once
+
+#include <string>
+#include "src/base/large_map.h"
+#include "src/base/store_types.h"
+#include "src/engine/core/agenda.h"
+#include "src/engine/core/command_log.h"
+#include "src/engine/core/outbox.h"
+#include "src/engine/records/hold.h"
+#include "src/engine/records/key.h"
+#include "src/engine/records/key_request.h"
+#include "src/engine/records/waiter.h"
+#include "src/engine/support/callers.h"
+#include "src/engine/support/environment.h"
+
+namespace holdfast::engine {
+
+class KeyRequests {
+ public:
+  KeyRequests(Environment* env, Agenda* agenda, Outbox* outbox, CommandLog* log)
+      : env_(*env), agenda_(*agenda), outbox_(*outbox), log_(*log) {}
+
+  // ---- Adding requests. They go to the end of the queue unless stated otherwise.
+
+  void AddAttempt(Waiter& waiter, AttemptKind kind);
+  // `hold` is null for a sessionless lock.
+  void AddRelease(Key& key, const Hold* hold, HoldRef&& ref, ReleaseOne&& release,
+                  SharedText&& op_id);
+  void AddCleanup(Key& key, HoldRef ref);
+  // Reverts the grant of `op_id`, if there was one, before any request that has not been sent.
+  // `hold` is the record that counts the grant, or null.
+  void AddUndo(Key& key, HoldRef ref, SharedText op_id, const Hold* hold, bool granted);
+  // Replaces an undo whose op the store no longer remembers by a release of one count, at the
+  // front.
+  void AddForgottenUndo(Key& key, const KeyRequest& undo, LocalId hold);
+  void AddPassOn(Key& key, Place place, PassOnOp::Kind kind);
+
+  // ---- Their order
+
+  // Whether the key has a request. Promotes a low-priority one if there is no other.
+  bool HasNext(Key& key);
+  // Puts a try of the waiter right behind the first request, for a handoff. It is the `queued` one,
+  // or a new one if `queued` is the end of the list.
+  void PutSecond(Waiter& waiter, RequestIt queued);
+  // Promotes the waiter's probes, so that they go before its owner's next release.
+  void RaisePriority(Waiter& waiter);
+
+  // ---- Sending and completing them
+
+  // Stores an attempt as it is about to be sent.
+  void SetAttempt(Key& key, RequestIt at, const AcquireAttempt& as_sent);
+  void NoteSent(Key& key, RequestIt at, uint64_t id);
+  // Removes a request that has its response, and clears the key's failure. Returns a list of one.
+  RequestList TakeCompleted(Key& key, RequestIt at);
+  // Removes a request without sending it. The callers of a release get the store's last failure.
+  void Drop(Key& key, RequestIt at);
+  // Detaches a departing waiter from its attempts. One that may have been applied is undone; one in
+  // flight is undone if its response is a grant.
+  void Abandon(Waiter& waiter);
+  // The release must be pending and have a `command_id`.
+  Callers* CallersOfRelease(LocalId release);
+
+  // ---- Failures of the store
+
+  // Blocks the key. The request stays first, to be repeated.
+  void NoteFailure(Key& key, RequestIt at, const StoreFailure& failure);
+  static void Unblock(Key& key);
+  // Undoes an attempt that may have been applied, and queues a new one.
+  void Restart(Key& key, RequestIt at);
+  // Responds to the callers of a release. It stays queued if its hold has a record, or if it may
+  // have been applied.
+  void FailRelease(Key& key, RequestIt at, const StoreFailure& failure);
+
+ private:
+  // Moves a request from either list into `list`, in front of `before`.
+  void Move(Key& key, RequestIt at, RequestIt before);
+  // The caller fills in the new request.
+  RequestList::iterator Insert(Key& key, RequestIt before);
+  // Removes an attempt from its waiter's `requests`.
+  static void Unlink(RequestIt at);
+  // For an attempt that is not in flight and has no waiter.
+  void DropOrUndo(Key& key, RequestIt at);
+
+  Environment& env_;
+  Agenda& agenda_;
+  Outbox& outbox_;
+  CommandLog& log_;
+  LargeMap<LocalId, RequestList::iterator> releases_;  // those that have a `command_id`
+};
+
+}  // namespace holdfast::engine

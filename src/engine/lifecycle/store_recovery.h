@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Reacts when the store goes down, comes back, loses data or ends its grace period. It updates the
+// store's state in the Environment, and starts deferred tasks that visit all keys or holds.
+//
+// After a data loss, every hold is renewed or reclaimed at once. When each hold is back in the
+// store or has ended, the store gets a ReclaimedOp, so that it may end its grace period early.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include "src/base/store_types.h"
+#include "src/engine/core/context.h"
+#include "src/engine/holding/holds.h"
+#include "src/engine/holding/watchdog.h"
+#include "src/engine/waiting/scheduler.h"
+
+namespace holdfast::engine {
+
+class StoreRecovery {
+ public:
+  StoreRecovery(Context* ctx, Holds* holds, Watchdog* watchdog, Scheduler* scheduler)
+      : ctx_(*ctx), holds_(*holds), watchdog_(*watchdog), scheduler_(*scheduler) {}
+
+  void OnUp(size_t window);
+  void OnDown(const std::string& why);
+  void OnDataLoss();
+  void OnGrace(absl::Duration remaining);
+  // To be called after each input.
+  void ReportIfReclaimed();
+
+  // One step of the tasks kWakeKeys and kStoreUp, kReclaim, and kStoreDown. False: the task is
+  // done.
+  bool ContinueWake(DeferredTask& task);
+  bool ContinueReclaim(DeferredTask& task);
+  bool ContinueFail(DeferredTask& task);
+
+ private:
+  enum class ReclaimState {
+    kIdle,
+    kListing,  // the task kReclaim has not visited all holds yet
+    kWaiting,  // for the holds in unreclaimed_
+  };
+
+  bool WakeOneKey(DeferredTask& task);
+  bool IsReclaimedOrOver(LocalId hold) const;
+
+  Context& ctx_;
+  Holds& holds_;
+  Watchdog& watchdog_;
+  Scheduler& scheduler_;
+  ReclaimState reclaim_state_ = ReclaimState::kIdle;
+  std::deque<LocalId> unreclaimed_;
+  uint64_t data_losses_ = 0;
+};
+
+}  // namespace holdfast::engine

@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Fairness between daemons. The store keeps one wait queue for each key, which all daemons share.
+// This part tracks this daemon's entries in it (Place), and keys that are reserved for other
+// daemons.
+//
+// A FIFO waiter has an entry of its own, and all barging waiters of a daemon share one. The order
+// of this daemon's own waiters is in wait_queue.h.
+#pragma once
+
+#include <string>
+#include "src/base/store_types.h"
+#include "src/engine/core/context.h"
+
+namespace holdfast::engine {
+
+class SharedQueue {
+ public:
+  explicit SharedQueue(Context* ctx) : ctx_(*ctx) {}
+
+  // The waiter enters or leaves the key's local wait queue. Leave also removes its entry from the
+  // store, unless other waiters share that.
+  void Join(const Waiter& waiter);
+  void Leave(Waiter& waiter);
+
+  // The waiter's next attempt, with what it does in the shared queue.
+  AcquireAttempt ForAttempt(Waiter& waiter, AttemptKind kind) const;
+  // The attempt was not granted, or its outcome is unknown. So the entry that it asked for may
+  // exist.
+  void NoteEntered(Key& key, const AcquireAttempt& attempt);
+  void NoteRefused(Waiter& waiter, const AcquireAttempt& attempt);
+  void NoteGranted(Waiter& waiter, const AcquireAttempt& attempt, const Granted& granted);
+
+  // Whether a release may hand the key to this daemon's first waiter. While another daemon is
+  // first, that is allowed only within kMaxOwnHandoffs and kMaxOwnTime.
+  bool MayHandOffLocally(const Key& key) const;
+
+  // The store keeps the key for `daemon` for `kept_for`. Does nothing if `daemon` is empty.
+  void NoteReserved(Key& key, const SharedText& daemon, absl::Duration kept_for);
+  // That time is over, so the key is passed on if the daemon has not claimed it.
+  void OnClaimTimer(LocalId key);
+  void OnPassedOn(Key& key, const PassOn& request, const StoreReply& reply);
+  // The store reports that a key was released, or reserved for a daemon.
+  void OnWake(const StoreEvent& event);
+
+ private:
+  Context& ctx_;
+};
+
+}  // namespace holdfast::engine
