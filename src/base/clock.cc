@@ -7,7 +7,7 @@ namespace holdfast {
 
 BootTime operator+(BootTime t, absl::Duration d) {
   if (t.is_infinite()) return t;
-  // Of what is negative Abseil counts them by a slow division.
+  // Abseil converts a negative duration with a slow division.
   const int64_t delta =
       d < absl::ZeroDuration() ? -absl::ToInt64Nanoseconds(-d) : absl::ToInt64Nanoseconds(d);
   int64_t sum = 0;

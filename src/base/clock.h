@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Time as Holdfast counts it: the time since the machine booted, sleep
-// included (CLOCK_BOOTTIME). It never jumps with the wall clock, and it goes
-// on while the machine is suspended, so a holder that slept sees that its
-// lease is over. Everything that needs the time takes a BootTime or a Clock&;
-// only clock.cc reads the machine's clocks.
+// Holdfast measures time since the machine booted, including sleep (CLOCK_BOOTTIME). That clock
+// never jumps with the wall clock. It also runs while the machine is suspended, so a holder that
+// slept sees that its lease is over.
+//
+// Code that needs the time takes a BootTime or a Clock&. Only clock.cc reads the machine's clocks,
+// so tests can supply their own.
 #pragma once
 
 #include <compare>
@@ -14,8 +15,7 @@
 
 namespace holdfast {
 
-// A point on the boot clock. Two of one boot can be compared and subtracted;
-// those of different boots (or machines) have nothing to do with each other.
+// A point on the boot clock. Points of different boots or machines cannot be compared.
 class BootTime {
  public:
   constexpr BootTime() = default;
@@ -50,9 +50,9 @@ class MachineClock final : public Clock {
   BootTime Now() const override;
 };
 
-// The time of day, which people and NTP set as they like: only for numbers that shall grow over
-// restarts (fencing tokens) and for showing to people, never for a deadline. Safe to call from any
-// thread.
+// The time of day, which an operator or NTP can change. Use it only for display, and for numbers
+// that must increase across restarts (fencing tokens). Never use it for a deadline. Safe to call
+// from any thread.
 class WallClock {
  public:
   virtual ~WallClock() = default;

@@ -5,7 +5,8 @@
 
 namespace holdfast {
 
-// CLOCK_MONOTONIC, which systemd counts by. All else goes by clock.h. Any thread.
+// CLOCK_MONOTONIC, for systemd, which measures by it. Everything else uses clock.h. Safe to call
+// from any thread.
 int64_t MonotonicMicros();
 
 }  // namespace holdfast

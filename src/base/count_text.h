@@ -6,7 +6,7 @@
 
 namespace holdfast {
 
-// As people read it: 1,000,000.
+// The number with separators, for messages: "1,000,000".
 std::string CountText(uint64_t count);
 
 }  // namespace holdfast

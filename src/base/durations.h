@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Durations as people write them: 250ms, 5s, 3m, 1h, also 1m30s. A bare 0 is allowed;
-// any other number without a unit is not.
+// Parses and prints durations such as 250ms, 5s, 3m, 1h and 1m30s. Every number but 0 needs a unit.
 #pragma once
 
 #include <string>
@@ -12,11 +11,10 @@
 
 namespace holdfast {
 
-// INVALID_ARGUMENT naming `field` where `text` is no duration or negative.
+// Returns INVALID_ARGUMENT, naming `field`, if `text` is not a duration or is negative.
 absl::StatusOr<absl::Duration> ParseDuration(absl::string_view text, absl::string_view field);
 
-// "250ms", "5s", "1m30s": what ParseDuration reads, to the millisecond ("0" for zero; "never" for
-// infinite).
+// The text that ParseDuration reads, to the millisecond. Zero is "0", and infinite is "never".
 std::string DurationText(absl::Duration duration);
 
 }  // namespace holdfast

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How far a word that somebody typed is from one that there is.
+// The distance between two words, used to suggest the flag or setting that a user may have meant.
 #pragma once
 
 #include <cstddef>
@@ -9,8 +9,8 @@
 
 namespace holdfast {
 
-// How many letters must be changed, added or left out (Levenshtein). Takes time and memory by the
-// lengths of both: bound what comes from outside.
+// The Levenshtein distance. Its cost grows with both lengths, so the caller must bound external
+// input.
 size_t EditDistance(absl::string_view a, absl::string_view b);
 
 }  // namespace holdfast

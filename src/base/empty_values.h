@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Flags whose value is empty, as `--note="$NOTE"` may be: CLI11 takes the next argument for it.
+// Works around CLI11, which takes the next argument as the value of a flag whose value is empty, as
+// in `--note="$NOTE"`.
 #pragma once
 
 #include <string>
@@ -8,8 +9,7 @@
 
 namespace holdfast {
 
-// "--note=" as two arguments, "--note" and "", which CLI11 understands. What follows a "--" stays
-// as it is.
+// Replaces "--note=" by the two arguments "--note" and "". Arguments after "--" stay as they are.
 std::vector<std::string> SplitEmptyValues(const std::vector<std::string>& arguments);
 
 }  // namespace holdfast

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A completion queue of gRPC that somebody else works off: how a store's calls and the daemon's
-// clients share one thread. gRPC lets all threads that wait for completions take turns at its
-// connections, so with a second one each answer may wake two.
+// Lets a store that speaks gRPC (etcd) use the completion queue and the thread of the daemon's
+// server. All threads that wait on a completion queue take turns at polling gRPC's connections, so
+// with a second thread each response could wake both.
 #pragma once
 
 #include <functional>
@@ -13,11 +13,11 @@ class CompletionQueue;
 
 namespace holdfast {
 
-// What a completion queue is given with an operation, and gives back when that is over.
+// The handler of one asynchronous gRPC operation. Its address is the operation's tag.
 class Tag {
  public:
-  // Called once for each time it was given, by the queue's thread. May be the end of this. `ok`:
-  // the operation came about.
+  // Called on the queue's thread, once for each operation. It may delete this object. `ok` is false
+  // if the operation failed.
   virtual void OnComplete(bool ok) = 0;
 
  protected:
@@ -26,11 +26,11 @@ class Tag {
 
 class GrpcQueue {
  public:
-  // What is completed are Tags, and nothing else. It takes operations for as long as the loop
-  // runs, and completes them even after that.
+  // Every tag given to it must be a Tag. It accepts operations while the event loop runs, and
+  // completes pending ones after that too.
   virtual grpc::CompletionQueue* queue() = 0;
-  // Has `fn` called on the thread of the loop, soon, if that still runs. Any thread; the calls keep
-  // their order.
+  // Calls `fn` soon on the event loop's thread, unless the loop has stopped. Safe to call from any
+  // thread. The calls keep their order.
   virtual void InTurn(std::function<void()> fn) = 0;
 
  protected:

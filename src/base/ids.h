@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Where unguessable ids come from. The daemon's comes from the kernel; a
-// simulation's from its seed.
+// The source of unguessable ids. The daemon's uses the kernel, and a simulation's uses its seed.
 #pragma once
 
 #include "src/base/shared_text.h"
@@ -11,10 +10,10 @@ namespace holdfast {
 class IdSource {
  public:
   virtual ~IdSource() = default;
-  // A fresh id of 26 characters of [a-z2-7]: 128 unguessable bits, never given out before.
+  // A new id of 26 characters from [a-z2-7], with 128 random bits.
   virtual SharedText NewId() = 0;
-  // A fresh id of 15 characters, 75 unguessable bits, for what is kept and sent very often. Too
-  // short for an owner.
+  // A new id of 15 characters, with 75 random bits. It needs no allocation, which suits hold ids.
+  // It is too short for an owner.
   virtual SharedText NewShortId() = 0;
 };
 

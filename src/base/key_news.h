@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What stores tell those who watch keys.
+// Watch events, as stores and daemons exchange them.
 #pragma once
 
 #include <cstdint>
@@ -12,8 +12,8 @@
 
 namespace holdfast {
 
-// Why a hold ended without its owner releasing it. Numbers are those of LossReason in
-// proto/holdfast/v1/types.proto, and stores write them down.
+// Why a hold ended without a release by its owner. The numbers are those of LossReason in
+// proto/holdfast/v1/types.proto. They are stored, so they must not change.
 enum class LossReason : uint8_t {
   kLeaseExpired = 1,
   kMaxHold = 2,
@@ -26,27 +26,27 @@ enum class LossReason : uint8_t {
   kOtherStore = 9,  // only in the response to a resume: never stored or counted
 };
 
-// One thing that happened to a key. A hold is told once when it begins and once when it ends: not
-// when its owner takes the key once more under it, or gives one count of several back.
+// One watch event. A hold has one event when it begins and one when it ends. A re-entry has none,
+// and neither has a release that leaves a count.
 struct KeyNews {
   enum class Kind {
     kGranted = 1,
     kReleased = 2,
     kLost = 3,
-    kUndone = 4,   // the grant was taken back, as if it had never been
+    kUndone = 4,   // the grant was reverted
     kWaiting = 5,  // a request began to wait
   };
   Kind kind = Kind::kGranted;
   KeyName name;
   SharedText owner;
-  SharedText hold_id;  // empty: kWaiting
-  SharedText session;  // empty: a bare lease
+  SharedText hold_id;  // empty for kWaiting
+  SharedText session;  // empty: a sessionless lock
   Mode mode = Mode::kExclusive;
-  int64_t token = 0;  // kWaiting: 0
+  int64_t token = 0;  // 0 for kWaiting
   SharedText note;
   LossReason reason = LossReason::kLeaseExpired;  // kLost
-  absl::Duration lease;                           // kGranted: what remains of it
-  uint32_t queue_length = 0;  // kWaiting: how many wait at the request's daemon, it included
+  absl::Duration lease;                           // kGranted: the remaining lease
+  uint32_t queue_length = 0;  // kWaiting: the waiters at the request's daemon, including this one
 };
 
 }  // namespace holdfast

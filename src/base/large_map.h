@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Hash maps and sets of what there may be a million of. A flat table moves everything when it
-// grows, into memory that was never touched: half a second and more, in which nobody else is
-// served. These are made of parts that grow at different times, a little each. For that the largest
-// part has twice what the smallest has; so it is also never all of them that have just grown, and
-// are half empty.
+// Hash maps and sets for up to millions of entries. A single flat table moves all its entries when
+// it grows, which stalls the event loop for half a second or more.
 //
-// Like their parts, not for several threads at once; iterators and references hold until something
-// is inserted.
+// These containers consist of 64 tables that grow at different times. To spread those times, the
+// largest table gets twice the entries of the smallest. That also keeps them from all being half
+// empty at once.
+//
+// They are not thread-safe. An insertion invalidates iterators and references.
 #pragma once
 
 #include <array>
@@ -24,7 +24,7 @@
 
 namespace holdfast {
 
-// What it has of `Table`'s members means the same.
+// Its methods mean the same as those of `Table`.
 template <typename Table>
 class InParts {
   static constexpr size_t kParts = 64;
@@ -54,7 +54,7 @@ class InParts {
 
    private:
     friend InParts;
-    // To the next one that there is.
+    // Advances past the ends of tables, to the next entry.
     void SkipEnds() {
       while (at_ == (*parts_)[part_].end()) {
         if (++part_ == kParts) return;
@@ -122,7 +122,7 @@ class InParts {
   auto& operator[](Key&& key) {
     return try_emplace(std::forward<Key>(key)).first->second;
   }
-  // Of a set.
+  // For a set.
   bool insert(value_type value) {
     const bool is_new = parts_[PartOf(Hash(value))].insert(std::move(value)).second;
     if (is_new) ++size_;
@@ -140,7 +140,7 @@ class InParts {
     parts_[at.part_].erase(at.at_);
     --size_;
   }
-  // What it was, as a node of the table's.
+  // Removes the entry, and returns it as a node handle.
   auto extract(iterator at) {
     --size_;
     return parts_[at.part_].extract(at.at_);
@@ -151,8 +151,8 @@ class InParts {
   static size_t Hash(const Key& key) {
     return typename Table::hasher()(key);
   }
-  // By bits that a part's own table does not begin with. Of a number from 0 to 1 it is x (4 - x) /
-  // 3, whose slope falls from 4/3 to 2/3.
+  // Uses the hash's high bits, because the tables use the low ones first. Taken as a fraction x,
+  // they are mapped to x (4 - x) / 3, whose slope falls from 4/3 to 2/3.
   static size_t PartOf(size_t hash) {
     constexpr uint64_t kOne = 1 << 16;
     const uint64_t x = hash >> 48;
@@ -181,7 +181,7 @@ class InParts {
   size_t size_ = 0;
 };
 
-// Finds the records that pointers point to by what `KeyOf` says of them.
+// Hashes a pointer to a record by the record's key, which KeyOf::Of returns.
 template <typename KeyOf>
 struct HashOfRecord {
   using is_transparent = void;
@@ -189,8 +189,8 @@ struct HashOfRecord {
   size_t operator()(const Key& key) const {
     const auto& of = KeyOf::Of(key);
     if constexpr (std::is_integral_v<std::remove_cvref_t<decltype(of)>>) {
-      // Who has a number often is asked for after the one before: eight lie side by side. The
-      // table's place is from the eighth bit on, and the first seven tell its neighbours apart.
+      // Consecutive ids are often looked up in order, so each eight share a position. A table takes
+      // the position from the eighth bit on, and tells neighbours apart by the low seven.
       return absl::HashOf(of / 8) ^ of % 8 * 0x81;
     } else {
       return absl::HashOf(of);
@@ -210,8 +210,8 @@ template <typename Key, typename Value>
 using LargeMap = InParts<absl::flat_hash_map<Key, Value>>;
 template <typename Value>
 using LargeSet = InParts<absl::flat_hash_set<Value>>;
-// A map whose values are pointers to records that know their keys: so these are kept once.
-// KeyOf::Of is the key, of a pointer and of a key.
+// A set of pointers to records that contain their keys, so that no key is stored twice. KeyOf::Of
+// must accept both a pointer and a key.
 template <typename Pointer, typename KeyOf>
 using LargeIndex = InParts<absl::flat_hash_set<Pointer, HashOfRecord<KeyOf>, SameRecord<KeyOf>>>;
 

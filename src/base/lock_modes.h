@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The modes in which a key can be locked, and all that is true of one and not of another: who may
-// join whom, who blocks whom, and how many there may be. Nobody else decides that by the name of a
-// mode. The scripts of the Redis store have the same rules in scripts/lib/modes.lua, and the
-// conformance tests hold each store to this one (tests/conformance/lock_modes_test.cc).
+// The lock modes and their rules: which holders may share a key, and which re-entries are allowed.
+// Other C++ code asks these functions instead of comparing modes by name.
+//
+// The Redis store has the same rules in scripts/lib/modes.lua. tests/conformance/lock_modes_test.cc
+// checks every store against this file.
 #pragma once
 
 #include <array>
@@ -15,20 +16,20 @@
 
 namespace holdfast {
 
-// Numbers are those of Mode in proto/holdfast/v1/types.proto, and stores write them down.
+// The numbers are those of Mode in proto/holdfast/v1/types.proto. They are stored, so they must not
+// change.
 enum class Mode : uint8_t { kExclusive = 1, kShared = 2, kPermit = 3 };
 
 struct LockMode {
   Mode mode;
   absl::string_view name;
-  // One owner has the key, and nobody joins. Who waits for that keeps newcomers out of other modes.
+  // The key has a single owner. A waiter for this mode keeps new holders of other modes out.
   bool alone;
-  // So many owners may join as the limit says that each of them names, and it is the same for all.
-  // Each has a part of the key for itself: a number of its own instead of the common fencing token,
-  // and what it leaves can be granted while the others stay. Without it any number joins, and all
-  // have one token until the last has left.
+  // A semaphore: up to `limit` owners hold the key, and all must give the same limit. Each has its
+  // own fencing token, and its permit can be granted again while the others stay. Without this, any
+  // number of owners may join, and they share one token until the last has left.
   bool limited;
-  // An owner who has the key EXCLUSIVE can take it once more in this mode; it stays EXCLUSIVE.
+  // An owner that holds the key EXCLUSIVE can re-enter it in this mode. The hold stays EXCLUSIVE.
   bool reenters_exclusive;
 };
 
@@ -38,7 +39,7 @@ inline constexpr std::array kLockModes = {
     LockMode{Mode::kPermit, "PERMIT", false, true, false},
 };
 
-// For a number that came from outside; null: no mode has it.
+// For a number from outside the program. Null if it is no mode.
 constexpr const LockMode* FindLockMode(int64_t number) {
   for (const LockMode& rules : kLockModes) {
     if (static_cast<int64_t>(rules.mode) == number) return &rules;
@@ -48,21 +49,20 @@ constexpr const LockMode* FindLockMode(int64_t number) {
 
 constexpr bool IsKnown(Mode mode) { return FindLockMode(static_cast<int64_t>(mode)) != nullptr; }
 
-// Ends the program where there is no such mode: whoever lets one in has to refuse it.
+// Aborts on an unknown mode, so input must be checked with FindLockMode first.
 constexpr const LockMode& RulesOf(Mode mode) {
   const LockMode* const rules = FindLockMode(static_cast<int64_t>(mode));
   if (rules == nullptr) std::abort();
   return *rules;
 }
 
-// Whether another owner may join those who hold a key, as far as their modes go. If not, they stand
-// in its way until the last of them has left.
+// Whether the modes let another owner join a key's holders. If not, it waits until all have left.
 constexpr bool CanJoin(Mode held, Mode wanted) { return held == wanted && !RulesOf(held).alone; }
 
-// Whether all who hold a key together have one fencing token.
+// Whether all holders of a key have the same fencing token.
 constexpr bool ShareToken(Mode mode) { return !RulesOf(mode).alone && !RulesOf(mode).limited; }
 
-// Whether an owner who holds a key can take it once more, as far as the modes go.
+// Whether the modes let an owner re-enter a key that it holds.
 constexpr bool CanReenter(Mode held, Mode wanted) {
   return held == wanted || (held == Mode::kExclusive && RulesOf(wanted).reenters_exclusive);
 }

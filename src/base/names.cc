@@ -17,7 +17,7 @@ namespace {
 
 constexpr uint32_t kBadCodePoint = 0xFFFFFFFF;
 
-// Takes one code point off the front of `bytes`; kBadCodePoint where it is malformed.
+// Removes one code point from the front of `bytes`. Returns kBadCodePoint if it is malformed.
 uint32_t TakeCodePoint(absl::string_view& bytes) {
   const auto byte = [&](size_t i) { return static_cast<unsigned char>(bytes[i]); };
   const unsigned char lead = byte(0);
@@ -45,13 +45,13 @@ uint32_t TakeCodePoint(absl::string_view& bytes) {
   return point;
 }
 
-// How many bytes from the front on are from `first` to '~'.
+// The number of leading bytes in the range from `first` to '~'.
 size_t CountPrintable(absl::string_view bytes, char first) {
   constexpr uint64_t kEach = 0x0101010101010101;
   size_t count = 0;
   for (uint64_t eight = 0; count + sizeof eight <= bytes.size(); count += sizeof eight) {
     memcpy(&eight, bytes.data() + count, sizeof eight);
-    // The high bit of one at least is set where a byte is smaller, is DEL, or is no ASCII.
+    // At least one high bit is set if a byte is smaller than `first`, is DEL, or is not ASCII.
     const uint64_t smaller = (eight - kEach * static_cast<uint64_t>(first)) & ~eight;
     if (((smaller | (eight + kEach) | eight) & (kEach << 7)) != 0) break;
   }
@@ -59,7 +59,7 @@ size_t CountPrintable(absl::string_view bytes, char first) {
   return count;
 }
 
-// Of most texts this is all, and a fraction of the work.
+// A fast path: most texts are all printable ASCII.
 void SkipPrintableAscii(absl::string_view& bytes) {
   bytes.remove_prefix(CountPrintable(bytes, ' '));
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The names that users choose, and their rules. Each check answers OK or
-// INVALID_ARGUMENT naming `field` and what is allowed.
+// The rules for the names and texts that users choose. Each check returns OK, or INVALID_ARGUMENT
+// with the field and what it allows.
 #pragma once
 
 #include <compare>
@@ -13,7 +13,7 @@
 
 namespace holdfast {
 
-// What is locked: a key inside a namespace.
+// Identifies a lock: a key in a namespace.
 struct KeyName {
   SharedText ns;
   SharedText key;
@@ -40,18 +40,17 @@ absl::Status CheckPrefix(absl::string_view prefix);
 // (the store keeps its own fields under such names).
 absl::Status CheckOwner(absl::string_view owner);
 
-// UTF-8 of at most `max_bytes`; control characters are allowed in free text
-// except NUL. For notes, client names and the like.
+// UTF-8 of at most `max_bytes`, without NUL. For free text such as notes and client names.
 absl::Status CheckText(absl::string_view text, absl::string_view field, size_t max_bytes);
 
-// Printable ASCII without blanks, at most `max_bytes`: ids that a client sends back or makes.
+// Printable ASCII without spaces, of at most `max_bytes`. For ids that a client makes or sends
+// back.
 absl::Status CheckId(absl::string_view id, absl::string_view field, size_t max_bytes);
 
 // Whether the bytes are well-formed UTF-8 (no overlong forms, no surrogates).
 bool IsUtf8(absl::string_view bytes);
 
-// 16 hex digits that tell owners apart in logs and to people, and do not give
-// the owner away (truncated SHA-256).
+// 16 hex digits of the owner's SHA-256. They tell owners apart in logs without revealing them.
 std::string OwnerFingerprint(absl::string_view owner);
 
 }  // namespace holdfast

@@ -36,10 +36,10 @@ Certificate FirstCertificate(absl::string_view text) {
   return Certificate(PEM_read_bio_X509(Reader(text).get(), nullptr, nullptr, nullptr));
 }
 
-// Else OpenSSL would ask for it at the terminal.
+// Without this callback, OpenSSL would ask for a password at the terminal.
 int NoPassword(char* /*to*/, int /*size*/, int /*writing*/, void* /*data*/) { return -1; }
 
-// OpenSSL's latest complaint of this thread, which then has none left.
+// Returns this thread's latest OpenSSL error, and clears its error queue.
 std::string Complaint() {
   const char* const reason = ERR_reason_error_string(ERR_peek_last_error());
   ERR_clear_error();
@@ -68,7 +68,7 @@ absl::Status CheckIdentity(const PemFile& certificate, const PemFile& key) {
     return Wrong(key,
                  absl::StrCat("the key does not match the certificate of ", certificate.where));
   }
-  // What is too weak for this machine's settings is refused here, too.
+  // This also refuses keys that are too weak for the machine's OpenSSL settings.
   const Context context(SSL_CTX_new(TLS_method()));
   if (SSL_CTX_use_certificate(context.get(), first.get()) != 1) {
     return Wrong(certificate, absl::StrCat("OpenSSL rejects it: ", Complaint()));

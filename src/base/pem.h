@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The files of TLS, looked at before they are relied on. Each check answers OK or INVALID_ARGUMENT
-// with the file and what is wrong with it. Nothing of a private key is ever said.
+// Checks TLS files before they are used. Each check returns OK, or INVALID_ARGUMENT with the file
+// and its fault. No message contains any part of a private key.
 #pragma once
 
 #include <string>
@@ -18,13 +18,14 @@ struct PemFile {
   friend bool operator==(const PemFile&, const PemFile&) = default;
 };
 
-// A certificate that has not expired, followed by those that vouch for it, and its private key.
+// Checks a certificate chain whose first certificate has not expired, and its private key.
 absl::Status CheckIdentity(const PemFile& certificate, const PemFile& key);
 
-// One certificate of an authority, or several.
+// Checks a CA bundle of one or more certificates.
 absl::Status CheckAuthorities(const PemFile& authorities);
 
-// "2027-01-31T12:00:00Z": when the first certificate expires, which CheckIdentity has passed.
+// When the first certificate expires, as in "2027-01-31T12:00:00Z". It must have passed
+// CheckIdentity.
 std::string ExpiryText(absl::string_view certificate);
 
 }  // namespace holdfast

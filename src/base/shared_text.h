@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A text that never changes, for names that go through many hands. Up to 15 bytes lie in it, as ids
-// do that are made, kept and sent very often; copies of a longer one share its bytes. Any thread
-// may copy and drop them. A view of one ends with it, or when it is moved.
+// An immutable string that is cheap to copy, for keys, owners and ids. Up to 15 bytes are stored
+// inline. Copies of a longer one share its bytes through a reference count, so any thread may copy
+// and destroy them.
+//
+// A view is valid until its SharedText is destroyed, assigned or moved.
 #pragma once
 
 #include <atomic>
@@ -63,7 +65,8 @@ class SharedText {
   operator std::string() const { return std::string(data(), size()); }
   void clear() { *this = SharedText(); }
 
-  // Templates, so that what is compared with another text is not made one of these.
+  // These are templates, so that a comparison with another kind of string does not convert that
+  // one.
   template <std::same_as<SharedText> Text>
   friend bool operator==(const Text& a, const Text& b) {
     if (a.words_[0] == b.words_[0] && a.words_[1] == b.words_[1]) return true;
@@ -86,7 +89,7 @@ class SharedText {
   }
 
  private:
-  // How many share them, in front of a long one's bytes.
+  // The reference count, stored in front of a long text's bytes.
   using Head = std::atomic<uint32_t>;
   static constexpr uint64_t kLong = uint64_t{1} << 63;
   static_assert(std::endian::native == std::endian::little, "the last byte is the highest");
@@ -96,14 +99,14 @@ class SharedText {
 
   bool is_long() const { return words_[1] >= kLong; }
   Head& head() const { return *std::bit_cast<Head*>(words_[0]); }
-  // Who has it alone need not ask others.
+  // A sole owner skips the atomic decrement.
   bool IsLast() const {
     return head().load(std::memory_order_acquire) == 1 ||
            head().fetch_sub(1, std::memory_order_acq_rel) == 1;
   }
 
-  // The bytes, zeros, and in the last byte how many there are. Of a long one: where its head is;
-  // kLong, how many there are, and in the lower half their hash.
+  // A short text: its bytes, padded with zeros, and its size in the last byte. A long text: the
+  // address of its Head, then kLong, its size, and its hash in the low half.
   uint64_t words_[2] = {0, 0};
 };
 

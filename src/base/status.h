@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Expected failures are absl::Status values that carry, beside code and
-// message, what a program needs: a reason, the field or limit concerned, and
-// when to try again. Numbers of Reason are those of ErrorReason in
-// proto/holdfast/v1/types.proto (asserted where the two meet, in server/).
+// Expected failures are absl::Status values. Besides a code and a message they carry what a program
+// needs: a reason, the field or limit concerned, and when to retry.
+//
+// The numbers of Reason are those of ErrorReason in proto/holdfast/v1/types.proto. The server
+// asserts that.
 #pragma once
 
 #include <optional>
@@ -55,11 +56,11 @@ absl::string_view ReasonName(Reason reason);
 // A failure with CodeOf(reason). `field` may be empty.
 absl::Status Fail(Reason reason, absl::string_view field, absl::string_view message);
 
-// The same with a hint when to try again.
+// The same with a hint when to retry.
 absl::Status FailRetryable(Reason reason, absl::string_view message, absl::Duration retry_after,
                            absl::string_view field = "");
 
-// What Fail attached; kUnspecified, "", nullopt where the status came from elsewhere.
+// These return what Fail attached. For another status they return kUnspecified, "" and nullopt.
 Reason ReasonOf(const absl::Status& status);
 std::string FieldOf(const absl::Status& status);
 std::optional<absl::Duration> RetryAfterOf(const absl::Status& status);

@@ -1,7 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the engine asks of a store, and what a store answers. Engine and stores
-// share these types and nothing else. Semantics are those of src/store/store.h.
+// The requests that the engine sends to a store, and the store's responses and events. Their
+// comments are the specification that every store implements. src/store/store.h has the general
+// guarantees.
+//
+// An owner's *ownership* of a key lasts from its first grant to its last release, and has one
+// fencing token. It consists of one *hold* for each session through which the owner acquired the
+// key. Each re-entry adds a *count* to a hold. An *op id* identifies a command, so that the store
+// can recognize a retry.
 #pragma once
 
 #include <array>
@@ -20,31 +26,32 @@
 
 namespace holdfast {
 
-// Names one hold and who claims it. A store changes a hold only if owner, hold_id and session match
+// Identifies a hold and its holder. A store changes a hold only if owner, hold_id and session match
 // its record and the epoch is not below the record's. An acquire, reclaim or renewal raises the
 // record's epoch to its own, which fences out the previous daemon (src/base/epoch.h).
 struct HoldRef {
   KeyName name;
   SharedText owner;
   SharedText hold_id;
-  SharedText session;  // empty: a bare lease
+  SharedText session;  // empty: a sessionless lock
   uint64_t epoch = 1;  // below kMaxEpoch; grows with each resume
 };
 
-// A place in a key's line, which all daemons on a store share.
+// An entry in a key's wait queue, which all daemons on a store share.
 struct Place {
-  SharedText daemon;    // this life of the daemon whose waiter it is; empty: no place
-  uint64_t number = 0;  // FIFO: one for each waiter, counted by its daemon; 0: where all BARGING
-                        // waiters of a daemon stand
+  SharedText daemon;  // the waiter's daemon, whose id changes at a restart; empty: no entry
+  // A FIFO waiter has its own number, chosen by its daemon. All barging waiters of a daemon share
+  // 0.
+  uint64_t number = 0;
   friend bool operator==(const Place&, const Place&) = default;
 };
 
 // ---- Requests -------------------------------------------------------------
 
 // What an attempt does in its key's wait queue, which all daemons share. Each action includes what
-// the one above it does when the answer is Busy.
+// the one above it does when the response is Busy.
 enum class QueueAction {
-  kNone,     // nobody waits for the key at this daemon
+  kNone,     // no request waits for the key at this daemon
   kWait,     // Busy: the next release is announced. The daemon waits without an entry
   kEnqueue,  // Busy: `place` is added to the queue, unless it is there
   kDequeue,  // `place` is in the queue. Granted: it is removed
@@ -56,13 +63,13 @@ inline bool Enqueues(QueueAction action) { return action >= QueueAction::kEnqueu
 inline bool Dequeues(QueueAction action) { return action >= QueueAction::kDequeue; }
 
 // The five operations of an AcquireOp. Each first raises the owner's hold in this session to the
-// request's epoch, and answers HoldGone if that hold has a greater one.
+// request's epoch, and responds with HoldGone if that hold has a greater one.
 namespace operation {
 
 // What the two operations that can add a count have in common.
 //  * `op_id` is among the ops that the owner's hold of this session remembers: nothing changes,
 //    Granted{replayed}. Another daemon may have run a sessionless command, under another hold id.
-//    From this answer on, no attempt undoes that grant.
+//    After this response, no attempt undoes that grant.
 //  * Held by `owner`: its hold in this session, whatever its id, gets one more count and at least
 //    this lease. Without such a hold a new one joins. The token stays.
 //  * Held by `owner` in another mode: SHARED re-enters an EXCLUSIVE hold, which stays EXCLUSIVE.
@@ -76,16 +83,17 @@ struct Attempt {
   bool silent = false;          // watchers get no event for the grant; a TellOp may follow
 };
 
-// Takes the key, or re-enters it.
+// Acquires the key, or re-enters it.
 //  * Free: a new ownership with a new token, and a hold with `hold_id`.
 //  * Held by others: SHARED joins SHARED and gets its token. PERMIT joins while fewer owners than
 //    the limit hold, and gets a token of its own. Otherwise Busy; only the wait queue changes.
-//  * For kWriterPatience after a waiting request for another mode was answered Busy, only a FIFO
+//  * For kWriterPatience after a waiting request for another mode got Busy, only a FIFO
 //    request whose entry is first in the queue joins.
-//  * A FIFO request neither takes nor joins a key while another daemon's entry is first. Busy names
+//  * A FIFO request neither acquires nor joins a key while another daemon's entry is first. Busy
+//  names
 //    that daemon, and a free key is reserved for it. Each daemon orders its own waiters.
 struct Acquire : Attempt {
-  // SHARED, on one server of a Redlock: nobody joins a new ownership until a quorum has agreed on
+  // SHARED, on one server of a Redlock: no owner joins a new ownership until a quorum has agreed on
   // its token (RenewOp::agreed). Granted::more_fit says whether that has happened.
   bool will_agree = false;
 };
@@ -102,12 +110,12 @@ struct Probe : Attempt {
 // session remembers `op_id` or has `hold_id`; otherwise HoldGone.
 struct Replay {};
 
-// A Replay for a resumed session, whose client states that it still has the hold. So it is answered
+// A Replay for a resumed session, whose client states that it still has the hold. So it is served
 // during a grace period, too. The raised epoch fences out the previous daemon.
 struct TakeOver {};
 
 // Restores a hold after the store lost data (StoreEvent::kForgot), as its daemon knows it. The
-// answer is Granted{replayed} or HoldGone.
+// response is Granted{replayed} or HoldGone.
 //  * It restores only during a grace period, in which nothing else is granted.
 //  * Stored holds that leave no room are removed if their tokens are smaller, because that data is
 //    older than this hold. A foreign lock, or a token that is not smaller, stays.
@@ -123,7 +131,8 @@ struct Reclaim {
 
 }  // namespace operation
 
-// A request that is answered with a grant. `operation` says what the store does for it.
+// A request whose successful response is a grant. `operation` says what the store does for it. The
+// terms apply to a new hold, except that the mode and the limit also decide a re-entry.
 struct AcquireOp {
   using Operation = std::variant<operation::Acquire, operation::Probe, operation::Replay,
                                  operation::TakeOver, operation::Reclaim>;
@@ -135,8 +144,8 @@ struct AcquireOp {
   absl::Duration lease;
   absl::Duration max_hold = absl::InfiniteDuration();  // of a new hold
   absl::Duration min_hold;                             // of a new hold
-  absl::Duration release_delay;  // what the hold has is kept back that long after an abnormal end:
-                                 // past its deadline, or by kAll
+  // How long the key stays blocked if the hold expires or is released with kAll.
+  absl::Duration release_delay;
   SharedText note;
   SharedText op_id;
   // Of a new hold that restores or copies an older one: its age, which the new hold continues.
@@ -169,50 +178,55 @@ struct AcquireOp {
   }
 };
 
-// How much of a hold a ReleaseOp gives back.
+// How much of a hold a ReleaseOp releases.
 enum class ReleaseKind {
-  kOne,   // one count
-  kAll,   // the whole hold, abnormally: its session ended, or it is lost and acknowledged
-  kUndo,  // an acquire whose answer was lost or came too late, as if it had never been: one count
-          // if the hold remembers `op_id`, which it then forgets, so that the command can be run
-          // again; else nothing. A min_hold does not keep the key back. Of a bare lease it names
-          // the attempt by hold.hold_id: what another attempt took or was told of is left alone.
-          // In a resumable session the last count goes only if hold.hold_id names the hold: a
-          // renewal (RenewOp::agreed) may have removed the count of a re-entry and kept its op.
+  kOne,  // one count
+  kAll,  // The whole hold, as an abnormal end: its session ended, or its loss was acknowledged.
+  // Reverts an acquire whose response was lost or came too late. If the hold remembers `op_id`, it
+  // loses one count and forgets that op, so that the command can run again. Otherwise nothing
+  // changes. No minimum hold applies.
+  //
+  // For a sessionless lock, hold.hold_id names the attempt, and a grant that another attempt made
+  // or received stays. In a resumable session, the last count goes only if hold.hold_id names the
+  // hold: a renewal (RenewOp::agreed) may have removed the count of a re-entry and kept its op.
+  kUndo,
 };
 
-// Gives back (part of) a hold. What the owner held is free when its count is 0,
-// unless a min_hold or release_delay keeps it back: the key (EXCLUSIVE), the key from all but
-// readers (SHARED), one permit (PERMIT). A hold that is not there is HoldGone.
-// kOne with an `op_id` that the hold remembers: nothing changes, Released again.
-// A key that is wholly free then is handed to the first in its line, unless the next request to the
-// store is an AcquireOp of the same key (FollowsRelease): that one is carried out in the same step.
+// Releases a hold or one count of it. The response is Released, or HoldGone if there is no such
+// hold.
+//  * When the owner's count reaches 0, what it held is free. A minimum hold or release delay can
+//    block it for longer: the key (EXCLUSIVE), the key for all but readers (SHARED), or one permit.
+//  * kOne with an `op_id` that the hold remembers changes nothing, and is Released again.
+//  * A key that is now wholly free is reserved for the first entry of its wait queue. If the next
+//    request is an AcquireOp of the same key (FollowsRelease), that is applied atomically with the
+//    release instead.
 struct ReleaseOp {
   HoldRef hold;
   ReleaseKind kind = ReleaseKind::kOne;
   SharedText op_id;
-  // kOne: an earlier attempt may have been carried out. Where the hold has forgotten ops, nobody
-  // can know, and nothing changes: at worst a count stays until the lease ends.
+  // kOne: an earlier copy may have been applied. If the hold has forgotten ops, the store cannot
+  // tell, and changes nothing. At worst a count then stays until the lease ends.
   bool repeated = false;
 };
 
-// Looks after a line. A key that nobody has then goes to the next. Answered by Released.
+// Changes a key's wait queue. If the key is free, it goes to the next entry. The response is
+// Released.
 struct PassOnOp {
   enum class Kind {
-    kWriterGone,  // the request that waited for another mode does not any more
-    kLeave,       // the place is given up, and so is that
-    kLeaveAll,    // and every other of its daemon
-    kUnclaimed,   // its daemon was handed the key some time ago. If it could still take or
-                  // join the key, it is passed over until its next sign of life
+    kWriterGone,  // the request that waited for another mode has gone, so readers may join again
+    kLeave,       // removes the entry, and includes kWriterGone
+    kLeaveAll,    // the same for every entry of its daemon
+    // The key was reserved for the entry's daemon some time ago. If that could still acquire or
+    // join the key, it is skipped until its next heartbeat.
+    kUnclaimed,
   };
   KeyName name;
   Place place;
   Kind kind = Kind::kLeave;
 };
 
-// What a store says of a hold with its grant or a renewal and is reminded of with the next renewal,
-// so that it costs less. Only the store knows what that means; it may be out of date, or nothing,
-// which is all 0.
+// An opaque hint that a store returns with a grant or renewal, and gets back with the next renewal
+// to make that cheaper. It may be stale. All zeros means none.
 using RenewalNote = std::array<uint64_t, 2>;
 
 // What a quorum has agreed on for one hold.
@@ -221,32 +235,29 @@ struct Agreed {
   uint32_t count = 1;
 };
 
-// Moves a hold's deadline to now + lease, but never back and never past its max_hold.
+// Moves a hold's deadline to now + lease, but never back and never past its max hold.
 struct RenewOp {
   HoldRef hold;
   absl::Duration lease;
-  Mode mode = Mode::kExclusive;  // as the caller remembers it: a hint that saves the store time
-  // Several stores keep the hold together: this is its count, and the token of its ownership (0:
-  // the one that it has), whatever this store knows; and no later ownership of any key has a
-  // smaller token. A PERMIT takes only the count. The engine also uses it to restore a count that
-  // a failover has lost.
+  Mode mode = Mode::kExclusive;  // a hint that saves the store time
+  // Overwrites the hold's count and its ownership's token (0: keep the token), as a quorum has
+  // agreed on them. No later ownership of any key gets a smaller token. A PERMIT takes only the
+  // count. The engine also uses this to restore a count that a failover has lost.
   std::optional<Agreed> agreed = std::nullopt;
   RenewalNote note = {};
 };
 
-// What an operator does to holds that are not his: to the one with `hold_id`, or
-// to all of the key where that is empty.
-//  * Not `immediate`: each lasts until its present deadline and nothing moves
-//    that any more (its max_hold ends there). What a foreign program took, and
-//    when a min_hold lets the key go, stays as it is.
-//  * `immediate`: each is over, and its min_hold and release delay with it. Where all
-//    of the key are meant, so are what a foreign program took and what earlier holds keep back.
+// Ends the hold `hold_id` regardless of its owner, or all holds of the key if that is empty.
+//  * Not `immediate`: each hold lasts until its current deadline, which becomes its max hold.
+//    Foreign locks and minimum holds stay as they are.
+//  * `immediate`: each hold ends now, with its minimum hold and release delay. For all holds of the
+//    key, so do a foreign lock and the delays of earlier holds.
 struct ForceOp {
   KeyName name;
   SharedText hold_id;
   bool immediate = false;
-  // Not `immediate`: each ends after that at the latest, too. What a renewal has won that counts no
-  // more is taken back so.
+  // Not `immediate`: each hold also ends within this time. It removes the extension that a renewal
+  // gave to a lost hold.
   absl::Duration within = absl::InfiniteDuration();
   // Not `immediate`: recorded in holds of resumable sessions, and reported by Granted::revoked.
   LossReason reason = LossReason::kForced;
@@ -256,7 +267,7 @@ struct ForceOp {
 };
 
 // A store records a revocation among the hold's op ids, as this prefix and the reason's number.
-// Older releases read it as an op that nobody asks for, so the stored formats are unchanged.
+// Older releases read it as an op that no request has, so the stored formats are unchanged.
 inline constexpr char kRevocationOp[] = "!";
 
 struct InspectOp {
@@ -264,29 +275,29 @@ struct InspectOp {
   bool checks_pin = false;  // for KeyReport::pinned; later requests may then overtake it
 };
 
-// One bounded step of a listing. `cursor` is empty at first, then what the last answer said.
+// Reads one bounded page of a listing. `cursor` is empty at first, then ListPage::next_cursor.
 struct ListOp {
   std::string ns;
   std::string prefix;
   std::string cursor;
 };
 
-// From the answer (Subscribed) on, a release of the key is announced as
-// StoreEvent::kWake; what happened before may have been missed, so ask again then.
+// After the response (Subscribed), each release of the key is announced as StoreEvent::kWake. An
+// earlier release may have been missed, so a waiter must try again then.
 struct SubscribeOp {
   KeyName name;
 };
 
-// Has no answer.
+// Has no response.
 struct UnsubscribeOp {
   KeyName name;
 };
 
-// From the answer (Subscribed) on, what any daemon does to the keys of `ns` that begin with
-// `prefix` is reported as StoreEvent::kNews: once, even if watches overlap, and in order for each
-// key. Where some of it may have been missed, kNewsMissed comes in its place. That includes the
-// ends of holds that predate the watch. Events of other keys may come too. Repeating a watch adds
-// nothing.
+// After the response (Subscribed), each change by any daemon to a key of `ns` that begins with
+// `prefix` is reported as StoreEvent::kNews. That includes the ends of holds that predate the
+// watch. An event comes once, even if watches overlap, and in order for each key. If events may
+// have been missed, kNewsMissed comes in their place. Events of other keys may come too. Repeating
+// a watch adds nothing.
 struct WatchOp {
   std::string ns;
   std::string prefix;
@@ -299,36 +310,35 @@ struct WatchOp {
   friend auto operator<=>(const WatchOp&, const WatchOp&) = default;
 };
 
-// Ends all watches, or `only` that one while others remain. Has no answer.
+// Ends all watches, or `only` that one. Has no response.
 struct UnwatchOp {
   std::optional<WatchOp> only = {};
 
   bool Ends(const WatchOp& watch) const { return !only.has_value() || *only == watch; }
 };
 
-// Tells those who watch, in whichever daemon, of what the store cannot know. Has no answer.
+// Publishes a watch event that the store cannot know by itself, to all daemons. Has no response.
 struct TellOp {
   KeyNews news;
 };
 
-// What was held when the data was lost, and anybody may still rely on, stands in the store again or
-// is over. So a grace period may end early, once each daemon has said that. Has no answer.
+// After a data loss: each hold of this daemon that a client may still rely on is back in the store,
+// or has ended. When every daemon has sent this, the grace period may end early. Has no response.
 struct ReclaimedOp {
-  uint64_t forgets = 0;  // how many kForgot had come until then
-  // Except for holds that this daemon no longer serves: their clients may rely on them so long.
+  uint64_t forgets = 0;  // how many kForgot events the daemon had received by then
+  // The exception: clients may rely for this long on holds that this daemon no longer serves.
   absl::Duration unclaimed_for = {};
 };
 
 struct StoreRequest {
-  // Chosen by the engine, never 0; its answer carries the same.
+  // Chosen by the engine, and never 0. The response carries the same id.
   uint64_t id = 0;
   std::variant<AcquireOp, ReleaseOp, PassOnOp, RenewOp, ForceOp, InspectOp, ListOp, SubscribeOp,
                UnsubscribeOp, WatchOp, UnwatchOp, TellOp, ReclaimedOp>
       op;
 };
 
-// Whether `next` is an attempt of the same key, which a store carries out in one step with the
-// release in front of it.
+// Whether `next` acquires the key that `release` releases. A store applies such a pair atomically.
 inline bool FollowsRelease(const StoreRequest& release, const StoreRequest& next) {
   const auto* given = std::get_if<ReleaseOp>(&release.op);
   const auto* taken = std::get_if<AcquireOp>(&next.op);
@@ -342,7 +352,7 @@ inline bool HasAnswer(const StoreRequest& request) {
          !std::holds_alternative<ReclaimedOp>(request.op);
 }
 
-// ---- Answers --------------------------------------------------------------
+// ---- Responses ------------------------------------------------------------
 
 struct HolderState {
   SharedText owner;
@@ -353,29 +363,27 @@ struct HolderState {
   SharedText note;
   absl::Duration held_for;    // infinite: unknown (foreign)
   absl::Duration expires_in;  // infinite: never (foreign without expiry)
-  bool foreign = false;       // taken by a program that uses the hash layout directly
-  int64_t token = 0;          // 0: the report's
+  bool foreign = false;       // written by another program that uses the Redis hash layout
+  int64_t token = 0;          // 0: it is KeyReport::token
   absl::Duration max_hold_remaining = absl::InfiniteDuration();
   absl::Duration min_hold_remaining = {};
   absl::Duration release_delay = {};
 };
 
 struct Granted {
-  SharedText hold_id;  // of the hold that now stands for the session; not the request's where it
-                       // re-entered
+  SharedText hold_id;  // after a re-entry it is the existing hold's, not the request's
   int64_t token = 0;
   uint32_t owner_count = 0;  // over all of the owner's holds
   uint32_t hold_count = 0;   // of this hold
-  // From the store's executing the request: what remains of the hold. lease_remaining already minds
-  // max_hold.
+  // Both count from when the store applied the request. The lease never passes the max hold.
   absl::Duration lease_remaining;
   absl::Duration max_hold_remaining = absl::InfiniteDuration();
   bool replayed = false;
-  Mode mode = Mode::kExclusive;  // of the hold: EXCLUSIVE where SHARED re-entered it
+  Mode mode = Mode::kExclusive;  // of the hold: EXCLUSIVE if SHARED re-entered it
   bool more_fit = false;         // another owner could join in this mode at once
-  // The ownership is new (not replayed, and owner_count is 1), and another daemon's waiter stands
-  // first in line. Taking a key once more says nothing of turns: it neither counts nor ends them.
-  // A store may leave it out where the request has no place.
+  // The ownership is new (not replayed, and owner_count is 1), and another daemon's entry is first
+  // in the wait queue. A re-entry neither counts as a handoff nor resets their count. A store may
+  // leave this false if the request has no place.
   bool others_first = false;
   // The hold belongs to a resumable session and was revoked (ForceOp): it is only running out.
   std::optional<LossReason> revoked = std::nullopt;
@@ -385,64 +393,65 @@ struct Granted {
 
 struct Busy {
   std::vector<HolderState> holders;  // at most kMaxHoldersInAnswer
-  // The request cannot be granted by expiry before that; infinite: only by a release.
+  // The earliest time at which an expiry could free the key. Infinite: only a release can.
   absl::Duration free_in = absl::InfiniteDuration();
-  SharedText handed_to = {};  // the daemon that may take or join the key for free_in
+  SharedText handed_to = {};  // the daemon for which the key is reserved during free_in
 };
 
 struct ReentryRefused {};
 
-// The key is held in a way that the request cannot go with, however long it waits.
+// The key is held in a way that conflicts with the request, and waiting cannot help.
 struct ModeRefused {
   Mode held = Mode::kExclusive;
-  uint32_t limit = 0;  // with which it is held; PERMIT
+  uint32_t limit = 0;  // PERMIT: the limit that the key is held with
 };
 
 struct Released {
   uint32_t owner_count = 0;  // what the owner still holds, over all its holds
   uint32_t hold_count = 0;   // what is left of this hold
   bool freed = false;        // the key, or one more permit of it, can be granted now
-  absl::Duration kept_for;   // what was held is nobody's, but kept back that long
-  // The daemon whose place is first in line: it is told by kWake, and nobody else gets the key for
-  // kept_for (at most kClaimTime). If it does not claim it, somebody has to pass it on
-  // (kUnclaimed).
+  absl::Duration kept_for;   // the key has no holder, but stays blocked for this long
+  // The daemon whose entry is first in the wait queue. It gets kWake, and the key is reserved for
+  // it during kept_for (at most kClaimTime). If it does not claim the key, the releasing daemon
+  // must pass it on (kUnclaimed).
   SharedText handed_to = {};
-  // Nothing was done: kOne, and the hold remembers `op_id`, or may have forgotten it; or kUndo, and
-  // it does not remember it. (What an undo leaves to another attempt counts as done.)
+  // Nothing changed. For kOne, the hold remembers `op_id` or may have forgotten it. For kUndo, it
+  // does not remember it. An undo that leaves the grant to another attempt counts as a change.
   bool unchanged = false;
 };
 
 // The hold is not in the store (expired, released, flushed, never there).
 struct HoldGone {
-  bool held_by_other = false;  // somebody holds the key, under another hold
+  bool held_by_other = false;  // the key is held under another hold
   uint32_t owner_count = 0;    // what the owner holds of the key through other holds
 };
 
 struct Renewed {
-  absl::Duration lease_remaining;  // minds max_hold
+  absl::Duration lease_remaining;  // never passes the max hold
   absl::Duration max_hold_remaining = absl::InfiniteDuration();
   RenewalNote note = {};
 };
 
 struct Forced {
-  std::vector<HolderState> holders;  // whom it concerns, as they stood; at most kMaxHoldersInAnswer
-  uint32_t holds = 0;                // how many were ended, or have their end fixed now
-  // Until what it concerns is over and, where nobody else holds the key, no min_hold keeps that
-  // back; infinite: a foreign program set no end.
+  // the affected ones, before the change; at most kMaxHoldersInAnswer
+  std::vector<HolderState> holders;
+  uint32_t holds = 0;  // how many were ended, or had their end fixed
+  // The time until the affected holds have ended. If the key has no other holder, it includes their
+  // minimum holds. Infinite: a foreign lock has no expiry.
   absl::Duration over_in;
 };
 
 struct KeyReport {
   KeyName name;
   Mode mode = Mode::kExclusive;
-  uint32_t limit = 0;                // PERMIT
-  int64_t token = 0;                 // 0: free, or PERMIT, where each holder has its own
-  std::vector<HolderState> holders;  // empty: free, or kept back; at most kMaxHoldersInReport,
-                                     // in a listing kMaxHoldersInAnswer
-  uint32_t holds = 0;                // how many there are
-  // How long the minimum holds and release delays of ended holds keep the key, or a part of it.
+  uint32_t limit = 0;  // PERMIT
+  int64_t token = 0;   // 0 if the key is free, and for PERMIT, whose holders have their own
+  // At most kMaxHoldersInReport, or kMaxHoldersInAnswer in a listing. Empty: free or blocked.
+  std::vector<HolderState> holders;
+  uint32_t holds = 0;  // the number of all holders
+  // How long the minimum holds and release delays of ended holds block the key, or a part of it.
   absl::Duration kept_for;
-  // The first kMaxWaitersInReport of those whose daemons live; none in a listing.
+  // The first kMaxWaitersInReport entries of live daemons in the wait queue. Empty in a listing.
   std::vector<Place> line = {};
   bool pinned = false;        // an application's transaction blocks a new owner
   bool reserved = false;      // `kept_for` is the time that a waiter has to claim the key
@@ -457,31 +466,31 @@ struct ListPage {
 
 struct Subscribed {
   // The store had kept the subscription since the key's last UnsubscribeOp, and has announced all
-  // releases since. There is no need to ask again.
+  // releases since. So a waiter need not try again.
   bool continued = false;
 };
 
-// The store grants nothing for so long, because holds that it no longer knows
-// may still be valid. Renew and release work meanwhile.
+// The store grants nothing for this long, because holds that it has lost may still be valid.
+// Renewals and releases work meanwhile.
 struct InGrace {
   absl::Duration remaining;
 };
 
 enum class StoreFailureKind {
-  // For now: the same request may be carried out later.
-  kUnreachable,  // no connection, or it broke; ask again after StoreEvent::kUp. `message` says why
-  kRefused,      // the store answers, and does not do it (read-only, too few replicas, loading, no
-                 // permission, a full disk, whatever it says that is not known): `message` has its
-                 // words
-  kOutOfMemory,  // as kRefused: it has no room
-  // For good.
-  kWrongType,        // something that is no lock is stored there; untouched
-  kLimit,            // `message` says which bound is reached
-  kOther,            // the request cannot be carried out, whoever asks when: `message` says why
-  kUnsupportedMode,  // the store has no locks of this mode: `message` says why
+  // Temporary: the same request may succeed later.
+  kUnreachable,  // no connection, or it broke; retry after StoreEvent::kUp
+  // The server responded with an error: it is read-only, is loading, has too few replicas or a full
+  // disk, or denies access. Unknown errors count as this too.
+  kRefused,
+  kOutOfMemory,  // as kRefused, because it has no room
+  // Permanent.
+  kWrongType,        // the key has data that is not a lock, and that stays untouched
+  kLimit,            // a limit is reached
+  kOther,            // no daemon can ever carry out the request
+  kUnsupportedMode,  // the store has no locks of this mode
 };
 
-// Whether what was asked may be carried out when it is asked again.
+// Whether the failure is temporary.
 inline bool MayPass(StoreFailureKind kind) {
   return kind == StoreFailureKind::kUnreachable || kind == StoreFailureKind::kRefused ||
          kind == StoreFailureKind::kOutOfMemory;
@@ -489,7 +498,7 @@ inline bool MayPass(StoreFailureKind kind) {
 
 struct StoreFailure {
   StoreFailureKind kind = StoreFailureKind::kOther;
-  // Whether the request may have been carried out, or may still be.
+  // Whether the store may have applied the request, or may still apply it.
   bool maybe_applied = false;
   std::string message;
 };
@@ -505,18 +514,23 @@ struct StoreReply {
 
 struct StoreEvent {
   enum class Kind {
-    kUp,          // requests can be answered (again)
-    kDown,        // every request in flight has been answered kUnreachable; subscriptions are gone
-    kWake,        // `name`, or a permit of it, was released or became free otherwise; for
-                  // `daemon` alone where that is set
-    kForced,      // an operator ended holds of `name` or fixed their end, maybe by another daemon:
-                  // `hold_id`, or all where that is empty. May be missed; renewals tell it, too
-    kForgot,      // the data may lack holds that were there (a restart, a flush, a failover): those
-                  // that are valid are to be reclaimed. Comes before any answer from that data
-    kGrace,       // a grace period began, or its end is known better: `remaining`; 0: it is over
-    kNews,        // of WatchOp: `news`
-    kNewsMissed,  // of WatchOp: some may have been missed before this
-    kAudience,    // whether somebody watches, in whichever daemon, is known anew: `watched`
+    kUp,  // the store can serve requests
+    // Every request in flight has failed with kUnreachable, and all subscriptions have ended.
+    kDown,
+    // The key `name`, or a permit of it, has become free. If `daemon` is set, it is reserved for
+    // that one.
+    kWake,
+    // An operator has force-released `hold_id` of the key `name`, or all its holds if that is
+    // empty. The event may be lost, but renewals show the same.
+    kForced,
+    // The store may have lost holds in a restart, a flush or a failover, so valid ones must be
+    // reclaimed. It comes before any response from the new data.
+    kForgot,
+    // A grace period has begun, or its end has changed. A `remaining` of 0 means that it is over.
+    kGrace,
+    kNews,        // a watch event, in `news`
+    kNewsMissed,  // watch events may have been missed before this
+    kAudience,    // `watched` says whether any daemon has a watcher
   };
   Kind kind = Kind::kUp;
   KeyName name;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What this build was made from. Link holdfast_version.
+// The version and commit of this build. A program that uses it links holdfast_version.
 #pragma once
 
 namespace holdfast {

@@ -1,55 +1,51 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The Store interface: where holds are kept. One conformance suite
-// (tests/conformance) runs against every implementation; the embedded store is
-// the reference.
+// The interface of a store, which keeps the holds. src/base/store_types.h specifies each request.
+// The embedded store is the reference, and tests/conformance runs one suite against all stores.
 //
-// What a store promises:
-//  * Atomic: each request is one step on its key. Nothing of it is seen half done.
-//  * Guarded: a hold is renewed, released or undone only by a matching HoldRef,
-//    checked inside that step. Only ForceOp
-//    does something to holds by hold_id alone.
-//  * Leased: each hold has a deadline by the store's own clock; a hold past it
-//    does not exist, and whoever touches the key drops it. One hold's renewal
-//    moves no other hold's deadline.
-//  * Tokens: each new ownership of a key has a greater token than every
-//    earlier one, over restarts, flushes and expiry too.
-//  * Incarnations: after a restart or loss of data in which holds may have been
-//    forgotten, nothing is granted (InGrace) until the longest lease has passed.
-//  * Re-entry and `op_id` replay as said at the request types; which modes go together, in
-//    src/base/lock_modes.h.
+// Mutual exclusion rests on these guarantees:
+//  * Atomic: a request changes its key in one step.
+//  * Guarded: only a matching HoldRef renews, releases or undoes a hold, and the check is part of
+//    that step. The exception is ForceOp, which needs only the hold id.
+//  * Leased: a hold has a deadline on the store's own clock. After that it does not exist, and the
+//    next request for its key removes it. A renewal moves no other hold's deadline.
+//  * Fenced: each new ownership of a key has a greater token than every earlier one, also after a
+//    restart, a flush or an expiry.
+//  * Paused after a loss: if the store may have lost holds, it grants nothing (InGrace) until the
+//    longest lease has passed, or every daemon has reclaimed its holds.
 //
-// Of those who wait and watch it promises less, and says what bounds the harm:
-//  * Lines: a place is taken, left and served in the same step as the attempt that asks for it, and
-//    all daemons on the store see one line. A line may be lost (with the data, or after kLineExpiry
-//    in which nobody looked after it), and a place of a daemon that is silent for kDaemonSilence is
-//    passed over. Nobody is granted a key twice for it; a waiter loses its turn at most, and stands
-//    in line again with its next attempt, at the latest kWakeRetry later.
-//  * Handoff: the release that frees a key wholly keeps it in the same step for the daemon whose
-//    place is first, and wakes that one alone. If nobody claims it within kClaimTime it is free,
-//    and kUnclaimed passes it on. Without a line, all subscribers are woken. After a permit or a
-//    reader has left, or a hold has run out, all are woken, too.
-//  * Wake-ups (kWake) go to subscribers, in whichever daemon, after the step and not in it. One may
-//    be lost or come too often: it is a reason to ask, never a grant. Whoever waits asks anyway
-//    every kWakeRetry, and when Busy::free_in is over, which is the longest that a lost one costs.
-//  * News (WatchOp) are told in the order of each key's steps, once each. Some may be lost: then
-//    kNewsMissed comes in their place, and whoever watches looks again. A hold that ran out may be
-//    told as late as the next touch of its key, or the watching daemon's own look-out for it.
-//  * Audience: whoever watches says so anew every kWatchRefresh, which counts for kWatchSpan, and
-//    daemons hear of it with their next answer (kAudience). Until then what only a daemon knows
-//    (TellOp: who waits, the grants of a set, why a hold was lost) may not be told.
+// Waiters and watchers get weaker guarantees. A fault there costs time, but never a second holder:
+//  * Wait queues: all daemons see one queue for each key, which changes atomically with the
+//  attempt.
+//    The queue is lost with the data, or after kLineExpiry without use. The entries of a daemon
+//    that is silent for kDaemonSilence are skipped. A waiter then loses its position at worst, and
+//    enters the queue again with its next attempt, within kWakeRetry.
+//  * Handoff: a release that frees the whole key also reserves it for the daemon whose entry is
+//    first, and wakes only that one. After kClaimTime the key is free, and kUnclaimed passes it on.
+//    All subscribers are woken if the queue is empty, if a permit or a reader has left, or if a
+//    hold has expired.
+//  * Wake-ups (kWake) are sent after the change, and may be lost or repeated. One is a reason to
+//    try, never a grant. A waiter also tries every kWakeRetry and after Busy::free_in, which bounds
+//    the cost of a lost one.
+//  * Watch events come once each, in the order of each key's changes. If some are lost, kNewsMissed
+//    comes in their place, and the watcher must list the keys again. An expiry may be reported only
+//    at the next request for its key, or when the watching daemon checks for it.
+//  * Audience: a watching daemon registers every kWatchRefresh, and that lasts for kWatchSpan.
+//  Other
+//    daemons learn of it with their next response (kAudience). Until then they may not publish the
+//    events that only they know (TellOp).
 //
-// Failures are answers (StoreFailure), never exceptions. Each request that HasAnswer()
-// gets exactly one. A request submitted while the store
-// cannot be reached is answered kUnreachable at once; one in flight when the
-// connection breaks is answered kUnreachable with maybe_applied, and the store
-// sees to it that it is not carried out after a later request of the same key
-// was (by closing the old connection at the server before using a new one).
-// Requests for one key are carried out in the order of submission.
+// Failures are responses (StoreFailure), never exceptions. Each request that HasAnswer() gets
+// exactly one response, and the requests for one key are applied in the order of their submission.
 //
-// Threading: all calls, and all callbacks, happen on the one thread that owns
-// the store (its event loop). A callback may be made from within Flush(), never
-// from within Submit(). The listener must outlive the store.
+// While the store is down, a request fails with kUnreachable at once. A request in flight when the
+// connection breaks fails with kUnreachable and `maybe_applied`. It is never applied after a later
+// request for its key, because the store closes the old connection at the server before it uses a
+// new one.
+//
+// Threading: all calls and callbacks happen on the thread that owns the store's event loop. A
+// callback may come from within Flush(), but never from within Submit(). The listener must outlive
+// the store.
 #pragma once
 
 #include <string>
@@ -76,8 +72,8 @@ class StoreListener {
   virtual void OnTogether(bool /*begins*/) {}
 };
 
-// All that the store tells while this lives had happened when it was made, and is told without a
-// pause: the listener need not read its clock for each. A store may do without it.
+// Marks a batch of responses and events that had all arrived when this object was created. The
+// listener can then read its clock once for the whole batch. Using it is optional.
 class ToldTogether {
  public:
   explicit ToldTogether(StoreListener* listener) : listener_(listener) {
@@ -97,16 +93,16 @@ class Store {
  public:
   virtual ~Store() = default;
 
-  // Begins to connect or to read its state; kUp follows, maybe from within the
-  // first Flush(). A failure that waiting cannot cure (newer data, a folder that
-  // another daemon uses, a refused password at the very first) is the answer here or a
-  // kDown whose detail says so. Called once, before anything else.
+  // Begins to connect, or to read the stored state. Call it once, before anything else. kUp
+  // follows, possibly from within the first Flush(). A permanent failure is returned here, or
+  // reported as a kDown with its cause: for example a newer format, a folder in use, or a wrong
+  // password.
   virtual absl::Status Start(StoreListener* listener) = 0;
 
-  // Takes a request; it goes out with the next Flush().
+  // Queues a request until the next Flush().
   virtual void Submit(StoreRequest request) = 0;
 
-  // Sends what was submitted. Called once at the end of each turn of the loop.
+  // Sends the queued requests. It is called at the end of each loop iteration.
   virtual void Flush() = 0;
 
   // Ends the current grace period, because an operator vouches that no forgotten lock is in use.
@@ -119,10 +115,10 @@ class Store {
   // Empty unless the daemon itself forms a quorum of servers.
   virtual std::vector<StoreMember> members() const { return {}; }
 
-  // For the log and for people: "redis://127.0.0.1:6379/0", without secrets.
+  // For logs and status pages, without secrets: "redis://127.0.0.1:6379/0".
   virtual std::string Describe() const = 0;
 
-  // Closes connections and writes what has to be written. Nothing is answered after it.
+  // Closes connections and writes pending state. No response or event follows.
   virtual void Stop() = 0;
 };
 
